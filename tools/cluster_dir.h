@@ -9,6 +9,7 @@
  *   client.yaml, client.crt          what a client needs ...
  *   client.key                       ... and its secret (0600)
  *   owner.key, owner.pub             the owner's key: whoever has it orders the CAS about
+ *   recovery.key, recovery.pub       opens backups; the public keys that they are sealed for
  *   policy.yaml, measured            the policy, and the measurements in it that are of our making
  *   upgrade.json                     how far the last upgrade came (upgrade.h)
  *   sw/                              root and platform of software evidence

@@ -4,10 +4,8 @@
 #include "tools/policy_edit.h"
 #include "tools/ports.h"
 #include "trusted/attest/attest.h"
-#include "trusted/pki/pki_cert.h"
+#include "trusted/pki/wrap.h"
 #include "trusted/register/placement.h"
-
-#include <openssl/pem.h>
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -284,26 +282,6 @@ static enum err make_policy(const struct cluster *c, const struct found_measured
     return f->measured != NULL && f->policy != NULL ? OK : fail(ERR_IO, why, "out of memory");
 }
 
-static enum err make_owner(struct foundation *f, struct explain *why)
-{
-    EVP_PKEY *key = EVP_EC_gen("P-256");
-    BIO *secret = BIO_new(BIO_s_secmem()), *pub = BIO_new(BIO_s_mem());
-    bool good = key != NULL && secret != NULL && pub != NULL &&
-                PEM_write_bio_PKCS8PrivateKey(secret, key, NULL, NULL, 0, NULL, NULL) == 1 &&
-                PEM_write_bio_PUBKEY(pub, key) == 1;
-
-    EVP_PKEY_free(key);
-    f->owner_key = good ? pki_take_text(secret) : NULL;
-    f->owner_pub = good ? pki_take_text(pub) : NULL;
-    if (!good) {
-        BIO_free(secret);
-        BIO_free(pub);
-    }
-    return f->owner_key != NULL && f->owner_pub != NULL
-               ? OK
-               : fail(ERR_IO, why, "the owner's key cannot be made");
-}
-
 static void add_text(struct foundation *f, const char *name, bool is_secret, const char *text)
 {
     f->files[f->n++] =
@@ -334,7 +312,10 @@ RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct foun
     enum err err = software_found(&wishes, &ret->software, why);
 
     if (err == OK) {
-        err = make_owner(ret, why);
+        err = wrap_make_key(&ret->owner_key, &ret->owner_pub, why);
+    }
+    if (err == OK) {
+        err = wrap_make_key(&ret->recovery_key, &ret->recovery_pub, why);
     }
     if (err == OK) {
         err = make_policy(c, m, ret, why);
@@ -348,18 +329,27 @@ RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct foun
     add_text(ret, "cas/address", false, ret->address);
     add_text(ret, "policy.yaml", true, ret->policy); /* `secrets` go there */
     add_text(ret, "measured", false, ret->measured);
+    add_text(ret, "recovery.pub", false, ret->recovery_pub);
+    add_text(ret, "recovery.key", true, ret->recovery_key);
     add_text(ret, "owner.pub", false, ret->owner_pub);
     add_text(ret, "owner.key", true, ret->owner_key);
     return OK;
 }
 
+static void free_key(char *pem)
+{
+    if (pem != NULL) {
+        explicit_bzero(pem, strlen(pem));
+    }
+    free(pem);
+}
+
 void foundation_free(struct foundation *f)
 {
     software_files_free(&f->software);
-    if (f->owner_key != NULL) {
-        explicit_bzero(f->owner_key, strlen(f->owner_key));
-    }
-    free(f->owner_key);
+    free_key(f->recovery_key);
+    free(f->recovery_pub);
+    free_key(f->owner_key);
     free(f->owner_pub);
     free(f->policy);
     free(f->measured);

@@ -44,7 +44,7 @@ bool found_measured_parse(const char *text, struct found_measured *ret);
 char *found_policy_renew(const char *policy, const struct found_measured *former,
                          const struct found_measured *now);
 
-enum { FOUND_FILES_MAX = 16 };
+enum { FOUND_FILES_MAX = 20 };
 
 struct foundation {
     struct cluster_dir_file files[FOUND_FILES_MAX];
@@ -53,7 +53,7 @@ struct foundation {
     /* What they consist of: */
     struct software_files software;
     char names[SOFTWARE_FILES_N][64];
-    char address[32], *owner_key, *owner_pub, *policy, *measured;
+    char address[32], *owner_key, *owner_pub, *recovery_key, *recovery_pub, *policy, *measured;
 };
 /* Everything of a first founding. IO */
 RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,

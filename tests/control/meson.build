@@ -1,4 +1,4 @@
-foreach name : ['cluster', 'hello_wire', 'identity', 'index_pool', 'tls']
+foreach name : ['cluster', 'hello_wire', 'identity', 'index_pool', 'tls', 'wrap']
     test(name, executable('test_' + name, 'test_@0@.c'.format(name), include_directories: root,
         dependencies: [pki_dep, check_dep, cmocka]), suite: 'unit')
 endforeach

@@ -168,7 +168,7 @@ class Lifecycle(Case):
                 elif path.is_file() and private in path.read_bytes():
                     self.assertEqual(mode, 0o600, path)
             keys = {p.name for p in c.dir.rglob("*") if p.is_file() and private in p.read_bytes()}
-            self.assertEqual(keys, {"owner.key", "client.key", "root_key.pem", "pck_key.pem"},
+            self.assertEqual(keys, {"owner.key", "recovery.key", "client.key", "root_key.pem", "pck_key.pem"},
                              "a replica's or the CA's key is on disk")
             for name in ("cas/seal.key", "policy.yaml"):  # a policy may have secrets
                 self.assertEqual(stat.S_IMODE((c.dir / name).stat().st_mode), 0o600, name)
