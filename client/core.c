@@ -328,16 +328,6 @@ uint32_t core_value_max(const struct core *c)
     return c->config.value_max;
 }
 
-uint32_t core_sessions_up(const struct core *c)
-{
-    uint32_t n = 0;
-
-    for (uint32_t i = 0; i < c->config.nodes_n * SHARDS_MAX; i++) {
-        n += c->sessions[i].up ? 1 : 0;
-    }
-    return n;
-}
-
 /* ---- operations ---- */
 
 static enum err check_request(const struct core *c, const struct core_request *q)

@@ -120,6 +120,10 @@ void core_set_shards(struct core *c, uint32_t shards_n);
 uint32_t core_shards(const struct core *c);
 uint32_t core_value_max(const struct core *c);
 uint32_t core_sessions_up(const struct core *c);
+/* Places (bits) whose sessions all stand and are not silent. */
+uint32_t core_places_up(const struct core *c);
+/* Whether these places (bits) are a majority of the voters of every group. */
+bool core_is_majority(const struct core *c, uint32_t places);
 
 /* Key and value are copied. BUSY: in_flight_max operations are not yet taken. USAGE: no such
  * operation, timeout, key or shard; a value that is not a put's or a batch's. TOO_BIG. FULL: no

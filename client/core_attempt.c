@@ -31,7 +31,7 @@ struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_cal
 }
 
 /* CFG-6: that of the key as long as the number of shards stays; a batch has named it. */
-static uint32_t shard_of(const struct core *c, const struct op *o)
+uint32_t core_shard_of(const struct core *c, const struct op *o)
 {
     return client_op_is_batch(o->op) ? o->shard : slot_run(o->slot, c->config.shards_n);
 }
@@ -285,7 +285,7 @@ static bool too_late(const struct core *c, const struct op *o)
 
 void core_dispatch(struct core *c, struct op *o)
 {
-    uint32_t shard = shard_of(c, o);
+    uint32_t shard = core_shard_of(c, o);
     uint32_t place;
 
     CHECK(o->in == NULL && o->calls_n == 0);
@@ -305,7 +305,7 @@ void core_dispatch(struct core *c, struct op *o)
 
 void core_hedge(struct core *c, struct op *o)
 {
-    uint32_t shard = shard_of(c, o);
+    uint32_t shard = core_shard_of(c, o);
     uint32_t place;
 
     CHECK(o->state == OP_CALLED && op_is_read(o));
@@ -328,6 +328,7 @@ void core_alarm(struct core *c, struct op *o)
     }
     switch (o->state) {
     case OP_PAUSED:
+        op_list_remove(o);
         core_dispatch(c, o);
         return;
     case OP_CALLED:
@@ -351,19 +352,21 @@ void core_alarm(struct core *c, struct op *o)
     }
 }
 
+bool core_call(struct core *c, struct op *o, struct session *s)
+{
+    enum err err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);
+
+    if (err == ERR_FULL) {
+        return false;
+    }
+    op_list_remove(o);
+    started(c, o, s, err);
+    return true;
+}
+
 void core_pump(struct core *c, struct session *s)
 {
-    uint32_t place = (uint32_t)(s - c->sessions) / SHARDS_MAX;
-
-    while (s->up && s->waiting.head != NULL) {
-        struct op *o = s->waiting.head;
-        enum err err = start_call(c, o, place, s);
-
-        if (err == ERR_FULL) {
-            return;
-        }
-        op_list_remove(o);
-        started(c, o, s, err);
+    while (s->up && s->waiting.head != NULL && core_call(c, s->waiting.head, s)) {
     }
 }
 
@@ -450,13 +453,14 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     case ERR_BUSY:
         c->counters.busy++;
         try_again(c, o, ERR_BUSY, false);
+        core_turn_await(c, o);
         return;
     case ERR_UNAVAILABLE:
     case ERR_EPOCH:
         try_again(c, o, m->status, false);
         return;
     case ERR_CLOSED: /* it is about to end, and did nothing */
-        try_again(c, o, ERR_CLOSED, choose(c, o, shard_of(c, o), o->tried, &place));
+        try_again(c, o, ERR_CLOSED, choose(c, o, core_shard_of(c, o), o->tried, &place));
         return;
     case ERR_INTEGRITY: /* CLI-11: another coordinator may reach an intact copy */
         if (!is_read) {
@@ -561,6 +565,9 @@ void core_ended(struct core *c, const struct rpc_event *e)
     } else {
         s->leaving = s->leaving || m.status == ERR_CLOSED;
         on_answer(c, o, &m);
+        if (m.value.n > c->config.datagram_bytes) {
+            core_turn_give(c, s);
+        }
     }
     core_pump(c, s);
 }

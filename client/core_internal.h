@@ -42,6 +42,7 @@ struct core {
     uint32_t ops_n; /* of these were in use so far */
     struct alarms alarms;
     struct op_list free, parked, done, done_batches;
+    struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
     uint32_t in_flight;
     struct lent *lent;
@@ -68,6 +69,9 @@ void core_free_block(struct core *c, struct op *o);
 void core_finish(struct core *c, struct op *o, enum err status, enum err cause);
 /* Its alarm rang. */
 void core_alarm(struct core *c, struct op *o);
+/* Moves the operation from its list to the session. False: there is no slot, and it stays. */
+bool core_call(struct core *c, struct op *o, struct session *s);
+uint32_t core_shard_of(const struct core *c, const struct op *o);
 /* A slot of the session may have become free. */
 void core_pump(struct core *c, struct session *s);
 /* A RESPONSE or FAILED event. */
@@ -76,5 +80,12 @@ void core_ended(struct core *c, const struct rpc_event *e);
 bool core_has_room(const struct session *s);
 /* The operation named by a cookie and which of its calls; NULL for one that has ended. */
 struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call);
+
+/* core_turns.c */
+
+/* The operation was answered BUSY. */
+void core_turn_await(struct core *c, struct op *o);
+/* A long answer has come, so the replica has room for another. */
+void core_turn_give(struct core *c, struct session *s);
 
 #endif

@@ -4,6 +4,8 @@ client_core_sources = files(
     'core_attempt.c',
     'core_look.c',
     'core_ops.c',
+    'core_reach.c',
+    'core_turns.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
     include_directories: root, c_args: pure_args, dependencies: client_core_deps)

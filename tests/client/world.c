@@ -66,9 +66,16 @@ static struct client_response execute(struct world *w, const struct client_reque
 static void answer(struct world_node *n, struct rpc_request to, const struct client_response *m)
 {
     size_t len = CLIENT_RESPONSE_HEAD_LEN + m->value.n;
+    static const struct client_response busy = {.status = ERR_BUSY};
     struct mbytes room;
+    enum err err = rpc_reply_begin(n->rpc, to, len, &room);
 
-    assert_int_equal(rpc_reply_begin(n->rpc, to, len, &room), OK);
+    if (err == ERR_BUSY) { /* RPC-24 */
+        m = &busy;
+        len = CLIENT_RESPONSE_HEAD_LEN;
+        err = rpc_reply_begin(n->rpc, to, len, &room);
+    }
+    assert_int_equal(err, OK);
     client_response_encode_head(m, room.p);
     if (m->value.n > 0) {
         memcpy(room.p + CLIENT_RESPONSE_HEAD_LEN, m->value.p, m->value.n);
