@@ -241,6 +241,10 @@ char *cluster_format(const struct cluster *c)
     if (c->level >= LEVEL_0_2) { /* LVL-2 */
         failed |= fprintf(f, "#@%d level: %u\n", LEVEL_0_2, c->level) < 0;
     }
+    if (c->level >= LEVEL_0_2 && c->data_since != 0) {
+        failed |=
+            fprintf(f, "#@%d data_since: %llu\n", LEVEL_0_2, (unsigned long long)c->data_since) < 0;
+    }
     failed |= fclose(f) != 0;
     if (failed) {
         free(text);

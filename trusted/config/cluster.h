@@ -43,8 +43,9 @@ struct cluster_group {
 struct cluster {
     uint8_t id[CLUSTER_ID_LEN];
     char name[NAME_MAX_LEN + 1];
-    uint64_t epoch; /* from 1 */
-    uint32_t level; /* LVL-1; may be above LEVEL_NEWEST, which stops a member but no client */
+    uint64_t epoch;      /* from 1 */
+    uint64_t data_since; /* CLI-32: the last epoch that began with a loss of data; 0: none */
+    uint32_t level;      /* LVL-1; may be above LEVEL_NEWEST, which stops a member but no client */
     uint32_t replication_factor; /* voters of a group that are wanted; while members come and go,
                                     not yet had */
     uint32_t shards;

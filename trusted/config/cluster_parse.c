@@ -19,7 +19,7 @@ struct raw_group {
 
 struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
-    char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level;
+    char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -61,6 +61,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(enclave_memory, CYAML_FLAG_OPTIONAL, raw),
     TEXT(host_memory, CYAML_FLAG_OPTIONAL, raw),
     TEXT(level, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(data_since, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("groups", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, groups,
@@ -306,6 +307,9 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
         &c.host_memory));
     TRY(schema_get_u32(s, &(struct schema_number){"level", r->level, 0, LEVEL_LIMIT, false},
                        &c.level));
+    TRY(schema_get_number(s,
+                          &(struct schema_number){"data_since", r->data_since, 1, INT64_MAX, false},
+                          &c.data_since));
     TRY(get_members(s, r, &c));
     TRY(get_groups(s, r, &c));
     *ret = c;

@@ -121,6 +121,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
     k->phase = REGISTER_ACTIVE;
     k->current = *first;
     k->current.epoch = epoch;
+    k->current.data_since = 0;
     k->current.groups_n = first->groups_n == 0 ? 1 : first->groups_n;
     k->next = (struct cluster){0};
     k->sealed = k->lost = k->lost_next = 0;
@@ -170,7 +171,8 @@ RESULT register_found_again(struct config_register *r, const struct cluster *fir
     }
     r->losses_accepted++;
     begin_whole(r, first, register_latest(r)->epoch + 1);
-    r->current.level = level; /* LVL-4 */
+    r->current.level = level;                                          /* LVL-4 */
+    r->current.data_since = level >= LEVEL_0_2 ? r->current.epoch : 0; /* CLI-32 */
     return OK;
 }
 
