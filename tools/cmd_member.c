@@ -67,6 +67,9 @@ static void print_table(const json_t *a)
         (void)printf("level %" PRId64 " is held; see 'avocado upgrade --help'\n",
                      field_number(a, "level"));
     }
+    if (json_object_get(a, "state") != NULL && !field_is(a, "state", "whole")) {
+        status_health_print(a);
+    }
 }
 
 /* The CAS knows who is heard, but nothing of keys. */
@@ -238,10 +241,6 @@ static int complete(struct member *m, json_t *q)
     bool is_about_silence = field_is(q, "do", "lost") || field_is(q, "do", "replace-after");
     uint64_t port = m->port == 0 ? MACHINE_PORT : m->port;
 
-    if (m->fd >= 0 && is_about_silence) {
-        return cli_fail(m->cli, CLI_USAGE, "USAGE",
-                        "the supervisor of 'avocado up' sees for itself which node has ended");
-    }
     if (needs_place && m->address == NULL) {
         return cli_fail(m->cli, CLI_USAGE, "USAGE",
                         "say with --address where the new node will be; or just give 'avocado "
@@ -309,8 +308,7 @@ static int order(struct member *m, char **words, int n)
     if (a == NULL) {
         return code;
     }
-    /* For a cluster of `avocado up` the list has always ended with 0. */
-    serves = k != 0 || m->fd >= 0 || status_health_serves(a);
+    serves = k != 0 || status_health_serves(a);
     code = follow(m, a);
     return serves ? code : CLI_UNAVAILABLE;
 }

@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -67,26 +66,9 @@ RESULT machine_save(const struct machine *m, struct explain *why)
     return err;
 }
 
-/* On a folder, which a full disk cannot refuse. */
-int machine_lock(const struct machine *m)
-{
-    int fd = openat(m->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        (void)close(fd);
-        return -1;
-    }
-    return fd;
-}
-
 bool machine_is_supervised(const struct machine *m)
 {
-    int lock = machine_lock(m);
-
-    if (lock >= 0) {
-        (void)close(lock);
-    }
-    return lock < 0;
+    return supervision_runs(m->fd);
 }
 
 /* A volume that was just made counts as empty. */

@@ -7,7 +7,7 @@
  * join`). Its folder is laid out as in cluster_dir.h, and has machine.json with what was asked for.
  *
  *   machine.c         the folder
- *   machine_run.c     its supervisor: the loop, and starting it
+ *   machine_run.c     starts its supervisor (supervision.h), and gives it its duties
  *   machine_cas.c     what the supervisor does for a CAS
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_orders.c  down, restart, upgrade
@@ -15,7 +15,7 @@
 
 #include "tools/cas_link.h"
 #include "tools/cli.h"
-#include "tools/service.h"
+#include "tools/supervision.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 
@@ -27,7 +27,7 @@ struct machine {
     bool is_cas;
     bool is_foreground;
     /* Of the supervisor: */
-    struct service main, las;       /* the CAS or the replica; the replica's LAS */
+    bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     uint64_t asked_at_ms;
     bool is_removed;
@@ -53,8 +53,6 @@ bool machine_has(const struct machine *m, const char *name);
 RESULT machine_write(const struct machine *m, const char *name, const void *p, size_t n,
                      struct explain *why);
 RESULT machine_save(const struct machine *m, struct explain *why);
-/* The lock that the supervisor holds, as a descriptor; -1: it is held. */
-int machine_lock(const struct machine *m);
 bool machine_is_supervised(const struct machine *m);
 
 /* To the CAS, showing the key in this file, or none (NULL). */
@@ -68,9 +66,9 @@ const json_t *machine_in_health(const struct machine *m, const json_t *health);
  * machine serves. Returns the exit code. */
 int machine_start(struct machine *m, const char *program);
 
-/* One turn of the supervisor; an error is logged, and tried again. */
-RESULT machine_cas_step(struct machine *m, struct explain *why);
-RESULT machine_node_step(struct machine *m, struct explain *why);
+/* Duties of the supervisor; `machine` is a struct machine. */
+RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
+RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
 RESULT machine_cas_announce(const struct machine *m, struct explain *why);

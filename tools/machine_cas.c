@@ -72,21 +72,24 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
     return machine_write(m, "cas/founded", "", 0, why);
 }
 
-RESULT machine_cas_step(struct machine *m, struct explain *why)
+RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why)
 {
+    struct machine *m = machine;
+    struct service *process;
     struct cas_link cas;
     enum err err;
 
-    if (service_is_due(&m->main, m->fd, cli_now_ms())) {
+    TRY(supervision_service(v, NODE_CAS, &process, why));
+    if (service_is_due(process)) {
         struct node_words w = {.start = {.dir = m->fd}};
         /* CAS-4: where there ever was a cluster, a missing state is no reason for a new one. */
         bool founds = !machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db");
         struct https_peer at;
 
         TRY(https_peer_parse(public_address(m), &at, why));
-        node_words_cas(m->main.program, machine_text(m, "listen"), founds, &w);
+        node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
         node_words_add(&w, "--name", at.host);
-        service_start(&m->main, &w, cli_now_ms());
+        service_start(process, &w);
         return OK;
     }
     if (machine_has(m, "cas/founded") || !machine_has(m, "ca/ca.crt")) {

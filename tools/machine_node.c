@@ -91,7 +91,7 @@ static enum err find_address(const struct machine *m, const char *cas,
         return resolve(m, route, to, why);
     }
     /* Routes and temporary addresses change; that is no reason to leave one that we still have. */
-    if (m->main.process.state == NODE_ALIVE && m->address[0] != '\0' &&
+    if (m->replica_runs && m->address[0] != '\0' &&
         probe_ports(&(struct probe){.address = m->address}, why->text, sizeof(why->text))) {
         memcpy(route, m->address, sizeof(route));
     }
@@ -146,7 +146,7 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
 {
     const char *listen_at = machine_text(m, "listen");
     uint16_t port = (uint16_t)field_number(m->settings, "port");
-    bool runs = m->main.process.state == NODE_ALIVE;
+    bool runs = m->replica_runs;
     char address[HOST_MAX_LEN + 1];
     const struct probe ports = {listen_at != NULL ? listen_at : address, port, port,
                                 (uint32_t)field_number(m->settings, "shards")};
@@ -181,20 +181,20 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
 
 /* ---- the processes ---- */
 
-static void start_las(struct machine *m)
+static void start_las(const struct machine *m, struct service *las)
 {
     struct node_words w = {.start = {.dir = m->fd}};
     char name[32];
 
     (void)snprintf(name, sizeof(name), "las.node-%u", machine_number(m));
-    node_words_las(m->las.program, machine_text(m, "cas"), name, &w);
-    service_start(&m->las, &w, cli_now_ms());
+    node_words_las(las->program, machine_text(m, "cas"), name, &w);
+    service_start(las, &w);
 }
 
-static void start_replica(struct machine *m)
+static void start_replica(const struct machine *m, struct service *replica)
 {
     const struct node_wishes wishes = {.cas = machine_text(m, "cas"),
-                                       .program = m->main.program,
+                                       .program = replica->program,
                                        .poll = machine_text(m, "poll"),
                                        .cpus = machine_text(m, "cpus"),
                                        .arena_dir = machine_text(m, "arena-dir"),
@@ -203,16 +203,22 @@ static void start_replica(struct machine *m)
 
     node_words_member(&wishes, &(struct cluster_member){.node = machine_number(m)}, &w);
     node_words_add(&w, "--listen", machine_text(m, "listen"));
-    service_start(&m->main, &w, cli_now_ms());
+    service_start(replica, &w);
 }
 
 /* A replica that was moved, evicted or removed hears that from the CAS and ends (CAS-67). */
-RESULT machine_node_step(struct machine *m, struct explain *why)
+RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
-    bool las_is_due = service_is_due(&m->las, m->fd, cli_now_ms());
-    bool is_due = service_is_due(&m->main, m->fd, cli_now_ms()), may_start = false;
+    struct machine *m = machine;
+    struct service *las, *replica;
+    bool is_due, las_is_due, may_start = false;
     enum err err;
 
+    TRY(supervision_service(v, machine_number(m), &replica, why));
+    TRY(supervision_service(v, NODE_LAS, &las, why));
+    m->replica_runs = service_runs(replica);
+    is_due = service_is_due(replica);
+    las_is_due = service_is_due(las);
     if (cli_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
@@ -220,14 +226,15 @@ RESULT machine_node_step(struct machine *m, struct explain *why)
     m->asked_at_ms = cli_now_ms();
     TRY(err);
     if (m->is_removed) {
-        m->is_removed = m->main.process.state != NODE_ALIVE; /* others may still copy from it */
+        m->is_removed = !m->replica_runs; /* others may still copy from it */
+        v->is_over = m->is_removed;
         return OK;
     }
     if (las_is_due) {
-        start_las(m);
+        start_las(m, las);
     }
     if (is_due && may_start) {
-        start_replica(m);
+        start_replica(m, replica);
     }
     return OK;
 }

@@ -55,7 +55,7 @@ static enum err check_spare(const struct machine *m, struct explain *why)
 
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
 {
-    const uint32_t parts[] = {machine_number(m), NODE_LAS};
+    const uint32_t number = machine_number(m);
     struct node_process p;
 
     TRY(at_once ? OK : check_spare(m, why));
@@ -70,10 +70,10 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
                 m->path);
         return ERR_BUSY;
     }
-    for (size_t i = 0; i < 2; i++) { /* what a supervisor that was killed has left */
-        p = node_process_find(m->fd, parts[i]);
-        (void)node_process_stop(m->fd, &p, &parts[i], 1, STOP_MS);
-    }
+    /* A supervisor that was killed has left its children running. */
+    p = node_process_find(m->fd, number);
+    (void)node_process_stop(m->fd, &p, &number, 1, STOP_MS);
+    node_process_stop_services(m->fd, STOP_MS);
     return OK;
 }
 

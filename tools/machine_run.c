@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/machine.h"
 
-#include "daemons/log.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
 #include <signal.h>
-#include <string.h>
-#include <sys/pidfd.h>
-#include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TURN_MS = 250, LOOK_MS = 100, READY_MS = 60000, STOP_MS = 10000 };
+enum { LOOK_MS = 100, READY_MS = 60000 };
 
 static enum err announce(const struct machine *m, struct explain *why)
 {
@@ -22,107 +18,42 @@ static enum err announce(const struct machine *m, struct explain *why)
     return err;
 }
 
-/* As process 1 of a container we inherit what others leave behind. */
-static void bury_orphans(const struct machine *m)
+/* In the foreground no command waits beside the supervisor, so it tells the user itself. */
+static enum err announce_once(struct supervision *v, void *machine, struct explain *why)
 {
-    siginfo_t ended = {0};
+    struct machine *m = machine;
 
-    while (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid != 0 &&
-           ended.si_pid != m->main.process.pid && ended.si_pid != m->las.process.pid) {
-        (void)waitpid(ended.si_pid, NULL, 0);
-    }
+    (void)v;
+    m->is_announced = m->is_announced || announce(m, why) == OK;
+    return OK;
 }
 
-/* Waits for a turn, or for the end of the main process. Returns SIGTERM or SIGINT, else 0. */
-static int pause_turn(const struct machine *m, int signals)
+static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
-    struct pollfd p[] = {{signals, POLLIN, 0}, {m->main.process.pidfd, POLLIN, 0}};
-    struct signalfd_siginfo heard;
+    struct service *unused;
 
-    (void)poll(p, 2, TURN_MS);
-    bury_orphans(m);
-    while (read(signals, &heard, sizeof(heard)) == (ssize_t)sizeof(heard)) {
-        if (heard.ssi_signo != SIGHUP) {
-            return (int)heard.ssi_signo;
-        }
-        node_log_reopen();
-        node_process_rotate(&m->main.process);
-        node_process_rotate(&m->las.process);
+    /* Without its program the machine cannot do its part, and trying again would not help. */
+    TRY(supervision_service(v, machine_number(m), &unused, why));
+    supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
+    if (m->is_foreground) {
+        (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
+        TRY(machine_write(m, "run/foreground", "", 0, why));
+        supervision_add(v, announce_once, m);
     }
-    return 0;
-}
-
-/* After SIGTERM a replica takes its time if the others need it (MEM-14), until a second signal. */
-static void stop(struct machine *m, int signals, int heard)
-{
-    struct pollfd ended = {.fd = m->main.process.pidfd, .events = POLLIN};
-
-    node_log("info", "stopping");
-    if (heard == SIGTERM && m->main.process.state == NODE_ALIVE) {
-        (void)pidfd_send_signal(ended.fd, SIGTERM, NULL, 0);
-        while (poll(&ended, 1, 0) != 1 && pause_turn(m, signals) == 0) {
-        }
-    }
-    (void)node_process_stop(m->fd, &m->main.process, &m->main.number, 1, STOP_MS);
-    (void)node_process_stop(m->fd, &m->las.process, &m->las.number, 1, STOP_MS);
-}
-
-static void run(struct machine *m, int signals)
-{
-    bool is_announced = !m->is_foreground;
-    struct explain why, said = {{0}};
-    int heard = 0;
-
-    while (heard == 0 && !m->is_removed) {
-        enum err err = m->is_cas ? machine_cas_step(m, &why) : machine_node_step(m, &why);
-
-        if (err != OK && strcmp(said.text, why.text) != 0) {
-            node_log("warning", "%s", why.text);
-            said = why;
-        }
-        is_announced = is_announced || announce(m, &why) == OK;
-        heard = pause_turn(m, signals);
-    }
-    stop(m, signals, heard);
-}
-
-static int open_signals(void)
-{
-    sigset_t set;
-
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGHUP);
-    (void)sigprocmask(SIG_BLOCK, &set, NULL);
-    node_log_reopens();
-    return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+    supervision_stop(v, supervision_run(v) == SIGTERM);
+    (void)unlinkat(m->fd, "run/supervisor.pid", 0);
+    return OK;
 }
 
 int machine_supervise(struct machine *m, const void *unused)
 {
-    int lock = machine_lock(m), signals = open_signals();
-    struct explain why;
-    enum err err = lock < 0 || signals < 0 ? ERR_BUSY : OK;
+    struct supervision *v = NULL;
+    struct explain why = {{0}};
+    enum err err = supervision_open(m->fd, &v, &why);
 
     (void)unused;
-    explain(&why, "%s has a supervisor already", m->path);
-    err = err == OK ? service_open(&m->main, m->fd, machine_number(m), &why) : err;
-    err = err == OK ? service_open(&m->las, m->fd, NODE_LAS, &why) : err;
-    if (err == OK && m->is_foreground) {
-        (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
-        err = machine_write(m, "run/foreground", "", 0, &why);
-    }
-    if (err == OK) {
-        run(m, signals);
-        (void)unlinkat(m->fd, "run/supervisor.pid", 0);
-    }
-    if (signals >= 0) {
-        (void)close(signals);
-    }
-    if (lock >= 0) {
-        (void)close(lock);
-    }
+    err = err == OK ? run(m, v, &why) : err;
+    supervision_close(v);
     if (m->is_removed) {
         return cli_fail(m->cli, CLI_REFUSED, "REMOVED",
                         "node %u was removed from the cluster, or another machine has its place; "

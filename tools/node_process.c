@@ -39,8 +39,12 @@ static const struct special *special_of(uint32_t node)
     return NULL;
 }
 
-/* The name of the program behind a number. */
-static const char *name_of(uint32_t node)
+bool node_process_is_replica(uint32_t node)
+{
+    return special_of(node) == NULL;
+}
+
+const char *node_process_program(uint32_t node)
 {
     const struct special *s = special_of(node);
 
@@ -218,7 +222,7 @@ struct node_process node_process_find(int dir, uint32_t node)
      * an ordinary user sees of it, so the handle is asked. */
     p.pidfd = pidfd_open(p.pid, 0);
     if (p.pidfd >= 0 && poll(&(struct pollfd){.fd = p.pidfd, .events = POLLIN}, 1, 0) != 1 &&
-        stat_of(p.pid, STAT_START) == r.start && is_daemon(p.pid, name_of(node))) {
+        stat_of(p.pid, STAT_START) == r.start && is_daemon(p.pid, node_process_program(node))) {
         p.state = NODE_ALIVE;
         return p;
     }
@@ -471,6 +475,16 @@ unsigned node_process_stop(int dir, struct node_process *processes, const uint32
         node_process_close(&processes[i]);
     }
     return killed;
+}
+
+void node_process_stop_services(int dir, uint64_t grace_ms)
+{
+    /* Row 0 is the supervisor, and later rows depend on earlier ones. */
+    for (size_t i = sizeof(specials) / sizeof(specials[0]) - 1; i > 0; i--) {
+        struct node_process p = node_process_find(dir, specials[i].number);
+
+        (void)node_process_stop(dir, &p, &specials[i].number, 1, grace_ms);
+    }
 }
 
 /* The process has begun its record and has written nothing since: what stands in the log is of the

@@ -58,6 +58,9 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret,
 /* Records the calling process under this number. */
 bool node_process_record(int dir, uint32_t node);
 
+bool node_process_is_replica(uint32_t node);
+/* "avocadod", "avocado-cas". */
+const char *node_process_program(uint32_t node);
 /* "node 3", "CAS". */
 const char *node_process_title(uint32_t node, char to[static 24]);
 
@@ -65,6 +68,8 @@ const char *node_process_title(uint32_t node, char to[static 24]);
  * that ended go away. Returns how many had to be killed. */
 unsigned node_process_stop(int dir, struct node_process *processes, const uint32_t *nodes,
                            unsigned n, uint64_t grace_ms);
+/* The same for all in the folder that are neither replica nor supervisor. */
+void node_process_stop_services(int dir, uint64_t grace_ms);
 
 /* SIGHUP, for a running process that does not end of it: programs of release 0.1 do. */
 void node_process_rotate(const struct node_process *p);

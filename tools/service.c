@@ -6,57 +6,86 @@
 #include "trusted/config/explain.h"
 
 #include <poll.h>
+#include <sys/pidfd.h>
 
-enum { AT_ONCE_MS = 5000, PAUSE_MS = 250 };
+enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7 };
 
 RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why)
 {
-    const char *program = number == NODE_CAS   ? "avocado-cas"
-                          : number == NODE_LAS ? "avocado-las"
-                                               : "avocadod";
+    const char *program = node_process_program(number);
 
-    v->number = number;
-    v->process = node_process_find(dir, number);
     if (!cli_find_program(program, v->program)) {
         explain(why, "%s is not beside this program", program);
         return ERR_IO;
     }
+    v->dir = dir;
+    v->number = number;
+    v->process = node_process_find(dir, number);
     return OK;
 }
 
-static void reap(struct service *v, int dir, uint64_t now_ms)
+void service_close(struct service *v)
+{
+    if (v->number != 0) {
+        node_process_close(&v->process);
+        *v = (struct service){0};
+    }
+}
+
+static void pause_after_end(struct service *v)
+{
+    v->start_at_ms = cli_now_ms();
+    if (v->is_leaving || v->start_at_ms - v->started_at_ms >= AT_ONCE_MS) {
+        v->ended_at_once = 0;
+        return;
+    }
+    v->start_at_ms += (uint64_t)PAUSE_MS << v->ended_at_once;
+    v->ended_at_once += v->ended_at_once < PAUSE_DOUBLINGS;
+}
+
+void service_reap(struct service *v)
 {
     struct pollfd p = {.fd = v->process.pidfd, .events = POLLIN};
     char why[NODE_END_TEXT], title[24];
 
-    if (v->process.state != NODE_ALIVE || poll(&p, 1, 0) != 1) {
+    if (!service_runs(v) || poll(&p, 1, 0) != 1) {
         return;
     }
-    node_process_reaped(dir, v->number, &v->process, why);
-    node_log("warning", "%s ended: %s", node_process_title(v->number, title), why);
-    v->ended_at_once = now_ms - v->started_at_ms < AT_ONCE_MS ? v->ended_at_once + 1 : 0;
-    v->start_at_ms =
-        v->ended_at_once == 0
-            ? now_ms
-            : now_ms + ((uint64_t)PAUSE_MS << (v->ended_at_once < 8 ? v->ended_at_once - 1 : 7));
+    node_process_reaped(v->dir, v->number, &v->process, why);
+    node_log(
+        v->is_leaving ? "info" : "warning", "%s ended%s: %s", node_process_title(v->number, title),
+        node_process_is_replica(v->number) && !v->is_leaving ? ", its memory is lost" : "", why);
+    pause_after_end(v);
 }
 
-bool service_is_due(struct service *v, int dir, uint64_t now_ms)
+bool service_runs(const struct service *v)
 {
-    reap(v, dir, now_ms);
-    return v->process.state != NODE_ALIVE && now_ms >= v->start_at_ms;
+    return v->process.state == NODE_ALIVE;
 }
 
-void service_start(struct service *v, const struct node_words *w, uint64_t now_ms)
+bool service_is_due(const struct service *v)
+{
+    return !service_runs(v) && cli_now_ms() >= v->start_at_ms;
+}
+
+void service_start(struct service *v, const struct node_words *w)
 {
     struct explain why = {{0}};
     char title[24];
 
-    v->started_at_ms = now_ms;
+    v->started_at_ms = cli_now_ms();
+    v->is_leaving = false;
     if (node_process_start(&w->start, &v->process, &why) != OK) {
         node_log("error", "%s", why.text);
-        v->start_at_ms = now_ms + PAUSE_MS;
+        pause_after_end(v);
         return;
     }
     node_log("info", "%s started", node_process_title(v->number, title));
+}
+
+void service_signal(const struct service *v, int number)
+{
+    if (service_runs(v)) {
+        (void)pidfd_send_signal(v->process.pidfd, number, NULL, 0);
+    }
 }

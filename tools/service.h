@@ -9,7 +9,9 @@
 #include <limits.h>
 
 struct service {
-    uint32_t number; /* NODE_CAS, NODE_LAS, or a node */
+    int dir;
+    uint32_t number; /* a node, or one of the others in node_process.h */
+    bool is_leaving; /* its end is expected, and no reason for a warning or a pause */
     struct node_process process;
     char program[PATH_MAX];
     uint64_t started_at_ms, start_at_ms;
@@ -18,8 +20,16 @@ struct service {
 
 /* Finds its program, and takes over a process that runs. IO */
 RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why);
-/* Notes that it has ended, if so. True: it does not run, and its pause is over. */
-bool service_is_due(struct service *v, int dir, uint64_t now_ms);
-void service_start(struct service *v, const struct node_words *w, uint64_t now_ms);
+/* Forgets it, and leaves its process running. */
+void service_close(struct service *v);
+
+/* Notes that it has ended, if so. */
+void service_reap(struct service *v);
+bool service_runs(const struct service *v);
+/* It does not run, and its pause is over. */
+bool service_is_due(const struct service *v);
+void service_start(struct service *v, const struct node_words *w);
+/* Does nothing unless it runs. */
+void service_signal(const struct service *v, int number);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "daemons/log.h"
 #include "tools/cli.h"
+#include "tools/json_field.h"
 #include "tools/machine.h"
 #include "trusted/register/keeping.h"
 
@@ -12,20 +13,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/random.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 enum {
-    TICK_MS = 15,        /* while something changes */
-    TICK_QUIET_MS = 500, /* otherwise; a process that ends wakes us at once */
-    AT_ONCE_MS = 5000,
-    PAUSE_MS = 250,
+    TICK_MS = 15, /* while something changes */
+    TAKE_BACK_MS = 1000,
     LEAVE_MS = 5000, /* who is no member any more stops by itself, or is stopped */
-    FIXED = 4,       /* descriptors before those of members */
 };
 
 int supervisor_place(const struct supervisor *s, const struct supervised *m)
@@ -39,7 +35,7 @@ static uint32_t processes(const struct supervisor *s, struct keeping_process ret
     for (uint32_t i = 0; i < s->n; i++) {
         const struct supervised *m = &s->members[i];
 
-        ret[i] = (struct keeping_process){m->node, m->incarnation, m->process.state == NODE_ALIVE};
+        ret[i] = (struct keeping_process){m->node, m->incarnation, m->runs};
     }
     return s->n;
 }
@@ -54,79 +50,79 @@ static struct supervised *find(struct supervisor *s, uint32_t incarnation)
     return NULL;
 }
 
+/* It has a place in the configuration, or a member that we still keep. */
+static bool is_in_use(const struct supervisor *s, uint32_t node)
+{
+    bool is = false;
+
+    for (uint32_t i = 0; i < s->cas.cluster.members_n; i++) {
+        is = is || s->cas.cluster.members[i].node == node;
+    }
+    for (uint32_t i = 0; i < s->n; i++) {
+        is = is || s->members[i].node == node;
+    }
+    return is;
+}
+
 static void forget(struct supervisor *s, struct supervised *m)
 {
+    struct service *service = m->service;
+
     supervisor_link_close(m);
-    node_process_close(&m->process);
     node_report_free(&m->report);
     *m = s->members[--s->n];
     s->members[s->n] = (struct supervised){0};
+    if (!is_in_use(s, service->number)) {
+        service_close(service);
+    }
 }
 
 /* ---- processes ---- */
 
+static void keep(struct supervisor *s, struct service *service, uint32_t incarnation)
+{
+    s->members[s->n++] = (struct supervised){.node = service->number,
+                                             .incarnation = incarnation,
+                                             .service = service,
+                                             .runs = service_runs(service),
+                                             .pid = service->process.pid,
+                                             .heard_at_ms = s->now_ms,
+                                             .link = {.fd = -1}};
+}
+
 /* Members of the configuration that is handed out and have no process: they begin now. */
-static void start_new(struct supervisor *s)
+static enum err start_new(struct supervisor *s, struct explain *why)
 {
     struct keeping_process known[SUPERVISED_MAX];
     const struct cluster_member *m;
-    struct explain why = {{0}};
 
     while (s->n < SUPERVISED_MAX &&
            (m = keeping_to_start(&s->cas.cluster, known, processes(s, known))) != NULL) {
         struct node_words w = {.start = {.dir = s->folder.fd}};
-        struct supervised new = {.node = m->node,
-                                 .incarnation = m->incarnation,
-                                 .process = {.state = NODE_DEAD, .pidfd = -1},
-                                 .started_at_ms = s->now_ms,
-                                 .link = {.fd = -1}};
+        struct service *service;
 
+        TRY(supervision_service(s->supervision, m->node, &service, why));
+        if (service_runs(service)) { /* a former member, which an earlier supervisor left behind */
+            service_signal(service, SIGKILL);
+            break;
+        }
         s->wishes.shards = s->cas.cluster.shards;
         node_words_member(&s->wishes, m, &w);
-        if (node_process_start(&w.start, &new.process, &why) != OK) {
-            node_log("error", "%s", why.text);
-        } else {
-            node_log("info", "node %u started for incarnation %u", m->node, m->incarnation);
-        }
-        s->members[s->n++] = new;
+        service_start(service, &w);
+        keep(s, service, m->incarnation);
     }
+    return OK;
 }
 
-/* Something is wrong with a member that ends as soon as it has started. */
-static void pause_restarts(struct supervisor *s, const struct supervised *m)
+static void note_ends(struct supervisor *s)
 {
-    if (s->now_ms - m->started_at_ms >= AT_ONCE_MS) {
-        s->ended_at_once = 0;
-        return;
-    }
-    s->pause_until_ms =
-        s->now_ms + ((uint64_t)PAUSE_MS << (s->ended_at_once < 7 ? s->ended_at_once : 7));
-    s->ended_at_once++;
-}
-
-static void reap(struct supervisor *s)
-{
-    char why[NODE_END_TEXT];
-
     for (uint32_t i = 0; i < s->n; i++) {
         struct supervised *m = &s->members[i];
-        struct pollfd p = {.fd = m->process.pidfd, .events = POLLIN};
 
-        if (m->process.state != NODE_ALIVE || poll(&p, 1, 0) != 1) {
-            continue;
-        }
-        node_process_reaped(s->folder.fd, m->node, &m->process, why);
-        if (supervisor_place(s, m) < 0) {
-            /* The CAS hears of this end, too: it may wait for what the member had no time to say.
-             */
-            node_log("info", "node %u (incarnation %u) has left", m->node, m->incarnation);
+        if (m->runs && !service_runs(m->service)) {
+            m->runs = false;
             supervisor_link_close(m);
-            continue;
         }
-        node_log("warning", "node %u (incarnation %u) ended, its memory is lost: %s", m->node,
-                 m->incarnation, why);
-        supervisor_link_close(m);
-        pause_restarts(s, m);
     }
 }
 
@@ -140,9 +136,8 @@ void supervisor_kill_lost(struct supervisor *s)
         struct supervised *v =
             find(s, (uint32_t)json_integer_value(json_object_get(m, "incarnation")));
 
-        if (json_is_true(json_object_get(m, "lost")) && v != NULL &&
-            v->process.state == NODE_ALIVE) {
-            (void)pidfd_send_signal(v->process.pidfd, SIGKILL, NULL, 0);
+        if (json_is_true(json_object_get(m, "lost")) && v != NULL && v->runs) {
+            service_signal(v->service, SIGKILL);
         }
     }
 }
@@ -154,8 +149,9 @@ void supervisor_tell_lost(struct supervisor *s, bool all)
     for (uint32_t i = 0; i < s->n; i++) {
         struct supervised *m = &s->members[i];
 
-        if (m->process.state != NODE_ALIVE && !m->is_told &&
-            (all || s->restarts || supervisor_place(s, m) < 0)) {
+        /* The CAS also hears of a former member's end: it may wait for that member's report. */
+        if (!m->runs && !m->is_told &&
+            (all || supervisor_place(s, m) < 0 || (s->restarts && service_is_due(m->service)))) {
             m->is_told = supervisor_cas_order(s,
                                               json_pack("{s:s,s:I}", "do", "lost", "incarnation",
                                                         (json_int_t)m->incarnation),
@@ -173,152 +169,110 @@ static void dismiss(struct supervisor *s)
         if (supervisor_place(s, m) >= 0) {
             continue;
         }
-        if (m->process.state != NODE_ALIVE) {
+        if (!m->runs) {
             if (m->is_told) {
                 forget(s, m);
                 i--;
             }
         } else if (m->gone_at_ms == 0) {
             m->gone_at_ms = s->now_ms + LEAVE_MS;
+            m->service->is_leaving = true;
         } else if (s->now_ms >= m->gone_at_ms) {
-            (void)pidfd_send_signal(m->process.pidfd, SIGKILL, NULL, 0);
+            service_signal(m->service, SIGKILL);
         }
     }
 }
 
 /* Takes over the members that run. One that has joined and has no process has lost its memory; one
  * that has not begins now. */
-static void adopt(struct supervisor *s)
+static enum err adopt(struct supervisor *s, struct explain *why)
 {
     const json_t *o;
     size_t i;
 
     json_array_foreach(json_object_get(s->cas.standing, "members"), i, o)
     {
-        uint32_t node = (uint32_t)json_integer_value(json_object_get(o, "node"));
-        struct supervised m = {.node = node,
-                               .incarnation =
-                                   (uint32_t)json_integer_value(json_object_get(o, "incarnation")),
-                               .process = node_process_find(s->folder.fd, node),
-                               .link = {.fd = -1}};
+        uint32_t incarnation = (uint32_t)field_number(o, "incarnation");
+        struct service *service;
 
-        if (m.process.state == NODE_ALIVE || json_is_true(json_object_get(o, "joined"))) {
-            m.process.state = m.process.state == NODE_ALIVE ? NODE_ALIVE : NODE_DEAD;
-            s->members[s->n++] = m;
+        TRY(supervision_service(s->supervision, (uint32_t)field_number(o, "node"), &service, why));
+        if (find(s, incarnation) == NULL && (service_runs(service) || field_flag(o, "joined"))) {
+            keep(s, service, incarnation);
         }
     }
     s->adopted = true;
+    return OK;
 }
 
-void supervisor_progress(struct supervisor *s)
+/* CAS-65: once the process of an evicted node is gone, the node comes back, as a machine would. */
+static enum err take_back(struct supervisor *s, struct explain *why)
+{
+    json_int_t node =
+        json_integer_value(json_array_get(json_object_get(s->cas.standing, "absent"), 0));
+
+    if (node == 0 || !s->restarts || s->now_ms < s->take_back_at_ms ||
+        is_in_use(s, (uint32_t)node)) {
+        return OK;
+    }
+    s->take_back_at_ms = s->now_ms + TAKE_BACK_MS;
+    return supervisor_cas_order(s, json_pack("{s:s,s:I}", "do", "add", "node", node), NULL, why);
+}
+
+RESULT supervisor_progress(struct supervisor *s, struct explain *why)
 {
     if (s->cas.cluster.epoch == 0) {
-        return; /* the CAS has not said anything yet */
+        return OK; /* the CAS has not said anything yet */
     }
     if (!s->adopted) {
         if (!s->is_new) {
             supervisor_service_measure(s);
         }
-        adopt(s);
+        TRY(adopt(s, why));
     }
-    if (s->cas.is_up && s->now_ms >= s->pause_until_ms) {
+    if (s->cas.is_up) {
         supervisor_tell_lost(s, false);
     }
     dismiss(s);
-    start_new(s);
+    TRY(start_new(s, why));
+    return s->cas.is_up ? take_back(s, why) : OK;
 }
 
-/* ---- the loop ---- */
+/* ---- one turn ---- */
 
 static bool is_quiet(const struct supervisor *s)
 {
-    return supervisor_cas_is_quiet(s) && s->services[0].process.state == NODE_ALIVE &&
-           s->services[1].process.state == NODE_ALIVE;
+    return supervisor_cas_is_quiet(s) && service_runs(s->cas_service) &&
+           service_runs(s->las_service);
 }
 
-/* What poll has named. */
-struct readiness {
-    bool socket;
-    bool member[SUPERVISED_MAX];
-};
-
-/* Whoever rotates the logs of the cluster's folder tells us, and we tell the others. */
-static void rotate(const struct supervisor *s)
+static enum err step(struct supervision *v, void *supervisor, struct explain *why)
 {
-    node_log_reopen();
-    for (size_t i = 0; i < 2; i++) {
-        node_process_rotate(&s->services[i].process);
-    }
-    for (uint32_t i = 0; i < s->n; i++) {
-        node_process_rotate(&s->members[i].process);
-    }
-}
+    struct supervisor *s = supervisor;
+    bool urgent = !is_quiet(s);
+    enum err err;
 
-/* False: we are to end. */
-static bool hear_signals(const struct supervisor *s)
-{
-    struct signalfd_siginfo heard;
-
-    while (read(s->signals, &heard, sizeof(heard)) == (ssize_t)sizeof(heard)) {
-        if (heard.ssi_signo != SIGHUP) {
-            return false;
-        }
-        rotate(s);
-    }
-    return true;
-}
-
-/* Waits for something to happen. False: we are to end. */
-static bool wait(struct supervisor *s, struct readiness *ret)
-{
-    struct pollfd p[FIXED + 2 * SUPERVISED_MAX];
-    nfds_t n = 2;
-
-    p[0] = (struct pollfd){.fd = s->signals, .events = POLLIN};
-    p[1] = (struct pollfd){.fd = s->socket, .events = POLLIN};
-    for (size_t i = 0; i < 2; i++) {
-        const struct node_process *v = &s->services[i].process;
-
-        p[n++] = (struct pollfd){.fd = v->state == NODE_ALIVE ? v->pidfd : -1, .events = POLLIN};
-    }
-    for (uint32_t i = 0; i < s->n; i++) {
-        struct supervised *m = &s->members[i];
-
-        p[n++] = (struct pollfd){.fd = m->process.state == NODE_ALIVE ? m->process.pidfd : -1,
-                                 .events = POLLIN};
-        p[n++] = (struct pollfd){.fd = m->link.fd, .events = supervisor_link_events(m)};
-    }
-    (void)poll(p, n, is_quiet(s) ? TICK_QUIET_MS : TICK_MS);
     s->now_ms = cli_now_ms();
+    note_ends(s);
     for (uint32_t i = 0; i < s->n; i++) {
-        ret->member[i] = p[FIXED + 1 + 2 * i].revents != 0;
+        supervisor_link_step(s, &s->members[i], supervision_woke_on(v, s->members[i].link.fd),
+                             urgent);
     }
-    ret->socket = p[1].revents != 0;
-    return p[0].revents == 0 || hear_signals(s);
-}
-
-static void run(struct supervisor *s)
-{
-    struct readiness ready = {0};
-
-    do {
-        bool urgent = !is_quiet(s);
-
-        for (uint32_t i = 0; i < s->n; i++) {
-            supervisor_link_step(s, &s->members[i], ready.member[i], urgent);
-        }
-        supervisor_service_step(s);
-        reap(s);
-        supervisor_cas_step(s);
-        supervisor_renew(s);
-        supervisor_progress(s);
-        if (ready.socket) {
-            supervisor_answer(s);
-        }
-        for (uint32_t i = 0; i < s->n; i++) { /* hand out at once what was just decided */
-            supervisor_link_step(s, &s->members[i], false, urgent);
-        }
-    } while (wait(s, &ready));
+    supervisor_service_step(s);
+    supervisor_cas_step(s);
+    supervisor_renew(s);
+    err = supervisor_progress(s, why);
+    if (supervision_woke_on(v, s->socket)) {
+        supervisor_answer(s);
+    }
+    for (uint32_t i = 0; i < s->n; i++) { /* hand out at once what was just decided */
+        supervisor_link_step(s, &s->members[i], false, urgent);
+        supervision_wake_on(v, s->members[i].link.fd, supervisor_link_events(&s->members[i]));
+    }
+    supervision_wake_on(v, s->socket, POLLIN);
+    if (!is_quiet(s)) {
+        supervision_wake_in(v, TICK_MS);
+    }
+    return err;
 }
 
 /* ---- life ---- */
@@ -340,20 +294,10 @@ static bool open_socket(struct supervisor *s)
 
 static enum err open_all(struct supervisor *s, const char *dir, struct explain *why)
 {
-    sigset_t set;
-
     TRY(cluster_dir_look(dir, &s->folder, why));
+    TRY(supervision_open(s->folder.fd, &s->supervision, why));
     TRY(supervisor_service_open(s, why));
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGHUP);
-    (void)sigprocmask(SIG_BLOCK, &set, NULL);
-    node_log_reopens();
-    (void)signal(SIGPIPE, SIG_IGN);
-    s->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (getrandom(s->boot, sizeof(s->boot), 0) != (ssize_t)sizeof(s->boot) || s->signals < 0 ||
-        !open_socket(s)) {
+    if (getrandom(s->boot, sizeof(s->boot), 0) != (ssize_t)sizeof(s->boot) || !open_socket(s)) {
         (void)snprintf(why->text, sizeof(why->text), "cannot open sockets: %s", strerror(errno));
         return ERR_IO;
     }
@@ -375,7 +319,8 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     s->wishes.program = s->program;
     s->wishes.hostd = is_split ? s->hostd : NULL;
     s->now_ms = s->began_at_ms = cli_now_ms();
-    run(s);
+    supervision_add(s->supervision, step, s);
+    (void)supervision_run(s->supervision);
     node_log("info", "stopping; the members serve on");
     (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);
     return CLI_OK;
@@ -392,8 +337,7 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     if (s == NULL) {
         return cli_fail_status(c, AVO_NO_MEMORY, NULL);
     }
-    s->folder.fd = s->signals = s->socket = -1;
-    s->services[0].process.pidfd = s->services[1].process.pidfd = -1;
+    s->folder.fd = s->socket = -1;
     const struct option_spec specs[] = {
         {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &dir, 0, 0,
          NULL},
@@ -426,8 +370,7 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     while (s->n > 0) {
         forget(s, &s->members[0]);
     }
-    node_process_close(&s->services[0].process);
-    node_process_close(&s->services[1].process);
+    supervision_close(s->supervision);
     supervisor_cas_close(s);
     identity_free(s->owner);
     cluster_dir_close(&s->folder);

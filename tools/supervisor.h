@@ -3,13 +3,13 @@
 #define TOOLS_SUPERVISOR_H
 
 /*
- * `avocado supervise`: keeps the processes of a cluster on this machine running. It starts CAS, LAS
+ * The duty of the supervisor (supervision.h) in a folder of `avocado up`. It starts CAS, LAS
  * and members, tells the CAS which members have ended, hands out the configurations that the CAS
  * signs, and carries the owner's orders to it. It decides nothing: which configuration may follow
  * which is the CAS's matter, and it has no key but the owner's (MEM-12). When it ends, the cluster
  * serves on, and the next one takes the processes over.
  *
- *   supervisor.c        the loop; members: start, reap, dismiss
+ *   supervisor.c        members: start, report their end, dismiss
  *   supervisor_cas.c    what the CAS says and is told; the files that follow from it
  *   supervisor_service.c  the processes of CAS and LAS, and the measurements in the policy
  *   supervisor_link.c   control connections with the members: hand out, ask
@@ -21,7 +21,7 @@
 #include "tools/cluster_dir.h"
 #include "tools/node_report.h"
 #include "tools/node_words.h"
-#include "tools/service.h"
+#include "tools/supervision.h"
 #include "trusted/control/dialer.h"
 
 #include <jansson.h>
@@ -39,15 +39,16 @@ struct supervisor_link {
 /* A member and its process, from its start until both are gone. */
 struct supervised {
     uint32_t node, incarnation;
-    struct node_process process;
+    struct service *service; /* of its node, which the next incarnation takes over */
+    bool runs;
+    pid_t pid;
     struct supervisor_link link;
     struct node_report report; /* the last; is_up false: none yet */
-    uint64_t heard_at_ms;      /* when it came */
-    uint64_t started_at_ms;
-    uint64_t renewed_at_ms; /* it was told to end, to be made anew; 0: was not */
-    bool refused;           /* to be made anew, and that was said */
-    uint64_t gone_at_ms;    /* no member any more: ended by force then */
-    bool is_told;           /* the CAS knows that it has ended */
+    uint64_t heard_at_ms;      /* when it came; before that, when we began to keep it */
+    uint64_t renewed_at_ms;    /* it was told to end, to be made anew; 0: was not */
+    bool refused;              /* to be made anew, and that was said */
+    uint64_t gone_at_ms;       /* no member any more: ended by force then */
+    bool is_told;              /* the CAS knows that it has ended */
 };
 
 enum { SUPERVISED_MAX = 2 * CLUSTER_MAX };
@@ -65,7 +66,8 @@ struct supervisor_cas {
 
 struct supervisor {
     struct cluster_dir folder;
-    struct service services[2]; /* CAS, LAS */
+    struct supervision *supervision;
+    struct service *cas_service, *las_service;
     struct supervisor_cas cas;
     struct identity *owner;             /* for control connections; NULL: not yet */
     uint64_t owner_at_ms, owner_due_ms; /* it was made; it is to be renewed */
@@ -75,14 +77,13 @@ struct supervisor {
     bool founds;   /* the CAS's state is still to be made */
     bool restarts; /* members that end are started again */
     bool adopted;  /* members that ran before us */
-    int signals, socket;
+    int socket;
     uint8_t boot[BOOT_ID_LEN];
     uint64_t began_at_ms;
-    uint64_t pause_until_ms; /* members that end at once are not started again at once */
-    uint32_t ended_at_once;  /* in a row */
-    uint64_t renew_after_ms; /* no member is made anew before */
-    uint64_t spare_at_ms;    /* the CAS is not asked before whether one may be */
-    uint32_t renewals;       /* in a row */
+    uint64_t take_back_at_ms; /* evicted nodes are not asked back before */
+    uint64_t renew_after_ms;  /* no member is made anew before */
+    uint64_t spare_at_ms;     /* the CAS is not asked before whether one may be */
+    uint32_t renewals;        /* in a row */
     uint32_t n;
     struct supervised members[SUPERVISED_MAX];
     uint64_t now_ms;
@@ -99,7 +100,7 @@ void supervisor_answer(struct supervisor *s);
 
 /* Finds the programs, takes over processes that run. */
 RESULT supervisor_service_open(struct supervisor *s, struct explain *why);
-/* Notes that one has ended, and starts it (again). */
+/* Starts CAS and LAS if they do not run. */
 void supervisor_service_step(struct supervisor *s);
 /* The policy names the programs as they are now, and the CAS has it. */
 void supervisor_service_measure(struct supervisor *s);
@@ -118,7 +119,7 @@ bool supervisor_cas_is_quiet(const struct supervisor *s);
 /* The place of a member in the configuration that is handed out; -1: none. */
 int supervisor_place(const struct supervisor *s, const struct supervised *m);
 /* Goes on from what the CAS said last. */
-void supervisor_progress(struct supervisor *s);
+RESULT supervisor_progress(struct supervisor *s, struct explain *why);
 /* Tells the CAS which members have ended; `all`: also those that are not to be started again. */
 void supervisor_tell_lost(struct supervisor *s, bool all);
 /* MEM-13: at most one member that has lost keys to its host is ended, to come back as a new one

@@ -3,7 +3,9 @@
 
 #include "daemons/log.h"
 #include "tools/cli.h"
+#include "tools/json_field.h"
 #include "tools/ports.h"
+#include "trusted/config/condition.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,9 +14,57 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { ASK_MAX = 4096, ASK_WAIT_MS = 500 };
+enum { ASK_MAX = 4096, ASK_WAIT_MS = 500, SILENT_MS = 6000 /* as for the CAS, CAS-64 */ };
 
 /* ---- what is told ---- */
+
+/* We know of an end before the CAS does, and we hear the members while the CAS is away. */
+static struct reach reach_of(const struct supervisor *s)
+{
+    struct reach r = {0};
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        const struct supervised *m = &s->members[i];
+        int place = supervisor_place(s, m);
+
+        if (place >= 0 && m->runs && s->now_ms - m->heard_at_ms < SILENT_MS) {
+            r.live |= UINT32_C(1) << place;
+        }
+    }
+    return r;
+}
+
+/* MEM-18. Whether the members reach each other is known to the CAS, from their reports. */
+static void describe_state(const struct supervisor *s, json_t *to)
+{
+    const struct reach r = reach_of(s);
+    enum condition state = condition_of(&s->cas.cluster, &r);
+
+    for (enum condition worse = state + 1; worse < CONDITION_LOST; worse++) {
+        for (uint32_t i = 0; field_is(to, "state", condition_name(worse)) && i < s->n; i++) {
+            /* A CAS that has just started has heard nobody, so a member must confirm it. */
+            if (field_is(s->members[i].report.json, "cluster_state", condition_name(worse))) {
+                state = worse;
+            }
+        }
+    }
+    state = field_number(to, "groups_lost") > 0 ? CONDITION_LOST : state;
+    if (!field_is(to, "state", condition_name(state))) {
+        (void)json_object_set_new(to, "state", json_string(condition_name(state)));
+        (void)json_object_set_new(to, "advice", json_string(condition_advice(state)));
+    }
+}
+
+/* Sets `live` and `ready` of the member at this place. */
+static void describe_member(const struct supervisor *s, int place, json_t *to)
+{
+    const struct cluster *c = &s->cas.cluster;
+    const struct reach r = reach_of(s);
+    uint32_t self = place < 0 ? 0 : UINT32_C(1) << place;
+
+    (void)json_object_set_new(to, "live", json_boolean((r.live & self) != 0));
+    (void)json_object_set_new(to, "ready", json_boolean((condition_all_ready(c, &r) & self) != 0));
+}
 
 /* What the CAS says of a member, with what we see of its process. */
 static json_t *member_json(struct supervisor *s, const json_t *from)
@@ -28,14 +78,15 @@ static json_t *member_json(struct supervisor *s, const json_t *from)
         if (v->incarnation != incarnation) {
             continue;
         }
-        (void)json_object_set_new(o, "pid", json_integer(v->process.pid));
+        (void)json_object_set_new(o, "pid", json_integer(v->pid));
         (void)json_object_set_new(o, "epoch", json_integer((json_int_t)v->report.installed));
         (void)json_object_set_new(o, "keys", json_integer((json_int_t)v->report.keys));
         (void)json_object_set_new(o, "keys_lost", json_integer((json_int_t)v->report.keys_lost));
         (void)json_object_set_new(o, "copied_keys",
                                   json_integer((json_int_t)v->report.copied_keys));
         (void)json_object_set_new(o, "shedding", json_integer((json_int_t)v->report.shedding));
-        if (v->process.state != NODE_ALIVE) {
+        describe_member(s, supervisor_place(s, v), o);
+        if (!v->runs) {
             (void)json_object_set_new(o, "lost", json_true());
         }
     }
@@ -48,7 +99,7 @@ static json_t *status_json(struct supervisor *s)
                                        "what",        "epoch",           "replication_factor",
                                        "groups",      "groups_moving",   "copies_under_way",
                                        "groups_lost", "losses_accepted", "level",
-                                       "level_held"};
+                                       "level_held",  "absent",          "replace_after_s"};
     const json_t *standing = s->cas.standing, *m;
     json_t *o = json_object(), *members = json_array();
     uint32_t ended = 0;
@@ -66,7 +117,7 @@ static json_t *status_json(struct supervisor *s)
         (void)json_array_append_new(members, member_json(s, m));
     }
     for (uint32_t k = 0; k < s->n; k++) {
-        if (s->members[k].process.state != NODE_ALIVE && supervisor_place(s, &s->members[k]) >= 0) {
+        if (!s->members[k].runs && supervisor_place(s, &s->members[k]) >= 0) {
             ended = s->members[k].node;
         }
     }
@@ -81,9 +132,8 @@ static json_t *status_json(struct supervisor *s)
                        s->cas.why.text);
         (void)json_object_set_new(o, "what", json_string(what));
         (void)json_object_set_new(o, "health", json_string("waiting"));
-        (void)json_object_del(o, "state"); /* what it said last may be old */
-        (void)json_object_del(o, "advice");
     }
+    describe_state(s, o);
     if (ended != 0 && strcmp(json_string_value(json_object_get(o, "health")), "whole") == 0) {
         char what[96];
 
@@ -145,7 +195,7 @@ static json_t *obey(struct supervisor *s, json_t *q)
     }
     node_log("info", "order: %s %lld", what,
              (long long)json_integer_value(json_object_get(answer, "node")));
-    supervisor_progress(s);
+    (void)!supervisor_progress(s, &why); /* the next turn tries again, and logs the reason */
     o = status_json(s);
     (void)json_object_set(o, "node", json_object_get(answer, "node"));
     json_decref(answer);

@@ -295,6 +295,22 @@ static bool somebody_runs(const struct supervisor *s)
     return runs;
 }
 
+/* Nodes that were evicted before an empty beginning have no part in it. */
+static void forget_absent(struct supervisor *s, const json_t *standing)
+{
+    struct explain why = {{0}};
+    json_t *node;
+    size_t i;
+
+    json_array_foreach(json_object_get(standing, "absent"), i, node)
+    {
+        if (supervisor_cas_order(s, json_pack("{s:s,s:O}", "do", "remove", "node", node), NULL,
+                                 &why) != OK) {
+            node_log("warning", "%s", why.text);
+        }
+    }
+}
+
 /* All members had ended when `avocado up` was called: what it wants instead of them stands in a
  * file until it is done. CAS-40 */
 static void begin_again(struct supervisor *s)
@@ -319,6 +335,7 @@ static void begin_again(struct supervisor *s)
         &why);
     if (err == OK) {
         (void)unlinkat(s->folder.fd, "wanted.yaml", 0);
+        forget_absent(s, answer);
         json_decref(answer);
     } else if (err != ERR_UNAVAILABLE) {
         node_log("error", "no new epoch: %s", why.text);

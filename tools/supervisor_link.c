@@ -171,8 +171,7 @@ void supervisor_link_step(struct supervisor *s, struct supervised *m, bool ready
     int place = supervisor_place(s, m);
 
     if (l->fd < 0) {
-        if (place >= 0 && s->owner != NULL && s->now_ms >= l->retry_at_ms &&
-            m->process.state == NODE_ALIVE) {
+        if (place >= 0 && s->owner != NULL && s->now_ms >= l->retry_at_ms && m->runs) {
             dial(s, m, &s->cas.cluster.members[place]);
         }
         return;

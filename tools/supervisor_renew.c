@@ -5,7 +5,6 @@
 
 #include <inttypes.h>
 #include <signal.h>
-#include <sys/pidfd.h>
 
 /*
  * A replica whose host destroyed a page of its index is no vote for the keys of that page, and
@@ -33,7 +32,7 @@ enum {
 
 static bool is_heard(const struct supervisor *s, const struct supervised *m)
 {
-    return m->process.state == NODE_ALIVE && m->renewed_at_ms == 0 && m->report.is_up &&
+    return m->runs && m->renewed_at_ms == 0 && m->report.is_up &&
            m->report.incarnation == m->incarnation && s->now_ms - m->heard_at_ms < FRESH_MS;
 }
 
@@ -51,8 +50,7 @@ static bool is_in_the_way(const struct supervisor *s, const struct supervised *m
         held_up = held_up ||
                   (is_heard(s, &s->members[i]) && node_report_is_held_up(&s->members[i].report));
     }
-    return held_up && m->process.state == NODE_ALIVE && m->renewed_at_ms == 0 &&
-           s->now_ms >= m->heard_at_ms + AWAY_MS && s->now_ms >= m->started_at_ms + AWAY_MS;
+    return held_up && m->runs && m->renewed_at_ms == 0 && s->now_ms >= m->heard_at_ms + AWAY_MS;
 }
 
 /* Incarnations of the members that answer and hold everything they acknowledged. */
@@ -111,7 +109,7 @@ static void renew(struct supervisor *s, struct supervised *m)
                  "ended and comes back as a new member that copies from them",
                  m->node, m->incarnation, (s->now_ms - m->heard_at_ms) / 1000);
     }
-    (void)pidfd_send_signal(m->process.pidfd, SIGTERM, NULL, 0);
+    service_signal(m->service, SIGTERM);
 }
 
 static void refuse(const struct supervisor *s, struct supervised *m)
@@ -132,12 +130,8 @@ void supervisor_renew(struct supervisor *s)
         struct supervised *m = &s->members[i];
         enum err err;
 
-        if (m->heard_at_ms == 0) { /* a member that never answers is silent from our first look */
-            m->heard_at_ms = s->now_ms;
-        }
-        if (m->renewed_at_ms != 0 && m->process.state == NODE_ALIVE &&
-            s->now_ms - m->renewed_at_ms >= END_MS) {
-            (void)pidfd_send_signal(m->process.pidfd, SIGKILL, NULL, 0);
+        if (m->renewed_at_ms != 0 && m->runs && s->now_ms - m->renewed_at_ms >= END_MS) {
+            service_signal(m->service, SIGKILL);
         }
         if (!s->restarts || supervisor_place(s, m) < 0 ||
             (!lost_keys(s, m) && !is_in_the_way(s, m))) {

@@ -16,27 +16,27 @@ enum { POLICY_MAX = 256 << 10, MEASURED_MAX = 4096 };
 
 RESULT supervisor_service_open(struct supervisor *s, struct explain *why)
 {
-    TRY(service_open(&s->services[0], s->folder.fd, NODE_CAS, why));
-    return service_open(&s->services[1], s->folder.fd, NODE_LAS, why);
+    TRY(supervision_service(s->supervision, NODE_CAS, &s->cas_service, why));
+    return supervision_service(s->supervision, NODE_LAS, &s->las_service, why);
 }
 
 void supervisor_service_step(struct supervisor *s)
 {
-    struct service *cas = &s->services[0], *las = &s->services[1];
+    struct service *cas = s->cas_service, *las = s->las_service;
 
-    if (service_is_due(cas, s->folder.fd, s->now_ms)) {
+    if (service_is_due(cas)) {
         struct node_words w = {.start = {.dir = s->folder.fd}};
 
         node_words_cas(cas->program, s->wishes.cas, s->founds, &w);
         s->founds = false;
-        service_start(cas, &w, s->now_ms);
+        service_start(cas, &w);
     }
     /* The LAS waits for the CAS's CA, and until the policy names the programs of now. */
-    if (service_is_due(las, s->folder.fd, s->now_ms) && s->cas.is_up && s->adopted) {
+    if (service_is_due(las) && s->cas.is_up && s->adopted) {
         struct node_words w = {.start = {.dir = s->folder.fd}};
 
         node_words_las(las->program, s->wishes.cas, "las.local", &w);
-        service_start(las, &w, s->now_ms);
+        service_start(las, &w);
     }
 }
 

@@ -67,7 +67,7 @@ uint32_t up_count_nodes(const struct up *u, enum node_state state)
 
 void up_stop_nodes(struct up *u)
 {
-    const uint32_t supervisor = NODE_SUPERVISOR, services[] = {NODE_CAS, NODE_LAS};
+    const uint32_t supervisor = NODE_SUPERVISOR;
     uint32_t numbers[CLUSTER_MAX];
 
     up_find_nodes(u);
@@ -77,7 +77,8 @@ void up_stop_nodes(struct up *u)
         numbers[i] = u->folder.cluster.members[i].node;
     }
     (void)node_process_stop(u->folder.fd, u->nodes, numbers, u->folder.cluster.members_n, STOP_MS);
-    (void)node_process_stop(u->folder.fd, u->services, services, 2, STOP_MS);
+    node_process_stop_services(u->folder.fd, STOP_MS);
+    up_find_nodes(u);
 }
 
 bool up_has_cpus(const struct up *u)

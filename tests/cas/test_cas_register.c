@@ -298,7 +298,7 @@ static void expect_state(struct fixture *f, const char *state, size_t absent)
     assert_int_equal(json_array_size(json_object_get(f->w.answer, "absent")), absent);
 }
 
-/* Four nodes at an address that is not that of `avocado up`; the fourth has not copied yet. */
+/* Four nodes; the fourth has not copied yet. */
 static void spread(struct fixture *f)
 {
     struct cluster c = cas_policy(f->w.cas)->cluster;

@@ -136,8 +136,8 @@ class Cluster:
 
     def members(self):
         """What the supervisor says; None while it does not answer."""
-        done = self.member("list", "--json")
-        return json.loads(done.stdout) if done.returncode == OK else None
+        answer = json.loads(self.member("list", "--json").stdout)
+        return answer if "members" in answer else None
 
     def whole(self):
         """True once every wanted voter votes."""

@@ -75,8 +75,9 @@ class Members(Case):
             c.resume(1)
             self.eventually("it is noticed",
                             lambda: (c.members() or {}).get("health") == "majority_lost")
-            listed = self.expect(c.member("list"), OK, "data at risk: majority lost", "accept-loss")
-            self.assertIn(b"lost", listed.stdout)
+            listed = c.member("list")
+            self.assertEqual(listed.returncode, UNAVAILABLE)
+            self.assertRegex(listed.stdout.decode(), "data at risk: majority lost.*accept-loss")
             done = c.avocado("--timeout", "1", "get", "k")
             self.assertEqual(done.returncode, UNAVAILABLE, "it served without a majority")
             self.expect(c.up(), REFUSED, "majority lost")
@@ -84,6 +85,28 @@ class Members(Case):
             self.eventually("it serves again", c.whole)
             self.assertEqual(self.get(c, "k"), "v")  # node 1 had it
             self.expect(c.member("accept-loss"), REFUSED, "no majority is lost")
+
+    def test_the_list_says_what_a_client_would_meet(self):
+        """MEM-18, before the CAS has missed anybody."""
+        with Cluster() as c:
+            for node, state, code in ((3, "degraded", OK), (2, "no_majority", UNAVAILABLE)):
+                c.kill(node)
+                listed = json.loads(self.expect(c.member("list", "--json"), code).stdout)
+                self.assertEqual((listed["state"], listed["members"][node - 1]["live"]), (state, False))
+
+    def test_a_replica_that_hangs_is_replaced_and_comes_back(self):
+        """CAS-65 holds on one machine as on many."""
+        with Cluster("--groups", 1, nodes=4, restart=True) as c:
+            self.put(c, "k", "v")
+            self.expect(c.member("replace-after", 8), OK)
+            before = c.members()["members"][1]
+            c.pause(2)
+            self.eventually("it is back", lambda: self.incarnations(c).get(2, 0) > before["incarnation"]
+                            or time.sleep(0.5), 90)
+            self.eventually("all are here", c.whole)
+            after = c.members()["members"]
+            self.assertEqual((after[1]["port"], after[3]["role"]), (before["port"], "voter"))
+            self.assertEqual(self.get(c, "k"), "v")
 
     def test_supervisor_dies(self):
         """Members do without it; the next one takes them over and finds what has happened."""

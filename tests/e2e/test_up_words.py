@@ -115,7 +115,7 @@ class Words(Case):
                 self.assertNotIn(b"xyzzy", inherited)
                 self.assertIn(b"TZ=UTC", inherited)
             c.kill(2)
-            self.eventually("the signal is named", lambda: "node 2 (incarnation 2) ended, its memory is lost: "
+            self.eventually("the signal is named", lambda: "node 2 ended, its memory is lost: "
                             "killed by signal 9" in log.read_text())
             self.eventually("all vote", c.whole)
             c.pause(1)  # or it would serve between the two deaths

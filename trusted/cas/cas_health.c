@@ -61,12 +61,8 @@ static bool is_overdue(struct cas *c, uint32_t place)
     const struct cluster_member *m = &c->cluster.members[place];
     const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
     uint64_t since_s = later(c->watch[place].since_s, claim == NULL ? 0 : claim->seen_s);
-    /* The supervisor of `avocado up` sees its processes itself, and starts only who is wanted. */
-    bool is_local =
-        strcmp(m->address, "127.0.0.1") == 0 && cas_fleet_find(&c->fleet, m->node) == NULL;
 
-    return !is_local && c->fleet.replace_after_s != 0 &&
-           c->clock.steady_s > since_s + c->fleet.replace_after_s;
+    return c->fleet.replace_after_s != 0 && c->clock.steady_s > since_s + c->fleet.replace_after_s;
 }
 
 bool cas_heal(struct cas_turn *t)
@@ -105,12 +101,8 @@ bool cas_heal(struct cas_turn *t)
 
 void cas_describe_member(const struct cas *c, const struct reach *r, uint32_t place, json_t *to)
 {
-    const struct cluster *k = &c->cluster;
-    uint32_t ready = cluster_voters(k);
+    uint32_t ready = condition_all_ready(&c->cluster, r);
 
-    for (uint32_t g = 0; g < k->groups_n; g++) {
-        ready &= condition_ready(k, g, r) | ~k->groups[g].voters;
-    }
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
 }

@@ -334,7 +334,11 @@ uint32_t cas_free_node(const struct cas *c)
 static enum err describe(const struct config_register *r, struct order *o, uint32_t node,
                          struct register_wish *ret, struct explain *why)
 {
-    if (!cas_place_read(o->body, r->current.shards, ret)) {
+    const struct cas_machine *absent = cas_fleet_find(o->fleet, node);
+
+    if (absent != NULL && json_object_get(o->body, "address") == NULL) {
+        *ret = absent->place;
+    } else if (!cas_place_read(o->body, r->current.shards, ret)) {
         explain(why, "say where the node is to be: address (a literal), control_port, data_port");
         return ERR_USAGE;
     }

@@ -13,6 +13,16 @@ uint32_t condition_ready(const struct cluster *c, uint32_t group, const struct r
     return ready & voters & r->live;
 }
 
+uint32_t condition_all_ready(const struct cluster *c, const struct reach *r)
+{
+    uint32_t ready = cluster_voters(c);
+
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        ready &= condition_ready(c, g, r) | ~c->groups[g].voters;
+    }
+    return ready;
+}
+
 enum condition condition_of(const struct cluster *c, const struct reach *r)
 {
     enum condition worst = CONDITION_WHOLE;

@@ -17,6 +17,8 @@ struct reach {
 
 /* The live voters of a group that reach a majority of it. */
 uint32_t condition_ready(const struct cluster *c, uint32_t group, const struct reach *r);
+/* The voters that are ready in each of their groups. */
+uint32_t condition_all_ready(const struct cluster *c, const struct reach *r);
 /* That of the worst group. */
 enum condition condition_of(const struct cluster *c, const struct reach *r);
 const char *condition_name(enum condition k);
