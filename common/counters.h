@@ -7,6 +7,7 @@ enum counter_kind {
     COUNTER_SUM,
     COUNTER_MOST,
     COUNTER_NOW,
+    COUNTER_TIMES,
 };
 
 #endif

@@ -69,8 +69,7 @@ static const char help[] =
 
 static int fail(enum exit_code code, const char *what)
 {
-    (void)fprintf(stderr, "avocado-cas: %s\n", what);
-    return (int)code;
+    return node_log_exit((int)code, what);
 }
 
 static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)

@@ -3,6 +3,8 @@
 #include "daemons/begin.h"
 #include "daemons/las_serve.h"
 #include "daemons/log.h"
+#include "daemons/metrics_port.h"
+#include "daemons/notify.h"
 #include "daemons/private.h"
 #include "daemons/prove.h"
 #include "trusted/config/explain.h"
@@ -42,7 +44,8 @@ struct las {
     struct event *on_time, *on_term, *on_int;
     struct las_serve *serve;
     unsigned retry_s;
-    bool attested; /* at least once */
+    struct metrics_port *metrics;
+    json_int_t attestations, attestations_failed;
     struct explain refused;
 };
 
@@ -66,8 +69,7 @@ static const char help[] =
 
 static int fail(enum exit_code code, const char *what)
 {
-    (void)fprintf(stderr, "avocado-las: %s\n", what);
-    return (int)code;
+    return node_log_exit((int)code, what);
 }
 
 static bool parse_options(int argc, char **argv, struct las *l, const char **ret_socket,
@@ -144,7 +146,8 @@ static unsigned attest(struct las *l)
         json_decref(answer);
         las_serve_set_attested(l->serve, true);
         node_log("info", "%s is attested; again in %lld s", l->name, (long long)renew_s);
-        l->attested = true;
+        l->attestations++;
+        notify_ready();
         l->retry_s = RETRY_MIN_S;
         return renew_s < RENEW_MIN_S ? RENEW_MIN_S : (unsigned)renew_s;
     }
@@ -153,6 +156,7 @@ static unsigned attest(struct las *l)
         (void)event_base_loopexit(l->base, NULL);
         return RETRY_MAX_S;
     }
+    l->attestations_failed++;
     /* What was attested stays so until the CAS says otherwise: tokens go on. */
     node_log("warning", "%s; next attempt in %u s", why.text, l->retry_s);
     l->retry_s = l->retry_s * 2 > RETRY_MAX_S ? RETRY_MAX_S : l->retry_s * 2;
@@ -176,6 +180,17 @@ static void on_signal(evutil_socket_t fd, short what, void *base)
     (void)event_base_loopbreak(base);
 }
 
+static bool on_metrics(void *arg, const struct metrics *m)
+{
+    const struct las *l = arg;
+    json_t *values = json_pack("{s:I,s:I}", "attestations", l->attestations, "attestations_failed",
+                               l->attestations_failed);
+
+    metrics_section(m, "las", values);
+    json_decref(values);
+    return l->attestations > 0;
+}
+
 static enum err start(struct las *l, const char *socket, struct explain *why)
 {
     const struct timeval now = {0};
@@ -190,6 +205,7 @@ static enum err start(struct las *l, const char *socket, struct explain *why)
         return ERR_UNAVAILABLE;
     }
     TRY(las_serve_start(&so, l->base, &l->serve, why));
+    l->metrics = metrics_port_open(l->base, METRICS_LAS, on_metrics, l);
     l->on_time = event_new(l->base, -1, 0, on_time, l);
     l->on_term = evsignal_new(l->base, SIGTERM, on_signal, l->base);
     l->on_int = evsignal_new(l->base, SIGINT, on_signal, l->base);
@@ -206,6 +222,7 @@ static void end(struct las *l)
 {
     struct event *events[] = {l->on_time, l->on_term, l->on_int};
 
+    metrics_port_close(l->metrics);
     las_serve_stop(l->serve);
     for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
         if (events[i] != NULL) {

@@ -90,8 +90,7 @@ static const char help[] =
 
 static int fail(enum exit_code code, const char *what)
 {
-    (void)fprintf(stderr, "avocadod: %s\n", what);
-    return (int)code;
+    return node_log_exit((int)code, what);
 }
 
 static bool parse_number(const char *text, unsigned long max, unsigned long *ret)

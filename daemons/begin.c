@@ -10,7 +10,7 @@
 /* Nobody counts on us yet. */
 static void on_end(int number)
 {
-    node_log_signal(number == SIGTERM ? "info stopped on SIGTERM" : "info stopped on SIGINT");
+    node_log_signal("info", number == SIGTERM ? "stopped on SIGTERM" : "stopped on SIGINT");
     _exit(0);
 }
 

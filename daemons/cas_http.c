@@ -2,7 +2,10 @@
 #include "daemons/cas_http.h"
 
 #include "daemons/cas_conns.h"
+#include "daemons/cas_metrics.h"
 #include "daemons/log.h"
+#include "daemons/metrics_port.h"
+#include "host/run/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/https/https.h"
@@ -45,6 +48,8 @@ struct cas_http {
     bool has_evidence;
     json_t *cached; /* evidence over a nonce of zeros */
     uint64_t cached_at_s, asked_at_ms;
+    struct metrics_port *metrics;
+    struct cas_traffic traffic;
 };
 
 static uint64_t now_s(void)
@@ -331,6 +336,16 @@ static void end_after(struct cas_http *h, struct evhttp_request *r)
     (void)event_base_loopexit(h->base, &patience);
 }
 
+static void log_answer(struct evhttp_request *r, const struct cas_response *answer)
+{
+    char *address = NULL;
+    uint16_t port = 0;
+
+    evhttp_connection_get_peer(evhttp_request_get_connection(r), &address, &port);
+    node_log(answer->status == 200 ? "info" : "warning", "%s (request from %s)", answer->log,
+             address);
+}
+
 static void on_request(struct evhttp_request *r, void *arg)
 {
     const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(r);
@@ -351,6 +366,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         .up_s = now_ms() / 1000 + 1,
     };
     struct explain why = {0};
+    uint64_t began_ns = clock_now_ns();
 
     if (tls == NULL) {
         reply_error(r, 403, "NO_TLS", "this service speaks TLS 1.3 only, and is short of memory");
@@ -361,6 +377,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         return;
     }
     cas_handle(h->cas, &ask, &answer);
+    cas_traffic_add(&h->traffic, answer.status, clock_now_ns() - began_ns);
     if (cas_ca_step(h->cas) != h->ca_step) {
         if (write_ca(h, &why) != OK) {
             node_log("error", "%s", why.text);
@@ -368,13 +385,28 @@ static void on_request(struct evhttp_request *r, void *arg)
         on_renew(-1, 0, h);
     }
     if (answer.log[0] != '\0') {
-        node_log(answer.status == 200 ? "info" : "warning", "%s", answer.log);
+        log_answer(r, &answer);
     }
     if (cas_is_broken(h->cas, &why)) {
         end_after(h, r);
     }
     reply(r, answer.status, answer.body);
     json_decref(answer.body);
+}
+
+static bool on_metrics(void *arg, const struct metrics *m)
+{
+    struct cas_http *h = arg;
+    const struct cas_request ask = {.method = "GET",
+                                    .path = "/v1/health",
+                                    .query = "",
+                                    .now_s = now_s(),
+                                    .up_s = now_ms() / 1000 + 1};
+    struct cas_response answer = {0};
+
+    cas_handle(h->cas, &ask, &answer);
+    cas_metrics(m, &h->traffic, answer.body);
+    return answer.status == 200;
 }
 
 /* ---- life ---- */
@@ -432,6 +464,7 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct 
         cas_http_stop(h);
         return err;
     }
+    h->metrics = metrics_port_open(h->base, METRICS_CAS, on_metrics, h);
     *ret = h;
     return OK;
 }
@@ -450,6 +483,7 @@ void cas_http_stop(struct cas_http *h)
     if (h == NULL) {
         return;
     }
+    metrics_port_close(h->metrics);
     cas_conns_stop(h->conns);
     if (h->http != NULL) {
         evhttp_free(h->http);

@@ -3,6 +3,7 @@
 #include "daemons/hostd.h"
 #include "daemons/begin.h"
 #include "daemons/log.h"
+#include "daemons/metrics_port.h"
 #include "host/net/dpdk.h"
 #include "host/net/index_gate.h"
 #include "host/run/clock.h"
@@ -79,8 +80,7 @@ struct hostd {
 
 static int fail(enum exit_code code, const char *what)
 {
-    (void)fprintf(stderr, "avocado-hostd: %s\n", what);
-    return (int)code;
+    return node_log_exit((int)code, what);
 }
 
 static bool parse_number(const char *text, unsigned long max, unsigned long *ret)
@@ -286,10 +286,10 @@ static RESULT open_io(struct hostd *d, uint32_t shard)
         return refuse_port(d, "cannot open UDP port", port);
     }
     if (d->index_key != 0 && index_gate_attach(l->io->ops->fd(l->io), d->index_key) != OK) {
-        (void)fprintf(stderr,
-                      "avocado-hostd: the kernel takes no filter for UDP port %u: forged datagrams "
-                      "will cost more\n",
-                      port);
+        node_log("warning",
+                 "avocado-hostd: the kernel takes no filter for UDP port %u: forged datagrams "
+                 "will cost more",
+                 port);
     }
     return OK;
 }
@@ -350,20 +350,43 @@ static void stop(struct hostd *d)
     }
     dpdk_close(d->dpdk);
     if (full > 0) {
-        (void)fprintf(stderr, "avocado-hostd: %" PRIu64 " packets found the ring full\n", full);
+        node_log("warning", "avocado-hostd: %" PRIu64 " packets found the ring full", full);
     }
+}
+
+/* The replica has no socket, and tells its own counters only to clients. */
+static bool on_metrics(void *arg, const struct metrics *m)
+{
+    const struct hostd *d = arg;
+    uint64_t received = 0, sent = 0, full = 0;
+    json_t *values;
+
+    for (uint32_t i = 0; i < d->relays_n; i++) { /* Racy reads of statistics do no harm. */
+        received += d->relays[i].io->counters.rx_packets;
+        sent += d->relays[i].io->counters.tx_packets;
+        full += d->relays[i].ring_full;
+    }
+    values = json_pack("{s:I,s:I,s:I}", "rx_packets", (json_int_t)received, "tx_packets",
+                       (json_int_t)sent, "ring_full", (json_int_t)full);
+    metrics_section(m, "hostd", values);
+    json_decref(values);
+    return true;
 }
 
 /* The replica is stopped by its owner; we follow. A signal for the whole session is not for us. */
 static int serve(struct hostd *d)
 {
+    struct metrics_port *metrics;
+
     (void)signal(SIGTERM, SIG_IGN);
     (void)signal(SIGINT, SIG_IGN);
     if (start(d) != OK) {
         stop(d);
         return EXIT_UNAVAILABLE;
     }
+    metrics = metrics_port_open(d->base, METRICS_NODE, on_metrics, d);
     (void)event_base_dispatch(d->base);
+    metrics_port_close(metrics);
     stop(d);
     return 0;
 }

@@ -72,11 +72,11 @@ static void ring_the_bell(struct hostd_streams *s)
     }
 }
 
-static bool push(struct hostd_streams *s, enum ring_kind kind, uint32_t number, const void *payload,
-                 uint32_t n)
+static bool push(struct hostd_streams *s, enum ring_kind kind, const struct relayed *r,
+                 const void *payload, uint32_t n)
 {
     const struct timeval in = {.tv_usec = RETRY_US};
-    struct ring_record record = {.kind = kind, .stream = number, .len = n};
+    struct ring_record record = {.kind = kind, .stream = r->number, .len = n};
     uint8_t *to = ring_reserve(&s->to_replica, n);
 
     if (to == NULL) {
@@ -85,6 +85,9 @@ static bool push(struct hostd_streams *s, enum ring_kind kind, uint32_t number, 
     }
     if (n > 0) {
         memcpy(to, payload, n);
+    }
+    if (kind == RING_ACCEPTED) {
+        record.addr = r->conn->from;
     }
     ring_add(&s->to_replica, &record);
     ring_the_bell(s);
@@ -95,17 +98,17 @@ static bool push(struct hostd_streams *s, enum ring_kind kind, uint32_t number, 
 static bool settle(struct hostd_streams *s, struct relayed *r)
 {
     if (r->owes_connected) {
-        r->owes_connected = !push(s, RING_CONNECTED, r->number, NULL, 0);
+        r->owes_connected = !push(s, RING_CONNECTED, r, NULL, 0);
     }
     if (!r->owes_connected && r->owes_written > 0 &&
-        push(s, RING_WRITTEN, r->number, &r->owes_written, sizeof(r->owes_written))) {
+        push(s, RING_WRITTEN, r, &r->owes_written, sizeof(r->owes_written))) {
         r->owes_written = 0;
     }
     if (r->owes_connected || r->owes_written > 0) {
         return false;
     }
     if (r->owes_closed) {
-        if (!push(s, RING_CLOSED, r->number, NULL, 0)) {
+        if (!push(s, RING_CLOSED, r, NULL, 0)) {
             return false;
         }
         relayed_free(s, r);
@@ -142,11 +145,11 @@ static bool on_accepted(void *arg, struct streamio_conn *conn)
     if (r == NULL) {
         return false;
     }
-    if (!push(s, RING_ACCEPTED, r->number, NULL, 0)) {
+    r->conn = conn;
+    if (!push(s, RING_ACCEPTED, r, NULL, 0)) {
         relayed_free(s, r);
         return false;
     }
-    r->conn = conn;
     conn->user = r;
     return true;
 }
@@ -164,7 +167,7 @@ static bool on_received(void *arg, struct streamio_conn *conn, struct bytes b)
     struct hostd_streams *s = arg;
     struct relayed *r = conn->user;
 
-    return settle(s, r) && push(s, RING_DATA, r->number, b.p, (uint32_t)b.n);
+    return settle(s, r) && push(s, RING_DATA, r, b.p, (uint32_t)b.n);
 }
 
 static void on_written(void *arg, struct streamio_conn *conn, size_t n)

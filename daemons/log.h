@@ -2,10 +2,18 @@
 #ifndef DAEMONS_LOG_H
 #define DAEMONS_LOG_H
 
-/* One line on stderr with time and level; never with a user's key or value. */
+/*
+ * The log of a daemon: one line on stderr for each event, never with a user's key or value.
+ * AVOCADO_LOG_LEVEL and AVOCADO_LOG_FORMAT shape it (docs/monitoring.md).
+ */
+
+/* `level` is "error", "warning" or "info". Control characters are escaped. The rate is bounded for
+ * each format and level, so that a flood of one event leaves room for the others. */
 __attribute__((format(printf, 2, 3))) void node_log(const char *level, const char *format, ...);
-/* "level text", from a signal handler. */
-void node_log_signal(const char *line);
+/* The same from a signal handler. */
+void node_log_signal(const char *level, const char *text);
+/* Says why the program ends, and returns `code`. */
+int node_log_exit(int code, const char *why);
 
 /* From now on SIGHUP opens the log file again, under the name that stderr has now: whoever rotates
  * logs renames the file and sends it. Where stderr is no file the signal is ignored. */

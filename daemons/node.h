@@ -21,6 +21,7 @@
 #include "trusted/shard/shard.h"
 
 struct event_base;
+struct json_t;
 
 enum { SYNC_PAGES_DEFAULT = 50, SYNC_PAGES_MAX = 10000 };
 enum { COLLECT_ROUNDS_DEFAULT = 50, COLLECT_ROUNDS_MAX = 10000 };
@@ -106,5 +107,7 @@ struct node_standing node_standing(const struct node *n);
 /* The node's state as JSON (heap string, the caller frees); NULL: no memory. Uses the last reports.
  */
 char *node_report_json(const struct node *n, const struct control *control);
+/* The same as an object. */
+struct json_t *node_report(const struct node *n, const struct control *control);
 
 #endif

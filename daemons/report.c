@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The status report of a node, as JSON. common/counters.def says what its numbers mean. */
 #include "common/slots.h"
+#include "daemons/metrics.h"
 #include "daemons/node.h"
 #include "host/net/addr.h"
 #include "host/run/clock.h"
@@ -126,6 +127,15 @@ static json_t *store_json(const struct store_stats *s)
     return o;
 }
 
+static json_t *latency_json(const struct replica_report *r)
+{
+    return json_pack(
+        "{s:o,s:o,s:o}", "read",
+        metrics_latency_json(r->reads.buckets, LATENCY_BUCKETS, r->reads.sum_us), "write",
+        metrics_latency_json(r->writes.buckets, LATENCY_BUCKETS, r->writes.sum_us), "round_trip",
+        metrics_latency_json(r->rpc.rtt, RPC_RTT_BUCKETS, r->rpc.rtt_sum_us));
+}
+
 static json_t *shard_json(const struct node *n, uint32_t i)
 {
     const struct node_shard *s = &n->shards[i];
@@ -159,6 +169,7 @@ static json_t *shard_json(const struct node *n, uint32_t i)
                               members_json(&n->cluster, s->report.abd.diverged_from));
     (void)json_object_set_new(o, "rpc", rpc_json(&s->report.rpc));
     (void)json_object_set_new(o, "rtt", rtt_json(s->report.rpc.rtt));
+    (void)json_object_set_new(o, "latency", latency_json(&s->report));
     (void)json_object_set_new(o, "connections", connections_json(s, &n->cluster, n->shards_n));
     (void)json_object_set_new(o, "host", host);
     return o;
@@ -245,7 +256,7 @@ static void add_certificate(json_t *o, const struct node *n, const struct contro
     (void)json_object_set_new(o, "cas", json_string(n->options.cas));
 }
 
-char *node_report_json(const struct node *n, const struct control *control)
+json_t *node_report(const struct node *n, const struct control *control)
 {
     const struct cluster *c = &n->cluster;
     const struct cluster_member *m = &c->members[n->self];
@@ -253,7 +264,6 @@ char *node_report_json(const struct node *n, const struct control *control)
     uint32_t up = control_members_up(control);
     json_t *o = json_object();
     json_t *shards = json_array();
-    char *text;
 
     for (uint32_t i = 0; i < n->shards_n; i++) {
         up &= n->shards[i].report.members_up;
@@ -272,6 +282,8 @@ char *node_report_json(const struct node *n, const struct control *control)
                                           : n->dpdk != NULL ? "dpdk"
                                                             : "udp"));
     (void)json_object_set_new(o, "state", json_string(state_of(c, n->self, up)));
+    (void)json_object_set_new(o, "ready",
+                              json_boolean(strcmp(state_of(c, n->self, up), "voting") == 0));
     (void)json_object_set_new(o, "role", json_string(cluster_role(c, n->self)));
     (void)json_object_set_new(
         o, "cluster_state",
@@ -288,7 +300,24 @@ char *node_report_json(const struct node *n, const struct control *control)
     (void)json_object_set_new(o, "memory_spilled", json_integer((json_int_t)port_memory_spilled()));
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
-    text = json_dumps(o, JSON_COMPACT);
+    return o;
+}
+
+char *node_report_json(const struct node *n, const struct control *control)
+{
+    json_t *o = node_report(n, control);
+    char *text = json_dumps(o, JSON_COMPACT);
+
+    /* With many shards the details may not fit into a message; the counters must. */
+    if (text != NULL && strlen(text) > CONTROL_REPORT_MAX) {
+        for (uint32_t i = 0; i < n->shards_n; i++) {
+            json_t *shard = json_array_get(json_object_get(o, "shards"), i);
+
+            (void)json_array_clear(json_object_get(shard, "connections"));
+        }
+        free(text);
+        text = json_dumps(o, JSON_COMPACT);
+    }
     json_decref(o);
     return text;
 }

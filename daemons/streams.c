@@ -3,6 +3,7 @@
 #include "daemons/alarms.h"
 #include "daemons/leave.h"
 #include "daemons/news.h"
+#include "daemons/node_watch.h"
 #include "daemons/standing.h"
 #include "host/net/addr.h"
 #include "host/net/streamio.h"
@@ -57,6 +58,7 @@ struct server {
     struct standing standing;
     struct leave leave;
     struct alarms alarms;
+    struct node_metrics metrics;
     struct explain fenced; /* why we are no member any more; empty: we are */
 };
 
@@ -370,7 +372,8 @@ static void act(struct server *s, struct control_action *a)
         want_report(s, a->stream);
         break;
     case CONTROL_ACT_LOG:
-        node_log("info", "%s", a->why.text);
+        t = stream_by_id(s, a->stream);
+        node_log_control(a, t == NULL ? NULL : &t->conn->from);
         break;
     }
 }
@@ -557,6 +560,7 @@ RESULT node_serve(struct node *n, struct explain *why)
     if (err == OK) {
         const struct cluster_member *m = &n->cluster.members[n->self];
 
+        node_metrics_open(&s.metrics, s.base, n, s.control);
         node_log("info", "ready: node %u listens on %s, TCP %u and UDP %u-%u", m->node,
                  node_listen_address(n), m->control_port, m->data_port,
                  m->data_port + n->shards_n - 1);
@@ -572,6 +576,7 @@ RESULT node_serve(struct node *n, struct explain *why)
             err = ERR_POLICY;
         }
     }
+    metrics_port_close(s.metrics.port);
     close_events(&s);
     control_fini(s.control);
     identity_free(s.renewed);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado status: what every node says of itself, and of those that say nothing why. */
 #include "client/profile.h"
+#include "daemons/metrics.h"
 #include "tools/certificates.h"
 #include "tools/cli.h"
 #include "tools/cluster_dir.h"
@@ -11,7 +12,6 @@
 #include "tools/status_connections.h"
 #include "tools/status_health.h"
 #include "tools/status_memory.h"
-#include "tools/status_metrics.h"
 #include "tools/status_services.h"
 #include "trusted/config/condition.h"
 
@@ -372,10 +372,12 @@ static void print_metrics(const struct status *s)
 {
     struct metrics_node nodes[CLUSTER_MAX] = {0};
 
+    (void)puts("# HELP avocado_up 1 if the node answered.\n# TYPE avocado_up gauge");
     for (uint32_t i = 0; i < s->n; i++) {
         nodes[i] = (struct metrics_node){s->rows[i].node, s->rows[i].report.json};
+        (void)printf("avocado_up{node=\"%s\"} %d\n", nodes[i].node, nodes[i].report != NULL);
     }
-    status_metrics_print(nodes, s->n);
+    metrics_nodes(&(struct metrics){.to = stdout}, nodes, s->n);
     status_services_metrics(s->health);
 }
 

@@ -17,8 +17,9 @@ struct streamio;
 
 struct streamio_conn {
     struct streamio *io;
-    void *user;    /* the driver's; NULL at first */
-    size_t unsent; /* bytes given that have not left */
+    void *user;           /* the driver's; NULL at first */
+    size_t unsent;        /* bytes given that have not left */
+    struct abi_addr from; /* if it was accepted; the host says so, which is good only for logs */
 };
 
 /* What the driver is told. It may dial and write at any time; close and drop only from connected()

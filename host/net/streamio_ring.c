@@ -193,14 +193,17 @@ static void drop(struct streamio_conn *c)
 
 /* ---- from the host: copied once, RING-8 ---- */
 
-static void on_accepted(struct ringio *r, uint32_t number)
+static void on_accepted(struct ringio *r, uint32_t number, struct abi_addr from)
 {
     struct streamio_handler *h = &r->base.handler;
     struct conn *c = (number & RING_STREAM_OF_HOST) == 0 ? NULL : conn_add(r, number);
 
     if (c == NULL) {
         r->base.bad++;
-    } else if (!h->accepted(h->arg, &c->base)) {
+        return;
+    }
+    c->base.from = from;
+    if (!h->accepted(h->arg, &c->base)) {
         give_up(&c->base, RING_DROP);
     }
 }
@@ -227,7 +230,7 @@ static void on_record(struct ringio *r, const struct ring_record *record, const 
     struct conn *c = *place_of(r, record->stream);
 
     if (record->kind == RING_ACCEPTED) {
-        on_accepted(r, record->stream);
+        on_accepted(r, record->stream, record->addr);
     } else if (c == NULL) {
         return; /* we have just given it up */
     } else if (record->kind == RING_CLOSED) {

@@ -187,12 +187,12 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
     struct conn *c = conn_new(t, fd);
 
     (void)listener;
-    (void)sa;
     (void)sa_len;
     if (c == NULL) {
         (void)close(fd);
         return;
     }
+    addr_from_sockaddr(sa, &c->base.from);
     if (!h->accepted(h->arg, &c->base)) {
         conn_free(c);
         return;

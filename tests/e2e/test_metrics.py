@@ -16,7 +16,7 @@ def numbers(report):
         places += [("shard", labels, shard)] + [(k, labels, v) for k, v in shard.items() if type(v) is dict]
     return {(f"avocado_{section}_{name}", labels): value
             for section, labels, fields in places for name, value in fields.items()
-            if type(value) is int and name not in ("node", "shard", "groups_copied")}
+            if isinstance(value, int) and name not in ("node", "shard", "groups_copied")}
 
 
 class Metrics(Case):
@@ -25,6 +25,8 @@ class Metrics(Case):
         done = cluster.avocado("status", "--metrics")
         self.assertEqual(done.returncode, code, done.stderr)
         for line in done.stdout.decode().splitlines():
+            if "avocado_latency_" in line:  # test_monitoring.py checks the histograms.
+                continue
             if line.startswith("# TYPE "):
                 metric, kind = line.split()[2:]
                 self.assertEqual(kind, "counter" if metric.endswith("_total") else "gauge")

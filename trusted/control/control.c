@@ -196,10 +196,10 @@ static void fail(struct control *c, struct stream *s, const struct explain *why)
         c->counters.handshakes_failed++;
     }
     if (s->is_dialed) {
-        control_say_bounded(c, "dialing node %u: %s", c->c.cluster->members[s->member].node,
+        control_say_bounded(c, s->id, "dialing node %u: %s", c->c.cluster->members[s->member].node,
                             why->text);
     } else {
-        control_say_bounded(c, "a connection from outside failed: %s", why->text);
+        control_say_bounded(c, s->id, "a connection from outside failed: %s", why->text);
     }
     control_end(c, s);
 }
@@ -220,7 +220,7 @@ void control_refuse(struct control *c, struct stream *s, enum err err, const cha
         dialer_bye(s->dialer, err, text);
     } else {
         control_name(tls_peer(s->tls), name);
-        control_say_bounded(c, "refused %s: %s", name, text);
+        control_say_bounded(c, s->id, "refused %s: %s", name, text);
         bye.text = (struct bytes){.p = (const uint8_t *)text, .n = strlen(text)};
         /* If the connection is over already nobody is left to be told. */
         (void)!frames_send(s->tls, &bye);
@@ -244,7 +244,7 @@ static void evict(struct control *c)
     }
     CHECK(oldest != NULL);
     c->counters.evicted++;
-    control_say_bounded(c, "more than %d connections are not through; the oldest is closed",
+    control_say_bounded(c, 0, "more than %d connections are not through; the oldest is closed",
                         CONTROL_UNPROVEN_MAX);
     control_end(c, oldest);
 }
@@ -328,7 +328,7 @@ void control_dial_failed(struct control *c, uint64_t now_ns, uint8_t member)
 {
     control_set_time(c, now_ns);
     if (member < c->c.cluster->members_n && c->members[member].dial == DIAL_ASKED) {
-        control_say_bounded(c, "node %u at %s port %u does not answer; dialing it again",
+        control_say_bounded(c, 0, "node %u at %s port %u does not answer; dialing it again",
                             c->c.cluster->members[member].node,
                             c->c.cluster->members[member].address,
                             (unsigned)c->c.cluster->members[member].control_port);
@@ -366,7 +366,7 @@ static void on_message(struct control *c, struct stream *s, const struct control
         control_on_config(c, s, m);
     } else if (m->kind == CONTROL_BYE) {
         control_name(tls_peer(s->tls), name);
-        control_say_bounded(c, "%s ended the connection: %.*s (%s)", name, (int)m->text.n,
+        control_say_bounded(c, s->id, "%s ended the connection: %.*s (%s)", name, (int)m->text.n,
                             m->text.n == 0 ? "" : (const char *)m->text.p, err_name(m->err));
         control_end(c, s);
     } else {
@@ -487,10 +487,10 @@ static void time_out(struct control *c, struct stream *s)
     }
     c->counters.timed_out++;
     if (s->is_dialed) {
-        control_say_bounded(c, "node %u took the connection and then did not answer in time",
+        control_say_bounded(c, s->id, "node %u took the connection and then did not answer in time",
                             c->c.cluster->members[s->member].node);
     } else {
-        control_say_bounded(c, "a connection from outside was not through in time");
+        control_say_bounded(c, s->id, "a connection from outside was not through in time");
     }
     control_end(c, s);
 }

@@ -73,7 +73,9 @@ enum control_action_kind {
     CONTROL_ACT_RECONFIGURE,
     CONTROL_ACT_FENCED, /* we are no member any more (MEM-10): stop; `why` */
     CONTROL_ACT_REPORT, /* the owner of `stream` asks for the node's state: control_report() */
-    CONTROL_ACT_LOG,    /* one line for the log in `why`: no secrets, no keys of users */
+    /* One line for the log in `why`, without secrets or keys of users. It may be about `stream`,
+     * and has a `role` if it tells who has connected. */
+    CONTROL_ACT_LOG,
 };
 
 struct control_action {

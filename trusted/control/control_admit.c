@@ -297,6 +297,7 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
 {
     const struct identity_name *peer = tls_peer(s->tls);
     char name[96];
+    bool is_again;
 
     if (memcmp(peer->cluster, c->c.cluster->id, sizeof(peer->cluster)) != 0) {
         control_refuse(c, s, ERR_POLICY,
@@ -322,10 +323,8 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
     if (!s->is_watcher && !open_sessions(c, s, hello)) {
         return;
     }
-    if (s->role == ROLE_REPLICA) { /* CTL-8 */
-        control_say(c, "%s connected%s", name,
-                    replace(c, s->member) ? " again; its former connection ends" : "");
-    }
+    is_again = s->role == ROLE_REPLICA && replace(c, s->member); /* CTL-8 */
+    control_say_connected(c, s, name, is_again);
     go_live(c, s);
     welcome(c, s);
     if (s->role == ROLE_CLIENT) {

@@ -156,9 +156,11 @@ bool control_queue_take(struct control *c, struct control_action *ret);
 void control_queue_fini(struct control *c);
 /* A line about us, the members and the owner's configuration. */
 __attribute__((format(printf, 2, 3))) void control_say(struct control *c, const char *fmt, ...);
-/* A line that anybody who reaches the port can cause: bounded in number. */
-__attribute__((format(printf, 2, 3))) void control_say_bounded(struct control *c, const char *fmt,
-                                                               ...);
+void control_say_connected(struct control *c, const struct stream *s, const char *name,
+                           bool is_again);
+/* A line that anybody who reaches the port can cause: bounded in number. `stream` may be 0. */
+__attribute__((format(printf, 3, 4))) void control_say_bounded(struct control *c, uint32_t stream,
+                                                               const char *fmt, ...);
 
 /* ---- control.c, for the others ---- */
 

@@ -86,13 +86,13 @@ void control_queue_fini(struct control *c)
     *q = (struct queue){0};
 }
 
-__attribute__((format(printf, 2, 0))) static void say(struct control *c, const char *fmt,
-                                                      va_list args)
+__attribute__((format(printf, 3, 0))) static void say(struct control *c, uint32_t stream,
+                                                      const char *fmt, va_list args)
 {
-    char *text = NULL;
+    struct queued *line = control_queue_add(c, CONTROL_ACT_LOG);
 
-    CHECK(vasprintf(&text, fmt, args) >= 0);
-    control_queue_add(c, CONTROL_ACT_LOG)->text = text;
+    line->stream = stream;
+    CHECK(vasprintf(&line->text, fmt, args) >= 0);
 }
 
 void control_say(struct control *c, const char *fmt, ...)
@@ -100,11 +100,22 @@ void control_say(struct control *c, const char *fmt, ...)
     va_list args;
 
     va_start(args, fmt);
-    say(c, fmt, args);
+    say(c, 0, fmt, args);
     va_end(args);
 }
 
-void control_say_bounded(struct control *c, const char *fmt, ...)
+void control_say_connected(struct control *c, const struct stream *s, const char *name,
+                           bool is_again)
+{
+    struct queued *line = control_queue_add(c, CONTROL_ACT_LOG);
+
+    line->stream = s->id;
+    line->role = s->role;
+    CHECK(asprintf(&line->text, "%s connected%s", name,
+                   is_again ? " again; its former connection ends" : "") >= 0);
+}
+
+void control_say_bounded(struct control *c, uint32_t stream, const char *fmt, ...)
 {
     uint64_t refill = (c->now_ns - c->log_refilled_ns) / LOG_REFILL_NS;
     va_list args;
@@ -124,6 +135,6 @@ void control_say_bounded(struct control *c, const char *fmt, ...)
         c->log_left_out = 0;
     }
     va_start(args, fmt);
-    say(c, fmt, args);
+    say(c, stream, fmt, args);
     va_end(args);
 }

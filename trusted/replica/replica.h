@@ -9,6 +9,7 @@
  * simulator from a heap of virtual events; it cannot tell which.
  */
 
+#include "common/latency.h"
 #include "common/siphash.h"
 #include "trusted/abd/abd.h"
 #include "trusted/access/access.h"
@@ -79,6 +80,7 @@ struct replica_report {
     struct rpc_counters rpc;
     struct abd_counters abd;
     struct store_stats store;
+    struct latency reads, writes; /* of operations that were coordinated here */
     uint64_t heap_used, heap_peak, heap_limit;
     uint64_t requests_refused;   /* malformed, or not for this kind of peer */
     uint64_t requests_joining;   /* refused because we are a learner (MEM-9) */

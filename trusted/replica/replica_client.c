@@ -15,6 +15,7 @@ static bool pending_take(struct replica *r, const struct replica_pending *p, uin
     }
     r->free_head = r->pending[i].next_free;
     r->pending[i] = *p;
+    r->pending[i].began_us = (uint32_t)(r->now_ns / 1000);
     r->pending_n++;
     *ret_user = i;
     return true;
@@ -23,6 +24,8 @@ static bool pending_take(struct replica *r, const struct replica_pending *p, uin
 struct rpc_request replica_pending_give(struct replica *r, uint64_t user)
 {
     CHECK(user < OPS_MAX && r->pending[user].group != GROUPS_MAX);
+    latency_add(r->pending[user].is_read ? &r->reads : &r->writes,
+                (uint32_t)(r->now_ns / 1000) - r->pending[user].began_us);
     r->pending[user].group = GROUPS_MAX;
     r->pending[user].next_free = r->free_head;
     r->free_head = (uint16_t)user;

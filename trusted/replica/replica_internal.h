@@ -40,6 +40,7 @@ enum {
 /* A client's request that an ABD machine works on; `user` of the operation is its place here. */
 struct replica_pending {
     struct rpc_request request;
+    uint32_t began_us; /* wraps around */
     uint16_t next_free;
     uint8_t group; /* GROUPS_MAX: free */
     bool is_read;
@@ -134,6 +135,7 @@ struct replica {
     struct replica_pending *pending; /* OPS_MAX */
     uint16_t free_head;              /* OPS_MAX: none */
     uint32_t pending_n;
+    struct latency reads, writes;
     bool is_leaving; /* MEM-14 */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;

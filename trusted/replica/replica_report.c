@@ -121,6 +121,8 @@ void replica_report(const struct replica *r, struct replica_report *ret)
     *ret = (struct replica_report){
         .rpc = *rpc_counters(r->rpc),
         .abd = r->left.abd,
+        .reads = r->reads,
+        .writes = r->writes,
         .heap_used = heap_used(r->heap),
         .heap_peak = heap_peak(r->heap),
         .heap_limit = heap_limit(r->heap),

@@ -107,6 +107,7 @@ struct rpc_counters {
 #define RPC_COUNTER(name, ...) uint64_t name;
 #include "common/counters.def"
     uint64_t rtt[RPC_RTT_BUCKETS]; /* samples of 2^i to 2^(i+1) us; the ends take the rest */
+    uint64_t rtt_sum_us;
 };
 
 /* What a session looks like, for a report. */

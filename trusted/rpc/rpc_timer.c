@@ -22,6 +22,7 @@ static void record(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
     bucket = bucket < RPC_RTT_BUCKETS ? bucket : RPC_RTT_BUCKETS - 1;
     s->rtt[bucket]++;
     r->counters.rtt[bucket]++;
+    r->counters.rtt_sum_us += us;
 }
 
 /* RFC 6298 §2 with a floor for local networks. One sample per round trip: the hundred answers of
