@@ -4,6 +4,7 @@
 #include "daemons/cas_http.h"
 #include "daemons/log.h"
 #include "daemons/private.h"
+#include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
@@ -34,8 +35,9 @@ enum exit_code {
 enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10, PROBE_MS = 300 };
 
 struct options {
-    const char *listen, *state, *anchor, *seal_key, *evidence, *collateral, *policy, *owner_key;
+    const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
     const char *ca_out, *name;
+    struct collateral_keeper_options collateral;
     bool found;
 };
 
@@ -55,8 +57,12 @@ static const char help[] =
     "                        state is refused (default: FILE of --state, and .anchor; better\n"
     "                        another disk)\n"
     "  --evidence KIND[:DIR] what the CAS proves itself with: sgx, snp, tdx, software:DIR\n"
-    "  --collateral DIR      folders sgx, tdx, snp, software with collateral for joiners who\n"
-    "                        send none\n"
+    "  --collateral DIR      folder with the vendors' statements (docs/collateral.md); it is\n"
+    "                        read at each join, and kept up to date from these:\n"
+    "  --pcs URL, --kds URL  Intel's PCS or a PCCS; AMD's KDS\n"
+    "  --pcs-root-crl URL    revocation list of Intel's root, which only a PCCS serves itself\n"
+    "  --tcb-update WHICH    Intel's standard (default) or early statements\n"
+    "  --vendor-ca FILE      CA of those servers, in the place of the system's\n"
     "  --found               a new cluster: needs --policy and --owner-key; refuses where one\n"
     "                        exists\n"
     "  --policy FILE         its policy (docs/protocol/cas.md)\n"
@@ -74,18 +80,32 @@ static int fail(enum exit_code code, const char *what)
 
 static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
 {
-    static const struct option longs[] = {
-        {"listen", required_argument, NULL, 'l'},    {"state", required_argument, NULL, 's'},
-        {"seal-key", required_argument, NULL, 'k'},  {"anchor", required_argument, NULL, 'a'},
-        {"evidence", required_argument, NULL, 'e'},  {"collateral", required_argument, NULL, 'c'},
-        {"found", no_argument, NULL, 'f'},           {"policy", required_argument, NULL, 'p'},
-        {"owner-key", required_argument, NULL, 'o'}, {"ca-out", required_argument, NULL, 'C'},
-        {"name", required_argument, NULL, 'n'},      {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'V'},         {NULL, 0, NULL, 0}};
+    static const struct option longs[] = {{"listen", required_argument, NULL, 'l'},
+                                          {"state", required_argument, NULL, 's'},
+                                          {"seal-key", required_argument, NULL, 'k'},
+                                          {"anchor", required_argument, NULL, 'a'},
+                                          {"evidence", required_argument, NULL, 'e'},
+                                          {"collateral", required_argument, NULL, 'c'},
+                                          {"found", no_argument, NULL, 'f'},
+                                          {"policy", required_argument, NULL, 'p'},
+                                          {"owner-key", required_argument, NULL, 'o'},
+                                          {"ca-out", required_argument, NULL, 'C'},
+                                          {"name", required_argument, NULL, 'n'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"pcs", required_argument, NULL, 'I'},
+                                          {"pcs-root-crl", required_argument, NULL, 'L'},
+                                          {"kds", required_argument, NULL, 'D'},
+                                          {"tcb-update", required_argument, NULL, 'U'},
+                                          {"vendor-ca", required_argument, NULL, 'T'},
+                                          {"version", no_argument, NULL, 'V'},
+                                          {NULL, 0, NULL, 0}};
+    struct collateral_sources *from = &o->collateral.sources;
     const char **texts[128] = {
-        ['l'] = &o->listen,   ['s'] = &o->state,      ['k'] = &o->seal_key, ['a'] = &o->anchor,
-        ['e'] = &o->evidence, ['c'] = &o->collateral, ['p'] = &o->policy,   ['o'] = &o->owner_key,
-        ['C'] = &o->ca_out,   ['n'] = &o->name};
+        ['l'] = &o->listen,        ['s'] = &o->state,           ['k'] = &o->seal_key,
+        ['a'] = &o->anchor,        ['e'] = &o->evidence,        ['c'] = &o->collateral.dir,
+        ['I'] = &from->pcs,        ['L'] = &from->pcs_root_crl, ['D'] = &from->kds,
+        ['U'] = &from->tcb_update, ['T'] = &from->vendor_ca,    ['p'] = &o->policy,
+        ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name};
     int c;
 
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -152,23 +172,6 @@ static enum err load_seal_key(const struct options *o, struct secret *ret, struc
     hmac_sha256((struct bytes){(const uint8_t *)text, n},
                 &(struct bytes){(const uint8_t *)purpose, sizeof(purpose)}, 1, ret->b);
     file_free(text, n);
-    return OK;
-}
-
-static struct evidence collateral[ATTEST_KINDS_N];
-
-static enum err load_collateral(const struct options *o, struct cas *cas, struct explain *why)
-{
-    for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
-        char path[PATH_MAX];
-
-        (void)snprintf(path, sizeof(path), "%s/%s", o->collateral,
-                       attest_kind_name((enum attest_kind)k));
-        if (access(path, F_OK) == 0) {
-            TRY(evidence_collateral(path, &collateral[k], why));
-            cas_set_collateral(cas, (enum attest_kind)k, &collateral[k].collateral);
-        }
-    }
     return OK;
 }
 
@@ -278,9 +281,7 @@ static enum err serve(const struct options *o, struct cas *cas, struct explain *
         TRY(evidence_source_parse(o->evidence, &source, why));
         ho.evidence = &source;
     }
-    if (o->collateral != NULL) {
-        TRY(load_collateral(o, cas, why));
-    }
+    collateral_keeper_prepare(cas_collateral(cas), ho.evidence);
     ho.address = at.host;
     ho.port = at.port;
     TRY(cas_http_start(&ho, cas, &http, why));
@@ -299,7 +300,8 @@ static enum err serve(const struct options *o, struct cas *cas, struct explain *
 
 int main(int argc, char **argv)
 {
-    struct options o = {0};
+    struct options o = {.collateral.log = node_log};
+    struct collateral_keeper *keeper = NULL;
     char anchor[PATH_MAX];
     SECRET_LOCAL key;
     struct cas_store_options so = {.key = &key};
@@ -321,7 +323,8 @@ int main(int argc, char **argv)
     so.path = o.state;
     so.anchor = o.anchor == NULL ? anchor : o.anchor;
     so.create = o.found;
-    err = load_seal_key(&o, &key, &why);
+    err = collateral_keeper_start(&o.collateral, &keeper, &why);
+    err = err == OK ? load_seal_key(&o, &key, &why) : err;
     if (err == OK && o.found) {
         err = found(&o, &so, &store, &cas, &why);
     } else if (err == OK) {
@@ -332,12 +335,11 @@ int main(int argc, char **argv)
     }
     secret_wipe(&key);
     if (err == OK) {
+        cas_set_collateral(cas, keeper);
         err = serve(&o, cas, &why);
     }
     cas_free(cas);
     cas_store_close(store);
-    for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
-        evidence_free(&collateral[k]);
-    }
+    collateral_keeper_stop(keeper);
     return err == OK ? 0 : fail((enum exit_code)code_of(err), why.text);
 }

@@ -6,6 +6,7 @@
 #include "daemons/log.h"
 #include "daemons/metrics_port.h"
 #include "host/run/clock.h"
+#include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/https/https.h"
@@ -244,7 +245,8 @@ static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVID
     if (evidence_make(&h->evidence, data, &e, why) != OK) {
         return NULL;
     }
-    body = json_pack("{s:o,s:s}", "evidence", evidence_to_json(&e), "ca", cas_ca_pem(h->cas));
+    body = json_pack("{s:o,s:s}", "evidence", collateral_keeper_attach(cas_collateral(h->cas), &e),
+                     "ca", cas_ca_pem(h->cas));
     evidence_free(&e);
     if (body == NULL) {
         explain(why, "out of memory");

@@ -80,9 +80,11 @@ const struct cli_command cli_commands[] = {
      "Reads every key of such a FILE and compares; exit code 1 if one is missing or differs.",
      cmd_check},
     {"attest",
-     "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] | found DIR",
-     "Explains evidence of a TEE, or verifies it offline (exit code 5 if a rule fails); makes a "
-     "root "
+     "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] "
+     "| fetch [SET] --collateral DIR [OPTION...] | list --collateral DIR | found "
+     "DIR",
+     "Explains evidence of a TEE, or verifies it offline (exit code 5 if a rule "
+     "fails); fetches the vendors' collateral; makes a root "
      "of software evidence.",
      cmd_attest},
     {"measure", "FILE...",

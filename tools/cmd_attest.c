@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* avocado attest: explains and verifies evidence, offline. docs/man/avocado-attest.1 */
+/* avocado attest: explains and verifies evidence, and fetches collateral. docs/man/avocado-attest.1 */
 #include "tools/cmd_attest.h"
 
 #include "tools/attest_explain.h"
@@ -12,6 +12,7 @@
 
 struct wishes {
     struct attest_options of;
+    struct collateral_sources sources;
     const char *policy;
     uint64_t days;
     bool renew;
@@ -55,6 +56,18 @@ static int show(const struct cli *c, const char *path)
     return code;
 }
 
+int attest_options_time(const struct cli *c, const struct attest_options *o, uint64_t *ret_s)
+{
+    if (o->at == NULL) {
+        *ret_s = (uint64_t)time(NULL);
+    } else if (attest_files_time(o->at, ret_s) != OK) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--at: found '%s', permitted is a time such as 2026-03-01T12:00:00Z",
+                        o->at);
+    }
+    return CLI_OK;
+}
+
 int attest_options_load(const struct cli *c, const struct attest_options *o,
                         struct attest_files *files, struct attest_input *to)
 {
@@ -71,12 +84,8 @@ int attest_options_load(const struct cli *c, const struct attest_options *o,
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "software evidence has no vendor: give the deployment's root with --roots");
     }
-    if (o->at == NULL) {
-        to->now_s = (uint64_t)time(NULL);
-    } else if (attest_files_time(o->at, &to->now_s) != OK) {
-        return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--at: found '%s', permitted is a time such as 2026-03-01T12:00:00Z",
-                        o->at);
+    if (attest_options_time(c, o, &to->now_s) != CLI_OK) {
+        return CLI_USAGE;
     }
     if (o->roots != NULL) {
         err = attest_files_roots(o->roots, &to->roots, &why);
@@ -86,6 +95,10 @@ int attest_options_load(const struct cli *c, const struct attest_options *o,
     }
     if (err == OK) {
         err = attest_files_evidence(o->evidence, files, &to->evidence, &why);
+    }
+    if (err == OK) {
+        collateral_find(o->collateral, to, &files->sets);
+        to->collateral = files->sets.preferred;
     }
     return err == OK ? CLI_OK : cli_fail(c, CLI_USAGE, err_name(err), "%s", why.text);
 }
@@ -112,7 +125,7 @@ static int verify(const struct cli *c, const struct wishes *w, struct work *work
         }
         work->in.policy = &work->policy;
     }
-    attest_verify(&work->in, &work->verdict);
+    collateral_verify(&work->files.sets, &work->in, &work->verdict);
     text = attest_explain_verdict(&work->verdict, c->json ? ATTEST_FORM_JSON : ATTEST_FORM_TEXT);
     if (text == NULL) {
         return cli_fail(c, CLI_UNAVAILABLE, "IO", "out of memory");
@@ -168,6 +181,46 @@ static bool has_verify_options(const struct wishes *w)
            w->of.roots != NULL || w->policy != NULL || w->of.at != NULL;
 }
 
+static int dispatch(const struct cli *c, const struct wishes *w, int n, char **words)
+{
+    const struct collateral_sources *s = &w->sources;
+
+    if (strcmp(words[0], "fetch") == 0 && w->policy == NULL) {
+        return attest_fetch(
+            c, &(struct attest_fetch_wishes){&w->of, *s, n == 2 ? words[1] : NULL, false});
+    }
+    if (s->pcs != NULL || s->kds != NULL || s->pcs_root_crl != NULL || s->tcb_update != NULL ||
+        s->vendor_ca != NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "only 'avocado attest fetch' asks a vendor, and it takes no --policy");
+    }
+    if (strcmp(words[0], "list") == 0 && n == 1 && w->of.evidence == NULL) {
+        return attest_fetch(c, &(struct attest_fetch_wishes){.of = &w->of, .only_lists = true});
+    }
+    if (strcmp(words[0], "show") == 0 && n == 2) {
+        if (has_verify_options(w)) {
+            return cli_fail(c, CLI_USAGE, "USAGE", "attest show takes a file and no option");
+        }
+        return show(c, words[1]);
+    }
+    if (strcmp(words[0], "verify") == 0 && n == 1) {
+        return verify_in_heap(c, w);
+    }
+    if (strcmp(words[0], "found") == 0 && n == 2) {
+        if (has_verify_options(w)) {
+            return cli_fail(c, CLI_USAGE, "USAGE",
+                            "attest found takes a folder, --days and --renew");
+        }
+        return found(c, w, words[1]);
+    }
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
+                    "[--renew] | avocado attest verify --kind KIND "
+                    "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
+                    " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
+                    "--kds URL | avocado attest list --collateral DIR");
+}
+
 int cmd_attest(struct cli *c, int argc, char **argv)
 {
     struct wishes w = {.days = DAYS_DEFAULT};
@@ -182,6 +235,14 @@ int cmd_attest(struct cli *c, int argc, char **argv)
          0, 0, NULL},
         {"at", "TIME", "judge at this time, as 2026-03-01T12:00:00Z (default: now)", OPTION_TEXT,
          &w.of.at, 0, 0, NULL},
+        {"pcs", "URL", "fetch: Intel's PCS, or a PCCS", OPTION_TEXT, &w.sources.pcs, 0, 0, NULL},
+        {"pcs-root-crl", "URL", "fetch: revocation list of Intel's root; a PCCS serves it itself",
+         OPTION_TEXT, &w.sources.pcs_root_crl, 0, 0, NULL},
+        {"tcb-update", "WHICH", "fetch: Intel's standard (default) or early statements",
+         OPTION_TEXT, &w.sources.tcb_update, 0, 0, NULL},
+        {"kds", "URL", "fetch: AMD's KDS", OPTION_TEXT, &w.sources.kds, 0, 0, NULL},
+        {"vendor-ca", "FILE", "fetch: CA of those servers, in the place of the system's",
+         OPTION_TEXT, &w.sources.vendor_ca, 0, 0, NULL},
         {"days", "N", "found: how long certificates and statements hold (default 3650)",
          OPTION_NUMBER, &w.days, 1, DAYS_MAX, NULL},
         {"renew", NULL, "found: everything anew under the root that is there", OPTION_FLAG,
@@ -193,24 +254,5 @@ int cmd_attest(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"attest", specs, 1, 2}, argc, argv, &rest, &code)) {
         return code;
     }
-    if (strcmp(argv[rest], "show") == 0 && argc - rest == 2) {
-        if (has_verify_options(&w)) {
-            return cli_fail(c, CLI_USAGE, "USAGE", "attest show takes a file and no option");
-        }
-        return show(c, argv[rest + 1]);
-    }
-    if (strcmp(argv[rest], "verify") == 0 && argc - rest == 1) {
-        return verify_in_heap(c, &w);
-    }
-    if (strcmp(argv[rest], "found") == 0 && argc - rest == 2) {
-        if (has_verify_options(&w)) {
-            return cli_fail(c, CLI_USAGE, "USAGE",
-                            "attest found takes a folder, --days and --renew");
-        }
-        return found(c, &w, argv[rest + 1]);
-    }
-    return cli_fail(c, CLI_USAGE, "USAGE",
-                    "usage: avocado attest show FILE | avocado attest found DIR [--days N] "
-                    "[--renew] | avocado attest verify --kind KIND "
-                    "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME]");
+    return dispatch(c, &w, argc - rest, argv + rest);
 }

@@ -6,6 +6,8 @@
 
 #include "tools/cli.h"
 #include "trusted/attest/attest.h"
+#include "trusted/collateral/collateral_fetch.h"
+#include "trusted/collateral/collateral_find.h"
 #include "trusted/config/explain.h"
 
 enum { ATTEST_FILES_N = 13 };
@@ -14,6 +16,7 @@ enum { ATTEST_FILES_N = 13 };
 struct attest_files {
     uint8_t *evidence, *policy_text;
     uint8_t *collateral[ATTEST_FILES_N];
+    struct collateral_found sets;
 };
 
 /* IO: unreadable or too big. *ret->evidence is the caller's. */
@@ -35,10 +38,21 @@ RESULT attest_files_time(const char *text, uint64_t *ret);
 struct attest_options {
     const char *kind, *evidence, *collateral, *roots, *at;
 };
+/* The time of --at, or now. Returns 0, or the exit code after cli_fail. */
+int attest_options_time(const struct cli *c, const struct attest_options *o, uint64_t *ret_s);
 /* Fills all of `to` but the policy. Roots that it has already serve for software evidence. Returns
  * 0, or the exit code after cli_fail. */
 int attest_options_load(const struct cli *c, const struct attest_options *o,
                         struct attest_files *files, struct attest_input *to);
+
+struct attest_fetch_wishes {
+    const struct attest_options *of; /* `evidence` may be NULL */
+    struct collateral_sources sources;
+    const char *set; /* to be added by its name, or NULL */
+    bool only_lists;
+};
+/* avocado attest fetch and list; returns the exit code. */
+int attest_fetch(const struct cli *c, const struct attest_fetch_wishes *w);
 
 struct attest_found_wishes {
     uint32_t days; /* how long certificates and statements hold */

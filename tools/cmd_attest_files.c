@@ -171,6 +171,7 @@ void attest_files_free(struct attest_files *f)
     for (size_t i = 0; i < ATTEST_FILES_N; i++) {
         free(f->collateral[i]);
     }
+    collateral_found_free(&f->sets);
     free(f->evidence);
     free(f->policy_text);
     *f = (struct attest_files){0};

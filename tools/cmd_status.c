@@ -292,6 +292,7 @@ static void print_table(const struct status *s)
     print_condition(s);
     status_services_print(&s->services, any != NULL);
     status_services_emergency(s->health);
+    status_services_collateral(s->health);
     for (uint32_t i = 0; i < s->n; i++) {
         const struct node_report *p = &s->rows[i].report;
 

@@ -16,7 +16,7 @@ explain_dep = declare_dependency(link_with: explain_lib, dependencies: attest_de
 
 programs += {
     'avocado': {
-        'sources': files('avocado.c', 'cmd_attest.c', 'cmd_attest_files.c',
+        'sources': files('avocado.c', 'cmd_attest.c', 'cmd_attest_fetch.c', 'cmd_attest_files.c',
             'cmd_attest_found.c', 'cmd_data.c', 'cmd_del.c', 'cmd_doctor.c', 'cmd_down.c', 'cmd_import.c',
             'cmd_measure.c', 'cmd_member.c', 'cmd_multi.c', 'cmd_policy.c', 'cmd_renew.c', 'cmd_restart.c', 'cmd_rmw.c', 'cmd_scan.c', 'cmd_status.c',
             'cmd_up.c', 'found_measure.c', 'supervisor.c', 'supervisor_ask.c', 'supervisor_cas.c',

@@ -66,5 +66,6 @@ int status_health_show(const struct cli *c, json_t *health)
     }
     status_health_print(health);
     status_services_emergency(health);
+    status_services_collateral(health);
     return serves ? CLI_OK : CLI_UNAVAILABLE;
 }

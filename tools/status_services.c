@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/status_services.h"
 
+#include "tools/cli.h"
+#include "trusted/collateral/collateral_set.h"
+
 #include <stdio.h>
 
 void status_services_ask(int dir, uint32_t timeout_ms, struct status_services *ret)
@@ -66,6 +69,23 @@ void status_services_emergency(const json_t *health)
         (void)printf("EMERGENCY until %s: machines may join by wider rules; "
                      "'avocado policy audit' says why, and which did.\n",
                      emergency_until(health));
+    }
+}
+
+void status_services_collateral(const json_t *health)
+{
+    const char *trouble = json_string_value(json_object_get(health, "collateral_trouble"));
+    long long days = number(health, "collateral_days_left");
+
+    if (json_object_get(health, "collateral_days_left") != NULL) {
+        (void)printf(
+            "Collateral has %lld days left%s\n", days,
+            days >= COLLATERAL_WARN_DAYS
+                ? "."
+                : ". WARNING: once it ends, machines cannot join; renew it with 'avocado attest fetch'.");
+    }
+    if (trouble != NULL) {
+        cli_print("WARNING: collateral %s\n", trouble);
     }
 }
 

@@ -24,6 +24,8 @@ void status_services_print(const struct status_services *s, bool serves);
 void status_services_metrics(const json_t *health);
 /* A line if the CAS's health, which may be NULL, tells of an emergency. */
 void status_services_emergency(const json_t *health);
+/* The days left of the vendors' statements, and what hinders their renewal. ATT-54 */
+void status_services_collateral(const json_t *health);
 /* Adds "cas" and "las". */
 void status_services_json(const struct status_services *s, json_t *to);
 

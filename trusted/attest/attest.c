@@ -5,6 +5,8 @@
 #include "trusted/attest/attest_judge.h"
 #include "trusted/attest/attest_snp.h"
 
+#include <stdio.h>
+
 /* SHA-256 of the SubjectPublicKeyInfo. Pinned by key, because Intel's root exists as two
  * certificates, and because Intel's pre-production root has the same name. ATT-3 */
 static const uint8_t intel_pin[ATTEST_PIN_LEN] = {
@@ -93,4 +95,23 @@ void attest_verify(const struct attest_input *in, struct attest_verdict *ret)
     if (in->policy != NULL) {
         attest_policy_judge(in, v);
     }
+}
+
+void attest_refusal(const struct attest_verdict *v, struct explain *to)
+{
+    const struct attest_failure *f = &v->failure[0];
+    char tcb[sizeof(to->text)] = "", issued[32];
+
+    if (v->tcb_status != ATTEST_TCB_NONE &&
+        (f->rule == ATTEST_RULE_TCB_STATUS || f->rule == ATTEST_RULE_ADVISORY)) {
+        size_t n = (size_t)snprintf(
+            tcb, sizeof(tcb), "; statements of %.10s rate this TCB%s%.10s as %s",
+            attest_time_format(v->issued_s, issued), v->tcb_date[0] == '\0' ? "" : " of ",
+            v->tcb_date, attest_tcb_name(v->tcb_status));
+
+        for (uint32_t i = 0; i < v->advisories_n && n < sizeof(tcb); i++) {
+            n += (size_t)snprintf(tcb + n, sizeof(tcb) - n, ", %s", v->advisory[i]);
+        }
+    }
+    explain(to, "rule %s: %s; wanted is %s%s", attest_rule_name(f->rule), f->found, f->wanted, tcb);
 }

@@ -112,6 +112,7 @@ struct attest_verdict {
     bool has_policy;
     bool debug;
     bool migratable;
+    bool is_evaluation_low;     /* statements of a later TCB evaluation are wanted */
     bool advisories_incomplete; /* more may apply than `advisory` names, ATT-40 */
     enum attest_tcb tcb_status; /* Intel's kinds and software */
     char tcb_date[32];          /* RFC 3339, or empty */
@@ -140,6 +141,10 @@ struct attest_verdict {
 
 /* Judges. Everything there is to say, failures of our own included, is in the verdict. */
 void attest_verify(const struct attest_input *in, struct attest_verdict *ret);
+
+bool attest_has_failed(const struct attest_verdict *v, enum attest_rule rule);
+/* "rule NAME: ..." for the first failure, with the TCB's status, dates and advisories if those are at fault. */
+void attest_refusal(const struct attest_verdict *v, struct explain *to);
 
 /* The report data within `evidence`. Verifies nothing, so it is only for evidence that this process
  * has just had made. MALFORMED. */

@@ -9,6 +9,7 @@ struct ask {
     const char *file, *key;
     struct bytes text;
     enum attest_rule signature_rule;
+    uint32_t version_max;
 };
 
 bool attest_json_uint(const json_t *object, const char *key, uint32_t max, uint32_t *ret)
@@ -119,9 +120,10 @@ static struct attest_statement judge_statement(const struct attest_input *in, co
         !attest_json_uint(s.root, "tcbEvaluationDataNumber", UINT32_MAX, &s.evaluation)) {
         s.evaluation = 0; /* not in the oldest statements */
     }
-    if (!json_is_object(s.root) || s.version < 2 || s.version > 3) {
-        attest_fail(v, ATTEST_RULE_COLLATERAL_MALFORMED, "a statement of version 2 or 3",
-                    "%s has version %u", a->file, s.version);
+    if (!json_is_object(s.root) || s.version < 2 || s.version > a->version_max) {
+        attest_fail(v, ATTEST_RULE_COLLATERAL_MALFORMED,
+                    "TCB info of version 2 or 3, an identity of version 2", "%s has version %u",
+                    a->file, s.version);
         json_decref(s.root);
         return (struct attest_statement){0};
     }
@@ -192,9 +194,9 @@ void attest_statements_judge(const struct attest_input *in, const struct attest_
                              bool is_tdx, struct attest_verdict *v, struct attest_statements *ret)
 {
     struct ask tcb = {"tcb_info.json", "tcbInfo", in->collateral.tcb_info,
-                      ATTEST_RULE_TCB_INFO_SIGNATURE};
+                      ATTEST_RULE_TCB_INFO_SIGNATURE, 3};
     struct ask qe = {"qe_identity.json", "enclaveIdentity", in->collateral.qe_identity,
-                     ATTEST_RULE_QE_IDENTITY_SIGNATURE};
+                     ATTEST_RULE_QE_IDENTITY_SIGNATURE, 2};
     struct attest_chain c = {0};
     EVP_PKEY *key = judge_signer(in, names, &c, v);
 

@@ -16,6 +16,7 @@
 struct attest_names {
     const char *pck[3], *tcb[2];
 };
+extern const struct attest_names attest_intel_names;
 
 /* A signed statement; root is NULL when it is missing or does not hold. */
 struct attest_statement {

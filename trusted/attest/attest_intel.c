@@ -8,7 +8,7 @@ static const uint8_t intel_vendor[16] = {0x93, 0x9a, 0x72, 0x33, 0xf7, 0x9c, 0x4
 
 /* ATT-28: different names keep a deployment's software root from passing for hardware, even where
  * somebody pinned it for the wrong kind. */
-static const struct attest_names intel_names = {
+const struct attest_names attest_intel_names = {
     .pck = {"Intel SGX PCK Certificate", "Intel SGX PCK", "Intel SGX Root CA"},
     .tcb = {"Intel SGX TCB Signing", "Intel SGX Root CA"},
 };
@@ -254,7 +254,8 @@ static void judge_collateral(const struct attest_input *in, const struct attest_
 
 void attest_intel_judge(const struct attest_input *in, struct attest_verdict *v)
 {
-    const struct attest_names *names = in->kind == ATTEST_SOFTWARE ? &software_names : &intel_names;
+    const struct attest_names *names =
+        in->kind == ATTEST_SOFTWARE ? &software_names : &attest_intel_names;
     const struct attest_chain_rules rules = {
         .what = "PCK chain",
         .signature = ATTEST_RULE_PCK_CHAIN_SIGNATURE,

@@ -109,6 +109,7 @@ static void judge_numbers(struct judge *j)
     const struct attest_minimums *m = &j->tcb->minimums[j->v->product];
     uint64_t found = 0;
 
+    j->v->is_evaluation_low = j->v->tcb_evaluation < m->min[ATTEST_EVALUATION];
     for (unsigned i = 0; i < ATTEST_SVNS_N; i++) {
         if ((m->given >> i & 1) != 0) {
             judge_minimum(j, attest_svn_name((enum attest_svn)i), m->min[i]);

@@ -150,6 +150,18 @@ RESULT attest_chain_load(struct bytes pem, struct attest_chain *ret, struct expl
     return OK;
 }
 
+X509 *attest_chain_leaf(struct bytes pem)
+{
+    const uint8_t *end = pem.n == 0 ? NULL : memmem(pem.p, pem.n, end_mark, strlen(end_mark));
+    X509 *leaf = NULL;
+
+    if (end != NULL) {
+        pem.n = (size_t)(end - pem.p) + strlen(end_mark);
+        (void)!attest_cert_load(pem, &leaf, NULL);
+    }
+    return leaf;
+}
+
 void attest_chain_free(struct attest_chain *c)
 {
     for (uint32_t i = 0; i < c->n; i++) {

@@ -106,30 +106,26 @@ static void judge_binding(const struct attest_snp *s, const struct attest_vcek *
     }
 }
 
-/* ATT-25: processor, certificate and issuer agree. */
-static void judge_product(const struct attest_snp *s, const struct attest_vcek *c, bool is_vlek,
-                          X509 *cert, struct attest_verdict *v)
+/* ATT-25: the processor is of the product whose CA issued the certificate. */
+static void judge_product(const struct attest_snp *s, const struct attest_vcek *c,
+                          struct attest_verdict *v)
 {
-    const char *name = attest_product_name(c->product);
-    char issuer[96], wanted[32];
-
     if (s->has_cpuid && s->product != c->product) {
-        const char *found = attest_product_name(s->product);
+        attest_fail(v, ATTEST_RULE_PRODUCT, attest_product_name(s->product),
+                    "the certificate is for %s, the processor has family 0x%x, model 0x%x",
+                    attest_product_name(c->product), (unsigned)s->family, (unsigned)s->model);
+    }
+}
 
-        attest_fail(v, ATTEST_RULE_PRODUCT, found == NULL ? "a processor that is known" : found,
-                    "the certificate is for %s, the processor has family 0x%x, model 0x%x", name,
-                    (unsigned)s->family, (unsigned)s->model);
-    }
-    (void)snprintf(wanted, sizeof(wanted), is_vlek ? "SEV-VLEK-%s" : "SEV-%s", name);
-    if (strcmp(attest_cert_issuer(cert, issuer), wanted) != 0) {
-        attest_fail(v, ATTEST_RULE_PRODUCT, wanted, "the certificate's issuer is '%s'", issuer);
-    }
+unsigned attest_snp_key_of(const struct attest_snp *s)
+{
+    return s->flags >> KEY_SHIFT & KEY_MASK;
 }
 
 /* ATT-22: which key signed, as the report itself says. */
 static bool judge_key_kind(const struct attest_snp *s, bool *ret_is_vlek, struct attest_verdict *v)
 {
-    unsigned key = s->flags >> KEY_SHIFT & KEY_MASK;
+    unsigned key = attest_snp_key_of(s);
 
     if ((s->flags & FLAG_MASK_CHIP_KEY) != 0 ||
         (key != ATTEST_SNP_VCEK && key != ATTEST_SNP_VLEK) || s->flags >> (KEY_SHIFT + 3) != 0) {
@@ -179,7 +175,7 @@ static void judge_leaf(const struct attest_snp *s, const struct attest_chain *c,
         show_csp(vcek.csp, v);
     }
     judge_binding(s, &vcek, is_vlek, v);
-    judge_product(s, &vcek, is_vlek, c->cert[0], v);
+    judge_product(s, &vcek, v);
 }
 
 void attest_snp_judge(const struct attest_input *in, struct attest_verdict *v)
@@ -204,6 +200,12 @@ void attest_snp_judge(const struct attest_input *in, struct attest_verdict *v)
     if ((s.policy & POLICY_RESERVED_ONE) == 0) {
         attest_fail(v, ATTEST_RULE_MALFORMED, "bit 17 of the guest policy set", "0x%llx",
                     (unsigned long long)s.policy);
+    }
+    if (s.has_cpuid && s.product == ATTEST_PRODUCT_UNKNOWN) {
+        attest_fail(v, ATTEST_RULE_PRODUCT, "Milan, Genoa or Turin",
+                    "this release has no root for processors of family 0x%x, model 0x%x",
+                    (unsigned)s.family, (unsigned)s.model);
+        return;
     }
     if (!judge_key_kind(&s, &is_vlek, v)) {
         return;

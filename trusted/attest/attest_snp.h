@@ -40,6 +40,9 @@ RESULT attest_snp_parse(struct bytes evidence, struct attest_snp *ret, struct ex
 /* `tcb` has 8 bytes. */
 struct attest_snp_tcb attest_snp_tcb_read(struct bytes tcb, enum attest_product product);
 
+/* The key that the report names as its signer: enum attest_snp_key, or a number unknown to us. */
+unsigned attest_snp_key_of(const struct attest_snp *s);
+
 void attest_snp_judge(const struct attest_input *in, struct attest_verdict *v);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include "common/codec.h"
 
+#include <stdio.h>
+
 #define AMD "1.3.6.1.4.1.3704.1."
 
 enum { GUID_LEN = 16 };
@@ -51,25 +53,36 @@ static bool spl(X509 *cert, const char *oid, uint8_t *ret)
     return true;
 }
 
-static enum attest_product product_of(X509 *cert)
+/* ATT-25: by the issuer. AMD has filled the extension productName wrongly before, and variants such as Siena share the CA of another product. */
+static enum attest_product product_of(X509 *cert, bool is_vlek)
 {
-    struct bytes rest = attest_cert_extension(cert, AMD "2");
-    struct attest_der e;
+    char issuer[96], name[32];
 
-    if (!attest_der_next(&rest, &e) || rest.n != 0 || e.tag != V_ASN1_IA5STRING) {
-        return ATTEST_PRODUCT_UNKNOWN;
-    }
+    (void)attest_cert_issuer(cert, issuer);
     for (unsigned i = 1; i < ATTEST_PRODUCTS_N; i++) {
-        const char *name = attest_product_name((enum attest_product)i);
-        size_t n = strlen(name);
-
-        /* "Milan-B0": what follows the hyphen is the stepping */
-        if (e.content.n >= n && memcmp(e.content.p, name, n) == 0 &&
-            (e.content.n == n || e.content.p[n] == '-')) {
+        (void)snprintf(name, sizeof(name), "SEV-%s%s", is_vlek ? "VLEK-" : "",
+                       attest_product_name((enum attest_product)i));
+        if (strcmp(issuer, name) == 0) {
             return (enum attest_product)i;
         }
     }
     return ATTEST_PRODUCT_UNKNOWN;
+}
+
+enum attest_product attest_snp_product_of(const struct attest_collateral *from, bool is_vlek)
+{
+    struct bytes leaf = is_vlek ? from->vlek : from->vcek;
+    enum attest_product product = ATTEST_PRODUCT_UNKNOWN;
+    X509 *cert = NULL;
+
+    if (leaf.n == 0) {
+        leaf = table_entry(from->auxblob, is_vlek ? vlek_guid : vcek_guid);
+    }
+    if (attest_cert_load(leaf, &cert, NULL) == OK) {
+        product = product_of(cert, is_vlek);
+        X509_free(cert);
+    }
+    return product;
 }
 
 /* Raw bytes in some certificates, an OCTET STRING in others. */
@@ -86,7 +99,7 @@ static struct bytes hwid_of(X509 *cert, size_t n)
 
 RESULT attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret)
 {
-    struct attest_vcek c = {.product = product_of(cert)};
+    struct attest_vcek c = {.product = product_of(cert, is_vlek)};
 
     if (c.product == ATTEST_PRODUCT_UNKNOWN || !spl(cert, AMD "3.1", &c.tcb.bootloader) ||
         !spl(cert, AMD "3.2", &c.tcb.tee) || !spl(cert, AMD "3.3", &c.tcb.snp) ||

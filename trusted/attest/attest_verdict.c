@@ -50,6 +50,16 @@ void attest_fail(struct attest_verdict *v, enum attest_rule rule, const char *wa
     v->failures_n += is_known ? 0 : 1;
 }
 
+bool attest_has_failed(const struct attest_verdict *v, enum attest_rule rule)
+{
+    for (uint32_t i = 0; i < v->failures_n; i++) {
+        if (v->failure[i].rule == rule) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void attest_dates(struct attest_verdict *v, const char *what, uint64_t now_s, uint64_t from_s,
                   uint64_t until_s)
 {

@@ -100,7 +100,7 @@ static bool judge_link(const struct attest_chain *c, uint32_t i,
                        const struct attest_chain_rules *rules, struct attest_verdict *v)
 {
     X509 *cert = c->cert[i], *issuer = c->cert[i + 1 < c->n ? i + 1 : i];
-    bool wants_ca = i > 0;
+    bool wants_ca = i > 0 || rules->has_no_leaf;
     EVP_PKEY *key = X509_get0_pubkey(issuer);
     char subject[96], by[96];
     uint32_t before = v->failures_n;

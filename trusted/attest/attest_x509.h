@@ -26,6 +26,8 @@ struct attest_chain {
 /* One or more PEM certificates, as quotes and collateral carry them. MALFORMED */
 RESULT attest_chain_load(struct bytes pem, struct attest_chain *ret, struct explain *why);
 void attest_chain_free(struct attest_chain *c);
+/* The first certificate of such a chain, or NULL. */
+X509 *attest_chain_leaf(struct bytes pem);
 /* One certificate in PEM or DER. MALFORMED */
 RESULT attest_cert_load(struct bytes file, X509 **ret, struct explain *why);
 RESULT attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN]);
@@ -38,6 +40,7 @@ struct attest_chain_rules {
     const char *what;
     enum attest_rule signature, root;
     const char *const *names; /* what the subjects' common names must contain, leaf first */
+    bool has_no_leaf;         /* the chain begins with a CA */
 };
 
 /* ATT-7: signatures, names, CA flags, the pinned root, dates. True iff the chain is whole and

@@ -177,9 +177,14 @@ void cas_free(struct cas *c)
     OPENSSL_clear_free(c, sizeof(*c));
 }
 
-void cas_set_collateral(struct cas *c, enum attest_kind kind, const struct attest_collateral *from)
+void cas_set_collateral(struct cas *c, struct collateral_keeper *keeper)
 {
-    c->collateral[kind] = *from;
+    c->collateral = keeper;
+}
+
+struct collateral_keeper *cas_collateral(const struct cas *c)
+{
+    return c->collateral;
 }
 
 RESULT cas_identity(const struct cas *c, uint64_t now_s, struct pki_pair *ret, struct explain *why)

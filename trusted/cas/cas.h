@@ -50,8 +50,10 @@ RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct c
 RESULT cas_load(struct cas_store *store, struct cas **ret, struct explain *why);
 void cas_free(struct cas *c); /* wipes; NULL is allowed */
 
-/* Collateral for kinds of evidence whose maker sends none; borrowed. */
-void cas_set_collateral(struct cas *c, enum attest_kind kind, const struct attest_collateral *from);
+/* The keeper of the vendors' statements; borrowed. NULL: provers bring their own. */
+struct collateral_keeper;
+void cas_set_collateral(struct cas *c, struct collateral_keeper *keeper);
+struct collateral_keeper *cas_collateral(const struct cas *c);
 
 /* The CAS's own TLS identity, made anew at each start and never stored. IO */
 RESULT cas_identity(const struct cas *c, uint64_t now_s, struct pki_pair *ret, struct explain *why);
@@ -77,7 +79,7 @@ struct cas_request {
 struct cas_response {
     unsigned status; /* of HTTP */
     json_t *body;    /* the caller's */
-    char log[256];   /* one line for the log; "" when there is nothing to say */
+    char log[768];   /* one line for the log; "" when there is nothing to say */
 };
 
 /* Answers. Nothing is in the answer that is not on disk. */

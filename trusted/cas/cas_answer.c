@@ -37,25 +37,9 @@ void cas_refuse(struct cas_turn *t, unsigned status, const char *code, const cha
     for (char *p = text; *p != '\0'; p++) {
         *p = (char)(*p < ' ' || *p > '~' ? '?' : *p);
     }
-    (void)snprintf(t->to->log, sizeof(t->to->log), "refused %s at %s: %.150s", cas_who(t, who),
+    (void)snprintf(t->to->log, sizeof(t->to->log), "refused %s at %s: %s", cas_who(t, who),
                    t->r->path, text);
     cas_answer(t, status, json_pack("{s:{s:s,s:s}}", "error", "code", code, "message", text));
-}
-
-void cas_refuse_verdict(struct cas_turn *t, const char *who, const struct attest_verdict *v)
-{
-    const struct attest_failure *first = &v->failure[0];
-    json_t *list = json_array(), *error = NULL;
-
-    for (uint32_t i = 0; i < v->failures_n; i++) {
-        (void)json_array_append_new(
-            list, json_pack("{s:s,s:s,s:s}", "rule", attest_rule_name(v->failure[i].rule), "found",
-                            v->failure[i].found, "wanted", v->failure[i].wanted));
-    }
-    cas_refuse(t, 403, attest_rule_name(first->rule), "%s is refused by rule %s: %s; wanted is %s",
-               who, attest_rule_name(first->rule), first->found, first->wanted);
-    error = json_object_get(t->to->body, "error");
-    (void)json_object_set_new(error, "failures", list);
 }
 
 bool cas_is_owner(struct cas_turn *t)

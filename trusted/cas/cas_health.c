@@ -2,6 +2,8 @@
 /* Who is heard, what that means for clients (CAS-64), and who is replaced (CAS-65). */
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/collateral/collateral_keeper.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -173,6 +175,7 @@ void cas_on_health(struct cas_turn *t)
     cas_describe_state(c, &r, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
+    collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);
     (void)json_object_set_new(o, "replication_factor", json_integer(c->reg.replication_factor));
     cas_answer(t, serves || strcmp(t->r->path, "/v1/ready") != 0 ? 200 : 503, o);
 }

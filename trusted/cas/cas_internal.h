@@ -96,8 +96,8 @@ struct cas {
     struct secret nonce_key; /* dies with the process: nonces of a former one are void */
     struct cas_nonce nonce[CAS_NONCES_MAX];
     uint32_t nonce_at;
-    struct attest_collateral collateral[ATTEST_KINDS_N];
-    struct attest_verdict verdict; /* too large for a stack */
+    struct collateral_keeper *collateral; /* borrowed; may be NULL */
+    struct attest_verdict verdict;        /* too large for a stack */
     bool broken, rolled_back;
     struct explain broken_why;
 };
@@ -123,8 +123,6 @@ void cas_answer(struct cas_turn *t, unsigned status, json_t *body);
 /* {"error":{"code":...,"message":...}}, and the line for the log. */
 __attribute__((format(printf, 4, 5))) void cas_refuse(struct cas_turn *t, unsigned status,
                                                       const char *code, const char *format, ...);
-/* The same with every rule that failed. */
-void cas_refuse_verdict(struct cas_turn *t, const char *who, const struct attest_verdict *v);
 /* Who asks, for logs: the owner, the name in a certificate, or "somebody unproven". */
 const char *cas_who(const struct cas_turn *t, char to[static 96]);
 /* False, and the answer is given, unless the owner's key is shown. */

@@ -2,6 +2,7 @@
 /* Who may have a role: evidence of its own, or the word of a LAS. CAS-31, CAS-32 */
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/collateral/collateral_keeper.h"
 #include "trusted/las/las_token.h"
 
 #include <openssl/x509.h>
@@ -28,26 +29,6 @@ static bool check_binding(struct cas_turn *t, const uint8_t *key_hash, const uin
     return true;
 }
 
-/* What the prover sent, else what the operator keeps here: all of it is signed by the vendor. */
-static void complete(const struct attest_collateral *from, struct attest_collateral *to)
-{
-#define TAKE(m) to->m = to->m.n > 0 ? to->m : from->m
-    TAKE(pck_chain);
-    TAKE(tcb_info);
-    TAKE(qe_identity);
-    TAKE(tcb_signing_chain);
-    TAKE(pck_crl);
-    TAKE(root_ca_crl);
-    TAKE(vcek);
-    TAKE(vlek);
-    TAKE(ask);
-    TAKE(asvk);
-    TAKE(ark);
-    TAKE(crl);
-    TAKE(auxblob);
-#undef TAKE
-}
-
 /* CAS-29: at no earlier time than we have known. */
 static void verify_dated(const struct cas_clock *clock, struct attest_input *in,
                          struct attest_verdict *v)
@@ -65,31 +46,95 @@ static void verify_dated(const struct cas_clock *clock, struct attest_input *in,
 
 /* By the role's rules, or else by those of an emergency (CAS-13), and with no older word of the
  * vendor's than we have heard (CAS-29). */
-static bool judge_dated(struct cas_turn *t, struct attest_input *in, enum cas_role_kind role)
+static void verify_by_role(struct cas_turn *t, struct attest_input *in, enum cas_role_kind role)
 {
     const struct cas_clock *clock = &t->c->clock;
     const struct attest_policy *wider =
         cas_policy_emergency(t->c->policy, role, in->kind, cas_clock_dated(clock));
     struct attest_verdict *v = &t->c->verdict;
-    const char *who = cas_role_name(role);
 
+    in->policy = &t->c->policy->role[role].evidence;
     verify_dated(clock, in, v);
+    t->by_emergency = false;
     if (!v->accepted && v->signature_verifies && wider != NULL) {
         in->policy = wider;
         verify_dated(clock, in, v);
         t->by_emergency = v->accepted;
     }
-    if (!v->accepted) {
-        cas_refuse_verdict(t, who, v);
-        return false;
+    v->is_evaluation_low |= v->tcb_evaluation < clock->vendor[in->kind].evaluation;
+}
+
+/* Adds every failed rule to a refusal, and what the vendor says of the platform. */
+static void describe_verdict(const struct attest_verdict *v, json_t *error)
+{
+    json_t *failures = json_array(), *advisories = json_array();
+    char text[32];
+
+    for (uint32_t i = 0; i < v->failures_n; i++) {
+        (void)json_array_append_new(
+            failures, json_pack("{s:s,s:s,s:s}", "rule", attest_rule_name(v->failure[i].rule),
+                                "found", v->failure[i].found, "wanted", v->failure[i].wanted));
     }
-    if (v->tcb_evaluation < clock->vendor[in->kind].evaluation) {
+    for (uint32_t i = 0; i < v->advisories_n; i++) {
+        (void)json_array_append_new(advisories, json_string(v->advisory[i]));
+    }
+    (void)json_object_set_new(error, "failures", failures);
+    (void)json_object_set_new(error, "advisories", advisories);
+    if (v->tcb_status != ATTEST_TCB_NONE) {
+        (void)json_object_set_new(error, "tcb_status", json_string(attest_tcb_name(v->tcb_status)));
+        (void)json_object_set_new(error, "tcb_date", json_string(v->tcb_date));
+    }
+    if (v->valid_until_s != UINT64_MAX) {
+        (void)json_object_set_new(error, "valid_from",
+                                  json_string(attest_time_format(v->valid_from_s, text)));
+        (void)json_object_set_new(error, "valid_until",
+                                  json_string(attest_time_format(v->valid_until_s, text)));
+    }
+}
+
+/* A prover that `waits` gets a status that makes it ask again (ATT-53). */
+static void refuse_verdict(struct cas_turn *t, const char *who, bool waits, const char *advice)
+{
+    const struct attest_verdict *v = &t->c->verdict;
+    const char *rule = v->accepted ? "tcb_evaluation" : attest_rule_name(v->failure[0].rule);
+    struct explain reason;
+
+    if (waits) {
+        cas_refuse(t, 503, rule, "%s waits by rule %s: %s", who, rule, advice);
+    } else if (v->accepted) {
         cas_refuse(
-            t, 403, "tcb_evaluation",
+            t, 403, rule,
             "%s is refused by rule tcb_evaluation: its collateral is of TCB evaluation %u, and "
             "%u was shown here before; fetch the vendor's present collateral, the same kind "
             "(early or standard) for every machine",
-            who, v->tcb_evaluation, clock->vendor[in->kind].evaluation);
+            who, v->tcb_evaluation, t->c->clock.vendor[v->kind].evaluation);
+    } else {
+        attest_refusal(v, &reason);
+        cas_refuse(t, 403, rule, "%s is refused by %s%s%s", who, reason.text,
+                   advice[0] == '\0' ? "" : "; ", advice);
+    }
+    describe_verdict(v, json_object_get(t->to->body, "error"));
+}
+
+/* ATT-51: our own files first, so that a prover cannot choose an older word of the vendor's. */
+static bool judge_platform(struct cas_turn *t, struct attest_input *in, enum cas_role_kind role)
+{
+    const struct attest_verdict *v = &t->c->verdict;
+    struct collateral_found found;
+    struct explain advice;
+    bool waits;
+
+    collateral_find(collateral_keeper_dir(t->c->collateral), in, &found);
+    in->collateral = found.preferred;
+    verify_by_role(t, in, role);
+    if ((found.has_shared || found.has_chip) && collateral_falls_short(v)) {
+        in->collateral = found.fallback;
+        verify_by_role(t, in, role);
+    }
+    waits = collateral_keeper_notice(t->c->collateral, &found, in->evidence, v, &advice);
+    collateral_found_free(&found);
+    if (!v->accepted || v->is_evaluation_low) {
+        refuse_verdict(t, cas_role_name(role), waits, advice.text);
         return false;
     }
     return true;
@@ -100,7 +145,7 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
     struct attest_verdict *v = &t->c->verdict;
     struct evidence e = {0};
     struct explain why = {0};
-    struct attest_input in = {.policy = &t->c->policy->role[role].evidence};
+    struct attest_input in = {0};
     bool good = false;
 
     if (evidence_from_json(json_object_get(t->body, "evidence"), &e, &why) != OK) {
@@ -110,13 +155,12 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
     in.kind = e.kind;
     in.evidence = evidence_bytes(&e);
     in.collateral = e.collateral;
-    complete(&t->c->collateral[e.kind], &in.collateral);
     if (e.kind == ATTEST_SOFTWARE) {
         in.roots = t->c->policy->software_roots;
     } else {
         attest_roots_vendor(e.kind, &in.roots);
     }
-    if (judge_dated(t, &in, role)) {
+    if (judge_platform(t, &in, role)) {
         const uint8_t *nonce = v->report_data.p + EVIDENCE_KEY_HASH_LEN;
 
         good = check_binding(t, v->report_data.p, nonce);
