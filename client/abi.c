@@ -36,11 +36,24 @@ VALUE(AVO_INCR, 18);
 VALUE(AVO_APPEND, 19);
 VALUE(AVO_GET_SET, 20);
 VALUE(AVO_DELETE_IF, 21);
+VALUE(AVO_EXPIRE, 22);
+
+VALUE(AVO_ALWAYS, 0);
+VALUE(AVO_IF_ABSENT, 1);
+VALUE(AVO_IF_PRESENT, 2);
+VALUE(AVO_IF_VERSION, 3);
+VALUE(AVO_IF_VALUE, 4);
+
+VALUE(AVO_RETURN_OLD, 1);
+VALUE(AVO_KEEP_TTL, 2);
+VALUE(AVO_RETURN_TTL, 4);
+VALUE(AVO_TTL_IF_NEW, 8);
 
 VALUE(AVO_ITEM_DELETE, 1);
 
 VALUE(AVO_SCAN_REVERSE, 1);
 VALUE(AVO_SCAN_VALUES, 2);
+VALUE(AVO_SCAN_TTL, 4);
 
 VALUE(AVO_CURSOR_MAX, 1400);
 
@@ -72,6 +85,34 @@ OFFSET(avo_completion, value_len, 24);
 OFFSET(avo_completion, tag_ts, 32);
 OFFSET(avo_completion, tag_writer, 40);
 OFFSET(avo_completion, tag_rmwc, 44);
+
+SIZE(avo_tag, 16);
+OFFSET(avo_tag, ts, 0);
+OFFSET(avo_tag, writer, 8);
+OFFSET(avo_tag, rmwc, 12);
+
+SIZE(avo_request, 160);
+OFFSET(avo_request, op, 0);
+OFFSET(avo_request, when, 4);
+OFFSET(avo_request, flags, 8);
+OFFSET(avo_request, key, 16);
+OFFSET(avo_request, key_len, 24);
+OFFSET(avo_request, value, 32);
+OFFSET(avo_request, value_len, 40);
+OFFSET(avo_request, expect, 48);
+OFFSET(avo_request, expect_len, 56);
+OFFSET(avo_request, delta, 64);
+OFFSET(avo_request, version, 72);
+OFFSET(avo_request, ttl_ms, 88);
+
+SIZE(avo_result, 88);
+OFFSET(avo_result, user, 0);
+OFFSET(avo_result, op, 8);
+OFFSET(avo_result, status, 12);
+OFFSET(avo_result, value, 16);
+OFFSET(avo_result, value_len, 24);
+OFFSET(avo_result, version, 32);
+OFFSET(avo_result, ttl_ms, 48);
 
 SIZE(avo_item, 40);
 OFFSET(avo_item, key, 0);

@@ -92,6 +92,7 @@ enum avo_op {
     AVO_APPEND,    /* writes `value` behind the old one: the new length as decimal text */
     AVO_GET_SET,   /* writes `value`: the old one, or NULL when there was none */
     AVO_DELETE_IF, /* deletes if the key holds exactly `expect`; else as AVO_CAS */
+    AVO_EXPIRE,    /* in an avo_request only: sets the time to live of a key that exists */
 };
 
 /* Key, expect and value may hold any bytes; what an operation does not use is zero. The lengths of
@@ -160,6 +161,77 @@ AVO_API enum avo_status avo_incr(struct avo_client *c, const void *key, size_t k
  */
 AVO_API const char *avo_last_error(const struct avo_client *c);
 
+/* ---- requests: versions, conditions and keys that expire ---- */
+
+/* The version of a value. Every write gives a key a new one. All zero: there is no value. */
+struct avo_tag {
+    uint64_t ts;
+    uint32_t writer, rmwc;
+};
+
+/* Negative, zero or positive as `a` is older than, the same as or newer than `b`. */
+AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b);
+
+/* A write whose condition is not met does nothing. It ends AVO_NOT_FOUND if there is no such key,
+ * else AVO_MISMATCH with the present value and its version. */
+enum avo_condition {
+    AVO_ALWAYS = 0,
+    AVO_IF_ABSENT,
+    AVO_IF_PRESENT,
+    AVO_IF_VERSION, /* the key has `version`; if that is all zero, the key is absent */
+    AVO_IF_VALUE,   /* the key holds exactly `expect` */
+};
+
+enum avo_request_flags {
+    AVO_RETURN_OLD = 1, /* PUT, DELETE, EXPIRE: the result has the value before, or NULL */
+    AVO_KEEP_TTL = 2,   /* PUT: the key keeps its time to live */
+    AVO_RETURN_TTL = 4, /* the result has ttl_ms; this may take one more round */
+    AVO_TTL_IF_NEW = 8, /* PUT, INCR, APPEND: ttl_ms only if the key is created, else as KEEP_TTL */
+};
+
+/*
+ * Start from all zeroes. A PUT or DELETE without condition and flags is a plain write. Every other
+ * write is one read-modify-write and needs the right to read, too; such a DELETE ends AVO_NOT_FOUND
+ * if there was no key.
+ *
+ * With ttl_ms the key is deleted that long after the write, never sooner. With 0, PUT and EXPIRE
+ * make it last for ever, while INCR and APPEND leave its time to live as it is.
+ */
+struct avo_request {
+    enum avo_op op;          /* GET, PUT, DELETE, INCR, APPEND or EXPIRE */
+    enum avo_condition when; /* of a write */
+    uint32_t flags;
+    const void *key;
+    size_t key_len;
+    const void *value; /* PUT, APPEND */
+    size_t value_len;
+    const void *expect; /* AVO_IF_VALUE */
+    size_t expect_len;
+    int64_t delta;          /* INCR */
+    struct avo_tag version; /* AVO_IF_VERSION */
+    uint64_t ttl_ms;        /* at most INT64_MAX */
+    uint64_t reserved[8];   /* zero */
+};
+
+struct avo_result {
+    uint64_t user; /* as given to avo_start */
+    enum avo_op op;
+    enum avo_status status;
+    const void *value; /* or NULL; valid until the next avo_collect, avo_poll or blocking call */
+    size_t value_len;
+    struct avo_tag version; /* of what the key holds after the operation */
+    uint64_t ttl_ms;        /* AVO_RETURN_TTL: the time that it has left; 0: for ever */
+    uint64_t reserved[4];
+};
+
+/* As avo_submit and avo_poll. Either of avo_collect and avo_poll hands over any operation. */
+AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
+                                  uint64_t user);
+AVO_API size_t avo_collect(struct avo_client *c, struct avo_result *to, size_t max, int timeout_ms);
+/* Blocking. *ret_result (may be NULL) is always set; its value is lent, not the caller's to free. */
+AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *request,
+                                struct avo_result *ret_result);
+
 /* ---- several keys ---- */
 
 enum avo_item_flags {
@@ -210,6 +282,7 @@ struct avo_scan;
 enum avo_scan_flags {
     AVO_SCAN_REVERSE = 1, /* from the end to the start */
     AVO_SCAN_VALUES = 2,  /* keys with their values */
+    AVO_SCAN_TTL = 4,     /* for avo_scan_ttl_ms */
 };
 
 /* All zero: every key, without values. */
@@ -248,6 +321,8 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
  * whole client; completions of other operations wait for avo_poll. */
 AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret_entry,
                                       int timeout_ms);
+/* With AVO_SCAN_TTL: the time that the last entry had left when its page was read; 0: for ever. */
+AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s);
 /* Where the scan stands, as text without spaces: behind the last key that was handed out; "" before
  * the first. It stays good across restarts of this process. It contains that key. */
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size);

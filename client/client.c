@@ -19,8 +19,15 @@ enum {
 
 static enum avo_op op_of(const struct core_completion *done)
 {
-    return done->op == CLIENT_RMW ? (enum avo_op)((int)AVO_CAS + (int)done->rmw - 1)
-                                  : (enum avo_op)done->op;
+    static const enum avo_op ops[CLIENT_RMW_END] = {
+        [CLIENT_RMW_CAS] = AVO_CAS,         [CLIENT_RMW_PUT_NEW] = AVO_PUT_NEW,
+        [CLIENT_RMW_INCR] = AVO_INCR,       [CLIENT_RMW_APPEND] = AVO_APPEND,
+        [CLIENT_RMW_GET_SET] = AVO_GET_SET, [CLIENT_RMW_DELETE_IF] = AVO_DELETE_IF,
+        [CLIENT_RMW_SET] = AVO_PUT,         [CLIENT_RMW_DELETE] = AVO_DELETE,
+        [CLIENT_RMW_EXPIRE] = AVO_EXPIRE,
+    };
+
+    return done->op == CLIENT_RMW ? ops[done->rmw] : (enum avo_op)done->op;
 }
 
 static void explain_status(struct avo_client *c, const struct core_completion *done)
@@ -123,8 +130,9 @@ AVO_API enum avo_status avo_submit(struct avo_client *c, enum avo_op op, const v
     return client_submit(c, &q);
 }
 
-static size_t take_completions(struct avo_client *c, struct avo_completion *to, size_t max)
+static size_t take_completions(struct avo_client *c, void *array, size_t max)
 {
+    struct avo_completion *to = array;
     struct core_completion done;
     size_t n = 0;
 
@@ -146,7 +154,35 @@ static size_t take_completions(struct avo_client *c, struct avo_completion *to, 
     return n;
 }
 
-AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t max, int timeout_ms)
+static size_t take_results(struct avo_client *c, void *array, size_t max)
+{
+    struct avo_result *to = array;
+    struct core_completion done;
+    size_t n = 0;
+
+    for (; n < max && core_take(c->core, &done); n++) {
+        to[n] = (struct avo_result){
+            .user = done.user,
+            .op = op_of(&done),
+            .status = status_of(done.status),
+            .value = done.value.p,
+            .value_len = done.value.n,
+            .ttl_ms = done.ttl_ms,
+        };
+        /* The tag of a tombstone is no version: it goes when the tombstone is collected. */
+        if (done.status == OK ? to[n].op != AVO_DELETE && to[n].op != AVO_DELETE_IF
+                              : done.status != ERR_NOT_FOUND) {
+            to[n].version = (struct avo_tag){done.tag.ts, done.tag.writer, done.tag.rmwc};
+        }
+        if (done.status != OK && done.status != ERR_NOT_FOUND) {
+            explain_status(c, &done);
+        }
+    }
+    return n;
+}
+
+static size_t collect(struct avo_client *c, size_t (*take)(struct avo_client *, void *, size_t),
+                      void *to, size_t max, int timeout_ms)
 {
     uint64_t now_ns;
     uint64_t until_ns;
@@ -161,7 +197,7 @@ AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t 
     for (;;) {
         client_serve(c, now_ns);
         client_calls_serve(c);
-        n = take_completions(c, to, max);
+        n = take(c, to, max);
         if (n > 0 || now_ns >= until_ns || (timeout_ms < 0 && avo_in_flight(c) == 0) ||
             (max == 0 && core_done(c->core) > 0)) {
             break;
@@ -171,6 +207,16 @@ AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t 
     }
     client_arm(c, now_ns);
     return n;
+}
+
+AVO_API size_t avo_poll(struct avo_client *c, struct avo_completion *to, size_t max, int timeout_ms)
+{
+    return collect(c, take_completions, to, max, timeout_ms);
+}
+
+AVO_API size_t avo_collect(struct avo_client *c, struct avo_result *to, size_t max, int timeout_ms)
+{
+    return collect(c, take_results, to, max, timeout_ms);
 }
 
 AVO_API int avo_fd(const struct avo_client *c)

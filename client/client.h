@@ -53,6 +53,7 @@ struct avo_client {
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */
     uint64_t map_epoch;      /* of the configuration that the core goes by; 0: none yet */
+    uint32_t level;          /* of that configuration */
     struct net *net;
     struct link_env env;
     struct link links[CLUSTER_MAX];
@@ -89,6 +90,9 @@ void client_transmit(struct avo_client *c, uint64_t now_ns);
 uint64_t client_deadline(const struct avo_client *c);
 /* core_submit, with the reason of a failure in last_error. */
 enum avo_status client_submit(struct avo_client *c, const struct core_request *q);
+/* The same for a read-modify-write whose value is `expect` followed by q->value. */
+enum avo_status client_submit_expecting(struct avo_client *c, struct core_request *q,
+                                        struct bytes expect);
 /* We are in a child of the process that opened the client: it is dead here; last_error says so. */
 bool client_is_dead(struct avo_client *c);
 /* The failure to tell about when no node can be reached: one line. */

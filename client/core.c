@@ -340,6 +340,7 @@ static enum err check_request(const struct core *c, const struct core_request *q
         .rmw = q->rmw,
         .expect_len = q->expect_len,
         .delta = q->delta,
+        .terms = q->terms,
         .group = (uint8_t)(client_op_is_batch(q->op) ? q->group : 0),
     };
     size_t value_max = c->config.value_max;
@@ -353,7 +354,7 @@ static enum err check_request(const struct core *c, const struct core_request *q
             return ERR_USAGE;
         }
     }
-    if (q->key.n > KEY_MAX || q->value.n > value_max) {
+    if (q->key.n > KEY_MAX || client_request_size(&m) > value_max) {
         return ERR_TOO_BIG;
     }
     return client_request_is_legal(&m) ? OK : ERR_USAGE;
@@ -414,6 +415,7 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         .rmw = q->rmw,
         .expect_len = q->expect_len,
         .delta = q->delta,
+        .terms = q->terms,
         .start = (uint8_t)c->start,
         .shard = q->shard,
         .group = (uint8_t)q->group,
@@ -506,6 +508,7 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
         .cause = o->cause,
         .lacks = o->lacks,
         .tag = o->tag,
+        .ttl_ms = o->ttl_ms,
         .value = o->value,
     };
     *lend = (struct lent){.block = o->value_block, .n = o->value_block_n, .values = o->values};

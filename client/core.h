@@ -52,6 +52,7 @@ struct core_request {
     enum client_rmw rmw;   /* RMW, and what follows: as in client_wire.h */
     uint32_t expect_len;
     int64_t delta;
+    struct client_terms terms;
 };
 
 struct core_completion {
@@ -66,6 +67,7 @@ struct core_completion {
     uint8_t lacks;  /* POLICY: the rights that our certificate does not give, access.h */
     enum err cause; /* what led to UNAVAILABLE or INDETERMINATE, for a person; else OK */
     struct tag tag;
+    uint64_t ttl_ms; /* as in client_wire.h */
     /* GET or batch with OK, RMW as client_wire.h says: valid until core_release (batch: until the
      * next one is taken). p is NULL only if there is no value: not for an empty one. */
     struct bytes value;

@@ -122,6 +122,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .rmw = o->rmw,
         .expect_len = o->expect_len,
         .delta = o->delta,
+        .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
     };
     struct rpc_question q = {.key = m.key, .value = m.value};
@@ -401,13 +402,14 @@ static bool has_value(const struct op *o, const struct client_response *m)
         return false;
     }
     return m->status == ERR_MISMATCH ||
-           (m->status == OK && rmw_rules[o->rmw].result != RMW_RESULT_NOTHING);
+           (m->status == OK && rmw_rule_of(o->rmw, &o->terms).result != RMW_RESULT_NOTHING);
 }
 
 /* A value is kept in the block it came in, or in a copy. */
 static void finish_answered(struct core *c, struct op *o, const struct client_response *m)
 {
     o->tag = m->tag;
+    o->ttl_ms = m->ttl_ms;
     if (!has_value(o, m)) {
         core_finish(c, o, m->status, OK);
         return;
@@ -504,23 +506,24 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
 static bool answers(const struct op *o, const struct client_response *m)
 {
     /* Row 0 allows nothing. */
-    const struct rmw_rule *rule = &rmw_rules[o->op == CLIENT_RMW ? o->rmw : 0];
+    const struct rmw_rule rule =
+        o->op == CLIENT_RMW ? rmw_rule_of(o->rmw, &o->terms) : rmw_rules[0];
 
     if ((m->value.n != 0 && !has_value(o, m)) ||
-        (m->absent && rule->result != RMW_RESULT_OLD_VALUE)) {
+        (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
         return false;
     }
     if (client_op_is_batch(o->op) && m->status == OK && m->value.n == 0) {
         return false;
     }
     if (m->status == ERR_NOT_FOUND) {
-        return rule->may_be_absent || o->op == CLIENT_GET;
+        return rule.may_be_absent || o->op == CLIENT_GET;
     }
     if (m->status == ERR_MISMATCH) {
-        return rule->may_mismatch;
+        return rule.may_mismatch;
     }
     if (m->status == ERR_NOT_NUMBER) {
-        return rule->needs_number;
+        return rule.needs_number;
     }
     /* Every kind overflows when the tag has no successor (RMW-1). */
     return m->status != ERR_OVERFLOW || o->op == CLIENT_RMW;

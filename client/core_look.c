@@ -183,7 +183,7 @@ bool core_look_gather(struct core *c, struct op *o)
 {
     struct looks *k = &c->looks;
 
-    if (k->pool == NULL || o->op != CLIENT_GET || !c->has_map) {
+    if (k->pool == NULL || o->op != CLIENT_GET || o->terms.flags != 0 || !c->has_map) {
         return false;
     }
     if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0) {

@@ -64,6 +64,7 @@ struct op {
     enum client_rmw rmw;
     uint32_t expect_len;
     int64_t delta;
+    struct client_terms terms;
     uint32_t calls_n;
     struct op_call calls[CORE_CALLS_MAX];
     uint8_t group;
@@ -74,6 +75,7 @@ struct op {
     enum err status, cause;
     uint8_t lacks; /* POLICY: as in client_wire.h */
     struct tag tag;
+    uint64_t ttl_ms;    /* of the answer */
     struct bytes value; /* of the answer */
     void *value_block;
     size_t value_block_n;

@@ -114,6 +114,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     }
     core_set_map(c->core, now_ns, &map);
     c->map_epoch = k->epoch;
+    c->level = k->level;
 }
 
 static enum err check(const struct avo_client *c, struct bytes text, struct bytes sig,

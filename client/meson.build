@@ -33,6 +33,7 @@ client_lib = static_library('client', files(
     'refuse.c',
     'renew.c',
     'renewer.c',
+    'request.c',
     'rmw.c',
     'scan.c',
     'status.c',

@@ -37,7 +37,8 @@ struct avo_scan {
     struct client_tie tie;
     struct stream *streams;
     uint32_t streams_n;
-    bool down, values, nothing;
+    bool down, values, ttls, nothing;
+    uint64_t last_ttl_ms;
     bool ready;    /* a page has come, or is known not to come */
     bool asked;    /* some stream waits for its page */
     uint8_t lacks; /* rights (access.h) for which a page was refused */
@@ -78,6 +79,7 @@ static struct scan_ask question(const struct stream *t)
     return (struct scan_ask){
         .down = s->down,
         .values = s->values,
+        .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
         .keys_max = (uint16_t)(s->left < BATCH_KEYS_MAX ? s->left : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,
         .low = s->down ? low(s) : bound,
@@ -323,11 +325,12 @@ static enum avo_status take_options(struct avo_scan *s, const struct avo_scan_op
             return refuse(s->client, "a reserved option is not zero; start from all zeroes");
         }
     }
-    if ((o->flags & ~(unsigned)(AVO_SCAN_REVERSE | AVO_SCAN_VALUES)) != 0) {
+    if ((o->flags & ~(unsigned)(AVO_SCAN_REVERSE | AVO_SCAN_VALUES | AVO_SCAN_TTL)) != 0) {
         return refuse(s->client, "an unknown flag");
     }
     s->down = (o->flags & AVO_SCAN_REVERSE) != 0;
     s->values = (o->flags & AVO_SCAN_VALUES) != 0;
+    s->ttls = (o->flags & AVO_SCAN_TTL) != 0;
     s->left = o->limit == 0 ? UINT64_MAX : o->limit;
     status = take_range(s, o);
     if (status != AVO_OK || o->cursor == NULL || o->cursor[0] == '\0') {
@@ -435,6 +438,7 @@ static void hand_out(struct avo_scan *s, struct stream *t, struct avo_entry *ret
     }
     memcpy(s->last, t->item.key.p, t->item.key.n);
     s->last_n = (uint16_t)t->item.key.n;
+    s->last_ttl_ms = t->item.ttl_ms;
     t->has_item = false; /* its bytes stay until the next call moves on */
     s->left--;
 }
@@ -489,6 +493,11 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret,
             return AVO_BUSY;
         }
     }
+}
+
+AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s)
+{
+    return s == NULL ? 0 : s->last_ttl_ms;
 }
 
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size)

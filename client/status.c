@@ -67,6 +67,8 @@ const char *status_op_name(enum avo_op op)
         return "get-and-set";
     case AVO_DELETE_IF:
         return "delete-if";
+    case AVO_EXPIRE:
+        return "expire";
     default:
         return "operation";
     }

@@ -30,7 +30,7 @@ static void response(struct bytes in)
         return;
     }
     client_response_encode_head(&m, head);
-    CHECK(sizeof(head) + m.value.n == in.n);
+    CHECK(sizeof(head) + m.value.n + (m.ttl_ms != 0 ? CLIENT_TTL_LEN : 0) == in.n);
     CHECK(memcmp(head, in.p, sizeof(head)) == 0);
     CHECK(m.value.n == 0 || m.value.p == in.p + sizeof(head));
 }

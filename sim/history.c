@@ -248,6 +248,9 @@ static void rmw_to_linear(const struct history_op *o, size_t i, struct linear_op
     ret->value = name_of(o, i);
     ret->expect = o->expect;
     switch (o->rmw) {
+    case CLIENT_RMW_SET:
+    case CLIENT_RMW_DELETE:
+    case CLIENT_RMW_EXPIRE:
     case CLIENT_RMW_CAS:
         break;
     case CLIENT_RMW_PUT_NEW:

@@ -46,6 +46,7 @@ static const char *name_of(enum avo_op op)
     case AVO_APPEND:
     case AVO_GET_SET:
     case AVO_DELETE_IF:
+    case AVO_EXPIRE:
     default:
         return "unknown"; /* the benchmark does nothing else */
     }

@@ -337,8 +337,9 @@ static void test_rmw_parts(void **state)
     for (unsigned kind = 0; kind < 256; kind++) {
         bool delta_ok = kind == CLIENT_RMW_INCR;
         bool compares = kind == CLIENT_RMW_CAS || kind == CLIENT_RMW_DELETE_IF;
-        bool value_ok = kind != CLIENT_RMW_INCR && kind != CLIENT_RMW_DELETE_IF;
-        bool known = kind >= CLIENT_RMW_CAS && kind <= CLIENT_RMW_DELETE_IF;
+        bool value_ok =
+            kind != CLIENT_RMW_INCR && kind != CLIENT_RMW_DELETE_IF && kind <= CLIENT_RMW_SET;
+        bool known = kind >= CLIENT_RMW_CAS && kind <= CLIENT_RMW_EXPIRE;
 
         for (unsigned i = 0; i < 16; i++) {
             size_t expect = i & 3, delta = i >> 2 & 1, value_n = (i >> 3 & 1) == 1 ? 2 : 0;

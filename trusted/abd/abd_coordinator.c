@@ -150,8 +150,14 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     if (r->op == CLIENT_RMW && (!rmw_is_known(r->rmw) || r->expect_len > r->value.n)) {
         return ERR_USAGE;
     }
-    if (r->op >= CLIENT_PUT && r->value.n > a->config.value_max) {
+    if (r->op >= CLIENT_PUT && client_request_size(r) > a->config.value_max) {
         return ERR_TOO_BIG;
+    }
+    if (a->config.level < LEVEL_NEWEST && a->config.level < client_level_of(r->rmw, &r->terms)) {
+        return ERR_BUSY; /* The client has heard of a rise first, and asks again. */
+    }
+    if (r->terms.ttl_ms != 0) {
+        return ERR_USAGE;
     }
     return OK;
 }

@@ -377,6 +377,7 @@ static enum err evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_rmw *rmw = op->rmw;
     struct abd_eval_in in = {.request = &rmw->request,
                              .absent = op->vote.tombstone || tag_is_zero(op->vote.tag),
+                             .tag = op->vote.tag,
                              .value = abd_value(op),
                              .value_max = a->config.value_max};
     struct abd_eval result;
@@ -544,7 +545,8 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
     ret->tag = op->vote.tag;
     if (ret->status == ERR_MISMATCH) {
         ret->value = abd_value(op);
-    } else if (ret->status == OK && rmw_rules[rmw->request.rmw].result == RMW_RESULT_OLD_VALUE) {
+    } else if (ret->status == OK &&
+               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
         ret->absent = rmw->was_absent;
         ret->value = rmw->was_absent ? (struct bytes){0} : abd_value(op);
     } else if (ret->status == OK && rmw->text_len != 0) {

@@ -45,6 +45,7 @@ static inline bool abd_has_successor(struct tag base)
 struct abd_eval_in {
     const struct client_request *request;
     bool absent;
+    struct tag tag;
     struct bytes value;
     uint32_t value_max;
 };

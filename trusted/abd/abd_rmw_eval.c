@@ -109,11 +109,54 @@ static enum err delete_if(const struct abd_eval_in *in, struct abd_eval *ret)
     return compare(in);
 }
 
+static enum err delete_present(const struct abd_eval_in *in, struct abd_eval *ret)
+{
+    ret->tombstone = true;
+    return in->absent ? ERR_NOT_FOUND : OK;
+}
+
+static enum err keep_bytes(const struct abd_eval_in *in, struct abd_eval *ret)
+{
+    ret->parts[0] = in->value;
+    return in->absent ? ERR_NOT_FOUND : OK;
+}
+
+static enum err compare_version(const struct abd_eval_in *in)
+{
+    struct reader r = {.rest = client_request_expect(in->request)};
+    struct tag version = get_tag(&r);
+
+    if (in->absent) {
+        return tag_is_zero(version) ? OK : ERR_NOT_FOUND;
+    }
+    return tag_compare(version, in->tag) == 0 ? OK : ERR_MISMATCH;
+}
+
+/* CLI-30 */
+static enum err check_condition(const struct abd_eval_in *in)
+{
+    switch ((enum client_when)in->request->terms.when) {
+    case CLIENT_ALWAYS:
+        return OK;
+    case CLIENT_IF_ABSENT:
+        return in->absent ? OK : ERR_MISMATCH;
+    case CLIENT_IF_PRESENT:
+        return in->absent ? ERR_NOT_FOUND : OK;
+    case CLIENT_IF_VERSION:
+        return compare_version(in);
+    case CLIENT_IF_VALUE:
+        return compare(in);
+    }
+    return ERR_USAGE;
+}
+
 /* One pure function for each row of rmw_rules. */
 static enum err (*const evaluators[])(const struct abd_eval_in *in, struct abd_eval *ret) = {
     [CLIENT_RMW_CAS] = compare_and_set, [CLIENT_RMW_PUT_NEW] = put_new,
     [CLIENT_RMW_INCR] = increment,      [CLIENT_RMW_APPEND] = append,
     [CLIENT_RMW_GET_SET] = replace,     [CLIENT_RMW_DELETE_IF] = delete_if,
+    [CLIENT_RMW_SET] = replace,         [CLIENT_RMW_DELETE] = delete_present,
+    [CLIENT_RMW_EXPIRE] = keep_bytes,
 };
 
 _Static_assert(sizeof(evaluators) / sizeof(evaluators[0]) == CLIENT_RMW_END, "each kind has one");
@@ -124,5 +167,6 @@ enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret)
     if (in->request->old_max != 0 && !in->absent && in->value.n > in->request->old_max) {
         return ERR_BUSY; /* ABD-10: what cannot be answered is not done. */
     }
+    TRY(check_condition(in));
     return evaluators[in->request->rmw](in, ret);
 }

@@ -137,7 +137,7 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
     struct abd_in in = {.kind = ABD_IN_REQUEST, .request = m};
     const struct replica_pending p = {
         .request = e->request, .group = g->number, .is_read = is_read(m)};
-    bool is_too_big = m->value.n > r->value_max && !client_op_is_batch(m->op);
+    bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : replica_room_take(g, e, m);
 
     if (err == OK && !pending_take(r, &p, &in.user)) {

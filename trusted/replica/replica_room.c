@@ -59,12 +59,15 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
 
         return reserve(r, e, 2U + (n < BATCH_KEYS_MAX ? n : BATCH_KEYS_MAX));
     }
-    if (m->op == CLIENT_RMW && rmw_rules[m->rmw].result == RMW_RESULT_OLD_VALUE) {
+    if (m->op == CLIENT_RMW && rmw_rule_of(m->rmw, &m->terms).result == RMW_RESULT_OLD_VALUE) {
         if (store_find(g->store, m->key, &held) != OK || held.value_len < OLD_VALUE_ROOM) {
             held.value_len = OLD_VALUE_ROOM;
         }
         m->old_max = held.value_len;
-        return reserve(r, e, held.value_len);
+        return reserve(r, e, held.value_len + CLIENT_TTL_LEN);
+    }
+    if (m->op == CLIENT_RMW && (m->terms.flags & CLIENT_RETURN_TTL) != 0) {
+        return reserve(r, e, CLIENT_NUMBER_MAX + CLIENT_TTL_LEN);
     }
     /* A long value is not read in vain. Most of the time there is room for any. */
     if (m->op == CLIENT_GET &&
@@ -94,7 +97,8 @@ static void respond(struct replica *r, struct rpc_request to, const struct clien
                     bool wrote)
 {
     struct mbytes room;
-    enum err err = begin(r, to, CLIENT_RESPONSE_HEAD_LEN + m->value.n, &room);
+    size_t len = CLIENT_RESPONSE_HEAD_LEN + m->value.n + (m->ttl_ms != 0 ? CLIENT_TTL_LEN : 0);
+    enum err err = begin(r, to, len, &room);
 
     if (err != OK) {
         if (err != ERR_CLOSED) { /* or the client has gone, or gave the request up */
@@ -106,7 +110,10 @@ static void respond(struct replica *r, struct rpc_request to, const struct clien
     if (m->value.n != 0) {
         memcpy(room.p + CLIENT_RESPONSE_HEAD_LEN, m->value.p, m->value.n);
     }
-    rpc_reply_send(r->rpc, to, CLIENT_RESPONSE_HEAD_LEN + m->value.n);
+    if (m->ttl_ms != 0) {
+        put_u64(&(struct writer){.to = room, .len = len - CLIENT_TTL_LEN}, m->ttl_ms);
+    }
+    rpc_reply_send(r->rpc, to, len);
 }
 
 void replica_respond(struct replica *r, struct rpc_request to, const struct client_response *m)

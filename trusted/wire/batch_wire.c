@@ -15,6 +15,7 @@ size_t batch_item_len(unsigned fields, const struct batch_item *m)
     n += (fields & BATCH_STATE) != 0 ? 1 : 0;
     n += (fields & BATCH_TAG) != 0 ? TAG_WIRE_LEN : 0;
     n += (fields & BATCH_PRINT) != 0 ? 8 : 0;
+    n += (fields & BATCH_TTL) != 0 ? 8 : 0;
     n += (fields & BATCH_KEY) != 0 ? 2 + m->key.n : 0;
     n += (fields & BATCH_VALUE) != 0 ? 4 + m->value.n : 0;
     return n;
@@ -30,6 +31,9 @@ void batch_item_put(struct writer *w, unsigned fields, const struct batch_item *
     }
     if ((fields & BATCH_PRINT) != 0) {
         put_u64(w, m->print);
+    }
+    if ((fields & BATCH_TTL) != 0) {
+        put_u64(w, m->ttl_ms);
     }
     if ((fields & BATCH_KEY) != 0) {
         put_u16(w, (uint16_t)m->key.n);
@@ -53,6 +57,9 @@ static struct batch_item item_get(struct reader *r, unsigned fields)
     }
     if ((fields & BATCH_PRINT) != 0) {
         m.print = get_u64(r);
+    }
+    if ((fields & BATCH_TTL) != 0) {
+        m.ttl_ms = get_u64(r);
     }
     if ((fields & BATCH_KEY) != 0) {
         m.key = get_bytes(r, get_u16(r));
@@ -130,6 +137,7 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     uint8_t flags = get_u8(&r);
     struct scan_ask m = {.down = (flags & SCAN_DOWN) != 0, .values = (flags & SCAN_VALUES) != 0};
 
+    m.ttls = (flags & SCAN_TTLS) != 0;
     m.keys_max = get_u16(&r);
     m.bytes_max = get_u32(&r);
     m.low = get_bound(&r);
@@ -143,7 +151,8 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
         m.digest = get_u64(&r);
         m.count = get_u16(&r);
     }
-    if (!reader_done(&r) || (flags & ~(unsigned)(SCAN_DOWN | SCAN_VALUES)) != 0 ||
+    if (!reader_done(&r) ||
+        (flags & ~(unsigned)(SCAN_DOWN | SCAN_VALUES | (is_range ? 0 : SCAN_TTLS))) != 0 ||
         m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
         (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
         return ERR_MALFORMED;
@@ -158,7 +167,8 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
     size_t n;
 
     CHECK(m->keys_max > 0 && m->keys_max <= BATCH_KEYS_MAX);
-    put_u8(&w, (uint8_t)((m->down ? SCAN_DOWN : 0) | (m->values ? SCAN_VALUES : 0)));
+    put_u8(&w, (uint8_t)((m->down ? SCAN_DOWN : 0) | (m->values ? SCAN_VALUES : 0) |
+                         (m->ttls ? SCAN_TTLS : 0)));
     put_u16(&w, m->keys_max);
     put_u32(&w, m->bytes_max);
     put_bound(&w, m->low);
@@ -174,7 +184,8 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
 
 void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n)
 {
-    put_u8(w, (uint8_t)((m->more ? PAGE_MORE : 0) | (m->values ? PAGE_VALUES : 0)));
+    put_u8(w, (uint8_t)((m->more ? PAGE_MORE : 0) | (m->values ? PAGE_VALUES : 0) |
+                        (m->ttls ? PAGE_TTLS : 0)));
     put_bound(w, m->more ? m->next : (struct bytes){0});
     put_u16(w, n);
 }
@@ -186,11 +197,14 @@ RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret
     struct scan_page m = {.more = (flags & PAGE_MORE) != 0, .values = (flags & PAGE_VALUES) != 0};
     unsigned fields = m.values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS;
 
+    m.ttls = (flags & PAGE_TTLS) != 0;
+    fields |= m.ttls ? BATCH_TTL : 0;
     if (is_listed) {
         fields = m.values ? BATCH_LISTED_PRINTS : BATCH_LISTED;
     }
     m.next = get_bound(&r);
-    if (r.failed || (flags & ~(unsigned)(PAGE_MORE | PAGE_VALUES)) != 0 ||
+    if (r.failed ||
+        (flags & ~(unsigned)(PAGE_MORE | PAGE_VALUES | (is_listed ? 0 : PAGE_TTLS))) != 0 ||
         m.more != (m.next.n != 0)) {
         return ERR_MALFORMED;
     }

@@ -8,11 +8,11 @@
  *
  * All are a head and a list. An item of a list has some of these fields, in this order:
  *
- *   state u8 | tag 16 | print u64 | key_len u16 | key | value_len u32 | value
+ *   state u8 | tag 16 | print u64 | ttl_ms u64 | key_len u16 | key | value_len u32 | value
  *
  *   client asks                                         is answered
  *   SCAN   flags u8 | keys_max u16 | bytes_max u32      PAGE     flags u8 | next | n u16 | items
- *          | low | high                                          (key; with VALUES value too)
+ *          | low | high                                          (key; value and ttl_ms if asked)
  *   MGET   n u16 | items (key)                          VALUES   n u16 | items (state, value)
  *   MPUT   n u16 | items (state, key, value)            STATES   n u16 | items (state)
  *
@@ -38,6 +38,7 @@ enum batch_fields {
     BATCH_PRINT = 1 << 2,
     BATCH_KEY = 1 << 3,
     BATCH_VALUE = 1 << 4,
+    BATCH_TTL = 1 << 5,
 };
 
 /* The fields of each list. */
@@ -67,6 +68,7 @@ struct batch_item {
     uint8_t state;
     struct tag tag;
     uint64_t print;
+    uint64_t ttl_ms;
     struct bytes key, value;
 };
 
@@ -94,11 +96,12 @@ bool batch_list_next(struct batch_list *l, struct batch_item *ret);
 enum scan_flags {
     SCAN_DOWN = 1 << 0,   /* from high to low */
     SCAN_VALUES = 1 << 1, /* RANGE: the digest covers the values too */
+    SCAN_TTLS = 1 << 2,   /* SCAN, from LEVEL_0_2 on: with the time that each key has left */
 };
 
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values;
+    bool down, values, ttls;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;
@@ -118,12 +121,13 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
 enum page_flags {
     PAGE_MORE = 1 << 0,   /* the page ends before the range does: at `next` */
     PAGE_VALUES = 1 << 1, /* LISTED: prints */
+    PAGE_TTLS = 1 << 2,
 };
 
 /* PAGE and LISTED. Without MORE it covers all that was asked. With MORE it covers [low, next), or,
  * downwards, [next, high): about keys beyond, an absent one included, it says nothing. */
 struct scan_page {
-    bool more, values;
+    bool more, values, ttls;
     struct bytes next;
     struct batch_list list;
 };

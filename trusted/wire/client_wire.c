@@ -8,34 +8,89 @@ _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN <= (int)MESSAGE_HEAD_MAX, "fits an 
 _Static_assert(ERR_N <= UINT8_MAX, "a reason is one byte");
 _Static_assert((int)KEY_MAX <= (int)UINT16_MAX, "a key length is two bytes");
 
+enum { TTL_FLAGS = CLIENT_KEEP_TTL | CLIENT_RETURN_TTL | CLIENT_TTL_IF_NEW };
+
 const struct rmw_rule rmw_rules[CLIENT_RMW_END] = {
     [CLIENT_RMW_CAS] = {.has_expected = true,
                         .has_value = true,
                         .may_mismatch = true,
                         .may_be_absent = true},
     [CLIENT_RMW_PUT_NEW] = {.has_value = true, .may_mismatch = true},
-    [CLIENT_RMW_INCR] = {.result = RMW_RESULT_NUMBER, .has_delta = true, .needs_number = true},
-    [CLIENT_RMW_APPEND] = {.result = RMW_RESULT_NUMBER, .has_value = true},
+    [CLIENT_RMW_INCR] = {.result = RMW_RESULT_NUMBER,
+                         .has_delta = true,
+                         .needs_number = true,
+                         .keeps_ttl = true,
+                         .term_flags = TTL_FLAGS},
+    [CLIENT_RMW_APPEND] = {.result = RMW_RESULT_NUMBER,
+                           .has_value = true,
+                           .keeps_ttl = true,
+                           .term_flags = TTL_FLAGS},
     [CLIENT_RMW_GET_SET] = {.result = RMW_RESULT_OLD_VALUE, .has_value = true},
     [CLIENT_RMW_DELETE_IF] = {.has_expected = true, .may_mismatch = true, .may_be_absent = true},
+    [CLIENT_RMW_SET] = {.has_value = true, .term_flags = CLIENT_RETURN_OLD | TTL_FLAGS},
+    [CLIENT_RMW_DELETE] = {.may_be_absent = true,
+                           .term_flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL},
+    [CLIENT_RMW_EXPIRE] = {.may_be_absent = true,
+                           .term_flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL},
 };
+
+struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t)
+{
+    struct rmw_rule rule = rmw_rules[kind];
+
+    if (t->when != CLIENT_ALWAYS) {
+        rule.has_expected = t->when == CLIENT_IF_VERSION || t->when == CLIENT_IF_VALUE;
+        rule.may_mismatch = t->when != CLIENT_IF_PRESENT;
+        rule.may_be_absent = rule.may_be_absent || t->when != CLIENT_IF_ABSENT;
+    }
+    if ((t->flags & CLIENT_RETURN_OLD) != 0) {
+        rule.result = RMW_RESULT_OLD_VALUE;
+    }
+    return rule;
+}
+
+/* CLI-30, of a request that has terms. */
+static bool terms_are_legal(const struct client_request *m)
+{
+    const struct client_terms *t = &m->terms;
+    unsigned allowed =
+        m->op == CLIENT_RMW && rmw_is_known(m->rmw) ? rmw_rules[m->rmw].term_flags : 0;
+
+    if (t->ttl_ms > TTL_MS_MAX || t->when > CLIENT_IF_VALUE) {
+        return false;
+    }
+    if (m->op == CLIENT_GET) {
+        return t->when == CLIENT_ALWAYS && t->flags == CLIENT_RETURN_TTL && t->ttl_ms == 0;
+    }
+    if (m->op == CLIENT_PUT) {
+        return t->when == CLIENT_ALWAYS && t->flags == 0;
+    }
+    if (t->ttl_ms != 0 && (m->rmw == CLIENT_RMW_DELETE || (t->flags & CLIENT_KEEP_TTL) != 0)) {
+        return false;
+    }
+    return allowed != 0 && (t->flags & ~allowed) == 0 &&
+           (t->when != CLIENT_IF_VERSION || m->expect_len == TAG_WIRE_LEN);
+}
 
 static bool rmw_is_legal(const struct client_request *m)
 {
-    const struct rmw_rule *rule;
+    struct rmw_rule rule;
 
     if (!rmw_is_known(m->rmw) || m->expect_len > m->value.n || m->value.n > VALUE_MAX) {
         return false;
     }
-    rule = &rmw_rules[m->rmw];
-    return (rule->has_expected || m->expect_len == 0) &&
-           (rule->has_value || m->expect_len == m->value.n) && (rule->has_delta || m->delta == 0);
+    rule = rmw_rule_of(m->rmw, &m->terms);
+    return (rule.has_expected || m->expect_len == 0) &&
+           (rule.has_value || m->expect_len == m->value.n) && (rule.has_delta || m->delta == 0);
 }
 
 /* CLI-2: what both ends hold to be one request. */
 bool client_request_is_legal(const struct client_request *m)
 {
     if (m->timeout_ms == 0 || m->timeout_ms > CLIENT_TIMEOUT_MS_MAX) {
+        return false;
+    }
+    if (client_has_terms(&m->terms) && !terms_are_legal(m)) {
         return false;
     }
     if (client_op_is_batch(m->op)) {
@@ -78,6 +133,12 @@ size_t client_request_encode_head(const struct client_request *m,
         put_u64(&w, (uint64_t)m->delta);
         put_u32(&w, m->expect_len);
     }
+    if (client_has_terms(&m->terms)) {
+        to[0] |= CLIENT_OP_TERMS;
+        put_u8(&w, m->terms.when);
+        put_u8(&w, m->terms.flags);
+        put_u64(&w, m->terms.ttl_ms);
+    }
     CHECK(!w.failed);
     return w.len;
 }
@@ -85,7 +146,8 @@ size_t client_request_encode_head(const struct client_request *m,
 RESULT client_request_decode(struct bytes from, struct client_request *ret)
 {
     struct reader r = {.rest = from};
-    struct client_request m = {.op = (enum client_op)get_u8(&r)};
+    uint8_t op = get_u8(&r);
+    struct client_request m = {.op = (enum client_op)(op & ~CLIENT_OP_TERMS)};
     uint16_t key_len;
 
     m.group = get_u8(&r);
@@ -95,6 +157,12 @@ RESULT client_request_decode(struct bytes from, struct client_request *ret)
         m.rmw = (enum client_rmw)get_u8(&r);
         m.delta = (int64_t)get_u64(&r);
         m.expect_len = get_u32(&r);
+    }
+    if ((op & CLIENT_OP_TERMS) != 0) {
+        m.terms.when = get_u8(&r);
+        m.terms.flags = get_u8(&r);
+        m.terms.ttl_ms = get_u64(&r);
+        r.failed |= !client_has_terms(&m.terms);
     }
     m.key = get_bytes(&r, key_len);
     m.value = get_rest(&r);
@@ -129,9 +197,24 @@ void client_response_encode_head(const struct client_response *m,
     w.to.p = to;
     CHECK(response_is_legal(m));
     put_u8(&w, (uint8_t)m->status);
-    put_u8(&w, m->absent ? CLIENT_FLAG_ABSENT : m->lacks);
+    put_u8(&w, (uint8_t)((m->absent ? CLIENT_FLAG_ABSENT : m->lacks) |
+                         (m->ttl_ms != 0 ? CLIENT_FLAG_TTL : 0)));
     put_tag(&w, m->tag);
     CHECK(!w.failed && w.len == CLIENT_RESPONSE_HEAD_LEN);
+}
+
+/* Takes ttl_ms off the end of the value. Returns false if there is none, or none belongs there. */
+static bool take_ttl(struct client_response *m)
+{
+    struct reader r = {.rest = m->value};
+
+    if (m->value.n < CLIENT_TTL_LEN) {
+        return false;
+    }
+    m->value = get_bytes(&r, m->value.n - CLIENT_TTL_LEN);
+    m->ttl_ms = get_u64(&r);
+    return m->ttl_ms != 0 && m->ttl_ms <= TTL_MS_MAX &&
+           (m->status == OK || m->status == ERR_MISMATCH);
 }
 
 RESULT client_response_decode(struct bytes from, struct client_response *ret)
@@ -145,9 +228,10 @@ RESULT client_response_decode(struct bytes from, struct client_response *ret)
 
     if (m.status == ERR_POLICY) {
         m.lacks = flags;
-    } else {
-        m.absent = flags == CLIENT_FLAG_ABSENT;
-        r.failed |= flags > CLIENT_FLAG_ABSENT;
+    } else if (flags != 0) {
+        m.absent = (flags & CLIENT_FLAG_ABSENT) != 0;
+        r.failed |= flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL) ||
+                    ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(&m));
     }
     if (!reader_done(&r) || !response_is_legal(&m)) {
         return ERR_MALFORMED;

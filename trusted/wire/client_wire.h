@@ -9,14 +9,18 @@
  *             group: of a batch, whose keys are all of one; zero where there is a key
  *   RMW       op 4  | flags u8 (zero) | timeout_ms u32 | key_len u16 |
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
+ *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-30)
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
+ *             2: ttl_ms u64 follows the value
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
  */
 
+#include "common/level.h"
 #include "common/limits.h"
 #include "common/result.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/value_head.h"
 
 enum client_op {
     CLIENT_GET = 1,
@@ -40,9 +44,41 @@ enum client_rmw {
     CLIENT_RMW_APPEND,  /* new behind the value: the length as decimal text, or TOO_BIG */
     CLIENT_RMW_GET_SET, /* new: the old value, or the flag ABSENT */
     CLIENT_RMW_DELETE_IF, /* deletes if the value is `expect`; else MISMATCH with it, NOT_FOUND */
+    /* From LEVEL_0_2 on. These, INCR and APPEND take terms. */
+    CLIENT_RMW_SET,    /* new */
+    CLIENT_RMW_DELETE, /* deletes, or NOT_FOUND */
+    CLIENT_RMW_EXPIRE, /* the same bytes with the time to live of the terms, or NOT_FOUND */
 };
 
-enum { CLIENT_RMW_END = CLIENT_RMW_DELETE_IF + 1 };
+enum { CLIENT_RMW_END = CLIENT_RMW_EXPIRE + 1 };
+
+enum client_when {
+    CLIENT_ALWAYS = 0,
+    CLIENT_IF_ABSENT,
+    CLIENT_IF_PRESENT,
+    CLIENT_IF_VERSION, /* `expect` is a tag; the zero tag stands for an absent key */
+    CLIENT_IF_VALUE,
+};
+
+enum client_term_flags {
+    CLIENT_RETURN_OLD = 1,
+    CLIENT_KEEP_TTL = 2,
+    CLIENT_RETURN_TTL = 4,
+    CLIENT_TTL_IF_NEW = 8, /* A key that exists keeps its time to live. */
+};
+
+/* CLI-30: the condition of a request, the time to live of what it writes, and what else it wants
+ * to be told. All zero: it has no terms. */
+struct client_terms {
+    uint64_t ttl_ms; /* at most TTL_MS_MAX */
+    uint8_t when;    /* enum client_when */
+    uint8_t flags;   /* enum client_term_flags */
+};
+
+static inline bool client_has_terms(const struct client_terms *t)
+{
+    return (t->ttl_ms | t->when | t->flags) != 0;
+}
 
 /* What the answer OK of a read-modify-write carries. */
 enum rmw_result { RMW_RESULT_NOTHING, RMW_RESULT_NUMBER, RMW_RESULT_OLD_VALUE };
@@ -53,9 +89,14 @@ struct rmw_rule {
     enum rmw_result result;
     bool has_expected, has_value, has_delta;
     bool may_mismatch, may_be_absent, needs_number;
+    bool keeps_ttl;     /* unless the terms name another */
+    uint8_t term_flags; /* that it takes; 0: it takes no terms at all */
 };
 
 extern const struct rmw_rule rmw_rules[CLIENT_RMW_END];
+
+/* The row of `kind`, with what the terms add to it. */
+struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t);
 
 static inline bool rmw_is_known(enum client_rmw kind)
 {
@@ -69,12 +110,16 @@ static inline bool client_op_is_batch(enum client_op op)
 
 enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
+    CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
+    CLIENT_OP_TERMS = 0x80, /* request: terms follow the head */
     CLIENT_RIGHTS = 0x0f,   /* flags of a response POLICY: what the asker lacks, access.md */
 
     CLIENT_TIMEOUT_MS_MAX = 60000,
     CLIENT_REQUEST_HEAD_LEN = 1 + 1 + 4 + 2,
     CLIENT_RMW_HEAD_LEN = CLIENT_REQUEST_HEAD_LEN + 1 + 8 + 4,
-    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN,
+    CLIENT_TERMS_LEN = 1 + 1 + 8,
+    CLIENT_TTL_LEN = 8,
+    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN + CLIENT_TERMS_LEN,
     CLIENT_NUMBER_MAX = 20, /* bytes of a decimal int64 */
     CLIENT_RESPONSE_HEAD_LEN = 1 + 1 + TAG_WIRE_LEN,
     CLIENT_BODY_MAX = MESSAGE_MAX - MESSAGE_HEAD_MAX,
@@ -89,7 +134,8 @@ struct client_request {
     enum client_rmw rmw; /* RMW, and what follows */
     uint32_t expect_len;
     int64_t delta;
-    uint8_t group;    /* of a batch: below GROUPS_MAX */
+    struct client_terms terms; /* GET, PUT, RMW */
+    uint8_t group;             /* of a batch: below GROUPS_MAX */
     uint32_t old_max; /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
 };
@@ -106,12 +152,25 @@ static inline struct bytes client_request_new(const struct client_request *m)
                           .n = m->value.n - m->expect_len};
 }
 
+/* The bytes that count against the cluster's value_max: a version does not. */
+static inline size_t client_request_size(const struct client_request *m)
+{
+    return m->value.n - (m->terms.when == CLIENT_IF_VERSION ? m->expect_len : 0);
+}
+
+/* The level from which a request may be sent. */
+static inline uint32_t client_level_of(enum client_rmw kind, const struct client_terms *t)
+{
+    return kind >= CLIENT_RMW_SET || client_has_terms(t) ? LEVEL_0_2 : LEVEL_0_1;
+}
+
 struct client_response {
     enum err status;    /* OK, NOT_FOUND (get and RMW), or why not */
     bool absent;        /* RMW GET_SET, OK: there was no old value */
     uint8_t lacks;      /* POLICY: rights (access.md) that the asker's certificate does not give */
     struct tag tag;     /* of the value read or written; zero when there is none */
     struct bytes value; /* GET or batch with OK; RMW with OK or MISMATCH */
+    uint64_t ttl_ms;    /* RETURN_TTL, with OK or MISMATCH: what is left; 0: for ever */
 };
 
 /* CLI-2: what both ends hold to be one request. */
@@ -122,7 +181,7 @@ size_t client_request_encode_head(const struct client_request *m,
                                   uint8_t to[static CLIENT_REQUEST_HEAD_MAX]);
 RESULT client_request_decode(struct bytes from, struct client_request *ret);
 
-/* The bytes before the value; the whole body is head ‖ value. */
+/* The bytes before the value; the whole body is head ‖ value, and ttl_ms unless it is 0. */
 void client_response_encode_head(const struct client_response *m,
                                  uint8_t to[static CLIENT_RESPONSE_HEAD_LEN]);
 RESULT client_response_decode(struct bytes from, struct client_response *ret);

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Requests with conditions and times to live: docs/protocol/client.md, CLI-30. */
+#include "client/client.h"
+
+_Static_assert((int)AVO_IF_ABSENT == (int)CLIENT_IF_ABSENT &&
+                   (int)AVO_IF_PRESENT == (int)CLIENT_IF_PRESENT &&
+                   (int)AVO_IF_VERSION == (int)CLIENT_IF_VERSION &&
+                   (int)AVO_IF_VALUE == (int)CLIENT_IF_VALUE,
+               "conditions travel as they are");
+_Static_assert((int)AVO_RETURN_OLD == (int)CLIENT_RETURN_OLD &&
+                   (int)AVO_KEEP_TTL == (int)CLIENT_KEEP_TTL &&
+                   (int)AVO_RETURN_TTL == (int)CLIENT_RETURN_TTL &&
+                   (int)AVO_TTL_IF_NEW == (int)CLIENT_TTL_IF_NEW,
+               "flags travel as they are");
+
+/* The kind of read-modify-write that each write is, unless it is a plain one. */
+static const enum client_rmw kinds[AVO_EXPIRE + 1] = {
+    [AVO_PUT] = CLIENT_RMW_SET,       [AVO_DELETE] = CLIENT_RMW_DELETE,
+    [AVO_INCR] = CLIENT_RMW_INCR,     [AVO_APPEND] = CLIENT_RMW_APPEND,
+    [AVO_EXPIRE] = CLIENT_RMW_EXPIRE,
+};
+
+static struct tag tag_of(struct avo_tag t)
+{
+    return (struct tag){.ts = t.ts, .writer = t.writer, .rmwc = t.rmwc};
+}
+
+AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b)
+{
+    return tag_compare(tag_of(a), tag_of(b));
+}
+
+/* What is wrong with the request; NULL if nothing is. */
+static const char *fault_of(const struct avo_request *r)
+{
+    bool is_get = r->op == AVO_GET;
+    uint64_t reserved = 0;
+
+    for (size_t i = 0; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
+        reserved |= r->reserved[i];
+    }
+    if (reserved != 0) {
+        return "a reserved field of the request is not zero; start from all zeroes";
+    }
+    if (!is_get && ((unsigned)r->op > AVO_EXPIRE || !rmw_is_known(kinds[r->op]))) {
+        return "a request is AVO_GET, AVO_PUT, AVO_DELETE, AVO_INCR, AVO_APPEND or AVO_EXPIRE";
+    }
+    if ((unsigned)r->when > (is_get ? AVO_ALWAYS : AVO_IF_VALUE)) {
+        return "an unknown condition, or a condition on a get";
+    }
+    if ((r->flags & ~(uint32_t)(is_get ? AVO_RETURN_TTL : rmw_rules[kinds[r->op]].term_flags)) !=
+        0) {
+        return "a flag that this operation does not take";
+    }
+    if ((r->expect_len != 0 && r->when != AVO_IF_VALUE) ||
+        (!tag_is_zero(tag_of(r->version)) && r->when != AVO_IF_VERSION)) {
+        return "`expect` needs the condition AVO_IF_VALUE, and `version` needs AVO_IF_VERSION";
+    }
+    if (r->ttl_ms != 0 && (is_get || r->op == AVO_DELETE || (r->flags & AVO_KEEP_TTL) != 0)) {
+        return "ttl_ms does not go with a get, a delete or AVO_KEEP_TTL";
+    }
+    return r->ttl_ms > TTL_MS_MAX ? "ttl_ms is above 2^63 - 1; was it negative?" : NULL;
+}
+
+static bool is_plain(const struct avo_request *r)
+{
+    return r->op == AVO_GET || (r->op <= AVO_DELETE && r->when == AVO_ALWAYS && r->flags == 0);
+}
+
+AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
+                                  uint64_t user)
+{
+    const struct avo_request *r = request;
+    const char *fault = r == NULL ? "the request is NULL" : fault_of(r);
+    uint8_t version[TAG_WIRE_LEN];
+    struct core_request q;
+
+    if (c == NULL) {
+        return AVO_USAGE;
+    }
+    if (fault != NULL) {
+        return client_refuse(c, AVO_USAGE, fault);
+    }
+    q = (struct core_request){
+        .op = (enum client_op)r->op,
+        .timeout_ms = c->options.timeout_ms,
+        .user = user,
+        .key = {r->key, r->key_len},
+        .value = {r->value, r->value_len},
+        .delta = r->delta,
+        .terms = {.ttl_ms = r->ttl_ms, .when = (uint8_t)r->when, .flags = (uint8_t)r->flags},
+    };
+    if (!is_plain(r)) {
+        q.op = CLIENT_RMW;
+        q.rmw = kinds[r->op];
+    }
+    if (c->level < LEVEL_0_2 && c->map_epoch != 0) {
+        q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */
+        if (client_level_of(q.rmw, &q.terms) > c->level) {
+            return client_refuse(
+                c, AVO_USAGE,
+                "conditions and times to live need release 0.2, and this cluster still works as 0.1; nothing was done. Its owner can finish the upgrade");
+        }
+    }
+    if (r->when == AVO_IF_VERSION) {
+        put_tag(&(struct writer){.to = {version, sizeof(version)}}, tag_of(r->version));
+        return client_submit_expecting(c, &q, (struct bytes){version, sizeof(version)});
+    }
+    return client_submit_expecting(c, &q, (struct bytes){r->expect, r->expect_len});
+}
+
+AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *request,
+                                struct avo_result *ret_result)
+{
+    struct avo_result result = {.op = request == NULL ? AVO_GET : request->op};
+
+    result.status = c == NULL || client_is_busy(c) ? AVO_USAGE : avo_start(c, request, 0);
+    if (result.status == AVO_OK) {
+        while (avo_collect(c, &result, 1, -1) == 0) {
+        }
+    }
+    if (ret_result != NULL) {
+        *ret_result = result;
+    }
+    return result.status;
+}
