@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* avocado attest: explains and verifies evidence, and fetches collateral. docs/man/avocado-attest.1 */
+/* avocado attest: explains and verifies evidence, fetches collateral. docs/man/avocado-attest.1 */
 #include "tools/cmd_attest.h"
 
 #include "tools/attest_explain.h"

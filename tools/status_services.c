@@ -78,11 +78,11 @@ void status_services_collateral(const json_t *health)
     long long days = number(health, "collateral_days_left");
 
     if (json_object_get(health, "collateral_days_left") != NULL) {
-        (void)printf(
-            "Collateral has %lld days left%s\n", days,
-            days >= COLLATERAL_WARN_DAYS
-                ? "."
-                : ". WARNING: once it ends, machines cannot join; renew it with 'avocado attest fetch'.");
+        (void)printf("Collateral has %lld days left%s\n", days,
+                     days >= COLLATERAL_WARN_DAYS
+                         ? "."
+                         : ". WARNING: once it ends, machines cannot join; "
+                           "renew it with 'avocado attest fetch'.");
     }
     if (trouble != NULL) {
         cli_print("WARNING: collateral %s\n", trouble);

@@ -143,7 +143,8 @@ struct attest_verdict {
 void attest_verify(const struct attest_input *in, struct attest_verdict *ret);
 
 bool attest_has_failed(const struct attest_verdict *v, enum attest_rule rule);
-/* "rule NAME: ..." for the first failure, with the TCB's status, dates and advisories if those are at fault. */
+/* "rule NAME: ..." for the first failure, with the TCB's status, dates and advisories if those are
+ * at fault. */
 void attest_refusal(const struct attest_verdict *v, struct explain *to);
 
 /* The report data within `evidence`. Verifies nothing, so it is only for evidence that this process

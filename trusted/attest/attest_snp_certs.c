@@ -53,7 +53,8 @@ static bool spl(X509 *cert, const char *oid, uint8_t *ret)
     return true;
 }
 
-/* ATT-25: by the issuer. AMD has filled the extension productName wrongly before, and variants such as Siena share the CA of another product. */
+/* ATT-25: by the issuer. AMD has filled the extension productName wrongly before, and variants such
+ * as Siena share the CA of another product. */
 static enum attest_product product_of(X509 *cert, bool is_vlek)
 {
     char issuer[96], name[32];
