@@ -79,6 +79,12 @@ const struct cli_command cli_commands[] = {
     {"check", "[--raw] [--coordinator N] FILE",
      "Reads every key of such a FILE and compares; exit code 1 if one is missing or differs.",
      cmd_check},
+    {"backup", "FILE [--since OLD] [--to KEYS] | --verify FILE [--key KEY] | --scheduled D",
+     "Saves all keys while the store serves, sealed for recovery keys; '-' is standard output.",
+     cmd_backup},
+    {"restore", "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace]",
+     "Checks all of a backup, then writes it into the cluster; '-' is standard input.",
+     cmd_restore},
     {"attest",
      "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] "
      "| fetch [SET] --collateral DIR [OPTION...] | list --collateral DIR | found "

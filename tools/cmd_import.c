@@ -14,8 +14,6 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 5000, PATIENCE = 3 /* times the timeout of one write */ };
-
 struct import {
     struct cli *cli;
     const char *command;
@@ -141,17 +139,23 @@ static enum err judge(struct import *i, const char *path, bool raw)
     return OK;
 }
 
+static enum err next_record(void *records, struct record *ret, struct explain *why)
+{
+    return records_next(records, ret, why);
+}
+
 static int run(struct import *i, uint64_t coordinator)
 {
     const struct avo_options options = {.in_flight_max = TRANSFER_WINDOW,
                                         .coordinator = (uint32_t)coordinator};
-    uint64_t timeout_ms = i->cli->timeout_ms == 0 ? TIMEOUT_MS : i->cli->timeout_ms;
     int code;
     struct avo_client *client = cli_open(i->cli, &options, &code);
     const struct transfer_order order = {
+        .next = next_record,
         .from = &i->records,
+        .unit = "line",
         .client = client,
-        .patience_ms = PATIENCE * timeout_ms,
+        .timeout_ms = i->cli->timeout_ms,
         .is_check = i->is_check,
         .progress = isatty(STDERR_FILENO) ? show_progress : NULL,
         .arg = i,

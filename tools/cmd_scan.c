@@ -15,8 +15,9 @@ struct scan_line {
     const char *prefix, *cursor;
     uint64_t limit;
     bool reverse, values, key_hex;
-    bool exports;       /* in the form that import reads whatever the bytes are */
-    uint64_t misread_n; /* plain lines that import would read otherwise */
+    bool exports;    /* in the form that import reads whatever the bytes are */
+    bool raw;        /* plain lines, also those that cannot be told apart */
+    bool has_cursor; /* the command takes one */
 };
 
 /* A bound as given, or from hexadecimal. */
@@ -49,13 +50,29 @@ static void print_hex(const void *p, size_t n)
     }
 }
 
-static void print_entry(const struct cli *c, struct scan_line *line, const struct avo_entry *e)
+static bool is_ambiguous(const struct cli *c, const struct scan_line *line, struct record r)
 {
-    const struct record r = {
-        .key = e->key, .key_len = e->key_len, .value = e->value, .value_len = e->value_len};
+    r.key_len = line->key_hex ? 0 : r.key_len;
+    return line->values && !line->exports && !line->raw && !c->json && !records_is_plain(&r) &&
+           !isatty(STDOUT_FILENO);
+}
 
+/* The last line has no tab, so that import refuses the lines above it too. */
+static int refuse_ambiguous(const struct cli *c, const struct record *r)
+{
+    (void)puts("#incomplete: use avocado scan --values --escape");
+    (void)fflush(stdout);
+    return cli_fail(
+        c, CLI_USAGE, "USAGE",
+        "plain lines would be ambiguous: key '%.*s' or its value holds a newline, tab or mark "
+        "that would be read back otherwise; --escape and --json are exact, --raw prints it anyway",
+        (int)(r->key_len < 100 ? r->key_len : 100), (const char *)r->key);
+}
+
+static void print_entry(const struct cli *c, const struct scan_line *line, const struct record *e)
+{
     if (line->exports) {
-        records_write(stdout, &r);
+        records_write(stdout, e);
         return;
     }
     if (c->json) {
@@ -64,6 +81,9 @@ static void print_entry(const struct cli *c, struct scan_line *line, const struc
         cli_json_bytes(object, "key", e->key, e->key_len);
         if (line->values) {
             cli_json_bytes(object, "value", e->value, e->value_len);
+        }
+        if (e->ttl_ms != 0) {
+            (void)json_object_set_new(object, "ttl_ms", json_integer((json_int_t)e->ttl_ms));
         }
         cli_json_print(object);
         return;
@@ -76,7 +96,6 @@ static void print_entry(const struct cli *c, struct scan_line *line, const struc
     if (line->values) {
         (void)putchar('\t');
         cli_write(e->value, e->value_len, ESCAPE_LINE);
-        line->misread_n += records_is_plain(&r) ? 0 : 1;
     }
     (void)putchar('\n');
 }
@@ -94,16 +113,10 @@ static void print_end(const struct cli *c, const struct scan_line *line, uint64_
         (void)json_object_set_new(object, "count", json_integer((json_int_t)count));
         (void)json_object_set_new(object, "cursor", json_string(cursor));
         cli_json_print(object);
-    } else if (line->limit != 0 && count == line->limit) {
+    }
+    if (!c->json && line->limit != 0 && count == line->limit) {
         (void)fflush(stdout);
         (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
-    }
-    if (line->misread_n > 0 && !isatty(STDOUT_FILENO)) {
-        (void)fflush(stdout);
-        cli_error("%" PRIu64
-                  " of these keys and values hold tabs or line ends, so their lines cannot "
-                  "be told apart; 'avocado export' writes what 'avocado import' reads back exactly",
-                  line->misread_n);
     }
 }
 
@@ -123,11 +136,21 @@ static int run(const struct cli *c, struct avo_client *client, struct scan_line 
         records_write_first(stdout);
     }
     for (;;) {
+        struct record r;
+
         status = avo_scan_next(scan, &e, -1);
         if (status != AVO_OK || ferror(stdout)) {
             break;
         }
-        print_entry(c, line, &e);
+        r = (struct record){e.key, e.value, e.key_len, e.value_len,
+                            .ttl_ms = avo_scan_ttl_ms(scan)};
+        if (is_ambiguous(c, line, r)) {
+            int code = refuse_ambiguous(c, &r);
+
+            avo_scan_close(scan);
+            return code;
+        }
+        print_entry(c, line, &r);
         count++;
     }
     (void)avo_scan_cursor(scan, cursor, sizeof(cursor));
@@ -136,7 +159,7 @@ static int run(const struct cli *c, struct avo_client *client, struct scan_line 
         print_end(c, line, count, cursor);
         return CLI_OK;
     }
-    if (!c->json && !line->exports && cursor[0] != '\0') {
+    if (!c->json && line->has_cursor && cursor[0] != '\0') {
         (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
     }
     return cli_fail_status(c, status, avo_last_error(client));
@@ -161,8 +184,9 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
             .prefix_len = prefix.n,
             .cursor = line->cursor,
             .limit = line->limit,
-            .flags =
-                (line->reverse ? AVO_SCAN_REVERSE : 0U) | (line->values ? AVO_SCAN_VALUES : 0U),
+            .flags = (line->reverse ? AVO_SCAN_REVERSE : 0U) |
+                     (line->values ? AVO_SCAN_VALUES : 0U) |
+                     (line->values && (line->exports || c->json) ? AVO_SCAN_TTL : 0U),
         };
 
         client = cli_open(c, NULL, &code);
@@ -179,12 +203,17 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
 
 int cmd_scan(struct cli *c, int argc, char **argv)
 {
-    struct scan_line line = {0};
+    struct scan_line line = {.has_cursor = true};
     const struct option_spec specs[] = {
         {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
         {"limit", "N", "at most N keys", OPTION_NUMBER, &line.limit, 1, UINT32_MAX, NULL},
         {"reverse", NULL, "from the end to the start", OPTION_FLAG, &line.reverse, 0, 0, NULL},
         {"values", NULL, "print values, too: KEY<tab>VALUE", OPTION_FLAG, &line.values, 0, 0, NULL},
+        {"escape", NULL,
+         "with --values: as 'export' writes, so that 'import' reads every byte back", OPTION_FLAG,
+         &line.exports, 0, 0, NULL},
+        {"raw", NULL, "with --values: print also what makes lines ambiguous", OPTION_FLAG,
+         &line.raw, 0, 0, NULL},
         {"cursor", "C", "go on where a scan of the same range stopped", OPTION_TEXT, &line.cursor,
          0, 0, NULL},
         {"key-hex", NULL, "START, END and P are hexadecimal, and keys are printed so", OPTION_FLAG,
@@ -195,6 +224,10 @@ int cmd_scan(struct cli *c, int argc, char **argv)
 
     if (!cli_parse(c, &(struct cli_line){"scan", specs, 0, 2}, argc, argv, &rest, &code)) {
         return code;
+    }
+    if (line.exports && (!line.values || line.raw || c->json)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--escape needs --values, and goes with neither --raw nor --json");
     }
     return scan(c, &line, argv + rest, argc - rest);
 }

@@ -2,6 +2,7 @@
 /* avocado status: what every node says of itself, and of those that say nothing why. */
 #include "client/profile.h"
 #include "daemons/metrics.h"
+#include "tools/backup_schedule.h"
 #include "tools/certificates.h"
 #include "tools/cli.h"
 #include "tools/cluster_dir.h"
@@ -291,6 +292,7 @@ static void print_table(const struct status *s)
     }
     print_condition(s);
     status_services_print(&s->services, any != NULL);
+    backup_print_age(s->health);
     status_services_emergency(s->health);
     status_services_collateral(s->health);
     for (uint32_t i = 0; i < s->n; i++) {

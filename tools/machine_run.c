@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/machine.h"
 
+#include "tools/backup_schedule.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -30,11 +31,15 @@ static enum err announce_once(struct supervision *v, void *machine, struct expla
 
 static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
+    uint64_t backup_asked_ms = cli_now_ms();
     struct service *unused;
 
     /* Without its program the machine cannot do its part, and trying again would not help. */
     TRY(supervision_service(v, machine_number(m), &unused, why));
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
+    if (machine_has(m, "owner.key")) {
+        supervision_add(v, backup_duty, &backup_asked_ms);
+    }
     if (m->is_foreground) {
         (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
         TRY(machine_write(m, "run/foreground", "", 0, why));

@@ -24,6 +24,8 @@ programs += {
             'cmd_upgrade.c', 'release.c', 'roll.c', 'upgrade_cas.c', 'upgrade_journal.c', 'upgrade_processes.c',
             'cmd_init.c', 'cmd_invite.c', 'cmd_join.c', 'cmd_login.c', 'invite.c', 'machine.c', 'machine_cas.c',
             'machine_node.c', 'machine_orders.c', 'machine_run.c', 'owner.c', 'service.c', 'supervision.c', 'status_health.c',
+            'backup_chain.c', 'backup_file.c', 'backup_scan.c', 'backup_schedule.c', 'backup_take.c',
+            'cmd_backup.c', 'cmd_restore.c', 'sealed_file.c',
             'launch_snp.c', 'launch_tdx.c', 'measure_guest.c', 'ovmf.c',
             'cmd_policy_explain.c', 'cmd_verify.c', 'verify_files.c'),
         'dependencies': [cas_dep, explain_dep, evidence_dep, tools_dep, daemon_log, daemon_metrics, probe_dep],

@@ -27,6 +27,7 @@ static const struct special {
     const char *name, *program, *title;
 } specials[] = {{NODE_SUPERVISOR, "supervisor", "avocado", "the supervisor"},
                 {UINT32_MAX, "cas", "avocado-cas", "the CAS"},
+                {UINT32_MAX - 3, "backup", "avocado", "the backup"},
                 {UINT32_MAX - 1, "las", "avocado-las", "the LAS"}};
 
 static const struct special *special_of(uint32_t node)

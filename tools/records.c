@@ -3,6 +3,7 @@
 
 #include "common/limits.h"
 #include "tools/escape.h"
+#include "tools/options.h"
 #include "tools/utf.h"
 
 #include <inttypes.h>
@@ -10,7 +11,7 @@
 #include <string.h>
 
 static const char export_word[] = "#avocado export ", export_first[] = "#avocado export 1",
-                  export_last[] = "#end ";
+                  export_last[] = "#end ", export_ttl[] = "\tttl_ms=";
 
 /* How a line is taken, besides as a fault. */
 enum taken { TAKEN_RECORD, TAKEN_NOTHING, TAKEN_FAULT };
@@ -90,6 +91,22 @@ static enum taken take_mark(struct records *r, const struct line *l, struct expl
     return TAKEN_NOTHING;
 }
 
+/* Takes a third column off the value. False: it is no time to live. */
+static bool take_ttl(struct record *r)
+{
+    const char *value = r->value, *tab = memchr(value, '\t', r->value_len);
+    size_t n = tab == NULL ? 0 : r->value_len - (size_t)(tab - value);
+    char column[32] = "";
+
+    if (n == 0 || n >= sizeof(column)) {
+        return n == 0;
+    }
+    memcpy(column, tab, n);
+    r->value_len -= n;
+    return strncmp(column, export_ttl, strlen(export_ttl)) == 0 &&
+           options_number(column + strlen(export_ttl), &r->ttl_ms) && r->ttl_ms <= INT64_MAX;
+}
+
 static enum taken take_export(struct records *r, const struct line *l, struct record *ret,
                               struct explain *why)
 {
@@ -102,8 +119,8 @@ static enum taken take_export(struct records *r, const struct line *l, struct re
     ret->key_len = (size_t)(tab - l->p);
     ret->value = value;
     ret->value_len = l->n - ret->key_len - 1;
-    if (memchr(value, '\t', ret->value_len) != NULL) {
-        return fault(why, "a second tab, which no export has: remove the added column, or write "
+    if (!take_ttl(ret)) {
+        return fault(why, "a second tab without ttl_ms=N: remove the added column, or write "
                           "\\t for a tab in the value");
     }
     if (!r->is_judged && utf8_bad_line(l->p, l->n) != 0) {
@@ -172,6 +189,7 @@ static enum taken take_json(struct records *r, const struct line *l, struct reco
                             struct explain *why)
 {
     json_error_t error;
+    const json_t *ttl;
 
     r->object =
         json_loadb((const char *)l->p, l->n, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
@@ -186,6 +204,11 @@ static enum taken take_json(struct records *r, const struct line *l, struct reco
     if (!take_member(r, "value", 1, &ret->value, &ret->value_len)) {
         return fault(why, "a key without a value, which must be a string: scan with --values");
     }
+    ttl = json_object_get(r->object, "ttl_ms");
+    if (ttl != NULL && (!json_is_integer(ttl) || json_integer_value(ttl) < 0)) {
+        return fault(why, "ttl_ms must be a whole number of milliseconds, or 0 for no end");
+    }
+    ret->ttl_ms = (uint64_t)json_integer_value(ttl);
     r->n++;
     return check_sizes(ret, why);
 }
@@ -500,6 +523,9 @@ void records_write(FILE *to, const struct record *r)
     escape_write(to, r->key, r->key_len, ESCAPE_FILE);
     (void)putc('\t', to);
     escape_write(to, r->value, r->value_len, ESCAPE_FILE);
+    if (r->ttl_ms != 0) {
+        (void)fprintf(to, "%s%" PRIu64, export_ttl, r->ttl_ms);
+    }
     (void)putc('\n', to);
 }
 

@@ -7,6 +7,7 @@
  *
  *   plain   KEY<tab>VALUE, any bytes but newlines, and tabs in a key: for scripts and spreadsheets
  *   export  "#avocado export 1", then KEY<tab>VALUE with what is no plain text escaped (escape.h),
+ *           and <tab>ttl_ms=N behind the value of a key that expires,
  *           then "#end N": any bytes at all, and a file that was cut is noticed
  *   JSON    an object a line, as `avocado scan --values --json` prints them
  *
@@ -26,6 +27,7 @@ struct record {
     const void *key, *value; /* stay until the next call */
     size_t key_len, value_len;
     uint64_t line;
+    uint64_t ttl_ms; /* 0: for ever */
 };
 
 struct records {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/status_health.h"
 
+#include "tools/backup_schedule.h"
 #include "tools/cas_link.h"
 #include "tools/json_field.h"
 #include "tools/status_services.h"
@@ -65,6 +66,7 @@ int status_health_show(const struct cli *c, json_t *health)
                   field_flag(node, "ready") ? "yes" : "no");
     }
     status_health_print(health);
+    backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);
     return serves ? CLI_OK : CLI_UNAVAILABLE;

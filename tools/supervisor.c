@@ -2,6 +2,7 @@
 #include "tools/supervisor.h"
 
 #include "daemons/log.h"
+#include "tools/backup_schedule.h"
 #include "tools/cli.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
@@ -320,6 +321,7 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     s->wishes.hostd = is_split ? s->hostd : NULL;
     s->now_ms = s->began_at_ms = cli_now_ms();
     supervision_add(s->supervision, step, s);
+    supervision_add(s->supervision, backup_duty, &(uint64_t){cli_now_ms()});
     (void)supervision_run(s->supervision);
     node_log("info", "stopping; the members serve on");
     (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);

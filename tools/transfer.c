@@ -16,13 +16,15 @@ enum {
     BUCKETS = 1024,
     NONE = TRANSFER_WINDOW,
     PROGRESS_MS = 500,
+    TIMEOUT_MS = 5000,
+    PATIENCE = 3, /* times the timeout of one write */
 };
 
 /* One record in flight. */
 struct slot {
     uint8_t *bytes; /* key, then value; kept for the next record */
     size_t cap, key_len, value_len;
-    uint64_t line, hash, began_ms;
+    uint64_t line, hash, began_ms, ttl_ms;
     uint16_t next; /* in its bucket, or among the free ones */
 };
 
@@ -96,7 +98,7 @@ static void note_failure(struct transfer *t, uint64_t line, enum avo_status stat
     r->by_status[(unsigned)status < TRANSFER_STATUSES ? status : AVO_UNAVAILABLE]++;
     if (r->first_failure == AVO_OK) {
         r->first_failure = status;
-        (void)snprintf(r->why, sizeof(r->why), "line %" PRIu64 ": %.500s", line,
+        (void)snprintf(r->why, sizeof(r->why), "%s %" PRIu64 ": %.500s", t->order->unit, line,
                        why[0] == '\0' ? avo_status_text(status) : why);
     }
     if (r->failed_n >= FAILURES_MAX) {
@@ -121,10 +123,16 @@ static void compare(struct transfer *t, const struct slot *s, const struct avo_c
 static enum avo_status submit(struct transfer *t, uint16_t place)
 {
     const struct slot *s = &t->slots[place];
-    bool is_check = t->order->is_check;
+    struct avo_request r = {.op = AVO_GET, .key = s->bytes, .key_len = s->key_len};
 
-    return avo_submit(t->order->client, is_check ? AVO_GET : AVO_PUT, s->bytes, s->key_len,
-                      is_check ? NULL : s->bytes + s->key_len, is_check ? 0 : s->value_len, place);
+    if (!t->order->is_check) {
+        r.op = AVO_PUT;
+        r.when = t->order->keeps_existing ? AVO_IF_ABSENT : AVO_ALWAYS;
+        r.value = s->bytes + s->key_len;
+        r.value_len = s->value_len;
+        r.ttl_ms = s->ttl_ms;
+    }
+    return avo_start(t->order->client, &r, place);
 }
 
 /* Copies the record into a free slot. False: out of memory. */
@@ -148,6 +156,7 @@ static bool copy(struct slot *s, const struct record *r)
     s->key_len = r->key_len;
     s->value_len = r->value_len;
     s->line = r->line;
+    s->ttl_ms = r->ttl_ms;
     s->hash = odd_keys_hash(r->key, r->key_len);
     return true;
 }
@@ -162,7 +171,7 @@ static bool hold_next(struct transfer *t)
     if (t->at_end || t->free == NONE) {
         return false;
     }
-    err = records_next(t->order->from, &r, &why);
+    err = t->order->next(t->order->from, &r, &why);
     if (err != OK) {
         t->at_end = true;
         if (err != ERR_NOT_FOUND) {
@@ -209,8 +218,10 @@ static void fill(struct transfer *t)
 
 static bool may_repeat(const struct transfer *t, const struct slot *s, enum avo_status status)
 {
+    uint64_t timeout_ms = t->order->timeout_ms == 0 ? TIMEOUT_MS : t->order->timeout_ms;
+
     return !t->order->is_check && (status == AVO_INDETERMINATE || status == AVO_UNAVAILABLE) &&
-           cli_now_ms() - s->began_ms < t->order->patience_ms;
+           cli_now_ms() - s->began_ms < PATIENCE * timeout_ms;
 }
 
 /* `why`: what the client said last, which is of a completion with the same status, or "". */
@@ -224,6 +235,8 @@ static void collect(struct transfer *t, const struct avo_completion *c, const ch
     }
     if (t->order->is_check && (c->status == AVO_OK || c->status == AVO_NOT_FOUND)) {
         compare(t, s, c);
+    } else if (c->status == AVO_MISMATCH) {
+        t->result->kept_n++;
     } else if (c->status != AVO_OK) {
         note_failure(t, s->line, c->status, why);
     }

@@ -20,6 +20,7 @@ enum {
 struct transfer_result {
     uint64_t done_n;              /* records that have ended, one way or the other */
     uint64_t missing_n, differ_n; /* keys, when comparing */
+    uint64_t kept_n;              /* keys that existed, with keeps_existing */
     uint64_t failed_n;            /* records */
     uint64_t by_status[TRANSFER_STATUSES];
     enum avo_status first_failure; /* AVO_OK: none */
@@ -28,10 +29,13 @@ struct transfer_result {
 };
 
 struct transfer_order {
-    struct records *from;
+    enum err (*next)(void *from, struct record *ret, struct explain *why); /* as records_next */
+    void *from;
+    const char *unit;          /* what `line` of a record counts */
     struct avo_client *client; /* opened for TRANSFER_WINDOW operations in flight */
-    uint64_t patience_ms;      /* a record is tried for so long */
-    bool is_check;             /* read and compare */
+    uint64_t timeout_ms; /* of one operation, 0: the default; a record gets three times that */
+    bool keeps_existing; /* write only keys that are absent */
+    bool is_check;       /* read and compare */
     void (*progress)(void *arg, uint64_t done_n); /* now and then; may be NULL */
     void *arg;
 };

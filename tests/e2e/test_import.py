@@ -31,7 +31,7 @@ class Import(ClusterCase):
     def test_every_byte_comes_back(self):
         c = self.cluster
         self.fill()
-        for words in (["export"], ["scan", "--values", "--json"]):
+        for words in (["export"], ["scan", "--values", "--escape"], ["scan", "--values", "--json"]):
             file = self.expect(c.avocado(*words), OK).stdout
             self.expect(c.avocado("check", "-", stdin=file), OK)
             self.expect(c.avocado("del", "--prefix", "", "--yes"), OK)
@@ -51,7 +51,9 @@ class Import(ClusterCase):
         plain = self.expect(c.avocado("scan", "--values"), OK)
         self.assertEqual((plain.stdout, plain.stderr), (b"a\t1\nb\ttwo words\n", b""))
         self.expect(c.avocado("put", "c", "1\n2"), OK)
-        self.expect(c.avocado("scan", "--values"), OK, "a\t1\nb\ttwo words\nc\t1\n2\n", "avocado export")
+        refused = self.expect(c.avocado("scan", "--values"), USAGE, "ambiguous", "'c'", "--escape")
+        self.expect(c.avocado("import", "-", stdin=refused.stdout), USAGE, "nothing was written")
+        self.expect(c.avocado("scan", "--values", "--raw"), OK, "a\t1\nb\ttwo words\nc\t1\n2\n")
 
     def test_nothing_is_written_of_a_file_with_a_fault(self):
         c = self.cluster

@@ -285,7 +285,7 @@ static const struct route {
     {"POST", "/v1/level", cas_on_level},    {"GET", "/v1/ready", cas_on_health},
     {"POST", "/v1/invite", cas_on_invite},  {"GET", "/v1/invite", cas_on_invites},
     {"GET", "/v1/issuer", cas_on_issuer},   {"POST", "/v1/enroll", cas_on_enroll},
-    {"POST", "/v1/place", cas_on_place},
+    {"POST", "/v1/place", cas_on_place},    {"POST", "/v1/backup", cas_on_backup},
 };
 
 static const struct route *find_route(struct cas_turn *t)

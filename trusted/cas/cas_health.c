@@ -173,6 +173,7 @@ void cas_on_health(struct cas_turn *t)
                   (int)c->cluster.members_n, "joined", (int)c->claims_n, "las", (int)c->las_n,
                   "shards", (int)c->cluster.shards, "nodes", nodes);
     cas_describe_state(c, &r, o);
+    cas_backup_describe(c, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);

@@ -85,6 +85,7 @@ struct cas {
     struct cas_fleet fleet;
     json_t *platform; /* files of software evidence for enrolled machines; may be NULL */
     struct cas_clock clock;
+    uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
     uint32_t las_n, revoked_n;
     struct cas_las las[CAS_LAS_MAX];
@@ -267,6 +268,10 @@ RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx);
 /* cas_clock_keep.c: CAS-28 */
 void cas_clock_put(struct cas_batch *b, const struct cas_clock *c);
 void cas_clock_take(struct cas_clock *c, const json_t *row);
+
+/* cas_backup.c */
+void cas_on_backup(struct cas_turn *t);
+void cas_backup_describe(const struct cas *c, json_t *to);
 
 /* cas_emergency.c: CAS-13. POLICY: the emergency of `next` would last too long. */
 RESULT cas_emergency_check(const struct cas *c, const struct cas_policy *next, struct explain *why);

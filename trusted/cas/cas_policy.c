@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_policy.h"
 
+#include "trusted/cas/cas_policy_backup.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
 
@@ -39,6 +40,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration;
     struct raw_list software_roots;
+    struct raw_backup *backup;
     struct raw_role *roles;
     struct raw_client_role *client_roles;
     struct raw_client *clients;
@@ -112,6 +114,8 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(certificate_lifetime, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
+    CYAML_FIELD_MAPPING_PTR("backup", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, backup,
+                            cas_backup_fields),
     MAPPINGS(roles, 0, &role_schema),
     MAPPINGS(client_roles, CYAML_FLAG_OPTIONAL, &client_role_schema),
     MAPPINGS(clients, CYAML_FLAG_OPTIONAL, &client_schema),
@@ -181,8 +185,7 @@ static bool unhex(const char *text, uint8_t *to, size_t n)
     return true;
 }
 
-/* "24h", "30d", "90s" */
-static bool read_lifetime(const char *text, uint32_t *ret)
+bool cas_policy_read_time(const char *text, uint32_t *ret_s)
 {
     static const struct {
         char unit;
@@ -198,7 +201,7 @@ static bool read_lifetime(const char *text, uint32_t *ret)
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (rest[0] == units[i].unit && rest[1] == '\0') {
             s *= units[i].s;
-            *ret = (uint32_t)s;
+            *ret_s = (uint32_t)s;
             return s >= CERTIFICATE_MIN_S && s <= CERTIFICATE_MAX_S;
         }
     }
@@ -419,7 +422,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(schema_get_number(s, &version, &to->version));
     to->certificate_s = CERTIFICATE_DEFAULT_S;
     if (raw->certificate_lifetime != NULL &&
-        !read_lifetime(raw->certificate_lifetime, &to->certificate_s)) {
+        !cas_policy_read_time(raw->certificate_lifetime, &to->certificate_s)) {
         return schema_refuse(s, "certificate_lifetime", raw->certificate_lifetime,
                              "10s to 366d: a number and s, m, h or d");
     }
@@ -434,6 +437,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(get_clients(s, raw, to));
     TRY(get_secrets(s, raw, to));
     s->nth = 0;
+    TRY(cas_policy_get_backup(s, raw->backup, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");
     }

@@ -19,6 +19,7 @@ enum {
     CAS_CLIENT_ROLES_MAX = 16,
     CAS_SECRETS_MAX = 16,
     CAS_SECRET_LEN = 512,
+    CAS_BACKUP_TEXT_LEN = 1024,
     CAS_REASON_LEN = 200,
     CAS_NEW_EVIDENCE_LEN = 304,
 };
@@ -57,6 +58,14 @@ struct cas_emergency {
     struct attest_policy evidence[CAS_ROLES_N]; /* no section is given if the role has none */
 };
 
+#define CAS_BACKUP_CLIENT "backup"
+
+struct cas_backup_rules {
+    uint32_t every_s; /* 0: none are scheduled */
+    uint32_t keep;
+    char folder[CAS_BACKUP_TEXT_LEN + 1], command[CAS_BACKUP_TEXT_LEN + 1]; /* one may be empty */
+};
+
 struct cas_policy {
     uint64_t version;       /* of the owner's policy: only grows */
     uint32_t certificate_s; /* lifetime of certificates */
@@ -64,6 +73,7 @@ struct cas_policy {
     struct attest_roots software_roots;
     struct cluster cluster; /* C(1) at founding; id, name and limits for ever */
     struct cas_role role[CAS_ROLES_N];
+    struct cas_backup_rules backup;
     struct cas_emergency emergency;
     uint32_t clients_n, secrets_n;
     struct cas_client client[CAS_CLIENTS_MAX];

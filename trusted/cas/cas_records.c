@@ -362,6 +362,10 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
     if (strcmp(row->table, "revoked") == 0) {
         return read_revoked(l, row->id, j);
     }
+    if (strcmp(row->table, "backup") == 0) {
+        l->c->backup_at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
+        return OK;
+    }
     if (strcmp(row->table, "former") == 0) {
         return cas_former_take(l->c, row->id, j) ? OK : ERR_MALFORMED;
     }

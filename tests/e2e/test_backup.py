@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""avocado backup and restore."""
+
+import json
+import os
+import re
+import resource
+import subprocess
+import tempfile
+from pathlib import Path
+
+from cluster import BUILD, INTEGRITY, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, run
+
+CHUNK = (64 << 10) + 16
+HARD = {bytes([i]) + b"k": bytes(range(i)) for i in range(256)}
+HARD.update({b"\xff" * 1024: b"\r\n", b"long": bytes(range(256)) * 4096})
+
+
+def load(c, records):
+    lines = [json.dumps({"key_hex": k.hex(), **({"value_hex": v.hex()} if v else {"value": ""})})
+             for k, v in records.items()]
+    c.avocado("import", "-", stdin="\n".join(lines).encode()).check_returncode()
+
+
+def content(c):
+    def field(row, name):
+        return row[name].encode() if name in row else bytes.fromhex(row[name + "_hex"])
+
+    done = c.avocado("scan", "--values", "--json")
+    done.check_returncode()
+    return {field(r, "key"): field(r, "value") for r in map(json.loads, done.stdout.splitlines()[:-1])}
+
+
+def amend_policy(c, lines):
+    text = re.sub(r"^policy: (\d+)", lambda m: f"policy: {int(m[1]) + 1}", (c.dir / "policy.yaml").read_text(), flags=re.M)
+    (c.base / "next.yaml").write_text(f"{text}{lines}\n")
+    return run("avocado", "policy", "set", c.base / "next.yaml", "--dir", c.dir)
+
+
+class Backups(ClusterCase):
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp(dir=self.cluster.base))
+        self.file = self.folder / "full"
+        self.key = self.cluster.dir / "recovery.key"
+        self.clear()
+
+    def ok(self, *words, **more):
+        return self.expect(self.cluster.avocado(*words, **more), OK)
+
+    def clear(self):
+        self.ok("del", "--prefix", "", "--yes")
+
+    def test_every_byte_comes_back_in_another_cluster(self):
+        load(self.cluster, HARD)
+        sealed = self.ok("backup", "-", "--json").stdout
+        self.assertNotIn(bytes(range(32)), sealed)
+        self.expect(run("avocado", "backup", "--verify", "-", "--key", self.key, stdin=sealed), OK, "258 records")
+        with Cluster("--workers", 2, nodes=1) as other:
+            restore = ("restore", "-", "--key", self.key)
+            self.expect(other.avocado("restore", "-", stdin=sealed), REFUSED, "not sealed for this key")
+            self.expect(other.avocado(*restore, "--ca", other.dir / "ca/ca.crt", stdin=sealed), REFUSED, "not signed")
+            self.assertEqual(content(other), {})
+            self.expect(other.avocado(*restore, stdin=sealed), OK, "not proven")
+            self.assertEqual(content(other), HARD)
+            again = other.avocado(*restore, "--json", "--ca", self.cluster.dir / "ca/ca.crt", stdin=sealed)
+            self.assertEqual([json.loads(again.stdout)[k] for k in ("origin_proven", "written")], [True, 0])
+
+    def test_the_rules_for_keys_that_exist(self):
+        c = self.cluster
+        self.ok("mput", "a/1", "old", "a/2", "old", "b", "old")
+        self.ok("backup", self.file)
+        self.clear()
+        self.ok("mput", "a/1", "new", "c", "new")
+        self.expect(c.avocado("restore", self.file), REFUSED, "'a/1'", "nothing was written")
+        self.ok("restore", self.file, "--prefix", "b")
+        self.assertEqual(content(c), {b"a/1": b"new", b"b": b"old", b"c": b"new"})
+        self.ok("restore", self.file, "--existing", "keep")
+        self.assertEqual(content(c), {b"a/1": b"new", b"a/2": b"old", b"b": b"old", b"c": b"new"})
+        self.ok("restore", self.file, "--existing", "replace")
+        self.assertEqual(content(c), {b"a/1": b"old", b"a/2": b"old", b"b": b"old", b"c": b"new"})
+
+    def test_increments_carry_changes_and_deletions(self):
+        c, one, two = self.cluster, self.folder / "one", self.folder / "two"
+        load(c, HARD)
+        self.ok("backup", self.file)
+        self.ok("del", "ak", "bk", b"\xff" * 1024)
+        self.ok("mput", "ck", "changed", "new", "1")
+        self.ok("backup", one, "--since", self.file)
+        self.ok("mput", "ak", "back", "new", "2")
+        self.ok("backup", two, "--since", one)
+        self.assertLess(two.stat().st_size, 2000)
+        self.expect(c.avocado("backup", self.file, "--since", two, "--force"), USAGE, "would add to")
+        wanted = content(c)
+        self.clear()
+        self.file.rename(self.folder / "renamed")
+        self.ok("restore", two)
+        self.assertEqual(content(c), wanted)
+        one.unlink()
+        self.expect(c.avocado("restore", two), USAGE, "is incremental")
+
+    def test_a_damaged_backup_writes_nothing(self):
+        load(self.cluster, HARD)
+        good, other = self.ok("backup", "-").stdout, self.ok("backup", "-").stdout
+        self.clear()
+        start = 52 + int.from_bytes(good[50:52], "little")
+        a, b, c = (start + i * CHUNK for i in (1, 2, 3))
+        bad = [good[:n] for n in (30, start, b, len(good) - 1)]
+        bad += [good[:i] + bytes([good[i] ^ 1]) + good[i + 1:] for i in (60, 230, start - 1, b, len(good) - 1)]
+        bad += [good[:a] + good[b:c] + good[a:b] + good[c:], good[:a] + good[b:], good[:b] + other[b:], good + b"\n"]
+        for sealed in bad:
+            self.file.write_bytes(sealed)
+            self.expect(self.cluster.avocado("backup", "--verify", self.file), INTEGRITY, "damaged")
+            self.expect(self.cluster.avocado("restore", self.file), INTEGRITY, "nothing was written")
+        for text in (b"", b"a\t1\n"):
+            self.expect(self.cluster.avocado("restore", "-", stdin=text), USAGE, "not a backup")
+        self.assertEqual(content(self.cluster), {})
+
+    def test_a_full_disk_leaves_the_former_backup(self):
+        self.ok("backup", self.file)
+        former = self.file.read_bytes()
+        load(self.cluster, HARD)
+        self.expect(self.cluster.avocado("backup", self.file), USAGE, "exists")
+        self.expect(self.cluster.avocado("backup", "/dev/full"), UNAVAILABLE, "No space left")
+        done = subprocess.run([BUILD / "avocado", "--cluster", self.cluster.yaml, "backup", self.file, "--force"],
+                              capture_output=True,
+                              preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (200000, 200000)))
+        self.expect(done, UNAVAILABLE, "no backup was made")
+        self.assertEqual((os.listdir(self.folder), self.file.read_bytes()), (["full"], former))
+
+    def test_a_restore_may_be_started_twice(self):
+        records = {b"k%d" % i: b"%d" % i for i in range(5000)}
+        load(self.cluster, records)
+        self.ok("backup", self.file)
+        self.clear()
+        for process in [self.cluster.start("restore", self.file) for _ in range(2)]:
+            self.assertEqual((process.communicate()[1], process.returncode), (b"", OK))
+        self.assertEqual(content(self.cluster), records)
+
+    def test_every_recipient_opens_it(self):
+        rsa, both = self.folder / "rsa", self.folder / "both"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-noenc", "-subj", "/CN=Bo",
+                        "-keyout", rsa, "-out", both], check=True, capture_output=True)
+        both.write_bytes(both.read_bytes() + (self.cluster.dir / "recovery.pub").read_bytes())
+        self.ok("backup", self.file, "--to", both)
+        for key in (rsa, self.key):
+            self.ok("backup", "--verify", self.file, "--key", key)
+        self.expect(self.cluster.avocado("backup", "-", "--to", rsa), USAGE, "public")
+
+
+class Schedule(Case):
+    def test_the_cluster_takes_backups_and_keeps_those_from_before_a_loss(self):
+        with Cluster(nodes=1) as c:
+            folder, sent = c.base / "kept", c.base / "sent"
+            log = c.dir / "log/backup.log"
+
+            def take():
+                return run("avocado", "backup", "--scheduled", c.dir).returncode == OK
+
+            self.expect(c.avocado("put", "k", "v"), OK)
+            self.expect(amend_policy(c, "backup: {every: 1h}"), REFUSED, "folder, command or both")
+            rules = f"backup:\n  every: 1h\n  keep: 1\n  folder: {folder}\n  command: cat > {sent}/$AVOCADO_BACKUP"
+            self.eventually("the policy is taken", lambda: amend_policy(c, rules).returncode == OK)
+            self.eventually("the supervisor tries", lambda: log.exists() and "command ended" in log.read_text(), 60)
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, "BACKUP OVERDUE")
+            sent.mkdir()
+            self.eventually("two backups", lambda: take() and len(os.listdir(sent)) > 1)
+            newest = max(os.listdir(sent))
+            self.assertEqual(os.listdir(folder), [newest])
+            c.down()
+            self.expect(c.up(), OK)
+            self.assertIs(c.status()[1]["cas"]["health"]["backup_overdue"], False)
+            self.assertTrue(take())
+            self.assertEqual((folder / newest).read_bytes(), (sent / newest).read_bytes())
+            self.expect(c.avocado("restore", folder / newest), OK, "client backup")
+            self.assertEqual(content(c), {b"k": b"v"})

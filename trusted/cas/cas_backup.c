@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+/* When a scheduled backup is due, and when the last good one was taken. BAK-7 */
+#include "trusted/cas/cas_internal.h"
+
+#include <inttypes.h>
+
+enum { RETRY_S = 60 };
+
+static void answer_order(struct cas_turn *t)
+{
+    const struct cas_backup_rules *b = &t->c->policy->backup;
+    char id[9];
+
+    cas_to_hex((struct bytes){t->c->cluster.id, 4}, id);
+    cas_answer(t, 200,
+               json_pack("{s:s,s:s,s:I,s:I,s:I,s:o}", "folder", b->folder, "command", b->command,
+                         "every_s", (json_int_t)b->every_s, "keep", (json_int_t)b->keep, "at",
+                         (json_int_t)t->c->clock.time_s, "series",
+                         json_sprintf("%s-%" PRIu64, id, t->c->cluster.data_since)));
+}
+
+void cas_on_backup(struct cas_turn *t)
+{
+    json_int_t at = json_integer_value(json_object_get(t->body, "taken"));
+    struct cas *c = t->c;
+    struct cas_batch b;
+
+    if (!cas_is_owner(t)) {
+        return;
+    }
+    if (c->policy->backup.every_s == 0) {
+        cas_refuse(t, 409, "POLICY", "the policy has no section 'backup'; see docs/recovery.md");
+        return;
+    }
+    if (at <= 0) {
+        c->backup_tried_s = c->clock.time_s;
+        answer_order(t);
+        return;
+    }
+    at = (uint64_t)at > c->clock.time_s ? (json_int_t)c->clock.time_s : at;
+    cas_batch_start(c, &b);
+    cas_batch_put(&b, "backup", "last", json_pack("{s:I}", "at", at));
+    if (cas_commit(t, &b)) {
+        c->backup_at_s = (uint64_t)at;
+        cas_answer(t, 200, json_object());
+    }
+}
+
+void cas_backup_describe(const struct cas *c, json_t *to)
+{
+    uint64_t every_s = c->policy->backup.every_s, now_s = c->clock.time_s;
+    uint64_t age_s = now_s > c->backup_at_s ? now_s - c->backup_at_s : 0;
+    bool may_try = now_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
+
+    if (every_s == 0) {
+        return;
+    }
+    (void)json_object_update_new(
+        to, json_pack("{s:I,s:b,s:b}", "backup_every_s", (json_int_t)every_s, "backup_due",
+                      age_s >= every_s && may_try, "backup_overdue", age_s > 2 * every_s));
+    if (c->backup_at_s != 0) {
+        (void)json_object_set_new(to, "backup_at", json_integer((json_int_t)c->backup_at_s));
+        (void)json_object_set_new(to, "backup_age_s", json_integer((json_int_t)age_s));
+    }
+}

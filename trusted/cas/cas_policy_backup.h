@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_CAS_POLICY_BACKUP_H
+#define TRUSTED_CAS_CAS_POLICY_BACKUP_H
+
+/* The section `backup` of the policy, for cas_policy.c. BAK-7 */
+
+#include "trusted/cas/cas_policy.h"
+#include "trusted/config/schema.h"
+
+struct raw_backup {
+    char *folder, *command, *every, *keep;
+};
+extern const cyaml_schema_field_t cas_backup_fields[];
+
+/* After the clients were read. `raw` may be NULL. MALFORMED */
+RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
+                             struct cas_policy *to);
+/* "24h", "30d", "90s": from 10 seconds to 366 days. */
+bool cas_policy_read_time(const char *text, uint32_t *ret_s);
+
+#endif
