@@ -228,7 +228,7 @@ struct avo_result {
 AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
                                   uint64_t user);
 AVO_API size_t avo_collect(struct avo_client *c, struct avo_result *to, size_t max, int timeout_ms);
-/* Blocking. *ret_result (may be NULL) is always set; its value is lent, not the caller's to free. */
+/* Blocking. *ret_result (may be NULL) is always set; its value is lent, so do not free it. */
 AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *request,
                                 struct avo_result *ret_result);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Requests with conditions and times to live: docs/protocol/client.md, CLI-30. */
+/* Requests with conditions and times to live: docs/protocol/client.md, CLI-40. */
 #include "client/client.h"
 
 _Static_assert((int)AVO_IF_ABSENT == (int)CLIENT_IF_ABSENT &&
@@ -97,9 +97,10 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     if (c->level < LEVEL_0_2 && c->map_epoch != 0) {
         q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */
         if (client_level_of(q.rmw, &q.terms) > c->level) {
-            return client_refuse(
-                c, AVO_USAGE,
-                "conditions and times to live need release 0.2, and this cluster still works as 0.1; nothing was done. Its owner can finish the upgrade");
+            return client_refuse(c, AVO_USAGE,
+                                 "conditions and times to live need release 0.2, and this "
+                                 "cluster still works as 0.1; nothing was done. "
+                                 "Its owner can finish the upgrade");
         }
     }
     if (r->when == AVO_IF_VERSION) {

@@ -62,6 +62,12 @@ static void request(struct fuzz *f, struct reader *r)
         m.expect_len = get_u8(r);
         m.delta = (int64_t)get_u8(r) - 128;
     }
+    if ((op & 8) != 0) {
+        uint8_t terms = get_u8(r);
+
+        m.terms =
+            (struct client_terms){.when = terms >> 4, .flags = terms & 15, .ttl_ms = get_u8(r)};
+    }
 
     if (!r->failed && f->requests_n < REQUESTS) {
         step(f, &(struct abd_in){.kind = ABD_IN_REQUEST, .user = f->requests_n++, .request = &m});
@@ -145,6 +151,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
                             .members_n = 3,
                             .value_max = 128,
                             .ops_max = 8,
+                            .level = LEVEL_NEWEST,
                             .hedge_ns = 1000000,
                             .sync_ns = UINT64_C(5000000000)};
     size_t used;

@@ -16,6 +16,8 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     switch (kind) {
     case PEER_OFFER:
         return r->swarm.limits.offer_level;
+    case PEER_LEASE:
+        return LEVEL_0_2;
     case PEER_QUERY:
     case PEER_READ:
     case PEER_APPLY:

@@ -30,6 +30,7 @@ static void open_node(struct world *w, uint8_t i, const struct world_options *o)
                             .hedge_ns = o->hedge_ns != 0 ? o->hedge_ns : UINT64_MAX,
                             .sync_ns = o->sync_ns,
                             .collect_ns = o->collect_ns,
+                            .reap_ns = o->reap_ns,
                             .limits = o->limits,
                             .past = o->past,
                             .level = o->level,
@@ -155,6 +156,7 @@ static void take_out(struct world *w, uint8_t node)
         r->have = true;
         r->status = out->reply.response.status;
         r->tag = out->reply.response.tag;
+        r->ttl_ms = out->reply.response.ttl_ms;
         r->absent = out->reply.response.absent;
         r->value = copy_of(out->reply.response.value, (struct bytes){0});
         r->value_len = out->reply.response.value.n;
@@ -164,11 +166,13 @@ static void take_out(struct world *w, uint8_t node)
 
 static void step(struct world *w, uint8_t node, const struct abd_in *in)
 {
+    struct abd_in local = *in;
     bool again;
     int n = 0;
 
     memset(&w->out, 0xee, sizeof(w->out));
-    abd_step(w->nodes[node].abd, in, &w->out);
+    local.now_ns += w->nodes[node].ahead_ns;
+    abd_step(w->nodes[node].abd, &local, &w->out);
     take_out(w, node);
     w->have_answer = w->out.have_answer;
     if (w->have_answer) {
@@ -178,7 +182,7 @@ static void step(struct world *w, uint8_t node, const struct abd_in *in)
         w->answer.value.p = w->answer_value;
     }
     for (again = w->out.again; again; again = w->out.again) {
-        struct abd_in more = {.kind = ABD_IN_TIMER, .now_ns = w->now_ns};
+        struct abd_in more = {.kind = ABD_IN_TIMER, .now_ns = local.now_ns};
 
         assert_true(n++ < 100000);
         abd_step(w->nodes[node].abd, &more, &w->out);
@@ -193,7 +197,7 @@ void world_up(struct world *w, uint8_t node, uint8_t peer, bool up)
              .kind = up ? ABD_IN_PEER_UP : ABD_IN_PEER_DOWN, .now_ns = w->now_ns, .peer = peer});
 }
 
-static uint32_t request(struct world *w, uint8_t node, const struct client_request *r)
+uint32_t world_request(struct world *w, uint8_t node, const struct client_request *r)
 {
     uint32_t user = w->replies_n++;
 
@@ -205,7 +209,7 @@ static uint32_t request(struct world *w, uint8_t node, const struct client_reque
 
 uint32_t world_get(struct world *w, uint8_t node, const char *key, uint32_t timeout_ms)
 {
-    return request(
+    return world_request(
         w, node,
         &(struct client_request){.op = CLIENT_GET, .timeout_ms = timeout_ms, .key = text(key)});
 }
@@ -213,7 +217,7 @@ uint32_t world_get(struct world *w, uint8_t node, const char *key, uint32_t time
 uint32_t world_put(struct world *w, uint8_t node, const char *key, const char *value,
                    uint32_t timeout_ms)
 {
-    return request(
+    return world_request(
         w, node,
         &(struct client_request){
             .op = CLIENT_PUT, .timeout_ms = timeout_ms, .key = text(key), .value = text(value)});
@@ -221,7 +225,7 @@ uint32_t world_put(struct world *w, uint8_t node, const char *key, const char *v
 
 uint32_t world_put_bytes(struct world *w, uint8_t node, struct bytes key, struct bytes value)
 {
-    return request(
+    return world_request(
         w, node,
         &(struct client_request){.op = CLIENT_PUT, .timeout_ms = 1000, .key = key, .value = value});
 }
@@ -245,19 +249,20 @@ uint32_t world_rmw(struct world *w, uint8_t node, enum client_rmw kind, const ch
     if (incr && value != NULL) {
         m.delta = strtoll(value, NULL, 10);
     }
-    return request(w, node, &m);
+    return world_request(w, node, &m);
 }
 
 uint32_t world_delete(struct world *w, uint8_t node, const char *key, uint32_t timeout_ms)
 {
-    return request(
+    return world_request(
         w, node,
         &(struct client_request){.op = CLIENT_DELETE, .timeout_ms = timeout_ms, .key = text(key)});
 }
 
 uint32_t world_batch(struct world *w, uint8_t node, enum client_op op, struct bytes body)
 {
-    return request(w, node, &(struct client_request){.op = op, .timeout_ms = 1000, .value = body});
+    return world_request(w, node,
+                         &(struct client_request){.op = op, .timeout_ms = 1000, .value = body});
 }
 
 struct world_call *world_call(struct world *w, uint8_t from, uint8_t to)

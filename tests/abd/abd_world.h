@@ -20,7 +20,8 @@ struct world_node {
     struct store *store;
     struct abd *abd;
     size_t used_at_start;
-    uint64_t epoch; /* of its configuration */
+    uint64_t epoch;    /* of its configuration */
+    uint64_t ahead_ns; /* of the world's clock; it may only rise */
 };
 
 struct world_call {
@@ -34,6 +35,7 @@ struct world_reply {
     bool have, absent;
     enum err status;
     struct tag tag;
+    uint64_t ttl_ms;
     uint8_t *value;
     size_t value_len;
 };
@@ -56,7 +58,7 @@ struct world_options {
     uint32_t ops_max;
     uint32_t value_max;
     uint64_t hedge_ns; /* 0 here means never */
-    uint64_t sync_ns, collect_ns;
+    uint64_t sync_ns, collect_ns, reap_ns;
     size_t heap_bytes, arena_bytes;
     size_t leaves; /* bytes of the index that stay inside, about; 0: all */
     bool nobody_up;
@@ -74,6 +76,7 @@ void world_up(struct world *w, uint8_t node, uint8_t peer, bool up);
  * end, and nobody is up to it. */
 void world_reconfigure(struct world *w, uint8_t node, uint8_t voters);
 /* Starts an operation; returns its user number, the index into replies. */
+uint32_t world_request(struct world *w, uint8_t node, const struct client_request *r);
 uint32_t world_get(struct world *w, uint8_t node, const char *key, uint32_t timeout_ms);
 uint32_t world_put(struct world *w, uint8_t node, const char *key, const char *value,
                    uint32_t timeout_ms);

@@ -210,7 +210,7 @@ static void listed_prints_have_these_bytes(void **state)
         assert_int_equal(scan_page_decode((struct bytes){copy, i}, true, &got), ERR_MALFORMED);
         free(copy);
     }
-    to[5] = 3; /* a state that there is not */
+    to[5] = BATCH_DUE + 1; /* a state that there is not */
     assert_int_equal(scan_page_decode((struct bytes){to, w.len}, true, &got), ERR_MALFORMED);
 }
 

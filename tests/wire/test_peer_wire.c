@@ -142,6 +142,9 @@ static const struct ask_case asks[] = {
       .value = {(const uint8_t *)"vw", 2}},
      {(const uint8_t *)"\x05" GC_BYTES "\x20" TAG_BYTES BALLOT_BYTES OP_BYTES "\x02\x00k\0vw", 49},
      true},
+    {{.kind = PEER_LEASE, .gc = GC_OF, .tag = TAG_OF, .key = KEY_OF},
+     {(const uint8_t *)"\x0d" GC_BYTES TAG_BYTES "\x02\x00k\0", 25},
+     false},
 };
 
 struct answer_case {
@@ -207,6 +210,10 @@ static const struct answer_case answers[] = {
       9},
      true},
     {{.kind = PEER_PAGE}, {(const uint8_t *)"\x14\x00", 2}, true},
+    {{.kind = PEER_LEFT, .left_ms = BALLOT_OF}, {(const uint8_t *)"\x06" BALLOT_BYTES, 9}, false},
+    {{.kind = PEER_HOLDS, .holds = PEER_HOLDS_SAME, .due = true, .tag = TAG_OF},
+     {(const uint8_t *)"\x02\x01\x80" TAG_BYTES, 19},
+     false},
 };
 
 enum { ASKS_N = sizeof(asks) / sizeof(asks[0]), ANSWERS_N = sizeof(answers) / sizeof(answers[0]) };
@@ -286,6 +293,7 @@ static void test_answer_golden(void **state)
         assert_int_equal(got.holds_base, want->holds_base);
         assert_int_equal(got.helped, want->helped);
         assert_int_equal(got.committed, want->committed);
+        assert_int_equal(got.due, want->due);
         assert_int_equal(got.last, want->last);
         assert_true(got.ballot == want->ballot);
         assert_true(rmw_id_equal(got.op, want->op));
@@ -332,13 +340,13 @@ static void test_unknown_kinds(void **state)
     (void)state;
     for (unsigned kind = 0; kind < 256; kind++) {
         b[0] = (uint8_t)kind;
-        if ((kind == 0 || kind > PEER_COMMIT) && !peer_ask_is_batch(kind) &&
+        if ((kind == 0 || kind > PEER_COMMIT) && !peer_ask_is_batch(kind) && kind != PEER_LEASE &&
             !peer_ask_is_copy(kind)) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 ask_refused(b, n);
             }
         }
-        if ((kind == 0 || kind > PEER_INSTANCE) && (kind < PEER_SAME || kind > PEER_COLLECTED) &&
+        if ((kind == 0 || kind > PEER_LEFT) && (kind < PEER_SAME || kind > PEER_COLLECTED) &&
             kind != PEER_PAGE) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 answer_refused(b, n);
@@ -450,7 +458,7 @@ static void test_reserved_bits(void **state)
     }
     for (size_t i = 1; i <= 5; i++) { /* the HOLDS answers */
         memcpy(b, answers[i].golden.p, answers[i].golden.n);
-        for (unsigned flags = 2; flags < 256; flags++) {
+        for (unsigned flags = 2; flags < PEER_FLAG_HEADED; flags++) {
             b[2] = (uint8_t)flags;
             answer_refused(b, answers[i].golden.n);
         }
@@ -470,7 +478,8 @@ static void test_reserved_bits(void **state)
         memcpy(rmw, asks[i].golden.p, asks[i].golden.n);
         for (unsigned flags = 4; flags < 256; flags++) {
             rmw[5] = (uint8_t)flags;
-            if (rmw[0] != PEER_ACCEPT || (flags & ~1U) != PEER_FLAG_DECIDES) {
+            if ((flags &
+                 ~(3U | PEER_FLAG_HEADED | (rmw[0] == PEER_ACCEPT ? PEER_FLAG_DECIDES : 0))) != 0) {
                 ask_refused(rmw, asks[i].golden.n);
             }
         }
@@ -486,7 +495,7 @@ static void test_reserved_bits(void **state)
         uint8_t instance[48];
 
         memcpy(instance, answers[i].golden.p, answers[i].golden.n);
-        for (unsigned flags = 32; flags < 256; flags++) {
+        for (unsigned flags = 32; flags < PEER_FLAG_HEADED; flags++) {
             instance[2] = (uint8_t)flags;
             answer_refused(instance, answers[i].golden.n);
         }
@@ -575,6 +584,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ask_golden),    cmocka_unit_test(test_answer_golden),
         cmocka_unit_test(test_lengths),       cmocka_unit_test(test_unknown_kinds),
+
         cmocka_unit_test(test_reserved_bits), cmocka_unit_test(test_refusal_needs_a_reason),
         cmocka_unit_test(test_page_entries),  cmocka_unit_test(test_page_entries_refused),
         cmocka_unit_test(test_key_limits),    cmocka_unit_test(test_value_limits),

@@ -148,6 +148,10 @@ static bool serve(struct abd *a, struct abd_out *out)
     if (a->batches_n != 0 && abd_batch_serve(a, out)) {
         return true;
     }
+    if (a->reaper.at_ns <= a->now_ns) {
+        abd_reaper_step(a, out);
+        return true;
+    }
     if (abd_sync_deadline(a) <= a->now_ns) {
         abd_sync_begin(a, out);
         return true;
@@ -166,6 +170,12 @@ static void on_timer(struct abd *a, struct abd_out *out)
     if (a->sweeping) {
         sweep(a, out);
     }
+}
+
+void abd_set_time(struct abd *a, uint64_t now_ns)
+{
+    CHECK(now_ns >= a->now_ns);
+    a->now_ns = now_ns;
 }
 
 uint64_t abd_deadline(const struct abd *a)
@@ -189,6 +199,7 @@ uint64_t abd_deadline(const struct abd *a)
     if (abd_collect_deadline(a) < at) {
         at = a->collect.at_ns;
     }
+    at = a->reaper.at_ns < at ? a->reaper.at_ns : at;
     return a->sweeping && a->now_ns < at ? a->now_ns : at;
 }
 
@@ -220,6 +231,7 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
     abd_pace_init(a);
     abd_sync_init(a);
     abd_collect_init(a);
+    abd_reaper_init(a);
     if (abd_pool_init(a) != OK) {
         abd_fini(a);
         return ERR_ENCLAVE_MEMORY;

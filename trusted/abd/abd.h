@@ -35,7 +35,7 @@
 
 struct abd;
 
-enum { ABD_SYNC_MIN_NS = 1000 };
+enum { ABD_SYNC_MIN_NS = 1000, ABD_REAP_NS = 10000000 };
 
 /* What a replica that left a group and comes back under its incarnation must remember of it (ABD-2,
  * RMW-12): below this, tags and ids were given out. */
@@ -61,6 +61,8 @@ struct abd_config {
     uint64_t sync_ns;
     /* Between two rounds of collection (COL-4): 0 for none, else at least ABD_SYNC_MIN_NS. */
     uint64_t collect_ns;
+    /* Between two steps of the search for expired keys (EXP-7): 0 for none. */
+    uint64_t reap_ns;
     uint64_t seed;
     struct abd_past past;            /* of our former lives in this group; zero: there was none */
     const struct abd_limits *limits; /* NULL: ABD_LIMITS, as in production */
@@ -181,6 +183,14 @@ enum abd_plant {
  * hold the first: */
 static const uint64_t ABD_PLANT_OFFER_TWICE = UINT64_C(1) << 31;
 /* sim/plants.c says what each of these breaks. */
+static const uint64_t ABD_PLANT_FOREIGN_STOPWATCH = UINT64_C(1) << 32;
+static const uint64_t ABD_PLANT_ONE_CLOCK = UINT64_C(1) << 33;
+static const uint64_t ABD_PLANT_GONE_UNWRITTEN = UINT64_C(1) << 34;
+static const uint64_t ABD_PLANT_DUE_UNTOLD = UINT64_C(1) << 35;
+static const uint64_t ABD_PLANT_LEASE_RESTARTS = UINT64_C(1) << 36;
+static const uint64_t ABD_PLANT_COPY_ONE_WITNESS = UINT64_C(1) << 37;
+static const uint64_t ABD_PLANT_COPY_RESTARTS = UINT64_C(1) << 38;
+static const uint64_t ABD_PLANT_NO_REAPER = UINT64_C(1) << 39;
 static const uint64_t ABD_PLANT_DOUBT_STANDS = UINT64_C(1) << 40;
 static const uint64_t ABD_PLANT_COPY_LOSES_NAME = UINT64_C(1) << 41;
 static const uint64_t ABD_PLANT_PROMISE_FORGOTTEN = UINT64_C(1) << 42;
@@ -198,6 +208,9 @@ void abd_plant(struct abd *a, uint64_t plants);
 /* Fills *out completely (it need not be initialised). Never fails: what cannot be done becomes a
  * reply with a status, a REFUSED answer, or a counter. Time may not go backwards (CHECK). */
 void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out);
+
+/* Looks and copies read stopwatches outside a step: tell the time before. */
+void abd_set_time(struct abd *a, uint64_t now_ns);
 
 /* When to step with ABD_IN_TIMER; UINT64_MAX: never. */
 uint64_t abd_deadline(const struct abd *a);
@@ -221,7 +234,7 @@ struct abd_rmw_item {
     struct tag base;
     struct rmw_id op;
     uint64_t ballot;
-    bool tombstone;
+    bool tombstone, headed;
     struct bytes key, value;
 };
 
@@ -252,10 +265,18 @@ RESULT abd_gc_import(struct abd *a, struct bytes page);
 
 struct abd_copied {
     struct tag tag;
-    bool tombstone;
+    bool tombstone, headed;
     struct bytes key, value;
+    /* EXP-6: the sender as a bit, the copy that the bit is of, and how many senders are a majority.
+     * Without a sender the stopwatch starts anew. */
+    uint8_t witness, witnesses_needed;
+    uint16_t copy;
 };
 
+/* Tells this copy from earlier ones, in which the bits of witnesses meant other members. */
+uint16_t abd_copy_number(struct abd *a);
+/* Turns the head of a value that was read here into that of a page. */
+void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN]);
 /* store_apply, unless the key is being collected with this tag. */
 RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 

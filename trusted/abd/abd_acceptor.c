@@ -19,7 +19,7 @@ struct record {
     uint32_t value_len;
     uint32_t hash;
     uint16_t key_len;
-    bool tombstone;
+    bool tombstone, headed;
     uint8_t key[];
 };
 
@@ -234,6 +234,7 @@ static void closed(struct abd *a, uint8_t from, const struct peer_ask *ask,
         ret->value_given = ret->tombstone = true;
     } else if (abd_read_lent(a, ask->key, e, &value, out) == OK) {
         ret->value_given = true;
+        ret->headed = e->headed;
         ret->value = value;
     }
 }
@@ -254,23 +255,24 @@ static void on_prepare(struct record *r, const struct peer_ask *ask, bool readab
         ret->op = r->op;
         ret->value_given = true;
         ret->tombstone = r->tombstone;
+        ret->headed = r->headed;
         ret->value = (struct bytes){.p = r->value_len == 0 ? NULL : r->value, .n = r->value_len};
     }
 }
 
-static RESULT apply_decided(struct abd *a, const struct peer_ask *ask, bool tombstone,
+static RESULT apply_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
                             struct bytes value, struct abd_out *out)
 {
     bool applied;
 
-    return abd_keep(a, ask->key, abd_successor(ask->tag), tombstone, value, &applied, out);
+    return abd_keep(a, ask->key, abd_successor(ask->tag), form, value, &applied, out);
 }
 
 /* RMW-18: it was decided here, by this replica's own voice. Without room the asker commits it. */
 static void apply_at_once(struct abd *a, struct record *r, const struct peer_ask *ask,
                           struct abd_out *out, struct peer_answer *ret)
 {
-    if (apply_decided(a, ask, ask->tombstone, ask->value, out) == OK) {
+    if (apply_decided(a, ask, FORM_OF(ask), ask->value, out) == OK) {
         abd_remember(a, ask->op, false, true);
         drop(a, r);
         ret->committed = true;
@@ -302,6 +304,7 @@ static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const str
     r->promised = r->ballot = ask->ballot;
     r->op = ask->op;
     r->tombstone = ask->tombstone;
+    r->headed = ask->headed;
     abd_remember(a, ask->op, from != ask->op.owner, false);
     ret->instance = PEER_ACCEPTED;
     if (ask->decides && a->quorum.need == 2 && from < NODES_MAX &&
@@ -320,9 +323,9 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
 
     TRY(abd_memory_need(a, ask->op));
     if (ask->value_given) {
-        TRY(apply_decided(a, ask, ask->tombstone, ask->value, out));
+        TRY(apply_decided(a, ask, FORM_OF(ask), ask->value, out));
     } else if (is_ours && r->ballot != 0 && rmw_id_equal(r->op, ask->op)) {
-        TRY(apply_decided(a, ask, r->tombstone, (struct bytes){r->value, r->value_len}, out));
+        TRY(apply_decided(a, ask, FORM_OF(r), (struct bytes){r->value, r->value_len}, out));
     } else {
         TRY(abd_find(a, ask->key, &e));
         if (tag_compare(e.tag, ask->tag) <= 0) {
@@ -347,7 +350,8 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
 
     TRY(abd_acceptor_need(a));
     if (!abd_is_rmw_id(a, ask->op) || !abd_ballot_is_of(ask->ballot, a->config.epoch) ||
-        !abd_has_successor(ask->tag) || ask->value.n > a->config.value_max) {
+        !abd_has_successor(ask->tag) ||
+        !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max)) {
         return ERR_MALFORMED;
     }
     if (!abd_tag_plausible(a, ask->key, ask->tag) ||
@@ -377,6 +381,7 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
         return on_accept(a, from, r, ask, out, ret);
     }
     on_prepare(r, ask, !e.damaged, ret);
+    ret->due = e.headed && from != a->config.self && abd_is_due(a, ask->key);
     return OK;
 }
 
@@ -446,6 +451,7 @@ static struct abd_rmw_item item_of(const struct record *r)
                                  .op = r->op,
                                  .ballot = r->ballot,
                                  .tombstone = r->tombstone,
+                                 .headed = r->headed,
                                  .key = {r->key, r->key_len},
                                  .value = {r->value_len == 0 ? NULL : r->value, r->value_len}};
 }
@@ -508,8 +514,8 @@ bool abd_rmw_absent(const struct abd *a, struct bytes after, struct abd_rmw_item
 
 static bool is_item(struct abd *a, const struct abd_rmw_item *item)
 {
-    return item->key.n != 0 && item->key.n <= KEY_MAX && item->value.n <= a->config.value_max &&
-           (!item->tombstone || item->value.n == 0) && item->ballot != 0 &&
+    return item->key.n != 0 && item->key.n <= KEY_MAX &&
+           value_is_legal(FORM_OF(item), item->value, a->config.value_max) && item->ballot != 0 &&
            item->ballot >> 32 <= a->config.epoch && abd_has_successor(item->base) &&
            abd_is_rmw_id(a, item->op) && abd_tag_plausible(a, item->key, item->base);
 }
@@ -549,5 +555,6 @@ RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item)
         r->op.owner = RMW_ORPHAN;
     }
     r->tombstone = item->tombstone;
+    r->headed = item->headed;
     return OK;
 }

@@ -33,6 +33,7 @@ static void answer_newer(struct abd *a, const struct peer_ask *ask, const struct
     err = abd_read_lent(a, ask->key, e, &value, out);
     if (err == OK) {
         out->answer.value = value;
+        out->answer.headed = e->headed;
     } else if (err == ERR_INTEGRITY) {
         /* ABD-12: say that a newer value exists, never an older one. */
         out->answer.holds = PEER_HOLDS_DAMAGED;
@@ -70,6 +71,7 @@ static void on_read(struct abd *a, const struct abd_in *in, struct abd_out *out)
         return;
     }
     out->answer = (struct peer_answer){.kind = PEER_HOLDS, .tag = e.tag};
+    out->answer.due = e.headed && abd_is_due(a, ask->key);
     if (c < 0) {
         out->answer.holds = PEER_HOLDS_OLDER;
     } else if (c > 0) {
@@ -105,7 +107,7 @@ static void on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out
     enum err err = OK;
 
     if (above) {
-        err = abd_take_in(a, ask->key, ask->tag, ask->tombstone, ask->value, &applied, out);
+        err = abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out);
     }
     if (err == OK && !applied) {
         err = abd_find(a, ask->key, &e);
@@ -124,13 +126,19 @@ static void on_apply(struct abd *a, const struct abd_in *in, struct abd_out *out
 {
     const struct peer_ask *ask = in->ask;
     bool applied;
-    enum err err = abd_take_in(a, ask->key, ask->tag, ask->tombstone, ask->value, &applied, out);
+    enum err err = abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out);
 
     if (err == OK) {
         out->answer = (struct peer_answer){.kind = PEER_APPLIED};
     } else {
         abd_refuse(out, err);
     }
+}
+
+static void on_lease(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    out->answer = (struct peer_answer){.kind = PEER_LEFT,
+                                       .left_ms = abd_lease_left(a, in->ask->key, in->ask->tag)};
 }
 
 static void on_instance(struct abd *a, const struct abd_in *in, struct abd_out *out)
@@ -151,6 +159,7 @@ static const struct question {
     [PEER_PREPARE] = {on_instance, .has_key = true},
     [PEER_ACCEPT] = {on_instance, .has_key = true},
     [PEER_COMMIT] = {on_instance, .has_key = true},
+    [PEER_LEASE] = {on_lease, .has_key = true},
     [PEER_RANGE] = {abd_on_range, .has_key = false},
     [PEER_TAGS] = {abd_on_tags, .has_key = false},
     [PEER_LOOK] = {abd_on_look, .has_key = false},

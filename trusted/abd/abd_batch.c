@@ -325,7 +325,7 @@ static void expire(struct abd *a, struct abd_batch *b, struct abd_out *out)
         abd_batch_drop(a, b, out);
         return;
     }
-    if (!pushed && !(is_scan && b->phase == BATCH_LOOK_ROUND)) {
+    if (!pushed && b->phase != BATCH_CHECKING && !(is_scan && b->phase == BATCH_LOOK_ROUND)) {
         abd_batch_fail(a, b, ERR_UNAVAILABLE, out);
         return;
     }
@@ -396,7 +396,7 @@ void abd_batch_sweep(struct abd *a, uint32_t place, struct abd_out *out)
         restart(a, b, out);
     } else if (b != NULL && b->kind == BATCH_KIND_COLLECT && abd_collect_is_cut(a, b)) {
         abd_batch_fail(a, b, ERR_UNAVAILABLE, out);
-    } else if (b != NULL && !abd_round_is_tail(&b->round)) {
+    } else if (b != NULL && !abd_round_is_tail(&b->round) && b->phase != BATCH_CHECKING) {
         b->round.failed = (uint8_t)(b->round.failed & ~a->sweep_clear);
         abd_batch_pursue(a, b, out);
     }

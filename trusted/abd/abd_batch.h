@@ -27,6 +27,7 @@ enum abd_batch_phase {
     BATCH_LOOK_ROUND,
     BATCH_PUSH_ROUND,
     BATCH_COLLECT_ROUND, /* a step of a collection */
+    BATCH_CHECKING,      /* asks nobody: waits for the checks of leases (EXP-4) */
 };
 
 enum abd_batch_kind {
@@ -45,7 +46,10 @@ struct abd_buffer {
 /* One key of a batch. Bytes of keys and values lie in the batch's `bytes`. */
 struct abd_item {
     struct abd_vote vote;
-    uint64_t print; /* SYNC: of the value that stands here */
+    union {
+        uint64_t print;  /* SYNC: of the value that stands here */
+        uint64_t ttl_ms; /* SCAN: after its check */
+    };
     uint32_t key_at, value_at;
     uint16_t key_len;
     uint8_t status;     /* enum err; once closed */
@@ -68,8 +72,9 @@ struct abd_batch {
     struct abd_buffer body;  /* of the round under way: lent to the transport */
     struct abd_item *items;
     uint32_t items_n, items_cap;
+    uint32_t checks_n; /* CHECKING: under way */
     /* SCAN, SYNC */
-    bool down, values, more;
+    bool down, values, ttls, more;
     bool prints; /* values are compared, too */
     bool listed; /* somebody held other things */
     uint16_t keys_max;
@@ -88,6 +93,12 @@ static inline struct bytes item_value(const struct abd_batch *b, const struct ab
 {
     return (struct bytes){.p = i->vote.value_len == 0 ? NULL : b->bytes.p + i->value_at,
                           .n = i->vote.value_len};
+}
+
+/* What a client may see of a value that was read. */
+static inline struct bytes item_body(const struct abd_batch *b, const struct abd_item *i)
+{
+    return value_body(i->vote.headed && i->vote.value_len != 0, item_value(b, i));
 }
 
 /* ---- abd_batch.c: places, memory, rounds ---- */
@@ -121,6 +132,9 @@ void abd_batch_drop(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
 /* Ends a batch of any kind whose items are closed. */
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out);
+/* The check of an item has ended. The batch with this cookie may have gone meanwhile. */
+void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
+                       const struct client_response *answer, struct abd_out *out);
 
 /* ---- abd_sync.c ---- */
 

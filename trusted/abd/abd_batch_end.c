@@ -2,6 +2,7 @@
 /* What a batch answers when all of its items are closed. */
 #include "common/check.h"
 #include "trusted/abd/abd_collect.h"
+#include "trusted/abd/abd_rmw.h"
 
 /* The statuses of all keys in the order asked, with the values as far as they fit. */
 static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
@@ -31,7 +32,7 @@ static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
         struct batch_item wire = {.state = m->status};
 
         if (m->status == OK) {
-            wire.value = item_value(b, m);
+            wire.value = item_body(b, m);
         }
         batch_item_put(&w, BATCH_VALUES, &wire);
     }
@@ -52,8 +53,79 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);
 }
 
+/* EXP-4: keys whose lease may be over, or whose time is asked for, are read again one by one.
+ * Returns true if the batch has to wait for that. */
+static bool check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
+{
+    for (uint32_t i = 0; i < b->items_n; i++) {
+        struct abd_item *m = &b->items[i];
+        struct abd_op *op;
+
+        if (m->status != OK || !(m->vote.due || (b->ttls && m->vote.headed))) {
+            continue;
+        }
+        if (b->phase != BATCH_CHECKING) {
+            abd_round_next(a, &b->round, out);
+            b->phase = BATCH_CHECKING;
+        }
+        m->status = ERR_BUSY; /* Unless the check ends in time, the client asks again. */
+        if (abd_expiry_check(a, item_key(b, m), ABD_FOR_BATCH, b->expires_at_ns, out, &op) == OK) {
+            op->user = b->round.cookie;
+            op->rmw->expiry.item = i;
+            b->checks_n++;
+        }
+    }
+    return b->checks_n != 0;
+}
+
+static enum err take_checked(struct abd *a, struct abd_batch *b, struct abd_item *m,
+                             const struct client_response *answer, struct abd_out *out)
+{
+    m->ttl_ms = answer->ttl_ms;
+    if (tag_compare(answer->tag, m->vote.tag) == 0 || (b->kind == BATCH_KIND_SCAN && !b->values)) {
+        return OK;
+    }
+    if (b->bytes.n > 4 * BATCH_BYTES + a->config.value_max ||
+        abd_buffer_room(a, &b->bytes, answer->value.n, out) != OK) {
+        return ERR_BUSY;
+    }
+    m->vote.headed = false;
+    m->vote.value_len = (uint32_t)answer->value.n;
+    m->value_at = b->bytes.n;
+    if (answer->value.n != 0) {
+        memcpy(b->bytes.p + b->bytes.n, answer->value.p, answer->value.n);
+    }
+    b->bytes.n += m->vote.value_len;
+    return OK;
+}
+
+void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
+                       const struct client_response *answer, struct abd_out *out)
+{
+    struct abd_batch *b = a->batches[abd_cookie_op(cookie) - OPS_MAX];
+    struct abd_item *m;
+
+    if (b == NULL || b->round.cookie != cookie) {
+        return;
+    }
+    m = &b->items[item];
+    if (answer->status == OK) {
+        m->status = (uint8_t)take_checked(a, b, m, answer, out);
+    } else if (answer->status == ERR_NOT_FOUND || answer->status == ERR_INTEGRITY) {
+        m->status = (uint8_t)answer->status;
+    }
+    if (--b->checks_n == 0) {
+        b->expires_at_ns = a->now_ns; /* It answers in a step of its own. */
+    }
+}
+
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
+    bool is_read = b->kind == BATCH_KIND_SCAN || b->kind == BATCH_KIND_MGET;
+
+    if (is_read && b->phase != BATCH_CHECKING && check_leases(a, b, out)) {
+        return;
+    }
     if (b->kind == BATCH_KIND_SCAN) {
         abd_scan_finish(a, b, out);
     } else if (b->kind == BATCH_KIND_SYNC) {

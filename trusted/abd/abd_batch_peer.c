@@ -36,6 +36,7 @@ struct survey {
     size_t hashed; /* bytes of values */
     uint16_t n;
     bool more; /* there is something beyond the last item */
+    bool due;  /* a stopwatch has run out, which the asker must be told (EXP-4) */
     uint16_t last_n;
     uint8_t last[KEY_MAX];
     struct abd_buffer value; /* one at a time, to be hashed */
@@ -52,7 +53,8 @@ static RESULT print_value(struct abd *a, const struct scan_ask *ask, struct stor
     err = store_walk_read(a->store, walk, (struct mbytes){survey->value.p, survey->value.cap});
     CHECK(err == OK || err == ERR_INTEGRITY);
     if (err == OK) {
-        m->print = siphash(ask->secret, (struct bytes){survey->value.p, len});
+        m->print = siphash(ask->secret,
+                           value_shared(walk->entry.headed, (struct bytes){survey->value.p, len}));
     } else {
         m->state = BATCH_DAMAGED; /* SYNC-5: the asker sends it back */
     }
@@ -84,6 +86,9 @@ static RESULT survey_range(struct abd *a, const struct scan_ask *ask, struct wri
         }
         if (ask->values && !walk.entry.tombstone) {
             TRY(print_value(a, ask, &walk, ret, &m, out));
+        } else if (abd_walk_is_due(a, &walk)) {
+            m.state = BATCH_DUE;
+            ret->due = true;
         }
         ret->digest += abd_scan_print(ask->secret, m.key, m.tag, walk.entry.tombstone, m.print);
         ret->bytes += len;
@@ -134,7 +139,8 @@ void abd_on_range(struct abd *a, const struct abd_in *in, struct abd_out *out)
         return;
     }
     err = survey_range(a, &range, NULL, &survey, out);
-    if (err == OK && !survey.more && survey.n == range.count && survey.digest == range.digest) {
+    if (err == OK && !survey.more && !survey.due && survey.n == range.count &&
+        survey.digest == range.digest) {
         out->answer = (struct peer_answer){.kind = PEER_SAME};
     } else if (err == OK) {
         err = list_range(a, &range, &survey, out);
@@ -210,6 +216,10 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
     } else if (c > 0) {
         m.state = PEER_HOLDS_NEWER | (e->tombstone ? BATCH_LOOKED_TOMBSTONE : 0);
         m.value.n = e->value_len; /* its bytes follow */
+    }
+    if (e->headed) {
+        m.state |= (uint8_t)((c > 0 ? BATCH_LOOKED_HEADED : 0) |
+                             (abd_is_due(a, key) ? BATCH_LOOKED_DUE : 0));
     }
     if (m.value.n != 0 && !damaged) {
         size_t head = batch_item_len(BATCH_LOOKED, &(struct batch_item){0});
@@ -310,7 +320,7 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct batch_item m;
     struct writer w = {0};
 
-    if (batch_list_decode(in->ask->value, BATCH_PUSH, BATCH_TOMBSTONE + 1, &list) != OK) {
+    if (batch_list_decode(in->ask->value, BATCH_PUSH, VALUE_HEADED + 1, &list) != OK) {
         abd_refuse(out, ERR_MALFORMED);
         return;
     }
@@ -325,7 +335,7 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
     while (batch_list_next(&list, &m)) {
         bool applied;
 
-        put_u8(&w, (uint8_t)abd_take_in(a, m.key, m.tag, m.state == BATCH_TOMBSTONE, m.value,
+        put_u8(&w, (uint8_t)abd_take_in(a, m.key, m.tag, (enum value_form)m.state, m.value,
                                         &applied, out));
     }
     answer(a, PEER_PUSHED, &w, out);

@@ -55,6 +55,7 @@ static const struct {
     [PEER_APPLIED] = {IN(OFFER) | IN(APPLY) | IN(PREPARE) | IN(ACCEPT) | IN(COMMIT), on_applied},
     [PEER_REFUSED] = {~0U, on_refusal},
     [PEER_INSTANCE] = {IN(PREPARE) | IN(ACCEPT), abd_rmw_answer},
+    [PEER_LEFT] = {IN(LEASE), abd_expiry_answer},
 };
 
 static bool is_answer(const struct abd_op *op, const struct abd_in *in)
@@ -125,6 +126,9 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     uint8_t alarm = op->round.alarm;
 
+    if (op->phase == ABD_PHASE_LEASE && abd_expiry_nudge(a, op, out)) {
+        return;
+    }
     if (alarm == ABD_ALARM_PAUSE) {
         abd_rmw_go(a, op, out);
         return;
@@ -156,8 +160,25 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     if (a->config.level < LEVEL_NEWEST && a->config.level < client_level_of(r->rmw, &r->terms)) {
         return ERR_BUSY; /* The client has heard of a rise first, and asks again. */
     }
-    if (r->terms.ttl_ms != 0) {
-        return ERR_USAGE;
+    return OK;
+}
+
+static RESULT take_value(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out)
+{
+    size_t head_len = r->terms.ttl_ms != 0 ? VALUE_HEAD_LEN : 0;
+
+    if (head_len + r->value.n > VALUE_MAX) {
+        return ERR_TOO_BIG;
+    }
+    TRY(abd_op_reserve(a, op, head_len + r->value.n, out));
+    op->vote.value_len = (uint32_t)(head_len + r->value.n);
+    if (head_len != 0) {
+        op->vote.headed = true;
+        value_head_encode(&(struct value_head){.ttl_ms = r->terms.ttl_ms}, op->value);
+    }
+    if (r->value.n != 0) {
+        memcpy(op->value + head_len, r->value.p, r->value.n);
     }
     return OK;
 }
@@ -168,14 +189,11 @@ static RESULT start_request(struct abd *a, struct abd_op *op, const struct clien
     switch (r->op) {
     case CLIENT_GET:
         a->counters.gets++;
+        op->wants_ttl = (r->terms.flags & CLIENT_RETURN_TTL) != 0;
         return abd_start_read(a, op, ABD_OP_GET, out);
     case CLIENT_PUT:
         a->counters.puts++;
-        TRY(abd_op_reserve(a, op, r->value.n, out));
-        op->vote.value_len = (uint32_t)r->value.n;
-        if (r->value.n != 0) {
-            memcpy(op->value, r->value.p, r->value.n);
-        }
+        TRY(take_value(a, op, r, out));
         break;
     case CLIENT_DELETE:
         a->counters.deletes++;

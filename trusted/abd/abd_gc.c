@@ -493,6 +493,7 @@ RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
         return OK;
     }
     abd_note_ts(a, m->tag.ts);
-    err = store_apply(a->store, m->key, m->tag, m->tombstone, m->value, ret_applied);
+    err = m->headed ? abd_copy_in_headed(a, m, ret_applied)
+                    : store_apply(a->store, m->key, m->tag, m->tombstone, m->value, ret_applied);
     return abd_has_plant(a, ABD_PLANT_COPY_SKIPS) ? OK : err;
 }

@@ -5,6 +5,7 @@
 #include "common/hedge.h"
 #include "common/plant.h"
 #include "common/prng.h"
+#include "trusted/abd/abd_expiry.h"
 #include "trusted/abd/abd_round.h"
 #include "trusted/wire/collect_wire.h"
 
@@ -32,6 +33,7 @@ enum abd_phase {
     ABD_PHASE_READ,  /* R1 */
     ABD_PHASE_APPLY, /* W2, R2 */
     ABD_PHASE_WAIT,  /* asks nobody: a read-modify-write that waits for its turn or after OUTBID */
+    ABD_PHASE_LEASE, /* a read-modify-write asks whether its base has expired (abd_expiry.c) */
     ABD_PHASE_PREPARE, /* from here on: questions of read-modify-writes */
     ABD_PHASE_ACCEPT,
     ABD_PHASE_COMMIT,
@@ -80,8 +82,9 @@ struct abd_op {
     uint16_t timer_at;               /* place in the heap of deadlines; ABD_NONE: in none */
     uint16_t offer_head, offer_next; /* OFFER: of the operations whose offers are out */
     uint8_t phase, kind;
-    bool stale; /* Its round belongs to a former configuration, and begins again. */
-    bool doubt; /* OFFER: a peer may hold the write without having said so. */
+    bool stale;     /* Its round belongs to a former configuration, and begins again. */
+    bool doubt;     /* OFFER: a peer may hold the write without having said so. */
+    bool wants_ttl; /* GET */
     uint8_t key_inline[ABD_KEY_INLINE];
 };
 
@@ -192,6 +195,8 @@ struct abd {
     struct abd_sync sync;
     struct abd_gc gc;
     struct abd_collect collect;
+    struct abd_reaper reaper;
+    uint16_t copies; /* that were begun */
     uint32_t batches_n;
     struct abd_batch *batches[BATCHES_MAX]; /* NULL: free */
     void *limbo;                            /* what the last output lends; freed by the next step */
@@ -206,6 +211,12 @@ static inline struct bytes abd_key(const struct abd_op *op)
 static inline struct bytes abd_value(const struct abd_op *op)
 {
     return (struct bytes){.p = op->vote.value_len == 0 ? NULL : op->value, .n = op->vote.value_len};
+}
+
+/* What a client may see of it. */
+static inline struct bytes abd_body(const struct abd_op *op)
+{
+    return value_body(op->vote.headed, abd_value(op));
 }
 
 /* W2, R2, COMMIT: everybody is asked, and calls may go on as a tail. */
@@ -272,20 +283,20 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* ABD-17 */
 bool abd_tag_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* store_apply, giving up tails for memory. */
-RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, bool tombstone, struct bytes value,
-                bool *ret_applied, struct abd_out *out);
+RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                struct bytes value, bool *ret_applied, struct abd_out *out);
 /* ABD-11: puts a value back that does not open here. OK also when something newer stands here by
  * now, which is as good. */
 RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value);
 /* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. */
-RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, bool tombstone,
+RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
                    struct bytes value, bool *ret_applied, struct abd_out *out);
 /* ABD-4: a tag of ours above *tag, above what stands here and above what is on offer from here.
  * UNAVAILABLE when the key's tags are used up; LOST. */
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
 /* Gives the write its tag, and keeps it here. UNAVAILABLE, LOST, ENCLAVE_MEMORY, HOST_MEMORY:
  * nothing happened. */
-RESULT abd_mint(struct abd *a, struct bytes key, bool tombstone, struct bytes value,
+RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
                 struct tag *tag, struct abd_out *out);
 /* Reads the value of `e` into memory that is lent with the output. INTEGRITY, ENCLAVE_MEMORY,
  * LOST. */

@@ -32,7 +32,7 @@ static struct batch_item wire_of(const struct abd_batch *b, const struct abd_ite
         m.tag = abd_vote_asks_with(&i->vote);
     }
     if (b->phase == BATCH_PUSH_ROUND) {
-        m.state = i->vote.tombstone ? BATCH_TOMBSTONE : BATCH_LIVE;
+        m.state = (uint8_t)FORM_OF(&i->vote);
         m.value = i->vote.tombstone ? (struct bytes){0} : item_value(b, i);
     }
     return m;
@@ -170,7 +170,7 @@ static void hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i, st
     enum err err;
 
     if (b->kind == BATCH_KIND_SYNC && abd_has_plant(a, ABD_PLANT_SYNC_AS_WRITE)) {
-        err = abd_mint(a, item_key(b, i), i->vote.tombstone,
+        err = abd_mint(a, item_key(b, i), FORM_OF(&i->vote),
                        i->vote.tombstone ? (struct bytes){0} : item_value(b, i), &i->vote.tag, out);
         i->vote.holders = a->self_bit;
     } else {
@@ -277,7 +277,7 @@ static void mint_all(struct abd *a, struct abd_batch *b, struct abd_out *out)
         }
         err = store_admit(a->store, item_key(b, m), m->vote.tombstone, m->vote.value_len);
         if (err == OK) {
-            err = abd_mint(a, item_key(b, m), m->vote.tombstone,
+            err = abd_mint(a, item_key(b, m), FORM_OF(&m->vote),
                            m->vote.tombstone ? (struct bytes){0} : item_value(b, m), &m->vote.tag,
                            out);
         }
@@ -304,6 +304,8 @@ static struct abd_held held_of(const struct batch_item *m)
 {
     return (struct abd_held){.holds = (enum peer_holds)(m->state & (BATCH_LOOKED_TOMBSTONE - 1)),
                              .tombstone = (m->state & BATCH_LOOKED_TOMBSTONE) != 0,
+                             .headed = (m->state & BATCH_LOOKED_HEADED) != 0,
+                             .due = (m->state & BATCH_LOOKED_DUE) != 0,
                              .tag = m->tag,
                              .value = m->value};
 }
@@ -363,7 +365,7 @@ static bool item_makes_sense(struct abd *a, const struct abd_batch *b, const str
 static RESULT decode_answer(const struct abd_batch *b, struct bytes body, struct batch_list *ret)
 {
     if (b->phase == BATCH_LOOK_ROUND) {
-        return batch_list_decode(body, BATCH_LOOKED, 2 * BATCH_LOOKED_TOMBSTONE, ret);
+        return batch_list_decode(body, BATCH_LOOKED, 2 * BATCH_LOOKED_DUE, ret);
     }
     if (b->phase == BATCH_TAGS_ROUND) {
         return batch_list_decode(body, BATCH_TAGGED, 1, ret);

@@ -16,10 +16,14 @@ static struct peer_ask question(const struct abd_op *op, uint8_t peer)
     } else if (op->phase == ABD_PHASE_READ) {
         ask.kind = PEER_READ;
         ask.tag = abd_vote_asks_with(&op->vote);
+    } else if (op->phase == ABD_PHASE_LEASE) {
+        ask.kind = PEER_LEASE;
+        ask.tag = abd_lease_of(op);
     } else {
         ask.kind = op->phase == ABD_PHASE_OFFER ? PEER_OFFER : PEER_APPLY;
         ask.tag = op->vote.tag;
         ask.tombstone = op->vote.tombstone;
+        ask.headed = op->vote.headed;
         ask.value = op->vote.tombstone ? (struct bytes){0} : abd_value(op);
     }
     return ask;
@@ -69,6 +73,8 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
 
     if (op->kind == ABD_OP_REPAIR) {
         a->counters.repairs_failed += status != OK && status != ERR_NOT_FOUND;
+    } else if (op->rmw != NULL && op->rmw->expiry.asker != ABD_FOR_CLIENT) {
+        abd_expiry_checked(a, op, status, out);
     } else {
         status = op->kind == ABD_OP_RMW ? abd_rmw_outcome(op, status) : status;
         abd_reply_now(a, op->user, status, out);
@@ -76,13 +82,13 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
             out->reply.response.tag = op->vote.tag;
         }
         if (status == OK && op->kind == ABD_OP_GET) {
-            out->reply.response.value = abd_value(op);
+            out->reply.response.value = abd_body(op);
         }
         if (op->kind == ABD_OP_RMW) {
             abd_rmw_reply(a, op, &out->reply.response);
             abd_rmw_leave(a, op);
         }
-        lends = out->reply.response.value.n != 0 && out->reply.response.value.p == op->value;
+        lends = out->reply.response.value.n != 0 && out->reply.response.value.p == abd_body(op).p;
     }
     if (abd_is_last_round(op) && op->round.outstanding != 0) {
         abd_op_linger(a, op);
@@ -103,6 +109,10 @@ void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out)
     CHECK(abd_has_plant(a, ABD_PLANTS) || abd_vote_is_held(&op->vote, a->quorum));
     if (op->kind == ABD_OP_RMW) {
         abd_rmw_read_done(a, op, out);
+        return;
+    }
+    if (op->vote.headed && op->kind == ABD_OP_GET && (op->vote.due || op->wants_ttl)) {
+        abd_expiry_take_get(a, op, out);
         return;
     }
     abd_finish(a, op, abd_vote_status(&op->vote), out);

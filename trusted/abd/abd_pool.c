@@ -195,7 +195,7 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     op->rmw = NULL;
     op->vote.value_len = op->value_cap = 0;
     op->vote.tag = op->vote.own = (struct tag){0};
-    op->vote.tombstone = op->vote.damaged = op->stale = op->doubt = false;
+    op->vote.tombstone = op->vote.headed = op->vote.damaged = op->stale = op->doubt = false;
     op->expires_at_ns = expires_at_ns;
     op->gc = abd_flight_enter(a);
     timer_enter(a, op);

@@ -79,7 +79,7 @@ RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, s
 void abd_read_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out)
 {
-    const struct abd_held held = {m->holds, m->tombstone, m->tag, m->value};
+    const struct abd_held held = {m->holds, m->tombstone, m->headed, m->due, m->tag, m->value};
 
     if (!abd_vote_makes_sense(a, &op->vote, abd_key(op), &held)) {
         abd_no_vote(a, op, bit, out);

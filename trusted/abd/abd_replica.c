@@ -49,8 +49,8 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag)
 }
 
 /* NOLINTNEXTLINE(readability-function-size): what store_apply takes, and the output */
-RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, bool tombstone, struct bytes value,
-                bool *ret_applied, struct abd_out *out)
+RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                struct bytes value, bool *ret_applied, struct abd_out *out)
 {
     enum err err;
 
@@ -60,19 +60,25 @@ RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, bool tombstone,
     }
     abd_note_ts(a, tag.ts);
     do {
-        err = store_apply(a->store, key, tag, tombstone, value, ret_applied);
+        err = form == VALUE_HEADED
+                  ? abd_keep_headed(a, key, tag, value, ret_applied)
+                  : store_apply(a->store, key, tag, form == VALUE_TOMBSTONE, value, ret_applied);
     } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
     return err;
 }
 
 RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value)
 {
-    enum err err = store_repair(a->store, key, tag, value);
     struct store_entry e;
+    enum err err;
 
+    TRY(abd_find(a, key, &e));
+    err = store_repair(a->store, key, tag, value);
+    if (err == OK && e.damaged && e.headed) {
+        abd_restart_stopwatch(a, key);
+    }
     a->counters.repairs += err == OK;
     if (err == ERR_MISMATCH) {
-        TRY(abd_find(a, key, &e));
         err = tag_compare(e.tag, tag) > 0 ? OK : ERR_MISMATCH;
     }
     return err;
@@ -100,13 +106,13 @@ RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
     return OK;
 }
 
-RESULT abd_mint(struct abd *a, struct bytes key, bool tombstone, struct bytes value,
+RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
                 struct tag *tag, struct abd_out *out)
 {
     bool applied = false;
 
     TRY(abd_next_tag(a, key, tag));
-    TRY(abd_keep(a, key, *tag, tombstone, value, &applied, out));
+    TRY(abd_keep(a, key, *tag, form, value, &applied, out));
     CHECK(applied || abd_has_plant(a, ABD_PLANTS));
     return OK;
 }
@@ -145,8 +151,9 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
     *ret_len = 0;
     if (err == ERR_NOT_FOUND) {
         *ret = (struct look_item){.state = LOOK_ABSENT};
-    } else if (err != OK || e.damaged) {
-        /* LOST (ABD-20), INTEGRITY (the coordinator's question repairs it, ABD-13), too long. */
+    } else if (err != OK || e.damaged ||
+               (e.headed && !abd_show_headed(a, key, values ? room.p : NULL, &e.value_len))) {
+        /* LOST (ABD-20), INTEGRITY (a coordinator repairs it, ABD-13), too long, or due. */
         *ret = (struct look_item){.state = LOOK_ASK};
     } else {
         *ret = (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE, .tag = e.tag};
@@ -157,18 +164,18 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
 /* NOLINTNEXTLINE(readability-function-size): what abd_keep takes */
-RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, bool tombstone,
+RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
                    struct bytes value, bool *ret_applied, struct abd_out *out)
 {
     *ret_applied = false;
-    if (tag_is_zero(tag) || value.n > a->config.value_max || (tombstone && value.n != 0)) {
+    if (tag_is_zero(tag) || !value_is_legal(form, value, a->config.value_max)) {
         return ERR_MALFORMED;
     }
     if (!abd_tag_plausible(a, key, tag)) {
         return ERR_POLICY;
     }
-    TRY(abd_keep(a, key, tag, tombstone, value, ret_applied, out));
-    if (!*ret_applied && !tombstone) {
+    TRY(abd_keep(a, key, tag, form, value, ret_applied, out));
+    if (!*ret_applied && form != VALUE_TOMBSTONE) {
         struct store_entry e;
 
         TRY(abd_find(a, key, &e));

@@ -19,6 +19,7 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer)
     if (op->phase != ABD_PHASE_COMMIT && (rmw->lacking & abd_bit(peer)) != 0) {
         ask.kind = PEER_APPLY;
         ask.tombstone = op->vote.tombstone;
+        ask.headed = op->vote.headed;
         ask.value = op->vote.tombstone ? (struct bytes){0} : abd_value(op);
         return ask;
     }
@@ -34,6 +35,7 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer)
     }
     ask.value_given = op->phase == ABD_PHASE_COMMIT;
     ask.tombstone = p->tombstone;
+    ask.headed = p->headed;
     ask.value = (struct bytes){.p = p->value, .n = p->len};
     return ask;
 }
@@ -101,7 +103,8 @@ void abd_rmw_committed(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_rmw *rmw = op->rmw;
 
     if (!rmw->helping) {
-        abd_finish(a, op, OK, out);
+        a->counters.expired += rmw->expiry.reaping;
+        abd_finish(a, op, rmw->expiry.reaping ? ERR_NOT_FOUND : OK, out);
         return;
     }
     a->counters.rmw_helped++; /* RMW-10: now our own, on the new base */
@@ -227,8 +230,13 @@ static void on_promised(struct abd *a, struct abd_op *op, uint8_t bit, const str
                         struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
-    const struct bytes parts[2] = {m->value};
+    const struct bytes parts[3] = {m->value};
 
+    rmw->expiry.suspected |= m->due;
+    if (m->due && !rmw->in_doubt && abd_expiry_is_open(op)) {
+        pause_op(a, op, out); /* EXP-4 */
+        return;
+    }
     if (m->value_given && m->ballot > rmw->other_ballot) {
         if (abd_rmw_set_value(a, &rmw->other, parts, out) != OK) {
             abd_no_vote(a, op, bit, out);
@@ -236,6 +244,7 @@ static void on_promised(struct abd *a, struct abd_op *op, uint8_t bit, const str
         }
         rmw->other.op = m->op;
         rmw->other.tombstone = m->tombstone;
+        rmw->other.headed = m->headed;
         rmw->other_ballot = m->ballot;
     }
     op->vote.voted |= bit;
@@ -301,6 +310,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
     if (err == OK) {
         op->vote.tag = m->tag;
         op->vote.tombstone = m->tombstone;
+        op->vote.headed = m->headed;
         op->vote.value_len = (uint32_t)m->value.n;
         op->vote.damaged = false;
         if (m->value.n != 0) {
@@ -319,7 +329,8 @@ static bool makes_sense(struct abd *a, const struct abd_op *op, const struct pee
 {
     switch (m->instance) {
     case PEER_PROMISED:
-        return op->phase == ABD_PHASE_PREPARE && m->value.n <= a->config.value_max &&
+        return op->phase == ABD_PHASE_PREPARE &&
+               value_is_legal(FORM_OF(m), m->value, a->config.value_max) &&
                (!m->value_given ||
                 (m->ballot != 0 && m->ballot <= op->rmw->ballot && abd_is_rmw_id(a, m->op)));
     case PEER_ACCEPTED:
@@ -327,7 +338,8 @@ static bool makes_sense(struct abd *a, const struct abd_op *op, const struct pee
     case PEER_OUTBID:
         return m->ballot > op->rmw->ballot && abd_ballot_is_of(m->ballot, a->config.epoch);
     case PEER_CLOSED:
-        return tag_compare(m->tag, op->rmw->base) > 0 && m->value.n <= a->config.value_max &&
+        return tag_compare(m->tag, op->rmw->base) > 0 &&
+               value_is_legal(FORM_OF(m), m->value, a->config.value_max) &&
                abd_tag_plausible(a, abd_key(op), m->tag);
     }
     return false;
@@ -371,40 +383,6 @@ void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct 
 
 /* ---- from the start ---- */
 
-/* What the operation makes of the value that stands in it, which is that of op->vote.tag. */
-static enum err evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
-{
-    struct abd_rmw *rmw = op->rmw;
-    struct abd_eval_in in = {.request = &rmw->request,
-                             .absent = op->vote.tombstone || tag_is_zero(op->vote.tag),
-                             .tag = op->vote.tag,
-                             .value = abd_value(op),
-                             .value_max = a->config.value_max};
-    struct abd_eval result;
-    enum err err = abd_evaluate(&in, &result);
-
-    if (tag_compare(rmw->base, op->vote.tag) != 0) {
-        rmw->outbid = 0; /* that was another instance */
-        rmw->base = op->vote.tag;
-    }
-    if (err == OK && !abd_has_successor(rmw->base)) {
-        err = ERR_OVERFLOW;
-    }
-    rmw->was_absent = in.absent;
-    rmw->own.tombstone = result.tombstone;
-    rmw->text_len = result.text_len;
-    memcpy(rmw->text, result.text, sizeof(rmw->text));
-    if (err != OK) {
-        return err;
-    }
-    if (result.tombstone) {
-        result.parts[0].n = result.parts[1].n = 0;
-    }
-    TRY(store_admit(a->store, abd_key(op), result.tombstone,
-                    result.parts[0].n + result.parts[1].n));
-    return abd_rmw_set_value(a, &rmw->own, result.parts, out);
-}
-
 /* Nothing was found out about the value: there is no room for what it would become, or for the
  * answer (ABD-10). */
 static bool wants_room(enum err err)
@@ -415,8 +393,13 @@ static bool wants_room(enum err err)
 /* RMW-11: a majority holds op->vote.tag. If there is nothing to write now, that was a read. */
 void abd_rmw_read_done(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    enum err err = evaluate(a, op, out);
+    enum err err;
 
+    if (abd_expiry_is_open(op)) {
+        abd_expiry_ask(a, op, true, out);
+        return;
+    }
+    err = abd_rmw_evaluate(a, op, out);
     if (err == OK) {
         prepare(a, op, out);
         return;
@@ -443,7 +426,14 @@ static RESULT begin(struct abd *a, struct abd_op *op, struct abd_out *out)
     rmw->deciders = 0;
     if (!rmw->behind) {
         TRY(abd_read_own(a, op, out));
-        err = op->vote.damaged ? ERR_INTEGRITY : evaluate(a, op, out);
+        if (abd_expiry_is_open(op)) {
+            if (!tag_is_zero(rmw->expiry.judged)) { /* Leases come fast: settle on one by a read. */
+                return abd_start_read(a, op, ABD_OP_RMW, out);
+            }
+            abd_expiry_ask(a, op, false, out);
+            return OK;
+        }
+        err = op->vote.damaged ? ERR_INTEGRITY : abd_rmw_evaluate(a, op, out);
         if (err == OK) {
             prepare(a, op, out);
             return OK;
@@ -474,8 +464,8 @@ void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
-RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
-                     struct abd_out *out)
+RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                    struct abd_out *out)
 {
     struct abd_rmw *rmw;
 
@@ -499,7 +489,13 @@ RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_reque
         memcpy(rmw->arg, r->value.p, r->value.n);
     }
     rmw->request.value = (struct bytes){.p = rmw->arg, .n = r->value.n};
-    TRY(abd_rmw_enter_line(a, op));
+    return abd_rmw_enter_line(a, op);
+}
+
+RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                     struct abd_out *out)
+{
+    TRY(abd_rmw_open(a, op, r, out));
     if (abd_rmw_is_first(a, op)) {
         abd_rmw_go(a, op, out);
     }
@@ -522,35 +518,5 @@ void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         rmw->helping = false;
         rmw->tries = 0;
         pause_op(a, op, out);
-    }
-}
-
-/* ---- the end ---- */
-
-enum err abd_rmw_outcome(const struct abd_op *op, enum err status)
-{
-    return status != OK && op->rmw != NULL && (op->rmw->in_doubt || op->rmw->decided)
-               ? ERR_INDETERMINATE
-               : status;
-}
-
-void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret)
-{
-    const struct abd_rmw *rmw = op->rmw;
-    bool answered = rmw != NULL && (ret->status == OK || rmw->was_read);
-
-    if (!answered) {
-        return;
-    }
-    ret->tag = op->vote.tag;
-    if (ret->status == ERR_MISMATCH) {
-        ret->value = abd_value(op);
-    } else if (ret->status == OK &&
-               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
-        ret->absent = rmw->was_absent;
-        ret->value = rmw->was_absent ? (struct bytes){0} : abd_value(op);
-    } else if (ret->status == OK && rmw->text_len != 0) {
-        memcpy(a->text, rmw->text, rmw->text_len);
-        ret->value = (struct bytes){.p = a->text, .n = rmw->text_len};
     }
 }

@@ -61,6 +61,16 @@ struct abd_eval {
 
 enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret);
 
+/* ---- abd_rmw_result.c: what an operation proposes and answers ---- */
+
+/* Evaluates the operation on the value that stands in it, which is that of op->vote.tag. OK:
+ * op->rmw->own is to be proposed. */
+enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* What may be said when an operation ends with `status`: what was proposed is not UNAVAILABLE. */
+enum err abd_rmw_outcome(const struct abd_op *op, enum err status);
+/* Fills in what the reply has beyond status and tag. */
+void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret);
+
 /* ---- abd_acceptor.c ---- */
 
 uint32_t abd_key_hash(const struct abd *a, struct bytes key);
@@ -106,7 +116,7 @@ void abd_recall(const struct abd *a, struct rmw_id op, struct peer_answer *ret);
 /* A value or tombstone under the successor of `base`, by operation `op`. */
 struct abd_proposal {
     struct rmw_id op;
-    bool tombstone;
+    bool tombstone, headed;
     uint8_t *value;
     uint32_t len;
 };
@@ -135,9 +145,14 @@ struct abd_rmw {
     uint8_t tries;    /* in a row that ended in a pause */
     uint8_t text_len;
     uint8_t text[CLIENT_NUMBER_MAX];
+    struct abd_expiry expiry;
     uint16_t line, line_prev, line_next; /* RMW-14: places or ABD_NONE */
 };
 
+/* Makes the operation a read-modify-write that waits in its line. */
+RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                    struct abd_out *out);
+/* The same, and it begins if it is the first. */
 RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
                      struct abd_out *out);
 void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
@@ -156,10 +171,6 @@ void abd_rmw_read_done(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* RMW-17: another configuration is in force. */
 void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
-/* What may be said when an operation ends with `status`: what was proposed is not UNAVAILABLE. */
-enum err abd_rmw_outcome(const struct abd_op *op, enum err status);
-/* Fills in what the reply has beyond status and tag. */
-void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret);
 
 /* ---- abd_rmw_line.c ---- */
 
@@ -167,7 +178,7 @@ RESULT abd_rmw_enter_line(struct abd *a, struct abd_op *op);
 /* Nobody before it in its line has the same key. */
 bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op);
 /* A copy of the parts; what was there must not be lent to a call. ENCLAVE_MEMORY. */
-RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 2],
+RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 3],
                          struct abd_out *out);
 void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p);
 /* Leaves the line; the next one's turn comes. */

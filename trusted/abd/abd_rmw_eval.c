@@ -132,7 +132,7 @@ static enum err compare_version(const struct abd_eval_in *in)
     return tag_compare(version, in->tag) == 0 ? OK : ERR_MISMATCH;
 }
 
-/* CLI-30 */
+/* CLI-40 */
 static enum err check_condition(const struct abd_eval_in *in)
 {
     switch ((enum client_when)in->request->terms.when) {
@@ -166,6 +166,9 @@ enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret)
     *ret = (struct abd_eval){0};
     if (in->request->old_max != 0 && !in->absent && in->value.n > in->request->old_max) {
         return ERR_BUSY; /* ABD-10: what cannot be answered is not done. */
+    }
+    if (in->request->op == CLIENT_GET) { /* EXP-4: it ends like a compare that fails. */
+        return in->absent ? ERR_NOT_FOUND : ERR_MISMATCH;
     }
     TRY(check_condition(in));
     return evaluators[in->request->rmw](in, ret);

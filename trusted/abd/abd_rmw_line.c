@@ -78,10 +78,10 @@ void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p)
     p->len = 0;
 }
 
-RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 2],
+RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct bytes parts[static 3],
                          struct abd_out *out)
 {
-    size_t n = parts[0].n + parts[1].n;
+    size_t n = parts[0].n + parts[1].n + parts[2].n;
     uint8_t *value = NULL;
 
     CHECK(n <= VALUE_MAX);
@@ -94,7 +94,7 @@ RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct byt
     abd_rmw_drop_value(a, p);
     p->value = value;
     p->len = (uint32_t)n;
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 3; i++) {
         if (value != NULL && parts[i].n != 0) {
             memcpy(value, parts[i].p, parts[i].n);
             value += parts[i].n;

@@ -92,7 +92,9 @@ static RESULT print_value(struct abd *a, struct abd_batch *b, struct abd_item *i
     if (i->vote.damaged) {
         i->vote.holders = 0; /* SYNC-5 */
     } else {
-        i->print = siphash(b->secret, (struct bytes){b->bytes.p + b->bytes.n, w->entry.value_len});
+        i->print =
+            siphash(b->secret, value_shared(w->entry.headed, (struct bytes){b->bytes.p + b->bytes.n,
+                                                                            w->entry.value_len}));
     }
     return OK;
 }
@@ -117,6 +119,8 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
         TRY(abd_batch_add(a, b, w.key, out, &i));
         i->vote.own = i->vote.tag = w.entry.tag;
         i->vote.tombstone = i->was_tombstone = w.entry.tombstone;
+        i->vote.headed = w.entry.headed;
+        i->vote.due = !b->prints && abd_walk_is_due(a, &w);
         i->vote.holders = i->vote.voted = a->self_bit;
         if (b->values && !i->vote.tombstone) {
             TRY(read_value(a, b, i, &w, out));
@@ -188,6 +192,7 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->kind = BATCH_KIND_SCAN;
     b->down = ask.down;
     b->values = ask.values;
+    b->ttls = ask.ttls;
     b->keys_max = ask.keys_max;
     b->bytes_max = ask.bytes_max < BATCH_BYTES ? ask.bytes_max : BATCH_BYTES;
     b->low_n = (uint16_t)ask.low.n;
@@ -205,6 +210,7 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
 
 static void vote(struct abd_item *i, uint8_t bit, struct tag tag, uint8_t state)
 {
+    i->vote.due |= state == BATCH_DUE;
     if (abd_vote_take_tag(&i->vote, bit, tag, state != BATCH_DAMAGED) > 0) {
         i->vote.tombstone = state == BATCH_TOMBSTONE;
     }
@@ -359,7 +365,7 @@ static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
         if ((abd_vote_is_held(&m->vote, b->quorum) ||
              (abd_has_plant(a, ABD_PLANT_SCAN_NO_WRITE_BACK) && b->kind == BATCH_KIND_SCAN)) &&
-            (here || !b->values)) {
+            (here || !(b->values || b->ttls))) {
             m->closed = true;
             m->status = m->vote.tombstone ? ERR_NOT_FOUND : OK;
         }
@@ -393,7 +399,8 @@ static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_
 
     for (i = 0; i < b->items_n; i++) {
         const struct abd_item *m = &b->items[i];
-        struct batch_item wire = {.key = item_key(b, m), .value = item_value(b, m)};
+        struct batch_item wire = {
+            .key = item_key(b, m), .value = item_body(b, m), .ttl_ms = m->ttl_ms};
         size_t len = batch_item_len(fields, &wire);
 
         if (m->status == ERR_NOT_FOUND) {
@@ -413,11 +420,12 @@ static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_
 
 void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    unsigned fields = b->values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS;
+    unsigned fields =
+        (b->values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS) | (b->ttls ? BATCH_TTL : 0U);
     size_t bytes;
     uint16_t n;
     uint32_t end = choose_items(b, fields, &n, &bytes);
-    struct scan_page page = {.values = b->values};
+    struct scan_page page = {.values = b->values, .ttls = b->ttls};
     struct writer w = {0};
 
     if (end == 0 && b->items_n > 0) {
@@ -438,7 +446,8 @@ void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
     scan_page_put_head(&w, &page, n);
     for (uint32_t i = 0; i < end; i++) {
         const struct abd_item *m = &b->items[i];
-        struct batch_item wire = {.key = item_key(b, m), .value = item_value(b, m)};
+        struct batch_item wire = {
+            .key = item_key(b, m), .value = item_body(b, m), .ttl_ms = m->ttl_ms};
 
         if (m->status == OK) {
             batch_item_put(&w, fields, &wire);

@@ -22,6 +22,13 @@ RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, st
     CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_INTEGRITY);
     v->own = v->tag = e.tag;
     v->tombstone = e.tombstone;
+    v->headed = e.headed && err == OK;
+    v->due = false;
+    if (v->headed) {
+        const struct value_head h = value_head_decode(room.p);
+
+        v->due = abd_time_left(a, &h) == 0;
+    }
     v->damaged = err == ERR_INTEGRITY;
     v->readable = !v->damaged;
     v->voted = a->self_bit;
@@ -44,7 +51,7 @@ bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes 
     case PEER_HOLDS_OLDER:
         return c < 0;
     case PEER_HOLDS_NEWER:
-        return c > 0 && m->value.n <= a->config.value_max && (!m->tombstone || m->value.n == 0) &&
+        return c > 0 && value_is_legal(FORM_OF(m), m->value, a->config.value_max) &&
                abd_tag_plausible(a, key, m->tag);
     case PEER_HOLDS_DAMAGED:
         return c >= 0 && !tag_is_zero(m->tag) && abd_tag_plausible(a, key, m->tag);
@@ -76,8 +83,10 @@ void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m)
 {
     if (abd_vote_wants_value(v, m)) {
         v->tombstone = m->tombstone;
+        v->headed = m->headed;
         v->value_len = (uint32_t)m->value.n;
     }
+    v->due |= m->due;
     (void)abd_vote_take_tag(v, bit, m->tag, m->holds != PEER_HOLDS_DAMAGED);
     /* The first holder of a tag is this replica, or a peer that has sent the value along. */
     v->readable = v->holders != 0;
@@ -103,8 +112,8 @@ RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, s
     if (v->damaged && tag_compare(v->tag, v->own) == 0) {
         TRY(abd_mend(a, key, v->tag, value));
     } else {
-        TRY(abd_keep(a, key, v->tag, v->tombstone, v->tombstone ? (struct bytes){0} : value,
-                     &applied, out));
+        TRY(abd_keep(a, key, v->tag, FORM_OF(v), v->tombstone ? (struct bytes){0} : value, &applied,
+                     out));
     }
     v->holders |= a->self_bit;
     return OK;

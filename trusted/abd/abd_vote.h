@@ -26,13 +26,15 @@ struct abd_vote {
     uint8_t refused; /* These were asked to hold `tag` and said no. */
     bool readable;   /* The value of `tag` is here, or it has none. */
     bool tombstone;  /* `tag` is a delete. */
+    bool headed;     /* The value of `tag` begins with a head. */
+    bool due;        /* The stopwatch of one who voted has run out (EXP-4). */
     bool damaged;    /* This replica's value of `own` does not open. */
 };
 
 /* A peer's answer to a read of one key. */
 struct abd_held {
     enum peer_holds holds;
-    bool tombstone;
+    bool tombstone, headed, due;
     struct tag tag;
     struct bytes value;
 };

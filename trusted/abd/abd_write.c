@@ -95,7 +95,7 @@ static void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_finish(a, op, err, out);
         return;
     }
-    err = abd_mint(a, abd_key(op), op->vote.tombstone,
+    err = abd_mint(a, abd_key(op), FORM_OF(&op->vote),
                    op->vote.tombstone ? (struct bytes){0} : abd_value(op), &op->vote.tag, out);
     if (err != OK) {
         abd_finish(a, op, err, out); /* nothing was sent: nothing happened */

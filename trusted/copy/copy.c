@@ -65,6 +65,10 @@ static RESULT add_entry(struct maker *m, const struct cursor *at, const struct s
         CHECK(err == OK || err == ERR_INTEGRITY);
         entry.damaged = err == ERR_INTEGRITY;
         entry.value = (struct bytes){value, entry.damaged ? 0 : value_len};
+        entry.headed = e->headed && !entry.damaged;
+        if (entry.headed) {
+            abd_copy_out_head(m->from->abd, value);
+        }
     }
     copy_entry_put_head(&m->w, &entry);
     CHECK(!m->w.failed);
@@ -80,6 +84,7 @@ static RESULT add_accepted(struct maker *m, const struct abd_rmw_item *item, boo
     const struct copy_entry entry = {.tag = item->base,
                                      .accepted = true,
                                      .tombstone = item->tombstone,
+                                     .headed = item->headed,
                                      .ballot = item->ballot,
                                      .op = item->op,
                                      .key = item->key,
@@ -185,7 +190,10 @@ void copy_begin(struct copy *c, struct store *store, struct abd *abd, uint8_t vo
 
     *c = (struct copy){.store = store, .abd = abd, .active = true};
     c->need = (uint8_t)(n / 2 + 1 - ((voters & own) != 0));
+    c->majority = (uint8_t)(n / 2 + 1);
+    c->number = abd_copy_number(abd);
     for (unsigned i = 0; i < NODES_MAX; i++) {
+        c->streams[i].witness = (uint8_t)(1U << i);
         c->streams[i].wanted = i != self && (voters >> i & 1) != 0;
     }
 }
@@ -257,6 +265,7 @@ static bool take_accepted(struct copy *c, struct copy_stream *s, const struct co
                                       .op = e->op,
                                       .ballot = e->ballot,
                                       .tombstone = e->tombstone,
+                                      .headed = e->headed,
                                       .key = e->key,
                                       .value = e->value};
     enum err err = abd_rmw_import(c->abd, &item);
@@ -272,6 +281,14 @@ static bool take_accepted(struct copy *c, struct copy_stream *s, const struct co
 /* Takes one entry over. False: it must come again, c->err says why; or it is malformed. */
 static bool take(struct copy *c, struct copy_stream *s, const struct copy_entry *e)
 {
+    const struct abd_copied copied = {.tag = e->tag,
+                                      .tombstone = e->tombstone,
+                                      .headed = e->headed,
+                                      .key = e->key,
+                                      .value = e->value,
+                                      .witness = s->witness,
+                                      .witnesses_needed = c->majority,
+                                      .copy = c->number};
     struct store_entry own = {0};
     bool applied = false;
     enum err err;
@@ -285,8 +302,7 @@ static bool take(struct copy *c, struct copy_stream *s, const struct copy_entry 
         }
         return true;
     }
-    err =
-        abd_copy_in(c->abd, &(struct abd_copied){e->tag, e->tombstone, e->key, e->value}, &applied);
+    err = abd_copy_in(c->abd, &copied, &applied);
     c->keys += applied;
     c->bytes += e->value.n;
     c->err = err;

@@ -46,7 +46,8 @@ RESULT copy_page_make(const struct copy_source *from, const struct peer_ask *ask
 /* ---- the member that copies ---- */
 
 struct copy_stream {
-    bool wanted; /* a voter, and not ourselves */
+    bool wanted;     /* a voter, and not ourselves */
+    uint8_t witness; /* a bit that stays with the voter when places change (EXP-6) */
     bool up, asked, complete;
     bool gc_done;     /* floor and list of collection are here; the absent ones are next */
     bool absent_done; /* what was accepted for absent keys is here; the keys are next */
@@ -62,7 +63,9 @@ struct copy {
     struct store *store;
     struct abd *abd;
     bool active;
-    uint8_t need; /* complete streams that make a majority */
+    uint8_t need;     /* complete streams that make a majority */
+    uint8_t majority; /* of the voters, without counting ourselves for one */
+    uint16_t number;
     uint8_t complete_n;
     uint64_t keys, bytes; /* taken over, of all streams; for people */
     enum err err;         /* why it stands still: ENCLAVE_MEMORY, HOST_MEMORY, INTEGRITY; else OK */

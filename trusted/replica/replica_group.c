@@ -305,6 +305,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     c.level = r->members.level;
     c.past = r->past[g->number];
     c.seed ^= (uint64_t)g->number << 8;
+    c.reap_ns = (uint64_t)ABD_REAP_NS * share;
     if (share > 1) {
         c.ops_max =
             OPS_MAX / share < REPLICA_GROUP_OPS_MIN ? REPLICA_GROUP_OPS_MIN : OPS_MAX / share;

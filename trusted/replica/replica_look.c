@@ -98,6 +98,7 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         replica_refuse_client(r, e->request, ERR_USAGE);
         return;
     }
+    abd_set_time(g->abd, r->now_ns);
     answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask)};
     replica_respond(r, e->request, &answer);
 }

@@ -201,8 +201,10 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
     struct copy_page page = {0};
     struct replica *r = g->replica;
     const struct copy_source from = {r->heap, g->store, g->abd};
-    enum err err = copy_page_make(&from, ask, &page);
+    enum err err;
 
+    abd_set_time(g->abd, r->now_ns);
+    err = copy_page_make(&from, ask, &page);
     if (err != OK) {
         a = (struct peer_answer){.kind = PEER_REFUSED, .err = err};
     } else {
@@ -251,6 +253,7 @@ void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
     }
     g->copy_calls[place].cookie = 0;
     if (m != NULL) {
+        abd_set_time(g->abd, r->now_ns);
         copy_on_answer(g->copy, r->now_ns, place, m);
     } else {
         copy_on_failed(g->copy, r->now_ns, place);

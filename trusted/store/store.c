@@ -88,30 +88,15 @@ void store_fini(struct store *s)
     heap_free(s->heap, s, sizeof(*s));
 }
 
-static struct tag tag_of(const struct store_record *r)
-{
-    return (struct tag){.ts = r->ts, .writer = r->writer, .rmwc = r->rmwc};
-}
-
 static struct store_entry entry_of(const struct store_record *r)
 {
     return (struct store_entry){
-        .tag = tag_of(r),
+        .tag = store_tag_of(r),
         .tombstone = (r->value & STORE_TOMBSTONE) != 0,
+        .headed = (r->value & STORE_HEADED) != 0,
         .damaged = (r->value & STORE_DAMAGED) != 0,
         .value_len = store_record_len(r),
     };
-}
-
-static struct store_binding binding_of(const struct store_record *r, struct bytes key)
-{
-    return (struct store_binding){.tag = tag_of(r), .key = key, .value_len = store_record_len(r)};
-}
-
-/* Why the index has found nothing. STORE-18: what is lost is not absent. */
-static RESULT missing(const struct store *s)
-{
-    return s->index->lost ? ERR_LOST : ERR_NOT_FOUND;
 }
 
 RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
@@ -119,7 +104,7 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
     struct store_record r;
 
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
-        return missing(s);
+        return store_missing(s);
     }
     *ret = entry_of(&r);
     return OK;
@@ -154,18 +139,6 @@ void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
     store_index_prefetch(s->index, own, own_n);
 }
 
-/* STORE-10: what failed once stays refused, whatever the host puts there later. */
-static void mark_damaged(struct store *s, struct bytes key, uint8_t *payload,
-                         const struct store_record *r)
-{
-    struct store_record damaged = *r;
-
-    damaged.value |= STORE_DAMAGED;
-    store_index_save(s->index, store_in_index(s, key), payload, &damaged);
-    s->damaged++;
-    s->integrity_failures++;
-}
-
 /* INTEGRITY when what the host holds does not open, or did not once. */
 static RESULT read_value(struct store *s, const struct store_record *r, struct bytes key,
                          struct mbytes to, struct store_entry *ret)
@@ -187,7 +160,7 @@ static RESULT read_value(struct store *s, const struct store_record *r, struct b
         memset(to.p, 0, len);
         return ERR_INTEGRITY;
     }
-    struct store_binding binding = binding_of(r, key);
+    struct store_binding binding = store_binding_of(r, key);
 
     if (store_seal_get(s->sealer, &binding, store_padded(len), store_arena_at(s->arena, r->place),
                        to) != OK &&
@@ -204,16 +177,16 @@ RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct st
     enum err err;
 
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
-        return missing(s);
+        return store_missing(s);
     }
     err = read_value(s, &r, key, to, ret);
     if (err == ERR_INTEGRITY && (r.value & STORE_DAMAGED) == 0) {
         uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
 
         if (payload == NULL) { /* the record was remembered, and its page is lost */
-            return missing(s);
+            return store_missing(s);
         }
-        mark_damaged(s, key, payload, &r);
+        store_mark_damaged(s, key, payload, &r);
     }
     return err;
 }
@@ -265,12 +238,13 @@ static void count(struct store *s, const struct store_record *r, bool held)
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
 static RESULT keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
-                   uint8_t *payload)
+                   const uint8_t *head, uint8_t *payload)
 {
     struct store_record was = {0};
-    struct store_binding binding = binding_of(r, key);
+    struct store_binding binding = store_binding_of(r, key);
     bool kept = false;
 
+    binding.head = head;
     if (payload != NULL) {
         was = store_record_load(payload);
     }
@@ -301,8 +275,9 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
     return OK;
 }
 
-RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
-                   struct bytes value, bool *ret_applied)
+/* NOLINTNEXTLINE(readability-function-size): what its two callers take */
+static RESULT apply(struct store *s, struct bytes key, struct tag tag, uint32_t flags,
+                    const uint8_t *head, struct bytes value, bool *ret_applied)
 {
     uint8_t *payload;
     struct tag held = {0};
@@ -310,11 +285,11 @@ RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombs
         .ts = tag.ts,
         .writer = tag.writer,
         .rmwc = tag.rmwc,
-        .value = (uint32_t)value.n | (tombstone ? (uint32_t)STORE_TOMBSTONE : 0),
+        .value = (uint32_t)value.n | flags,
     };
 
     CHECK(key.n >= 1 && key.n <= KEY_MAX && value.n <= VALUE_MAX);
-    CHECK(!tombstone || value.n == 0);
+    CHECK(flags != STORE_TOMBSTONE || value.n == 0);
     store_index_balance(s->index);
     payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
     if (s->index->lost) {
@@ -323,15 +298,31 @@ RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombs
     if (payload != NULL) {
         struct store_record was = store_record_load(payload);
 
-        held = tag_of(&was);
+        held = store_tag_of(&was);
     }
     if (tag_compare(tag, held) <= 0) {
         *ret_applied = false;
         return OK;
     }
-    TRY(keep(s, key, &r, value, payload));
+    TRY(keep(s, key, &r, value, head, payload));
     *ret_applied = true;
     return OK;
+}
+
+RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
+                   struct bytes value, bool *ret_applied)
+{
+    return apply(s, key, tag, tombstone ? STORE_TOMBSTONE : 0, NULL, value, ret_applied);
+}
+
+RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
+                          const struct value_head *head, struct bytes value, bool *ret_applied)
+{
+    uint8_t bytes[VALUE_HEAD_LEN];
+
+    CHECK(value.n >= VALUE_HEAD_LEN);
+    value_head_encode(head, bytes);
+    return apply(s, key, tag, STORE_HEADED, bytes, value, ret_applied);
 }
 
 RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value)
@@ -343,11 +334,11 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
     }
     struct store_record r = store_record_load(payload);
 
-    if (tag_compare(tag_of(&r), tag) != 0 || store_record_len(&r) != value.n) {
+    if (tag_compare(store_tag_of(&r), tag) != 0 || store_record_len(&r) != value.n) {
         return ERR_MISMATCH;
     }
     if ((r.value & STORE_DAMAGED) != 0) {
-        struct store_binding binding = binding_of(&r, key);
+        struct store_binding binding = store_binding_of(&r, key);
 
         store_seal_put(s->sealer, &binding, value, store_padded(store_record_len(&r)),
                        store_arena_at(s->arena, r.place));
@@ -369,7 +360,7 @@ RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret
     }
     struct store_record r = store_record_load(payload);
 
-    if ((r.value & STORE_TOMBSTONE) != 0 && tag_compare(tag_of(&r), tag) == 0) {
+    if ((r.value & STORE_TOMBSTONE) != 0 && tag_compare(store_tag_of(&r), tag) == 0) {
         store_index_remove(s->index, store_in_index(s, key));
         count(s, &r, false);
         *ret_removed = true;
@@ -437,7 +428,7 @@ RESULT store_walk_next(struct store *s, struct store_walk *w)
         w->begun = true;
     }
     if (payload == NULL) {
-        return missing(s);
+        return store_missing(s);
     }
     struct store_record r = store_record_load(payload);
 
@@ -463,7 +454,7 @@ RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to)
     enum err err = read_value(s, &r, w->key, to, &w->entry);
 
     if (err == ERR_INTEGRITY && (r.value & STORE_DAMAGED) == 0) {
-        mark_damaged(s, w->key, payload, &r);
+        store_mark_damaged(s, w->key, payload, &r);
     }
     return err;
 }

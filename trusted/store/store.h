@@ -26,6 +26,7 @@
 #include "trusted/crypto/aead.h"
 #include "trusted/mem/heap.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/value_head.h"
 
 struct store;
 
@@ -42,6 +43,7 @@ struct store_config {
 struct store_entry {
     struct tag tag;
     bool tombstone;
+    bool headed;  /* the value begins with a head, which value_len includes */
     bool damaged; /* the value did not authenticate and was not replaced since */
     uint32_t value_len;
 };
@@ -109,6 +111,15 @@ RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct st
 RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
                    struct bytes value, bool *ret_applied);
 
+/* The same for a value that has a head; `head` is stored in the place of that. */
+RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
+                          const struct value_head *head, struct bytes value, bool *ret_applied);
+/* The head of a key's value, which opens its first chunk only. NOT_FOUND: it has none. INTEGRITY
+ * and LOST as with store_read. */
+RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct value_head *ret);
+/* Seals the value anew with another head, under the same tag. Needs no memory; fails likewise. */
+RESULT store_set_head(struct store *s, struct bytes key, const struct value_head *head);
+
 /* Puts a value back under the tag it is held with, after an integrity failure; needs no memory. OK
  * and nothing done when the entry is not damaged. MISMATCH when the key is now held with another
  * tag (nothing to repair) or the value has another length than the one that was written. */
@@ -141,6 +152,8 @@ void store_walk_begin(struct bytes low, struct bytes high, bool down, struct sto
 RESULT store_walk_next(struct store *s, struct store_walk *w);
 /* As store_read, for the key that the walk stands at, without another search. */
 RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to);
+/* As store_head, likewise. */
+RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret);
 
 /* One step of a walk that is begun afresh each time: the first key >= `from` (or > `from` when
  * `after`). Writes the key to `key_to` (KEY_MAX bytes of room). NOT_FOUND at the end. */

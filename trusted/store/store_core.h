@@ -48,4 +48,33 @@ static inline struct bytes store_in_index(struct store *s, struct bytes key)
     return (struct bytes){s->key, key.n + 1};
 }
 
+static inline struct tag store_tag_of(const struct store_record *r)
+{
+    return (struct tag){.ts = r->ts, .writer = r->writer, .rmwc = r->rmwc};
+}
+
+static inline struct store_binding store_binding_of(const struct store_record *r, struct bytes key)
+{
+    return (struct store_binding){
+        .tag = store_tag_of(r), .key = key, .value_len = store_record_len(r)};
+}
+
+/* Why the index has found nothing. STORE-18: what is lost is not absent. */
+static inline RESULT store_missing(const struct store *s)
+{
+    return s->index->lost ? ERR_LOST : ERR_NOT_FOUND;
+}
+
+/* STORE-10: what failed once stays refused, whatever the host puts there later. */
+static inline void store_mark_damaged(struct store *s, struct bytes key, uint8_t *payload,
+                                      const struct store_record *r)
+{
+    struct store_record damaged = *r;
+
+    damaged.value |= STORE_DAMAGED;
+    store_index_save(s->index, store_in_index(s, key), payload, &damaged);
+    s->damaged++;
+    s->integrity_failures++;
+}
+
 #endif

@@ -21,6 +21,7 @@ enum {
     STORE_VALUE_LEN_MASK = (1 << 25) - 1,
     STORE_TOMBSTONE = 1 << 25,
     STORE_DAMAGED = 1 << 26,
+    STORE_HEADED = 1 << 27,
     STORE_SMALL_MAX = 4, /* bytes of a value that has its own place in the record */
 };
 

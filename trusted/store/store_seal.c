@@ -92,6 +92,9 @@ void store_seal_put(struct store_sealer *s, const struct store_binding *b, struc
             memcpy(s->chunk, value.p, take);
             value = (struct bytes){.p = value.p + take, .n = value.n - take};
         }
+        if (b->head != NULL && chunk == 0) {
+            memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
+        }
         memset(s->chunk + take, 0, n - take);
         encode_nonce(s->counter, chunk, nonce);
         /* Not straight into host memory: the authenticator is computed over the ciphertext, and the
@@ -137,6 +140,60 @@ RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uin
         from += n + AEAD_TAG_LEN;
         at += n;
     }
+    return OK;
+}
+
+/* Opens one chunk of n bytes into s->chunk. */
+static RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint64_t counter, uint32_t chunk,
+                         const uint8_t *from, uint32_t n)
+{
+    uint8_t nonce[AEAD_IV_LEN];
+
+    copy_in(s->chunk, from, n + AEAD_TAG_LEN);
+    encode_nonce(counter, chunk, nonce);
+    if (aead_open(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n + AEAD_TAG_LEN},
+                  s->chunk) != OK) {
+        return ERR_INTEGRITY;
+    }
+    return OK;
+}
+
+RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                           const uint8_t *from, struct value_head *ret)
+{
+    uint64_t counter;
+
+    copy_in(&counter, from + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(counter));
+    TRY(open_chunk(s, encode_aad(s, b), counter, 0, from,
+                   padded < STORE_CHUNK ? padded : STORE_CHUNK));
+    *ret = value_head_decode(s->chunk);
+    return OK;
+}
+
+RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                        uint8_t *at)
+{
+    struct bytes aad = encode_aad(s, b);
+    uint8_t nonce[AEAD_IV_LEN];
+    uint64_t former;
+
+    CHECK(s->counter < UINT64_MAX);
+    s->counter++;
+    copy_in(&former, at + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(former));
+    for (uint32_t chunk = 0, left = padded; left > 0; chunk++) {
+        uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
+
+        TRY(open_chunk(s, aad, former, chunk, at, n));
+        if (chunk == 0) {
+            memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
+        }
+        encode_nonce(s->counter, chunk, nonce);
+        aead_seal(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n}, s->chunk);
+        memcpy(at, s->chunk, n + AEAD_TAG_LEN);
+        at += n + AEAD_TAG_LEN;
+        left -= n;
+    }
+    memcpy(at, &s->counter, sizeof(s->counter));
     return OK;
 }
 

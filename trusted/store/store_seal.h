@@ -16,6 +16,7 @@
 #include "common/bytes.h"
 #include "trusted/crypto/aead.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/value_head.h"
 
 enum {
     STORE_CHUNK = 16384,
@@ -43,6 +44,7 @@ struct store_binding {
     struct tag tag;
     struct bytes key;
     uint32_t value_len;
+    const uint8_t *head; /* NULL, or sealed in the place of the first VALUE_HEAD_LEN bytes */
 };
 
 /* `master` is borrowed; the key is derived from it. */
@@ -61,6 +63,13 @@ void store_seal_put(struct store_sealer *s, const struct store_binding *b, struc
  * INTEGRITY: the value's bytes of `to` are zero. */
 RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                       const uint8_t *from, struct mbytes to);
+
+/* Opens the first chunk of a value that has a head. INTEGRITY. */
+RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                           const uint8_t *from, struct value_head *ret);
+/* Seals the value at `at` anew, with b->head. INTEGRITY: it does not open, before or after. */
+RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                        uint8_t *at);
 
 /* Seals a page of the index, n <= STORE_CHUNK bytes, into host memory: n + AEAD_TAG_LEN bytes at
  * `to`. Returns the counter that it opens with, a new one for every seal. STORE-17. */

@@ -59,10 +59,20 @@ enum {
     BATCH_PUSHED = BATCH_STATE,
 };
 
-/* `state` of LISTED, MPUT and PUSH: the key is (to be) deleted. */
-enum { BATCH_LIVE = 0, BATCH_TOMBSTONE = 1, BATCH_DAMAGED = 2 /* LISTED: it does not open here */ };
-/* `state` of LOOKED: enum peer_holds in the low bits, and this for NEWER. SKIPPED: no room. */
-enum { BATCH_LOOKED_TOMBSTONE = 0x10, BATCH_LOOKED_SKIPPED = 0 };
+/* `state` of LISTED and MPUT. That of PUSH is an enum value_form. */
+enum {
+    BATCH_LIVE = 0,
+    BATCH_TOMBSTONE,
+    BATCH_DAMAGED, /* LISTED: it does not open here */
+    BATCH_DUE,     /* LISTED: live, but its stopwatch has run out here (EXP-4) */
+};
+/* `state` of LOOKED: enum peer_holds in the low bits, and flags as in HOLDS. SKIPPED: no room. */
+enum {
+    BATCH_LOOKED_SKIPPED = 0,
+    BATCH_LOOKED_TOMBSTONE = 0x10,
+    BATCH_LOOKED_HEADED = 0x20,
+    BATCH_LOOKED_DUE = 0x40,
+};
 
 struct batch_item {
     uint8_t state;

@@ -49,7 +49,7 @@ struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t)
     return rule;
 }
 
-/* CLI-30, of a request that has terms. */
+/* CLI-40, of a request that has terms. */
 static bool terms_are_legal(const struct client_request *m)
 {
     const struct client_terms *t = &m->terms;

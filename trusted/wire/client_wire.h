@@ -9,7 +9,7 @@
  *             group: of a batch, whose keys are all of one; zero where there is a key
  *   RMW       op 4  | flags u8 (zero) | timeout_ms u32 | key_len u16 |
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
- *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-30)
+ *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
@@ -67,7 +67,7 @@ enum client_term_flags {
     CLIENT_TTL_IF_NEW = 8, /* A key that exists keeps its time to live. */
 };
 
-/* CLI-30: the condition of a request, the time to live of what it writes, and what else it wants
+/* CLI-40: the condition of a request, the time to live of what it writes, and what else it wants
  * to be told. All zero: it has no terms. */
 struct client_terms {
     uint64_t ttl_ms; /* at most TTL_MS_MAX */

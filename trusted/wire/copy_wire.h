@@ -15,6 +15,7 @@
 #include "common/limits.h"
 #include "trusted/wire/rmw_id.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/value_head.h"
 
 enum copy_kind {
     COPY_VALUE = 0,
@@ -27,6 +28,7 @@ enum copy_kind {
     /* With the first three: something was accepted there for the successor of this tag. It ends the
      * page and is asked for by key and tag. */
     COPY_FOLLOWS = 8,
+    COPY_HEADED = 16, /* With VALUE and ACCEPTED: the value begins with a head (value_head.h). */
 };
 
 enum {
@@ -36,7 +38,7 @@ enum {
 
 struct copy_entry {
     struct tag tag; /* zero only with `accepted`: the key never existed there */
-    bool tombstone, damaged, follows;
+    bool tombstone, headed, damaged, follows;
     bool accepted; /* and what comes with it; tombstone and value are of what was accepted */
     uint64_t ballot;
     struct rmw_id op;

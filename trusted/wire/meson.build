@@ -7,5 +7,6 @@ wire_lib = static_library('wire', files(
     'look_wire.c',
     'peer_wire.c',
     'rpc_wire.c',
+    'value_head.c',
 ), include_directories: root, c_args: pure_args)
 wire_dep = declare_dependency(link_with: wire_lib, include_directories: root, dependencies: common_dep)

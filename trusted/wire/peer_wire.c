@@ -19,18 +19,20 @@ enum field {
     VALUE = 1 << 5,    /* the rest: one value of at most VALUE_MAX bytes */
     BODY = 1 << 6,     /* the rest, never empty: batch_wire.h or collect_wire.h decodes it */
     ENTRIES = 1 << 7,  /* the rest, possibly empty: copy_wire.h decodes it */
+    TIME = 1 << 8,     /* u64, alone */
 };
 
 struct layout {
     uint8_t kind;
-    uint8_t fields;
+    uint16_t fields;
     uint8_t flags;     /* the PEER_FLAG_* that may be set */
     uint8_t state_max; /* STATE lies between 1 and this */
 };
 
 enum {
     WRITE = FLAGS | TAG | KEY | VALUE,
-    INSTANCE_FLAGS = PEER_FLAG_TOMBSTONE | PEER_FLAG_VALUE | PEER_FLAG_HOLDS_BASE |
+    FORM = PEER_FLAG_TOMBSTONE | PEER_FLAG_HEADED,
+    INSTANCE_FLAGS = FORM | PEER_FLAG_DUE | PEER_FLAG_VALUE | PEER_FLAG_HOLDS_BASE |
                      PEER_FLAG_HELPED | PEER_FLAG_COMMITTED,
 };
 
@@ -42,26 +44,28 @@ enum {
 #define ASKS(ROW)                                                                                  \
     ROW(PEER_QUERY, KEY, 0, 0)                                                                     \
     ROW(PEER_READ, TAG | KEY, 0, 0)                                                                \
-    ROW(PEER_APPLY, WRITE, PEER_FLAG_TOMBSTONE, 0)                                                 \
+    ROW(PEER_APPLY, WRITE, FORM, 0)                                                                \
     ROW(PEER_PREPARE, FLAGS | TAG | PROPOSAL | KEY, 0, 0)                                          \
-    ROW(PEER_ACCEPT, WRITE | PROPOSAL, PEER_FLAG_TOMBSTONE | PEER_FLAG_DECIDES, 0)                 \
-    ROW(PEER_COMMIT, WRITE | PROPOSAL, PEER_FLAG_TOMBSTONE | PEER_FLAG_VALUE, 0)                   \
-    ROW(PEER_OFFER, WRITE, PEER_FLAG_TOMBSTONE, 0)                                                 \
+    ROW(PEER_ACCEPT, WRITE | PROPOSAL, FORM | PEER_FLAG_DECIDES, 0)                                \
+    ROW(PEER_COMMIT, WRITE | PROPOSAL, FORM | PEER_FLAG_VALUE, 0)                                  \
+    ROW(PEER_OFFER, WRITE, FORM, 0)                                                                \
     ROW(PEER_RANGE, BODY, 0, 0)                                                                    \
     ROW(PEER_TAGS, BODY, 0, 0)                                                                     \
     ROW(PEER_LOOK, BODY, 0, 0)                                                                     \
     ROW(PEER_PUSH, BODY, 0, 0)                                                                     \
     ROW(PEER_COLLECT, BODY, 0, 0)                                                                  \
+    ROW(PEER_LEASE, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_COPY, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_COPY_ABSENT, TAG | KEY, 0, 0)                                                         \
     ROW(PEER_COPY_GC, TAG | KEY, 0, 0)
 
 #define ANSWERS(ROW)                                                                               \
     ROW(PEER_TAG, TAG, 0, 0)                                                                       \
-    ROW(PEER_HOLDS, STATE | FLAGS | TAG | VALUE, PEER_FLAG_TOMBSTONE, PEER_HOLDS_DAMAGED)          \
+    ROW(PEER_HOLDS, STATE | FLAGS | TAG | VALUE, FORM | PEER_FLAG_DUE, PEER_HOLDS_DAMAGED)         \
     ROW(PEER_APPLIED, 0, 0, 0)                                                                     \
     ROW(PEER_REFUSED, STATE, 0, ERR_N - 1)                                                         \
     ROW(PEER_INSTANCE, STATE | FLAGS | TAG | PROPOSAL | VALUE, INSTANCE_FLAGS, PEER_CLOSED)        \
+    ROW(PEER_LEFT, TIME, 0, 0)                                                                     \
     ROW(PEER_SAME, 0, 0, 0)                                                                        \
     ROW(PEER_LISTED, BODY, 0, 0)                                                                   \
     ROW(PEER_TAGGED, BODY, 0, 0)                                                                   \
@@ -82,7 +86,7 @@ static bool rest_is_legal(struct layout l, uint8_t flags, size_t n)
 {
     bool tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
 
-    if ((flags & ~l.flags) != 0) {
+    if ((flags & ~l.flags) != 0 || (n == 0 && (flags & PEER_FLAG_HEADED) != 0)) {
         return false;
     }
     if (!has(l, VALUE)) {
@@ -113,7 +117,7 @@ static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flag
 
 static uint8_t ask_flags(const struct peer_ask *m)
 {
-    return (uint8_t)((m->tombstone ? PEER_FLAG_TOMBSTONE : 0) |
+    return (uint8_t)((m->tombstone ? PEER_FLAG_TOMBSTONE : 0) | (m->headed ? PEER_FLAG_HEADED : 0) |
                      (m->value_given ? PEER_FLAG_VALUE : 0) | (m->decides ? PEER_FLAG_DECIDES : 0));
 }
 
@@ -152,6 +156,7 @@ static RESULT decode_ask(struct reader r, struct layout l, struct peer_ask *ret)
     if (has(l, FLAGS)) {
         flags = get_u8(&r);
         m.tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
+        m.headed = (flags & PEER_FLAG_HEADED) != 0;
         m.value_given = (flags & PEER_FLAG_VALUE) != 0;
         m.decides = (flags & PEER_FLAG_DECIDES) != 0;
     }
@@ -206,10 +211,10 @@ static uint8_t answer_flags(const struct peer_answer *m)
         return m->last ? PEER_FLAG_LAST : 0;
     }
     if (is_tag_only(m)) {
-        return 0;
+        return m->due ? PEER_FLAG_DUE : 0;
     }
-    return (uint8_t)((m->tombstone ? PEER_FLAG_TOMBSTONE : 0) |
-                     (m->value_given ? PEER_FLAG_VALUE : 0) |
+    return (uint8_t)((m->tombstone ? PEER_FLAG_TOMBSTONE : 0) | (m->headed ? PEER_FLAG_HEADED : 0) |
+                     (m->value_given ? PEER_FLAG_VALUE : 0) | (m->due ? PEER_FLAG_DUE : 0) |
                      (m->holds_base ? PEER_FLAG_HOLDS_BASE : 0) |
                      (m->helped ? PEER_FLAG_HELPED : 0) | (m->committed ? PEER_FLAG_COMMITTED : 0));
 }
@@ -221,6 +226,8 @@ static void set_answer_flags(struct peer_answer *m, uint8_t flags)
         return;
     }
     m->tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
+    m->headed = (flags & PEER_FLAG_HEADED) != 0;
+    m->due = (flags & PEER_FLAG_DUE) != 0;
     m->value_given = (flags & PEER_FLAG_VALUE) != 0;
     m->holds_base = (flags & PEER_FLAG_HOLDS_BASE) != 0;
     m->helped = (flags & PEER_FLAG_HELPED) != 0;
@@ -238,13 +245,14 @@ static bool answer_is_legal(const struct peer_answer *m, struct layout l, uint8_
     if (has(l, STATE) && (answer_state(m) == 0 || answer_state(m) > l.state_max)) {
         return false;
     }
-    return is_tag_only(m) ? flags == 0 && m->value.n == 0 : rest_is_legal(l, flags, rest_len(m, l));
+    return is_tag_only(m) ? (flags & ~PEER_FLAG_DUE) == 0 && m->value.n == 0
+                          : rest_is_legal(l, flags, rest_len(m, l));
 }
 
 static size_t answer_len(const struct peer_answer *m, struct layout l)
 {
     return 1U + has(l, STATE) + has(l, FLAGS) + (has(l, TAG) ? TAG_WIRE_LEN : 0U) +
-           (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) + rest_len(m, l);
+           (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) + (has(l, TIME) ? 8U : 0U) + rest_len(m, l);
 }
 
 static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct mbytes to,
@@ -271,6 +279,9 @@ static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct
         put_u64(&w, m->ballot);
         put_rmw_id(&w, m->op);
     }
+    if (has(l, TIME)) {
+        put_u64(&w, m->left_ms);
+    }
     if (rest_len(m, l) != 0) {
         put_bytes(&w, m->value);
     }
@@ -296,6 +307,9 @@ static RESULT decode_answer(struct reader r, struct layout l, struct peer_answer
     if (has(l, PROPOSAL)) {
         m.ballot = get_u64(&r);
         m.op = get_rmw_id(&r);
+    }
+    if (has(l, TIME)) {
+        m.left_ms = get_u64(&r);
     }
     if (has(l, VALUE | BODY | ENTRIES)) {
         m.value = get_rest(&r);

@@ -18,6 +18,7 @@
  *   OFFER    kind 7 | as APPLY                         W1 and W2 in one: take this if it is newer
  *   batch    kind 8 to 11 | body                                    batch_wire.h
  *   COLLECT  kind 12 | body                                         collect_wire.h
+ *   LEASE    kind 13 | tag 16 | key_len u16 | key                   EXP-2: what is left of it?
  *   COPY     kind 20 | tag 16 | key_len u16 | key     the page of entries after this key; none:
  *                                                     from the beginning (MEM-7). A tag that is not
  *                                                     zero: from this key on, which the asker holds
@@ -35,6 +36,7 @@
  *   REFUSED  kind 4 | err u8                                        to any: not counted as a vote
  *   INSTANCE kind 5 | state u8 | flags u8 | tag 16 | ballot u64 | op 13 | value
  *                                                                   to PREPARE and ACCEPT
+ *   LEFT     kind 6 | left_ms u64                                   to LEASE
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
  *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY and COPY_ABSENT;
@@ -60,6 +62,7 @@ enum peer_ask_kind {
     PEER_LOOK,
     PEER_PUSH,
     PEER_COLLECT,
+    PEER_LEASE, /* from LEVEL_0_2 on */
     PEER_COPY = 20,
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
@@ -71,6 +74,7 @@ enum peer_answer_kind {
     PEER_APPLIED,
     PEER_REFUSED,
     PEER_INSTANCE,
+    PEER_LEFT,
     /* To questions of several keys: SAME or LISTED to RANGE, and so on. The value is a body. */
     PEER_SAME = 8,
     PEER_LISTED,
@@ -108,6 +112,10 @@ enum {
     PEER_FLAG_COMMITTED = 16,
     /* ACCEPT: the asker has accepted it, and one more voice decides (RMW-18). */
     PEER_FLAG_DECIDES = 32,
+    /* From LEVEL_0_2 on. The value begins with a head (value_head.h). */
+    PEER_FLAG_HEADED = 64,
+    /* HOLDS, INSTANCE: the stopwatch of what stands there has run out (EXP-4). */
+    PEER_FLAG_DUE = 128,
 };
 
 /* READ's answer, relative to the asker's tag. */
@@ -130,6 +138,7 @@ struct peer_ask {
     enum peer_ask_kind kind;
     uint32_t gc;        /* stamp of the operation (COL-2) */
     bool tombstone;     /* APPLY, OFFER, ACCEPT, COMMIT */
+    bool headed;        /* likewise */
     bool value_given;   /* COMMIT: else the peer has it */
     bool decides;       /* ACCEPT */
     struct tag tag;     /* READ, APPLY, OFFER, COPY; PREPARE, ACCEPT, COMMIT: the base */
@@ -143,13 +152,18 @@ struct peer_answer {
     enum peer_answer_kind kind;
     enum peer_holds holds;       /* HOLDS */
     bool tombstone;              /* HOLDS NEWER; INSTANCE with a value */
+    bool headed;                 /* likewise */
+    bool due;                    /* HOLDS, INSTANCE */
     struct tag tag;              /* TAG, HOLDS; CLOSED: what is above the base, else zero */
     struct bytes value;          /* HOLDS NEWER; INSTANCE; batch: its body; PAGE: the entries */
     bool last;                   /* PAGE */
     enum err err;                /* REFUSED */
     enum peer_instance instance; /* INSTANCE, and what follows */
     bool value_given, holds_base, helped, committed;
-    uint64_t ballot;
+    union {
+        uint64_t ballot;
+        uint64_t left_ms; /* LEFT; UINT64_MAX: it holds nothing of that lease */
+    };
     struct rmw_id op;
 };
 

@@ -2,8 +2,84 @@
 #ifndef TRUSTED_WIRE_VALUE_HEAD_H
 #define TRUSTED_WIRE_VALUE_HEAD_H
 
-#include <stdint.h>
+/*
+ * What a value carries beside the client's bytes (EXP-1). Stores and messages between members treat
+ * head and bytes as one value, and a flag beside it says that it has a head. Clients see no head.
+ *
+ *   stopwatch  ends_ms u64 | heard_ms u64 | copy u16 | witnesses u8     each replica has its own
+ *   shared     parts u8 | the fields of each part                       equal under equal tags
+ *   part 1     since u32 | ttl_ms u64                                   a lease
+ *
+ * A lease is the only part so far. A later level may add others behind it.
+ */
+
+#include "common/limits.h"
+#include "trusted/wire/tag.h"
 
 static const uint64_t TTL_MS_MAX = INT64_MAX;
+
+enum value_form { VALUE_PLAIN = 0, VALUE_TOMBSTONE, VALUE_HEADED };
+
+/* The form of anything that has the fields `tombstone` and `headed`. */
+#define FORM_OF(m) ((enum value_form)((m)->tombstone | (m)->headed << 1))
+
+enum {
+    VALUE_PART_LEASE = 1,
+    VALUE_STOPWATCH_LEN = 8 + 8 + 2 + 1,
+    VALUE_HEAD_LEN = VALUE_STOPWATCH_LEN + 1 + 4 + 8,
+};
+
+/* Times are those of the replica that stores it. A receiver ignores the sender's stopwatch, except
+ * in a page of a copy, where ends_ms is the time that is left (EXP-6). */
+struct stopwatch {
+    uint64_t ends_ms;
+    uint64_t heard_ms; /* the latest end that one of the witnesses has named */
+    uint16_t copy;     /* in which they were heard */
+    uint8_t witnesses;
+};
+
+struct value_head {
+    struct stopwatch watch;
+    uint32_t since; /* rmwc of the write that set the time to live */
+    uint64_t ttl_ms;
+};
+
+/* Whether `value` begins with a well-formed head. */
+bool value_head_is_legal(struct bytes value);
+struct value_head value_head_decode(const uint8_t from[static VALUE_HEAD_LEN]);
+void value_head_encode(const struct value_head *h, uint8_t to[static VALUE_HEAD_LEN]);
+
+/* A lease is named by the tag of the write that began it. `tag` is that of the value. */
+static inline struct tag value_lease(struct tag tag, const struct value_head *h)
+{
+    tag.rmwc = h->since;
+    return tag;
+}
+
+/* The client's bytes. */
+static inline struct bytes value_body(bool headed, struct bytes value)
+{
+    return headed ? (struct bytes){value.p + VALUE_HEAD_LEN, value.n - VALUE_HEAD_LEN} : value;
+}
+
+/* What all replicas agree on. */
+static inline struct bytes value_shared(bool headed, struct bytes value)
+{
+    return headed ? (struct bytes){value.p + VALUE_STOPWATCH_LEN, value.n - VALUE_STOPWATCH_LEN}
+                  : value;
+}
+
+/* Whether a member can have sent this in a cluster whose clients write up to value_max bytes. */
+static inline bool value_is_legal(enum value_form form, struct bytes value, uint32_t value_max)
+{
+    if (form == VALUE_PLAIN) {
+        return value.n <= value_max;
+    }
+    if (form == VALUE_TOMBSTONE) {
+        return value.n == 0;
+    }
+    return form == VALUE_HEADED && value_head_is_legal(value) &&
+           value.n - VALUE_HEAD_LEN <= value_max;
+}
 
 #endif

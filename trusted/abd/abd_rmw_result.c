@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a read-modify-write proposes for its base, and what it answers in the end. */
+#include "trusted/abd/abd_rmw.h"
+
+static bool keeps_lease(const struct client_request *r)
+{
+    return (r->terms.flags & (CLIENT_KEEP_TTL | CLIENT_TTL_IF_NEW)) != 0 ||
+           (r->terms.ttl_ms == 0 && rmw_rules[r->rmw].keeps_ttl);
+}
+
+/* EXP-5: the result goes on with the lease of its base, or begins one; ttl_ms 0: it has none. */
+static struct value_head next_head(struct abd_op *op)
+{
+    struct abd_rmw *rmw = op->rmw;
+    struct value_head h = {0};
+
+    if (rmw->was_absent || !keeps_lease(&rmw->request)) {
+        h.since = rmw->base.rmwc + 1;
+        h.ttl_ms = rmw->expiry.reply_ms = rmw->request.terms.ttl_ms;
+    } else if (op->vote.headed) {
+        h = value_head_decode(op->value);
+        h.watch = (struct stopwatch){0};
+    }
+    return h;
+}
+
+static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
+                           struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    const struct value_head h = next_head(op);
+    bool headed = h.ttl_ms != 0 && !result->tombstone;
+    uint8_t head[VALUE_HEAD_LEN];
+    const struct bytes parts[3] = {
+        {head, headed ? sizeof(head) : 0}, result->parts[0], result->parts[1]};
+    size_t len = parts[0].n + parts[1].n + parts[2].n;
+
+    /* A value with a lease leaves one successor for its tombstone. */
+    if (!abd_has_successor(rmw->base) || (headed && rmw->base.rmwc == UINT32_MAX - 1)) {
+        return ERR_OVERFLOW;
+    }
+    if (len > VALUE_MAX) {
+        return ERR_TOO_BIG;
+    }
+    if (headed) {
+        value_head_encode(&h, head);
+    }
+    rmw->own.tombstone = result->tombstone;
+    rmw->own.headed = headed;
+    TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
+    return abd_rmw_set_value(a, &rmw->own, parts, out);
+}
+
+enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    bool expired = abd_has_expired(op);
+    struct abd_eval_in in = {.request = &rmw->request,
+                             .absent = expired || op->vote.tombstone || tag_is_zero(op->vote.tag),
+                             .tag = op->vote.tag,
+                             .value = abd_body(op),
+                             .value_max = a->config.value_max};
+    struct abd_eval result;
+    enum err err = abd_evaluate(&in, &result);
+
+    if (tag_compare(rmw->base, op->vote.tag) != 0) {
+        rmw->outbid = 0; /* that was another instance */
+        rmw->base = op->vote.tag;
+    }
+    rmw->was_absent = in.absent;
+    rmw->text_len = result.text_len;
+    memcpy(rmw->text, result.text, sizeof(rmw->text));
+    rmw->expiry.reply_ms = op->vote.headed ? rmw->expiry.left_ms : 0;
+    /* EXP-3: nobody is told that the key has gone before its tombstone is decided. */
+    rmw->expiry.reaping =
+        expired && err == ERR_NOT_FOUND && !abd_has_plant(a, ABD_PLANT_GONE_UNWRITTEN);
+    if (rmw->expiry.reaping) {
+        return set_proposal(a, op, &(struct abd_eval){.tombstone = true}, out);
+    }
+    return err == OK ? set_proposal(a, op, &result, out) : err;
+}
+
+/* ---- the end ---- */
+
+enum err abd_rmw_outcome(const struct abd_op *op, enum err status)
+{
+    return status != OK && op->rmw != NULL && !op->rmw->expiry.reaping &&
+                   (op->rmw->in_doubt || op->rmw->decided)
+               ? ERR_INDETERMINATE
+               : status;
+}
+
+void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    bool answered = rmw != NULL && (ret->status == OK || rmw->was_read);
+
+    if (!answered) {
+        return;
+    }
+    ret->tag = op->vote.tag;
+    if ((rmw->request.terms.flags & CLIENT_RETURN_TTL) != 0 &&
+        (ret->status == OK || ret->status == ERR_MISMATCH)) {
+        ret->ttl_ms = rmw->expiry.reply_ms;
+    }
+    if (ret->status == ERR_MISMATCH) {
+        ret->status = rmw->request.op == CLIENT_GET ? OK : ERR_MISMATCH;
+        ret->value = abd_body(op);
+    } else if (ret->status == OK &&
+               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
+        ret->absent = rmw->was_absent;
+        ret->value = rmw->was_absent ? (struct bytes){0} : abd_body(op);
+    } else if (ret->status == OK && rmw->text_len != 0) {
+        memcpy(a->text, rmw->text, rmw->text_len);
+        ret->value = (struct bytes){.p = a->text, .n = rmw->text_len};
+    }
+}

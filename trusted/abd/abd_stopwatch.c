@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The stopwatch that this replica keeps for each lease that it holds. */
+#include "trusted/abd/abd_internal.h"
+
+/* Rounded up, so that no lease is shorter than it says. */
+static uint64_t end_after(const struct abd *a, uint64_t ms)
+{
+    return (a->now_ns + ABD_MS - 1) / ABD_MS + ms;
+}
+
+uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
+{
+    uint64_t now_ms = a->now_ns / ABD_MS;
+
+    return h->watch.ends_ms > now_ms ? h->watch.ends_ms - now_ms : 0;
+}
+
+bool abd_is_due(struct abd *a, struct bytes key)
+{
+    struct value_head h;
+    struct tag tag;
+
+    return store_head(a->store, key, &tag, &h) == OK && abd_time_left(a, &h) == 0 &&
+           !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD);
+}
+
+bool abd_walk_is_due(struct abd *a, struct store_walk *w)
+{
+    struct value_head h;
+
+    return w->entry.headed && store_walk_head(a->store, w, &h) == OK && abd_time_left(a, &h) == 0;
+}
+
+static bool find_lease(struct abd *a, struct bytes key, struct tag lease, struct value_head *ret)
+{
+    struct tag tag;
+
+    return store_head(a->store, key, &tag, ret) == OK &&
+           tag_compare(value_lease(tag, ret), lease) == 0;
+}
+
+uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease)
+{
+    struct value_head h;
+
+    return find_lease(a, key, lease, &h) ? abd_time_left(a, &h) : UINT64_MAX;
+}
+
+RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
+                       bool *ret_applied)
+{
+    struct value_head h = value_head_decode(value.p), held;
+
+    if (h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
+        !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS)) {
+        h.watch = held.watch; /* EXP-5 */
+    } else if (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0) {
+        h.watch = (struct stopwatch){.ends_ms = end_after(a, h.ttl_ms)}; /* EXP-1 */
+    }
+    abd_reaper_note(a, h.watch.ends_ms);
+    return store_apply_headed(a->store, key, tag, &h, value, ret_applied);
+}
+
+/* If the value does not open, the store marks it, and its repair starts the stopwatch anew. */
+static void save(struct abd *a, struct bytes key, const struct value_head *h)
+{
+    if (store_set_head(a->store, key, h) == OK) {
+        abd_reaper_note(a, h->watch.ends_ms);
+    }
+}
+
+void abd_restart_stopwatch(struct abd *a, struct bytes key)
+{
+    struct value_head h;
+    struct tag tag;
+
+    if (store_head(a->store, key, &tag, &h) == OK) {
+        h.watch = (struct stopwatch){.ends_ms = end_after(a, h.ttl_ms)};
+        save(a, key, &h);
+    }
+}
+
+/* EXP-4 */
+bool abd_show_headed(struct abd *a, struct bytes key, uint8_t *value, uint32_t *len)
+{
+    struct value_head h;
+
+    if (value == NULL) {
+        return !abd_is_due(a, key);
+    }
+    h = value_head_decode(value);
+    *len -= VALUE_HEAD_LEN;
+    memmove(value, value + VALUE_HEAD_LEN, *len);
+    return abd_time_left(a, &h) != 0;
+}
+
+/* ---- EXP-6: copying ---- */
+
+uint16_t abd_copy_number(struct abd *a)
+{
+    return ++a->copies;
+}
+
+void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
+{
+    struct value_head h = value_head_decode(head);
+
+    h.watch = (struct stopwatch){.ends_ms = abd_time_left(a, &h)};
+    value_head_encode(&h, head);
+}
+
+RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+{
+    const struct value_head sent = value_head_decode(m->value.p);
+    struct value_head h;
+    struct stopwatch *w = &h.watch;
+    uint64_t ends_ms;
+
+    TRY(abd_keep_headed(a, m->key, m->tag, m->value, ret_applied));
+    if (m->witness == 0 || !find_lease(a, m->key, value_lease(m->tag, &sent), &h) ||
+        sent.watch.ends_ms >= abd_time_left(a, &h) || abd_has_plant(a, ABD_PLANT_COPY_RESTARTS)) {
+        return OK;
+    }
+    if (w->copy != m->copy) {
+        *w = (struct stopwatch){.ends_ms = w->ends_ms, .copy = m->copy};
+    }
+    ends_ms = end_after(a, sent.watch.ends_ms);
+    w->heard_ms = ends_ms > w->heard_ms ? ends_ms : w->heard_ms;
+    w->witnesses |= m->witness;
+    if (abd_set_n(w->witnesses) >= m->witnesses_needed ||
+        abd_has_plant(a, ABD_PLANT_COPY_ONE_WITNESS)) {
+        *w = (struct stopwatch){.ends_ms = w->heard_ms};
+    }
+    save(a, m->key, &h);
+    return OK;
+}

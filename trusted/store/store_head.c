@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Reads and replaces the head of a value without memory for the value. */
+#include "trusted/store/store_core.h"
+
+_Static_assert((int)VALUE_HEAD_LEN > (int)STORE_SMALL_MAX, "a value with a head lies outside");
+
+static RESULT check_headed(const struct store_record *r)
+{
+    if ((r->value & STORE_HEADED) == 0) {
+        return ERR_NOT_FOUND;
+    }
+    return (r->value & STORE_DAMAGED) != 0 ? ERR_INTEGRITY : OK;
+}
+
+static RESULT open_head(struct store *s, const struct store_record *r, struct bytes key,
+                        struct value_head *ret)
+{
+    const struct store_binding binding = store_binding_of(r, key);
+
+    return store_seal_get_head(s->sealer, &binding, store_padded(binding.value_len),
+                               store_arena_at(s->arena, r->place), ret);
+}
+
+static RESULT note_damage(struct store *s, struct bytes key, const struct store_record *r)
+{
+    uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
+
+    if (payload == NULL) {
+        return store_missing(s);
+    }
+    store_mark_damaged(s, key, payload, r);
+    return ERR_INTEGRITY;
+}
+
+RESULT store_head(struct store *s, struct bytes key, struct tag *ret_tag, struct value_head *ret)
+{
+    struct store_record r;
+
+    if (!store_index_find(s->index, store_in_index(s, key), &r)) {
+        return store_missing(s);
+    }
+    TRY(check_headed(&r));
+    *ret_tag = store_tag_of(&r);
+    return open_head(s, &r, key, ret) == OK ? OK : note_damage(s, key, &r);
+}
+
+RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head *ret)
+{
+    uint8_t *payload = store_index_here(s->index);
+    struct store_record r = store_record_load(payload);
+
+    TRY(check_headed(&r));
+    if (open_head(s, &r, w->key, ret) != OK) {
+        store_mark_damaged(s, w->key, payload, &r);
+        return ERR_INTEGRITY;
+    }
+    return OK;
+}
+
+RESULT store_set_head(struct store *s, struct bytes key, const struct value_head *head)
+{
+    uint8_t bytes[VALUE_HEAD_LEN];
+    struct store_binding binding;
+    struct store_record r;
+
+    if (!store_index_find(s->index, store_in_index(s, key), &r)) {
+        return store_missing(s);
+    }
+    TRY(check_headed(&r));
+    value_head_encode(head, bytes);
+    binding = store_binding_of(&r, key);
+    binding.head = bytes;
+    if (store_seal_again(s->sealer, &binding, store_padded(binding.value_len),
+                         store_arena_at(s->arena, r.place)) != OK) {
+        return note_damage(s, key, &r);
+    }
+    return OK;
+}
