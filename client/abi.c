@@ -65,6 +65,7 @@ OFFSET(avo_options, in_flight_max, 8);
 OFFSET(avo_options, coordinator, 12);
 OFFSET(avo_options, reserved, 16);
 OFFSET(avo_options, reports_only, 16);
+OFFSET(avo_options, no_wait, 20);
 
 SIZE(avo_rmw, 64);
 OFFSET(avo_rmw, op, 0);

@@ -13,6 +13,9 @@
  * AVO_INDETERMINATE: it may or may not have happened, now or a moment later; it is never repeated
  * behind your back. Reads are repeated at other replicas until their deadline.
  *
+ * Out-parameters (ret_...) are written whatever a call returns: with zero or NULL when it has
+ * nothing to give. So what they point to may always be freed or closed.
+ *
  * Threads: a client belongs to one thread at a time. Use one client per thread.
  *
  * Processes: a client belongs to the process that opened it. In a child after fork() every call
@@ -63,19 +66,27 @@ struct avo_options {
     uint32_t in_flight_max; /* operations started and not yet collected, default 1024 */
     uint32_t coordinator;   /* place of the replica to prefer + 1; 0: chosen at random */
     __extension__ union {
-        uint32_t reserved[4];  /* zero, but for what is named below */
-        uint32_t reports_only; /* 1: for avo_node_report alone; takes no client's place at nodes */
+        uint32_t reserved[4]; /* zero, but for what is named below */
+        __extension__ struct {
+            uint32_t reports_only; /* 1: for avo_node_report alone; takes no place at nodes */
+            uint32_t no_wait;      /* 1: avo_open does not wait for the cluster */
+        };
     };
 };
 
 /* Connects with the cluster described by `path` (client.yaml, as `avocado up` writes it): at least
  * one replica must answer within connect_ms, the others are connected in the background. On failure
- * *ret_client is NULL and `why` (may be NULL) holds one line: what happened, why, what to do. */
+ * *ret_client is NULL and `why` (may be NULL) holds one line: what happened, why, what to do.
+ *
+ * With no_wait it only reads the files, and later calls connect. Until a replica has answered,
+ * blocking calls wait up to connect_ms for one, and the others say AVO_UNAVAILABLE at once. */
 AVO_API enum avo_status avo_open(const char *path, const struct avo_options *options,
                                  struct avo_client **ret_client, char *why, size_t why_size);
 /* Operations in flight end without a completion; of batches and scans that are still there, only
  * avo_batch_free and avo_scan_close are of use. NULL is allowed. */
 AVO_API void avo_close(struct avo_client *c);
+/* For what avo_get, avo_rmw and avo_node_report return; it is the library's free(3). */
+AVO_API void avo_free(void *p);
 
 /* ---- asynchronous ---- */
 
@@ -107,6 +118,8 @@ struct avo_rmw {
     size_t value_len;
     int64_t delta; /* INCR */
 };
+/* In C++ the function avo_rmw hides the name of the struct. */
+typedef struct avo_rmw avo_rmw_args;
 
 struct avo_completion {
     uint64_t user; /* as given to avo_submit */
@@ -153,7 +166,7 @@ AVO_API enum avo_status avo_delete(struct avo_client *c, const void *key, size_t
  * value, or a malloc'ed copy with a zero byte after it (not counted), which the caller frees. */
 AVO_API enum avo_status avo_rmw(struct avo_client *c, const struct avo_rmw *rmw, void **ret_value,
                                 size_t *ret_value_len);
-/* *ret_sum (may be NULL) is set with AVO_OK. */
+/* *ret_sum (may be NULL) is the sum. */
 AVO_API enum avo_status avo_incr(struct avo_client *c, const void *key, size_t key_len,
                                  int64_t delta, int64_t *ret_sum);
 
@@ -331,7 +344,15 @@ AVO_API void avo_scan_close(struct avo_scan *s);
 
 /* ---- cluster state ---- */
 
-/* The longest value that this cluster takes, in bytes. */
+/* AVO_OK if, as far as this client knows, it reaches a majority of every key's replicas. Otherwise
+ * AVO_UNAVAILABLE, or what avo_open would say; avo_last_error has the cause. Waits for that up to
+ * timeout_ms (0: not at all, -1: connect_ms). It moves packets, but asks the cluster nothing. */
+AVO_API enum avo_status avo_ready(struct avo_client *c, int timeout_ms);
+/* A number, the same for all clients, that rises when the cluster has lost data: it was founded
+ * again, or its owner accepted a loss. Read it after an operation. 0: not connected yet. */
+AVO_API uint64_t avo_generation(const struct avo_client *c);
+
+/* The longest value that this cluster takes, in bytes. 0: not connected yet. */
 AVO_API size_t avo_value_max(const struct avo_client *c);
 
 /* State of the node at `place` (0..avo_nodes-1) as JSON text, asked over the control channel;

@@ -232,6 +232,10 @@ static void on_answer(void *owner, uint32_t which, const struct core_completion 
     b->under_way--;
     if (done->lacks != 0) {
         client_refuse_lacking(b->client, b->is_put ? "multi-put" : "multi-get", done->lacks);
+    } else if (done->status != OK) {
+        (void)snprintf(b->client->last_error, sizeof(b->client->last_error), "%s: %s",
+                       b->is_put ? "multi-put" : "multi-get",
+                       avo_status_text(status_of(done->status)));
     }
     if (done->status != OK) {
         end_chunk(b, k, status_of(done->status));
@@ -309,19 +313,21 @@ static enum avo_status prepare(struct avo_batch *b, uint32_t n)
 static enum avo_status start(struct avo_client *c, struct avo_item *items, size_t n, bool is_put,
                              struct avo_batch **ret)
 {
+    enum avo_status status = client_admit(c, 0);
     struct avo_batch *b;
 
-    if (c != NULL && client_is_dead(c)) {
+    CLEAR_OUT(ret);
+    if (status != AVO_OK) {
+        return status;
+    }
+    if (n == 0 || n > ITEMS_MAX) {
+        (void)snprintf(c->last_error, sizeof(c->last_error),
+                       "a batch has 1 to %d keys, this one %zu", ITEMS_MAX, n);
         return AVO_USAGE;
     }
-    if (c == NULL || ret == NULL || items == NULL || n == 0 || n > ITEMS_MAX) {
-        if (c != NULL) {
-            (void)snprintf(c->last_error, sizeof(c->last_error),
-                           "a batch has 1 to %d keys, this one %zu", ITEMS_MAX, n);
-        }
-        return AVO_USAGE;
+    if (ret == NULL || items == NULL) {
+        return client_refuse(c, AVO_USAGE, ret == NULL ? "ret_batch is NULL" : "items is NULL");
     }
-    *ret = NULL;
     b = calloc(1, sizeof(*b));
     if (b == NULL) {
         return AVO_NO_MEMORY;

@@ -22,9 +22,6 @@ enum avo_status client_call(struct avo_client *c, const struct core_request *q, 
     struct core_request copy = *q;
     enum err err;
 
-    if (c->env.reports_only) {
-        return client_refuse(c, AVO_USAGE, "this client was opened for reports alone");
-    }
     k = calloc(1, sizeof(*k));
     if (k == NULL) {
         return AVO_NO_MEMORY;
@@ -50,11 +47,12 @@ void client_calls_serve(struct avo_client *c)
 {
     struct core_completion done;
 
-    while (core_take_batch(c->core, &done)) {
+    while (c->core != NULL && core_take_batch(c->core, &done)) {
         struct client_call *k = (struct client_call *)(uintptr_t)done.user;
 
         if (k->owner != NULL) {
             k->done(k->owner, k->which, &done);
+            c->watch->has_news = true;
         }
         unlink_call(c, k);
     }
@@ -121,5 +119,6 @@ void client_run(struct avo_client *c, const bool *ready, uint64_t until_ns)
         client_wait(c, now_ns, until_ns);
         now_ns = client_now_ns();
     }
+    c->passed_over += !*ready && c->core != NULL && core_done(c->core) > 0;
     client_arm(c, now_ns);
 }

@@ -75,14 +75,12 @@ AVO_API const char *avo_last_error(const struct avo_client *c)
 
 enum avo_status client_submit(struct avo_client *c, const struct core_request *q)
 {
+    enum avo_status status = client_admit(c, 0);
     uint64_t now_ns = client_now_ns();
     enum err err;
 
-    if (client_is_dead(c)) {
-        return AVO_USAGE;
-    }
-    if (c->env.reports_only) {
-        return client_refuse(c, AVO_USAGE, "this client was opened for reports alone");
+    if (status != AVO_OK) {
+        return status;
     }
     err = core_submit(c->core, now_ns, q);
     if (err == OK) {
@@ -103,8 +101,7 @@ enum avo_status client_submit(struct avo_client *c, const struct core_request *q
         return client_refuse(c, AVO_NO_MEMORY,
                              "the client's memory for operations in flight is used up");
     }
-    return client_refuse(c, AVO_USAGE,
-                         "not an operation, an empty key, or a value where none belongs");
+    return client_refuse_illegal(c, q);
 }
 
 /* NOLINTNEXTLINE(readability-function-size): seven parameters are what the API agreed on */
@@ -119,6 +116,11 @@ AVO_API enum avo_status avo_submit(struct avo_client *c, enum avo_op op, const v
     }
     if ((key == NULL && key_len > 0) || (value == NULL && value_len > 0)) {
         return client_refuse(c, AVO_USAGE, "a NULL pointer with a length");
+    }
+    if (op < AVO_GET || op > AVO_DELETE) {
+        return client_refuse(c, AVO_USAGE,
+                             "avo_submit takes AVO_GET, AVO_PUT or AVO_DELETE; start other "
+                             "operations with avo_submit_rmw or avo_start");
     }
     q = (struct core_request){
         .op = (enum client_op)op,
@@ -193,6 +195,11 @@ static size_t collect(struct avo_client *c, size_t (*take)(struct avo_client *, 
     }
     now_ns = client_now_ns();
     until_ns = timeout_ms < 0 ? UINT64_MAX : now_ns + (uint64_t)timeout_ms * MS;
+    if (c->core == NULL) { /* no_wait: nothing can be in flight yet. */
+        client_run(c, &(bool){false}, timeout_ms < 0 ? now_ns : until_ns);
+        return 0;
+    }
+    c->passed_over = 0;
     core_release(c->core);
     for (;;) {
         client_serve(c, now_ns);
@@ -235,19 +242,22 @@ AVO_API int avo_next_ms(const struct avo_client *c)
     if (c == NULL || !life_goes_on(c->life)) {
         return -1;
     }
-    if (c->unsent > 0 || core_done(c->core) > 0 || core_done_batches(c->core) > 0) {
+    if (c->watch->has_news) { /* It may have come after the caller looked at that batch. */
+        c->watch->has_news = false;
         return 0;
     }
-    at_ns = client_deadline(c);
+    now_ns = client_now_ns();
+    at_ns = client_due(c, now_ns);
     if (at_ns == UINT64_MAX) {
         return -1;
     }
-    now_ns = client_now_ns();
     ms = at_ns <= now_ns ? 0 : (at_ns - now_ns + MS - 1) / MS;
     return ms > INT32_MAX ? INT32_MAX : (int)ms;
 }
 
 AVO_API size_t avo_in_flight(const struct avo_client *c)
 {
-    return c == NULL || !life_goes_on(c->life) ? 0 : core_in_flight(c->core) - c->calls_n;
+    return c == NULL || c->core == NULL || !life_goes_on(c->life)
+               ? 0
+               : core_in_flight(c->core) - c->calls_n;
 }

@@ -9,6 +9,8 @@
 
 #include "client/avocado.h"
 #include "client/core.h"
+#include "client/finder.h"
+#include "client/life.h"
 #include "client/link.h"
 #include "client/net.h"
 #include "client/profile.h"
@@ -22,9 +24,21 @@ enum {
     CLIENT_EVENTS_MAX,
 };
 
+/* A caller that never waits looks at control connections so often. */
+enum { CLIENT_LINKS_EVERY_MS = 5 };
+
+/* The rule of avocado.h: an out-parameter is zero unless the call has something to return. */
+#define CLEAR_OUT(ret)                                                                             \
+    do {                                                                                           \
+        if ((ret) != NULL) {                                                                       \
+            *(ret) = (__typeof__(*(ret))){0};                                                      \
+        }                                                                                          \
+    } while (0)
+
 /* What changes even in calls that promise not to change the client. */
 struct client_watch {
     bool external; /* avo_fd was asked for: its timer must be kept */
+    bool has_news; /* a batch or scan got an answer since the last avo_next_ms */
 };
 
 /* The files of our identity, as they were when they were read. */
@@ -45,6 +59,12 @@ struct avo_client {
     uint32_t moving; /* place whose connection goes over to a newer identity; CLUSTER_MAX: none */
     uint64_t move_by_ns;     /* patience ends */
     struct renewer *renewer; /* NULL: the profile names no CAS */
+    struct finder *finder;   /* NULL: the CAS is not being asked for the nodes */
+    uint64_t find_at_ns;     /* when client_find_nodes is due */
+    char *ca_pem;            /* ca_file as it was last read */
+    size_t ca_pem_len;
+    uint64_t generation;  /* avo_generation */
+    uint64_t passed_over; /* idle turns of batches and scans while results waited for collection */
     struct aead *aead;
     struct heap *heap; /* within region */
     void *region;      /* the core's memory */
@@ -74,11 +94,34 @@ struct avo_client {
 uint64_t client_now_ns(void);
 
 /* Takes the configuration that the node of a link has sent, if it is signed and newer than ours.
- * Places of nodes that stay do not change; a place without a node has number 0. */
-void client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns);
+ * Places of nodes that stay do not change; a place without a node has number 0.
+ * False: the node has sent none. */
+bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns);
 
-/* CLI-22: while no node has answered yet, takes their addresses from the CAS. Blocking. */
-void client_find_nodes(struct avo_client *c, uint32_t timeout_ms);
+/* CLI-22: while no node has answered yet, takes their addresses from the CAS. */
+void client_plan_finding(struct avo_client *c, uint64_t now_ns);
+void client_find_nodes(struct avo_client *c, uint64_t now_ns);
+enum err client_read_ca(struct avo_client *c, struct explain *why);
+enum err client_read_identity(const struct profile *p, struct identity **ret, struct explain *why);
+
+/* Waits until a node has let us in and has sent the configuration. */
+enum avo_status client_connect(struct avo_client *c, uint32_t timeout_ms, struct explain *why);
+/* Whether this process can open no further file; only then `why` is written. */
+bool client_lacks_descriptors(struct explain *why);
+enum avo_status client_admit_slowly(struct avo_client *c, uint32_t timeout_ms);
+
+/* Whatever starts an operation asks this first; after AVO_OK there is a core and a configuration.
+ * A client that has never been connected (no_wait) gets timeout_ms for that. Sets last_error. */
+static inline enum avo_status client_admit(struct avo_client *c, uint32_t timeout_ms)
+{
+    if (c == NULL) {
+        return AVO_USAGE;
+    }
+    if (life_goes_on(c->life) && !c->env.reports_only && c->map_epoch != 0) {
+        return AVO_OK;
+    }
+    return client_admit_slowly(c, timeout_ms);
+}
 
 /* Moves everything that can move now. */
 void client_serve(struct avo_client *c, uint64_t now_ns);
@@ -88,6 +131,8 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns);
 void client_transmit(struct avo_client *c, uint64_t now_ns);
 /* When client_serve is due; UINT64_MAX: never. */
 uint64_t client_deadline(const struct avo_client *c);
+/* When the application is to call: also for what waits to be sent or collected. */
+uint64_t client_due(const struct avo_client *c, uint64_t now_ns);
 /* core_submit, with the reason of a failure in last_error. */
 enum avo_status client_submit(struct avo_client *c, const struct core_request *q);
 /* The same for a read-modify-write whose value is `expect` followed by q->value. */
@@ -103,6 +148,8 @@ enum avo_status client_refuse(struct avo_client *c, enum avo_status status, cons
  * compare's. */
 enum avo_status client_refuse_big(struct avo_client *c, size_t key_len, size_t value_len,
                                   size_t expect_len);
+/* The same, for a request that the core calls illegal: names what is wrong with it. */
+enum avo_status client_refuse_illegal(struct avo_client *c, const struct core_request *q);
 /* last_error says which rights (access.h) our certificate lacks for `op`. */
 void client_refuse_lacking(struct avo_client *c, const char *op, unsigned lacks);
 /* Reads the identity's files; on failure the one before stays. As identity_from_files. */
@@ -114,8 +161,8 @@ void client_refresh_identity(struct avo_client *c);
 void client_rotate(struct avo_client *c, uint64_t now_ns);
 /* When that is due. */
 uint64_t client_rotate_at(const struct avo_client *c);
-/* A blocking call is not possible; last_error says so. */
-bool client_is_busy(struct avo_client *c);
+/* client_admit for a blocking call, which is refused while operations are in flight. */
+enum avo_status client_admit_blocking(struct avo_client *c);
 /* Sets the timer behind avo_fd, if anybody looks at it. */
 void client_arm(struct avo_client *c, uint64_t now_ns);
 

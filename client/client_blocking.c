@@ -18,23 +18,22 @@ struct question {
     struct bytes key, value;
 };
 
-bool client_is_busy(struct avo_client *c)
+enum avo_status client_admit_blocking(struct avo_client *c)
 {
-    if (avo_in_flight(c) == 0) {
-        return false;
+    if (avo_in_flight(c) != 0) {
+        return client_refuse(c, AVO_USAGE, "a blocking call while operations are in flight");
     }
-    (void)client_refuse(c, AVO_USAGE, "a blocking call while operations are in flight");
-    return true;
+    return c == NULL ? AVO_USAGE : client_admit(c, c->options.connect_ms);
 }
 
 /* One operation from start to end. The core ends it at its deadline, so this ends too. */
 static enum avo_status ask(struct avo_client *c, const struct question *q,
                            struct avo_completion *ret)
 {
-    enum avo_status status;
+    enum avo_status status = client_admit_blocking(c);
 
-    if (c == NULL || client_is_busy(c)) {
-        return AVO_USAGE;
+    if (status != AVO_OK) {
+        return status;
     }
     status = avo_submit(c, q->op, q->key.p, q->key.n, q->value.p, q->value.n, 0);
     if (status != AVO_OK) {
@@ -53,8 +52,11 @@ AVO_API enum avo_status avo_get(struct avo_client *c, const void *key, size_t ke
     enum avo_status status;
     char *copy;
 
+    CLEAR_OUT(ret_value);
+    CLEAR_OUT(ret_value_len);
     if (ret_value == NULL || ret_value_len == NULL) {
-        return AVO_USAGE;
+        return c == NULL ? AVO_USAGE
+                         : client_refuse(c, AVO_USAGE, "ret_value or ret_value_len is NULL");
     }
     status = ask(c, &q, &done);
     if (status != AVO_OK) {
@@ -146,6 +148,7 @@ AVO_API enum avo_status avo_node_report(struct avo_client *c, size_t place, int 
     struct explain line = {0};
     enum avo_status status = AVO_USAGE;
 
+    CLEAR_OUT(ret_json);
     if (c != NULL && client_is_dead(c)) {
         explain(&line, "%s", c->last_error);
     } else if (c == NULL || ret_json == NULL || place >= c->profile.members_n) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* CLI-30: reads for which a replica had no room take turns. They also go on trying after their
+/* CLI-29: reads for which a replica had no room take turns. They also go on trying after their
  * pauses, so none depends on being called from here. */
 #include "client/core_internal.h"
 

@@ -54,6 +54,7 @@ static void rest(struct link *l, struct link_env *env, uint64_t now_ns)
 
     link_fini(l);
     l->state = LINK_RESTING;
+    l->awaits_config = false;
     l->wants_report = false;
     l->wants_out = false;
     l->out_n = 0;

@@ -50,6 +50,7 @@ struct link {
     uint32_t failures;    /* in a row */
     uint64_t wake_at_ns;  /* end of the pause, or of our patience; UINT64_MAX: never */
     struct dialer *dialer;
+    bool awaits_config; /* It stands, but has no sessions yet. */
     bool wants_out;
     bool wants_report; /* asked for, not yet come */
     uint8_t out[4096];

@@ -14,9 +14,10 @@ static const uint64_t MS = UINT64_C(1000000);
 static const uint64_t SECOND = UINT64_C(1000000000);
 
 enum {
-    LINKS_EVERY_MS = 5,  /* a caller that never waits looks at control connections so often */
     RECEIVE_ROUNDS = 8,  /* bursts taken before we look at the clock and at completions again */
     CLOGGED_WAIT_MS = 1, /* when the kernel takes no more datagrams */
+    PASSED_OVER_MAX = 64,
+    REMIND_MS = 10,
     REGION_BASE = 64 << 20,
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
 };
@@ -135,7 +136,22 @@ static void on_up(struct avo_client *c, struct link *l, uint64_t now_ns)
         core_set_shards(c->core, welcome->shards_n);
     }
     c->epoch = welcome->epoch;
-    err = c->env.reports_only ? OK : open_sessions(c, l, now_ns);
+    l->awaits_config = !c->env.reports_only;
+}
+
+/* CLI-32: a node of a newer epoch is asked nothing before its configuration has come, or an answer
+ * of a cluster that was founded again could overtake the news of that. */
+static void use_node(struct avo_client *c, struct link *l, uint64_t now_ns)
+{
+    bool has_come = client_take_config(c, l, now_ns);
+    const struct control_message *welcome = l->awaits_config ? dialer_welcome(l->dialer) : NULL;
+    enum err err;
+
+    if (welcome == NULL || (!has_come && welcome->epoch > c->map_epoch)) {
+        return;
+    }
+    l->awaits_config = false;
+    err = welcome->shards_n == core_shards(c->core) ? open_sessions(c, l, now_ns) : ERR_EPOCH;
     if (err != OK) {
         core_node_down(c->core, now_ns, l->place, true);
         link_drop(l, &c->env, now_ns, err, err_text(err));
@@ -186,7 +202,7 @@ static void serve_links(struct avo_client *c, uint64_t now_ns)
         default:
             break;
         }
-        client_take_config(c, l, now_ns);
+        use_node(c, l, now_ns);
     }
 }
 
@@ -252,10 +268,11 @@ void client_transmit(struct avo_client *c, uint64_t now_ns)
 
 void client_serve(struct avo_client *c, uint64_t now_ns)
 {
-    if (now_ns - c->links_at_ns >= LINKS_EVERY_MS * MS || links_deadline(c) <= now_ns) {
+    if (now_ns - c->links_at_ns >= CLIENT_LINKS_EVERY_MS * MS || links_deadline(c) <= now_ns) {
         serve_links(c, now_ns);
     }
     if (c->core == NULL) {
+        client_find_nodes(c, now_ns);
         return;
     }
     if (c->unsent > 0) {
@@ -273,7 +290,7 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
 uint64_t client_deadline(const struct avo_client *c)
 {
     uint64_t links = links_deadline(c), rotate = client_rotate_at(c);
-    uint64_t core = c->core == NULL ? UINT64_MAX : core_deadline(c->core);
+    uint64_t core = c->core == NULL ? c->find_at_ns : core_deadline(c->core);
     uint64_t net = c->clogged_at_ns == 0 ? UINT64_MAX : c->clogged_at_ns + CLOGGED_WAIT_MS * MS;
 
     core = links < core ? links : core;
@@ -282,8 +299,29 @@ uint64_t client_deadline(const struct avo_client *c)
     return net < core ? net : core;
 }
 
+uint64_t client_due(const struct avo_client *c, uint64_t now_ns)
+{
+    uint64_t at = client_deadline(c), remind = now_ns + REMIND_MS * MS;
+
+    if (c->core == NULL) {
+        return at;
+    }
+    if (c->unsent > 0 || core_done_batches(c->core) > 0) {
+        return now_ns;
+    }
+    if (core_done(c->core) == 0) {
+        return at;
+    }
+    /* A loop that waits for a batch or a scan, and leaves results for later, must not spin. */
+    if (c->passed_over < PASSED_OVER_MAX) {
+        return now_ns;
+    }
+    return remind < at ? remind : at;
+}
+
 void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
 {
+    static atomic_bool is_coarse; /* Valgrind warns of each call that it does not know. */
     struct epoll_event events[CLIENT_EVENTS_MAX];
     uint64_t at = client_deadline(c);
     uint64_t left;
@@ -294,7 +332,7 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
     left = left > 3600 * SECOND ? 3600 * SECOND : left;
     n = courtesy_poll(&c->courtesy, c->epoll, events, CLIENT_EVENTS_MAX, left);
     if (n == 0) {
-        n = patience_wait(c->epoll, events, CLIENT_EVENTS_MAX, left);
+        n = patience_wait_noting(&is_coarse, c->epoll, events, CLIENT_EVENTS_MAX, left);
     }
     courtesy_waited(&c->courtesy, client_now_ns() - now_ns);
     if (sort_events(c, events, n) != 0) {
@@ -304,15 +342,13 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
 
 void client_arm(struct avo_client *c, uint64_t now_ns)
 {
-    uint64_t at = client_deadline(c);
     struct itimerspec t = {0};
+    uint64_t at;
 
     if (!c->watch->external) {
         return;
     }
-    if (c->core != NULL && (core_done(c->core) > 0 || c->unsent > 0)) {
-        at = now_ns;
-    }
+    at = client_due(c, now_ns);
     /* Ringing early is harmless, so a timer that rings before the deadline stays as it is; one that
      * has rung is set anew, which also takes it off the list of the readable. */
     if (c->timer_at_ns > now_ns && c->timer_at_ns <= at && c->timer_at_ns != UINT64_MAX) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Which nodes there are and which keys they hold: what the newest signed configuration says. CLI-18
  */
-#include "client/cas_ask.h"
 #include "client/client.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
@@ -9,7 +8,9 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 
-enum { CA_BYTES_MAX = 64 << 10 };
+static const uint64_t MS = UINT64_C(1000000);
+
+enum { CA_BYTES_MAX = 64 << 10, FINDER_POLL_MS = 10, FIND_PAUSE_MS = 1000 };
 
 static uint32_t place_of(const struct avo_client *c, uint32_t node)
 {
@@ -117,55 +118,74 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->level = k->level;
 }
 
-static enum err check(const struct avo_client *c, struct bytes text, struct bytes sig,
+enum err client_read_ca(struct avo_client *c, struct explain *why)
+{
+    char *pem = NULL;
+    size_t len = 0;
+
+    TRY(file_read(c->profile.ca_file, FILE_PUBLIC, CA_BYTES_MAX, &pem, &len, why));
+    file_free(c->ca_pem, c->ca_pem_len);
+    c->ca_pem = pem;
+    c->ca_pem_len = len;
+    return OK;
+}
+
+static enum err check(struct avo_client *c, struct bytes text, struct bytes sig,
                       struct cluster *ret)
 {
     struct explain why = {0};
-    char *ca = NULL;
-    size_t n = 0;
-    enum err err;
 
-    TRY(file_read(c->profile.ca_file, FILE_PUBLIC, CA_BYTES_MAX, &ca, &n, &why));
-    err = cluster_check(text, sig, (struct bytes){(const uint8_t *)ca, n}, ret, &why);
-    file_free(ca, n);
-    if (err == OK && memcmp(ret->id, c->profile.cluster, sizeof(ret->id)) != 0) {
-        err = ERR_POLICY;
-    }
-    return err;
+    /* A configuration comes only once. If no descriptor is free now, the last copy serves. */
+    (void)client_read_ca(c, &why);
+    TRY(cluster_check(text, sig, (struct bytes){(const uint8_t *)c->ca_pem, c->ca_pem_len}, ret,
+                      &why));
+    return memcmp(ret->id, c->profile.cluster, sizeof(ret->id)) == 0 ? OK : ERR_POLICY;
 }
 
-void client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
+bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
 {
     struct bytes text, sig;
     struct cluster k;
 
-    if (c->core == NULL || l->dialer == NULL || !dialer_take_config(l->dialer, &text, &sig) ||
-        check(c, text, sig, &k) != OK || k.epoch <= c->map_epoch ||
-        (c->map_epoch != 0 && k.groups_n != core_groups(c->core))) {
-        /* A configuration that is unsigned, not newer, or has other groups is ignored. */
-        return;
+    if (c->core == NULL || l->dialer == NULL || !dialer_take_config(l->dialer, &text, &sig)) {
+        return false;
     }
-    apply(c, &k, now_ns);
-}
+    if (check(c, text, sig, &k) == OK && k.epoch > c->map_epoch) {
+        uint64_t generation = k.data_since == 0 ? 1 : k.data_since; /* CLI-32 */
 
-void client_find_nodes(struct avo_client *c, uint32_t timeout_ms)
-{
-    const struct https_ask ask = {.method = "GET",
-                                  .path = "/v1/config",
-                                  .cert = identity_certificate(c->identity),
-                                  .key = SSL_CTX_get0_privatekey(identity_ssl_ctx(c->identity)),
-                                  .timeout_ms = timeout_ms};
-    struct cas_reply *reply = NULL;
-    struct explain why;
-    struct cluster k;
-
-    if (client_ask_cas(&c->profile, &ask, &reply, &why) == OK && reply->cluster != NULL &&
-        cluster_parse(reply->cluster, strlen(reply->cluster), &k, &why) == OK) {
-        for (uint32_t i = 0; i < k.members_n; i++) {
-            (void)enter(c, &k.members[i], client_now_ns());
+        c->generation = generation > c->generation ? generation : c->generation;
+        if (c->map_epoch == 0 || k.groups_n == core_groups(c->core)) {
+            apply(c, &k, now_ns);
         }
     }
-    cas_reply_free(reply);
+    return true;
+}
+
+/* The nodes get the first third of connect_ms, and the CAS the second. */
+void client_plan_finding(struct avo_client *c, uint64_t now_ns)
+{
+    c->find_at_ns =
+        c->profile.cas[0] == '\0' ? UINT64_MAX : now_ns + c->options.connect_ms * MS / 3;
+}
+
+void client_find_nodes(struct avo_client *c, uint64_t now_ns)
+{
+    if (now_ns < c->find_at_ns) {
+        return;
+    }
+    if (c->finder == NULL) {
+        c->finder = finder_start(&c->profile, c->options.connect_ms / 3);
+    } else if (finder_has_ended(c->finder)) {
+        const struct cluster *k = finder_result(c->finder);
+
+        for (uint32_t i = 0; i < k->members_n; i++) {
+            (void)enter(c, &k->members[i], now_ns);
+        }
+        finder_free(c->finder, false);
+        c->finder = NULL;
+    }
+    c->find_at_ns =
+        now_ns + MS * (c->finder != NULL ? FINDER_POLL_MS : c->options.connect_ms + FIND_PAUSE_MS);
 }
 
 const struct profile_member *client_member_at(const struct avo_client *c, size_t place)

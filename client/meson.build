@@ -22,6 +22,7 @@ client_lib = static_library('client', files(
     'client.c',
     'client_blocking.c',
     'cursor.c',
+    'finder.c',
     'life.c',
     'link.c',
     'loop.c',
@@ -29,6 +30,7 @@ client_lib = static_library('client', files(
     'net.c',
     'open.c',
     'profile.c',
+    'reach.c',
     'refresh.c',
     'refuse.c',
     'renew.c',
@@ -47,7 +49,8 @@ fs = import('fs')
 # What others get: one header, one library in both forms, one page. The shared library shows avo_*
 # and nothing else; so does the static one, which is one object with every other name made local.
 avocado_map = meson.current_source_dir() / 'avocado.map'
-avocado_shared = shared_library('avocado', link_whole: client_lib,
+avocado_shared = shared_library('avocado', 'compat.c', link_whole: client_lib,
+    include_directories: root, c_args: '-fno-lto',
     dependencies: client_deps + [check_dep],
     link_args: ['-Wl,--version-script=' + avocado_map] + lto_link, link_depends: 'avocado.map',
     version: meson.project_version(), soversion: '0', install: true)
@@ -63,7 +66,7 @@ install_headers('avocado.h')
 install_man(meson.project_source_root() / 'docs/man/libavocado.3')
 import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
-    libraries: '-L${libdir} -lavocado', version: meson.project_version(),
+    libraries: avocado_shared, version: meson.project_version(),
     requires_private: ['openssl', 'libcyaml', 'yaml-0.1'],
     libraries_private: host_machine.cpu_family() == 'x86_64' ? ['-lIPSec_MB'] : [])
 

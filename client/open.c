@@ -4,6 +4,7 @@
 #include "client/life.h"
 #include "client/status.h"
 #include "trusted/config/explain.h"
+#include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
 
 #include <errno.h>
@@ -13,8 +14,6 @@
 #include <sys/mman.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
-
-static const uint64_t MS = UINT64_C(1000000);
 
 enum {
     TIMEOUT_MS_DEFAULT = 5000,
@@ -27,8 +26,8 @@ static enum avo_status check_options(const struct avo_options *o, struct avo_opt
 {
     struct avo_options k = o == NULL ? (struct avo_options){0} : *o;
 
-    /* The first reserved word has become reports_only. */
-    for (size_t i = 1; i < sizeof(k.reserved) / sizeof(k.reserved[0]); i++) {
+    /* The first reserved words have become reports_only and no_wait. */
+    for (size_t i = 2; i < sizeof(k.reserved) / sizeof(k.reserved[0]); i++) {
         if (k.reserved[i] != 0) {
             explain(why, "options: reserved[%zu] is not zero; start from an all-zero struct", i);
             return AVO_USAGE;
@@ -36,6 +35,10 @@ static enum avo_status check_options(const struct avo_options *o, struct avo_opt
     }
     if (k.reports_only > 1) {
         explain(why, "options: reports_only is %u; it is 0 or 1", k.reports_only);
+        return AVO_USAGE;
+    }
+    if (k.no_wait > 1) {
+        explain(why, "options: no_wait is %u; it is 0 or 1", k.no_wait);
         return AVO_USAGE;
     }
     if (k.timeout_ms > CLIENT_TIMEOUT_MS_MAX) {
@@ -66,6 +69,9 @@ static enum avo_status open_files(struct avo_client *c, const char *path, struct
 
     if (err == OK) {
         err = client_load_identity(c, why);
+    }
+    if (err == OK) {
+        err = client_read_ca(c, why);
     }
     if (err != OK) {
         return status_of(err);
@@ -122,120 +128,22 @@ static enum avo_status open_system(struct avo_client *c, struct explain *why)
     return AVO_OK;
 }
 
-static bool is_refused(const struct link *l)
+static enum avo_status start(struct avo_client *c, const char *path, struct explain *why)
 {
-    return l->err == ERR_AUTH || l->err == ERR_POLICY;
-}
+    enum avo_status status = open_files(c, path, why);
 
-/* How many nodes were reached and said no, or showed a certificate that is not theirs. */
-static uint32_t refusals(const struct avo_client *c)
-{
-    uint32_t n = 0;
-
-    for (uint32_t i = 0; i < c->profile.members_n; i++) {
-        n += is_refused(&c->links[i]) ? 1 : 0;
+    if (status == AVO_OK) {
+        status = open_system(c, why);
     }
-    return n;
-}
-
-/* The failure to tell about: a refusal says more than a silence. */
-const char *client_first_why(const struct avo_client *c)
-{
-    const char *why = NULL;
-
-    for (uint32_t i = 0; i < c->profile.members_n; i++) {
-        const struct link *l = &c->links[i];
-
-        if (is_refused(l)) {
-            return l->why.text;
-        }
-        if (l->err == ERR_FULL || (l->err != OK && why == NULL)) {
-            why = l->why.text;
-        }
+    if (status != AVO_OK) {
+        return client_lacks_descriptors(why) ? AVO_NO_MEMORY : status;
     }
-    return why == NULL ? "no answer" : why;
-}
-
-/* Every node was tried, none let us in, and some because they have no place: that lasts. */
-static bool is_full(const struct avo_client *c)
-{
-    bool found = false;
-
-    for (uint32_t i = 0; i < c->profile.members_n; i++) {
-        const struct link *l = &c->links[i];
-
-        if (c->profile.members[i].node != 0 && (l->err == OK || l->state == LINK_STANDING)) {
-            return false;
-        }
-        found = found || l->err == ERR_FULL;
+    client_plan_finding(c, client_now_ns());
+    if (c->options.no_wait != 0) {
+        client_serve(c, client_now_ns());
+        return AVO_OK;
     }
-    return found;
-}
-
-static bool is_in(const struct avo_client *c)
-{
-    bool stands = c->core != NULL && core_sessions_up(c->core) > 0;
-
-    for (uint32_t i = 0; c->env.reports_only && i < c->profile.members_n; i++) {
-        stands = stands || c->links[i].state == LINK_STANDING;
-    }
-    return stands && c->map_epoch != 0;
-}
-
-static bool has_no_memory(const struct avo_client *c)
-{
-    for (uint32_t i = 0; i < c->profile.members_n; i++) {
-        if (c->links[i].err == ERR_HOST_MEMORY) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static enum avo_status connect_first(struct avo_client *c, struct explain *why)
-{
-    uint64_t until_ns = client_now_ns() + c->options.connect_ms * MS;
-    /* When a third of the time has passed, the CAS gets the second third. */
-    uint32_t third_ms = c->options.connect_ms / 3;
-    uint64_t ask_ns = c->profile.cas[0] == '\0' ? until_ns : client_now_ns() + third_ms * MS;
-
-    for (;;) {
-        uint64_t now_ns = client_now_ns();
-
-        client_serve(c, now_ns);
-        if (is_in(c)) {
-            return AVO_OK;
-        }
-        if (refusals(c) == c->profile.members_n || (refusals(c) > 0 && now_ns >= until_ns)) {
-            explain(why, "%s; compare the identity in the client's files with the cluster",
-                    client_first_why(c));
-            return AVO_REFUSED;
-        }
-        if (has_no_memory(c)) {
-            explain(why, "this process is out of memory");
-            return AVO_NO_MEMORY;
-        }
-        if (is_full(c)) {
-            explain(why, "%s", client_first_why(c));
-            return AVO_UNAVAILABLE;
-        }
-        if (now_ns >= until_ns) {
-            explain(why,
-                    "none of the %u nodes of cluster '%s' answered within %u ms (%s); is it "
-                    "running?",
-                    c->profile.members_n, c->profile.name, c->options.connect_ms,
-                    client_first_why(c));
-            return AVO_UNAVAILABLE;
-        }
-        if (now_ns >= ask_ns) {
-            ask_ns = until_ns;
-            if (c->core == NULL) {
-                client_find_nodes(c, third_ms);
-            }
-            continue;
-        }
-        client_wait(c, now_ns, ask_ns);
-    }
+    return client_connect(c, c->options.connect_ms, why);
 }
 
 AVO_API enum avo_status avo_open(const char *path, const struct avo_options *options,
@@ -246,7 +154,8 @@ AVO_API enum avo_status avo_open(const char *path, const struct avo_options *opt
     enum avo_status status = AVO_USAGE;
 
     if (ret_client == NULL) {
-        return AVO_USAGE;
+        explain(&line, "ret_client is NULL");
+        goto out;
     }
     *ret_client = NULL;
     if (path == NULL) {
@@ -267,13 +176,7 @@ AVO_API enum avo_status avo_open(const char *path, const struct avo_options *opt
     }
     status = check_options(options, &c->options, &line);
     if (status == AVO_OK) {
-        status = open_files(c, path, &line);
-    }
-    if (status == AVO_OK) {
-        status = open_system(c, &line);
-    }
-    if (status == AVO_OK) {
-        status = connect_first(c, &line);
+        status = start(c, path, &line);
     }
 out:
     if (why != NULL && why_size > 0) {
@@ -325,6 +228,7 @@ AVO_API void avo_close(struct avo_client *c)
         say_goodbye(c);
     }
     renewer_stop(c->renewer, !life_goes_on(c->life));
+    finder_free(c->finder, !life_goes_on(c->life));
     close_descriptors(c); /* of which a child has copies: the parent keeps its own */
     if (life_goes_on(c->life) || life_was_alone()) {
         for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
@@ -334,6 +238,7 @@ AVO_API void avo_close(struct avo_client *c)
         client_calls_fini(c);
         aead_close_impl(c->aead);
         identity_free(c->identity);
+        file_free(c->ca_pem, c->ca_pem_len);
     } /* else another thread may have been at work in there, or hold a lock of OpenSSL for ever */
     heap_fini(c->heap);
     if (c->region != NULL) {

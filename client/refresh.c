@@ -47,7 +47,7 @@ static bool stamp_of(const struct avo_client *c, struct client_stamp *ret)
 }
 
 /* A renewal writes the certificate first and then moves its key into place (renew.h). */
-static enum err read_identity(const struct profile *p, struct identity **ret, struct explain *why)
+enum err client_read_identity(const struct profile *p, struct identity **ret, struct explain *why)
 {
     uint64_t now_s = (uint64_t)time(NULL);
     char next[PROFILE_PATH_MAX + 8];
@@ -68,7 +68,7 @@ enum err client_load_identity(struct avo_client *c, struct explain *why)
     struct client_stamp stamp = {0};
     bool has_stamp = stamp_of(c, &stamp); /* before they are read: a change meanwhile is seen */
 
-    TRY(read_identity(&c->profile, &id, why));
+    TRY(client_read_identity(&c->profile, &id, why));
     identity_free(c->identity); /* connections keep what they need of it */
     c->identity = id;
     c->env.identity = id;

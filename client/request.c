@@ -73,10 +73,11 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     const struct avo_request *r = request;
     const char *fault = r == NULL ? "the request is NULL" : fault_of(r);
     uint8_t version[TAG_WIRE_LEN];
+    enum avo_status status = client_admit(c, 0);
     struct core_request q;
 
-    if (c == NULL) {
-        return AVO_USAGE;
+    if (status != AVO_OK) {
+        return status;
     }
     if (fault != NULL) {
         return client_refuse(c, AVO_USAGE, fault);
@@ -94,7 +95,7 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
         q.op = CLIENT_RMW;
         q.rmw = kinds[r->op];
     }
-    if (c->level < LEVEL_0_2 && c->map_epoch != 0) {
+    if (c->level < LEVEL_0_2) {
         q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */
         if (client_level_of(q.rmw, &q.terms) > c->level) {
             return client_refuse(c, AVO_USAGE,
@@ -115,7 +116,10 @@ AVO_API enum avo_status avo_run(struct avo_client *c, const struct avo_request *
 {
     struct avo_result result = {.op = request == NULL ? AVO_GET : request->op};
 
-    result.status = c == NULL || client_is_busy(c) ? AVO_USAGE : avo_start(c, request, 0);
+    result.status = client_admit_blocking(c);
+    if (result.status == AVO_OK) {
+        result.status = avo_start(c, request, 0);
+    }
     if (result.status == AVO_OK) {
         while (avo_collect(c, &result, 1, -1) == 0) {
         }

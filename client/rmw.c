@@ -64,10 +64,10 @@ AVO_API enum avo_status avo_submit_rmw(struct avo_client *c, const struct avo_rm
 static enum avo_status ask_rmw(struct avo_client *c, const struct avo_rmw *rmw,
                                struct avo_completion *ret)
 {
-    enum avo_status status;
+    enum avo_status status = client_admit_blocking(c);
 
-    if (c == NULL || client_is_busy(c)) {
-        return AVO_USAGE;
+    if (status != AVO_OK) {
+        return status;
     }
     status = avo_submit_rmw(c, rmw, 0);
     if (status != AVO_OK) {
@@ -86,12 +86,9 @@ AVO_API enum avo_status avo_rmw(struct avo_client *c, const struct avo_rmw *rmw,
     enum avo_status status = ask_rmw(c, rmw, &done);
     char *copy;
 
-    if (ret_value == NULL || ret_value_len == NULL) {
-        return status;
-    }
-    *ret_value = NULL;
-    *ret_value_len = 0;
-    if (done.value == NULL) {
+    CLEAR_OUT(ret_value);
+    CLEAR_OUT(ret_value_len);
+    if (ret_value == NULL || ret_value_len == NULL || done.value == NULL) {
         return status;
     }
     copy = malloc(done.value_len + 1);
@@ -113,6 +110,7 @@ AVO_API enum avo_status avo_incr(struct avo_client *c, const void *key, size_t k
     enum avo_status status = ask_rmw(c, &rmw, &done);
     char text[CLIENT_NUMBER_MAX + 1] = "";
 
+    CLEAR_OUT(ret_sum);
     if (status == AVO_OK && ret_sum != NULL && done.value_len <= CLIENT_NUMBER_MAX) {
         memcpy(text, done.value, done.value_len);
         *ret_sum = strtoll(text, NULL, 10);

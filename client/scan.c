@@ -353,12 +353,15 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
 {
     static const struct avo_scan_options everything;
     struct avo_scan *s;
-    enum avo_status status;
+    enum avo_status status = client_admit(c, 0);
 
-    if (c == NULL || ret_scan == NULL || client_is_dead(c)) {
-        return AVO_USAGE;
+    CLEAR_OUT(ret_scan);
+    if (status != AVO_OK) {
+        return status;
     }
-    *ret_scan = NULL;
+    if (ret_scan == NULL) {
+        return refuse(c, "ret_scan is NULL");
+    }
     s = calloc(1, sizeof(*s));
     if (s == NULL) {
         return AVO_NO_MEMORY;
@@ -459,6 +462,7 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret,
     uint64_t until_ns;
     enum avo_status status;
 
+    CLEAR_OUT(ret);
     if (s == NULL || ret == NULL || s->client == NULL || client_is_dead(s->client)) {
         return AVO_USAGE;
     }

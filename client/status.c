@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/status.h"
 
+#include <stdlib.h>
+
 static const struct {
     const char *name;
     const char *text;
@@ -44,6 +46,11 @@ AVO_API const char *avo_status_name(enum avo_status s)
 AVO_API const char *avo_version(void)
 {
     return AVOCADO_VERSION;
+}
+
+AVO_API void avo_free(void *p)
+{
+    free(p);
 }
 
 const char *status_op_name(enum avo_op op)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* CLI-30: more long reads at once than replicas have room to answer. */
+/* CLI-29: more long reads at once than replicas have room to answer. */
 #include "tests/client/world.h"
 
 #include <string.h>

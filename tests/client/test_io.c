@@ -58,7 +58,7 @@ static void test_blocking(void **state)
     (void)state;
     assert_int_equal(avo_get(c, "b", 1, &value, &n), AVO_NOT_FOUND);
     assert_null(value);
-    assert_int_equal(n, 77);
+    assert_int_equal(n, 0);
     assert_int_equal(avo_put(c, "b", 1, "one", 3), AVO_OK);
     assert_int_equal(avo_get(c, "b", 1, &value, &n), AVO_OK);
     assert_int_equal(n, 3);
@@ -241,7 +241,8 @@ static void test_options(void **state)
 
     (void)state;
     refused(NULL, NULL, AVO_USAGE, "NULL");
-    refused(path, &(struct avo_options){.reserved = {0, 1}}, AVO_USAGE, "reserved[1]");
+    refused(path, &(struct avo_options){.reserved = {0, 0, 1}}, AVO_USAGE, "reserved[2]");
+    refused(path, &(struct avo_options){.no_wait = 2}, AVO_USAGE, "no_wait");
     refused(path, &(struct avo_options){.timeout_ms = 60001}, AVO_USAGE, "timeout_ms");
     refused(path, &(struct avo_options){.connect_ms = 1000000}, AVO_USAGE, "connect_ms");
     refused(path, &(struct avo_options){.in_flight_max = 1 << 20}, AVO_USAGE, "in_flight_max");

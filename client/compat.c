@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * In release 0.1 these calls left their out-parameters alone when they failed. A program that was
+ * linked then may rely on that, so the shared library keeps it under the symbol version of 0.1.
+ * The .symver directive needs a file that is compiled without link-time optimization.
+ */
+#include "client/avocado.h"
+
+#define OF_RELEASE_0_1(name)                                                                       \
+    AVO_API __typeof__(avo_##name) old_##name;                                                     \
+    __asm__(".symver old_" #name ", avo_" #name "@AVOCADO_0")
+
+OF_RELEASE_0_1(get);
+OF_RELEASE_0_1(incr);
+OF_RELEASE_0_1(mget);
+OF_RELEASE_0_1(mput);
+OF_RELEASE_0_1(scan_next);
+OF_RELEASE_0_1(node_report);
+
+enum avo_status old_get(struct avo_client *c, const void *key, size_t key_len, void **ret_value,
+                        size_t *ret_value_len)
+{
+    enum avo_status status;
+    void *value;
+    size_t len;
+
+    if (ret_value == NULL || ret_value_len == NULL) {
+        return AVO_USAGE;
+    }
+    status = avo_get(c, key, key_len, &value, &len);
+    if (status == AVO_OK) {
+        *ret_value = value;
+        *ret_value_len = len;
+    }
+    return status;
+}
+
+enum avo_status old_incr(struct avo_client *c, const void *key, size_t key_len, int64_t delta,
+                         int64_t *ret_sum)
+{
+    int64_t sum;
+    enum avo_status status = avo_incr(c, key, key_len, delta, &sum);
+
+    if (status == AVO_OK && ret_sum != NULL) {
+        *ret_sum = sum;
+    }
+    return status;
+}
+
+static enum avo_status start_batch(__typeof__(avo_mget) *start, struct avo_client *c,
+                                   struct avo_item *items, size_t n, struct avo_batch **ret_batch)
+{
+    struct avo_batch *batch = NULL;
+    enum avo_status status = start(c, items, n, ret_batch == NULL ? NULL : &batch);
+
+    if (status != AVO_USAGE && ret_batch != NULL) {
+        *ret_batch = batch;
+    }
+    return status;
+}
+
+enum avo_status old_mget(struct avo_client *c, struct avo_item *items, size_t n,
+                         struct avo_batch **ret_batch)
+{
+    return start_batch(avo_mget, c, items, n, ret_batch);
+}
+
+enum avo_status old_mput(struct avo_client *c, struct avo_item *items, size_t n,
+                         struct avo_batch **ret_batch)
+{
+    return start_batch(avo_mput, c, items, n, ret_batch);
+}
+
+enum avo_status old_scan_next(struct avo_scan *s, struct avo_entry *ret_entry, int timeout_ms)
+{
+    struct avo_entry entry;
+    enum avo_status status = ret_entry == NULL ? AVO_USAGE : avo_scan_next(s, &entry, timeout_ms);
+
+    if (status == AVO_OK) {
+        *ret_entry = entry;
+    }
+    return status;
+}
+
+enum avo_status old_node_report(struct avo_client *c, size_t place, int timeout_ms, char **ret_json,
+                                char *why, size_t why_size)
+{
+    char *json = NULL;
+    enum avo_status status =
+        avo_node_report(c, place, timeout_ms, ret_json == NULL ? NULL : &json, why, why_size);
+
+    if (status == AVO_OK && ret_json != NULL) {
+        *ret_json = json;
+    }
+    return status;
+}
