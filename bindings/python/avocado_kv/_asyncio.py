@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The client for asyncio. The event loop watches avo_fd; no thread is involved."""
+
+import asyncio
+import contextlib
+import itertools
+import os
+from collections.abc import AsyncIterator, Callable, Coroutine
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from . import _native as native
+from . import _operations as operations
+from ._handle import IN_FLIGHT_MAX, Handle, scan_options
+from ._native import lib
+from ._operations import Operation
+from ._types import Data, Error, Status, error_of
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
+    async def run(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await self._run(build(*args, **kwargs))
+    operations.describe(run, build)
+    return run
+
+
+class AsyncClient:
+    """As Client, for any number of tasks of the running event loop. It connects in the background.
+
+    A write whose task is cancelled may still happen.
+    """
+
+    def __init__(self, path: str | os.PathLike[str], *, timeout: float = 5, connect_timeout: float = 5) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._handle = Handle(path, timeout, connect_timeout, wait=False)
+        self._connect_timeout = connect_timeout
+        self._numbers = itertools.count()
+        self._pending: dict[int, tuple[Operation[Any], asyncio.Future[Any]]] = {}
+        self._results = (native.Result * IN_FLIGHT_MAX)()
+        self._line = asyncio.Lock()  # Operations start in order, and only the first waits for room.
+        self._served = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+        with self._handle as c:
+            self._fd = lib.avo_fd(c)
+        self._loop.add_reader(self._fd, self._serve)
+        self._schedule()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Writes under way raise Indeterminate, and reads Unavailable."""
+        if self._handle.is_open and not self._handle.is_inherited and not self._loop.is_closed():
+            self._loop.remove_reader(self._fd)
+            self._cancel_timer()
+            for operation, future in self._pending.values():
+                status = Status.UNAVAILABLE if operation.request.op == native.GET else Status.INDETERMINATE
+                if not future.done():
+                    future.set_exception(error_of(status, b"the client was closed before the answer came"))
+            self._pending.clear()
+            self._served.set()
+        self._handle.close()
+
+    @property
+    def generation(self) -> int:
+        """Rises when the cluster has lost data. Read it after an operation."""
+        return self._handle.generation()
+
+    async def ready(self, timeout: float = 0) -> bool:
+        """Whether a majority can be reached, now or within `timeout`."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                while not self._handle.ready(0):
+                    await self._next_turn()
+                self._schedule()
+                self._wake()  # Our call may have made the connection that other tasks wait for.
+                return True
+        return False
+
+    get = _method(operations.get)
+    entry = _method(operations.entry)
+    put = _method(operations.put)
+    swap = _method(operations.swap)
+    delete = _method(operations.delete)
+    incr = _method(operations.incr)
+    append = _method(operations.append)
+    expire = _method(operations.expire)
+    time_to_live = _method(operations.time_to_live)
+
+    async def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
+                   values: bool = True) -> AsyncIterator[tuple[bytes, bytes]]:
+        """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
+        await self._connect()
+        with contextlib.closing(self._handle.scan(scan_options(prefix, start, end, reverse, values), 0)) as pairs:
+            try:
+                for count, pair in enumerate(pairs):
+                    if pair is None:
+                        await self._next_turn()
+                        continue
+                    self._schedule()
+                    if count % 256 == 255:  # Pages may always be there, and other tasks must run.
+                        await asyncio.sleep(0)
+                    yield pair
+            finally:
+                if self._handle.is_open:
+                    self._schedule()
+
+    async def _connect(self) -> None:
+        if asyncio.get_running_loop() is not self._loop:
+            raise error_of(Status.USAGE, b"this client belongs to another event loop; open one in this loop")
+        if self.generation == 0 and not await self.ready(self._connect_timeout):
+            with self._handle as c:
+                self._handle.check(lib.avo_ready(c, 0))
+
+    async def _run(self, operation: Operation[T]) -> T:
+        await self._connect()
+        number = next(self._numbers)
+        async with self._line:
+            while not self._start(operation.request, number):
+                await self._next_turn()
+        future: asyncio.Future[T] = self._loop.create_future()
+        self._pending[number] = operation, future
+        self._schedule()
+        return await future
+
+    def _start(self, request: native.Request, number: int) -> bool:
+        """False: there is no room until other operations have ended."""
+        with self._handle as c:
+            status = lib.avo_start(c, request, number)
+            if status == Status.BUSY or (status == Status.NO_MEMORY and self._pending):
+                return False
+            self._handle.check(status)
+            return True
+
+    async def _next_turn(self) -> None:
+        self._schedule()
+        await self._served.wait()
+
+    def _wake(self) -> None:
+        self._served.set()
+        self._served.clear()
+
+    def _cancel_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _schedule(self) -> None:
+        with self._handle as c:
+            ms = lib.avo_next_ms(c)
+        at = self._loop.time() + ms / 1000
+        if ms >= 0 and (self._timer is None or at < self._timer.when()):
+            self._cancel_timer()
+            self._timer = self._loop.call_at(at, self._serve)
+
+    def _serve(self) -> None:
+        self._cancel_timer()
+        with self._handle as c:
+            results = self._results[:lib.avo_collect(c, self._results, len(self._results), 0)]
+            # avo_last_error speaks of the last failure only.
+            why = {r.user: lib.avo_status_text(r.status) for r in results if r.status > Status.NOT_FOUND}
+            if why:
+                why[next(reversed(why))] = lib.avo_last_error(c)
+            for result in results:
+                operation, future = self._pending.pop(result.user)
+                if not future.done():
+                    try:
+                        future.set_result(operation.finish(result, why.get(result.user, b"")))
+                    except Error as error:
+                        future.set_exception(error)
+        self._wake()
+        self._schedule()

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The blocking client."""
+
+import contextlib
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from ctypes import c_char_p, c_void_p, cast, string_at
+from typing import Concatenate, ParamSpec, Self, TypeVar
+
+from . import _native as native
+from . import _operations as operations
+from ._handle import Handle, scan_options
+from ._native import lib
+from ._operations import Operation, to_bytes
+from ._types import Data, Error, PartlyWritten, Status, error_of
+
+P = ParamSpec("P")
+T = TypeVar("T")
+K = TypeVar("K", bound=Data)
+
+
+def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["Client", P], T]:
+    def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        operation, result = build(*args, **kwargs), native.Result()
+        with self._handle as c:
+            lib.avo_run(c, operation.request, result)
+            return operation.finish(result, lib.avo_last_error(c))
+    operations.describe(run, build)
+    return run
+
+
+def _failure(item: native.Item) -> Error:
+    return error_of(item.status, lib.avo_status_text(item.status))
+
+
+class Client:
+    """A connection with the cluster that `path`, a client.yaml, describes. Times are in seconds.
+
+    With wait=False the cluster need not be up yet. Threads may share a client, and then take turns.
+    """
+
+    def __init__(self, path: str | os.PathLike[str], *, timeout: float = 5, connect_timeout: float = 5,
+                 wait: bool = True) -> None:
+        self._handle = Handle(path, timeout, connect_timeout, wait)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._handle.close()
+
+    @property
+    def generation(self) -> int:
+        """Rises when the cluster has lost data. Read it after an operation."""
+        return self._handle.generation()
+
+    def ready(self, timeout: float = 0) -> bool:
+        """Whether a majority can be reached, now or within `timeout`."""
+        return self._handle.ready(timeout)
+
+    get = _method(operations.get)
+    entry = _method(operations.entry)
+    put = _method(operations.put)
+    swap = _method(operations.swap)
+    delete = _method(operations.delete)
+    incr = _method(operations.incr)
+    append = _method(operations.append)
+    expire = _method(operations.expire)
+    time_to_live = _method(operations.time_to_live)
+
+    def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
+             values: bool = True) -> Iterator[tuple[bytes, bytes]]:
+        """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
+        self._connect()
+        for pair in self._handle.scan(scan_options(prefix, start, end, reverse, values), -1):
+            if pair is not None:
+                yield pair
+            else:  # Pages of other scans take all the room for operations in flight.
+                with self._handle as c:
+                    lib.avo_collect(c, None, 0, 1)
+
+    def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
+        """The value of each key, or None. It is no snapshot."""
+        if isinstance(keys, str):
+            raise TypeError("get_many takes a list of keys, not one key")
+        with self._batch(lib.avo_mget, [native.Item(key, len(key)) for key in map(to_bytes, keys)]) as items:
+            for item in items:
+                if item.status not in (Status.OK, Status.NOT_FOUND):
+                    raise _failure(item)
+            return [string_at(i.value, i.value_len) if i.status == Status.OK else None for i in items]
+
+    def put_many(self, values: Mapping[K, Data | None]) -> None:
+        """Writes each value, or deletes its key for None. It is not atomic: see PartlyWritten."""
+        pairs = {to_bytes(key): None if value is None else to_bytes(value) for key, value in values.items()}
+        wanted = [native.Item(key, len(key), flags=native.ITEM_DELETE) if value is None else
+                  native.Item(key, len(key), cast(c_char_p(value), c_void_p), len(value)) for key, value in pairs.items()]
+        with self._batch(lib.avo_mput, wanted) as items:
+            failed = {key: _failure(item) for key, item in zip(pairs, items) if item.status != Status.OK}
+        if failed:
+            first = next(iter(failed.values()))
+            error = PartlyWritten(first.status, f"{len(failed)} of {len(pairs)} keys failed; the first: {first}")
+            error.failed = failed
+            raise error
+
+    def _connect(self) -> None:
+        with self._handle as c:
+            if self.generation == 0:
+                self._handle.check(lib.avo_ready(c, -1))
+
+    @contextlib.contextmanager
+    def _batch(self, start: Callable[..., int], wanted: list[native.Item]) -> Iterator[list[native.Item]]:
+        items, batch = (native.Item * len(wanted))(*wanted), c_void_p()
+        self._connect()
+        with self._handle as c:
+            try:
+                if wanted:
+                    self._handle.check(start(c, items, len(items), batch))
+                    self._handle.check(lib.avo_batch_wait(batch, -1))
+                yield list(items)
+            finally:
+                lib.avo_batch_free(batch)

@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Owns a struct avo_client, and keeps threads, children and late callers from misusing it."""
+
+import os
+import threading
+import weakref
+from collections.abc import Generator
+from ctypes import c_void_p, create_string_buffer, string_at
+
+from . import _native as native
+from ._native import lib
+from ._operations import to_bytes, to_ms
+from ._types import Data, Status, error_of
+
+IN_FLIGHT_MAX = 1024
+
+
+class Handle:
+    """`with handle as c` gives the pointer to one thread at a time."""
+
+    def __init__(self, path: str | os.PathLike[str], timeout: float, connect_timeout: float, wait: bool) -> None:
+        options = native.Options(timeout_ms=to_ms("timeout", timeout, 60), in_flight_max=IN_FLIGHT_MAX,
+                                 connect_ms=to_ms("connect_timeout", connect_timeout, 600), no_wait=not wait)
+        self._pointer, why = c_void_p(), create_string_buffer(512)
+        if status := lib.avo_open(os.fsencode(path), options, self._pointer, why, len(why)):
+            raise error_of(status, why.value)
+        self._pid = os.getpid()
+        self._lock = threading.RLock()  # The garbage collector may close a scan while we hold it.
+        self._close = weakref.finalize(self, lib.avo_close, self._pointer)
+        self._close.atexit = False  # A daemon thread may still be inside a call then.
+
+    @property
+    def is_inherited(self) -> bool:
+        """After a fork the lock may be held by a thread that does not exist here."""
+        return os.getpid() != self._pid
+
+    @property
+    def is_open(self) -> bool:
+        return self._close.alive
+
+    def __enter__(self) -> c_void_p:
+        if self.is_inherited:
+            raise error_of(Status.USAGE, b"this client was opened before fork(); open one in this process")
+        self._lock.acquire()
+        if not self.is_open:
+            self._lock.release()
+            raise error_of(Status.USAGE, b"this client is closed")
+        return self._pointer
+
+    def __exit__(self, *_: object) -> None:
+        self._lock.release()
+
+    def close(self) -> None:
+        if self.is_inherited:
+            self._close()
+        else:
+            with self._lock:
+                self._close()
+
+    def check(self, status: int) -> None:
+        """Raises the failure of a call in the same `with`."""
+        if status != Status.OK:
+            raise error_of(status, lib.avo_last_error(self._pointer))
+
+    def generation(self) -> int:
+        with self as c:
+            return int(lib.avo_generation(c))
+
+    def ready(self, timeout: float) -> bool:
+        with self as c:
+            status = lib.avo_ready(c, 0 if timeout == 0 else to_ms("timeout", timeout, 10**6))
+            if status == Status.UNAVAILABLE:
+                return False
+            self.check(status)
+            return True
+
+    def scan(self, options: native.ScanOptions, wait_ms: int) -> Generator[tuple[bytes, bytes] | None, None, None]:
+        """Yields None where nothing came within wait_ms."""
+        scan, entry = c_void_p(), native.Entry()
+        with self as c:
+            self.check(lib.avo_scan_open(c, options, scan))
+        try:
+            while True:
+                with self:
+                    status, pair = lib.avo_scan_next(scan, entry, wait_ms), None
+                    if status == Status.NOT_FOUND:
+                        return
+                    if status != Status.BUSY:
+                        self.check(status)
+                        pair = string_at(entry.key, entry.key_len), string_at(entry.value, entry.value_len)
+                yield pair
+        finally:
+            if not self.is_inherited:
+                with self._lock:
+                    lib.avo_scan_close(scan)
+
+
+def scan_options(prefix: Data, start: Data, end: Data, reverse: bool, values: bool) -> native.ScanOptions:
+    prefix, start, end = to_bytes(prefix), to_bytes(start), to_bytes(end)
+    flags = (native.SCAN_REVERSE if reverse else 0) | (native.SCAN_VALUES if values else 0)
+    return native.ScanOptions(start, len(start), end, len(end), prefix, len(prefix), flags=flags)

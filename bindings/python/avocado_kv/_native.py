@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""avocado.h for ctypes."""
+
+import ctypes
+from ctypes import POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
+from typing import Any
+
+GET, PUT, DELETE, INCR, APPEND, EXPIRE = 1, 2, 3, 18, 19, 22
+IF_VERSION, IF_VALUE = 3, 4
+RETURN_OLD, KEEP_TTL, RETURN_TTL, TTL_IF_NEW = 1, 2, 4, 8
+ITEM_DELETE = 1
+SCAN_REVERSE, SCAN_VALUES = 1, 2
+
+
+def _spans(pointer: type, *names: str) -> list[tuple[str, Any]]:
+    return [field for name in names for field in ((name, pointer), (f"{name}_len", c_size_t))]
+
+
+class Options(Structure):
+    _fields_ = [("timeout_ms", c_uint32), ("connect_ms", c_uint32), ("in_flight_max", c_uint32),
+                ("coordinator", c_uint32), ("reports_only", c_uint32), ("no_wait", c_uint32),
+                ("reserved", c_uint32 * 2)]
+
+
+class Tag(Structure):
+    _fields_ = [("ts", c_uint64), ("writer", c_uint32), ("rmwc", c_uint32)]
+
+
+class Request(Structure):
+    _fields_ = [("op", c_int), ("when", c_int), ("flags", c_uint32), *_spans(c_char_p, "key", "value", "expect"),
+                ("delta", c_int64), ("version", Tag), ("ttl_ms", c_uint64), ("reserved", c_uint64 * 8)]
+
+
+class Result(Structure):
+    _fields_ = [("user", c_uint64), ("op", c_int), ("status", c_int), *_spans(c_void_p, "value"),
+                ("version", Tag), ("ttl_ms", c_uint64), ("reserved", c_uint64 * 4)]
+
+
+class Item(Structure):
+    _fields_ = [*_spans(c_char_p, "key"), *_spans(c_void_p, "value"), ("flags", c_uint32), ("status", c_int)]
+
+
+class ScanOptions(Structure):
+    _fields_ = [*_spans(c_char_p, "start", "end", "prefix"), ("cursor", c_char_p), ("limit", c_uint64),
+                ("flags", c_uint32), ("reserved", c_uint32 * 5)]
+
+
+class Entry(Structure):
+    _fields_ = _spans(c_void_p, "key", "value")
+
+
+# The type of the result, then those of the parameters.
+_FUNCTIONS: dict[str, list[Any]] = {
+    "avo_open": [c_int, c_char_p, POINTER(Options), POINTER(c_void_p), c_char_p, c_size_t],
+    "avo_close": [None, c_void_p],
+    "avo_last_error": [c_char_p, c_void_p],
+    "avo_status_text": [c_char_p, c_int],
+    "avo_ready": [c_int, c_void_p, c_int],
+    "avo_generation": [c_uint64, c_void_p],
+    "avo_run": [c_int, c_void_p, POINTER(Request), POINTER(Result)],
+    "avo_start": [c_int, c_void_p, POINTER(Request), c_uint64],
+    "avo_collect": [c_size_t, c_void_p, POINTER(Result), c_size_t, c_int],
+    "avo_fd": [c_int, c_void_p],
+    "avo_next_ms": [c_int, c_void_p],
+    "avo_mget": [c_int, c_void_p, POINTER(Item), c_size_t, POINTER(c_void_p)],
+    "avo_mput": [c_int, c_void_p, POINTER(Item), c_size_t, POINTER(c_void_p)],
+    "avo_batch_wait": [c_int, c_void_p, c_int],
+    "avo_batch_free": [None, c_void_p],
+    "avo_scan_open": [c_int, c_void_p, POINTER(ScanOptions), POINTER(c_void_p)],
+    "avo_scan_next": [c_int, c_void_p, POINTER(Entry), c_int],
+    "avo_scan_close": [None, c_void_p],
+}
+
+
+def _load() -> ctypes.CDLL:
+    try:
+        library = ctypes.CDLL("libavocado.so.0")
+        for name, types in _FUNCTIONS.items():
+            function = getattr(library, name)
+            function.restype, function.argtypes = types[0], types[1:]
+    except (OSError, AttributeError) as error:
+        raise ImportError(f"avocado_kv needs libavocado 0.2 or later ({error}); install it, "
+                          "or name its folder in LD_LIBRARY_PATH") from None
+    return library
+
+
+lib = _load()

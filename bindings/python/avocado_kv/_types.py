@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What calls take, return and raise."""
+
+import enum
+from typing import NamedTuple
+
+Data = bytes | bytearray | memoryview | str
+
+
+class Status(enum.IntEnum):
+    OK = 0
+    NOT_FOUND = 1
+    USAGE = 2
+    UNAVAILABLE = 3
+    INDETERMINATE = 4
+    REFUSED = 5
+    INTEGRITY = 6
+    TOO_BIG = 7
+    ENCLAVE_MEMORY = 8
+    HOST_MEMORY = 9
+    BUSY = 10
+    NO_MEMORY = 11
+    MISMATCH = 12
+    NOT_NUMBER = 13
+    OVERFLOW = 14
+
+
+class If(enum.Enum):
+    """Conditions of a write, besides a Version and an expected value."""
+
+    ABSENT = 1
+    PRESENT = 2
+
+
+class Version(NamedTuple):
+    """Every write gives a key a new version."""
+
+    ts: int
+    writer: int
+    rmwc: int
+
+
+class Entry(NamedTuple):
+    value: bytes
+    version: Version
+
+
+class Error(Exception):
+    """A call failed. Nothing was done, except with Indeterminate and PartlyWritten."""
+
+    def __init__(self, status: Status, message: str) -> None:
+        super().__init__(status, message)
+        self.status = status
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
+class UsageError(Error):
+    """A wrong argument or file, or a client that is closed or belongs to another process."""
+
+
+class Unavailable(Error):
+    """No majority of the replicas answered in time."""
+
+
+class Indeterminate(Error):
+    """The write may or may not have happened."""
+
+
+class Refused(Error):
+    """Authentication failed, or the certificate lacks a right."""
+
+
+class NotFound(Error):
+    """The call needs a key that does not exist."""
+
+
+class Mismatch(Error):
+    """The condition is not met. `found` is what the key holds."""
+
+    found: Entry
+
+
+class PartlyWritten(Error):
+    """put_many wrote all keys but those in `failed`. Each of these has its own error."""
+
+    failed: dict[bytes, Error]
+
+
+def error_of(status: int, message: bytes) -> Error:
+    kinds = {Status.USAGE: UsageError, Status.UNAVAILABLE: Unavailable, Status.INDETERMINATE: Indeterminate,
+             Status.REFUSED: Refused, Status.NOT_FOUND: NotFound, Status.MISMATCH: Mismatch}
+    return kinds.get(Status(status), Error)(Status(status), message.decode(errors="replace"))
