@@ -49,6 +49,7 @@ static const char help[] =
     "  --node N             which node this is\n"
     "  --listen ADDRESS     bind this address, such as 0.0.0.0, instead of the one at which the\n"
     "                       others reach this node (NAT, containers); with --io udp\n"
+    "  --listen-port P      likewise bind TCP port P, and UDP ports from P on\n"
     "  --io udp|ring|dpdk   who does the network's work: this process by the kernel (default),\n"
     "                       avocado-hostd through shared memory, and this process makes no\n"
     "                       network call, or this process by DPDK, past the kernel\n"
@@ -119,7 +120,12 @@ static bool set_memory(struct options *o, const char *name)
 
 static bool set_network_option(int which, struct options *o)
 {
+    unsigned long n;
+
     switch (which) {
+    case 'B':
+        o->join.listen_port = parse_number(optarg, UINT16_MAX, &n) ? (uint16_t)n : 0;
+        return o->join.listen_port != 0;
     case 'P':
         return dpdk_port_parse(optarg, &o->dpdk, o->bad_port) == OK;
     case 'b':
@@ -219,8 +225,8 @@ static bool io_fits(const struct options *o, int *ret_code)
 {
     bool has_ports = o->dpdk.ports_n > 0 || o->dpdk.has_kernel;
 
-    if (o->join.listen != NULL && !o->join.binds) {
-        *ret_code = fail(EXIT_USAGE, "--listen goes with --io udp only");
+    if ((o->join.listen != NULL || o->join.listen_port != 0) && !o->join.binds) {
+        *ret_code = fail(EXIT_USAGE, "--listen and --listen-port go with --io udp only");
         return false;
     }
     if (o->is_dpdk ? has_ports == (o->mesh_dir != NULL)
@@ -259,19 +265,31 @@ static void print_about(int option)
 /* 0: go on; otherwise the process ends with ret_code. */
 static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
 {
-    static const struct option longs[] = {
-        {"node", required_argument, NULL, 'n'},       {"poll", required_argument, NULL, 'p'},
-        {"homes", required_argument, NULL, 'H'},      {"cpus", required_argument, NULL, 'c'},
-        {"memory", required_argument, NULL, 'm'},     {"io", required_argument, NULL, 'o'},
-        {"ring-fd", required_argument, NULL, 'r'},    {"dpdk-port", required_argument, NULL, 'P'},
-        {"dpdk-eal", required_argument, NULL, 'W'},   {"dpdk-mesh", required_argument, NULL, 'M'},
-        {"cas", required_argument, NULL, 'C'},        {"cas-ca", required_argument, NULL, 'A'},
-        {"las", required_argument, NULL, 'L'},        {"evidence", required_argument, NULL, 'E'},
-        {"collateral", required_argument, NULL, 'K'}, {"arena-dir", required_argument, NULL, 'd'},
-        {"listen", required_argument, NULL, 'b'},     {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'V'},          {"levels", no_argument, NULL, 'v'},
-        {"sync", required_argument, NULL, 's'},       {"collect", required_argument, NULL, 'g'},
-        {"leave", required_argument, NULL, 'l'},      {NULL, 0, NULL, 0}};
+    static const struct option longs[] = {{"node", required_argument, NULL, 'n'},
+                                          {"poll", required_argument, NULL, 'p'},
+                                          {"homes", required_argument, NULL, 'H'},
+                                          {"cpus", required_argument, NULL, 'c'},
+                                          {"memory", required_argument, NULL, 'm'},
+                                          {"io", required_argument, NULL, 'o'},
+                                          {"ring-fd", required_argument, NULL, 'r'},
+                                          {"dpdk-port", required_argument, NULL, 'P'},
+                                          {"dpdk-eal", required_argument, NULL, 'W'},
+                                          {"dpdk-mesh", required_argument, NULL, 'M'},
+                                          {"cas", required_argument, NULL, 'C'},
+                                          {"cas-ca", required_argument, NULL, 'A'},
+                                          {"las", required_argument, NULL, 'L'},
+                                          {"evidence", required_argument, NULL, 'E'},
+                                          {"collateral", required_argument, NULL, 'K'},
+                                          {"arena-dir", required_argument, NULL, 'd'},
+                                          {"listen", required_argument, NULL, 'b'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"version", no_argument, NULL, 'V'},
+                                          {"levels", no_argument, NULL, 'v'},
+                                          {"sync", required_argument, NULL, 's'},
+                                          {"collect", required_argument, NULL, 'g'},
+                                          {"leave", required_argument, NULL, 'l'},
+                                          {"listen-port", required_argument, NULL, 'B'},
+                                          {NULL, 0, NULL, 0}};
     int c;
 
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -451,6 +469,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .place = o->place,
                              .arena_dir = o->arena_dir,
                              .listen = o->join.listen,
+                             .listen_port = o->join.listen_port,
                              .ring_fd = o->ring_fd,
                              .sync_pages = o->sync_pages,
                              .collect_rounds = o->collect_rounds,

@@ -14,6 +14,7 @@
 #include <event2/event.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -403,6 +404,16 @@ __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
     _exit(serve(d));
 }
 
+/* CAS-66: the host gives the rings once it has its ports, and else ends with a line that says why. */
+static bool has_ports(int socket)
+{
+    struct pollfd p = {.fd = socket, .events = POLLIN};
+
+    while (poll(&p, 1, -1) < 0 && errno == EINTR) {
+    }
+    return (p.revents & POLLHUP) == 0;
+}
+
 static int become_replica(const struct options *o, int socket)
 {
     char number[16];
@@ -453,7 +464,7 @@ int main(int argc, char **argv)
         become_host(d, pair[1]);
     }
     (void)close(pair[1]);
-    code = become_replica(&d->o, pair[0]);
+    code = has_ports(pair[0]) ? become_replica(&d->o, pair[0]) : EXIT_UNAVAILABLE;
     free(d);
     return code;
 }

@@ -139,8 +139,8 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
 }
 
 /* CAS-66: an incarnation is given once. If its ports were taken, it would be lost with us. */
-static enum err check_ports(const struct join_options *o, const struct prove_options *p,
-                            struct explain *why)
+static enum err hold_ports(const struct join_options *o, const struct prove_options *p,
+                           struct explain *why)
 {
     const struct prove_ask ask = {"POST", "/v1/place",
                                   json_pack("{s:I}", "node", (json_int_t)o->node), NULL, NULL};
@@ -151,10 +151,12 @@ static enum err check_ports(const struct join_options *o, const struct prove_opt
 
     if (err == OK && json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port",
                                  &tcp, "data_port", &udp, "shards", &shards) == 0) {
-        const struct probe ports = {o->listen != NULL ? o->listen : address, (uint16_t)tcp,
-                                    (uint16_t)udp, (uint32_t)shards};
+        const struct probe ports = {o->listen != NULL ? o->listen : address,
+                                    o->listen_port != 0 ? o->listen_port : (uint16_t)tcp,
+                                    o->listen_port != 0 ? o->listen_port : (uint16_t)udp,
+                                    (uint32_t)shards};
 
-        err = probe_ports(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
+        err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
     }
     json_decref(place);
     return err == ERR_POLICY ? OK : err; /* a CAS of release 0.1 does not know the question */
@@ -209,11 +211,12 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     err = file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why);
     p.cas.ca_pem = ca;
     while (err == OK) {
-        err = o->binds ? check_ports(o, &p, why) : OK;
+        err = o->binds ? hold_ports(o, &p, why) : OK;
         err = err == OK ? attempt(o, &p, key, cert, ret, why) : err;
         if (err != ERR_UNAVAILABLE) {
             break;
         }
+        probe_release(); /* who dials us while we wait is refused, and does not hang */
         if (strcmp(said, why->text) != 0) {
             node_log("warning", "waiting to join: %s", why->text);
             memcpy(said, why->text, sizeof(said));

@@ -16,8 +16,9 @@ struct join_options {
     const char *las;          /* socket */
     const char *collateral;   /* folder, or NULL */
     uint32_t node;
-    bool binds;         /* this process will open the ports itself, */
-    const char *listen; /* at this address; NULL: that of the configuration */
+    bool binds;           /* this process will open the ports itself, */
+    const char *listen;   /* at this address; NULL: that of the configuration */
+    uint16_t listen_port; /* and from this port on; 0: those of the configuration */
 };
 
 enum { JOIN_MARK_LEN = 64 }; /* hexadecimal digits */

@@ -30,6 +30,11 @@ const char *node_listen_address(const struct node *n)
     return n->options.listen != NULL ? n->options.listen : n->cluster.members[n->self].address;
 }
 
+uint16_t node_listen_port(const struct node *n, uint16_t published)
+{
+    return n->options.listen_port != 0 ? n->options.listen_port : published;
+}
+
 void node_post(struct node *n, uint32_t shard, const struct shard_command *c)
 {
     struct node_shard *s = &n->shards[shard];
@@ -99,7 +104,7 @@ static RESULT open_arena(struct node *n, uint32_t i, struct explain *why)
 static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
 {
     const struct cluster_member *m = &n->cluster.members[n->self];
-    uint16_t port = (uint16_t)(m->data_port + i);
+    uint16_t port = (uint16_t)(node_listen_port(n, m->data_port) + i);
     struct node_shard *s = &n->shards[i];
 
     s->regions = s->arena.regions;

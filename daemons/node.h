@@ -36,11 +36,12 @@ struct node_options {
     const struct cpus *cpus;     /* where shards run, by cpus_of_shard; NULL or none: anywhere */
     enum shard_loop_place place; /* with `cpus`: how strictly */
     const char *listen;          /* address to bind; NULL: that of the configuration */
-    const char *arena_dir;       /* NULL: anonymous */
-    uint32_t collect_rounds;     /* per second and shard; at most COLLECT_ROUNDS_MAX; 0: none */
-    uint32_t leave_s;            /* how long SIGTERM waits for the others, MEM-14 */
-    uint32_t sync_pages;         /* of anti-entropy, per second and shard; at most SYNC_PAGES_MAX */
-    int ring_fd;                 /* split mode: socket to avocado-hostd; -1: we do our own I/O */
+    uint16_t listen_port;    /* to bind for TCP and the first shard; 0: as in the configuration */
+    const char *arena_dir;   /* NULL: anonymous */
+    uint32_t collect_rounds; /* per second and shard; at most COLLECT_ROUNDS_MAX; 0: none */
+    uint32_t leave_s;        /* how long SIGTERM waits for the others, MEM-14 */
+    uint32_t sync_pages;     /* of anti-entropy, per second and shard; at most SYNC_PAGES_MAX */
+    int ring_fd;             /* split mode: socket to avocado-hostd; -1: we do our own I/O */
     const struct dpdk_options *dpdk; /* NULL: I/O by the kernel's UDP */
     const char *cas;                 /* its address, for people who ask us */
     struct renewal *renewal;
@@ -79,6 +80,8 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
 void node_stop(struct node *n); /* wipes; NULL is allowed */
 
 const char *node_listen_address(const struct node *n);
+/* The port to bind for this one of the configuration. */
+uint16_t node_listen_port(const struct node *n, uint16_t published);
 
 /* Posts a command to a shard and wakes it. Waits while its ring is full: the shard always drains.
  */

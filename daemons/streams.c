@@ -458,11 +458,12 @@ static RESULT open_streams(struct server *s, struct explain *why)
         TRY(cas_bridge_serve(s->node->options.bridge, s->base, s->io, &s->to_cas));
         return s->host != NULL && event_add(s->host, NULL) == 0 ? OK : ERR_IO;
     }
-    if (streamio_tcp_open(s->base, &handler, node_listen_address(s->node), m->control_port,
-                          &s->io) != OK) {
+    if (streamio_tcp_open(s->base, &handler, node_listen_address(s->node),
+                          node_listen_port(s->node, m->control_port), &s->io) != OK) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot listen on TCP %s:%u: %s; free the port or configure another",
-                       node_listen_address(s->node), m->control_port, strerror(errno));
+                       node_listen_address(s->node), node_listen_port(s->node, m->control_port),
+                       strerror(errno));
         return ERR_IO;
     }
     return OK;
@@ -562,8 +563,9 @@ RESULT node_serve(struct node *n, struct explain *why)
 
         node_metrics_open(&s.metrics, s.base, n, s.control);
         node_log("info", "ready: node %u listens on %s, TCP %u and UDP %u-%u", m->node,
-                 node_listen_address(n), m->control_port, m->data_port,
-                 m->data_port + n->shards_n - 1);
+                 node_listen_address(n), node_listen_port(n, m->control_port),
+                 node_listen_port(n, m->data_port),
+                 node_listen_port(n, m->data_port) + n->shards_n - 1);
         control_tick(s.control, clock_now_ns());
         drive(&s);
         (void)event_base_dispatch(s.base);

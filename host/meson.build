@@ -7,10 +7,12 @@ udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories
 quota_lib = static_library('quota', 'run/quota.c', include_directories: root)
 quota_dep = declare_dependency(link_with: quota_lib, include_directories: root)
 
+# Tools try ports and check DPDK's options, too.
+probe_dep = declare_dependency(include_directories: root, dependencies: frame_dep,
+    link_with: static_library('probe', 'net/addr.c', 'net/dpdk_options.c', 'net/probe.c', include_directories: root))
+
 host_lib = static_library('host', files(
-    'net/addr.c',
     'net/dpdk_load.c',
-    'net/dpdk_options.c',
     'net/handover.c',
     'net/index_gate.c',
     'net/pktio_ring.c',
@@ -22,10 +24,10 @@ host_lib = static_library('host', files(
     'run/deference.c',
     'run/relay_loop.c',
     'run/shard_loop.c',
-), include_directories: root, dependencies: [boundary_dep, udp_batch_dep, frame_dep, libevent, threads, dl],
+), include_directories: root, dependencies: [boundary_dep, udp_batch_dep, frame_dep, probe_dep, libevent, threads, dl],
     c_args: libdir_arg)
 host_dep = declare_dependency(link_with: host_lib, include_directories: root,
-    dependencies: [boundary_dep, common_dep, udp_batch_dep, frame_dep, libevent, threads])
+    dependencies: [boundary_dep, common_dep, udp_batch_dep, frame_dep, probe_dep, libevent, threads])
 
 # DPDK's headers are for other compilers' warnings than ours, and its libraries for those who want them.
 libdpdk = dependency('libdpdk', version: '>= 22.11', required: get_option('dpdk'), include_type: 'system')
@@ -35,7 +37,3 @@ if libdpdk.found()
         c_args: cc.get_supported_arguments('-Wno-pedantic'))
     dpdk_dep = declare_dependency(link_whole: dpdk_lib, dependencies: [host_dep, libdpdk])
 endif
-
-# Tools try ports, too.
-probe_dep = declare_dependency(include_directories: root,
-    link_with: static_library('probe', 'net/probe.c', include_directories: root))

@@ -2,6 +2,7 @@
 #include "host/net/addr.h"
 #include "host/net/index_gate.h"
 #include "host/net/pktio.h"
+#include "host/net/probe.h"
 #include "host/net/udp_batch.h"
 
 #include <errno.h>
@@ -110,18 +111,11 @@ static RESULT bind_udp(const char *address, uint16_t port, int *ret_fd)
         errno = EINVAL;
         return ERR_IO;
     }
-    sock = socket(sa.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    sock = probe_socket(address, port, SOCK_DGRAM);
     if (sock < 0) {
         return ERR_IO;
     }
     deepen(sock);
-    if (bind(sock, (const struct sockaddr *)&sa, sa_len) != 0) {
-        int saved = errno;
-
-        (void)close(sock);
-        errno = saved;
-        return ERR_IO;
-    }
     *ret_fd = sock;
     return OK;
 }

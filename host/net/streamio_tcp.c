@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/net/addr.h"
+#include "host/net/probe.h"
 #include "host/net/streamio.h"
 #include "host/run/clock.h"
 
@@ -321,6 +322,7 @@ RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler 
     struct tcp *t = calloc(1, sizeof(*t));
     struct sockaddr_storage sa;
     socklen_t sa_len;
+    int fd;
 
     if (t == NULL) {
         return ERR_IO;
@@ -333,9 +335,13 @@ RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler 
         errno = EINVAL;
         return ERR_IO;
     }
-    t->listener = evconnlistener_new_bind(
-        base, on_accept, t, LEV_OPT_CLOSE_ON_FREE | LEV_OPT_REUSEABLE | LEV_OPT_CLOSE_ON_EXEC, -1,
-        (const struct sockaddr *)&sa, (int)sa_len);
+    fd = probe_socket(address, port, SOCK_STREAM);
+    t->listener = fd < 0 ? NULL
+                         : evconnlistener_new(base, on_accept, t,
+                                              LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC, 0, fd);
+    if (fd >= 0 && t->listener == NULL) {
+        (void)evutil_closesocket(fd);
+    }
     t->open_again = evtimer_new(base, on_open_again, t);
     if (t->listener == NULL || t->open_again == NULL) {
         int saved = errno;
