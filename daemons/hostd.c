@@ -404,7 +404,7 @@ __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
     _exit(serve(d));
 }
 
-/* CAS-66: the host gives the rings once it has its ports, and else ends with a line that says why. */
+/* CAS-66: the host gives the rings once it has its ports, or else ends and says why. */
 static bool has_ports(int socket)
 {
     struct pollfd p = {.fd = socket, .events = POLLIN};

@@ -7,12 +7,14 @@ udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories
 quota_lib = static_library('quota', 'run/quota.c', include_directories: root)
 quota_dep = declare_dependency(link_with: quota_lib, include_directories: root)
 
-# Tools try ports and check DPDK's options, too.
-probe_dep = declare_dependency(include_directories: root, dependencies: frame_dep,
-    link_with: static_library('probe', 'net/addr.c', 'net/dpdk_options.c', 'net/probe.c', include_directories: root))
+# Tools try ports, too.
+probe_dep = declare_dependency(include_directories: root,
+    link_with: static_library('probe', 'net/probe.c', include_directories: root))
 
 host_lib = static_library('host', files(
+    'net/addr.c',
     'net/dpdk_load.c',
+    'net/dpdk_options.c',
     'net/handover.c',
     'net/index_gate.c',
     'net/pktio_ring.c',

@@ -14,7 +14,7 @@ const struct cli_command cli_commands[] = {
     {"up", "[--dir D] [--nodes N] [OPTION...]",
      "Starts a cluster of N replicas on this machine, in software mode: NOT PROTECTED.", cmd_up},
     {"init", "--listen HOST:PORT [--dir D] [OPTION...]",
-     "Begins a cluster of several machines: starts its CAS here, in software mode: NOT PROTECTED.",
+     "Begins a cluster of several machines: starts its CAS here. NOT PROTECTED without --accept.",
      cmd_init},
     {"join", "HOST:PORT --invite FILE|TEXT [--dir D] [OPTION...]",
      "Makes this machine a node of the cluster whose CAS is at HOST:PORT.", cmd_join},

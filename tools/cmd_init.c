@@ -4,25 +4,37 @@
 #include "tools/found.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
+#include "tools/slurp.h"
+#include "tools/utf.h"
+#include "trusted/attest/attest_policy.h"
 #include "trusted/config/explain.h"
 
+#include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 
-enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000 };
+enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 };
 
 struct init {
-    const char *dir, *listen, *address;
+    const char *dir, *listen, *address, *accept, *evidence, *for_cas[MACHINE_CAS_OPTIONS];
+    char *accepted; /* the rules of evidence that --accept stands for; heap */
     struct found_wishes cluster;
     uint64_t certificate_ms, replace_ms;
     bool has_replace;
 };
 
 /* Options that count only for the founding, in the order of wishes_of. */
-static const char *const fixed[] = {"nodes",         "rf",
-                                    "groups",        "workers",
-                                    "value-max",     "enclave-memory",
-                                    "host-memory",   "certificate-lifetime",
-                                    "replace-after", NULL};
+static const char *const fixed[] = {"nodes",
+                                    "rf",
+                                    "groups",
+                                    "workers",
+                                    "value-max",
+                                    "enclave-memory",
+                                    "host-memory",
+                                    "certificate-lifetime",
+                                    "replace-after",
+                                    "accept",
+                                    NULL};
 
 static json_t *wishes_of(const struct init *o)
 {
@@ -30,11 +42,18 @@ static json_t *wishes_of(const struct init *o)
     const uint64_t numbers[] = {
         w->nodes,     w->factor,         w->groups,      w->workers,
         w->value_max, w->enclave_memory, w->host_memory, o->certificate_ms / 1000};
-    json_t *wishes = json_pack("{s:s,s:s*}", "listen", o->listen, "address", o->address);
+    json_t *wishes = json_pack("{s:s,s:s*,s:s*,s:s*}", "listen", o->listen, "address", o->address,
+                               "accept", o->accepted, "evidence", o->evidence);
 
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         if (numbers[i] != 0) {
             (void)json_object_set_new(wishes, fixed[i], json_integer((json_int_t)numbers[i]));
+        }
+    }
+    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+        if (o->for_cas[i] != NULL) {
+            (void)json_object_set_new(wishes, machine_cas_options[i][0] + strlen("--"),
+                                      json_string(o->for_cas[i]));
         }
     }
     if (o->has_replace) {
@@ -62,12 +81,45 @@ static enum err check(const struct init *o, struct explain *why)
                 at.host);
     } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
         explain(why, "--rf must be 1, 3, 5 or 7, and at most --nodes");
+    } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0) {
+        explain(why, "init starts no CAS in an enclave; run it in an SNP or TDX guest, or "
+                     "without --evidence on a machine that you trust");
+    } else if (o->evidence != NULL && o->accept == NULL) {
+        explain(why, "--evidence is the CAS's own; say with --accept what replicas must show");
     } else if (o->replace_ms != 0 && o->replace_ms < REPLACE_MIN_MS) {
         explain(why, "--replace-after must be %d s or more, or 0 for never", REPLACE_MIN_MS / 1000);
     } else {
         return OK;
     }
     return ERR_USAGE;
+}
+
+/* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
+static enum err read_accepted(struct init *o, struct explain *why)
+{
+    size_t n = strlen(o->accept);
+    struct attest_policy *rules = calloc(1, sizeof(*rules));
+    struct explain inner = {"it is neither a readable file with rules of evidence, nor a "
+                            "measurement of SGX (64 hex digits) or SNP (96)"};
+    enum err err = ERR_USAGE;
+    char text[160];
+
+    if ((n == 64 || n == 96) && strspn(o->accept, "0123456789abcdefABCDEF") == n) {
+        (void)snprintf(text, sizeof(text), "version: 2\n%s: [%s]\n",
+                       n == 64 ? "sgx:\n  mrenclave" : "snp:\n  measurement", o->accept);
+        o->accepted = strdup(text);
+        n = strlen(text);
+    } else {
+        (void)slurp_at(AT_FDCWD, o->accept, RULES_MAX, (uint8_t **)&o->accepted, &n);
+    }
+    if (rules != NULL && o->accepted != NULL &&
+        utf_decode((uint8_t **)&o->accepted, &n, &inner) == OK &&
+        attest_policy_parse(o->accepted, n, rules, &inner) == OK) {
+        err = OK;
+    }
+    free(rules);
+    explain(why, "--accept %s: %s", o->accept, inner.text);
+    return err;
 }
 
 static enum err write_foundation(struct machine *m, const struct init *o, struct explain *why)
@@ -80,6 +132,7 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     enum err err = OK;
     uint16_t unused;
 
+    f.accepted = o->accepted;
     w.is_vacant = true;
     w.nodes = w.nodes == 0 ? w.factor : w.nodes;
     TRY(found_measure(&measured, why));
@@ -93,11 +146,12 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     return err == OK ? machine_save(m, why) : err;
 }
 
-static enum err prepare(struct machine *m, const struct init *o, struct explain *why)
+static enum err prepare(struct machine *m, struct init *o, struct explain *why)
 {
     struct https_peer at;
 
     TRY(check(o, why));
+    TRY(o->accept == NULL ? OK : read_accepted(o, why));
     TRY(machine_prepare(m, o->dir, wishes_of(o), fixed, why));
     if (machine_is_supervised(m)) {
         return OK;
@@ -114,13 +168,32 @@ static enum err prepare(struct machine *m, const struct init *o, struct explain 
     return machine_write(m, "cas/address", o->listen, strlen(o->listen), why);
 }
 
+static void append_cas_options(struct init *o, struct option_spec *specs)
+{
+    while (specs->name != NULL) {
+        specs++;
+    }
+    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+        const char *const *option = machine_cas_options[i];
+
+        specs[i] = (struct option_spec){option[0] + strlen("--"),
+                                        option[1],
+                                        "as for avocado-cas",
+                                        OPTION_TEXT,
+                                        &o->for_cas[i],
+                                        0,
+                                        0,
+                                        NULL};
+    }
+}
+
 int cmd_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
     struct machine m = {.cli = c, .fd = -1, .is_cas = true};
     struct init o = {.dir = cli_default_dir};
     struct found_wishes *w = &o.cluster;
-    const struct option_spec specs[] = {
+    struct option_spec specs[OPTIONS_MAX] = {
         {"listen", "HOST:PORT", "where the CAS serves", OPTION_TEXT, &o.listen, 0, 0, NULL},
         {"address", "HOST:PORT", "where others reach it, if that differs (NAT, 0.0.0.0)",
          OPTION_TEXT, &o.address, 0, 0, NULL},
@@ -128,6 +201,11 @@ int cmd_init(struct cli *c, int argc, char **argv)
          &o.dir, 0, 0, NULL},
         {"foreground", NULL, "stay, and stop on SIGTERM: for units and containers", OPTION_FLAG,
          &m.is_foreground, 0, 0, NULL},
+        {"accept", "HEX|FILE",
+         "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of evidence",
+         OPTION_TEXT, &o.accept, 0, 0, NULL},
+        {"evidence", "KIND", "of the CAS itself, in a guest: snp or tdx", OPTION_TEXT, &o.evidence,
+         0, 0, NULL},
         {"replace-after", "TIME",
          "a node that is silent so long is replaced (default 60s; 0: never)", OPTION_MS,
          &o.replace_ms, 0, year_ms, &o.has_replace},
@@ -154,11 +232,13 @@ int cmd_init(struct cli *c, int argc, char **argv)
     struct explain why = {{0}};
     int rest, code;
 
+    append_cas_options(&o, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
         enum err err = prepare(&m, &o, &why);
 
         code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
     }
+    free(o.accepted);
     machine_close(&m);
     return code;
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado join: this machine becomes a node, or comes back as the one that it was. */
 #include "daemons/log.h"
-#include "host/run/cpus.h"
 #include "tools/invite.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
@@ -9,7 +8,6 @@
 #include "trusted/config/explain.h"
 #include "trusted/pki/pki_cert.h"
 
-#include <arpa/inet.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -19,40 +17,13 @@ enum { ENROLL_MS = 20000, RETRY_US = 500000 };
 struct join {
     const char *cas, *dir, *invite, *address, *listen;
     const char *poll, *cpus, *arena_dir, *memory;
-    uint64_t node, port;
+    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave;
+    uint64_t node, port, listen_port;
 };
 
 static json_t *if_given(uint64_t n)
 {
     return n == 0 ? NULL : json_integer((json_int_t)n);
-}
-
-/* What avocadod would refuse is refused before the cluster counts on this machine. */
-static enum err check(const struct join *o, struct explain *why)
-{
-    struct in6_addr ip;
-    struct https_peer at;
-    struct cpus cpus;
-
-    if (o->listen != NULL &&
-        inet_pton(strchr(o->listen, ':') == NULL ? AF_INET : AF_INET6, o->listen, &ip) != 1) {
-        explain(why, "--listen %s: must be an IP address without a port; see --port", o->listen);
-    } else if (o->poll != NULL && strcmp(o->poll, "adaptive") != 0 &&
-               strcmp(o->poll, "busy") != 0) {
-        explain(why, "--poll %s: must be adaptive or busy", o->poll);
-    } else if (o->memory != NULL && strcmp(o->memory, "auto") != 0 &&
-               strcmp(o->memory, "secret") != 0 && strcmp(o->memory, "huge") != 0) {
-        explain(why, "--memory %s: must be auto, secret or huge", o->memory);
-    } else if (o->cpus != NULL && !cpus_parse(o->cpus, &cpus)) {
-        explain(why, "--cpus %s: must be a list such as 0-3,8", o->cpus);
-    } else if (o->arena_dir != NULL &&
-               (o->arena_dir[0] != '/' || access(o->arena_dir, W_OK) != 0)) {
-        explain(why, "--arena-dir %s: must be the absolute path of a writable folder",
-                o->arena_dir);
-    } else {
-        return https_peer_parse(o->cas, &at, why);
-    }
-    return ERR_USAGE;
 }
 
 static enum err make_key(const struct machine *m, struct explain *why)
@@ -134,13 +105,17 @@ static enum err enroll(struct machine *m, const struct join *o, struct explain *
 static enum err prepare(struct machine *m, const struct join *o, struct explain *why)
 {
     static const char *const fixed[] = {"node", NULL};
+    struct https_peer at;
     json_t *wishes;
 
-    TRY(check(o, why));
-    wishes = json_pack("{s:s,s:s*,s:s*,s:o*,s:o*,s:s*,s:s*,s:s*,s:s*}", "cas", o->cas, "address",
-                       o->address, "listen", o->listen, "node", if_given(o->node), "port",
-                       if_given(o->port), "poll", o->poll, "cpus", o->cpus, "arena-dir",
-                       o->arena_dir, "memory", o->memory);
+    TRY(https_peer_parse(o->cas, &at, why));
+    wishes = json_pack(
+        "{s:s,s:s*,s:s*,s:o*,s:o*,s:o*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*}", "cas",
+        o->cas, "address", o->address, "listen", o->listen, "node", if_given(o->node), "port",
+        if_given(o->port), "listen-port", if_given(o->listen_port), "poll", o->poll, "cpus",
+        o->cpus, "arena-dir", o->arena_dir, "memory", o->memory, "io", o->io, "dpdk-ports",
+        o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
+        o->collateral, "enclave", o->enclave);
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
@@ -163,6 +138,18 @@ int cmd_join(struct cli *c, int argc, char **argv)
          OPTION_TEXT, &o.listen, 0, 0, NULL},
         {"port", "P", "TCP port, and the first of one UDP port per worker (default 7101)",
          OPTION_NUMBER, &o.port, 1, UINT16_MAX, NULL},
+        {"listen-port", "P", "to bind, if that differs from the published --port", OPTION_NUMBER,
+         &o.listen_port, 1, UINT16_MAX, NULL},
+        {"evidence", "KIND[:DIR]",
+         "sgx, snp, tdx or software:DIR (default: software evidence from the CAS)", OPTION_TEXT,
+         &o.evidence, 0, 0, NULL},
+        {"collateral", "DIR", "to send along with it", OPTION_TEXT, &o.collateral, 0, 0, NULL},
+        {"enclave", "PATH", "with sgx: gramine-sgx runs PATH.manifest.sgx", OPTION_TEXT, &o.enclave,
+         0, 0, NULL},
+        {"io", "KIND", "udp (default), ring or dpdk", OPTION_TEXT, &o.io, 0, 0, NULL},
+        {"dpdk-ports", "PORTS", "each as avocadod's --dpdk-port, separated by blanks", OPTION_TEXT,
+         &o.dpdk_ports, 0, 0, NULL},
+        {"dpdk-eal", "WORDS", "as for avocadod", OPTION_TEXT, &o.dpdk_eal, 0, 0, NULL},
         {"node", "N",
          "its number: a new one, or that of a dead machine (default: chosen by the CAS)",
          OPTION_NUMBER, &o.node, 1, INT32_MAX, NULL},

@@ -207,7 +207,7 @@ static int print_new(const struct policy *p, const char *root)
         return cli_fail_err(p->cli, ERR_IO, why.text);
     }
     if (slurp_at(AT_FDCWD, path, POLICY_MAX, &pem, &n) == SLURP_OK) {
-        text = found_policy(&first, &measured, (struct bytes){pem, n}, 0);
+        text = found_policy(&first, &measured, (struct bytes){pem, n}, 0, NULL);
     }
     free(pem);
     if (text == NULL) {

@@ -208,7 +208,6 @@ char *found_policy_renew(const char *policy, const struct found_measured *former
 
 /* ---- the files of a first founding ---- */
 
-/* Every member proves itself by its LAS or by evidence of its own; both are software here. */
 static const char policy_text[] = "# Who may be what in this cluster: docs/protocol/cas.md\n"
                                   "version: 1\n"
                                   "policy: 1\n"
@@ -218,19 +217,21 @@ static const char policy_text[] = "# Who may be what in this cluster: docs/proto
                                   "%s"
                                   "roles:\n"
                                   "  - role: replica\n"
-                                  "    las: allowed\n"
-                                  "    evidence: |\n"
-                                  "      version: 1\n"
-                                  "      software:\n"
-                                  "        mrenclave: [%s]\n"
-                                  "  - role: las\n"
-                                  "    evidence: |\n"
-                                  "      version: 1\n"
-                                  "      software:\n"
-                                  "        mrenclave: [%s]\n";
+                                  "%s";
+
+static const char software_roles[] = "    las: allowed\n"
+                                     "    evidence: |\n"
+                                     "      version: 1\n"
+                                     "      software:\n"
+                                     "        mrenclave: [%s]\n"
+                                     "  - role: las\n"
+                                     "    evidence: |\n"
+                                     "      version: 1\n"
+                                     "      software:\n"
+                                     "        mrenclave: [%s]\n";
 
 /* A text as a block below its key. */
-static char *indent(const char *text)
+static char *indent(const char *text, int depth)
 {
     char *out = NULL;
     size_t n = 0;
@@ -238,10 +239,10 @@ static char *indent(const char *text)
     bool good = f != NULL;
 
     for (const char *at = text; good && *at != '\0';) {
-        size_t line = strcspn(at, "\n");
+        size_t line = strcspn(at, "\r\n");
 
-        good = fprintf(f, "  %.*s\n", (int)line, at) > 0;
-        at += line + (at[line] == '\n');
+        good = fprintf(f, "%*s%.*s\n", depth, "", (int)line, at) > 0;
+        at += line + strspn(at + line, "\r\n");
     }
     if (f == NULL || fclose(f) != 0 || !good) {
         free(out);
@@ -250,24 +251,39 @@ static char *indent(const char *text)
     return out;
 }
 
+static char *format_roles(const struct found_measured *m, const char *accepted)
+{
+    char *roles = NULL, *block = accepted == NULL ? NULL : indent(accepted, 6);
+    int n = -1;
+
+    if (accepted == NULL) {
+        n = asprintf(&roles, software_roles, m->avocadod, m->las);
+    } else if (block != NULL) {
+        n = asprintf(&roles, "    evidence: |\n%s", block);
+    }
+    free(block);
+    return n < 0 ? NULL : roles;
+}
+
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,
-                   uint64_t certificate_s)
+                   uint64_t certificate_s, const char *accepted)
 {
     struct attest_roots roots = {0};
     char pin[2 * ATTEST_PIN_LEN + 1], *policy = NULL, *yaml = cluster_format(c);
-    char *block = yaml == NULL ? NULL : indent(yaml);
+    char *block = yaml == NULL ? NULL : indent(yaml, 2), *roles = format_roles(m, accepted);
     unsigned long long life_s = or_else(certificate_s, UINT64_C(366) * DAY_S);
     bool in_days = life_s % DAY_S == 0;
 
-    if (block != NULL && attest_roots_add(&roots, root_pem) == OK) {
+    if (block != NULL && roles != NULL && attest_roots_add(&roots, root_pem) == OK) {
         for (size_t i = 0; i < ATTEST_PIN_LEN; i++) {
             (void)snprintf(pin + 2 * i, 3, "%02x", roots.pin[0][i]);
         }
         if (asprintf(&policy, policy_text, in_days ? life_s / DAY_S : life_s, in_days ? 'd' : 's',
-                     pin, block, m->avocadod, m->las) < 0) {
+                     pin, block, roles) < 0) {
             policy = NULL;
         }
     }
+    free(roles);
     free(block);
     free(yaml);
     return policy;
@@ -277,8 +293,8 @@ static enum err make_policy(const struct cluster *c, const struct found_measured
                             struct foundation *f, struct explain *why)
 {
     f->measured = found_measured_format(m);
-    f->policy =
-        found_policy(c, m, software_file_get(&f->software, "root_ca.pem"), f->certificate_s);
+    f->policy = found_policy(c, m, software_file_get(&f->software, "root_ca.pem"), f->certificate_s,
+                             f->accepted);
     return f->measured != NULL && f->policy != NULL ? OK : fail(ERR_IO, why, "out of memory");
 }
 

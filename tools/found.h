@@ -50,6 +50,8 @@ struct foundation {
     struct cluster_dir_file files[FOUND_FILES_MAX];
     size_t n;
     uint64_t certificate_s; /* set by the caller: the lifetime in the policy; 0: a year */
+    const char
+        *accepted; /* likewise: rules of evidence for replicas; NULL: the measured programs */
     /* What they consist of: */
     struct software_files software;
     char names[SOFTWARE_FILES_N][64];
@@ -58,10 +60,11 @@ struct foundation {
 /* Everything of a first founding. IO */
 RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
                    struct foundation *ret, struct explain *why);
-/* A first policy for software evidence under this root; heap. NULL: no certificate, or no
+/* A first policy; heap. It accepts the measured programs with software evidence under this root, or
+ * else what the rules in `accepted` do. NULL: no certificate, or no
  * memory. */
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,
-                   uint64_t certificate_s);
+                   uint64_t certificate_s, const char *accepted);
 /* Wipes the keys. */
 void foundation_free(struct foundation *f);
 

@@ -3,6 +3,7 @@
 
 #include "tools/json_field.h"
 #include "tools/slurp.h"
+#include "tools/utf.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/kdf.h"
 
@@ -27,9 +28,10 @@ RESULT invite_read(const char *word, struct invite *ret, struct explain *why)
 {
     uint8_t *text = NULL;
     size_t n = 0;
-    bool good = word != NULL &&
-                (parse(word, ret) || (slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n) == SLURP_OK &&
-                                      parse((const char *)text, ret)));
+    bool good =
+        word != NULL &&
+        (parse(word, ret) || (slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n) == SLURP_OK &&
+                              utf_decode(&text, &n, why) == OK && parse((const char *)text, ret)));
 
     free(text);
     if (!good) { /* the word may be most of a secret, so it is not repeated */

@@ -164,11 +164,14 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
 
     if (wishes == NULL) {
         explain(why, "an option is not UTF-8 text");
-    } else if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
-        explain(why, "cannot make the folder %s: %s", dir, strerror(errno));
     } else {
-        err = open_folder(m, dir, why);
+        err = m->is_cas ? machine_check_evidence(wishes, why) : machine_check_replica(wishes, why);
     }
+    if (err == OK && mkdir(dir, 0700) != 0 && errno != EEXIST) {
+        explain(why, "cannot make the folder %s: %s", dir, strerror(errno));
+        err = ERR_USAGE;
+    }
+    err = err == OK ? open_folder(m, dir, why) : err;
     if (err == OK && m->is_cas != field_is(m->settings, "command", "init")) {
         explain(why, "%s belongs to 'avocado %s'; choose another --dir", dir,
                 field_text(m->settings, "command"));

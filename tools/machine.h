@@ -10,6 +10,7 @@
  *   machine_run.c     starts its supervisor (supervision.h), and gives it its duties
  *   machine_cas.c     what the supervisor does for a CAS
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
+ *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_orders.c  down, restart, upgrade
  */
 
@@ -18,6 +19,10 @@
 #include "tools/supervision.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
+
+/* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
+enum { MACHINE_CAS_OPTIONS = 6 };
+extern const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2];
 
 struct machine {
     struct cli *cli;
@@ -76,6 +81,14 @@ RESULT machine_node_announce(const struct machine *m, struct explain *why);
 /* CAS-61, CAS-63. `invite`: its secret, the first time. */
 RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                       struct explain *why);
+
+/* Refuse settings that a daemon would refuse, before the cluster counts on this machine. The first
+ * includes the second, which makes evidence once on trial. USAGE, IO */
+RESULT machine_check_replica(const json_t *settings, struct explain *why);
+RESULT machine_check_evidence(const json_t *settings, struct explain *why);
+/* The port that the replica binds, which behind NAT need not be the published one. */
+uint16_t machine_listen_port(const struct machine *m);
+RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);
 
 /* For machine_command. */
 int machine_supervise(struct machine *m, const void *unused);

@@ -14,6 +14,10 @@
 
 enum { FILE_MAX = 16 << 10 };
 
+const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2] = {
+    {"--collateral", "DIR"}, {"--pcs", "URL"},          {"--pcs-root-crl", "URL"},
+    {"--kds", "URL"},        {"--tcb-update", "WHICH"}, {"--vendor-ca", "FILE"}};
+
 /* Where other machines reach the CAS. */
 static const char *public_address(const struct machine *m)
 {
@@ -52,6 +56,7 @@ static json_t *read_platform(const struct machine *m)
 static enum err set_up(struct machine *m, const struct cas_link *cas, struct explain *why)
 {
     json_t *seconds = json_object_get(m->settings, "replace-after"), *answer = NULL;
+    bool is_software = machine_text(m, "accept") == NULL;
     char line[128];
 
     if (seconds != NULL) {
@@ -64,7 +69,8 @@ static enum err set_up(struct machine *m, const struct cas_link *cas, struct exp
     }
     TRY(invite_make(cas,
                     json_pack("{s:b,s:b,s:i,s:i,s:o}", "machines", true, "clients", true, "uses",
-                              INVITE_USES, "valid_s", INVITE_VALID_S, "platform", read_platform(m)),
+                              INVITE_USES, "valid_s", INVITE_VALID_S, "platform",
+                              is_software ? read_platform(m) : json_null()),
                     &answer, why));
     (void)snprintf(line, sizeof(line), "%s\n", field_text(answer, "invite"));
     json_decref(answer);
@@ -89,6 +95,11 @@ RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *wh
         TRY(https_peer_parse(public_address(m), &at, why));
         node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
         node_words_add(&w, "--name", at.host);
+        node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
+        for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+            node_words_add(&w, machine_cas_options[i][0],
+                           machine_text(m, machine_cas_options[i][0] + strlen("--")));
+        }
         service_start(process, &w);
         return OK;
     }
@@ -114,12 +125,20 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         invite = (const char *)text;
     }
     cli_print("On each of %lld or more machines:\n"
-              "  avocado join %s --invite %s\n"
+              "  avocado join %s --invite %s%s\n"
               "Then for each client:\n"
               "  avocado login %s --invite %s\n"
               "The invite is in %s/invite. Keep it secret: for 24 hours it lets anybody in.\n",
-              (long long)field_number(health, "vacancies"), cas, invite, cas, invite, m->path);
+              (long long)field_number(health, "vacancies"), cas, invite,
+              machine_text(m, "accept") == NULL ? "" : " --evidence KIND", cas, invite, m->path);
     free(text);
+}
+
+static bool is_protected(const struct machine *m)
+{
+    const char *evidence = machine_text(m, "evidence");
+
+    return evidence != NULL && strncmp(evidence, "software", strlen("software")) != 0;
 }
 
 RESULT machine_cas_announce(const struct machine *m, struct explain *why)
@@ -134,9 +153,10 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
     if (m->cli->json) {
         cli_json_print(json_pack("{s:s,s:s,s:o?,s:b}", "status", "OK", "cas", public_address(m),
                                  "invite_file", json_sprintf("%s/invite", m->path), "protected",
-                                 false));
+                                 is_protected(m)));
     } else {
-        cli_print("The CAS serves at %s. SOFTWARE, NOT PROTECTED.\n", public_address(m));
+        cli_print("The CAS serves at %s.%s\n", public_address(m),
+                  is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
         if (field_number(health, "vacancies") > 0) {
             print_next_steps(m, health);
         }

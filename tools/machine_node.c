@@ -107,8 +107,7 @@ static enum err write_platform(const struct machine *m, json_t *files, struct ex
     const char *name;
     json_t *text;
 
-    explain(why, "the CAS has no software evidence for this machine: only a cluster of "
-                 "'avocado init' can be joined");
+    explain(why, "the CAS has no software evidence for this machine; give --evidence");
     json_object_foreach(files, name, text)
     {
         char path[128];
@@ -135,21 +134,39 @@ static enum err take_answer(struct machine *m, json_t *answer, struct explain *w
         return OK;
     }
     TRY(machine_write(m, "ca/ca.crt", ca, strlen(ca), why)); /* CAS-41 */
-    TRY(write_platform(m, json_object_get(answer, "platform"), why));
+    if (machine_text(m, "evidence") == NULL) {
+        TRY(write_platform(m, json_object_get(answer, "platform"), why));
+    }
     (void)json_object_set(m->settings, "node", json_object_get(answer, "node"));
     (void)json_object_set_new(m->settings, "enrolled", json_true());
     return machine_save(m, why);
 }
 
+/* Free ports also show that no former replica runs here, whatever became of its record. A replica
+ * that runs is given up only for an address that this machine has. With DPDK the kernel may not
+ * have the address before the replica runs. */
+static enum err check_ports(const struct machine *m, const char *address, struct explain *why)
+{
+    const char *listen_at = machine_text(m, "listen");
+    struct probe p = {.address = listen_at != NULL ? listen_at : address};
+
+    if (field_is(m->settings, "io", "dpdk")) {
+        p.address = strchr(address, ':') == NULL ? "0.0.0.0" : "::";
+    }
+    if (!m->replica_runs) {
+        p.tcp = p.udp = machine_listen_port(m);
+        p.udp_n = (uint32_t)field_number(m->settings, "shards");
+    }
+    return probe_ports(&p, why->text, sizeof(why->text)) ? OK : ERR_IO;
+}
+
 RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                       struct explain *why)
 {
-    const char *listen_at = machine_text(m, "listen");
+    const char *evidence = machine_text(m, "evidence");
     uint16_t port = (uint16_t)field_number(m->settings, "port");
     bool runs = m->replica_runs;
     char address[HOST_MAX_LEN + 1];
-    const struct probe ports = {listen_at != NULL ? listen_at : address, port, port,
-                                (uint32_t)field_number(m->settings, "shards")};
     struct cas_link_ask ask = {"POST", "/v1/enroll", NULL, MACHINE_ANSWER_MS};
     struct cas_link cas;
     json_t *answer = NULL;
@@ -157,16 +174,15 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
 
     TRY(machine_link(m, "machine.key", &cas, why));
     err = find_address(m, cas.at.host, address, why);
-    /* Free ports also show that no former replica runs here, whatever became of its record. A
- * replica that runs is given up only for an address that this machine has. */
-    if (err == OK && !probe_ports(runs ? &(struct probe){.address = ports.address} : &ports,
-                                  why->text, sizeof(why->text))) {
-        err = ERR_IO;
-    }
+    err = err == OK ? check_ports(m, address, why) : err;
     if (err == OK) {
         ask.body = json_pack("{s:s*,s:I,s:s,s:i,s:i,s:b}", "invite", invite, "node",
                              (json_int_t)machine_number(m), "address", address, "control_port",
                              (int)port, "data_port", (int)port, "runs", runs);
+        if (evidence != NULL) {
+            (void)json_object_set_new(ask.body, "evidence",
+                                      json_stringn(evidence, strcspn(evidence, ":")));
+        }
         err = cas_link_call(&cas, &ask, &answer, why);
     }
     if (err == OK) {
@@ -191,21 +207,6 @@ static void start_las(const struct machine *m, struct service *las)
     service_start(las, &w);
 }
 
-static void start_replica(const struct machine *m, struct service *replica)
-{
-    const struct node_wishes wishes = {.cas = machine_text(m, "cas"),
-                                       .program = replica->program,
-                                       .poll = machine_text(m, "poll"),
-                                       .cpus = machine_text(m, "cpus"),
-                                       .arena_dir = machine_text(m, "arena-dir"),
-                                       .memory = machine_text(m, "memory")};
-    struct node_words w = {.start = {.dir = m->fd}};
-
-    node_words_member(&wishes, &(struct cluster_member){.node = machine_number(m)}, &w);
-    node_words_add(&w, "--listen", machine_text(m, "listen"));
-    service_start(replica, &w);
-}
-
 /* A replica that was moved, evicted or removed hears that from the CAS and ends (CAS-67). */
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
@@ -218,7 +219,8 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     TRY(supervision_service(v, NODE_LAS, &las, why));
     m->replica_runs = service_runs(replica);
     is_due = service_is_due(replica);
-    las_is_due = service_is_due(las);
+    /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
+    las_is_due = machine_text(m, "evidence") == NULL && service_is_due(las);
     if (cli_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
@@ -233,10 +235,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     if (las_is_due) {
         start_las(m, las);
     }
-    if (is_due && may_start) {
-        start_replica(m, replica);
-    }
-    return OK;
+    return is_due && may_start ? machine_start_replica(m, replica, why) : OK;
 }
 
 static void print_node(const struct machine *m, const json_t *health, const char *does)

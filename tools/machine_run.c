@@ -75,10 +75,10 @@ static enum err launch(const struct machine *m, const char *program, struct node
 {
     const uint32_t parts[] = {machine_number(m), NODE_LAS};
     char own[PATH_MAX];
-    const struct node_start s = {m->fd,
-                                 program == NULL ? own : program,
-                                 NODE_SUPERVISOR,
-                                 {"avocado", "supervise", "--dir", m->path}};
+    const struct node_start s = {.dir = m->fd,
+                                 .program = program == NULL ? own : program,
+                                 .node = NODE_SUPERVISOR,
+                                 .argv = {"avocado", "supervise", "--dir", m->path}};
 
     if (!cli_find_program("avocado", own)) {
         explain(why, "this program does not find itself under the name avocado");

@@ -76,6 +76,7 @@ struct record {
     int64_t pid;
     uint64_t start;
     char boot[40];
+    bool is_launcher;
 };
 
 /* run/NAME.pid, log/NAME.log */
@@ -156,6 +157,7 @@ static bool record_read(int dir, uint32_t node, struct record *ret)
     r.start = strtoull(end, &end, 10);
     (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(end + (*end == ' '), "\n"),
                    end + (*end == ' '));
+    r.is_launcher = strstr(end, "\nlauncher") != NULL;
     free(text);
     *ret = r.pid > 0 && r.pid <= INT32_MAX ? r : (struct record){0};
     return true;
@@ -223,7 +225,8 @@ struct node_process node_process_find(int dir, uint32_t node)
      * an ordinary user sees of it, so the handle is asked. */
     p.pidfd = pidfd_open(p.pid, 0);
     if (p.pidfd >= 0 && poll(&(struct pollfd){.fd = p.pidfd, .events = POLLIN}, 1, 0) != 1 &&
-        stat_of(p.pid, STAT_START) == r.start && is_daemon(p.pid, node_process_program(node))) {
+        stat_of(p.pid, STAT_START) == r.start &&
+        (r.is_launcher || is_daemon(p.pid, node_process_program(node)))) {
         p.state = NODE_ALIVE;
         return p;
     }
@@ -252,16 +255,21 @@ void node_process_close(struct node_process *p)
     }
 }
 
-bool node_process_record(int dir, uint32_t node)
+static bool record_write(int dir, uint32_t node, bool is_launcher)
 {
     char path[32], text[128], boot[40];
     int n;
 
     record_path(node, path);
     boot_now(boot);
-    n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n", (int)getpid(),
-                 stat_of(getpid(), STAT_START), boot);
+    n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s", (int)getpid(),
+                 stat_of(getpid(), STAT_START), boot, is_launcher ? "launcher\n" : "");
     return spit_at(&(struct spit){dir, 0600, true}, path, text, (size_t)n);
+}
+
+bool node_process_record(int dir, uint32_t node)
+{
+    return record_write(dir, node, false);
 }
 
 /* Daemons run for months, and whoever said `avocado up` may have secrets in his environment: they
@@ -300,7 +308,7 @@ __attribute__((noreturn)) static void become_daemon(const struct node_start *s, 
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGINT, SIG_DFL); /* shells have background jobs ignore it */
     null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (!node_process_record(s->dir, s->node) || null < 0 || fchdir(s->dir) != 0 ||
+    if (!record_write(s->dir, s->node, s->is_launcher) || null < 0 || fchdir(s->dir) != 0 ||
         dup2(null, STDIN_FILENO) < 0 || dup2(log, STDOUT_FILENO) < 0 ||
         dup2(log, STDERR_FILENO) < 0) {
         (void)dprintf(log, "cannot write run/: %s\n", strerror(errno));

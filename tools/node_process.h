@@ -42,13 +42,14 @@ struct node_process node_process_peek(int dir, uint32_t node);
 /* 0 unless it runs. */
 pid_t node_process_parent(const struct node_process *p);
 
-enum { NODE_WORDS_MAX = 48 };
+enum { NODE_WORDS_MAX = 64 };
 
 struct node_start {
     int dir;             /* the cluster's folder, and where the process starts: relative paths do */
     const char *program; /* absolute path */
     uint32_t node;       /* or one of the numbers above */
     const char *argv[NODE_WORDS_MAX + 1]; /* ended by NULL */
+    bool is_launcher; /* `program` runs the daemon under a name that we do not know */
 };
 
 /* Starts it as a process of its own (session, log file, record). IO: *why says what failed. That

@@ -4,6 +4,7 @@
 #include "common/check.h"
 
 #include <stdio.h>
+#include <string.h>
 
 void node_words_flag(struct node_words *w, const char *option)
 {
@@ -21,6 +22,15 @@ void node_words_add(struct node_words *w, const char *option, const char *value)
     if (value != NULL) {
         node_words_flag(w, option);
         node_words_flag(w, value);
+    }
+}
+
+void node_words_replace(struct node_words *w, const char *option, const char *value)
+{
+    for (size_t i = 1; value != NULL && w->start.argv[i] != NULL; i++) {
+        if (strcmp(w->start.argv[i - 1], option) == 0) {
+            w->start.argv[i] = value;
+        }
     }
 }
 
@@ -49,6 +59,9 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     w->start.node = m->node;
     if (n->hostd != NULL) {
         add_host(n, m, w);
+    } else if (n->enclave != NULL) {
+        w->start.is_launcher = true;
+        node_words_add(w, "gramine-sgx", n->enclave);
     } else {
         node_words_flag(w, "avocadod");
     }
@@ -56,7 +69,8 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     node_words_add(w, "--node", w->node);
     node_words_add(w, "--cas", n->cas);
     node_words_add(w, "--cas-ca", "ca/ca.crt");
-    node_words_add(w, "--las", "run/las.sock");
+    node_words_add(w, "--las", n->evidence == NULL ? "run/las.sock" : NULL);
+    node_words_add(w, "--evidence", n->evidence);
     if (n->is_dpdk) {
         node_words_add(w, "--io", "dpdk");
         node_words_add(w, "--dpdk-mesh", "run");

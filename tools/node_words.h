@@ -22,6 +22,8 @@ struct node_wishes {
     const char *hostd;   /* absolute path of avocado-hostd: split mode; NULL: avocadod alone */
     bool is_dpdk;        /* members have links by shared memory among each other */
     uint32_t shards;
+    const char *evidence; /* of its own; NULL: the LAS vouches for it */
+    const char *enclave;  /* a signed manifest, and `program` is gramine-sgx; or NULL */
 };
 
 /* A member. All of *w and the texts of the other arguments must stay until it is started. */
@@ -32,6 +34,8 @@ void node_words_cas(const char *program, const char *address, bool founds, struc
 void node_words_las(const char *program, const char *address, const char *name,
                     struct node_words *w);
 
+/* Gives an option that is there already another value, unless that is NULL. */
+void node_words_replace(struct node_words *w, const char *option, const char *value);
 /* One option with its value, if it has one. */
 void node_words_add(struct node_words *w, const char *option, const char *value);
 void node_words_flag(struct node_words *w, const char *option);

@@ -4,7 +4,7 @@
 
 /*
  * A node's ports: tried, or held from before it takes an incarnation until it serves on them
- * (CAS-66). Held ports belong to the process, like its descriptors; only its first thread uses them.
+ * (CAS-66). Held ports belong to the whole process, and only its first thread uses them.
  */
 
 #include <stdbool.h>

@@ -136,7 +136,8 @@ class Addresses(HostsCase):
         _, a, b, c, router = self.machines(4)
         inner = "10.78.0.2"
         rules = f"""table ip nat {{
-            chain in {{ type nat hook prerouting priority -100; ip daddr {router.ip} th dport 7101 dnat to {inner}; }}
+            chain in {{ type nat hook prerouting priority -100; ip daddr {router.ip} meta l4proto {{ tcp, udp }} \
+                th dport 9101 dnat to {inner}:7101; }}
             chain out {{ type nat hook postrouting priority 100; ip saddr {inner} snat to {router.ip} random; }}
         }}
         """
@@ -149,7 +150,8 @@ class Addresses(HostsCase):
         self.init()
         self.expect(self.join(a), OK)
         self.expect(self.join(c, "--address", router.ip), UNAVAILABLE, "--listen")
-        self.expect(self.join(c, "--address", router.ip, "--listen", "0.0.0.0"), OK)
+        self.expect(self.join(c, "--address", router.ip, "--listen", "0.0.0.0", "--port", 9101,
+                              "--listen-port", 7101), OK)
         self.expect(self.join(b), OK)
         self.fill()
         self.expect(a.avocado("down"), OK)

@@ -175,6 +175,29 @@ static bool is_of_family(struct cas_turn *t, const struct register_wish *w)
     return true;
 }
 
+/* A machine whose replica could never join must not take a seat. */
+static bool can_prove(struct cas_turn *t)
+{
+    const char *name = json_string_value(json_object_get(t->body, "evidence"));
+    enum attest_kind kind;
+
+    if (name == NULL && t->c->platform == NULL) {
+        cas_refuse(t, 409, "POLICY",
+                   "this cluster hands out no software evidence; say with --evidence how "
+                   "this machine proves itself");
+        return false;
+    }
+    if (name != NULL && (!attest_kind_parse(name, &kind) ||
+                         !t->c->policy->role[CAS_ROLE_REPLICA].evidence.section[kind].given)) {
+        cas_refuse(
+            t, 409, "POLICY",
+            "the policy accepts no replica with evidence of %.16s; see 'avocado policy show'",
+            name);
+        return false;
+    }
+    return true;
+}
+
 /* Gives `w` its node. False: the answer is given. */
 static bool admit(struct cas_turn *t, struct cas_fleet *next, struct register_wish *w,
                   char ret_who[static 96])
@@ -190,14 +213,11 @@ static bool admit(struct cas_turn *t, struct cas_fleet *next, struct register_wi
         cas_answer(t, 200, json_pack("{s:b}", "removed", true));
         return false;
     }
-    if (t->c->platform == NULL) {
-        cas_refuse(t, 409, "POLICY",
-                   "only a cluster of 'avocado init' can be joined so; the owner of this one "
-                   "adds nodes with 'avocado member add'");
-        return false;
-    }
     w->node = w->node == 0 ? choose_node(t->c, w) : w->node;
     if (!cas_invite_use(t, next, NULL, ret_who)) {
+        return false;
+    }
+    if (!can_prove(t)) {
         return false;
     }
     known = cas_fleet_find(next, w->node);
@@ -277,14 +297,18 @@ bool cas_take_back(struct cas_turn *t, uint32_t node)
 void cas_on_place(struct cas_turn *t)
 {
     const struct cluster_member *m = cas_find_member(&t->c->cluster, cas_number(t->body, "node"));
+    const struct cas_machine *absent = cas_fleet_find(&t->c->fleet, cas_number(t->body, "node"));
+    const struct cas_claim *claim = m == NULL ? NULL : cas_find_claim(t->c, m->incarnation);
     struct register_wish w;
     json_t *answer;
 
-    if (m == NULL || cas_vacancies(t->c) > 0 || cas_find_claim(t->c, m->incarnation) != NULL) {
+    /* A process whose predecessor still runs is to wait for it, and not to fail on its ports. */
+    if ((m == NULL && absent == NULL) || cas_vacancies(t->c) > 0 ||
+        (claim != NULL && !claim->leaves && !cas_is_silent(t, claim))) {
         cas_answer(t, 200, json_object());
         return;
     }
-    w = place_of(m);
+    w = m != NULL ? place_of(m) : absent->place;
     answer = cas_place_json(&w);
     (void)json_object_set_new(answer, "shards", json_integer(t->c->cluster.shards));
     cas_answer(t, 200, answer);
