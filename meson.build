@@ -18,6 +18,7 @@ project('avocado', 'c',
 cc = meson.get_compiler('c')
 python = find_program('python3')
 root = include_directories('.')
+server = get_option('server')
 sanitized = get_option('b_sanitize') != 'none'
 
 # Said to both compilers; each keeps what it knows.
@@ -62,12 +63,14 @@ openssl = dependency('openssl', version: '>= 3.0')
 ipsec_mb = cc.find_library('IPSec_MB', required: host_machine.cpu_family() == 'x86_64')
 cyaml = dependency('libcyaml')
 jansson = dependency('jansson')
-libevent = dependency('libevent_core')
-seccomp = dependency('libseccomp')
-libevent_extra = dependency('libevent_extra')
-libevent_openssl = dependency('libevent_openssl')
-sqlite = dependency('sqlite3')
-cmocka = dependency('cmocka')
+libevent = server ? dependency('libevent_core') : disabler()
+seccomp = server ? dependency('libseccomp') : disabler()
+libevent_extra = server ? dependency('libevent_extra') : disabler()
+libevent_openssl = server ? dependency('libevent_openssl') : disabler()
+sqlite = server ? dependency('sqlite3') : disabler()
+cmocka = dependency('cmocka', required: get_option('tests').require(server,
+    error_message: 'the tests need the daemons').disable_auto_if(meson.is_subproject()))
+tests = cmocka.found()
 threads = dependency('threads')
 libm = cc.find_library('m')
 dl = cc.find_library('dl')
@@ -106,8 +109,10 @@ subdir('host')
 subdir('daemons')
 subdir('client')
 subdir('tools')
-subdir('peers')
-subdir('sim')
+if tests
+    subdir('peers')
+    subdir('sim')
+endif
 # scripts/check_symbols.py reads the link maps.
 foreach name, p : programs
     set_variable(name.underscorify(), executable(name, p['sources'], install: true,
@@ -119,7 +124,10 @@ if libdpdk.found()
     shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden',
         dependencies: [dpdk_dep, check_dep], install: true, install_dir: get_option('libdir') / 'avocado')
 endif
-subdir('tests')
-subdir('fuzz')
-subdir('scripts')
-subdir('proofs')
+subdir('packaging')
+if tests
+    subdir('tests')
+    subdir('fuzz')
+    subdir('scripts')
+    subdir('proofs')
+endif

@@ -1,0 +1,23 @@
+# What is installed beside the programs. docs/install.md
+pages = run_command('find', meson.project_source_root() / 'docs/man', '-name', '*.[1578]', check: true)
+foreach page : pages.stdout().strip().split('\n')
+    if tests or fs.name(page) != 'avocado-sim.1'
+        install_man(page)
+    endif
+endforeach
+
+datadir = get_option('datadir')
+completions = {
+    'bash': ['avocado', 'bash-completion/completions'],
+    'zsh': ['_avocado', 'zsh/vendor-completions'],
+    'fish': ['avocado.fish', 'fish/vendor_completions.d'],
+}
+foreach shell, place : meson.can_run_host_binaries() and not sanitized ? completions : {}
+    custom_target('completion-' + shell, output: place[0], capture: true,
+        command: [python, files('completion.py'), shell, avocado],
+        install: true, install_dir: datadir / place[1])
+endforeach
+
+if get_option('systemd')
+    subdir('systemd')
+endif
