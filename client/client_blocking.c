@@ -105,6 +105,11 @@ uint32_t client_node_at(const struct avo_client *c, size_t place)
     return c->profile.members[place].node;
 }
 
+void client_want_hot_keys(struct avo_client *c, size_t place, bool wants)
+{
+    c->links[place].wants_hot_keys = wants;
+}
+
 /* Waits for the link to stand, asks once, waits for the answer. */
 static enum avo_status report_of(struct avo_client *c, struct link *l, uint64_t until_ns,
                                  char **ret_json, struct explain *why)

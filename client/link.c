@@ -291,7 +291,7 @@ RESULT link_ask_report(struct link *l, struct link_env *env, uint64_t now_ns)
     if (l->state != LINK_STANDING) {
         return ERR_CLOSED;
     }
-    TRY(dialer_ask_report(l->dialer));
+    TRY(dialer_ask_report(l->dialer, l->wants_hot_keys));
     l->wants_report = true;
     if (!push(l, env)) {
         /* The next step meets the broken connection and reports it. */

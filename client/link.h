@@ -52,6 +52,7 @@ struct link {
     struct dialer *dialer;
     bool awaits_config; /* It stands, but has no sessions yet. */
     bool wants_out;
+    bool wants_hot_keys;
     bool wants_report; /* asked for, not yet come */
     uint8_t out[4096];
     size_t out_n, out_at;

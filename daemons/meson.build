@@ -10,7 +10,7 @@ prove_lib = static_library('prove', 'prove.c', 'las_address.c', 'las_ask.c', 'jo
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, probe_dep, jansson, openssl, threads])
 prove_dep = declare_dependency(link_with: prove_lib, include_directories: root,
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, daemon_log, jansson, openssl])
-avocadod_objects = static_library('avocadod-objects', 'alarms.c', 'cas_bridge.c', 'leave.c', 'mesh.c', 'news.c', 'node.c', 'node_watch.c', 'standing.c', 'streams.c', 'report.c',
+avocadod_objects = static_library('avocadod-objects', 'alarms.c', 'cas_bridge.c', 'leave.c', 'mesh.c', 'news.c', 'node.c', 'node_watch.c', 'standing.c', 'streams.c', 'report.c', 'report_queue.c',
     include_directories: root, dependencies: [host_dep, shard_dep, port_dep, config_dep, control_dep,
     libevent, jansson, openssl, daemon_log, prove_dep])
 programs += {

@@ -59,6 +59,7 @@ struct node_shard {
     bool running;
     struct replica_report report;
     struct shard_host_counters host;
+    struct hot_keys hot; /* empty but during a round of reports for the owner */
 };
 
 struct node {
@@ -107,10 +108,7 @@ struct node_standing {
 };
 struct node_standing node_standing(const struct node *n);
 
-/* The node's state as JSON (heap string, the caller frees); NULL: no memory. Uses the last reports.
- */
-char *node_report_json(const struct node *n, const struct control *control);
-/* The same as an object. */
+/* The node's state, from the last reports of its shards. NULL: no memory. */
 struct json_t *node_report(const struct node *n, const struct control *control);
 
 #endif

@@ -109,6 +109,18 @@ static json_t *members_json(const struct cluster *c, uint64_t set)
     return a;
 }
 
+static json_t *placement_json(const struct cluster *c)
+{
+    json_t *a = json_array();
+
+    for (uint32_t i = 0; i < c->groups_n; i++) {
+        (void)json_array_append_new(a, json_pack("{s:o,s:o}", "voters",
+                                                 members_json(c, c->groups[i].voters), "learners",
+                                                 members_json(c, c->groups[i].learners)));
+    }
+    return a;
+}
+
 static json_t *abd_json(const struct abd_counters *c)
 {
     json_t *o = json_object();
@@ -289,6 +301,7 @@ json_t *node_report(const struct node *n, const struct control *control)
         o, "cluster_state",
         json_string(condition_name(condition_of(c, &(struct reach){.live = up}))));
     add_slots(o, c, n->self, up);
+    (void)json_object_set_new(o, "placement", placement_json(c));
     add_certificate(o, n, control);
     (void)json_object_set_new(o, "copying", json_boolean(t.copying));
     if (t.err != OK) {
@@ -301,23 +314,4 @@ json_t *node_report(const struct node *n, const struct control *control)
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
     return o;
-}
-
-char *node_report_json(const struct node *n, const struct control *control)
-{
-    json_t *o = node_report(n, control);
-    char *text = json_dumps(o, JSON_COMPACT);
-
-    /* With many shards the details may not fit into a message; the counters must. */
-    if (text != NULL && strlen(text) > CONTROL_REPORT_MAX) {
-        for (uint32_t i = 0; i < n->shards_n; i++) {
-            json_t *shard = json_array_get(json_object_get(o, "shards"), i);
-
-            (void)json_array_clear(json_object_get(shard, "connections"));
-        }
-        free(text);
-        text = json_dumps(o, JSON_COMPACT);
-    }
-    json_decref(o);
-    return text;
 }

@@ -4,6 +4,7 @@
 #include "daemons/leave.h"
 #include "daemons/news.h"
 #include "daemons/node_watch.h"
+#include "daemons/report_queue.h"
 #include "daemons/standing.h"
 #include "host/net/addr.h"
 #include "host/net/streamio.h"
@@ -32,11 +33,6 @@ struct stream {
     bool is_cas; /* the bridge's, and not among the others */
 };
 
-struct report_wait {
-    struct report_wait *next;
-    uint32_t stream;
-};
-
 struct server {
     struct node *node;
     struct control *control;
@@ -50,11 +46,10 @@ struct server {
     struct identity *renewed; /* in use instead of the one that we started with */
     struct stream *streams;
     struct stream *by_slot[CONTROL_STREAMS_MAX]; /* those that the machine knows */
-    struct report_wait *asked;                   /* wait for the next round of reports */
-    struct report_wait *waiting;                 /* wait for the round under way */
-    uint32_t reports_missing;                    /* shards that have not answered this round */
-    bool is_round;                               /* of reports */
-    struct event *look, *soon;                   /* at the reports, without being asked */
+    struct report_queue askers;
+    uint32_t reports_missing;  /* shards that have not answered this round */
+    bool is_round;             /* of reports */
+    struct event *look, *soon; /* at the reports, without being asked */
     struct standing standing;
     struct leave leave;
     struct alarms alarms;
@@ -224,16 +219,12 @@ static void dial(struct server *s, uint8_t member)
 
 static void start_reports(struct server *s)
 {
-    const struct shard_command c = {.kind = SHARD_REPORT};
-
     if (s->is_round) {
         return;
     }
-    s->waiting = s->asked;
-    s->asked = NULL; /* `waiting` was empty: that round had ended. NOLINT */
     s->is_round = true;
     s->reports_missing = s->node->shards_n;
-    node_post_all(s->node, &c);
+    report_queue_begin(&s->askers, s->node);
 }
 
 static void on_poll(evutil_socket_t fd, short what, void *arg)
@@ -245,25 +236,13 @@ static void on_poll(evutil_socket_t fd, short what, void *arg)
 
 static void finish_reports(struct server *s)
 {
-    char *json = s->waiting == NULL ? NULL : node_report_json(s->node, s->control);
-
     s->is_round = false;
     leave_advance(&s->leave, s->node, control_members_up(s->control));
     if (standing_tell(&s->standing, s->node, control_members_up(s->control), s->leave.wants)) {
         (void)event_add(s->soon, &POLL_SOON);
     }
     alarms_check(&s->alarms, s->node);
-    while (s->waiting != NULL) {
-        struct report_wait *w = s->waiting;
-
-        s->waiting = w->next;
-        if (json != NULL && strlen(json) <= CONTROL_REPORT_MAX) {
-            control_report(s->control, w->stream,
-                           (struct bytes){(const uint8_t *)json, strlen(json)});
-        }
-        free(w);
-    }
-    free(json);
+    report_queue_answer(&s->askers, s->node, s->control);
 }
 
 static void on_notify(evutil_socket_t fd, short what, void *arg)
@@ -283,21 +262,10 @@ static void on_notify(evutil_socket_t fd, short what, void *arg)
     }
     if (s->reports_missing == 0 && s->is_round) {
         finish_reports(s);
-        if (s->asked != NULL) {
+        if (s->askers.next != NULL) {
             start_reports(s);
         }
         drive(s);
-    }
-}
-
-static void want_report(struct server *s, uint32_t stream)
-{
-    struct report_wait *w = calloc(1, sizeof(*w));
-
-    if (w != NULL) {
-        *w = (struct report_wait){.next = s->asked, .stream = stream};
-        s->asked = w;
-        start_reports(s);
     }
 }
 
@@ -369,7 +337,8 @@ static void act(struct server *s, struct control_action *a)
         (void)event_base_loopbreak(s->base);
         break;
     case CONTROL_ACT_REPORT:
-        want_report(s, a->stream);
+        report_queue_add(&s->askers, a);
+        start_reports(s);
         break;
     case CONTROL_ACT_LOG:
         t = stream_by_id(s, a->stream);
@@ -517,13 +486,7 @@ static void close_events(struct server *s)
     if (s->base != NULL) {
         event_base_free(s->base);
     }
-    s->asked = s->asked == NULL ? s->waiting : s->asked;
-    while (s->asked != NULL) {
-        struct report_wait *w = s->asked;
-
-        s->asked = w->next;
-        free(w);
-    }
+    report_queue_free(&s->askers);
 }
 
 /* In split mode there is no way back from here: only what is open already can be used. */

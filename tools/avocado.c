@@ -34,6 +34,10 @@ const struct cli_command cli_commands[] = {
      cmd_upgrade},
     {"status", "[--dir D | --cluster FILE]",
      "Shows every node. Exit code 0 if a majority is up, else 3.", cmd_status},
+    {"top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
+     "Shows load, latency, memory and alarms of every node, live in the terminal.", cmd_top},
+    {"console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",
+     "Serves a page on loopback with the live state of the cluster.", cmd_console},
     {"member",
      "list | add [N] | remove N | replace N [BY] | factor R | lost N | "
      "replace-after SECONDS | accept-loss",

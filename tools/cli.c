@@ -51,7 +51,8 @@ static bool matters(const char *command, const char *option)
     if (strcmp(option, "cluster") == 0) {
         return strstr(of_folders, word) == NULL && strstr(offline, word) == NULL;
     }
-    return strcmp(option, "timeout") != 0 || strstr(offline, word) == NULL;
+    return strcmp(option, "timeout") != 0 ||
+           (strstr(offline, word) == NULL && strstr(" top console ", word) == NULL);
 }
 
 static void print_help(const struct cli_command *c, const struct option_spec *specs)

@@ -186,13 +186,6 @@ static const char *advice(const struct status *s)
                                                            : condition_advice(k);
 }
 
-/* MEM-17. In JSON it stays "joining", as in release 0.1. */
-static bool stands_by(const struct node_report *p)
-{
-    return strcmp(p->state, "joining") == 0 && field_number(p->json, "groups") == 1 &&
-           p->groups_copied != 0;
-}
-
 static void print_condition(const struct status *s)
 {
     cli_print("%s: %s\n", condition_name(condition(s)), advice(s));
@@ -274,13 +267,14 @@ static void print_table(const struct status *s)
                        size_text(p->host_limit, limit));
         (void)snprintf(members, sizeof(members), "%" PRIu64 "/%" PRIu64, p->members_up, p->members);
         (void)snprintf(slots, sizeof(slots), "%" PRIu64, p->slots);
-        if (p->slots_joining != 0 && !stands_by(p)) { /* copied now, and voted on after */
+        if (p->slots_joining != 0 &&
+            !node_report_stands_by(p)) { /* copied now, and voted on after */
             (void)snprintf(slots, sizeof(slots), "%" PRIu64 " + %" PRIu64, p->slots,
                            p->slots_joining);
         }
         (void)printf("%-5s %-22s %-12s %-7s %11s %10" PRIu64 " %22s %22s %12" PRIu64 "\n", r->node,
-                     r->address, stands_by(p) ? "standby" : p->state, members, slots, p->keys,
-                     memory, host, p->ops);
+                     r->address, node_report_stands_by(p) ? "standby" : p->state, members, slots,
+                     p->keys, memory, host, p->ops);
     }
     (void)printf("%u of %u nodes may vote: ", voting(s), s->n);
     if (unserved(s) == 0 || unserved(s) == SLOTS_N) {
@@ -338,7 +332,7 @@ static void print_json(const struct status *s)
         (void)json_object_set_new(node, "up", json_boolean(r->report.is_up));
         (void)json_object_set_new(node, "live", json_boolean(r->report.is_up));
         (void)json_object_set_new(node, "ready", json_boolean(r->report.may_vote));
-        (void)json_object_set_new(node, "standby", json_boolean(stands_by(&r->report)));
+        (void)json_object_set_new(node, "standby", json_boolean(node_report_stands_by(&r->report)));
         (void)json_object_set_new(node, "state", json_string(state_of(r)));
         if (r->report.json != NULL) {
             (void)json_object_set(node, "report", r->report.json);

@@ -14,6 +14,13 @@ explain_lib = static_library('explain', 'attest_explain.c', 'attest_explain_verd
     'attest_sheet.c', include_directories: root, dependencies: attest_dep)
 explain_dep = declare_dependency(link_with: explain_lib, dependencies: attest_dep)
 
+console_files = custom_target(output: 'console_files.c', capture: true,
+    input: files('console/index.html', 'console/console.css', 'console/console.js', 'console/dom.js',
+        'console/plot.js', 'console/icon.svg'),
+    command: [python, files('console/embed.py'), '@INPUT@'])
+watch_dep = declare_dependency(dependencies: daemon_metrics, sources: [console_files,
+    files('cmd_console.c', 'cmd_top.c', 'screen.c', 'watch.c', 'watch_alarms.c', 'watch_view.c')])
+
 programs += {
     'avocado': {
         'sources': files('avocado.c', 'cmd_attest.c', 'cmd_attest_fetch.c', 'cmd_attest_files.c',
@@ -28,7 +35,7 @@ programs += {
             'cmd_backup.c', 'cmd_restore.c', 'sealed_file.c',
             'launch_snp.c', 'launch_tdx.c', 'measure_guest.c', 'ovmf.c',
             'cmd_policy_explain.c', 'cmd_verify.c', 'verify_files.c'),
-        'dependencies': [cas_dep, explain_dep, evidence_dep, tools_dep, daemon_log, daemon_metrics, probe_dep],
+        'dependencies': [cas_dep, explain_dep, evidence_dep, tools_dep, daemon_log, daemon_metrics, watch_dep, probe_dep],
     },
     'avocado-bench': {
         'sources': files('bench_main.c'),

@@ -118,6 +118,7 @@ void node_report_ask(struct avo_client *client, size_t place, int timeout_ms,
         avo_node_report(client, place, timeout_ms, &json_text, r.why, sizeof(r.why));
 
     if (status != AVO_OK) {
+        r.is_refused = status == AVO_REFUSED;
         if (r.why[0] == '\0') {
             (void)snprintf(r.why, sizeof(r.why), "%s", avo_status_text(status));
         }
@@ -146,6 +147,12 @@ bool node_report_is_swappable(const struct node_report *r)
     const char *kind = json_string_value(json_object_get(r->json, "memory"));
 
     return kind != NULL && strcmp(kind, "plain") == 0;
+}
+
+bool node_report_stands_by(const struct node_report *r)
+{
+    return strcmp(r->state, "joining") == 0 && number(r->json, "groups") == 1 &&
+           r->groups_copied != 0;
 }
 
 void node_report_free(struct node_report *r)

@@ -11,7 +11,8 @@
 #include <stdbool.h>
 
 struct node_report {
-    bool is_up; /* the node answered */
+    bool is_up;      /* the node answered */
+    bool is_refused; /* for lack of rights */
     bool may_vote;
     bool is_protected;
     char state[24], tee[24];
@@ -45,6 +46,8 @@ unsigned node_report_percent(uint64_t used, uint64_t limit);
 bool node_report_is_held_up(const struct node_report *r);
 /* Its enclave memory may be written to a disk, and other processes can read it. */
 bool node_report_is_swappable(const struct node_report *r);
+/* MEM-17. Its state is "joining" all the same, as in release 0.1. */
+bool node_report_stands_by(const struct node_report *r);
 void node_report_free(struct node_report *r);
 
 #endif

@@ -160,7 +160,7 @@ static void speak(struct supervisor *s, struct supervised *m, bool urgent)
         l->ask_at_ms = s->now_ms;
     }
     if (!l->asked && s->now_ms >= l->ask_at_ms) {
-        l->asked = dialer_ask_report(l->dialer) == OK;
+        l->asked = dialer_ask_report(l->dialer, false) == OK;
         l->ask_at_ms = s->now_ms + (urgent ? ASK_SOON_MS : ASK_MS);
     }
 }

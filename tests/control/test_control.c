@@ -139,10 +139,10 @@ static void test_report(void **state)
     size_t len = 0;
 
     (void)state;
-    assert_int_equal(dialer_ask_report(c->client), ERR_CLOSED);
+    assert_int_equal(dialer_ask_report(c->client, false), ERR_CLOSED);
     net_run(n);
-    assert_int_equal(dialer_ask_report(c->client), OK);
-    assert_int_equal(dialer_ask_report(c->client), OK);
+    assert_int_equal(dialer_ask_report(c->client, false), OK);
+    assert_int_equal(dialer_ask_report(c->client, false), OK);
     net_run(n);
     assert_int_equal(n->reports_asked, 1);
     assert_null(dialer_report(c->client, &len));
@@ -164,7 +164,7 @@ static void test_report(void **state)
     n->report = big;
     n->chunk = 4096;
     for (int i = 0; i < 2; i++) {
-        assert_int_equal(dialer_ask_report(c->client), OK);
+        assert_int_equal(dialer_ask_report(c->client, false), OK);
         net_run(n);
         assert_non_null(dialer_report(c->client, &len));
         assert_int_equal(len, CONTROL_REPORT_MAX);
@@ -209,7 +209,7 @@ static void test_rules(void **state)
         assert_memory_equal(&s->a.access, &name.access, sizeof(name.access));
     }
     for (int i = 0; i < 2; i++) { /* it may ask again, in vain */
-        assert_int_equal(dialer_ask_report(c->client), OK);
+        assert_int_equal(dialer_ask_report(c->client, false), OK);
         net_run(n);
         text = dialer_report(c->client, &len);
         assert_non_null(text);

@@ -3,10 +3,12 @@
 
 import contextlib
 import http.client
+import json
 import random
 import socket
+import subprocess
 
-from cluster import HANG_S
+from cluster import BUILD, HANG_S
 
 CAS, LAS, GATEWAY, NODE = range(4)  # How far a daemon's port lies above AVOCADO_METRICS.
 
@@ -38,3 +40,21 @@ def metric(port, name):
     """The sum of a metric over all its labels."""
     lines = get(port, "/metrics")[1].splitlines()
     return sum(float(line.split()[-1]) for line in lines if line.startswith((name + "{", name + " ")))
+
+
+@contextlib.contextmanager
+def running(*words, **options):
+    """A process that ends with the block."""
+    with subprocess.Popen([str(word) for word in words], **options) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+@contextlib.contextmanager
+def console(cluster, *options):
+    """The address of `avocado console`."""
+    with running(BUILD / "avocado", "console", "--dir", cluster.dir, "--port", 0, "--json", *options,
+                 stdout=subprocess.PIPE) as process:
+        yield json.loads(process.stdout.readline())["url"]

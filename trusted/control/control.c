@@ -338,29 +338,18 @@ void control_dial_failed(struct control *c, uint64_t now_ns, uint8_t member)
 
 /* ---- bytes ---- */
 
-/* ACL-5: who may not ask gets an answer that says so. */
-static void ask_report(struct control *c, const struct stream *s)
-{
-    static const char no[] = CONTROL_REPORT_REFUSED;
-
-    if (access_lacks(&tls_peer(s->tls)->access, ACCESS_STATUS) != 0) {
-        control_report(c, s->id, (struct bytes){(const uint8_t *)no, sizeof(no) - 1});
-    } else {
-        control_queue_add(c, CONTROL_ACT_REPORT)->stream = s->id;
-    }
-}
-
 static void on_message(struct control *c, struct stream *s, const struct control_message *m)
 {
     char name[96];
 
     if (s->phase == STREAM_OPENING && m->kind == CONTROL_HELLO) {
         control_admit(c, s, m);
-    } else if (s->phase == STREAM_LIVE && m->kind == CONTROL_STATUS) {
+    } else if (s->phase == STREAM_LIVE &&
+               (m->kind == CONTROL_STATUS || m->kind == CONTROL_STATUS_KEYS)) {
         s->heard_ns = c->now_ns;
         if (!s->owes_report) { /* CTL-9: one at a time */
             s->owes_report = true;
-            ask_report(c, s);
+            control_ask_report(c, s, m->kind == CONTROL_STATUS_KEYS);
         }
     } else if (m->kind == CONTROL_CONFIG) {
         control_on_config(c, s, m);

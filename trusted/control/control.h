@@ -82,6 +82,7 @@ struct control_action {
     enum control_action_kind kind;
     uint32_t stream;
     uint8_t member; /* DIAL, SESSION_OPEN of a replica: place among the cluster's members */
+    bool with_keys; /* REPORT: the owner asks for the hot keys, too */
     uint32_t shard, index;
     enum control_role role; /* SESSION_OPEN */
     struct access access;   /* SESSION_OPEN of a client: what it may do */

@@ -383,3 +383,20 @@ void control_admit_dialed(struct control *c, struct stream *s)
     renew_later(c, s);
     control_say(c, "connected to node %u (incarnation %u)", peer->node, peer->incarnation);
 }
+
+/* ACL-5: who may not ask gets an answer that says so. ACL-6: hot keys are for the owner. */
+void control_ask_report(struct control *c, const struct stream *s, bool with_keys)
+{
+    static const char no[] = CONTROL_REPORT_REFUSED;
+    const struct identity_name *peer = tls_peer(s->tls);
+    struct queued *ask;
+
+    if (access_lacks(&peer->access, ACCESS_STATUS) != 0) {
+        control_report(c, s->id, (struct bytes){(const uint8_t *)no, sizeof(no) - 1});
+        return;
+    }
+    ask = control_queue_add(c, CONTROL_ACT_REPORT);
+    ask->stream = s->id;
+    ask->with_keys = with_keys && peer->role == ROLE_CLIENT && peer->access.rules_n == 0 &&
+                     strcmp(peer->client, "owner") == 0;
+}

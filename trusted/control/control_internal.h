@@ -103,6 +103,7 @@ struct queued {
     enum control_role role;
     struct access access;
     struct rpc_session_params params;
+    bool with_keys;
     char *text; /* heap; LOG */
 };
 
@@ -209,6 +210,7 @@ void control_client_due(struct control *c, struct stream *s);
 
 /* ---- control_admit.c ---- */
 
+void control_ask_report(struct control *c, const struct stream *s, bool with_keys);
 /* An accepted stream whose peer is proven said HELLO: sessions and WELCOME, or a refusal. */
 void control_admit(struct control *c, struct stream *s, const struct control_message *hello);
 /* A dialed stream got its WELCOME: sessions, or the end of it. */

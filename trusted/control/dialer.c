@@ -370,7 +370,7 @@ RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
                        &(struct control_message){.kind = CONTROL_CONFIG, .text = text, .sig = sig});
 }
 
-RESULT dialer_ask_report(struct dialer *d)
+RESULT dialer_ask_report(struct dialer *d, bool with_keys)
 {
     if (!dialer_ready(d)) {
         return ERR_CLOSED;
@@ -378,7 +378,8 @@ RESULT dialer_ask_report(struct dialer *d)
     if (d->is_asked) {
         return OK;
     }
-    TRY(frames_send(d->tls, &(struct control_message){.kind = CONTROL_STATUS}));
+    TRY(frames_send(d->tls, &(struct control_message){.kind = with_keys ? CONTROL_STATUS_KEYS
+                                                                        : CONTROL_STATUS}));
     d->is_asked = true;
     return OK;
 }

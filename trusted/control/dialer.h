@@ -58,8 +58,8 @@ bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *
 RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
 
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
- * valid until the next dialer call). */
-RESULT dialer_ask_report(struct dialer *d);
+ * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */
+RESULT dialer_ask_report(struct dialer *d, bool with_keys);
 const char *dialer_report(struct dialer *d, size_t *ret_n);
 
 #endif

@@ -1,4 +1,5 @@
 replica_sources = files(
+    'hot_keys.c',
     'replica.c',
     'replica_access.c',
     'replica_bundle.c',

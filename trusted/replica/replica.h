@@ -13,6 +13,7 @@
 #include "common/siphash.h"
 #include "trusted/abd/abd.h"
 #include "trusted/access/access.h"
+#include "trusted/replica/hot_keys.h"
 #include "trusted/rpc/rpc.h"
 #include "trusted/store/store.h"
 
@@ -150,6 +151,7 @@ void replica_tick(struct replica *r, uint64_t now_ns);
 uint64_t replica_deadline(const struct replica *r);
 
 void replica_report(const struct replica *r, struct replica_report *ret);
+struct hot_keys *replica_hot_keys(struct replica *r);
 /* Parts of it that cost nothing to tell. */
 const struct rpc_counters *replica_rpc_counters(const struct replica *r);
 /* Simulator only: the kinds of questions that members have asked so far (bit = kind). */

@@ -150,6 +150,22 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
     }
 }
 
+static void count_hot_keys(struct hot_keys *h, const struct client_request *m)
+{
+    unsigned fields = m->op == CLIENT_MPUT ? BATCH_MPUT : BATCH_MGET;
+    struct batch_list list;
+    struct batch_item i;
+
+    if (!client_op_is_batch(m->op)) {
+        hot_keys_count(h, m->key);
+    } else if ((m->op == CLIENT_MGET || m->op == CLIENT_MPUT) &&
+               batch_list_decode(m->value, fields, BATCH_TOMBSTONE + 1, &list) == OK) {
+        while (batch_list_next(&list, &i)) {
+            hot_keys_count(h, i.key);
+        }
+    }
+}
+
 void replica_on_client_request(struct replica *r, const struct rpc_event *e)
 {
     struct client_request m;
@@ -174,6 +190,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     g = admit(r, e, &m);
     if (g == NULL) {
         return;
+    }
+    if (r->hot.is_on) {
+        count_hot_keys(&r->hot, &m);
     }
     if (m.op == CLIENT_LOOK) {
         replica_on_look(g, e, &m);

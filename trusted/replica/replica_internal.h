@@ -152,6 +152,7 @@ struct replica {
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask;    /* the look under way, */
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
+    struct hot_keys hot;
 };
 
 /* ---- cookies of calls, as the transport knows them ----

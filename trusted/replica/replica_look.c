@@ -99,6 +99,10 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         return;
     }
     abd_set_time(g->abd, r->now_ns);
+    /* A get is counted where its value comes from, as it asks several replicas. */
+    for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
+        hot_keys_count(&r->hot, r->look_ask.keys[i]);
+    }
     answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask)};
     replica_respond(r, e->request, &answer);
 }

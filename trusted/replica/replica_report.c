@@ -162,6 +162,11 @@ void replica_report(const struct replica *r, struct replica_report *ret)
     }
 }
 
+struct hot_keys *replica_hot_keys(struct replica *r)
+{
+    return &r->hot;
+}
+
 const struct rpc_counters *replica_rpc_counters(const struct replica *r)
 {
     return rpc_counters(r->rpc);

@@ -73,6 +73,7 @@ static void run_command(struct shard *s, struct shard_command *c)
         break;
     case SHARD_REPORT:
         replica_report(s->replica, &s->report);
+        hot_keys_take(replica_hot_keys(s->replica), s->now_ns, c->hot);
         s->report_host = s->host;
         atomic_fetch_add_explicit(&s->report_done, 1, memory_order_release);
         s->notify = true;

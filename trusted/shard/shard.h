@@ -46,6 +46,7 @@ struct shard_command {
     struct access access;                  /* SESSION_OPEN of a client */
     uint32_t index;                        /* SESSION_CLOSE */
     const struct replica_members *members; /* RECONFIGURE; copied */
+    struct hot_keys *hot;                  /* REPORT: filled before it is given, unless NULL */
     struct rpc_session_params params;      /* SESSION_OPEN; wiped inside once used, wipe yours */
 };
 

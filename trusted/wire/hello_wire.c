@@ -48,6 +48,7 @@ RESULT control_message_encode(const struct control_message *m, struct mbytes to,
         put_welcome(&w, m);
         break;
     case CONTROL_STATUS:
+    case CONTROL_STATUS_KEYS:
         break;
     case CONTROL_REPORT:
         put_bytes(&w, m->text);
@@ -160,6 +161,7 @@ RESULT control_message_decode(struct bytes from, struct control_message *ret)
         get_welcome(&r, &m);
         break;
     case CONTROL_STATUS:
+    case CONTROL_STATUS_KEYS:
         break;
     case CONTROL_REPORT:
         m.text = get_rest(&r);

@@ -42,6 +42,7 @@ enum control_kind {
     CONTROL_REPORT,
     CONTROL_BYE,
     CONTROL_CONFIG = 16,
+    CONTROL_STATUS_KEYS = 24, /* from level 1 on */
 };
 
 enum control_role {

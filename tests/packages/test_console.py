@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The page of avocado console in a browser. It leaves screenshots in the build folder."""
+
+from browser import chromium
+from cluster import BUILD, HANG_S, OK, Case, Cluster, run
+from watching import console
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+class Console(Case):
+    def test_the_page_shows_the_cluster_and_text_as_text(self):
+        def shows(selector, text, meanwhile=lambda: True):
+            self.eventually(f"{selector} shows {text}", lambda: meanwhile() and text in page.text(selector), HANG_S)
+
+        with chromium() as page, Cluster() as c:
+            self.expect(run("avocado", "policy", "revoke", MARKUP, "--dir", c.dir), OK)
+            with console(c, "--keys") as url:
+                page.call("/url", url=url)
+                shows("#state", "whole")
+                shows("#audit", MARKUP)
+                shows("#keys", MARKUP, lambda: c.avocado("put", MARKUP + "x" * 200, "v"))
+                self.assertEqual(page.value("document.querySelectorAll('main img').length"), 0)
+                colours = set()
+                for width, scheme in (1280, "light"), (360, "dark"):
+                    page.emulate(width, 900, scheme)
+                    self.eventually("nothing is wider than the screen",
+                                    lambda: page.value("document.documentElement.scrollWidth") <= width)
+                    colours.add(page.value("getComputedStyle(document.body).backgroundColor"))
+                    (BUILD / f"console-{scheme}.png").write_bytes(page.screenshot())
+                self.assertEqual(len(colours), 2)
+                c.kill(3)
+                shows("#state", "degraded")
+                shows("#alarms", "NO ANSWER (node 3)")
+                shows("#groups", "3 silent")
+                self.assertIn("L", page.value("document.querySelector('#throughput path').getAttribute('d')"))
+                # The page's policy forbids other origins, so a request to one would be an error here.
+                self.assertEqual([e for e in page.call("/se/log", type="browser") if e["level"] == "SEVERE"], [])
+                page.call("/url", url=url + "0")
+                shows("#trouble", "whole address")
+            shows("#trouble", "out of date")

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+// Strings become text nodes here. Nothing on this page is ever parsed as markup.
+
+function fill(element, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...children);
+  return element;
+}
+
+export const html = (tag, attributes, ...children) =>
+  fill(document.createElement(tag), attributes, children);
+
+export const svg = (tag, attributes, ...children) =>
+  fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
+
+// Leaves what has not changed alone, so that selections stay and screen readers keep quiet.
+export function show(id, ...children) {
+  const element = document.getElementById(id);
+  const next = fill(element.cloneNode(), {}, children);
+  if (!next.isEqualNode(element)) element.replaceChildren(...next.childNodes);
+}
+
+// The head and body of a table. A column is [title, item => content, class].
+export function rows(columns, items) {
+  const head = ([title, , kind = ""]) => html("th", { scope: "col", class: kind }, title);
+  const row = (item) => html("tr", {}, ...columns.map(([title, content, kind = ""]) =>
+    html("td", { "data-label": title, class: kind }, content(item))));
+  return [
+    html("thead", {}, html("tr", {}, ...columns.map(head))),
+    html("tbody", {}, ...items.map(row)),
+  ];
+}
