@@ -147,7 +147,7 @@ static void judge_id(struct attest_statement *s, const struct ask *a, const char
 }
 
 static void judge_signing_crl(const struct attest_input *in, const struct attest_chain *c,
-                              struct attest_verdict *v)
+                              bool is_signature_judged, struct attest_verdict *v)
 {
     struct attest_crl crl = {
         .what = "root_ca_crl.der",
@@ -156,6 +156,7 @@ static void judge_signing_crl(const struct attest_input *in, const struct attest
         .certs = &c->cert[0],
         .certs_n = 1,
         .is_yearly = true,
+        .is_signature_judged = is_signature_judged,
     };
 
     if (crl.der.n > 0) {
@@ -165,7 +166,8 @@ static void judge_signing_crl(const struct attest_input *in, const struct attest
 
 /* The key that signs statements; NULL, and rules have failed, if the chain does not hold. */
 static EVP_PKEY *judge_signer(const struct attest_input *in, const struct attest_names *names,
-                              struct attest_chain *c, struct attest_verdict *v)
+                              const X509 *judged_root, struct attest_chain *c,
+                              struct attest_verdict *v)
 {
     struct attest_chain_rules rules = {
         .what = "tcb_signing_chain.pem",
@@ -183,22 +185,24 @@ static EVP_PKEY *judge_signer(const struct attest_input *in, const struct attest
                     "tcb_signing_chain.pem: %s", c->n == 0 ? why.text : "another number");
         return NULL;
     }
+    rules.is_root_judged = judged_root != NULL && attest_cert_is_same(judged_root, c->cert[1]);
     if (!attest_chain_judge(in, c, &rules, v)) {
         return NULL;
     }
-    judge_signing_crl(in, c, v);
-    return X509_get0_pubkey(c->cert[0]);
+    judge_signing_crl(in, c, rules.is_root_judged, v);
+    return attest_cert_key(c->cert[0]);
 }
 
 void attest_statements_judge(const struct attest_input *in, const struct attest_names *names,
-                             bool is_tdx, struct attest_verdict *v, struct attest_statements *ret)
+                             bool is_tdx, const X509 *judged_root, struct attest_verdict *v,
+                             struct attest_statements *ret)
 {
     struct ask tcb = {"tcb_info.json", "tcbInfo", in->collateral.tcb_info,
                       ATTEST_RULE_TCB_INFO_SIGNATURE, 3};
     struct ask qe = {"qe_identity.json", "enclaveIdentity", in->collateral.qe_identity,
                      ATTEST_RULE_QE_IDENTITY_SIGNATURE, 2};
     struct attest_chain c = {0};
-    EVP_PKEY *key = judge_signer(in, names, &c, v);
+    EVP_PKEY *key = judge_signer(in, names, judged_root, &c, v);
 
     *ret = (struct attest_statements){0};
     if (key != NULL && tcb.text.n > 0) {
@@ -210,6 +214,7 @@ void attest_statements_judge(const struct attest_input *in, const struct attest_
         ret->qe_identity = judge_statement(in, &qe, key, v);
         judge_id(&ret->qe_identity, &qe, is_tdx ? "TD_QE" : "QE", false, v);
     }
+    EVP_PKEY_free(key);
     attest_chain_free(&c);
 }
 

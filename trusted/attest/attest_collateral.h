@@ -29,9 +29,11 @@ struct attest_statements {
 };
 
 /* Judges chain, signatures, dates and kind of both. `root_crl` may be empty: somebody else
- * complains. attest_statements_free afterwards, always. */
+ * complains. `judged_root`, if not NULL, is a root whose own signature and list the verdict covers
+ * already. attest_statements_free afterwards, always. */
 void attest_statements_judge(const struct attest_input *in, const struct attest_names *names,
-                             bool is_tdx, struct attest_verdict *v, struct attest_statements *ret);
+                             bool is_tdx, const X509 *judged_root, struct attest_verdict *v,
+                             struct attest_statements *ret);
 void attest_statements_free(struct attest_statements *s);
 
 /* Typed members of objects; false when missing or of another type or size. */

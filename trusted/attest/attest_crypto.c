@@ -5,7 +5,7 @@
 #include <openssl/ecdsa.h>
 #include <openssl/objects.h>
 
-enum { ECDSA_DER_MAX = 128, P256_LEN = 32 };
+enum { ECDSA_DER_MAX = 128, P256_LEN = 32, P384_LEN = 48 };
 
 /* r and s as the SEQUENCE that OpenSSL wants; 0 when out of memory. */
 static int to_der(struct bytes rs, uint8_t to[static ECDSA_DER_MAX])
@@ -47,22 +47,23 @@ bool attest_ecdsa_verify(EVP_PKEY *key, const char *digest, struct bytes rs, str
     return good;
 }
 
-EVP_PKEY *attest_p256_key(struct bytes xy)
+static EVP_PKEY *key_on_curve(int curve, struct bytes encoded)
 {
-    uint8_t point[1 + 2 * P256_LEN] = {0x04};
-    char group[] = "prime256v1";
+    uint8_t point[1 + 2 * P384_LEN];
+    char p256[] = SN_X9_62_prime256v1, p384[] = SN_secp384r1;
     OSSL_PARAM params[] = {
-        OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME, group, 0),
-        OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point, sizeof(point)),
+        OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME,
+                                         curve == NID_secp384r1 ? p384 : p256, 0),
+        OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point, encoded.n),
         OSSL_PARAM_construct_end(),
     };
     EVP_PKEY_CTX *ctx = NULL;
     EVP_PKEY *key = NULL;
 
-    if (xy.n != sizeof(point) - 1) {
+    if (encoded.n <= P256_LEN || encoded.n > sizeof(point)) {
         return NULL;
     }
-    memcpy(point + 1, xy.p, xy.n);
+    memcpy(point, encoded.p, encoded.n);
     ctx = EVP_PKEY_CTX_new_from_name(NULL, "EC", NULL);
     if (ctx == NULL || EVP_PKEY_fromdata_init(ctx) != 1 ||
         EVP_PKEY_fromdata(ctx, &key, EVP_PKEY_PUBLIC_KEY, params) != 1) {
@@ -70,6 +71,53 @@ EVP_PKEY *attest_p256_key(struct bytes xy)
     }
     EVP_PKEY_CTX_free(ctx);
     return key;
+}
+
+EVP_PKEY *attest_p256_key(struct bytes xy)
+{
+    uint8_t point[1 + 2 * P256_LEN] = {0x04};
+
+    if (xy.n != sizeof(point) - 1) {
+        return NULL;
+    }
+    memcpy(point + 1, xy.p, xy.n);
+    return key_on_curve(NID_X9_62_prime256v1, (struct bytes){point, sizeof(point)});
+}
+
+/* The slow way, for kinds of keys that no vendor uses. */
+static EVP_PKEY *decode_key(const X509_PUBKEY *spki)
+{
+    unsigned char *der = NULL;
+    int n = i2d_X509_PUBKEY(spki, &der);
+    const unsigned char *at = der;
+    EVP_PKEY *key = n <= 0 ? NULL : d2i_PUBKEY(NULL, &at, n);
+
+    OPENSSL_free(der);
+    return key;
+}
+
+EVP_PKEY *attest_cert_key(X509 *cert)
+{
+    const X509_PUBKEY *spki = X509_get_X509_PUBKEY(cert);
+    const unsigned char *bits = NULL;
+    const void *parameter = NULL;
+    ASN1_OBJECT *kind = NULL;
+    X509_ALGOR *algorithm = NULL;
+    int n = 0, type = 0, curve;
+
+    if (X509_PUBKEY_get0_param(&kind, &bits, &n, &algorithm, spki) != 1 || n <= 0) {
+        return NULL;
+    }
+    if (OBJ_obj2nid(kind) == NID_rsaEncryption) {
+        return d2i_PublicKey(EVP_PKEY_RSA, NULL, &bits, n);
+    }
+    X509_ALGOR_get0(NULL, &type, &parameter, algorithm);
+    curve = type == V_ASN1_OBJECT ? OBJ_obj2nid(parameter) : NID_undef;
+    if (OBJ_obj2nid(kind) == NID_X9_62_id_ecPublicKey &&
+        (curve == NID_X9_62_prime256v1 || curve == NID_secp384r1)) {
+        return key_on_curve(curve, (struct bytes){bits, (size_t)n});
+    }
+    return decode_key(spki);
 }
 
 bool attest_key_is_on(EVP_PKEY *key, const char *group)

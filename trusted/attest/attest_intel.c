@@ -136,7 +136,7 @@ static bool load_chain(const struct attest_input *in, const struct attest_quote 
                     "the PCK chain has %u", ret->n);
         return false;
     }
-    if (inside && beside.n > 0) {
+    if (inside && beside.n > 0 && !bytes_equal(beside, q->cert)) {
         if (attest_chain_load(beside, &again, &why) != OK) {
             attest_fail(v, ATTEST_RULE_COLLATERAL_MALFORMED, "canonical PEM", "pck_chain.pem: %s",
                         why.text);
@@ -149,8 +149,9 @@ static bool load_chain(const struct attest_input *in, const struct attest_quote 
 }
 
 /* ATT-12: platform key -> report of the quoting enclave -> attestation key -> quote. */
-static void judge_signatures(const struct attest_quote *q, EVP_PKEY *pck, struct attest_verdict *v)
+static void judge_signatures(const struct attest_quote *q, X509 *leaf, struct attest_verdict *v)
 {
+    EVP_PKEY *pck = leaf == NULL ? NULL : attest_cert_key(leaf);
     struct attest_sgx_body qe = {0};
     EVP_PKEY *att = attest_p256_key(q->att_key);
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
@@ -158,8 +159,8 @@ static void judge_signatures(const struct attest_quote *q, EVP_PKEY *pck, struct
     char a[140], b[140];
 
     attest_sgx_body_read(q->qe_report, &qe);
-    if (pck != NULL && !(attest_key_is_on(pck, "prime256v1") &&
-                         attest_ecdsa_verify(pck, "SHA256", q->qe_signature, q->qe_report))) {
+    if (leaf != NULL && !(attest_key_is_on(pck, "prime256v1") &&
+                          attest_ecdsa_verify(pck, "SHA256", q->qe_signature, q->qe_report))) {
         attest_fail(v, ATTEST_RULE_QE_REPORT_SIGNATURE, "a signature by the PCK certificate's key",
                     "the report of the quoting enclave has another");
     }
@@ -181,6 +182,7 @@ static void judge_signatures(const struct attest_quote *q, EVP_PKEY *pck, struct
     }
     EVP_MD_CTX_free(ctx);
     EVP_PKEY_free(att);
+    EVP_PKEY_free(pck);
 }
 
 static void judge_missing(const struct attest_input *in, struct attest_verdict *v)
@@ -209,8 +211,8 @@ static void judge_crls(const struct attest_input *in, const struct attest_chain 
                        struct attest_verdict *v)
 {
     struct attest_crl crls[] = {
-        {"pck_crl.der", in->collateral.pck_crl, c->cert[1], &c->cert[0], 1, false},
-        {"root_ca_crl.der", in->collateral.root_ca_crl, c->cert[2], &c->cert[1], 1, true},
+        {"pck_crl.der", in->collateral.pck_crl, c->cert[1], &c->cert[0], 1, false, false},
+        {"root_ca_crl.der", in->collateral.root_ca_crl, c->cert[2], &c->cert[1], 1, true, false},
     };
 
     for (size_t i = 0; i < sizeof(crls) / sizeof(crls[0]); i++) {
@@ -241,7 +243,7 @@ static void judge_collateral(const struct attest_input *in, const struct attest_
 
     judge_missing(in, v);
     judge_crls(in, c, v);
-    attest_statements_judge(in, names, q->is_tdx, v, &s);
+    attest_statements_judge(in, names, q->is_tdx, c->cert[2], v, &s);
     if (attest_pck_read(c->cert[0], &pck) != OK) {
         attest_fail(v, ATTEST_RULE_PCK_EXTENSION, "components, PCESVN, PCEID and FMSPC",
                     "the PCK certificate's SGX extension lacks some, or has them twice");
@@ -273,7 +275,7 @@ void attest_intel_judge(const struct attest_input *in, struct attest_verdict *v)
     if (have_chain) {
         trusted = attest_chain_judge(in, &c, &rules, v);
     }
-    judge_signatures(&q, have_chain ? X509_get0_pubkey(c.cert[0]) : NULL, v);
+    judge_signatures(&q, have_chain ? c.cert[0] : NULL, v);
     if (trusted) { /* under a foreign root, collateral says nothing: ATT-5 */
         judge_collateral(in, names, &q, &c, v);
     }

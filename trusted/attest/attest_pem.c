@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_x509.h"
 
+#include <openssl/provider.h>
+
 #include <stdlib.h>
 
 /*
@@ -82,11 +84,37 @@ static bool decode(const uint8_t *text, size_t n, uint8_t *to, uint8_t *again, s
     return EVP_EncodeBlock(again, to, (int)*ret_n) == (int)n && memcmp(again, text, n) == 0;
 }
 
+static OSSL_LIB_CTX *no_algorithms;
+
+static void make_no_algorithms(void)
+{
+    no_algorithms = OSSL_LIB_CTX_new();
+    if (no_algorithms != NULL) {
+        (void)OSSL_PROVIDER_load(no_algorithms, "null");
+    }
+}
+
+/* OpenSSL 3.0 searches all its decoders for each certificate's key, which was half of the cost of a
+ * verdict. Where it finds no algorithm it leaves the key undecoded, for attest_cert_key. The
+ * default context belongs to the calling thread. */
+static X509 *parse_without_key(const unsigned char **at, size_t n)
+{
+    static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
+    OSSL_LIB_CTX *before;
+    X509 *cert;
+
+    (void)CRYPTO_THREAD_run_once(&once, make_no_algorithms);
+    before = OSSL_LIB_CTX_set0_default(no_algorithms);
+    cert = d2i_X509(NULL, at, (long)n);
+    (void)OSSL_LIB_CTX_set0_default(before);
+    return cert;
+}
+
 /* DER that OpenSSL would write the same way. */
 static X509 *cert_of_der(const uint8_t *der, size_t n)
 {
     const unsigned char *at = der;
-    X509 *cert = d2i_X509(NULL, &at, (long)n);
+    X509 *cert = parse_without_key(&at, n);
     unsigned char *again = NULL;
     int again_n = 0;
 

@@ -122,11 +122,14 @@ RESULT attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret)
 
 bool attest_snp_is_signed_by(const struct attest_snp *s, X509 *cert)
 {
-    EVP_PKEY *key = X509_get0_pubkey(cert);
+    EVP_PKEY *key = attest_cert_key(cert);
+    bool is_signed =
+        attest_key_is_on(key, "secp384r1") &&
+        attest_ecdsa_verify(key, "SHA384", (struct bytes){s->signature, sizeof(s->signature)},
+                            s->signed_part);
 
-    return attest_key_is_on(key, "secp384r1") &&
-           attest_ecdsa_verify(key, "SHA384", (struct bytes){s->signature, sizeof(s->signature)},
-                               s->signed_part);
+    EVP_PKEY_free(key);
+    return is_signed;
 }
 
 /* One place in the chain, and the two candidates for it. */

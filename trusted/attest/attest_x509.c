@@ -41,6 +41,17 @@ RESULT attest_roots_add(struct attest_roots *roots, struct bytes file)
     return OK;
 }
 
+bool attest_cert_is_same(const X509 *a, const X509 *b)
+{
+    unsigned char *a_der = NULL, *b_der = NULL;
+    int n = i2d_X509(a, &a_der);
+    bool is_same = n > 0 && i2d_X509(b, &b_der) == n && memcmp(a_der, b_der, (size_t)n) == 0;
+
+    OPENSSL_free(a_der);
+    OPENSSL_free(b_der);
+    return is_same;
+}
+
 /* The last common name, as OpenSSL's own matching takes it; never with bytes that end it early. */
 static const char *common_name(const X509_NAME *name, char to[static 96])
 {
@@ -101,16 +112,18 @@ static bool judge_link(const struct attest_chain *c, uint32_t i,
 {
     X509 *cert = c->cert[i], *issuer = c->cert[i + 1 < c->n ? i + 1 : i];
     bool wants_ca = i > 0 || rules->has_no_leaf;
-    EVP_PKEY *key = X509_get0_pubkey(issuer);
+    bool is_judged = cert == issuer && rules->is_root_judged;
+    EVP_PKEY *key = is_judged ? NULL : attest_cert_key(issuer);
     char subject[96], by[96];
     uint32_t before = v->failures_n;
 
     (void)attest_cert_subject(cert, subject);
     (void)attest_cert_subject(issuer, by);
-    if (key == NULL || X509_verify(cert, key) != 1) {
+    if (!is_judged && (key == NULL || X509_verify(cert, key) != 1)) {
         attest_fail(v, rules->signature, "a signature by the next certificate's key",
                     "%s: '%s' is not signed by '%s'", rules->what, subject, by);
     }
+    EVP_PKEY_free(key);
     if (X509_NAME_cmp(X509_get_issuer_name(cert), X509_get_subject_name(issuer)) != 0) {
         attest_fail(v, rules->signature, "the issuer's name is the next certificate's subject",
                     "%s: '%s' names another issuer than '%s'", rules->what, subject, by);
@@ -231,7 +244,7 @@ void attest_crl_judge(const struct attest_input *in, const struct attest_crl *as
                       struct attest_verdict *v)
 {
     X509_CRL *crl = load_crl(ask->der);
-    EVP_PKEY *key = X509_get0_pubkey(ask->issuer);
+    EVP_PKEY *key = ask->is_signature_judged ? NULL : attest_cert_key(ask->issuer);
     uint64_t from_s = 0, until_s = 0;
     char subject[96];
 
@@ -240,7 +253,7 @@ void attest_crl_judge(const struct attest_input *in, const struct attest_crl *as
                     "%s is not", ask->what);
         goto out;
     }
-    if (key == NULL || X509_CRL_verify(crl, key) != 1 ||
+    if ((!ask->is_signature_judged && (key == NULL || X509_CRL_verify(crl, key) != 1)) ||
         X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_get_subject_name(ask->issuer)) != 0) {
         attest_fail(v, ATTEST_RULE_CRL_SIGNATURE, "a list by the certificate's issuer",
                     "%s is not issued by '%s'", ask->what,
@@ -259,5 +272,6 @@ void attest_crl_judge(const struct attest_input *in, const struct attest_crl *as
     }
     judge_listed(ask, crl, v);
 out:
+    EVP_PKEY_free(key);
     X509_CRL_free(crl);
 }

@@ -30,7 +30,12 @@ void attest_chain_free(struct attest_chain *c);
 X509 *attest_chain_leaf(struct bytes pem);
 /* One certificate in PEM or DER. MALFORMED */
 RESULT attest_cert_load(struct bytes file, X509 **ret, struct explain *why);
+/* The certificate's key, which the caller frees; NULL if it is unreadable. X509_get0_pubkey does
+ * not work for certificates that were loaded here. */
+EVP_PKEY *attest_cert_key(X509 *cert);
 RESULT attest_cert_pin(X509 *cert, uint8_t ret[static ATTEST_PIN_LEN]);
+/* Byte for byte. */
+bool attest_cert_is_same(const X509 *a, const X509 *b);
 /* The common name of subject or issuer, cut off; "" when there is none. */
 const char *attest_cert_subject(X509 *cert, char to[static 96]);
 const char *attest_cert_issuer(X509 *cert, char to[static 96]);
@@ -41,6 +46,7 @@ struct attest_chain_rules {
     enum attest_rule signature, root;
     const char *const *names; /* what the subjects' common names must contain, leaf first */
     bool has_no_leaf;         /* the chain begins with a CA */
+    bool is_root_judged;      /* this verdict covers the root's own signature already */
 };
 
 /* ATT-7: signatures, names, CA flags, the pinned root, dates. True iff the chain is whole and
@@ -55,7 +61,8 @@ struct attest_crl {
     X509 *issuer;
     X509 *const *certs;
     uint32_t certs_n;
-    bool is_yearly; /* the root's: its age is no sign of neglect */
+    bool is_yearly;           /* the root's: its age is no sign of neglect */
+    bool is_signature_judged; /* this verdict covers it already */
 };
 void attest_crl_judge(const struct attest_input *in, const struct attest_crl *ask,
                       struct attest_verdict *v);

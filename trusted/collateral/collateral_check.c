@@ -75,7 +75,8 @@ static void check_family(struct check *c)
         !has(c, files->tcb_signing_chain, "tcb_signing_chain.pem")) {
         return;
     }
-    attest_statements_judge(&c->in, &attest_intel_names, c->set->kind == ATTEST_TDX, &c->v, &s);
+    attest_statements_judge(&c->in, &attest_intel_names, c->set->kind == ATTEST_TDX, NULL, &c->v,
+                            &s);
     note_statement(c, &s.tcb_info);
     note_statement(c, &s.qe_identity);
     c->dates.evaluation = s.tcb_info.evaluation < s.qe_identity.evaluation
