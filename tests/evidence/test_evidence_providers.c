@@ -5,7 +5,7 @@
  * the kernel, and sees what was written.
  */
 #include "tests/attest/samples.h"
-#include "trusted/evidence/evidence.h"
+#include "trusted/evidence/evidence_internal.h"
 #include "trusted/evidence/software.h"
 
 #include <setjmp.h>
@@ -274,6 +274,46 @@ static void test_meddling_and_stale_answers(void **state)
     refused(&from, data, ERR_IO, "needs a confidential guest");
 }
 
+/* No ordinary file fails as the drivers do. */
+static int driver_error;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier) */
+__typeof__(evidence_read) __wrap_evidence_read, __real_evidence_read;
+
+RESULT __wrap_evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
+                            size_t *ret_n, struct explain *why)
+{
+    if (driver_error == 0 || strcmp(at->name, "outblob") != 0) {
+        return __real_evidence_read(at, max, ret, ret_n, why);
+    }
+    errno = driver_error;
+    return ERR_IO;
+}
+/* NOLINTEND(bugprone-reserved-identifier) */
+
+static void test_failing_drivers(void **state)
+{
+    static const char *const files[][2] = {
+        {"provider", "tdx_guest"}, {"generation", "0"}, {"inblob", ""}, {"outblob", ""}};
+    char dir[] = "/tmp/avocado-tsm-XXXXXX";
+    struct evidence_source from;
+    uint8_t data[64] = {0};
+
+    (void)state;
+    assert_non_null(mkdtemp(dir));
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        put_file(dir, files[i][0], files[i][1], strlen(files[i][1]));
+    }
+    from = source(ATTEST_TDX, dir);
+    driver_error = EBUSY;
+    refused(&from, data, ERR_UNAVAILABLE, "the host has not answered");
+    driver_error = ENOTTY;
+    refused(&from, data, ERR_IO, "a new start of this guest");
+    driver_error = 0;
+    refused(&from, data, ERR_IO, "did not take what was written");
+    remove_all(dir);
+}
+
 static void test_gramine(void **state)
 {
     struct sample s;
@@ -399,6 +439,7 @@ int main(void)
         cmocka_unit_test(test_snp_under_an_svsm),
         cmocka_unit_test(test_tdx),
         cmocka_unit_test(test_meddling_and_stale_answers),
+        cmocka_unit_test(test_failing_drivers),
         cmocka_unit_test(test_gramine),
         cmocka_unit_test(test_software),
         cmocka_unit_test(test_sources_by_name),

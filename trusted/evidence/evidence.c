@@ -12,6 +12,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+/* The CAS wipes what it frees, so a buffer of the largest size would cost it at every join. */
+enum { USUAL_BYTES = 16 << 10 };
+
 static const char *const file_names[EVIDENCE_FILES_N] = {
     "pck_chain.pem", "tcb_info.json",   "qe_identity.json", "tcb_signing_chain.pem",
     "pck_crl.der",   "root_ca_crl.der", "vcek.der",         "vlek.der",
@@ -74,13 +77,23 @@ RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
                      struct explain *why)
 {
     int fd = openat(at->dir, at->name, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    uint8_t *p = fd < 0 ? NULL : malloc(max + 1);
-    size_t n = 0;
+    size_t n = 0, room = max < USUAL_BYTES ? max + 1 : USUAL_BYTES;
+    uint8_t *p = fd < 0 ? NULL : malloc(room);
     ssize_t got = fd < 0 || p == NULL ? -1 : 1;
 
     /* Pseudo files have no size; configfs makes the evidence at the first read. */
     while (got > 0 && n <= max) {
-        got = read(fd, p + n, max + 1 - n);
+        if (n == room) {
+            uint8_t *more = realloc(p, max + 1);
+
+            if (more == NULL) {
+                got = -1;
+                break;
+            }
+            p = more;
+            room = max + 1;
+        }
+        got = read(fd, p + n, room - n);
         if (got < 0 && errno == EINTR) {
             got = 1;
             continue;
@@ -88,7 +101,7 @@ RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
         n += got > 0 ? (size_t)got : 0;
     }
     if (got < 0 || n > max) {
-        int code = errno;
+        int code = n > max ? EFBIG : errno;
 
         explain(why, "%s/%s cannot be read: %s", at->dir_path, at->name,
                 n > max ? "it is too long" : strerror(code));
@@ -97,7 +110,7 @@ RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
         }
         free(p);
         errno = code;
-        return code == EBUSY && n <= max ? ERR_BUSY : ERR_IO;
+        return ERR_IO;
     }
     (void)close(fd);
     *ret = p;
@@ -115,7 +128,7 @@ RESULT evidence_write(const struct evidence_place *at, struct bytes b, struct ex
             n = write(fd, b.p, b.n);
         } while (n < 0 && errno == EINTR);
         if (close(fd) != 0) {
-            n = -1; /* configfs takes binary attributes when they are closed */
+            n = -1;
         }
     }
     if (n != (ssize_t)b.n) {

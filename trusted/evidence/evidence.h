@@ -49,7 +49,7 @@ struct evidence_source {
 /* "software:DIR", "snp", ... USAGE: names what is permitted. */
 RESULT evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why);
 /* Evidence over exactly this report data. IO, MALFORMED (the source gave something else), BUSY
- * (another process uses it): *why says what to do. */
+ * (another process uses it), UNAVAILABLE (try again later): *why says what to do. */
 RESULT evidence_make(const struct evidence_source *s,
                      const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
                      struct evidence *ret, struct explain *why);

@@ -14,7 +14,7 @@ RESULT evidence_keep(struct evidence *e, const char *name, uint8_t *p, size_t n)
 RESULT evidence_load_folder(const char *dir, struct evidence *e, struct explain *why);
 
 /* A file below `dir`: all of it into a heap block of at most `max` bytes, or all of `b` written in
- * one call, as pseudo files want it. IO; *why names the file. */
+ * one call, as pseudo files want it. IO; *why names the file, and errno the cause. */
 struct evidence_place {
     int dir;
     const char *dir_path, *name;

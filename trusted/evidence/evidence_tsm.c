@@ -134,17 +134,47 @@ static enum err set_privlevel(const struct entry *e, struct explain *why)
     return evidence_write(&at, (struct bytes){(const uint8_t *)text, strlen(text)}, why);
 }
 
+static enum err read_outblob(const struct entry *e, struct evidence *ret, struct explain *why)
+{
+    const struct evidence_place at = {e->fd, e->path, "outblob"};
+
+    if (evidence_read(&at, OUTBLOB_MAX, &ret->p, &ret->n, why) == OK) {
+        return OK;
+    }
+    /* TDX says EBUSY while a quote that timed out is still with the host. */
+    if (errno == EBUSY || errno == ETIMEDOUT || errno == EAGAIN) {
+        explain(why,
+                "%s: the host has not answered a request for evidence yet (%s); if that "
+                "lasts, have its quoting service checked",
+                e->path, strerror(errno));
+        return ERR_UNAVAILABLE;
+    }
+    if (errno == ENOTTY) {
+        explain(why,
+                "%s: the kernel has given up its key to the secure processor after a failed "
+                "request; only a new start of this guest brings evidence back",
+                e->path);
+    }
+    return ERR_IO;
+}
+
 /* One attempt. BUSY: somebody else wrote in between. */
 static enum err attempt(const struct entry *e, struct bytes report_data, struct evidence *ret,
                         struct explain *why)
 {
-    const struct evidence_place in = {e->fd, e->path, "inblob"}, out = {e->fd, e->path, "outblob"};
+    const struct evidence_place in = {e->fd, e->path, "inblob"};
     unsigned long before = 0, after = 0;
 
     TRY(read_number(e, "generation", &before, why));
     TRY(evidence_write(&in, report_data, why));
-    TRY(evidence_read(&out, OUTBLOB_MAX, &ret->p, &ret->n, why));
+    TRY(read_outblob(e, ret, why));
     TRY(read_number(e, "generation", &after, why));
+    /* configfs takes a binary attribute when it is closed, and drops the error of that. */
+    if (after == before) {
+        explain(why, "%s: the kernel did not take what was written to inblob; make a new entry",
+                e->path);
+        return ERR_IO;
+    }
     if (after != before + 1) {
         explain(why,
                 "%s: another process writes to this entry (generation %lu, expected %lu); "
