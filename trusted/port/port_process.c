@@ -139,12 +139,15 @@ void *port_memory_map(size_t bytes)
  * have been swapped out look untouched and are wiped all the same. */
 static void wipe_touched(uint8_t *p, size_t bytes)
 {
-    unsigned char in_core[WINDOW_PAGES];
+    _Alignas(PAGE) unsigned char in_core[WINDOW_PAGES] = {0};
+    /* Gramine calls every page absent, even the one that we have just written. */
+    bool is_told = mincore(in_core, 1, in_core) == 0 && (in_core[0] & 1) != 0;
 
     for (size_t at = 0; at < bytes; at += (size_t)WINDOW_PAGES * PAGE) {
         size_t left = bytes - at;
         size_t n = left < sizeof(in_core) * PAGE ? left : sizeof(in_core) * PAGE;
-        bool known = memory.worst != PORT_MEMORY_PLAIN && mincore(p + at, n, in_core) == 0;
+        bool known =
+            is_told && memory.worst != PORT_MEMORY_PLAIN && mincore(p + at, n, in_core) == 0;
 
         for (size_t i = 0; i < n; i += PAGE) {
             if (!known || (in_core[i / PAGE] & 1) != 0) {
