@@ -235,6 +235,46 @@ static void aim_upgrades(struct swarm *s, struct prng *p, enum level level)
     s->fault_ns = PICK(p, 100 * ms, 300 * ms);
 }
 
+/* Messages are so punctual that it can be told when a key must have gone. */
+static void calm(struct swarm *s)
+{
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->jump = 0;
+    s->stop = s->dynamic ? 0 : 1;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->late_ms = 10;
+}
+
+static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
+{
+    crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+    s->clients_n = (uint32_t)PICK(p, 2, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
+    s->get_chance = (uint32_t)PICK(p, 500, 800);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->think_ns = PICK(p, 2 * ms, 8 * ms, 30 * ms);
+    s->ttl_ms_max = (uint32_t)PICK(p, 5, 30, 150);
+    s->sync_ns = PICK(p, 0, 0, 50 * ms);
+    s->collect_ns = PICK(p, 0, 0, 20 * ms);
+    s->fault_ns = PICK(p, 20 * ms, 60 * ms);
+    s->loss = (uint32_t)PICK(p, 0, 0, 20);
+    s->jump = (uint32_t)PICK(p, 0, 2, 2);
+    s->stop = (uint32_t)PICK(p, 0, 1);
+    s->scattered = prng_chance(p, 1, 2);
+    s->groups_n = level == LEVEL_REPLICA && s->nodes_n == 3 ? (uint8_t)PICK(p, 1, 2) : 0;
+    s->dynamic = level == LEVEL_REPLICA && s->nodes_n == 3 && prng_chance(p, 1, 2);
+    s->restart = s->dynamic ? 1 : 0;
+    s->true_clocks_n = (uint8_t)(s->nodes_n / 2 + 1);
+    if (prng_chance(p, 1, 3)) {
+        calm(s);
+    } else if (prng_chance(p, 1, 3)) {
+        s->true_clocks_n = 0;
+    } else if (!s->dynamic) {
+        s->tamper = s->tampered_n = (uint32_t)PICK(p, 0, 1);
+        s->squeeze = (uint32_t)PICK(p, 0, 0, 1);
+    }
+}
+
 const struct aim aims[] = {
     {"votes", "votes move under read-modify-writes of one key", true, aim_votes},
     {"offers", "offered writes end in doubt while others read the key", false, aim_offers},
@@ -245,6 +285,8 @@ const struct aim aims[] = {
     {"leaving", "replicas are told to end, and leave in order", true, aim_leaving},
     {"full", "memory is full everywhere while members change", false, aim_full},
     {"upgrades", "members are upgraded and set back while the level rises", true, aim_upgrades},
+    {"expiry", "keys expire under conditional writes while clocks jump and stop", false,
+     aim_expiry},
     {"none", "ordinary draws alone", false, NULL},
 };
 

@@ -85,6 +85,11 @@ static uint8_t any_node(struct run *r)
     return (uint8_t)prng_below(&r->faults, r->swarm.hosts_n);
 }
 
+static uint8_t any_liar(struct run *r)
+{
+    return (uint8_t)prng_below(&r->faults, (uint64_t)r->swarm.hosts_n - r->swarm.true_clocks_n);
+}
+
 void faults_set_blocked(struct run *r, uint8_t from, uint8_t to, bool blocked)
 {
     if (from != to && r->blocked[from][to] != blocked) {
@@ -168,7 +173,7 @@ static void tamper(struct run *r)
 /* The host's clock runs ahead: everything that waits has waited long enough. */
 static void jump(struct run *r)
 {
-    uint8_t node = any_node(r);
+    uint8_t node = any_liar(r);
     uint64_t most = prng_chance(&r->faults, 1, 4) ? UINT64_C(3600000) * ms : 2000 * ms;
 
     r->clock_ns[node] += (int64_t)prng_below(&r->faults, most);
@@ -188,7 +193,7 @@ void faults_stop_clock(struct run *r, uint8_t node, uint64_t for_ns)
 
 static void stop(struct run *r)
 {
-    uint8_t node = any_node(r);
+    uint8_t node = any_liar(r);
 
     faults_stop_clock(r, node, prng_below(&r->faults, 1000 * ms) + 1);
 }

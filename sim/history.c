@@ -52,7 +52,7 @@ static void register_value(size_t op, uint8_t *to, size_t n)
 static size_t written_len(const struct history_op *o)
 {
     if (o->op == CLIENT_GET || o->op == CLIENT_DELETE ||
-        (o->op == CLIENT_RMW && (o->rmw == CLIENT_RMW_INCR || o->rmw == CLIENT_RMW_DELETE_IF))) {
+        (o->op == CLIENT_RMW && !rmw_rules[o->rmw].has_value)) {
         return 0;
     }
     return o->flavour == HISTORY_REGISTER ? o->value_len : sizeof(uint64_t);
@@ -163,10 +163,13 @@ void history_request(const struct history *h, size_t op, struct client_request *
     const struct history_op *o = &h->ops[op];
     size_t expect_n = o->expect == 0 ? 0 : written_len(&h->ops[o->expect - 1]);
     size_t n = written_len(o);
-    uint8_t *block = malloc(expect_n + n + 1);
+    uint8_t *block = malloc(expect_n + n + TAG_WIRE_LEN);
 
     CHECK(block != NULL);
-    if (expect_n != 0) {
+    if (o->terms.when == CLIENT_IF_VERSION) {
+        expect_n = TAG_WIRE_LEN;
+        put_tag(&(struct writer){.to = {block, expect_n}}, h->ops[o->expect - 1].tag);
+    } else if (expect_n != 0) {
         expect_n = write_value(h, o->expect - 1, block);
     }
     n = write_value(h, op, block + expect_n);
@@ -174,6 +177,7 @@ void history_request(const struct history *h, size_t op, struct client_request *
                                    .timeout_ms = o->timeout_ms,
                                    .value = {.p = block, .n = expect_n + n},
                                    .rmw = o->rmw,
+                                   .terms = o->terms,
                                    .expect_len = (uint32_t)expect_n,
                                    .delta = o->delta};
     *ret_block = block;
@@ -201,22 +205,33 @@ uint64_t history_guess(const struct history *h, uint32_t key, struct prng *prng)
     return any;
 }
 
+static bool returns_old(const struct history_op *o)
+{
+    return rmw_rule_of(o->rmw, &o->terms).result == RMW_RESULT_OLD_VALUE;
+}
+
 /* Whether the answer of a read-modify-write has a value. */
 static bool rmw_has_value(const struct history_op *o)
 {
     return o->status == ERR_MISMATCH ||
-           (o->status == OK && (o->rmw == CLIENT_RMW_INCR || o->rmw == CLIENT_RMW_GET_SET));
+           (o->status == OK && (o->rmw == CLIENT_RMW_INCR || returns_old(o)));
 }
 
 static bool take_rmw(struct history *h, struct history_op *o, struct bytes value)
 {
-    if (o->status == OK && o->rmw == CLIENT_RMW_GET_SET && value.p == NULL) {
+    if (o->status == OK && returns_old(o) && value.p == NULL) {
         return true; /* there was none: `read` is ABSENT */
     }
     if (!rmw_has_value(o)) {
         return o->status != OK || o->rmw == CLIENT_RMW_APPEND || value.n == 0;
     }
-    return parse(h, o, value, &o->read) && (o->status == OK || o->read != o->expect);
+    if (!parse(h, o, value, &o->read)) {
+        return false;
+    }
+    if (o->status == ERR_MISMATCH && o->terms.when == CLIENT_IF_VERSION) {
+        return tag_compare(o->tag, h->ops[o->expect - 1].tag) != 0;
+    }
+    return o->expect == 0 || (o->read == o->expect) == (o->status == OK);
 }
 
 bool history_return(struct history *h, size_t op, enum err status, struct bytes value,
@@ -235,10 +250,46 @@ bool history_return(struct history *h, size_t op, enum err status, struct bytes 
     return o->op != CLIENT_GET || status != OK || parse(h, o, value, &o->read);
 }
 
+void history_note_tag(struct history *h, uint64_t op, struct tag tag)
+{
+    if (op < h->n && !h->ops[op].returned) {
+        h->ops[op].tag = tag;
+    }
+}
+
 void history_give_up(struct history *h, size_t op)
 {
     CHECK(!h->ops[op].returned);
     h->ops[op].gave_up = true;
+}
+
+/* CLI-40: a set, delete or expire. */
+static void terms_to_linear(const struct history_op *o, struct linear_op *ret)
+{
+    if (o->rmw != CLIENT_RMW_SET) {
+        ret->value = o->rmw == CLIENT_RMW_DELETE ? LINEAR_ABSENT : LINEAR_PRESENT;
+    }
+    if (o->expect != 0 || o->terms.when == CLIENT_IF_ABSENT) {
+        return;
+    }
+    if (o->rmw != CLIENT_RMW_SET || o->terms.when == CLIENT_IF_PRESENT) {
+        ret->expect = o->read != LINEAR_ABSENT ? o->read : LINEAR_PRESENT;
+    } else if (returns_old(o) && ret->ret != LINEAR_NEVER) {
+        ret->expect = o->read;
+    } else {
+        ret->kind = LINEAR_WRITE;
+    }
+}
+
+static struct linear_lease lease_of(const struct history *h, const struct history_op *o)
+{
+    bool amends = o->rmw == CLIENT_RMW_INCR || o->rmw == CLIENT_RMW_APPEND;
+
+    return (struct linear_lease){
+        .ttl_ns = h->ends_early ? o->terms.ttl_ms != 0 : o->terms.ttl_ms * 1000000,
+        .late_ns = h->late_ns,
+        .keeps = (o->terms.flags & (CLIENT_KEEP_TTL | CLIENT_TTL_IF_NEW)) != 0 ||
+                 (amends && o->terms.ttl_ms == 0)};
 }
 
 /* What a read-modify-write did, or would do. */
@@ -251,6 +302,8 @@ static void rmw_to_linear(const struct history_op *o, size_t i, struct linear_op
     case CLIENT_RMW_SET:
     case CLIENT_RMW_DELETE:
     case CLIENT_RMW_EXPIRE:
+        terms_to_linear(o, ret);
+        break;
     case CLIENT_RMW_CAS:
         break;
     case CLIENT_RMW_PUT_NEW:
@@ -281,7 +334,8 @@ static bool to_linear(const struct history *h, size_t i, struct linear_op *ret)
     const struct history_op *o = &h->ops[i];
     bool is_rmw = o->op == CLIENT_RMW;
 
-    *ret = (struct linear_op){.call = o->call, .ret = o->ret};
+    *ret = (struct linear_op){
+        .call = o->call, .ret = o->ret, .call_ns = o->call_at_ns, .ret_ns = o->ret_at_ns};
     if (o->op == CLIENT_GET ||
         (is_rmw && o->returned && (o->status == ERR_MISMATCH || o->status == ERR_NOT_FOUND))) {
         ret->kind = LINEAR_READ;
@@ -292,10 +346,11 @@ static bool to_linear(const struct history *h, size_t i, struct linear_op *ret)
     ret->kind = LINEAR_WRITE;
     ret->value = o->op == CLIENT_PUT ? name_of(o, i) : LINEAR_ABSENT;
     if (!o->returned || o->status == ERR_INDETERMINATE) {
-        ret->ret = LINEAR_NEVER;
+        ret->ret = ret->ret_ns = LINEAR_NEVER;
     } else if (o->status != OK) {
         return false; /* every other status says that nothing happened */
     }
+    ret->lease = lease_of(h, o);
     if (is_rmw) {
         rmw_to_linear(o, i, ret);
     }
@@ -332,7 +387,8 @@ enum linear_verdict history_check(const struct history *h, uint32_t keys_n, uint
 void history_print(const struct history *h, uint32_t key, FILE *to)
 {
     static const char *const names[] = {"", "get", "put", "delete"};
-    static const char *const rmws[] = {"", "cas", "putnx", "incr", "append", "getset", "delif"};
+    static const char *const rmws[] = {"",       "cas",   "putnx", "incr", "append",
+                                       "getset", "delif", "set",   "del",  "expire"};
 
     for (size_t i = 0; i < h->n; i++) {
         const struct history_op *o = &h->ops[i];
@@ -344,6 +400,10 @@ void history_print(const struct history *h, uint32_t key, FILE *to)
                       o->op == CLIENT_RMW ? rmws[o->rmw] : names[o->op]);
         if (o->expect != 0) {
             (void)fprintf(to, " if #%" PRIu64, o->expect);
+        }
+        if (client_has_terms(&o->terms)) {
+            (void)fprintf(to, " when %u flags %u ttl %" PRIu64, o->terms.when, o->terms.flags,
+                          o->terms.ttl_ms);
         }
         (void)fprintf(to, "%s [%.3f ms, ", o->in_batch ? " (batch)" : "",
                       (double)o->call_at_ns / 1e6);

@@ -33,6 +33,8 @@ struct history_op {
     int64_t delta;                /* RMW INCR */
     uint64_t expect;              /* RMW that compares: number + 1 of the write */
     uint32_t value_len;           /* of what it writes; a register's */
+    struct client_terms terms;
+    struct tag tag; /* that its answer named */
     uint32_t timeout_ms;
     /* Of several keys: in the head, which kind and how many operations it has (batches.h). */
     enum client_op batch;
@@ -53,6 +55,8 @@ struct history {
     struct history_op *ops;
     size_t n, cap;
     uint64_t clock;
+    uint64_t late_ns; /* as in struct linear_lease */
+    bool ends_early;  /* A majority of clocks may lie, and so end a lease at any time. */
 };
 
 void history_init(struct history *h);
@@ -66,6 +70,8 @@ void history_request(const struct history *h, size_t op, struct client_request *
  * the bytes are not what anybody wrote. */
 bool history_return(struct history *h, size_t op, enum err status, struct bytes value,
                     uint64_t now_ns);
+/* Before history_return. Numbers of no operation are ignored. */
+void history_note_tag(struct history *h, uint64_t op, struct tag tag);
 void history_give_up(struct history *h, size_t op);
 
 enum { HISTORY_VALUE_MIN = 8 };

@@ -118,6 +118,33 @@ static bool take_rmw(struct register_history *h, const char *op, const json_t *l
     return true;
 }
 
+/* An expire or a delete, which may say whether it `found` the key; false: it is neither. */
+static bool take_vague(const char *op, const json_t *line, struct linear_op *o)
+{
+    const json_t *found = json_object_get(line, "found");
+    bool is_expire = strcmp(op, "expire") == 0;
+
+    if (json_is_false(found)) {
+        o->kind = LINEAR_READ;
+    } else if (is_expire || json_is_true(found)) {
+        o->kind = LINEAR_CAS;
+        o->expect = LINEAR_PRESENT;
+        o->value = is_expire ? LINEAR_PRESENT : LINEAR_ABSENT;
+    }
+    return is_expire || strcmp(op, "delete") == 0;
+}
+
+/* An absent field is 0. Times beyond a century are cut, so that sums do not overflow. */
+static bool take_duration(const json_t *line, const char *name, uint64_t *ret_ns)
+{
+    const json_int_t century_ms = INT64_C(3155760000000);
+    const json_t *field = json_object_get(line, name);
+    json_int_t ms = json_integer_value(field);
+
+    *ret_ns = (uint64_t)(ms < century_ms ? ms : century_ms) * 1000000;
+    return field == NULL || json_is_null(field) || (json_is_integer(field) && ms >= 0);
+}
+
 /* Takes one line; NULL, or what is wrong with it. */
 static const char *take(struct reader *r, const json_t *line)
 {
@@ -139,16 +166,22 @@ static const char *take(struct reader *r, const json_t *line)
         o.value = value_of(h, json_object_get(line, "result"));
     } else if (strcmp(op, "put") == 0) {
         o.value = value_of(h, json_object_get(line, "value"));
-    } else if (!take_rmw(h, op, line, &o) && strcmp(op, "delete") != 0) {
-        return "an operation other than get, put, delete, cas and incr";
+    } else if (!take_rmw(h, op, line, &o) && !take_vague(op, line, &o)) {
+        return "an operation other than get, put, delete, cas, incr and expire";
     }
+    if (!take_duration(line, "ttl_ms", &o.lease.ttl_ns) ||
+        !take_duration(line, "late_ms", &o.lease.late_ns)) {
+        return "ttl_ms or late_ms is no whole number of milliseconds";
+    }
+    o.lease.keeps = json_is_true(json_object_get(line, "keep_ttl")) ||
+                    (o.kind == LINEAR_ADD && o.lease.ttl_ns == 0);
     /* Refused: no effect. A get without an answer says nothing. A lost cas has met a value. */
     if ((json_is_false(json_object_get(line, "ok")) && strcmp(op, "cas") != 0) ||
         (json_is_null(end) && o.kind == LINEAR_READ)) {
         return NULL;
     }
-    o.call = (uint64_t)json_integer_value(invoke);
-    o.ret = json_is_null(end) ? LINEAR_NEVER : (uint64_t)json_integer_value(end);
+    o.call = o.call_ns = (uint64_t)json_integer_value(invoke);
+    o.ret = o.ret_ns = json_is_null(end) ? LINEAR_NEVER : (uint64_t)json_integer_value(end);
     if (strcmp(op, "cas") == 0 && o.kind == LINEAR_READ && o.value == o.expect) {
         return "a compare failed with the value that it expected";
     }

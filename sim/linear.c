@@ -25,6 +25,11 @@ struct state {
     uint64_t hi, lo;
 };
 
+struct content {
+    uint64_t value;
+    const struct linear_op *leased_by; /* NULL: the value lasts */
+};
+
 struct search {
     struct linear_op *ops;
     size_t n;
@@ -34,7 +39,8 @@ struct search {
     size_t seen_cap, seen_n, states_max;
     struct {
         struct entry *call;
-        uint64_t value;
+        struct content before;
+        bool lapsed; /* The value expired just before this operation. */
     } * stack;
     size_t depth;
     size_t must_left;    /* operations that have returned and are not done */
@@ -141,7 +147,8 @@ static bool apply(const struct linear_op *op, uint64_t value, uint64_t *ret_afte
     case LINEAR_READ:
         return value == op->value;
     case LINEAR_CAS:
-        return value == op->expect;
+        *ret_after = op->value == LINEAR_PRESENT ? value : op->value;
+        return op->expect == LINEAR_PRESENT ? value != LINEAR_ABSENT : value == op->expect;
     case LINEAR_ADD:
         *ret_after = old + op->value;
         return op->ret == LINEAR_NEVER || *ret_after == op->expect;
@@ -150,6 +157,45 @@ static bool apply(const struct linear_op *op, uint64_t value, uint64_t *ret_afte
         return true;
     }
     return false;
+}
+
+static bool is_blind(const struct linear_op *op)
+{
+    return op->kind == LINEAR_WRITE && !op->lease.keeps;
+}
+
+/* Whether the lease can have ended before the first of the open operations returned. */
+static bool may_lapse(const struct search *s, const struct entry *call, const struct linear_op *by)
+{
+    if (by == NULL || is_blind(&s->ops[call->op])) {
+        return false;
+    }
+    while (call->match != NULL) {
+        call = call->next;
+    }
+    return s->ops[call->op].ret_ns >= by->call_ns + by->lease.ttl_ns;
+}
+
+static bool must_lapse(const struct linear_op *op, const struct linear_op *by)
+{
+    return by != NULL && !is_blind(op) && by->lease.late_ns != 0 && by->ret_ns != LINEAR_NEVER &&
+           op->call_ns > by->ret_ns + by->lease.ttl_ns + by->lease.late_ns;
+}
+
+/* As apply, with leases. */
+static bool step(const struct linear_op *op, struct content now, struct content *ret)
+{
+    if (must_lapse(op, now.leased_by) || !apply(op, now.value, &ret->value)) {
+        return false;
+    }
+    if (ret->value == LINEAR_ABSENT) {
+        ret->leased_by = NULL;
+    } else if (op->kind == LINEAR_READ || (op->lease.keeps && now.value != LINEAR_ABSENT)) {
+        ret->leased_by = now.leased_by;
+    } else {
+        ret->leased_by = op->lease.ttl_ns != 0 ? op : NULL;
+    }
+    return true;
 }
 
 static bool sees(const struct linear_op *op, uint64_t value)
@@ -162,7 +208,7 @@ static bool sees(const struct linear_op *op, uint64_t value)
 static bool is_unknown_write(const struct linear_op *op)
 {
     return (op->kind == LINEAR_WRITE || op->kind == LINEAR_CAS) && op->ret == LINEAR_NEVER &&
-           op->value != LINEAR_ABSENT;
+           op->value != LINEAR_ABSENT && op->value != LINEAR_PRESENT;
 }
 
 /* Whether values of writes are unique and every other operation names the value it met. */
@@ -176,6 +222,17 @@ static bool is_exact(const struct linear_op *ops, size_t n)
     return true;
 }
 
+/* Whether some operation depends on a value without naming it. */
+static bool has_vague(const struct linear_op *ops, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (ops[i].lease.keeps || (ops[i].kind == LINEAR_CAS && ops[i].expect == LINEAR_PRESENT)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /*
  * Values of writes are unique except for LINEAR_ABSENT, which keeps the unknown writes few: one
  * whose value nobody met can be left out, one whose value somebody met happened before that
@@ -183,6 +240,7 @@ static bool is_exact(const struct linear_op *ops, size_t n)
  */
 static size_t prune(struct linear_op *ops, size_t n)
 {
+    bool is_vague = has_vague(ops, n);
     size_t kept = 0;
 
     if (!is_exact(ops, n)) {
@@ -200,9 +258,10 @@ static size_t prune(struct linear_op *ops, size_t n)
                 if ((r < kept || r >= i) && sees(read, op.value)) {
                     is_read = true;
                     op.ret = read->ret < op.ret ? read->ret : op.ret;
+                    op.ret_ns = read->ret_ns < op.ret_ns ? read->ret_ns : op.ret_ns;
                 }
             }
-            if (!is_read) {
+            if (!is_read && !is_vague && op.lease.ttl_ns == 0) {
                 continue;
             }
             if (op.ret != LINEAR_NEVER && op.ret < op.call) {
@@ -246,7 +305,7 @@ static void build(struct search *s)
 
 static bool is_unknown_twin(const struct linear_op *op)
 {
-    return op->ret == LINEAR_NEVER &&
+    return op->ret == LINEAR_NEVER && op->lease.ttl_ns == 0 &&
            ((op->kind == LINEAR_WRITE && op->value == LINEAR_ABSENT) || op->kind == LINEAR_ADD);
 }
 
@@ -306,36 +365,49 @@ static void mark_done(struct search *s, size_t op, bool done)
     }
 }
 
+static struct state toggled(const struct search *s, struct state done, size_t op)
+{
+    return (struct state){.hi = done.hi ^ s->mark[op].hi, .lo = done.lo ^ s->mark[op].lo};
+}
+
+/* Linearizes the operation, unless it does not fit or leads to a state that was seen. */
+static bool advance(struct search *s, struct entry *call, bool lapsed, struct state *done,
+                    struct content *now)
+{
+    struct content met = lapsed ? (struct content){0} : *now, after;
+    struct state then = toggled(s, *done, call->op), whole;
+
+    if (!step(&s->ops[call->op], met, &after) || !is_worth_trying(s, call->op, met.value)) {
+        return false;
+    }
+    whole = mixed(then, after.value);
+    if (!visit(s, after.leased_by == NULL ? whole : mixed(whole, ~after.leased_by->call))) {
+        return false;
+    }
+    mark_done(s, call->op, true);
+    s->stack[s->depth].call = call;
+    s->stack[s->depth].lapsed = lapsed;
+    s->stack[s->depth++].before = *now;
+    *now = after;
+    *done = then;
+    lift(call);
+    return true;
+}
+
 static enum linear_verdict search(struct search *s, size_t *ret_worst)
 {
     struct entry *e = s->entries[0].next;
     struct state done = {.hi = 1, .lo = 1};
-    uint64_t value = LINEAR_ABSENT;
+    struct content now = {.value = LINEAR_ABSENT};
+    bool lapsed = false;
     size_t deepest = 0;
 
     while (s->must_left > 0) {
-        const struct linear_op *op;
-
         CHECK(e != NULL); /* the last entry of a list is a return: it goes back, not on */
-        op = &s->ops[e->op];
-        if (e->match != NULL) {
-            uint64_t after;
-            bool fits = apply(op, value, &after);
-            struct state then = {.hi = done.hi ^ s->mark[e->op].hi,
-                                 .lo = done.lo ^ s->mark[e->op].lo};
-
-            if (fits && is_worth_trying(s, e->op, value) && visit(s, mixed(then, after))) {
-                mark_done(s, e->op, true);
-                s->stack[s->depth].call = e;
-                s->stack[s->depth++].value = value;
-                value = after;
-                done = then;
-                lift(e);
-                e = s->entries[0].next;
-            } else {
-                e = e->next;
-            }
-        } else {
+        if (s->seen_n > s->states_max) {
+            return LINEAR_GAVE_UP;
+        }
+        if (e->match == NULL) {
             if (s->depth >= deepest) {
                 deepest = s->depth;
                 *ret_worst = e->op;
@@ -344,16 +416,19 @@ static enum linear_verdict search(struct search *s, size_t *ret_worst)
                 return LINEAR_NO;
             }
             e = s->stack[--s->depth].call;
-            value = s->stack[s->depth].value;
-            done.hi ^= s->mark[e->op].hi;
-            done.lo ^= s->mark[e->op].lo;
+            now = s->stack[s->depth].before;
+            lapsed = s->stack[s->depth].lapsed;
+            done = toggled(s, done, e->op);
             mark_done(s, e->op, false);
             unlift(e);
-            e = e->next;
+        } else if (advance(s, e, lapsed, &done, &now)) {
+            e = s->entries[0].next;
+            lapsed = false;
+            continue;
         }
-        if (s->seen_n > s->states_max) {
-            return LINEAR_GAVE_UP;
-        }
+        /* Each operation is tried on the value, and then on what is left when that expires. */
+        lapsed = !lapsed && may_lapse(s, e, now.leased_by);
+        e = lapsed ? e : e->next;
     }
     return LINEAR_YES;
 }

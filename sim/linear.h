@@ -9,6 +9,7 @@
  * fit, and never visit the same (set of operations done, value) twice.
  */
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -27,6 +28,16 @@ uint64_t linear_append(uint64_t value, uint64_t more);
 
 static const uint64_t LINEAR_ABSENT = 0; /* the value before the first write, and after a delete */
 static const uint64_t LINEAR_NEVER = UINT64_MAX;
+/* CAS: as `expect`, any value but ABSENT; as `value`, the one that it met. */
+static const uint64_t LINEAR_PRESENT = UINT64_MAX - 1;
+
+/* What a write does about expiry. The register may become ABSENT by itself from ttl_ns after the
+ * call on, and must be so for operations that are called ttl_ns + late_ns after the return. */
+struct linear_lease {
+    uint64_t ttl_ns;  /* 0: the value lasts */
+    uint64_t late_ns; /* 0: it may stay for any time */
+    bool keeps;       /* If there is a value, its lease goes on instead. */
+};
 
 /* Points in time are positions in one total order of calls and returns; no two are equal. A write
  * whose outcome is unknown returns NEVER: it may take effect at any time after its call, or not at
@@ -36,6 +47,8 @@ struct linear_op {
     uint64_t value;  /* written, or read */
     uint64_t expect; /* CAS; ADD unless it returns NEVER */
     uint64_t call, ret;
+    uint64_t call_ns, ret_ns; /* the same on a clock, or NEVER; needed only beside leases */
+    struct linear_lease lease;
 };
 
 enum linear_verdict {

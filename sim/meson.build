@@ -16,6 +16,7 @@ sim_lib = static_library('sim', files(
     'faults.c',
     'history.c',
     'history_file.c',
+    'leases.c',
     'linear.c',
     'members.c',
     'plants.c',

@@ -81,6 +81,7 @@ static void open_node(struct run *r, struct protocol *c, uint8_t i)
                              .hedge_ns = s->hedge_ns,
                              .sync_ns = s->sync_ns,
                              .collect_ns = s->collect_ns,
+                             .reap_ns = ABD_REAP_NS,
                              .seed = r->seed + i};
     const uint64_t seed[2] = {r->seed, i};
     struct bytes part = {.p = (const uint8_t *)seed, .n = sizeof(seed)};
@@ -219,6 +220,7 @@ static void carry_out(struct run *r, struct protocol *c, uint8_t node)
         uint64_t at_ns[RUN_COPIES_MAX];
         uint32_t n = run_send(r, node, RUN_CLIENT, at_ns);
 
+        history_note_tag(&r->history, out->reply.user, m->tag);
         for (uint32_t i = 0; i < n; i++) {
             struct response *copy = malloc(sizeof(*copy) + m->value.n);
 

@@ -99,6 +99,7 @@ void replicas_pump(struct run *r, uint8_t end)
     }
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
+            history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
         }
         core_release(e->core);
@@ -185,6 +186,7 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
                               .rmw = m.rmw,
                               .expect_len = m.expect_len,
                               .delta = m.delta,
+                              .terms = m.terms,
                               .group = o->batch != 0 ? run_key_group(r, o->key) : 0};
     err = core_submit(c->ends[end].core, r->world.now_ns, &q);
     free(value);

@@ -6,6 +6,7 @@
 #include "sim/batches.h"
 #include "sim/entropy.h"
 #include "sim/faults.h"
+#include "sim/leases.h"
 #include "sim/shortage.h"
 
 #include <inttypes.h>
@@ -191,6 +192,7 @@ static void client_next(struct run *r, uint32_t client)
         op.op = CLIENT_PUT;
         op.value_len = value_len(r);
     }
+    leases_draw(r, &op);
     if (s->hasty_chance != 0 && op.op != CLIENT_GET &&
         prng_chance(&r->work, s->hasty_chance, 1000)) {
         timeout_ms = 1 + (uint32_t)prng_below(&r->work, 4 * s->delay_max_ns / ms + 1);
@@ -268,6 +270,7 @@ static void final_begin(struct run *r)
     const char *wanting = r->ops->wants != NULL ? r->ops->wants(r) : NULL;
 
     wanting = wanting != NULL ? wanting : entropy_wants(r);
+    wanting = wanting != NULL ? wanting : leases_want(r);
     if (wanting == NULL) {
         ballast_check(r);
         final_next(r);
@@ -562,6 +565,7 @@ void run_once(const struct run_spec *spec, struct run_result *ret)
     r = run_begin(spec, &swarm);
     entropy_sow(r);
     ballast_sow(r);
+    leases_sow(r);
     run_load(r, swarm.ops_n);
     world_push(&r->world, prng_below(&r->faults, 2 * swarm.fault_ns), EVENT_FAULT, 0, 0, NULL);
     loop(r);

@@ -84,12 +84,15 @@ struct swarm {
     uint32_t answers_kept;   /* As in rpc.h. */
     uint32_t leave, squeeze; /* Weights of two more faults. */
     uint32_t hasty_chance;   /* A write has a deadline that may cut it off halfway. */
-    bool erases;             /* A host that tampers destroys all values at once. */
-    bool scattered;          /* Each client prefers another coordinator, whatever the key. */
-    bool one_client;         /* All operations share one client's sessions. */
-    bool ballast;            /* Host memory is full from the start (shortage.h). */
-    bool upgrades;           /* Members are of different releases (releases.h). */
-    bool rmws_may_fail;      /* Ballots or records may be used up for good. */
+    uint32_t ttl_ms_max;     /* Requests have terms (leases.h). */
+    uint32_t late_ms; /* The network is so calm that keys must be gone so long after their time. */
+    uint8_t true_clocks_n; /* The clocks of so many hosts, the last ones, never jump or stop. */
+    bool erases;           /* A host that tampers destroys all values at once. */
+    bool scattered;        /* Each client prefers another coordinator, whatever the key. */
+    bool one_client;       /* All operations share one client's sessions. */
+    bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool upgrades;         /* Members are of different releases (releases.h). */
+    bool rmws_may_fail;    /* Ballots or records may be used up for good. */
 };
 
 /* What decides a run: everything that is not named here follows from the seed. */

@@ -257,6 +257,7 @@ const struct trait traits[] = {
     TRAIT("ballast", ballast),
     TRAIT("hasty", hasty_chance),
     TRAIT("upgrades", upgrades),
+    TRAIT("terms", ttl_ms_max),
 };
 
 const size_t traits_n = sizeof(traits) / sizeof(traits[0]);

@@ -65,7 +65,7 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'upgrades']
+foreach aim : ['votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'upgrades', 'expiry']
     test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -82,6 +82,14 @@ foreach aimed : [
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
     ['full', 'copy-skips', 'replica', '2000'],
+    ['expiry', 'foreign-stopwatch', 'protocol', '3000'],
+    ['expiry', 'one-clock', 'protocol', '3000'],
+    ['expiry', 'gone-unwritten', 'protocol', '3000'],
+    ['expiry', 'due-untold', 'protocol', '3000'],
+    ['expiry', 'lease-restarts', 'protocol', '3000'],
+    ['expiry', 'copy-one-witness', 'replica', '3000'],
+    ['expiry', 'copy-restarts', 'replica', '3000'],
+    ['expiry', 'no-reaper', 'protocol', '3000'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', aimed[1],

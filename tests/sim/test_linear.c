@@ -40,6 +40,34 @@ static void test_sequential(void **state)
     CHECK_HISTORY(LINEAR_NO, WRITE(7, 1, 2), WRITE(0, 3, 4), READ(7, 5, 6)); /* resurrected */
 }
 
+#define AT(from, to) .call = (from), .ret = (to), .call_ns = (from), .ret_ns = (to)
+#define SEES(v, from, to)                                                                          \
+    {                                                                                              \
+        .kind = LINEAR_READ, .value = (v), AT(from, to)                                            \
+    }
+
+static void test_leases(void **state)
+{
+    const struct linear_op put = {LINEAR_WRITE, 7, AT(1, 2),
+                                  .lease = {.ttl_ns = 20, .late_ns = 20}};
+    const struct linear_op keep = {LINEAR_WRITE, 8, AT(10, 11), .lease.keeps = true};
+    const struct linear_op persist = {LINEAR_CAS, LINEAR_PRESENT, LINEAR_PRESENT, AT(10, 11)};
+    const struct linear_op unknown = {LINEAR_WRITE, 9, AT(12, NEVER), .lease.ttl_ns = 5};
+
+    (void)state;
+    CHECK_HISTORY(LINEAR_YES, put, SEES(0, 20, 21));
+    CHECK_HISTORY(LINEAR_NO, put, SEES(0, 19, 20)); /* early */
+    CHECK_HISTORY(LINEAR_YES, put, SEES(7, 42, 50));
+    CHECK_HISTORY(LINEAR_NO, put, SEES(7, 43, 50));                  /* late */
+    CHECK_HISTORY(LINEAR_NO, put, SEES(0, 25, 26), SEES(7, 27, 28)); /* back again */
+    CHECK_HISTORY(LINEAR_YES, put, keep, SEES(8, 12, 13), SEES(0, 20, 21));
+    CHECK_HISTORY(LINEAR_NO, put, keep, SEES(8, 43, 50));
+    CHECK_HISTORY(LINEAR_YES, put, persist, SEES(7, 90, 91));
+    CHECK_HISTORY(LINEAR_NO, put, persist, SEES(0, 90, 91));
+    CHECK_HISTORY(LINEAR_YES, put, persist, unknown, SEES(0, 90, 91));
+    CHECK_HISTORY(LINEAR_NO, persist);
+}
+
 static void test_concurrent(void **state)
 {
     (void)state;
@@ -172,13 +200,10 @@ static void test_stale_reads_are_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sequential),
-        cmocka_unit_test(test_concurrent),
-        cmocka_unit_test(test_unknown_outcome),
-        cmocka_unit_test(test_names_the_culprit),
-        cmocka_unit_test(test_gives_up),
-        cmocka_unit_test(test_true_histories_hold),
-        cmocka_unit_test(test_stale_reads_are_found),
+        cmocka_unit_test(test_sequential),          cmocka_unit_test(test_leases),
+        cmocka_unit_test(test_concurrent),          cmocka_unit_test(test_unknown_outcome),
+        cmocka_unit_test(test_names_the_culprit),   cmocka_unit_test(test_gives_up),
+        cmocka_unit_test(test_true_histories_hold), cmocka_unit_test(test_stale_reads_are_found),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
