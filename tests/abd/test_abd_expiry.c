@@ -221,6 +221,25 @@ static void test_a_silent_third_is_not_waited_for(void **state)
     world_close(w);
 }
 
+/* EXP-2: another coordinator deletes the key between our read and our question. */
+static void test_two_readers_of_an_expired_key(void **state)
+{
+    struct world *w = OPEN(.n = 3);
+    uint32_t slow, fast;
+
+    (void)state;
+    put(w, "k", "v", 500);
+    pass(w, 6, 600);
+    slow = world_rmw(w, 0, CLIENT_RMW_CAS, "k", "other", "new");
+    assert_true(world_exchange(w, 0, 1) || world_exchange(w, 0, 2));
+    fast = world_get(w, 1, "k", 1000);
+    while (world_exchange(w, 1, 2) || world_exchange(w, 1, 0)) {
+    }
+    world_settle(w);
+    assert_true(world_is(w, fast, ERR_NOT_FOUND, NULL) && world_is(w, slow, ERR_NOT_FOUND, NULL));
+    world_close(w);
+}
+
 static void test_looks(void **state)
 {
     struct world *w = OPEN(.n = 3);
@@ -371,6 +390,7 @@ int main(void)
         cmocka_unit_test(test_a_fast_clock_ends_nothing),
         cmocka_unit_test(test_a_stopped_clock_keeps_nothing),
         cmocka_unit_test(test_a_silent_third_is_not_waited_for),
+        cmocka_unit_test(test_two_readers_of_an_expired_key),
         cmocka_unit_test(test_looks),
         cmocka_unit_test(test_which_writes_keep_a_lease),
         cmocka_unit_test(test_keys_that_nobody_reads),

@@ -8,6 +8,7 @@
 enum {
     AGREE_MS = 50,    /* Stopwatches that differ by more are worth waiting for another one, */
     PATIENCE_MS = 50, /* but for no longer than this. */
+    REREADS_MAX = 3,  /* A key that is replaced more often than that has a fresh lease. */
 };
 
 struct tag abd_lease_of(const struct abd_op *op)
@@ -38,6 +39,17 @@ bool abd_has_expired(const struct abd_op *op)
 
 /* ---- the round ---- */
 
+/* Who has replaced the lease, perhaps by its tombstone, has no stopwatch for it any more. */
+static bool was_replaced(const struct abd_expiry *x)
+{
+    for (uint8_t i = 0; i < x->said_n; i++) {
+        if (x->said_ms[i] == PEER_LEFT_REPLACED) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* EXP-2: what is left is the time until a majority of the stopwatches has run out. */
 static void conclude(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
@@ -45,11 +57,17 @@ static void conclude(struct abd *a, struct abd_op *op, struct abd_out *out)
     uint64_t ttl_ms = value_head_decode(op->value).ttl_ms;
     uint64_t left_ms = x->said_ms[abd_has_plant(a, ABD_PLANT_ONE_CLOCK) ? 0 : a->quorum.need - 1];
 
+    abd_op_enter(a, op, ABD_PHASE_WAIT, out);
+    if (left_ms != 0 && was_replaced(x) && x->rereads < REREADS_MAX) {
+        x->rereads++;
+        op->rmw->behind = true;
+        abd_rmw_go(a, op, out);
+        return;
+    }
     x->judged = abd_lease_of(op);
     x->left_ms = left_ms < ttl_ms ? left_ms : ttl_ms;
     x->suspected = false;
     a->counters.expiry_disputed += x->said_ms[0] == 0 && left_ms > AGREE_MS;
-    abd_op_enter(a, op, ABD_PHASE_WAIT, out);
     if (x->after_read) {
         abd_rmw_read_done(a, op, out);
     } else {

@@ -25,6 +25,7 @@ struct abd_expiry {
     uint64_t said_ms[NODES_MAX]; /* LEASE: the answers so far, in rising order */
     uint32_t item;               /* FOR_BATCH; the operation's `user` is the cookie of the batch */
     uint8_t said_n;
+    uint8_t rereads; /* because the lease had been replaced */
     uint8_t asker;
     bool suspected;  /* Somebody's stopwatch has run out. */
     bool after_read; /* LEASE: a majority is known to hold the base. */
@@ -46,7 +47,7 @@ uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
 bool abd_is_due(struct abd *a, struct bytes key);
 bool abd_walk_is_due(struct abd *a, struct store_walk *w);
-/* UINT64_MAX if the key stands here under no such lease. */
+/* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 /* store_apply for a value with a head: its stopwatch starts, or goes on. */
 RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,

@@ -42,8 +42,14 @@ static bool find_lease(struct abd *a, struct bytes key, struct tag lease, struct
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease)
 {
     struct value_head h;
+    struct store_entry e;
 
-    return find_lease(a, key, lease, &h) ? abd_time_left(a, &h) : UINT64_MAX;
+    if (find_lease(a, key, lease, &h)) {
+        return abd_time_left(a, &h);
+    }
+    return abd_find(a, key, &e) == OK && !e.damaged && tag_compare(e.tag, lease) > 0
+               ? PEER_LEFT_REPLACED
+               : PEER_LEFT_UNKNOWN;
 }
 
 RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,

@@ -134,6 +134,9 @@ enum peer_instance {
     PEER_CLOSED,       /* `tag` is above the base; with its value if `value_given` */
 };
 
+/* LEFT: the key has no such lease there, or none that opens; or a later write has replaced it. */
+static const uint64_t PEER_LEFT_UNKNOWN = UINT64_MAX, PEER_LEFT_REPLACED = UINT64_MAX - 1;
+
 struct peer_ask {
     enum peer_ask_kind kind;
     uint32_t gc;        /* stamp of the operation (COL-2) */
@@ -162,7 +165,7 @@ struct peer_answer {
     bool value_given, holds_base, helped, committed;
     union {
         uint64_t ballot;
-        uint64_t left_ms; /* LEFT; UINT64_MAX: it holds nothing of that lease */
+        uint64_t left_ms; /* LEFT, or one of PEER_LEFT_* */
     };
     struct rmw_id op;
 };
