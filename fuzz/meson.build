@@ -14,6 +14,7 @@ fuzz_targets = {
     'las': las_dep,
     'cas_policy': cas_dep,
     'cluster': config_dep,
+    'enroll': [cas_dep, https_dep],
     'frame': frame_dep,
     'control_message': wire_dep,
     'store': store_dep,
