@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the model of cluster levels (levels.pml) with spin, in every state.
+"""Checks a small model with spin, in every state: levels.pml, or the one that is named.
 
-The rules must hold, each broken rule must be found, and the witness must show that the level does
-rise. Exit: 0 all as it must be, 1 not, 77 spin is not installed.
+The rules must hold, each broken rule must be found, and the witness must show that the model gets
+anywhere. Exit: 0 all as it must be, 1 not, 77 spin is not installed.
 """
 
 import shutil
@@ -12,8 +12,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().with_name("levels.pml")
-MUST_FAIL = ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"]
+SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
+MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
+             "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 
 
 def search(variant: str) -> str:

@@ -214,6 +214,21 @@ static void aim_full(struct swarm *s, struct prng *p, enum level level)
     s->hosts_n = 4;
 }
 
+static void aim_evictions(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->evicts = s->dynamic = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5, 5);
+    s->groups_n = (uint8_t)PICK(p, 1, 1, 2);
+    s->keys_n = 2;
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->restart = (uint32_t)PICK(p, 0, 0, 1);
+    s->keeper = (uint32_t)PICK(p, 0, 0, 1);
+    s->think_ns = PICK(p, 80 * ms, 300 * ms);
+    s->fault_ns = PICK(p, 100 * ms, 500 * ms);
+}
+
 /* The load and the network stay as the seed drew them, and so do groups, sleepers and clones. */
 static void aim_upgrades(struct swarm *s, struct prng *p, enum level level)
 {
@@ -284,6 +299,7 @@ const struct aim aims[] = {
     {"answers", "one client asks for more long answers than it has room for", true, aim_answers},
     {"leaving", "replicas are told to end, and leave in order", true, aim_leaving},
     {"full", "memory is full everywhere while members change", false, aim_full},
+    {"evictions", "members that still run are evicted for their silence", true, aim_evictions},
     {"upgrades", "members are upgraded and set back while the level rises", true, aim_upgrades},
     {"expiry", "keys expire under conditional writes while clocks jump and stop", false,
      aim_expiry},

@@ -135,6 +135,11 @@ static uint32_t ghosts(const struct replicas *c)
     return n;
 }
 
+bool members_has_room_for_ghost(const struct replicas *c, uint8_t process)
+{
+    return !is_worn(c, process) && ghosts(c) + 1 < GHOSTS_MAX;
+}
+
 /* The keeper takes it for dead, although it will wake. */
 void members_sleep(struct run *r, uint8_t host)
 {
@@ -142,7 +147,7 @@ void members_sleep(struct run *r, uint8_t host)
     uint8_t process = c->runs[host];
     struct end *e = &c->ends[process != NOBODY ? process : 0];
 
-    if (process == NOBODY || is_worn(c, process) || ghosts(c) + 1 >= GHOSTS_MAX ||
+    if (process == NOBODY || !members_has_room_for_ghost(c, process) ||
         !members_may_lose(r, e->incarnation)) {
         return;
     }

@@ -13,6 +13,7 @@ sim_lib = static_library('sim', files(
     'batches.c',
     'datagrams.c',
     'entropy.c',
+    'evictions.c',
     'faults.c',
     'history.c',
     'history_file.c',

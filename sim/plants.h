@@ -16,6 +16,7 @@ enum sim_plant {
 #define SIM_PLANT_MESSAGE_EARLY (UINT64_C(1) << 56)
 #define SIM_PLANT_VOTERS_RAISE (UINT64_C(1) << 57)
 #define SIM_PLANT_JOINS_BELOW (UINT64_C(1) << 58)
+#define SIM_PLANT_EVICTS_ANYBODY (UINT64_C(1) << 59)
 
 struct plant {
     const char *name;

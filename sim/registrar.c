@@ -236,6 +236,7 @@ static void speak(struct run *r, struct registrar *k)
 
         if (p == NOBODY || r->paused_until_ns[c->ends[p].host] > r->world.now_ns ||
             c->ends[p].asleep_until_ns > r->world.now_ns ||
+            evictions_is_silent(r, c->ends[p].host) ||
             (!r->healed && prng_chance(&r->faults, 1, 8))) {
             continue;
         }
@@ -276,6 +277,7 @@ void registrar_turn(struct run *r)
         come_back(r, k);
     }
     if (!k->is_away) {
+        evictions_turn(r);
         registrar_progress(r);
     }
     if (!k->is_away) {

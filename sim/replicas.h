@@ -19,6 +19,7 @@
 
 #include "client/core.h"
 #include "sim/datagrams.h"
+#include "sim/evictions.h"
 #include "sim/registrar.h"
 #include "sim/releases.h"
 #include "sim/run.h"
@@ -97,6 +98,7 @@ struct replicas {
     uint32_t fenced_n; /* processes that found out that they are no members any more */
     struct registrar keeper;
     struct releases releases;
+    struct evictions evictions;
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];
 };
@@ -181,6 +183,8 @@ void members_restart(struct run *r, uint8_t host);
 /* MEM-14: the process is told to end, and does so a while later. */
 void members_leave(struct run *r, uint8_t host);
 void members_left(struct run *r, const struct event *e);
+/* Whether the run has room for this process to go on after the keeper has given it up. */
+bool members_has_room_for_ghost(const struct replicas *c, uint8_t process);
 void members_sleep(struct run *r, uint8_t host);
 void members_wake(struct run *r, uint8_t process);
 void members_clone(struct run *r, uint8_t host);

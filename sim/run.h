@@ -91,6 +91,7 @@ struct swarm {
     bool scattered;        /* Each client prefers another coordinator, whatever the key. */
     bool one_client;       /* All operations share one client's sessions. */
     bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
 };

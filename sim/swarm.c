@@ -256,6 +256,7 @@ const struct trait traits[] = {
     TRAIT("squeeze", squeeze),
     TRAIT("ballast", ballast),
     TRAIT("hasty", hasty_chance),
+    TRAIT("evicts", evicts),
     TRAIT("upgrades", upgrades),
     TRAIT("terms", ttl_ms_max),
 };

@@ -65,7 +65,7 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'upgrades', 'expiry']
+foreach aim : ['votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry']
     test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -78,6 +78,7 @@ foreach aimed : [
     ['collection', 'rejoin-round', 'protocol', '30000'],
     ['answers', 'answers-late', 'replica', '1000'],
     ['leaving', 'leaver-votes', 'replica', '2000'],
+    ['evictions', 'evicts-anybody', 'replica', '200'],
     ['upgrades', 'message-early', 'replica', '50'],
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
