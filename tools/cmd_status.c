@@ -474,26 +474,38 @@ static int show_cluster(struct cli *c, const char *path, struct view view)
     return show(c, path, NULL, view);
 }
 
+static int needs_client(const struct cli *c)
+{
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "nodes tell that only to a client: give --cluster FILE, from 'avocado login'");
+}
+
 int cmd_status(struct cli *c, int argc, char **argv)
 {
-    const char *dir = NULL;
+    struct owner owner = {0};
+    const char *dir;
     struct view view = {0};
-    const struct option_spec specs[] = {
-        {"dir", "D", "folder of a cluster on this machine", OPTION_TEXT, &dir, 0, 0, NULL},
-        {"connections", NULL, "show every data session, too: round trips, losses", OPTION_FLAG,
-         &view.connections, 0, 0, NULL},
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"connections", NULL, "show every data session, too: round trips, losses",
+                           OPTION_FLAG, &view.connections, 0, 0, NULL},
         {"metrics", NULL, "print all counters in the text format of Prometheus", OPTION_FLAG,
          &view.metrics, 0, 0, NULL},
         {0},
     };
     int rest, code;
 
+    owner_options(&owner, specs);
     if (!cli_parse(c, &(struct cli_line){"status", specs, 0, 0}, argc, argv, &rest, &code)) {
         return code;
     }
     if (view.metrics && (c->json || view.connections)) {
         return cli_fail(c, CLI_USAGE, "USAGE", "give --metrics without --json and --connections");
     }
+    if (owner_folder(&owner) == NULL) {
+        return view.metrics || view.connections ? needs_client(c)
+                                                : status_health_for_owner(c, &owner);
+    }
+    dir = owner.dir;
     if (dir != NULL && c->cluster != NULL) {
         return cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both");
     }
@@ -503,11 +515,8 @@ int cmd_status(struct cli *c, int argc, char **argv)
     dir = dir == NULL ? cli_default_dir : dir;
     if (machine_is_folder(dir)) {
         become_owner(dir);
-        return view.metrics || view.connections
-                   ? cli_fail(c, CLI_USAGE, "USAGE",
-                              "nodes tell that only to a client: give --cluster FILE, from "
-                              "'avocado login'")
-                   : machine_command(c, dir, machine_status, NULL);
+        return view.metrics || view.connections ? needs_client(c)
+                                                : machine_command(c, dir, machine_status, NULL);
     }
     if (cluster_dir_probe(dir) != CLUSTER_DIR_PRESENT) {
         return cli_no_cluster(c, dir, "found one with 'avocado up', or give --dir or --cluster");

@@ -8,6 +8,8 @@
 
 #include <fcntl.h>
 
+enum { ANSWER_MS = 5000 };
+
 json_t *status_health_ask(const struct profile *p, uint32_t timeout_ms)
 {
     const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
@@ -70,4 +72,23 @@ int status_health_show(const struct cli *c, json_t *health)
     status_services_emergency(health);
     status_services_collateral(health);
     return serves ? CLI_OK : CLI_UNAVAILABLE;
+}
+
+int status_health_for_owner(const struct cli *c, const struct owner *o)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL,
+                                     c->timeout_ms == 0 ? ANSWER_MS : (uint32_t)c->timeout_ms};
+    struct cas_link cas = {0};
+    struct explain why = {{0}};
+    json_t *health = NULL;
+    int code = owner_open(c, o, &cas);
+
+    if (code == CLI_OK) {
+        enum err err = cas_link_call(&cas, &ask, &health, &why);
+
+        code = err == OK ? status_health_show(c, health) : cli_fail_err(c, err, why.text);
+    }
+    json_decref(health);
+    cas_link_close(&cas);
+    return code;
 }

@@ -142,6 +142,7 @@ class Commands(HostsCase):
         self.expect(a.avocado("member", "add", 4, "--address", a.ip, "--port", 7104, *remote), OK)
         a.sh(f"for n in 1 2 3 4; do {replica} $n >$n.log 2>&1 & done")
         self.eventually("a standby", lambda: b"standby" in a.avocado("member", "list", *remote).stdout)
+        self.expect(a.avocado("status", *remote), OK, "standby")
         self.expect(a.avocado("member", "--dir", ".", "list"), UNAVAILABLE, "--owner-key")
         self.assertNotIn(b"remove", self.expect(a.avocado("up", "--dir", "."), UNAVAILABLE, "keep it").stderr)
 
