@@ -41,9 +41,10 @@ struct las {
     EVP_PKEY *key;
     X509 *cert;
     struct event_base *base;
-    struct event *on_time, *on_term, *on_int;
+    struct event *on_time, *on_term, *on_int, *on_hangup;
     struct las_serve *serve;
     unsigned retry_s;
+    bool is_early; /* SIGHUP asked for this attempt, so a refusal does not end us */
     struct metrics_port *metrics;
     json_int_t attestations, attestations_failed;
     struct explain refused;
@@ -151,6 +152,10 @@ static unsigned attest(struct las *l)
         l->retry_s = RETRY_MIN_S;
         return renew_s < RENEW_MIN_S ? RENEW_MIN_S : (unsigned)renew_s;
     }
+    if (l->is_early) {
+        node_log("warning", "SIGHUP: %s; the former attestation stays", why.text);
+        return 0;
+    }
     if (err == ERR_POLICY || err == ERR_AUTH) {
         l->refused = why;
         (void)event_base_loopexit(l->base, NULL);
@@ -171,6 +176,19 @@ static void on_time(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     (void)event_add(l->on_time, &next);
+}
+
+/* Attesting reads the platform's certificates and the collateral again, and fetches the CAs. */
+static void on_hangup(evutil_socket_t fd, short what, void *arg)
+{
+    struct las *l = arg;
+
+    (void)fd;
+    (void)what;
+    node_log_reopen();
+    l->is_early = true;
+    (void)attest(l);
+    l->is_early = false;
 }
 
 static void on_signal(evutil_socket_t fd, short what, void *base)
@@ -209,9 +227,10 @@ static enum err start(struct las *l, const char *socket, struct explain *why)
     l->on_time = event_new(l->base, -1, 0, on_time, l);
     l->on_term = evsignal_new(l->base, SIGTERM, on_signal, l->base);
     l->on_int = evsignal_new(l->base, SIGINT, on_signal, l->base);
-    if (l->on_time == NULL || l->on_term == NULL || l->on_int == NULL ||
-        event_add(l->on_time, &now) != 0 || event_add(l->on_term, NULL) != 0 ||
-        event_add(l->on_int, NULL) != 0) {
+    l->on_hangup = evsignal_new(l->base, SIGHUP, on_hangup, l);
+    if (l->on_hangup == NULL || event_add(l->on_hangup, NULL) != 0 || l->on_time == NULL ||
+        l->on_term == NULL || l->on_int == NULL || event_add(l->on_time, &now) != 0 ||
+        event_add(l->on_term, NULL) != 0 || event_add(l->on_int, NULL) != 0) {
         explain(why, "out of memory");
         return ERR_UNAVAILABLE;
     }
@@ -220,7 +239,7 @@ static enum err start(struct las *l, const char *socket, struct explain *why)
 
 static void end(struct las *l)
 {
-    struct event *events[] = {l->on_time, l->on_term, l->on_int};
+    struct event *events[] = {l->on_time, l->on_term, l->on_int, l->on_hangup};
 
     metrics_port_close(l->metrics);
     las_serve_stop(l->serve);

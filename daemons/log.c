@@ -221,10 +221,21 @@ static struct {
     bool has_stdout;
 } file;
 
+static _Atomic unsigned hangups;
+
+bool node_log_hung_up(unsigned *seen)
+{
+    unsigned before = *seen;
+
+    *seen = hangups;
+    return *seen != before;
+}
+
 void node_log_reopen(void)
 {
     int saved = errno, fd;
 
+    hangups++;
     if (file.path[0] == '\0') {
         node_log_signal("info", "SIGHUP is ignored: the log is no file");
         errno = saved;

@@ -7,6 +7,8 @@
  * AVOCADO_LOG_LEVEL and AVOCADO_LOG_FORMAT shape it (docs/monitoring.md).
  */
 
+#include <stdbool.h>
+
 /* `level` is "error", "warning" or "info". Control characters are escaped. The rate is bounded for
  * each format and level, so that a flood of one event leaves room for the others. */
 __attribute__((format(printf, 2, 3))) void node_log(const char *level, const char *format, ...);
@@ -20,5 +22,7 @@ int node_log_exit(int code, const char *why);
 void node_log_reopens(void);
 /* Does it now; for those who hear of signals in another way, after node_log_reopens. */
 void node_log_reopen(void);
+/* True if SIGHUP came since the last call with this *seen, which begins as 0. For any thread. */
+bool node_log_hung_up(unsigned *seen);
 
 #endif

@@ -322,11 +322,15 @@ static void *keep(void *arg)
                       : k->from.look_s > POLL_MAX_S ? POLL_MAX_S
                                                     : k->from.look_s;
     uint64_t period_s, left_s;
+    unsigned hangups = 0;
     struct polled found;
 
     do {
         found = poll_cas(k);
-        if (found.other_cas || renewal_time_is_due(&k->time, now_s())) {
+        /* Certificates are read again from the CAS, never from --cas-ca: the host could write any
+         * CA into that file, and we hold data by now. */
+        if ((found.was_heard && node_log_hung_up(&hangups)) || found.other_cas ||
+            renewal_time_is_due(&k->time, now_s())) {
             renew(k);
             found = poll_cas(k); /* so that the CAS knows */
         }

@@ -190,13 +190,19 @@ static enum err take(struct supervisor *s, const json_t *a, struct explain *why)
 {
     struct cluster_signed config = {0};
     struct cluster next = {0};
+    bool follows_ca = false;
 
     if (strcmp(text_of(a, "what"), text_of(s->cas.standing, "what")) != 0) {
         node_log("info", "%s", text_of(a, "what"));
     }
+    if (!json_equal(json_object_get(a, "ca"), json_object_get(s->cas.standing, "ca"))) {
+        s->owner_due_ms = 0; /* CAS-41: client.crt and the signature must follow the CA */
+        follows_ca = true;
+    }
     json_decref(s->cas.standing);
     s->cas.standing = json_incref((json_t *)(uintptr_t)a);
-    if ((uint64_t)json_integer_value(json_object_get(a, "epoch")) == s->cas.cluster.epoch) {
+    if (!follows_ca &&
+        (uint64_t)json_integer_value(json_object_get(a, "epoch")) == s->cas.cluster.epoch) {
         return OK;
     }
     TRY(read_config(s, a, &next, &config, why));
@@ -240,16 +246,17 @@ static void note(struct supervisor *s, enum err err, const struct explain *why)
 static enum err call(struct supervisor *s, const struct cas_link_ask *ask, json_t **ret,
                      struct explain *why)
 {
-    enum err err = OK;
+    struct cas_link fresh;
+    enum err err;
 
-    if (!s->cas.is_open) {
-        err = cas_link_open(s->folder.fd, &s->cas.link, why);
-        if (err != OK) {
-            json_decref(ask->body);
-            note(s, ERR_UNAVAILABLE, why);
-            return ERR_UNAVAILABLE;
-        }
-        s->cas.is_open = true;
+    /* The files are read each time, because the CAS rewrites ca.crt when its CA changes. */
+    if (cas_link_open(s->folder.fd, &fresh, why) == OK) {
+        cas_link_close(&s->cas.link);
+        s->cas.link = fresh;
+    } else if (s->cas.link.key == NULL) {
+        json_decref(ask->body);
+        note(s, ERR_UNAVAILABLE, why);
+        return ERR_UNAVAILABLE;
     }
     err = cas_link_call(&s->cas.link, ask, ret, why);
     s->now_ms = cli_now_ms();
@@ -351,6 +358,9 @@ void supervisor_cas_step(struct supervisor *s)
     json_t *answer = NULL;
     enum err err;
 
+    if (node_log_hung_up(&s->cas.hangups)) {
+        s->cas.ask_at_ms = s->owner_due_ms = 0;
+    }
     if (s->now_ms < s->cas.ask_at_ms) {
         return;
     }

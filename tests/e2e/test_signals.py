@@ -40,11 +40,16 @@ class Signals(Case):
             pids = [c.pid(n) for n in (1, 2, 3)]
             for log in logs:
                 log.rename(log.with_suffix(".old"))
+            certificate = (c.dir / "client.crt").read_text()
             os.kill(c.supervisor_pid(), signal.SIGHUP)
             for log in logs:
                 self.eventually(f"{log.name} is there again", log.exists)
                 self.eventually("one line says so", lambda log=log: log.read_text().count(
                     "info SIGHUP: the log file is opened again\n") == 1)
+            self.eventually("certificates are fetched again", lambda: (
+                "our certificate is renewed" in (c.dir / "log/node-1.log").read_text() and
+                "is attested" in (c.dir / "log/las.log").read_text() and
+                (c.dir / "client.crt").read_text() != certificate))
             self.assertEqual([c.pid(n) for n in (1, 2, 3)], pids)
             self.expect(c.avocado("put", "k", "v"), OK)
             self.assertTrue(c.whole())
