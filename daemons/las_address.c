@@ -60,15 +60,3 @@ int las_address_socket(const struct las_address *a, int flags)
     return socket(a->name.sa.sa_family,
                   (a->is_tcp ? SOCK_STREAM : SOCK_SEQPACKET) | SOCK_CLOEXEC | flags, 0);
 }
-
-size_t las_frame(uint8_t *p, size_t n)
-{
-    p[0] = (uint8_t)(n & 0xff);
-    p[1] = (uint8_t)(n >> 8);
-    return n + LAS_LENGTH_BYTES;
-}
-
-size_t las_frame_length(const uint8_t p[static LAS_LENGTH_BYTES])
-{
-    return (size_t)p[0] | (size_t)p[1] << 8;
-}

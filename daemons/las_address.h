@@ -5,8 +5,7 @@
 /*
  * Where a LAS is: a Unix socket of whole packets, whose sender the kernel names (LAS-4); or, for
  * SGX enclaves, an address and a TCP port. Gramine has Unix sockets among the processes of one
- * enclave only, and a local report needs nobody to say who sent it (LAS-5). Over TCP each message
- * follows its length.
+ * enclave only, and a local report needs nobody to say who sent it (LAS-5).
  */
 
 #include "trusted/las/las_wire.h"
@@ -32,12 +31,5 @@ RESULT las_address_parse(const char *text, bool in_enclave, struct las_address *
                          struct explain *why);
 /* As socket(); `flags`: SOCK_NONBLOCK or 0. */
 int las_address_socket(const struct las_address *a, int flags);
-
-enum { LAS_LENGTH_BYTES = 2 };
-/* The message [LAS_LENGTH_BYTES, n + LAS_LENGTH_BYTES) of `p` with its length before it. Returns
- * how many bytes that is. */
-size_t las_frame(uint8_t *p, size_t n);
-/* The length that a message after these two bytes has. */
-size_t las_frame_length(const uint8_t p[static LAS_LENGTH_BYTES]);
 
 #endif

@@ -2,6 +2,7 @@
 #include "daemons/las_serve.h"
 
 #include "daemons/las_address.h"
+#include "daemons/las_enclave.h"
 #include "daemons/las_peer.h"
 #include "daemons/log.h"
 #include "trusted/config/explain.h"
@@ -9,6 +10,7 @@
 #include "trusted/crypto/entropy.h"
 
 #include <event2/event.h>
+#include <openssl/err.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,8 +31,7 @@ struct connection {
     bool said_hello;
     struct las_peer peer;
     uint8_t challenge[LAS_CHALLENGE_LEN];
-    uint8_t in[LAS_LENGTH_BYTES + LAS_REQUEST_MAX]; /* TCP: of a request that has not come whole */
-    size_t in_n;
+    SSL *tls; /* between enclaves; else NULL */
 };
 
 struct las_serve {
@@ -40,6 +41,7 @@ struct las_serve {
     bool is_crowded; /* and that was said */
     int fd;
     struct las_address at;
+    SSL_CTX *tls;
     bool is_attested;
     unsigned open_n;
     uint8_t target[LAS_TARGET_LEN]; /* SGX: our own TARGETINFO */
@@ -51,6 +53,8 @@ static void connection_end(struct connection *c)
     if (c->event != NULL) {
         event_free(c->event);
     }
+    SSL_free(c->tls);
+    ERR_clear_error();
     (void)close(c->fd);
     c->s->open_n--;
     free(c);
@@ -135,14 +139,14 @@ static void on_report(struct connection *c, const struct las_request *m, struct 
     struct las_report report;
     uint8_t data[EVIDENCE_REPORT_DATA_LEN];
 
-    evidence_report_data(&m->binding, data);
     if (c->s->o.kind != ATTEST_SGX ||
         las_report_check(m->report, las_egetkey, NULL, &report) != OK) {
         refuse(to, ERR_AUTH, "the local report is not for this LAS, or not of this processor");
         return;
     }
-    if (memcmp(report.report_data, data, sizeof(data)) != 0) {
-        refuse(to, ERR_POLICY, "the local report is over other report data");
+    if (!las_report_data(c->tls, &m->binding, data) ||
+        memcmp(report.report_data, data, sizeof(data)) != 0) {
+        refuse(to, ERR_POLICY, "the local report is for another connection, key or nonce");
         return;
     }
     claim.debug = report.debug;
@@ -204,9 +208,10 @@ static ssize_t receive(int fd, struct mbytes to, pid_t *ret_pid)
 /* The request is whole: answers it. */
 static void answer(struct connection *c, pid_t pid, struct bytes in)
 {
-    uint8_t out[LAS_LENGTH_BYTES + LAS_REPLY_MAX], *p = out + LAS_LENGTH_BYTES;
+    uint8_t out[LAS_REPLY_MAX];
     struct las_request m;
     struct las_reply reply = {0};
+    ssize_t sent;
     size_t n;
 
     if (las_request_read(in, &m) != OK) {
@@ -221,32 +226,27 @@ static void answer(struct connection *c, pid_t pid, struct bytes in)
                "a parent namespace (containers: share it, --pid), or give the process evidence of "
                "its own");
     }
-    n = las_reply_write(&reply, m.kind, (struct mbytes){p, LAS_REPLY_MAX});
-    if (c->s->at.is_tcp) {
-        n = las_frame(out, n);
-        p = out;
-    }
-    if (send(c->fd, p, n, MSG_NOSIGNAL | MSG_DONTWAIT) != (ssize_t)n) {
+    n = las_reply_write(&reply, m.kind, (struct mbytes){out, sizeof(out)});
+    sent = c->tls != NULL ? SSL_write(c->tls, out, (int)n)
+                          : send(c->fd, out, n, MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (sent != (ssize_t)n) {
         connection_end(c);
     }
 }
 
-/* One request at a time: whoever asks waits for the answer. */
+/* A request is one TLS record. All that we send fits into the socket's buffer, unless the other end
+ * does not read it. */
 static void on_stream(struct connection *c)
 {
-    ssize_t got = recv(c->fd, c->in + c->in_n, sizeof(c->in) - c->in_n, MSG_DONTWAIT);
-    size_t n;
+    uint8_t in[LAS_REQUEST_MAX];
+    int n;
 
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
-        return;
-    }
-    c->in_n += got < 0 ? 0 : (size_t)got;
-    n = c->in_n < LAS_LENGTH_BYTES ? 0 : las_frame_length(c->in);
-    if (got <= 0 || n > LAS_REQUEST_MAX || (n > 0 && c->in_n > n + LAS_LENGTH_BYTES)) {
+    ERR_clear_error();
+    n = SSL_read(c->tls, in, sizeof(in));
+    if (n > 0) {
+        answer(c, 0, (struct bytes){in, (size_t)n});
+    } else if (SSL_get_error(c->tls, n) != SSL_ERROR_WANT_READ) {
         connection_end(c);
-    } else if (n > 0 && c->in_n == n + LAS_LENGTH_BYTES) {
-        c->in_n = 0;
-        answer(c, 0, (struct bytes){c->in + LAS_LENGTH_BYTES, n});
     }
 }
 
@@ -325,7 +325,8 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
     *c = (struct connection){.s = s, .fd = accepted, .peer = {.pidfd = -1}};
     s->open_n++;
     c->event = event_new(s->base, accepted, EV_READ | EV_PERSIST, on_readable, c);
-    if (c->event == NULL || event_add(c->event, &idle) != 0) {
+    c->tls = las_tls_open(s->tls, accepted, true);
+    if ((s->at.is_tcp && c->tls == NULL) || c->event == NULL || event_add(c->event, &idle) != 0) {
         connection_end(c);
     }
 }
@@ -400,7 +401,9 @@ RESULT las_serve_start(const struct las_serve_options *o, struct event_base *bas
     if (err == OK) {
         s->on_accept = event_new(base, s->fd, EV_READ | EV_PERSIST, on_accept, s);
         s->on_pause = evtimer_new(base, on_pause_over, s);
-        if (s->on_accept == NULL || s->on_pause == NULL || event_add(s->on_accept, NULL) != 0) {
+        s->tls = s->at.is_tcp ? las_tls_new(o->key) : NULL;
+        if ((s->at.is_tcp && s->tls == NULL) || s->on_accept == NULL || s->on_pause == NULL ||
+            event_add(s->on_accept, NULL) != 0) {
             explain(why, "out of memory");
             err = ERR_UNAVAILABLE;
         }
@@ -435,5 +438,6 @@ void las_serve_stop(struct las_serve *s)
         }
         (void)close(s->fd);
     }
+    SSL_CTX_free(s->tls);
     free(s);
 }

@@ -2,6 +2,7 @@
 """A LAS and processes that it cannot see, or that see no Unix socket."""
 
 import socket
+import ssl
 import subprocess
 import tempfile
 from pathlib import Path
@@ -40,7 +41,7 @@ class Las(Case):
             self.expect(done, REFUSED, f"the LAS refuses us: {said}")
             self.assertIn(f"warning refused a process: {said}", log.read_text())
 
-    def test_enclaves_have_tcp(self):
+    def test_enclaves_have_tls(self):
         """In an imitation of Gramine's files: Unix sockets do not leave an enclave."""
         enclave = ("unshare", "-m", "sh", "-c", "mount -t tmpfs none /dev && mkdir /dev/attestation && "
                    "head -c 512 /proc/self/exe > /dev/attestation/my_target_info && exec \"$@\"", "sh")
@@ -56,11 +57,11 @@ class Las(Case):
 
             self.las(c, log, f"127.0.0.1:{port}", *enclave, evidence="sgx", cas="127.0.0.1:1")
             self.eventually("it serves", lambda: "evidence of sgx" in log.read_text())
-            with socket.create_connection(("127.0.0.1", port), timeout=20) as s, s.makefile("rb") as answers:
-                for piece in (b"\x02", b"\x00\x01", b"\x03"):  # TARGET, in pieces
-                    s.sendall(piece)
-                length = int.from_bytes(answers.read(2), "little")
-                self.assertIn(b"this LAS is not attested by the CAS yet", answers.read(length))
+            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+            with tls.wrap_socket(socket.create_connection(("127.0.0.1", port), timeout=20)) as s:
+                s.sendall(b"\x01\x03")  # TARGET
+                self.assertIn(b"this LAS is not attested by the CAS yet", s.recv(1024))
             words = c.daemon(1, "--arena-dir", d)
             words[words.index("--las") + 1] = f"127.0.0.1:{port}"
             with (Path(d) / "joiner").open("w") as f:

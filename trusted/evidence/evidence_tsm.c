@@ -47,7 +47,8 @@ static enum err entry_open(const struct evidence_source *s, struct entry *ret, s
         explain(why, "%s/%s cannot be made: %s%s", s->path, e.name, strerror(errno),
                 errno == EACCES || errno == EPERM
                     ? "; run as root, or have root make an entry and name that"
-                : errno == ENXIO ? "; no TEE of this guest offers reports"
+                : errno == ENXIO ? "; no TEE of this guest offers reports (those of Azure's vTPM "
+                                   "are not supported)"
                                  : "");
         (void)close(e.parent);
         return ERR_IO;
