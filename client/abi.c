@@ -135,6 +135,15 @@ OFFSET(avo_scan_options, limit, 56);
 OFFSET(avo_scan_options, flags, 64);
 OFFSET(avo_scan_options, reserved, 68);
 
+SIZE(avo_login_options, 80);
+OFFSET(avo_login_options, cas, 0);
+OFFSET(avo_login_options, invite, 8);
+OFFSET(avo_login_options, client, 16);
+OFFSET(avo_login_options, policy, 24);
+OFFSET(avo_login_options, software_root, 32);
+OFFSET(avo_login_options, timeout_ms, 40);
+OFFSET(avo_login_options, reserved, 44);
+
 SIZE(avo_entry, 32);
 OFFSET(avo_entry, key, 0);
 OFFSET(avo_entry, key_len, 8);

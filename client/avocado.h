@@ -88,6 +88,23 @@ AVO_API void avo_close(struct avo_client *c);
 /* For what avo_get, avo_rmw and avo_node_report return; it is the library's free(3). */
 AVO_API void avo_free(void *p);
 
+/* Texts, not names of files, so that they can be part of a measured program. */
+struct avo_login_options {
+    const char *cas;    /* HOST:PORT */
+    const char *invite; /* from `avocado invite`; NULL with a policy: only check the login there */
+    const char *client; /* its name; NULL: a random one */
+    const char *policy; /* YAML that the CAS's evidence must meet; NULL: none is asked for */
+    const char *software_root; /* PEM; accepts software evidence, which proves no hardware */
+    uint32_t timeout_ms;       /* of each request, default 10000 */
+    uint32_t reserved[9];      /* zero */
+};
+
+/* Verifies the CAS, redeems the invite, and writes `path` (client.yaml) for avo_open, with key,
+ * certificate and CA beside it. If they are there, it checks that they are of that CAS and uses no
+ * invite. Blocks. AVO_REFUSED: by the policy, or by the CAS. `why` is as for avo_open. */
+AVO_API enum avo_status avo_login(const char *path, const struct avo_login_options *options,
+                                  char *why, size_t why_size);
+
 /* ---- asynchronous ---- */
 
 enum avo_op {

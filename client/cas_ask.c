@@ -6,8 +6,6 @@
 
 #include <cyaml/cyaml.h>
 
-#include <signal.h>
-
 enum { CA_BYTES_MAX = 64 << 10 };
 
 #define TEXT(key, type)                                                                            \
@@ -35,22 +33,30 @@ void cas_reply_free(struct cas_reply *r)
     }
 }
 
-/* OpenSSL writes without MSG_NOSIGNAL, and SIGPIPE would end the application. */
-static enum err call_quietly(const struct https_peer *cas, const struct https_ask *ask,
-                             struct https_answer *ret, struct explain *why)
+static sigset_t only_sigpipe(void)
 {
-    sigset_t broken, before;
-    enum err err;
+    sigset_t set;
 
-    (void)sigemptyset(&broken);
-    (void)sigaddset(&broken, SIGPIPE);
-    (void)pthread_sigmask(SIG_BLOCK, &broken, &before);
-    err = https_call(cas, ask, ret, why);
-    if (sigismember(&before, SIGPIPE) == 0) {
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGPIPE);
+    return set;
+}
+
+void client_hold_sigpipe(sigset_t *ret_before)
+{
+    const sigset_t broken = only_sigpipe();
+
+    (void)pthread_sigmask(SIG_BLOCK, &broken, ret_before);
+}
+
+void client_release_sigpipe(const sigset_t *before)
+{
+    const sigset_t broken = only_sigpipe();
+
+    if (sigismember(before, SIGPIPE) == 0) {
         (void)sigtimedwait(&broken, NULL, &(struct timespec){0});
     }
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return err;
+    (void)pthread_sigmask(SIG_SETMASK, before, NULL);
 }
 
 RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
@@ -58,6 +64,7 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
 {
     struct https_answer a = {0};
     struct https_peer cas;
+    sigset_t before;
     void *data = NULL;
     char *ca = NULL;
     size_t ca_n = 0;
@@ -66,7 +73,9 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
     TRY(https_peer_parse(p->cas, &cas, why));
     TRY(file_read(p->ca_file, FILE_PUBLIC, CA_BYTES_MAX, &ca, &ca_n, why));
     cas.ca_pem = ca;
-    err = call_quietly(&cas, ask, &a, why);
+    client_hold_sigpipe(&before);
+    err = https_call(&cas, ask, &a, why);
+    client_release_sigpipe(&before);
     file_free(ca, ca_n);
     TRY(err);
     if (cyaml_load_data((const uint8_t *)a.body, a.body_n, &reader, &reply_schema, &data, NULL) !=

@@ -7,6 +7,8 @@
 #include "client/profile.h"
 #include "trusted/https/https.h"
 
+#include <signal.h>
+
 /* Members that an answer lacks are NULL. */
 struct cas_reply {
     char *certificate, *ca, *cluster;
@@ -19,5 +21,9 @@ struct cas_reply {
 RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
                       struct explain *why);
 void cas_reply_free(struct cas_reply *r); /* NULL is allowed */
+
+/* OpenSSL writes without MSG_NOSIGNAL, and SIGPIPE would end the application. */
+void client_hold_sigpipe(sigset_t *ret_before);
+void client_release_sigpipe(const sigset_t *before);
 
 #endif

@@ -44,20 +44,25 @@ client_lib = static_library('client', files(
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,
     dependencies: client_deps)
 
+login_lib = static_library('login', files('login/cas_proof.c', 'login/client_yaml.c', 'login/invite.c', 'login/login.c'),
+    include_directories: root, dependencies: [client_dep, https_dep])
+login_dep = declare_dependency(link_with: login_lib, dependencies: [client_dep, https_dep])
+
 fs = import('fs')
 
 # What others get: one header, one library in both forms, one page. The shared library shows avo_*
-# and nothing else; so does the static one, which is one object with every other name made local.
+# and nothing else; so does the static one, in which every other name is local.
 avocado_map = meson.current_source_dir() / 'avocado.map'
-avocado_shared = shared_library('avocado', 'compat.c', link_whole: client_lib,
+avocado_shared = shared_library('avocado', 'compat.c', link_whole: [client_lib, login_lib],
     include_directories: root, c_args: '-fno-lto',
-    dependencies: client_deps + [check_dep],
+    dependencies: client_deps + [https_dep, check_dep],
     link_args: ['-Wl,--version-script=' + avocado_map] + lto_link, link_depends: 'avocado.map',
     version: meson.project_version(), soversion: '0', install: true)
 
 avocado_rooms = [client_lib, client_core_lib, udp_batch_lib, control_lib, config_lib, rpc_lib, access_lib, wire_lib, crypto_lib,
     https_core_lib, pki_lib, mem_lib, common_lib, check_lib]
-avocado_static = custom_target('libavocado.a', output: 'libavocado.a', input: avocado_rooms,
+avocado_static = custom_target('libavocado.a', output: 'libavocado.a',
+    input: [login_lib, https_lib, evidence_lib, attest_lib] + avocado_rooms,
     command: [find_program('bundle.sh'), ' '.join(cc.cmd_array()),
         ' '.join(lto ? lto_link + ['-flinker-output=nolto-rel'] : ['-fno-lto']), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@'],
     build_by_default: true, install: true, install_dir: get_option('libdir'))
@@ -67,7 +72,7 @@ install_man(meson.project_source_root() / 'docs/man/libavocado.3')
 import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
     libraries: avocado_shared, version: meson.project_version(),
-    requires_private: ['openssl', 'libcyaml', 'yaml-0.1'],
+    requires_private: ['openssl', 'libcyaml', 'yaml-0.1', 'jansson'],
     libraries_private: host_machine.cpu_family() == 'x86_64' ? ['-lIPSec_MB'] : [])
 
 # The examples are compiled as their readers would compile them: with the public header and a library.

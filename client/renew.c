@@ -63,8 +63,7 @@ struct renew_dates renew_dates_of(const struct profile *p)
     return dates;
 }
 
-/* Nobody ever sees the file half-written. */
-static enum err replace(const char *path, mode_t mode, const char *text, struct explain *why)
+RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why)
 {
     char temporary[BESIDE_MAX + 8];
     bool good;
@@ -111,7 +110,7 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
 }
 
 /* The CA's file may be shared and read-only, so it is written only when it has to be. */
-static bool holds(const char *path, const char *text)
+bool renew_holds(const char *path, const char *text)
 {
     struct explain why;
     char *found = NULL;
@@ -136,10 +135,10 @@ static enum err write_reply(const struct profile *p, const struct cas_reply *a, 
     }
     TRY(identity_from_pem(a->ca, a->certificate, key, (uint64_t)time(NULL), &id, why));
     identity_free(id);
-    if (!holds(p->ca_file, a->ca)) {
-        TRY(replace(p->ca_file, 0644, a->ca, why));
+    if (!renew_holds(p->ca_file, a->ca)) {
+        TRY(renew_replace(p->ca_file, 0644, a->ca, why));
     }
-    return replace(p->cert_file, 0644, a->certificate, why);
+    return renew_replace(p->cert_file, 0644, a->certificate, why);
 }
 
 static enum err certify_next(struct renew *r, const struct renew_order *o, struct explain *why)
@@ -153,7 +152,7 @@ static enum err certify_next(struct renew *r, const struct renew_order *o, struc
     if (key == NULL) {
         return pki_refuse(why, "no key can be made");
     }
-    err = replace(r->next_file, 0600, key, why);
+    err = renew_replace(r->next_file, 0600, key, why);
     err = err == OK ? order(r, o, &reply, why) : err;
     err = err == OK ? write_reply(r->p, reply, key, why) : err;
     OPENSSL_clear_free(key, strlen(key));

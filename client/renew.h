@@ -22,6 +22,11 @@ struct renew_order {
 /* Asks p->cas. BUSY: another process is at it; USAGE, IO: the files; else as the CAS answers. */
 RESULT renew_files(const struct profile *p, const struct renew_order *o, struct explain *why);
 
+/* Writes a file that nobody ever sees half-written. IO */
+RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why);
+/* The file has exactly this text. */
+bool renew_holds(const char *path, const char *text);
+
 /* Unix times; zeros if the certificate cannot be read. */
 struct renew_dates {
     uint64_t due_s; /* half-way from when its file was written to its end */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/cluster_dir.h"
 
-#include "tools/client_yaml.h"
+#include "client/login/client_yaml.h"
 #include "tools/slurp.h"
 
 #include <dirent.h>

@@ -4,272 +4,94 @@
  * asked for over a nonce of ours, judged, and tied to the key of the TLS channel; then the CA that
  * it names is the cluster's, and ordinary TLS suffices from there on. CAS-2
  */
-#include "tools/cli.h"
+#include "tools/cas_trust.h"
 #include "tools/cmd_attest.h"
 #include "tools/verify_files.h"
-#include "trusted/crypto/entropy.h"
-#include "trusted/evidence/evidence.h"
+#include "trusted/https/cas_call.h"
 
-#include <openssl/crypto.h>
-
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
-#include <unistd.h>
 
-enum {
-    TIMEOUT_MS = 10000,
-    BUSY_TRIES = 20,
-    BUSY_PAUSE_US = 100000,
-    POLICY_MAX = 1024,
-    HEX_MAX = 96,
-};
+enum { TIMEOUT_MS = 10000 };
 
 struct verify {
     struct cli *cli;
     const char *address;
-    const char *measurement, *ca, *policy, *software, *collateral; /* what is pinned */
+    struct cas_trust trust;
+    const char *ca, *collateral;
     struct verify_wishes files;
     struct https_peer peer;
     uint32_t timeout_ms;
-    uint8_t nonce[EVIDENCE_NONCE_LEN], key_hash[EVIDENCE_KEY_HASH_LEN];
-    char *ca_pem; /* that the CAS named, or that was pinned */
-    /* Judging; too large for a stack. */
+    char *ca_pem; /* of --ca */
     struct attest_files read;
-    struct attest_policy wanted;
-    struct attest_verdict verdict;
+    struct cas_proof proof;
     bool is_judged;
 };
-
-/* ---- what is wanted ---- */
-
-/* Digits of either case; what sha256sum prints behind them, and ends of lines, go away. Returns how
- * many there are, 0 if there is anything else. */
-static size_t take_hex(const char *text, char to[static HEX_MAX + 1])
-{
-    size_t n = strspn(text, "0123456789abcdefABCDEF");
-
-    if (n > HEX_MAX || (text[n] != '\0' && !isspace((unsigned char)text[n]))) {
-        return 0;
-    }
-    for (size_t i = 0; i < n; i++) {
-        to[i] = (char)tolower((unsigned char)text[i]);
-    }
-    to[n] = '\0';
-    return n;
-}
-
-/* A policy of one measurement, for every kind of evidence whose measurements are so long. */
-static int pin_measurement(struct verify *v)
-{
-    struct explain why = {{0}};
-    char text[POLICY_MAX], hex[HEX_MAX + 1];
-    size_t n = take_hex(v->measurement, hex);
-
-    if (n == 64) {
-        (void)snprintf(text, sizeof(text), "version: 2\nsgx:\n  mrenclave: [%s]\n%s%s%s", hex,
-                       v->software == NULL ? "" : "software:\n  mrenclave: [",
-                       v->software == NULL ? "" : hex, v->software == NULL ? "" : "]\n");
-    } else if (n == 96) {
-        (void)snprintf(text, sizeof(text),
-                       "version: 1\nsnp:\n  measurement: [%s]\ntdx:\n  mrtd: [%s]\n", hex, hex);
-    } else {
-        return cli_fail(v->cli, CLI_USAGE, "USAGE",
-                        "--measurement: found '%s', permitted are 64 hex digits (SGX, "
-                        "software) or 96 (SEV-SNP, TDX); see avocado measure",
-                        v->measurement);
-    }
-    if (attest_policy_parse(text, strlen(text), &v->wanted, &why) != OK) {
-        return cli_fail(v->cli, CLI_USAGE, "POLICY", "%s", why.text);
-    }
-    return CLI_OK;
-}
-
-static int read_wanted(struct verify *v)
-{
-    struct explain why = {{0}};
-
-    if (v->measurement != NULL) {
-        return pin_measurement(v);
-    }
-    if (attest_files_policy(v->policy, &v->read, &v->wanted, &why) != OK) {
-        return cli_fail(v->cli, CLI_USAGE, "POLICY", "%s", why.text);
-    }
-    return CLI_OK;
-}
 
 /* ---- asking ---- */
 
 static int fail_call(const struct verify *v, enum err err, const struct explain *why)
 {
     if (err == ERR_AUTH) {
-        return cli_fail(v->cli, CLI_REFUSED, "FORGED", "%s", why->text);
+        return cli_fail(v->cli, CLI_REFUSED, v->proof.refusal != NULL ? v->proof.refusal : "FORGED",
+                        "%s", why->text);
     }
     return cli_fail(v->cli, err == ERR_USAGE ? CLI_USAGE : CLI_UNAVAILABLE, err_name(err), "%s",
                     why->text);
 }
 
-/* The JSON of a GET; NULL after cli_fail. */
-static json_t *get(struct verify *v, const char *path, struct https_answer *ret, int *ret_code)
-{
-    const struct https_ask ask = {.method = "GET", .path = path, .timeout_ms = v->timeout_ms};
-    struct explain why = {{0}};
-    const char *text = NULL;
-    json_t *json = NULL;
-    enum err err = OK;
-
-    for (int i = 0; i < BUSY_TRIES; i++) {
-        err = https_call(&v->peer, &ask, ret, &why);
-        if (err != OK || ret->status != 429) {
-            break;
-        }
-        https_answer_free(ret);
-        (void)usleep(BUSY_PAUSE_US);
-    }
-    if (err != OK) {
-        *ret_code = fail_call(v, err, &why);
-        return NULL;
-    }
-    json = ret->body == NULL ? NULL : json_loadb(ret->body, ret->body_n, 0, NULL);
-    if (json != NULL && ret->status == 200) {
-        return json;
-    }
-    text = json_string_value(json_object_get(json_object_get(json, "error"), "message"));
-    *ret_code =
-        cli_fail(v->cli, CLI_REFUSED, "NO_EVIDENCE", "who answers at %s %s%s", v->address,
-                 text == NULL ? "is no CAS" : "gives no evidence: ", text == NULL ? "" : text);
-    json_decref(json);
-    https_answer_free(ret);
-    return NULL;
-}
-
-/* ---- judging ---- */
-
-static int refuse_verdict(const struct verify *v)
-{
-    const struct attest_failure *f = &v->verdict.failure[0];
-
-    return cli_fail(v->cli, CLI_REFUSED, attest_rule_name(f->rule),
-                    "who answers at %s is refused by rule %s: %s; wanted is %s%s", v->address,
-                    attest_rule_name(f->rule), f->found, f->wanted,
-                    v->verdict.kind == ATTEST_SOFTWARE && v->software == NULL
-                        ? "; software evidence proves no hardware, --software ROOT accepts it"
-                        : "");
-}
-
-/* The two halves of the report data: asked for by us just now, and by the holder of this key. */
-static int check_binding(const struct verify *v)
-{
-    struct bytes data = v->verdict.report_data;
-
-    if (data.n != EVIDENCE_REPORT_DATA_LEN ||
-        memcmp(data.p + EVIDENCE_KEY_HASH_LEN, v->nonce, sizeof(v->nonce)) != 0) {
-        return cli_fail(v->cli, CLI_REFUSED, "REPLAYED",
-                        "forged CAS: who answers at %s shows evidence that was made for somebody "
-                        "else, at another time",
-                        v->address);
-    }
-    if (memcmp(data.p, v->key_hash, sizeof(v->key_hash)) != 0) {
-        return cli_fail(v->cli, CLI_REFUSED, "RELAYED",
-                        "forged CAS: who answers at %s shows evidence of another TLS key than its "
-                        "own: it hands on what the real one says",
-                        v->address);
-    }
-    return CLI_OK;
-}
-
-static int judge(struct verify *v, const struct evidence *e)
-{
-    struct attest_input in = {.kind = e->kind,
-                              .evidence = evidence_bytes(e),
-                              .collateral = e->collateral,
-                              .policy = &v->wanted,
-                              .now_s = (uint64_t)time(NULL)};
-    struct bytes root = {0};
-    struct explain why = {{0}};
-    enum err err = OK;
-
-    attest_roots_vendor(e->kind, &in.roots);
-    if (v->collateral != NULL) {
-        err = attest_files_collateral(v->collateral, &v->read, &in.collateral, &why);
-    }
-    if (err == OK && e->kind == ATTEST_SOFTWARE && v->software != NULL) {
-        err = attest_files_evidence(v->software, &v->read, &root, &why);
-        if (err == OK && attest_roots_add(&in.roots, root) != OK) {
-            (void)snprintf(why.text, sizeof(why.text), "%s: no certificate", v->software);
-            err = ERR_MALFORMED;
-        }
-    }
-    if (err != OK) {
-        return cli_fail(v->cli, CLI_USAGE, err_name(err), "%s", why.text);
-    }
-    attest_verify(&in, &v->verdict);
-    v->is_judged = true;
-    return v->verdict.accepted ? check_binding(v) : refuse_verdict(v);
-}
-
-/* Evidence over a nonce of ours; if it holds, whoever answers names the cluster's CA. */
 static int by_evidence(struct verify *v)
 {
-    char path[64 + 2 * EVIDENCE_NONCE_LEN];
-    struct https_answer answer = {0};
-    struct evidence e = {0};
+    struct attest_input *in = &v->proof.in;
     struct explain why = {{0}};
-    const char *ca = NULL;
-    json_t *json = NULL;
-    int code = read_wanted(v), n = 0;
+    int code = cas_trust_read(v->cli, &v->trust, &v->proof);
+    enum err err;
 
     if (code != CLI_OK) {
         return code;
     }
-    entropy_fill(v->nonce, sizeof(v->nonce));
-    n = snprintf(path, sizeof(path), "/v1/evidence?nonce=");
-    for (size_t i = 0; i < sizeof(v->nonce); i++) {
-        n += snprintf(path + n, sizeof(path) - (size_t)n, "%02x", v->nonce[i]);
+    err = cas_proof_ask(&v->proof, v->address, v->timeout_ms, &why);
+    if (err == OK && v->collateral != NULL) {
+        if (attest_files_collateral(v->collateral, &v->read, &in->collateral, &why) != OK) {
+            return cli_fail(v->cli, CLI_USAGE, "IO", "%s", why.text);
+        }
+        if (in->collateral.auxblob.n == 0) { /* a VLEK is nowhere else */
+            in->collateral.auxblob = v->proof.evidence.collateral.auxblob;
+        }
+        collateral_find(v->collateral, in, &v->read.sets);
+        in->collateral = v->read.sets.preferred;
     }
-    json = get(v, path, &answer, &code);
-    if (json == NULL) {
-        return code;
-    }
-    memcpy(v->key_hash, answer.key_hash, sizeof(v->key_hash));
-    ca = json_string_value(json_object_get(json, "ca"));
-    if (ca == NULL || evidence_from_json(json_object_get(json, "evidence"), &e, &why) != OK) {
-        code = cli_fail(v->cli, CLI_REFUSED, "MALFORMED", "who answers at %s is no CAS: %s",
-                        v->address, why.text);
-    } else {
-        code = judge(v, &e);
-        v->ca_pem = code == CLI_OK ? strdup(ca) : NULL;
-    }
-    evidence_free(&e);
-    json_decref(json);
-    https_answer_free(&answer);
-    return code;
+    err = err == OK ? cas_proof_judge(&v->proof, &why) : err;
+    v->is_judged = true;
+    return err == OK ? CLI_OK : fail_call(v, err, &why);
 }
 
-/* The CA is known: has it certified who answers? With evidence the key must be the one it names. */
+/* Has the CA certified who answers? A given CA counts also beside evidence, which does not tell one
+ * owner's cluster from another's. */
 static int by_ca(struct verify *v, json_t **ret_health)
 {
-    struct https_answer answer = {0};
-    int code = CLI_OK;
+    const struct cas_ask ask = {
+        .method = "GET", .path = "/v1/health", .timeout_ms = v->timeout_ms, .refused = ""};
+    struct explain why = {{0}};
+    enum err err;
 
-    v->peer.ca_pem = v->ca_pem;
-    v->peer.key_hash = v->is_judged ? v->key_hash : NULL;
-    *ret_health = get(v, "/v1/health", &answer, &code);
+    v->peer.ca_pem = v->ca_pem != NULL ? v->ca_pem : v->proof.ca_pem;
+    v->peer.key_hash = v->is_judged ? v->proof.binding.key_hash : NULL;
+    err = cas_call(&v->peer, &ask, ret_health, &why);
     v->peer.key_hash = NULL;
-    https_answer_free(&answer);
-    return code;
+    v->peer.ca_pem = v->is_judged ? v->proof.ca_pem : v->ca_pem;
+    return err == OK ? CLI_OK : fail_call(v, err, &why);
 }
 
 /* ---- the command ---- */
 
 static int report(const struct verify *v, const json_t *health, const struct verify_written *w)
 {
-    const char *kind = v->is_judged ? attest_kind_name(v->verdict.kind) : "none";
+    const char *kind = v->is_judged ? attest_kind_name(v->proof.verdict.kind) : "none";
     const char *cluster = json_string_value(json_object_get(health, "cluster"));
-    bool is_protected = v->is_judged && v->verdict.kind != ATTEST_SOFTWARE;
+    bool is_protected = v->is_judged && v->proof.verdict.kind != ATTEST_SOFTWARE;
     json_t *o;
 
     if (v->cli->json) {
@@ -307,12 +129,14 @@ static int go(struct verify *v)
     if (err != OK) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "%s", why.text);
     }
-    code = v->ca == NULL || v->measurement != NULL || v->policy != NULL ? by_evidence(v) : CLI_OK;
+    code = v->ca == NULL || v->trust.measurement != NULL || v->trust.policy != NULL ? by_evidence(v)
+                                                                                    : CLI_OK;
     if (code == CLI_OK) {
         code = by_ca(v, &health);
     }
     if (code == CLI_OK && v->files.out != NULL) {
-        v->files.ca_pem = v->ca_pem;
+        v->files.ca_pem = v->peer.ca_pem;
+        v->files.cas = v->address;
         v->files.peer = &v->peer;
         v->files.timeout_ms = v->timeout_ms;
         err = verify_files_write(&v->files, &written, &why);
@@ -336,7 +160,8 @@ static int go(struct verify *v)
 static int check_out(const struct verify *v)
 {
     const struct verify_wishes *f = &v->files;
-    const char *const read[] = {v->ca, v->policy, v->software, f->owner_key, f->request};
+    const char *const read[] = {v->ca, v->trust.policy, v->trust.software, f->owner_key,
+                                f->request};
     static const char *const beside[] = {"ca.crt", "client.crt", "client.key", "client.csr"};
     const char *slash = strrchr(f->out, '/'), *name = slash == NULL ? f->out : slash + 1;
     struct stat out, other;
@@ -361,13 +186,10 @@ static int check_line(struct verify *v)
 {
     const struct verify_wishes *f = &v->files;
 
-    if (v->measurement == NULL && v->policy == NULL && v->ca == NULL) {
+    if (v->trust.measurement == NULL && v->trust.policy == NULL && v->ca == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE",
                         "say whom to trust: --measurement, --policy or --ca; see avocado verify "
                         "--help");
-    }
-    if (v->measurement != NULL && v->policy != NULL) {
-        return cli_fail(v->cli, CLI_USAGE, "USAGE", "give --measurement or --policy, not both");
     }
     if ((f->owner_key != NULL || f->request != NULL) && f->out == NULL) {
         return cli_fail(v->cli, CLI_USAGE, "USAGE", "--owner-key and --request need --out");
@@ -390,14 +212,14 @@ int cmd_verify(struct cli *c, int argc, char **argv)
     v->files.client = "client";
     const struct option_spec specs[] = {
         {"measurement", "HEX", "what the CAS must be measured as (avocado measure avocado-cas)",
-         OPTION_TEXT, &v->measurement, 0, 0, NULL},
+         OPTION_TEXT, &v->trust.measurement, 0, 0, NULL},
         {"policy", "FILE",
          "or a policy of evidence that it must meet (docs/protocol/attestation.md)", OPTION_TEXT,
-         &v->policy, 0, 0, NULL},
+         &v->trust.policy, 0, 0, NULL},
+        {"software", "FILE", "accept software evidence under this root: not protected", OPTION_TEXT,
+         &v->trust.software, 0, 0, NULL},
         {"ca", "FILE", "or the cluster's CA, if it is known already: no evidence is needed then",
          OPTION_TEXT, &v->ca, 0, 0, NULL},
-        {"software", "FILE", "accept software evidence under this root: not protected", OPTION_TEXT,
-         &v->software, 0, 0, NULL},
         {"collateral", "DIR", "the vendor's statements, if the CAS sends none", OPTION_TEXT,
          &v->collateral, 0, 0, NULL},
         {"out", "FILE", "write a client.yaml there, and CA, key and certificate beside it",
@@ -422,6 +244,7 @@ int cmd_verify(struct cli *c, int argc, char **argv)
         }
     }
     attest_files_free(&v->read);
+    cas_proof_end(&v->proof);
     free(v->ca_pem);
     free(v);
     return code;

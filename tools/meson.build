@@ -1,13 +1,13 @@
 # What the programs are made of, so that tests can reach it.
 tools_lib = static_library('tools', files('bench.c', 'bench_avocado.c', 'bench_history.c', 'bench_html.c', 'bench_merge.c', 'bench_ops.c', 'bench_pace.c',
-    'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'client_yaml.c', 'cluster_dir.c',
+    'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'cluster_dir.c',
     'doctor.c', 'doctor_dpdk.c', 'doctor_files.c', 'doctor_process.c', 'escape.c', 'found.c', 'histogram.c', 'lines.c',
     'node_process.c', 'node_report.c', 'node_words.c', 'odd_keys.c', 'options.c', 'ports.c', 'records.c', 'room.c', 'sigstruct.c', 'slurp.c', 'status_connections.c', 'status_memory.c', 'status_services.c',
     'policy_edit.c', 'supervisor_call.c', 'transfer.c', 'utf.c'), port_secret,
-    include_directories: root, c_args: libdir_arg, dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, pki_dep, quota_dep, register_dep,
+    include_directories: root, c_args: libdir_arg, dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, quota_dep, register_dep,
     jansson, openssl, threads, libm, dl])
 tools_dep = declare_dependency(link_with: tools_lib, include_directories: root,
-    dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, pki_dep, quota_dep, register_dep, jansson, openssl, threads, libm])
+    dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, quota_dep, register_dep, jansson, openssl, threads, libm])
 
 # Explains evidence and verdicts to people. It is a library of its own for the fuzzer.
 explain_lib = static_library('explain', 'attest_explain.c', 'attest_explain_verdict.c',
@@ -34,7 +34,7 @@ programs += {
             'backup_chain.c', 'backup_file.c', 'backup_scan.c', 'backup_schedule.c', 'backup_take.c',
             'cmd_backup.c', 'cmd_restore.c', 'sealed_file.c',
             'launch_snp.c', 'launch_tdx.c', 'measure_guest.c', 'ovmf.c',
-            'cmd_policy_explain.c', 'cmd_verify.c', 'verify_files.c'),
+            'cmd_policy_explain.c', 'cas_trust.c', 'cmd_verify.c', 'verify_files.c'),
         'dependencies': [cas_dep, explain_dep, evidence_dep, tools_dep, daemon_log, daemon_metrics, watch_dep, probe_dep],
     },
     'avocado-bench': {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/verify_files.h"
 
+#include "client/login/client_yaml.h"
 #include "tools/cas_link.h"
 #include "tools/cli.h"
-#include "tools/client_yaml.h"
 #include "tools/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
@@ -95,7 +95,7 @@ static enum err new_key(const struct verify_wishes *w, struct verify_written *to
         err = write_text(to->key, 0600, text, why);
         OPENSSL_clear_free(text, strlen(text));
     }
-    if (err == OK && w->owner_key == NULL && w->invite == NULL) {
+    if (err == OK && w->owner_key == NULL) {
         request = make_request(key, w->client);
         place(w, "client.csr", to->request);
         err = request == NULL ? ERR_IO : write_text(to->request, 0644, request, why);
@@ -136,18 +136,15 @@ static enum err order(const struct verify_wishes *w, EVP_PKEY *client, json_t **
     unsigned char *der = NULL;
     int n = i2d_PUBKEY(client, &der);
     char *text = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    const struct cas_link_ask ask = {"POST", "/v1/client",
-                                     text == NULL ? NULL
-                                                  : json_pack("{s:s,s:s,s:s*}", "name", w->client,
-                                                              "key", text, "invite", w->invite),
-                                     w->timeout_ms};
-    BIO *bio = w->invite != NULL ? NULL : BIO_new_file(w->owner_key, "r");
+    const struct cas_link_ask ask = {
+        "POST", "/v1/client",
+        text == NULL ? NULL : json_pack("{s:s,s:s}", "name", w->client, "key", text),
+        w->timeout_ms};
+    BIO *bio = BIO_new_file(w->owner_key, "r");
     enum err err = ERR_USAGE;
 
     link.key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, pki_no_passphrase, NULL);
-    if (w->invite != NULL) {
-        err = cas_link_call(&link, &ask, ret, why);
-    } else if (link.key == NULL) {
+    if (link.key == NULL) {
         explain(why, "%s is no private key in PEM", w->owner_key);
         json_decref(ask.body);
     } else {
@@ -209,7 +206,7 @@ RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *
     place(w, "ca.crt", ret->ca);
     TRY(write_text(ret->ca, 0644, w->ca_pem, why));
     err = w->request != NULL ? requested_key(w->request, &key, why) : new_key(w, ret, &key, why);
-    if (err == OK && (w->owner_key != NULL || w->invite != NULL)) {
+    if (err == OK && w->owner_key != NULL) {
         err = order(w, key, &answer, why);
         if (err == OK) {
             err = write_answer(w, answer, ret, why);

@@ -14,7 +14,6 @@ struct verify_wishes {
     const char *client;    /* name */
     const char *owner_key; /* file; NULL: the owner will sign later */
     const char *request;   /* file of a request by somebody else; NULL: a new key */
-    const char *invite;    /* its secret, instead of the owner's key */
     const char *cas; /* address for client.yaml, so that the client renews by itself; or NULL */
     /* Of the CAS that was verified: */
     const char *ca_pem;

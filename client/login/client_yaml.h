@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TOOLS_CLIENT_YAML_H
-#define TOOLS_CLIENT_YAML_H
+#ifndef CLIENT_LOGIN_CLIENT_YAML_H
+#define CLIENT_LOGIN_CLIENT_YAML_H
 
 /* The client.yaml of a cluster folder: where the replicas are, and the client's own identity beside
  * it. Heap string, the caller frees; NULL: no memory. docs/protocol/client.md */

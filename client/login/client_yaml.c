@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "tools/client_yaml.h"
+#include "client/login/client_yaml.h"
 
 #include <stdio.h>
 #include <stdlib.h>
