@@ -4,7 +4,11 @@
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
 
 /* In points. */
 static const int WIDTH = 720, HEIGHT = 260, LEFT = 70, RIGHT = 70, TOP = 16, BOTTOM = 36;
@@ -13,6 +17,10 @@ static const int STEPS = 20; /* of a curve, for each nine */
 
 static const char *const colours[BENCH_OPS] = {"#2e7d32", "#c62828", "#6a1b9a", "#1565c0",
                                                "#795548", "#ef6c00", "#00838f", "#9e9d24"};
+
+/* Shapes tell the curves apart where colours do not. */
+static const char *const marks[BENCH_OPS] = {"&#x25cf;", "&#x25a0;", "&#x25b2;", "&#x25c6;",
+                                             "&#x25bc;", "&#x271a;", "&#x2716;", "&#x2605;"};
 
 static void escaped(FILE *to, const char *text)
 {
@@ -59,7 +67,7 @@ static void plot_begin(FILE *to, double most, const char *unit)
 
         (void)fprintf(to,
                       "<line class=\"grid\" x1=\"%d\" x2=\"%d\" y1=\"%.1f\" y2=\"%.1f\"/>"
-                      "<text x=\"%d\" y=\"%.1f\" text-anchor=\"end\">%.6g%s</text>\n",
+                      "<text x=\"%d\" y=\"%.1f\" text-anchor=\"end\">%.10g%s</text>\n",
                       LEFT, WIDTH - RIGHT, y_of(part), y_of(part), LEFT - 6, y_of(part) + 4,
                       most * part, i == LINES ? unit : "");
     }
@@ -89,12 +97,17 @@ static void plot_timeline(FILE *to, const struct timeline *t)
         (void)fprintf(to, "%.1f,%.1f ", x_of(t->points[i].at_s / end_s),
                       y_of((double)t->points[i].p99_ns / 1000 / slowest));
     }
-    (void)fprintf(to,
-                  "\"/>\n<text class=\"late\" x=\"%d\" y=\"%.1f\">%.6g us</text>"
-                  "<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">0</text>"
-                  "<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">%.3g s</text></svg>\n",
-                  WIDTH - RIGHT + 6, y_of(1) + 4, slowest, x_of(0), HEIGHT - 14, x_of(1),
-                  HEIGHT - 14, end_s);
+    (void)fputs("\"/>\n", to);
+    for (int i = 0; i <= LINES; i++) {
+        double part = (double)i / LINES;
+
+        (void)fprintf(to,
+                      "<text class=\"late\" x=\"%d\" y=\"%.1f\">%.10g us</text>"
+                      "<text x=\"%.1f\" y=\"%d\" text-anchor=\"middle\">%.1f s</text>\n",
+                      WIDTH - RIGHT + 6, y_of(part) + 4, slowest * part, x_of(part), HEIGHT - 14,
+                      end_s * part);
+    }
+    (void)fputs("</svg>\n", to);
 }
 
 /* Nines: 50 % stands at 0.3, 90 % at 1, 99 % at 2, so that tails can be seen. */
@@ -137,11 +150,19 @@ static void plot_latency(FILE *to, const struct bench_result *r)
                 y_of(fmin(1, (double)histogram_quantile(h, 1 - pow(10, -n)) / 1000 / slowest)));
         }
         (void)fprintf(to, "\"/>\n");
+        for (size_t i = 0; i < sizeof(fractions) / sizeof(fractions[0]); i++) {
+            (void)fprintf(to,
+                          "<text x=\"%.1f\" y=\"%.1f\" dy=\".3em\" text-anchor=\"middle\" "
+                          "style=\"fill:%s\">%s</text>\n",
+                          x_of(nines(fractions[i]) / END),
+                          y_of((double)histogram_quantile(h, fractions[i]) / 1000 / slowest),
+                          colours[op], marks[op]);
+        }
     }
     (void)fputs("</svg>\n<p>", to);
     for (int op = 0; op < BENCH_OPS; op++) {
         if (r->tally.by_op[op].n > 0) {
-            (void)fprintf(to, "<b style=\"color:%s\">%s</b> ", colours[op],
+            (void)fprintf(to, "<b style=\"color:%s\">%s</b>&nbsp;%s &emsp;", colours[op], marks[op],
                           bench_op_name((enum bench_op)op));
         }
     }
@@ -203,6 +224,41 @@ static void settings(FILE *to, const json_t *config)
     (void)fputs("</table>\n", to);
 }
 
+static void processor(FILE *to)
+{
+    static const char label[] = "model name\t: ";
+    FILE *info = fopen("/proc/cpuinfo", "re");
+    char line[256];
+
+    if (info == NULL) {
+        return;
+    }
+    while (fgets(line, sizeof(line), info) != NULL) {
+        if (strncmp(line, label, sizeof(label) - 1) == 0) {
+            escaped(to, line + sizeof(label) - 1);
+            break;
+        }
+    }
+    (void)fclose(info);
+}
+
+static void circumstances(FILE *to)
+{
+    struct utsname kernel = {0};
+    time_t now = time(NULL);
+    double load = 0;
+    char when[32];
+
+    (void)uname(&kernel);
+    (void)getloadavg(&load, 1);
+    (void)strftime(when, sizeof(when), "%F %R", gmtime_r(&now, &(struct tm){0}));
+    (void)fprintf(to, "<p>Ended %s UTC. avocado-bench %s ran on ", when, AVOCADO_VERSION);
+    processor(to);
+    (void)fprintf(to, "with %ld processors and Linux ", sysconf(_SC_NPROCESSORS_ONLN));
+    escaped(to, kernel.release);
+    (void)fprintf(to, ", at a load average of %.1f, itself included.</p>\n", load);
+}
+
 bool bench_html_write(const char *path, const char *title, const struct bench_result *r,
                       const struct timeline *t, const json_t *config)
 {
@@ -215,7 +271,8 @@ bool bench_html_write(const char *path, const char *title, const struct bench_re
     (void)fputs("<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>avocado-bench: ",
                 to);
     escaped(to, title);
-    (void)fputs("</title><style>body{font:15px sans-serif;max-width:760px;margin:2em auto;"
+    (void)fputs("</title><meta name=\"viewport\" content=\"width=device-width\">"
+                "<style>body{font:15px sans-serif;max-width:760px;margin:2em auto;"
                 "color:#222}table{border-collapse:collapse}td,th{padding:2px 10px;text-align:right;"
                 "border-bottom:1px solid #ddd}svg{width:100%}svg text{font-size:11px;fill:#555}"
                 "polyline{fill:none;stroke-width:2}.grid{stroke:#e4e4e4}.area{fill:#a5d6a7}"
@@ -223,13 +280,16 @@ bool bench_html_write(const char *path, const char *title, const struct bench_re
                 to);
     escaped(to, title);
     (void)fputs("</h1>\n", to);
+    circumstances(to);
     table(to, r);
-    (void)fputs("<h2>Over time</h2>\n<p>Operations per second, and (red, right axis) the 99th "
-                "percentile of each second.</p>\n",
+    (void)fputs("<h2>Over time</h2>\n<p><b style=\"color:#a5d6a7\">&#x25a0;</b> operations per "
+                "second (left axis) &emsp;<b style=\"color:#c62828\">&mdash;</b> 99th percentile "
+                "of each interval (right axis)</p>\n",
                 to);
     plot_timeline(to, t);
-    (void)fputs(
-        "<h2>Latency</h2>\n<p>So many per cent of the operations took at most so long.</p>\n", to);
+    (void)fputs("<h2>Latency</h2>\n<p>So many per cent of the operations took at most so long. "
+                "The horizontal axis is logarithmic: each step adds a nine.</p>\n",
+                to);
     plot_latency(to, r);
     settings(to, config);
     (void)fputs("</html>\n", to);

@@ -139,7 +139,7 @@ class ReadRatio(Experiment):
                 f"<td>{groups[f'{share} % reads'][s][0]:,.0f}" +
                 ("" if s == "Avocado" else f" ({ratio(data['Avocado'][share], by_x[share])})")
                 for share in shares) + "</tr>")
-        return (plots.bars(groups, list(data), "operations per second", y_log=True) + "\n".join(rows) +
+        return (plots.bars(groups, list(data), "operations per second") + "\n".join(rows) +
                 "</table>" + errors_note(data))
 
 

@@ -7,6 +7,7 @@ from html import escape
 WIDTH, HEIGHT = 760, 320
 LEFT, RIGHT, TOP, BOTTOM = 78, 16, 14, 46
 COLOURS = ["#2e7d32", "#c62828", "#ef6c00", "#f9a825", "#1565c0", "#6a1b9a", "#00838f", "#795548"]
+MARKS = "●■▲◆▼✚✖"  # Their number is coprime to that of the colours, so that pairs repeat late.
 
 
 def short(v):
@@ -43,6 +44,8 @@ class Axis:
 
 
 def frame(x, y, x_title, y_title):
+    x_title += " (logarithmic)" if x is not None and x.log else ""
+    y_title += " (logarithmic)" if y.log else ""
     out = [f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img">']
     for v in y.ticks():
         out.append(f'<line class="grid" x1="{LEFT}" x2="{WIDTH - RIGHT}" y1="{y.at(v):.1f}" y2="{y.at(v):.1f}"/>'
@@ -55,9 +58,14 @@ def frame(x, y, x_title, y_title):
     return out
 
 
+def mark_at(i, x, y):
+    return (f'<text x="{x:.1f}" y="{y:.1f}" dy=".3em" text-anchor="middle" style="fill:{COLOURS[i % len(COLOURS)]}">'
+            f'{MARKS[i % len(MARKS)]}</text>')
+
+
 def legend(names):
-    return "<p>" + " ".join(f'<b style="color:{COLOURS[i % len(COLOURS)]}">{escape(n)}</b>'
-                            for i, n in enumerate(names)) + "</p>"
+    return "<p>" + " &emsp;".join(f'<b style="color:{COLOURS[i % len(COLOURS)]}">{MARKS[i % len(MARKS)]}</b>&nbsp;{escape(n)}'
+                                  for i, n in enumerate(names)) + "</p>"
 
 
 def lines(series, x_title, y_title, x_log=False, y_log=False, mark=()):
@@ -79,20 +87,22 @@ def lines(series, x_title, y_title, x_log=False, y_log=False, mark=()):
         out.append(f'<polyline style="stroke:{colour}" points="{path}"/>')
         if len(s) <= 40:
             for p in s:
-                out.append(f'<circle cx="{x.at(p[0]):.1f}" cy="{y.at(p[1]):.1f}" r="3" fill="{colour}"/>')
+                out.append(mark_at(i, x.at(p[0]), y.at(p[1])))
                 if len(p) == 4:
                     out.append(f'<line style="stroke:{colour}" x1="{x.at(p[0]):.1f}" x2="{x.at(p[0]):.1f}" '
                                f'y1="{y.at(p[2]):.1f}" y2="{y.at(p[3]):.1f}"/>')
+        else:
+            out += [mark_at(i, x.at(p[0]), y.at(p[1])) for p in s[::len(s) // 10]]
     return "\n".join(out) + "</svg>\n" + legend(series)
 
 
-def bars(groups, names, y_title, y_log=False):
-    """groups: {group: {name: (value, low, high)}}. SVG and legend."""
+def bars(groups, names, y_title):
+    """groups: {group: {name: (value, low, high)}}. SVG and legend. The axis is linear and begins at zero, because
+    readers compare the lengths of bars."""
     values = [v for g in groups.values() for v in g.values()]
     if not values:
         return "<p>no figures</p>"
-    y = Axis(min(v[1] for v in values) * 0.6 if y_log else 0, max(v[2] for v in values) * 1.05,
-             HEIGHT - BOTTOM, TOP, y_log)
+    y = Axis(0, max(v[2] for v in values) * 1.08, HEIGHT - BOTTOM, TOP)
     out = frame(None, y, "", y_title)
     room = (WIDTH - LEFT - RIGHT) / len(groups)
     width = room * 0.84 / max(1, len(names))
@@ -108,4 +118,5 @@ def bars(groups, names, y_title, y_log=False):
                        f'fill="{COLOURS[i % len(COLOURS)]}"><title>{escape(name)}: {value:,.0f}</title></rect>'
                        f'<line class="spread" x1="{x + width * 0.45:.1f}" x2="{x + width * 0.45:.1f}" '
                        f'y1="{y.at(low):.1f}" y2="{y.at(high):.1f}"/>')
+            out.append(mark_at(i, x + width * 0.45, y.at(high) - 9))
     return "\n".join(out) + "</svg>\n" + legend(names)

@@ -13,11 +13,13 @@ th:first-child{text-align:left}svg{width:100%}svg text{font-size:11px;fill:#555}
 
 def busy(data):
     load = data.get("load_before", 0)
-    return f"; <b>others were at work on them</b> (load average {load:.1f} before the first run)" if load > 0.5 else ""
+    others = "; <b>others were at work on them</b>" if load > 0.5 else ""
+    return f"{others} (load average {load:.1f} before the first run)" if "load_before" in data else ""
 
 
 def page(data, experiments):
     out = [f'<!doctype html><html lang="en"><meta charset="utf-8"><title>Avocado: evaluation</title>'
+           '<meta name="viewport" content="width=device-width, initial-scale=1">'
            f"<style>{STYLE}</style><h1>Avocado: evaluation</h1>",
            f"<p>{escape(data['machine'])}; {escape(data['date'])}; commit {escape(data['commit'])}. "
            f"Servers and load share these cores, everything is on loopback{busy(data)}. {data['repetitions']} "

@@ -67,6 +67,7 @@ class Bench(ClusterCase):
             self.assertAlmostEqual(counted, out["ops"], delta=out["ops"] / 4)
             page = (Path(d) / "report" / "index.html").read_text()
             self.assertEqual(page.count("<svg"), 2)
+            self.assertRegex(page, r"(?s)Ended 2\S+ \S+ UTC.*processors.*load average.*logarithmic")
             self.assertNotIn("http://", page)  # it needs nothing from elsewhere
             saved = Path(d) / "saved.json"  # by an editor
             saved.write_text(one.read_text(), encoding="utf-16")

@@ -108,6 +108,7 @@ class Plots(unittest.TestCase):
         self.assertEqual(plots.ticks(16, 65536, True), [100, 1000, 10000])
 
     def test_points_lie_where_they_should(self):
+        self.assertIn("y (logarithmic)", plots.lines({"a": [(1, 1), (10, 100)]}, "x", "y", y_log=True))
         svg = plots.lines({"a": [(0, 0), (10, 100)]}, "x", "y")
         at = [tuple(map(float, p.split(","))) for p in re.search(r'points="([^"]+)"', svg)[1].split()]
         self.assertEqual(at[0], (plots.LEFT, plots.HEIGHT - plots.BOTTOM))
