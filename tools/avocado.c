@@ -34,6 +34,8 @@ const struct cli_command cli_commands[] = {
      cmd_upgrade},
     {"status", "[--dir D | --cluster FILE]",
      "Shows every node. Exit code 0 if a majority is up, else 3.", cmd_status},
+    {"ready", "[--dir D]",
+     "Tells a probe whether this machine's node may vote: exit code 0, else 3.", cmd_ready},
     {"top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
      "Shows load, latency, memory and alarms of every node, live in the terminal.", cmd_top},
     {"console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",

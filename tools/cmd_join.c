@@ -17,7 +17,7 @@ enum { ENROLL_MS = 20000, RETRY_US = 500000 };
 struct join {
     const char *cas, *dir, *invite, *address, *listen;
     const char *poll, *cpus, *arena_dir, *memory;
-    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave;
+    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
     uint64_t node, port, listen_port;
 };
 
@@ -116,6 +116,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
         o->cpus, "arena-dir", o->arena_dir, "memory", o->memory, "io", o->io, "dpdk-ports",
         o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
         o->collateral, "enclave", o->enclave);
+    (void)json_object_set_new(wishes, "las", json_string(o->las));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
@@ -146,6 +147,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
         {"collateral", "DIR", "to send along with it", OPTION_TEXT, &o.collateral, 0, 0, NULL},
         {"enclave", "PATH", "with sgx: gramine-sgx runs PATH.manifest.sgx", OPTION_TEXT, &o.enclave,
          0, 0, NULL},
+        {"las", "PATH", "socket of a LAS that runs already", OPTION_TEXT, &o.las, 0, 0, NULL},
         {"io", "KIND", "udp (default), ring or dpdk", OPTION_TEXT, &o.io, 0, 0, NULL},
         {"dpdk-ports", "PORTS", "each as avocadod's --dpdk-port, separated by blanks", OPTION_TEXT,
          &o.dpdk_ports, 0, 0, NULL},

@@ -31,6 +31,7 @@ struct machine {
     json_t *settings; /* machine.json: options by their names, and what was learned */
     bool is_cas;
     bool is_foreground;
+    bool is_notified; /* the service manager was told that it is ready */
     /* Of the supervisor: */
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
@@ -89,6 +90,9 @@ RESULT machine_check_evidence(const json_t *settings, struct explain *why);
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);
 RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);
+
+/* The duty that tells the service manager when the machine is ready, and until then why not. */
+RESULT machine_notify(struct supervision *v, void *machine, struct explain *why);
 
 /* For machine_command. */
 int machine_supervise(struct machine *m, const void *unused);

@@ -220,7 +220,8 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     m->replica_runs = service_runs(replica);
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
-    las_is_due = machine_text(m, "evidence") == NULL && service_is_due(las);
+    las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
+                 service_is_due(las);
     if (cli_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }

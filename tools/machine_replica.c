@@ -99,7 +99,7 @@ RESULT machine_check_evidence(const json_t *settings, struct explain *why)
     if (setting(settings, "enclave") != NULL || (text != NULL && source.kind == ATTEST_SGX)) {
         return check_enclave(settings, why);
     }
-    if (text == NULL) {
+    if (text == NULL || setting(settings, "las") != NULL) { /* A LAS makes the evidence. */
         return OK;
     }
     if (source.path[0] != '/') {
@@ -154,6 +154,9 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
         explain(why, "--cpus %s: must be a list such as 0-3,8", list);
     } else if (setting(settings, "collateral") != NULL && setting(settings, "evidence") == NULL) {
         explain(why, "--collateral goes with --evidence");
+    } else if (setting(settings, "las") != NULL && field_text(settings, "las")[0] != '/') {
+        explain(why, "--las %s: must be the absolute path of a socket",
+                field_text(settings, "las"));
     } else {
         return machine_check_evidence(settings, why);
     }
@@ -233,7 +236,9 @@ RESULT machine_start_replica(const struct machine *m, struct service *replica, s
         TRY(find_program("avocado-hostd", starter, why));
         wishes.hostd = starter;
     }
+    wishes.evidence = machine_text(m, "las") == NULL ? wishes.evidence : NULL;
     node_words_member(&wishes, &bound, &w);
+    node_words_replace(&w, "--las", machine_text(m, "las"));
     node_words_replace(&w, "--cas-ca", wishes.enclave != NULL ? enclave_ca_inside : NULL);
     node_words_add(&w, "--collateral", machine_text(m, "collateral"));
     add_network(m, room, &w);

@@ -44,6 +44,8 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
         (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
         TRY(machine_write(m, "run/foreground", "", 0, why));
         supervision_add(v, announce_once, m);
+        supervision_add(v, machine_notify, m);
+        node_process_choose_log();
     }
     supervision_stop(v, supervision_run(v) == SIGTERM);
     (void)unlinkat(m->fd, "run/supervisor.pid", 0);

@@ -276,10 +276,20 @@ bool node_process_record(int dir, uint32_t node)
  * get what says where programs are, how time and texts look, and what is for them. */
 static char **keep_environment(char *to[static ENVIRONMENT_MAX + 1])
 {
-    static const char *const names[] = {
-        "PATH=",         "LANG=",         "LANGUAGE=",      "LC_",      "TZ=",
-        "TMPDIR=",       "AVOCADO_",      "SQLITE_TMPDIR=", "OPENSSL_", "LD_LIBRARY_PATH=",
-        "ASAN_OPTIONS=", "LSAN_OPTIONS=", "UBSAN_OPTIONS="};
+    static const char *const names[] = {"PATH=",
+                                        "LANG=",
+                                        "LANGUAGE=",
+                                        "LC_",
+                                        "TZ=",
+                                        "TMPDIR=",
+                                        "AVOCADO_",
+                                        "SQLITE_TMPDIR=",
+                                        "OPENSSL_",
+                                        "LD_LIBRARY_PATH=",
+                                        "ASAN_OPTIONS=",
+                                        "LSAN_OPTIONS=",
+                                        "UBSAN_OPTIONS=",
+                                        "JOURNAL_STREAM="};
     size_t n = 0;
 
     for (char **e = environ; *e != NULL && n < ENVIRONMENT_MAX; e++) {
@@ -342,6 +352,15 @@ static bool was_out_of_memory(bool *ret_known)
     return grew;
 }
 
+static bool shares_log;
+
+void node_process_choose_log(void)
+{
+    const char *to = getenv("AVOCADO_LOG_TO");
+
+    shares_log = to != NULL && strcmp(to, "stderr") == 0;
+}
+
 RESULT node_process_start(const struct node_start *s, struct node_process *ret, struct explain *why)
 {
     struct node_process p = {.state = NODE_ALIVE, .pidfd = -1};
@@ -351,7 +370,8 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret, 
 
     (void)was_out_of_memory(&unused); /* what was before is not its end */
     log_path(s->node, path);
-    log = openat(s->dir, path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    log = shares_log ? dup(STDERR_FILENO)
+                     : openat(s->dir, path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (log < 0) {
         (void)snprintf(why->text, sizeof(why->text), "cannot start %s: %s: %s",
                        node_process_title(s->node, title), path, strerror(errno));
@@ -404,13 +424,15 @@ void node_process_reaped(int dir, uint32_t node, struct node_process *p,
                          char why[static NODE_END_TEXT])
 {
     bool is_told, no_memory = was_out_of_memory(&is_told);
-    char last[200];
+    char last[200] = "see its last line above";
     int status = 0;
     bool is_known = waitpid(p->pid, &status, WNOHANG) == p->pid; /* else init has it */
 
     node_process_close(p);
     p->state = NODE_DEAD;
-    node_process_last_words(dir, node, last, sizeof(last));
+    if (!shares_log) {
+        node_process_last_words(dir, node, last, sizeof(last));
+    }
     if (is_known && WIFSIGNALED(status)) {
         (void)snprintf(why, NODE_END_TEXT, "killed by signal %d%s", WTERMSIG(status),
                        WTERMSIG(status) != SIGKILL ? ""

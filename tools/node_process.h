@@ -37,6 +37,8 @@ enum { NODE_END_TEXT = 256 };
 /* The record of node `node` in the folder `dir`. node_process_close gives up the handle. */
 struct node_process node_process_find(int dir, uint32_t node);
 void node_process_close(struct node_process *p);
+/* With AVOCADO_LOG_TO=stderr, processes that are started from now on log where this one does. */
+void node_process_choose_log(void);
 /* The same without a handle: state and pid alone. */
 struct node_process node_process_peek(int dir, uint32_t node);
 /* 0 unless it runs. */
