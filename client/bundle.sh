@@ -2,18 +2,21 @@
 # SPDX-License-Identifier: Apache-2.0
 # Makes the static libavocado, in which only avo_* can be seen from outside. avo_login is an object
 # of its own, so that only programs which call it link the verifier and need jansson.
-# usage: bundle.sh CC OPTIONS OUTPUT WORK LOGIN HTTPS EVIDENCE ATTEST ARCHIVE...
-# CC is a command with its arguments, such as "ccache gcc".
+# usage: bundle.sh CC OPTIONS OUTPUT WORK N PART...
+# CC is a command with its arguments, such as "ccache gcc". Only avo_login needs the first N parts.
 set -eu
-cc=$1 options=$2 output=$3 work=$4
-shift 4
+cc=$1 options=$2 output=$3 work=$4 login_parts=$5
+shift 5
 mkdir -p "$work"
-# shellcheck disable=SC2086
-$cc -r -nostdlib $options -o "$work/login.o" -Wl,--undefined=avo_login,--start-group "$@" -Wl,--end-group
-objcopy --keep-global-symbol=avo_login "$work/login.o"
-shift 4
+rm -f "$output"
+if [ "$login_parts" != 0 ]; then
+    # shellcheck disable=SC2086
+    $cc -r -nostdlib $options -o "$work/login.o" -Wl,--undefined=avo_login,--start-group "$@" -Wl,--end-group
+    objcopy --keep-global-symbol=avo_login "$work/login.o"
+    ar rcsD "$output" "$work/login.o"
+fi
+shift "$login_parts"
 # shellcheck disable=SC2086
 $cc -r -nostdlib $options -o "$work/libavocado.o" -Wl,--whole-archive "$@" -Wl,--no-whole-archive
 objcopy --wildcard --keep-global-symbol='avo_*' "$work/libavocado.o"
-rm -f "$output"
-ar rcsD "$output" "$work/libavocado.o" "$work/login.o"
+ar rcsD "$output" "$work/libavocado.o"

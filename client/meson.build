@@ -8,7 +8,7 @@ client_core_sources = files(
     'core_turns.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
-    include_directories: root, c_args: pure_args, dependencies: client_core_deps)
+    build_by_default: server, include_directories: root, c_args: pure_args, dependencies: client_core_deps)
 # The machine alone: the simulator and tests run it.
 client_core_dep = declare_dependency(link_with: client_core_lib, include_directories: root,
     dependencies: client_core_deps)
@@ -39,7 +39,7 @@ client_lib = static_library('client', files(
     'rmw.c',
     'scan.c',
     'status.c',
-), include_directories: root, dependencies: client_deps)
+), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,
     dependencies: client_deps)
@@ -53,28 +53,53 @@ fs = import('fs')
 # What others get: one header, one library in both forms, one page. The shared library shows avo_*
 # and nothing else; so does the static one, in which every other name is local.
 avocado_map = meson.current_source_dir() / 'avocado.map'
-avocado_shared = shared_library('avocado', 'compat.c', link_whole: [client_lib, login_lib],
-    include_directories: root, c_args: '-fno-lto',
-    dependencies: client_deps + [https_dep, check_dep],
-    link_args: ['-Wl,--version-script=' + avocado_map] + lto_link, link_depends: 'avocado.map',
-    version: meson.project_version(), soversion: '0', install: true)
-
 avocado_rooms = [client_lib, client_core_lib, udp_batch_lib, control_lib, config_lib, rpc_lib, access_lib, wire_lib, crypto_lib,
     https_core_lib, pki_lib, mem_lib, common_lib, check_lib]
-avocado_static = custom_target('libavocado.a', output: 'libavocado.a',
-    input: [login_lib, https_lib, evidence_lib, attest_lib] + avocado_rooms,
+avocado_needs = [openssl, cyaml, yaml, ipsec_mb, threads]
+if login
+    avocado_needs += jansson
+    shared_parts = {'link_whole': [client_lib, login_lib], 'dependencies': client_deps + [https_dep, check_dep]}
+    login_parts = [login_lib, https_lib, evidence_lib, attest_lib]
+    static_parts = avocado_rooms
+else
+    login_parts = []
+    static_parts = []
+    foreach room : avocado_rooms
+        static_parts += room.extract_all_objects(recursive: false)
+    endforeach
+    shared_parts = {'objects': static_parts, 'dependencies': avocado_needs}
+endif
+avocado_shared = shared_library('avocado', 'compat.c', kwargs: shared_parts,
+    include_directories: root, c_args: '-fno-lto', link_depends: 'avocado.map',
+    link_args: ['-Wl,--version-script=' + avocado_map] + lto_link +
+        (login ? [] : cc.get_supported_link_arguments('-Wl,--undefined-version')),
+    version: meson.project_version(), soversion: '0', install: true)
+avocado_static = custom_target('libavocado.a', output: 'libavocado.a', input: login_parts + static_parts,
     command: [find_program('bundle.sh'), ' '.join(cc.cmd_array()),
-        ' '.join(lto ? lto_link + ['-flinker-output=nolto-rel'] : ['-fno-lto']), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@'],
+        ' '.join(lto ? lto_link + ['-flinker-output=nolto-rel'] : ['-fno-lto']), '@OUTPUT@', '@PRIVATE_DIR@',
+        login_parts.length().to_string(), '@INPUT@'],
     build_by_default: true, install: true, install_dir: get_option('libdir'))
+
+if meson.is_subproject()
+    # The parent sees a copy of the header, because this folder's link.h would hide the system's.
+    configure_file(input: 'avocado.h', output: 'avocado.h', copy: true)
+    is_static = get_option('default_library') == 'static'
+    libavocado_dep = declare_dependency(compile_args: '-I' + meson.current_build_dir(),
+        link_with: is_static ? avocado_static : avocado_shared, dependencies: is_static ? avocado_needs : [])
+    meson.override_dependency('libavocado', libavocado_dep)
+endif
 
 install_headers('avocado.h')
 install_man(meson.project_source_root() / 'docs/man/libavocado.3')
 import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
     libraries: avocado_shared, version: meson.project_version(),
-    requires_private: ['openssl', 'libcyaml', 'yaml-0.1', 'jansson'],
+    requires_private: ['openssl', 'libcyaml', 'yaml-0.1'] + (login ? ['jansson'] : []),
     libraries_private: host_machine.cpu_family() == 'x86_64' ? ['-lIPSec_MB'] : [])
 
+if not tests
+    subdir_done()
+endif
 # The examples are compiled as their readers would compile them: with the public header and a library.
 example_files = files('../examples/hello.c', '../examples/fill.c')
 example_exes = []

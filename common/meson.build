@@ -1,6 +1,6 @@
-common_lib = static_library('common', 'result.c', 'siphash.c', include_directories: root, c_args: pure_args)
+common_lib = static_library('common', 'result.c', 'siphash.c', build_by_default: server, include_directories: root, c_args: pure_args)
 common_dep = declare_dependency(link_with: common_lib, include_directories: root)
 
 # What CHECK() calls in an ordinary process. Every executable links it; the pure rooms do not.
-check_lib = static_library('check', 'check_process.c', include_directories: root)
+check_lib = static_library('check', 'check_process.c', build_by_default: server, include_directories: root)
 check_dep = declare_dependency(link_with: check_lib)

@@ -1,9 +1,5 @@
 subdir('frame')
-# Clients have it too.
-udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', include_directories: root)
-udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories: root)
-
-# So has who starts daemons.
+# Tools that start daemons have it too.
 quota_lib = static_library('quota', 'run/quota.c', include_directories: root)
 quota_dep = declare_dependency(link_with: quota_lib, include_directories: root)
 

@@ -7,6 +7,6 @@ config_lib = static_library('config', files(
     'file.c',
     'schema.c',
     'yaml_scan.c',
-), include_directories: root, dependencies: [common_dep, openssl, cyaml, yaml])
+), build_by_default: server, include_directories: root, dependencies: [common_dep, openssl, cyaml, yaml])
 config_dep = declare_dependency(link_with: config_lib, include_directories: root,
     dependencies: [common_dep, openssl, cyaml, yaml])

@@ -1,5 +1,4 @@
-control_lib = static_library('control', files(
-    'alpn.c',
+control_of_replicas = files(
     'control.c',
     'control_admit.c',
     'control_config.c',
@@ -7,12 +6,16 @@ control_lib = static_library('control', files(
     'control_queue.c',
     'control_silence.c',
     'control_start.c',
+    'index_pool.c',
+)
+control_lib = static_library('control', files(
+    'alpn.c',
     'dialer.c',
     'frames.c',
     'identity.c',
     'identity_name.c',
-    'index_pool.c',
     'tls.c',
-), include_directories: root, dependencies: [access_dep, common_dep, config_dep, crypto_dep, wire_dep, openssl])
+), server ? control_of_replicas : [],
+    build_by_default: server, include_directories: root, dependencies: [access_dep, common_dep, config_dep, crypto_dep, wire_dep, openssl])
 control_dep = declare_dependency(link_with: control_lib, include_directories: root,
     dependencies: [access_dep, common_dep, config_dep, crypto_dep, wire_dep, openssl])

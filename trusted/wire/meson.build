@@ -1,12 +1,15 @@
+wire_of_replicas = files(
+    'collect_wire.c',
+    'copy_wire.c',
+    'peer_wire.c',
+)
 wire_lib = static_library('wire', files(
     'batch_wire.c',
     'client_wire.c',
-    'collect_wire.c',
-    'copy_wire.c',
     'hello_wire.c',
     'look_wire.c',
-    'peer_wire.c',
     'rpc_wire.c',
     'value_head.c',
-), include_directories: root, c_args: pure_args)
+), server ? wire_of_replicas : [],
+    build_by_default: server, include_directories: root, c_args: pure_args)
 wire_dep = declare_dependency(link_with: wire_lib, include_directories: root, dependencies: common_dep)
