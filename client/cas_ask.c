@@ -6,6 +6,8 @@
 
 #include <cyaml/cyaml.h>
 
+#include <fcntl.h>
+
 enum { CA_BYTES_MAX = 64 << 10 };
 
 #define TEXT(key, type)                                                                            \
@@ -16,6 +18,7 @@ static const cyaml_schema_field_t reply_fields[] = {
     TEXT(certificate, cas_reply),
     TEXT(ca, cas_reply),
     TEXT(cluster, cas_reply),
+    TEXT(cas_addresses, cas_reply),
     CYAML_FIELD_MAPPING("error", CYAML_FLAG_OPTIONAL, struct cas_reply, error, refusal_fields),
     CYAML_FIELD_END,
 };
@@ -73,6 +76,7 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
     TRY(https_peer_parse(p->cas, &cas, why));
     TRY(file_read(p->ca_file, FILE_PUBLIC, CA_BYTES_MAX, &ca, &ca_n, why));
     cas.ca_pem = ca;
+    https_members_read(&cas, AT_FDCWD, p->ca_file);
     client_hold_sigpipe(&before);
     err = https_call(&cas, ask, &a, why);
     client_release_sigpipe(&before);
@@ -91,6 +95,7 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
         cas_reply_free(data);
     } else {
         *ret = data;
+        https_members_write((*ret)->cas_addresses, AT_FDCWD, p->ca_file);
     }
     https_answer_free(&a);
     return err;

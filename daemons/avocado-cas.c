@@ -36,7 +36,7 @@ enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10, PROBE_MS
 
 struct options {
     const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
-    const char *ca_out, *name;
+    const char *ca_out, *name, *address;
     struct collateral_keeper_options collateral;
     bool found;
 };
@@ -48,6 +48,7 @@ static const char help[] =
     "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n"
     "\n"
     "  --listen ADDRESS:PORT where to serve\n"
+    "  --address HOST:PORT   where others dial it, if that differs\n"
     "  --name HOST           the name or address by which curl and browsers check it\n"
     "  --state FILE          SQLite file with the state; every row is sealed\n"
     "  --seal-key FILE       key under which it is sealed: under Gramine\n"
@@ -71,7 +72,7 @@ static const char help[] =
     "  --help, --version\n"
     "\n"
     "Exit: 0 stopped in order, 2 usage, policy or wrong files, 3 cannot serve, 5 refused to\n"
-    "found, 6 the state was tampered with or rolled back.\n";
+    "found or to join, or removed, 6 the state was tampered with or rolled back.\n";
 
 static int fail(enum exit_code code, const char *what)
 {
@@ -91,6 +92,7 @@ static bool parse_options(int argc, char **argv, struct options *o, int *ret_cod
                                           {"owner-key", required_argument, NULL, 'o'},
                                           {"ca-out", required_argument, NULL, 'C'},
                                           {"name", required_argument, NULL, 'n'},
+                                          {"address", required_argument, NULL, 'A'},
                                           {"help", no_argument, NULL, 'h'},
                                           {"pcs", required_argument, NULL, 'I'},
                                           {"pcs-root-crl", required_argument, NULL, 'L'},
@@ -105,7 +107,8 @@ static bool parse_options(int argc, char **argv, struct options *o, int *ret_cod
         ['a'] = &o->anchor,        ['e'] = &o->evidence,        ['c'] = &o->collateral.dir,
         ['I'] = &from->pcs,        ['L'] = &from->pcs_root_crl, ['D'] = &from->kds,
         ['U'] = &from->tcb_update, ['T'] = &from->vendor_ca,    ['p'] = &o->policy,
-        ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name};
+        ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name,
+        ['A'] = &o->address};
     int c;
 
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -150,19 +153,24 @@ static bool make_key_file(const char *path)
     return good;
 }
 
-static enum err load_seal_key(const struct options *o, struct secret *ret, struct explain *why)
+static bool is_of_processor(const char *path)
+{
+    return strncmp(path, "/dev/attestation/", 17) == 0;
+}
+
+static enum err load_seal_key(const struct options *o, bool may_make, struct secret *ret,
+                              struct explain *why)
 {
     static const char purpose[] = "avocado cas seal";
     char *text = NULL;
     size_t n = 0;
 
-    if (o->found && access(o->seal_key, F_OK) != 0 && !make_key_file(o->seal_key)) {
+    if (may_make && access(o->seal_key, F_OK) != 0 && !make_key_file(o->seal_key)) {
         explain(why, "%s cannot be made: %s", o->seal_key, strerror(errno));
         return ERR_IO;
     }
     /* Gramine's key files have the modes that it gives them. */
-    TRY(file_read(o->seal_key,
-                  strncmp(o->seal_key, "/dev/attestation/", 17) == 0 ? FILE_PUBLIC : FILE_SECRET,
+    TRY(file_read(o->seal_key, is_of_processor(o->seal_key) ? FILE_PUBLIC : FILE_SECRET,
                   SEAL_KEY_MAX, &text, &n, why));
     if (n < SEAL_KEY_MIN) {
         file_free(text, n);
@@ -243,7 +251,10 @@ static enum err found(const struct options *o, struct cas_store_options *so, str
         err = check_no_cluster(&policy->cluster, why);
     }
     if (err == OK) {
-        err = cas_store_open(so, ret, why);
+        SECRET_LOCAL root;
+
+        entropy_fill(root.b, sizeof(root.b));
+        err = cas_store_open_any_age(so, &root, ret, why);
     }
     if (err == OK) {
         f.policy = text;
@@ -268,46 +279,107 @@ static int code_of(enum err err)
     return err == ERR_USAGE || err == ERR_MALFORMED ? EXIT_USAGE : EXIT_UNAVAILABLE;
 }
 
-static enum err serve(const struct options *o, struct cas *cas, struct explain *why)
+static enum err serve(const struct options *o, struct cas_home *home, struct explain *why)
 {
-    struct https_peer at;
-    struct evidence_source source;
-    struct cas_http_options ho = {.name = o->name, .ca_out = o->ca_out};
+    const struct cas_policy *policy = cas_policy(home->cas);
+    struct cas_http_options ho = {.name = o->name, .ca_out = o->ca_out, .evidence = home->evidence};
     struct cas_http *http = NULL;
-    enum err err = OK;
+    struct https_peer at;
+    enum err err;
 
     TRY(https_peer_parse(o->listen, &at, why));
-    if (o->evidence != NULL) {
-        TRY(evidence_source_parse(o->evidence, &source, why));
-        ho.evidence = &source;
-    }
-    collateral_keeper_prepare(cas_collateral(cas), ho.evidence);
     ho.address = at.host;
     ho.port = at.port;
-    TRY(cas_http_start(&ho, cas, &http, why));
-    node_log("info", "avocado-cas %s: cluster %s, epoch %llu, serving at %s", AVOCADO_VERSION,
-             cas_policy(cas)->cluster.name, (unsigned long long)cas_epoch(cas), o->listen);
+    if (home->recovery != NULL || policy == NULL) {
+        node_log("info", "avocado-cas %s: waiting at %s for %s", AVOCADO_VERSION, o->listen,
+                 home->recovery != NULL ? "'avocado recover'" : "the leader's state");
+    }
+    TRY(cas_http_start(&ho, home, &http, why));
+    if (home->recovery == NULL && policy != NULL) {
+        node_log("info", "avocado-cas %s: cluster %s, epoch %llu, serving at %s", AVOCADO_VERSION,
+                 cas_policy(home->cas)->cluster.name, (unsigned long long)cas_epoch(home->cas),
+                 o->listen);
+    }
     private_warn();
-    if (o->evidence == NULL || source.kind == ATTEST_SOFTWARE) {
+    if (home->evidence == NULL || home->evidence->kind == ATTEST_SOFTWARE) {
         node_log("warning",
                  "SOFTWARE, NOT PROTECTED: whoever administers this machine can read the "
                  "CAS's keys");
     }
     err = cas_http_serve(http, why);
     cas_http_stop(http);
+    if (err == ERR_POLICY) {
+        cas_home_note_removal(home);
+    }
     return err;
+}
+
+/* Without it only the policy's role `cas` lets other members in (QRM-10). */
+static void measure_self(struct cas_self *self)
+{
+    int fd = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
+    uint8_t hash[MEASUREMENT_LEN];
+    struct explain why;
+
+    if (fd < 0) {
+        return;
+    }
+    if (measure_fd(fd, hash, &why) == OK) {
+        for (size_t i = 0; i < sizeof(hash); i++) {
+            (void)snprintf(self->software + 2 * i, 3, "%02x", hash[i]);
+        }
+    }
+    (void)close(fd);
+}
+
+static enum err start(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    struct cas_store_options so = {home->state, home->anchor, &home->seal_key, true};
+    const char *address = o->address == NULL ? o->listen : o->address;
+    struct https_peer at;
+
+    TRY(https_peer_parse(address, &at, why));
+    TRY(load_seal_key(o,
+                      o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
+                      &home->seal_key, why));
+    home->is_key_of_processor = is_of_processor(o->seal_key);
+    home->self.seat = cas_seat_of(&home->seal_key);
+    (void)snprintf(home->self.address, sizeof(home->self.address), "%s", address);
+    if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
+        measure_self(&home->self);
+    }
+    collateral_keeper_prepare(home->collateral, home->evidence);
+    if (!o->found) {
+        return cas_home_open(home, why);
+    }
+    TRY(found(o, &so, &home->store, &home->cas, why));
+    cas_home_introduce(home);
+    return OK;
+}
+
+static enum err run(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
+    TRY(start(o, home, why));
+    if (home->recovery != NULL) {
+        TRY(serve(o, home, why));
+        if (!cas_recovery_is_done(home->recovery)) {
+            return OK;
+        }
+        cas_home_end_recovery(home);
+        cas_home_close(home);
+        TRY(cas_home_open(home, why));
+    }
+    return serve(o, home, why);
 }
 
 int main(int argc, char **argv)
 {
     struct options o = {.collateral.log = node_log};
-    struct collateral_keeper *keeper = NULL;
+    struct evidence_source source;
+    struct cas_home *home; /* in OpenSSL's heap, for it has keys */
     char anchor[PATH_MAX];
-    SECRET_LOCAL key;
-    struct cas_store_options so = {.key = &key};
-    struct cas_store *store = NULL;
-    struct cas *cas = NULL;
-    struct explain why = {0};
+    struct explain why = {0}, line;
     enum err err;
     int code = 0;
 
@@ -316,30 +388,20 @@ int main(int argc, char **argv)
     }
     daemon_begin();
     (void)umask(0077);
-    if (!private_start()) {
+    if (!private_start() || (home = OPENSSL_zalloc(sizeof(*home))) == NULL) {
         return fail(EXIT_UNAVAILABLE, "no memory to be had for keys");
     }
     (void)snprintf(anchor, sizeof(anchor), "%s.anchor", o.state);
-    so.path = o.state;
-    so.anchor = o.anchor == NULL ? anchor : o.anchor;
-    so.create = o.found;
-    err = collateral_keeper_start(&o.collateral, &keeper, &why);
-    err = err == OK ? load_seal_key(&o, &key, &why) : err;
-    if (err == OK && o.found) {
-        err = found(&o, &so, &store, &cas, &why);
-    } else if (err == OK) {
-        err = cas_store_open(&so, &store, &why);
-        if (err == OK) {
-            err = cas_load(store, &cas, &why);
-        }
-    }
-    secret_wipe(&key);
-    if (err == OK) {
-        cas_set_collateral(cas, keeper);
-        err = serve(&o, cas, &why);
-    }
-    cas_free(cas);
-    cas_store_close(store);
-    collateral_keeper_stop(keeper);
-    return err == OK ? 0 : fail((enum exit_code)code_of(err), why.text);
+    home->state = o.state;
+    home->anchor = o.anchor == NULL ? anchor : o.anchor;
+    home->ca_file = o.ca_out;
+    home->evidence = o.evidence == NULL ? NULL : &source;
+    err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
+    err = err == OK ? run(&o, home, &why) : err;
+    cas_home_close(home);
+    collateral_keeper_stop(home->collateral);
+    OPENSSL_clear_free(home, sizeof(*home));
+    explain(&line, "%s%s", why.text,
+            code_of(err) == EXIT_INTEGRITY ? "; see also 'avocado recover'" : "");
+    return err == OK ? 0 : fail((enum exit_code)code_of(err), line.text);
 }

@@ -13,6 +13,7 @@
 
 #include <event2/event.h>
 
+#include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -38,6 +39,7 @@ struct las {
     struct evidence_source evidence;
     const char *name;
     char *ca_pem;
+    const char *ca_file;
     EVP_PKEY *key;
     X509 *cert;
     struct event_base *base;
@@ -139,8 +141,10 @@ static unsigned attest(struct las *l)
     json_int_t renew_s = 0;
     const struct prove_ask ask = {"POST", "/v1/las", json_pack("{s:s}", "name", l->name), l->key,
                                   l->cert};
-    enum err err = prove(&l->prove, &ask, &answer, &why);
+    enum err err;
 
+    https_members_read(&l->prove.cas, AT_FDCWD, l->ca_file);
+    err = prove(&l->prove, &ask, &answer, &why);
     if (err == OK) {
         renew_s = json_integer_value(json_object_get(answer, "renew_after_s"));
         set_trust(l, json_string_value(json_object_get(answer, "ca")));
@@ -274,6 +278,7 @@ int main(int argc, char **argv)
         return fail(EXIT_USAGE, why.text);
     }
     l.prove.cas.ca_pem = l.ca_pem;
+    l.ca_file = ca;
     l.prove.evidence = &l.evidence;
     if (start(&l, socket, &why) != OK) {
         code = fail(EXIT_UNAVAILABLE, why.text);

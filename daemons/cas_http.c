@@ -2,21 +2,21 @@
 #include "daemons/cas_http.h"
 
 #include "daemons/cas_conns.h"
+#include "daemons/cas_lanes.h"
 #include "daemons/cas_metrics.h"
+#include "daemons/cas_tls.h"
 #include "daemons/log.h"
 #include "daemons/metrics_port.h"
 #include "host/run/clock.h"
+#include "trusted/cas/cas_group.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
-#include "trusted/https/https.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
 
 #include <errno.h>
 #include <signal.h>
@@ -34,17 +34,16 @@ enum {
 };
 
 struct cas_http {
+    struct cas_home *home;
     struct cas *cas;
+    struct cas_group *group; /* NULL during a recovery */
+    struct cas_lanes *lanes;
     struct event_base *base;
     struct evhttp *http;
     struct cas_conns *conns;
-    struct event *on_term, *on_int, *on_renew;
-    SSL_CTX *tls;
-    const char *name, *ca_out;
-    X509 *named;        /* for the same key, under `name`; may be NULL */
-    uint64_t ca_step;   /* of the CA that issued our certificate, */
-    uint64_t renewed_s; /* at this time of the clock */
-    uint8_t key_hash[EVIDENCE_KEY_HASH_LEN];
+    struct event *on_term, *on_int, *on_renew, *on_tick;
+    struct cas_tls tls;
+    const char *ca_out;
     struct evidence_source evidence;
     bool has_evidence;
     json_t *cached; /* evidence over a nonce of zeros */
@@ -68,57 +67,13 @@ static uint64_t now_ms(void)
 
 /* ---- TLS ---- */
 
-/* Certificates here only show a key; who is behind it is judged with the request. */
-static int take_any(int preverified, X509_STORE_CTX *ctx)
-{
-    (void)preverified;
-    (void)ctx;
-    return 1;
-}
-
-/* CAS-68: browsers and curl name a host or a protocol in their hello. Our programs name
- * neither, and
- * would refuse a certificate with a host name in it (CTL-1). */
-static int on_hello(SSL *tls, int *alert, void *arg)
-{
-    const struct cas_http *h = arg;
-    const unsigned char *p;
-    size_t n;
-
-    if (h->named != NULL && SSL_get_SSL_CTX(tls) == h->tls &&
-        (SSL_client_hello_get0_ext(tls, TLSEXT_TYPE_server_name, &p, &n) == 1 ||
-         SSL_client_hello_get0_ext(tls, TLSEXT_TYPE_application_layer_protocol_negotiation, &p,
-                                   &n) == 1) &&
-        SSL_use_certificate(tls, h->named) != 1) {
-        *alert = SSL_AD_INTERNAL_ERROR;
-        return SSL_CLIENT_HELLO_ERROR;
-    }
-    return SSL_CLIENT_HELLO_SUCCESS;
-}
-
-static bool make_named(struct cas_http *h, EVP_PKEY *key, struct explain *why)
-{
-    char *pem = NULL;
-    BIO *bio;
-
-    if (cas_host_certificate(h->cas, h->name, now_s(), key, &pem, why) != OK) {
-        return false;
-    }
-    bio = BIO_new_mem_buf(pem, -1);
-    X509_free(h->named);
-    h->named = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, NULL, NULL);
-    BIO_free(bio);
-    free(pem);
-    return h->named != NULL;
-}
-
 /* A file that is right already is not touched: on a full disk it would be left empty. */
 static enum err write_ca(const struct cas_http *h, struct explain *why)
 {
     const char *pem = cas_ca_pem(h->cas);
     char *former = NULL;
     size_t n = 0;
-    bool good = h->ca_out == NULL ||
+    bool good = h->ca_out == NULL || pem[0] == '\0' ||
                 (file_read(h->ca_out, FILE_PUBLIC, strlen(pem), &former, &n, why) == OK &&
                  strcmp(former, pem) == 0);
     FILE *f = good ? NULL : fopen(h->ca_out, "we");
@@ -134,48 +89,6 @@ static enum err write_ca(const struct cas_http *h, struct explain *why)
     return good ? OK : ERR_IO;
 }
 
-static enum err make_tls(struct cas_http *h, struct explain *why)
-{
-    struct pki_pair own = {0};
-    SSL_CTX *tls = NULL;
-    BIO *cert_bio = NULL, *key_bio = NULL;
-    X509 *cert = NULL;
-    EVP_PKEY *key = NULL;
-    bool good = false;
-
-    TRY(cas_identity(h->cas, now_s(), &own, why));
-    cert_bio = BIO_new_mem_buf(own.cert_pem, -1);
-    key_bio = BIO_new_mem_buf(own.key_pem, -1);
-    cert = cert_bio == NULL ? NULL : PEM_read_bio_X509(cert_bio, NULL, NULL, NULL);
-    key = key_bio == NULL ? NULL : PEM_read_bio_PrivateKey(key_bio, NULL, NULL, NULL);
-    tls = SSL_CTX_new(TLS_server_method());
-    good = cert != NULL && key != NULL && tls != NULL &&
-           SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1 &&
-           SSL_CTX_use_certificate(tls, cert) == 1 && SSL_CTX_use_PrivateKey(tls, key) == 1 &&
-           SSL_CTX_set_num_tickets(tls, 0) == 1 && (h->name == NULL || make_named(h, key, why)) &&
-           https_key_hash(cert, h->key_hash) == OK;
-    if (good) {
-        SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
-        SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, take_any);
-        SSL_CTX_set_client_hello_cb(tls, on_hello, h);
-        SSL_CTX_set_max_cert_list(tls, HEAD_MAX);
-        SSL_CTX_free(h->tls); /* connections keep their own reference */
-        h->tls = tls;
-        h->ca_step = cas_ca_step(h->cas);
-        h->renewed_s = now_s();
-    } else {
-        SSL_CTX_free(tls);
-        explain(why, "TLS cannot be set up");
-    }
-    X509_free(cert);
-    EVP_PKEY_free(key);
-    BIO_free(cert_bio);
-    BIO_free(key_bio);
-    pki_pair_free(&own);
-    ERR_clear_error();
-    return good ? OK : ERR_IO;
-}
-
 static void on_renew(evutil_socket_t fd, short what, void *arg)
 {
     struct explain why = {0};
@@ -183,7 +96,7 @@ static void on_renew(evutil_socket_t fd, short what, void *arg)
 
     (void)fd;
     (void)what;
-    if (make_tls(h, &why) != OK) {
+    if (cas_tls_renew(&h->tls, h->cas, now_s(), &why) != OK) {
         node_log("error", "our certificate cannot be renewed: %s", why.text);
         return;
     }
@@ -196,10 +109,10 @@ static struct bufferevent *on_connection(struct event_base *base, void *arg)
     struct cas_http *h = arg;
 
     /* A clock that was set, or a machine that slept, is no reason to show one that has ended. */
-    if (now_s() > h->renewed_s + IDENTITY_RENEW_S) {
+    if (now_s() > h->tls.renewed_s + IDENTITY_RENEW_S) {
         on_renew(-1, 0, h);
     }
-    return cas_conns_add(h->conns, base, SSL_new(h->tls));
+    return cas_conns_add(h->conns, base, SSL_new(h->tls.ctx));
 }
 
 /* ---- requests ---- */
@@ -239,7 +152,7 @@ static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVID
     struct evidence e = {0};
     json_t *body = NULL;
 
-    memcpy(binding.key_hash, h->key_hash, sizeof(binding.key_hash));
+    memcpy(binding.key_hash, h->tls.key_hash, sizeof(binding.key_hash));
     memcpy(binding.nonce, nonce, sizeof(binding.nonce));
     evidence_report_data(&binding, data);
     if (evidence_make(&h->evidence, data, &e, why) != OK) {
@@ -328,24 +241,102 @@ static void on_last_answer(struct evhttp_request *r, void *base)
     (void)event_base_loopbreak(base);
 }
 
-/* We are broken, and the answer that says why is the last. It is on its way once libevent and TLS
- * have had their turns; a peer that does not read it does not keep us. */
-static void end_after(struct cas_http *h, struct evhttp_request *r)
-{
-    static const struct timeval patience = {.tv_sec = LAST_ANSWER_S};
-
-    evhttp_request_set_on_complete_cb(r, on_last_answer, h->base);
-    (void)event_base_loopexit(h->base, &patience);
-}
-
 static void log_answer(struct evhttp_request *r, const struct cas_response *answer)
 {
+    struct evhttp_connection *c = evhttp_request_get_connection(r);
     char *address = NULL;
     uint16_t port = 0;
 
-    evhttp_connection_get_peer(evhttp_request_get_connection(r), &address, &port);
+    if (c != NULL) {
+        evhttp_connection_get_peer(c, &address, &port);
+    }
     node_log(answer->status == 200 ? "info" : "warning", "%s (request from %s)", answer->log,
-             address);
+             address == NULL ? "somebody who has gone" : address);
+}
+
+static bool is_over(const struct cas_http *h)
+{
+    struct explain why;
+
+    return h->group == NULL ? cas_recovery_is_done(h->home->recovery)
+                            : cas_group_fate(h->group, &why) != OK;
+}
+
+/* What follows from the state after every event. */
+static void catch_up(struct cas_http *h)
+{
+    static const struct timeval patience = {.tv_sec = LAST_ANSWER_S},
+                                tick = {.tv_usec = CAS_TICK_MS * 1000L};
+    struct explain why;
+
+    if (strcmp(cas_ca_pem(h->cas), h->tls.ca_pem) != 0) {
+        if (write_ca(h, &why) != OK) {
+            node_log("error", "%s", why.text);
+        }
+        on_renew(-1, 0, h);
+    }
+    if (is_over(h)) { /* a peer that does not read the last answer does not keep us */
+        (void)event_base_loopexit(h->base, &patience);
+        return;
+    }
+    cas_home_publish(h->home);
+    if (h->group != NULL && !cas_group_is_idle(h->group) && !evtimer_pending(h->on_tick, NULL)) {
+        (void)evtimer_add(h->on_tick, &tick);
+    }
+}
+
+/* A request whose answer is still to come. libevent keeps it even if its connection ends. */
+struct pending {
+    struct evhttp_request *request;
+    uint64_t began_ns; /* 0: a message of another member, which is not counted */
+};
+
+static void on_answer(void *arg, void *pending, const struct cas_response *answer)
+{
+    struct pending *p = pending;
+    struct cas_http *h = arg;
+
+    if (p->began_ns != 0) {
+        cas_traffic_add(&h->traffic, answer->status, clock_now_ns() - p->began_ns);
+    }
+    if (answer->log[0] != '\0') {
+        log_answer(p->request, answer);
+    }
+    if (is_over(h) && p->began_ns != 0 && answer->status != 502) { /* it says why we end */
+        evhttp_request_set_on_complete_cb(p->request, on_last_answer, h->base);
+    }
+    reply(p->request, answer->status, answer->body);
+    free(p);
+}
+
+static struct cas_now now(void)
+{
+    return (struct cas_now){now_ms(), now_s()};
+}
+
+static void on_send(void *arg, unsigned lane, const char *address, char *body, uint32_t timeout_ms)
+{
+    cas_lanes_send(((struct cas_http *)arg)->lanes, lane, address, body, timeout_ms);
+}
+
+static void on_heard(void *arg, unsigned lane, struct bytes body)
+{
+    cas_group_hear(((struct cas_http *)arg)->group, lane, body, now());
+    catch_up(arg);
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd;
+    (void)what;
+    cas_group_tick(((struct cas_http *)arg)->group, now());
+    catch_up(arg);
+}
+
+static void on_log(void *arg, const char *level, const char *text)
+{
+    (void)arg;
+    node_log(level, "%s", text);
 }
 
 static void on_request(struct evhttp_request *r, void *arg)
@@ -367,8 +358,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         .now_s = now_s(),
         .up_s = now_ms() / 1000 + 1,
     };
-    struct explain why = {0};
-    uint64_t began_ns = clock_now_ns();
+    struct pending *p;
 
     if (tls == NULL) {
         reply_error(r, 403, "NO_TLS", "this service speaks TLS 1.3 only, and is short of memory");
@@ -378,22 +368,20 @@ static void on_request(struct evhttp_request *r, void *arg)
         on_evidence(h, r, ask.query);
         return;
     }
-    cas_handle(h->cas, &ask, &answer);
-    cas_traffic_add(&h->traffic, answer.status, clock_now_ns() - began_ns);
-    if (cas_ca_step(h->cas) != h->ca_step) {
-        if (write_ca(h, &why) != OK) {
-            node_log("error", "%s", why.text);
-        }
-        on_renew(-1, 0, h);
+    p = malloc(sizeof(*p));
+    if (p == NULL) {
+        reply_error(r, 502, "BUSY", "out of memory");
+        return;
     }
-    if (answer.log[0] != '\0') {
-        log_answer(r, &answer);
+    *p = (struct pending){r, strcmp(ask.path, CAS_PEER_PATH) == 0 ? 0 : clock_now_ns()};
+    if (h->group != NULL) {
+        cas_group_request(h->group, &ask, p, now());
+    } else {
+        cas_recovery_handle(h->home->recovery, &ask, &answer);
+        on_answer(h, p, &answer);
+        json_decref(answer.body);
     }
-    if (cas_is_broken(h->cas, &why)) {
-        end_after(h, r);
-    }
-    reply(r, answer.status, answer.body);
-    json_decref(answer.body);
+    catch_up(h);
 }
 
 static bool on_metrics(void *arg, const struct metrics *m)
@@ -405,10 +393,16 @@ static bool on_metrics(void *arg, const struct metrics *m)
                                     .now_s = now_s(),
                                     .up_s = now_ms() / 1000 + 1};
     struct cas_response answer = {0};
+    bool is_led = h->group != NULL && cas_group_is_led(h->group);
 
-    cas_handle(h->cas, &ask, &answer);
+    if (is_led && cas_group_leads(h->group)) { /* only the leader hears the nodes */
+        cas_handle(h->cas, &ask, &answer);
+    } else {
+        answer.body = json_object();
+    }
+    (void)json_object_set_new(answer.body, "has_quorum", json_boolean(is_led));
     cas_metrics(m, &h->traffic, answer.body);
-    return answer.status == 200;
+    return is_led && !is_over(h);
 }
 
 /* ---- life ---- */
@@ -427,13 +421,31 @@ static bool watch(struct cas_http *h)
     h->on_term = evsignal_new(h->base, SIGTERM, on_signal, h->base);
     h->on_int = evsignal_new(h->base, SIGINT, on_signal, h->base);
     h->on_renew = event_new(h->base, -1, EV_PERSIST, on_renew, h);
-    return h->on_term != NULL && h->on_int != NULL && h->on_renew != NULL &&
+    h->on_tick = evtimer_new(h->base, on_tick, h);
+    return h->on_term != NULL && h->on_tick != NULL && h->on_int != NULL && h->on_renew != NULL &&
            event_add(h->on_term, NULL) == 0 && event_add(h->on_int, NULL) == 0 &&
            event_add(h->on_renew, &renew) == 0;
 }
 
-RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct cas_http **ret,
-                      struct explain *why)
+static enum err take_part(struct cas_http *h, struct explain *why)
+{
+    const struct cas_group_io io = {h, on_send, on_answer, on_log};
+
+    if (h->home->recovery != NULL) {
+        return cas_home_show_code(h->home, h->tls.key_hash, why);
+    }
+    h->lanes = cas_lanes_open(h->base, on_heard, h);
+    h->group = cas_group_open(h->cas, &io, clock_now_ns(), now());
+    if (h->lanes == NULL || h->group == NULL) {
+        explain(why, "out of memory");
+        return ERR_UNAVAILABLE;
+    }
+    on_tick(-1, 0, h);
+    return OK;
+}
+
+RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
+                      struct cas_http **ret, struct explain *why)
 {
     struct cas_http *h = calloc(1, sizeof(*h));
     enum err err = OK;
@@ -444,14 +456,16 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct 
         cas_http_stop(h);
         return ERR_UNAVAILABLE;
     }
-    h->cas = cas;
-    h->name = o->name;
+    h->home = home;
+    h->cas = home->cas;
+    h->tls.name = o->name;
+    h->tls.keeps_key = home->recovery != NULL;
     h->ca_out = o->ca_out;
     h->has_evidence = o->evidence != NULL;
     if (o->evidence != NULL) {
         h->evidence = *o->evidence;
     }
-    err = make_tls(h, why);
+    err = cas_tls_renew(&h->tls, h->cas, now_s(), why);
     err = err == OK ? write_ca(h, why) : err;
     evhttp_set_bevcb(h->http, on_connection, h);
     evhttp_set_gencb(h->http, on_request, h);
@@ -462,6 +476,7 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct 
     if (err == OK) {
         err = cas_conns_open(h->http, h->base, o->address, o->port, &h->conns, why);
     }
+    err = err == OK ? take_part(h, why) : err;
     if (err != OK) {
         cas_http_stop(h);
         return err;
@@ -474,10 +489,7 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct 
 RESULT cas_http_serve(struct cas_http *h, struct explain *why)
 {
     (void)event_base_dispatch(h->base);
-    if (!cas_is_broken(h->cas, why)) {
-        return OK;
-    }
-    return cas_is_rolled_back(h->cas) ? ERR_REPLAY : ERR_IO;
+    return h->group == NULL ? OK : cas_group_fate(h->group, why);
 }
 
 void cas_http_stop(struct cas_http *h)
@@ -485,12 +497,14 @@ void cas_http_stop(struct cas_http *h)
     if (h == NULL) {
         return;
     }
+    cas_group_close(h->group);
+    cas_lanes_close(h->lanes);
     metrics_port_close(h->metrics);
     cas_conns_stop(h->conns);
     if (h->http != NULL) {
         evhttp_free(h->http);
     }
-    struct event *events[] = {h->on_term, h->on_int, h->on_renew};
+    struct event *events[] = {h->on_term, h->on_int, h->on_renew, h->on_tick};
 
     for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
         if (events[i] != NULL) {
@@ -502,7 +516,6 @@ void cas_http_stop(struct cas_http *h)
     }
     cas_conns_free(h->conns);
     json_decref(h->cached);
-    X509_free(h->named);
-    SSL_CTX_free(h->tls);
+    cas_tls_free(&h->tls);
     free(h);
 }

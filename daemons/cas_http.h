@@ -8,7 +8,7 @@
  * connections end. CAS-1, CAS-2
  */
 
-#include "trusted/cas/cas.h"
+#include "daemons/cas_home.h"
 #include "trusted/evidence/evidence.h"
 
 struct cas_http;
@@ -21,10 +21,10 @@ struct cas_http_options {
     const struct evidence_source *evidence; /* NULL: the CAS has no evidence of itself */
 };
 
-/* Listens. UNAVAILABLE; *why is one line. `cas` is borrowed. */
-RESULT cas_http_start(const struct cas_http_options *o, struct cas *cas, struct cas_http **ret,
-                      struct explain *why);
-/* Serves until SIGTERM or SIGINT (OK), or until the CAS is broken (IO) or rolled back (REPLAY). */
+/* Listens. UNAVAILABLE; *why is one line. `home` is borrowed. */
+RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
+                      struct cas_http **ret, struct explain *why);
+/* Serves until SIGTERM, SIGINT or the end of a recovery (OK), or as cas_group_fate says. */
 RESULT cas_http_serve(struct cas_http *h, struct explain *why);
 void cas_http_stop(struct cas_http *h); /* NULL is allowed */
 

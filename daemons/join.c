@@ -11,6 +11,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -211,6 +212,7 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     err = file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why);
     p.cas.ca_pem = ca;
     while (err == OK) {
+        https_members_read(&p.cas, AT_FDCWD, o->cas_ca);
         err = o->binds ? hold_ports(o, &p, why) : OK;
         err = err == OK ? attempt(o, &p, key, cert, ret, why) : err;
         if (err != ERR_UNAVAILABLE) {
@@ -234,6 +236,7 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     ret->cas = p.cas;
     ret->cas.ca_pem = NULL;
     ret->ca_pem = ca;
+    ret->ca_file = o->cas_ca;
     ret->key = key;
     return OK;
 }

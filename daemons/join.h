@@ -30,8 +30,9 @@ struct join {
     /* For what is asked of the CAS later: */
     struct https_peer cas; /* without ca_pem */
     char *ca_pem;          /* heap: the CA that the CAS must belong to */
-    uint32_t look_s;       /* how often it wants to be asked for news */
-    EVP_PKEY *key;         /* of our certificate */
+    const char *ca_file;
+    uint32_t look_s; /* how often it wants to be asked for news */
+    EVP_PKEY *key;   /* of our certificate */
     X509 *cert;
     uint32_t renew_after_s;
     uint64_t ca_step; /* which CAs these are, CAS-41 */

@@ -6,7 +6,7 @@ daemon_metrics = declare_dependency(dependencies: [daemon_log, jansson, libevent
     link_with: static_library('daemon-metrics', 'http_get.c', 'metrics.c', 'metrics_port.c',
         include_directories: root, dependencies: [jansson, libevent, openssl]))
 prove_lib = static_library('prove', 'prove.c', 'las_address.c', 'las_ask.c', 'las_enclave.c', 'join.c', 'renewal.c',
-    'renewal_time.c', include_directories: root,
+    'renewal_time.c', 'witness.c', include_directories: root,
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, probe_dep, jansson, openssl, threads])
 prove_dep = declare_dependency(link_with: prove_lib, include_directories: root,
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, daemon_log, jansson, openssl])
@@ -20,8 +20,8 @@ programs += {
             port_dep, config_dep, control_dep, quota_dep, libevent, jansson, openssl, daemon_begin, daemon_metrics, prove_dep, threads],
     },
     'avocado-cas': {
-        'sources': [files('avocado-cas.c', 'cas_conns.c', 'cas_http.c', 'cas_metrics.c', 'private.c'), wiping_heap],
-        'dependencies': [cas_dep, https_dep, port_dep, daemon_begin, daemon_metrics, libevent, libevent_extra,
+        'sources': [files('avocado-cas.c', 'cas_conns.c', 'cas_home.c', 'cas_http.c', 'cas_lanes.c', 'cas_metrics.c', 'cas_tls.c', 'private.c'), wiping_heap],
+        'dependencies': [cas_dep, https_dep, port_dep, prove_dep, threads, daemon_begin, daemon_metrics, libevent, libevent_extra,
             libevent_openssl, jansson, openssl],
     },
     'avocado-las': {

@@ -3,6 +3,7 @@
 
 #include "daemons/log.h"
 #include "daemons/renewal_time.h"
+#include "daemons/witness.h"
 #include "trusted/config/explain.h"
 #include "trusted/port/port.h"
 
@@ -17,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 2000, PATH_MAX_LEN = 192, POLL_MAX_S = 30, RETRY_MS = 500 };
+enum { TIMEOUT_MS = 2000, PATH_MAX_LEN = 256, POLL_MAX_S = 30, RETRY_MS = 500 };
 
 enum { STACK_BYTES = 1 << 20, JOIN_PAUSE_US = 500 };
 
@@ -31,12 +32,15 @@ struct renewal {
     bool has_looked;               /* we have had a list of names */
     uint64_t epoch;                /* of the configuration that we had last */
     struct renewal_standing tried; /* what we told last */
+    struct witness witness;
+    bool is_occupied; /* somebody answered last time, and did not serve */
 
     pthread_mutex_t lock; /* over what follows */
     pthread_cond_t changed;
     bool stop;
     struct renewal_news news;
     struct renewal_standing standing; /* to be told */
+    struct cluster cluster;           /* in force then */
     enum renewal_leave leave;
 };
 
@@ -115,7 +119,7 @@ static void publish(struct renewal *k, struct identity *identity, const json_t *
 /* The CAS that does not answer is worth one line, and one when it does again. */
 static void note(struct renewal *k, enum err err, const struct explain *why)
 {
-    if (err == ERR_UNAVAILABLE) {
+    if (err == ERR_UNAVAILABLE || err == ERR_AUTH) {
         if (!k->is_away) {
             node_log("warning", "%s; we serve on, certificates and revocations wait", why->text);
         }
@@ -131,12 +135,22 @@ static void note(struct renewal *k, enum err err, const struct explain *why)
     }
 }
 
-static enum err ask(const struct renewal *k, const struct prove_ask *with, json_t **ret,
+static enum err ask(struct renewal *k, const struct prove_ask *with, json_t **ret,
                     struct explain *why)
 {
     struct prove_options o = {.cas = k->from.cas, .timeout_ms = TIMEOUT_MS};
     struct prove_ask a = *with;
+    char path[PATH_MAX_LEN];
 
+    /* CAS-23, QRM-23: every request shows the mark, which must come last. */
+    (void)snprintf(path, sizeof(path), "%s?ca=%llu&time=%llu&capsule=%llu&seen=%llu&mark=%s",
+                   with->path, (unsigned long long)k->from.ca_step,
+                   (unsigned long long)k->time.cas_time_s,
+                   (unsigned long long)witness_version(&k->witness),
+                   (unsigned long long)k->from.state_version, k->from.state_mark);
+    a.path = path;
+    k->is_occupied = false;
+    o.cas.ret_is_occupied = &k->is_occupied;
     o.cas.ca_pem = k->from.ca_pem;
     a.key = k->from.key;
     a.cert = k->from.cert;
@@ -151,6 +165,7 @@ static void take(struct renewal *k, const json_t *answer)
     struct explain why = {{0}};
 
     renewal_time_hear(&k->time, answer);
+    witness_hear(&k->witness, &k->from, answer);
     join_read_state(answer, &version, k->from.state_mark);
     if (version != k->from.state_version || !k->has_looked) {
         k->has_looked = true;
@@ -204,8 +219,7 @@ static void take_leave(struct renewal *k, const json_t *answer)
 /* Tells how far we are, and hears what is new: CAS-23, CAS-51. */
 static struct polled poll_cas(struct renewal *k)
 {
-    char path[PATH_MAX_LEN];
-    struct prove_ask with = {.method = "GET", .path = path};
+    struct prove_ask with = {.method = "GET", .path = "/v1/config"};
     struct explain why = {{0}};
     json_t *answer = NULL;
     struct polled found = {0};
@@ -213,9 +227,11 @@ static struct polled poll_cas(struct renewal *k)
 
     (void)pthread_mutex_lock(&k->lock);
     k->tried = k->standing;
+    k->from.cluster = k->cluster;
     (void)pthread_mutex_unlock(&k->lock);
     if (k->tried.installed != 0) {
         with.method = "POST";
+        with.path = "/v1/report";
         with.body =
             json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)k->tried.installed, "copied",
                       group_list(k->tried.copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
@@ -224,14 +240,13 @@ static struct polled poll_cas(struct renewal *k)
             (void)json_object_set_new(with.body, "leaves", json_true());
         }
     }
-    (void)snprintf(path, sizeof(path), "/v1/%s?ca=%llu&time=%llu&seen=%llu&mark=%s",
-                   k->tried.installed != 0 ? "report" : "config",
-                   (unsigned long long)k->from.ca_step, (unsigned long long)k->time.cas_time_s,
-                   (unsigned long long)k->from.state_version, k->from.state_mark);
     err = ask(k, &with, &answer, &why);
     note(k, err, &why);
-    found.was_heard = err != ERR_UNAVAILABLE;
+    found.was_heard = err != ERR_UNAVAILABLE && !k->is_occupied;
     take_leave(k, answer);
+    if (k->is_occupied) {
+        witness_testify(&k->witness, &k->from, &k->from.cluster);
+    }
     if (err == OK) {
         take(k, answer);
         found.other_cas =
@@ -389,6 +404,7 @@ static void renewal_free(struct renewal *k)
     identity_free(k->news.identity);
     renewal_trust_free(&k->news.trust);
     cluster_signed_free(&k->news.config);
+    json_decref(k->witness.capsule);
     join_free(&k->from);
     free(k);
 }
@@ -407,6 +423,7 @@ RESULT renewal_start(struct join *from, const struct https_via *via, struct rene
     k->from.config = (struct cluster_signed){0};
     k->from.cas.via = via;
     k->epoch = from->cluster.epoch;
+    k->cluster = from->cluster;
     *from =
         (struct join){.identity = from->identity, .cluster = from->cluster, .config = from->config};
     renewal_time_begin(&k->time, &k->from, now_s());
@@ -414,6 +431,9 @@ RESULT renewal_start(struct join *from, const struct https_via *via, struct rene
         k->fd = -1;
         renewal_free(k);
         return ERR_IO;
+    }
+    if (via != NULL) {
+        memcpy(k->witness.resolved, k->from.cas.members, HTTPS_MEMBERS_MAX);
     }
     k->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (k->fd < 0 || !start_thread(k)) {
@@ -445,10 +465,12 @@ void renewal_take(struct renewal *k, struct renewal_news *ret)
     (void)pthread_mutex_unlock(&k->lock);
 }
 
-void renewal_report(struct renewal *k, const struct renewal_standing *now)
+void renewal_report(struct renewal *k, const struct renewal_standing *now,
+                    const struct cluster *cluster)
 {
     (void)pthread_mutex_lock(&k->lock);
     k->standing = *now;
+    k->cluster = *cluster;
     (void)pthread_cond_signal(&k->changed);
     (void)pthread_mutex_unlock(&k->lock);
 }

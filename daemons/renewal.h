@@ -58,7 +58,8 @@ int renewal_fd(const struct renewal *k);
 /* By the thread that owns the control machine. */
 void renewal_take(struct renewal *k, struct renewal_news *ret);
 /* To be told to the CAS, now and until it has heard it. */
-void renewal_report(struct renewal *k, const struct renewal_standing *now);
+void renewal_report(struct renewal *k, const struct renewal_standing *now,
+                    const struct cluster *cluster);
 /* Since the last report that said `leaves`; a member that must stay is asked for again and again.
  */
 enum renewal_leave renewal_leave(struct renewal *k);

@@ -40,7 +40,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
     if (t.installed != s->told.installed || t.groups_copied != s->told.copied ||
         leaves != s->told.leaves || s->misses != s->told.misses) {
         s->told = (struct renewal_standing){t.installed, t.groups_copied, leaves, s->misses};
-        renewal_report(n->options.renewal, &s->told);
+        renewal_report(n->options.renewal, &s->told, c);
     }
     return t.installed != c->epoch || (copies & ~t.groups_copied) != 0;
 }

@@ -84,6 +84,7 @@ RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_l
         return ERR_UNAVAILABLE;
     }
     l.at.ca_pem = l.ca_pem;
+    https_members_read(&l.at, dir, f->ca);
     if (f->key == NULL) {
         *ret = l;
         return OK;

@@ -225,7 +225,11 @@ void world_ask(struct cas_world *w, const struct process *p, const char *method,
                             .up_s = w->up_s};
     struct cas_response answer;
 
-    cas_handle(w->cas, &r, &answer);
+    if (w->handle != NULL) {
+        w->handle(w, &r, &answer);
+    } else {
+        cas_handle(w->cas, &r, &answer);
+    }
     json_decref(w->answer);
     w->answer = answer.body;
     w->status = answer.status;

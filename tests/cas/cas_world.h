@@ -25,6 +25,8 @@ struct cas_world {
     unsigned status;
     EVP_PKEY *owner;
     X509 *owner_cert;
+    /* Who answers in the place of `cas`; may be NULL. */
+    void (*handle)(struct cas_world *w, const struct cas_request *r, struct cas_response *ret);
 };
 
 /* Somebody with a TLS key. */

@@ -71,7 +71,7 @@ static void wipe_and_free(void *p)
     }
 }
 
-static struct cas *make(struct cas_store *store)
+struct cas *cas_blank(struct cas_store *store)
 {
     struct cas *c = OPENSSL_zalloc(sizeof(*c));
 
@@ -120,7 +120,7 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
 RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct cas **ret,
                  struct explain *why)
 {
-    struct cas *c = make(store);
+    struct cas *c = cas_blank(store);
     enum err err = ERR_IO;
 
     if (c == NULL) {
@@ -138,30 +138,24 @@ RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct c
 
 RESULT cas_load(struct cas_store *store, struct cas **ret, struct explain *why)
 {
-    struct cas *c = make(store);
+    struct cas *c = cas_blank(store);
     enum err err = ERR_IO;
 
     if (c == NULL) {
         explain(why, "out of memory");
         return ERR_IO;
     }
-    err = cas_read_records(c, why);
+    err = cas_read_records(c, NULL, why);
     if (err != OK) {
         cas_free(c);
         return err;
-    }
-    if (c->clock.born_s == 0) { /* of release 0.1: begins to count now */
-        c->clock.born_s = c->ca_step.at_s;
     }
     *ret = c;
     return OK;
 }
 
-void cas_free(struct cas *c)
+static void release(struct cas *c)
 {
-    if (c == NULL) {
-        return;
-    }
     for (uint32_t i = 0; i < c->las_n; i++) {
         free(c->las[i].spki);
     }
@@ -174,7 +168,46 @@ void cas_free(struct cas *c)
     json_decref(c->platform);
     free(c->cluster_text);
     free(c->cluster_signature);
-    OPENSSL_clear_free(c, sizeof(*c));
+    json_decref(c->pack);
+    json_decref(c->capsule);
+}
+
+void cas_free(struct cas *c)
+{
+    if (c != NULL) {
+        release(c);
+        OPENSSL_clear_free(c, sizeof(*c));
+    }
+}
+
+RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why)
+{
+    struct cas *next = cas_blank(c->store);
+    enum err err;
+
+    explain(why, "out of memory");
+    err = next == NULL ? ERR_IO : cas_read_records(next, json_object_get(core, "rows"), why);
+    if (err != OK) {
+        cas_free(next);
+        return err;
+    }
+    next->self = c->self;
+    next->collateral = c->collateral;
+    release(c);
+    *c = *next;
+    OPENSSL_clear_free(next, sizeof(*next));
+    return OK;
+}
+
+RESULT cas_reload(struct cas *c, struct explain *why)
+{
+    json_t *core = NULL;
+    enum err err;
+
+    TRY(cas_core_read(c->store, &core, why));
+    err = cas_take_core(c, core, why);
+    json_decref(core);
+    return err;
 }
 
 void cas_set_collateral(struct cas *c, struct collateral_keeper *keeper)
@@ -187,12 +220,14 @@ struct collateral_keeper *cas_collateral(const struct cas *c)
     return c->collateral;
 }
 
-RESULT cas_identity(const struct cas *c, uint64_t now_s, struct pki_pair *ret, struct explain *why)
+RESULT cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
+                    struct explain *why)
 {
+    const struct pki_dates dates = {now_s, (uint64_t)SELF_DAYS * 86400};
     struct identity_name name = {.role = ROLE_SERVICE, .client = "cas"};
 
     memcpy(name.cluster, c->cluster.id, sizeof(name.cluster));
-    return pki_issue(&c->ca, &name, now_s, SELF_DAYS, ret, why);
+    return pki_issue_for(&c->ca, &name, &dates, key, ret_pem, why);
 }
 
 RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
@@ -205,12 +240,7 @@ RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_
 
 const char *cas_ca_pem(const struct cas *c)
 {
-    return c->ca_bundle;
-}
-
-uint64_t cas_ca_step(const struct cas *c)
-{
-    return c->ca_step.n;
+    return c->ca_bundle == NULL ? "" : c->ca_bundle;
 }
 
 const struct cas_policy *cas_policy(const struct cas *c)
@@ -238,7 +268,7 @@ bool cas_is_rolled_back(const struct cas *c)
 
 /* ---- requests ---- */
 
-static void look_at_peer(struct cas_turn *t)
+void cas_look_at_peer(struct cas_turn *t)
 {
     X509 *cert = t->r->peer;
     time_t now = (time_t)t->c->clock.time_s;
@@ -251,7 +281,8 @@ static void look_at_peer(struct cas_turn *t)
     evidence_key_hash((struct bytes){der, (size_t)n}, t->key_hash);
     OPENSSL_free(der);
     t->has_key = true;
-    if (cas_ca_issued(t->c, cert) && identity_name_of(cert, &t->name) == OK &&
+    if (t->c->policy != NULL && cas_ca_issued(t->c, cert) &&
+        identity_name_of(cert, &t->name) == OK &&
         memcmp(t->name.cluster, t->c->cluster.id, CLUSTER_ID_LEN) == 0) {
         t->has_name = X509_cmp_time(X509_get0_notAfter(cert), &now) > 0;
         t->is_late = !t->has_name;
@@ -286,6 +317,8 @@ static const struct route {
     {"POST", "/v1/invite", cas_on_invite},  {"GET", "/v1/invite", cas_on_invites},
     {"GET", "/v1/issuer", cas_on_issuer},   {"POST", "/v1/enroll", cas_on_enroll},
     {"POST", "/v1/place", cas_on_place},    {"POST", "/v1/backup", cas_on_backup},
+    {"POST", "/v1/seat", cas_on_seat},      {"POST", "/v1/seat-files", cas_on_seat_files},
+    {"POST", "/v1/unseat", cas_on_unseat},  {"POST", "/v1/holders", cas_on_holders},
 };
 
 static const struct route *find_route(struct cas_turn *t)
@@ -319,7 +352,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
         return;
     }
     cas_clock_read(&c->clock, r->now_s, r->up_s, c->policy->certificate_s);
-    look_at_peer(&t);
+    cas_look_at_peer(&t);
     cas_watch(c);
     cas_seen(&t);
     if (!cas_check_seen(&t)) { /* first of all: a state that was set back must judge nobody */
@@ -337,6 +370,9 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
         }
     }
     route->on(&t);
+    if (!c->broken && ret->status == 200) {
+        cas_capsule_attach(&t);
+    }
     json_decref(t.body);
     if (c->broken && ret->status == 200) { /* what is in the answer may not be on disk */
         cas_refuse(&t, 503, "BROKEN", "%s", c->broken_why.text);

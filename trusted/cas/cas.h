@@ -12,6 +12,7 @@
  */
 
 #include "trusted/cas/cas_policy.h"
+#include "trusted/cas/cas_seats.h"
 #include "trusted/cas/cas_store.h"
 #include "trusted/evidence/evidence.h"
 #include "trusted/pki/pki.h"
@@ -48,6 +49,8 @@ RESULT cas_found(const struct cas_founding *f, struct cas_store *store, struct c
                  struct explain *why);
 /* The cluster in the store. AUTH: the store's contents contradict each other. */
 RESULT cas_load(struct cas_store *store, struct cas **ret, struct explain *why);
+/* One that has no state yet, and no policy: it joins a group, or is recovered. NULL: no memory. */
+struct cas *cas_blank(struct cas_store *store);
 void cas_free(struct cas *c); /* wipes; NULL is allowed */
 
 /* The keeper of the vendors' statements; borrowed. NULL: provers bring their own. */
@@ -55,17 +58,34 @@ struct collateral_keeper;
 void cas_set_collateral(struct cas *c, struct collateral_keeper *keeper);
 struct collateral_keeper *cas_collateral(const struct cas *c);
 
-/* The CAS's own TLS identity, made anew at each start and never stored. IO */
-RESULT cas_identity(const struct cas *c, uint64_t now_s, struct pki_pair *ret, struct explain *why);
+/* The certificate for the CAS's own TLS key, which is never stored; heap. IO */
+RESULT cas_identity(const struct cas *c, uint64_t now_s, EVP_PKEY *key, char **ret_pem,
+                    struct explain *why);
 /* CAS-68: a certificate for `key` under a host name or address; heap. USAGE, IO */
 RESULT cas_host_certificate(const struct cas *c, const char *host, uint64_t now_s, EVP_PKEY *key,
                             char **ret_pem, struct explain *why);
 /* Certificates that its peers may trust: one, or two while a CA is being replaced. */
 const char *cas_ca_pem(const struct cas *c);
-/* Grows whenever these change, CAS-41. */
-uint64_t cas_ca_step(const struct cas *c);
 const struct cas_policy *cas_policy(const struct cas *c);
 uint64_t cas_epoch(const struct cas *c);
+
+/* This process as a member of a group. */
+struct cas_self {
+    struct cas_id seat;
+    struct cas_id process; /* drawn by cas_group_open */
+    char address[CAS_SEAT_ADDRESS_MAX];
+    char software[2 * MEASUREMENT_LEN + 1]; /* its measurement, if its evidence is software */
+    bool hides_root; /* QRM-14: the hardware gives the same key to other clusters */
+};
+struct cas_id cas_seat_of(const struct secret *seal_key);
+void cas_set_self(struct cas *c, const struct cas_self *self);
+/* It cannot serve without other members. */
+bool cas_is_shared(const struct cas *c);
+/* Of all members, with commas, those first that are known to answer; "": there is no group. */
+enum { CAS_ADDRESSES_MAX = CAS_SEATS_MAX * CAS_SEAT_ADDRESS_MAX };
+void cas_addresses(const struct cas *c, char to[static CAS_ADDRESSES_MAX]);
+/* cas_pack.h; NULL: there are no recovery keys. */
+const json_t *cas_pack(const struct cas *c);
 
 struct cas_request {
     const char *method, *path;

@@ -115,6 +115,7 @@ bool cas_check_seen(struct cas_turn *t)
 {
     const char *at = strstr(t->r->query, "seen="), *mark = strstr(t->r->query, "mark=");
     unsigned long long version = at == NULL ? 0 : strtoull(at + 5, NULL, 10);
+    unsigned long long ours = cas_store_version(t->c->store);
     struct explain *why = &t->c->broken_why;
     enum cas_seen seen = CAS_SEEN_FOREIGN;
     uint8_t given[CAS_MARK_LEN];
@@ -130,17 +131,22 @@ bool cas_check_seen(struct cas_turn *t)
         cas_refuse(t, 400, "MARK", "the mark is not of state version %llu of this CAS", version);
         return false;
     }
-    if (seen == CAS_SEEN_OURS) {
+    if (seen == CAS_SEEN_OURS && !cas_line_has_missed(t->c, ours, version)) {
         return true;
     }
     t->c->broken = t->c->rolled_back = true;
     explain(why,
-            seen == CAS_SEEN_NEWER
+            seen == CAS_SEEN_OURS
+                ? "FORK: we were recovered alone, but %s lives and has seen state version "
+                  "%llu, which ours, %llu, does not come from"
+            : version / CAS_LINE > ours / CAS_LINE
+                ? "a recovery has fenced this CAS off: %s has seen state version %llu, ours is %llu"
+            : seen == CAS_SEEN_NEWER
                 ? "our state is rolled back: %s has seen state version %llu, ours is %llu; restore "
                   "the newest copy of the state"
                 : "our state was rolled back and went another way: %s has seen another state "
                   "version %llu than led to ours, %llu; restore the copy that was in use before",
-            cas_who(t, who), version, (unsigned long long)cas_store_version(t->c->store));
+            cas_who(t, who), version, ours);
     cas_refuse(t, 503, "ROLLED_BACK", "%s", why->text);
     return false;
 }

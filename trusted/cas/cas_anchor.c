@@ -18,13 +18,13 @@ enum { ANCHOR_LEN = 8 + CAS_MARK_LEN, PAUSE_MS = 20 };
 
 /* Nobody else may serve from a copy of our state beside the same anchor: each would acknowledge
  * what the other does not know. The lock is on the file that stands there now, and ends with us. */
-RESULT cas_anchor_lock(struct cas_store *s, bool create, struct explain *why)
+RESULT cas_anchor_lock(struct cas_store *s, struct explain *why)
 {
     for (int waited_ms = 0; waited_ms <= CAS_BUSY_MS; waited_ms += PAUSE_MS) {
         int fd = open(s->anchor, O_RDWR | O_CLOEXEC);
         struct stat locked, there;
 
-        if (fd < 0 && errno == ENOENT && create) {
+        if (fd < 0 && errno == ENOENT) {
             return OK;
         }
         if (fd < 0) {
@@ -105,6 +105,10 @@ RESULT cas_anchor_check(const struct cas_store *s, struct explain *why)
     char *text = NULL;
     size_t n = 0;
 
+    if (s->anchor_fd < 0) {
+        explain(why, "%s cannot be opened: %s", s->anchor, strerror(ENOENT));
+        return ERR_IO;
+    }
     if (file_read(s->anchor, FILE_PUBLIC, ANCHOR_LEN, &text, &n, why) != OK) {
         return ERR_IO;
     }

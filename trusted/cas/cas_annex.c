@@ -47,8 +47,7 @@ RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx)
     return OK;
 }
 
-/* Puts the row into the annex, or removes it from there. IO: out of memory. */
-static enum err enter(json_t *annex, const struct cas_row *row)
+RESULT cas_annex_enter(void *annex, const struct cas_row *row)
 {
     json_t *rows;
 
@@ -67,25 +66,27 @@ static enum err enter(json_t *annex, const struct cas_row *row)
                : ERR_IO;
 }
 
-/* The rows as they go to the store. Their values are borrowed, but for that of meta/owner. */
-struct commit {
-    struct cas_row *rows;
-    size_t n;
-    char *owner;
-};
-
-static enum err append(void *commit, const struct cas_row *row)
+RESULT cas_rows_append(void *rows, const struct cas_row *row)
 {
-    struct commit *k = commit;
-    struct cas_row *more = reallocarray(k->rows, k->n + 1, sizeof(*more));
+    struct cas_rows *k = rows;
 
-    if (more == NULL) {
-        return ERR_IO;
+    if ((k->n & (k->n + 1)) == 0) { /* it is full at 0, 1, 3, 7, ... */
+        struct cas_row *more = reallocarray(k->row, 2 * k->n + 1, sizeof(*more));
+
+        if (more == NULL) {
+            return ERR_IO;
+        }
+        k->row = more;
     }
-    k->rows = more;
-    k->rows[k->n++] = *row;
+    k->row[k->n++] = *row;
     return OK;
 }
+
+/* The rows as they go to the store. Their values are borrowed, but for that of meta/owner. */
+struct commit {
+    struct cas_rows rows;
+    char *owner;
+};
 
 /* `annex` may be NULL. */
 static enum err append_owner(struct commit *k, const struct cas *c, json_t *annex)
@@ -102,7 +103,7 @@ static enum err append_owner(struct commit *k, const struct cas *c, json_t *anne
         return ERR_IO;
     }
     row.value = (struct bytes){(const uint8_t *)k->owner, strlen(k->owner)};
-    return append(k, &row);
+    return cas_rows_append(&k->rows, &row);
 }
 
 static enum err gather(struct commit *k, const struct cas *c, const struct cas_batch *b)
@@ -111,14 +112,14 @@ static enum err gather(struct commit *k, const struct cas *c, const struct cas_b
 
     for (size_t i = 0; i < b->n; i++) {
         if (is_known_to_0_1(&b->row[i])) {
-            TRY(append(k, &b->row[i]));
+            TRY(cas_rows_append(&k->rows, &b->row[i]));
         } else {
-            TRY(enter(c->annex, &b->row[i]));
+            TRY(cas_annex_enter(c->annex, &b->row[i]));
             annex_changed = true;
         }
     }
     if (b->level > LEVEL_0_1) {
-        TRY(cas_annex_each(c->annex, append, k));
+        TRY(cas_annex_each(c->annex, cas_rows_append, &k->rows));
         return append_owner(k, c, NULL);
     }
     return annex_changed ? append_owner(k, c, c->annex) : OK;
@@ -137,12 +138,12 @@ RESULT cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain
     }
     err = gather(&k, c, b);
     if (err == OK) {
-        err = cas_store_commit(c->store, k.rows, k.n, why);
+        err = cas_store_commit(c->store, k.rows.row, k.rows.n, why);
     } else {
         explain(why, "out of memory");
     }
     OPENSSL_cleanse(k.owner, k.owner == NULL ? 0 : strlen(k.owner));
     free(k.owner);
-    free(k.rows);
+    free(k.rows.row);
     return err;
 }

@@ -11,6 +11,13 @@ void cas_answer(struct cas_turn *t, unsigned status, json_t *body)
     t->to->body = body == NULL ? json_object() : body;
 }
 
+struct cas_response cas_error(unsigned status, const char *code, const char *message)
+{
+    return (struct cas_response){
+        .status = status,
+        .body = json_pack("{s:{s:s,s:s}}", "error", "code", code, "message", message)};
+}
+
 const char *cas_who(const struct cas_turn *t, char to[static 96])
 {
     if (t->has_key && memcmp(t->key_hash, t->c->owner_hash, sizeof(t->key_hash)) == 0) {
@@ -39,7 +46,7 @@ void cas_refuse(struct cas_turn *t, unsigned status, const char *code, const cha
     }
     (void)snprintf(t->to->log, sizeof(t->to->log), "refused %s at %s: %s", cas_who(t, who),
                    t->r->path, text);
-    cas_answer(t, status, json_pack("{s:{s:s,s:s}}", "error", "code", code, "message", text));
+    cas_answer(t, status, cas_error(status, code, text).body);
 }
 
 bool cas_is_owner(struct cas_turn *t)

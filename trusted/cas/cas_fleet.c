@@ -76,9 +76,10 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
         const struct cas_invite *v = &f->invite[i];
 
         cas_to_hex((struct bytes){v->hash, sizeof(v->hash)}, hex);
-        row = json_pack("{s:s,s:I,s:I,s:b,s:b,s:s}", "hash", hex, "until", (json_int_t)v->until_s,
-                        "uses", (json_int_t)v->uses, "machines", v->for_machines, "clients",
-                        v->for_clients, "client", v->client);
+        row =
+            json_pack("{s:s,s:I,s:I,s:b,s:b,s:s,s:b}", "hash", hex, "until", (json_int_t)v->until_s,
+                      "uses", (json_int_t)v->uses, "machines", v->for_machines, "clients",
+                      v->for_clients, "client", v->client, "cas", v->for_cas);
         b->failed |= json_array_append_new(invites, row) != 0;
     }
     row = json_pack("{s:I,s:o,s:o}", "replace_after", (json_int_t)f->replace_after_s, "machines",
@@ -114,6 +115,7 @@ bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
         v->until_s = (uint64_t)json_integer_value(json_object_get(j, "until"));
         v->uses = cas_number(j, "uses");
         v->for_machines = json_is_true(json_object_get(j, "machines"));
+        v->for_cas = json_is_true(json_object_get(j, "cas"));
         v->for_clients = json_is_true(json_object_get(j, "clients"));
         (void)snprintf(v->client, sizeof(v->client), "%s", client == NULL ? "" : client);
         good = read_hash(json_object_get(j, "hash"), v->hash);

@@ -25,7 +25,7 @@ struct cas_invite {
     uint8_t hash[SHA256_LEN]; /* of its secret */
     uint64_t until_s;
     uint32_t uses; /* that are left */
-    bool for_machines, for_clients;
+    bool for_machines, for_clients, for_cas;
     char client[NAME_MAX_LEN + 1]; /* the only name that may log in; "": any */
 };
 

@@ -176,6 +176,7 @@ void cas_on_health(struct cas_turn *t)
     cas_backup_describe(c, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
+    cas_seats_describe(c, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);
     (void)json_object_set_new(o, "replication_factor", json_integer(c->reg.replication_factor));
     cas_answer(t, serves || strcmp(t->r->path, "/v1/ready") != 0 ? 200 : 503, o);

@@ -112,6 +112,9 @@ enum cas_seen cas_history_find(const struct cas_store *s, const char *purpose, u
     if (version > s->version || h->n == 0) {
         return CAS_SEEN_NEWER;
     }
+    if (h->first >= CAS_LINE && version <= h->first) { /* QRM-25: we have succeeded all of those */
+        return CAS_SEEN_OURS;
+    }
     if (CAS_PLANTED(purpose[0] == 'a' ? CAS_PLANT_ANCHOR_NUMBER : CAS_PLANT_SEEN_NUMBER)) {
         return CAS_SEEN_OURS;
     }
@@ -129,4 +132,14 @@ enum cas_seen cas_store_seen(const struct cas_store *s, uint64_t version,
                              const uint8_t mark[static CAS_MARK_LEN])
 {
     return cas_history_find(s, "seen", version, mark);
+}
+
+void cas_store_line_mark(const struct cas_store *s, uint64_t line,
+                         const uint8_t name[static CAS_MARK_LEN], uint8_t ret[static CAS_MARK_LEN])
+{
+    uint8_t proof[SHA256_LEN];
+
+    prove(s, "seen", line * CAS_LINE, name, proof);
+    memcpy(ret, name, HALF);
+    memcpy(ret + HALF, proof, HALF);
 }

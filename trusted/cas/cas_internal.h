@@ -3,6 +3,7 @@
 #define TRUSTED_CAS_CAS_INTERNAL_H
 
 #include "trusted/cas/cas.h"
+#include "trusted/cas/cas_box.h"
 #include "trusted/cas/cas_clock.h"
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/config/condition.h"
@@ -92,6 +93,11 @@ struct cas {
     struct cas_revoked revoked[CAS_REVOKED_MAX];
     uint32_t former_n;
     struct cas_former former[CAS_FORMER_MAX];
+    struct cas_seats seats;
+    struct cas_self self;                 /* not stored */
+    struct cas_id present[CAS_SEATS_MAX]; /* the processes that answer; not stored */
+    json_t *pack, *capsule;               /* may be NULL; the capsule is not stored */
+    uint64_t alone_from;                  /* QRM-26; 0: the line began with witnesses */
     uint64_t audit_n;
     uint8_t audit_head[SHA256_LEN];
     struct secret nonce_key; /* dies with the process: nonces of a former one are void */
@@ -124,6 +130,8 @@ void cas_answer(struct cas_turn *t, unsigned status, json_t *body);
 /* {"error":{"code":...,"message":...}}, and the line for the log. */
 __attribute__((format(printf, 4, 5))) void cas_refuse(struct cas_turn *t, unsigned status,
                                                       const char *code, const char *format, ...);
+/* Such an answer without a line for the log. */
+struct cas_response cas_error(unsigned status, const char *code, const char *message);
 /* Who asks, for logs: the owner, the name in a certificate, or "somebody unproven". */
 const char *cas_who(const struct cas_turn *t, char to[static 96]);
 /* False, and the answer is given, unless the owner's key is shown. */
@@ -166,7 +174,9 @@ __attribute__((format(printf, 5, 6))) void cas_batch_audit(struct cas_batch *b, 
 /* Writes; wipes and frees the batch in any case. IO: nothing was done; INDETERMINATE: that is known
  * after the next start alone. Nothing may be acknowledged after either. */
 RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why);
-/* The same for a request, with what waited for a commit: the time, renewals of members. Answers 503
+void cas_batch_free(struct cas_batch *b);
+/* cas_batch_commit for a request, with what waited for a commit: the time, renewals of members.
+ * Answers 503
  * itself on failure. */
 bool cas_commit(struct cas_turn *t, struct cas_batch *b);
 
@@ -177,9 +187,16 @@ void cas_put_register(struct cas_batch *b, const struct config_register *r);
 void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim);
 void cas_remove_claim(struct cas_batch *b, uint32_t incarnation);
 void cas_put_las(struct cas_batch *b, const struct cas_las *las);
-RESULT cas_read_records(struct cas *c, struct explain *why);
+/* From the store, or from the rows of a core. */
+RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why);
 
 /* ---- the parts ---- */
+
+/* `c` becomes what a start from this core would give; or from what its store holds now. */
+RESULT cas_take_core(struct cas *c, const json_t *core, struct explain *why);
+RESULT cas_reload(struct cas *c, struct explain *why);
+/* Fills in what the certificate of the request says. */
+void cas_look_at_peer(struct cas_turn *t);
 
 /* SHA-512/256 of a public key; false: no memory, or no key. */
 bool cas_hash_key(EVP_PKEY *key, uint8_t ret[static EVIDENCE_KEY_HASH_LEN]);
@@ -240,6 +257,7 @@ void cas_on_health(struct cas_turn *t);
 /* Counts a use of the request's invite in `next`, for a client or (NULL) a machine. */
 bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *client,
                     char ret_who[static 96]);
+bool cas_invite_use_for_cas(struct cas_turn *t, struct cas_fleet *next, char ret_who[static 96]);
 /* How many machines the founding still waits for. */
 uint32_t cas_vacancies(const struct cas *c);
 bool cas_is_founded(struct cas_turn *t);
@@ -264,6 +282,47 @@ void cas_on_level(struct cas_turn *t);
 /* cas_annex.c: LVL-8. cas_store_commit for a cluster at level 0, and cas_store_read of an annex. */
 RESULT cas_annex_commit(struct cas *c, const struct cas_batch *b, struct explain *why);
 RESULT cas_annex_each(json_t *annex, cas_store_each each, void *ctx);
+
+/* For cas_store_each, IO if memory runs out: puts a row into an annex or removes it from there;
+ * appends it to a struct cas_rows. */
+RESULT cas_annex_enter(void *annex, const struct cas_row *row);
+struct cas_rows {
+    struct cas_row *row; /* heap; the values are borrowed */
+    size_t n;
+};
+RESULT cas_rows_append(void *rows, const struct cas_row *row);
+
+/* cas_admit.c */
+void cas_seats_put(struct cas_batch *b, const struct cas_seats *s);
+void cas_seats_describe(const struct cas *c, json_t *to);
+uint64_t cas_term(const struct cas *c); /* of the state */
+void cas_on_seat(struct cas_turn *t);
+void cas_on_seat_files(struct cas_turn *t);
+void cas_on_unseat(struct cas_turn *t);
+
+/* cas_capsule.c. A core is what cas_store_read_core gives: {"version": N, "rows": as in an
+ * annex}. */
+RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why);
+bool cas_may_share_root(struct cas_turn *t); /* false: the answer is given */
+void cas_capsule_attach(struct cas_turn *t);
+void cas_on_holders(struct cas_turn *t);
+
+/* cas_line.c */
+struct cas_line {
+    uint64_t number;
+    uint8_t name[CAS_MARK_LEN];
+    json_t *core;                         /* the newest state, */
+    struct cluster base;                  /* and the newest configuration */
+    uint8_t owner[EVIDENCE_KEY_HASH_LEN]; /* zeros: as before */
+    const char *by;
+    bool is_alone;
+};
+void cas_line_mark(const struct cas *c, const struct cas_line *l,
+                   char ret[static 2 * CAS_MARK_LEN + 1]);
+/* `c` has taken l->core. */
+RESULT cas_line_begin(struct cas *c, const struct cas_line *l, uint64_t now_s, struct explain *why);
+/* QRM-26: somebody has seen a state that our line, at version `ours`, should have begun with. */
+bool cas_line_has_missed(const struct cas *c, uint64_t ours, uint64_t seen);
 
 /* cas_clock_keep.c: CAS-28 */
 void cas_clock_put(struct cas_batch *b, const struct cas_clock *c);

@@ -44,15 +44,16 @@ static bool covers(struct cas_turn *t, const struct cas_invite *v, const char *c
     return true;
 }
 
-bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *client,
-                    char ret_who[static 96])
+/* NULL: the answer is given. */
+static const struct cas_invite *use(struct cas_turn *t, struct cas_fleet *next,
+                                    char ret_who[static 96])
 {
     const char *secret = cas_text(t, "invite");
     char id[2 * ID_BYTES + 1];
     uint8_t hash[SHA256_LEN];
 
     if (secret == NULL) {
-        return false;
+        return NULL;
     }
     hash_secret(secret, hash);
     for (uint32_t i = 0; i < next->invites_n; i++) {
@@ -61,22 +62,43 @@ bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *clie
         if (CRYPTO_memcmp(v->hash, hash, sizeof(hash)) == 0 && is_good(t->c, v)) {
             (void)snprintf(ret_who, 96, "invite %s", id_of(v, id));
             v->uses--;
-            return covers(t, v, client);
+            return v;
         }
     }
     cas_refuse(t, 403, "INVITE",
                "this invite has ended, is used up, was revoked or is mistyped; the owner "
                "makes another with 'avocado invite'");
-    return false;
+    return NULL;
+}
+
+bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *client,
+                    char ret_who[static 96])
+{
+    const struct cas_invite *v = use(t, next, ret_who);
+
+    return v != NULL && covers(t, v, client);
+}
+
+bool cas_invite_use_for_cas(struct cas_turn *t, struct cas_fleet *next, char ret_who[static 96])
+{
+    const struct cas_invite *v = use(t, next, ret_who);
+
+    if (v != NULL && !v->for_cas) {
+        cas_refuse(t, 403, "INVITE",
+                   "this invite is not for members of the CAS; the owner makes one with "
+                   "'avocado invite --for cas'");
+    }
+    return v != NULL && v->for_cas;
 }
 
 static json_t *invite_json(const struct cas_invite *v)
 {
     char id[2 * ID_BYTES + 1], until[32];
 
-    return json_pack("{s:s,s:s,s:I,s:b,s:b,s:s}", "id", id_of(v, id), "until",
+    return json_pack("{s:s,s:s,s:I,s:b,s:b,s:s,s:b}", "id", id_of(v, id), "until",
                      attest_time_format(v->until_s, until), "uses", (json_int_t)v->uses, "machines",
-                     v->for_machines, "clients", v->for_clients, "client", v->client);
+                     v->for_machines, "clients", v->for_clients, "client", v->client, "cas",
+                     v->for_cas);
 }
 
 void cas_on_invites(struct cas_turn *t)
@@ -138,8 +160,9 @@ static bool read_invite(struct cas_turn *t, struct cas_invite *v)
                                  cas_clock_dated(&t->c->clock) + cas_number(t->body, "valid_s"),
                              .uses = cas_number(t->body, "uses"),
                              .for_machines = json_is_true(json_object_get(t->body, "machines")),
+                             .for_cas = json_is_true(json_object_get(t->body, "cas")),
                              .for_clients = json_is_true(json_object_get(t->body, "clients"))};
-    if (!is_good(t->c, v) || !(v->for_machines || v->for_clients) ||
+    if (!is_good(t->c, v) || !(v->for_machines || v->for_clients || v->for_cas) ||
         snprintf(v->client, sizeof(v->client), "%s", client == NULL ? "" : client) > NAME_MAX_LEN ||
         json_dumpb(t->body, NULL, 0, JSON_COMPACT) > PLATFORM_MAX) {
         cas_refuse(t, 400, "USAGE",

@@ -131,6 +131,7 @@ static const cyaml_schema_value_t policy_schema = {
 static const char *const role_names[CAS_ROLES_N] = {
     [CAS_ROLE_REPLICA] = "replica",
     [CAS_ROLE_LAS] = "las",
+    [CAS_ROLE_CAS] = "cas",
 };
 
 const char *cas_role_name(enum cas_role_kind role)
@@ -238,13 +239,14 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
     struct cas_role *r;
 
     if (!cas_role_parse(raw->role, &kind)) {
-        return schema_refuse(s, "role", raw->role, "replica or las");
+        return schema_refuse(s, "role", raw->role, "replica, las or cas");
     }
     r = &to->role[kind];
     if (r->given) {
         return schema_refuse(s, "role", raw->role, "each role once");
     }
     r->given = true;
+    to->level = kind > CAS_ROLE_LAS && to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
     if (raw->las != NULL) {
         unsigned i = 0;
 

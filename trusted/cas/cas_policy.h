@@ -24,7 +24,7 @@ enum {
     CAS_NEW_EVIDENCE_LEN = 304,
 };
 
-enum cas_role_kind { CAS_ROLE_REPLICA = 0, CAS_ROLE_LAS, CAS_ROLES_N };
+enum cas_role_kind { CAS_ROLE_REPLICA = 0, CAS_ROLE_LAS, CAS_ROLE_CAS, CAS_ROLES_N };
 
 enum cas_las_rule {
     CAS_LAS_FORBIDDEN = 0, /* every process shows evidence of its own */

@@ -87,11 +87,16 @@ RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why)
             memcpy(c->audit_head, b->next_head, sizeof(c->audit_head));
         }
     }
+    cas_batch_free(b);
+    return err;
+}
+
+void cas_batch_free(struct cas_batch *b)
+{
     for (size_t i = 0; i < b->n; i++) { /* keys of CAs and secrets of the policy are among them */
         wipe((void *)(uintptr_t)b->row[i].value.p, b->row[i].value.n);
         free((void *)(uintptr_t)b->row[i].value.p);
     }
-    return err;
 }
 
 bool cas_commit(struct cas_turn *t, struct cas_batch *b)
@@ -188,6 +193,7 @@ static const enum err ROW_OF_A_LATER_RELEASE = OK;
 struct load {
     struct cas *c;
     struct explain *why;
+    bool is_core;
 };
 
 static const char *text_of(const json_t *j, const char *key)
@@ -195,6 +201,22 @@ static const char *text_of(const json_t *j, const char *key)
     const char *text = json_string_value(json_object_get(j, key));
 
     return text == NULL ? "" : text;
+}
+
+static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
+{
+    if (strcmp(id, "seats") == 0) {
+        return cas_seats_read(&c->seats, j) ? OK : ERR_MALFORMED;
+    }
+    if (strcmp(id, "pack") == 0) {
+        c->pack = json_deep_copy(j);
+        return c->pack == NULL ? ERR_IO : OK;
+    }
+    if (strcmp(id, "line") == 0) {
+        c->alone_from = cas_json_u64(j, "alone_from");
+        return OK;
+    }
+    return ROW_OF_A_LATER_RELEASE;
 }
 
 static enum err read_meta(struct load *l, const char *id, const json_t *j)
@@ -236,7 +258,7 @@ static enum err read_meta(struct load *l, const char *id, const json_t *j)
                    ? OK
                    : ERR_MALFORMED;
     }
-    return ROW_OF_A_LATER_RELEASE;
+    return read_quorum(l->c, id, j);
 }
 
 static enum err read_policy(struct load *l, const char *id, const json_t *j)
@@ -306,8 +328,13 @@ static enum err read_audit(struct load *l, json_t *j)
     char hex[2 * SHA256_LEN + 1];
     const char *hash = text_of(j, "hash");
     bool good = (uint64_t)json_integer_value(json_object_get(j, "seq")) == l->c->audit_n + 1;
-    json_t *entry = json_copy(j);
+    json_t *entry;
 
+    if (l->is_core || json_object_get(j, "after_gap") != NULL) { /* QRM-24 */
+        l->c->audit_n = cas_json_u64(j, "seq");
+        return cas_hex(hash, strlen(hash), l->c->audit_head, SHA256_LEN) ? OK : ERR_MALFORMED;
+    }
+    entry = json_copy(j);
     (void)json_object_del(entry, "hash");
     chain(l->c->audit_head, entry, l->c->audit_head);
     cas_to_hex((struct bytes){l->c->audit_head, SHA256_LEN}, hex);
@@ -407,13 +434,14 @@ static bool agrees(const struct cas *c)
     return good;
 }
 
-RESULT cas_read_records(struct cas *c, struct explain *why)
+RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why)
 {
-    struct load l = {.c = c, .why = why};
+    struct load l = {.c = c, .why = why, .is_core = core_rows != NULL};
     enum err err;
 
     why->text[0] = '\0';
-    err = cas_store_read(c->store, read_row, &l, why);
+    err = l.is_core ? cas_annex_each(core_rows, read_row, &l)
+                    : cas_store_read(c->store, read_row, &l, why);
     if (err == OK) {
         err = cas_annex_each(c->annex, read_row, &l);
     }
@@ -426,6 +454,9 @@ RESULT cas_read_records(struct cas *c, struct explain *why)
     if (err == OK) {
         c->cluster = *register_latest(&c->reg);
         cas_strictest_take(&c->strictest, c->policy); /* release 0.1 kept nothing else */
+        if (c->clock.born_s == 0) {                   /* of release 0.1: begins to count now */
+            c->clock.born_s = c->ca_step.at_s;
+        }
     } else if (why->text[0] == '\0') {
         explain(why, "the state is not complete, or of another version of this program");
     }

@@ -291,6 +291,7 @@ static json_t *standing_json(struct cas *c)
     (void)json_object_set_new(o, "losses_accepted", json_integer(r->losses_accepted));
     (void)json_object_set_new(o, "members", members);
     cas_level_describe(c, o);
+    cas_seats_describe(c, o);
     cas_describe_state(c, &reach, o);
     if (lacks_voter && register_health(r) == REGISTER_HEALTH_WHOLE) {
         (void)json_object_set(o, "health", json_object_get(o, "state"));

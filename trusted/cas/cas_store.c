@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_store_internal.h"
 
+#include "trusted/cas/cas_box.h"
 #include "trusted/config/explain.h"
 
 #include "common/codec.h"
@@ -18,31 +19,24 @@ RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain
     return ERR_IO;
 }
 
-static bool run(const struct cas_store *s, const char *sql)
+bool cas_sql_run(const struct cas_store *s, const char *sql)
 {
     return sqlite3_exec(s->db, sql, NULL, NULL, NULL) == SQLITE_OK;
 }
 
 /* ---- commit ---- */
 
-static bool put_row(const struct cas_store *s, const struct cas_row *row, uint64_t version,
-                    struct cas_digests *digest)
+static bool put_row(const struct cas_store *s, const struct cas_row *sealed, uint64_t version)
 {
-    size_t n = 0;
-    uint8_t *sealed = cas_row_seal(s, row, version, &n);
-    bool good = sealed != NULL && sqlite3_reset(s->put) == SQLITE_OK &&
-                sqlite3_bind_text(s->put, 1, row->table, -1, SQLITE_STATIC) == SQLITE_OK &&
-                sqlite3_bind_text(s->put, 2, row->id, -1, SQLITE_STATIC) == SQLITE_OK &&
+    bool good = sqlite3_bind_text(s->put, 1, sealed->table, -1, SQLITE_STATIC) == SQLITE_OK &&
+                sqlite3_bind_text(s->put, 2, sealed->id, -1, SQLITE_STATIC) == SQLITE_OK &&
                 sqlite3_bind_int64(s->put, 3, (sqlite3_int64)version) == SQLITE_OK &&
-                sqlite3_bind_blob(s->put, 4, sealed, (int)n, SQLITE_STATIC) == SQLITE_OK &&
+                sqlite3_bind_blob(s->put, 4, sealed->value.p, (int)sealed->value.n,
+                                  SQLITE_STATIC) == SQLITE_OK &&
                 sqlite3_step(s->put) == SQLITE_DONE;
 
     (void)sqlite3_reset(s->put);
     (void)sqlite3_clear_bindings(s->put);
-    if (good) {
-        cas_row_mark(s, row, version, (struct bytes){sealed, n}, digest);
-    }
-    free(sealed);
     return good;
 }
 
@@ -77,13 +71,36 @@ static bool unmark(const struct cas_store *s, const struct cas_row *row, struct 
     return good && (code == SQLITE_ROW || code == SQLITE_DONE);
 }
 
+bool cas_row_store(const struct cas_store *s, const struct cas_row *sealed, uint64_t version,
+                   struct cas_digests *digest)
+{
+    if (digest != NULL && strcmp(sealed->table, CAS_HEAD_TABLE) != 0) {
+        if (!unmark(s, sealed, digest)) {
+            return false;
+        }
+        if (sealed->value.n != 0) {
+            cas_row_mark(s, sealed, version, sealed->value, digest);
+        }
+    }
+    return sealed->value.n == 0 ? remove_row(s, sealed) : put_row(s, sealed, version);
+}
+
 static bool apply(const struct cas_store *s, const struct cas_row *row, uint64_t version,
                   struct cas_digests *digest)
 {
-    if (row->value.n > CAS_VALUE_MAX || !unmark(s, row, digest)) {
+    struct cas_row sealed = *row;
+    uint8_t *p = NULL;
+    bool good;
+
+    if (row->value.n > CAS_VALUE_MAX ||
+        (row->value.n != 0 && (p = cas_row_seal(s, row, version, &sealed.value.n)) == NULL)) {
         return false;
     }
-    return row->value.n == 0 ? remove_row(s, row) : put_row(s, row, version, digest);
+    sealed.value.p = p;
+    good = cas_row_store(s, &sealed, version, digest) &&
+           (s->records == NULL || cas_record_write(s->records, &sealed, version));
+    free(p);
+    return good;
 }
 
 /* The name of the state that this one follows becomes a row; that of this one stands in the head.
@@ -106,7 +123,6 @@ static bool put_head(const struct cas_store *s, uint64_t version, const struct c
                      const uint8_t name[static SHA256_LEN])
 {
     uint8_t value[CAS_HEAD_LEN];
-    struct cas_digests unused = {0};
     struct writer w = {.to = {value, sizeof(value)}};
     struct cas_row head = {.value = {value, s->writes_old ? CAS_OLD_HEAD_LEN : CAS_HEAD_LEN}};
 
@@ -114,7 +130,7 @@ static bool put_head(const struct cas_store *s, uint64_t version, const struct c
     put_bytes(&w, (struct bytes){s->writes_old ? digest->old : digest->now, SHA256_LEN});
     put_bytes(&w, (struct bytes){name, SHA256_LEN});
     (void)snprintf(head.table, sizeof(head.table), "%s", CAS_HEAD_TABLE);
-    return !w.failed && put_row(s, &head, version, &unused);
+    return !w.failed && apply(s, &head, version, NULL);
 }
 
 /* All but the COMMIT. */
@@ -122,7 +138,9 @@ static bool write_all(const struct cas_store *s, const struct cas_row *rows, siz
                       struct cas_digests *digest, uint8_t name[static SHA256_LEN])
 {
     uint64_t version = s->version + 1;
-    bool good = run(s, "BEGIN IMMEDIATE") && put_history(s, version, digest);
+    bool begins_line = s->version % CAS_LINE == 0;
+    bool good = cas_sql_run(s, "BEGIN IMMEDIATE") &&
+                (!begins_line || cas_sql_run(s, CAS_DELETE_ALL)) && put_history(s, version, digest);
 
     for (size_t i = 0; good && i < n; i++) {
         good = apply(s, &rows[i], version, digest);
@@ -131,8 +149,8 @@ static bool write_all(const struct cas_store *s, const struct cas_row *rows, siz
     return good && put_head(s, version, digest, name);
 }
 
-RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
-                        struct explain *why)
+static enum err commit(struct cas_store *s, const struct cas_row *rows, size_t n,
+                       struct explain *why)
 {
     struct cas_history *h = &s->history;
     struct cas_digests digest = s->digest;
@@ -145,13 +163,13 @@ RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t 
     }
     if (!write_all(s, rows, n, &digest, name)) {
         err = ERR_IO;
-    } else if (!run(s, "COMMIT")) {
+    } else if (!cas_sql_run(s, "COMMIT")) {
         /* The COMMIT may have happened; only reopening the database tells. */
         err = ERR_INDETERMINATE;
     }
     if (err != OK) {
         explain(why, "%s cannot be written: %s", s->path, sqlite3_errmsg(s->db));
-        (void)run(s, "ROLLBACK");
+        (void)cas_sql_run(s, "ROLLBACK");
         s->broken = true;
         return err;
     }
@@ -166,6 +184,62 @@ RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t 
         return ERR_INDETERMINATE;
     }
     return OK;
+}
+
+RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
+                        struct explain *why)
+{
+    char *records = NULL;
+    size_t records_n = 0;
+    enum err err;
+
+    s->records = open_memstream(&records, &records_n);
+    err = commit(s, rows, n, why);
+    if (s->records != NULL && fclose(s->records) == 0 && err == OK) {
+        cas_recent_add(s, (struct bytes){(const uint8_t *)records, records_n});
+    }
+    s->records = NULL;
+    free(records);
+    return err;
+}
+
+RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
+                            const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
+                            size_t n, struct explain *why)
+{
+    if (!cas_history_reserve(&s->history)) {
+        explain(why, "out of memory");
+        return ERR_IO;
+    }
+    s->version = s->history.first = line * CAS_LINE;
+    s->history.n = 1;
+    memcpy(s->history.name[0], name, SHA256_LEN);
+    s->digest = (struct cas_digests){0};
+    s->writes_old = false;
+    return commit(s, rows, n, why);
+}
+
+/* The row's version is the term, and is covered by its seal. */
+RESULT cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why)
+{
+    const struct cas_row row = {CAS_HEAD_TABLE, "promise", {(const uint8_t *)"", 1}};
+
+    if (s->broken || !apply(s, &row, term, NULL)) {
+        s->broken = true;
+        return cas_sql_error(s, "cannot be written", why);
+    }
+    s->promised = term;
+    return OK;
+}
+
+uint64_t cas_store_promised(const struct cas_store *s)
+{
+    return s->promised;
+}
+
+const struct secret *cas_store_key(const struct cas_store *s)
+{
+    return &s->root;
 }
 
 void cas_store_convert(struct cas_store *s)
@@ -197,7 +271,7 @@ static bool prepare(struct cas_store *s)
  * transaction that asks for it. */
 static enum err lock_file(const struct cas_store *s, struct explain *why)
 {
-    if (run(s, "PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")) {
+    if (cas_sql_run(s, "PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")) {
         return OK;
     }
     if ((sqlite3_errcode(s->db) & 0xff) != SQLITE_BUSY) {
@@ -222,7 +296,9 @@ static enum err check_place(const struct cas_store *s, bool create, struct expla
         return ERR_USAGE;
     }
     if (!create && !exists) {
-        explain(why, "%s does not exist; give the right --state, or --found to found a cluster",
+        explain(why,
+                "%s does not exist; give the right --state, or --found to found a cluster; "
+                "if it is lost, see 'avocado recover'",
                 s->path);
         return ERR_USAGE;
     }
@@ -240,13 +316,14 @@ static enum err open_file(struct cas_store *s, bool create, struct explain *why)
     TRY(lock_file(s, why));
     /* What was read and checked stays in our memory: room for all of it (KiB), and the lock that is
      * ours from now on, keep SQLite from reading a page again after the host has changed it. */
-    if (!run(s, "PRAGMA cache_size = -1048576; "
-                "PRAGMA journal_mode = DELETE; PRAGMA synchronous = EXTRA; "
-                "PRAGMA trusted_schema = OFF; PRAGMA temp_store = MEMORY;")) {
+    if (!cas_sql_run(s, "PRAGMA cache_size = -1048576; "
+                        "PRAGMA journal_mode = DELETE; PRAGMA synchronous = EXTRA; "
+                        "PRAGMA trusted_schema = OFF; PRAGMA temp_store = MEMORY;")) {
         return cas_sql_error(s, "cannot be opened", why);
     }
-    if (create && !run(s, "CREATE TABLE row(tbl TEXT NOT NULL, id TEXT NOT NULL, version INTEGER "
-                          "NOT NULL, sealed BLOB NOT NULL, PRIMARY KEY(tbl, id)) WITHOUT ROWID")) {
+    if (create &&
+        !cas_sql_run(s, "CREATE TABLE row(tbl TEXT NOT NULL, id TEXT NOT NULL, version INTEGER "
+                        "NOT NULL, sealed BLOB NOT NULL, PRIMARY KEY(tbl, id)) WITHOUT ROWID")) {
         return cas_sql_error(s, "cannot be made", why);
     }
     if (!prepare(s)) {
@@ -263,25 +340,35 @@ static void derive(struct cas_store *s, const struct secret *key)
     kdf_secret(key, "avocado cas state key", &s->state_key);
     kdf_secret(key, "avocado cas mark key", &s->old_key);
     aead_key_init(s->aead, &s->key, &row_key);
+    s->root = *key;
     s->has_key = true;
 }
 
-/* What is there, if it is whole and no older than what was acknowledged. The anchor then names it
- * before anybody is told anything: a commit that nobody heard of may be in it, and must not be put
- * back once somebody has. */
-static enum err take_over(struct cas_store *s, struct explain *why)
+RESULT cas_store_adopt(struct cas_store *s, struct explain *why)
 {
     struct cas_check c = {.s = s};
-    enum err err = cas_read_all(&c, why);
+    enum err err;
 
+    s->is_open = false;
+    err = cas_read_all(&c, why);
+    s->is_open = true;
     if (err != OK) {
         free(c.history.name);
         return err;
     }
+    free(s->history.name);
     s->version = c.version;
     s->history = c.history;
     s->digest = c.digest;
     s->writes_old = c.is_old;
+    s->promised = c.promised > s->promised ? c.promised : s->promised;
+    return OK;
+}
+
+/* The anchor names what was found before anybody is told anything: a commit that nobody heard of
+ * may be in it, and must not be put back once somebody has. */
+RESULT cas_store_check_age(struct cas_store *s, struct explain *why)
+{
     TRY(cas_anchor_check(s, why));
     if (CAS_PLANTED(CAS_PLANT_ANCHOR_LATE)) {
         return OK;
@@ -289,8 +376,30 @@ static enum err take_over(struct cas_store *s, struct explain *why)
     return cas_anchor_write(s, why);
 }
 
-RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
-                      struct explain *why)
+static enum err unlock(struct cas_store *s, const struct cas_store_options *o,
+                       const struct secret *root, struct explain *why)
+{
+    json_t *box = cas_note_read(s->db, "root");
+    SECRET_LOCAL kept;
+    enum err err;
+
+    /* Release 0.1 sealed its rows under the seal key itself. */
+    derive(s, root != NULL                                       ? root
+              : cas_box_open_key(o->key, "own root", box, &kept) ? &kept
+                                                                 : o->key);
+    json_decref(box);
+    TRY(o->create ? OK : cas_store_adopt(s, why));
+    if (root == NULL) {
+        return OK;
+    }
+    box = cas_box_seal_key(o->key, "own root", root);
+    err = cas_store_note(s, "root", box, why);
+    json_decref(box);
+    return err;
+}
+
+RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
+                              struct cas_store **ret, struct explain *why)
 {
     enum { ALIGN = _Alignof(struct cas_store) };
     void *block = OPENSSL_zalloc(sizeof(struct cas_store) + ALIGN);
@@ -310,23 +419,38 @@ RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
     if (s->path == NULL || s->anchor == NULL || s->aead == NULL) {
         explain(why, "out of memory");
     } else {
-        derive(s, o->key);
         err = check_place(s, o->create, why);
     }
     if (err == OK) {
-        err = cas_anchor_lock(s, o->create, why);
+        err = cas_anchor_lock(s, why);
     }
     if (err == OK) {
         err = open_file(s, o->create, why);
     }
-    if (err == OK && !o->create) {
-        err = take_over(s, why);
+    if (err == OK) {
+        err = unlock(s, o, root, why);
     }
     if (err != OK) {
         cas_store_close(s);
         return err;
     }
     s->is_open = true;
+    *ret = s;
+    return OK;
+}
+
+RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
+                      struct explain *why)
+{
+    struct cas_store *s = NULL;
+    enum err err;
+
+    TRY(cas_store_open_any_age(o, NULL, &s, why));
+    err = o->create ? OK : cas_store_check_age(s, why);
+    if (err != OK) {
+        cas_store_close(s);
+        return err;
+    }
     *ret = s;
     return OK;
 }
@@ -348,6 +472,7 @@ void cas_store_close(struct cas_store *s)
         (void)close(s->anchor_fd);
     }
     free(s->history.name);
+    cas_recent_clear(s);
     free(s->path);
     free(s->anchor);
     OPENSSL_clear_free(s->block, sizeof(*s) + _Alignof(struct cas_store));

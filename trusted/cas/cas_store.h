@@ -13,6 +13,8 @@
 #include "trusted/config/cluster.h"
 #include "trusted/crypto/key.h"
 
+#include <jansson.h>
+
 enum { CAS_TABLE_LEN = 15, CAS_ROW_ID_LEN = 79, CAS_VALUE_MAX = 1 << 20 };
 
 struct cas_store;
@@ -37,6 +39,12 @@ struct cas_store_options {
  * until cas_store_convert. */
 RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
                       struct explain *why);
+/* The same in two steps. A member of a group leaves the second out, for the others know better than
+ * its anchor how old its state is. With `root` the rows are under that key, which is kept in the
+ * file under o->key from then on (QRM-14). */
+RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
+                              struct cas_store **ret, struct explain *why);
+RESULT cas_store_check_age(struct cas_store *s, struct explain *why);
 void cas_store_close(struct cas_store *s); /* NULL is allowed */
 
 /* CAS-27: the next commit, and every later one, has the present format, which release 0.1 does not
@@ -70,5 +78,39 @@ RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struc
  * in force then after the next start. After either the store must be opened again. */
 RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
                         struct explain *why);
+
+/* cas_store_read for all but history and audit log, of which only the last entry is read. */
+RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
+                           struct explain *why);
+
+/* ---- for a group, and for recovery: docs/protocol/quorum.md ---- */
+
+/* Unsealed JSON beside the rows. It is read from a file that is not open; NULL: there is none.
+ * IO */
+RESULT cas_store_note(struct cas_store *s, const char *name, const json_t *note,
+                      struct explain *why);
+json_t *cas_store_peek_note(const char *path, const char *name);
+
+/* The root key. */
+const struct secret *cas_store_key(const struct cas_store *s);
+
+/* The highest term that this member has promised. It is no part of the state. IO */
+uint64_t cas_store_promised(const struct cas_store *s);
+RESULT cas_store_promise(struct cas_store *s, uint64_t term, struct explain *why);
+
+/* What turns the state with this version and mark into ours; heap. IO */
+RESULT cas_store_export(struct cas_store *s, uint64_t version,
+                        const uint8_t mark[static CAS_MARK_LEN], struct mbytes *ret);
+/* All of it or nothing. After a failure the store must be opened again. */
+RESULT cas_store_import(struct cas_store *s, struct bytes copy, struct explain *why);
+
+/* Versions and terms of line n begin at n * CAS_LINE, with a state that has only a random name. */
+#define CAS_LINE UINT64_C(1000000000000)
+void cas_store_line_mark(const struct cas_store *s, uint64_t line,
+                         const uint8_t name[static CAS_MARK_LEN], uint8_t ret[static CAS_MARK_LEN]);
+/* The first commit of that line: its rows replace all that there are. */
+RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
+                            const uint8_t name[static CAS_MARK_LEN], const struct cas_row *rows,
+                            size_t n, struct explain *why);
 
 #endif

@@ -8,6 +8,8 @@
 
 #include <sqlite3.h>
 
+#include <stdio.h>
+
 /* The name of each state that led to the present one: a keyed hash over the name before, the
  * version, and the digest of all rows. CAS-22 */
 struct cas_history {
@@ -19,7 +21,18 @@ struct cas_history {
 /* Of all rows, CAS-22. Both are kept up to date, so that any commit can convert the state. */
 struct cas_digests {
     uint8_t now[SHA256_LEN];
-    uint8_t old[SHA256_LEN]; /* as release 0.1 computes it */
+    uint8_t old[SHA256_LEN];   /* as release 0.1 computes it */
+    uint8_t core[SHA256_LEN];  /* without history and audit log */
+    uint8_t entry[SHA256_LEN]; /* of the audit log's last entry */
+    char entry_id[CAS_ROW_ID_LEN + 1];
+};
+
+/* The records of a recent commit, for members that lack it. */
+enum { CAS_RECENT_MAX = 64 };
+struct cas_recent {
+    uint64_t version;
+    uint8_t *p; /* heap */
+    size_t n;
 };
 
 struct cas_store {
@@ -28,6 +41,7 @@ struct cas_store {
     struct aead *aead;
     struct secret state_key; /* of marks, names and the anchor */
     struct secret old_key;   /* of those that release 0.1 made */
+    struct secret root;
     sqlite3 *db;
     sqlite3_stmt *put, *remove, *find;
     char *path, *anchor;
@@ -36,11 +50,17 @@ struct cas_store {
     struct cas_digests digest;
     struct cas_history history; /* empty: the state is one of release 0.1 */
     bool writes_old;            /* commits have the format of release 0.1 */
+    uint64_t promised;
+    struct cas_recent recent[CAS_RECENT_MAX];
+    FILE *records; /* of the commit that is being written */
     bool has_key, is_open, broken;
 };
 
 #define CAS_HEAD_TABLE "head"
 #define CAS_HISTORY_TABLE "history"
+#define CAS_SELECT "SELECT tbl, id, version, sealed FROM row "
+#define CAS_IS_PROMISE "(tbl = 'head' AND id = 'promise')"
+#define CAS_DELETE_ALL "DELETE FROM row WHERE NOT " CAS_IS_PROMISE
 
 enum {
     CAS_HEAD_LEN = 8 + 2 * SHA256_LEN, /* version, digest of all rows, name of the state */
@@ -51,6 +71,12 @@ enum {
 
 /* What SQLite says of its last call; IO. */
 RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain *why);
+bool cas_sql_run(const struct cas_store *s, const char *sql);
+/* Writes a sealed row, or removes it if it has no bytes, and keeps `digest` (may be NULL) right. */
+bool cas_row_store(const struct cas_store *s, const struct cas_row *sealed, uint64_t version,
+                   struct cas_digests *digest);
+/* Checks all that the file holds, and makes it the state. */
+RESULT cas_store_adopt(struct cas_store *s, struct explain *why);
 
 #ifdef AVOCADO_PLANTS
 /* For the simulator of a host alone (tests/cas/test_cas_host.c): each breaks one of the rules. */
@@ -97,10 +123,29 @@ struct cas_check {
     struct cas_row last; /* its table and id alone */
     uint64_t version;    /* as the head says; what follows, too */
     uint8_t said[SHA256_LEN], name[SHA256_LEN];
+    uint64_t promised;
     bool is_old; /* of release 0.1 */
 };
 
 RESULT cas_read_all(struct cas_check *c, struct explain *why);
+
+/* Each row that a CAS_SELECT gives goes to `take`. */
+RESULT cas_read_rows(struct cas_check *c, const char *sql,
+                     enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
+                     struct explain *why);
+/* That row, still sealed. False: it has no good name. */
+bool cas_row_found(sqlite3_stmt *q, struct cas_row *ret, uint64_t *ret_version);
+
+/* ---- cas_store_notes.c ---- */
+
+json_t *cas_note_read(sqlite3 *db, const char *name);
+
+/* ---- cas_store_copy.c ---- */
+
+bool cas_record_write(FILE *to, const struct cas_row *sealed, uint64_t version);
+/* These records have made the present state. */
+void cas_recent_add(struct cas_store *s, struct bytes records);
+void cas_recent_clear(struct cas_store *s);
 
 /* ---- cas_history.c ---- */
 
@@ -121,7 +166,7 @@ enum cas_seen cas_history_find(const struct cas_store *s, const char *purpose, u
 /* ---- cas_anchor.c: the newest state that was acknowledged. CAS-23 ---- */
 
 /* BUSY: another process has it. */
-RESULT cas_anchor_lock(struct cas_store *s, bool create, struct explain *why);
+RESULT cas_anchor_lock(struct cas_store *s, struct explain *why);
 /* Says that it is the present one. */
 RESULT cas_anchor_write(struct cas_store *s, struct explain *why);
 /* REPLAY: the store is older than the anchor says, or of another history. AUTH: the anchor is not

@@ -20,6 +20,14 @@ static bool copy_text(sqlite3_stmt *q, int column, char *to, size_t room)
     return true;
 }
 
+bool cas_row_found(sqlite3_stmt *q, struct cas_row *ret, uint64_t *ret_version)
+{
+    *ret_version = (uint64_t)sqlite3_column_int64(q, 2);
+    ret->value = (struct bytes){sqlite3_column_blob(q, 3), (size_t)sqlite3_column_bytes(q, 3)};
+    return copy_text(q, 0, ret->table, sizeof(ret->table)) &&
+           copy_text(q, 1, ret->id, sizeof(ret->id));
+}
+
 /* Whatever it is: ours for its place and version, opened; NULL: the reason is given. A heap block.
  */
 static uint8_t *open_found(const struct cas_check *c, sqlite3_stmt *q, struct cas_row *row,
@@ -28,13 +36,10 @@ static uint8_t *open_found(const struct cas_check *c, sqlite3_stmt *q, struct ca
     uint8_t *value = NULL;
     size_t n = 0;
 
-    if (!copy_text(q, 0, row->table, sizeof(row->table)) ||
-        !copy_text(q, 1, row->id, sizeof(row->id))) {
+    if (!cas_row_found(q, row, ret_version)) {
         explain(why, "%s: a row has no good name; the file was tampered with", c->s->path);
         return NULL;
     }
-    *ret_version = (uint64_t)sqlite3_column_int64(q, 2);
-    row->value = (struct bytes){sqlite3_column_blob(q, 3), (size_t)sqlite3_column_bytes(q, 3)};
     value = cas_row_open(c->s, row, *ret_version, &n);
     if (value == NULL) {
         bool is_head = strcmp(row->table, CAS_HEAD_TABLE) == 0;
@@ -104,6 +109,8 @@ static enum err check_row(struct cas_check *c, sqlite3_stmt *q, struct explain *
         err = strcmp(row.table, CAS_HISTORY_TABLE) == 0 ? take_name(c, &row, why)
               : c->each != NULL                         ? c->each(c->ctx, &row)
                                                         : OK;
+    } else if (err == OK && strcmp(row.id, "promise") == 0) {
+        c->promised = version;
     }
     wipe(value, row.value.n);
     free(value);
@@ -168,11 +175,9 @@ static enum err check_head(struct cas_check *c, struct explain *why)
     return OK;
 }
 
-/* One of the two questions for rows: each row that it gives goes to `take`. */
-static enum err read_rows(struct cas_check *c, const char *sql,
-                          enum err (*take)(struct cas_check *c, sqlite3_stmt *q,
-                                           struct explain *why),
-                          struct explain *why)
+RESULT cas_read_rows(struct cas_check *c, const char *sql,
+                     enum err (*take)(struct cas_check *c, sqlite3_stmt *q, struct explain *why),
+                     struct explain *why)
 {
     sqlite3_stmt *q = NULL;
     enum err err = OK;
@@ -201,13 +206,12 @@ static enum err read_rows(struct cas_check *c, const char *sql,
  * file for it. */
 RESULT cas_read_all(struct cas_check *c, struct explain *why)
 {
-    TRY(read_rows(c, "SELECT tbl, id, version, sealed FROM row WHERE tbl = 'head' AND id = ''",
-                  read_head, why));
+    TRY(cas_read_rows(c, CAS_SELECT "WHERE tbl = 'head' AND id = ''", read_head, why));
     if (c->version == 0) {
         explain(why, "%s is no state of a CAS, or was cut off", c->s->path);
         return ERR_AUTH;
     }
-    TRY(read_rows(c, "SELECT tbl, id, version, sealed FROM row ORDER BY tbl, id", check_row, why));
+    TRY(cas_read_rows(c, CAS_SELECT "ORDER BY tbl, id", check_row, why));
     return check_head(c, why);
 }
 
@@ -216,6 +220,29 @@ RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struc
     struct cas_check c = {.s = s, .each = each, .ctx = ctx};
     enum err err = cas_read_all(&c, why);
 
+    free(c.history.name);
+    return err;
+}
+
+/* A file that the host has made may give other rows for a range than it gave for the whole. */
+RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why)
+{
+    static const char *const ranges[] = {CAS_SELECT "WHERE tbl < 'audit' ORDER BY tbl, id",
+                                         CAS_SELECT "WHERE tbl = 'audit' ORDER BY id DESC LIMIT 1",
+                                         CAS_SELECT
+                                         "WHERE tbl > 'audit' AND tbl < 'history' ORDER BY tbl, id",
+                                         CAS_SELECT "WHERE tbl > 'history' ORDER BY tbl, id"};
+    struct cas_check c = {.s = s, .each = each, .ctx = ctx};
+    enum err err = OK;
+
+    for (size_t i = 0; err == OK && i < sizeof(ranges) / sizeof(ranges[0]); i++) {
+        err = cas_read_rows(&c, ranges[i], check_row, why);
+    }
+    if (err == OK && (!ct_equal(c.digest.core, s->digest.core, SHA256_LEN) ||
+                      !ct_equal(c.digest.entry, s->digest.entry, SHA256_LEN))) {
+        explain(why, "%s was exchanged while we serve from it", s->path);
+        err = ERR_AUTH;
+    }
     free(c.history.name);
     return err;
 }

@@ -41,6 +41,14 @@ void cas_row_mark(const struct cas_store *s, const struct cas_row *row, uint64_t
 
     cas_store_mac(&s->state_key, "row", parts, CAS_PLANTED(CAS_PLANT_MARK_OF_PLACE) ? 1 : 3, one);
     add(digest->now, one);
+    if (strcmp(row->table, "audit") == 0) {
+        if (strcmp(row->id, digest->entry_id) >= 0) {
+            memcpy(digest->entry_id, row->id, sizeof(row->id));
+            memcpy(digest->entry, one, sizeof(one));
+        }
+    } else if (strcmp(row->table, CAS_HISTORY_TABLE) != 0) {
+        add(digest->core, one);
+    }
     /* Release 0.1 covered place and version alone. */
     hmac_sha256((struct bytes){s->old_key.b, sizeof(s->old_key.b)}, parts, 1, one);
     add(digest->old, one);

@@ -1,11 +1,15 @@
-cas_store_sources = files('cas_anchor.c', 'cas_history.c', 'cas_store.c', 'cas_store_read.c', 'cas_store_rows.c')
+cas_store_sources = files('cas_anchor.c', 'cas_history.c', 'cas_store.c', 'cas_store_copy.c', 'cas_store_notes.c', 'cas_store_read.c', 'cas_store_rows.c')
+cas_group_sources = files('cas_group.c', 'cas_group_desk.c', 'cas_group_lead.c', 'cas_seats.c')
 cas_lib = static_library('cas', files(
     'cas.c',
     'cas_admin.c',
+    'cas_admit.c',
     'cas_annex.c',
     'cas_answer.c',
     'cas_backup.c',
+    'cas_box.c',
     'cas_ca.c',
+    'cas_capsule.c',
     'cas_clock.c',
     'cas_clock_keep.c',
     'cas_enroll.c',
@@ -17,14 +21,17 @@ cas_lib = static_library('cas', files(
     'cas_join.c',
     'cas_judge.c',
     'cas_level.c',
+    'cas_line.c',
     'cas_nonce.c',
+    'cas_pack.c',
     'cas_policy.c',
     'cas_policy_backup.c',
     'cas_policy_order.c',
     'cas_records.c',
+    'cas_recovery.c',
     'cas_register.c',
     'cas_strictest.c',
-), cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
+), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
     las_dep, pki_dep, register_dep, cyaml, jansson, openssl, sqlite])
 cas_dep = declare_dependency(link_with: cas_lib, include_directories: root,
     dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep, las_dep, pki_dep, register_dep, cyaml,

@@ -18,7 +18,8 @@ static enum err judge(const struct cas_ask *ask, unsigned status, const json_t *
     }
     explain(why, "%s%s", ask->refused,
             text == NULL ? "the CAS refuses, and gives no reason" : text);
-    if (status >= 500 || status == 429) {
+    /* A nonce ends with the leader that gave it (CAS-30); the next try gets another. */
+    if (status >= 500 || status == 429 || (code != NULL && strcmp(code, "REPLAYED") == 0)) {
         return ERR_UNAVAILABLE;
     }
     return code != NULL && strcmp(code, "USAGE") == 0 ? ERR_USAGE : ERR_POLICY;

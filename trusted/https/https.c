@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/https/https.h"
+#include "trusted/https/https_internal.h"
 
 #include "common/check.h"
 #include "trusted/config/explain.h"
@@ -35,9 +35,19 @@ struct call {
     SSL_CTX *ctx;
     SSL *ssl;
     BIO_METHOD *method; /* of peer->via */
+    bool stays;         /* the connection is kept */
+    struct https_try *try;
 };
 
-static uint64_t now_ms(void)
+struct https_line {
+    struct call call;
+    struct https_peer peer;
+    uint64_t ends_ms;
+};
+
+enum { LINE_LIFE_MS = 25000 }; /* the other end closes it after 30 s, CAS-3 */
+
+uint64_t https_now_ms(void)
 {
     struct timespec t;
 
@@ -49,7 +59,7 @@ static uint64_t now_ms(void)
 static bool wait_for(const struct call *c, short what)
 {
     struct pollfd p = {.fd = c->fd, .events = what};
-    uint64_t now = now_ms();
+    uint64_t now = https_now_ms();
 
     return now < c->until_ms && poll(&p, 1, (int)(c->until_ms - now)) == 1;
 }
@@ -154,7 +164,7 @@ static enum err make_tls(struct call *c)
     }
     c->ssl = SSL_new(c->ctx);
     if (c->ssl != NULL && c->peer->via != NULL) {
-        BIO *bio = https_via_bio(c->peer->via, c->until_ms, &c->method);
+        BIO *bio = https_via_bio(c->peer->via, c->try->until_ms, &c->method);
 
         SSL_set_bio(c->ssl, bio, bio);
         return bio != NULL ? OK : pki_refuse(c->why, "TLS cannot be set up");
@@ -265,11 +275,12 @@ static bool write_all(const struct call *c, const void *p, size_t n)
 static enum err send_ask(const struct call *c)
 {
     char head[1024];
-    int n = snprintf(head, sizeof(head),
-                     "%s %s HTTP/1.1\r\nHost: cas\r\nConnection: close\r\n"
-                     "Content-Type: application/json\r\n"
-                     "Content-Length: %zu\r\n\r\n",
-                     c->ask->method, c->ask->path, c->ask->body.n);
+    int n =
+        snprintf(head, sizeof(head),
+                 "%s %s HTTP/1.1\r\nHost: cas\r\nConnection: %s\r\n"
+                 "Content-Type: application/json\r\n"
+                 "Content-Length: %zu\r\n\r\n",
+                 c->ask->method, c->ask->path, c->stays ? "keep-alive" : "close", c->ask->body.n);
 
     CHECK(n > 0 && n < (int)sizeof(head));
     if (!write_all(c, head, (size_t)n) || !write_all(c, c->ask->body.p, c->ask->body.n)) {
@@ -279,7 +290,7 @@ static enum err send_ask(const struct call *c)
     return OK;
 }
 
-/* Everything until the other end closes. */
+/* Everything until the other end closes; on a connection that stays, one answer. */
 static enum err receive(const struct call *c, char **ret, size_t *ret_n)
 {
     size_t room = (size_t)2 * CHUNK, n = 0;
@@ -303,7 +314,7 @@ static enum err receive(const struct call *c, char **ret, size_t *ret_n)
         }
         if (got <= 0) {
             bool in_order = SSL_get_error(c->ssl, got) == SSL_ERROR_ZERO_RETURN ||
-                            now_ms() < c->until_ms; /* Content-Length tells a cut answer */
+                            https_now_ms() < c->until_ms; /* Content-Length tells a cut answer */
 
             ERR_clear_error();
             if (!in_order) {
@@ -315,6 +326,12 @@ static enum err receive(const struct call *c, char **ret, size_t *ret_n)
             return OK;
         }
         n += (size_t)got;
+        if (c->stays && http_answer_parse((struct bytes){(const uint8_t *)p, n},
+                                          &(struct http_answer){0}) != ERR_CLOSED) {
+            *ret = p;
+            *ret_n = n;
+            return OK;
+        }
     }
     free(p);
     explain(c->why, "the answer of the CAS is too long");
@@ -352,62 +369,103 @@ static enum err take_answer(const struct call *c, struct bytes from, struct http
     return OK;
 }
 
-static enum err converse(struct call *c, struct https_answer *to)
+static enum err converse(struct call *c, struct https_answer *ret)
 {
+    struct https_answer answer = {0};
     char *text = NULL;
     size_t n = 0;
-    enum err err = connect_any(c);
+    enum err err;
 
-    if (err == OK) {
-        err = make_tls(c);
+    c->try->was_sent = false;
+    c->until_ms = c->try->greeted_ms;
+    if (c->ssl == NULL) {
+        TRY(connect_any(c));
+        TRY(make_tls(c));
+        TRY(handshake(c));
+        TRY(judge_peer(c, &answer));
     }
+    c->try->was_sent = true;
+    c->until_ms = c->try->until_ms;
+    TRY(send_ask(c));
+    TRY(receive(c, &text, &n));
+    err = take_answer(c, (struct bytes){(const uint8_t *)text, n}, &answer);
+    OPENSSL_cleanse(text, n);
+    free(text);
     if (err == OK) {
-        err = handshake(c);
-    }
-    if (err == OK) {
-        err = judge_peer(c, to);
-    }
-    if (err == OK) {
-        err = send_ask(c);
-    }
-    if (err == OK) {
-        err = receive(c, &text, &n);
-    }
-    if (err == OK) {
-        err = take_answer(c, (struct bytes){(const uint8_t *)text, n}, to);
-        OPENSSL_cleanse(text, n);
-        free(text);
+        *ret = answer;
     }
     return err;
 }
 
-RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
-                  struct https_answer *ret, struct explain *why)
+static void hang_up(const struct call *c)
 {
-    struct call c = {
-        .peer = peer, .ask = ask, .why = why, .until_ms = now_ms() + ask->timeout_ms, .fd = -1};
-    struct https_answer answer = {0};
-    enum err err = converse(&c, &answer);
-
-    if (c.ssl != NULL) {
-        (void)SSL_shutdown(c.ssl);
+    if (c->ssl != NULL) {
+        (void)SSL_shutdown(c->ssl);
     }
-    SSL_free(c.ssl);
-    SSL_CTX_free(c.ctx);
-    BIO_meth_free(c.method);
-    if (peer->via != NULL) {
-        peer->via->close(peer->via->ctx);
+    SSL_free(c->ssl);
+    SSL_CTX_free(c->ctx);
+    BIO_meth_free(c->method);
+    if (c->peer->via != NULL) {
+        c->peer->via->close(c->peer->via->ctx);
     }
-    if (c.fd >= 0) {
-        (void)close(c.fd);
+    if (c->fd >= 0) {
+        (void)close(c->fd);
     }
     ERR_clear_error();
-    if (err != OK) {
-        https_answer_free(&answer);
-        return err;
+}
+
+RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, struct https_try *try,
+                 struct https_answer *ret, struct explain *why)
+{
+    struct call c = {.peer = peer, .ask = ask, .why = why, .try = try, .fd = -1};
+    enum err err = converse(&c, ret);
+
+    hang_up(&c);
+    return err;
+}
+
+/* A connection that has something to read between two requests was closed by the other end. */
+static bool is_usable(const struct https_line *l, const struct https_peer *peer, uint64_t until_ms)
+{
+    return l != NULL && until_ms < l->ends_ms && l->peer.port == peer->port &&
+           strcmp(l->peer.host, peer->host) == 0 &&
+           poll(&(struct pollfd){.fd = l->call.fd, .events = POLLIN}, 1, 0) == 0;
+}
+
+RESULT https_line_call(struct https_line **line, const struct https_peer *peer,
+                       const struct https_ask *ask, struct https_answer *ret, struct explain *why)
+{
+    uint64_t until_ms = https_now_ms() + ask->timeout_ms;
+    struct https_try try = {.greeted_ms = until_ms, .until_ms = until_ms};
+    struct https_line *l = *line;
+    enum err err;
+
+    if (!is_usable(l, peer, until_ms)) {
+        https_line_close(l);
+        *line = l = calloc(1, sizeof(*l));
+        if (l == NULL) {
+            explain(why, "out of memory");
+            return ERR_IO;
+        }
+        l->peer = *peer;
+        l->ends_ms = https_now_ms() + LINE_LIFE_MS;
+        l->call = (struct call){.peer = &l->peer, .fd = -1, .stays = true};
     }
-    *ret = answer;
-    return OK;
+    l->call.ask = ask;
+    l->call.why = why;
+    l->call.try = &try;
+    err = converse(&l->call, ret);
+    l->call.try = NULL;
+    l->ends_ms = err == OK ? l->ends_ms : 0;
+    return err;
+}
+
+void https_line_close(struct https_line *line)
+{
+    if (line != NULL) {
+        hang_up(&line->call);
+        free(line);
+    }
 }
 
 void https_answer_free(struct https_answer *a)
@@ -441,7 +499,7 @@ RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain
     return OK;
 }
 
-RESULT https_peer_resolve(struct https_peer *p, struct explain *why)
+RESULT https_resolve_host(struct https_peer *p, struct explain *why)
 {
     const struct call c = {.peer = p, .why = why};
     struct addrinfo *list = NULL;

@@ -16,6 +16,7 @@
 enum {
     HTTPS_KEY_HASH_LEN = 32,
     HTTPS_HOST_MAX = 255,
+    HTTPS_MEMBERS_MAX = 2048,
 };
 
 /* Who moves the bytes, where we have no socket. Blocking; until_ms is of CLOCK_MONOTONIC. One
@@ -33,9 +34,11 @@ struct https_via {
 struct https_peer {
     char host[HTTPS_HOST_MAX + 1];
     uint16_t port;
-    const char *ca_pem;          /* NULL, or one or more certificates */
-    const uint8_t *key_hash;     /* NULL, or SHA-512/256 of the SubjectPublicKeyInfo */
-    const struct https_via *via; /* NULL: a socket of our own */
+    const char *ca_pem;              /* NULL, or one or more certificates */
+    const uint8_t *key_hash;         /* NULL, or SHA-512/256 of the SubjectPublicKeyInfo */
+    const struct https_via *via;     /* NULL: a socket of our own */
+    char members[HTTPS_MEMBERS_MAX]; /* "HOST:PORT,..." that are tried before `host`, QRM-13 */
+    bool *ret_is_occupied;           /* may be NULL; set if somebody answers, but nobody serves */
 };
 
 struct https_ask {
@@ -62,6 +65,17 @@ RESULT https_peer_resolve(struct https_peer *p, struct explain *why);
 RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
                   struct https_answer *ret, struct explain *why);
 void https_answer_free(struct https_answer *a); /* wipes: answers may hold secrets */
+
+/* The same at peer->host alone, over a connection that is kept in *line (at first NULL). */
+struct https_line;
+RESULT https_line_call(struct https_line **line, const struct https_peer *peer,
+                       const struct https_ask *ask, struct https_answer *ret, struct explain *why);
+void https_line_close(struct https_line *line); /* NULL is allowed */
+
+/* The addresses of a CAS's members are remembered beside its CA, in CA_FILE.cas. They are hints, so
+ * failures are ignored. `members` may be NULL. */
+void https_members_read(struct https_peer *p, int dir, const char *ca_file);
+void https_members_write(const char *members, int dir, const char *ca_file);
 
 /* A new P-256 key and a certificate that it signs itself, to show the key in TLS. IO */
 RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why);

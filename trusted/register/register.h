@@ -128,6 +128,11 @@ RESULT register_accept_loss(struct config_register *r, struct explain *why);
 RESULT register_found_again(struct config_register *r, const struct cluster *first,
                             struct explain *why);
 
+/* QRM-24: proposes the members of `base`, the newest configuration that is known, in an epoch that
+ * is `jump` above it, and skips as many incarnations. FULL */
+RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t jump,
+                       struct explain *why);
+
 /* MEM-13: whether the voter at `place` of the current configuration may be ended, though it runs,
  * to come back as a new member. `sound`: bits of the members that answer and still hold everything
  * that they acknowledged; that of `place` is not looked at. No when something else is changing,

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_HTTPS_HTTPS_INTERNAL_H
+#define TRUSTED_HTTPS_HTTPS_INTERNAL_H
+
+#include "trusted/https/https.h"
+
+uint64_t https_now_ms(void);
+
+struct https_try {
+    uint64_t greeted_ms, until_ms; /* deadlines of the handshake and of the answer */
+    bool was_sent;                 /* the other end may have got the request */
+};
+
+/* https_call and https_peer_resolve for peer->host alone. */
+RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, struct https_try *try,
+                 struct https_answer *ret, struct explain *why);
+RESULT https_resolve_host(struct https_peer *p, struct explain *why);
+
+#endif

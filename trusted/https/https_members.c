@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+/* QRM-13: a CAS of several members is asked at one address after the other. */
+#include "trusted/https/https_internal.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ADDRESSES_MAX = 16, FIRST_TRY_MS = 400, NOTHING_DONE = 502 };
+
+struct address {
+    char host[HTTPS_HOST_MAX + 1];
+    uint16_t port;
+    bool is_spent; /* it has failed, and not for lack of time */
+};
+
+static size_t add(struct address *all, size_t n, const struct https_peer *p)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (all[i].port == p->port && strcmp(all[i].host, p->host) == 0) {
+            return n;
+        }
+    }
+    all[n] = (struct address){.port = p->port};
+    memcpy(all[n].host, p->host, sizeof(p->host));
+    return n + 1;
+}
+
+static size_t list(const struct https_peer *p, struct address ret[static ADDRESSES_MAX])
+{
+    char text[sizeof(p->members)], *rest = text, *word;
+    struct https_peer one;
+    struct explain why;
+    size_t n = 0;
+
+    memcpy(text, p->members, sizeof(text));
+    while (n + 1 < ADDRESSES_MAX && (word = strsep(&rest, ", \r\n")) != NULL) {
+        n = https_peer_parse(word, &one, &why) == OK ? add(ret, n, &one) : n;
+    }
+    return add(ret, n, p);
+}
+
+/* First each gets a moment to shake hands, then those that were too slow share what is left. */
+RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
+                  struct https_answer *ret, struct explain *why)
+{
+    struct https_try try = {.until_ms = https_now_ms() + ask->timeout_ms};
+    struct https_answer answer, refusal = {0};
+    struct address all[ADDRESSES_MAX];
+    struct https_peer one = *peer;
+    size_t n = list(peer, all), left = n, forged = 0;
+    enum err err = ERR_UNAVAILABLE;
+
+    for (size_t k = 0; k < 2 * n && left > 0 && (k == 0 || https_now_ms() < try.until_ms); k++) {
+        struct address *a = &all[k % n];
+        uint64_t now_ms = https_now_ms();
+        uint64_t share_ms = now_ms < try.until_ms ? (try.until_ms - now_ms) / left : 0;
+
+        if (a->is_spent || (k >= n && refusal.body != NULL)) {
+            continue;
+        }
+        memcpy(one.host, a->host, sizeof(one.host));
+        one.port = a->port;
+        try.greeted_ms =
+            now_ms + (k < n && n > 1 && share_ms > FIRST_TRY_MS ? FIRST_TRY_MS : share_ms);
+        err = https_try(&one, ask, &try, &answer, why);
+        if (err == OK && answer.status == NOTHING_DONE) {
+            https_answer_free(&refusal);
+            refusal = answer;
+        } else if (err == OK || (try.was_sent && strcmp(ask->method, "GET") != 0)) {
+            https_answer_free(&refusal);
+            *ret = err == OK ? answer : *ret;
+            return err;
+        }
+        forged += err == ERR_AUTH;
+        a->is_spent = k >= n || try.was_sent || err == ERR_AUTH || https_now_ms() < try.greeted_ms;
+        left -= a->is_spent;
+    }
+    if (peer->ret_is_occupied != NULL) {
+        *peer->ret_is_occupied = forged > 0 || refusal.body != NULL;
+    }
+    if (refusal.body != NULL) {
+        *ret = refusal;
+        return OK;
+    }
+    return err == ERR_AUTH && forged < n ? ERR_UNAVAILABLE : err;
+}
+
+RESULT https_peer_resolve(struct https_peer *p, struct explain *why)
+{
+    struct address all[ADDRESSES_MAX];
+    size_t n = list(p, all), used = 0;
+    struct https_peer one = *p;
+
+    for (size_t i = 0; n > 1 && i < n && used < sizeof(p->members); i++) {
+        memcpy(one.host, all[i].host, sizeof(one.host));
+        one.port = all[i].port;
+        if (https_resolve_host(&one, why) == OK) {
+            used += (size_t)snprintf(p->members + used, sizeof(p->members) - used, "[%s]:%u,",
+                                     one.host, (unsigned)one.port);
+        }
+    }
+    return https_resolve_host(p, why) == OK || used > 0 ? OK : ERR_UNAVAILABLE;
+}
+
+void https_members_read(struct https_peer *p, int dir, const char *ca_file)
+{
+    char path[PATH_MAX];
+    int fd = snprintf(path, sizeof(path), "%s.cas", ca_file) >= PATH_MAX
+                 ? -1
+                 : openat(dir, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    if (fd >= 0) {
+        ssize_t n = read(fd, p->members, sizeof(p->members) - 1);
+
+        p->members[n < 0 ? 0 : n] = '\0';
+        (void)close(fd);
+    }
+}
+
+void https_members_write(const char *members, int dir, const char *ca_file)
+{
+    char path[PATH_MAX], next[PATH_MAX];
+    struct https_peer known = {0};
+    int fd;
+
+    if (members == NULL || members[0] == '\0' ||
+        snprintf(next, sizeof(next), "%s.cas.%d", ca_file, (int)gettid()) >= PATH_MAX ||
+        snprintf(path, sizeof(path), "%s.cas", ca_file) >= PATH_MAX) {
+        return;
+    }
+    https_members_read(&known, dir, ca_file);
+    fd = strcmp(known.members, members) == 0
+             ? -1
+             : openat(dir, next, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd < 0) {
+        return;
+    }
+    if (write(fd, members, strlen(members)) != (ssize_t)strlen(members) || fdatasync(fd) != 0 ||
+        renameat(dir, next, dir, path) != 0) {
+        (void)unlinkat(dir, next, 0);
+    }
+    (void)close(fd);
+}

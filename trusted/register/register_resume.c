@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+/* QRM-24: a register goes on that may have lost its last changes. */
+#include "trusted/config/explain.h"
+#include "trusted/register/placement.h"
+#include "trusted/register/register_internal.h"
+
+/* The wishes that led to `base` are lost, so its members are what is wanted. */
+static void wish_members(struct config_register *r, const struct cluster *base)
+{
+    struct placement p = {
+        .nodes_n = base->members_n, .factor = base->replication_factor, .groups_n = base->groups_n};
+
+    r->replication_factor = base->replication_factor;
+    r->wishes_n = base->members_n;
+    memset(r->wishes, 0, sizeof(r->wishes));
+    for (uint32_t i = 0; i < base->members_n; i++) {
+        const struct cluster_member *m = &base->members[i];
+
+        r->wishes[i] = (struct register_wish){
+            .node = m->node, .control_port = m->control_port, .data_port = m->data_port};
+        memcpy(r->wishes[i].address, m->address, sizeof(m->address));
+    }
+    for (uint32_t g = 0; g < p.groups_n; g++) {
+        p.at[g] = base->groups[g].voters;
+    }
+    placement_plan(&p);
+    memset(r->groups, 0, sizeof(r->groups));
+    for (uint32_t g = 0; g < p.groups_n; g++) {
+        r->groups[g].target = p.at[g];
+    }
+}
+
+RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t jump,
+                       struct explain *why)
+{
+    uint64_t incarnation = r->incarnation_next;
+
+    for (uint32_t i = 0; i < base->members_n; i++) {
+        uint32_t known = base->members[i].incarnation;
+
+        incarnation = known > incarnation ? known : incarnation;
+    }
+    if (incarnation + jump > UINT32_MAX / 2) {
+        explain(why, "the cluster has used up its incarnations; restore a backup into a new one");
+        return ERR_FULL;
+    }
+    if (base->epoch != register_latest(r)->epoch) {
+        wish_members(r, base);
+    }
+    r->lost =
+        register_carry(r->lost, &r->current, base) | register_carry(r->lost_next, &r->next, base);
+    r->lost_next = r->lost;
+    r->sealed = 0;
+    r->incarnation_next = (uint32_t)(incarnation + jump);
+    r->current = *base;
+    r->current.epoch += jump - 1;
+    r->next = r->current;
+    r->next.epoch++;
+    for (uint32_t g = 0; g < base->groups_n; g++) { /* MEM-5: an odd number is always settled */
+        r->groups[g] =
+            (struct register_group){.target = r->groups[g].target,
+                                    .settled = register_count(base->groups[g].voters) % 2 == 1};
+    }
+    r->phase = REGISTER_PENDING;
+    r->version++;
+    register_activate_if_sealed(r);
+    return OK;
+}
