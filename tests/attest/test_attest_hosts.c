@@ -82,12 +82,43 @@ static void test_masked_chip_id(void **state)
     sample_free(&s);
 }
 
+/* Two published pairs from AWS, whose hosts hand out a whole page with the VLEK alone. */
+static void test_vleks(void **state)
+{
+    enum { OFFSET_AT = 16, LENGTH_AT = 20, BLOB_AT = 48 };
+    uint8_t page[4096] = {0xa8, 0x07, 0x4b, 0xc2, 0xa2, 0x5a, 0x48, 0x3e,
+                          0xaa, 0xe6, 0x39, 0xc0, 0x45, 0xa0, 0xb8, 0xa1};
+    size_t report_n = 0, vlek_n = 0;
+    uint8_t *report = sample_read(samples_root(), "vlek-v2/report.bin", &report_n);
+    uint8_t *vlek = sample_read(samples_root(), "vlek-v2/vlek.der", &vlek_n);
+    struct sample s;
+
+    (void)state;
+    sample_load("snp/trustee-vlek-milan-v3", &s);
+    expect(&s, NULL);
+    s.in.evidence = (struct bytes){report, report_n};
+    expect(&s, "report_signature");
+    page[OFFSET_AT] = BLOB_AT;
+    page[LENGTH_AT] = (uint8_t)vlek_n;
+    page[LENGTH_AT + 1] = (uint8_t)(vlek_n >> 8);
+    memcpy(page + BLOB_AT, vlek, vlek_n);
+    s.in.collateral.auxblob = (struct bytes){page, sizeof(page)};
+    expect(&s, "expired");
+    assert_int_equal(attest_time_parse("2024-07-01T00:00:00Z", &s.in.now_s), OK);
+    expect(&s, NULL);
+    assert_non_null(strstr(verdict.csp_id, "amazonaws.com"));
+    free(report);
+    free(vlek);
+    sample_free(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tables_of_real_hosts),
         cmocka_unit_test(test_right_table_beside_files_of_another_product),
         cmocka_unit_test(test_masked_chip_id),
+        cmocka_unit_test(test_vleks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

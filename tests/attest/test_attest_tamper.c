@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * No byte of evidence or collateral can change unnoticed, and no length of either crashes (ATT-6).
- * A stride keeps the test short; ATTEST_FULL in the environment, the name of a sample or "all",
- * changes every byte, which takes a minute for one sample.
+ * A stride keeps the test short; ATTEST_FULL in the environment, names of samples or "all",
+ * changes every byte, which takes half a minute for each sample.
  */
 #include "tests/attest/samples.h"
 
@@ -25,20 +25,20 @@ static bool is_full(const struct sample *s)
 {
     const char *full = getenv("ATTEST_FULL");
 
-    return full != NULL && (strcmp(full, "all") == 0 || strcmp(full, s->name) == 0);
+    return full != NULL && (strcmp(full, "all") == 0 || strstr(full, s->name) != NULL);
 }
 
-/* ATT-27: where files and the host's table both have the chain, one of them is spare. */
+/* ATT-27: the host's table has bytes that mean nothing, and makes the files beside it spare. */
 static bool changed_nothing(const struct sample *s, const struct sample_file *f)
 {
-    static struct attest_verdict before;
+    static uint8_t flipped[sizeof(verdict)];
 
-    if (s->in.collateral.auxblob.n == 0 || s->in.collateral.vcek.n == 0 || f == &s->file[0]) {
+    if (s->in.collateral.auxblob.n == 0 || f == &s->file[0]) {
         return false;
     }
-    attest_verify(&s->in, &before);
-    return verdict.valid_from_s == before.valid_from_s &&
-           verdict.valid_until_s == before.valid_until_s && verdict.product == before.product;
+    memcpy(flipped, &verdict, sizeof(verdict));
+    attest_verify(&s->in, &verdict);
+    return memcmp(flipped, (const uint8_t *)&verdict, sizeof(verdict)) == 0;
 }
 
 static void check_byte(struct sample *s, struct sample_file *f, size_t at, uint8_t mask)
@@ -58,6 +58,9 @@ static void check_file(struct sample *s, struct sample_file *f, size_t first)
 
     for (size_t at = is_full(s) ? 0 : first % step; at < f->n; at += step) {
         check_byte(s, f, at, masks[at % sizeof(masks)]);
+    }
+    if (f->n > 0 && is_full(s)) {
+        print_message("%s/%s: all %zu bytes\n", s->name, f->name, f->n);
     }
     if (f->n > 0) { /* the ends are where framing goes wrong */
         check_byte(s, f, 0, 0x01);

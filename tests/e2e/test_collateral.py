@@ -259,6 +259,42 @@ class Fleet(VendorCase):
         self.renewed()
         self.refused(self.sgx, 403, "revoked")
 
+    def test_a_revoked_intermediate_cannot_be_brought_along(self):
+        v = self.vendors
+        old, machines = v.asks["vcek", "Genoa"], [AmdMachine(v, "Genoa", version=n) for n in (3, 2)]
+        v.revoked.append(old)
+        v.asks["vcek", "Genoa"] = Holder("SEV-Genoa", v.arks["Genoa"], True)
+        self.expect(self.fetch("snp/Genoa-vcek"), OK)
+        self.start()
+        for m in machines:  # the file claims another product, whose list the CAS lacks
+            m.sends = {"ask.pem": old.der, "ark.pem": v.arks["Genoa"].der, "auxblob.bin": m.table(),
+                       "vcek.der": AmdMachine(v, "Milan").leaf.der}
+            self.refused(m, 403, "revoked")
+
+    def test_clients_get_the_collateral_of_the_cas(self):
+        gramine = self.dir / "attestation"
+        gramine.mkdir()
+        for name, content in ("attestation_type", b"dcap"), ("user_report_data", b""), ("quote", self.sgx.evidence()):
+            (gramine / name).write_bytes(content)
+        self.start(*self.sources, "--evidence", f"sgx:{gramine}")
+        self.renewed()
+        self.ask(self.sgx, "/v1/evidence")  # fails, and leaves the report data for us to quote
+        (gramine / "quote").write_bytes(self.sgx.evidence((gramine / "user_report_data").read_bytes()))
+        sent = self.ask(self.sgx, "/v1/evidence")["evidence"]["collateral"]
+        self.assertEqual(base64.b64decode(sent["tcb_info.json"]), self.files()["tcb_info.json"])
+
+    def test_status_warns(self):
+        self.vendors.day = -20
+        self.expect(self.fetch(FAMILY), OK)
+        self.server.answer = lambda url: (500, {}, b"")
+        self.start(*self.sources)
+        self.eventually("it has tried", lambda: "collateral_trouble" in self.health())
+        client = self.world.new_client("web")
+        client.write_text(f"{client.read_text()}#@1 cas: {self.world.cas_address}\n")
+        said = run("avocado", "--cluster", client, "status").stdout.decode()
+        self.assertIn("Collateral has 9 days left. WARNING", said)
+        self.assertIn(f"{FAMILY}: HTTP status 500", said)
+
     def test_air_gap(self):
         def carry():
             outside = shutil.copytree(self.folder, self.dir / f"outside{self.day}")

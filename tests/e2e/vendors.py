@@ -199,9 +199,13 @@ class AmdMachine:
                            key=ec.generate_private_key(ec.SECP384R1()))
         query = frozenset((f"{name}SPL", str(n)) for name, _, n in levels)
         self.vendors.chips[self.product, self.chip.hex(), query] = self.leaf
-        if self.key == "vlek":  # in a whole page, as AWS hands it out
-            entry = bytes.fromhex("a8074bc2a25a483eaae639c045a0b8a1") + struct.pack("<II24x", 48, len(self.leaf.der))
-            self.sends = {"auxblob.bin": (entry + self.leaf.der).ljust(4096, b"\0")}
+        if self.key == "vlek":
+            self.sends = {"auxblob.bin": self.table()}
+
+    def table(self):
+        """The host's table with the leaf alone in a whole page, as AWS hands it out."""
+        guid = "a8074bc2a25a483eaae639c045a0b8a1" if self.key == "vlek" else "63da758de6644564adc5f4b93be8accd"
+        return (bytes.fromhex(guid) + struct.pack("<II24x", 48, len(self.leaf.der)) + self.leaf.der).ljust(4096, b"\0")
 
     def evidence(self, data=bytes(64)):
         report = bytearray(0x2a0)

@@ -70,22 +70,6 @@ static enum attest_product product_of(X509 *cert, bool is_vlek)
     return ATTEST_PRODUCT_UNKNOWN;
 }
 
-enum attest_product attest_snp_product_of(const struct attest_collateral *from, bool is_vlek)
-{
-    struct bytes leaf = is_vlek ? from->vlek : from->vcek;
-    enum attest_product product = ATTEST_PRODUCT_UNKNOWN;
-    X509 *cert = NULL;
-
-    if (leaf.n == 0) {
-        leaf = table_entry(from->auxblob, is_vlek ? vlek_guid : vcek_guid);
-    }
-    if (attest_cert_load(leaf, &cert, NULL) == OK) {
-        product = product_of(cert, is_vlek);
-        X509_free(cert);
-    }
-    return product;
-}
-
 /* Raw bytes in some certificates, an OCTET STRING in others. */
 static struct bytes hwid_of(X509 *cert, size_t n)
 {
@@ -151,22 +135,14 @@ static bool fits(const struct place *p, X509 *cert)
 }
 
 /* ATT-27: the file, unless it is missing or only the host's entry fits. */
-static X509 *load(const struct place *p, struct attest_verdict *v)
+static X509 *choose(const struct place *p, struct explain *why)
 {
     X509 *cert = NULL, *other = NULL;
-    struct explain why = {0};
 
-    if (p->file.n == 0 && p->entry.n == 0) {
-        attest_fail(v, ATTEST_RULE_NO_VCEK, p->name,
-                    "neither a file %s nor an entry of auxblob.bin", p->name);
+    if (attest_cert_load(p->file.n != 0 ? p->file : p->entry, &cert, why) != OK) {
         return NULL;
     }
-    if (attest_cert_load(p->file.n != 0 ? p->file : p->entry, &cert, &why) != OK) {
-        attest_fail(v, ATTEST_RULE_MALFORMED_CHAIN, "one certificate in canonical DER or PEM",
-                    "%s: %s", p->name, why.text);
-        return NULL;
-    }
-    if (p->file.n != 0 && p->entry.n != 0 && attest_cert_load(p->entry, &other, &why) == OK &&
+    if (p->file.n != 0 && p->entry.n != 0 && attest_cert_load(p->entry, &other, why) == OK &&
         X509_cmp(cert, other) != 0 && !fits(p, cert) && fits(p, other)) {
         X509_free(cert);
         return other;
@@ -175,14 +151,46 @@ static X509 *load(const struct place *p, struct attest_verdict *v)
     return cert;
 }
 
+static X509 *load(const struct place *p, struct attest_verdict *v)
+{
+    struct explain why = {0};
+    X509 *cert = choose(p, &why);
+
+    if (p->file.n == 0 && p->entry.n == 0) {
+        attest_fail(v, ATTEST_RULE_NO_VCEK, p->name,
+                    "neither a file %s nor an entry of auxblob.bin", p->name);
+    } else if (cert == NULL) {
+        attest_fail(v, ATTEST_RULE_MALFORMED_CHAIN, "one certificate in canonical DER or PEM",
+                    "%s: %s", p->name, why.text);
+    }
+    return cert;
+}
+
+static struct place leaf_place(const struct attest_collateral *from, const struct attest_snp *s,
+                               bool is_vlek)
+{
+    return (struct place){.name = is_vlek ? "vlek.der" : "vcek.der",
+                          .file = is_vlek ? from->vlek : from->vcek,
+                          .entry = table_entry(from->auxblob, is_vlek ? vlek_guid : vcek_guid),
+                          .report = s};
+}
+
+enum attest_product attest_snp_product_of(const struct attest_collateral *from,
+                                          const struct attest_snp *s, bool is_vlek)
+{
+    const struct place leaf = leaf_place(from, s, is_vlek);
+    X509 *cert = choose(&leaf, NULL);
+    enum attest_product product = cert == NULL ? ATTEST_PRODUCT_UNKNOWN : product_of(cert, is_vlek);
+
+    X509_free(cert);
+    return product;
+}
+
 void attest_snp_chain_load(const struct attest_collateral *from, const struct attest_snp *s,
                            bool is_vlek, struct attest_verdict *v, struct attest_chain *ret)
 {
     struct place places[] = {
-        {.name = is_vlek ? "vlek.der" : "vcek.der",
-         .file = is_vlek ? from->vlek : from->vcek,
-         .entry = table_entry(from->auxblob, is_vlek ? vlek_guid : vcek_guid),
-         .report = s},
+        leaf_place(from, s, is_vlek),
         {.name = is_vlek ? "asvk.pem" : "ask.pem",
          .file = is_vlek ? from->asvk : from->ask,
          .entry = table_entry(from->auxblob, ask_guid)},

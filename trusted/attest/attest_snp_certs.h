@@ -20,8 +20,10 @@ struct attest_vcek {
 /* MALFORMED: an extension is missing or unreadable. */
 RESULT attest_vcek_read(X509 *cert, bool is_vlek, struct attest_vcek *ret);
 
-/* The product that the leaf among these files claims; nothing is verified. */
-enum attest_product attest_snp_product_of(const struct attest_collateral *from, bool is_vlek);
+/* The product of the leaf that would be chosen for `s`, which may be NULL where there is no table.
+ * Its chain is not verified. */
+enum attest_product attest_snp_product_of(const struct attest_collateral *from,
+                                          const struct attest_snp *s, bool is_vlek);
 
 /* ATT-23 */
 bool attest_snp_is_signed_by(const struct attest_snp *s, X509 *cert);

@@ -209,6 +209,18 @@ static X509_CRL *load_crl(struct bytes der)
     return crl;
 }
 
+uint64_t attest_crl_until(struct bytes der)
+{
+    X509_CRL *crl = load_crl(der);
+    uint64_t until_s = 0;
+
+    if (crl != NULL) {
+        (void)!time_of(X509_CRL_get0_nextUpdate(crl), &until_s);
+    }
+    X509_CRL_free(crl);
+    return until_s;
+}
+
 /* Partial and indirect lists say so in a critical extension, and do not list what they leave out.
  */
 static bool has_critical_extension(const X509_CRL *crl)

@@ -67,6 +67,9 @@ struct attest_crl {
 void attest_crl_judge(const struct attest_input *in, const struct attest_crl *ask,
                       struct attest_verdict *v);
 
+/* When the list says that it ends, unverified; 0 if it is unreadable. */
+uint64_t attest_crl_until(struct bytes der);
+
 /* True iff `rs` (two halves, big-endian) is an ECDSA signature of `message` under `key`. */
 bool attest_ecdsa_verify(EVP_PKEY *key, const char *digest, struct bytes rs, struct bytes message);
 /* A P-256 key from X||Y; NULL if that is no point of the curve. */

@@ -124,6 +124,7 @@ static bool judge_platform(struct cas_turn *t, struct attest_input *in, enum cas
     struct explain advice;
     bool waits;
 
+    in->now_s = t->c->clock.time_s;
     collateral_find(collateral_keeper_dir(t->c->collateral), in, &found);
     in->collateral = found.preferred;
     verify_by_role(t, in, role);

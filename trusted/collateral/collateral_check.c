@@ -121,7 +121,8 @@ static void check_chip(struct check *c, const char *dir)
     if (!has(c, c->in.collateral.vcek, "vcek.der") || !has(c, c->in.evidence, "report.bin")) {
         return;
     }
-    product = collateral_set_of_product(attest_snp_product_of(&c->in.collateral, false), false);
+    product =
+        collateral_set_of_product(attest_snp_product_of(&c->in.collateral, NULL, false), false);
     collateral_read(dir, &product, &issuers);
     c->in.collateral.ask = issuers.collateral.ask;
     c->in.collateral.ark = issuers.collateral.ark;

@@ -47,8 +47,6 @@ static void find_chip(const char *dir, const struct attest_input *in, struct col
 {
     static const uint8_t masked[ATTEST_HWID_MAX];
     char name[COLLATERAL_NAME_MAX], chip[2 * ATTEST_HWID_MAX + 4], tcb[20];
-    const struct attest_collateral *const sources[] = {&f->chip_files.collateral, &in->collateral,
-                                                       &f->flat_files.collateral};
     struct attest_snp s;
     bool is_vlek;
 
@@ -64,9 +62,10 @@ static void find_chip(const char *dir, const struct attest_input *in, struct col
         collateral_read(dir, &f->chip, &f->chip_files);
     }
     /* Reports of version 2 do not name their processor; their certificates do. */
-    for (size_t i = 0;
-         s.product == ATTEST_PRODUCT_UNKNOWN && i < sizeof(sources) / sizeof(sources[0]); i++) {
-        s.product = attest_snp_product_of(sources[i], is_vlek);
+    if (!s.has_cpuid) {
+        const struct attest_collateral *stored = &f->chip_files.collateral;
+
+        s.product = attest_snp_product_of(stored->vcek.n > 0 ? stored : &f->fallback, &s, is_vlek);
     }
     f->shared = collateral_set_of_product(s.product, is_vlek);
 }
@@ -96,7 +95,11 @@ void collateral_find(const char *dir, const struct attest_input *in, struct coll
     ret->has_chip = sets.vcek.n > 0;
     ret->preferred = sets;
     complete(&ret->preferred, ret->fallback);
-    /* AMD's list is optional unless the policy says otherwise, so an expired one stops nobody. */
+    /* AMD's list judges whatever chain a prover brings. It is optional unless the policy says
+     * otherwise, so an expired one stops nobody. */
+    if (attest_crl_until(sets.crl) > in->now_s) {
+        ret->fallback.crl = sets.crl;
+    }
     sets.crl = (struct bytes){0};
     complete(&ret->fallback, sets);
 }

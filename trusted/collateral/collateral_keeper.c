@@ -132,7 +132,7 @@ static bool is_due(const struct entry *e, bool hurries)
     return !collateral_is_settled(&e->set, &e->dates, clock_s()) && has_passed(e->tried_s, wait_s);
 }
 
-static void renew(struct collateral_keeper *k, struct entry *e, struct pause *pause)
+static enum err renew(struct collateral_keeper *k, struct entry *e, struct pause *pause)
 {
     uint64_t before_s = e->dates.until_s;
     char until[32];
@@ -154,6 +154,7 @@ static void renew(struct collateral_keeper *k, struct entry *e, struct pause *pa
     } else if (e->failures >= CHIP_TRIES && err != ERR_UNAVAILABLE) {
         collateral_withdraw(k->o.dir, &e->set);
     }
+    return err;
 }
 
 static void warn(const struct collateral_keeper *k, struct entry *e)
@@ -172,16 +173,17 @@ static void warn(const struct collateral_keeper *k, struct entry *e)
 static void make_round(struct collateral_keeper *k)
 {
     unsigned hurry = atomic_exchange(&k->hurry, 0);
+    bool skips_chips = false; /* a silent KDS would hold the round up for each of them */
 
     survey(k);
     for (size_t i = 0; i < k->entries_n && !atomic_load(&k->stop); i++) {
         struct entry e = k->entries[i];
         struct pause *pause = e.set.kind == ATTEST_SNP ? &k->amd_pause : &k->intel_pause;
 
-        if (collateral_source(&k->o.sources, e.set.kind) != NULL &&
+        if (!skips_chips && collateral_source(&k->o.sources, e.set.kind) != NULL &&
             has_passed(pause->from_s, pause->length_s) &&
             is_due(&e, (hurry >> e.set.kind & 1) != 0)) {
-            renew(k, &e, pause);
+            skips_chips = renew(k, &e, pause) == ERR_UNAVAILABLE && e.set.scope == COLLATERAL_CHIP;
         }
         warn(k, &e);
         (void)pthread_mutex_lock(&k->lock);
