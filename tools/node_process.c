@@ -282,6 +282,8 @@ static char **keep_environment(char *to[static ENVIRONMENT_MAX + 1])
                                         "LC_",
                                         "TZ=",
                                         "TMPDIR=",
+                                        "https_proxy=", /* the CAS fetches collateral */
+                                        "no_proxy=",
                                         "AVOCADO_",
                                         "SQLITE_TMPDIR=",
                                         "OPENSSL_",
