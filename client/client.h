@@ -73,6 +73,7 @@ struct avo_client {
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */
     uint64_t map_epoch;      /* of the configuration that the core goes by; 0: none yet */
+    uint32_t factor;         /* of replication, in that configuration */
     uint32_t level;          /* of that configuration */
     struct net *net;
     struct link_env env;
@@ -156,6 +157,8 @@ void client_refuse_lacking(struct avo_client *c, const char *op, unsigned lacks)
 enum err client_load_identity(struct avo_client *c, struct explain *why);
 /* The same if one of them has changed. Before each attempt to connect. */
 void client_refresh_identity(struct avo_client *c);
+/* Takes it over. */
+void client_set_identity(struct avo_client *c, struct identity *id);
 /* While connections stand: looks for a newer identity now and then, and moves them over one by one.
  */
 void client_rotate(struct avo_client *c, uint64_t now_ns);

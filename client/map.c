@@ -2,6 +2,7 @@
 /* Which nodes there are and which keys they hold: what the newest signed configuration says. CLI-18
  */
 #include "client/client.h"
+#include "client/embed.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
@@ -116,6 +117,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     core_set_map(c->core, now_ns, &map);
     c->map_epoch = k->epoch;
     c->level = k->level;
+    c->factor = k->replication_factor;
 }
 
 enum err client_read_ca(struct avo_client *c, struct explain *why)
@@ -186,6 +188,31 @@ void client_find_nodes(struct avo_client *c, uint64_t now_ns)
     }
     c->find_at_ns =
         now_ns + MS * (c->finder != NULL ? FINDER_POLL_MS : c->options.connect_ms + FIND_PAUSE_MS);
+}
+
+bool client_take_papers(struct avo_client *c, const struct client_papers *papers)
+{
+    const struct cluster *k = papers->cluster;
+    char *ca_pem = strdup(papers->ca_pem);
+
+    client_set_identity(c, papers->identity);
+    if (ca_pem == NULL) {
+        return false;
+    }
+    file_free(c->ca_pem, c->ca_pem_len);
+    c->ca_pem = ca_pem;
+    c->ca_pem_len = strlen(ca_pem);
+    memcpy(c->profile.cluster, k->id, sizeof(k->id));
+    memcpy(c->profile.name, k->name, sizeof(k->name));
+    for (uint32_t i = 0; k->epoch > c->map_epoch && i < k->members_n; i++) {
+        (void)enter(c, &k->members[i], client_now_ns());
+    }
+    return true;
+}
+
+uint32_t client_replication_factor(const struct avo_client *c)
+{
+    return c->factor;
 }
 
 const struct profile_member *client_member_at(const struct avo_client *c, size_t place)

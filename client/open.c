@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A client's beginning and its end. */
 #include "client/calls.h"
+#include "client/embed.h"
 #include "client/life.h"
 #include "client/status.h"
 #include "trusted/config/explain.h"
@@ -128,10 +129,9 @@ static enum avo_status open_system(struct avo_client *c, struct explain *why)
     return AVO_OK;
 }
 
-static enum avo_status start(struct avo_client *c, const char *path, struct explain *why)
+/* `status` is how loading its identity went. */
+static enum avo_status start(struct avo_client *c, enum avo_status status, struct explain *why)
 {
-    enum avo_status status = open_files(c, path, why);
-
     if (status == AVO_OK) {
         status = open_system(c, why);
     }
@@ -144,6 +144,42 @@ static enum avo_status start(struct avo_client *c, const char *path, struct expl
         return AVO_OK;
     }
     return client_connect(c, c->options.connect_ms, why);
+}
+
+static struct avo_client *new_client(void)
+{
+    struct avo_client *c = calloc(1, sizeof(*c));
+
+    if (c == NULL) {
+        return NULL;
+    }
+    c->life = life_now();
+    c->epoll = -1;
+    c->timer = -1;
+    for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
+        link_init(&c->links[i], i);
+    }
+    return c;
+}
+
+enum avo_status client_open_with(const struct client_papers *papers,
+                                 const struct avo_options *options, struct avo_client **ret,
+                                 struct explain *why)
+{
+    struct avo_client *c = new_client();
+    enum avo_status status = AVO_NO_MEMORY;
+
+    explain(why, "this process is out of memory");
+    if (c == NULL) {
+        identity_free(papers->identity);
+    } else if (client_take_papers(c, papers)) {
+        status = start(c, check_options(options, &c->options, why), why);
+    }
+    if (status != AVO_OK) {
+        avo_close(c);
+    }
+    *ret = status == AVO_OK ? c : NULL;
+    return status;
 }
 
 AVO_API enum avo_status avo_open(const char *path, const struct avo_options *options,
@@ -162,21 +198,15 @@ AVO_API enum avo_status avo_open(const char *path, const struct avo_options *opt
         explain(&line, "the path of client.yaml is NULL");
         goto out;
     }
-    c = calloc(1, sizeof(*c));
+    c = new_client();
     if (c == NULL) {
         explain(&line, "this process is out of memory");
         status = AVO_NO_MEMORY;
         goto out;
     }
-    c->life = life_now();
-    c->epoll = -1;
-    c->timer = -1;
-    for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
-        link_init(&c->links[i], i);
-    }
     status = check_options(options, &c->options, &line);
     if (status == AVO_OK) {
-        status = start(c, path, &line);
+        status = start(c, open_files(c, path, &line), &line);
     }
 out:
     if (why != NULL && why_size > 0) {

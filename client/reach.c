@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Whether the client reaches its cluster, and if not, why. */
 #include "client/client.h"
+#include "client/embed.h"
 #include "client/life.h"
 #include "trusted/config/explain.h"
 
@@ -68,6 +69,11 @@ static bool is_in(const struct avo_client *c)
         stands = stands || c->links[i].state == LINK_STANDING;
     }
     return stands && c->map_epoch != 0;
+}
+
+bool client_is_refused(const struct avo_client *c)
+{
+    return !is_in(c) && refusals(c) > 0;
 }
 
 static bool any_failed_with(const struct avo_client *c, enum err err)

@@ -62,6 +62,15 @@ enum err client_read_identity(const struct profile *p, struct identity **ret, st
     return identity_from_files(p->ca_file, p->cert_file, p->key_file, now_s, ret, why);
 }
 
+void client_set_identity(struct avo_client *c, struct identity *id)
+{
+    identity_free(c->identity); /* connections keep what they need of it */
+    c->identity = id;
+    c->env.identity = id;
+    c->env.identity_serial++;
+    c->moving = CLUSTER_MAX;
+}
+
 enum err client_load_identity(struct avo_client *c, struct explain *why)
 {
     struct identity *id = NULL;
@@ -69,11 +78,7 @@ enum err client_load_identity(struct avo_client *c, struct explain *why)
     bool has_stamp = stamp_of(c, &stamp); /* before they are read: a change meanwhile is seen */
 
     TRY(client_read_identity(&c->profile, &id, why));
-    identity_free(c->identity); /* connections keep what they need of it */
-    c->identity = id;
-    c->env.identity = id;
-    c->env.identity_serial++;
-    c->moving = CLUSTER_MAX;
+    client_set_identity(c, id);
     if (has_stamp) {
         c->stamp = stamp;
     }

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_EMBED_H
+#define CLIENT_EMBED_H
+
+/* What the gateway needs of a client beyond avocado.h. The library does not export it. */
+
+#include "client/avocado.h"
+#include "trusted/control/identity.h"
+
+/* What client.yaml and its files would say, for a key that must not be written to a file. */
+struct client_papers {
+    const struct cluster *cluster;
+    const char *ca_pem;
+    struct identity *identity; /* taken over in any case */
+};
+
+/* As avo_open. The caller renews the certificate, and hands it over with client_take_papers. */
+enum avo_status client_open_with(const struct client_papers *papers,
+                                 const struct avo_options *options, struct avo_client **ret,
+                                 struct explain *why);
+/* Connections move to the new identity as in CLI-17. False: out of memory. */
+bool client_take_papers(struct avo_client *c, const struct client_papers *papers);
+
+/* No node is connected, and some refuse this identity: it is revoked, or has expired. */
+bool client_is_refused(const struct avo_client *c);
+/* How many replicas keep each key; 0 until a node has answered. */
+uint32_t client_replication_factor(const struct avo_client *c);
+
+#endif
