@@ -115,6 +115,7 @@ subdir('trusted/collateral')
 subdir('trusted/cas')
 subdir('host')
 subdir('daemons')
+subdir('gateway')
 subdir('tools')
 if tests
     subdir('peers')

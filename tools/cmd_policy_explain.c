@@ -139,8 +139,8 @@ static int run(const struct cli *c, const struct wishes *w, struct work *work)
                         "policy explain needs --kind, --evidence and --collateral");
     }
     if (!cas_role_parse(w->role, &work->role)) {
-        return cli_fail(c, CLI_USAGE, "USAGE", "--role: found '%s', permitted are replica and las",
-                        w->role);
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--role: found '%s', permitted are replica, las, cas and gateway", w->role);
     }
     err = read_policy(w->path, work, &why);
     if (err != OK) {
@@ -162,8 +162,8 @@ int cmd_policy_explain(struct cli *c, int argc, char **argv)
          &w.of.roots, 0, 0, NULL},
         {"at", "TIME", "judge at this time, as 2026-03-01T12:00:00Z (default: now)", OPTION_TEXT,
          &w.of.at, 0, 0, NULL},
-        {"role", "ROLE", "in a cluster's policy: replica (default) or las", OPTION_TEXT, &w.role, 0,
-         0, NULL},
+        {"role", "ROLE", "in a cluster's policy: replica (default), las, cas or gateway",
+         OPTION_TEXT, &w.role, 0, 0, NULL},
         {0},
     };
     struct work *work;

@@ -319,6 +319,7 @@ static const struct route {
     {"POST", "/v1/place", cas_on_place},    {"POST", "/v1/backup", cas_on_backup},
     {"POST", "/v1/seat", cas_on_seat},      {"POST", "/v1/seat-files", cas_on_seat_files},
     {"POST", "/v1/unseat", cas_on_unseat},  {"POST", "/v1/holders", cas_on_holders},
+    {"GET", "/v1/gateway", cas_on_edition}, {"POST", "/v1/gateway", cas_on_gateway},
 };
 
 static const struct route *find_route(struct cas_turn *t)

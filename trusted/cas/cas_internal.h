@@ -364,6 +364,8 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind role, enum attest_kind *re
 void cas_on_challenge(struct cas_turn *t);
 void cas_on_join(struct cas_turn *t);
 void cas_on_las(struct cas_turn *t);
+void cas_on_gateway(struct cas_turn *t);
+void cas_on_edition(struct cas_turn *t);
 void cas_on_renew(struct cas_turn *t);
 void cas_on_config(struct cas_turn *t);
 void cas_on_policy(struct cas_turn *t);

@@ -38,7 +38,7 @@ struct raw_emergency {
     char *until, *reason, *replica_evidence, *las_evidence;
 };
 struct raw {
-    char *version, *policy, *certificate_lifetime, *configuration;
+    char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
     struct raw_backup *backup;
     struct raw_role *roles;
@@ -114,6 +114,7 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(certificate_lifetime, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
+    TEXT(gateway, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_MAPPING_PTR("backup", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, backup,
                             cas_backup_fields),
     MAPPINGS(roles, 0, &role_schema),
@@ -132,6 +133,7 @@ static const char *const role_names[CAS_ROLES_N] = {
     [CAS_ROLE_REPLICA] = "replica",
     [CAS_ROLE_LAS] = "las",
     [CAS_ROLE_CAS] = "cas",
+    [CAS_ROLE_GATEWAY] = "gateway",
 };
 
 const char *cas_role_name(enum cas_role_kind role)
@@ -239,7 +241,7 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
     struct cas_role *r;
 
     if (!cas_role_parse(raw->role, &kind)) {
-        return schema_refuse(s, "role", raw->role, "replica, las or cas");
+        return schema_refuse(s, "role", raw->role, "replica, las, cas or gateway");
     }
     r = &to->role[kind];
     if (r->given) {
@@ -372,7 +374,7 @@ static enum err get_secrets(struct schema *s, const struct raw *raw, struct cas_
             return schema_refuse(s, "secret", from->secret, "at most 16 secrets");
         }
         TRY(get_name(s, "secret", from->secret, x->name));
-        if (!cas_role_parse(from->recipients, &x->role)) {
+        if (!cas_role_parse(from->recipients, &x->role) || x->role == CAS_ROLE_GATEWAY) {
             return schema_refuse(s, "recipients", from->recipients, "replica or las");
         }
         if (strlen(from->value) > CAS_SECRET_LEN) {
@@ -413,6 +415,30 @@ static enum err get_emergency(const struct schema *s, const struct raw_emergency
     return OK;
 }
 
+/* GW-16 */
+static enum err get_gateway(const struct schema *s, const char *text, struct cas_policy *to)
+{
+    struct explain why = {0};
+
+    if (text != NULL || to->role[CAS_ROLE_GATEWAY].given) {
+        to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    }
+    if (text == NULL) {
+        return OK;
+    }
+    if (gateway_users_parse(text, strlen(text), GATEWAY_FROM_POLICY, &to->gateway, &why) != OK) {
+        return inner(s, "gateway", &why);
+    }
+    for (uint32_t i = 0; i < to->gateway.users_n; i++) {
+        if (!cas_policy_client(to, to->gateway.users[i].client, &(struct access){0})) {
+            return schema_refuse(s, "gateway", to->gateway.users[i].client,
+                                 "one of the policy's clients");
+        }
+    }
+    memcpy(to->gateway_text, text, strlen(text) + 1);
+    return OK;
+}
+
 static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_policy *to)
 {
     const struct schema_number version = {"policy", raw->policy, 1, INT64_MAX, false};
@@ -440,6 +466,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     TRY(get_secrets(s, raw, to));
     s->nth = 0;
     TRY(cas_policy_get_backup(s, raw->backup, to));
+    TRY(get_gateway(s, raw->gateway, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");
     }

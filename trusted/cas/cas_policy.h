@@ -10,6 +10,7 @@
 
 #include "trusted/access/access.h"
 #include "trusted/attest/attest.h"
+#include "trusted/config/gateway_users.h"
 #include "trusted/evidence/measure.h"
 
 enum {
@@ -24,7 +25,13 @@ enum {
     CAS_NEW_EVIDENCE_LEN = 304,
 };
 
-enum cas_role_kind { CAS_ROLE_REPLICA = 0, CAS_ROLE_LAS, CAS_ROLE_CAS, CAS_ROLES_N };
+enum cas_role_kind {
+    CAS_ROLE_REPLICA = 0,
+    CAS_ROLE_LAS,
+    CAS_ROLE_CAS,
+    CAS_ROLE_GATEWAY,
+    CAS_ROLES_N
+};
 
 enum cas_las_rule {
     CAS_LAS_FORBIDDEN = 0, /* every process shows evidence of its own */
@@ -78,6 +85,8 @@ struct cas_policy {
     uint32_t clients_n, secrets_n;
     struct cas_client client[CAS_CLIENTS_MAX];
     struct cas_secret secret[CAS_SECRETS_MAX];
+    struct gateway_users gateway; /* GW-16 */
+    char gateway_text[GATEWAY_TEXT_MAX + 1];
 };
 
 /* A policy is large: *ret is a block of OpenSSL's heap that cas_policy_free wipes and frees.

@@ -16,6 +16,7 @@ cas_lib = static_library('cas', files(
     'cas_fleet.c',
     'cas_emergency.c',
     'cas_former.c',
+    'cas_gateway.c',
     'cas_health.c',
     'cas_invite.c',
     'cas_join.c',

@@ -5,6 +5,7 @@ config_lib = static_library('config', files(
     'condition.c',
     'explain.c',
     'file.c',
+    'gateway_users.c',
     'schema.c',
     'yaml_scan.c',
 ), build_by_default: server, include_directories: root, dependencies: [common_dep, openssl, cyaml, yaml])

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/handlers.h"
+
+struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
+{
+    size_t argc = event->kind == RESP_REQUEST ? event->argc : 0;
+    size_t length = argc > 0 ? event->length : 0;
+    size_t size = sizeof(struct call) + argc * sizeof(struct bytes) + length;
+    struct call *c = memory_take(&s->memory, size);
+
+    if (c == NULL) {
+        return NULL;
+    }
+    memset(c, 0, offsetof(struct call, ask));
+    c->session = s;
+    c->kind = event->kind;
+    c->size = size;
+    c->argc = argc;
+    c->reply.buffer.memory = &s->memory;
+    if (argc > 0) {
+        resp_split((struct bytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
+        c->command = command_find(c->argv, argc);
+    }
+    if (c->command != NULL) {
+        c->keys = command_keys(c->command, c->argv, argc);
+    }
+    return c;
+}
+
+void call_free(struct call *c)
+{
+    buffer_clear(&c->reply.buffer);
+    memory_give(&c->session->memory, c, c->size);
+}
+
+void call_settle(struct call *c)
+{
+    if (c->pending > 0) {
+        return;
+    }
+    c->is_done = true;
+    for (struct call *twin = c->twin; twin != NULL; twin = twin->twin) {
+        buffer_append(&twin->reply.buffer, buffer_bytes(&c->reply.buffer));
+        twin->is_done = true;
+    }
+    session_wake(c->session);
+}
+
+bool call_has_only_key(const struct call *c, struct bytes key)
+{
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (!bytes_equal(call_key(c, i), key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- the store ---- */
+
+struct avo_request *call_request(struct call *c, enum avo_op op)
+{
+    struct bytes key = call_key(c, 0);
+
+    c->ask.request = (struct avo_request){.op = op, .key = key.p, .key_len = key.n};
+    return &c->ask.request;
+}
+
+static void go_on(struct ask *a, const struct avo_result *result)
+{
+    if (result_is_failure(result)) {
+        call_fail(a->call, result->status);
+    } else {
+        a->call->then(a->call, result);
+    }
+}
+
+void call_ask(struct call *c, call_then *then)
+{
+    c->then = then;
+    c->ask.done = go_on;
+    call_send(c, &c->ask);
+}
+
+void call_send(struct call *c, struct ask *a)
+{
+    a->call = c;
+    if (c->cell != NULL) {
+        struct avo_result result = cell_serve(c->cell, &a->request);
+
+        a->done(a, &result);
+        return;
+    }
+    c->pending++;
+    a->since_ms = c->session->engine->now_ms;
+    STAILQ_INSERT_TAIL(&c->session->user->asks, a, link);
+}
+
+void ask_finish(struct ask *a, const struct avo_result *result)
+{
+    struct call *c = a->call;
+
+    c->pending--;
+    if (result->status == AVO_OK || result->status == AVO_MISMATCH) {
+        transaction_saw_key(c->session, (struct bytes){a->request.key, a->request.key_len});
+    }
+    a->done(a, result);
+    call_settle(c);
+}
+
+void then_value(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_OK) {
+        reply_bulk(&c->reply, result_value(result));
+    } else {
+        reply_null(&c->reply);
+    }
+}
+
+void then_boolean(struct call *c, const struct avo_result *result)
+{
+    reply_integer(&c->reply, result->status == AVO_OK);
+}
+
+/* ---- errors ---- */
+
+static const char *const errors[] = {
+    [AVO_USAGE] = "ERR The cluster cannot do this until its upgrade is finished; nothing was done",
+    [AVO_UNAVAILABLE] = "UNAVAILABLE No majority of replicas answered; nothing was done",
+    [AVO_INDETERMINATE] = ("INDETERMINATE The outcome of this write is unknown: it may have "
+                           "happened, or happen a moment later"),
+    [AVO_REFUSED] = "NOPERM The replicas do not permit this user to do that",
+    [AVO_INTEGRITY] = "INTEGRITY The value was tampered with on every replica that was reached",
+    [AVO_TOO_BIG] = "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
+    [AVO_ENCLAVE_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
+    [AVO_HOST_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
+    [AVO_BUSY] = "UNAVAILABLE The command did not get its turn in time; nothing was done",
+    [AVO_NO_MEMORY] =
+        "OOM The gateway has no memory for this command or its reply; nothing was done",
+    [AVO_NOT_NUMBER] = "ERR value is not an integer or out of range",
+    [AVO_OVERFLOW] = "ERR increment or decrement would overflow",
+};
+
+void call_fail(struct call *c, enum avo_status status)
+{
+    struct session *s = c->session;
+    struct engine_counters *counters = &s->engine->counters;
+
+    if ((size_t)status >= sizeof(errors) / sizeof(errors[0]) || errors[status] == NULL) {
+        status = AVO_INDETERMINATE;
+    }
+    if (status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_INDETERMINATE) {
+        s->doomed_up_to = s->received; /* GW-7 */
+        counters->commands_indeterminate += status == AVO_INDETERMINATE;
+        counters->commands_unavailable += status != AVO_INDETERMINATE;
+    }
+    buffer_clear(&c->reply.buffer);
+    /* On CLUSTERDOWN go-redis sends a whole pipeline again, with the writes that succeeded. */
+    if (status == AVO_UNAVAILABLE && c->is_first_of_write && c->ends_at == s->received) {
+        reply_error(&c->reply, "CLUSTERDOWN No majority of replicas answered; nothing was done");
+    } else {
+        reply_error(&c->reply, "%s", errors[status]);
+    }
+}
+
+void call_fail_syntax(struct call *c)
+{
+    reply_error(&c->reply, "ERR syntax error");
+}
+
+void call_fail_arity(struct call *c)
+{
+    reply_error(&c->reply, "ERR wrong number of arguments for '%s' command", c->command->name);
+}
+
+void call_fail_cross_slot(struct call *c)
+{
+    reply_error(&c->reply, "CROSSSLOT Keys in request don't hash to the same slot");
+}
+
+bool call_integer(struct call *c, struct bytes word, int64_t *ret)
+{
+    if (!word_to_integer(word, ret)) {
+        call_fail(c, AVO_NOT_NUMBER);
+        return false;
+    }
+    return true;
+}
+
+bool call_may(struct call *c, unsigned rights, struct bytes key)
+{
+    if (session_may(c->session, rights, key)) {
+        return true;
+    }
+    c->session->engine->counters.commands_forbidden++;
+    reply_error(&c->reply, "NOPERM User %s has no permissions to access the '%.*s' %s",
+                c->session->user->name, WORD_QUOTE(key),
+                (c->command->flags & COMMAND_PUBSUB) != 0 ? "channel" : "key");
+    return false;
+}

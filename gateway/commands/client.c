@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The subcommands of CLIENT. */
+#include "gateway/commands/handlers.h"
+
+enum { LABEL_MAX = 256, IDS_MAX = 256 };
+
+/* Labels stand in the lines of CLIENT LIST, whose fields they must not be able to forge. */
+static bool label_is_good(struct call *c, const char *what, struct bytes label)
+{
+    if (label.n > LABEL_MAX) {
+        reply_error(&c->reply, "ERR %s cannot be longer than %d bytes.", what, LABEL_MAX);
+        return false;
+    }
+    for (size_t i = 0; i < label.n; i++) {
+        if (label.p[i] <= ' ' || label.p[i] > '~') {
+            reply_error(&c->reply, "ERR %s cannot contain spaces, newlines or special characters.",
+                        what);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool client_name_is_good(struct call *c, struct bytes name)
+{
+    return label_is_good(c, "Client names", name);
+}
+
+static void set_label(struct call *c, const char *what, struct buffer *label)
+{
+    if (label_is_good(c, what, c->argv[c->argc - 1])) {
+        buffer_clear(label);
+        buffer_append(label, c->argv[c->argc - 1]);
+        reply_ok(&c->reply);
+    }
+}
+
+void cmd_client_setname(struct call *c)
+{
+    set_label(c, "Client names", &c->session->name);
+}
+
+void cmd_client_setinfo(struct call *c)
+{
+    if (word_is(c->argv[2], "lib-name")) {
+        set_label(c, "lib-name", &c->session->library_name);
+    } else if (word_is(c->argv[2], "lib-ver")) {
+        set_label(c, "lib-ver", &c->session->library_version);
+    } else {
+        reply_error(&c->reply, "ERR Unrecognized option '%.*s'", WORD_QUOTE(c->argv[2]));
+    }
+}
+
+void cmd_client_getname(struct call *c)
+{
+    if (buffer_length(&c->session->name) == 0) {
+        reply_null(&c->reply);
+    } else {
+        reply_bulk(&c->reply, buffer_bytes(&c->session->name));
+    }
+}
+
+void cmd_client_id(struct call *c)
+{
+    reply_integer(&c->reply, (int64_t)c->session->id);
+}
+
+void cmd_client_switch(struct call *c)
+{
+    if (word_is(c->argv[2], "on") || word_is(c->argv[2], "off")) {
+        reply_ok(&c->reply);
+    } else {
+        call_fail_syntax(c);
+    }
+}
+
+static bool is_listener(const struct session *s)
+{
+    return s->channels_n + s->patterns_n > 0;
+}
+
+/* redis-py fails unless all of these numbers are there. */
+static void describe(struct buffer *to, const struct session *s)
+{
+    unsigned long long now_ms = s->engine->now_ms;
+
+    buffer_format(to, "id=%llu addr=%s name=", (unsigned long long)s->id, s->peer);
+    buffer_append(to, buffer_bytes(&s->name));
+    buffer_format(
+        to,
+        " age=%llu idle=%llu flags=%s db=0 sub=%zu psub=%zu ssub=0 multi=%lld qbuf=%zu "
+        "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
+        (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000, is_listener(s) ? "P" : "N",
+        s->channels_n, s->patterns_n,
+        s->transaction.is_open ? (long long)s->transaction.queued_n : -1, buffer_length(&s->input),
+        s->calls_bytes, buffer_length(&s->output), s->memory.used,
+        s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
+    buffer_append(to, buffer_bytes(&s->library_name));
+    buffer_append(to, word_of(" lib-ver="));
+    buffer_append(to, buffer_bytes(&s->library_version));
+    buffer_append(to, word_of("\n"));
+}
+
+void cmd_client_info(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    describe(&text, c->session);
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+static bool passes_filter(const struct call *c, const struct session *s)
+{
+    int64_t id;
+
+    if (c->argc == 2) {
+        return true;
+    }
+    if (word_is(c->argv[2], "type")) {
+        return word_is(c->argv[3], is_listener(s) ? "pubsub" : "normal");
+    }
+    for (size_t i = 3; i < c->argc; i++) {
+        if (word_to_integer(c->argv[i], &id) && (uint64_t)id == s->id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void cmd_client_list(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+    bool sees_all = session_may_see_status(c->session);
+    const struct session *s;
+
+    if (c->argc != 2 && !(c->argc == 4 && word_is(c->argv[2], "type")) &&
+        !(c->argc > 3 && c->argc <= 3 + IDS_MAX && word_is(c->argv[2], "id"))) {
+        call_fail_syntax(c);
+        return;
+    }
+    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+        if ((sees_all || s->user == c->session->user) && passes_filter(c, s)) {
+            describe(&text, s);
+        }
+    }
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}

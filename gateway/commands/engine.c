@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/handlers.h"
+
+void engine_init(struct engine *e)
+{
+    e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
+    e->began_ms = e->now_ms;
+    e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
+    STAILQ_INIT(&e->logins);
+    TAILQ_INIT(&e->woken);
+    cursors_init(e);
+}
+
+void engine_fini(struct engine *e)
+{
+    CHECK(LIST_EMPTY(&e->sessions));
+    cursors_fini(e);
+}
+
+void engine_add_user(struct engine *e, struct user *u)
+{
+    u->id = ++e->users_made;
+    STAILQ_INIT(&u->asks);
+    TAILQ_INIT(&u->scans);
+    for (size_t i = 0; i < USER_UPDATE_BUCKETS; i++) {
+        STAILQ_INIT(&u->updates[i]);
+    }
+}
+
+struct session *engine_next_woken(struct engine *e)
+{
+    struct session *s = TAILQ_FIRST(&e->woken);
+
+    if (s != NULL) {
+        TAILQ_REMOVE(&e->woken, s, woken_link);
+        s->is_woken = false;
+    }
+    return s;
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_ENGINE_H
+#define GATEWAY_COMMANDS_ENGINE_H
+
+/*
+ * A Redis server without sockets, clock or store: bytes go into a session, requests for the store
+ * appear in queues, results go back in, and replies come out. Pure. docs/protocol/gateway.md
+ *
+ * Whoever drives it sets the time, then calls session_receive, ask_finish, scan_finish or
+ * login_finish, and then session_advance for every session that engine_next_woken returns.
+ */
+
+#include "client/avocado.h"
+#include "common/limits.h"
+#include "common/siphash.h"
+#include "gateway/resp/buffer.h"
+#include "trusted/access/access.h"
+#include "trusted/config/gateway_habits.h"
+
+#include <sys/queue.h>
+
+/* The release of Redis whose replies these are. Clients switch features by it. */
+#define ENGINE_REDIS_VERSION "7.2.4"
+
+enum {
+    ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
+    ENGINE_CURSORS = 16384,
+    ENGINE_SCRIPTS = 256,
+    ENGINE_CHANNEL_BUCKETS = 4096,
+    USER_UPDATE_BUCKETS = 256,
+};
+
+/* One request for the store. */
+struct ask {
+    STAILQ_ENTRY(ask) link;
+    struct call *call;
+    void (*done)(struct ask *a, const struct avo_result *result);
+    uint64_t since_ms; /* it ends AVO_BUSY if it cannot start within the user's timeout of this */
+    struct avo_request request;
+};
+
+/* One page of a SCAN. */
+struct scan {
+    TAILQ_ENTRY(scan) link;
+    uint64_t since_ms;
+    struct avo_scan_options options;
+    struct avo_scan *handle; /* for the driver */
+};
+
+/* A password that waits for its check. */
+struct login {
+    STAILQ_ENTRY(login) link;
+    struct call *call;
+    struct bytes name, password;
+    uint64_t since_ms;
+};
+STAILQ_HEAD(logins, login);
+
+struct user {
+    const char *name;
+    uint64_t id; /* never used for another */
+    struct access access;
+    struct gateway_habits habits;
+    size_t value_max;
+    uint32_t replicas; /* of each key; 0 until the cluster has answered */
+    size_t references; /* by sessions */
+    STAILQ_HEAD(, ask) asks;
+    TAILQ_HEAD(, scan) scans;
+    STAILQ_HEAD(updates, update) updates[USER_UPDATE_BUCKETS];
+};
+
+struct engine_counters {
+    uint64_t connections, connections_accepted, connections_refused, connections_dropped;
+    uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
+    uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
+};
+
+struct engine {
+    /* Set by the driver before engine_init; all else is zero then. */
+    struct allocator allocator;
+    void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
+    uint8_t secret[SIPHASH_KEY_LEN];
+    uint32_t pid, connections_max;
+    /* Kept up to date by the driver. */
+    uint64_t now_ms; /* monotonic */
+    int64_t unix_us;
+    bool default_has_password;
+
+    struct engine_counters counters;
+    struct logins logins;
+    struct memory memory; /* of the cursors */
+    uint64_t began_ms, users_made, next_cursor, scripts_loaded;
+    char run_id[ENGINE_SHA1_TEXT];
+    LIST_HEAD(, session) sessions;
+    TAILQ_HEAD(, session) woken;
+    LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
+    struct cursor *cursors[ENGINE_CURSORS];
+    struct loaded_script {
+        char sha1[ENGINE_SHA1_TEXT];
+        const struct script *script;
+    } scripts[ENGINE_SCRIPTS];
+};
+
+void engine_init(struct engine *e);
+void engine_fini(struct engine *e); /* after all sessions */
+/* Makes the queues of a user whose description is filled in. */
+void engine_add_user(struct engine *e, struct user *u);
+/* The next session to which something has happened, or NULL. */
+struct session *engine_next_woken(struct engine *e);
+
+/* For an ask that was taken from its queue. The result is not needed afterwards. */
+void ask_finish(struct ask *a, const struct avo_result *result);
+/* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan. */
+void scan_found(struct scan *s, struct bytes key);
+void scan_finish(struct scan *s, enum avo_status status);
+/* For a login that was taken from its queue. NULL: name and password do not belong together. */
+void login_finish(struct login *l, struct user *user);
+/* The same for one that has waited too long to be checked. */
+void login_give_up(struct login *l);
+
+#endif

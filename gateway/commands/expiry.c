@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The EXPIRE and TTL families. The store knows durations; dates are converted here. */
+#include "gateway/commands/handlers.h"
+
+enum { IF_NONE = 1, IF_SOME = 2, IF_GREATER = 4, IF_LESS = 8 };
+
+static bool refuse_time(struct call *c)
+{
+    reply_error(&c->reply, "ERR invalid expire time in '%s' command", c->command->name);
+    return false;
+}
+
+static bool to_duration(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
+{
+    int64_t now_ms = c->session->engine->unix_us / 1000, date_ms;
+
+    if (__builtin_mul_overflow(given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1, &date_ms) ||
+        __builtin_add_overflow(date_ms, (unit & COMMAND_UNIX_TIME) != 0 ? 0 : now_ms, &date_ms)) {
+        return refuse_time(c);
+    }
+    *ret_ms = date_ms > now_ms ? date_ms - now_ms : 0;
+    return true;
+}
+
+bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms)
+{
+    int64_t given;
+
+    return call_integer(c, word, &given) &&
+           (given > 0 ? to_duration(c, given, unit, ret_ms) : refuse_time(c));
+}
+
+static bool read_expire(struct call *c, unsigned *ret_conditions, int64_t *ret_ms)
+{
+    unsigned all = 0;
+    int64_t given;
+
+    for (size_t i = 3; i < c->argc; i++) {
+        struct bytes w = c->argv[i];
+        unsigned one = (word_is(w, "nx") ? IF_NONE : 0U) | (word_is(w, "xx") ? IF_SOME : 0U) |
+                       (word_is(w, "gt") ? IF_GREATER : 0U) | (word_is(w, "lt") ? IF_LESS : 0U);
+
+        if (one == 0) {
+            reply_error(&c->reply, "ERR Unsupported option %.*s", WORD_QUOTE(w));
+            return false;
+        }
+        all |= one;
+    }
+    if ((all & IF_NONE) != 0 && all != IF_NONE) {
+        reply_error(&c->reply,
+                    "ERR NX and XX, GT or LT options at the same time are not compatible");
+        return false;
+    }
+    if ((all & IF_GREATER) != 0 && (all & IF_LESS) != 0) {
+        reply_error(&c->reply, "ERR GT and LT options at the same time are not compatible");
+        return false;
+    }
+    *ret_conditions = all;
+    return call_integer(c, c->argv[2], &given) && to_duration(c, given, c->command->flags, ret_ms);
+}
+
+static bool expire_on_condition(struct call *c, struct cell *cell)
+{
+    int64_t ms, left = cell_pttl(cell);
+    unsigned wanted, met = IF_NONE | IF_LESS;
+    bool applies;
+
+    if (!read_expire(c, &wanted, &ms)) {
+        return false;
+    }
+    if (left >= 0) {
+        met = IF_SOME | (ms > left ? IF_GREATER : 0U) | (ms < left ? IF_LESS : 0U);
+    }
+    applies = cell->exists && (wanted & ~met) == 0;
+    if (applies) {
+        cell_expire(cell, ms);
+    }
+    reply_integer(&c->reply, applies);
+    return true;
+}
+
+void cmd_expire(struct call *c)
+{
+    unsigned conditions;
+    int64_t ms;
+
+    if (!read_expire(c, &conditions, &ms)) {
+        return;
+    }
+    if (conditions != 0) {
+        update_key(c, call_key(c, 0), (struct update_steps){.evaluate = expire_on_condition});
+    } else if (ms <= 0) {
+        cmd_del(c);
+    } else {
+        call_request(c, AVO_EXPIRE)->ttl_ms = (uint64_t)ms;
+        call_ask(c, then_boolean);
+    }
+}
+
+static bool persist(struct call *c, struct cell *cell)
+{
+    reply_integer(&c->reply, cell->ttl_ms != 0);
+    if (cell->ttl_ms != 0) {
+        (void)cell_serve(cell, &(struct avo_request){.op = AVO_EXPIRE});
+    }
+    return true;
+}
+
+void cmd_persist(struct call *c)
+{
+    update_key(c, call_key(c, 0), (struct update_steps){.evaluate = persist});
+}
+
+static void then_ttl(struct call *c, const struct avo_result *result)
+{
+    unsigned unit = c->command->flags;
+    int64_t ms = (int64_t)result->ttl_ms;
+
+    if (result->status != AVO_OK || ms == 0) {
+        reply_integer(&c->reply, result->status == AVO_OK ? -1 : -2);
+        return;
+    }
+    if ((unit & COMMAND_UNIX_TIME) != 0 &&
+        __builtin_add_overflow(ms, c->session->engine->unix_us / 1000, &ms)) {
+        ms = INT64_MAX;
+    }
+    reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
+}
+
+void cmd_ttl(struct call *c)
+{
+    call_request(c, AVO_GET)->flags = AVO_RETURN_TTL;
+    call_ask(c, then_ttl);
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_HANDLERS_H
+#define GATEWAY_COMMANDS_HANDLERS_H
+
+/* The handlers that the table names, and what their files offer to each other. */
+
+#include "gateway/commands/call.h"
+
+/* strings.c */
+command_handler cmd_append, cmd_decr, cmd_decrby, cmd_get, cmd_getdel, cmd_getex, cmd_getset,
+    cmd_incr, cmd_incrby, cmd_mget, cmd_mset, cmd_msetnx, cmd_set, cmd_setex, cmd_setnx, cmd_strlen;
+
+/* keys.c */
+command_handler cmd_del, cmd_delex, cmd_delifeq, cmd_exists, cmd_tag, cmd_type;
+
+/* expiry.c */
+command_handler cmd_expire, cmd_persist, cmd_ttl;
+/* Reads the positive time of SET and its kin as milliseconds from now, which are zero for a
+ * date that has passed. `unit` has COMMAND_SECONDS and COMMAND_UNIX_TIME. False: it has replied. */
+bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms);
+
+/* scan.c */
+command_handler cmd_scan;
+void cursors_init(struct engine *e);
+void cursors_fini(struct engine *e);
+
+/* transaction.c */
+command_handler cmd_discard, cmd_exec, cmd_multi, cmd_unwatch, cmd_watch;
+/* Answers QUEUED. When that reply is out, the session hands the call to transaction_keep. */
+void transaction_queue(struct call *c);
+void transaction_keep(struct call *c);
+void transaction_discard(struct session *s);
+void transaction_saw_refusal(struct call *c);
+/* The session has learned that this key exists. */
+void transaction_saw_key(struct session *s, struct bytes key);
+
+/* eval.c */
+command_handler cmd_eval, cmd_evalsha, cmd_script_exists, cmd_script_flush, cmd_script_load;
+
+/* pubsub.c */
+command_handler cmd_publish, cmd_subscribe, cmd_unsubscribe;
+void pubsub_leave_all(struct session *s);
+
+/* In RESP2 messages cannot be told from replies, so a subscriber may send few commands. */
+static inline bool pubsub_is_exclusive(const struct session *s)
+{
+    return !s->resp3 && s->channels_n + s->patterns_n > 0;
+}
+
+/* handshake.c */
+command_handler cmd_auth, cmd_echo, cmd_hello, cmd_no_cluster, cmd_ping, cmd_quit, cmd_reset,
+    cmd_select;
+
+/* client.c */
+command_handler cmd_client_getname, cmd_client_id, cmd_client_info, cmd_client_list,
+    cmd_client_setinfo, cmd_client_setname, cmd_client_switch;
+/* False: it has replied. */
+bool client_name_is_good(struct call *c, struct bytes name);
+
+/* info.c */
+command_handler cmd_config_get, cmd_info, cmd_time, cmd_wait;
+
+/* describe.c */
+command_handler cmd_command_count, cmd_command_docs, cmd_command_getkeys, cmd_command_info,
+    cmd_command_list, cmd_help;
+
+#endif

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What clients ask about the server. Several refuse to work unless they find these very fields. */
+#include "gateway/commands/handlers.h"
+
+static void put_number(struct buffer *to, const char *name, uint64_t value)
+{
+    buffer_format(to, "%s:%llu\r\n", name, (unsigned long long)value);
+}
+
+static void put_server(struct buffer *to, const struct session *s)
+{
+    const struct engine *e = s->engine;
+
+    buffer_format(to, "run_id:%s\r\n", e->run_id);
+    put_number(to, "process_id", e->pid);
+    put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
+}
+
+static void put_clients(struct buffer *to, const struct session *s)
+{
+    put_number(to, "maxclients", s->engine->connections_max);
+    if (session_may_see_status(s)) {
+        put_number(to, "connected_clients", s->engine->counters.connections);
+    }
+}
+
+static void put_memory(struct buffer *to, const struct session *s)
+{
+    put_number(to, "used_memory",
+               session_may_see_status(s) ? s->engine->allocator.used : s->memory.used);
+}
+
+static void put_stats(struct buffer *to, const struct session *s)
+{
+    const struct engine_counters *n = &s->engine->counters;
+
+    if (session_may_see_status(s)) {
+        put_number(to, "total_connections_received", n->connections_accepted);
+        put_number(to, "total_commands_processed", n->commands);
+        put_number(to, "rejected_connections", n->connections_refused);
+        put_number(to, "evicted_clients", n->connections_dropped);
+        put_number(to, "acl_access_denied_auth", n->logins_failed);
+        put_number(to, "acl_access_denied_key", n->commands_forbidden);
+        put_number(to, "avocado_unavailable", n->commands_unavailable);
+        put_number(to, "avocado_indeterminate", n->commands_indeterminate);
+        put_number(to, "avocado_protocol_errors", n->protocol_errors);
+    }
+}
+
+static const struct section {
+    const char *name, *fixed;
+    void (*put)(struct buffer *to, const struct session *s);
+} sections[] = {
+    {"server",
+     "# Server\r\nredis_version:" ENGINE_REDIS_VERSION "\r\navocado_version:" AVOCADO_VERSION
+     "\r\nredis_mode:standalone\r\narch_bits:64\r\n",
+     put_server},
+    {"clients", "# Clients\r\nblocked_clients:0\r\n", put_clients},
+    {"memory", "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n", put_memory},
+    {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:0\r\n", NULL},
+    {"stats", "# Stats\r\n", put_stats},
+    {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n", NULL},
+    {"cluster", "# Cluster\r\ncluster_enabled:0\r\n", NULL},
+    {"keyspace", "# Keyspace\r\n", NULL},
+};
+
+static bool wants_section(const struct call *c, const char *name)
+{
+    for (size_t i = 1; i < c->argc; i++) {
+        if (word_is(c->argv[i], name) || word_is(c->argv[i], "all") ||
+            word_is(c->argv[i], "default") || word_is(c->argv[i], "everything")) {
+            return true;
+        }
+    }
+    return c->argc == 1;
+}
+
+void cmd_info(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
+        if (wants_section(c, sections[i].name)) {
+            buffer_format(&text, "%s%s", buffer_length(&text) > 0 ? "\r\n" : "", sections[i].fixed);
+            if (sections[i].put != NULL) {
+                sections[i].put(&text, c->session);
+            }
+        }
+    }
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+static const struct setting {
+    const char *name, *value;
+} settings[] = {
+    {"appendonly", "no"},
+    {"databases", "1"},
+    {"maxmemory", "0"},
+    {"maxmemory-policy", "noeviction"},
+    {"notify-keyspace-events", ""},
+    {"replica-read-only", "yes"},
+    {"save", ""},
+    {"slave-read-only", "yes"},
+    {"timeout", "0"},
+};
+
+static bool wants_setting(const struct call *c, const char *name)
+{
+    for (size_t i = 2; i < c->argc; i++) {
+        if (word_is(c->argv[i], name) ||
+            (c->argv[i].n <= WORD_PATTERN_MAX && word_matches(c->argv[i], word_of(name)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void cmd_config_get(struct call *c)
+{
+    struct reply pairs = {.buffer.memory = &c->session->memory};
+    size_t n = 0;
+
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        if (wants_setting(c, settings[i].name)) {
+            reply_text(&pairs, settings[i].name);
+            reply_text(&pairs, settings[i].value);
+            n++;
+        }
+    }
+    reply_map(&c->reply, n);
+    buffer_move(&c->reply.buffer, &pairs.buffer);
+}
+
+void cmd_time(struct call *c)
+{
+    uint8_t room[WORD_INTEGER_MAX];
+
+    reply_array(&c->reply, 2);
+    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us / 1000000, room));
+    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us % 1000000, room));
+}
+
+/* Every write that was acknowledged stands at a majority, so there is nothing to wait for. */
+void cmd_wait(struct call *c)
+{
+    int64_t unused;
+
+    if (call_integer(c, c->argv[1], &unused) && call_integer(c, c->argv[2], &unused)) {
+        reply_integer(&c->reply, c->session->user->replicas / 2);
+    }
+}

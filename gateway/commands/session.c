@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/handlers.h"
+
+enum {
+    /* GW-8: how far a session reads ahead of the store. */
+    CALLS_MAX = 256,
+    CALLS_BYTES_MAX = 1 << 20,
+    STARTED_MAX = 64,
+    READ_MAX = 64 << 10,
+    ARGUMENT_SLACK = 64 << 10,
+    MEMORY_MAX = 6 * SESSION_BYTES_MAX,
+    /* GW-12: before login. */
+    ANONYMOUS_ARGUMENTS = 10,
+    ANONYMOUS_ARGUMENT_BYTES = 4 << 10,
+    ANONYMOUS_INPUT = 16 << 10,
+    ANONYMOUS_OUTPUT = 4 << 10,
+};
+
+void session_init(struct session *s, struct engine *e)
+{
+    const struct buffer empty = {.memory = &s->memory};
+
+    memset(s, 0, sizeof(*s));
+    s->engine = e;
+    s->id = ++e->counters.connections_accepted;
+    s->memory = (struct memory){.allocator = &e->allocator, .limit = MEMORY_MAX};
+    s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
+    s->input = s->output = s->held = s->transaction.key = empty;
+    s->name = s->library_name = s->library_version = empty;
+    STAILQ_INIT(&s->calls);
+    STAILQ_INIT(&s->transaction.queued);
+    LIST_INSERT_HEAD(&e->sessions, s, link);
+    e->counters.connections++;
+}
+
+void session_fini(struct session *s)
+{
+    struct buffer *buffers[] = {&s->input, &s->output,       &s->held,
+                                &s->name,  &s->library_name, &s->library_version};
+
+    CHECK(s->calls_n == 0);
+    transaction_discard(s);
+    pubsub_leave_all(s);
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+        buffer_clear(buffers[i]);
+    }
+    session_set_user(s, NULL);
+    if (s->peer_user != NULL) {
+        s->peer_user->references--;
+    }
+    if (s->is_woken) {
+        TAILQ_REMOVE(&s->engine->woken, s, woken_link);
+    }
+    LIST_REMOVE(s, link);
+    s->engine->counters.connections--;
+    CHECK(s->memory.used == 0);
+}
+
+void session_set_user(struct session *s, struct user *user)
+{
+    if (s->user != NULL) {
+        s->user->references--;
+        s->anonymous_since_ms = s->engine->now_ms;
+    }
+    s->user = user;
+    if (user != NULL) {
+        user->references++;
+    }
+}
+
+void session_vouch(struct session *s, struct user *user, const struct access *access)
+{
+    s->peer_user = user;
+    s->peer_access = *access;
+    user->references++;
+    session_set_user(s, user);
+}
+
+bool session_may(const struct session *s, unsigned rights, struct bytes key)
+{
+    return access_lacks_key(&s->user->access, rights, key) == 0 &&
+           (s->user != s->peer_user || access_lacks_key(&s->peer_access, rights, key) == 0);
+}
+
+bool session_may_see_status(const struct session *s)
+{
+    return access_lacks(&s->user->access, ACCESS_STATUS) == 0 &&
+           (s->user != s->peer_user || access_lacks(&s->peer_access, ACCESS_STATUS) == 0);
+}
+
+void session_wake(struct session *s)
+{
+    if (!s->is_woken) {
+        s->is_woken = true;
+        TAILQ_INSERT_TAIL(&s->engine->woken, s, woken_link);
+    }
+}
+
+/* ---- from bytes to calls ---- */
+
+/* Before login each command is read only after the one before it, which may lift the limits. */
+static bool has_room_for_call(const struct session *s)
+{
+    return s->calls_n < (s->user == NULL ? 1 : CALLS_MAX) && s->calls_bytes < CALLS_BYTES_MAX;
+}
+
+size_t session_room(const struct session *s)
+{
+    size_t unread = buffer_length(&s->input);
+
+    if (s->has_input_ended || !has_room_for_call(s)) {
+        return 0;
+    }
+    if (s->user == NULL) {
+        return unread < ANONYMOUS_INPUT ? ANONYMOUS_INPUT - unread : 0;
+    }
+    return READ_MAX;
+}
+
+void session_receive(struct session *s, struct bytes input)
+{
+    buffer_append(&s->input, input);
+    s->received += input.n;
+    s->heard_ms = s->engine->now_ms;
+    session_wake(s);
+}
+
+static struct resp_event next_event(struct session *s)
+{
+    struct resp_limits limits = {ANONYMOUS_ARGUMENTS, ANONYMOUS_ARGUMENT_BYTES, ANONYMOUS_INPUT};
+    struct resp_event event;
+
+    if (s->user != NULL) {
+        limits = (struct resp_limits){SESSION_ARGUMENTS_MAX, s->user->value_max + ARGUMENT_SLACK,
+                                      SESSION_BYTES_MAX};
+    }
+    event = resp_parse(&s->parser, &limits, buffer_bytes(&s->input));
+    if (s->user == NULL && (s->parser.oversized || event.kind == RESP_OVERSIZED)) {
+        return (struct resp_event){.kind = RESP_MALFORMED,
+                                   .complaint = "unauthenticated bulk length"};
+    }
+    return event;
+}
+
+static void enqueue(struct session *s, const struct resp_event *event)
+{
+    struct bytes input = buffer_bytes(&s->input);
+    struct call *c = call_new(s, event, input.p);
+
+    if (c == NULL) {
+        return;
+    }
+    c->ends_at = s->received - (input.n - event->length);
+    c->is_first_of_write = s->calls_n == 0 && buffer_length(&s->output) == 0;
+    c->is_last_of_write = input.n == event->length;
+    STAILQ_INSERT_TAIL(&s->calls, c, link);
+    s->calls_n++;
+    s->calls_bytes += c->size;
+    s->waiting = s->waiting == NULL ? c : s->waiting;
+}
+
+static void read_calls(struct session *s)
+{
+    while (buffer_length(&s->input) > 0 && has_room_for_call(s) && !s->memory.failed) {
+        struct resp_event event = next_event(s);
+
+        if (event.kind == RESP_MALFORMED) {
+            s->engine->counters.protocol_errors++;
+            s->complaint = event.complaint;
+            s->has_input_ended = true;
+            event.length = buffer_length(&s->input);
+        }
+        if (event.kind == RESP_MALFORMED || event.argc > 0) {
+            enqueue(s, &event);
+        }
+        buffer_drop(&s->input, event.length);
+        if (event.kind == RESP_INCOMPLETE) {
+            break;
+        }
+    }
+}
+
+/* ---- the order of effect, GW-4 ---- */
+
+static bool may_share_key(const struct call *a, const struct call *b)
+{
+    return a->keys.n != 1 || b->keys.n != 1 || bytes_equal(call_key(a, 0), call_key(b, 0));
+}
+
+static bool must_follow(const struct call *c, const struct call *earlier)
+{
+    enum gateway_pipeline mode = c->session->user->habits.pipeline;
+    unsigned flags = c->command->flags | earlier->command->flags;
+
+    return mode == PIPELINE_SERIAL || (flags & COMMAND_CONTROL) != 0 || earlier->keys.n == 0 ||
+           (mode == PIPELINE_ORDERED && (flags & COMMAND_WRITE) != 0) || may_share_key(c, earlier);
+}
+
+/* A GET that began after another GET of its key had arrived is a linearizable answer to both. */
+static bool answers_both(const struct call *c, const struct call *earlier)
+{
+    return c->command->run == cmd_get && earlier->command == c->command &&
+           c->ends_at <= earlier->started_at && may_share_key(c, earlier);
+}
+
+/* The first unfinished call that has to take effect before c, or NULL. */
+static struct call *find_obstacle(const struct call *c)
+{
+    for (struct call *e = STAILQ_FIRST(&c->session->calls); e != c; e = STAILQ_NEXT(e, link)) {
+        if (!e->is_done && must_follow(c, e)) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+static bool start_next(struct session *s)
+{
+    size_t output_max = s->user == NULL ? ANONYMOUS_OUTPUT : SESSION_BYTES_MAX;
+    struct call *c = s->waiting, *obstacle = NULL;
+
+    if (c == NULL || s->started_n == STARTED_MAX || buffer_length(&s->output) >= output_max) {
+        return false;
+    }
+    if (s->started_n > 0) {
+        if (c->keys.n == 0 || s->user == NULL || c->is_done) {
+            return false;
+        }
+        obstacle = find_obstacle(c);
+        if (obstacle != NULL && !answers_both(c, obstacle)) {
+            return false;
+        }
+    }
+    s->waiting = STAILQ_NEXT(c, link);
+    s->started_n++;
+    c->started_at = s->received;
+    if (obstacle != NULL) {
+        s->engine->counters.commands++;
+        c->twin = obstacle->twin;
+        obstacle->twin = c;
+    } else if (!c->is_done) {
+        dispatch(c);
+    }
+    return true;
+}
+
+/* ---- from calls to bytes ---- */
+
+static void retire_calls(struct session *s)
+{
+    struct call *c;
+
+    while (s->started_n > 0 && (c = STAILQ_FIRST(&s->calls))->is_done) {
+        STAILQ_REMOVE_HEAD(&s->calls, link);
+        s->started_n--;
+        s->calls_n--;
+        s->calls_bytes -= c->size;
+        s->is_output_due = s->is_output_due || c->is_last_of_write || s->calls_n == 0;
+        buffer_move(&s->output, &c->reply.buffer);
+        if (c->stage == CALL_QUEUED) {
+            transaction_keep(c);
+            continue;
+        }
+        if (c->stage == CALL_AWAITED && --s->awaited_n == 0) {
+            buffer_move(&s->output, &s->held);
+        }
+        call_free(c);
+    }
+}
+
+void session_advance(struct session *s)
+{
+    do {
+        retire_calls(s);
+        read_calls(s);
+        if (s->memory.failed) {
+            session_stop(s);
+        }
+    } while (start_next(s));
+}
+
+void session_splice(struct session *s, struct call *exec)
+{
+    struct transaction *t = &s->transaction;
+    struct call *before = exec, *c;
+
+    while ((c = STAILQ_FIRST(&t->queued)) != NULL) {
+        STAILQ_REMOVE_HEAD(&t->queued, link);
+        STAILQ_INSERT_AFTER(&s->calls, before, c, link);
+        c->stage = CALL_AWAITED;
+        c->ends_at = exec->ends_at;
+        c->is_first_of_write = c->is_last_of_write = false;
+        before = c;
+    }
+    s->waiting = STAILQ_NEXT(exec, link);
+    s->calls_n += t->queued_n;
+    s->calls_bytes += t->queued_bytes;
+    s->awaited_n = t->queued_n;
+}
+
+/* ---- the end ---- */
+
+void session_end_input(struct session *s)
+{
+    s->has_input_ended = true;
+    session_wake(s);
+}
+
+void session_stop(struct session *s)
+{
+    struct call *c = STAILQ_FIRST(&s->calls), *next;
+
+    STAILQ_INIT(&s->calls);
+    for (size_t i = 0; c != NULL; i++, c = next) {
+        next = STAILQ_NEXT(c, link);
+        if (i < s->started_n) {
+            STAILQ_INSERT_TAIL(&s->calls, c, link);
+        } else {
+            s->calls_bytes -= c->size;
+            call_free(c);
+        }
+    }
+    s->calls_n = s->started_n;
+    s->waiting = NULL;
+    s->has_input_ended = true;
+    buffer_clear(&s->input);
+}
+
+bool session_is_quiet(const struct session *s)
+{
+    return s->calls_n == 0 && buffer_length(&s->input) == 0 && s->parser.argc == 0;
+}
+
+bool session_is_over(const struct session *s)
+{
+    return s->has_input_ended && s->calls_n == 0;
+}

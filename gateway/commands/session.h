@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_SESSION_H
+#define GATEWAY_COMMANDS_SESSION_H
+
+/* One connection of a Redis client: its pipeline of commands and its state. Pure. */
+
+#include "gateway/commands/engine.h"
+#include "gateway/resp/parser.h"
+
+enum {
+    SESSION_BYTES_MAX = 64 << 20, /* of a request, a reply, a transaction, and unread replies */
+    SESSION_ARGUMENTS_MAX = 65536,
+    SESSION_PEER_MAX = 56,
+};
+
+STAILQ_HEAD(calls, call);
+
+struct transaction {
+    bool is_open, is_spoiled;
+    struct calls queued;
+    size_t queued_n, queued_bytes;
+    /* WATCH */
+    struct buffer key;
+    struct avo_tag version;
+    bool existed, has_changed;
+};
+
+struct session {
+    /* For the driver. */
+    char peer[SESSION_PEER_MAX];
+    struct buffer output;  /* to send and drop, unless memory.failed */
+    bool is_output_due;    /* false: more replies to the same write will follow in a moment */
+    const char *complaint; /* why the session ends, for the log */
+    struct memory memory;
+
+    struct engine *engine;
+    LIST_ENTRY(session) link;
+    TAILQ_ENTRY(session) woken_link;
+    bool is_woken;
+    uint64_t id, began_ms, heard_ms;
+
+    struct user *user;      /* NULL: not logged in */
+    struct user *peer_user; /* whom the certificate or the kernel vouched for */
+    struct access peer_access;
+    uint64_t anonymous_since_ms;
+    unsigned logins_failed;
+    bool resp3;
+    struct buffer name, library_name, library_version;
+
+    struct buffer input;
+    struct resp_parser parser;
+    bool has_input_ended;
+    uint64_t received;      /* bytes, ever */
+    uint64_t doomed_up_to;  /* GW-7: commands within so many bytes do not reach the store */
+    const char *last_words; /* GW-9: no command reaches the store any more, and this is why */
+
+    struct calls calls;   /* in order of arrival, until their replies are in the output */
+    struct call *waiting; /* the first that has not started */
+    size_t calls_n, calls_bytes, started_n;
+
+    struct transaction transaction;
+    size_t awaited_n; /* calls for whose replies the messages in `held` wait */
+    struct buffer held;
+    struct subscriptions subscriptions;
+    size_t channels_n, patterns_n;
+};
+
+void session_init(struct session *s, struct engine *e);
+/* Once session_is_over. */
+void session_fini(struct session *s);
+/* Logs in before the first byte. The session may do what both the user and `access` permit. */
+void session_vouch(struct session *s, struct user *user, const struct access *access);
+
+/* How many bytes it takes now. */
+size_t session_room(const struct session *s);
+void session_receive(struct session *s, struct bytes input);
+/* Runs what may run, and moves finished replies to the output. */
+void session_advance(struct session *s);
+void session_wake(struct session *s);
+
+/* No more bytes come. The whole commands that have arrived still run. */
+void session_end_input(struct session *s);
+/* No further command starts. Those under way are still answered. */
+void session_stop(struct session *s);
+/* Nothing is under way or has partly arrived. */
+bool session_is_quiet(const struct session *s);
+/* No command will run any more. */
+bool session_is_over(const struct session *s);
+
+/* ---- for the commands ---- */
+
+void session_set_user(struct session *s, struct user *user);
+bool session_may(const struct session *s, unsigned rights, struct bytes key);
+bool session_may_see_status(const struct session *s);
+/* Puts the queued commands of the transaction into the pipeline, directly behind EXEC. */
+void session_splice(struct session *s, struct call *exec);
+
+#endif

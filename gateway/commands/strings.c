@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Strings and counters. Nearly every command here is one request to the store. */
+#include "gateway/commands/handlers.h"
+
+static struct avo_request *write_request(struct call *c, enum avo_op op, struct bytes value)
+{
+    struct avo_request *q = call_request(c, op);
+
+    q->value = value.p;
+    q->value_len = value.n;
+    return q;
+}
+
+/* SET NX with a date that has passed is a delete, which succeeds by finding no key. */
+static void then_ok(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_OK ||
+        (result->status == AVO_NOT_FOUND && c->ask.request.when == AVO_IF_ABSENT)) {
+        reply_ok(&c->reply);
+    } else {
+        reply_null(&c->reply);
+    }
+}
+
+static void then_old_value(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_MISMATCH || (result->status == AVO_OK && result->value != NULL)) {
+        reply_bulk(&c->reply, result_value(result));
+    } else {
+        reply_null(&c->reply);
+    }
+}
+
+static void then_number(struct call *c, const struct avo_result *result)
+{
+    int64_t number;
+
+    if (word_to_integer(result_value(result), &number)) {
+        reply_integer(&c->reply, number);
+    } else {
+        call_fail(c, AVO_INDETERMINATE);
+    }
+}
+
+static void then_length(struct call *c, const struct avo_result *result)
+{
+    reply_integer(&c->reply, (int64_t)result->value_len);
+}
+
+/* ---- the options of SET and GETEX ---- */
+
+enum option_kind { OPTION_CONDITION, OPTION_TIME, OPTION_GET, OPTION_KINDS };
+enum { FOR_SET = 1, FOR_GETEX = 2 };
+
+static const struct option {
+    const char *name;
+    enum option_kind kind;
+    unsigned commands;
+    bool has_argument;
+    unsigned meaning; /* a condition, or the unit of a time */
+} option_rows[] = {
+    {"ex", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_SECONDS},
+    {"px", OPTION_TIME, FOR_SET | FOR_GETEX, true, 0},
+    {"exat", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_SECONDS | COMMAND_UNIX_TIME},
+    {"pxat", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_UNIX_TIME},
+    {"keepttl", OPTION_TIME, FOR_SET, false, 0},
+    {"persist", OPTION_TIME, FOR_GETEX, false, 0},
+    {"nx", OPTION_CONDITION, FOR_SET, false, AVO_IF_ABSENT},
+    {"xx", OPTION_CONDITION, FOR_SET, false, AVO_IF_PRESENT},
+    {"ifeq", OPTION_CONDITION, FOR_SET, true, AVO_IF_VALUE},
+    {"get", OPTION_GET, FOR_SET, false, 0},
+};
+
+struct options {
+    const struct option *given[OPTION_KINDS];
+    struct bytes argument[OPTION_KINDS];
+    bool expires;
+    int64_t ttl_ms;
+};
+
+static const struct option *find_option(struct bytes word, unsigned command)
+{
+    for (size_t i = 0; i < sizeof(option_rows) / sizeof(option_rows[0]); i++) {
+        if ((option_rows[i].commands & command) != 0 && word_is(word, option_rows[i].name)) {
+            return &option_rows[i];
+        }
+    }
+    return NULL;
+}
+
+static bool read_options(struct call *c, unsigned command, struct options *ret)
+{
+    const struct option *limit;
+
+    *ret = (struct options){0};
+    for (size_t i = command == FOR_SET ? 3 : 2; i < c->argc; i++) {
+        const struct option *o = find_option(c->argv[i], command);
+
+        if (o == NULL || (ret->given[o->kind] != NULL && ret->given[o->kind] != o) ||
+            (o->has_argument && i + 1 == c->argc)) {
+            call_fail_syntax(c);
+            return false;
+        }
+        ret->given[o->kind] = o;
+        if (o->has_argument) {
+            ret->argument[o->kind] = c->argv[++i];
+        }
+    }
+    limit = ret->given[OPTION_TIME];
+    ret->expires = limit != NULL && limit->has_argument;
+    return !ret->expires ||
+           expiry_read(c, ret->argument[OPTION_TIME], limit->meaning, &ret->ttl_ms);
+}
+
+/* ---- reads ---- */
+
+void cmd_get(struct call *c)
+{
+    (void)call_request(c, AVO_GET);
+    call_ask(c, then_value);
+}
+
+void cmd_mget(struct call *c)
+{
+    each_key(c, AVO_GET, AVO_ALWAYS, EACH_VALUE);
+}
+
+void cmd_strlen(struct call *c)
+{
+    (void)call_request(c, AVO_GET);
+    call_ask(c, then_length);
+}
+
+void cmd_getdel(struct call *c)
+{
+    struct avo_request *q = call_request(c, AVO_DELETE);
+
+    q->when = AVO_IF_PRESENT;
+    q->flags = AVO_RETURN_OLD;
+    call_ask(c, then_value);
+}
+
+void cmd_getex(struct call *c)
+{
+    struct options o;
+
+    if (!read_options(c, FOR_GETEX, &o)) {
+        return;
+    }
+    if (o.given[OPTION_TIME] == NULL) {
+        cmd_get(c);
+    } else if (o.expires && o.ttl_ms <= 0) {
+        cmd_getdel(c);
+    } else {
+        struct avo_request *q = call_request(c, AVO_EXPIRE);
+
+        q->flags = AVO_RETURN_OLD;
+        q->ttl_ms = (uint64_t)o.ttl_ms;
+        call_ask(c, then_value);
+    }
+}
+
+/* ---- writes ---- */
+
+void cmd_set(struct call *c)
+{
+    struct avo_request *q;
+    struct options o;
+
+    if (!read_options(c, FOR_SET, &o)) {
+        return;
+    }
+    /* Writing a value whose date has passed deletes the key. */
+    q = o.expires && o.ttl_ms <= 0 ? call_request(c, AVO_DELETE)
+                                   : write_request(c, AVO_PUT, c->argv[2]);
+    q->ttl_ms = (uint64_t)o.ttl_ms;
+    if (o.given[OPTION_CONDITION] != NULL) {
+        q->when = (enum avo_condition)o.given[OPTION_CONDITION]->meaning;
+        q->expect = o.argument[OPTION_CONDITION].p;
+        q->expect_len = o.argument[OPTION_CONDITION].n;
+    }
+    q->flags |= o.given[OPTION_TIME] != NULL && !o.expires ? AVO_KEEP_TTL : 0;
+    q->flags |= o.given[OPTION_GET] != NULL ? AVO_RETURN_OLD : 0;
+    if ((q->when == AVO_ALWAYS && q->flags == 0) || call_may(c, ACCESS_READ, c->argv[1])) {
+        call_ask(c, o.given[OPTION_GET] != NULL ? then_old_value : then_ok);
+    }
+}
+
+void cmd_setex(struct call *c)
+{
+    int64_t ms;
+
+    if (expiry_read(c, c->argv[2], c->command->flags, &ms)) {
+        write_request(c, AVO_PUT, c->argv[3])->ttl_ms = (uint64_t)ms;
+        call_ask(c, then_ok);
+    }
+}
+
+void cmd_setnx(struct call *c)
+{
+    write_request(c, AVO_PUT, c->argv[c->argc - 1])->when = AVO_IF_ABSENT;
+    call_ask(c, then_boolean);
+}
+
+void cmd_getset(struct call *c)
+{
+    write_request(c, AVO_PUT, c->argv[2])->flags = AVO_RETURN_OLD;
+    call_ask(c, then_old_value);
+}
+
+void cmd_mset(struct call *c)
+{
+    for (size_t i = 2; i < c->argc; i += 2) {
+        if (c->argv[i].n > c->session->user->value_max) {
+            call_fail(c, AVO_TOO_BIG);
+            return;
+        }
+    }
+    each_key(c, AVO_PUT, AVO_ALWAYS, EACH_OK);
+}
+
+void cmd_msetnx(struct call *c)
+{
+    if (call_has_only_key(c, call_key(c, 0))) {
+        cmd_setnx(c);
+    } else {
+        call_fail_cross_slot(c);
+    }
+}
+
+void cmd_append(struct call *c)
+{
+    (void)write_request(c, AVO_APPEND, c->argv[2]);
+    call_ask(c, then_number);
+}
+
+/* ---- counters ---- */
+
+static void add(struct call *c, int64_t delta)
+{
+    call_request(c, AVO_INCR)->delta = delta;
+    call_ask(c, then_number);
+}
+
+void cmd_incr(struct call *c)
+{
+    add(c, 1);
+}
+
+void cmd_decr(struct call *c)
+{
+    add(c, -1);
+}
+
+void cmd_incrby(struct call *c)
+{
+    int64_t amount;
+
+    if (call_integer(c, c->argv[2], &amount)) {
+        add(c, amount);
+    }
+}
+
+void cmd_decrby(struct call *c)
+{
+    int64_t amount;
+
+    if (!call_integer(c, c->argv[2], &amount)) {
+        return;
+    }
+    if (amount == INT64_MIN) {
+        reply_error(&c->reply, "ERR decrement would overflow");
+    } else {
+        add(c, -amount);
+    }
+}

@@ -1,0 +1,51 @@
+# The pure rooms: the Redis protocol, and the commands.
+gateway_lib = static_library('gateway', files(
+    'resp/buffer.c',
+    'resp/parser.c',
+    'resp/reply.c',
+    'resp/word.c',
+    'commands/call.c',
+    'commands/cell.c',
+    'commands/client.c',
+    'commands/describe.c',
+    'commands/dispatch.c',
+    'commands/each_key.c',
+    'commands/engine.c',
+    'commands/eval.c',
+    'commands/expiry.c',
+    'commands/handshake.c',
+    'commands/info.c',
+    'commands/keys.c',
+    'commands/pubsub.c',
+    'commands/scan.c',
+    'commands/scripts.c',
+    'commands/session.c',
+    'commands/strings.c',
+    'commands/table.c',
+    'commands/transaction.c',
+    'commands/update.c',
+), include_directories: root, c_args: pure_args)
+gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
+    dependencies: [common_dep, access_dep])
+
+gateway_server = files(
+    'server/account.c',
+    'server/attested.c',
+    'server/connection.c',
+    'server/files.c',
+    'server/gateway.c',
+    'server/listener.c',
+    'server/main.c',
+    'server/passwords.c',
+    'server/peer_uid.c',
+    'server/store.c',
+    'server/stream.c',
+    'server/worker.c',
+)
+programs += {
+    'avocado-gateway': {
+        'sources': [gateway_server, files('../daemons/private.c')],
+        'dependencies': [gateway_dep, client_dep, prove_dep, port_dep, daemon_begin, daemon_metrics,
+            dependency('libxcrypt'), libevent, jansson, openssl, threads],
+    },
+}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_RESP_BUFFER_H
+#define GATEWAY_RESP_BUFFER_H
+
+/* Counted memory, and byte queues that grow in it. Pure: the caller supplies the allocator. */
+
+#include "common/bytes.h"
+
+struct allocator {
+    void *(*take)(size_t n); /* NULL: out of memory */
+    void (*give)(void *p);
+    size_t used, limit;
+};
+
+/* One owner's share of an allocator. `failed` stays set after an allocation has failed, so code
+ * that builds a reply need not check each step: the owner checks before it sends anything. */
+struct memory {
+    struct allocator *allocator;
+    size_t used, limit;
+    bool failed;
+};
+
+void *memory_take(struct memory *m, size_t n);
+void memory_give(struct memory *m, void *p, size_t n); /* NULL is allowed */
+
+/* Holds the bytes [start, end) of p. An empty buffer holds no memory. */
+struct buffer {
+    struct memory *memory;
+    uint8_t *p;
+    size_t start, end, size;
+};
+
+static inline size_t buffer_length(const struct buffer *b)
+{
+    return b->end - b->start;
+}
+
+/* Valid until the buffer changes. */
+static inline struct bytes buffer_bytes(const struct buffer *b)
+{
+    return (struct bytes){b->p == NULL ? NULL : b->p + b->start, buffer_length(b)};
+}
+
+/* Appends n > 0 bytes for the caller to fill. NULL: out of memory. */
+uint8_t *buffer_extend(struct buffer *b, size_t n);
+void buffer_append(struct buffer *b, struct bytes more);
+/* Appends all of `from`, which has the same memory, and empties it. */
+void buffer_move(struct buffer *to, struct buffer *from);
+/* Removes the first n bytes. */
+void buffer_drop(struct buffer *b, size_t n);
+void buffer_clear(struct buffer *b);
+
+#endif

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/resp/reply.h"
+
+#include "gateway/resp/word.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { TEXT_MAX = 512, CRLF = 2 };
+
+static uint8_t *put_line(uint8_t *to, struct bytes text)
+{
+    if (text.n > 0) {
+        memcpy(to, text.p, text.n);
+    }
+    to[text.n] = '\r';
+    to[text.n + 1] = '\n';
+    return to + text.n + CRLF;
+}
+
+/* Returns room for `more` bytes behind the line, or NULL. */
+static uint8_t *line(struct reply *r, uint8_t type, struct bytes text, size_t more)
+{
+    uint8_t *to = buffer_extend(&r->buffer, 1 + text.n + CRLF + more);
+
+    if (to == NULL) {
+        return NULL;
+    }
+    to[0] = type;
+    return put_line(to + 1, text);
+}
+
+static uint8_t *number_line(struct reply *r, uint8_t type, int64_t value, size_t more)
+{
+    uint8_t room[WORD_INTEGER_MAX];
+
+    return line(r, type, word_from_integer(value, room), more);
+}
+
+void reply_status(struct reply *r, const char *status)
+{
+    (void)line(r, '+', word_of(status), 0);
+}
+
+void reply_ok(struct reply *r)
+{
+    reply_status(r, "OK");
+}
+
+void reply_error(struct reply *r, const char *format, ...)
+{
+    char text[TEXT_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    for (char *c = text; *c != '\0'; c++) {
+        if ((uint8_t)*c < ' ' || *c == 0x7f) {
+            *c = ' ';
+        }
+    }
+    (void)line(r, '-', word_of(text), 0);
+}
+
+void reply_integer(struct reply *r, int64_t value)
+{
+    (void)number_line(r, ':', value, 0);
+}
+
+void reply_bulk(struct reply *r, struct bytes value)
+{
+    uint8_t *to = number_line(r, '$', (int64_t)value.n, value.n + CRLF);
+
+    if (to != NULL) {
+        (void)put_line(to, value);
+    }
+}
+
+void reply_text(struct reply *r, const char *text)
+{
+    reply_bulk(r, word_of(text));
+}
+
+void reply_verbatim(struct reply *r, struct bytes text)
+{
+    struct bytes kind = word_of(r->resp3 ? "txt:" : "");
+    size_t n = kind.n + text.n;
+    uint8_t *to = number_line(r, r->resp3 ? '=' : '$', (int64_t)n, n + CRLF);
+
+    if (to != NULL) {
+        memcpy(to, kind.p, kind.n);
+        (void)put_line(to + kind.n, text);
+    }
+}
+
+void reply_null(struct reply *r)
+{
+    buffer_append(&r->buffer, word_of(r->resp3 ? "_\r\n" : "$-1\r\n"));
+}
+
+void reply_null_array(struct reply *r)
+{
+    buffer_append(&r->buffer, word_of(r->resp3 ? "_\r\n" : "*-1\r\n"));
+}
+
+void reply_array(struct reply *r, size_t n)
+{
+    (void)number_line(r, '*', (int64_t)n, 0);
+}
+
+void reply_set(struct reply *r, size_t n)
+{
+    (void)number_line(r, r->resp3 ? '~' : '*', (int64_t)n, 0);
+}
+
+void reply_map(struct reply *r, size_t pairs)
+{
+    (void)number_line(r, r->resp3 ? '%' : '*', (int64_t)(r->resp3 ? pairs : 2 * pairs), 0);
+}
+
+void reply_push(struct reply *r, size_t n)
+{
+    (void)number_line(r, r->resp3 ? '>' : '*', (int64_t)n, 0);
+}
+
+void buffer_format(struct buffer *b, const char *format, ...)
+{
+    char text[TEXT_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    buffer_append(b, word_of(text));
+}

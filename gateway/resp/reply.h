@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_RESP_REPLY_H
+#define GATEWAY_RESP_REPLY_H
+
+/* Builds replies. No other code knows how RESP2 and RESP3 spell a type (GW-3). Pure. */
+
+#include "gateway/resp/buffer.h"
+
+struct reply {
+    struct buffer buffer;
+    bool resp3;
+};
+
+void reply_status(struct reply *r, const char *status);
+void reply_ok(struct reply *r);
+/* The text begins with its code, such as ERR. Control characters become blanks, so an argument
+ * that is quoted cannot forge a further reply. */
+__attribute__((format(printf, 2, 3))) void reply_error(struct reply *r, const char *format, ...);
+void reply_integer(struct reply *r, int64_t value);
+void reply_bulk(struct reply *r, struct bytes value);
+void reply_text(struct reply *r, const char *text);
+/* Lines for people to read. */
+void reply_verbatim(struct reply *r, struct bytes text);
+void reply_null(struct reply *r);
+void reply_null_array(struct reply *r);
+
+/* The heads of aggregates; the caller adds the elements. */
+void reply_array(struct reply *r, size_t n);
+void reply_set(struct reply *r, size_t n);
+void reply_map(struct reply *r, size_t pairs);
+void reply_push(struct reply *r, size_t n);
+
+/* Appends up to 511 bytes of text, as part of a later bulk or verbatim string. */
+__attribute__((format(printf, 2, 3))) void buffer_format(struct buffer *b, const char *format, ...);
+
+#endif

@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/account.h"
+
+#include "daemons/log.h"
+#include "gateway/resp/word.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { IN_FLIGHT_MAX = 2048, CONNECT_MS = 2000 };
+
+static void on_readable(evutil_socket_t fd, short what, void *arg)
+{
+    struct account *a = arg;
+
+    (void)fd;
+    (void)what;
+    gateway_awake(a->gateway);
+    a->is_due = true;
+}
+
+static void account_free(struct account *a)
+{
+    TAILQ_REMOVE(&a->gateway->accounts, a, link);
+    if (a->readable != NULL) {
+        event_free(a->readable);
+    }
+    avo_close(a->client);
+    free(a);
+}
+
+static enum err open_client(struct account *a, const struct grant *grant, struct explain *why)
+{
+    struct avo_options options = {.timeout_ms = a->description.habits.timeout_ms,
+                                  .in_flight_max = IN_FLIGHT_MAX};
+    struct explain line = {0};
+    enum avo_status status;
+
+    options.no_wait = 1;
+    status = grant->path != NULL
+                 ? avo_open(grant->path, &options, &a->client, line.text, sizeof(line.text))
+                 : client_open_with(&grant->papers, &options, &a->client, &line);
+    if (status != AVO_OK) {
+        explain(why, "user %s: %s", a->user.name, line.text);
+        return status == AVO_REFUSED ? ERR_POLICY : ERR_USAGE;
+    }
+    a->readable =
+        event_new(a->gateway->base, avo_fd(a->client), EV_READ | EV_PERSIST, on_readable, a);
+    if (a->readable == NULL || event_add(a->readable, NULL) != 0) {
+        explain(why, "out of memory");
+        return ERR_UNAVAILABLE;
+    }
+    return OK;
+}
+
+static enum err account_new(struct gateway *g, const struct grant *grant, struct explain *why)
+{
+    struct account *a = calloc(1, sizeof(*a));
+    enum err err;
+
+    if (a == NULL) {
+        identity_free(grant->papers.identity);
+        explain(why, "out of memory");
+        return ERR_UNAVAILABLE;
+    }
+    a->gateway = g;
+    a->description = *grant->description;
+    a->identity = *grant->name;
+    a->is_granted = a->is_due = true;
+    a->readiness = a->readiness_logged = AVO_BUSY;
+    a->opened_ms = g->engine.now_ms;
+    a->user.name = a->description.name;
+    a->user.access = a->identity.access;
+    a->user.habits = a->description.habits;
+    a->user.value_max = VALUE_MAX;
+    engine_add_user(&g->engine, &a->user);
+    TAILQ_INSERT_TAIL(&g->accounts, a, link);
+    err = open_client(a, grant, why);
+    if (err != OK) {
+        account_free(a);
+    }
+    return err;
+}
+
+static bool is_same_client(const struct identity_name *a, const struct identity_name *b)
+{
+    return a->role == ROLE_CLIENT && b->role == ROLE_CLIENT && strcmp(a->client, b->client) == 0 &&
+           memcmp(a->cluster, b->cluster, sizeof(a->cluster)) == 0;
+}
+
+static bool fits(const struct account *a, const struct grant *grant)
+{
+    return !a->is_retired && gateway_user_equal(&a->description, grant->description) &&
+           (grant->name == NULL ||
+            (is_same_client(&a->identity, grant->name) &&
+             memcmp(&a->identity.access, &grant->name->access, sizeof(struct access)) == 0));
+}
+
+RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why)
+{
+    struct account *a;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (fits(a, grant)) {
+            a->is_granted = true;
+            if (grant->path == NULL && !client_take_papers(a->client, &grant->papers)) {
+                explain(why, "out of memory");
+                return ERR_UNAVAILABLE;
+            }
+            return OK;
+        }
+    }
+    return grant->name == NULL ? OK : account_new(g, grant, why);
+}
+
+void accounts_retire_others(struct gateway *g)
+{
+    struct account *a;
+
+    g->engine.default_has_password = false;
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (!a->is_granted && !a->is_retired) {
+            node_log("info", "user %s was changed or removed; its connections end", a->user.name);
+            a->is_retired = true;
+        }
+        if (a->is_granted && strcmp(a->user.name, "default") == 0) {
+            g->engine.default_has_password = a->description.password_hash[0] != '\0';
+        }
+        a->is_granted = false;
+    }
+}
+
+static void check_readiness(struct account *a)
+{
+    a->readiness = avo_ready(a->client, 0);
+    a->readiness = client_is_refused(a->client) ? AVO_REFUSED : a->readiness;
+    a->is_due = true;
+    if (a->readiness == a->readiness_logged) {
+        return;
+    }
+    if (a->readiness == AVO_OK) {
+        node_log("info", "user %s reaches the cluster as client %s", a->user.name,
+                 a->identity.client);
+        a->readiness_logged = a->readiness;
+    } else if (a->gateway->engine.now_ms - a->opened_ms > CONNECT_MS) {
+        node_log("warning", "user %s cannot use the cluster: %s", a->user.name,
+                 avo_last_error(a->client));
+        a->readiness_logged = a->readiness;
+    }
+}
+
+void accounts_tick(struct gateway *g)
+{
+    for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
+        next = TAILQ_NEXT(a, link);
+        if (!a->is_retired) {
+            check_readiness(a);
+        } else if (a->user.references == 0) {
+            account_free(a);
+        }
+    }
+}
+
+void accounts_close(struct gateway *g)
+{
+    for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
+        next = TAILQ_NEXT(a, link);
+        account_free(a);
+    }
+}
+
+bool account_is_open(const struct account *a)
+{
+    return !a->is_retired && a->readiness != AVO_REFUSED;
+}
+
+bool accounts_any_ready(const struct gateway *g)
+{
+    const struct account *a;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (!a->is_retired && a->readiness == AVO_OK) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct account *account_by_name(const struct gateway *g, struct bytes name)
+{
+    struct account *a;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (account_is_open(a) && bytes_equal(name, word_of(a->user.name))) {
+            break;
+        }
+    }
+    return a;
+}
+
+/* A user that names the number goes before one that says `own`. */
+struct account *account_by_uid(const struct gateway *g, uint32_t uid)
+{
+    struct account *a, *found = NULL;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (!a->is_retired && uid < GATEWAY_UID_OWN &&
+            (a->description.uid == uid ||
+             (found == NULL && a->description.uid == GATEWAY_UID_OWN && uid == geteuid()))) {
+            found = a;
+        }
+    }
+    return found != NULL && account_is_open(found) ? found : NULL;
+}
+
+/* Of several users that act as this client, the one that also has its name goes first. */
+struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name)
+{
+    struct account *a, *found = NULL;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (account_is_open(a) && is_same_client(&a->identity, name) &&
+            (found == NULL || strcmp(a->user.name, name->client) == 0)) {
+            found = a;
+        }
+    }
+    return found;
+}

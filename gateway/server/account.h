@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_ACCOUNT_H
+#define GATEWAY_SERVER_ACCOUNT_H
+
+/*
+ * A user with a client of its own at the replicas, which therefore judge its rules too (GW-14). An
+ * account never changes: when its description does, it retires and another takes its place.
+ */
+
+#include "client/embed.h"
+#include "gateway/server/gateway.h"
+#include "trusted/config/gateway_users.h"
+#include "trusted/control/identity.h"
+
+struct account {
+    struct user user; /* first, so that the user leads back to the account */
+    TAILQ_ENTRY(account) link;
+    struct gateway *gateway;
+    struct gateway_user description;
+    struct identity_name identity;
+    struct avo_client *client;
+    struct event *readable;
+    bool is_due;     /* the client has something to do */
+    bool is_blocked; /* the client takes no more for now */
+    bool is_granted, is_retired;
+    enum avo_status readiness, readiness_logged;
+    uint64_t opened_ms;
+    bool knows_password;
+    uint64_t password_print[2];
+};
+
+/* A user as a source of users describes it. */
+struct grant {
+    const struct gateway_user *description;
+    const struct identity_name *name; /* NULL: unknown for now, so keep the account as it is */
+    const char *path;                 /* of a client.yaml, or else: */
+    struct client_papers papers;
+};
+
+/* A source grants every user and then calls accounts_retire_others. */
+RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why);
+void accounts_retire_others(struct gateway *g);
+void accounts_tick(struct gateway *g);
+void accounts_close(struct gateway *g);
+
+/* It is neither retired nor refused by the replicas. */
+bool account_is_open(const struct account *a);
+bool accounts_any_ready(const struct gateway *g);
+/* These find open accounts only. */
+struct account *account_by_name(const struct gateway *g, struct bytes name);
+struct account *account_by_uid(const struct gateway *g, uint32_t uid);
+struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name);
+
+/* ---- store.c ---- */
+
+/* Starts what the engine asks of the store, and hands it the results. */
+void accounts_serve(struct gateway *g);
+/* When accounts_serve must be called even if no event comes. */
+enum backlog { BACKLOG_NONE, BACKLOG_SOON, BACKLOG_NOW };
+enum backlog accounts_backlog(const struct gateway *g);
+
+#endif

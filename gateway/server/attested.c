@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * GW-16: the gateway proves itself to the CAS, which answers with the users of the policy and with
+ * certificates for a key that never leaves this process. It proves itself again, with a new key,
+ * when half of their life is over or the CAS has news.
+ */
+#include "daemons/log.h"
+#include "daemons/prove.h"
+#include "gateway/server/account.h"
+#include "gateway/server/sources.h"
+#include "gateway/server/stream.h"
+#include "gateway/server/worker.h"
+#include "trusted/config/file.h"
+#include "trusted/pki/pki_cert.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { CA_MAX = 64 << 10, TIMEOUT_MS = 5000, LOOK_MS = 2000 };
+
+struct attested {
+    struct gateway *gateway;
+    struct worker worker;
+    struct prove_options prove;
+    struct evidence_source evidence;
+    char *ca_pem;
+    json_t *edition; /* of what is in force */
+    uint64_t look_at_ms, renew_at_ms;
+    struct explain complaint;
+    /* The job. With OK and without an answer, nothing has changed. */
+    bool must_prove;
+    enum err err;
+    struct explain why;
+    json_t *answer;
+    char *key_pem;
+    /* Scratch. */
+    struct gateway_users users;
+    struct cluster cluster;
+};
+
+static void forget_answer(struct attested *a)
+{
+    OPENSSL_clear_free(a->key_pem, a->key_pem == NULL ? 0 : strlen(a->key_pem));
+    json_decref(a->answer);
+    a->key_pem = NULL;
+    a->answer = NULL;
+}
+
+static enum err prove_self(struct attested *a)
+{
+    struct prove_ask ask = {.method = "POST", .path = "/v1/gateway"};
+    enum err err;
+
+    TRY(https_new_key(&ask.key, &ask.cert, &a->why));
+    ask.body = json_pack("{s:s}", "host", a->gateway->options.host);
+    err = prove(&a->prove, &ask, &a->answer, &a->why);
+    a->key_pem = pki_key_text(ask.key);
+    X509_free(ask.cert);
+    EVP_PKEY_free(ask.key);
+    return err == OK && a->key_pem == NULL ? pki_refuse(&a->why, "no key can be made") : err;
+}
+
+static void ask_cas(void *job)
+{
+    const struct prove_ask look = {.method = "GET", .path = "/v1/gateway"};
+    struct attested *a = job;
+    json_t *news = NULL;
+
+    https_members_read(&a->prove.cas, AT_FDCWD, a->gateway->options.cas_ca);
+    a->err = a->must_prove ? OK : prove_call(&a->prove, &look, &news, &a->why);
+    if (a->err == OK && !json_equal(json_object_get(news, "edition"), a->edition)) {
+        a->err = prove_self(a);
+    }
+    json_decref(news);
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+
+    return text == NULL ? "" : text;
+}
+
+/* The answer has no certificate for a client that is revoked. */
+static enum err grant_user(struct attested *a, const struct gateway_user *user)
+{
+    const char *pem = text_of(json_object_get(a->answer, "clients"), user->client);
+    uint64_t now_s = (uint64_t)json_integer_value(json_object_get(a->answer, "time"));
+    struct grant grant = {.description = user,
+                          .papers = {.cluster = &a->cluster, .ca_pem = a->ca_pem}};
+
+    if (pem[0] == '\0') {
+        return OK;
+    }
+    TRY(identity_from_pem(a->ca_pem, pem, a->key_pem, now_s, &grant.papers.identity, &a->why));
+    grant.name = identity_self(grant.papers.identity);
+    return accounts_grant(a->gateway, &grant, &a->why);
+}
+
+/* The CAS tells which CA follows its own before it changes, CAS-41. */
+static void trust(struct attested *a, const char *ca_pem)
+{
+    char *copy = strdup(ca_pem);
+
+    if (copy != NULL) {
+        free(a->ca_pem);
+        a->prove.cas.ca_pem = a->ca_pem = copy;
+    }
+}
+
+static enum err take_answer(struct attested *a)
+{
+    struct gateway *g = a->gateway;
+    const char *users = text_of(a->answer, "gateway"), *cluster = text_of(a->answer, "cluster");
+    const struct stream_credentials credentials = {text_of(a->answer, "ca"),
+                                                   text_of(a->answer, "certificate"), a->key_pem,
+                                                   g->options.certificates_optional};
+    uint64_t renew_s = (uint64_t)json_integer_value(json_object_get(a->answer, "renew_after_s"));
+    enum err err = OK;
+
+    TRY(gateway_users_parse(users, strlen(users), GATEWAY_FROM_POLICY, &a->users, &a->why));
+    TRY(cluster_parse(cluster, strlen(cluster), &a->cluster, &a->why));
+    TRY(stream_make_context(&credentials, &g->tls, &a->why));
+    trust(a, credentials.ca_pem);
+    for (uint32_t i = 0; i < a->users.users_n; i++) {
+        enum err one = grant_user(a, &a->users.users[i]);
+
+        err = one != OK ? one : err;
+    }
+    accounts_retire_others(g);
+    TRY(err);
+    json_decref(a->edition);
+    a->edition = json_incref(json_object_get(a->answer, "edition"));
+    a->renew_at_ms = g->engine.now_ms + renew_s * 1000;
+    node_log("info", "attested as %s%s; again within %llu s", g->options.host,
+             json_is_true(json_object_get(a->answer, "protected")) ? ""
+                                                                   : " (SOFTWARE, NOT PROTECTED)",
+             (unsigned long long)renew_s);
+    return OK;
+}
+
+static void digest(struct attested *a)
+{
+    if (a->err == OK && a->answer != NULL) {
+        a->err = take_answer(a);
+    }
+    forget_answer(a);
+    a->look_at_ms = a->gateway->engine.now_ms + LOOK_MS;
+}
+
+static void complain_once(struct attested *a, const char *consequence)
+{
+    if (strcmp(a->complaint.text, a->why.text) != 0) {
+        node_log("warning", "%s; %s", a->why.text, consequence);
+        a->complaint = a->why;
+    }
+}
+
+static void on_asked(void *job)
+{
+    struct attested *a = job;
+
+    digest(a);
+    if (a->err == OK) {
+        a->complaint.text[0] = '\0';
+    } else if (a->err == ERR_POLICY) {
+        complain_once(a, "nobody is served until the CAS accepts this gateway again");
+        accounts_retire_others(a->gateway);
+        a->renew_at_ms = 0;
+    } else {
+        complain_once(a, "users are served for as long as their certificates last");
+    }
+}
+
+void attested_tick(struct attested *a)
+{
+    uint64_t now_ms = a->gateway->engine.now_ms;
+
+    if (!a->worker.is_busy && !a->gateway->is_ending && now_ms >= a->look_at_ms) {
+        a->must_prove = now_ms >= a->renew_at_ms;
+        (void)worker_start(&a->worker);
+    }
+}
+
+static enum err read_options(struct attested *a, struct explain *why)
+{
+    const struct gateway_options *o = &a->gateway->options;
+    size_t n;
+
+    a->prove = (struct prove_options){.las = o->las, .timeout_ms = TIMEOUT_MS};
+    TRY(https_peer_parse(o->cas, &a->prove.cas, why));
+    https_members_read(&a->prove.cas, AT_FDCWD, o->cas_ca);
+    if (o->evidence != NULL) {
+        TRY(evidence_source_parse(o->evidence, &a->evidence, why));
+        a->evidence.collateral = o->collateral;
+        a->prove.evidence = &a->evidence;
+    }
+    TRY(file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &a->ca_pem, &n, why));
+    a->prove.cas.ca_pem = a->ca_pem;
+    return OK;
+}
+
+RESULT attested_start(struct gateway *g, struct explain *why)
+{
+    struct attested *a = g->attested = calloc(1, sizeof(*a));
+
+    if (a != NULL) {
+        a->gateway = g;
+        a->worker = (struct worker){.gateway = g, .work = ask_cas, .done = on_asked, .job = a};
+    }
+    if (a == NULL || !worker_init(&a->worker)) {
+        explain(why, "out of memory or descriptors");
+        return ERR_UNAVAILABLE;
+    }
+    TRY(read_options(a, why));
+    for (;;) {
+        a->err = prove_self(a);
+        digest(a);
+        if (a->err != ERR_UNAVAILABLE) {
+            *why = a->why;
+            return a->err;
+        }
+        complain_once(a, "waiting to be attested");
+        (void)sleep(1);
+    }
+}
+
+void attested_stop(struct attested *a)
+{
+    if (a != NULL) {
+        worker_fini(&a->worker);
+        forget_answer(a);
+        json_decref(a->edition);
+        free(a->ca_pem);
+        free(a);
+    }
+}

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_CONNECTION_H
+#define GATEWAY_SERVER_CONNECTION_H
+
+/* Joins a stream to a session, and decides when it ends. */
+
+#include "gateway/server/gateway.h"
+
+/* Takes the descriptor over. */
+void connection_open(struct gateway *g, int fd, const char *peer, bool is_tls);
+/* Advances the sessions that were woken, and sends their replies. */
+void connections_serve(struct gateway *g);
+/* Sends the replies that have been waiting for the rest of their pipelines. */
+void connections_release_held(struct gateway *g);
+/* Enforces the limits of time, and ends connections whose user or gateway is going. */
+void connections_tick(struct gateway *g);
+
+#endif

@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/gateway.h"
+
+#include "daemons/log.h"
+#include "daemons/metrics_port.h"
+#include "daemons/notify.h"
+#include "gateway/server/account.h"
+#include "gateway/server/connection.h"
+#include "gateway/server/listener.h"
+#include "gateway/server/passwords.h"
+#include "gateway/server/sources.h"
+#include "host/run/courtesy.h"
+#include "trusted/crypto/entropy.h"
+
+#include <openssl/sha.h>
+
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    TICK_US = 500000,
+    SOON_US = 10000, /* the longest that a reply waits for the others of its pipeline */
+    COMPLAINT_PAUSE_MS = 60000,
+};
+
+enum { EVENT_TICK, EVENT_SOON, EVENT_TERM, EVENT_INT, EVENTS_N };
+
+static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
+{
+    uint8_t digest[SHA_DIGEST_LENGTH] = {0};
+
+    (void)SHA1(text.p, text.n, digest);
+    for (size_t i = 0; i < sizeof(digest); i++) {
+        ret[2 * i] = "0123456789abcdef"[digest[i] >> 4];
+        ret[2 * i + 1] = "0123456789abcdef"[digest[i] & 15];
+    }
+    ret[2 * sizeof(digest)] = '\0';
+}
+
+void gateway_awake(struct gateway *g)
+{
+    struct timespec wall;
+
+    if (!g->has_news) {
+        g->has_news = true;
+        (void)clock_gettime(CLOCK_REALTIME, &wall);
+        g->engine.unix_us = wall.tv_sec * 1000000 + wall.tv_nsec / 1000;
+        g->engine.now_ms = clock_now_ns() / 1000000;
+    }
+}
+
+void gateway_complain(struct gateway *g, const char *peer, const char *why)
+{
+    if (g->engine.now_ms >= g->next_complaint_ms) {
+        g->next_complaint_ms = g->engine.now_ms + COMPLAINT_PAUSE_MS;
+        node_log("warning",
+                 "ended the connection of %s: %s (for a minute, others are only counted)", peer,
+                 why);
+    }
+}
+
+struct gateway *gateway_new(const struct gateway_options *options)
+{
+    struct gateway *g = calloc(1, sizeof(*g));
+
+    if (g == NULL || (g->base = event_base_new()) == NULL) {
+        free(g);
+        return NULL;
+    }
+    g->options = *options;
+    /* Above memory_max the largest connections are ended. The hard limit holds within a turn. */
+    g->engine.allocator =
+        (struct allocator){.take = malloc, .give = free, .limit = 2 * options->memory_max};
+    g->engine.sha1 = sha1_text;
+    g->engine.pid = (uint32_t)getpid();
+    g->engine.connections_max = options->connections_max;
+    entropy_fill(g->engine.secret, sizeof(g->engine.secret));
+    TAILQ_INIT(&g->accounts);
+    gateway_awake(g);
+    engine_init(&g->engine);
+    return g;
+}
+
+void gateway_free(struct gateway *g)
+{
+    listeners_close(g);
+    passwords_stop(g->passwords);
+    attested_stop(g->attested);
+    files_stop(g->files);
+    accounts_close(g);
+    engine_fini(&g->engine);
+    SSL_CTX_free(g->tls);
+    event_base_free(g->base);
+    free(g);
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
+{
+    struct gateway *g = arg;
+
+    (void)fd;
+    (void)what;
+    gateway_awake(g);
+    if (g->files != NULL) {
+        files_tick(g->files);
+    } else {
+        attested_tick(g->attested);
+    }
+    accounts_tick(g);
+    connections_tick(g);
+    listeners_resume(g);
+}
+
+static void on_soon(evutil_socket_t fd, short what, void *g)
+{
+    (void)fd;
+    (void)what;
+    gateway_awake(g);
+    connections_release_held(g);
+}
+
+static void on_signal(evutil_socket_t number, short what, void *arg)
+{
+    struct gateway *g = arg;
+
+    (void)what;
+    gateway_awake(g);
+    node_log("info", "stopping on %s, once %llu connections have their answers",
+             number == SIGTERM ? "SIGTERM" : "SIGINT",
+             (unsigned long long)g->engine.counters.connections);
+    notify_stopping();
+    g->is_ending = true;
+    listeners_close(g);
+    connections_tick(g);
+}
+
+static bool on_metrics(void *arg, const struct metrics *m)
+{
+    struct gateway *g = arg;
+    struct engine_counters *n = &g->engine.counters;
+    json_t *all = json_object();
+
+#define PUT(name, value) (void)json_object_set_new(all, name, json_integer((json_int_t)(value)))
+#define PUT_COUNTER(name) PUT(#name, n->name)
+    PUT_COUNTER(connections);
+    PUT_COUNTER(connections_accepted);
+    PUT_COUNTER(connections_refused);
+    PUT_COUNTER(connections_dropped);
+    PUT_COUNTER(commands);
+    PUT_COUNTER(commands_unknown);
+    PUT_COUNTER(commands_forbidden);
+    PUT_COUNTER(commands_unavailable);
+    PUT_COUNTER(commands_indeterminate);
+    PUT_COUNTER(updates_repeated);
+    PUT_COUNTER(logins_failed);
+    PUT_COUNTER(protocol_errors);
+    PUT("buffer_bytes", g->engine.allocator.used);
+    metrics_section(m, "gateway", all);
+    json_decref(all);
+    return !g->is_ending && accounts_any_ready(g);
+}
+
+/* Sleeping and being woken takes longer than the replicas need to answer, so the loop first looks
+ * for a moment, as long as that has paid of late. */
+static void await_news(struct gateway *g, struct courtesy *courtesy)
+{
+    uint64_t began = clock_now_ns(), patience = courtesy_patience(courtesy, began);
+
+    while (!g->has_news && clock_now_ns() - began < patience) {
+        courtesy_yield(courtesy);
+        (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
+    }
+    if (!g->has_news) {
+        (void)event_base_loop(g->base, EVLOOP_ONCE);
+    }
+    courtesy_waited(courtesy, clock_now_ns() - began);
+}
+
+/* One turn reads every ready socket, gives all commands to the store together, takes the results,
+ * and writes the replies. */
+static void serve(struct gateway *g, struct event *soon)
+{
+    struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
+
+    while (!g->is_ending || g->engine.counters.connections > 0) {
+        enum backlog backlog = accounts_backlog(g);
+
+        if ((backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding)) && !evtimer_pending(soon, NULL)) {
+            (void)evtimer_add(soon, &(struct timeval){.tv_usec = SOON_US});
+        }
+        g->has_news = false;
+        if (backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken)) {
+            (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
+        } else {
+            await_news(g, &courtesy);
+        }
+        gateway_awake(g);
+        connections_serve(g);
+        accounts_serve(g);
+        connections_serve(g);
+        passwords_serve(g->passwords);
+    }
+}
+
+RESULT gateway_run(struct gateway *g, struct explain *why)
+{
+    struct event *events[EVENTS_N] = {
+        [EVENT_TICK] = event_new(g->base, -1, EV_PERSIST, on_tick, g),
+        [EVENT_SOON] = evtimer_new(g->base, on_soon, g),
+        [EVENT_TERM] = evsignal_new(g->base, SIGTERM, on_signal, g),
+        [EVENT_INT] = evsignal_new(g->base, SIGINT, on_signal, g),
+    };
+    const struct timeval tick = {.tv_usec = TICK_US};
+    bool good = (g->passwords = passwords_start(g)) != NULL;
+
+    for (size_t i = 0; good && i < EVENTS_N; i++) {
+        good = events[i] != NULL &&
+               (i == EVENT_SOON || event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0);
+    }
+    if (!good) {
+        explain(why, "out of memory or descriptors");
+    }
+    good = good && listeners_announce(g, why) == OK;
+    if (good) {
+        struct metrics_port *metrics = metrics_port_open(g->base, METRICS_GATEWAY, on_metrics, g);
+
+        notify_ready();
+        serve(g, events[EVENT_SOON]);
+        metrics_port_close(metrics);
+    }
+    for (size_t i = 0; i < EVENTS_N; i++) {
+        if (events[i] != NULL) {
+            event_free(events[i]);
+        }
+    }
+    return good ? OK : ERR_UNAVAILABLE;
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_GATEWAY_H
+#define GATEWAY_SERVER_GATEWAY_H
+
+/* The process around the engine: one thread, one event loop. */
+
+#include "gateway/commands/engine.h"
+#include "trusted/config/explain.h"
+
+#include <event2/event.h>
+#include <openssl/ssl.h>
+
+enum { GATEWAY_LISTENERS_MAX = 8 };
+
+struct gateway_options {
+    const char *listen[GATEWAY_LISTENERS_MAX];
+    size_t listen_n;
+    const char *address_file;
+    bool has_tls, certificates_optional;
+    uint32_t connections_max;
+    size_t memory_max;
+    /* Users and certificates come from files, */
+    const char *cluster, *users, *tls_cert, *tls_key;
+    /* or from the CAS. */
+    const char *cas, *cas_ca, *host, *las, *evidence, *collateral;
+};
+
+struct gateway {
+    struct gateway_options options;
+    struct engine engine;
+    struct event_base *base;
+    SSL_CTX *tls; /* for new connections */
+    TAILQ_HEAD(, account) accounts;
+    LIST_HEAD(, listener) listeners;
+    LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */
+    struct passwords *passwords;
+    struct files *files;
+    struct attested *attested;
+    bool has_news; /* an event has come in this turn */
+    bool is_ending;
+    uint64_t next_complaint_ms;
+};
+
+/* Makes the engine and the event loop. NULL: out of memory. */
+struct gateway *gateway_new(const struct gateway_options *options);
+/* Serves until SIGTERM or SIGINT, and then until every connection has its answers. */
+RESULT gateway_run(struct gateway *g, struct explain *why);
+void gateway_free(struct gateway *g);
+
+/* Every callback of an event calls this first. The first call of a turn reads the clocks. */
+void gateway_awake(struct gateway *g);
+/* Logs why a connection was ended, but at most one line a minute, since anybody can cause it. */
+void gateway_complain(struct gateway *g, const char *peer, const char *why);
+
+#endif

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_LISTENER_H
+#define GATEWAY_SERVER_LISTENER_H
+
+/* The sockets at which clients connect: ADDRESS:PORT, tls:ADDRESS:PORT, unix:PATH or fd:N. */
+
+#include "gateway/server/gateway.h"
+
+bool listener_is_tls(const char *text);
+/* USAGE: no such address, or one that needs TLS (GW-15). UNAVAILABLE: it is in use. */
+RESULT listener_open(struct gateway *g, const char *text, struct explain *why);
+/* Begins to accept, and says where in the log and in --address-file. IO */
+RESULT listeners_announce(struct gateway *g, struct explain *why);
+/* Accepts again after descriptors had run out. */
+void listeners_resume(struct gateway *g);
+void listeners_close(struct gateway *g);
+
+#endif

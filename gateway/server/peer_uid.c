@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/peer_uid.h"
+
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+union address {
+    struct sockaddr any;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+
+static void describe(const union address *a, uint32_t ret_address[static 4], uint16_t *ret_port)
+{
+    if (a->any.sa_family == AF_INET) {
+        memcpy(ret_address, &a->v4.sin_addr, sizeof(a->v4.sin_addr));
+        *ret_port = a->v4.sin_port;
+    } else {
+        memcpy(ret_address, &a->v6.sin6_addr, sizeof(a->v6.sin6_addr));
+        *ret_port = a->v6.sin6_port;
+    }
+}
+
+/* Asks sock_diag(7) for the socket whose two ends are ours, exchanged. */
+static bool tcp_peer_uid(const union address *here, const union address *there, uint32_t *ret)
+{
+    struct {
+        struct nlmsghdr head;
+        struct inet_diag_req_v2 body;
+    } ask = {
+        .head = {.nlmsg_len = sizeof(ask),
+                 .nlmsg_type = SOCK_DIAG_BY_FAMILY,
+                 .nlmsg_flags = NLM_F_REQUEST},
+        .body = {.sdiag_family = (uint8_t)here->any.sa_family,
+                 .sdiag_protocol = IPPROTO_TCP,
+                 .idiag_states = UINT32_MAX,
+                 .id.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}},
+    };
+    struct {
+        struct nlmsghdr head;
+        struct inet_diag_msg body;
+    } answer = {0};
+    int kernel = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
+    bool answered;
+
+    if (kernel < 0) {
+        return false;
+    }
+    describe(there, ask.body.id.idiag_src, &ask.body.id.idiag_sport);
+    describe(here, ask.body.id.idiag_dst, &ask.body.id.idiag_dport);
+    answered = send(kernel, &ask, sizeof(ask), 0) == sizeof(ask) &&
+               recv(kernel, &answer, sizeof(answer), 0) == sizeof(answer);
+    (void)close(kernel);
+    *ret = answer.body.idiag_uid;
+    /* A socket that was closed has no inode and is reported as root's. If there is no socket at
+     * all, the kernel answers with one that listens at its port, which has no peer. */
+    return answered && answer.head.nlmsg_type == SOCK_DIAG_BY_FAMILY &&
+           answer.body.idiag_inode != 0 && answer.body.id.idiag_dport == ask.body.id.idiag_dport;
+}
+
+bool peer_uid(int fd, uint32_t *ret)
+{
+    union address here = {0}, there = {0};
+    struct ucred peer;
+
+    if (getsockname(fd, &here.any, &(socklen_t){sizeof(here)}) != 0) {
+        return false;
+    }
+    if (here.any.sa_family == AF_UNIX) {
+        if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof(peer)}) != 0) {
+            return false;
+        }
+        *ret = peer.uid;
+        return true;
+    }
+    /* The second getpeername fails if the connection was reset meanwhile, after which somebody
+     * else's socket may have had the same two ends. */
+    return getpeername(fd, &there.any, &(socklen_t){sizeof(there)}) == 0 &&
+           tcp_peer_uid(&here, &there, ret) &&
+           getpeername(fd, &there.any, &(socklen_t){sizeof(there)}) == 0;
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Carries the engine's requests to libavocado, and the results back. */
+#include "gateway/server/account.h"
+
+enum {
+    RESULTS_MAX = 256,
+    SCANS_MAX = 16, /* of a user at a time; each holds pages of every shard */
+};
+
+static bool is_connected(const struct account *a)
+{
+    return a->user.replicas != 0;
+}
+
+static bool is_overdue(const struct account *a, uint64_t since_ms)
+{
+    return a->gateway->engine.now_ms - since_ms > a->user.habits.timeout_ms;
+}
+
+static void start_asks(struct account *a)
+{
+    struct ask *ask;
+
+    a->is_blocked = false;
+    while ((ask = STAILQ_FIRST(&a->user.asks)) != NULL) {
+        enum avo_status status = a->readiness == AVO_OK ? AVO_BUSY : AVO_UNAVAILABLE;
+
+        if (!is_overdue(a, ask->since_ms)) {
+            status =
+                is_connected(a) ? avo_start(a->client, &ask->request, (uintptr_t)ask) : AVO_BUSY;
+            a->is_blocked =
+                status == AVO_BUSY || (status == AVO_NO_MEMORY && avo_in_flight(a->client) > 0);
+        }
+        if (a->is_blocked) {
+            return;
+        }
+        STAILQ_REMOVE_HEAD(&a->user.asks, link);
+        if (status != AVO_OK) {
+            ask_finish(ask, &(struct avo_result){.status = status});
+        }
+    }
+}
+
+static void collect(struct account *a)
+{
+    static struct avo_result
+        results[RESULTS_MAX]; /* on the stack it would be zeroed at each call */
+    size_t n = avo_collect(a->client, results, RESULTS_MAX, 0);
+    bool was_connected = is_connected(a);
+
+    for (size_t i = 0; i < n; i++) {
+        ask_finish((struct ask *)(uintptr_t)results[i].user, &results[i]);
+    }
+    a->user.replicas = client_replication_factor(a->client);
+    if (is_connected(a)) {
+        a->user.value_max = avo_value_max(a->client);
+    }
+    a->is_due = n == RESULTS_MAX;
+    a->is_blocked = a->is_blocked && n == 0 && was_connected == is_connected(a);
+}
+
+/* AVO_BUSY: it goes on later. */
+static enum avo_status step_scan(struct account *a, struct scan *s)
+{
+    enum avo_status status = AVO_OK;
+    struct avo_entry entry;
+
+    if (s->handle == NULL) {
+        if (is_overdue(a, s->since_ms)) {
+            return AVO_UNAVAILABLE;
+        }
+        status = is_connected(a) ? avo_scan_open(a->client, &s->options, &s->handle) : AVO_BUSY;
+    }
+    while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
+        scan_found(s, (struct bytes){entry.key, entry.key_len});
+    }
+    return status;
+}
+
+static void step_scans(struct account *a)
+{
+    struct scan *s = TAILQ_FIRST(&a->user.scans), *next;
+
+    for (size_t busy = 0; s != NULL && busy < SCANS_MAX; s = next) {
+        enum avo_status status = step_scan(a, s);
+
+        next = TAILQ_NEXT(s, link);
+        if (status == AVO_BUSY) {
+            busy++;
+        } else {
+            avo_scan_close(s->handle);
+            scan_finish(s, status);
+        }
+    }
+    a->is_due = avo_next_ms(a->client) == 0;
+}
+
+void accounts_serve(struct gateway *g)
+{
+    struct account *a;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (a->is_due || !STAILQ_EMPTY(&a->user.asks)) {
+            start_asks(a);
+            collect(a);
+        }
+        if (!TAILQ_EMPTY(&a->user.scans)) {
+            step_scans(a);
+        }
+    }
+}
+
+/* One scan may receive the page of another, which no event then announces. */
+enum backlog accounts_backlog(const struct gateway *g)
+{
+    enum backlog backlog = BACKLOG_NONE;
+    const struct account *a;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (a->is_due || (!a->is_blocked && !STAILQ_EMPTY(&a->user.asks))) {
+            return BACKLOG_NOW;
+        }
+        if (!STAILQ_EMPTY(&a->user.asks) || !TAILQ_EMPTY(&a->user.scans)) {
+            backlog = BACKLOG_SOON;
+        }
+    }
+    return backlog;
+}

@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/stream.h"
+
+#include "trusted/pki/pki_cert.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+
+#include <errno.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { PEER_CERTIFICATES_MAX = 16 << 10 };
+
+/* A browser offers ALPN, and never this name. */
+static int choose_protocol(SSL *ssl, const unsigned char **ret, unsigned char *ret_n,
+                           const unsigned char *offers, unsigned n, void *arg)
+{
+    static const char redis[] = "\5redis";
+
+    (void)ssl;
+    (void)arg;
+    for (size_t at = 0; at + strlen(redis) <= n; at += 1U + offers[at]) {
+        if (memcmp(offers + at, redis, strlen(redis)) == 0) {
+            *ret = offers + at + 1;
+            *ret_n = offers[at];
+            return SSL_TLSEXT_ERR_OK;
+        }
+    }
+    return SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
+static bool trust(SSL_CTX *ctx, X509 *cert)
+{
+    return X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), cert) == 1 &&
+           SSL_CTX_add_client_CA(ctx, cert) == 1;
+}
+
+static bool present(SSL_CTX *ctx, X509 *cert)
+{
+    return SSL_CTX_get0_certificate(ctx) == NULL ? SSL_CTX_use_certificate(ctx, cert) == 1
+                                                 : SSL_CTX_add1_chain_cert(ctx, cert) == 1;
+}
+
+static bool each_certificate(SSL_CTX *ctx, const char *pem, bool (*use)(SSL_CTX *, X509 *))
+{
+    BIO *bio = BIO_new_mem_buf(pem, -1);
+    bool good = bio != NULL, any = false;
+    X509 *cert;
+
+    while (good && (cert = PEM_read_bio_X509(bio, NULL, pki_no_passphrase, NULL)) != NULL) {
+        good = any = use(ctx, cert);
+        X509_free(cert);
+    }
+    BIO_free(bio);
+    return any;
+}
+
+static bool use_key(SSL_CTX *ctx, const char *pem)
+{
+    BIO *bio = BIO_new_mem_buf(pem, -1);
+    EVP_PKEY *key =
+        bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, pki_no_passphrase, NULL);
+    bool good =
+        key != NULL && SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
+
+    EVP_PKEY_free(key);
+    BIO_free(bio);
+    return good;
+}
+
+static bool configure(SSL_CTX *ctx, bool certificates_optional)
+{
+    SSL_CTX_set_verify(
+        ctx, SSL_VERIFY_PEER | (certificates_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT), NULL);
+    SSL_CTX_set_verify_depth(ctx, 0);
+    SSL_CTX_set_max_cert_list(ctx, PEER_CERTIFICATES_MAX);
+    SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_read_ahead(ctx, 1);
+    /* Requests carry their lengths, so a connection that is cut short cannot change one. */
+    (void)SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET | SSL_OP_IGNORE_UNEXPECTED_EOF);
+    (void)SSL_CTX_clear_options(ctx, SSL_OP_ENABLE_KTLS);
+    (void)SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE |
+                                    SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
+    return SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
+           SSL_CTX_set_num_tickets(ctx, 0) == 1;
+}
+
+RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
+                           struct explain *why)
+{
+    SSL_CTX *ctx = SSL_CTX_new(TLS_server_method());
+    const char *wrong = NULL;
+
+    if (ctx == NULL || !configure(ctx, c->certificates_optional)) {
+        wrong = "out of memory";
+    } else if (!each_certificate(ctx, c->ca_pem, trust)) {
+        wrong = "the cluster's CA is no certificate in PEM";
+    } else if (!each_certificate(ctx, c->chain_pem, present)) {
+        wrong = "--tls-cert is no certificate in PEM, or one that is too weak";
+    } else if (!use_key(ctx, c->key_pem)) {
+        wrong = "--tls-key is not the key of --tls-cert, in PEM and without a pass phrase";
+    }
+    ERR_clear_error();
+    if (wrong != NULL) {
+        explain(why, "%s", wrong);
+        SSL_CTX_free(ctx);
+        return ERR_USAGE;
+    }
+    SSL_CTX_free(*context); /* connections hold references of their own */
+    *context = ctx;
+    return OK;
+}
+
+/* SSL_want, unlike SSL_get_error, does not need the error queue cleared before each call. */
+static enum stream_result tls_result(const struct stream *s, int returned)
+{
+    if (returned == 1) {
+        return STREAM_DONE;
+    }
+    if ((SSL_get_shutdown(s->ssl) & SSL_RECEIVED_SHUTDOWN) != 0 && !SSL_want_write(s->ssl)) {
+        ERR_clear_error();
+        return STREAM_ENDED;
+    }
+    if (SSL_want_read(s->ssl) && BIO_should_retry(SSL_get_rbio(s->ssl))) {
+        return STREAM_WANTS_READ;
+    }
+    if (SSL_want_write(s->ssl) && BIO_should_retry(SSL_get_wbio(s->ssl))) {
+        return STREAM_WANTS_WRITE;
+    }
+    ERR_clear_error();
+    return STREAM_BROKEN;
+}
+
+enum stream_result stream_handshake(struct stream *s, const char **ret_why)
+{
+    static const char hint[] =
+        "-ERR This port speaks TLS; connect with rediss:// or redis-cli --tls\r\n";
+    char first = 0;
+    int returned;
+
+    if (SSL_in_before(s->ssl) && recv(s->fd, &first, 1, MSG_PEEK) == 1 && first == '*') {
+        (void)send(s->fd, hint, strlen(hint), MSG_NOSIGNAL);
+        *ret_why = "it does not use TLS";
+        return STREAM_BROKEN;
+    }
+    ERR_clear_error();
+    returned = SSL_accept(s->ssl);
+    *ret_why = SSL_get_verify_result(s->ssl) != X509_V_OK
+                   ? X509_verify_cert_error_string(SSL_get_verify_result(s->ssl))
+                   : ERR_reason_error_string(ERR_peek_error());
+    return tls_result(s, returned);
+}
+
+static enum stream_result socket_result(ssize_t n, enum stream_result wants, size_t *ret_n)
+{
+    if (n < 0) {
+        return errno == EAGAIN || errno == EINTR ? wants : STREAM_BROKEN;
+    }
+    *ret_n = (size_t)n;
+    return n == 0 ? STREAM_ENDED : STREAM_DONE;
+}
+
+enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n)
+{
+    return s->ssl != NULL ? tls_result(s, SSL_read_ex(s->ssl, to.p, to.n, ret_n))
+                          : socket_result(recv(s->fd, to.p, to.n, 0), STREAM_WANTS_READ, ret_n);
+}
+
+enum stream_result stream_write(struct stream *s, struct bytes from, size_t *ret_n)
+{
+    return s->ssl != NULL ? tls_result(s, SSL_write_ex(s->ssl, from.p, from.n, ret_n))
+                          : socket_result(send(s->fd, from.p, from.n, MSG_NOSIGNAL),
+                                          STREAM_WANTS_WRITE, ret_n);
+}
+
+bool stream_has_pending(const struct stream *s)
+{
+    return s->ssl != NULL && SSL_has_pending(s->ssl) == 1;
+}
+
+void stream_finish(struct stream *s)
+{
+    if (s->ssl != NULL && SSL_is_init_finished(s->ssl)) {
+        (void)SSL_shutdown(s->ssl);
+        ERR_clear_error();
+    }
+    SSL_free(s->ssl);
+    s->ssl = NULL;
+    (void)shutdown(s->fd, SHUT_WR);
+}
+
+void stream_close(struct stream *s)
+{
+    SSL_free(s->ssl);
+    (void)close(s->fd);
+}

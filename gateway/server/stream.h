@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_SERVER_STREAM_H
+#define GATEWAY_SERVER_STREAM_H
+
+/* A socket that does not block, with or without TLS. */
+
+#include "common/bytes.h"
+#include "trusted/config/explain.h"
+
+#include <openssl/ssl.h>
+
+struct stream {
+    int fd;
+    SSL *ssl; /* or NULL */
+};
+
+enum stream_result {
+    STREAM_DONE,
+    STREAM_WANTS_READ,
+    STREAM_WANTS_WRITE,
+    STREAM_ENDED, /* the peer sends no more */
+    STREAM_BROKEN,
+};
+
+struct stream_credentials {
+    const char *ca_pem;    /* who issues the certificates of clients */
+    const char *chain_pem; /* ours */
+    const char *key_pem;
+    bool certificates_optional;
+};
+
+/* Replaces *context, which may be NULL, with one for TLS 1.3 (GW-15). USAGE: it stays as it is. */
+RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
+                           struct explain *why);
+
+/* *ret_why is a static text if either side has refused the other, else NULL. */
+enum stream_result stream_handshake(struct stream *s, const char **ret_why);
+enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n);
+/* After STREAM_WANTS_..., the next call must begin with the same bytes. */
+enum stream_result stream_write(struct stream *s, struct bytes from, size_t *ret_n);
+/* TLS holds bytes that the socket will not announce. */
+bool stream_has_pending(const struct stream *s);
+/* Tells the peer that nothing more comes. Afterwards the stream is a plain socket. */
+void stream_finish(struct stream *s);
+void stream_close(struct stream *s);
+
+#endif

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Attested gateways, GW-16. */
+#include "trusted/cas/cas_internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Changes whenever a gateway would get other users or certificates. */
+static json_t *edition(const struct cas *c)
+{
+    return json_pack("[I,I,I]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
+                     (json_int_t)c->revoked_n);
+}
+
+void cas_on_edition(struct cas_turn *t)
+{
+    cas_answer(t, 200, json_pack("{s:o}", "edition", edition(t->c)));
+}
+
+static bool names_host(struct cas_turn *t, const char *host)
+{
+    const struct gateway_users *g = &t->c->policy->gateway;
+
+    for (uint32_t i = 0; i < g->hosts_n; i++) {
+        if (strcmp(g->hosts[i], host) == 0) {
+            return true;
+        }
+    }
+    cas_refuse(t, 403, "NAME", "'%.64s' is not among the hosts in the policy's block gateway",
+               host);
+    return false;
+}
+
+static bool certify_host(struct cas_turn *t, const char *host, json_t *to)
+{
+    const struct pki_dates dates = {cas_clock_dated(&t->c->clock), t->c->policy->certificate_s};
+    struct explain why = {0};
+    char *pem = NULL;
+
+    if (pki_issue_host(&t->c->ca, host, &dates, X509_get0_pubkey(t->r->peer), &pem, &why) != OK) {
+        cas_refuse(t, 400, "CERTIFICATE", "%s", why.text);
+        return false;
+    }
+    (void)json_object_set_new(to, "certificate", json_string(pem));
+    (void)json_object_set_new(to, "renew_after_s", json_integer(t->c->policy->certificate_s / 2));
+    free(pem);
+    return true;
+}
+
+static bool certify_clients(struct cas_turn *t, json_t *to)
+{
+    const struct cas_policy *p = t->c->policy;
+    json_t *clients = json_object(), *issued = json_object();
+    bool good = true;
+
+    for (uint32_t i = 0; good && i < p->gateway.users_n; i++) {
+        struct identity_name name = {.role = ROLE_CLIENT};
+
+        (void)snprintf(name.client, sizeof(name.client), "%.*s", NAME_MAX_LEN,
+                       p->gateway.users[i].client);
+        memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
+        if (cas_policy_client(p, name.client, &name.access) && !cas_is_revoked(t->c, name.client)) {
+            good = cas_issue(t, &name, X509_get0_pubkey(t->r->peer), issued);
+            (void)json_object_set(clients, name.client, json_object_get(issued, "certificate"));
+        }
+    }
+    json_decref(issued);
+    (void)json_object_set_new(to, "clients", clients);
+    return good;
+}
+
+static bool audit(struct cas_turn *t, const char *host, const char *by)
+{
+    struct cas_batch b;
+
+    cas_batch_start(t->c, &b);
+    cas_batch_audit(&b, t->r->now_s, "gateway", "gateway", "%.64s attested by %s", host, by);
+    return cas_commit(t, &b);
+}
+
+void cas_on_gateway(struct cas_turn *t)
+{
+    const char *host = cas_text(t, "host");
+    enum attest_kind kind = ATTEST_SOFTWARE;
+    json_t *body;
+    char by[96];
+
+    if (host == NULL || !cas_judge(t, CAS_ROLE_GATEWAY, &kind, by) || !names_host(t, host) ||
+        !cas_is_founded(t)) {
+        return;
+    }
+    body = cas_public(t->c);
+    if (!certify_host(t, host, body) || !certify_clients(t, body) || !audit(t, host, by)) {
+        json_decref(body);
+        return;
+    }
+    (void)json_object_set_new(body, "gateway", json_string(t->c->policy->gateway_text));
+    (void)json_object_set_new(body, "edition", edition(t->c));
+    (void)json_object_set_new(body, "protected", json_boolean(kind != ATTEST_SOFTWARE));
+    (void)snprintf(t->to->log, sizeof(t->to->log), "gateway %.64s is attested by %s", host, by);
+    cas_answer(t, 200, body);
+}

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CONFIG_GATEWAY_HABITS_H
+#define TRUSTED_CONFIG_GATEWAY_HABITS_H
+
+/* How a gateway runs the commands of one user. docs/protocol/gateway.md */
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Which commands of one connection may be under way together, GW-4. */
+enum gateway_pipeline {
+    PIPELINE_ORDERED = 0, /* reads of different keys */
+    PIPELINE_SERIAL,      /* none */
+    PIPELINE_PER_KEY,     /* any of different keys */
+};
+
+struct gateway_habits {
+    enum gateway_pipeline pipeline;
+    bool one_by_one; /* a MULTI over several keys runs without isolation instead of failing */
+    uint32_t timeout_ms;
+};
+
+#endif
