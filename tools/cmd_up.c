@@ -63,6 +63,9 @@ static int report(const struct up *u, const char *what)
         if (u->note.text[0] != '\0') {
             cli_json_bytes(object, "note", u->note.text, strlen(u->note.text));
         }
+        if (u->gateway.port != 0) {
+            (void)json_object_set_new(object, "redis_port", json_integer(u->gateway.port));
+        }
         (void)json_object_set_new(object, "nodes", nodes);
         cli_json_print(object);
         return CLI_OK;
@@ -81,12 +84,28 @@ static int report(const struct up *u, const char *what)
     if (u->note.text[0] != '\0') {
         (void)puts(u->note.text);
     }
+    if (u->gateway.note.text[0] != '\0') {
+        (void)printf("No gateway for Redis clients: %s\n", u->gateway.note.text);
+    }
     (void)printf("\n  export AVOCADO_CLUSTER=%s/client.yaml\n", cli_quote(u->folder.path, path));
     (void)puts("  avocado put greeting hello");
     (void)puts("  avocado get greeting");
+    if (u->gateway.port != 0) {
+        (void)printf("  redis-cli -p %u get greeting\n", u->gateway.port);
+    }
     (void)cli_quote(u->dir, path);
     (void)printf("  avocado status --dir %s\n  avocado down --dir %s\n", path, path);
     return CLI_OK;
+}
+
+static int conclude(struct up *u, const char *what)
+{
+    if (!up_gateway_arrange(&u->gateway, u->folder.fd)) {
+        return cli_fail(u->cli, CLI_UNAVAILABLE, "NO_GATEWAY",
+                        "the replicas %s, but not the gateway for Redis clients: %s", what,
+                        u->gateway.note.text);
+    }
+    return report(u, what);
 }
 
 /* What the CAS gave: incarnations and epoch. */
@@ -116,7 +135,7 @@ static int bring_up(struct up *u, const struct cluster *wanted, bool is_new)
     }
     if (err == OK) {
         look_again(u);
-        return report(u, "are up");
+        return conclude(u, "are up");
     }
     up_stop_nodes(u);
     (void)unlinkat(u->folder.fd, "wanted.yaml", 0);
@@ -253,7 +272,7 @@ static int wait_whole(struct up *u)
     }
     if (strcmp(health, "whole") == 0) {
         look_again(u);
-        return report(u, "are up");
+        return conclude(u, "are up");
     }
     if (strcmp(health, "majority_lost") == 0) {
         return cli_fail(u->cli, CLI_REFUSED, "DATA_AT_RISK", "%s", what);
@@ -304,7 +323,7 @@ static int up_present(struct up *u)
     }
     if (alive == c->members_n) {
         up_look_once(u);
-        return report(u, "are already running");
+        return conclude(u, "are already running");
     }
     if (u->restart == NULL || strcmp(u->restart, "no") != 0) {
         return wait_whole(u);
@@ -466,6 +485,8 @@ static int check_wishes(struct up *u)
 static int go(struct up *u)
 {
     int code = check_wishes(u);
+    struct explain why = {{0}};
+    enum err err;
 
     if (code != 0) {
         return code;
@@ -475,6 +496,11 @@ static int go(struct up *u)
                         "%s belongs to a cluster of several machines; the 'avocado init' or "
                         "'join' that made it starts it again",
                         u->dir);
+    }
+    err = up_gateway_check(&u->gateway, u->dir, &why);
+    if (err != OK) {
+        return cli_fail(u->cli, err == ERR_USAGE ? CLI_USAGE : CLI_UNAVAILABLE, err_name(err), "%s",
+                        why.text);
     }
     up_catch_signals();
     u->until_ms = cli_now_ms() + (u->cli->timeout_ms == 0 ? READY_TIMEOUT_MS : u->cli->timeout_ms);
@@ -542,6 +568,8 @@ int cmd_up(struct cli *c, int argc, char **argv)
          OPTION_TEXT, &u->restart, 0, 0, NULL},
         {"base-port", "P", "first of the ports to use (default: free ones)", OPTION_NUMBER,
          &w->base_port, 1024, UINT16_MAX, NULL},
+        {"redis", "PORT|any|no", "where Redis clients connect (default 6379 if it is free)",
+         OPTION_TEXT, &u->gateway.wish, 0, 0, NULL},
         {"value-max", "BYTES", "largest value, e.g. 64k (default 1M)", OPTION_BYTES, &w->value_max,
          1, VALUE_MAX, NULL},
         {"enclave-memory", "BYTES", "enclave memory of a node (default 94M)", OPTION_BYTES,

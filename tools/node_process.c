@@ -28,7 +28,8 @@ static const struct special {
 } specials[] = {{NODE_SUPERVISOR, "supervisor", "avocado", "the supervisor"},
                 {UINT32_MAX, "cas", "avocado-cas", "the CAS"},
                 {UINT32_MAX - 3, "backup", "avocado", "the backup"},
-                {UINT32_MAX - 1, "las", "avocado-las", "the LAS"}};
+                {UINT32_MAX - 1, "las", "avocado-las", "the LAS"},
+                {UINT32_MAX - 2, "gateway", "avocado-gateway", "the gateway"}};
 
 static const struct special *special_of(uint32_t node)
 {

@@ -17,7 +17,7 @@
 /* What else belongs to a cluster is a process like its nodes, recorded in run/NAME.pid. */
 enum { NODE_SUPERVISOR = 0 };
 static const uint32_t NODE_CAS = UINT32_MAX, NODE_LAS = UINT32_MAX - 1;
-static const uint32_t NODE_BACKUP = UINT32_MAX - 3;
+static const uint32_t NODE_BACKUP = UINT32_MAX - 3, NODE_GATEWAY = UINT32_MAX - 2;
 
 enum node_state {
     NODE_NONE = 0, /* no record: never started, or stopped in order */

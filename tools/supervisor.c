@@ -6,6 +6,7 @@
 #include "tools/cli.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
+#include "tools/up_gateway.h"
 #include "trusted/register/keeping.h"
 
 #include <errno.h>
@@ -322,6 +323,7 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     s->now_ms = s->began_at_ms = cli_now_ms();
     supervision_add(s->supervision, step, s);
     supervision_add(s->supervision, backup_duty, &(uint64_t){cli_now_ms()});
+    supervision_add(s->supervision, gateway_duty, NULL);
     (void)supervision_run(s->supervision);
     node_log("info", "stopping; the members serve on");
     (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);

@@ -7,6 +7,7 @@
 #include "tools/cli.h"
 #include "tools/found.h"
 #include "tools/node_process.h"
+#include "tools/up_gateway.h"
 
 struct up {
     struct cli *cli;
@@ -20,6 +21,7 @@ struct up {
     bool is_swappable;   /* enclave memory of some node is */
     struct explain note; /* about memory; empty: nothing */
     struct cluster_dir folder;
+    struct up_gateway gateway;
     struct node_process supervisor, services[2], nodes[CLUSTER_MAX];
     uint64_t until_ms;
 };

@@ -4,6 +4,7 @@
  * release, so it is exchanged first and then does the rest as for any process that ends.
  */
 #include "tools/json_field.h"
+#include "tools/up_gateway.h"
 #include "tools/upgrade.h"
 #include "trusted/config/explain.h"
 
@@ -86,6 +87,7 @@ static bool exchange_supervisor(struct upgrade *u)
     }
     stop(u, NODE_SUPERVISOR);
     stop(u, NODE_LAS);
+    gateway_exchange(u->roll.folder.fd);
     (void)unlinkat(u->roll.folder.fd, LAS_SOCKET, 0);
     stop(u, NODE_CAS);
     stop_unfinished_node(u);

@@ -19,6 +19,9 @@ from pathlib import Path
 BUILD = Path(os.environ.get("AVOCADO_BUILD", "build")).resolve()
 ROOT = Path(__file__).resolve().parents[2]
 
+# Tests leave port 6379 alone, and those that want a gateway ask for one.
+os.environ["AVOCADO_REDIS"] = "no"
+
 OK, NOT_FOUND, USAGE, UNAVAILABLE, INDETERMINATE, REFUSED, INTEGRITY = range(7)
 
 # Nothing may take longer, whatever is broken: every command has a deadline of its own.
