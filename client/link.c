@@ -65,6 +65,16 @@ static void rest(struct link *l, struct link_env *env, uint64_t now_ns)
     }
 }
 
+void link_retry(struct link *l, uint64_t now_ns)
+{
+    if (l->state == LINK_RESTING &&
+        (l->err == ERR_IO || l->err == ERR_CLOSED || l->err == ERR_TIMEOUT)) {
+        l->err = OK;
+        l->failures = 0;
+        l->wake_at_ns = now_ns;
+    }
+}
+
 /* Notes why and closes. */
 static enum link_news fail(struct link *l, struct link_env *env, uint64_t now_ns, enum err err,
                            const char *why)

@@ -65,6 +65,9 @@ static bool enter(struct avo_client *c, const struct cluster_member *m, uint64_t
         return false;
     }
     if (place < c->profile.members_n && same_member(&c->profile.members[place], &p)) {
+        if (c->map_epoch != 0) { /* CLI-12: a new configuration often means that a node is back. */
+            link_retry(&c->links[place], now_ns);
+        }
         return true;
     }
     if (place < c->profile.members_n) {
