@@ -118,6 +118,7 @@ subdir('daemons')
 subdir('gateway')
 subdir('tools')
 if tests
+    subdir('examples')
     subdir('peers')
     subdir('sim')
 endif

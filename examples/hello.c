@@ -30,7 +30,7 @@ static int greet(struct avo_client *c)
         return fail("get", status, avo_last_error(c));
     }
     (void)printf("%.*s\n", (int)value_len, (const char *)value);
-    free(value);
+    avo_free(value);
 
     status = avo_delete(c, "greeting", 8);
     if (status != AVO_OK) {

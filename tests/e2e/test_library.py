@@ -4,6 +4,7 @@
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 from cluster import BUILD, OK, Case, Cluster, ClusterCase
 
@@ -56,8 +57,14 @@ class Traps(ClusterCase):
 
 class Outages(Case):
     def test_no_majority(self):
+        def pause():
+            for node in (1, 2):
+                c.pause(node)
+                threads = list(Path(f"/proc/{c.pid(node)}/task").glob("*/stat"))
+                self.eventually("every thread stops", lambda: all(") T " in t.read_text() for t in threads))
+
         with Cluster() as c:
-            play(self, c, "outage", pause=lambda: (c.pause(1), c.pause(2)), resume=lambda: (c.resume(1), c.resume(2)))
+            play(self, c, "outage", pause=pause, resume=lambda: (c.resume(1), c.resume(2)))
 
     def test_a_client_starts_before_its_cluster(self):
         with Cluster() as c:
