@@ -319,8 +319,8 @@ static void forget_absent(struct supervisor *s, const json_t *standing)
 }
 
 /* All members had ended when `avocado up` was called: what it wants instead of them stands in a
- * file until it is done. CAS-40 */
-static void begin_again(struct supervisor *s)
+ * file until it is done (CAS-40). False: the CAS did not answer, and still has the old members. */
+static bool begin_again(struct supervisor *s)
 {
     uint8_t *text = NULL;
     size_t n = 0;
@@ -329,12 +329,12 @@ static void begin_again(struct supervisor *s)
     enum err err;
 
     if (slurp_at(s->folder.fd, "wanted.yaml", CONFIG_MAX, &text, &n) != SLURP_OK) {
-        return;
+        return true;
     }
     if (somebody_runs(s)) { /* of an order that was never carried out */
         (void)unlinkat(s->folder.fd, "wanted.yaml", 0);
         free(text);
-        return;
+        return true;
     }
     err = supervisor_cas_call(
         s, "/v1/epoch",
@@ -349,6 +349,7 @@ static void begin_again(struct supervisor *s)
         (void)unlinkat(s->folder.fd, "wanted.yaml", 0);
     }
     free(text);
+    return err != ERR_UNAVAILABLE;
 }
 
 void supervisor_cas_step(struct supervisor *s)
@@ -364,10 +365,8 @@ void supervisor_cas_step(struct supervisor *s)
     if (s->now_ms < s->cas.ask_at_ms) {
         return;
     }
-    if (s->cas.cluster.epoch == 0) {
-        begin_again(s);
-    }
-    err = call(s, &ask, &answer, &why);
+    err = s->cas.cluster.epoch != 0 || begin_again(s) ? call(s, &ask, &answer, &why)
+                                                      : ERR_UNAVAILABLE;
     if (err == OK) {
         supervisor_service_step(s); /* the LAS proves itself meanwhile */
         err = take(s, answer, &why);
