@@ -77,7 +77,7 @@ void evictions_turn(struct run *r)
             }
         } else if (c->evictions.is_absent[host]) {
             take_back(c, host);
-        } else if (prng_chance(&r->faults, 1, 64)) {
+        } else if (prng_chance(&r->faults, 1, 32)) {
             c->evictions.silent_until_ns[host] =
                 r->world.now_ns + prng_below(&r->faults, SILENCE_MAX_NS);
         }

@@ -141,7 +141,6 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     for (size_t i = 0; i < f.n && err == OK; i++) {
         err = machine_write(m, f.files[i].name, f.files[i].content.p, f.files[i].content.n, why);
     }
-    (void)json_object_set_new(m->settings, "measured", json_pack("[s]", f.measured));
     foundation_free(&f);
     return err == OK ? machine_save(m, why) : err;
 }

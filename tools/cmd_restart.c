@@ -4,7 +4,7 @@
  * other, while it serves: for whatever a process learns only when it starts.
  */
 #include "tools/machine.h"
-#include "tools/roll.h"
+#include "tools/remote.h"
 
 static int restart_all(struct roll *r)
 {
@@ -36,16 +36,18 @@ static int restart_all(struct roll *r)
 
 int cmd_restart(struct cli *c, int argc, char **argv)
 {
-    struct roll r = {.cli = c, .dir = cli_default_dir};
-    const struct option_spec specs[] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &r.dir, 0, 0,
-         NULL},
-        {0},
-    };
+    struct roll r = {.cli = c};
+    struct owner owner = {0};
+    struct option_spec specs[OWNER_OPTIONS + 1] = {0};
     int rest, code;
 
+    owner_options(&owner, specs);
     if (!cli_parse(c, &(struct cli_line){"restart", specs, 0, 0}, argc, argv, &rest, &code)) {
         return code;
+    }
+    r.dir = owner_folder(&owner);
+    if (r.dir == NULL) {
+        return remote_restart(c, &owner);
     }
     if (c->cluster == NULL && machine_is_folder(r.dir)) {
         return machine_command(c, r.dir, machine_restart, NULL);

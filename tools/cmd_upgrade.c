@@ -2,11 +2,11 @@
 /* avocado upgrade: the options, and the order of the steps. upgrade.h has the overview. */
 #include "tools/json_field.h"
 #include "tools/machine.h"
-#include "tools/upgrade.h"
+#include "tools/remote.h"
 
 struct wishes {
     const char *to;
-    bool hold, finish;
+    bool hold, finish, no_wait;
 };
 
 static int fail(const struct upgrade *u)
@@ -164,37 +164,65 @@ static int run(struct upgrade *u, const struct wishes *w)
     return conclude(u, w->hold || u->goes_back);
 }
 
+/* Without the owner's key, a machine's folder stands for that machine alone. */
+static int run_elsewhere(struct cli *c, const struct owner *o, const struct wishes *w,
+                         bool goes_back)
+{
+    const char *dir = owner_folder(o);
+
+    if (goes_back && w->to == NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "on several machines, name the former programs with --back --to FOLDER");
+    }
+    if (dir == NULL || cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT) {
+        return remote_upgrade(c, o,
+                              &(struct remote_wishes){w->to, w->hold || goes_back, w->no_wait});
+    }
+    return w->finish || w->hold || w->no_wait
+               ? cli_fail(c, CLI_USAGE, "USAGE",
+                          "--hold, --finish and --no-wait take the folder of 'avocado init', or "
+                          "--owner-key")
+               : machine_command(c, dir, machine_upgrade, w->to);
+}
+
 int cmd_upgrade(struct cli *c, int argc, char **argv)
 {
-    struct upgrade u = {.roll = {.cli = c, .dir = cli_default_dir}};
+    struct upgrade u = {.roll = {.cli = c}};
     struct wishes w = {0};
-    const struct option_spec specs[] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &u.roll.dir, 0,
-         0, NULL},
-        {"to", "FOLDER", "where the programs are that the cluster is to run", OPTION_TEXT, &w.to, 0,
-         0, NULL},
+    struct owner owner = {0};
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"to", "FOLDER", "where the programs are that the cluster is to run",
+                           OPTION_TEXT, &w.to, 0, 0, NULL},
         {"hold", NULL, "keep the cluster's level afterwards, so that --back stays possible",
          OPTION_FLAG, &w.hold, 0, 0, NULL},
         {"back", NULL, "return to the former programs, as long as the level has not risen",
          OPTION_FLAG, &u.goes_back, 0, 0, NULL},
         {"finish", NULL, "let a level rise that was held", OPTION_FLAG, &w.finish, 0, 0, NULL},
+        {"no-wait", NULL,
+         "on several machines: only let the programs in and hold the level; you "
+         "restart the machines",
+         OPTION_FLAG, &w.no_wait, 0, 0, NULL},
         {0},
     };
+    bool is_elsewhere;
     int rest, code;
 
+    owner_options(&owner, specs);
     if (!cli_parse(c, &(struct cli_line){"upgrade", specs, 0, 0}, argc, argv, &rest, &code)) {
         return code;
     }
-    if (w.finish == (w.to != NULL || u.goes_back) || (w.finish && w.hold)) {
+    u.roll.dir = owner_folder(&owner);
+    is_elsewhere = u.roll.dir == NULL || (c->cluster == NULL && machine_is_folder(u.roll.dir));
+    if (w.finish == (w.to != NULL || u.goes_back || (is_elsewhere && w.hold)) ||
+        (w.finish && (w.hold || w.no_wait))) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "say --to FOLDER, --back or --finish; see avocado upgrade --help");
     }
-    if (c->cluster == NULL && machine_is_folder(u.roll.dir)) {
-        return u.goes_back && w.to == NULL
-                   ? cli_fail(
-                         c, CLI_USAGE, "USAGE",
-                         "on a machine of 'init' or 'join', name the former programs with --to")
-                   : machine_command(c, u.roll.dir, machine_upgrade, w.to);
+    if (is_elsewhere) {
+        return run_elsewhere(c, &owner, &w, u.goes_back);
+    }
+    if (w.no_wait) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--no-wait is for clusters of several machines");
     }
     code = roll_open(&u.roll, "upgrade");
     if (code == CLI_OK) {

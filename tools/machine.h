@@ -11,11 +11,13 @@
  *   machine_cas.c     what the supervisor does for a CAS
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_replica.c the replica's options: evidence, I/O, ports
- *   machine_orders.c  down, restart, upgrade
+ *   machine_orders.c  down, restart and upgrade, given on this machine
+ *   machine_programs.c  the last two, ordered from elsewhere
  */
 
 #include "tools/cas_link.h"
 #include "tools/cli.h"
+#include "tools/release.h"
 #include "tools/supervision.h"
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
@@ -23,6 +25,15 @@ enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 /* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
 enum { MACHINE_CAS_OPTIONS = 6 };
 extern const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2];
+
+/* What a supervisor tells the owner of itself, CAS-69. */
+struct machine_programs {
+    char run[24], release[RELEASE_ID_MAX];
+    char folder[PATH_MAX]; /* of its programs, or with is_ordered of the next ones */
+    bool is_awaited, is_ordered;
+    uint64_t ask_at_ms;
+    struct explain trouble;
+};
 
 struct machine {
     struct cli *cli;
@@ -37,6 +48,7 @@ struct machine {
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     uint64_t asked_at_ms;
     bool is_removed;
+    struct machine_programs programs;
 };
 
 bool machine_is_folder(const char *dir);
@@ -75,6 +87,13 @@ int machine_start(struct machine *m, const char *program);
 /* Duties of the supervisor; `machine` is a struct machine. */
 RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why);
+RESULT machine_programs_step(struct supervision *v, void *machine, struct explain *why);
+/* Becomes the supervisor that was ordered; returns only if that fails. */
+RESULT machine_programs_switch(const struct machine *m, struct explain *why);
+/* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
+RESULT machine_check_spare(const struct machine *m, struct explain *why);
+/* Where other machines reach the CAS of this one. */
+const char *machine_cas_address(const struct machine *m);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
 RESULT machine_cas_announce(const struct machine *m, struct explain *why);
@@ -99,6 +118,6 @@ int machine_supervise(struct machine *m, const void *unused);
 int machine_status(struct machine *m, const void *unused);
 int machine_down(struct machine *m, const void *at_once);    /* bool */
 int machine_restart(struct machine *m, const void *program); /* as for machine_start */
-int machine_upgrade(struct machine *m, const void *folder);  /* of the programs; NULL: --finish */
+int machine_upgrade(struct machine *m, const void *folder);  /* of the programs */
 
 #endif

@@ -18,8 +18,7 @@ const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2] = {
     {"--collateral", "DIR"}, {"--pcs", "URL"},          {"--pcs-root-crl", "URL"},
     {"--kds", "URL"},        {"--tcb-update", "WHICH"}, {"--vendor-ca", "FILE"}};
 
-/* Where other machines reach the CAS. */
-static const char *public_address(const struct machine *m)
+const char *machine_cas_address(const struct machine *m)
 {
     return field_text(m->settings, machine_text(m, "address") != NULL ? "address" : "listen");
 }
@@ -92,7 +91,7 @@ RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *wh
         bool founds = !machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db");
         struct https_peer at;
 
-        TRY(https_peer_parse(public_address(m), &at, why));
+        TRY(https_peer_parse(machine_cas_address(m), &at, why));
         node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
         node_words_add(&w, "--name", at.host);
         node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
@@ -115,7 +114,7 @@ RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *wh
 static void print_next_steps(const struct machine *m, const json_t *health)
 {
     char quoted[CLI_QUOTED_MAX];
-    const char *cas = cli_quote(public_address(m), quoted), *invite = "INVITE";
+    const char *cas = cli_quote(machine_cas_address(m), quoted), *invite = "INVITE";
     uint8_t *text = NULL;
     size_t n = 0;
 
@@ -151,11 +150,11 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
     }
     TRY(machine_health(m, &health, why));
     if (m->cli->json) {
-        cli_json_print(json_pack("{s:s,s:s,s:o?,s:b}", "status", "OK", "cas", public_address(m),
-                                 "invite_file", json_sprintf("%s/invite", m->path), "protected",
-                                 is_protected(m)));
+        cli_json_print(json_pack("{s:s,s:s,s:o?,s:b}", "status", "OK", "cas",
+                                 machine_cas_address(m), "invite_file",
+                                 json_sprintf("%s/invite", m->path), "protected", is_protected(m)));
     } else {
-        cli_print("The CAS serves at %s.%s\n", public_address(m),
+        cli_print("The CAS serves at %s.%s\n", machine_cas_address(m),
                   is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
         if (field_number(health, "vacancies") > 0) {
             print_next_steps(m, health);

@@ -3,7 +3,6 @@
 
 #include "tools/json_field.h"
 #include "tools/status_health.h"
-#include "tools/upgrade.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -31,8 +30,7 @@ int machine_status(struct machine *m, const void *unused)
     return code;
 }
 
-/* A replica's data ends with it, so it is stopped only if the others are known to have it. */
-static enum err check_spare(const struct machine *m, struct explain *why)
+RESULT machine_check_spare(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
     struct explain silent;
@@ -58,7 +56,7 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
     const uint32_t number = machine_number(m);
     struct node_process p;
 
-    TRY(at_once ? OK : check_spare(m, why));
+    TRY(at_once ? OK : machine_check_spare(m, why));
     p = node_process_find(m->fd, NODE_SUPERVISOR);
     if (p.state == NODE_ALIVE) {
         (void)pidfd_send_signal(p.pidfd, at_once ? SIGINT : SIGTERM, NULL, 0);
@@ -117,52 +115,6 @@ int machine_restart(struct machine *m, const void *program)
 
 /* ---- upgrades ---- */
 
-static bool release_level(struct upgrade *u)
-{
-    const struct cas_link_ask ask = {"POST", "/v1/level", json_pack("{s:b}", "hold", false),
-                                     MACHINE_ANSWER_MS};
-    struct explain why = {{0}};
-    json_t *answer = NULL;
-    enum err err = cas_link_call(&u->cas, &ask, &answer, &why);
-
-    json_decref(answer);
-    return err == OK || roll_fail(&u->roll, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
-}
-
-/* The setting "measured" lists the programs that the policy lets in, the newest last. It serves as
- * the journal of upgrade.h. `target` NULL: only the newest stay, and the level may rise. */
-static int change_policy(struct machine *m, const struct release *target)
-{
-    struct upgrade u = {.roll = {.cli = m->cli, .dir = m->path, .folder = {.fd = m->fd}},
-                        .journal = m->settings};
-    json_t *list = json_object_get(m->settings, "measured");
-    const char *newest = json_string_value(json_array_get(list, json_array_size(list) - 1));
-    struct explain why = {"machine.json does not say which programs run"};
-    enum err err =
-        newest != NULL && found_measured_parse(newest, &u.target.measured) ? OK : ERR_MALFORMED;
-    bool good;
-
-    if (err == OK && target != NULL) {
-        char *text = found_measured_format(&target->measured);
-
-        u.target = *target;
-        (void)json_array_append_new(list, json_string(text));
-        free(text);
-    }
-    err = err == OK ? machine_link(m, "owner.key", &u.cas, &why) : err;
-    if (err != OK) {
-        return cli_fail_err(m->cli, err, why.text);
-    }
-    good = target != NULL ? upgrade_hold_level(&u) && upgrade_admit(&u)
-                          : upgrade_dismiss(&u) && release_level(&u);
-    cas_link_close(&u.cas);
-    if (!good) {
-        return cli_fail(m->cli, u.roll.trouble.code, u.roll.trouble.name, "%s",
-                        u.roll.trouble.text);
-    }
-    return machine_save(m, &why) == OK ? CLI_OK : cli_fail_err(m->cli, ERR_IO, why.text);
-}
-
 /* The owner's step holds the level. Without that step the new programs would be refused. */
 static enum err check_target(const struct machine *m, const struct release *target,
                              struct explain *why)
@@ -173,7 +125,7 @@ static enum err check_target(const struct machine *m, const struct release *targ
     TRY(machine_health(m, &health, why));
     if (!levels_include(target->levels, (uint32_t)field_number(health, "level"))) {
         explain(why, "release %s does not know the level of this cluster", target->version);
-    } else if (!m->is_cas && !field_flag(health, "level_held")) {
+    } else if (!field_flag(health, "level_held")) {
         explain(why,
                 "no upgrade is under way; give this command in the folder of 'avocado init' first");
     } else {
@@ -185,25 +137,15 @@ static enum err check_target(const struct machine *m, const struct release *targ
 
 int machine_upgrade(struct machine *m, const void *folder)
 {
-    struct explain why = {"--finish is for the folder of 'avocado init'"};
+    struct explain why = {{0}};
     char program[PATH_MAX + 16];
     struct release target;
-    enum err err;
-    int code;
+    enum err err = release_inspect(folder, field_is(m->settings, "io", "ring"), &target, &why);
 
-    if (folder == NULL) {
-        code = m->is_cas ? change_policy(m, NULL) : cli_fail_err(m->cli, ERR_USAGE, why.text);
-        return code == CLI_OK ? done(m, "the level rises as far as all nodes can follow") : code;
-    }
-    err = release_inspect(folder, false, &target, &why);
     err = err == OK ? check_target(m, &target, &why) : err;
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
     }
-    code = m->is_cas ? change_policy(m, &target) : CLI_OK;
-    if (code == CLI_OK && m->is_cas && is_managed(m)) {
-        return done(m, "now restart the unit or container of the CAS with the new programs");
-    }
     (void)snprintf(program, sizeof(program), "%s/avocado", target.folder);
-    return code == CLI_OK ? machine_restart(m, program) : code;
+    return machine_restart(m, program);
 }

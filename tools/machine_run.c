@@ -33,10 +33,12 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
 {
     uint64_t backup_asked_ms = cli_now_ms();
     struct service *unused;
+    int heard;
 
     /* Without its program the machine cannot do its part, and trying again would not help. */
     TRY(supervision_service(v, machine_number(m), &unused, why));
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
+    supervision_add(v, machine_programs_step, m);
     if (machine_has(m, "owner.key")) {
         supervision_add(v, backup_duty, &backup_asked_ms);
     }
@@ -47,7 +49,10 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
         supervision_add(v, machine_notify, m);
         node_process_choose_log();
     }
-    supervision_stop(v, supervision_run(v) == SIGTERM);
+    heard = supervision_run(v);
+    if (supervision_stop(v, heard == SIGTERM || m->programs.is_ordered) && m->programs.is_ordered) {
+        return machine_programs_switch(m, why);
+    }
     (void)unlinkat(m->fd, "run/supervisor.pid", 0);
     return OK;
 }
@@ -59,6 +64,8 @@ int machine_supervise(struct machine *m, const void *unused)
     enum err err = supervision_open(m->fd, &v, &why);
 
     (void)unused;
+    /* After machine_programs_switch we are still the process of a unit or container. */
+    m->is_foreground = m->is_foreground || machine_has(m, "run/foreground");
     err = err == OK ? run(m, v, &why) : err;
     supervision_close(v);
     if (m->is_removed) {

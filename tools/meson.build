@@ -33,6 +33,7 @@ programs += {
             'machine_node.c', 'machine_orders.c', 'machine_replica.c', 'machine_ready.c', 'machine_run.c', 'owner.c', 'service.c', 'supervision.c', 'status_health.c',
             'backup_chain.c', 'backup_file.c', 'backup_scan.c', 'backup_schedule.c', 'backup_take.c',
             'cmd_backup.c', 'cmd_restore.c', 'sealed_file.c',
+            'machine_programs.c', 'remote.c', 'remote_roll.c',
             'launch_snp.c', 'launch_tdx.c', 'measure_guest.c', 'ovmf.c',
             'cmd_policy_explain.c', 'cas_trust.c', 'cmd_verify.c', 'verify_files.c'),
         'dependencies': [cas_dep, explain_dep, evidence_dep, tools_dep, daemon_log, daemon_metrics, watch_dep, probe_dep],

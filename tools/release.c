@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/release.h"
 
+#include "tools/cli.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -11,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -114,4 +116,66 @@ RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
         TRY(inspect_program(ret, "avocado-hostd", unused, why));
     }
     return ask_levels(ret, why);
+}
+
+/* ---- for programs that somebody else has named ---- */
+
+static const char *const identified[] = {"avocado", "avocadod", "avocado-las", "avocado-cas"};
+
+RESULT release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX], struct explain *why)
+{
+    char path[PROGRAM_PATH], hex[2 * MEASUREMENT_LEN + 1];
+
+    for (size_t i = 0; i < sizeof(identified) / sizeof(identified[0]); i++) {
+        (void)snprintf(path, sizeof(path), "%s/%s", folder, identified[i]);
+        TRY(found_measure_file(path, hex, why));
+        (void)snprintf(ret_id + i * ID_DIGITS, ID_DIGITS + 1, "%.*s", ID_DIGITS, hex);
+    }
+    return OK;
+}
+
+/* A symbolic link has all permissions, and so is refused, too. In a sticky folder further up,
+ * others cannot touch what is ours. */
+static enum err check_owner(const char *path, bool may_be_sticky, struct explain *why)
+{
+    struct stat st;
+
+    if (lstat(path, &st) != 0) {
+        explain(why, "%s: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    if ((st.st_uid != 0 && st.st_uid != geteuid()) ||
+        ((st.st_mode & (S_IWGRP | S_IWOTH)) != 0 &&
+         !(may_be_sticky && (st.st_mode & S_ISVTX) != 0))) {
+        explain(why, "%s is a link, or others than root and user %u can change it", path,
+                (unsigned)geteuid());
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+RESULT release_check_owners(const char *folder, struct explain *why)
+{
+    char path[PROGRAM_PATH];
+
+    TRY(check_owner(folder, false, why));
+    for (size_t i = 0; i < sizeof(identified) / sizeof(identified[0]); i++) {
+        (void)snprintf(path, sizeof(path), "%s/%s", folder, identified[i]);
+        TRY(check_owner(path, false, why));
+    }
+    for (char *slash; (slash = strrchr(path, '/')) != NULL && slash != path;) {
+        *slash = '\0';
+        TRY(check_owner(path, true, why));
+    }
+    return OK;
+}
+
+bool release_own_folder(char to[static PATH_MAX])
+{
+    char *slash = cli_find_program("avocado", to) ? strrchr(to, '/') : NULL;
+
+    if (slash != NULL) {
+        *slash = '\0';
+    }
+    return slash != NULL;
 }

@@ -21,7 +21,8 @@ int roll_open(struct roll *r, const char *command)
     enum err err;
 
     if (r->cli->cluster != NULL) {
-        return cli_fail(r->cli, CLI_USAGE, "USAGE", "%s takes --dir, not --cluster", command);
+        return cli_fail(r->cli, CLI_USAGE, "USAGE", "%s takes --dir, or --cluster with --owner-key",
+                        command);
     }
     if (cluster_dir_probe(r->dir) != CLUSTER_DIR_PRESENT) {
         return cli_no_cluster(r->cli, r->dir, "give its folder with --dir");

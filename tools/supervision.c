@@ -238,7 +238,7 @@ int supervision_run(struct supervision *v)
     return heard;
 }
 
-void supervision_stop(struct supervision *v, bool in_order)
+bool supervision_stop(struct supervision *v, bool in_order)
 {
     node_log("info", "stopping");
     notify_stopping();
@@ -260,4 +260,5 @@ void supervision_stop(struct supervision *v, bool in_order)
             (void)node_process_stop(v->dir, &child->process, &child->number, 1, STOP_MS);
         }
     }
+    return in_order;
 }

@@ -17,7 +17,7 @@
 
 enum {
     SUPERVISION_SERVICES_MAX = 2 * CLUSTER_MAX + 8,
-    SUPERVISION_DUTIES_MAX = 8,
+    SUPERVISION_DUTIES_MAX = 12,
     SUPERVISION_WATCHED_MAX = 2 * CLUSTER_MAX + 8,
 };
 
@@ -55,8 +55,8 @@ void supervision_add(struct supervision *v, supervision_duty step, void *ctx);
 /* Returns the signal that asked us to end, or 0 if a duty did. */
 int supervision_run(struct supervision *v);
 /* Ends all children. `in_order`: replicas may first wait until the others can do without them
- * (MEM-14), unless a further signal arrives. */
-void supervision_stop(struct supervision *v, bool in_order);
+ * (MEM-14), unless a further signal arrives. False: not in order. */
+bool supervision_stop(struct supervision *v, bool in_order);
 
 /* The child of this number (node_process.h), valid until service_close. IO: no such program. */
 RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,

@@ -38,6 +38,7 @@ struct upgrade {
     struct cas_link cas;
     struct release target;
     bool goes_back;
+    bool has_no_las; /* the policy names none */
     json_t *journal; /* NULL: there is none */
     uint32_t level;  /* of the cluster, as last heard */
 };
@@ -58,6 +59,9 @@ bool upgrade_write(struct upgrade *u, const char *name, mode_t mode, const char 
 
 /* ---- upgrade_cas.c ---- */
 
+/* A POST of `body`, which is taken over, or without one a GET. NULL: the trouble is described. */
+json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body);
+bool upgrade_set_hold(struct upgrade *u, bool hold);
 bool upgrade_ask_level(struct upgrade *u);
 /* Can the target's programs work at the cluster's level? */
 bool upgrade_check_level(struct upgrade *u);

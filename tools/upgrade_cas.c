@@ -9,8 +9,7 @@
 
 enum { ANSWER_MS = 10000 };
 
-/* A POST of `body`, which is taken over, or without one a GET. NULL: the trouble is described. */
-static json_t *ask(struct upgrade *u, const char *path, json_t *body)
+json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body)
 {
     const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
     struct explain why = {{0}};
@@ -31,7 +30,7 @@ static json_t *ask(struct upgrade *u, const char *path, json_t *body)
 /* The same for a request whose answer is not needed. */
 static bool tell(struct upgrade *u, const char *path, json_t *body)
 {
-    json_t *answer = ask(u, path, body);
+    json_t *answer = upgrade_ask(u, path, body);
     bool answered = answer != NULL;
 
     json_decref(answer);
@@ -60,9 +59,9 @@ bool upgrade_check_level(struct upgrade *u)
 }
 
 /* A CAS of release 0.1 has no level to hold, and raises none. */
-static bool set_hold(struct upgrade *u, bool hold)
+bool upgrade_set_hold(struct upgrade *u, bool hold)
 {
-    json_t *standing = ask(u, "/v1/members", NULL);
+    json_t *standing = upgrade_ask(u, "/v1/members", NULL);
     bool good = standing != NULL && (json_object_get(standing, "level") == NULL ||
                                      tell(u, "/v1/level", json_pack("{s:b}", "hold", hold)));
 
@@ -72,14 +71,14 @@ static bool set_hold(struct upgrade *u, bool hold)
 
 bool upgrade_hold_level(struct upgrade *u)
 {
-    return set_hold(u, true) && upgrade_check_level(u);
+    return upgrade_set_hold(u, true) && upgrade_check_level(u);
 }
 
 /* LVL-3: the CAS raises the level at the report that permits it. So once every member has reported
  * and the cluster is whole, the level is as high as it gets. */
 static bool is_level_settled(struct roll *r, void *upgrade, struct explain *why)
 {
-    json_t *standing = ask(upgrade, "/v1/members", NULL);
+    json_t *standing = upgrade_ask(upgrade, "/v1/members", NULL);
     bool settled = field_is(standing, "health", "whole") &&
                    field_number(standing, "epoch") == field_number(r->status, "epoch");
     const json_t *m;
@@ -96,7 +95,7 @@ static bool is_level_settled(struct roll *r, void *upgrade, struct explain *why)
 
 bool upgrade_release_level(struct upgrade *u)
 {
-    return set_hold(u, false) && roll_wait(&u->roll, is_level_settled, u) &&
+    return upgrade_set_hold(u, false) && roll_wait(&u->roll, is_level_settled, u) &&
            roll_wait_whole(&u->roll);
 }
 
@@ -142,6 +141,11 @@ static char *changed(const struct upgrade *u, const char *in_force, policy_chang
     return policy;
 }
 
+static bool keep_copy(struct upgrade *u, const char *policy)
+{
+    return u->roll.dir == NULL || upgrade_write(u, "policy.yaml", 0600, policy);
+}
+
 static bool bring_policy(struct upgrade *u, const char *in_force, const char *policy,
                          const char *progress)
 {
@@ -150,16 +154,15 @@ static bool bring_policy(struct upgrade *u, const char *in_force, const char *po
     bool good;
 
     if (next == NULL || !policy_edit_names(next, wanted->avocadod) ||
-        !policy_edit_names(next, wanted->las)) {
+        (!u->has_no_las && !policy_edit_names(next, wanted->las))) {
         good = roll_fail(&u->roll, CLI_REFUSED, "POLICY",
                          "the policy does not list the programs as 'avocado up' did, so add the "
                          "new ones with 'avocado policy set': avocadod %s, avocado-las %s",
                          wanted->avocadod, wanted->las);
     } else if (strcmp(in_force, policy) == 0) { /* a run that was killed may have left the file */
-        good = upgrade_write(u, "policy.yaml", 0600, in_force);
+        good = keep_copy(u, in_force);
     } else {
-        good = tell(u, "/v1/policy", json_pack("{s:s}", "policy", next)) &&
-               upgrade_write(u, "policy.yaml", 0600, next);
+        good = tell(u, "/v1/policy", json_pack("{s:s}", "policy", next)) && keep_copy(u, next);
         roll_tell(&u->roll, "%s", good ? progress : "");
     }
     free(next);
@@ -168,7 +171,7 @@ static bool bring_policy(struct upgrade *u, const char *in_force, const char *po
 
 static bool change_policy(struct upgrade *u, policy_change change, const char *progress)
 {
-    json_t *in_force = ask(u, "/v1/policy", NULL);
+    json_t *in_force = upgrade_ask(u, "/v1/policy", NULL);
     char *policy = changed(u, field_text(in_force, "text"), change);
     bool good = in_force != NULL && bring_policy(u, field_text(in_force, "text"), policy, progress);
 

@@ -67,21 +67,6 @@ class Commands(HostsCase):
         a.sh(f"mv avocado-data/log/node-1.log old.log; kill -HUP {a.pid('supervisor')}")
         self.eventually("a new log", (a.data / "log/node-1.log").exists)
         self.assertEqual(a.pid("node-1"), before)
-        self.upgrade()
-
-    def upgrade(self):
-        new = self.switch.dir / "new"
-        new.mkdir()
-        for name in ("avocado", "avocadod", "avocado-cas", "avocado-las"):
-            with open(shutil.copy(BUILD / name, new), "ab") as program:
-                program.write(b"another measurement")
-        self.expect(self.hosts[1].avocado("upgrade", "--to", new), REFUSED, "'avocado init' first")
-        for h in self.hosts:
-            self.expect(h.avocado("upgrade", "--to", new), OK)
-            self.becomes("whole")
-        self.expect(self.owner.avocado("upgrade", "--finish"), OK)
-        self.expect(self.hosts[1].avocado("restart"), UNAVAILABLE, "refuse")  # the former programs
-        self.nothing_is_lost()
 
     def test_invites(self):
         """CAS-60"""

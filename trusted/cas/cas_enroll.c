@@ -41,9 +41,9 @@ static struct register_wish place_of(const struct cluster_member *m)
     return w;
 }
 
-static const struct cas_machine *machine_of_key(const struct cas_turn *t)
+const struct cas_machine *cas_machine_of_key(const struct cas_turn *t)
 {
-    for (uint32_t i = 0; i < t->c->fleet.machines_n; i++) {
+    for (uint32_t i = 0; t->has_key && i < t->c->fleet.machines_n; i++) {
         if (memcmp(t->c->fleet.machine[i].key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
             return &t->c->fleet.machine[i];
         }
@@ -103,7 +103,8 @@ static enum err give_up(struct cas_turn *t, const struct cluster_member *m, bool
                         struct explain *why)
 {
     const struct cas_claim *claim = cas_find_claim(t->c, m->incarnation);
-    bool is_own = machine_of_key(t) != NULL, runs = json_is_true(json_object_get(t->body, "runs"));
+    bool is_own = cas_machine_of_key(t) != NULL,
+         runs = json_is_true(json_object_get(t->body, "runs"));
     struct reach without = cas_reach(t->c);
 
     if (register_is_lost(&t->c->reg, m->incarnation) || (is_own && !runs && !moves)) {
@@ -131,7 +132,7 @@ static enum err take_place(struct cas_turn *t, struct config_register *next,
 {
     const struct register_wish *wish = register_wish_find(next, w->node);
     const struct cluster_member *m = cas_find_member(&t->c->cluster, w->node);
-    bool runs = machine_of_key(t) != NULL && json_is_true(json_object_get(t->body, "runs"));
+    bool runs = cas_machine_of_key(t) != NULL && json_is_true(json_object_get(t->body, "runs"));
     bool moves;
 
     if (wish == NULL) {
@@ -202,7 +203,7 @@ static bool can_prove(struct cas_turn *t)
 static bool admit(struct cas_turn *t, struct cas_fleet *next, struct register_wish *w,
                   char ret_who[static 96])
 {
-    const struct cas_machine *known = machine_of_key(t);
+    const struct cas_machine *known = cas_machine_of_key(t);
 
     if (known != NULL) {
         (void)snprintf(ret_who, 96, "machine");
@@ -260,7 +261,7 @@ void cas_on_enroll(struct cas_turn *t)
                    why.text);
         return;
     }
-    known = machine_of_key(t);
+    known = cas_machine_of_key(t);
     if (known == NULL || !is_same_place(&known->place, &m.place) ||
         next.reg.version != t->c->reg.version) {
         (void)snprintf(t->to->log, sizeof(t->to->log), "node %u is to start at %s, port %u",

@@ -6,6 +6,7 @@
 #include "trusted/cas/cas_box.h"
 #include "trusted/cas/cas_clock.h"
 #include "trusted/cas/cas_fleet.h"
+#include "trusted/cas/cas_programs.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
@@ -17,7 +18,8 @@ struct cas_claim {
     uint32_t incarnation;
     uint8_t key_hash[EVIDENCE_KEY_HASH_LEN]; /* of the process that has it */
     uint64_t at_s;
-    uint64_t ca_step; /* that it has taken, CAS-41 */
+    uint64_t ca_step;                      /* that it has taken, CAS-41 */
+    char program[2 * MEASUREMENT_LEN + 1]; /* as in struct cas_turn */
     /* Not stored: when it last showed its certificate (clock.steady_s), and how far it said it was.
      */
     uint64_t seen_s, installed;
@@ -84,6 +86,7 @@ struct cas {
     struct cas_claim claim[CLUSTER_MAX]; /* of members of `cluster` */
     struct cas_watch watch[CLUSTER_MAX]; /* by place; not stored */
     struct cas_fleet fleet;
+    struct cas_programs programs;
     json_t *platform; /* files of software evidence for enrolled machines; may be NULL */
     struct cas_clock clock;
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
@@ -120,7 +123,8 @@ struct cas_turn {
     bool has_name;                           /* a certificate of our CA, in date */
     bool is_late;                            /* of our CA, and out of date */
     struct identity_name name;               /* in either */
-    bool by_emergency;                       /* its evidence met only the emergency rules */
+    char program[2 * MEASUREMENT_LEN + 1]; /* what its proof measured, in hex; "": a whole guest */
+    bool by_emergency;                     /* its evidence met only the emergency rules */
 };
 
 /* ---- answers, cas_answer.c ---- */
@@ -266,6 +270,8 @@ bool cas_take_back(struct cas_turn *t, uint32_t node);
 void cas_on_invite(struct cas_turn *t);
 void cas_on_invites(struct cas_turn *t);
 void cas_on_issuer(struct cas_turn *t);
+/* The enrolled machine that asks; NULL: it is none. */
+const struct cas_machine *cas_machine_of_key(const struct cas_turn *t);
 void cas_on_enroll(struct cas_turn *t);
 void cas_on_place(struct cas_turn *t);
 

@@ -182,6 +182,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
         return true;
     }
     memcpy(next.key_hash, t->key_hash, sizeof(next.key_hash));
+    memcpy(next.program, t->program, sizeof(next.program));
     cas_batch_start(t->c, &b);
     cas_put_claim(&b, &next);
     cas_batch_audit(&b, t->r->now_s, "join", "replica",

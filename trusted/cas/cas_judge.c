@@ -141,6 +141,15 @@ static bool judge_platform(struct cas_turn *t, struct attest_input *in, enum cas
     return true;
 }
 
+static void note_program(struct cas_turn *t, const struct attest_verdict *v)
+{
+    for (uint32_t i = 0; i < v->fields_n; i++) {
+        if (strcmp(v->field[i].name, "mrenclave") == 0 && v->field[i].value.n == MEASUREMENT_LEN) {
+            cas_to_hex(v->field[i].value, t->program);
+        }
+    }
+}
+
 static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum attest_kind *ret_kind)
 {
     struct attest_verdict *v = &t->c->verdict;
@@ -167,6 +176,7 @@ static bool judge_evidence(struct cas_turn *t, enum cas_role_kind role, enum att
         good = check_binding(t, v->report_data.p, nonce);
         if (good) {
             cas_nonce_use(t->c, t->c->clock.steady_s, nonce);
+            note_program(t, v);
             cas_clock_learn(&t->c->clock, v);
         }
     }
@@ -213,7 +223,6 @@ static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const c
                         const struct las_claim *claim)
 {
     const struct attest_section *s = &role->evidence.section[claim->kind];
-    char hex[2 * MEASUREMENT_LEN + 1];
 
     if (!s->given) {
         cas_refuse(t, 403, "kind_not_accepted",
@@ -227,12 +236,12 @@ static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const c
                    who);
         return false;
     }
+    cas_to_hex((struct bytes){claim->measurement, MEASUREMENT_LEN}, t->program);
     if (!is_wanted(role, claim)) {
-        cas_to_hex((struct bytes){claim->measurement, MEASUREMENT_LEN}, hex);
         cas_refuse(t, 403, "measurement",
                    "%s is refused by rule measurement: LAS '%s' measured %s, "
                    "which the policy does not name",
-                   who, claim->las, hex);
+                   who, claim->las, t->program);
         return false;
     }
     return check_binding(t, claim->binding.key_hash, claim->binding.nonce);

@@ -159,9 +159,9 @@ void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim)
     (void)snprintf(id, sizeof(id), "%u", claim->incarnation);
     cas_to_hex((struct bytes){claim->key_hash, sizeof(claim->key_hash)}, hex);
     cas_batch_put(b, "claim", id,
-                  json_pack("{s:I,s:s,s:I,s:I}", "incarnation", (json_int_t)claim->incarnation,
-                            "key", hex, "at", (json_int_t)claim->at_s, "ca_step",
-                            (json_int_t)claim->ca_step));
+                  json_pack("{s:s,s:I,s:s,s:I,s:I}", "program", claim->program, "incarnation",
+                            (json_int_t)claim->incarnation, "key", hex, "at",
+                            (json_int_t)claim->at_s, "ca_step", (json_int_t)claim->ca_step));
 }
 
 void cas_remove_claim(struct cas_batch *b, uint32_t incarnation)
@@ -358,6 +358,7 @@ static enum err read_claim(struct load *l, const json_t *j)
     }
     l->c->claims_n++;
     claim->incarnation = (uint32_t)json_integer_value(json_object_get(j, "incarnation"));
+    (void)snprintf(claim->program, sizeof(claim->program), "%s", text_of(j, "program"));
     claim->at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
     claim->ca_step = (uint64_t)json_integer_value(json_object_get(j, "ca_step"));
     return cas_hex(hex, strlen(hex), claim->key_hash, sizeof(claim->key_hash)) ? OK : ERR_MALFORMED;

@@ -253,12 +253,13 @@ static json_t *member_json(struct cas *c, uint32_t place)
                          : json_pack("[i,i]", (int)claim->levels.oldest, (int)claim->levels.newest);
 
     register_slots(&c->reg, place, &slots, &joining);
-    return json_pack("{s:I,s:I,s:s,s:s,s:i,s:i,s:b,s:b,s:I,s:I,s:o}", "node", (json_int_t)m->node,
-                     "incarnation", (json_int_t)m->incarnation, "role",
+    return json_pack("{s:I,s:I,s:s,s:s,s:i,s:i,s:b,s:b,s:I,s:I,s:o,s:s}", "node",
+                     (json_int_t)m->node, "incarnation", (json_int_t)m->incarnation, "role",
                      cluster_role(&c->cluster, place), "address", m->address, "control_port",
                      (int)m->control_port, "port", (int)m->data_port, "joined", claim != NULL,
                      "lost", register_is_lost(&c->reg, m->incarnation), "slots", (json_int_t)slots,
-                     "slots_joining", (json_int_t)joining, "levels", levels);
+                     "slots_joining", (json_int_t)joining, "levels", levels, "program",
+                     claim == NULL ? "" : claim->program);
 }
 
 /* Where the cluster stands, with the configuration to hand out. */

@@ -28,6 +28,7 @@ cas_lib = static_library('cas', files(
     'cas_policy.c',
     'cas_policy_backup.c',
     'cas_policy_order.c',
+    'cas_programs.c',
     'cas_records.c',
     'cas_recovery.c',
     'cas_register.c',

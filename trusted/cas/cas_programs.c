@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/cas/cas_internal.h"
+
+#include <stdio.h>
+
+enum { KEPT_S = 12, HEARD_ALL_S = 7 /* supervisors report every 5 s */ };
+
+/* A missing member reads as "". False, and the answer is given, if it is too long. */
+static bool read_text(struct cas_turn *t, const char *key, char *to, size_t size)
+{
+    const char *text = json_string_value(json_object_get(t->body, key));
+
+    if (text != NULL && strlen(text) >= size) {
+        cas_refuse(t, 400, "USAGE", "%s has more than %zu bytes", key, size - 1);
+        return false;
+    }
+    (void)snprintf(to, size, "%s", text == NULL ? "" : text);
+    return true;
+}
+
+/* A machine speaks for its node alone. The supervisor of `avocado init` has the owner's key. */
+static bool identify(struct cas_turn *t, struct cas_supervisor *s)
+{
+    const struct cas_machine *m = cas_machine_of_key(t);
+
+    if (m != NULL) {
+        s->node = m->place.node;
+        return true;
+    }
+    return cas_is_owner(t) && read_text(t, "address", s->address, sizeof(s->address));
+}
+
+/* Its former entry, or else the oldest. */
+static struct cas_supervisor *entry_for(struct cas_programs *p, const struct cas_supervisor *s)
+{
+    struct cas_supervisor *oldest = &p->supervisor[0];
+
+    for (size_t i = 0; i < CAS_SUPERVISORS_MAX; i++) {
+        struct cas_supervisor *e = &p->supervisor[i];
+
+        if (e->node == s->node && strcmp(e->address, s->address) == 0) {
+            return e;
+        }
+        oldest = e->until_s < oldest->until_s ? e : oldest;
+    }
+    return oldest;
+}
+
+void cas_on_programs(struct cas_turn *t)
+{
+    struct cas_programs *p = &t->c->programs;
+    struct cas_supervisor s = {.until_s = t->c->clock.steady_s + KEPT_S};
+    bool is_busy = t->c->clock.steady_s < p->until_s;
+    json_t *order = NULL;
+
+    if (!identify(t, &s) || !read_text(t, "run", s.run, sizeof(s.run)) ||
+        !read_text(t, "release", s.release, sizeof(s.release)) ||
+        !read_text(t, "trouble", s.trouble, sizeof(s.trouble))) {
+        return;
+    }
+    *entry_for(p, &s) = s;
+    if (is_busy && s.run[0] != '\0' && strcmp(p->run, s.run) == 0) {
+        order = json_pack("{s:s,s:s}", "folder", p->folder, "release", p->release);
+    }
+    cas_answer(t, 200, json_pack("{s:b,s:o*}", "ask_soon", is_busy, "order", order));
+}
+
+void cas_on_restart(struct cas_turn *t)
+{
+    const struct cas_clock *clock = &t->c->clock;
+    struct cas_programs *p = &t->c->programs;
+    json_t *list;
+
+    if (!cas_is_owner(t)) {
+        return;
+    }
+    p->until_s = 0;
+    if (!read_text(t, "run", p->run, sizeof(p->run)) ||
+        !read_text(t, "release", p->release, sizeof(p->release)) ||
+        !read_text(t, "folder", p->folder, sizeof(p->folder))) {
+        return;
+    }
+    p->until_s = clock->steady_s + KEPT_S;
+    list = json_array();
+    for (size_t i = 0; i < CAS_SUPERVISORS_MAX; i++) {
+        const struct cas_supervisor *s = &p->supervisor[i];
+
+        if (clock->steady_s < s->until_s) {
+            (void)json_array_append_new(list, json_pack("{s:I,s:s,s:s,s:s,s:s}", "node",
+                                                        (json_int_t)s->node, "address", s->address,
+                                                        "run", s->run, "release", s->release,
+                                                        "trouble", s->trouble));
+        }
+    }
+    cas_answer(t, 200,
+               json_pack("{s:o,s:b}", "supervisors", list, "has_heard_all",
+                         clock->steady_s >= clock->first_s + HEARD_ALL_S));
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_CAS_PROGRAMS_H
+#define TRUSTED_CAS_CAS_PROGRAMS_H
+
+/*
+ * Where the owner and the supervisors of machines leave word for each other about restarts and
+ * upgrades (CAS-69). Nothing of it is stored: both sides repeat themselves every few seconds.
+ */
+
+#include "trusted/cas/cas_fleet.h"
+
+enum { CAS_PROGRAMS_TEXT = 128, CAS_PROGRAMS_LINE = 512, CAS_SUPERVISORS_MAX = CLUSTER_MAX + 8 };
+
+struct cas_supervisor {
+    uint64_t until_s;                /* clock.steady_s; after that the entry is free */
+    uint32_t node;                   /* 0: it keeps a CAS, */
+    char address[CAS_PROGRAMS_TEXT]; /* which serves there */
+    char run[CAS_PROGRAMS_TEXT];     /* drawn at its start */
+    char release[CAS_PROGRAMS_TEXT]; /* a digest of its programs */
+    char trouble[CAS_PROGRAMS_LINE]; /* why it has not obeyed */
+};
+
+struct cas_programs {
+    struct cas_supervisor supervisor[CAS_SUPERVISORS_MAX];
+    /* The owner's order, to the supervisor of this `run`: */
+    uint64_t until_s;
+    char run[CAS_PROGRAMS_TEXT], release[CAS_PROGRAMS_TEXT], folder[CAS_PROGRAMS_LINE];
+};
+
+struct cas_turn;
+void cas_on_programs(struct cas_turn *t);
+void cas_on_restart(struct cas_turn *t);
+
+#endif
