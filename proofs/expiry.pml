@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * One key that expires, at three replicas: docs/protocol/expiry.md. Reads and the decisions of
+ * read-modify-writes are single steps here, since avocado.pml shows that they are linearizable.
+ * Stopwatches, late values, the round LEASE and the replacement of members are spelled out.
+ * Replica 0 may lie about time, and with ALL_LIE any may.
+ *
+ * To hold: the three promises, named below where they are asserted.
+ */
+#define TTL 2
+#define GONE 0        /* in the place of a lease: the tombstone */
+#define NOTHING 9     /* likewise: the value has not arrived */
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
+
+byte version = 1, lease = 1; /* what was decided last; a lease is named by its first version */
+byte holds[3], held[3] = NOTHING, left[3]; /* version, lease and stopwatch of each replica */
+
+/* What only the assertions know. */
+byte owed = TTL;  /* true time until the lease may end */
+byte grace = TTL; /* until it must have ended; it runs while replicas 1 and 2 hold the lease */
+byte forbidden = NOTHING; /* the lease that was overdue when the read began */
+bool lied, seen_gone, replaced_one;
+
+inline store(i)
+{
+    if
+    :: holds[i] == version
+#ifndef LEASE_RESTARTS
+    :: holds[i] != version && held[i] == lease /* EXP-5 */
+#endif
+#ifdef FOREIGN_STOPWATCH
+    :: held[i] != lease && held[0] == lease -> left[i] = left[0]
+#endif
+    :: else -> left[i] = (lease == GONE -> 0 : TTL) /* EXP-1 */
+    fi;
+    holds[i] = version;
+    held[i] = lease
+}
+
+inline read(self, peer)
+{
+    store(self);
+    store(peer);
+    base = version;
+    found = lease;
+    assert(!seen_gone || found == GONE); /* gone for good */
+#ifdef DUE_UNTOLD
+    due = left[self] == 0
+#else
+    due = left[self] == 0 || left[peer] == 0 /* EXP-4 */
+#endif
+}
+
+inline ask(i)
+{
+    if
+    :: held[i] == found -> zeros = zeros + (left[i] == 0)
+    :: held[i] != found -> overtaken = overtaken || holds[i] > base
+    :: forbidden = NOTHING /* It is silent, and then the key may stay. */
+    fi
+}
+
+#ifdef ONE_CLOCK
+#define NEEDED 1
+#else
+#define NEEDED 2
+#endif
+
+active proctype reader()
+{
+    byte base, found, zeros;
+    bool due, overtaken;
+
+begin:
+#ifndef ALL_LIE
+    forbidden = (grace == 0 -> lease : NOTHING);
+#endif
+again:
+    atomic {
+        zeros = 0;
+        overtaken = false;
+        if
+        :: true -> read(0, 2)
+        :: true -> read(1, 2)
+        :: true -> read(1, 0)
+        :: true -> read(0, 1)
+        fi;
+        if
+        :: found == GONE || !due -> goto answer
+        :: else
+        fi
+    }
+    atomic { ask(0) }
+    atomic { ask(1) }
+    atomic { ask(2) }
+    atomic {
+        if
+        :: zeros >= NEEDED && version != base -> goto again
+        :: zeros >= NEEDED && version == base -> /* EXP-2, EXP-3 */
+#ifndef ALL_LIE
+           assert(owed == 0); /* never early */
+#endif
+#ifndef GONE_UNWRITTEN
+           version++;
+           lease = GONE;
+#endif
+           found = GONE
+#ifndef NO_REREAD
+        :: zeros < NEEDED && overtaken -> goto again
+#endif
+        :: else
+        fi
+    }
+answer:
+    atomic {
+        assert(found == GONE || found != forbidden); /* gone soon after */
+        seen_gone = seen_gone || found == GONE;
+#ifdef WITNESS
+        assert(!(seen_gone && version == 3 && replaced_one));
+#endif
+        base = 0; found = 0; zeros = 0; due = 0; overtaken = 0; forbidden = NOTHING
+    }
+    goto begin
+}
+
+inline tick(t)
+{
+    t = (t > 0 -> t - 1 : 0)
+}
+
+/* EXP-6: a new member takes the place of replica 2, and copies from the others. */
+inline replace()
+{
+    replaced_one = true;
+    holds[2] = version;
+    held[2] = lease;
+#if defined(COPY_ONE_WITNESS)
+    left[2] = (held[0] == lease -> left[0] : TTL);
+#elif defined(COPY_RESTARTS)
+    left[2] = TTL;
+#else
+    left[2] = (held[0] == lease && held[1] == lease -> MAX(left[0], left[1]) : TTL);
+#endif
+    if
+    :: lied || held[0] != lease || left[0] > grace -> /* That is a second fault. */
+       grace = TTL; forbidden = NOTHING
+    :: else
+    fi
+}
+
+active proctype world()
+{
+end:
+    do
+    :: atomic { true -> store(0) }
+    :: atomic { true -> store(1) }
+    :: atomic { true -> store(2) }
+    :: atomic { lied = true; left[0] = 0 }
+    :: atomic { lied = true; left[0] = TTL }
+#ifdef ALL_LIE
+    :: left[1] = 0
+    :: left[1] = TTL
+    :: left[2] = 0
+    :: left[2] = TTL
+#else
+    :: atomic {
+           tick(owed); tick(left[0]); tick(left[1]); tick(left[2]);
+           grace = (grace > 0 && held[1] == lease && held[2] == lease -> grace - 1 : grace)
+       }
+#endif
+    :: atomic { version == 1 -> version++ }                                     /* an increment */
+    :: atomic { version == 1 -> version++; lease = 2; owed = TTL; grace = TTL } /* a renewal */
+    :: atomic { /* Another coordinator finds it expired. */
+           lease != GONE && held[1] == lease && held[2] == lease && left[1] + left[2] == 0 ->
+           version++; lease = GONE
+       }
+    :: atomic { !replaced_one && MAX(holds[0], holds[1]) == version -> replace() }
+    od
+}
