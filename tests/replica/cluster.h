@@ -118,6 +118,7 @@ static inline void cluster_open_node(struct test_cluster *c, uint8_t i, uint32_t
 {
     struct cluster_node *n = &c->nodes[i];
     const struct replica_members members = {.self = i,
+                                            .level = LEVEL_NEWEST,
                                             .members_n = CLUSTER_NODES,
                                             .groups_n = 1,
                                             .groups = {{.voters = (1U << CLUSTER_NODES) - 1}}};

@@ -5,7 +5,7 @@
  * their own. Two runs do the same. scripts/instructions runs it under callgrind, which counts from
  * when operation_cost_measured() is entered.
  *
- *   operation_cost get|put|incr DEPTH OPERATIONS
+ *   operation_cost get|put|incr|getex|putex DEPTH OPERATIONS
  *
  * Keys of 16 bytes, values of 64, one coordinator: replica 0. Prints one line of JSON: messages,
  * datagrams and bytes that each end has sent.
@@ -39,6 +39,7 @@ struct world {
     struct core *core;
     enum client_op op;
     uint64_t depth, submitted, done, total;
+    uint64_t ttl_ms; /* of every put: getex and putex */
 };
 
 static void submit(struct world *w)
@@ -53,6 +54,7 @@ static void submit(struct world *w)
     memset(value, 'a' + (int)(w->submitted % 26), sizeof(value));
     if (w->op == CLIENT_PUT) {
         q.value = (struct bytes){value, sizeof(value)};
+        q.terms.ttl_ms = w->ttl_ms;
     } else if (w->op == CLIENT_RMW) {
         key[KEY_LEN - 1] = 1; /* numbers beside the values */
         q.rmw = CLIENT_RMW_INCR;
@@ -239,8 +241,9 @@ static void print_end(const char *name, const struct sent *before, const struct 
 
 int main(int argc, char **argv)
 {
-    static const char *const OPS[] = {"get", "put", "incr"};
-    static const enum client_op CODES[] = {CLIENT_GET, CLIENT_PUT, CLIENT_RMW};
+    static const char *const OPS[] = {"get", "put", "incr", "getex", "putex"};
+    static const enum client_op CODES[] = {CLIENT_GET, CLIENT_PUT, CLIENT_RMW, CLIENT_GET,
+                                           CLIENT_PUT};
     static const char *const ENDS_ARE[] = {"coordinator", "member 1", "member 2", "client"};
     static struct world w;
     struct sent before[ENDS];
@@ -249,13 +252,14 @@ int main(int argc, char **argv)
     uint64_t depth = argc == 4 ? strtoull(argv[2], NULL, 10) : 0;
     uint64_t total = argc == 4 ? strtoull(argv[3], NULL, 10) : 0;
 
-    while (argc == 4 && op < 3 && strcmp(argv[1], OPS[op]) != 0) {
+    while (argc == 4 && op < 5 && strcmp(argv[1], OPS[op]) != 0) {
         op++;
     }
-    if (op == 3 || depth < 1 || depth > DEPTH_MAX || total < 1) {
-        (void)fprintf(stderr, "usage: operation_cost get|put|incr DEPTH OPERATIONS\n");
+    if (op == 5 || depth < 1 || depth > DEPTH_MAX || total < 1) {
+        (void)fprintf(stderr, "usage: operation_cost get|put|incr|getex|putex DEPTH OPERATIONS\n");
         return 2;
     }
+    w.ttl_ms = op >= 3 ? 3600000 : 0;
     cluster_open_replicas(&w.c, DATAGRAM_LOOPBACK, HEAP, ARENA);
     open_client(&w);
     run(&w, CLIENT_PUT, 64, KEYS);

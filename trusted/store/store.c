@@ -11,6 +11,9 @@ _Static_assert(sizeof(struct store_core) >= 512 && _Alignof(struct store_core) <
                "the heap aligns it");
 _Static_assert((int)STORE_PREFETCH_MAX == (int)STORE_HINTS_MAX, "the index takes all at once");
 
+/* Compiled once for values with a head and once for others, which then do not pay for it. */
+#define SPECIALIZED inline __attribute__((always_inline))
+
 static size_t reserve_of(const struct store_config *c)
 {
     return c->reserve != 0 ? c->reserve : heap_limit(c->heap) / 16;
@@ -198,8 +201,8 @@ static uint32_t block_of(const struct store_record *r)
 
 /* Finds room for the new value, a long one, before anything changes (STORE-11). `was` is what the
  * key is held with, NULL for a new key. *ret_kept: the new value goes where the old one lies. */
-static RESULT find_room(struct store *s, const struct store_record *was, uint32_t len,
-                        uint32_t *ret_place, bool *ret_kept)
+static SPECIALIZED RESULT find_room(struct store *s, const struct store_record *was, uint32_t len,
+                                    uint32_t *ret_place, bool *ret_kept)
 {
     uint32_t padded = store_padded(len);
     uint32_t block = store_seal_block(padded);
@@ -237,8 +240,8 @@ static void count(struct store *s, const struct store_record *r, bool held)
 }
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
-static RESULT keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
-                   const uint8_t *head, uint8_t *payload)
+static SPECIALIZED RESULT keep(struct store *s, struct bytes key, struct store_record *r,
+                               struct bytes value, const uint8_t *head, uint8_t *payload)
 {
     struct store_record was = {0};
     struct store_binding binding = store_binding_of(r, key);
@@ -276,8 +279,8 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
 }
 
 /* NOLINTNEXTLINE(readability-function-size): what its two callers take */
-static RESULT apply(struct store *s, struct bytes key, struct tag tag, uint32_t flags,
-                    const uint8_t *head, struct bytes value, bool *ret_applied)
+static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag tag, uint32_t flags,
+                                const uint8_t *head, struct bytes value, bool *ret_applied)
 {
     uint8_t *payload;
     struct tag held = {0};
