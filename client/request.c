@@ -97,12 +97,11 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     }
     if (c->level < LEVEL_0_2) {
         q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */
-        if (client_level_of(q.rmw, &q.terms) > c->level) {
-            return client_refuse(c, AVO_USAGE,
-                                 "conditions and times to live need release 0.2, and this "
-                                 "cluster still works as 0.1; nothing was done. "
-                                 "Its owner can finish the upgrade");
-        }
+    }
+    if (client_level_of(q.rmw, &q.terms) > c->level) {
+        return client_refuse(c, AVO_USAGE,
+                             "conditions and times to live need a later release than this cluster "
+                             "works as; nothing was done. Its owner can finish the upgrade");
     }
     if (r->when == AVO_IF_VERSION) {
         put_tag(&(struct writer){.to = {version, sizeof(version)}}, tag_of(r->version));

@@ -106,6 +106,8 @@ void cli_json_bytes(json_t *object, const char *name, const void *p, size_t n);
 void cli_json_print(json_t *object);
 
 int cmd_put(struct cli *c, int argc, char **argv);
+int cmd_expire(struct cli *c, int argc, char **argv);
+int cmd_stat(struct cli *c, int argc, char **argv);
 int cmd_get(struct cli *c, int argc, char **argv);
 int cmd_del(struct cli *c, int argc, char **argv);
 /* cas, putnx, incr, append, getset, delif: argv[0] says which. */

@@ -2,6 +2,7 @@
 /* avocado put, get: one operation each. */
 #include "tools/cmd_data.h"
 #include "tools/slurp.h"
+#include "tools/terms.h"
 
 #include "common/limits.h"
 
@@ -92,14 +93,19 @@ int cmd_put(struct cli *c, int argc, char **argv)
 {
     bool key_hex = false;
     const char *file = NULL;
+    struct terms terms = {0};
+    struct avo_request request = {.op = AVO_PUT};
     const struct option_spec specs[] = {
         {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
         {"value-file", "FILE", "read the value from FILE", OPTION_TEXT, &file, 0, 0, NULL},
+        TERMS_TTL(terms),
+        TERMS_KEEP_TTL(terms),
+        TERMS_IF_ABSENT(terms),
+        TERMS_IF_PRESENT(terms),
+        TERMS_IF_VERSION(terms),
         {0},
     };
     struct text key = {0}, value = {0};
-    struct avo_client *client;
-    enum avo_status status;
     int rest, code;
 
     if (!cli_parse(c, &(struct cli_line){"put", specs, 1, 2}, argc, argv, &rest, &code)) {
@@ -109,7 +115,8 @@ int cmd_put(struct cli *c, int argc, char **argv)
         return cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado put %s",
                         cli_command_named("put")->synopsis);
     }
-    if (!text_key(c, argv[rest], key_hex, &key, &code)) {
+    if (!terms_apply(c, &terms, &request, &code) ||
+        !text_key(c, argv[rest], key_hex, &key, &code)) {
         return code;
     }
     if (file == NULL && strcmp(argv[rest + 1], "-") != 0) {
@@ -118,12 +125,9 @@ int cmd_put(struct cli *c, int argc, char **argv)
         text_release(&key);
         return code;
     }
-    client = cli_open(c, NULL, &code);
-    if (client != NULL) {
-        status = avo_put(client, key.p, key.n, value.p, value.n);
-        code = text_report(c, status, &key, NULL, avo_last_error(client));
-        avo_close(client);
-    }
+    request.value = value.p;
+    request.value_len = value.n;
+    code = terms_run(c, &key, &request);
     text_release(&key);
     text_release(&value);
     return code;
@@ -148,24 +152,15 @@ int cmd_get(struct cli *c, int argc, char **argv)
         {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
         {0},
     };
-    struct text key = {0}, value = {0};
-    struct avo_client *client;
-    enum avo_status status;
+    struct text key = {0};
     int rest, code;
 
     if (!cli_parse(c, &(struct cli_line){"get", specs, 1, 1}, argc, argv, &rest, &code) ||
         !text_key(c, argv[rest], key_hex, &key, &code)) {
         return code;
     }
-    client = cli_open(c, NULL, &code);
-    if (client != NULL) {
-        status = avo_get(client, key.p, key.n, &value.owned, &value.n);
-        value.p = value.owned;
-        code = status == AVO_OK ? text_print(c, &key, &value)
-                                : text_report(c, status, &key, NULL, avo_last_error(client));
-        avo_close(client);
-    }
+    code = terms_run(c, &key,
+                     &(struct avo_request){.op = AVO_GET, .flags = c->json ? AVO_RETURN_TTL : 0});
     text_release(&key);
-    text_release(&value);
     return code;
 }

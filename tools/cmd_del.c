@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado del: a key, several keys, or all that begin alike. */
-#include "tools/cmd_data.h"
+#include "tools/terms.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -137,19 +137,15 @@ static int delete_prefix(const struct cli *c, const struct text *prefix, bool is
     return code;
 }
 
-static int delete_one(const struct cli *c, const char *word, bool key_hex)
+static int delete_one(const struct cli *c, const char *word, bool key_hex,
+                      const struct terms *terms)
 {
+    struct avo_request request = {.op = AVO_DELETE};
     struct text key = {0};
-    struct avo_client *client;
     int code;
 
-    if (!text_key(c, word, key_hex, &key, &code)) {
-        return code;
-    }
-    client = cli_open(c, NULL, &code);
-    if (client != NULL) {
-        code = text_report(c, avo_delete(client, key.p, key.n), &key, NULL, avo_last_error(client));
-        avo_close(client);
+    if (terms_apply(c, terms, &request, &code) && text_key(c, word, key_hex, &key, &code)) {
+        code = terms_run(c, &key, &request);
     }
     text_release(&key);
     return code;
@@ -159,11 +155,14 @@ int cmd_del(struct cli *c, int argc, char **argv)
 {
     bool key_hex = false, is_sure = false;
     const char *prefix = NULL;
+    struct terms terms = {0};
     const struct option_spec specs[] = {
         {"key-hex", NULL, "every KEY, and P, is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
         {"prefix", "P", "all keys that begin with P; without --yes they are only counted",
          OPTION_TEXT, &prefix, 0, 0, NULL},
         {"yes", NULL, "delete them", OPTION_FLAG, &is_sure, 0, 0, NULL},
+        TERMS_IF_PRESENT(terms),
+        TERMS_IF_VERSION(terms),
         {0},
     };
     struct text begin = {0};
@@ -176,8 +175,11 @@ int cmd_del(struct cli *c, int argc, char **argv)
         return cli_fail(c, CLI_USAGE, "USAGE", "usage: avocado del %s",
                         cli_command_named("del")->synopsis);
     }
+    if (argc - rest != 1 && (terms.if_present || terms.if_version != NULL)) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "a condition is for one key; nothing was deleted");
+    }
     if (prefix == NULL) {
-        return argc - rest == 1 ? delete_one(c, argv[rest], key_hex)
+        return argc - rest == 1 ? delete_one(c, argv[rest], key_hex, &terms)
                                 : multi_delete(c, argv + rest, (size_t)(argc - rest), key_hex);
     }
     if (prefix[0] != '\0' && !text_key(c, prefix, key_hex, &begin, &code)) {

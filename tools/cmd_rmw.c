@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado cas, putnx, incr, append, getset, delif: one read-modify-write each. */
-#include "tools/cmd_data.h"
+#include "tools/terms.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -79,23 +79,7 @@ static int say(const struct cli *c, const struct avo_rmw *rmw, enum avo_status s
     if (status != AVO_OK || found->p == NULL) {
         return text_report(c, status, &key, NULL, why);
     }
-    if (rmw->op == AVO_GET_SET) {
-        return text_print(c, &key, found);
-    }
-    cli_write(found->p, found->n, ESCAPE_LINE);
-    (void)putchar('\n');
-    return CLI_OK;
-}
-
-static bool ends_in_newline(struct avo_client *client, const struct avo_rmw *rmw)
-{
-    void *value = NULL;
-    size_t n = 0;
-    bool does = avo_get(client, rmw->key, rmw->key_len, &value, &n) == AVO_OK && n > 0 &&
-                ((const char *)value)[n - 1] == '\n';
-
-    free(value);
-    return does;
+    return text_print(c, &key, found);
 }
 
 static int run(const struct cli *c, const struct avo_rmw *rmw)
@@ -103,7 +87,6 @@ static int run(const struct cli *c, const struct avo_rmw *rmw)
     struct text found = {0};
     struct avo_client *client;
     enum avo_status status;
-    char why[640];
     int code;
 
     client = cli_open(c, NULL, &code);
@@ -112,14 +95,7 @@ static int run(const struct cli *c, const struct avo_rmw *rmw)
     }
     status = avo_rmw(client, rmw, &found.owned, &found.n);
     found.p = found.owned;
-    (void)snprintf(why, sizeof(why), "%s", avo_last_error(client));
-    if (status == AVO_NOT_NUMBER && ends_in_newline(client, rmw)) {
-        (void)snprintf(why, sizeof(why),
-                       "increment: the value ends in a newline, as 'echo 5 | avocado put KEY -' "
-                       "stores it, so it is no number, and nothing was done; 'avocado put KEY 5' "
-                       "stores none");
-    }
-    code = say(c, rmw, status, &found, why);
+    code = say(c, rmw, status, &found, avo_last_error(client));
     text_release(&found);
     avo_close(client);
     return code;
@@ -135,8 +111,16 @@ int cmd_rmw(struct cli *c, int argc, char **argv)
 {
     const struct kind *kind = kind_named(argv[0]);
     bool key_hex = false, stdin_used = false;
-    const struct option_spec specs[] = {
+    bool has_terms = kind->op == AVO_INCR || kind->op == AVO_APPEND;
+    struct terms terms = {0};
+    struct avo_request request = {.op = kind->op};
+    struct option_spec specs[] = {
         {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        TERMS_TTL(terms),
+        TERMS_KEEP_TTL(terms),
+        TERMS_IF_ABSENT(terms),
+        TERMS_IF_PRESENT(terms),
+        TERMS_IF_VERSION(terms),
         {0},
     };
     bool is_incr = kind->op == AVO_INCR;
@@ -149,15 +133,24 @@ int cmd_rmw(struct cli *c, int argc, char **argv)
     int rest, code;
     bool ok;
 
+    if (!has_terms) {
+        specs[1] = (struct option_spec){0};
+    }
     if (!cli_parse(c, &line, argc, argv, &rest, &code)) {
         return code;
     }
     amount = is_incr && argc - rest == 2 ? argv[rest + 1] : amount;
-    ok = text_key(c, argv[rest++], key_hex, &key, &code) &&
+    ok = terms_apply(c, &terms, &request, &code) &&
+         text_key(c, argv[rest++], key_hex, &key, &code) &&
          (!kind->has_expect || take(c, argv[rest++], &stdin_used, &expect, &code)) &&
          (!kind->has_value || take(c, argv[rest], &stdin_used, &value, &code)) &&
          (amount == NULL || take_number(c, amount, &rmw.delta, &code));
-    if (ok) {
+    if (ok && has_terms) {
+        request.value = value.p;
+        request.value_len = value.n;
+        request.delta = rmw.delta;
+        code = terms_run(c, &key, &request);
+    } else if (ok) {
         rmw.key = key.p;
         rmw.key_len = key.n;
         rmw.expect = expect.p;

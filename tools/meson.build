@@ -25,7 +25,8 @@ programs += {
     'avocado': {
         'sources': files('avocado.c', 'cmd_attest.c', 'cmd_attest_fetch.c', 'cmd_attest_files.c',
             'cmd_attest_found.c', 'cmd_data.c', 'cmd_del.c', 'cmd_doctor.c', 'cmd_down.c', 'cmd_import.c',
-            'cmd_measure.c', 'cmd_member.c', 'cmd_multi.c', 'cmd_policy.c', 'cmd_renew.c', 'cmd_restart.c', 'cmd_rmw.c', 'cmd_scan.c', 'cmd_status.c',
+            'cmd_measure.c', 'cmd_member.c', 'cmd_multi.c', 'cmd_policy.c', 'cmd_renew.c', 'cmd_restart.c', 'cmd_rmw.c',
+            'cmd_expire.c', 'terms.c', 'cmd_scan.c', 'cmd_status.c',
             'cmd_up.c', 'found_measure.c', 'supervisor.c', 'supervisor_ask.c', 'supervisor_cas.c',
             'supervisor_link.c', 'supervisor_renew.c', 'supervisor_service.c', 'up_gateway.c', 'up_processes.c', 'up_running.c',
             'cmd_upgrade.c', 'release.c', 'roll.c', 'upgrade_cas.c', 'upgrade_journal.c', 'upgrade_processes.c',

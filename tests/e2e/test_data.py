@@ -87,9 +87,9 @@ class Data(ClusterCase):
     def test_json(self):
         c = self.cluster
         put = json.loads(self.expect(c.avocado("--json", "put", "j", "ü"), OK).stdout)
-        self.assertEqual(put, {"status": "OK", "key": "j"})
+        self.assertEqual(put, {"status": "OK", "key": "j", "version": put["version"]})
         got = json.loads(self.expect(c.avocado("get", "j", "--json"), OK).stdout)
-        self.assertEqual(got, {"status": "OK", "key": "j", "value": "ü"})
+        self.assertEqual(got, {"status": "OK", "key": "j", "value": "ü", "version": put["version"]})
         self.expect(c.avocado("put", "j", "-", stdin=b"\xff\0"), OK)
         got = json.loads(self.expect(c.avocado("get", "j", "--json"), OK).stdout)
         self.assertEqual(got["value_hex"], "ff00")
