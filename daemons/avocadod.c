@@ -24,7 +24,7 @@ enum exit_code {
 };
 
 struct options {
-    const char *arena_dir;
+    const char *arena_dir, *disk_dir;
     struct join_options join;
     uint32_t node;
     uint32_t sync_pages, collect_rounds, leave_s;
@@ -83,6 +83,8 @@ static const char help[] =
     "                       memfd_secret or nothing, or ordinary memory with huge pages\n"
     "  --arena-dir DIR      put the host memory arena in a file there (hugetlbfs, tmpfs);\n"
     "                       default: anonymous memory; needed under Gramine\n"
+    "  --disk DIR           for the sealed log, if the policy says `durable: yes` (default\n"
+    "                       disk/node-N)\n"
     "  --levels             print the oldest and the newest cluster level that it knows\n"
     "  --help, --version\n"
     "\n"
@@ -118,7 +120,7 @@ static bool set_memory(struct options *o, const char *name)
     return false;
 }
 
-static bool set_network_option(int which, struct options *o)
+static bool set_io_option(int which, struct options *o)
 {
     unsigned long n;
 
@@ -131,6 +133,9 @@ static bool set_network_option(int which, struct options *o)
     case 'b':
         o->join.listen = optarg;
         return addr_parse(optarg, 0, &(struct sockaddr_storage){0}, &(socklen_t){0});
+    case 'D':
+        o->disk_dir = optarg;
+        return optarg[0] != '\0';
     case 'W':
         o->dpdk.eal = optarg;
         return true;
@@ -209,7 +214,7 @@ static bool set_option(int which, struct options *o)
         o->leave_s = (uint32_t)n;
         return true;
     default:
-        return set_network_option(which, o);
+        return set_io_option(which, o);
     }
 }
 
@@ -265,31 +270,20 @@ static void print_about(int option)
 /* 0: go on; otherwise the process ends with ret_code. */
 static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
 {
-    static const struct option longs[] = {{"node", required_argument, NULL, 'n'},
-                                          {"poll", required_argument, NULL, 'p'},
-                                          {"homes", required_argument, NULL, 'H'},
-                                          {"cpus", required_argument, NULL, 'c'},
-                                          {"memory", required_argument, NULL, 'm'},
-                                          {"io", required_argument, NULL, 'o'},
-                                          {"ring-fd", required_argument, NULL, 'r'},
-                                          {"dpdk-port", required_argument, NULL, 'P'},
-                                          {"dpdk-eal", required_argument, NULL, 'W'},
-                                          {"dpdk-mesh", required_argument, NULL, 'M'},
-                                          {"cas", required_argument, NULL, 'C'},
-                                          {"cas-ca", required_argument, NULL, 'A'},
-                                          {"las", required_argument, NULL, 'L'},
-                                          {"evidence", required_argument, NULL, 'E'},
-                                          {"collateral", required_argument, NULL, 'K'},
-                                          {"arena-dir", required_argument, NULL, 'd'},
-                                          {"listen", required_argument, NULL, 'b'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"version", no_argument, NULL, 'V'},
-                                          {"levels", no_argument, NULL, 'v'},
-                                          {"sync", required_argument, NULL, 's'},
-                                          {"collect", required_argument, NULL, 'g'},
-                                          {"leave", required_argument, NULL, 'l'},
-                                          {"listen-port", required_argument, NULL, 'B'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option longs[] = {
+        {"node", required_argument, NULL, 'n'},       {"poll", required_argument, NULL, 'p'},
+        {"homes", required_argument, NULL, 'H'},      {"cpus", required_argument, NULL, 'c'},
+        {"memory", required_argument, NULL, 'm'},     {"io", required_argument, NULL, 'o'},
+        {"ring-fd", required_argument, NULL, 'r'},    {"dpdk-port", required_argument, NULL, 'P'},
+        {"dpdk-eal", required_argument, NULL, 'W'},   {"dpdk-mesh", required_argument, NULL, 'M'},
+        {"cas", required_argument, NULL, 'C'},        {"cas-ca", required_argument, NULL, 'A'},
+        {"las", required_argument, NULL, 'L'},        {"evidence", required_argument, NULL, 'E'},
+        {"collateral", required_argument, NULL, 'K'}, {"arena-dir", required_argument, NULL, 'd'},
+        {"listen", required_argument, NULL, 'b'},     {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'V'},          {"levels", no_argument, NULL, 'v'},
+        {"sync", required_argument, NULL, 's'},       {"collect", required_argument, NULL, 'g'},
+        {"leave", required_argument, NULL, 'l'},      {"listen-port", required_argument, NULL, 'B'},
+        {"disk", required_argument, NULL, 'D'},       {NULL, 0, NULL, 0}};
     int c;
 
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -476,6 +470,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .leave_s = o->leave_s,
                              .cas = o->join.cas,
                              .renewal = renewal,
+                             .disk = o->join.disk,
                              .bridge = bridge};
     struct explain why = {0};
     static struct mesh mesh;
@@ -537,5 +532,11 @@ int main(int argc, char **argv)
                        port_memory_why() == NULL ? "" : port_memory_why());
         return fail(EXIT_UNAVAILABLE, why.text);
     }
-    return join_and_run(&o);
+    o.join.disk = disk_new(o.disk_dir, o.node);
+    if (o.join.disk == NULL) {
+        return fail(EXIT_UNAVAILABLE, "out of memory");
+    }
+    code = join_and_run(&o);
+    disk_free(o.join.disk);
+    return code;
 }

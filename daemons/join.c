@@ -174,8 +174,11 @@ static enum err attempt(const struct join_options *o, const struct prove_options
     json_t *answer = NULL;
     enum err err;
 
+    disk_add_to_join(o->disk, ask.body);
     TRY(prove(p, &ask, &answer, why));
-    err = accept_all(answer, key, ret, why);
+    ret->disk = o->disk;
+    err = disk_take_grant(o->disk, answer, why);
+    err = err == OK ? accept_all(answer, key, ret, why) : err;
     json_decref(answer);
     return err;
 }

@@ -7,6 +7,7 @@
  * certificate, the configuration and its secrets. Nothing of it is ever on a disk. CAS-33
  */
 
+#include "daemons/disk.h"
 #include "daemons/prove.h"
 #include "trusted/control/identity.h"
 
@@ -15,6 +16,7 @@ struct join_options {
     const char *evidence;     /* KIND[:DIR], or */
     const char *las;          /* socket */
     const char *collateral;   /* folder, or NULL */
+    struct disk *disk;
     uint32_t node;
     bool binds;           /* this process will open the ports itself, */
     const char *listen;   /* at this address; NULL: that of the configuration */
@@ -34,6 +36,7 @@ struct join {
     uint32_t look_s; /* how often it wants to be asked for news */
     EVP_PKEY *key;   /* of our certificate */
     X509 *cert;
+    struct disk *disk; /* borrowed */
     uint32_t renew_after_s;
     uint64_t ca_step; /* which CAs these are, CAS-41 */
     uint64_t state_version;

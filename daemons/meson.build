@@ -6,7 +6,7 @@ daemon_metrics = declare_dependency(dependencies: [daemon_log, jansson, libevent
     link_with: static_library('daemon-metrics', 'http_get.c', 'metrics.c', 'metrics_port.c',
         include_directories: root, dependencies: [jansson, libevent, openssl]))
 prove_lib = static_library('prove', 'prove.c', 'las_address.c', 'las_ask.c', 'las_enclave.c', 'join.c', 'renewal.c',
-    'renewal_time.c', 'witness.c', include_directories: root,
+    'renewal_time.c', 'disk.c', 'disk_files.c', 'witness.c', include_directories: root,
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, probe_dep, jansson, openssl, threads])
 prove_dep = declare_dependency(link_with: prove_lib, include_directories: root,
     dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, daemon_log, jansson, openssl])

@@ -16,6 +16,8 @@
 
 enum {
     POST_RETRY_US = 50,
+    REFUSAL_LOOKS = 500,
+    REFUSAL_LOOK_US = 20000,
     STACK_BYTES = 1 << 20, /* of a shard's thread; the pure rooms use a few KiB of it */
 };
 
@@ -200,6 +202,26 @@ void node_reconfigure(struct node *n)
     node_post_all(n, &c);
 }
 
+static void wake_shard(void *loop)
+{
+    shard_loop_wake(loop);
+}
+
+/* The CAS must hear of a disk that is of no use, or it would call for it again and again. */
+static RESULT open_disk(struct node *n, uint32_t i, struct explain *why)
+{
+    struct node_shard *s = &n->shards[i];
+    const struct disk_user user = {i, n->cluster.value_max, s->shard, wake_shard, &s->loop};
+    enum err err = disk_attach(n->options.disk, &user, why);
+
+    for (int k = 0; k < REFUSAL_LOOKS && disk_has_untold_refusal(n->options.disk); k++) {
+        renewal_report(n->options.renewal,
+                       &(struct renewal_standing){.installed = n->cluster.epoch}, &n->cluster);
+        (void)usleep(REFUSAL_LOOK_US);
+    }
+    return err;
+}
+
 static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
 {
     const struct cluster *c = &n->cluster;
@@ -236,6 +258,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
                        i, err_text(err), s->memory_bytes);
         return err;
     }
+    TRY(open_disk(n, i, why));
     s->loop = (struct shard_loop){
         .shard = s->shard,
         .poll = poll_shard,
@@ -307,6 +330,7 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
         n->shards_n++;
         err = open_shard(n, i, why);
     }
+    err = err == OK ? disk_start(o->disk, why) : err;
     if (err != OK) {
         node_stop(n);
         return err;
@@ -320,6 +344,7 @@ void node_stop(struct node *n)
     if (n == NULL) {
         return;
     }
+    disk_stop(n->options.disk);
     for (uint32_t i = 0; i < n->shards_n; i++) {
         close_shard(&n->shards[i]);
     }

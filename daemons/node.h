@@ -45,6 +45,7 @@ struct node_options {
     const struct dpdk_options *dpdk; /* NULL: I/O by the kernel's UDP */
     const char *cas;                 /* its address, for people who ask us */
     struct renewal *renewal;
+    struct disk *disk;
     struct cas_bridge *bridge; /* split mode: how the renewal reaches the CAS */
 };
 

@@ -236,6 +236,7 @@ static struct polled poll_cas(struct renewal *k)
             json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)k->tried.installed, "copied",
                       group_list(k->tried.copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
         (void)json_object_set_new(with.body, "misses", json_integer(k->tried.misses));
+        disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());
         }
@@ -249,6 +250,7 @@ static struct polled poll_cas(struct renewal *k)
     }
     if (err == OK) {
         take(k, answer);
+        disk_take_answer(k->from.disk, answer);
         found.other_cas =
             (uint64_t)json_integer_value(json_object_get(answer, "ca_step")) != k->from.ca_step;
         found.changes = json_is_true(json_object_get(answer, "ca_changes"));

@@ -2,6 +2,7 @@
 # In the suite `sim` too, because it takes as long as those.
 if not sanitized
     test('model', python, suite: ['proof', 'sim'], timeout: 600, args: [files('check.py')])
+    test('model-durable', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'durable.pml'])
     test('model-evictions', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'evictions.pml'])
     test('model-expiry', python, suite: 'proof', timeout: 300, args: [files('check_expiry.py')])
     test('model-levels', python, suite: 'proof', timeout: 120, args: [files('check_levels.py')])

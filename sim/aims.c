@@ -290,6 +290,25 @@ static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+static void aim_power(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    if (prng_chance(p, 1, 2)) {
+        members_move(s, p);
+    }
+    if (prng_chance(p, 1, 2)) {
+        short_lives(s, p);
+    }
+    s->durable = s->dynamic = s->scattered = true;
+    s->restart = 6;
+    s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 200, 600, 950);
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->fault_ns = PICK(p, 30 * ms, 150 * ms);
+}
+
 const struct aim aims[] = {
     {"votes", "votes move under read-modify-writes of one key", true, aim_votes},
     {"offers", "offered writes end in doubt while others read the key", false, aim_offers},
@@ -303,6 +322,7 @@ const struct aim aims[] = {
     {"upgrades", "members are upgraded and set back while the level rises", true, aim_upgrades},
     {"expiry", "keys expire under conditional writes while clocks jump and stop", false,
      aim_expiry},
+    {"power", "durable members lose power at once and return from their disks", true, aim_power},
     {"none", "ordinary draws alone", false, NULL},
 };
 

@@ -87,6 +87,11 @@ void members_restart(struct run *r, uint8_t host)
     struct replicas *c = replicas_of(r);
     uint8_t process = c->runs[host];
 
+    if (r->swarm.durable && process != NOBODY && !is_worn(c, process) &&
+        prng_chance(&r->faults, 3, 4)) {
+        power_cut(r, host);
+        return;
+    }
     if (process == NOBODY || is_worn(c, process) ||
         !members_may_lose(r, c->ends[process].incarnation)) {
         return;

@@ -1,6 +1,6 @@
 # The rooms that have planted bugs, compiled a second time with the bugs in (common/plant.h). The
 # simulator, and tests that switch a plant on, link this instead of the product's archives.
-planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, access_dep, config_dep]
+planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep]
 planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
     replica_sources, client_core_sources,
     include_directories: root, c_args: '-DAVOCADO_PLANTS', dependencies: planted_deps)
@@ -21,6 +21,7 @@ sim_lib = static_library('sim', files(
     'linear.c',
     'members.c',
     'plants.c',
+    'power.c',
     'process.c',
     'protocol.c',
     'registrar.c',

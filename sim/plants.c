@@ -3,6 +3,7 @@
 
 #include "client/core.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_disk.h"
 
 const struct plant plants[] = {
     {"early-reply", "answer a get before its write-back is acknowledged", ABD_PLANT_EARLY_REPLY, 0,
@@ -107,6 +108,8 @@ const struct plant plants[] = {
     {"voters-raise", "the level rises when the voters know it, whatever the other members know",
      SIM_PLANT_VOTERS_RAISE, 0, false, true},
     {"joins-below", "a program joins that does not know the cluster's level", SIM_PLANT_JOINS_BELOW,
+     0, false, true},
+    {"disk-forgets", "accepted proposals are not written to the disk", REPLICA_PLANT_DISK_FORGETS,
      0, false, true},
     {"retry-writes-twice", "a client gives a write of unknown outcome to another coordinator", 0,
      CORE_PLANT_RETRY_TWICE, false, true},

@@ -124,6 +124,7 @@ uint8_t process_start(struct run *r, const struct birth *b)
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     CHECK(replica_init(&config, &e->replica) == OK);
     replica_plant(e->replica, r->plants);
+    power_attach(r, process);
     trace_event(&r->trace, r->world.now_ns, b->is_clone ? "clone" : "start", process, b->host,
                 b->incarnation);
     if (!b->is_clone) {

@@ -200,8 +200,9 @@ void registrar_progress(struct run *r)
 
     reap(r, k); /* no vote is taken while a loss is overlooked: production wakes up on every end */
     for (int i = 0; i < STEPS_MAX && !k->is_away; i++) {
-        bool moved = r->world.now_ns >= k->pause_until_ns &&
-                     (keeping_advance(&k->reg, k->restarts) || releases_raise(r));
+        bool moved =
+            r->world.now_ns >= k->pause_until_ns &&
+            (power_return(r) || keeping_advance(&k->reg, k->restarts) || releases_raise(r));
         uint64_t away_ns = 1 + prng_below(&r->faults, 1500 * ms);
 
         if (k->reg.version != k->stored_version) {
@@ -243,6 +244,9 @@ static void speak(struct run *r, struct registrar *k)
         report_at = r->world.now_ns + prng_below(&r->faults, 5 * ms);
         config_at = r->world.now_ns + prng_below(&r->faults, (r->healed ? 5 : 60) * ms);
         replica_report(c->ends[p].replica, &report);
+        if (r->swarm.durable) {
+            replica_disk_commit(c->ends[p].replica); /* DUR-6 */
+        }
         world_push(&r->world, report_at, EVENT_REPORT, k->known[i].incarnation,
                    (uint32_t)(report.epoch << SIM_GROUPS_MAX | report.groups_copied), NULL);
         if (c->ends[p].epoch < latest) {

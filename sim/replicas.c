@@ -94,6 +94,9 @@ void replicas_pump(struct run *r, uint8_t end)
     while (transmit(c, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
+        if (r->swarm.durable && e->replica != NULL) {
+            replica_disk_commit(e->replica);
+        }
         (had_session(c, end, to) ? datagrams_send : datagrams_send_astray)(
             r, &c->datagrams, end, to, (struct bytes){.p = c->buffer, .n = n});
     }
@@ -457,6 +460,7 @@ static void close_cluster(struct run *r)
         }
     }
     registrar_close(r);
+    power_close(r);
     datagrams_close(&c->datagrams);
     aead_close_impl(c->aead);
     free(c);

@@ -20,11 +20,13 @@
 #include "client/core.h"
 #include "sim/datagrams.h"
 #include "sim/evictions.h"
+#include "sim/power.h"
 #include "sim/registrar.h"
 #include "sim/releases.h"
 #include "sim/run.h"
 #include "sim/tamper.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_disk.h"
 
 enum {
     EVENT_DATAGRAM = EVENT_LEVEL, /* a: endpoint; payload */
@@ -99,6 +101,7 @@ struct replicas {
     struct registrar keeper;
     struct releases releases;
     struct evictions evictions;
+    struct power_disk disks[NODES_MAX]; /* by host */
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];
 };

@@ -59,6 +59,7 @@ struct swarm {
     uint32_t loss, duplicate, slow; /* slow: ten times the delay and more */
     /* weights of the faults */
     uint32_t partition, pause, crash, reset, tamper, jump, stop;
+    bool durable;                                   /* most restarts are power cuts then */
     bool spares_first;                              /* no link of the first node is cut */
     uint32_t restart, sleep, clone, change, keeper; /* level replica */
     uint32_t crashes_max, tampered_n;

@@ -24,7 +24,8 @@ const struct cli_command cli_commands[] = {
      "Makes, shows or ends the invites with which machines join and clients log in.", cmd_invite},
     {"down", "[--dir D]",
      "Stops the cluster in D. Its data is in the replicas' memory and ends "
-     "with them. In a folder of 'init' or 'join' it stops this machine's part.",
+     "with them, unless it is durable. "
+     "In a folder of 'init' or 'join' it stops this machine's part.",
      cmd_down},
     {"restart", "[--dir D]",
      "Restarts the nodes of the cluster in D one after the other while it serves; nothing is lost.",

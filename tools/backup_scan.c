@@ -37,6 +37,10 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
         status = avo_scan_next(s->scan, &e, -1);
     }
     s->record = (struct backup_record){0};
+    if (status == AVO_NOT_FOUND && avo_generation(s->client) != s->generation) {
+        explain(why, "the cluster lost its data while it was read");
+        return ERR_UNAVAILABLE;
+    }
     if (status != AVO_OK) {
         return status == AVO_NOT_FOUND ? OK : fail(s, status, why);
     }
@@ -55,7 +59,7 @@ RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, struct b
         .prefix = prefix.p, .prefix_len = prefix.n, .flags = AVO_SCAN_VALUES | AVO_SCAN_TTL};
     enum avo_status status;
 
-    *ret = (struct backup_scan){.client = client};
+    *ret = (struct backup_scan){.client = client, .generation = avo_generation(client)};
     status = avo_scan_open(client, &o, &ret->scan);
     return status == AVO_OK ? backup_scan_next(ret, why) : fail(ret, status, why);
 }

@@ -10,6 +10,7 @@
 struct backup_scan {
     struct avo_client *client;
     struct avo_scan *scan;
+    uint64_t generation;
     struct backup_record record; /* the present one */
 };
 

@@ -2,6 +2,7 @@
 /* avocado down: stops the processes of a cluster on this machine, and only those. */
 #include "tools/cli.h"
 #include "tools/cluster_dir.h"
+#include "tools/durable.h"
 #include "tools/machine.h"
 #include "tools/node_process.h"
 
@@ -47,7 +48,8 @@ static int stop(const struct cli *c, struct cluster_dir *d)
         if (dead > 0) {
             (void)printf("; %u had ended before", dead);
         }
-        (void)printf("; the data was in their memory and is gone\n");
+        (void)puts(durable_has_disks(d->fd) ? "; 'avocado up' brings the data back from their disks"
+                                            : "; the data was in their memory and is gone");
     }
     return CLI_OK;
 }

@@ -133,6 +133,7 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     uint16_t unused;
 
     f.accepted = o->accepted;
+    f.durable = w.durable;
     w.is_vacant = true;
     w.nodes = w.nodes == 0 ? w.factor : w.nodes;
     TRY(found_measure(&measured, why));
@@ -152,6 +153,7 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
     TRY(check(o, why));
     TRY(o->accept == NULL ? OK : read_accepted(o, why));
     TRY(machine_prepare(m, o->dir, wishes_of(o), fixed, why));
+    TRY(machine_has(m, "ca/ca.crt") ? durable_check_policy(&o->cluster.durable, m->fd, why) : OK);
     if (machine_is_supervised(m)) {
         return OK;
     }
@@ -210,6 +212,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
          &o.replace_ms, 0, year_ms, &o.has_replace},
         {"certificate-lifetime", "TIME", "of nodes and clients (default 30d)", OPTION_MS,
          &o.certificate_ms, 10000, year_ms, NULL},
+        DURABLE_OPTIONS(&w->durable),
         {"nodes", "N", "machines that found the cluster (default: --rf)", OPTION_NUMBER, &w->nodes,
          1, CLUSTER_MAX, NULL},
         {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, &w->factor,

@@ -6,6 +6,7 @@
 #include "tools/certificates.h"
 #include "tools/cli.h"
 #include "tools/cluster_dir.h"
+#include "tools/durable.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
 #include "tools/node_process.h"
@@ -286,6 +287,7 @@ static void print_table(const struct status *s)
     }
     print_condition(s);
     status_services_print(&s->services, any != NULL);
+    durable_print(s->health);
     backup_print_age(s->health);
     status_services_emergency(s->health);
     status_services_collateral(s->health);

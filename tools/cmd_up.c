@@ -8,6 +8,7 @@
  *   absent or empty    -                        the first epoch is founded
  *   present            some run                 their supervisor is started if it does not run; it
  *                                               starts the others again as new members
+ *   present            none, but disks          they return from their disks
  *   present            none, after `down`       the next epoch is founded, empty
  *   present            none, without `down`     refused unless the loss is accepted
  *
@@ -281,6 +282,22 @@ static int wait_whole(struct up *u)
                     what);
 }
 
+static int return_from_disks(struct up *u)
+{
+    struct explain why = {{0}};
+    int code;
+
+    up_stop_nodes(u);
+    code = up_check_running(u);
+    if (code != CLI_OK) {
+        return code;
+    }
+    if (place_cas(u, &why) != OK || up_start_supervisor(u, false, &why) != OK) {
+        return cli_fail_err(u->cli, ERR_IO, why.text);
+    }
+    return wait_whole(u);
+}
+
 static int up_present(struct up *u)
 {
     const struct cluster *c = &u->folder.cluster;
@@ -301,9 +318,15 @@ static int up_present(struct up *u)
                         "keep it, and choose another --dir",
                         u->folder.path);
     }
+    if (durable_check_policy(&u->wishes.durable, u->folder.fd, &why) != OK) {
+        return cli_fail_err(u->cli, ERR_USAGE, why.text);
+    }
     up_find_nodes(u);
     alive = up_count_nodes(u, NODE_ALIVE);
     list_missing(u, missing, sizeof(missing));
+    if (alive == 0 && durable_has_disks(u->folder.fd)) {
+        return return_from_disks(u);
+    }
     if (alive == 0 && up_count_nodes(u, NODE_DEAD) > 0 && !u->accept_data_loss) {
         return cli_fail(u->cli, CLI_REFUSED, "DATA_AT_RISK",
                         "data at risk: all replicas lost their memory (they ended without 'avocado "
@@ -364,7 +387,7 @@ static enum err check_disk(const struct up *u, struct explain *why)
 
 static int up_absent(struct up *u)
 {
-    struct foundation f = {0};
+    struct foundation f = {.durable = u->wishes.durable};
     struct found_measured m;
     struct cluster wanted = {0};
     struct explain why = {{0}};
@@ -576,6 +599,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
          &w->enclave_memory, 8 * mib, mib << 20, NULL},
         {"host-memory", "BYTES", "host memory for values of a node (default 1G, or what fits)",
          OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
+        DURABLE_OPTIONS(&w->durable),
         {"accept-data-loss", NULL, "found anew although all replicas lost their memory",
          OPTION_FLAG, &u->accept_data_loss, 0, 0, NULL},
         {0},

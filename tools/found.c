@@ -295,7 +295,9 @@ static enum err make_policy(const struct cluster *c, const struct found_measured
     f->measured = found_measured_format(m);
     f->policy = found_policy(c, m, software_file_get(&f->software, "root_ca.pem"), f->certificate_s,
                              f->accepted);
-    return f->measured != NULL && f->policy != NULL ? OK : fail(ERR_IO, why, "out of memory");
+    return f->measured != NULL && f->policy != NULL
+               ? durable_add_to_policy(&f->durable, &f->policy, why)
+               : fail(ERR_IO, why, "out of memory");
 }
 
 static void add_text(struct foundation *f, const char *name, bool is_secret, const char *text)

@@ -10,6 +10,7 @@
  */
 
 #include "tools/cluster_dir.h"
+#include "tools/durable.h"
 #include "trusted/evidence/measure.h"
 #include "trusted/evidence/software.h"
 
@@ -20,6 +21,7 @@ struct found_wishes {
     uint64_t groups; /* of slots; fixed for the cluster's life */
     bool is_vacant;  /* the members are seats for machines that join later, CAS-62 */
     uint64_t value_max, enclave_memory, host_memory;
+    struct durable_wishes durable;
 };
 
 /* The members that are wanted, at free ports. `previous`: the last configuration, or NULL.
@@ -52,6 +54,7 @@ struct foundation {
     uint64_t certificate_s; /* set by the caller: the lifetime in the policy; 0: a year */
     const char
         *accepted; /* likewise: rules of evidence for replicas; NULL: the measured programs */
+    struct durable_wishes durable; /* set by the caller, too */
     /* What they consist of: */
     struct software_files software;
     char names[SOFTWARE_FILES_N][64];

@@ -3,6 +3,7 @@
 
 #include "tools/backup_schedule.h"
 #include "tools/cas_link.h"
+#include "tools/durable.h"
 #include "tools/json_field.h"
 #include "tools/status_services.h"
 
@@ -68,6 +69,7 @@ int status_health_show(const struct cli *c, json_t *health)
                   field_flag(node, "ready") ? "yes" : "no");
     }
     status_health_print(health);
+    durable_print(health);
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);

@@ -4,6 +4,7 @@
 #include "daemons/log.h"
 #include "tools/backup_schedule.h"
 #include "tools/cli.h"
+#include "tools/durable.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
 #include "tools/up_gateway.h"
@@ -230,6 +231,7 @@ RESULT supervisor_progress(struct supervisor *s, struct explain *why)
             supervisor_service_measure(s);
         }
         TRY(adopt(s, why));
+        supervisor_tell_lost(s, durable_has_disks(s->folder.fd)); /* also with --restart no */
     }
     if (s->cas.is_up) {
         supervisor_tell_lost(s, false);

@@ -136,6 +136,19 @@ class Backups(ClusterCase):
             self.assertEqual((process.communicate()[1], process.returncode), (b"", OK))
         self.assertEqual(content(self.cluster), records)
 
+    def test_keys_keep_their_time_to_live(self):
+        self.ok("import", "-", stdin=b"#avocado export 1\nlong\tx\tttl_ms=900000\nshort\tx\tttl_ms=1000\n#end 2\n")
+        sealed = self.ok("backup", "-").stdout
+        self.eventually("one expires", lambda: b"short" not in content(self.cluster))
+        files = [("import", self.ok(*words).stdout) for words in (["export"], ["scan", "--values", "--json"])]
+        for command, file in [*files, ("restore", sealed)]:
+            self.clear()
+            self.ok(command, "-", stdin=file)
+            left = json.loads(self.ok("scan", "--values", "--json").stdout.splitlines()[0])["ttl_ms"]
+            self.assertTrue(0 < left <= 900000, left)
+        self.eventually("it is left out", lambda: b"1 had expired" in self.ok("restore", "-", stdin=sealed).stdout
+                        or b"1 records" in self.ok("backup", "--verify", "-", stdin=sealed).stdout)
+
     def test_every_recipient_opens_it(self):
         rsa, both = self.folder / "rsa", self.folder / "both"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-noenc", "-subj", "/CN=Bo",

@@ -65,7 +65,7 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry']
+foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry']
     test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -82,6 +82,7 @@ foreach aimed : [
     ['upgrades', 'message-early', 'replica', '50'],
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
+    ['power', 'disk-forgets', 'replica', '5000'],
     ['full', 'copy-skips', 'replica', '2000'],
     ['expiry', 'foreign-stopwatch', 'protocol', '3000'],
     ['expiry', 'one-clock', 'protocol', '3000'],

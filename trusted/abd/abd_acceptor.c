@@ -217,6 +217,26 @@ static RESULT open_instance(struct abd *a, struct bytes key, struct tag base, st
     return OK;
 }
 
+static struct abd_rmw_item item_of(const struct record *r)
+{
+    return (struct abd_rmw_item){.base = r->base,
+                                 .op = r->op,
+                                 .ballot = r->ballot,
+                                 .tombstone = r->tombstone,
+                                 .headed = r->headed,
+                                 .key = {r->key, r->key_len},
+                                 .value = {r->value_len == 0 ? NULL : r->value, r->value_len}};
+}
+
+static void tell_disk(const struct abd *a, const struct record *r)
+{
+    if (a->on_accepted != NULL) {
+        const struct abd_rmw_item item = item_of(r);
+
+        a->on_accepted(a->on_accepted_ctx, &item);
+    }
+}
+
 /* ---- the questions ---- */
 
 static void closed(struct abd *a, uint8_t from, const struct peer_ask *ask,
@@ -306,6 +326,7 @@ static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const str
     r->tombstone = ask->tombstone;
     r->headed = ask->headed;
     abd_remember(a, ask->op, from != ask->op.owner, false);
+    tell_disk(a, r);
     ret->instance = PEER_ACCEPTED;
     if (ask->decides && a->quorum.need == 2 && from < NODES_MAX &&
         (a->quorum.voters & abd_bit(from)) != 0) {
@@ -445,17 +466,6 @@ void abd_acceptor_reconfigure(struct abd *a)
     abd_memory_clear(a);
 }
 
-static struct abd_rmw_item item_of(const struct record *r)
-{
-    return (struct abd_rmw_item){.base = r->base,
-                                 .op = r->op,
-                                 .ballot = r->ballot,
-                                 .tombstone = r->tombstone,
-                                 .headed = r->headed,
-                                 .key = {r->key, r->key_len},
-                                 .value = {r->value_len == 0 ? NULL : r->value, r->value_len}};
-}
-
 bool abd_rmw_accepted(const struct abd *a, struct bytes key, struct tag base,
                       struct abd_rmw_item *ret)
 {
@@ -556,5 +566,6 @@ RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item)
     }
     r->tombstone = item->tombstone;
     r->headed = item->headed;
+    tell_disk(a, r);
     return OK;
 }

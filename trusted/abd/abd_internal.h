@@ -169,6 +169,8 @@ struct abd {
     uint64_t tight_until_ns; /* there was no room here: writes come here first until then */
     uint32_t offers_n;       /* out now */
     uint64_t plants;
+    void (*on_accepted)(void *ctx, const struct abd_rmw_item *item); /* abd_disk.h; may be NULL */
+    void *on_accepted_ctx;
     uint8_t self_bit, all, up; /* sets of members; `up` without self */
     struct abd_quorum quorum;  /* A majority of the voters; the other members get every write. */
     uint8_t rotor, rotor_next; /* whom a quorum round asks first, in this turn and in the next */

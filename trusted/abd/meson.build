@@ -8,6 +8,7 @@ abd_sources = files(
     'abd_collect.c',
     'abd_coordinator.c',
     'abd_expiry.c',
+    'abd_disk.c',
     'abd_gc.c',
     'abd_many.c',
     'abd_memory.c',

@@ -174,6 +174,7 @@ void cas_on_health(struct cas_turn *t)
                   "shards", (int)c->cluster.shards, "nodes", nodes);
     cas_describe_state(c, &r, o);
     cas_backup_describe(c, o);
+    cas_disks_describe(c, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
     cas_seats_describe(c, o);

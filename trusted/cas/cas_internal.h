@@ -5,6 +5,7 @@
 #include "trusted/cas/cas.h"
 #include "trusted/cas/cas_box.h"
 #include "trusted/cas/cas_clock.h"
+#include "trusted/cas/cas_disks.h"
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
 #include "trusted/config/condition.h"
@@ -26,6 +27,7 @@ struct cas_claim {
     uint64_t copied;                     /* groups, bits */
     uint32_t misses;                     /* places in epoch `installed` that it cannot reach */
     struct levels levels;                /* that its program knows, as it reported them */
+    bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
     uint64_t heir_s;
@@ -87,6 +89,7 @@ struct cas {
     struct cas_watch watch[CLUSTER_MAX]; /* by place; not stored */
     struct cas_fleet fleet;
     struct cas_programs programs;
+    struct cas_disks disks;
     json_t *platform; /* files of software evidence for enrolled machines; may be NULL */
     struct cas_clock clock;
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */

@@ -185,6 +185,7 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
     memcpy(next.program, t->program, sizeof(next.program));
     cas_batch_start(t->c, &b);
     cas_put_claim(&b, &next);
+    cas_disks_create(t->c, m, &b);
     cas_batch_audit(&b, t->r->now_s, "join", "replica",
                     "node %u has incarnation %u of epoch %llu by %s", m->node, m->incarnation,
                     (unsigned long long)t->c->cluster.epoch, by);
@@ -206,7 +207,7 @@ static void join_replica(struct cas_turn *t)
 
     if (!cas_judge(t, CAS_ROLE_REPLICA, &kind, by) || !cas_level_admits(t) || !cas_is_founded(t) ||
         !cas_take_back(t, cas_number(t->body, "node")) || (m = find_place(t)) == NULL ||
-        !take_place(t, m, by)) {
+        !cas_disks_admit(t, m) || !take_place(t, m, by)) {
         return;
     }
     name.node = m->node;
@@ -219,6 +220,7 @@ static void join_replica(struct cas_turn *t)
         return;
     }
     add_secrets(t->c, CAS_ROLE_REPLICA, body);
+    cas_disks_grant(t->c, m->incarnation, body);
     (void)json_object_set_new(body, "incarnation", json_integer(m->incarnation));
     (void)json_object_set_new(body, "protected", json_boolean(kind != ATTEST_SOFTWARE));
     (void)snprintf(t->to->log, sizeof(t->to->log), "node %u joins with incarnation %u by %s",

@@ -40,6 +40,7 @@ struct raw_emergency {
 struct raw {
     char *version, *policy, *certificate_lifetime, *configuration, *gateway;
     struct raw_list software_roots;
+    char *durable, *flush_interval;
     struct raw_backup *backup;
     struct raw_role *roles;
     struct raw_client_role *client_roles;
@@ -112,6 +113,8 @@ static const cyaml_schema_field_t policy_fields[] = {
     TEXT(version, 0, raw),
     TEXT(policy, 0, raw),
     TEXT(certificate_lifetime, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(durable, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(flush_interval, CYAML_FLAG_OPTIONAL, raw),
     LIST(software_roots, raw),
     TEXT(configuration, 0, raw),
     TEXT(gateway, CYAML_FLAG_OPTIONAL, raw),
@@ -467,6 +470,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     s->nth = 0;
     TRY(cas_policy_get_backup(s, raw->backup, to));
     TRY(get_gateway(s, raw->gateway, to));
+    TRY(cas_policy_get_durable(s, raw->durable, raw->flush_interval, to));
     if (!to->role[CAS_ROLE_REPLICA].given) {
         return schema_refuse(s, "roles", "no role replica", "a list that has it");
     }

@@ -21,6 +21,8 @@ enum {
     CAS_SECRETS_MAX = 16,
     CAS_SECRET_LEN = 512,
     CAS_BACKUP_TEXT_LEN = 1024,
+    CAS_FLUSH_MIN_MS = 100,
+    CAS_FLUSH_MAX_MS = 1000,
     CAS_REASON_LEN = 200,
     CAS_NEW_EVIDENCE_LEN = 304,
 };
@@ -81,6 +83,8 @@ struct cas_policy {
     struct cluster cluster; /* C(1) at founding; id, name and limits for ever */
     struct cas_role role[CAS_ROLES_N];
     struct cas_backup_rules backup;
+    bool is_durable;
+    uint32_t flush_ms; /* 0: synchronous */
     struct cas_emergency emergency;
     uint32_t clients_n, secrets_n;
     struct cas_client client[CAS_CLIENTS_MAX];

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_policy_backup.h"
 
+#include <stdlib.h>
+
 enum { KEEP_DEFAULT = 7, KEEP_MAX = 10000 };
 
 #define TEXT(key, flags)                                                                           \
@@ -55,4 +57,37 @@ RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *ra
     b->keep = raw->folder == NULL ? 0 : KEEP_DEFAULT;
     return schema_get_u32(s, &(struct schema_number){"keep", raw->keep, 1, KEEP_MAX, false},
                           &b->keep);
+}
+
+static bool read_interval(const char *text, uint32_t *ret_ms)
+{
+    size_t digits = strspn(text, "0123456789");
+    bool in_seconds = strcmp(text + digits, "s") == 0;
+
+    if (digits == 0 || digits > 4 ||
+        (!in_seconds && strcmp(text + digits, "ms") != 0 && strcmp(text, "0") != 0)) {
+        return false;
+    }
+    *ret_ms = (uint32_t)strtoul(text, NULL, 10) * (in_seconds ? 1000 : 1);
+    return *ret_ms == 0 || (*ret_ms >= CAS_FLUSH_MIN_MS && *ret_ms <= CAS_FLUSH_MAX_MS);
+}
+
+RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                              struct cas_policy *to)
+{
+    to->flush_ms = CAS_FLUSH_MAX_MS;
+    if (durable == NULL) {
+        return interval == NULL
+                   ? OK
+                   : schema_refuse(s, "flush_interval", interval, "only beside `durable`");
+    }
+    to->is_durable = strcmp(durable, "yes") == 0 || strcmp(durable, "true") == 0;
+    if (!to->is_durable && strcmp(durable, "no") != 0 && strcmp(durable, "false") != 0) {
+        return schema_refuse(s, "durable", durable, "yes or no");
+    }
+    if (interval != NULL && !read_interval(interval, &to->flush_ms)) {
+        return schema_refuse(s, "flush_interval", interval, "0, or 100ms to 1s");
+    }
+    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    return OK;
 }

@@ -2,7 +2,7 @@
 #ifndef TRUSTED_CAS_CAS_POLICY_BACKUP_H
 #define TRUSTED_CAS_CAS_POLICY_BACKUP_H
 
-/* The section `backup` of the policy, for cas_policy.c. BAK-7 */
+/* The keys `backup`, `durable` and `flush_interval` of the policy, for cas_policy.c. */
 
 #include "trusted/cas/cas_policy.h"
 #include "trusted/config/schema.h"
@@ -15,6 +15,9 @@ extern const cyaml_schema_field_t cas_backup_fields[];
 /* After the clients were read. `raw` may be NULL. MALFORMED */
 RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
                              struct cas_policy *to);
+/* Either text may be NULL. MALFORMED */
+RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                              struct cas_policy *to);
 /* "24h", "30d", "90s": from 10 seconds to 366 days. */
 bool cas_policy_read_time(const char *text, uint32_t *ret_s);
 

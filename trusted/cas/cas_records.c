@@ -394,6 +394,9 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
         l->c->backup_at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
         return OK;
     }
+    if (strcmp(row->table, "disks") == 0) {
+        return cas_disks_read(&l->c->disks, j) ? OK : ERR_MALFORMED;
+    }
     if (strcmp(row->table, "former") == 0) {
         return cas_former_take(l->c, row->id, j) ? OK : ERR_MALFORMED;
     }

@@ -105,12 +105,16 @@ static void put_next(struct cas_turn *t, const struct config_register *next, con
 bool cas_register_commit(struct cas_turn *t, struct config_register *next, struct cas_batch *b)
 {
     struct cas *c = t->c;
+    const struct cas_disks disks = c->disks;
     char *yaml = NULL, *signature = NULL;
     struct explain why = {0};
 
-    for (int i = 0; i < STEPS_MAX && keeping_advance(next, true); i++) {
+    cas_disks_return(t, next, b);
+    for (int i = 0; i < STEPS_MAX && cas_disks_may_advance(c, next) && keeping_advance(next, true);
+         i++) {
     }
     cas_level_raise(t, next, b);
+    cas_disks_put(c, next, b);
     if (next->version == c->reg.version && b->n == 0) {
         return true;
     }
@@ -120,6 +124,7 @@ bool cas_register_commit(struct cas_turn *t, struct config_register *next, struc
     }
     put_next(t, next, yaml, signature, b);
     if (!cas_commit(t, b)) {
+        c->disks = disks;
         free(yaml);
         free(signature);
         return false;
@@ -221,12 +226,15 @@ void cas_on_report(struct cas_turn *t)
     claim->installed = (uint64_t)installed;
     claim->copied = groups_of(json_object_get(t->body, "copied"));
     claim->misses = cas_number(t->body, "misses");
+    claim->outlives_losses = true;
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
+    cas_disks_hear(t, &next, &b);
     if (!cas_register_commit(t, &next, &b) || !cas_heal(t)) {
         return;
     }
     answer = cas_public(t->c);
+    cas_disks_add_marks(t->c, answer);
     claim = cas_find_claim(t->c, t->name.incarnation); /* they may have moved */
     if (claim != NULL) {
         claim->leaves = json_is_true(json_object_get(t->body, "leaves")) && may_leave(t->c, claim);
@@ -298,6 +306,7 @@ static json_t *standing_json(struct cas *c)
         (void)json_object_set(o, "health", json_object_get(o, "state"));
         (void)json_object_set(o, "what", json_object_get(o, "advice"));
     }
+    cas_disks_advise(c, o);
     return o;
 }
 
@@ -442,7 +451,7 @@ static enum err order_spare(struct config_register *r, struct order *o, struct e
 
 static enum err order_accept_loss(struct config_register *r, struct order *o, struct explain *why)
 {
-    (void)o;
+    cas_disks_give_up(o->cas, r);
     return register_accept_loss(r, why);
 }
 

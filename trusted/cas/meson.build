@@ -14,6 +14,7 @@ cas_lib = static_library('cas', files(
     'cas_clock_keep.c',
     'cas_enroll.c',
     'cas_fleet.c',
+    'cas_disks.c',
     'cas_emergency.c',
     'cas_former.c',
     'cas_gateway.c',

@@ -34,6 +34,7 @@ static const int allowed[] = {
     SCMP_SYS(lseek),
     SCMP_SYS(ftruncate),
     SCMP_SYS(fallocate),
+    SCMP_SYS(fdatasync),
     /* memory */
     SCMP_SYS(brk),
     SCMP_SYS(munmap),

@@ -259,6 +259,50 @@ bool register_raise(struct config_register *r, const uint32_t newest[static CLUS
 
 /* ---- a majority is lost ---- */
 
+static bool is_majority(const struct config_register *r, uint32_t group, uint32_t places)
+{
+    uint32_t voters = r->current.groups[group].voters;
+
+    return register_count(voters & places & ~r->lost) >= register_majority(voters);
+}
+
+uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t loading)
+{
+    uint32_t heirs = cluster_voters(&r->current) & r->lost & usable;
+    bool is_needed = false;
+
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        is_needed |= (r->current.groups[g].voters & heirs) != 0 && !is_majority(r, g, ~loading);
+    }
+    if (r->phase != REGISTER_ACTIVE || !is_needed) {
+        return 0;
+    }
+    begin(r);
+    for (uint32_t left = heirs; left != 0; left &= left - 1) {
+        struct cluster_member *m = &r->next.members[__builtin_ctz(left)];
+        const struct register_wish *w = register_wish_find(r, m->node);
+
+        *m = w == NULL ? *m : fill(w, 0); /* a machine may come back at another address */
+        m->incarnation = register_new_incarnation(r);
+    }
+    (void)mark_settling(r);
+    r->phase = REGISTER_PENDING;
+    r->version++;
+    register_activate_if_sealed(r);
+    return heirs;
+}
+
+bool register_may_drop_disks(const struct config_register *r, uint32_t heard)
+{
+    for (uint32_t g = 0; g < r->current.groups_n; g++) {
+        if ((r->current.groups[g].voters & r->lost) != 0 && !register_majority_lost(r, g) &&
+            !is_majority(r, g, heard)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Groups of which nobody is left begin empty, with whom they are wanted at. False: all of those
  * hold on to memory that is gone in other groups. */
 static bool begin_empty(struct config_register *r, uint32_t group)

@@ -4,6 +4,9 @@ replica_sources = files(
     'replica_access.c',
     'replica_bundle.c',
     'replica_client.c',
+    'replica_disk.c',
+    'replica_replay.c',
+    'replica_snapshot.c',
     'replica_prefetch.c',
     'replica_follow.c',
     'replica_group.c',
@@ -16,4 +19,4 @@ replica_sources = files(
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: pure_args)
 replica_dep = declare_dependency(link_with: replica_lib, include_directories: root,
-    dependencies: [abd_dep, access_dep, copy_dep, rpc_dep, store_dep])
+    dependencies: [abd_dep, access_dep, copy_dep, journal_dep, rpc_dep, store_dep])

@@ -2,6 +2,7 @@
 #include "trusted/replica/replica.h"
 
 #include "common/check.h"
+#include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 
 enum { WORK_MIN = 512 << 10 };
@@ -201,6 +202,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         drain(r);
     }
     replica_groups_tick(r);
+    if (r->disk != NULL) {
+        replica_snapshot_tick(r);
+    }
 }
 
 uint64_t replica_deadline(const struct replica *r)
@@ -208,6 +212,9 @@ uint64_t replica_deadline(const struct replica *r)
     uint64_t a = rpc_deadline(r->rpc);
     uint64_t b = r->shedding_n > 0 ? r->now_ns : replica_groups_deadline(r);
 
+    if (r->disk != NULL && replica_snapshot_deadline(r) < a) {
+        a = replica_snapshot_deadline(r);
+    }
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
     return a < b ? a : b;
 }
@@ -364,6 +371,7 @@ void replica_fini(struct replica *r)
     replica_bundles_fini(r); /* rpc had borrowed them */
     replica_access_fini(r);
     replica_groups_fini(r);
+    replica_disk_fini(r);
     store_fini(r->store);
     heap_free(heap, r->pending, OPS_MAX * sizeof(*r->pending));
     heap_free(heap, r, sizeof(*r));

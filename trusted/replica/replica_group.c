@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* One group of slots in this shard: its ABD machine, and what that machine says. MEM-15 */
 #include "common/check.h"
+#include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 
 static const uint64_t LACKING_RETRY_NS = UINT64_C(200000000);
@@ -268,6 +269,7 @@ static void give_store(struct replica_group *g)
     bool keeps = planted(r->plants, REPLICA_PLANT_KEEPS_LEFT);
     bool queued = g->part != REPLICA_NOWHERE && r->shedding_n < REPLICA_SHEDDING_MAX && !keeps;
 
+    store_watch(g->store, NULL, NULL);
     if (queued) {
         r->shedding_part[r->shedding_n] = g->part;
         r->shedding[r->shedding_n++] = g->store;
@@ -361,6 +363,9 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
         return err;
     }
     r->groups[number] = g;
+    if (r->disk != NULL) {
+        replica_disk_add_group(g);
+    }
     recount(r);
     for (uint8_t m = 0; m < r->members.members_n; m++) {
         if (r->member_up[m]) {

@@ -107,6 +107,7 @@ struct replica {
     struct heap *heap;
     struct store *store; /* the whole */
     struct rpc *rpc;
+    struct replica_disk *disk;    /* NULL: not durable */
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
     uint32_t value_max;
@@ -345,6 +346,7 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
 void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
                      const struct peer_answer *m);
 /* Asks for the pages that can be asked for now. */
+void replica_repair(struct replica_group *g, uint8_t place, struct bytes key);
 void replica_copy_on(struct replica_group *g);
 
 /* Prefetching pays once the index has outgrown the caches. With several groups the keys of one

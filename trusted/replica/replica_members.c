@@ -185,7 +185,7 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
 
 /* ABD-13: a read is what makes the ABD machine repair. One with the zero tag would be taken for
  * another replica's repair and start none, so this one has the least tag above it. */
-static void repair(struct replica_group *g, uint8_t place, struct bytes key)
+void replica_repair(struct replica_group *g, uint8_t place, struct bytes key)
 {
     const struct peer_ask read = {
         .kind = PEER_READ, .gc = abd_gc_epoch(g->abd), .tag = {.rmwc = 1}, .key = key};
@@ -213,7 +213,7 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
     }
     replica_answer(r, asker, &a);
     if (page.damaged.n > 0) {
-        repair(g, place, page.damaged);
+        replica_repair(g, place, page.damaged);
     }
     heap_free(r->heap, page.block, page.block_n);
 }

@@ -21,7 +21,9 @@ struct shard {
     struct abi_regions regions;
     uint64_t now_ns; /* our time: never runs backwards, nor far ahead at once */
     struct shard_host_counters host;
-    bool notify;
+    bool notify, has_disk;
+    _Atomic bool disk_has_news;
+    _Atomic uint64_t mark_asked, mark_written;
 
     /* Single producer (control thread), single consumer (this shard). */
     _Alignas(64) _Atomic uint64_t produced;
@@ -123,7 +125,7 @@ static void take_packets(struct shard *s, const struct abi_poll *io)
 
 /* Sealed in private memory first: an implementation of AES-GCM may read its output back for the
  * tag, and the host must not get a tag under bytes of its choice. */
-static void give_packets(struct shard *s, struct abi_poll *io)
+static uint32_t give_packets(struct shard *s, struct abi_poll *io)
 {
     uint32_t n = 0;
 
@@ -143,6 +145,7 @@ static void give_packets(struct shard *s, struct abi_poll *io)
     }
     io->tx_n = n;
     io->more = n == BURST_MAX;
+    return n;
 }
 
 /* Times may be added to without wrapping: 2^62 ns are 146 years. */
@@ -165,7 +168,8 @@ static void advance_clock(struct shard *s, uint64_t host_now_ns)
         s->host_ns = host_now_ns;
         return;
     }
-    step = host_now_ns - s->host_ns;
+    /* Keys that were loaded began their time to live at 0, so the first poll must not age them. */
+    step = s->has_disk && s->host_ns == 0 ? 1 : host_now_ns - s->host_ns;
     s->host_ns = host_now_ns;
     step = step > TIME_STEP_MAX_NS ? TIME_STEP_MAX_NS : step;
     if (s->now_ns < TIME_MAX_NS) {
@@ -211,10 +215,50 @@ static uint64_t give_memory(struct shard *s, struct abi_poll *io)
     return again;
 }
 
+/* The host sends nothing before the poll returns. What arrives during a flush shares the next. */
+static void serve_disk(struct shard *s, bool sends)
+{
+    uint64_t mark = atomic_load(&s->mark_asked);
+
+    if (mark != atomic_load(&s->mark_written)) {
+        replica_disk_mark(s->replica, mark);
+        atomic_store(&s->mark_written, mark);
+    }
+    if (sends) {
+        replica_disk_commit(s->replica);
+    }
+    atomic_store_explicit(&s->disk_has_news, replica_disk_has_news(s->replica),
+                          memory_order_release);
+}
+
+RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
+{
+    c->aead = s->aead;
+    TRY(replica_disk_open(s->replica, s->now_ns, c));
+    s->has_disk = true;
+    return OK;
+}
+
+bool shard_disk_has_news(const struct shard *s)
+{
+    return atomic_load(&s->disk_has_news);
+}
+
+void shard_disk_ask_mark(struct shard *s, uint64_t mark)
+{
+    atomic_store(&s->mark_asked, mark);
+}
+
+uint64_t shard_disk_mark(const struct shard *s)
+{
+    return atomic_load(&s->mark_written);
+}
+
 void shard_poll(struct shard *s, struct abi_poll *io)
 {
     uint64_t again;
     uint64_t deadline;
+    bool sends;
 
     advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
     store_may_grow(replica_store(s->replica), *(const volatile uint32_t *)&io->no_growth == 0);
@@ -223,7 +267,10 @@ void shard_poll(struct shard *s, struct abi_poll *io)
     if (replica_deadline(s->replica) <= s->now_ns) {
         replica_tick(s->replica, s->now_ns);
     }
-    give_packets(s, io);
+    sends = give_packets(s, io) > 0;
+    if (s->has_disk) {
+        serve_disk(s, sends);
+    }
     again = give_memory(s, io);
     deadline = replica_deadline(s->replica);
     io->wake_at_ns = to_host_time(s, again < deadline ? again : deadline);
@@ -360,6 +407,9 @@ void shard_close(struct shard *s)
 
     if (s != NULL) {
         heap = s->heap;
+        if (s->has_disk) {
+            replica_disk_flush(s->replica);
+        }
         replica_fini(s->replica);
         aead_close_impl(s->aead);
         wipe(s, sizeof(*s));

@@ -5,11 +5,13 @@
 /*
  * The trusted end of the boundary for one worker: takes packet descriptors from the host, copies
  * the packets in, runs the replica, copies sealed packets out. One thread calls shard_poll; the
- * control thread posts commands through a single-producer ring. No system call, no lock.
+ * control thread posts commands through a single-producer ring. No lock, and no system call but
+ * those of a disk.
  */
 
 #include "boundary/abi.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_disk.h"
 
 struct shard;
 
@@ -70,6 +72,15 @@ bool shard_post(struct shard *s, const struct shard_command *c);
 /* Control thread. True once per answered SHARD_REPORT; post the next one only after that. */
 bool shard_report(struct shard *s, struct replica_report *ret,
                   struct shard_host_counters *ret_host);
+
+/* Makes the shard durable, before its first poll: replica_disk_open with our own `aead`. */
+RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
+/* Any thread. The next poll appends all that waits with the mark that was asked for, and
+ * shard_disk_mark then returns that. */
+bool shard_disk_has_news(const struct shard *s);
+void shard_disk_ask_mark(struct shard *s, uint64_t mark);
+uint64_t shard_disk_mark(const struct shard *s);
+
 /* "ipsec-mb avx512-vaes", ...; static storage. */
 const char *shard_aead_name(const struct shard *s);
 

@@ -308,6 +308,9 @@ static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag ta
         return OK;
     }
     TRY(keep(s, key, &r, value, head, payload));
+    if (s->changed != NULL) {
+        s->changed(s->changed_ctx, &(struct store_change){key, value, entry_of(&r), false});
+    }
     *ret_applied = true;
     return OK;
 }
@@ -366,9 +369,19 @@ RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret
     if ((r.value & STORE_TOMBSTONE) != 0 && tag_compare(store_tag_of(&r), tag) == 0) {
         store_index_remove(s->index, store_in_index(s, key));
         count(s, &r, false);
+        if (s->changed != NULL) {
+            s->changed(s->changed_ctx, &(struct store_change){key, {0}, entry_of(&r), true});
+        }
         *ret_removed = true;
     }
     return OK;
+}
+
+void store_watch(struct store *s, void (*changed)(void *ctx, const struct store_change *c),
+                 void *ctx)
+{
+    s->changed = changed;
+    s->changed_ctx = ctx;
 }
 
 bool store_shed(struct store *s, uint32_t most)

@@ -130,6 +130,16 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
  * was. Needs no memory. The tag of a removed key is zero again: absent. */
 RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed);
 
+/* `changed` is called after each write that was applied and each store_remove that removed. It must
+ * not use the store. */
+struct store_change {
+    struct bytes key, value;
+    struct store_entry entry;
+    bool is_removed;
+};
+void store_watch(struct store *s, void (*changed)(void *ctx, const struct store_change *c),
+                 void *ctx);
+
 /*
  * A walk over the keys of [low, high), tombstones included, bytewise upwards or downwards. An empty
  * `high` is above all keys, an empty `low` below all; bounds may be longer than a key. STORE-13: a

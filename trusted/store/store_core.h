@@ -27,6 +27,8 @@ struct store {
     struct store_arena *arena;
     struct heap *heap;
     uint64_t keys, tombstones, value_bytes, damaged, integrity_failures, repairs;
+    void (*changed)(void *ctx, const struct store_change *c); /* may be NULL */
+    void *changed_ctx;
     unsigned plants;
     bool owns; /* the core is ours */
     bool is_part;

@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Durable mode with real processes. A kill leaves the kernel's cache, so the simulator checks the flushes."""
+
+import json
+import os
+import resource
+import shutil
+import signal
+
+from cluster import OK, REFUSED, USAGE, Case, Cluster, run
+from test_backup import HARD, amend_policy, content, load
+
+
+def cut_power(c):
+    pids = [c.supervisor_pid(), c.service_pid("cas"), c.service_pid("las"),
+            *(m["pid"] for m in json.loads(c.up("--json").stdout)["nodes"])]
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    for pid in pids:
+        c.kill_pid(pid)
+
+
+class Durable(Case):
+    def write_until_marked(self, c, key):
+        """Until each node has stored a mark of each node that covers this key."""
+        def marks():
+            known = [bytes.fromhex((c.dir / f"disk/node-{n}/marks").read_text()) for n in (1, 2, 3)]
+            return [[int.from_bytes(m[at:at + 8], "little") for m in known] for at in (128, 136, 144)]
+
+        for _ in range(2):  # the first that arrives may have been on its way before
+            before = marks()
+            self.eventually("the marks move", lambda: c.avocado("put", key, "1").returncode == OK and all(
+                min(now) > max(then) for now, then in zip(marks(), before)), 60)
+
+    def test_everything_acknowledged_survives_power_cuts(self):
+        with Cluster("--flush-interval", 0, "--workers", 2, "--groups", 4, nodes=4) as c:
+            load(c, HARD)
+            self.expect(c.avocado("import", "-", stdin=b'{"key":"lease","value":"x","ttl_ms":900000}'), OK)
+            for turn in range(2):
+                self.expect(c.avocado("del", f"{turn}k"), OK)
+                self.expect(c.avocado("incr", "n"), OK, str(turn + 1))
+                wanted = content(c)
+                cut_power(c)
+                self.expect(c.up(), OK)
+                self.assertEqual(content(c), wanted)
+            self.expect(c.avocado("export", "--prefix", "lease"), OK, "\tttl_ms=")
+            for file in c.dir.glob("disk/*/*"):
+                self.assertNotIn(bytes(range(32)), file.read_bytes())
+
+    def test_snapshots_keep_the_disk_small_in_split_mode(self):
+        with Cluster("--durable", "--io", "ring", nodes=1) as c:
+            load(c, HARD)
+            self.expect(c.avocado("import", "-", stdin=(b"hot\t" + b"x" * 10**6 + b"\n") * 70), OK)
+            self.eventually("a snapshot", lambda: sum(f.stat().st_size for f in c.dir.glob("disk/*/*")) < 50e6)
+            self.expect(c.avocado("put", "hot", "last"), OK)
+            self.expect(c.down(), OK, "brings the data back")
+            self.expect(c.up(), OK)
+            self.assertEqual(content(c), {**HARD, b"hot": b"last"})
+
+    def test_old_disks_are_refused(self):
+        with Cluster("--flush-interval", "100ms", restart=True) as c:
+            self.expect(c.avocado("put", "gone", "1"), OK)
+            self.expect(c.avocado("incr", "n"), OK)
+            shutil.copytree(c.dir / "disk", c.base / "old")
+            self.expect(c.avocado("del", "gone"), OK)
+            self.write_until_marked(c, "new")
+            cut_power(c)
+            shutil.copytree(c.dir / "disk", c.base / "good")
+            for node in ("node-1", "node-2"):
+                shutil.copytree(c.base / "old" / node, c.dir / "disk" / node, dirs_exist_ok=True)
+            self.expect(c.up(), REFUSED, "disks")
+            self.assertIn(b"DISKS REFUSED: 2", run("avocado", "status", "--dir", c.dir).stdout)
+            self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "an old copy")
+            c.down()
+            shutil.copytree(c.base / "good/node-2", c.dir / "disk/node-2", dirs_exist_ok=True)
+            self.expect(c.up("--timeout", 55), OK)
+            self.assertEqual(content(c), {b"n": b"1", b"new": b"1"})
+
+    def test_a_full_disk_acknowledges_nothing(self):
+        if os.geteuid() != 0:
+            self.skipTest("only root sets the limits of a hardened process")
+        with Cluster("--flush-interval", 0, nodes=1, restart=True) as c:
+            self.expect(c.avocado("put", "k", "small"), OK)
+            resource.prlimit(c.pid(1), resource.RLIMIT_FSIZE, (100000, 100000))
+            done = c.avocado("put", "k", "-", "--timeout", 2, stdin=b"x" * 200000)
+            self.eventually("it returns", lambda: c.avocado("get", "k").returncode == OK)
+            self.assertIn(c.avocado("get", "k").stdout, [b"x" * 200000] + [b"small"] * (done.returncode != OK))
+            self.assertIn("cannot use its disk", (c.dir / "log/node-1.log").read_text())
+
+    def test_it_is_switched_on_in_a_running_cluster_and_outlasts_a_majority(self):
+        with Cluster(restart=True) as c:
+            self.expect(c.avocado("put", "k", "v"), OK)
+            self.assertFalse((c.dir / "disk").exists())
+            self.expect(c.up("--durable"), USAGE, "policy")
+            self.expect(amend_policy(c, "durable: yes\nflush_interval: 5s"), REFUSED, "100ms to 1s")
+            self.expect(amend_policy(c, "durable: yes"), OK)
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, "NOT IN FORCE")
+            self.expect(run("avocado", "restart", "--dir", c.dir, timeout=180), OK)
+            c.kill(1)
+            c.kill(2)
+            self.eventually("they return", lambda: c.avocado("get", "k").stdout == b"v", 60)
+            self.assertEqual(c.members()["losses_accepted"], 0)

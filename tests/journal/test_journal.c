@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a host can do to the files of a journal: DUR-1, DUR-2. */
+#include "sim/power.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static struct aead *aead;
+static struct power_disk disk;
+static struct journal journal;
+static struct journal_config config;
+static char seen[64]; /* the first byte of each record */
+static uint8_t room[3 * JOURNAL_BLOCK];
+
+static enum err note(void *ctx, struct bytes record)
+{
+    (void)ctx;
+    assert_memory_equal(record.p, record.p + 1, record.n - 1);
+    seen[strlen(seen)] = (char)record.p[0];
+    return OK;
+}
+
+/* As the next process does. */
+static enum err load(uint64_t mark_least)
+{
+    journal_fini(&journal);
+    config.salt[0]++;
+    journal_init(&journal, aead, &config);
+    memset(seen, 0, sizeof(seen));
+    return journal_load(&journal,
+                        &(struct journal_replay){mark_least, {room, sizeof(room)}, note, NULL});
+}
+
+static void put(char letter, size_t n)
+{
+    memset(room, letter, n);
+    journal_put(&journal, &(struct bytes){room, n}, 1);
+}
+
+static int write_abc(void **state)
+{
+    (void)state;
+    aead = aead_open_impl(aead_best());
+    config = (struct journal_config){.disk = power_calls(&disk)};
+    journal_init(&journal, aead, &config);
+    journal_start(&journal);
+    for (unsigned i = 0; i < 3; i++) {
+        put((char)('a' + i), 10);
+        journal_mark(&journal, i + 1);
+    }
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    journal_fini(&journal);
+    aead_close_impl(aead);
+    free(disk.file[0].p);
+    free(disk.file[1].p);
+    memset(&disk, 0, sizeof(disk));
+    return 0;
+}
+
+static void nothing_behind_a_changed_byte_is_read(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < disk.file[0].n; i++) {
+        disk.file[0].p[i] ^= 4;
+        assert_int_equal(load(3), i < JOURNAL_SECTOR ? ERR_NOT_FOUND : ERR_REPLAY);
+        assert_int_equal(strlen(seen), i / JOURNAL_SECTOR);
+        disk.file[0].p[i] ^= 4;
+    }
+    assert_int_equal(load(3), OK);
+    config.shard++;
+    assert_int_equal(load(0), ERR_NOT_FOUND);
+}
+
+static void no_block_can_be_left_out(void **state)
+{
+    uint8_t *second = disk.file[0].p + JOURNAL_SECTOR;
+
+    (void)state;
+    memcpy(second, second + JOURNAL_SECTOR, JOURNAL_SECTOR);
+    assert_int_equal(load(3), ERR_REPLAY);
+    memcpy(disk.file[0].p, second, JOURNAL_SECTOR);
+    assert_int_equal(load(3), ERR_NOT_FOUND);
+}
+
+static void a_torn_record_is_dropped_and_the_journal_goes_on(void **state)
+{
+    (void)state;
+    put('d', JOURNAL_ROOM - 6); /* the next record's length lies in two blocks */
+    put('e', 100);
+    put('x', JOURNAL_BLOCK);
+    journal_flush(&journal);
+    disk.file[0].n -= 7;
+    assert_int_equal(load(3), OK);
+    journal_start(&journal);
+    put('f', 10);
+    journal_flush(&journal);
+    assert_int_equal(load(3), OK);
+    assert_string_equal(seen, "abcdef");
+}
+
+static void half_a_snapshot_needs_the_former_file(void **state)
+{
+    (void)state;
+    journal_begin_snapshot(&journal);
+    put('s', 10);
+    journal_mark(&journal, 4);
+    disk.file[0].n = 0;
+    assert_int_equal(load(0), ERR_INTEGRITY);
+    disk.file[0].n = disk.file[0].flushed;
+    assert_int_equal(load(4), OK);
+    assert_string_equal(seen, "abcs");
+    journal_start(&journal);
+    journal_end_snapshot(&journal);
+    assert_int_equal(load(4), OK);
+    assert_string_equal(seen, "s");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, write_abc, end)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(nothing_behind_a_changed_byte_is_read),
+        TEST(no_block_can_be_left_out),
+        TEST(a_torn_record_is_dropped_and_the_journal_goes_on),
+        TEST(half_a_snapshot_needs_the_former_file),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_JOURNAL_JOURNAL_H
+#define TRUSTED_JOURNAL_JOURNAL_H
+
+/*
+ * One shard's records on a disk that is not trusted: a chain of sealed blocks in two files that
+ * take turns (DUR-1, DUR-2). It does not know what the records mean. Pure: the files are the
+ * caller's, which is avocadod or the simulator.
+ */
+
+#include "trusted/crypto/aead.h"
+
+enum { JOURNAL_FILES = 2, JOURNAL_SALT_LEN = 16, JOURNAL_BLOCK = 64 << 10, JOURNAL_SECTOR = 512 };
+
+/* The functions that change a file do not return if they fail. */
+struct journal_disk {
+    void *ctx;
+    /* Fills all of `to`, which is private memory. False: the file ends before. */
+    bool (*read)(void *ctx, unsigned file, uint64_t at, struct mbytes to);
+    void (*append)(void *ctx, unsigned file, struct bytes block);
+    void (*cut)(void *ctx, unsigned file, uint64_t size);
+    void (*flush)(void *ctx, unsigned file);
+};
+
+struct journal_config {
+    struct journal_disk disk;
+    struct secret key; /* of the node's disk */
+    uint32_t shard;
+    uint8_t salt[JOURNAL_SALT_LEN]; /* random, and never used again */
+};
+
+/* The beginning of a block. What precedes `mark` is associated data, the rest is sealed. */
+struct journal_head {
+    uint64_t size, number;
+    uint8_t salt[JOURNAL_SALT_LEN];
+    uint8_t previous[AEAD_TAG_LEN];
+    uint64_t mark;
+    uint32_t used; /* bytes of records */
+    uint8_t begins_file, has_snapshot, zero[2];
+};
+enum {
+    JOURNAL_CLEAR = offsetof(struct journal_head, mark),
+    JOURNAL_ROOM = JOURNAL_BLOCK - sizeof(struct journal_head) - AEAD_TAG_LEN,
+};
+_Static_assert(sizeof(struct journal_head) == 64, "it is stored as it lies in memory");
+
+struct journal {
+    struct aead_key key; /* of next.salt */
+    struct aead *aead;
+    struct journal_config config;
+    struct journal_head next; /* of the block that is being filled */
+    unsigned file;            /* that is appended to */
+    uint64_t size[JOURNAL_FILES];
+    uint64_t snapshot_end; /* where the last complete snapshot ended in its file */
+    uint8_t block[JOURNAL_BLOCK];
+};
+
+/* `j` is all zero. Touches no file. */
+void journal_init(struct journal *j, struct aead *aead, const struct journal_config *c);
+void journal_fini(struct journal *j);
+
+struct journal_replay {
+    uint64_t mark_least;
+    struct mbytes room; /* private memory for the longest record */
+    enum err (*each)(void *ctx, struct bytes record);
+    void *ctx;
+};
+/* Hands out every whole record, in order, and changes no file. NOT_FOUND: no block of ours is
+ * there. INTEGRITY: no snapshot is complete. REPLAY: it ends below mark_least. TOO_BIG. Or what
+ * `each` returned. */
+RESULT journal_load(struct journal *j, const struct journal_replay *replay);
+/* Before the first record: cuts off all that was not loaded. */
+void journal_start(struct journal *j);
+
+/* One record, the concatenation of n parts, which is not empty. */
+void journal_put(struct journal *j, const struct bytes *parts, size_t n);
+/* Appends what waits, with this mark (DUR-6). The caller flushes. */
+void journal_mark(struct journal *j, uint64_t mark);
+/* Appends what waits, and flushes. */
+void journal_flush(struct journal *j);
+
+/* Goes on in the other file. Once the records there describe everything, the former one goes. */
+void journal_begin_snapshot(struct journal *j);
+void journal_end_snapshot(struct journal *j);
+
+/* For journal_load.c. */
+void journal_use_salt(struct journal *j, const uint8_t salt[static JOURNAL_SALT_LEN]);
+
+#endif

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_REPLICA_REPLICA_DISK_H
+#define TRUSTED_REPLICA_REPLICA_DISK_H
+
+/* Durable mode of one shard: what it writes into its journal, and when. docs/protocol/durable.md */
+
+#include "trusted/journal/journal.h"
+#include "trusted/replica/replica.h"
+
+struct replica_disk_config {
+    struct aead *aead;
+    struct journal_config journal;
+    bool is_synchronous;   /* plain writes are flushed before anything is sent, too */
+    uint64_t growth_bytes; /* the least that is written between two snapshots */
+    /* If the disk holds the memory of our predecessor (DUR-7): */
+    bool is_inherited;
+    uint64_t mark_least;
+    struct mbytes room; /* private, replica_disk_room bytes; only for the call */
+};
+
+static inline size_t replica_disk_room(uint32_t value_max)
+{
+    return (size_t)value_max + 2 * (size_t)JOURNAL_BLOCK;
+}
+
+/* Right after replica_init: loads the disk if it is inherited, else empties it. Fails as
+ * journal_load does, or for lack of memory; then only replica_fini may follow. */
+RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c);
+
+/* DUR-4: must be called after replica_transmit, before its datagrams leave. */
+void replica_disk_commit(struct replica *r);
+/* The same for plain writes too, whatever the mode. */
+void replica_disk_flush(struct replica *r);
+/* Whether something was recorded since the last mark. */
+bool replica_disk_has_news(const struct replica *r);
+/* As journal_mark. */
+void replica_disk_mark(struct replica *r, uint64_t mark);
+
+/* Accepted proposals are not recorded (DUR-3). */
+static const uint64_t REPLICA_PLANT_DISK_FORGETS = UINT64_C(1) << 63;
+
+#endif

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_REPLICA_REPLICA_DISK_INTERNAL_H
+#define TRUSTED_REPLICA_REPLICA_DISK_INTERNAL_H
+
+/* Shared by the files that write, compact and replay a journal, and their hooks in the replica. */
+
+#include "trusted/abd/abd_disk.h"
+#include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_internal.h"
+
+/* A record is kind u8 | group u8 | body. Disks keep these numbers. */
+enum disk_record {
+    DISK_ENTRIES = 1,    /* as in copy_wire.h */
+    DISK_DROP = 2,       /* one such entry: a tombstone that was collected */
+    DISK_GC = 3,         /* abd_gc_export */
+    DISK_GC_SEALED = 4,  /* the same, and its list is sealed */
+    DISK_GROUP_EMPTY = 5 /* no body: what was recorded of the group before is void */
+};
+
+/* Where a snapshot stands: the question that a member who copies would ask next. */
+struct disk_snapshot {
+    uint32_t group;
+    struct peer_ask ask;
+    uint8_t key[KEY_MAX];
+    uint64_t bytes, at_ns;
+};
+
+struct replica_disk {
+    struct journal journal;
+    bool is_synchronous, must_flush, has_news;
+    uint64_t growth_bytes;
+    struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */
+    struct disk_snapshot snapshot;
+    uint8_t scratch[JOURNAL_BLOCK]; /* a change must be recorded even when the heap is full */
+};
+
+/* replica_disk.c */
+void replica_disk_put(struct replica_group *g, enum disk_record kind, struct bytes head,
+                      struct bytes rest);
+void replica_disk_put_gc(struct replica_group *g);
+/* A group begins here without keys. */
+void replica_disk_add_group(struct replica_group *g);
+void replica_disk_fini(struct replica *r);
+
+/* replica_snapshot.c */
+uint64_t replica_snapshot_deadline(const struct replica *r);
+void replica_snapshot_rewind(struct replica_disk *d);
+void replica_snapshot_tick(struct replica *r);
+
+/* replica_replay.c. The last record of collection of each group is kept for the end. */
+struct disk_replay {
+    struct replica *replica;
+    struct mbytes gc[GROUPS_MAX];
+    bool is_sealed[GROUPS_MAX];
+};
+RESULT replica_replay(void *replay, struct bytes record);
+void replica_replay_fini(struct disk_replay *p);
+
+#endif

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Brings a predecessor's memory back from the records of its journal (DUR-8). */
+#include "trusted/replica/replica_disk_internal.h"
+
+static void forget_gc(struct disk_replay *p, uint32_t group)
+{
+    heap_free(p->replica->heap, p->gc[group].p, p->gc[group].n);
+    p->gc[group] = (struct mbytes){0};
+    p->is_sealed[group] = false;
+}
+
+static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, struct bytes page)
+{
+    uint8_t *copy = page.n == 0 ? NULL : heap_alloc(p->replica->heap, page.n);
+
+    if (copy == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    memcpy(copy, page.p, page.n);
+    forget_gc(p, group);
+    p->gc[group] = (struct mbytes){copy, page.n};
+    p->is_sealed[group] = is_sealed;
+    return OK;
+}
+
+static RESULT replay_entry(struct replica_group *g, const struct copy_entry *e)
+{
+    struct store *whole = g->replica->store;
+    enum err err = abd_disk_replay(g->abd, e);
+
+    /* While it served, the store had its values moved together between the writes (STORE-27). */
+    while (err == ERR_HOST_MEMORY && store_admit(g->store, e->key, false, e->value.n) == ERR_BUSY &&
+           store_tidy_is_wanted(whole)) {
+        store_tidy(whole);
+        err = abd_disk_replay(g->abd, e);
+    }
+    return err;
+}
+
+static RESULT replay_entries(struct replica_group *g, enum disk_record kind, struct reader *r)
+{
+    abd_set_time(g->abd, g->replica->now_ns);
+    while (r->rest.n > 0) {
+        struct copy_entry e;
+
+        if (!copy_entry_get(r, &e) || e.damaged) {
+            return ERR_MALFORMED;
+        }
+        TRY(kind == DISK_DROP ? abd_disk_replay_drop(g->abd, e.key, e.tag) : replay_entry(g, &e));
+    }
+    return OK;
+}
+
+RESULT replica_replay(void *replay, struct bytes record)
+{
+    struct disk_replay *p = replay;
+    struct reader r = {.rest = record};
+    enum disk_record kind = get_u8(&r);
+    uint8_t number = get_u8(&r);
+    struct replica_group *g = number < GROUPS_MAX ? p->replica->groups[number] : NULL;
+
+    if (g == NULL || !replica_group_votes(g)) {
+        return OK; /* A learner begins empty: the disk may hold a former life of the group. */
+    }
+    switch (kind) {
+    case DISK_ENTRIES:
+    case DISK_DROP:
+        return replay_entries(g, kind, &r);
+    case DISK_GC:
+    case DISK_GC_SEALED:
+        return keep_gc(p, number, kind == DISK_GC_SEALED, r.rest);
+    case DISK_GROUP_EMPTY:
+        forget_gc(p, number);
+        while (!store_shed(g->store, UINT32_MAX)) {
+        }
+        replica_group_leave(g);
+        return replica_groups_open(p->replica);
+    }
+    return ERR_MALFORMED;
+}
+
+void replica_replay_fini(struct disk_replay *p)
+{
+    for (uint32_t i = 0; i < GROUPS_MAX; i++) {
+        forget_gc(p, i);
+    }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Keeps a journal short: copies the shard into it page by page, between the changes (DUR-5). */
+#include "trusted/replica/replica_disk_internal.h"
+
+enum { PAGES_AT_ONCE = 16 };
+static const uint64_t PAGE_PAUSE_NS = 1000000, RETRY_NS = 200000000;
+
+static uint64_t file_size(const struct replica_disk *d)
+{
+    return d->journal.size[d->journal.file];
+}
+
+uint64_t replica_snapshot_deadline(const struct replica *r)
+{
+    const struct replica_disk *d = r->disk;
+
+    if (!d->journal.next.has_snapshot) {
+        return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
+    }
+    return file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ? r->now_ns : UINT64_MAX;
+}
+
+static void move_behind(struct disk_snapshot *s, const struct copy_page *page)
+{
+    struct reader r = {.rest = page->entries};
+    struct copy_entry e = {0};
+
+    if (page->last) {
+        s->group += s->ask.kind == PEER_COPY;
+        s->ask = (struct peer_ask){.kind = s->ask.kind == PEER_COPY ? PEER_COPY_GC : PEER_COPY};
+        return;
+    }
+    while (r.rest.n > 0 && copy_entry_get(&r, &e)) {
+    }
+    if (e.key.n > 0) {
+        memcpy(s->key, e.key.p, e.key.n);
+        s->ask.key = (struct bytes){s->key, e.key.n};
+        s->ask.tag = e.follows ? e.tag : (struct tag){0};
+    }
+}
+
+/* False: memory is short, or the host has damaged something that has to be repaired first. */
+static bool put_page(struct replica_group *g, struct disk_snapshot *s)
+{
+    const struct copy_source from = {g->replica->heap, g->store, g->abd};
+    struct copy_page page;
+
+    abd_set_time(g->abd, g->replica->now_ns);
+    if (copy_page_make(&from, &s->ask, &page) != OK) {
+        return false;
+    }
+    if (page.damaged.n == 0) {
+        replica_disk_put(g, DISK_ENTRIES, page.entries, (struct bytes){0});
+        s->bytes += page.entries.n;
+        move_behind(s, &page);
+    } else if (g->members_n > 1) {
+        replica_repair(g, g->self == 0 ? 1 : 0, page.damaged);
+    }
+    heap_free(from.heap, page.block, page.block_n);
+    return page.damaged.n == 0;
+}
+
+static bool step(struct replica *r, struct disk_snapshot *s)
+{
+    for (; s->group < r->groups_end && r->groups[s->group] == NULL; s->group++) {
+        s->ask = (struct peer_ask){.kind = PEER_COPY_GC};
+    }
+    if (s->group == r->groups_end) {
+        journal_end_snapshot(&r->disk->journal);
+        return true;
+    }
+    if (s->ask.kind == PEER_COPY_GC) {
+        replica_disk_put_gc(r->groups[s->group]);
+        s->ask.kind = PEER_COPY_ABSENT;
+    }
+    return put_page(r->groups[s->group], s);
+}
+
+void replica_snapshot_rewind(struct replica_disk *d)
+{
+    memset(&d->snapshot, 0, sizeof(d->snapshot));
+    d->snapshot.ask.kind = PEER_COPY_GC;
+}
+
+void replica_snapshot_tick(struct replica *r)
+{
+    struct replica_disk *d = r->disk;
+    struct disk_snapshot *s = &d->snapshot;
+    bool is_behind = true;
+
+    if (replica_snapshot_deadline(r) > r->now_ns) {
+        return;
+    }
+    if (d->journal.next.has_snapshot) {
+        journal_begin_snapshot(&d->journal);
+        replica_snapshot_rewind(d);
+    }
+    /* To come to an end, a snapshot writes at least twice as much as the clients do meanwhile. */
+    for (int i = 0; i < PAGES_AT_ONCE && is_behind && !d->journal.next.has_snapshot; i++) {
+        if (!step(r, s)) {
+            s->at_ns = r->now_ns + RETRY_NS;
+            return;
+        }
+        is_behind = file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK;
+    }
+    s->at_ns = r->now_ns + (is_behind ? 0 : PAGE_PAUSE_NS);
+}
