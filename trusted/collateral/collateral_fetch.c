@@ -127,7 +127,7 @@ __attribute__((format(printf, 2, 3))) static enum err get(struct download *d, co
 /* `name` NULL: the file by which the others are checked. */
 static enum err keep(struct download *d, const char *name, struct bytes content)
 {
-    uint8_t *copy = content.n == 0 ? NULL : malloc(content.n);
+    uint8_t *copy = content.p == NULL || content.n == 0 ? NULL : malloc(content.n);
 
     if (copy == NULL) {
         explain(d->why, "the answer has no %s; is the address that of the vendor's service?",
