@@ -3,7 +3,6 @@
 
 #include "common/check.h"
 #include "daemons/log.h"
-#include "daemons/notify.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -241,7 +240,6 @@ int supervision_run(struct supervision *v)
 bool supervision_stop(struct supervision *v, bool in_order)
 {
     node_log("info", "stopping");
-    notify_stopping();
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
         struct service *replica = &v->services[i];
 
