@@ -3,7 +3,7 @@ tools_lib = static_library('tools', files('bench.c', 'bench_avocado.c', 'bench_h
     'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'cluster_dir.c',
     'doctor.c', 'doctor_dpdk.c', 'doctor_files.c', 'doctor_process.c', 'durable.c', 'escape.c', 'found.c', 'histogram.c', 'lines.c',
     'node_process.c', 'node_report.c', 'node_words.c', 'odd_keys.c', 'options.c', 'ports.c', 'records.c', 'room.c', 'sigstruct.c', 'slurp.c', 'status_connections.c', 'status_memory.c', 'status_services.c',
-    'policy_edit.c', 'supervisor_call.c', 'transfer.c', 'utf.c'), port_secret,
+    'policy_edit.c', 'supervisor_call.c', 'transfer.c', 'utf.c', 'watch_alarms.c', 'watch_view.c'), port_secret,
     include_directories: root, c_args: libdir_arg, dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, quota_dep, register_dep,
     jansson, openssl, threads, libm, dl])
 tools_dep = declare_dependency(link_with: tools_lib, include_directories: root,
@@ -19,7 +19,7 @@ console_files = custom_target(output: 'console_files.c', capture: true,
         'console/plot.js', 'console/icon.svg'),
     command: [python, files('console/embed.py'), '@INPUT@'])
 watch_dep = declare_dependency(dependencies: daemon_metrics, sources: [console_files,
-    files('cmd_console.c', 'cmd_top.c', 'screen.c', 'watch.c', 'watch_alarms.c', 'watch_view.c')])
+    files('cmd_console.c', 'cmd_top.c', 'screen.c', 'watch.c')])
 
 programs += {
     'avocado': {

@@ -23,26 +23,6 @@ void watch_options(struct watch *w, struct option_spec to[static WATCH_OPTIONS])
     memcpy(to, specs, sizeof(specs));
 }
 
-static const struct watch_node *find(const struct watch_look *look, uint32_t node)
-{
-    for (size_t i = 0; i < look->nodes_n; i++) {
-        if (look->nodes[i].node == node) {
-            return &look->nodes[i];
-        }
-    }
-    return NULL;
-}
-
-const struct watch_node *watch_before(const struct watch *w, const struct watch_node *n)
-{
-    const struct watch_node *b = find(&w->before, n->node);
-
-    return b != NULL && b->report.is_up && n->report.is_up &&
-                   b->report.incarnation == n->report.incarnation
-               ? b
-               : NULL;
-}
-
 static void forget(struct watch_look *look)
 {
     while (look->nodes_n > 0) {
@@ -57,7 +37,7 @@ static bool knows_hot_keys(const struct watch_node *n)
 
 static void ask(struct watch *w, const struct profile_member *m, size_t place)
 {
-    const struct watch_node *before = find(&w->before, m->node);
+    const struct watch_node *before = watch_find(&w->before, m->node);
     struct watch_node *n = &w->now.nodes[w->now.nodes_n++];
 
     *n = (struct watch_node){.node = m->node};
@@ -95,7 +75,7 @@ void watch_look(struct watch *w)
         const struct profile_member *m =
             is_open ? client_member_at(w->client, i) : &w->profile.members[i];
 
-        if (m->node != 0 && find(&w->now, m->node) == NULL) {
+        if (m->node != 0 && watch_find(&w->now, m->node) == NULL) {
             ask(w, m, i);
         }
     }

@@ -47,6 +47,9 @@ void watch_options(struct watch *w, struct option_spec to[static WATCH_OPTIONS])
 int watch_open(const struct cli *c, struct watch *w);
 void watch_look(struct watch *w);
 void watch_close(struct watch *w);
+
+/* NULL if the node was no member then. */
+const struct watch_node *watch_find(const struct watch_look *look, uint32_t node);
 /* The same process in the look before; NULL if it did not answer both times. */
 const struct watch_node *watch_before(const struct watch *w, const struct watch_node *n);
 

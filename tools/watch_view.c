@@ -26,6 +26,26 @@ static void set(json_t *to, const char *name, double value)
                               isfinite(value) ? json_integer(llround(value)) : json_null());
 }
 
+const struct watch_node *watch_find(const struct watch_look *look, uint32_t node)
+{
+    for (size_t i = 0; i < look->nodes_n; i++) {
+        if (look->nodes[i].node == node) {
+            return &look->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+const struct watch_node *watch_before(const struct watch *w, const struct watch_node *n)
+{
+    const struct watch_node *b = watch_find(&w->before, n->node);
+
+    return b != NULL && b->report.is_up && n->report.is_up &&
+                   b->report.incarnation == n->report.incarnation
+               ? b
+               : NULL;
+}
+
 static const json_t *shard_part(const struct watch_node *n, size_t shard, const char *section)
 {
     return json_object_get(json_array_get(json_object_get(n->report.json, "shards"), shard),

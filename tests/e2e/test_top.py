@@ -24,9 +24,8 @@ class Top(Case):
             self.eventually("whole", lambda: self.view(c)["state"] == "whole")
             self.expect(c.avocado("top", *FAST), OK, "WRITES/s", "NOT PROTECTED")
             c.kill(2)
-            view = self.view(c)
-            self.assertEqual(view["state"], "degraded")
-            self.assertIn(("NO ANSWER", [2]), [(a["name"], a["nodes"]) for a in view["alarms"]])
+            self.eventually("degraded, and by whom", lambda: (view := self.view(c))["state"] == "degraded" and
+                            ("NO ANSWER", [2]) in [(a["name"], a["nodes"]) for a in view["alarms"]], HANG_S)
             c.down()
             done = c.avocado("top", *FAST)
             self.assertEqual((done.returncode, done.stdout.count(b"no answer")), (UNAVAILABLE, 3))

@@ -2,3 +2,5 @@ foreach name : ['cluster_dir', 'doctor', 'histogram', 'node_report', 'options', 
     test('tools-' + name, executable('test_tools_' + name, 'test_@0@.c'.format(name),
         include_directories: root, dependencies: [tools_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
+test('watch', executable('test_watch', 'test_watch.c',
+    dependencies: [tools_dep, replica_dep, daemon_log, check_dep, cmocka]))
