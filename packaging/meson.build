@@ -18,6 +18,8 @@ foreach shell, place : meson.can_run_host_binaries() and not sanitized ? complet
         install: true, install_dir: datadir / place[1])
 endforeach
 
+install_subdir('observability', install_dir: datadir / 'avocado')
+
 if get_option('systemd')
     subdir('systemd')
 endif

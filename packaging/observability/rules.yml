@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+# docs/operations.md says what to do about each alert.
+groups:
+  - name: avocado
+    rules:
+      - record: avocado:host_memory:ratio
+        expr: max without (shard) (avocado_store_host_used / avocado_store_host_limit)
+      - record: avocado:enclave_memory:ratio
+        expr: max without (shard) (avocado_shard_enclave_used / avocado_shard_enclave_limit)
+      - record: avocado:certificate:days_left
+        expr: (avocado_node_certificate_until - time()) / 86400
+      - record: avocado:collateral:days_left
+        expr: (avocado_cas_collateral_until - time()) / 86400
+      - record: avocado:backup:age_seconds
+        expr: time() - avocado_cas_backup_at
+      - record: avocado:failed_operations:rate5m
+        expr: >-
+          sum without (shard) (rate(avocado_abd_unavailable_total[5m]) +
+          rate(avocado_abd_indeterminate_total[5m]) + rate(avocado_abd_busy_total[5m]))
+      - record: avocado:write_seconds:p99
+        expr: >-
+          histogram_quantile(0.99, sum without (shard)
+          (rate(avocado_latency_write_seconds_bucket[5m])))
+
+      - alert: AvocadoDaemonDown
+        expr: up{job=~"avocado.*"} == 0 or avocado_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A daemon at {{ $labels.instance }} does not answer.
+
+      - alert: AvocadoDegraded
+        expr: max by (job) (avocado_cas_condition) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Some keys lack a replica.
+
+      - alert: AvocadoNoMajority
+        expr: >-
+          min by (job) (avocado_node_slots_unserved) > 0 or max by (job) (avocado_cas_condition)
+          == 2
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Some keys have no majority, and are not served.
+
+      - alert: AvocadoDataLost
+        expr: max by (job) (avocado_cas_condition) == 3
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: A majority has lost its memory.
+
+      - alert: AvocadoDivergence
+        expr: avocado_abd_divergences_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} has met different values under one tag.
+
+      - alert: AvocadoTampering
+        expr: avocado_store_integrity_failures_total + avocado_store_pages_lost_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The host of node {{ $labels.node }} has changed sealed data.
+
+      - alert: AvocadoForgedDatagrams
+        expr: rate(avocado_rpc_auth_failed_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} receives datagrams that do not authenticate.
+
+      - alert: AvocadoMemoryShort
+        expr: avocado:host_memory:ratio > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} uses more than 80 % of its host memory.
+
+      - alert: AvocadoCopyStalled
+        expr: avocado_node_copying == 1 and rate(avocado_node_copied_keys_total[5m]) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} copies, and makes no progress.
+
+      - alert: AvocadoOperationsFail
+        expr: avocado:failed_operations:rate5m > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Operations fail at node {{ $labels.node }}.
+
+      - alert: AvocadoWritesSlow
+        expr: avocado:write_seconds:p99 > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One write in a hundred takes more than 50 ms at node {{ $labels.node }}.
+
+      - alert: AvocadoNodeRestarts
+        expr: changes(avocado_node_incarnation[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} keeps starting anew.
+
+      - alert: AvocadoCertificateEnds
+        expr: >-
+          avocado_node_certificate_until - time() < (avocado_node_certificate_until -
+          avocado_node_certificate_issued) / 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} has not renewed its certificate.
+
+      - alert: AvocadoCollateralEnds
+        expr: avocado:collateral:days_left < 3
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Collateral has less than three days left.
+
+      - alert: AvocadoBackupOverdue
+        expr: avocado_cas_backup_overdue == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The last good backup is too old.
+
+      - alert: AvocadoEmergency
+        expr: avocado_cas_emergency == 1
+        labels: {severity: warning}
+        annotations:
+          summary: Machines may join by wider rules.
