@@ -42,13 +42,10 @@ add_project_link_arguments(cc.get_supported_link_arguments(
     '-Wl,-z,relro', '-Wl,-z,now', '-Wl,-z,noexecstack'), language: 'c')
 
 # Programs and libavocado are optimized as wholes, across rooms (docs/adr/0077-programs-optimized-as-wholes.md).
-# Objects have both forms, and tests link the ordinary one, for there are hundreds of them: -fno-lto
-# is for all, and -flto takes it back.
 lto = get_option('lto') and cc.get_id() == 'gcc' and not sanitized
 lto_link = lto ? ['-flto', '-flto=auto'] + prefix_maps : []
 if lto
-    add_project_arguments('-flto=auto', '-ffat-lto-objects', language: 'c')
-    add_project_link_arguments('-fno-lto', language: 'c')
+    add_project_arguments('-flto=auto', language: 'c')
 endif
 
 if get_option('fuzz')
@@ -67,6 +64,12 @@ jansson = login ? dependency('jansson') : disabler()
 cmocka = dependency('cmocka', required: get_option('tests').require(server,
     error_message: 'the tests need the daemons'))
 tests = cmocka.found()
+if lto and tests
+    # Objects have both forms, and tests link the ordinary one, for there are hundreds of them: -fno-lto
+    # is for all, and -flto takes it back.
+    add_project_arguments('-ffat-lto-objects', language: 'c')
+    add_project_link_arguments('-fno-lto', language: 'c')
+endif
 threads = dependency('threads')
 libm = cc.find_library('m')
 dl = cc.find_library('dl')
@@ -131,7 +134,7 @@ foreach name, p : programs
 endforeach
 if libdpdk.found()
     # Loaded by who is told --io dpdk; host/net/dpdk_load.c
-    shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden',
+    shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden', link_args: tests ? [] : lto_link,
         dependencies: [dpdk_dep, check_dep], install: true, install_dir: get_option('libdir') / 'avocado')
 endif
 subdir('packaging')

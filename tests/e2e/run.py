@@ -122,6 +122,7 @@ def main():
     p = argparse.ArgumentParser(prog="run.py", description=__doc__.splitlines()[0])
     p.add_argument("--build", default="build")
     p.add_argument("--results")
+    p.add_argument("--release", metavar="DIR", help="test what scripts/release left there (tests/packages)")
     p.add_argument("--jobs", type=int, default=1)
     p.add_argument("--campaign", metavar="MINUTES", type=float)
     p.add_argument("patterns", nargs="*")
@@ -134,6 +135,9 @@ def main():
         loader.testMethodPrefix = "campaign_"
         os.environ["AVOCADO_CAMPAIGN"] = str(args.campaign)
     folders = (str(HERE.parent / "hosts"), str(HERE))
+    if args.release:
+        os.environ["AVOCADO_RELEASE"] = str(Path(args.release).resolve())
+        folders = (str(HERE.parent / "packages"),)
     found = flatten(loader.discover(f, pattern="test_*.py", top_level_dir=f) for f in folders)
     tests = [t for t in found if not args.patterns or any(p in t.id() for p in args.patterns)]
     lines = run_here(tests) if args.jobs <= 1 else run_side_by_side(tests, args.jobs)

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The page of avocado console in a browser. It leaves screenshots in the build folder."""
+"""The page of avocado console in a browser. It leaves screenshots beside the release."""
 
 from browser import chromium
-from cluster import BUILD, HANG_S, OK, Case, Cluster, run
+from cluster import HANG_S, OK, Case, Cluster, run
+from released import RELEASE
 from watching import console
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -27,7 +28,7 @@ class Console(Case):
                     self.eventually("nothing is wider than the screen",
                                     lambda: page.value("document.documentElement.scrollWidth") <= width)
                     colours.add(page.value("getComputedStyle(document.body).backgroundColor"))
-                    (BUILD / f"console-{scheme}.png").write_bytes(page.screenshot())
+                    (RELEASE.parent / f"console-{scheme}.png").write_bytes(page.screenshot())
                 self.assertEqual(len(colours), 2)
                 c.kill(3)
                 shows("#state", "degraded")

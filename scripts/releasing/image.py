@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The container image, as an OCI archive. It needs no daemon, no registry and no base image."""
+
+import shutil
+from pathlib import Path
+
+from .release import Release, packages_of, run
+
+USER = 65532  # As in the Containerfile.
+
+
+def fill(r: Release, root: Path) -> None:
+    def place(path: str | Path) -> Path:
+        file = root / Path(path).relative_to("/")
+        file.parent.mkdir(parents=True, exist_ok=True)
+        return file
+
+    shutil.copytree(r.installed / "usr/bin", root / "usr/bin")
+    shutil.copy(r.source / "LICENSE", place("/usr/share/doc/avocado/LICENSE"))
+    shutil.copytree("/usr/share/common-licenses", root / "usr/share/common-licenses", symlinks=True)
+    libraries = r.image_libraries()
+    for file in *libraries, Path("/etc/os-release"):
+        shutil.copy(file, place(file))
+    for package in *packages_of(libraries), "ca-certificates":
+        licence = Path("/usr/share/doc", package, "copyright")
+        shutil.copy(licence, place(licence))
+        # Scanners for vulnerabilities look here in images that have no package manager.
+        native = package if package == "ca-certificates" else f"{package}:amd64"
+        place(f"/var/lib/dpkg/status.d/{package}").write_text(run("dpkg-query", "--status", native))
+    # These are Debian's CAs, without those that the administrator of this machine has added.
+    place("/etc/ssl/certs/ca-certificates.crt").write_bytes(
+        b"\n".join(f.read_bytes() for f in sorted(Path("/usr/share/ca-certificates/mozilla").glob("*.crt"))))
+    place("/etc/passwd").write_text(f"root:x:0:0::/:/nologin\navocado:x:{USER}:{USER}::/data:/nologin\n")
+    place("/etc/group").write_text(f"root:x:0:\navocado:x:{USER}:\n")
+    place("/etc/nsswitch.conf").write_text("hosts: files dns\n")
+    (root / "tmp").mkdir()
+    (root / "tmp").chmod(0o1777)
+
+
+def build(r: Release) -> None:
+    work = r.work / "image"
+    context = shutil.copytree(r.source / "packaging/container", work / "context")
+    fill(r, work / "root")
+    (work / "volume/data").mkdir(parents=True, mode=0o700)
+    r.pack(work / "root", context / "rootfs.tar")
+    r.pack(work / "volume", context / "rootfs.tar", USER)
+    name = f"localhost/avocado:{r.version}"
+    buildah = ["buildah", "--storage-driver=vfs", f"--root={work}/storage", f"--runroot={work}/run"]
+    run(*buildah, "build", "--isolation=chroot", "--pull-never", f"--timestamp={r.time}",
+        f"--build-arg=VERSION={r.version}", f"--label=org.opencontainers.image.revision={r.commit}",
+        f"--tag={name}", context)
+    run(*buildah, "push", name, f"oci:{work}/oci:{name}")
+    run(*buildah, "rmi", name)  # Without root its files belong to other users, whom only buildah can act for.
+    r.pack(work / "oci", r.file("-image.tar"))

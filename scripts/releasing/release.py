@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A release while it is made, and what its programs need from Debian."""
+
+import hashlib
+import re
+import subprocess
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+# The programs load this only to fetch collateral, so the linker does not know of it.
+LIBCURL = Path("/usr/lib/x86_64-linux-gnu/libcurl.so.4")
+
+
+def run(*words: str | Path, cwd: Path | None = None) -> str:
+    return subprocess.run(words, cwd=cwd, check=True, capture_output=True, text=True).stdout
+
+
+def sha256(file: Path) -> str:
+    return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+def libraries_of(files: Iterable[Path]) -> set[Path]:
+    return {Path(path) for path in re.findall(r"\s(/\S+) \(0x", run("ldd", *files))}
+
+
+def packages_of(libraries: Iterable[Path]) -> list[str]:
+    # dpkg may know a file under /lib or under /usr/lib.
+    patterns = ["*" + str(file.resolve()).removeprefix("/usr") for file in libraries]
+    return sorted(set(re.findall(r"^([\w.+-]+):amd64: ", run("dpkg-query", "--search", *patterns), re.M)))
+
+
+@dataclass
+class Release:
+    version: str
+    commit: str
+    time: int
+    work: Path
+
+    @property
+    def source(self) -> Path:
+        return self.work / f"avocado-{self.version}"
+
+    @property
+    def installed(self) -> Path:
+        """The files of all packages."""
+        return self.work / "installed"
+
+    @property
+    def out(self) -> Path:
+        return self.work / "out"
+
+    def file(self, ending: str) -> Path:
+        return self.out / f"avocado-{self.version}{ending}"
+
+    def image_libraries(self) -> set[Path]:
+        return libraries_of([*self.installed.glob("usr/bin/*"), LIBCURL]) | {LIBCURL}
+
+    def pack(self, folder: Path, archive: Path, owner: int = 0) -> None:
+        """Appends a folder's contents to a tar file, without a trace of when or by whom they were made."""
+        run("tar", "--append", "--file", archive, "--format=gnu", "--sort=name", f"--mtime=@{self.time}",
+            f"--owner={owner}", f"--group={owner}", "--numeric-owner", *sorted(p.name for p in folder.iterdir()),
+            cwd=folder)

@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""libavocado in other people's projects, with the build files that docs/install.md shows."""
+
+import os
+import re
+import shutil
+
+from cluster import ROOT, Cluster
+from released import ReleaseCase, must, need
+
+
+def snippet(language):
+    return re.search(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/install.md").read_text())[1]
+
+
+class Library(ReleaseCase):
+    def test_a_wrap_builds_only_the_library_and_cmake_finds_it(self):
+        need("cmake")
+        shutil.copy(ROOT / "examples/hello.c", self.dir)
+        (self.dir / "subprojects").mkdir()
+        commit = must("git", "-C", ROOT, "rev-parse", "HEAD").strip()
+        (self.dir / "subprojects/avocado.wrap").write_text(
+            snippet("wrap").replace("URL", ROOT.as_uri()).replace("COMMIT", commit))
+        (self.dir / "meson.build").write_text(snippet("meson"))
+        (self.dir / "CMakeLists.txt").write_text(snippet("cmake"))
+        prefix = self.dir / "prefix"
+        here = {"cwd": self.dir, "env": os.environ | {"PKG_CONFIG_PATH": f"{prefix}/lib/pkgconfig"}}
+        said = must("meson", "setup", "alone", ROOT, "-Dserver=false", "-Dtests=disabled", **here)
+        self.assertCountEqual(re.findall(r"Run-time dependency (\S+) found", said),
+                              ["openssl", "libcyaml", "yaml-0.1", "threads"])
+        steps = len(must("ninja", "-C", "alone", "-t", "commands", **here).splitlines())
+        print(f"{steps} steps,", end=" ")
+        self.assertLess(steps, 100)
+
+        must("meson", "setup", "wrapped", f"--prefix={prefix}", "--libdir=lib", "--force-fallback-for=libavocado", **here)
+        must("meson", "install", "-C", "wrapped", **here)
+        must("cmake", "-B", "found", **here)
+        must("cmake", "--build", "found", **here)
+        flags = must("pkg-config", "--cflags", "--libs", "libavocado", "libevent", **here).split()
+        for example in ROOT.glob("examples/*.c"):
+            must("cc", example, *flags, **here)
+        with Cluster() as c:
+            for build in "wrapped", "found":
+                self.assertIn("hello, world", must(self.dir / build / "hello", c.yaml))

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The shipped configuration, rules and dashboard, with a real Prometheus and real daemons."""
+
+import json
+import re
+import shutil
+from urllib.parse import urlencode
+
+from cluster import OK, ROOT, Cluster
+from released import INSTALLED, ReleaseCase, must, need
+from watching import free_ports, get, running
+
+SHIPPED = INSTALLED / "usr/share/avocado/observability"
+RULES = (SHIPPED / "rules.yml").read_text()
+# A cluster without vendors' collateral, backups or a gateway has none of these; `avocado status` makes the last.
+OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|gateway|up$)")
+# For each alert: series with a sample a minute that must raise it, and no other.
+TROUBLES = {
+    "DaemonDown": {'up{job="avocado"}': "0"},
+    "Degraded": {"avocado_cas_condition": "1"},
+    "NoMajority": {"avocado_node_slots_unserved": "64"},
+    "DataLost": {"avocado_cas_condition": "3"},
+    "Divergence": {"avocado_abd_divergences_total": "1"},
+    "Tampering": {"avocado_store_integrity_failures_total": "1", "avocado_store_pages_lost_total": "0"},
+    "ForgedDatagrams": {"avocado_rpc_auth_failed_total": "0+600"},
+    "MemoryShort": {"avocado_store_host_used": "81", "avocado_store_host_limit": "100"},
+    "CopyStalled": {"avocado_node_copying": "1", "avocado_node_copied_keys_total": "5"},
+    "OperationsFail": {f"avocado_abd_{how}_total": "0+9" for how in ("unavailable", "indeterminate", "busy")},
+    "WritesSlow": {f'avocado_latency_write_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
+    "NodeRestarts": {"avocado_node_incarnation": "1+1"},
+    "CertificateEnds": {"avocado_node_certificate_issued": "0", "avocado_node_certificate_until": "6000"},
+    "CollateralEnds": {"avocado_cas_collateral_until": "200000"},
+    "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
+    "Emergency": {"avocado_cas_emergency": "1"},
+}
+
+
+class Prometheus(ReleaseCase):
+    def test_each_alert_fires_for_its_trouble_and_is_documented(self):
+        need("promtool")
+        must("promtool", "check", "config", SHIPPED / "prometheus.yml")
+        self.assertCountEqual(re.findall(r"alert: Avocado(\w+)", RULES), TROUBLES)
+        self.assertCountEqual(re.findall(r"\| `Avocado(\w+)`", (ROOT / "docs/operations.md").read_text()), TROUBLES)
+        tests = [{"interval": "1m",
+                  "input_series": [{"series": name, "values": f"{v}x90"} for name, v in series.items()],
+                  "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "90m",
+                                        "exp_samples": [{"labels": f'{{alertname="Avocado{alert}"}}', "value": 1}]}]}
+                 for alert, series in TROUBLES.items()]
+        (self.dir / "test.yml").write_text(json.dumps({"rule_files": [str(SHIPPED / "rules.yml")], "tests": tests}))
+        must("promtool", "test", "rules", self.dir / "test.yml")
+
+    def test_it_scrapes_a_cluster_and_fills_the_dashboard(self):
+        def query(expression):
+            status, text = get(web, "/api/v1/query?" + urlencode({"query": expression}))
+            self.assertNotIn(status, (400, 422), text)
+            return json.loads(text)["data"]["result"] if status == 200 else []
+
+        need("prometheus")
+        port = free_ports(7)
+        web = port + 6
+        config = re.sub(r"947(\d)", lambda m: str(port + int(m[1])), (SHIPPED / "prometheus.yml").read_text())
+        (self.dir / "prometheus.yml").write_text(config.replace("15s", "2s"))
+        shutil.copy(SHIPPED / "rules.yml", self.dir)
+        dashboard = (SHIPPED / "dashboard.json").read_text().replace("$job", "avocado").replace("$__rate_interval", "1m")
+        with Cluster(env={"AVOCADO_METRICS": str(port)}) as c, running(
+                "prometheus", f"--config.file={self.dir}/prometheus.yml", f"--storage.tsdb.path={self.dir}/data",
+                f"--web.listen-address=127.0.0.1:{web}", "--log.level=error"):
+            self.expect(c.avocado("put", "k", "v"), OK)
+            self.eventually("five daemons are scraped", lambda: len(query("up == 1")) == 5)
+            panels = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
+            for expression in *panels, *set(re.findall(r"avocado_\w+", RULES)), "avocado:certificate:days_left > 1":
+                self.eventually(expression, lambda: query(expression) or OPTIONAL.search(expression))
+            self.eventually("a sound cluster raises nothing", lambda: not query('ALERTS{alertname!~".*Slow"}'))
+            c.kill(3)
+            self.eventually("the loss is seen", lambda: query('ALERTS{alertname="AvocadoDegraded"}'))
