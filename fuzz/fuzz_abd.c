@@ -40,6 +40,7 @@ static void step(struct fuzz *f, struct abd_in *in)
             f->calls[f->calls_n++ % CALLS] = f->out.calls[i];
         }
         if (f->out.have_reply) {
+            CHECK(in->kind != ABD_IN_ASK);
             CHECK(f->out.reply.user < f->requests_n && !f->answered[f->out.reply.user]);
             f->answered[f->out.reply.user] = true;
         }
@@ -81,7 +82,6 @@ static void ask(struct fuzz *f, struct reader *r, uint8_t peer)
 
     if (peer_ask_decode(body, &m) == OK) {
         step(f, &(struct abd_in){.kind = ABD_IN_ASK, .peer = peer, .ask = &m});
-        CHECK(!f->out.have_reply);
     }
 }
 

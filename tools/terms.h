@@ -31,7 +31,7 @@ static const uint64_t TERMS_TTL_MS_MAX = UINT64_C(36500) * 86400 * 1000;
 /* Puts them into the request. False: *ret_exit is what to return, the error was reported. */
 bool terms_apply(const struct cli *c, const struct terms *t, struct avo_request *to, int *ret_exit);
 
-/* 32 hexadecimal digits, which sort as the versions do. */
+/* 32 hexadecimal digits. */
 struct version_text {
     char text[33];
 };
