@@ -4,6 +4,7 @@
 #include "daemons/cas_http.h"
 #include "daemons/log.h"
 #include "daemons/private.h"
+#include "trusted/cas/cas_pack.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
@@ -36,7 +37,7 @@ enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10, PROBE_MS
 
 struct options {
     const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
-    const char *ca_out, *name, *address;
+    const char *ca_out, *name, *address, *holders, *need;
     struct collateral_keeper_options collateral;
     bool found;
 };
@@ -68,6 +69,8 @@ static const char help[] =
     "                        exists\n"
     "  --policy FILE         its policy (docs/protocol/cas.md)\n"
     "  --owner-key FILE      public key (PEM) of who may change the policy\n"
+    "  --recovery-keys FILE  public keys (PEM) of those who can recover it,\n"
+    "  --recovery-need M     and how many of them that takes (default 1)\n"
     "  --ca-out FILE         writes the cluster's CA certificate there\n"
     "  --help, --version\n"
     "\n"
@@ -93,6 +96,8 @@ static bool parse_options(int argc, char **argv, struct options *o, int *ret_cod
                                           {"ca-out", required_argument, NULL, 'C'},
                                           {"name", required_argument, NULL, 'n'},
                                           {"address", required_argument, NULL, 'A'},
+                                          {"recovery-keys", required_argument, NULL, 'R'},
+                                          {"recovery-need", required_argument, NULL, 'M'},
                                           {"help", no_argument, NULL, 'h'},
                                           {"pcs", required_argument, NULL, 'I'},
                                           {"pcs-root-crl", required_argument, NULL, 'L'},
@@ -108,7 +113,7 @@ static bool parse_options(int argc, char **argv, struct options *o, int *ret_cod
         ['I'] = &from->pcs,        ['L'] = &from->pcs_root_crl, ['D'] = &from->kds,
         ['U'] = &from->tcb_update, ['T'] = &from->vendor_ca,    ['p'] = &o->policy,
         ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name,
-        ['A'] = &o->address};
+        ['A'] = &o->address,       ['R'] = &o->holders,         ['M'] = &o->need};
     int c;
 
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
@@ -127,7 +132,8 @@ static bool parse_options(int argc, char **argv, struct options *o, int *ret_cod
         }
     }
     if (optind != argc || o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
-        o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL)) {
+        o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
+        (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL)) {
         *ret_code = fail(
             EXIT_USAGE, "--listen, --state and --seal-key are needed, and --policy and --owner-key "
                         "with --found alone; see `avocado-cas --help`");
@@ -167,6 +173,13 @@ static enum err load_seal_key(const struct options *o, bool may_make, struct sec
 
     if (may_make && access(o->seal_key, F_OK) != 0 && !make_key_file(o->seal_key)) {
         explain(why, "%s cannot be made: %s", o->seal_key, strerror(errno));
+        return ERR_IO;
+    }
+    if (access(o->seal_key, F_OK) != 0 && errno == ENOENT) {
+        explain(
+            why,
+            "%s does not exist; give the right --seal-key, or if it is lost see 'avocado recover'",
+            o->seal_key);
         return ERR_IO;
     }
     /* Gramine's key files have the modes that it gives them. */
@@ -230,18 +243,38 @@ static enum err check_no_cluster(const struct cluster *c, struct explain *why)
     return OK;
 }
 
+/* A pack is made on trial, so that bad keys leave no state behind. */
+static enum err read_holders(const struct options *o, struct cas_founding *f, char **ret_pem,
+                             struct explain *why)
+{
+    json_t *pack = NULL;
+    size_t n = 0;
+
+    TRY(file_read(o->holders, FILE_PUBLIC, CAS_PACK_MAX, ret_pem, &n, why));
+    f->holders_pem = *ret_pem;
+    f->holders_needed = o->need == NULL        ? 1
+                        : strlen(o->need) == 1 ? (uint32_t)strtoul(o->need, NULL, 10)
+                                               : 0;
+    TRY(cas_pack_make(&(struct secret){{0}}, f->holders_pem, f->holders_needed, &pack, why));
+    json_decref(pack);
+    return OK;
+}
+
 static enum err found(const struct options *o, struct cas_store_options *so, struct cas_store **ret,
                       struct cas **ret_cas, struct explain *why)
 {
     struct cas_founding f = {.now_s = (uint64_t)time(NULL), .level = LEVEL_NEWEST};
     struct cas_policy *policy = NULL;
-    char *text = NULL, *key = NULL;
+    char *text = NULL, *key = NULL, *holders = NULL;
     struct explain inner = {0};
     size_t n = 0, key_n = 0;
     enum err err = file_read(o->policy, FILE_PUBLIC, CAS_POLICY_TEXT_MAX, &text, &n, why);
 
     if (err == OK) {
         err = file_read(o->owner_key, FILE_PUBLIC, KEY_FILE_MAX, &key, &key_n, why);
+    }
+    if (err == OK && o->holders != NULL) {
+        err = read_holders(o, &f, &holders, why);
     }
     if (err == OK && cas_policy_parse(text, n, &policy, &inner) != OK) {
         explain(why, "%s: %s", o->policy, inner.text);
@@ -265,6 +298,7 @@ static enum err found(const struct options *o, struct cas_store_options *so, str
     cas_policy_free(policy);
     file_free(text, n);
     file_free(key, key_n);
+    file_free(holders, 0);
     return err;
 }
 

@@ -22,6 +22,10 @@ const struct cli_command cli_commands[] = {
      "Gets a client its key and a certificate, which then renews itself.", cmd_login},
     {"invite", "[new | list | revoke ID] [OPTION...]",
      "Makes, shows or ends the invites with which machines join and clients log in.", cmd_invite},
+    {"quorum", "[remove HOST:PORT | keys FILE [--need M]] [OPTION...]",
+     "Shows the members of the CAS, removes one, or names the keys that recover it.", cmd_quorum},
+    {"recover", "[HOST:PORT --code TEXT] [--key FILE,...] [OPTION...]",
+     "Brings a lost CAS back from the living nodes, with all data and identities.", cmd_recover},
     {"down", "[--dir D]",
      "Stops the cluster in D. Its data is in the replicas' memory and ends "
      "with them, unless it is durable. "

@@ -52,8 +52,8 @@ RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https
     cas_link_address(dir, address);
     err = https_peer_parse(address, ret, why);
     if (address[0] == '\0') {
-        explain(why, "cas/address cannot be read; restore the cluster's folder cas/, or found a "
-                     "new cluster in another --dir");
+        explain(why, "cas/address cannot be read; restore the cluster's folder cas/, or see "
+                     "'avocado recover'");
     }
     return err;
 }

@@ -4,6 +4,7 @@
 #include "tools/found.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
+#include "tools/quorum.h"
 #include "tools/slurp.h"
 #include "tools/utf.h"
 #include "trusted/attest/attest_policy.h"
@@ -18,6 +19,9 @@ enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 }
 struct init {
     const char *dir, *listen, *address, *accept, *evidence, *for_cas[MACHINE_CAS_OPTIONS];
     char *accepted; /* the rules of evidence that --accept stands for; heap */
+    const char *holders;
+    char *holders_pem; /* heap */
+    uint64_t need;
     struct found_wishes cluster;
     uint64_t certificate_ms, replace_ms;
     bool has_replace;
@@ -34,6 +38,8 @@ static const char *const fixed[] = {"nodes",
                                     "certificate-lifetime",
                                     "replace-after",
                                     "accept",
+                                    "recovery-keys",
+                                    "recovery-need",
                                     NULL};
 
 static json_t *wishes_of(const struct init *o)
@@ -50,11 +56,11 @@ static json_t *wishes_of(const struct init *o)
             (void)json_object_set_new(wishes, fixed[i], json_integer((json_int_t)numbers[i]));
         }
     }
-    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
-        if (o->for_cas[i] != NULL) {
-            (void)json_object_set_new(wishes, machine_cas_options[i][0] + strlen("--"),
-                                      json_string(o->for_cas[i]));
-        }
+    machine_cas_wishes(o->for_cas, wishes);
+    if (o->holders != NULL) {
+        (void)json_object_set_new(wishes, "recovery-keys", json_string(o->holders_pem));
+        (void)json_object_set_new(wishes, "recovery-need",
+                                  json_sprintf("%u", o->need == 0 ? 1 : (unsigned)o->need));
     }
     if (o->has_replace) {
         (void)json_object_set_new(wishes, "replace-after",
@@ -66,19 +72,14 @@ static json_t *wishes_of(const struct init *o)
 static enum err check(const struct init *o, struct explain *why)
 {
     const struct found_wishes *w = &o->cluster;
-    struct https_peer at;
 
     if (o->listen == NULL) {
         explain(why, "say with --listen HOST:PORT where the other machines reach this one");
         return ERR_USAGE;
     }
-    TRY(https_peer_parse(o->listen, &at, why));
-    TRY(o->address == NULL ? OK : https_peer_parse(o->address, &at, why));
-    if (strcmp(at.host, "0.0.0.0") == 0 || strcmp(at.host, "::") == 0) {
-        explain(why,
-                "nobody can dial %s: say with --address HOST:PORT where the other "
-                "machines reach this one",
-                at.host);
+    TRY(machine_check_cas_address(o->listen, o->address, why));
+    if (o->need != 0 && o->holders == NULL) {
+        explain(why, "--recovery-need counts the keys of --recovery-keys");
     } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
         explain(why, "--rf must be 1, 3, 5 or 7, and at most --nodes");
     } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0) {
@@ -136,6 +137,9 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     f.durable = w.durable;
     w.is_vacant = true;
     w.nodes = w.nodes == 0 ? w.factor : w.nodes;
+    if (o->holders != NULL) {
+        TRY(machine_write(m, "holders.pub", o->holders_pem, strlen(o->holders_pem), why));
+    }
     TRY(found_measure(&measured, why));
     TRY(found_describe(&w, NULL, &first, &unused, why));
     TRY(found_first(&first, 0, &measured, &f, why));
@@ -152,13 +156,14 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
 
     TRY(check(o, why));
     TRY(o->accept == NULL ? OK : read_accepted(o, why));
+    TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
     TRY(machine_prepare(m, o->dir, wishes_of(o), fixed, why));
     TRY(machine_has(m, "ca/ca.crt") ? durable_check_policy(&o->cluster.durable, m->fd, why) : OK);
     if (machine_is_supervised(m)) {
         return OK;
     }
     /* Keys are made anew only as long as no CAS has ever used them. */
-    if (!machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db")) {
+    if (machine_cas_is_new(m)) {
         TRY(https_peer_parse(o->listen, &at, why));
         if (!probe_ports(&(struct probe){.address = at.host, .tcp = at.port}, why->text,
                          sizeof(why->text))) {
@@ -167,25 +172,6 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
         TRY(write_foundation(m, o, why));
     }
     return machine_write(m, "cas/address", o->listen, strlen(o->listen), why);
-}
-
-static void append_cas_options(struct init *o, struct option_spec *specs)
-{
-    while (specs->name != NULL) {
-        specs++;
-    }
-    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
-        const char *const *option = machine_cas_options[i];
-
-        specs[i] = (struct option_spec){option[0] + strlen("--"),
-                                        option[1],
-                                        "as for avocado-cas",
-                                        OPTION_TEXT,
-                                        &o->for_cas[i],
-                                        0,
-                                        0,
-                                        NULL};
-    }
 }
 
 int cmd_init(struct cli *c, int argc, char **argv)
@@ -207,6 +193,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
          OPTION_TEXT, &o.accept, 0, 0, NULL},
         {"evidence", "KIND", "of the CAS itself, in a guest: snp or tdx", OPTION_TEXT, &o.evidence,
          0, 0, NULL},
+        {"recovery-keys", "FILE", "public keys that recover the CAS (default: D/recovery.pub)",
+         OPTION_TEXT, &o.holders, 0, 0, NULL},
+        {"recovery-need", "M", "how many of them it takes", OPTION_NUMBER, &o.need, 1, 9, NULL},
         {"replace-after", "TIME",
          "a node that is silent so long is replaced (default 60s; 0: never)", OPTION_MS,
          &o.replace_ms, 0, year_ms, &o.has_replace},
@@ -234,13 +223,14 @@ int cmd_init(struct cli *c, int argc, char **argv)
     struct explain why = {{0}};
     int rest, code;
 
-    append_cas_options(&o, specs);
+    machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
         enum err err = prepare(&m, &o, &why);
 
         code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
     }
     free(o.accepted);
+    free(o.holders_pem);
     machine_close(&m);
     return code;
 }

@@ -18,8 +18,9 @@ static json_t *order_of(const struct wishes *w)
     bool machines = w->whom == NULL ? w->client == NULL : strcmp(w->whom, "machines") == 0;
     bool clients = w->whom == NULL || strcmp(w->whom, "clients") == 0;
 
-    return json_pack("{s:b,s:b,s:s*,s:I,s:I}", "machines", machines, "clients", clients, "client",
-                     w->client, "uses", (json_int_t)(w->uses == 0 ? 1 : w->uses), "valid_s",
+    return json_pack("{s:b,s:b,s:b,s:s*,s:I,s:I}", "cas", !machines && !clients, "machines",
+                     machines, "clients", clients, "client", w->client, "uses",
+                     (json_int_t)(w->uses == 0 ? 1 : w->uses), "valid_s",
                      (json_int_t)(w->valid_ms == 0 ? INVITE_VALID_S : w->valid_ms / 1000));
 }
 
@@ -31,8 +32,9 @@ static void print_list(const json_t *answer)
     (void)printf("%-9s %-21s %9s  %s\n", "ID", "UNTIL", "USES LEFT", "FOR");
     json_array_foreach(json_object_get(answer, "invites"), i, v)
     {
-        cli_print("%-9s %-21s %9lld  %s%s%s\n", field_text(v, "id"), field_text(v, "until"),
-                  (long long)field_number(v, "uses"), field_flag(v, "machines") ? "machines " : "",
+        cli_print("%-9s %-21s %9lld  %s%s%s%s\n", field_text(v, "id"), field_text(v, "until"),
+                  (long long)field_number(v, "uses"), field_flag(v, "cas") ? "cas " : "",
+                  field_flag(v, "machines") ? "machines " : "",
                   field_flag(v, "clients") ? "clients " : "", field_text(v, "client"));
     }
 }
@@ -75,7 +77,7 @@ int cmd_invite(struct cli *c, int argc, char **argv)
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"for", "WHOM", "machines or clients (default: both)", OPTION_TEXT,
+        [OWNER_OPTIONS] = {"for", "WHOM", "machines, clients (default: both) or cas", OPTION_TEXT,
                            &w.whom, 0, 0, NULL},
         {"client", "NAME", "only for the client of this name", OPTION_TEXT, &w.client, 0, 0, NULL},
         {"uses", "N", "how often it lets somebody in (default 1)", OPTION_NUMBER, &w.uses, 1,
@@ -92,9 +94,9 @@ int cmd_invite(struct cli *c, int argc, char **argv)
         return code;
     }
     if (w.whom != NULL && strcmp(w.whom, "clients") != 0 &&
-        (w.client != NULL || strcmp(w.whom, "machines") != 0)) {
+        (w.client != NULL || (strcmp(w.whom, "machines") != 0 && strcmp(w.whom, "cas") != 0))) {
         return cli_fail(c, CLI_USAGE, "USAGE",
-                        "--for %s: must be clients, or without --client machines", w.whom);
+                        "--for %s: must be clients, or without --client machines or cas", w.whom);
     }
     code = owner_open(c, &owner, &cas);
     if (code == CLI_OK) {

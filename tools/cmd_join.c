@@ -6,7 +6,6 @@
 #include "tools/machine.h"
 #include "tools/ports.h"
 #include "trusted/config/explain.h"
-#include "trusted/pki/pki_cert.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -18,27 +17,13 @@ struct join {
     const char *cas, *dir, *invite, *address, *listen;
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
+    const char *for_cas[MACHINE_CAS_OPTIONS];
     uint64_t node, port, listen_port;
 };
 
 static json_t *if_given(uint64_t n)
 {
     return n == 0 ? NULL : json_integer((json_int_t)n);
-}
-
-static enum err make_key(const struct machine *m, struct explain *why)
-{
-    EVP_PKEY *key = EVP_EC_gen("P-256");
-    char *text = key == NULL ? NULL : pki_key_text(key);
-    enum err err;
-
-    EVP_PKEY_free(key);
-    if (text == NULL) {
-        return pki_refuse(why, "no key can be made");
-    }
-    err = machine_write(m, "machine.key", text, strlen(text), why);
-    OPENSSL_clear_free(text, strlen(text));
-    return err;
 }
 
 static enum err try_enroll(struct machine *m, const struct join *o, const struct invite *invite,
@@ -54,6 +39,9 @@ static enum err try_enroll(struct machine *m, const struct join *o, const struct
     err = machine_write(m, "ca/ca.crt", ca, strlen(ca), why);
     free(ca);
     TRY(err);
+    if (m->is_cas) {
+        return machine_take_seat(m, o->cas, invite->secret, why);
+    }
     TRY(machine_health(m, &health, why));
     shards = (uint16_t)field_number(health, "shards");
     json_decref(health);
@@ -85,7 +73,7 @@ static enum err enroll(struct machine *m, const struct join *o, struct explain *
     enum err err;
 
     TRY(invite_read(o->invite, &invite, why));
-    TRY(machine_has(m, "machine.key") ? OK : make_key(m, why));
+    TRY(m->is_cas || machine_has(m, "machine.key") ? OK : machine_make_key(m, "machine.key", why));
     if (m->is_foreground) {
         (void)signal(SIGTERM, on_end);
         (void)signal(SIGINT, on_end);
@@ -102,6 +90,38 @@ static enum err enroll(struct machine *m, const struct join *o, struct explain *
     return err;
 }
 
+/* Takes `wishes` over. The folder is one of `init` without the owner's files. */
+static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wishes,
+                            struct explain *why)
+{
+    static const char *const fixed[] = {NULL};
+    const char *name, *listen = o->listen != NULL ? o->listen : o->address;
+    enum err err = listen == NULL ? OK : machine_check_cas_address(listen, o->address, why);
+    json_t *value;
+
+    (void)json_object_del(wishes, "cas");
+    json_object_foreach(wishes, name, value)
+    {
+        if (strcmp(name, "address") != 0 && strcmp(name, "listen") != 0 &&
+            strcmp(name, "evidence") != 0 && strcmp(name, "collateral") != 0) {
+            explain(why, "--%s is for nodes; with --cas, --listen and --address take HOST:PORT",
+                    name);
+            err = ERR_USAGE;
+        }
+    }
+    if (err != OK) {
+        json_decref(wishes);
+        return err;
+    }
+    machine_cas_wishes(o->for_cas, wishes);
+    TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
+        TRY(enroll(m, o, why));
+    }
+    listen = field_text(m->settings, "listen");
+    return machine_write(m, "cas/address", listen, strlen(listen), why);
+}
+
 static enum err prepare(struct machine *m, const struct join *o, struct explain *why)
 {
     static const char *const fixed[] = {"node", NULL};
@@ -109,6 +129,12 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     json_t *wishes;
 
     TRY(https_peer_parse(o->cas, &at, why));
+    for (size_t i = 0; !m->is_cas && i < MACHINE_CAS_OPTIONS; i++) {
+        if (o->for_cas[i] != NULL) {
+            explain(why, "%s goes with --cas", machine_cas_options[i][0]);
+            return ERR_USAGE;
+        }
+    }
     wishes = json_pack(
         "{s:s,s:s*,s:s*,s:o*,s:o*,s:o*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*}", "cas",
         o->cas, "address", o->address, "listen", o->listen, "node", if_given(o->node), "port",
@@ -117,6 +143,9 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
         o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
         o->collateral, "enclave", o->enclave);
     (void)json_object_set_new(wishes, "las", json_string(o->las));
+    if (m->is_cas) {
+        return prepare_cas(m, o, wishes, why);
+    }
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
@@ -126,9 +155,11 @@ int cmd_join(struct cli *c, int argc, char **argv)
 {
     struct machine m = {.cli = c, .fd = -1};
     struct join o = {.dir = cli_default_dir};
-    const struct option_spec specs[] = {
+    struct option_spec specs[OPTIONS_MAX] = {
         {"invite", "FILE|TEXT", "from 'avocado init' or 'avocado invite'; needed the first time",
          OPTION_TEXT, &o.invite, 0, 0, NULL},
+        {"cas", NULL, "as a member of the CAS; --listen and --address then take HOST:PORT",
+         OPTION_FLAG, &m.is_cas, 0, 0, NULL},
         {"dir", "D", "for this machine's key and logs (default ./avocado-data)", OPTION_TEXT,
          &o.dir, 0, 0, NULL},
         {"address", "HOST",
@@ -166,6 +197,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
     struct explain why = {{0}};
     int rest, code;
 
+    machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"join", specs, 1, 1}, argc, argv, &rest, &code)) {
         enum err err;
 

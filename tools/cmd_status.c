@@ -11,6 +11,7 @@
 #include "tools/machine.h"
 #include "tools/node_process.h"
 #include "tools/node_report.h"
+#include "tools/quorum.h"
 #include "tools/status_connections.h"
 #include "tools/status_health.h"
 #include "tools/status_memory.h"
@@ -288,6 +289,7 @@ static void print_table(const struct status *s)
     print_condition(s);
     status_services_print(&s->services, any != NULL);
     durable_print(s->health);
+    quorum_print(s->health);
     backup_print_age(s->health);
     status_services_emergency(s->health);
     status_services_collateral(s->health);

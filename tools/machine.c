@@ -4,6 +4,7 @@
 #include "tools/json_field.h"
 #include "tools/slurp.h"
 #include "trusted/config/explain.h"
+#include "trusted/pki/pki_cert.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -53,6 +54,21 @@ RESULT machine_write(const struct machine *m, const char *name, const void *p, s
         return ERR_IO;
     }
     return OK;
+}
+
+RESULT machine_make_key(const struct machine *m, const char *name, struct explain *why)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    char *text = key == NULL ? NULL : pki_key_text(key);
+    enum err err;
+
+    EVP_PKEY_free(key);
+    if (text == NULL) {
+        return pki_refuse(why, "no key can be made");
+    }
+    err = machine_write(m, name, text, strlen(text), why);
+    OPENSSL_clear_free(text, strlen(text));
+    return err;
 }
 
 RESULT machine_save(const struct machine *m, struct explain *why)

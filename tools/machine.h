@@ -9,6 +9,7 @@
  *   machine.c         the folder
  *   machine_run.c     starts its supervisor (supervision.h), and gives it its duties
  *   machine_cas.c     what the supervisor does for a CAS
+ *   machine_seat.c    a CAS that is one of several
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_orders.c  down, restart and upgrade, given on this machine
@@ -25,6 +26,11 @@ enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 /* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
 enum { MACHINE_CAS_OPTIONS = 6 };
 extern const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2];
+/* Appends those to a command's options that it does not have yet; and their values to its
+ * wishes. */
+void machine_cas_specs(const char *values[static MACHINE_CAS_OPTIONS],
+                       struct option_spec specs[static OPTIONS_MAX]);
+void machine_cas_wishes(const char *const values[static MACHINE_CAS_OPTIONS], json_t *wishes);
 
 /* What a supervisor tells the owner of itself, CAS-69. */
 struct machine_programs {
@@ -47,6 +53,7 @@ struct machine {
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     uint64_t asked_at_ms;
+    bool is_heir_refused; /* recover.h */
     bool is_removed;
     struct machine_programs programs;
 };
@@ -70,6 +77,7 @@ bool machine_has(const struct machine *m, const char *name);
 /* Writes only what differs, so that a full disk stops as little as possible. IO */
 RESULT machine_write(const struct machine *m, const char *name, const void *p, size_t n,
                      struct explain *why);
+RESULT machine_make_key(const struct machine *m, const char *name, struct explain *why);
 RESULT machine_save(const struct machine *m, struct explain *why);
 bool machine_is_supervised(const struct machine *m);
 
@@ -83,6 +91,9 @@ const json_t *machine_in_health(const struct machine *m, const json_t *health);
 /* Supervises in this process, or starts `program` (NULL: this one) for that and waits until the
  * machine serves. Returns the exit code. */
 int machine_start(struct machine *m, const char *program);
+/* Starts that supervisor, and does not wait. */
+RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                      struct explain *why);
 
 /* Duties of the supervisor; `machine` is a struct machine. */
 RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
@@ -92,8 +103,6 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
 RESULT machine_programs_switch(const struct machine *m, struct explain *why);
 /* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
 RESULT machine_check_spare(const struct machine *m, struct explain *why);
-/* Where other machines reach the CAS of this one. */
-const char *machine_cas_address(const struct machine *m);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
 RESULT machine_cas_announce(const struct machine *m, struct explain *why);
@@ -101,6 +110,23 @@ RESULT machine_node_announce(const struct machine *m, struct explain *why);
 /* CAS-61, CAS-63. `invite`: its secret, the first time. */
 RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                       struct explain *why);
+RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
+                            char to[static HOST_MAX_LEN + 1], struct explain *why);
+RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
+
+bool machine_cas_is_new(const struct machine *m);
+/* Where other machines reach this CAS. */
+const char *machine_cas_address(const struct machine *m);
+RESULT machine_check_cas_address(const char *listen, const char *address, struct explain *why);
+/* The files of software evidence from the CAS `at` (NULL: ours), for the owner's `key` or for the
+ * invite in `body`, which is taken over. */
+RESULT machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
+                               json_t *body, struct explain *why);
+/* Prepares the folder so that its CAS joins the one at `cas`. */
+RESULT machine_take_seat(struct machine *m, const char *cas, const char *invite,
+                         struct explain *why);
+/* The role of this CAS; NULL until the group can count on its present process. */
+const char *machine_seat(const struct machine *m, const json_t *health);
 
 /* Refuse settings that a daemon would refuse, before the cluster counts on this machine. The first
  * includes the second, which makes evidence once on trial. USAGE, IO */

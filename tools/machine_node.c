@@ -78,13 +78,28 @@ static enum err resolve(const struct machine *m, const char *route,
     return to[0] == '\0' ? ERR_USAGE : OK;
 }
 
-static enum err find_address(const struct machine *m, const char *cas,
-                             char to[static HOST_MAX_LEN + 1], struct explain *why)
+/* The name of the member that we joined at may be gone with its machine. */
+static bool find_any_route(const struct https_peer *cas, char to[static HOST_MAX_LEN + 1])
+{
+    char list[HTTPS_MEMBERS_MAX], *rest = list, *word;
+    bool found = find_route(cas->host, to);
+    struct https_peer other;
+    struct explain why;
+
+    memcpy(list, cas->members, sizeof(list));
+    while (!found && (word = strsep(&rest, ",")) != NULL) {
+        found = https_peer_parse(word, &other, &why) == OK && find_route(other.host, to);
+    }
+    return found;
+}
+
+RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
+                            char to[static HOST_MAX_LEN + 1], struct explain *why)
 {
     char route[HOST_MAX_LEN + 1];
 
-    if (!find_route(cas, route)) {
-        explain(why, "the CAS's host %s has no address, or no route leads there", cas);
+    if (!find_any_route(cas, route)) {
+        explain(why, "the CAS's host %s has no address, or no route leads there", cas->host);
         return ERR_UNAVAILABLE;
     }
     if (machine_text(m, "address") != NULL) {
@@ -101,7 +116,7 @@ static enum err find_address(const struct machine *m, const char *cas,
 
 /* ---- enrolment ---- */
 
-static enum err write_platform(const struct machine *m, json_t *files, struct explain *why)
+RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why)
 {
     enum err err = ERR_POLICY;
     const char *name;
@@ -134,8 +149,9 @@ static enum err take_answer(struct machine *m, json_t *answer, struct explain *w
         return OK;
     }
     TRY(machine_write(m, "ca/ca.crt", ca, strlen(ca), why)); /* CAS-41 */
+    https_members_write(field_text(answer, "cas_addresses"), m->fd, "ca/ca.crt");
     if (machine_text(m, "evidence") == NULL) {
-        TRY(write_platform(m, json_object_get(answer, "platform"), why));
+        TRY(machine_write_platform(m, json_object_get(answer, "platform"), why));
     }
     (void)json_object_set(m->settings, "node", json_object_get(answer, "node"));
     (void)json_object_set_new(m->settings, "enrolled", json_true());
@@ -173,7 +189,7 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
     enum err err;
 
     TRY(machine_link(m, "machine.key", &cas, why));
-    err = find_address(m, cas.at.host, address, why);
+    err = machine_find_address(m, &cas.at, address, why);
     err = err == OK ? check_ports(m, address, why) : err;
     if (err == OK) {
         ask.body = json_pack("{s:s*,s:I,s:s,s:i,s:i,s:b}", "invite", invite, "node",

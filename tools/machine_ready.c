@@ -20,7 +20,7 @@ static bool is_ready(const struct machine *m, struct explain *why)
         return false;
     }
     node = machine_in_health(m, health);
-    ready = runs && (m->is_cas || field_flag(node, "ready") ||
+    ready = runs && ((m->is_cas && machine_seat(m, health) != NULL) || field_flag(node, "ready") ||
                      (field_flag(node, "live") && !field_flag(node, "copying") &&
                       !field_is(node, "role", "voter") && field_is(health, "state", "whole")));
     explain(why, "this machine's %s %s; the cluster is %s: %s", m->is_cas ? "CAS" : "node",

@@ -2,6 +2,7 @@
 #include "tools/machine.h"
 
 #include "tools/backup_schedule.h"
+#include "tools/recover.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -39,7 +40,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     TRY(supervision_service(v, machine_number(m), &unused, why));
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
     supervision_add(v, machine_programs_step, m);
-    if (machine_has(m, "owner.key")) {
+    if (machine_has(m, "owner.key") || machine_has(m, RECOVER_HEIR)) {
         supervision_add(v, backup_duty, &backup_asked_ms);
     }
     if (m->is_foreground) {
@@ -69,18 +70,20 @@ int machine_supervise(struct machine *m, const void *unused)
     err = err == OK ? run(m, v, &why) : err;
     supervision_close(v);
     if (m->is_removed) {
+        char title[24];
+
         return cli_fail(m->cli, CLI_REFUSED, "REMOVED",
-                        "node %u was removed from the cluster, or another machine has its place; "
+                        "%s was removed from the cluster, or another machine has its place; "
                         "to come back, join with an invite and another --dir",
-                        machine_number(m));
+                        node_process_title(machine_number(m), title));
     }
     return err == OK ? CLI_OK : cli_fail_err(m->cli, err, why.text);
 }
 
 /* ---- in the background ---- */
 
-static enum err launch(const struct machine *m, const char *program, struct node_process *ret,
-                       struct explain *why)
+RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                      struct explain *why)
 {
     const uint32_t parts[] = {machine_number(m), NODE_LAS};
     char own[PATH_MAX];
@@ -153,7 +156,7 @@ int machine_start(struct machine *m, const char *program)
     if (m->is_foreground) {
         return machine_supervise(m, NULL);
     }
-    if (!machine_is_supervised(m) && launch(m, program, &supervisor, &why) != OK) {
+    if (!machine_is_supervised(m) && machine_launch(m, program, &supervisor, &why) != OK) {
         return cli_fail_err(m->cli, ERR_IO, why.text);
     }
     code = await(m, &supervisor);

@@ -30,6 +30,7 @@ programs += {
             'cmd_up.c', 'found_measure.c', 'supervisor.c', 'supervisor_ask.c', 'supervisor_cas.c',
             'supervisor_link.c', 'supervisor_renew.c', 'supervisor_service.c', 'up_gateway.c', 'up_processes.c', 'up_running.c',
             'cmd_upgrade.c', 'release.c', 'roll.c', 'upgrade_cas.c', 'upgrade_journal.c', 'upgrade_processes.c',
+            'cmd_quorum.c', 'cmd_recover.c', 'machine_seat.c', 'recover_folder.c', 'recover_keys.c',
             'cmd_init.c', 'cmd_invite.c', 'cmd_join.c', 'cmd_login.c', 'invite.c', 'machine.c', 'machine_cas.c',
             'machine_node.c', 'machine_orders.c', 'machine_replica.c', 'machine_ready.c', 'machine_run.c', 'owner.c', 'service.c', 'supervision.c', 'status_health.c',
             'backup_chain.c', 'backup_file.c', 'backup_scan.c', 'backup_schedule.c', 'backup_take.c',

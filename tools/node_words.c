@@ -96,6 +96,7 @@ void node_words_cas(const char *program, const char *address, bool founds, struc
         node_words_flag(w, "--found");
         node_words_add(w, "--policy", "policy.yaml");
         node_words_add(w, "--owner-key", "owner.pub");
+        node_words_add(w, "--recovery-keys", "recovery.pub");
     }
 }
 

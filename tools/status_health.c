@@ -5,6 +5,7 @@
 #include "tools/cas_link.h"
 #include "tools/durable.h"
 #include "tools/json_field.h"
+#include "tools/quorum.h"
 #include "tools/status_services.h"
 
 #include <fcntl.h>
@@ -21,6 +22,7 @@ json_t *status_health_ask(const struct profile *p, uint32_t timeout_ms)
 
     if (cas_link_open_files(AT_FDCWD, &files, &cas, &why) == OK) {
         (void)!cas_link_call(&cas, &ask, &health, &why);
+        https_members_write(field_text(health, "cas_addresses"), AT_FDCWD, p->ca_file);
         cas_link_close(&cas);
     }
     return health;
@@ -70,6 +72,7 @@ int status_health_show(const struct cli *c, json_t *health)
     }
     status_health_print(health);
     durable_print(health);
+    quorum_print(health);
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);

@@ -5,6 +5,7 @@
 #include "daemons/log.h"
 #include "tools/cli.h"
 #include "tools/found.h"
+#include "tools/recover.h"
 #include "tools/slurp.h"
 
 #include <stdio.h>
@@ -24,6 +25,7 @@ void supervisor_service_step(struct supervisor *s)
 {
     struct service *cas = s->cas_service, *las = s->las_service;
 
+    recover_hurry(cas);
     if (service_is_due(cas)) {
         struct node_words w = {.start = {.dir = s->folder.fd}};
 

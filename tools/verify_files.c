@@ -210,6 +210,8 @@ RESULT verify_files_write(const struct verify_wishes *w, struct verify_written *
         err = order(w, key, &answer, why);
         if (err == OK) {
             err = write_answer(w, answer, ret, why);
+            https_members_write(json_string_value(json_object_get(answer, "cas_addresses")),
+                                AT_FDCWD, ret->ca);
             json_decref(answer);
         }
         if (err != OK && ret->key[0] != '\0') {

@@ -152,6 +152,8 @@ static enum err write_answer(const struct login *l, const char *ca, const char *
         explain(why, "out of memory");
         return ERR_FULL;
     }
+    https_members_write(json_string_value(json_object_get(answer, "cas_addresses")), AT_FDCWD,
+                        beside(l, "ca.crt", path));
     err = write_beside(l, "client.key", 0600, key, why);
     err = err == OK ? write_beside(l, "client.crt", 0644, cert, why) : err;
     err = err == OK ? renew_replace(l->path, 0644, yaml, why) : err;

@@ -400,6 +400,7 @@ static void test_a_seat_takes_the_program_an_invite_and_the_level(void **state)
 int main(int argc, char **argv)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, start, end)
+    const char *more = getenv("AVOCADO_CAS_SEEDS");
     const struct CMUnitTest tests[] = {
         CASE(test_five_go_on_without_two_and_a_standby_takes_over),
         CASE(test_after_a_power_cut_it_takes_all),
@@ -411,6 +412,9 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_broken_rules_are_found),
     };
 
+    if (more != NULL) {
+        seeds = strtoull(more, NULL, 10);
+    }
     if (argc == 3) {
         first_seed = strtoull(argv[1], NULL, 10);
         seeds = strtoull(argv[2], NULL, 10);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/cas/cas_pack.h"
 #include "trusted/crypto/entropy.h"
 
 #include <openssl/err.h>
@@ -91,6 +92,10 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
 
     TRY(cas_policy_parse(f->policy, f->policy_n, &c->policy, why));
     TRY(hash_pem(f->owner_key_pem, c->owner_hash, why));
+    if (f->holders_pem != NULL) {
+        TRY(cas_pack_make(cas_store_key(c->store), f->holders_pem, f->holders_needed, &c->pack,
+                          why));
+    }
     TRY(cas_ca_make(f->now_s, &c->ca, why));
     c->ca_step.at_s = f->now_s;
     c->clock = (struct cas_clock){.time_s = f->now_s, .kept_s = f->now_s, .born_s = f->now_s};
@@ -104,6 +109,9 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     cas_batch_start(c, &b);
     cas_ca_put(&b, &c->ca, &c->ca_other, c->ca_step);
     cas_clock_put(&b, &c->clock);
+    if (c->pack != NULL) {
+        cas_batch_put(&b, "meta", "pack", json_incref(c->pack));
+    }
     cas_batch_put(&b, "meta", "owner", json_pack("{s:s}", "key", hex));
     cas_strictest_take(&c->strictest, c->policy);
     cas_put_policy(&b, c->policy_text == NULL ? "" : c->policy_text, &c->strictest);

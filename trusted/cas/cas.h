@@ -41,7 +41,9 @@ struct cas_founding {
     size_t policy_n;
     const char *owner_key_pem; /* public key that may change the policy */
     uint64_t now_s;
-    uint32_t level; /* at which the cluster begins */
+    uint32_t level;          /* at which the cluster begins */
+    const char *holders_pem; /* public recovery keys; NULL: none */
+    uint32_t holders_needed;
 };
 
 /* A new cluster in an empty store. MALFORMED (policy, key), IO. The store is borrowed. */

@@ -25,7 +25,6 @@ bool cas_may_share_root(struct cas_turn *t)
 void cas_on_holders(struct cas_turn *t)
 {
     uint32_t need = cas_number(t->body, "need");
-    struct wrap_keys keys = {0};
     struct explain why;
     struct cas_batch b;
     json_t *pack = NULL;
@@ -34,23 +33,20 @@ void cas_on_holders(struct cas_turn *t)
     if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL) {
         return;
     }
-    if (wrap_read_public((struct bytes){(const uint8_t *)pem, strlen(pem)}, &keys, &why) != OK ||
-        cas_pack_make(cas_store_key(t->c->store), &keys, need, &pack, &why) != OK) {
+    if (cas_pack_make(cas_store_key(t->c->store), pem, need, &pack, &why) != OK) {
         cas_refuse(t, 400, "USAGE", "%s", why.text);
-        wrap_keys_free(&keys);
         return;
     }
     cas_batch_start(t->c, &b);
     cas_batch_put(&b, "meta", "pack", json_incref(pack));
     cas_batch_audit(&b, t->r->now_s, "holders", "owner", "%u of %zu recovery keys open the state",
-                    need, keys.n);
+                    need, json_array_size(json_object_get(pack, "holders")));
     if (cas_commit(t, &b)) {
         json_decref(t->c->pack);
         t->c->pack = json_incref(pack);
         cas_on_health(t);
     }
     json_decref(pack);
-    wrap_keys_free(&keys);
 }
 
 RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)

@@ -108,7 +108,7 @@ bool group_send(struct cas_group *g, unsigned lane, json_t *message, uint32_t ti
     json_t *outer =
         seal(g, "message", message,
              json_pack("{s:s,s:s,s:s,s:s,s:I,s:I,s:I}", "to", to->id.hex, "from", c->self.seat.hex,
-                       "nonce", nonce.hex, "bond", c->seats.bond.hex, "term",
+                       "nonce", nonce.hex, "pact", c->seats.pact.hex, "term",
                        (json_int_t)promised(g), "state_term", (json_int_t)cas_term(c), "version",
                        (json_int_t)cas_store_version(c->store)));
     char *body = json_dumps(outer, JSON_COMPACT);
@@ -170,7 +170,7 @@ static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
         (void)snprintf(g->peer[place].moved_to, CAS_SEAT_ADDRESS_MAX, "%s",
                        cas_json_text(message, "address"));
     } else if (lead_is_confirmed(g, g->seats_round) && compare(g, message) < 0 &&
-               (g->c->seats.is_bound || cas_id_read(message, "bond").hex[0] == '\0')) {
+               (g->c->seats.is_bound || cas_id_read(message, "pact").hex[0] == '\0')) {
         (void)json_object_set_new(answer, "removed", json_true());
     }
 }
@@ -300,13 +300,13 @@ static bool has_ended(const struct cas_group *g)
 
 static bool is_for_us(const struct cas_group *g, const json_t *message)
 {
-    const struct cas_id to = cas_id_read(message, "to"), bond = cas_id_read(message, "bond");
+    const struct cas_id to = cas_id_read(message, "to"), pact = cas_id_read(message, "pact");
     bool is_same_line = cas_json_u64(message, "term") / CAS_LINE == cas_term(g->c) / CAS_LINE;
     bool is_probe = strcmp(cas_json_text(message, "kind"), "probe") == 0;
 
     return cas_id_is(&to, &g->c->self.seat) &&
            (!g->c->seats.is_bound || !is_same_line || is_probe ||
-            cas_id_is(&bond, &g->c->seats.bond)); /* QRM-9 */
+            cas_id_is(&pact, &g->c->seats.pact)); /* QRM-9 */
 }
 
 /* False: it gets no sealed answer. */

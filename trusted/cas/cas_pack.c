@@ -40,7 +40,7 @@ static json_t *holder_json(EVP_PKEY *key, const struct secret *share, struct exp
                      "share", cas_json_bytes((struct bytes){w.der, w.n}), "hash", hash_of(share));
 }
 
-RESULT cas_pack_make(const struct secret *root, const struct wrap_keys *holders, uint32_t need,
+static enum err make(const struct secret *root, const struct wrap_keys *holders, uint32_t need,
                      json_t **ret, struct explain *why)
 {
     struct secret shares[CAS_HOLDERS_MAX];
@@ -78,6 +78,18 @@ RESULT cas_pack_make(const struct secret *root, const struct wrap_keys *holders,
     }
     *ret = pack;
     return OK;
+}
+
+RESULT cas_pack_make(const struct secret *root, const char *holders_pem, uint32_t need,
+                     json_t **ret, struct explain *why)
+{
+    struct wrap_keys keys = {0};
+    enum err err = wrap_read_public(
+        (struct bytes){(const uint8_t *)holders_pem, strlen(holders_pem)}, &keys, why);
+
+    err = err == OK ? make(root, &keys, need, ret, why) : err;
+    wrap_keys_free(&keys);
+    return err;
 }
 
 int cas_pack_holder(const json_t *pack, const struct secret *share)

@@ -131,8 +131,8 @@ static struct cas_seats_step give(struct cas_seats *s, const struct cas_attendan
 
     s->at[place].counts = true;
     s->at[place].voter = a->ready[place];
-    if (s->bond.hex[0] == '\0' && __builtin_popcount(cas_seats_counted(s)) >= 3) {
-        s->bond = cas_id_new();
+    if (s->pact.hex[0] == '\0' && __builtin_popcount(cas_seats_counted(s)) >= 3) {
+        s->pact = cas_id_new();
     }
     return (struct cas_seats_step){.what = "votes", .place = place};
 }
@@ -180,7 +180,7 @@ static struct cas_seats_step choose(struct cas_seats *s, const struct cas_attend
     const struct sets k = survey(s, a);
     uint32_t gone = (k.leaving | k.succeeded) & ~k.counted & ~(1U << a->leader);
 
-    if (s->bond.hex[0] != '\0' && !s->is_bound) {
+    if (s->pact.hex[0] != '\0' && !s->is_bound) {
         s->is_bound = true;
         return (struct cas_seats_step){.what = "leads a group of three", .place = a->leader};
     }
@@ -227,7 +227,7 @@ json_t *cas_seats_json(const struct cas_seats *s)
             return NULL;
         }
     }
-    return json_pack("{s:I,s:s,s:b,s:o}", "term", (json_int_t)s->term, "bond", s->bond.hex, "bound",
+    return json_pack("{s:I,s:s,s:b,s:o}", "term", (json_int_t)s->term, "pact", s->pact.hex, "bound",
                      s->is_bound, "seats", list);
 }
 
@@ -236,7 +236,7 @@ bool cas_seats_read(struct cas_seats *s, const json_t *row)
     const json_t *list = json_object_get(row, "seats");
 
     s->term = cas_json_u64(row, "term");
-    s->bond = cas_id_read(row, "bond");
+    s->pact = cas_id_read(row, "pact");
     s->is_bound = json_is_true(json_object_get(row, "bound"));
     for (size_t i = 0; i < CAS_SEATS_MAX; i++) {
         const json_t *j = json_array_get(list, i);

@@ -35,7 +35,7 @@ struct cas_seat {
 
 struct cas_seats {
     uint64_t term;      /* of the leader that wrote the state */
-    struct cas_id bond; /* QRM-9 */
+    struct cas_id pact; /* QRM-9 */
     bool is_bound;
     struct cas_seat at[CAS_SEATS_MAX]; /* all free: the CAS has always been alone */
 };

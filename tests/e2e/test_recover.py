@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""avocado recover in a folder of `avocado up`. Several machines: tests/hosts/test_hosts_quorum.py."""
+
+import json
+import shutil
+import unittest
+
+from cluster import OK, REFUSED, USAGE, Case, Cluster, run
+
+
+class Recover(Case):
+    def test_from_an_old_copy_and_from_none(self):
+        with Cluster(restart=True) as c:
+            def avocado(*words):
+                return run("avocado", *words, "--dir", c.dir, timeout=180)
+
+            def is_whole_in_line(line):
+                self.eventually("whole", lambda: json.loads(avocado("quorum", "--json").stdout).get("state") == "whole")
+                self.assertEqual(json.loads(avocado("quorum", "--json").stdout)["line"], line)
+                self.expect(c.avocado("get", "k"), OK, "kept")
+
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            is_whole_in_line(0)
+            self.expect(avocado("recover"), REFUSED, "needs no recovery")
+            self.expect(avocado("recover", "--key", c.dir / "recovery.pub"), USAGE, "recovery.pub")
+            self.expect(avocado("quorum", "keys", c.dir / "recovery.key"), USAGE)
+            shutil.copy(c.dir / "cas/cas.db", c.base / "nightly")
+            self.expect(c.member("add"), OK)
+            (c.base / "nightly").rename(c.dir / "cas/cas.db")
+            c.kill_pid(c.service_pid("cas"))
+            self.expect(avocado("recover"), OK, "fenced")
+            is_whole_in_line(1)
+            self.assertEqual(len(c.members()["members"]), 4)
+
+            address = (c.dir / "cas/address").read_text().strip()
+            shutil.rmtree(c.dir / "cas")
+            c.kill_pid(c.service_pid("cas"))
+            self.expect(avocado("recover"), USAGE, "--listen")
+            self.expect(avocado("recover", "--listen", address), OK, "fenced")
+            is_whole_in_line(2)
+
+
+if __name__ == "__main__":
+    unittest.main()
