@@ -156,10 +156,11 @@ class Avocado(System):
 
 
 class Redis(System):
-    """Three nodes with TLS everywhere; no disk."""
+    """Three nodes with TLS everywhere."""
     programs = ("redis-server",)
     package = "redis-server"
     options = ""
+    disk = ["--appendonly", "no"]
 
     def start(self):
         ca, key = self.certificate()
@@ -168,8 +169,8 @@ class Redis(System):
             (self.folder / str(i)).mkdir()
             self.spawn("redis-server", "--port", 0, "--tls-port", port, "--bind", "127.0.0.1",
                        "--tls-cert-file", ca, "--tls-key-file", key, "--tls-ca-cert-file", ca,
-                       "--tls-auth-clients", "no", "--tls-replication", "yes", "--save", "", "--appendonly",
-                       "no", "--dir", self.folder / str(i), "--repl-diskless-sync", "yes",
+                       "--tls-auth-clients", "no", "--tls-replication", "yes", "--save", "", *self.disk,
+                       "--dir", self.folder / str(i), "--repl-diskless-sync", "yes",
                        "--repl-diskless-sync-delay", "0",
                        *(["--replicaof", "127.0.0.1", ports[0]] if i > 0 else []))
         self.cluster = f"redis://127.0.0.1:{ports[0]}?ca={ca}"
@@ -222,6 +223,7 @@ class Etcd(System):
                  "Loaded through its JSON gateway over HTTP/1.1; gRPC costs less")
     programs = ("etcd",)
     package = "etcd-server"
+    on_disk = False
     clients, depth = 128, 1  # HTTP/1.1 has no pipelining there
 
     def start(self):
@@ -230,7 +232,7 @@ class Etcd(System):
         members = ",".join(f"e{i}=https://127.0.0.1:{p}" for i, p in enumerate(peers))
         self.memory = Path("/dev/shm") / f"evaluate-etcd-{os.getpid()}"
         for i in range(3):
-            self.spawn("etcd", "--name", f"e{i}", "--data-dir", self.memory / str(i),
+            self.spawn("etcd", "--name", f"e{i}", "--data-dir", (self.folder if self.on_disk else self.memory) / str(i),
                        "--listen-client-urls", f"https://127.0.0.1:{ports[i]}",
                        "--advertise-client-urls", f"https://127.0.0.1:{ports[i]}",
                        "--listen-peer-urls", f"https://127.0.0.1:{peers[i]}",
