@@ -4,3 +4,5 @@ foreach name : ['cluster_dir', 'doctor', 'histogram', 'node_report', 'options', 
 endforeach
 test('watch', executable('test_watch', 'test_watch.c',
     dependencies: [tools_dep, replica_dep, daemon_log, check_dep, cmocka]))
+test('tools-backup', executable('test_tools_backup', 'test_backup.c', '../../tools/backup_file.c',
+    '../../tools/sealed_file.c', dependencies: [tools_dep, check_dep, cmocka]), suite: 'unit')
