@@ -14,7 +14,6 @@
  *
  * The processes are started by the supervisor (supervisor.h), which outlives this command.
  */
-#include "host/run/cpus.h"
 #include "tools/cas_link.h"
 #include "tools/machine.h"
 #include "tools/ports.h"
@@ -282,11 +281,28 @@ static int wait_whole(struct up *u)
                     what);
 }
 
+/* A disk that is merely not mounted must not lead to a founding, which would destroy its key. */
+static bool needs_disks(const struct up *u)
+{
+    const struct durable_wishes on = {.is_on = true};
+    struct explain unused;
+
+    return durable_has_disks(u->folder.fd) ||
+           (!u->accept_data_loss && durable_check_policy(&on, u->folder.fd, &unused) == OK);
+}
+
 static int return_from_disks(struct up *u)
 {
     struct explain why = {{0}};
     int code;
 
+    if (!durable_has_disks(u->folder.fd)) {
+        return cli_fail(
+            u->cli, CLI_REFUSED, "DATA_AT_RISK",
+            "data at risk: the cluster is durable, but %s/disk has no logs; put them back, "
+            "or found a new, empty cluster with --accept-data-loss",
+            u->folder.path);
+    }
     up_stop_nodes(u);
     code = up_check_running(u);
     if (code != CLI_OK) {
@@ -324,7 +340,7 @@ static int up_present(struct up *u)
     up_find_nodes(u);
     alive = up_count_nodes(u, NODE_ALIVE);
     list_missing(u, missing, sizeof(missing));
-    if (alive == 0 && durable_has_disks(u->folder.fd)) {
+    if (alive == 0 && needs_disks(u)) {
         return return_from_disks(u);
     }
     if (alive == 0 && up_count_nodes(u, NODE_DEAD) > 0 && !u->accept_data_loss) {
@@ -417,97 +433,9 @@ static int up_absent(struct up *u)
     return bring_up(u, &wanted, true);
 }
 
-static int find_programs(struct up *u)
-{
-    static const char *const needed[] = {"avocadod", "avocado-cas", "avocado-las", "avocado-hostd",
-                                         "avocado"};
-
-    for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
-        if ((u->is_split || strcmp(needed[i], "avocado-hostd") != 0) &&
-            !cli_find_program(needed[i], u->program)) {
-            return cli_fail(u->cli, CLI_UNAVAILABLE, "NO_PROGRAM",
-                            "%s is neither beside this program nor in PATH; install or build it",
-                            needed[i]);
-        }
-    }
-    return 0; /* the last one was ours */
-}
-
-static int check_cpus(const struct up *u)
-{
-    struct cpus cpus;
-    uint16_t bad;
-
-    if (!up_has_cpus(u)) {
-        return 0;
-    }
-    if (!cpus_parse(u->cpus, &cpus)) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE",
-                        "--cpus %s: must be auto, any, or a list such as 0-3,8", u->cpus);
-    }
-    if (!cpus_allowed(&cpus, &bad)) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE",
-                        "--cpus %s: processes started from here may not run on processor %u; "
-                        "`taskset -pc $$` shows where they may",
-                        u->cpus, bad);
-    }
-    return 0;
-}
-
-/* What a number's range alone cannot say. 0, or the exit code after a report. */
-static int check_wishes(struct up *u)
-{
-    const struct found_wishes *w = &u->wishes;
-    uint64_t nodes = w->nodes == 0 ? 3 : w->nodes;
-
-    if (u->cli->cluster != NULL) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "up takes --dir, not --cluster");
-    }
-    if (w->factor % 2 == 0 && w->factor != 0) {
-        return cli_fail(
-            u->cli, CLI_USAGE, "USAGE",
-            "--rf %u: must be 1, 3, 5 or 7: an even number survives no more losses than "
-            "one fewer",
-            (unsigned)w->factor);
-    }
-    if (w->factor > nodes) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE",
-                        "--rf %u: %u nodes cannot keep each key %u times; give more --nodes or a "
-                        "lower --rf",
-                        (unsigned)w->factor, (unsigned)nodes, (unsigned)w->factor);
-    }
-    if (w->enclave_memory > (w->workers == 0 ? 1 : w->workers) * ENCLAVE_MEMORY_SHARD_MAX) {
-        return cli_fail(
-            u->cli, CLI_USAGE, "USAGE",
-            "--enclave-memory: %u workers can use %u GiB at most; give less, or more "
-            "--workers",
-            (unsigned)(w->workers == 0 ? 1 : w->workers),
-            (unsigned)((w->workers == 0 ? 1 : w->workers) * (ENCLAVE_MEMORY_SHARD_MAX >> 30)));
-    }
-    u->is_split = u->io != NULL && strcmp(u->io, "ring") == 0;
-    if (u->io != NULL && strcmp(u->io, "udp") != 0 && strcmp(u->io, "dpdk") != 0 && !u->is_split) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--io %s: must be udp, ring or dpdk", u->io);
-    }
-    if (u->poll != NULL && strcmp(u->poll, "adaptive") != 0 && strcmp(u->poll, "busy") != 0) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--poll %s: must be adaptive or busy", u->poll);
-    }
-    if (u->memory != NULL && strcmp(u->memory, "auto") != 0 && strcmp(u->memory, "secret") != 0 &&
-        strcmp(u->memory, "huge") != 0) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--memory %s: must be auto, secret or huge",
-                        u->memory);
-    }
-    if (u->restart != NULL && strcmp(u->restart, "yes") != 0 && strcmp(u->restart, "no") != 0) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--restart %s: must be yes or no", u->restart);
-    }
-    if (check_cpus(u) != 0) {
-        return CLI_USAGE;
-    }
-    return find_programs(u);
-}
-
 static int go(struct up *u)
 {
-    int code = check_wishes(u);
+    int code = up_check_wishes(u);
     struct explain why = {{0}};
     enum err err;
 

@@ -28,7 +28,7 @@ programs += {
             'cmd_measure.c', 'cmd_member.c', 'cmd_multi.c', 'cmd_policy.c', 'cmd_renew.c', 'cmd_restart.c', 'cmd_rmw.c',
             'cmd_expire.c', 'terms.c', 'cmd_scan.c', 'cmd_status.c',
             'cmd_up.c', 'found_measure.c', 'supervisor.c', 'supervisor_ask.c', 'supervisor_cas.c',
-            'supervisor_link.c', 'supervisor_renew.c', 'supervisor_service.c', 'up_gateway.c', 'up_processes.c', 'up_running.c',
+            'supervisor_link.c', 'supervisor_renew.c', 'supervisor_service.c', 'up_gateway.c', 'up_processes.c', 'up_running.c', 'up_wishes.c',
             'cmd_upgrade.c', 'release.c', 'roll.c', 'upgrade_cas.c', 'upgrade_journal.c', 'upgrade_processes.c',
             'cmd_quorum.c', 'cmd_recover.c', 'machine_seat.c', 'recover_folder.c', 'recover_keys.c',
             'cmd_init.c', 'cmd_invite.c', 'cmd_join.c', 'cmd_login.c', 'invite.c', 'machine.c', 'machine_cas.c',

@@ -26,6 +26,8 @@ struct up {
     uint64_t until_ms;
 };
 
+/* What a number's range alone cannot say. 0, or the exit code after a report. */
+int up_check_wishes(struct up *u);
 /* Who runs, as the records say. */
 void up_find_nodes(struct up *u);
 void up_close_nodes(struct up *u);

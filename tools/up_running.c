@@ -17,6 +17,8 @@ static const char by_members[] = "'avocado member add', 'remove' and 'factor' ch
 static const char by_founding[] = "that is fixed while the cluster runs; 'avocado down' first, and "
                                   "all that is stored ends with it";
 
+static const char by_restoring[] = "a durable cluster keeps that; restore a backup into a new one";
+
 /* What the cluster was founded with. */
 static int check_configuration(const struct up *u)
 {
@@ -49,7 +51,10 @@ static int check_configuration(const struct up *u)
             (void)snprintf(now, sizeof(now), "%" PRIu64, settings[i].now);
         }
         return cli_fail(u->cli, CLI_USAGE, "USAGE", "%s: the cluster in %s runs with %s; %s",
-                        settings[i].option, u->folder.path, now, settings[i].how);
+                        settings[i].option, u->folder.path, now,
+                        settings[i].how == by_founding && durable_has_disks(u->folder.fd)
+                            ? by_restoring
+                            : settings[i].how);
     }
     return CLI_OK;
 }

@@ -54,6 +54,9 @@ class Durable(Case):
             self.eventually("a snapshot", lambda: sum(f.stat().st_size for f in c.dir.glob("disk/*/*")) < 50e6)
             self.expect(c.avocado("put", "hot", "last"), OK)
             self.expect(c.down(), OK, "brings the data back")
+            (c.dir / "disk").rename(c.base / "unmounted")
+            self.expect(c.up(), REFUSED, "has no logs")
+            (c.base / "unmounted").rename(c.dir / "disk")
             self.expect(c.up(), OK)
             self.assertEqual(content(c), {**HARD, b"hot": b"last"})
 
