@@ -15,6 +15,7 @@
  *       Clients are spread over the members and use the JSON gateway.
  *
  * ca=FILE: TLS, and the servers' certificates must be of that CA.
+ * identity=FILE: a certificate and its key, for servers that ask for one.
  */
 
 #include "tools/bench_target.h"
@@ -38,7 +39,7 @@ struct peer_url {
     char text[1024];
     const char *hosts[PEER_SERVERS_MAX], *ports[PEER_SERVERS_MAX];
     size_t servers_n;
-    const char *ca; /* or NULL */
+    const char *ca, *identity; /* or NULL */
     uint64_t wait, every;
 };
 /* False: `why` says what is wrong. The strings point into ret->text. */
@@ -49,8 +50,8 @@ bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why
 struct peer_stream;
 
 /* Connects and, with `ca`, shakes hands; blocks up to timeout_ms. NULL: `why` says the reason. */
-struct peer_stream *peer_stream_open(const char *host, const char *port, const char *ca,
-                                     uint64_t timeout_ms, char *why, size_t why_size);
+struct peer_stream *peer_stream_open(const struct peer_url *url, size_t server, uint64_t timeout_ms,
+                                     char *why, size_t why_size);
 void peer_stream_close(struct peer_stream *s);
 int peer_stream_fd(const struct peer_stream *s);
 /* What is to be sent. */

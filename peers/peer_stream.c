@@ -115,10 +115,15 @@ static int connect_to(const char *host, const char *port, uint64_t timeout_ms, c
     return fd;
 }
 
-static bool shake_hands(struct peer_stream *s, const char *ca)
+static bool shake_hands(struct peer_stream *s, const struct peer_url *url)
 {
     s->context = SSL_CTX_new(TLS_client_method());
-    if (s->context == NULL || SSL_CTX_load_verify_file(s->context, ca) != 1) {
+    if (s->context == NULL || SSL_CTX_load_verify_file(s->context, url->ca) != 1) {
+        return false;
+    }
+    if (url->identity != NULL &&
+        (SSL_CTX_use_certificate_file(s->context, url->identity, SSL_FILETYPE_PEM) != 1 ||
+         SSL_CTX_use_PrivateKey_file(s->context, url->identity, SSL_FILETYPE_PEM) != 1)) {
         return false;
     }
     SSL_CTX_set_verify(s->context, SSL_VERIFY_PEER, NULL);
@@ -128,16 +133,17 @@ static bool shake_hands(struct peer_stream *s, const char *ca)
     return s->ssl != NULL && SSL_set_fd(s->ssl, s->fd) == 1 && SSL_connect(s->ssl) == 1;
 }
 
-struct peer_stream *peer_stream_open(const char *host, const char *port, const char *ca,
-                                     uint64_t timeout_ms, char *why, size_t why_size)
+struct peer_stream *peer_stream_open(const struct peer_url *url, size_t server, uint64_t timeout_ms,
+                                     char *why, size_t why_size)
 {
+    const char *host = url->hosts[server], *port = url->ports[server];
     struct peer_stream *s = calloc(1, sizeof(*s));
 
     if (s == NULL) {
         return NULL;
     }
     s->fd = connect_to(host, port, timeout_ms, why, why_size);
-    if (s->fd >= 0 && ca != NULL && !shake_hands(s, ca)) {
+    if (s->fd >= 0 && url->ca != NULL && !shake_hands(s, url)) {
         (void)snprintf(why, why_size, "%s:%s: TLS: %s", host, port,
                        ERR_reason_error_string(ERR_peek_last_error()));
         peer_stream_close(s);

@@ -79,8 +79,7 @@ static bool open_lane(struct peer *p, size_t server, uint64_t timeout_ms)
 
     l->calls = calloc(p->calls_max, sizeof(l->calls[0]));
     l->held = calloc(p->in_flight_max, sizeof(l->held[0]));
-    l->stream = peer_stream_open(p->url.hosts[server], p->url.ports[server], p->url.ca, timeout_ms,
-                                 p->why, sizeof(p->why));
+    l->stream = peer_stream_open(&p->url, server, timeout_ms, p->why, sizeof(p->why));
     return l->calls != NULL && l->held != NULL && l->stream != NULL &&
            epoll_ctl(p->epoll, EPOLL_CTL_ADD, peer_stream_fd(l->stream), &event) == 0;
 }

@@ -24,6 +24,10 @@ static bool set(struct peer_url *u, char *pair)
         u->ca = value;
         return true;
     }
+    if (strcmp(pair, "identity") == 0) {
+        u->identity = value;
+        return true;
+    }
     if (strcmp(pair, "wait") == 0) {
         return options_number(value, &u->wait);
     }
@@ -60,7 +64,8 @@ bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why
     word = options == NULL ? NULL : strtok_r(options, "&", &save);
     for (; word != NULL; word = strtok_r(NULL, "&", &save)) {
         if (!set(ret, word)) {
-            return refuse(why, why_size, word, "is none of ca=FILE, wait=R, every=N");
+            return refuse(why, why_size, word,
+                          "is none of ca=FILE, identity=FILE, wait=R, every=N");
         }
     }
     return true;

@@ -38,7 +38,7 @@ def cluster(build, up=()):
     with tempfile.TemporaryDirectory() as folder:
         data = Path(folder) / "c"
         subprocess.run([str(build / "avocado"), "up", "--dir", str(data), *up], check=True,
-                       stdout=subprocess.DEVNULL)
+                       env=os.environ | {"AVOCADO_REDIS": "no"}, stdout=subprocess.DEVNULL)
         try:
             yield data / "client.yaml"
         finally:

@@ -132,6 +132,7 @@ class Avocado(System):
     def start(self):
         self.data = self.folder / "d"
         done = subprocess.run([str(self.programs_dir / "avocado"), "up", "--dir", str(self.data), *self.up],
+                              env=os.environ | {"AVOCADO_REDIS": "no"},
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         if done.returncode != 0:
             raise RuntimeError(f"avocado up {' '.join(self.up)}: {done.stderr.strip()}")

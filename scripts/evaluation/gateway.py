@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Redis clients through avocado-gateway, beside Redis itself."""
+
+import os
+import re
+import resource
+import socket
+import ssl
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from .experiments import Context, Experiment, all_systems, errors_note, median, ratio, repeat
+from .processes import cpu_s
+from .systems import Avocado, RedisAlone, RedisWait16, System
+
+Figures = dict[str, Any]
+
+
+class Gateway(Avocado):
+    """Three replicas and one gateway, with TLS and a client certificate."""
+    name, pipeline = "gateway", "ordered"
+
+    def start(self) -> None:
+        super().start()
+        self.ca, key = self.certificate()
+        self.identity, users, address = (self.folder / name for name in ("client.pem", "users.yaml", "address"))
+        files = re.findall(r'(?:cert|key)_file: "?([^"\n]+)', (self.data / "client.yaml").read_text())
+        self.identity.write_text("".join((self.data / name).read_text() for name in files))
+        users.touch(0o600)
+        users.write_text(f"users: [{{user: load, client: d/client.yaml, pipeline: {self.pipeline}}}]\n")
+        self.spawn(self.build / "avocado-gateway", "--users", users, "--listen", "tls:127.0.0.1:0",
+                   "--tls-cert", self.ca, "--tls-key", key, "--address-file", address)
+        self.wait_for(address.exists, "the start")
+        self.port = int(address.read_text().rsplit(":", 1)[1])
+        self.cluster = f"redis://127.0.0.1:{self.port}?ca={self.ca}&identity={self.identity}"
+        self.wait_for(self.answers, "the first answer")
+
+    def stop(self) -> None:
+        System.stop(self)
+        super().stop()
+
+
+class GatewayPerKey(Gateway):
+    name, pipeline = "gateway, per-key", "per-key"
+
+
+def spent(system: System) -> dict[str, float]:
+    """Seconds of processor time so far."""
+    own = sum(cpu_s(p.pid) for p in system.processes)
+    load = os.times().children_user + os.times().children_system
+    if isinstance(system, Avocado):
+        return {"gateway": own, "servers": sum(cpu_s(system.pid(node)) for node in (1, 2, 3)), "load": load}
+    return {"gateway": 0, "servers": own, "load": load}
+
+
+class Speed(Experiment):
+    name, title = "gateway", "Redis clients through the gateway"
+    text = ("Three nodes and TLS everywhere. By default the gateway lets the writes of a connection take effect in "
+            "order, so 50 connections have 50 under way; per-key lets all 800 go at once. Avocado is the native client.")
+    points = {"SET, 50 × 16": ("put", 50, 16), "GET, 50 × 16": ("get", 50, 16),
+              "SET, alone": ("put", 1, 1), "GET, alone": ("get", 1, 1)}
+    systems = (Gateway, GatewayPerKey, RedisWait16, RedisAlone, Avocado)
+
+    def runs(self, c: Context) -> int:
+        return int(len(self.points) * len(self.systems) * c.repetitions)
+
+    def run(self, c: Context, system: System, workload: str, clients: int, depth: int) -> Figures:
+        before = spent(system)
+        r: Figures = c.bench(system, workload, clients=clients, depth=depth)
+        ops = max(1, r["ops"] * (1 + c.warmup / r["seconds"]))
+        return r | {f"{who}_us": (now - before[who]) / ops * 1e6 for who, now in spent(system).items()}
+
+    def measure(self, c: Context) -> Figures:
+        with ExitStack() as stack:
+            systems = all_systems(c, stack, self.systems)
+            for s in systems:
+                c.bench(s, "get", seconds=0.05)
+            cells = [(s.name, x, partial(self.run, c, s, *point)) for x, point in self.points.items() for s in systems]
+            figures: Figures = repeat(c, self.title, cells)
+        return figures
+
+    def show(self, data: Figures) -> str:
+        def middle(name: str, x: str, field: str) -> float:
+            return float(median([r[field] for r in data[name][x]])[0])
+
+        out = "<table><tr><th><th>operations/s<th>median µs<th>CPU µs: gateway<th>servers<th>load</tr>"
+        for x in self.points:
+            for name in data:
+                out += f"<tr><th>{x}: {name}<td>{middle(name, x, 'ops_per_s'):,.0f}" + "".join(
+                    f"<td>{middle(name, x, f'{what}_us'):.1f}" for what in ("p50", "gateway", "servers", "load")) + "</tr>"
+        out += "</table>"
+        for x, other in (("SET, 50 × 16", RedisWait16.name), ("GET, 50 × 16", RedisAlone.name)):
+            if other in data:
+                out += f"<p>{x}: the gateway does {ratio(data[Gateway.name][x], data[other][x])} of {other}.</p>"
+        for x in ("SET, alone", "GET, alone"):
+            added = middle(Gateway.name, x, "p50_us") - middle(Avocado.name, x, "p50_us")
+            out += f"<p>{x}: the gateway adds {added:.0f} µs.</p>"
+        return out + str(errors_note(data))
+
+
+def resident_mib(pid: int) -> float:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * resource.getpagesize() / (1 << 20)
+
+
+class Idle(Experiment):
+    name, title = "gateway_idle", "Memory of the gateway's idle connections"
+    text = "TLS connections that have logged in with a certificate and read one key."
+
+    def runs(self, c: Context) -> int:
+        return 1
+
+    def measure(self, c: Context) -> Figures:
+        c.progress.step(self.title)
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        n = min(1000 if c.quick else 10_000, most * 2 // 3)
+        with ExitStack() as stack:
+            g = c.up(stack, Gateway)
+            context = ssl.create_default_context(cafile=g.ca)
+            context.load_cert_chain(g.identity)
+            before = resident_mib(g.processes[0].pid)
+            for _ in range(n):
+                plain = socket.create_connection(("127.0.0.1", g.port), 30)
+                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                s = stack.enter_context(context.wrap_socket(plain, server_hostname="127.0.0.1"))
+                s.sendall(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n")
+                if (reply := s.recv(200)) != b"$-1\r\n":
+                    raise RuntimeError(f"the gateway answered {reply!r}")
+            after = resident_mib(g.processes[0].pid)
+        return {"connections": n, "before_mib": before, "mib": after}
+
+    def show(self, data: Figures) -> str:
+        return (f"<p>{data['mib']:.0f} MiB are resident with {data['connections']:,} connections, and "
+                f"{data['before_mib']:.0f} MiB without.</p>")
+
+
+ALL = [Speed, Idle]
