@@ -123,6 +123,8 @@ static enum err take_answer(struct attested *a)
     TRY(cluster_parse(cluster, strlen(cluster), &a->cluster, &a->why));
     TRY(stream_make_context(&credentials, &g->tls, &a->why));
     trust(a, credentials.ca_pem);
+    https_members_write(json_string_value(json_object_get(a->answer, "cas_addresses")), AT_FDCWD,
+                        g->options.cas_ca);
     for (uint32_t i = 0; i < a->users.users_n; i++) {
         enum err one = grant_user(a, &a->users.users[i]);
 
