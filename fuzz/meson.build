@@ -16,6 +16,8 @@ fuzz_targets = {
     'cluster': config_dep,
     'enroll': [cas_dep, https_dep],
     'frame': frame_dep,
+    'gateway': declare_dependency(sources: 'gateway_rig.c', dependencies: gateway_dep),
+    'resp': gateway_dep,
     'control_message': wire_dep,
     'store': store_dep,
     'client_wire': wire_dep,

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fuzz/gateway_rig.h"
+
+#include "common/check.h"
+#include "gateway/commands/scripts.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* A script of one letter stands for a known one, so that a fuzzer can reach them. */
+static void name_script(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
+{
+    size_t i = text.n == 1 ? (size_t)text.p[0] - 'a' : SIZE_MAX;
+
+    (void)snprintf(ret, ENGINE_SHA1_TEXT, "%s", i < scripts_n ? scripts[i].fingerprint : "other");
+}
+
+struct rig *rig_new(void)
+{
+    struct rig *r = calloc(1, sizeof(*r));
+
+    CHECK(r != NULL);
+    r->store_allocator = (struct allocator){.take = malloc, .give = free, .limit = SIZE_MAX};
+    r->store_memory = (struct memory){.allocator = &r->store_allocator, .limit = SIZE_MAX};
+    r->engine.allocator = r->store_allocator;
+    r->engine.sha1 = name_script;
+    r->engine.unix_us = INT64_C(1800000000000000);
+    r->engine.default_has_password = true;
+    engine_init(&r->engine);
+    r->user.name = "default";
+    r->user.value_max = RIG_VALUE_MAX;
+    r->user.replicas = 3;
+    engine_add_user(&r->engine, &r->user);
+    session_init(&r->sessions[0], &r->engine);
+    session_init(&r->sessions[1], &r->engine);
+    return r;
+}
+
+void rig_free(struct rig *r)
+{
+    session_stop(&r->sessions[0]);
+    session_stop(&r->sessions[1]);
+    rig_answer_all(r);
+    session_fini(&r->sessions[0]);
+    session_fini(&r->sessions[1]);
+    engine_fini(&r->engine);
+    CHECK(r->engine.allocator.used == 0 && r->user.references == 0);
+    for (size_t i = 0; i < r->keys_n; i++) {
+        buffer_clear(&r->keys[i].name);
+        cell_fini(&r->keys[i].cell);
+    }
+    free(r);
+}
+
+static void serve_scan(struct rig *r, struct scan *s)
+{
+    struct bytes start = {s->options.start, s->options.start_len};
+    struct bytes prefix = {s->options.prefix, s->options.prefix_len};
+    uint64_t left = s->options.limit;
+
+    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN, prefix) == 0);
+    for (size_t i = 0; i < r->keys_n && left > 0; i++) {
+        struct bytes key = buffer_bytes(&r->keys[i].name);
+
+        if (r->keys[i].cell.exists && word_has_prefix(key, prefix) &&
+            bytes_compare(key, start) >= 0) {
+            scan_found(s, key);
+            left--;
+        }
+    }
+    scan_finish(s, AVO_NOT_FOUND);
+}
+
+void rig_advance(struct rig *r)
+{
+    struct session *s;
+    struct login *l;
+
+    while ((s = engine_next_woken(&r->engine)) != NULL) {
+        session_advance(s);
+        if ((l = STAILQ_FIRST(&r->engine.logins)) != NULL) {
+            STAILQ_REMOVE_HEAD(&r->engine.logins, link);
+            login_finish(l, word_is(l->password, "secret") ? &r->user : NULL);
+        }
+        if (!TAILQ_EMPTY(&r->user.scans)) {
+            serve_scan(r, TAILQ_FIRST(&r->user.scans));
+        }
+    }
+}
+
+size_t rig_asks(const struct rig *r)
+{
+    const struct ask *a;
+    size_t n = 0;
+
+    STAILQ_FOREACH (a, &r->user.asks, link) {
+        n++;
+    }
+    return n;
+}
+
+static struct avo_result serve_request(struct rig *r, const struct avo_request *q)
+{
+    struct bytes name = {q->key, q->key_len};
+    struct rig_key *k = r->keys, *end = r->keys + r->keys_n;
+    struct avo_result result;
+
+    CHECK(name.n > 0 && name.n <= KEY_MAX && q->ttl_ms <= INT64_MAX);
+    CHECK(access_lacks_key(&r->user.access, q->op == AVO_GET ? ACCESS_READ : ACCESS_WRITE, name) ==
+          0);
+    while (k < end && bytes_compare(buffer_bytes(&k->name), name) < 0) {
+        k++;
+    }
+    if (k == end || !bytes_equal(buffer_bytes(&k->name), name)) {
+        if (r->keys_n == RIG_KEYS_MAX) {
+            return (struct avo_result){.status = AVO_HOST_MEMORY};
+        }
+        memmove(k + 1, k, (size_t)(end - k) * sizeof(*k));
+        r->keys_n++;
+        k->name = (struct buffer){.memory = &r->store_memory};
+        buffer_append(&k->name, name);
+        cell_init(&k->cell, &r->store_memory, RIG_VALUE_MAX,
+                  &(struct avo_result){.status = AVO_NOT_FOUND});
+    }
+    result = cell_serve(&k->cell, q);
+    if (q->op != AVO_GET && result.status == AVO_OK) {
+        k->cell.version.ts = ++r->writes;
+    }
+    return result;
+}
+
+void rig_answer(struct rig *r, enum avo_status fault)
+{
+    struct avo_result result = {.status = fault};
+    struct ask *a = STAILQ_FIRST(&r->user.asks);
+
+    CHECK(a != NULL);
+    for (size_t n = rig_asks(r); n > 1; n--) {
+        STAILQ_REMOVE_HEAD(&r->user.asks, link);
+        STAILQ_INSERT_TAIL(&r->user.asks, a, link);
+        a = STAILQ_FIRST(&r->user.asks);
+        CHECK(a != NULL);
+    }
+    STAILQ_REMOVE_HEAD(&r->user.asks, link);
+    if (fault == AVO_OK) {
+        result = serve_request(r, &a->request);
+    }
+    ask_finish(a, &result);
+    rig_advance(r);
+}
+
+void rig_answer_all(struct rig *r)
+{
+    rig_advance(r);
+    while (rig_asks(r) > 0) {
+        rig_answer(r, AVO_OK);
+    }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef FUZZ_GATEWAY_RIG_H
+#define FUZZ_GATEWAY_RIG_H
+
+/* The gateway's engine over a small store in memory, for its fuzzer and its unit tests. */
+
+#include "gateway/commands/cell.h"
+#include "gateway/commands/session.h"
+
+enum { RIG_KEYS_MAX = 256, RIG_VALUE_MAX = 100 };
+
+struct rig {
+    struct engine engine;
+    struct user user;           /* its password is "secret" */
+    struct session sessions[2]; /* not logged in */
+    struct allocator store_allocator;
+    struct memory store_memory;
+    size_t keys_n;
+    struct rig_key {
+        struct buffer name;
+        struct cell cell;
+    } keys[RIG_KEYS_MAX]; /* sorted */
+    uint64_t writes;
+};
+
+struct rig *rig_new(void);
+/* Ends what is under way, and checks that no memory is left. */
+void rig_free(struct rig *r);
+
+/* Advances the sessions, and answers logins and scans, but no ask. */
+void rig_advance(struct rig *r);
+size_t rig_asks(const struct rig *r);
+/* Answers the newest ask, so that what may overtake does: from the store, or with `fault`. */
+void rig_answer(struct rig *r, enum avo_status fault);
+void rig_answer_all(struct rig *r);
+
+#endif

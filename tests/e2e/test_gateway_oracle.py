@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Random commands go to the gateway and to a Redis of the test's own; the replies must be equal."""
+
+import random
+import shutil
+import socket
+import subprocess
+import unittest
+
+from cluster import HANG_S
+from gateway import Connection, GatewayCase
+
+# Debian's redis-server is a link to this program of redis-tools, and a service that we do not want.
+SERVER = shutil.which("redis-server") or shutil.which("redis-check-rdb")
+
+VALUES = ["", "x", "7", "-3", "007", " 1", 2**63 - 1, -2**63]
+FORMS = """get K;get;set K V;set K V O;set K V O O;set K V O O O;setnx K V;setex K S V;psetex K M V
+getset K V;getdel K;getex K;getex K O;getex K O O;mget K K;mset K V K V;msetnx K V;append K V
+strlen K;incr K;decr K;incrby K V;decrby K V;del K K;unlink K;exists K K;touch K;type K;persist K
+expire K S;expire K S C;pexpire K M C C;expireat K D C;ttl K;echo V;ping V;nonsense K V""".replace("\n", ";").split(";")
+
+
+def draw(rng, keys, form):
+    """Times to live are far apart, so that it does not matter how long the test takes."""
+    def time(unit):
+        return rng.choice([0, -1, "x", 2**63 - 1] + [rng.randrange(1, 10**6) * 10**4 * unit] * 9)
+
+    def date():
+        return rng.choice([1, 4 * 10**9 + rng.randrange(10**6) * 10**4])
+
+    parts = {
+        "K": lambda: [rng.choice(keys)], "V": lambda: [rng.choice(VALUES)], "D": lambda: [date()],
+        "S": lambda: [time(1)], "M": lambda: [time(1000)], "C": lambda: [rng.choice("nx XX gt LT no".split())],
+        "O": lambda: rng.choice([["NX"], ["xx"], ["get"], ["keepttl"], ["persist"], ["ex", time(1)],
+                                 ["px", time(1000)], ["exat", date()], ["pxat", date() * 1000]]),
+    }
+    return [word for part in form.split() for word in (parts[part]() if part in parts else [part])]
+
+
+@unittest.skipUnless(SERVER, "takes redis-tools")
+class Oracle(GatewayCase):
+    def setUp(self):
+        super().setUp()
+        path = self.gateway.dir / "redis.sock"
+        server = self.enterContext(subprocess.Popen(
+            ["redis-server", "--port", "0", "--unixsocket", path, "--save", ""], executable=SERVER,
+            cwd=self.gateway.dir, stdout=subprocess.DEVNULL))
+        self.addCleanup(server.kill)
+        s = socket.socket(socket.AF_UNIX)
+        self.eventually("Redis listens", lambda: s.connect_ex(str(path)) == 0)
+        s.settimeout(HANG_S)
+        self.oracle = self.enterContext(Connection(s))
+
+    def agree(self, words, got, wanted):
+        if words[0] == "ttl" and isinstance(wanted, int) and wanted > 0:
+            self.assertAlmostEqual(got, wanted, delta=1000)
+        elif not (words[0] == "getex" and wanted is None and str(got).startswith("ERR")):
+            # Redis looks at the time of a GETEX only if the key exists.
+            self.assertEqual(got, wanted, words)
+
+    def both(self, *words):
+        self.agree(words, self.redis(*words), wanted := self.oracle(*words))
+        return wanted
+
+    def test_commands_and_transactions(self):
+        rng = random.Random(1)
+        for _ in range(400):
+            for _ in range(3):
+                self.both(*draw(rng, "ab", rng.choice(FORMS)))
+            self.both("multi")
+            queued = [draw(rng, "a", rng.choice(FORMS)) for _ in range(rng.randrange(4))]
+            if all([self.both(*words) == "QUEUED" for words in queued]):
+                for replies in zip(queued, self.redis("exec"), self.oracle("exec"), strict=True):
+                    self.agree(*replies)
+            else:
+                self.both("exec")
+            self.both("get", "a")
+            self.both("ttl", "a")
+
+    def test_patterns(self):
+        rng = random.Random(2)
+        keys = {"p" + "".join(rng.choices("abc*]", k=rng.randrange(4))) for _ in range(200)}
+        self.both("mset", *(word for key in keys for word in (key, 1)))
+        for _ in range(200):
+            pattern = "p" + "".join(rng.choices([*"ab**?", "[ab]", "[^a]", "[c-a]", r"\*", r"[\]]"], k=3))
+            self.assertEqual(self.redis("scan", 0, "match", pattern, "count", 999)[1],
+                             sorted(self.oracle("keys", pattern)), pattern)

@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The pure rooms of the gateway, over a store that answers when and how the test says. */
+#include "fuzz/gateway_rig.h"
+#include "gateway/commands/call.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static struct rig *rig;
+static struct session *me, *other;
+
+static int set_up(void **state)
+{
+    (void)state;
+    rig = rig_new();
+    me = &rig->sessions[0];
+    other = &rig->sessions[1];
+    session_vouch(me, &rig->user, &rig->user.access);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rig_free(rig);
+    return 0;
+}
+
+static void start_over(void)
+{
+    (void)tear_down(NULL);
+    (void)set_up(NULL);
+}
+
+/* Sends "set a 1;get a" in one write. */
+static void say(struct session *s, const char *text)
+{
+    struct reply all = {.buffer.memory = &rig->store_memory}, words = all;
+
+    for (size_t argc = 1; *text != '\0'; argc++) {
+        size_t n = strcspn(text, " ;");
+
+        reply_bulk(&words, (struct bytes){(const uint8_t *)text, n});
+        if (text[n] != ' ') {
+            reply_array(&all, argc);
+            buffer_move(&all.buffer, &words.buffer);
+            argc = 0;
+        }
+        text += n + (text[n] != '\0');
+    }
+    session_receive(s, buffer_bytes(&all.buffer));
+    buffer_clear(&all.buffer);
+    rig_advance(rig);
+}
+
+/* Lets the store answer, and takes the first word of each line of the replies. */
+static const char *heard(struct session *s)
+{
+    static char text[8192];
+    struct bytes output;
+    bool skips = false;
+    size_t n = 0;
+
+    rig_answer_all(rig);
+    output = buffer_bytes(&s->output);
+    for (size_t i = 0; i + 1 < output.n; i++) {
+        skips = output.p[i] != '\n' && (skips || output.p[i] == ' ' || output.p[i] == '\r');
+        if (!skips) {
+            text[n++] = (char)(output.p[i] == '\n' ? ' ' : output.p[i]);
+        }
+    }
+    text[n] = '\0';
+    buffer_clear(&s->output);
+    return text;
+}
+
+#define HEARS(s, replies) assert_string_equal(heard(s), replies)
+#define TALK(s, text, replies)                                                                     \
+    do {                                                                                           \
+        say(s, text);                                                                              \
+        HEARS(s, replies);                                                                         \
+    } while (0)
+#define TEST(name) static void name(void **state __attribute__((unused)))
+
+static void expect_at_every_split(const char *input, const char *replies, bool ends)
+{
+    for (size_t at = 0; at <= strlen(input); at++) {
+        start_over();
+        session_receive(me, (struct bytes){(const uint8_t *)input, at});
+        rig_answer_all(rig);
+        if (session_room(me) > 0) {
+            session_receive(me, word_of(input + at));
+        }
+        HEARS(me, replies);
+        assert_int_equal(session_is_over(me), ends);
+    }
+}
+
+TEST(requests_may_be_cut_anywhere)
+{
+    expect_at_every_split(
+        "*3\r\n$3\r\nsEt\r\n$2\r\n\r\n\r\n$10\r\n0123456789\r\n\r\n*0\r\nping\n"
+        "*2\r\n$3\r\nGET\r\n$2\r\n\r\n\r\nECHO  x\r\n*2\r\n$4\r\necho\r\n$0\r\n\r\n",
+        "+OK +PONG $10 0123456789 $1 x $0 ", false);
+}
+
+TEST(nothing_runs_behind_a_malformed_request) /* GW-1, GW-2 */
+{
+    static const char *const bad[] = {"*-1\r\n",
+                                      "*+1\r\n",
+                                      "*01\r\n",
+                                      "*\r\n",
+                                      "*1\n",
+                                      "*1\rx",
+                                      "*65537\r\n",
+                                      "*18446744073709551617\r\n",
+                                      "*1\r\n:1\r\n",
+                                      "*1\r\n$-1\r\n",
+                                      "*1\r\n$3\r\nping\r\n",
+                                      "*1\r\n$5\r\nping\r\n",
+                                      "*1\r\n$1073741824\r\n",
+                                      "POST / HTTP/1.1\r\n",
+                                      "PING / HTTP/1.1\r\n",
+                                      "SET a b\r\n",
+                                      "\x16\x03\x01"};
+    char input[128];
+
+    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+        (void)snprintf(input, sizeof(input), "*2\r\n$4\r\nincr\r\n$1\r\nn\r\n%sPING\r\n", bad[i]);
+        expect_at_every_split(input, ":1 -ERR", true);
+    }
+}
+
+TEST(an_oversized_argument_is_skipped_without_memory)
+{
+    static const uint8_t piece[10000];
+
+    session_receive(me, word_of("*3\r\n$3\r\nset\r\n$1\r\nk\r\n$1000000\r\n"));
+    for (int i = 0; i < 100; i++) {
+        session_receive(me, (struct bytes){piece, sizeof(piece)});
+        HEARS(me, "");
+        assert_int_equal(me->memory.used, 0);
+    }
+    session_receive(me, word_of("\r\n"));
+    TALK(me, "get k", "-ERR $-1");
+}
+
+TEST(every_row_of_the_table_is_found)
+{
+    char title[COMMAND_TITLE_MAX];
+
+    for (size_t i = 0; i < commands_n; i++) {
+        struct bytes name = word_of(command_title(&commands[i], title));
+
+        assert_ptr_equal(command_find(&name, 1), &commands[i]);
+        assert_true(commands[i].keys == KEYS_NONE || (commands[i].flags & ACCESS_RIGHTS) != 0);
+    }
+    TALK(me, "client|id;client nothing;client;x\r\n+OK y\r\n+OK", "-ERR -ERR -ERR -ERR");
+}
+
+TEST(a_reply_is_in_the_protocol_of_its_command) /* GW-3 */
+{
+    say(me, "get a;hello 3;get a");
+    assert_memory_equal(heard(me), "$-1 %8 ", 7);
+    TALK(me, "mget a;config get save;reset;mget a", "*1 _ %1 $4 save $0  +RESET *1 $-1");
+}
+
+TEST(pipelines_keep_their_order_of_effect) /* GW-4 */
+{
+    static const struct {
+        const char *text;
+        size_t under_way[3]; /* ordered, serial, per key */
+    } cases[] = {
+        {"get a;get b;ttl c", {3, 1, 3}},      {"set a 1;set b 1", {1, 1, 2}},
+        {"get a;set b 1", {1, 1, 2}},          {"set a 1;get b", {1, 1, 2}},
+        {"set a 1;get a", {1, 1, 1}},          {"get a;ttl a", {1, 1, 1}},
+        {"watch a;get b", {1, 1, 1}},          {"mset a 1 b 1;get b", {2, 2, 2}},
+        {"multi;get a;exec;get b", {1, 1, 1}},
+    };
+
+    for (size_t i = 0; i < 3 * (sizeof(cases) / sizeof(cases[0])); i++) {
+        start_over();
+        rig->user.habits.pipeline = (enum gateway_pipeline)(i % 3);
+        say(me, cases[i / 3].text);
+        assert_int_equal(rig_asks(rig), cases[i / 3].under_way[i % 3]);
+    }
+    start_over();
+    TALK(me, "mset a 1 b 2 a 3;get a;get b;del a a b", "+OK $1 3 $1 2 :2");
+}
+
+TEST(a_get_shares_no_read_that_began_before_it_came)
+{
+    say(me, "get a;get a");
+    say(me, "get a");
+    rig_answer(rig, AVO_OK);
+    TALK(other, "auth secret;set a new", "+OK +OK");
+    HEARS(me, "$-1 $-1 $3 new");
+}
+
+TEST(a_transaction_that_is_overtaken_runs_again_and_publishes_once) /* GW-5 */
+{
+    TALK(other, "auth secret;set n 1 px 700", "+OK +OK");
+    say(me, "hello 3;subscribe news");
+    (void)heard(me);
+    say(me, "multi;publish news x;incr n;exec;pttl n");
+    rig_answer(rig, AVO_OK);
+    TALK(other, "incrby n 10", ":11");
+    HEARS(me, "+OK +QUEUED +QUEUED *2 :1 :12 >3 $7 message $4 news $1 x :700");
+}
+
+TEST(watch_fails_whenever_the_client_may_have_seen_another_state)
+{
+    TALK(me, "set a 1;watch a;multi;incr a;exec", "+OK +OK +OK +QUEUED *1 :2");
+    TALK(me, "watch a;set a 2;multi;incr a;exec", "+OK +OK +OK +QUEUED *-1");
+    TALK(me, "watch b;set b 1;del b;multi;incr b;exec", "+OK +OK :1 +OK +QUEUED *-1");
+    TALK(me, "watch a b;multi;incr a;exec", "-CROSSSLOT +OK +QUEUED *-1");
+    TALK(me, "watch c", "+OK");
+    TALK(other, "auth secret;set c 1", "+OK +OK");
+    TALK(me, "multi;incr c;exec", "+OK +QUEUED *-1");
+    say(me, "watch a");
+    rig_answer(rig, AVO_UNAVAILABLE);
+    TALK(me, "multi;incr a;exec;get a", "-CLUSTERDOWN +OK +QUEUED *-1 $1 2");
+}
+
+TEST(several_keys_need_one_by_one)
+{
+    TALK(me, "multi;incr a;incr b;exec", "+OK +QUEUED +QUEUED -CROSSSLOT");
+    rig->user.habits.one_by_one = true;
+    TALK(me, "watch a;multi;incr b;exec", "+OK +OK +QUEUED -CROSSSLOT");
+    TALK(me, "multi;incr a;incr b;exec;ping", "+OK +QUEUED +QUEUED *2 :1 :1 +PONG");
+}
+
+TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
+{
+    static const struct {
+        const char *text;
+        int good; /* answers before the fault */
+        enum avo_status fault;
+        const char *replies;
+    } cases[] = {
+        {"incr a", 0, AVO_UNAVAILABLE, "-CLUSTERDOWN"},
+        {"incr a", 0, AVO_INDETERMINATE, "-INDETERMINATE"},
+        {"incr a;incr b", 0, AVO_UNAVAILABLE, "-UNAVAILABLE -UNAVAILABLE"},
+        {"incr a;incr b", 1, AVO_UNAVAILABLE, ":1 -UNAVAILABLE"},
+        {"set a 1;publish c a;ping", 0, AVO_INDETERMINATE, "-INDETERMINATE -UNAVAILABLE +PONG"},
+        {"mset a 1 b 1", 1, AVO_UNAVAILABLE, "-INDETERMINATE"},
+        {"multi;incr a;exec", 1, AVO_INDETERMINATE, "+OK +QUEUED -INDETERMINATE"},
+        {"get a;multi;incr a;exec", 0, AVO_BUSY, "-UNAVAILABLE +OK -UNAVAILABLE -UNAVAILABLE"},
+        {"set a 1;incr b", 0, AVO_HOST_MEMORY, "-OOM :1"},
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        start_over();
+        say(me, cases[i].text);
+        for (int k = 0; k < cases[i].good; k++) {
+            rig_answer(rig, AVO_OK);
+        }
+        rig_answer(rig, cases[i].fault);
+        HEARS(me, cases[i].replies);
+        TALK(me, "incr later", ":1");
+    }
+}
+
+TEST(a_scan_walks_the_prefixes_of_its_user) /* GW-10 */
+{
+    char text[64], found[64] = "", cursor[24] = "0", key[8];
+
+    TALK(me, "mset a 0 b1 0 b2 0 bb 0 c 0 d1 0 e 0", "+OK");
+    assert_true(access_add(&rig->user.access, "scan:d") == OK &&
+                access_add(&rig->user.access, "scan:bb") == OK &&
+                access_add(&rig->user.access, "scan:b") == OK &&
+                access_add(&rig->user.access, "read:c") == OK);
+    do {
+        (void)snprintf(text, sizeof(text), "scan %s count 1", cursor);
+        say(me, text);
+        assert_int_equal(sscanf(heard(me), "*2 $%*s %23s *1 $2 %7s", cursor, key), 2);
+        (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), "%s", key);
+    } while (strcmp(cursor, "0") != 0);
+    assert_string_equal(found, "b1b2bbd1");
+    TALK(me, "scan 0 match b[^1b];scan 0 match c*;scan 17", "*2 $1 0 *1 $2 b2 *2 $1 0 *0 -ERR");
+}
+
+TEST(the_rules_of_a_certificate_bind_too) /* GW-14 */
+{
+    struct access narrow = {0};
+
+    assert_int_equal(access_add(&narrow, "write:a"), OK);
+    session_vouch(other, &rig->user, &narrow);
+    TALK(other, "set a 1;set b 1;mset a 2 b 2;get a;set a 3 get;set a 3 nx;subscribe a;scan 0",
+         "+OK -NOPERM -NOPERM -NOPERM -NOPERM -NOPERM -NOPERM *2 $1 0 *0");
+    TALK(other, "psubscribe *", "*3 $10 psubscribe $1 * :1");
+    TALK(me, "publish a secret;get a", ":0 $1 1");
+}
+
+static const char *anonymous_hears(const char *input)
+{
+    start_over();
+    session_receive(other, word_of(input));
+    return heard(other);
+}
+
+TEST(limits_before_login) /* GW-12 */
+{
+    assert_string_equal(anonymous_hears("*10\r\n$4096\r\n"), "");
+    assert_string_equal(anonymous_hears("*11\r\n"), "-ERR");
+    assert_string_equal(anonymous_hears("*1\r\n$4097\r\n"), "-ERR");
+    start_over();
+    assert_int_equal(session_room(other), 16384);
+    while (session_room(other) > 0) {
+        say(other, "ping");
+    }
+    assert_in_range(buffer_length(&other->output), 4096, 4096 + 40);
+    start_over();
+    TALK(other, "auth x;get a;auth secret;exists 1 2 3 4 5 6 7 8 9 10;auth x;get a;reset;get a",
+         "-WRONGPASS -NOAUTH +OK :0 -WRONGPASS $-1 +RESET -NOAUTH");
+    TALK(other, "auth x;auth x;hello 3 auth u x;auth secret", "-WRONGPASS -WRONGPASS -WRONGPASS");
+    assert_true(session_is_over(other));
+}
+
+/* The rig names the rows of the table of scripts by letters. These are the scripts whose libraries
+ * the end-to-end tests do not have. */
+TEST(known_scripts) /* GW-11 */
+{
+    TALK(me, "eval i 1 k t;eval j 1 k t 50;eval j 1 k u 70;pttl k;eval i 1 k u;eval i 1 k t",
+         ":-1 :1 :0 :50 :0 :1");
+    TALK(me, "eval k 1 k v 2;eval k 1 k w 3;pttl k", "+OK $-1 :2000");
+    TALK(me, "eval m 1 m 0 50;eval m 1 m 0 70;eval m 1 m 1 70", "*2 :1 :50 *2 :2 :50 *2 :3 :70");
+    TALK(me, "eval o 1 o 5 2;eval o 1 o 5 9;eval o 1 k 1 1", "*2 :5 :2000 *2 :10 :2000 -ERR");
+    TALK(me, "eval p 1 p 4 2 1 3;eval p 1 p 4 2 1 3;eval q 1 p 4 2 1 3;ttl p",
+         "*4 :3 :1 $2 -1 $3 1.5 *4 :0 :0 $1 1 $3 1.5 *4 :1 :0 $2 -1 $1 2 :2");
+    TALK(me, "eval a 2 k l t;eval a 1 k;eval a 9 k;eval zz 1 k;evalsha 00 1 k",
+         "-CROSSSLOT -ERR -ERR -ERR -NOSCRIPT");
+}
+
+TEST(memory_may_run_out_anywhere)
+{
+    bool failed = true;
+
+    for (size_t limit = 0; failed; limit += 40) {
+        start_over();
+        rig->engine.allocator.limit = limit;
+        say(me, "mset a 1 b 2;watch a;multi;append a x;mget a a;exec;scan 0 count 1;subscribe c");
+        rig_answer_all(rig);
+        failed = me->memory.failed;
+        assert_int_equal(me->calls_n, 0);
+    }
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        CASE(requests_may_be_cut_anywhere),
+        CASE(nothing_runs_behind_a_malformed_request),
+        CASE(an_oversized_argument_is_skipped_without_memory),
+        CASE(every_row_of_the_table_is_found),
+        CASE(a_reply_is_in_the_protocol_of_its_command),
+        CASE(pipelines_keep_their_order_of_effect),
+        CASE(a_get_shares_no_read_that_began_before_it_came),
+        CASE(a_transaction_that_is_overtaken_runs_again_and_publishes_once),
+        CASE(watch_fails_whenever_the_client_may_have_seen_another_state),
+        CASE(several_keys_need_one_by_one),
+        CASE(no_error_makes_a_client_write_twice),
+        CASE(a_scan_walks_the_prefixes_of_its_user),
+        CASE(the_rules_of_a_certificate_bind_too),
+        CASE(limits_before_login),
+        CASE(known_scripts),
+        CASE(memory_may_run_out_anywhere),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
