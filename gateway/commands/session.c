@@ -182,9 +182,13 @@ static void read_calls(struct session *s)
 
 /* ---- the order of effect, GW-4 ---- */
 
+/* Each call is compared with all that are under way, and keys mostly differ at their ends. */
 static bool may_share_key(const struct call *a, const struct call *b)
 {
-    return a->keys.n != 1 || b->keys.n != 1 || bytes_equal(call_key(a, 0), call_key(b, 0));
+    struct bytes x = call_key(a, 0), y = call_key(b, 0);
+
+    return a->keys.n != 1 || b->keys.n != 1 ||
+           (x.n == y.n && (x.n == 0 || x.p[x.n - 1] == y.p[y.n - 1]) && bytes_equal(x, y));
 }
 
 static bool must_follow(const struct call *c, const struct call *earlier)
@@ -246,6 +250,16 @@ static bool start_next(struct session *s)
 
 /* ---- from calls to bytes ---- */
 
+/* A write to a socket costs more than a command, so replies leave together: when those to one write
+ * of the client are complete, and are no fewer than the commands that still wait. */
+static void note_reply(struct session *s, const struct call *c)
+{
+    s->replies_n = buffer_length(&s->output) == 0 ? 1 : s->replies_n + 1;
+    if (s->calls_n == 0 || (c->is_last_of_write && s->replies_n >= s->calls_n)) {
+        s->is_output_due = true;
+    }
+}
+
 static void retire_calls(struct session *s)
 {
     struct call *c;
@@ -255,7 +269,7 @@ static void retire_calls(struct session *s)
         s->started_n--;
         s->calls_n--;
         s->calls_bytes -= c->size;
-        s->is_output_due = s->is_output_due || c->is_last_of_write || s->calls_n == 0;
+        note_reply(s, c);
         buffer_move(&s->output, &c->reply.buffer);
         if (c->stage == CALL_QUEUED) {
             transaction_keep(c);

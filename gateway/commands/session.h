@@ -29,7 +29,7 @@ struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX];
     struct buffer output;  /* to send and drop, unless memory.failed */
-    bool is_output_due;    /* false: more replies to the same write will follow in a moment */
+    bool is_output_due;    /* false: more replies will follow in a moment */
     const char *complaint; /* why the session ends, for the log */
     struct memory memory;
 
@@ -57,6 +57,7 @@ struct session {
     struct calls calls;   /* in order of arrival, until their replies are in the output */
     struct call *waiting; /* the first that has not started */
     size_t calls_n, calls_bytes, started_n;
+    size_t replies_n; /* since the output was last empty */
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */

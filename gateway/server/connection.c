@@ -14,8 +14,9 @@
 enum {
     READ_MAX = 64 << 10,
     HELD_MAX = 16 << 10, /* a full TLS record */
-    LOGIN_MS = 5000,     /* GW-12 */
-    STALL_MS = 60000,    /* GW-8 */
+    HELD_MS = 10,
+    LOGIN_MS = 5000,  /* GW-12 */
+    STALL_MS = 60000, /* GW-8 */
     /* GW-9 */
     GRACE_MS = 2000,
     LEAVE_MS = 4000,
@@ -45,6 +46,7 @@ struct connection {
     enum state state;
     LIST_ENTRY(connection) holding_link;
     bool is_holding, has_pending;
+    uint64_t held_ms;    /* since when it is holding */
     uint64_t sent_ms;    /* when output last moved, or there was none */
     uint64_t leaving_ms; /* since when it is to end at its next pause; 0: it stays */
     uint64_t certificate_until_s;
@@ -61,6 +63,7 @@ static void hold(struct connection *c, bool on)
 {
     if (on && !c->is_holding) {
         LIST_INSERT_HEAD(&c->gateway->holding, c, holding_link);
+        c->held_ms = c->gateway->engine.now_ms;
     } else if (!on && c->is_holding) {
         LIST_REMOVE(c, holding_link);
     }
@@ -324,8 +327,10 @@ void connections_release_held(struct gateway *g)
     struct connection *c;
 
     LIST_FOREACH (c, &g->holding, holding_link) {
-        c->session.is_output_due = true;
-        session_wake(&c->session);
+        if (g->engine.now_ms - c->held_ms >= HELD_MS) {
+            c->session.is_output_due = true;
+            session_wake(&c->session);
+        }
     }
 }
 
@@ -371,6 +376,7 @@ static void check(struct connection *c, uint64_t now_ms)
     if (c->state == DEAD) {
         return;
     }
+    stream_rest(&c->stream);
     if (buffer_length(&s->output) == 0) {
         c->sent_ms = now_ms;
     }

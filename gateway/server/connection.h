@@ -10,7 +10,7 @@
 void connection_open(struct gateway *g, int fd, const char *peer, bool is_tls);
 /* Advances the sessions that were woken, and sends their replies. */
 void connections_serve(struct gateway *g);
-/* Sends the replies that have been waiting for the rest of their pipelines. */
+/* Sends the replies that have waited too long for the rest of their pipelines. */
 void connections_release_held(struct gateway *g);
 /* Enforces the limits of time, and ends connections whose user or gateway is going. */
 void connections_tick(struct gateway *g);

@@ -231,7 +231,7 @@ void files_tick(struct files *f)
         node_log("info", "users and certificates were read again");
         f->complaint.text[0] = '\0';
     } else if (strcmp(why.text, f->complaint.text) != 0) {
-        node_log("warning", "%s; until then, what that file said before stays in force", why.text);
+        node_log("warning", "%s; meanwhile the gateway goes on with what it has", why.text);
         f->complaint = why;
     }
 }

@@ -20,7 +20,7 @@
 
 enum {
     TICK_US = 500000,
-    SOON_US = 10000, /* the longest that a reply waits for the others of its pipeline */
+    SOON_US = 4000,
     COMPLAINT_PAUSE_MS = 60000,
 };
 

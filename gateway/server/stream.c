@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { PEER_CERTIFICATES_MAX = 16 << 10 };
+enum { PEER_CERTIFICATES_MAX = 16 << 10, BUSY_READS = 8 };
 
 /* A browser offers ALPN, and never this name. */
 static int choose_protocol(SSL *ssl, const unsigned char **ret, unsigned char *ret_n,
@@ -164,8 +164,29 @@ static enum stream_result socket_result(ssize_t n, enum stream_result wants, siz
 
 enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n)
 {
-    return s->ssl != NULL ? tls_result(s, SSL_read_ex(s->ssl, to.p, to.n, ret_n))
-                          : socket_result(recv(s->fd, to.p, to.n, 0), STREAM_WANTS_READ, ret_n);
+    enum stream_result result;
+
+    if (s->ssl == NULL) {
+        return socket_result(recv(s->fd, to.p, to.n, 0), STREAM_WANTS_READ, ret_n);
+    }
+    if (++s->reads == BUSY_READS) {
+        (void)SSL_clear_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
+    }
+    result = tls_result(s, SSL_read_ex(s->ssl, to.p, to.n, ret_n));
+    s->ended_with_record = result == STREAM_DONE && !stream_has_pending(s);
+    return result;
+}
+
+void stream_rest(struct stream *s)
+{
+    if (s->ssl != NULL && s->reads >= BUSY_READS) {
+        (void)SSL_set_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
+        /* Before OpenSSL 3.0.14 this would also free a record that is half read (CVE-2024-4741). */
+        if (s->ended_with_record) {
+            (void)SSL_free_buffers(s->ssl);
+        }
+    }
+    s->reads = 0;
 }
 
 enum stream_result stream_write(struct stream *s, struct bytes from, size_t *ret_n)

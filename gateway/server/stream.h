@@ -11,7 +11,9 @@
 
 struct stream {
     int fd;
-    SSL *ssl; /* or NULL */
+    SSL *ssl;               /* or NULL */
+    unsigned reads;         /* since stream_rest */
+    bool ended_with_record; /* the last read did */
 };
 
 enum stream_result {
@@ -40,6 +42,8 @@ enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n
 enum stream_result stream_write(struct stream *s, struct bytes from, size_t *ret_n);
 /* TLS holds bytes that the socket will not announce. */
 bool stream_has_pending(const struct stream *s);
+/* A busy stream keeps its 33 KiB of TLS buffers. Called now and then, this gives them back. */
+void stream_rest(struct stream *s);
 /* Tells the peer that nothing more comes. Afterwards the stream is a plain socket. */
 void stream_finish(struct stream *s);
 void stream_close(struct stream *s);

@@ -4,8 +4,10 @@
 import os
 import re
 import resource
+import secrets
 import socket
 import ssl
+import subprocess
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -28,13 +30,16 @@ class Gateway(Avocado):
         self.identity, users, address = (self.folder / name for name in ("client.pem", "users.yaml", "address"))
         files = re.findall(r'(?:cert|key)_file: "?([^"\n]+)', (self.data / "client.yaml").read_text())
         self.identity.write_text("".join((self.data / name).read_text() for name in files))
+        self.password = secrets.token_hex(16)
+        hashed = subprocess.check_output([self.build / "avocado-gateway", "--hash-password"], input=self.password, text=True)
         users.touch(0o600)
-        users.write_text(f"users: [{{user: load, client: d/client.yaml, pipeline: {self.pipeline}}}]\n")
-        self.spawn(self.build / "avocado-gateway", "--users", users, "--listen", "tls:127.0.0.1:0",
-                   "--tls-cert", self.ca, "--tls-key", key, "--address-file", address)
+        users.write_text(f"users: [{{user: default, client: d/client.yaml, pipeline: {self.pipeline}, "
+                         f"password_hash: {hashed.strip()}}}]\n")
+        self.spawn(self.build / "avocado-gateway", "--users", users, "--listen", "tls:0", "--listen", "0",
+                   "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional", "--address-file", address)
         self.wait_for(address.exists, "the start")
-        self.port = int(address.read_text().rsplit(":", 1)[1])
-        self.cluster = f"redis://127.0.0.1:{self.port}?ca={self.ca}&identity={self.identity}"
+        self.port, self.tls_port = (int(line.rsplit(":", 1)[1]) for line in sorted(address.read_text().split()))
+        self.cluster = f"redis://127.0.0.1:{self.tls_port}?ca={self.ca}&identity={self.identity}"
         self.wait_for(self.answers, "the first answer")
 
     def stop(self) -> None:
@@ -106,34 +111,40 @@ def resident_mib(pid: int) -> float:
 
 class Idle(Experiment):
     name, title = "gateway_idle", "Memory of the gateway's idle connections"
-    text = "TLS connections that have logged in with a certificate and read one key."
+    text = "Resident memory of the whole process, after each connection has logged in and read one key."
+    ways = ("loopback", "TLS, password", "TLS, certificate")
 
     def runs(self, c: Context) -> int:
-        return 1
+        return len(self.ways)
 
-    def measure(self, c: Context) -> Figures:
-        c.progress.step(self.title)
-        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-        n = min(1000 if c.quick else 10_000, most * 2 // 3)
+    def crowd(self, c: Context, way: str, n: int) -> Figures:
+        c.progress.step(f"{self.title}: {way}")
         with ExitStack() as stack:
             g = c.up(stack, Gateway)
             context = ssl.create_default_context(cafile=g.ca)
-            context.load_cert_chain(g.identity)
+            if "certificate" in way:
+                context.load_cert_chain(g.identity)
             before = resident_mib(g.processes[0].pid)
             for _ in range(n):
-                plain = socket.create_connection(("127.0.0.1", g.port), 30)
-                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                s = stack.enter_context(context.wrap_socket(plain, server_hostname="127.0.0.1"))
-                s.sendall(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n")
-                if (reply := s.recv(200)) != b"$-1\r\n":
-                    raise RuntimeError(f"the gateway answered {reply!r}")
+                s = socket.create_connection(("127.0.0.1", g.tls_port if "TLS" in way else g.port), 30)
+                s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                s = stack.enter_context(context.wrap_socket(s, server_hostname="127.0.0.1") if "TLS" in way else s)
+                s.sendall(b"*2\r\n$4\r\nAUTH\r\n$32\r\n%s\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n" % g.password.encode())
+                with s.makefile("rb") as replies:
+                    if (said := replies.readline() + replies.readline()) != b"+OK\r\n$-1\r\n":
+                        raise RuntimeError(f"the gateway answered {said!r}")
             after = resident_mib(g.processes[0].pid)
         return {"connections": n, "before_mib": before, "mib": after}
 
+    def measure(self, c: Context) -> Figures:
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        return {way: self.crowd(c, way, min(1000 if c.quick else 10_000, most * 2 // 3)) for way in self.ways}
+
     def show(self, data: Figures) -> str:
-        return (f"<p>{data['mib']:.0f} MiB are resident with {data['connections']:,} connections, and "
-                f"{data['before_mib']:.0f} MiB without.</p>")
+        rows = "".join(f"<tr><th>{way}<td>{r['connections']:,}<td>{r['mib']:.1f}<td>{r['before_mib']:.1f}</tr>"
+                       for way, r in data.items())
+        return f"<table><tr><th><th>connections<th>MiB<th>without them</tr>{rows}</table>"
 
 
 ALL = [Speed, Idle]
