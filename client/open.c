@@ -77,6 +77,7 @@ static enum avo_status open_files(struct avo_client *c, const char *path, struct
     if (err != OK) {
         return status_of(err);
     }
+    profile_anchor(&c->profile);
     if (c->options.coordinator > c->profile.members_n) {
         explain(why, "options: coordinator is %u, but %s names %u members", c->options.coordinator,
                 path, c->profile.members_n);

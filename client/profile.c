@@ -9,6 +9,7 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { PROFILE_BYTES_MAX = 1 << 16 };
 
@@ -158,4 +159,22 @@ RESULT profile_load(const char *path, struct profile *ret, struct explain *why)
     }
     *ret = p;
     return OK;
+}
+
+void profile_anchor(struct profile *p)
+{
+    char *const paths[] = {p->ca_file, p->cert_file, p->key_file};
+    char here[PROFILE_PATH_MAX], whole[PROFILE_PATH_MAX];
+
+    if (getcwd(here, sizeof(here)) == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        /* A folder further up may be closed to us. */
+        if (paths[i][0] != '/' &&
+            snprintf(whole, sizeof(whole), "%s/%s", here, paths[i]) < PROFILE_PATH_MAX &&
+            access(whole, F_OK) == 0) {
+            memcpy(paths[i], whole, strlen(whole) + 1);
+        }
+    }
 }

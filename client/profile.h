@@ -39,6 +39,8 @@ struct profile {
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
 RESULT profile_load(const char *path, struct profile *ret, struct explain *why);
+/* Makes its paths absolute, for a process may change its working directory before it renews. */
+void profile_anchor(struct profile *p);
 
 struct avo_client;
 /* The number of the node that an open client has at `place` (below avo_nodes), following changes

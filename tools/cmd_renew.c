@@ -6,19 +6,24 @@
 #include "client/renew.h"
 #include "tools/cas_link.h"
 #include "tools/cli.h"
+#include "tools/slurp.h"
+#include "tools/utf.h"
 #include "trusted/attest/attest.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256 };
+enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256, YAML_MAX = 64 << 10 };
 
 struct renew {
     struct cli *cli;
     const char *yaml;
+    bool is_auto;
     struct profile profile;
     struct cas_link owner; /* without a key unless the owner's lies beside client.yaml */
 };
@@ -68,6 +73,33 @@ static bool is_owners(struct renew *r)
     return is_owner;
 }
 
+/* CLI-21: client.yaml gets the line that names the CAS, in the place of a former one. */
+static enum err name_cas(const struct renew *r, struct explain *why)
+{
+    static const char key[] = "\n#@1 cas: ";
+    char path[PATH_MAX], *text = NULL, *next = NULL;
+    struct stat st;
+    size_t n = 0;
+    bool good = realpath(r->yaml, path) != NULL && stat(path, &st) == 0 &&
+                slurp_at(AT_FDCWD, path, YAML_MAX, (uint8_t **)&text, &n) == SLURP_OK &&
+                utf_decode((uint8_t **)&text, &n, why) == OK;
+
+    if (good) {
+        const char *former = strstr(text, key);
+        int next_n =
+            asprintf(&next, "%.*s%s%s%s", former == NULL ? (int)n : (int)(former - text), text, key,
+                     r->profile.cas, former == NULL ? "\n" : strchrnul(former + 1, '\n'));
+
+        good = next_n > 0 && spit_at(&(struct spit){AT_FDCWD, st.st_mode & 0777, true}, path, next,
+                                     (size_t)next_n);
+    }
+    explain(why, "the certificate is renewed, but %s cannot be written: %s", r->yaml,
+            strerror(errno));
+    free(text);
+    free(next);
+    return good ? OK : ERR_IO;
+}
+
 static int report(const struct renew *r)
 {
     struct renew_dates d = renew_dates_of(&r->profile);
@@ -79,6 +111,8 @@ static int report(const struct renew *r)
     } else {
         cli_print("%s is good until %s; clients that run go over to it by themselves\n",
                   r->profile.cert_file, attest_time_format(d.until_s, until));
+        cli_print("%s",
+                  r->is_auto ? "clients that are opened from now on renew it by themselves\n" : "");
     }
     return CLI_OK;
 }
@@ -107,17 +141,23 @@ static int go(struct renew *r, const char *cas)
         order.owner_key = r->owner.key;
         order.owner_cert = r->owner.cert;
     }
+    if (r->is_auto && order.owner_key != NULL) {
+        return cli_fail(r->cli, CLI_USAGE, "USAGE",
+                        "--auto is for clients outside the cluster's folder; the supervisor of "
+                        "'avocado up' renews this one");
+    }
     if (cas != NULL) {
         (void)snprintf(r->profile.cas, sizeof(r->profile.cas), "%s", cas);
     } else if (r->profile.cas[0] == '\0') {
         (void)ask_nodes(r, r->profile.cas, silent); /* finishing a former call takes no CAS */
     }
     err = renew_files(&r->profile, &order, &why);
-    if (err == ERR_USAGE && r->profile.cas[0] == '\0') {
+    if ((err == ERR_USAGE || r->is_auto) && r->profile.cas[0] == '\0') {
         return cli_fail(r->cli, CLI_USAGE, "USAGE",
                         "no node says where the CAS is, so say --cas HOST:PORT%s%s",
                         silent[0] == '\0' ? "" : ": ", silent);
     }
+    err = err == OK && r->is_auto ? name_cas(r, &why) : err;
     return err == OK ? report(r) : cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);
 }
 
@@ -126,11 +166,14 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     struct renew *r = calloc(1, sizeof(*r));
     char yaml[PATH_MAX + 16];
     const char *cas = NULL, *dir = NULL;
+    bool is_auto = false;
     const struct option_spec specs[] = {
         {"dir", "D", "folder of a cluster on this machine: the client.yaml there", OPTION_TEXT,
          &dir, 0, 0, NULL},
         {"cas", "HOST:PORT", "the cluster's CAS (default: as client.yaml or the nodes say)",
          OPTION_TEXT, &cas, 0, 0, NULL},
+        {"auto", NULL, "also name the CAS in client.yaml, so that libavocado renews from now on",
+         OPTION_FLAG, &is_auto, 0, 0, NULL},
         {0},
     };
     int rest, code;
@@ -141,6 +184,7 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"renew", specs, 0, 0}, argc, argv, &rest, &code)) {
         (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir == NULL ? "" : dir);
         r->cli = c;
+        r->is_auto = is_auto;
         r->yaml = dir == NULL ? cli_cluster_path(c) : yaml;
         code = dir != NULL && c->cluster != NULL
                    ? cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both")
