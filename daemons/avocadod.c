@@ -510,6 +510,12 @@ static int join_and_run(const struct options *o)
     cas_bridge_close(bridge);
     identity_free(j.identity);
     cluster_signed_free(&j.config);
+    /* Service managers take EXIT_REFUSED for final. In split mode we have no socket to ask with. */
+    if (code == EXIT_REFUSED && !o->is_ring && join_may_return(&o->join)) {
+        return fail(EXIT_UNAVAILABLE,
+                    "this node may have been replaced for its silence; start it again, and "
+                    "it joins as a new member");
+    }
     return code;
 }
 

@@ -16,7 +16,13 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CA_MAX = 64 << 10, TIMEOUT_MS = 10000, PAUSE_MIN_MS = 20, PAUSE_MAX_MS = 5000 };
+enum {
+    CA_MAX = 64 << 10,
+    TIMEOUT_MS = 10000,
+    LAST_WORD_MS = 2000,
+    PAUSE_MIN_MS = 20,
+    PAUSE_MAX_MS = 5000
+};
 
 static const char *text_of(const json_t *j, const char *key)
 {
@@ -242,4 +248,30 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     ret->ca_file = o->cas_ca;
     ret->key = key;
     return OK;
+}
+
+bool join_may_return(const struct join_options *o)
+{
+    struct prove_options p = {.timeout_ms = LAST_WORD_MS};
+    struct prove_ask ask = {.method = "POST", .path = "/v1/place"};
+    struct explain why;
+    json_t *place = NULL;
+    char *ca = NULL;
+    size_t ca_n = 0;
+    enum err err;
+    bool may;
+
+    if (https_peer_parse(o->cas, &p.cas, &why) != OK ||
+        file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &ca, &ca_n, &why) != OK) {
+        return false;
+    }
+    p.cas.ca_pem = ca;
+    https_members_read(&p.cas, AT_FDCWD, o->cas_ca);
+    ask.body = json_pack("{s:I}", "node", (json_int_t)o->node);
+    err = prove_call(&p, &ask, &place, &why);
+    /* Not reaching the CAS is the usual reason for an eviction. The next join finds out. */
+    may = err == ERR_UNAVAILABLE || json_is_true(json_object_get(place, "absent"));
+    json_decref(place);
+    file_free(ca, ca_n);
+    return may;
 }

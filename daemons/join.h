@@ -49,6 +49,9 @@ void join_free(struct join *j); /* all but the identity and the configuration */
  * refused, and *why is the reason that the CAS gave; AUTH: a forged CAS; USAGE; IO, MALFORMED. */
 RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *why);
 
+/* Whether a node that is no member any more may have been evicted, and can join again (CAS-65). */
+bool join_may_return(const struct join_options *o);
+
 /* ---- for the renewal of what was given, renewal.c ---- */
 
 /* {"key": our public key}; NULL: no memory. */

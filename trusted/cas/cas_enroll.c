@@ -311,6 +311,7 @@ void cas_on_place(struct cas_turn *t)
     }
     w = m != NULL ? place_of(m) : absent->place;
     answer = cas_place_json(&w);
+    (void)json_object_set_new(answer, "absent", json_boolean(m == NULL));
     (void)json_object_set_new(answer, "shards", json_integer(t->c->cluster.shards));
     cas_answer(t, 200, answer);
 }
