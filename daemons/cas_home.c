@@ -4,6 +4,7 @@
 #include "daemons/log.h"
 #include "daemons/prove.h"
 #include "trusted/cas/cas_box.h"
+#include "trusted/cas/cas_programs.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
@@ -87,6 +88,22 @@ void cas_home_end_recovery(const struct cas_home *h)
 
     (void)unlink(beside(h, ".recover", path));
     (void)unlink(beside(h, ".removed", path));
+}
+
+/* It is written in place, which needs no room on a full disk. */
+static void write_pass(const struct cas_home *h)
+{
+    const struct cas_id pass = cas_programs_pass(&h->self.seat);
+    char path[PATH_MAX];
+    int fd = open(beside(h, ".pass", path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd < 0 || dprintf(fd, "%s", pass.hex) < 0) {
+        node_log("warning", "%s cannot be written, so no upgrade restarts this CAS: %s", path,
+                 strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
 }
 
 void cas_home_note_removal(const struct cas_home *h)
@@ -225,6 +242,7 @@ static enum err join(struct cas_home *h, const struct https_peer *others, struct
 
 void cas_home_introduce(struct cas_home *h)
 {
+    write_pass(h);
     h->self.hides_root =
         h->is_key_of_processor && h->store != NULL &&
         CRYPTO_memcmp(cas_store_key(h->store), &h->seal_key, sizeof(h->seal_key)) == 0;

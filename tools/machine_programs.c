@@ -4,6 +4,7 @@
 
 #include "daemons/log.h"
 #include "tools/json_field.h"
+#include "tools/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
 
@@ -12,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { CALM_MS = 5000, SOON_MS = 900, TROUBLE_MAX = 500 };
+enum { CALM_MS = 5000, SOON_MS = 900, TROUBLE_MAX = 500, PASS_MAX = 64 };
 
 /* At the start, because new programs may later be installed over ours. */
 static void begin(struct machine_programs *p)
@@ -62,12 +63,20 @@ static enum err report(const struct machine *m, json_t **ret, struct explain *wh
     const struct machine_programs *p = &m->programs;
     struct cas_link_ask ask = {"POST", "/v1/programs", NULL, MACHINE_ANSWER_MS};
     struct cas_link cas;
+    char *pass = NULL;
+    size_t n;
     enum err err;
 
-    TRY(machine_link(m, machine_has(m, "machine.key") ? "machine.key" : "owner.key", &cas, why));
-    ask.body = json_pack("{s:s,s:s,s:s,s:o*}", "address", machine_cas_address(m), "run", p->run,
-                         "release", p->release, "trouble",
-                         json_stringn(p->trouble.text, strnlen(p->trouble.text, TROUBLE_MAX)));
+    TRY(machine_link(m, m->is_cas ? NULL : "machine.key", &cas, why));
+    if (m->is_cas) {
+        (void)slurp_at(m->fd, "cas/cas.db.pass", PASS_MAX, (uint8_t **)&pass, &n);
+        /* Only through our own CAS, so that a report also shows that it is back in the group. */
+        cas.at.members[0] = '\0';
+    }
+    ask.body =
+        json_pack("{s:s*,s:s,s:s,s:o*}", "pass", pass, "run", p->run, "release", p->release,
+                  "trouble", json_stringn(p->trouble.text, strnlen(p->trouble.text, TROUBLE_MAX)));
+    free(pass);
     err = cas_link_call(&cas, &ask, ret, why);
     cas_link_close(&cas);
     return err;

@@ -103,6 +103,10 @@ static bool is_whole(struct turn *t, struct explain *why)
         explain(why, "%s", field_text(status, "what"));
         return false;
     }
+    if (field_number(status, "cas_voters_live") < field_number(status, "cas_voters")) {
+        explain(why, "a member of the CAS is away");
+        return false;
+    }
     json_array_foreach(json_object_get(status, "members"), i, m)
     {
         if (json_is_false(json_object_get(m, "live")) || field_number(m, "slots_joining") != 0) {
@@ -190,7 +194,7 @@ static bool take_turn(struct upgrade *u, const json_t *machine)
 {
     struct turn t = {
         .u = u, .node = field_number(machine, "node"), .address = field_text(machine, "address")};
-    char name[200];
+    char name[CAS_ADDRESS_MAX + 32];
     struct explain why;
     bool good;
 
@@ -234,9 +238,11 @@ bool remote_roll(struct upgrade *u)
             (void)json_array_append(machines, one);
         }
     }
-    if (good && json_array_size(machines) == 0) {
+    if (good && (json_array_size(machines) == 0 ||
+                 json_array_size(machines) <
+                     json_array_size(json_object_get(u->roll.status, "cas_members")))) {
         roll_tell(&u->roll,
-                  "the CAS has no supervisor of ours: restart it yourself, if you have not yet\n");
+                  "a CAS that is not named below has no supervisor of ours: restart it yourself\n");
     }
     (void)json_array_extend(machines, json_object_get(u->roll.status, "members"));
     for (i = 0; good && i < json_array_size(machines); i++) {

@@ -18,16 +18,45 @@ static bool read_text(struct cas_turn *t, const char *key, char *to, size_t size
     return true;
 }
 
-/* A machine speaks for its node alone. The supervisor of `avocado init` has the owner's key. */
+struct cas_id cas_programs_pass(const struct cas_id *seat)
+{
+    static const char label[] = "avocado supervisor";
+    const struct bytes parts[] = {{(const uint8_t *)label, sizeof(label)},
+                                  {(const uint8_t *)seat->hex, strlen(seat->hex)}};
+    uint8_t hash[SHA256_LEN];
+    struct cas_id pass;
+
+    sha256(parts, 2, hash);
+    cas_to_hex((struct bytes){hash, sizeof(pass.hex) / 2}, pass.hex);
+    return pass;
+}
+
+static bool shows_pass(const struct cas_turn *t, const struct cas_id *seat)
+{
+    const struct cas_id shown = cas_id_read(t->body, "pass"), pass = cas_programs_pass(seat);
+
+    return seat->hex[0] != '\0' && cas_id_is(&shown, &pass);
+}
+
+/* A machine speaks for its own node or its own CAS alone. */
 static bool identify(struct cas_turn *t, struct cas_supervisor *s)
 {
     const struct cas_machine *m = cas_machine_of_key(t);
+    const char *address = shows_pass(t, &t->c->self.seat) ? t->c->self.address : NULL;
 
     if (m != NULL) {
         s->node = m->place.node;
         return true;
     }
-    return cas_is_owner(t) && read_text(t, "address", s->address, sizeof(s->address));
+    for (size_t i = 0; i < CAS_SEATS_MAX; i++) {
+        address = shows_pass(t, &t->c->seats.at[i].id) ? t->c->seats.at[i].address : address;
+    }
+    if (address == NULL) {
+        cas_refuse(t, 403, "POLICY", "only the supervisor of a node or of a CAS reports here");
+        return false;
+    }
+    (void)snprintf(s->address, sizeof(s->address), "%s", address);
+    return true;
 }
 
 /* Its former entry, or else the oldest. */

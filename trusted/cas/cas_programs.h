@@ -8,16 +8,17 @@
  */
 
 #include "trusted/cas/cas_fleet.h"
+#include "trusted/cas/cas_seats.h"
 
 enum { CAS_PROGRAMS_TEXT = 128, CAS_PROGRAMS_LINE = 512, CAS_SUPERVISORS_MAX = CLUSTER_MAX + 8 };
 
 struct cas_supervisor {
-    uint64_t until_s;                /* clock.steady_s; after that the entry is free */
-    uint32_t node;                   /* 0: it keeps a CAS, */
-    char address[CAS_PROGRAMS_TEXT]; /* which serves there */
-    char run[CAS_PROGRAMS_TEXT];     /* drawn at its start */
-    char release[CAS_PROGRAMS_TEXT]; /* a digest of its programs */
-    char trouble[CAS_PROGRAMS_LINE]; /* why it has not obeyed */
+    uint64_t until_s;                   /* clock.steady_s; after that the entry is free */
+    uint32_t node;                      /* 0: it keeps a CAS, */
+    char address[CAS_SEAT_ADDRESS_MAX]; /* which serves there */
+    char run[CAS_PROGRAMS_TEXT];        /* drawn at its start */
+    char release[CAS_PROGRAMS_TEXT];    /* a digest of its programs */
+    char trouble[CAS_PROGRAMS_LINE];    /* why it has not obeyed */
 };
 
 struct cas_programs {
@@ -26,6 +27,9 @@ struct cas_programs {
     uint64_t until_s;
     char run[CAS_PROGRAMS_TEXT], release[CAS_PROGRAMS_TEXT], folder[CAS_PROGRAMS_LINE];
 };
+
+/* What the supervisor of a CAS shows. Unlike the id of the seat it is good for nothing else. */
+struct cas_id cas_programs_pass(const struct cas_id *seat);
 
 struct cas_turn;
 void cas_on_programs(struct cas_turn *t);
