@@ -7,6 +7,7 @@
  * To hold: no stranger gets in without a secret, or more often or later than the invite says; and
  * whatever the CAS has stored, it can load again.
  */
+#include "client/login/invite.h"
 #include "common/check.h"
 #include "trusted/cas/cas.h"
 #include "trusted/https/https.h"
@@ -118,6 +119,18 @@ static void ask(struct run *r, struct bytes line)
     free(text);
 }
 
+/* Each line is also tried as the text of an invite. */
+static void parse_invite(struct bytes line)
+{
+    char *text = strndup((const char *)line.p, line.n);
+    struct invite v;
+
+    CHECK(text != NULL);
+    CHECK(!invite_parse(text, &v) ||
+          (strlen(v.pin) == INVITE_PIN_LEN && strlen(v.secret) == INVITE_SECRET_LEN));
+    free(text);
+}
+
 static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *at)
 {
     (void)st;
@@ -151,6 +164,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const uint8_t *end = memchr(data + at, '\n', size - at);
         const struct bytes line = {data + at, end == NULL ? size - at : (size_t)(end - data) - at};
 
+        parse_invite(line);
         if (line.n < 2) {
             r.now_s += 60;
         } else {

@@ -14,7 +14,7 @@ fuzz_targets = {
     'las': las_dep,
     'cas_policy': cas_dep,
     'cluster': config_dep,
-    'enroll': [cas_dep, https_dep],
+    'enroll': [cas_dep, https_dep, login_dep],
     'frame': frame_dep,
     'gateway': declare_dependency(sources: 'gateway_rig.c', dependencies: gateway_dep),
     'resp': gateway_dep,
