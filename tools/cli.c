@@ -43,7 +43,7 @@ int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OP
 /* Every command takes every common option; its help is silent about those that do nothing there. */
 static bool matters(const char *command, const char *option)
 {
-    static const char of_folders[] = " ready up down restart member policy verify supervise ";
+    static const char of_folders[] = " ready up init join login down verify supervise ";
     static const char offline[] = " attest measure doctor ";
     char word[32];
 

@@ -72,6 +72,11 @@ static void print_table(const json_t *a)
     }
 }
 
+static const char *yes_or_no(const json_t *member, const char *name)
+{
+    return json_object_get(member, name) == NULL ? "?" : field_flag(member, name) ? "yes" : "no";
+}
+
 /* The CAS knows who is heard, but nothing of keys. */
 static void print_members(const json_t *a)
 {
@@ -91,8 +96,8 @@ static void print_members(const json_t *a)
                        field_text(m, "address"), (int)field_number(m, "port"));
         cli_print("%-5" PRId64 " %-12" PRId64 " %-28s %-8s %-5s %-5s %6" PRId64 "\n",
                   field_number(m, "node"), field_number(m, "incarnation"), address,
-                  field_flag(m, "lost") ? "lost" : role, field_flag(m, "live") ? "yes" : "no",
-                  field_flag(m, "ready") ? "yes" : "no", field_number(m, "slots"));
+                  field_flag(m, "lost") ? "lost" : role, yes_or_no(m, "live"),
+                  yes_or_no(m, "ready"), field_number(m, "slots"));
     }
     if (!field_is(a, "health", "whole") && !field_is(a, "what", field_text(a, "advice"))) {
         cli_print("%s\n", field_text(a, "what"));
@@ -345,7 +350,7 @@ int cmd_member(struct cli *c, int argc, char **argv)
         }
         m.fd = d.cluster.epoch != 0 ? d.fd : -1; /* only `avocado up` keeps a configuration there */
     }
-    code = m.fd >= 0 ? CLI_OK : owner_open(c, &owner, &m.cas);
+    code = m.fd >= 0 ? owner_check_cluster(c, m.dir) : owner_open(c, &owner, &m.cas);
     if (code == CLI_OK) {
         code = order(&m, argv + rest, argc - rest);
     }

@@ -234,7 +234,9 @@ static int revoke_client(const struct policy *p, const char *name)
     if (a != NULL && p->cli->json) {
         cli_json_print(a);
     } else if (a != NULL) {
-        cli_print("%s is revoked: no certificate is renewed, and sessions end within 10 s\n", name);
+        cli_print("%s is revoked: no certificate is renewed, and sessions end within 10 "
+                  "s; the name cannot be used again\n",
+                  name);
         json_decref(a);
     }
     return code;

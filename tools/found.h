@@ -52,8 +52,7 @@ struct foundation {
     struct cluster_dir_file files[FOUND_FILES_MAX];
     size_t n;
     uint64_t certificate_s; /* set by the caller: the lifetime in the policy; 0: a year */
-    const char
-        *accepted; /* likewise: rules of evidence for replicas; NULL: the measured programs */
+    const char *accepted; /* likewise, as for found_policy */
     struct durable_wishes durable; /* set by the caller, too */
     /* What they consist of: */
     struct software_files software;
@@ -64,8 +63,7 @@ struct foundation {
 RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
                    struct foundation *ret, struct explain *why);
 /* A first policy; heap. It accepts the measured programs with software evidence under this root, or
- * else what the rules in `accepted` do. NULL: no certificate, or no
- * memory. */
+ * else what the rules in `accepted` do. NULL: no certificate, or no memory. */
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,
                    uint64_t certificate_s, const char *accepted);
 /* Wipes the keys. */

@@ -178,7 +178,9 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
                                           "sw", "sw/root", "sw/platform"};
     enum err err = ERR_USAGE;
 
-    if (wishes == NULL) {
+    if (m->cli->cluster != NULL) {
+        explain(why, "this command takes --dir, not --cluster");
+    } else if (wishes == NULL) {
         explain(why, "an option is not UTF-8 text");
     } else {
         err = m->is_cas ? machine_check_evidence(wishes, why) : machine_check_replica(wishes, why);

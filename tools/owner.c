@@ -3,10 +3,14 @@
 
 #include "client/profile.h"
 #include "tools/cluster_dir.h"
+#include "tools/slurp.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+enum { CA_MAX = 64 << 10 };
 
 void owner_options(struct owner *o, struct option_spec to[static OWNER_OPTIONS])
 {
@@ -30,6 +34,32 @@ const char *owner_folder(const struct owner *o)
         return NULL;
     }
     return o->dir == NULL ? cli_default_dir : o->dir;
+}
+
+int owner_check_cluster(const struct cli *c, const char *dir)
+{
+    char path[PATH_MAX], *ours = NULL, *theirs = NULL;
+    struct explain why;
+    struct profile p;
+    size_t n;
+    bool is_same;
+
+    (void)snprintf(path, sizeof(path), "%s/ca/ca.crt", dir);
+    if (c->cluster == NULL || slurp_at(AT_FDCWD, path, CA_MAX, (uint8_t **)&ours, &n) != SLURP_OK) {
+        return CLI_OK;
+    }
+    /* While the CA changes, one of the files has two certificates. */
+    is_same = profile_load(c->cluster, &p, &why) == OK &&
+              slurp_at(AT_FDCWD, p.ca_file, CA_MAX, (uint8_t **)&theirs, &n) == SLURP_OK && n > 0 &&
+              (strstr(ours, theirs) != NULL || strstr(theirs, ours) != NULL);
+    free(ours);
+    free(theirs);
+    return is_same
+               ? CLI_OK
+               : cli_fail(c, CLI_USAGE, "USAGE",
+                          "--cluster %s is not of the cluster in %s, which this command would act "
+                          "on; add --owner-key, or give --dir alone",
+                          c->cluster, dir);
 }
 
 static int open_folder(const struct cli *c, const char *dir, struct cas_link *ret)
@@ -64,7 +94,7 @@ int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
     struct profile p;
 
     if (dir != NULL) {
-        return open_folder(c, dir, ret);
+        return owner_check_cluster(c, dir) == CLI_OK ? open_folder(c, dir, ret) : CLI_USAGE;
     }
     if ((f.address == NULL || f.ca == NULL) && profile_load(cli_cluster_path(c), &p, &why) == OK) {
         f.address = f.address == NULL && p.cas[0] != '\0' ? p.cas : f.address;

@@ -17,6 +17,8 @@ enum { OWNER_OPTIONS = 4 };
 void owner_options(struct owner *o, struct option_spec to[static OWNER_OPTIONS]);
 /* NULL if the options name the CAS without a folder. */
 const char *owner_folder(const struct owner *o);
+/* An order must not reach the cluster in `dir` when --cluster names another. An exit code. */
+int owner_check_cluster(const struct cli *c, const char *dir);
 /* Returns an exit code, after cli_fail unless it is CLI_OK. */
 int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret);
 

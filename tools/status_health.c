@@ -7,10 +7,14 @@
 #include "tools/json_field.h"
 #include "tools/quorum.h"
 #include "tools/status_services.h"
+#include "trusted/config/explain.h"
 
 #include <fcntl.h>
 
 enum { ANSWER_MS = 5000 };
+
+static const char too_old[] = "this CAS is of release 0.1 and does not know who is up; 'avocado "
+                              "status --cluster FILE' asks the nodes";
 
 json_t *status_health_ask(const struct profile *p, uint32_t timeout_ms)
 {
@@ -38,6 +42,10 @@ void status_health_print(const json_t *health)
     const json_t *node;
     size_t i;
 
+    if (json_object_get(health, "state") == NULL) {
+        cli_print("%s\n", too_old);
+        return;
+    }
     json_array_foreach(json_object_get(health, "absent"), i, node)
     {
         cli_print("node %lld %s\n", (long long)json_integer_value(node),
@@ -91,6 +99,10 @@ int status_health_for_owner(const struct cli *c, const struct owner *o)
     if (code == CLI_OK) {
         enum err err = cas_link_call(&cas, &ask, &health, &why);
 
+        if (err == OK && json_object_get(health, "state") == NULL) {
+            explain(&why, "%s", too_old);
+            err = ERR_USAGE;
+        }
         code = err == OK ? status_health_show(c, health) : cli_fail_err(c, err, why.text);
     }
     json_decref(health);

@@ -77,12 +77,9 @@ static int check_supervisor(const struct up *u)
 {
     const struct {
         const char *option, *wish, *otherwise;
-    } settings[] = {{"--io", u->io, "udp"},
-                    {"--poll", u->poll, "adaptive"},
-                    {"--cpus", up_has_cpus(u) ? u->cpus : NULL, "auto"},
-                    {"--arena-dir", u->arena_dir, "none"},
-                    {"--memory", u->memory, "auto"},
-                    {"--restart", u->restart, "yes"}};
+    } settings[] = {{"--io", u->io, "udp"},          {"--poll", u->poll, "adaptive"},
+                    {"--cpus", u->cpus, "auto"},     {"--arena-dir", u->arena_dir, "none"},
+                    {"--memory", u->memory, "auto"}, {"--restart", u->restart, "yes"}};
     char path[64];
     uint8_t *words = NULL;
     size_t n = 0;
@@ -96,6 +93,11 @@ static int check_supervisor(const struct up *u)
     for (size_t i = 0; code == CLI_OK && i < sizeof(settings) / sizeof(settings[0]); i++) {
         const char *now = word_behind((const char *)words, n, settings[i].option);
 
+        /* With enough processors, "auto" and "any" start the same supervisor. */
+        if (now == NULL && settings[i].wish != NULL && strcmp(settings[i].wish, "any") == 0 &&
+            word_behind((const char *)words, n, "--homes") == NULL) {
+            continue;
+        }
         now = now == NULL ? settings[i].otherwise : now;
         if (settings[i].wish != NULL && strcmp(settings[i].wish, now) != 0) {
             code = cli_fail(u->cli, CLI_USAGE, "USAGE", "%s %s: the cluster in %s runs with %s; %s",

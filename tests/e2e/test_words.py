@@ -21,7 +21,7 @@ class Help(Case):
         for command in ["", *COMMANDS]:
             said = self.expect(run("avocado", *command.split(), "--help"), OK).stdout.decode()
             self.assertEqual([line for line in said.splitlines() if len(line) > 80], [])
-            needs = command not in "up down ready restart member policy verify supervise attest measure doctor".split()
+            needs = command not in "up init join login down ready verify supervise attest measure doctor".split()
             self.assertEqual("--cluster FILE" in said, needs, command)
 
     def test_no_cluster(self):

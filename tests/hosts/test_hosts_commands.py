@@ -18,7 +18,9 @@ print(c.getresponse().status)"""
 IDLE = """import ctypes, os, sys, time
 library, client = ctypes.CDLL(sys.argv[1]), ctypes.c_void_p()
 print(library.avo_open(b"client.yaml", None, ctypes.byref(client), None, 0))
-while not os.path.exists("go"):
+go = os.path.abspath("go")
+os.chdir("/")
+while not os.path.exists(go):
     time.sleep(0.1)
 library.avo_close(client)"""
 HOLD_PORT = """import os, socket, time
@@ -98,6 +100,10 @@ class Commands(HostsCase):
                     UNAVAILABLE, "node 1")
         self.expect(other.avocado("init", "--listen", f"{other.ip}:7000", "--dir", "second"), OK)
         self.expect(a.avocado("login", f"{other.ip}:7000", "--invite", self.invite), REFUSED, "not the CAS that made")
+        self.expect(other.avocado("member", "list", "--dir", "second", "--cluster", a.dir / "one/client.yaml"), USAGE,
+                    "not of the cluster in second")
+        self.expect(owner.avocado("member", "list", "--cluster", a.dir / "one/client.yaml"), OK)
+        self.expect(self.join(a, "--cluster", "one/client.yaml"), USAGE, "--cluster")
         self.expect(a.avocado("down"), REFUSED, "data could end with it")
         self.expect(a.avocado("down", "--accept-data-loss"), OK)
         self.assertEqual(a.programs(), set())
@@ -125,9 +131,17 @@ class Commands(HostsCase):
         a.sh(f"kill {pid}")
         holder.communicate(timeout=PATIENCE_S)
         self.expect(a.avocado("member", "add", 4, "--address", a.ip, "--port", 7104, *remote), OK)
-        a.sh(f"for n in 1 2 3 4; do {replica} $n >$n.log 2>&1 & done")
+        a.sh(f"for n in 1 2 3 4; do"
+             f" ({replica} $n & echo $! >$n.pid; wait $! || echo $? >$n.exit) >$n.log 2>&1 & done")
         self.eventually("a standby", lambda: b"standby" in a.avocado("member", "list", *remote).stdout)
         self.expect(a.avocado("status", *remote), OK, "standby")
+        # An evicted replica may come back, so its exit code must not tell a service manager to give up.
+        self.expect(a.avocado("member", "replace-after", 8, *remote), OK)
+        a.sh("kill -STOP $(cat 1.pid)")
+        self.eventually("it is evicted", lambda: b"is replaced" in a.avocado("status", *remote).stdout)
+        a.sh("kill -CONT $(cat 1.pid)")
+        self.eventually("it ends", lambda: a.sh("cat 1.exit || true"))
+        self.assertEqual(int(a.sh("cat 1.exit")), UNAVAILABLE)
         self.expect(a.avocado("member", "--dir", ".", "list"), UNAVAILABLE, "--owner-key")
         self.assertNotIn(b"remove", self.expect(a.avocado("up", "--dir", "."), UNAVAILABLE, "keep it").stderr)
 
@@ -135,9 +149,11 @@ class Commands(HostsCase):
 @HOSTS
 class Clients(HostsCase):
     def test_certificates_renew_themselves(self):
-        """CLI-21: also for an application that makes no call meanwhile."""
+        """CLI-21: also for an application that leaves its folder and makes no call meanwhile."""
         owner, _ = self.machines(1)
         self.found("--rf", 1, "--certificate-lifetime", 20)
+        owner.sh("sed -i /^#@1/d client.yaml")  # as release 0.1 wrote it
+        self.expect(self.client("renew", "--auto"), OK, "from now on")
         idle = owner.start(sys.executable, "-c", IDLE, BUILD / "client/libavocado.so")
         until = json.loads(self.client("status", "--json").stdout)["certificate_until"]
         self.eventually("the first certificate has ended", lambda: time.time() > until + 2)
