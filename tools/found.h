@@ -51,8 +51,8 @@ enum { FOUND_FILES_MAX = 20 };
 struct foundation {
     struct cluster_dir_file files[FOUND_FILES_MAX];
     size_t n;
-    uint64_t certificate_s; /* set by the caller: the lifetime in the policy; 0: a year */
-    const char *accepted; /* likewise, as for found_policy */
+    uint64_t certificate_s;        /* set by the caller: the lifetime in the policy; 0: a year */
+    const char *accepted;          /* likewise, as for found_policy */
     struct durable_wishes durable; /* set by the caller, too */
     /* What they consist of: */
     struct software_files software;

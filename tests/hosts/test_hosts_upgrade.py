@@ -40,6 +40,8 @@ class Upgrades(UpgradeCase):
         for h in (b, c):
             self.expect(self.join(h, "--node", h.number), OK)
         self.fill()
+        for h in (a, c):
+            self.expect(self.join(h, "--cas", "--dir", "seat"), OK)
         new = self.other_programs()
         remote = ("--cluster", owner.dir / "client.yaml", "--owner-key", owner.data / "owner.key")
         self.expect(b.avocado("upgrade", "--to", new), REFUSED, "'avocado init' first")
@@ -49,6 +51,7 @@ class Upgrades(UpgradeCase):
         b.sh(f"mkdir -m 777 other; cp {new}/* other; printf '#!/bin/sh\\ntouch {b.dir}/ran' >other/avocado;"
              f" mount --bind other {new}")
         first = c.start("sh", "-c", 'echo $$ >upgrade.pid; exec "$@"', "-", "avocado", "upgrade", "--to", new, *remote)
+        self.read_until(first, f"the CAS at {c.ip}:7000 restarts")
         self.read_until(first, "others than root")
         b.sh("chmod 755 other")
         self.read_until(first, "has other programs")
