@@ -40,6 +40,8 @@ void cas_metrics(const struct metrics *m, const struct cas_traffic *t, json_t *h
             set(health, "emergency", json_is_string(json_object_get(health, "emergency_until")));
         }
     }
+    (void)json_object_set(health, "voters", json_object_get(health, "cas_voters"));
+    (void)json_object_set(health, "voters_live", json_object_get(health, "cas_voters_live"));
     set(health, "requests_refused", t->refused);
     set(health, "requests_failed", t->failed);
     (void)json_object_set_new(

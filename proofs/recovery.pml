@@ -23,7 +23,7 @@
 #ifdef NO_JUMP
 #define JUMP(line) 1
 #else
-#define JUMP(line) (8 * line)
+#define JUMP(line) (8 * line - epoch[now[line]])
 #endif
 #ifdef NO_FENCE
 #define HEARS(line, n) true
@@ -93,7 +93,8 @@ init {
         :: d_step { k < LINES && next[k] != 0 && at[n] == next[k] && HEARS(k, n) &&
                     HAS(voters[now[k]], n) -> report(k, n) }
         :: d_step { k < LINES && !serves[k] && pledge[n] < k -> testify(k, n) }
-        :: d_step { k < LINES && !serves[k] && made < CONFIGS && ENOUGH(heard[k], now[k]) ->
+        :: d_step { k < LINES && !serves[k] && made < CONFIGS && ENOUGH(heard[k], now[k]) &&
+                    epoch[now[k]] < 8 * k ->
                     serves[k] = true; sign(k, JUMP(k), voters[now[k]]) }
         :: else
         fi;

@@ -251,12 +251,14 @@ static json_t *whole_log(const struct policy *p, int *ret_code)
 
     for (size_t n = 0; all != NULL && json_array_size(log) > n;) {
         char path[64];
+        json_int_t last;
 
         n = json_array_size(log);
-        if ((json_int_t)n >= json_integer_value(json_object_get(all, "entries"))) {
+        last = json_integer_value(json_object_get(json_array_get(log, n - 1), "seq"));
+        if (last >= json_integer_value(json_object_get(all, "entries"))) {
             break;
         }
-        (void)snprintf(path, sizeof(path), "/v1/audit?from=%zu", n + 1);
+        (void)snprintf(path, sizeof(path), "/v1/audit?from=%lld", (long long)last + 1);
         more = ask(p, "GET", path, NULL, ret_code);
         if (more == NULL) {
             json_decref(all);
@@ -275,6 +277,9 @@ static void print_entry(const json_t *e)
     int n = asprintf(&line, "%-21s %-10s %-24s %s", text_of(e, "at"), text_of(e, "what"),
                      text_of(e, "who"), text_of(e, "detail"));
 
+    if (json_object_get(e, "after_gap") != NULL) {
+        (void)puts("(entries before the next one may have been lost with the CAS)");
+    }
     if (n >= 0) {
         escape_write(stdout, line, (size_t)n, ESCAPE_LINE);
         (void)putchar('\n');

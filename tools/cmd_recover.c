@@ -15,6 +15,7 @@ enum {
     ANSWER_MS = 10000,
     PAUSE_US = 250000,
     HASH_HEX = 2 * HTTPS_KEY_HASH_LEN,
+    QUIET_LOOKS = 12, /* until then, last words are those of the process that we have ended */
     CODE_MAX = 128
 };
 
@@ -31,6 +32,7 @@ struct recover {
     char pin[HASH_HEX + 1], secret[33]; /* the halves of the code */
     char heir[HASH_HEX + 1], owner_path[PATH_MAX + 32];
     uint64_t until_ms;
+    unsigned looks; /* for a code that was not there */
     json_t *progress;
 };
 
@@ -143,7 +145,8 @@ static enum err read_code(struct recover *r, struct explain *why)
 
     free(text);
     explain(why, "starting the CAS");
-    if (!good && node_process_peek(r->m.fd, NODE_CAS).state == NODE_DEAD) {
+    if (!good && ++r->looks > QUIET_LOOKS &&
+        node_process_peek(r->m.fd, NODE_CAS).state == NODE_DEAD) {
         node_process_last_words(r->m.fd, NODE_CAS, last, sizeof(last));
         explain(why, "starting the CAS, which last said: %s", last);
     }
@@ -295,8 +298,16 @@ static int run(struct recover *r)
     enum err err = begin(r, &why);
     int code = CLI_OK;
 
-    if (err != OK || r->cancels) {
-        return err == OK ? CLI_OK : cli_fail_err(r->cli, err, why.text);
+    if (err != OK) {
+        return cli_fail_err(r->cli, err, why.text);
+    }
+    if (r->cancels && r->m.settings != NULL && machine_cas_is_new(&r->m)) { /* nothing could run */
+        (void)unlinkat(r->m.fd, "cas/founded", 0);
+        return machine_down(&r->m, &(bool){true});
+    }
+    if (r->cancels) {
+        (void)puts(r->cli->json ? "{\"status\":\"OK\"}" : "No recovery is under way any more.");
+        return CLI_OK;
     }
     if (r->trust.measurement != NULL || r->trust.policy != NULL) {
         code = check_evidence(r);

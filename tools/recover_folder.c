@@ -129,10 +129,7 @@ RESULT recover_folder_start(struct machine *m, bool cancels, struct explain *why
             node_process_close(&p);
         }
     }
-    if (m->settings != NULL && cancels && machine_cas_is_new(m)) { /* there is nothing to run */
-        (void)machine_down(m, &(bool){true});
-        (void)unlinkat(m->fd, "cas/founded", 0);
-    } else if (m->settings != NULL) {
+    if (m->settings != NULL) {
         TRY(machine_write(m, "cas/founded", "", 0, why));
     }
     if (cancels || machine_is_supervised(m)) {

@@ -128,6 +128,13 @@ groups:
         annotations:
           summary: The last good backup is too old.
 
+      - alert: AvocadoCasDegraded
+        expr: avocado_cas_voters_live < avocado_cas_voters or avocado_cas_has_quorum == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A member of the CAS is silent, or has no quorum.
+
       - alert: AvocadoEmergency
         expr: avocado_cas_emergency == 1
         labels: {severity: warning}

@@ -323,13 +323,32 @@ static void test_of_two_recoveries_the_later_fences_the_earlier(void **state)
     world_expect(&w, "ROLLED_BACK", "fenced");
 }
 
+static void test_a_slow_recovery_does_not_overtake_with_old_witnesses(void **state)
+{
+    (void)state;
+    begin(&sites[0]);
+    expect_wait(&owner, json_object(), "nodes");
+    testify(&nodes[0]);
+    recover_by_two_nodes(&sites[1]);
+    order("/v1/members", NULL);
+    json_object_set(nodes[2].knows, "cluster", json_object_get(w.answer, "cluster"));
+    asked = &sites[0];
+    testify(&nodes[2]);
+    expect_wait(&owner, json_object(), "nodes");
+}
+
+static void add_node(void)
+{
+    order("/v1/member", json_pack("{s:s,s:s,s:i,s:i}", "do", "add", "address", "127.0.0.1",
+                                  "control_port", 7104, "data_port", 7204));
+}
+
 static void test_a_configuration_that_only_peers_told_is_kept(void **state)
 {
     struct process late, twin;
 
     (void)state;
-    order("/v1/member", json_pack("{s:s,s:s,s:i,s:i}", "do", "add", "address", "127.0.0.1",
-                                  "control_port", 7104, "data_port", 7204));
+    add_node();
     late = world_join_well(&w, 4);
     json_object_set(nodes[1].knows, "cluster", json_object_get(w.answer, "cluster"));
     recover_by_two_nodes(&sites[0]);
@@ -337,6 +356,20 @@ static void test_a_configuration_that_only_peers_told_is_kept(void **state)
     world_expect(&w, "WAIT", "given to another process");
     process_end(&late);
     process_end(&twin);
+}
+
+/* The disk of a deposed leader may hold a configuration beside which the group has made another. */
+static void test_a_configuration_that_only_the_copy_has_is_not_built_on(void **state)
+{
+    (void)state;
+    add_node();
+    disk_copy(w.path, sites[0].path);
+    recover_by_two_nodes(&sites[0]);
+    order("/v1/members", NULL);
+    assert_int_equal(json_array_size(json_object_get(w.answer, "members")), WORLD_NODES);
+    all_report();
+    order("/v1/members", NULL);
+    assert_int_equal(json_array_size(json_object_get(w.answer, "members")), WORLD_NODES + 1);
 }
 
 static void test_a_fork_without_witnesses_is_said_and_can_be_mended(void **state)
@@ -362,6 +395,8 @@ int main(void)
         CASE(test_a_host_alone_fences_nothing),
         CASE(test_of_two_recoveries_the_later_fences_the_earlier),
         CASE(test_a_configuration_that_only_peers_told_is_kept),
+        CASE(test_a_configuration_that_only_the_copy_has_is_not_built_on),
+        CASE(test_a_slow_recovery_does_not_overtake_with_old_witnesses),
         CASE(test_a_fork_without_witnesses_is_said_and_can_be_mended),
     };
 

@@ -38,6 +38,8 @@ class Recover(Case):
             self.expect(avocado("recover"), USAGE, "--listen")
             self.expect(avocado("recover", "--listen", address), OK, "fenced")
             is_whole_in_line(2)
+            numbers = [e["seq"] for e in json.loads(avocado("policy", "audit", "--json").stdout)["log"]]
+            self.assertEqual(numbers, sorted(set(numbers)))
 
 
 if __name__ == "__main__":

@@ -210,3 +210,25 @@ class Trouble(ReleaseCase):
             self.expect(c.upgrade("--back", "--to", OLD), OK)
             self.expect_release(c, OLD, NEW)
             self.expect(c.avocado("check", table), OK)
+
+
+class Takeover(ReleaseCase):
+    def test_a_state_of_0_1_is_recovered_and_grows_to_three(self):
+        with OldCluster() as c, contextlib.ExitStack() as members:
+            def avocado(*words):
+                return run("avocado", *words, "--dir", c.dir, timeout=180)
+
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            shutil.copy(c.dir / "cas/cas.db", c.base / "nightly")
+            self.expect(c.upgrade("--to", NEW), OK)
+            self.expect(avocado("quorum"), OK, "NO RECOVERY KEYS")
+            (c.base / "nightly").rename(c.dir / "cas/cas.db")
+            c.kill_pid(c.service_pid("cas"))
+            self.expect(avocado("recover"), OK, "fenced")
+            invite = avocado("invite", "--for", "cas", "--uses", 2).stdout.decode()
+            for name in ("second", "third"):
+                members.callback(run, "avocado", "down", "--dir", c.base / name)
+                self.expect(run("avocado", "join", (c.dir / "cas/address").read_text().strip(), "--cas", "--invite",
+                                invite, "--dir", c.base / name, "--evidence", f"software:{c.dir}/sw/platform"), OK)
+            self.eventually("three vote", lambda: b"3 of 3" in avocado("quorum").stdout)
+            self.expect(c.avocado("get", "k"), OK, "kept")

@@ -31,6 +31,7 @@ TROUBLES = {
     "CertificateEnds": {"avocado_node_certificate_issued": "0", "avocado_node_certificate_until": "6000"},
     "CollateralEnds": {"avocado_cas_collateral_until": "200000"},
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
+    "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 

@@ -6,9 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Far more epochs and incarnations than a CAS can give out without any node's knowing. */
-enum { JUMP = 1024 };
-
 void cas_line_mark(const struct cas *c, const struct cas_line *l,
                    char ret[static 2 * CAS_MARK_LEN + 1])
 {
@@ -63,7 +60,7 @@ static enum err put_changes(struct cas *c, const struct cas_line *l, uint64_t no
     char *yaml = NULL, *signature = NULL, owner[2 * EVIDENCE_KEY_HASH_LEN + 1];
     struct config_register next = c->reg;
 
-    TRY(register_resume(&next, &l->base, l->number * JUMP, why));
+    TRY(register_resume(&next, &l->base, l->number, why));
     TRY(cas_sign_cluster(&c->ca, register_latest(&next), &yaml, &signature, why));
     cas_put_register(b, &next);
     cas_put_epoch(b, yaml, signature);

@@ -36,6 +36,7 @@ struct cas_recovery {
     struct cas_line line;
     uint32_t witness[WITNESSES_MAX], witnesses_n; /* incarnations that hold the line's mark */
     uint64_t enough_s;                            /* since when they suffice; 0: they do not */
+    bool is_base_named; /* by a node; a copy's configuration may never have reached a quorum */
     bool is_done;
 };
 
@@ -93,7 +94,7 @@ static void take_core(struct cas_recovery *r, json_t *core)
     if (core != NULL && (is_newer || was_missed) && cas_take_core(c, core, &why) == OK) {
         json_decref(r->line.core);
         r->line.core = json_incref(core);
-        if (was_missed || c->cluster.epoch > r->line.base.epoch) {
+        if (!r->is_base_named) {
             r->line.base = c->cluster;
         }
         r->witnesses_n = was_missed ? 0 : r->witnesses_n;
@@ -169,9 +170,11 @@ static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
         cas_refuse(t, 400, "MALFORMED", "cluster: %s", why.text);
         return;
     }
-    if (theirs.epoch > r->line.base.epoch) {
+    if (!r->is_base_named || theirs.epoch > r->line.base.epoch) {
+        r->is_base_named = true;
         r->line.base = theirs;
     }
+    outbid(r, register_line_of(theirs.epoch) * CAS_LINE); /* peers may have told it of a rival */
     cas_line_mark(t->c, &r->line, hex);
     if (strcmp(hex, cas_json_text(t->body, "state_mark")) != 0) {
         outbid(r, cas_json_u64(t->body, "state_version"));
@@ -294,6 +297,9 @@ static bool finish_if_due(struct cas_recovery *r, struct cas_turn *t)
         return true;
     }
     r->line.is_alone = !has_majority(r);
+    if (r->line.is_alone && t->c->cluster.epoch > r->line.base.epoch) {
+        r->line.base = t->c->cluster;
+    }
     r->line.by = r->opened == NULL ? "owner" : "holders";
     memcpy(r->line.owner, r->order.owner, sizeof(r->line.owner));
     if (cas_line_begin(t->c, &r->line, t->r->now_s, &why) != OK) {

@@ -136,9 +136,11 @@ RESULT register_accept_loss(struct config_register *r, struct explain *why);
 RESULT register_found_again(struct config_register *r, const struct cluster *first,
                             struct explain *why);
 
-/* QRM-24: proposes the members of `base`, the newest configuration that is known, in an epoch that
- * is `jump` above it, and skips as many incarnations. FULL */
-RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t jump,
+/* Only lines above this one begin above the epoch. */
+uint64_t register_line_of(uint64_t epoch);
+/* QRM-24: proposes the members of `base`, the newest configuration that is known, and skips to the
+ * epochs and incarnations of this line. FULL */
+RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
                        struct explain *why);
 
 /* MEM-13: whether the voter at `place` of the current configuration may be ended, though it runs,
