@@ -256,7 +256,7 @@ static SPECIALIZED RESULT keep(struct store *s, struct bytes key, struct store_r
         store_seal_put(s->sealer, &binding, value, store_padded(store_record_len(r)),
                        store_arena_at(s->arena, r->place));
     } else if (value.n > 0) {
-        memcpy(&r->place, value.p, value.n);
+        memcpy(&r->place, value.p, store_record_len(r));
     }
     if (payload == NULL) {
         enum err err = store_index_insert(s->index, store_in_index(s, key), r);
