@@ -255,6 +255,11 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
     return OK;
 }
 
+bool disk_is_inherited(const struct disk *d)
+{
+    return d->is_inherited;
+}
+
 void disk_add_to_report(struct disk *d, json_t *request)
 {
     (void)pthread_mutex_lock(&d->lock);

@@ -16,6 +16,7 @@
 
 enum {
     POST_RETRY_US = 50,
+    SPARE_STEP = 2 << 20,
     REFUSAL_LOOKS = 500,
     REFUSAL_LOOK_US = 20000,
     STACK_BYTES = 1 << 20, /* of a shard's thread; the pure rooms use a few KiB of it */
@@ -87,11 +88,20 @@ static RESULT open_memory(struct node_shard *s, const struct node_options *o, st
     return OK;
 }
 
+/* Replayed values lie otherwise than they did, so a store that was full may need more room. */
+static uint64_t arena_spare(const struct node *n)
+{
+    uint64_t half = n->cluster.host_memory / n->cluster.shards / 2;
+
+    return disk_is_inherited(n->options.disk) ? (half / SPARE_STEP + 1) * SPARE_STEP : 0;
+}
+
 static RESULT open_arena(struct node *n, uint32_t i, struct explain *why)
 {
     const struct node_options *o = &n->options;
     uint64_t bytes = (o->cluster->host_memory / o->cluster->shards) & ~(uint64_t)4095;
 
+    bytes += arena_spare(n);
     if (arena_map(o->arena_dir, i, bytes, &n->shards[i].arena) != OK) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot map %llu bytes of host memory%s%s: %s; lower `host_memory`%s",
@@ -235,6 +245,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .datagram_bytes = c->datagram_bytes,
         .value_max = c->value_max,
         .sessions_max = RPC_SESSIONS_MAX,
+        .arena_spare = arena_spare(n),
         .hedge_ns = HEDGE_NS,
         .level_may_rise = n->options.renewal != NULL,
         .sync_ns = n->options.sync_pages == 0 ? 0 : SECOND_NS / n->options.sync_pages,

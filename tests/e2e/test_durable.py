@@ -7,7 +7,7 @@ import resource
 import shutil
 import signal
 
-from cluster import OK, REFUSED, USAGE, Case, Cluster, run
+from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
 from test_backup import HARD, amend_policy, content, load
 
 
@@ -59,6 +59,17 @@ class Durable(Case):
             (c.base / "unmounted").rename(c.dir / "disk")
             self.expect(c.up(), OK)
             self.assertEqual(content(c), {**HARD, b"hot": b"last"})
+
+    def test_a_store_that_was_full_fits_again(self):
+        with Cluster("--durable", "--host-memory", "16M", "--enclave-memory", "8M", nodes=1) as c:
+            for size in (1000, 300, 5000, 60):
+                self.expect(c.avocado("del", "--prefix", "0/", "--yes"), OK)
+                lines = b"".join(b"%d/%d/%d\t%s\n" % (i % 2, size, i, b"x" * size) for i in range(2 * 10**7 // (size + 100)))
+                self.expect(c.avocado("import", "-", stdin=lines), UNAVAILABLE, "memory is used up")
+            before = self.expect(c.avocado("export"), OK).stdout
+            c.down()
+            self.expect(c.up(), OK)
+            self.assertTrue(c.avocado("export").stdout == before)
 
     def test_old_disks_are_refused(self):
         with Cluster("--flush-interval", "100ms", restart=True) as c:

@@ -11,6 +11,8 @@ class Power(HostsCase):
         owner, *nodes = self.machines(3)
         self.found("--flush-interval", 0)
         self.load()
+        history = owner.dir / "history"
+        self.eventually("the records are loaded", lambda: history.stat().st_size > 100000)
         # The load shares a machine with the CAS and must outlive the cut.
         owner.sh(f"kill -9 {owner.pid('supervisor')} {owner.pid('cas')}")
         self.at_once(lambda h: h.power_off(), nodes)
@@ -20,8 +22,13 @@ class Power(HostsCase):
         for done in self.at_once(self.join, nodes[:2]):
             self.expect(done, OK, "votes")
         self.nothing_is_lost()
-        history = owner.dir / "history"
         before = history.stat().st_size
         self.expect(self.join(nodes[2]), OK, "votes")
-        self.eventually("the load goes on", lambda: history.stat().st_size > before + 100000)
+        self.eventually("the load goes on", lambda: history.stat().st_size > before + 100000 or self.bench.poll() is not None)
+        if self.bench.poll() is not None:
+            self.fail(self.bench.communicate())
         self.judge_load()
+        owner.sh("sed 's/^policy: 1/policy: 2/' avocado-data/policy.yaml >next; echo 'backup: {every: 1h, folder: kept}' >>next;"
+                 "avocado policy set next")
+        self.eventually("the supervisor of init takes a backup", lambda: b"last good backup" in self.client("status").stdout)
+        owner.sh("avocado backup --verify avocado-data/kept/* --ca ca.crt")

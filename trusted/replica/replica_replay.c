@@ -25,16 +25,11 @@ static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, str
 
 static RESULT replay_entry(struct replica_group *g, const struct copy_entry *e)
 {
-    struct store *whole = g->replica->store;
-    enum err err = abd_disk_replay(g->abd, e);
-
-    /* While it served, the store had its values moved together between the writes (STORE-27). */
-    while (err == ERR_HOST_MEMORY && store_admit(g->store, e->key, false, e->value.n) == ERR_BUSY &&
-           store_tidy_is_wanted(whole)) {
-        store_tidy(whole);
-        err = abd_disk_replay(g->abd, e);
+    /* The predecessor, too, moved values together between its writes (STORE-27). */
+    while (!e->tombstone && store_tidy_is_wanted(g->replica->store)) {
+        store_tidy(g->replica->store);
     }
-    return err;
+    return abd_disk_replay(g->abd, e);
 }
 
 static RESULT replay_entries(struct replica_group *g, enum disk_record kind, struct reader *r)

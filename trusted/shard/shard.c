@@ -368,6 +368,9 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
     entropy_fill(&r.seed, sizeof(r.seed));
     err = replica_init(&r, &s->replica);
     wipe(&r, sizeof(r));
+    if (err == OK) {
+        store_limit(replica_store(s->replica), c->regions.arena_bytes - c->arena_spare);
+    }
     return err;
 }
 

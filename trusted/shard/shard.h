@@ -30,6 +30,7 @@ struct shard_config {
     void *
         memory; /* enclave memory of this shard, 64-byte aligned, zero-filled; stays the caller's */
     size_t memory_bytes;
+    uint64_t arena_spare;       /* bytes of the arena that clients cannot fill */
     struct abi_regions regions; /* host memory; must lie outside `memory` */
 };
 

@@ -174,6 +174,8 @@ RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes 
  * leave room for what has to go on: copies, write-backs, deletes. BUSY: values are being moved
  * together, ask again in a while. ENCLAVE_MEMORY, HOST_MEMORY. store_apply itself does not ask. */
 RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t value_len);
+/* Admits writes as if the arena had only so many bytes; store_apply may use the rest. */
+void store_limit(struct store *s, uint64_t arena_bytes);
 
 /* Enclave memory for others: pages parts of the index out, a few, when the reserve is not whole;
  * cheap when it is. What allocates blocks that last calls this now and then. */

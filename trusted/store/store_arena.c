@@ -319,6 +319,7 @@ RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base,
     *a = (struct store_arena){
         .heap = heap,
         .pages_n = pages_n,
+        .pages_limit = pages_n,
         .pages_taken = pages_n,
         .spans_n = (uint32_t)((pages_n + WORD - 1) / WORD),
         .may_grow = true,
@@ -377,9 +378,9 @@ void store_arena_give(struct store_arena *a, uint32_t place, uint32_t block)
 
 uint64_t store_arena_kept(const struct store_arena *a)
 {
-    uint64_t n = a->pages_n / STORE_KEPT_SHARE;
+    uint64_t n = a->pages_limit / STORE_KEPT_SHARE;
     uint64_t least = STORE_KEPT_MIN / STORE_PAGE;
-    uint64_t most = a->pages_n / STORE_KEPT_MAX;
+    uint64_t most = a->pages_limit / STORE_KEPT_MAX;
 
     n = n > least ? n : least;
     return n < most ? n : most;
@@ -388,7 +389,7 @@ uint64_t store_arena_kept(const struct store_arena *a)
 bool store_arena_has_room(const struct store_arena *a, uint32_t padded, uint32_t block,
                           uint64_t kept)
 {
-    uint64_t free = a->pages_n - a->pages_taken;
+    uint64_t free = store_arena_left(a);
 
     if (padded > STORE_PADDED_SLOT_MAX) {
         return free >= kept + pages_of(block);
@@ -398,7 +399,7 @@ bool store_arena_has_room(const struct store_arena *a, uint32_t padded, uint32_t
 
 bool store_arena_is_sparse(const struct store_arena *a)
 {
-    bool tight = a->pages_n - a->pages_taken < 2 * store_arena_kept(a);
+    bool tight = store_arena_left(a) < 2 * store_arena_kept(a);
     uint64_t share = tight ? STORE_SPARSE_TIGHT : STORE_SPARSE_SHARE;
 
     return a->slots_free > STORE_SPARSE_MIN / (tight ? 4 : 1) &&

@@ -51,6 +51,7 @@ struct store_arena {
     uint32_t cursor;      /* word in which the next search for a run begins */
     uint32_t hopeless;    /* no run of this many pages exists since the last give; 0: unknown */
     uint64_t pages_n;     /* usable */
+    uint64_t pages_limit; /* of them, as far as the admission of writes knows */
     uint64_t pages_taken; /* by spans of slots and by runs */
     uint64_t *free_pages; /* per span: bit i says that page i is free */
     uint64_t *free_spans; /* bit i says that free_pages[i] is all ones */
@@ -82,6 +83,11 @@ void store_arena_give(struct store_arena *a, uint32_t place, uint32_t block);
 /* Makes a place of `was` bytes hold one block of `block` bytes instead, if that fits; needs no
  * memory. False, and nothing changed, if not. */
 bool store_arena_reuse(struct store_arena *a, uint32_t place, uint32_t was, uint32_t block);
+
+static inline uint64_t store_arena_left(const struct store_arena *a)
+{
+    return a->pages_limit > a->pages_taken ? a->pages_limit - a->pages_taken : 0;
+}
 
 /* Pages that clients leave free, and whether there are `more` besides. */
 uint64_t store_arena_kept(const struct store_arena *a);

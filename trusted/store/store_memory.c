@@ -8,8 +8,9 @@ static bool has_plenty(const struct store *s, size_t value_len)
 {
     const struct store_arena *a = s->arena;
 
-    return s->index->pager.cold == 0 &&
-           a->pages_n - a->pages_taken > a->pages_n / 4 + STORE_SPAN / STORE_PAGE + value_len / 512;
+    return s->index->pager.cold == 0 && a->pages_limit > a->pages_taken + a->pages_limit / 4 +
+                                                             STORE_SPAN / STORE_PAGE +
+                                                             value_len / 512;
 }
 
 RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t value_len)
@@ -20,7 +21,7 @@ RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t val
     const struct store_arena *a = s->arena;
     uint64_t kept = store_arena_kept(a) / (tombstone ? 2 : 1);
     uint32_t padded = value_len <= STORE_SMALL_MAX ? 0 : store_padded((uint32_t)value_len);
-    bool can_page = a->pages_n - a->pages_taken > kept;
+    bool can_page = store_arena_left(a) > kept;
     bool index = !store_index_is_tight(s->index, can_page, tombstone);
     bool arena = padded == 0 || store_arena_has_room(a, padded, store_seal_block(padded), kept);
     struct store_record was;
@@ -40,6 +41,13 @@ RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t val
         return ERR_BUSY;
     }
     return !arena || !can_page ? ERR_HOST_MEMORY : ERR_ENCLAVE_MEMORY;
+}
+
+void store_limit(struct store *s, uint64_t arena_bytes)
+{
+    if (arena_bytes / STORE_PAGE < s->arena->pages_n) {
+        s->arena->pages_limit = arena_bytes / STORE_PAGE;
+    }
 }
 
 void store_balance(struct store *s)
@@ -84,7 +92,7 @@ void store_stats(const struct store *s, struct store_stats *ret)
         .tombstones = s->tombstones,
         .value_bytes = s->value_bytes,
         .arena_used = s->arena->pages_taken * STORE_PAGE,
-        .arena_limit = s->arena->pages_n * STORE_PAGE,
+        .arena_limit = s->arena->pages_limit * STORE_PAGE,
         .arena_resident = (uint64_t)s->arena->touched_n * STORE_SPAN,
         .arena_returned = s->arena->returned,
         .values_moved = s->core->tidier.moved,
