@@ -16,6 +16,7 @@
 enum { SEALED_CHUNK = 64 << 10 };
 
 struct sealed_file {
+    struct aead_key key;
     FILE *file;   /* borrowed */
     enum err err; /* IO; USAGE: no backup; AUTH: for other keys; INTEGRITY */
     struct explain why;
@@ -25,7 +26,6 @@ struct sealed_file {
     EVP_MD_CTX *hash;
     size_t at, n, hashed; /* positions in `chunk` */
     bool is_keyed;
-    struct aead_key key;
     uint8_t chunk[SEALED_CHUNK + AEAD_TAG_LEN];
 };
 
