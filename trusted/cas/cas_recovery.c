@@ -183,8 +183,8 @@ static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
         r->witness[r->witnesses_n++] = t->name.incarnation;
     }
     cas_answer(t, 200,
-               json_pack("{s:I,s:s}", "state_version", (json_int_t)(r->line.number * CAS_LINE),
-                         "state_mark", hex));
+               json_pack("{s:I,s:s}", "state_version",
+                         (json_int_t)r->line.number * (json_int_t)CAS_LINE, "state_mark", hex));
 }
 
 static void on_witness(struct cas_recovery *r, struct cas_turn *t)
