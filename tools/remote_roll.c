@@ -151,7 +151,7 @@ static bool is_restarted(struct turn *t, struct explain *why)
     } else if (is_new) {
         explain(why, "it has come back with other programs than those in %s", t->u->target.folder);
     } else {
-        explain(why, "it has not %s yet", t->run[0] == '\0' ? "been restarted" : "come back");
+        explain(why, "no new process has taken its place yet");
     }
     return is_upgrade(t) ? runs_target(t) : is_new;
 }

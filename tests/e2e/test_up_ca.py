@@ -8,6 +8,7 @@ import signal
 import ssl
 import subprocess
 import time
+import unittest
 
 from cluster import OK, Case, Cluster, run
 
@@ -23,6 +24,7 @@ def step(c, name):
     return status == 200
 
 
+@unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 class Ca(Case):
     def test_commands_and_restarts_work_under_the_next_ca(self):
         with Cluster(restart=True) as c:

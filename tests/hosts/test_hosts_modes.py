@@ -81,7 +81,8 @@ class Modes(HostsCase):
         owner, a = self.machines(1)
         self.init("--rf", 1)
         eal = "--no-huge -m 64 --no-pci --no-shconf --no-telemetry --vdev=net_null0,no-rx=1"
-        self.expect(self.join(a, "--io", "dpdk", "--dpdk-ports", f"net_null0,ip={a.ip}/32 kernel", "--dpdk-eal", eal), OK)
+        ports = f"net_null0,ip={a.ip}/32,to=10.99.0.0/24 kernel"
+        self.expect(self.join(a, "--io", "dpdk", "--dpdk-ports", ports, "--dpdk-eal", eal), OK)
         self.fill()
         self.assertEqual(self.io(), ["dpdk"])
 

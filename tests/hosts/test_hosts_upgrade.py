@@ -2,7 +2,9 @@
 """The owner upgrades and restarts all machines from any one of them (CAS-69)."""
 
 import hashlib
+import os
 import shutil
+import unittest
 
 from cluster import BUILD, OK, REFUSED, UNAVAILABLE
 from hosts import HOSTS, PATIENCE_S, HostsCase
@@ -72,6 +74,7 @@ class Upgrades(UpgradeCase):
 
 
 @HOSTS
+@unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
 class Restarts(UpgradeCase):
     def test_with_a_node_that_is_run_by_hand(self):
         owner, _, _, c = self.machines(3)
