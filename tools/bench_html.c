@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 /* In points. */
-static const int WIDTH = 720, HEIGHT = 260, LEFT = 70, RIGHT = 70, TOP = 16, BOTTOM = 36;
+static const int WIDTH = 720, HEIGHT = 260, LEFT = 84, RIGHT = 84, TOP = 16, BOTTOM = 36;
 static const int LINES = 5;  /* of the grid */
 static const int STEPS = 20; /* of a curve, for each nine */
 

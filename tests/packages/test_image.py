@@ -86,7 +86,7 @@ class Image(ReleaseCase):
         except AssertionError:
             self.fail(pod.probe().stderr + (self.dir / "log").read_text()[-4000:])
 
-    def test_pods_form_a_cluster_and_are_replaced_one_by_one(self):
+    def test_pods_form_a_cluster_and_are_upgraded_one_by_one(self):
         need_namespaces()
         need("umoci", "buildah", "ip")
         self.addCleanup(os.umask, os.umask(0o022))
@@ -111,10 +111,15 @@ class Image(ReleaseCase):
         must(*cas.exec, "avocado", "login", "avocado-cas:7000", "--invite=/etc/avocado/invite", "--out=/data/client.yaml")
         client = [*cas.exec, "avocado", "--cluster=/data/client.yaml", "--timeout=60"]
         must(*client, "put", "greeting", "hello")
+
+        # A new image, whose replica has another hash; the pods come back at other addresses.
+        must("sh", "-ec", "cp avocadod new; echo newer >>new; mv new avocadod", cwd=self.root / "usr/bin")
+        must(*cas.exec, "avocado", "upgrade", "--dir=/data/cas", "--to=/usr/bin", "--no-wait")
         for i, node in enumerate(nodes):
             os.kill(child_of(node.pid), signal.SIGTERM)
             self.assertEqual(node.wait(PATIENCE_S), 0)
             self.await_ready(self.start("avocado", i, f"127.0.2.{i + 1}"))
+        must(*cas.exec, "avocado", "upgrade", "--dir=/data/cas", "--finish")
         self.assertEqual(must(*client, "get", "greeting"), "hello")
         log = (self.dir / "log").read_text()
         self.assertIn("ready: node", log, "the replicas log to the container's output")
