@@ -91,6 +91,9 @@ json_t *watch_alarms(const struct watch *w)
     warn_if(list,
             field_number(w->health, "cas_voters_live") < field_number(w->health, "cas_voters"),
             "CAS DEGRADED", "One of its members is silent; see 'avocado quorum'.");
+    warn_if(list,
+            field_number(w->health, "cas_voters_live") < field_number(w->health, "cas_voters"),
+            "CAS MEMBER SILENT", "'avocado quorum' says which.");
     warn_if(list, !field_is(w->health, "emergency_until", ""), "EMERGENCY",
             "Machines may join by wider rules; the audit log says why.");
     warn_if(list, field_flag(w->health, "backup_overdue"), "BACKUP OVERDUE",

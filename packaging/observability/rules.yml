@@ -135,6 +135,12 @@ groups:
         annotations:
           summary: A member of the CAS is silent, or has no quorum.
 
+      - alert: AvocadoDiskRefused
+        expr: avocado_cas_disks_refused > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of a durable node was old, damaged or missing when it returned.
+
       - alert: AvocadoEmergency
         expr: avocado_cas_emergency == 1
         labels: {severity: warning}

@@ -49,6 +49,8 @@ class Installed(ReleaseCase):
     def found(self):
         """The CAS and one node by their units, and two nodes by the commands of docs/deploy.md."""
         self.assertEqual(self.unit("node", "UnitFileState"), "disabled")
+        self.sh("! systemctl start avocado-cas; systemctl stop avocado-cas")
+        self.eventually("a unit says what it lacks", lambda: "set it to HOST:PORT" in self.sh("journalctl"))
         self.sh(f"""systemd-analyze verify --man=no /lib/systemd/system/avocado-*.service
                     echo CAS={CAS} >>/etc/avocado/avocado.conf
                     timeout 120 systemctl enable --now avocado-cas

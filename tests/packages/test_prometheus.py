@@ -12,8 +12,8 @@ from watching import free_ports, get, running
 
 SHIPPED = INSTALLED / "usr/share/avocado/observability"
 RULES = (SHIPPED / "rules.yml").read_text()
-# A cluster without vendors' collateral, backups or a gateway has none of these; `avocado status` makes the last.
-OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|gateway|up$)")
+# A cluster without vendors' collateral, backups or disks has none of these; `avocado status` makes the last.
+OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|up$)")
 # For each alert: series with a sample a minute that must raise it, and no other.
 TROUBLES = {
     "DaemonDown": {'up{job="avocado"}': "0"},
@@ -32,6 +32,7 @@ TROUBLES = {
     "CollateralEnds": {"avocado_cas_collateral_until": "200000"},
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
+    "DiskRefused": {"avocado_cas_disks_refused": "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 
