@@ -32,3 +32,21 @@ class Power(HostsCase):
                  "avocado policy set next")
         self.eventually("the supervisor of init takes a backup", lambda: b"last good backup" in self.client("status").stdout)
         owner.sh("avocado backup --verify avocado-data/kept/* --ca ca.crt")
+
+    def test_a_cas_of_three_comes_back_with_them(self):
+        hosts = self.machines(5)
+        nodes, seats = hosts[1:4], hosts[4:]
+
+        def start(h):
+            return self.init() if h is self.owner else self.join(h, *["--cas"] * (h in seats))
+
+        self.init("--flush-interval", 0)
+        for h in nodes + seats:
+            self.expect(start(h), OK)
+        self.fill()
+        self.at_once(lambda h: h.power_off(), hosts)
+        for h in hosts:
+            h.boot()
+        for done in self.at_once(start, hosts):
+            self.expect(done, OK)
+        self.nothing_is_lost()
