@@ -3,6 +3,7 @@
 
 #include "common/level.h"
 #include "tools/json_field.h"
+#include "tools/machine.h"
 #include "tools/status_health.h"
 
 /* A node that was silent gets less time, so that it does not hold up every look. */
@@ -111,6 +112,11 @@ int watch_open(const struct cli *c, struct watch *w)
 
     if (w->dir != NULL && c->cluster != NULL) {
         return cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both");
+    }
+    if (w->dir != NULL && machine_is_folder(w->dir)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "nodes tell that only to a client: give --cluster FILE, from "
+                        "'avocado login'");
     }
     (void)snprintf(w->path, sizeof(w->path), w->dir == NULL ? "%s" : "%s/client.yaml",
                    w->dir == NULL ? cli_cluster_path(c) : w->dir);
