@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/durable.h"
 
-#include "tools/cli.h"
 #include "tools/json_field.h"
 #include "trusted/cas/cas_policy.h"
 #include "trusted/config/explain.h"
 
 #include <glob.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
@@ -48,20 +49,21 @@ void durable_print(const json_t *health)
     int64_t disks = field_number(health, "disks"), members = field_number(health, "members");
 
     if (field_number(health, "disks_refused") > 0) {
-        cli_print("DISKS REFUSED: %" PRId64 "; 'avocado policy audit' says why, docs/recovery.md "
-                  "what to do\n",
-                  field_number(health, "disks_refused"));
+        (void)printf("DISKS REFUSED: %" PRId64
+                     "; 'avocado policy audit' says why, docs/recovery.md "
+                     "what to do\n",
+                     field_number(health, "disks_refused"));
     }
     if (field_number(health, "disks_loading") > 0) {
-        cli_print("Nodes that have yet to return from their disks: %" PRId64 "\n",
-                  field_number(health, "disks_loading"));
+        (void)printf("Nodes that have yet to return from their disks: %" PRId64 "\n",
+                     field_number(health, "disks_loading"));
     }
     if (field_flag(health, "durable")) {
-        cli_print("Durable on %" PRId64 " of %" PRId64 " nodes, with a flush interval of %" PRId64
-                  " ms%s\n",
-                  disks, members, field_number(health, "flush_ms"),
-                  field_flag(health, "disks_outdated")
-                      ? "; NOT IN FORCE until every node was restarted"
-                      : "");
+        (void)printf("Durable on %" PRId64 " of %" PRId64
+                     " nodes, with a flush interval of %" PRId64 " ms%s\n",
+                     disks, members, field_number(health, "flush_ms"),
+                     field_flag(health, "disks_outdated")
+                         ? "; NOT IN FORCE until every node was restarted"
+                         : "");
     }
 }

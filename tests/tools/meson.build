@@ -3,6 +3,6 @@ foreach name : ['cluster_dir', 'doctor', 'histogram', 'node_report', 'options', 
         include_directories: root, dependencies: [tools_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
 test('watch', executable('test_watch', 'test_watch.c',
-    dependencies: [tools_dep, replica_dep, daemon_log, check_dep, cmocka]))
+    dependencies: [tools_dep, replica_dep, daemon_log, check_dep, cmocka]), suite: 'unit')
 test('tools-backup', executable('test_tools_backup', 'test_backup.c', '../../tools/backup_file.c',
     '../../tools/sealed_file.c', dependencies: [tools_dep, check_dep, cmocka]), suite: 'unit')
