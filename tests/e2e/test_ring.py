@@ -125,6 +125,8 @@ class Life(Case):
             reader.terminate()
             reader.communicate(timeout=60)
             self.assertGreater(total(c.shards(1), "shown") - before, 100)
+            # Every two seconds a shard wakes the control thread for its report, whatever the load.
+            self.assertLessEqual(counts.pop("write", 0), 2)
             self.assertEqual(counts, {})
 
     def test_usage(self):
