@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The evaluation's page, from figures that were made up: all of them are on it, and it needs nothing else."""
 
+import html
 import json
 import re
 import subprocess
@@ -13,7 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from evaluation import ALL, clusters, flames, plots
+from evaluation import ALL, clusters, durable, flames, gateway, plots
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
@@ -33,13 +34,21 @@ def made_up(name):
         return {"get": {"16": [at], "128": [{**at, "replicas_us": 6, "datagrams": 0.1}]}}
     if name == "attestation":
         return {"joins": {"a join": [{"p50_ms": 8.25, "p99_ms": 17, "per_s": 123}]}, "verdicts": {"sgx": [2.5, 3.5, 4.5]}}
+    if name == "gateway":
+        at = run(1000) | {"gateway_us": 1, "servers_us": 2, "load_us": 3}
+        return {system.name: {x: [at] for x in gateway.Speed.points} for system in gateway.Speed.systems}
+    if name == "gateway_idle":
+        return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
+    if name == "backup":
+        return {"1000": [dict.fromkeys(durable.Backup.columns, 1.5)]}
     if name == "counts":
         ends = {"client": 5000, "coordinator": 10000, "members": 1234}
         return {"compiler": "gcc", "cases": {"get, 1 in flight": {
             "instructions": 16234, "layers": {"rpc": 7777, "store": 1111}, "ends": ends,
             **{k: {"client": 1, "coordinator": 2, "members": 1.5} for k in ("messages", "datagrams", "bytes")}}}}
     points = {"deep": [0, 50, 95, 100], "deepest": [0, 50, 95, 100], "read_ratio": [0, 50, 95, 100], "unloaded": ["get", "put"], "value_size": [16, 1024],
-              "working_set": [10000, 1000000], "latency_curve": [1000, 2000]}.get(name, ["one", "two"])
+              "working_set": [10000, 1000000], "latency_curve": [1000, 2000],
+              "durable": [0, 95]}.get(name, ["one", "two"])
     series = ["get", "put"] if name in (*CLUSTERS, "working_set") else ["Avocado", "etcd TLS"]
     figures = {s: {str(x): [run(31415 * (i + 1), rate=1000)] for x in points} for i, s in enumerate(series)}
     return {"budget_mib": 94, **figures} if name == "working_set" else figures
@@ -61,7 +70,7 @@ class Page(unittest.TestCase):
     def test_all_experiments(self):
         page = self.page({e.name: made_up(e.name) for e in ALL})
         for e in ALL:
-            self.assertIn(e.title, page)
+            self.assertIn(html.escape(e.title), page)
         self.assertIn("31,415", page)
         self.assertIn("(0.50×)", page)  # of the other's throughput in ours
         self.assertIn("&lt;m&amp;m&gt;", page)
@@ -77,7 +86,7 @@ class Page(unittest.TestCase):
         self.assertIn("<td>100,000<td>100,000</tr>", page)  # two cores, 20 us an operation
         self.assertIn("<td>1.60 M, by CPU", page)           # 24 cores, 15 us
         self.assertIn("get<td>3.75<td>22.5", page)          # the line through (0.5, 15) and (0.1, 6)
-        self.assertGreaterEqual(len(svgs), len(ALL) - 4)  # which are tables
+        self.assertGreaterEqual(len(svgs), len(ALL) - 7)  # which are tables
         for svg in svgs:
             xml.dom.minidom.parseString(svg)
             self.assertNotIn("nan", svg)
