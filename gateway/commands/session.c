@@ -254,6 +254,7 @@ static bool start_next(struct session *s)
  * of the client are complete, and are no fewer than the commands that still wait. */
 static void note_reply(struct session *s, const struct call *c)
 {
+    s->replied_ms = s->engine->now_ms;
     s->replies_n = buffer_length(&s->output) == 0 ? 1 : s->replies_n + 1;
     if (s->calls_n == 0 || (c->is_last_of_write && s->replies_n >= s->calls_n)) {
         s->is_output_due = true;

@@ -37,7 +37,7 @@ struct session {
     LIST_ENTRY(session) link;
     TAILQ_ENTRY(session) woken_link;
     bool is_woken;
-    uint64_t id, began_ms, heard_ms;
+    uint64_t id, began_ms, heard_ms, replied_ms;
 
     struct user *user;      /* NULL: not logged in */
     struct user *peer_user; /* whom the certificate or the kernel vouched for */

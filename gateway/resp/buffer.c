@@ -41,7 +41,7 @@ static bool grow(struct buffer *b, size_t more)
     if (p == NULL) {
         return false;
     }
-    if (length > 0) {
+    if (b->p != NULL) {
         memcpy(p, b->p + b->start, length);
     }
     memory_give(b->memory, b->p, b->size);

@@ -38,7 +38,7 @@ static inline size_t buffer_length(const struct buffer *b)
 /* Valid until the buffer changes. */
 static inline struct bytes buffer_bytes(const struct buffer *b)
 {
-    return (struct bytes){b->p == NULL ? NULL : b->p + b->start, buffer_length(b)};
+    return b->p == NULL ? (struct bytes){0} : (struct bytes){b->p + b->start, buffer_length(b)};
 }
 
 /* Appends n > 0 bytes for the caller to fill. NULL: out of memory. */

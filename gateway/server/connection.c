@@ -14,7 +14,9 @@
 enum {
     READ_MAX = 64 << 10,
     HELD_MAX = 16 << 10, /* a full TLS record */
-    HELD_MS = 10,
+    /* GW-3: held replies leave when none has been added for so long, or the first is that old. */
+    HELD_PAUSE_MS = 10,
+    HELD_MS = 100,
     LOGIN_MS = 5000,  /* GW-12 */
     STALL_MS = 60000, /* GW-8 */
     /* GW-9 */
@@ -327,7 +329,8 @@ void connections_release_held(struct gateway *g)
     struct connection *c;
 
     LIST_FOREACH (c, &g->holding, holding_link) {
-        if (g->engine.now_ms - c->held_ms >= HELD_MS) {
+        if (g->engine.now_ms - c->held_ms >= HELD_MS ||
+            g->engine.now_ms - c->session.replied_ms >= HELD_PAUSE_MS) {
             c->session.is_output_due = true;
             session_wake(&c->session);
         }
