@@ -148,7 +148,7 @@ class Avocado(System):
     def spent(self):
         """By all its processes so far: seconds of processor time, datagrams and bytes that replicas sent."""
         supervisor = int((self.data / "run/supervisor.pid").read_text().split()[0])
-        done = subprocess.run([str(self.build / "avocado"), "status", "--cluster", self.cluster, "--json"],
+        done = subprocess.run([str(self.build / "avocado"), "status", "--cluster", str(self.data / "client.yaml"), "--json"],
                               stdout=subprocess.PIPE)
         reports = [n["report"] for n in json.loads(done.stdout)["nodes"]]
         rpc = [shard["rpc"] for r in reports for shard in r["shards"]]

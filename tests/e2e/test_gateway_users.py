@@ -9,6 +9,7 @@ import unittest
 
 from cluster import BUILD, REFUSED, USAGE, run
 from gateway import PATIENT_MS, Connection, Gateway, request, server_certificate, tls_context
+from rights import may_look_into_others
 from world import WorldCase, digest
 
 CLIENTS = """client_roles:
@@ -141,7 +142,9 @@ class Attested(UsersCase):
     def test_users_and_certificates_come_from_the_policy(self):
         w, measurement = self.world, digest(BUILD / "avocado-gateway")
         self.serve(ATTESTED.format(measurement=measurement, ms=PATIENT_MS, hash=hashed("pw")))
-        words = ("--cas", w.cas_address, "--cas-ca", w.dir / "ca.pem", "--las", w.dir / "las.sock", "--host")
+        proof = ("--las", w.dir / "las.sock") if may_look_into_others() else (
+            "--evidence", f"software:{w.dir}/sw/platform")
+        words = ("--cas", w.cas_address, "--cas-ca", w.dir / "ca.pem", *proof, "--host")
         self.expect(run("avocado-gateway", *words, "other", "--listen", "tls:0"), REFUSED, "among the hosts")
         self.expect(run("avocado-gateway", *words, "127.0.0.1", "--listen", "0"), USAGE, "plain text")
         g = self.start(*words, "127.0.0.1", attested=True)

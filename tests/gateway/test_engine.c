@@ -279,7 +279,7 @@ TEST(a_scan_walks_the_prefixes_of_its_user) /* GW-10 */
         say(me, text);
         assert_int_equal(sscanf(heard(me), "*2 $%*s %23s *1 $2 %7s", cursor, key), 2);
         (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), "%s", key);
-    } while (strcmp(cursor, "0") != 0);
+    } while (strcmp(cursor, "0") != 0 && strlen(found) < sizeof(found) / 2);
     assert_string_equal(found, "b1b2bbd1");
     TALK(me, "scan 0 match b[^1b];scan 0 match c*;scan 17", "*2 $1 0 *1 $2 b2 *2 $1 0 *0 -ERR");
 }
