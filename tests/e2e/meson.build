@@ -11,3 +11,7 @@ executable('cas-of-mock-vendors', 'mock_vendors.c', objects: avocado_cas.extract
     include_directories: root, dependencies: programs['avocado-cas']['dependencies'] + [check_dep])
 executable('login', 'login.c', include_directories: root, link_with: avocado_static,
     dependencies: [openssl, cyaml, dependency('yaml-0.1'), ipsec_mb, jansson])
+hiredis = dependency('hiredis', required: false, include_type: 'system')
+if hiredis.found()
+    executable('hiredis_app', 'redis_clients/app.c', include_directories: root, dependencies: [hiredis, check_dep])
+endif
