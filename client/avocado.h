@@ -9,9 +9,9 @@
  * flight on one client; the blocking calls are built on it. Keys are 1 to 1024 bytes, values 0 to
  * the cluster's limit (1 MiB unless configured); both may hold any bytes.
  *
- * Every single-key operation is linearizable. A write whose outcome is not known ends with
- * AVO_INDETERMINATE: it may or may not have happened, now or a moment later; it is never repeated
- * behind your back. Reads are repeated at other replicas until their deadline.
+ * Every single-key operation is linearizable. Reads and writes are repeated at other replicas
+ * until their deadline, and a write takes effect once. If no majority answers until then it ends
+ * with AVO_INDETERMINATE: it may have happened, or happen within seconds. docs/unknown-outcomes.md
  *
  * Out-parameters (ret_...) are written whatever a call returns: with zero or NULL when it has
  * nothing to give. So what they point to may always be freed or closed.
@@ -219,6 +219,19 @@ enum avo_request_flags {
     AVO_TTL_IF_NEW = 8, /* PUT, INCR, APPEND: ttl_ms only if the key is created, else as KEEP_TTL */
 };
 
+/* Names one write, so that it can be given again after a crash of the application. Keep it as
+ * secret as the client's key. docs/unknown-outcomes.md */
+struct avo_write_id {
+    uint8_t bytes[32];
+};
+
+/* Makes an id for one write of this key, good for life_ms (1,000 to 600,000). Store it, then put it
+ * into the request. However often that request is given within that time, by any client, it takes
+ * effect once and has the same result. Later it does nothing and ends AVO_INDETERMINATE.
+ * This is a blocking call. */
+AVO_API enum avo_status avo_write_id_new(struct avo_client *c, const void *key, size_t key_len,
+                                         uint32_t life_ms, struct avo_write_id *ret_id);
+
 /*
  * Start from all zeroes. A PUT or DELETE without condition and flags is a plain write. Every other
  * write is one read-modify-write and needs the right to read, too; such a DELETE ends AVO_NOT_FOUND
@@ -237,10 +250,11 @@ struct avo_request {
     size_t value_len;
     const void *expect; /* AVO_IF_VALUE */
     size_t expect_len;
-    int64_t delta;          /* INCR */
-    struct avo_tag version; /* AVO_IF_VERSION */
-    uint64_t ttl_ms;        /* at most INT64_MAX */
-    uint64_t reserved[8];   /* zero */
+    int64_t delta;                 /* INCR */
+    struct avo_tag version;        /* AVO_IF_VERSION */
+    uint64_t ttl_ms;               /* at most INT64_MAX */
+    const struct avo_write_id *id; /* of a write, or NULL */
+    uint64_t reserved[7];          /* zero */
 };
 
 struct avo_result {

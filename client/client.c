@@ -33,7 +33,7 @@ static enum avo_op op_of(const struct core_completion *done)
 static void explain_status(struct avo_client *c, const struct core_completion *done)
 {
     enum avo_status status = status_of(done->status);
-    const char *op = status_op_name(op_of(done));
+    const char *op = done->op == CLIENT_CLOCK ? "id of a write" : status_op_name(op_of(done));
 
     if (status == AVO_UNAVAILABLE && core_sessions_up(c->core) == 0) {
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s: %s", op,
@@ -43,15 +43,24 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
                        "%s: the value would become longer than the %zu bytes that this cluster "
                        "takes (value_max), nothing was done",
                        op, avo_value_max(c));
+    } else if (status == AVO_INDETERMINATE && done->cause == ERR_REPLAY) {
+        (void)snprintf(
+            c->last_error, sizeof(c->last_error),
+            "%s: its id is too old, so nothing was done now and nobody remembers whether "
+            "it was done before; read the key to see",
+            op);
     } else if (done->lacks != 0) {
         client_refuse_lacking(c, op, done->lacks);
     } else {
+        const char *advice = done->has_end
+                                 ? "; once a majority has run for 10 s, the key shows it for good"
+                                 : "; it may still happen later";
         bool has_cause = done->cause != OK && done->cause != done->status;
 
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s%s%s%s%s", op,
                        avo_status_text(status), has_cause ? " (" : "",
                        has_cause ? err_text(done->cause) : "", has_cause ? ")" : "",
-                       status == AVO_INDETERMINATE ? "; read the key to see" : "");
+                       status == AVO_INDETERMINATE ? advice : "");
     }
 }
 

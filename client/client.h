@@ -169,4 +169,8 @@ enum avo_status client_admit_blocking(struct avo_client *c);
 /* Sets the timer behind avo_fd, if anybody looks at it. */
 void client_arm(struct avo_client *c, uint64_t now_ns);
 
+/* write_id.c. Returns false unless the id was made for this key of this cluster. */
+bool client_name_of(const struct avo_client *c, const struct avo_write_id *id, struct bytes key,
+                    struct write_name *ret);
+
 #endif

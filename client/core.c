@@ -88,6 +88,7 @@ void core_fini(struct core *c)
         free_op_memory(c, &c->ops[i]);
     }
     core_look_fini(c);
+    core_names_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
     heap_free(heap, c->alarms.at, c->config.in_flight_max * sizeof(struct op *));
@@ -117,14 +118,14 @@ static void scatter(struct core *c, struct session *s)
     }
 }
 
-/* CLI-9: reads that wait for an answer of a silent node ask another one at once. */
+/* CLI-9: operations that wait for an answer of a silent node ask another one at once. */
 static void hedge_all(struct core *c, uint32_t index)
 {
     core_look_down(c, index);
     for (uint32_t i = 0; i < c->ops_n; i++) {
         struct op *o = &c->ops[i];
 
-        for (uint32_t k = 0; o->state == OP_CALLED && op_is_read(o) && k < CORE_CALLS_MAX; k++) {
+        for (uint32_t k = 0; o->state == OP_CALLED && k < CORE_CALLS_MAX; k++) {
             if (o->calls[k].live && o->calls[k].call.session == index) {
                 core_hedge(c, o);
                 break;
@@ -333,7 +334,7 @@ uint32_t core_value_max(const struct core *c)
 static enum err check_request(const struct core *c, const struct core_request *q)
 {
     const struct client_request m = {
-        .op = q->op,
+        .op = q->op == CLIENT_CLOCK ? CLIENT_GET : q->op,
         .timeout_ms = q->timeout_ms,
         .key = q->key,
         .value = q->value,
@@ -433,6 +434,7 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     if (o->op == CLIENT_RMW && c->spill) { /* RMW-14: all clients ask the same one */
         o->start = (uint8_t)nth_place(c->map.at[o->group], o->slot);
     }
+    core_name_begin(c, o, q->name);
     c->in_flight++;
     c->counters.submitted++;
     if (!core_look_gather(c, o)) {
@@ -507,6 +509,7 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
         .status = o->status,
         .cause = o->cause,
         .lacks = o->lacks,
+        .has_end = o->naming != OP_UNNAMED,
         .tag = o->tag,
         .ttl_ms = o->ttl_ms,
         .value = o->value,

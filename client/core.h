@@ -13,8 +13,8 @@
  *     core_receive, core_tick --> rpc --> answer, or another attempt --> core_take
  *
  * CLI-1: an operation ends exactly once, at its deadline at the latest. Reads (GET, SCAN, MGET)
- * move freely between coordinators. A write is given to a second coordinator only when it is
- * certain that the first did nothing; else it ends as INDETERMINATE. Clauses CLI-n:
+ * move freely between coordinators. So do writes that have a name (core_name.c). One without is
+ * given to a second coordinator only when it is certain that the first did nothing. Clauses CLI-n:
  * docs/protocol/client.md.
  */
 
@@ -40,7 +40,7 @@ struct core_config {
     uint32_t in_flight_max;  /* 1..CORE_IN_FLIGHT_MAX */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
-    uint64_t seed;           /* jitter and that draw; never keys */
+    uint64_t seed;           /* jitter, that draw and lanes; never keys */
 };
 
 struct core_request {
@@ -53,6 +53,7 @@ struct core_request {
     uint32_t expect_len;
     int64_t delta;
     struct client_terms terms;
+    const struct write_name *name; /* that the application has kept; NULL: the core makes one */
 };
 
 struct core_completion {
@@ -64,6 +65,7 @@ struct core_completion {
      * FULL: our own heap has no room for the value.
      */
     enum err status;
+    bool has_end;   /* INDETERMINATE: the write had a name. */
     uint8_t lacks;  /* POLICY: the rights that our certificate does not give, access.h */
     enum err cause; /* what led to UNAVAILABLE or INDETERMINATE, for a person; else OK */
     struct tag tag;
@@ -75,6 +77,7 @@ struct core_completion {
 
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
+    uint64_t repeated; /* writes (ONCE-7) */
     uint64_t answers_malformed, answers_stale;
     uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
 };
@@ -108,6 +111,8 @@ struct core_map {
     uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
+/* The level of the cluster. From LEVEL_0_2 on writes have names. */
+void core_set_level(struct core *c, uint32_t level);
 uint32_t core_groups(const struct core *c);
 /* Keys are asked for by parts (common/slots.h): how many numbers there are, and what one of them
  * is; false: that number is left out. */
@@ -127,7 +132,8 @@ uint32_t core_places_up(const struct core *c);
 /* Whether these places (bits) are a majority of the voters of every group. */
 bool core_is_majority(const struct core *c, uint32_t places);
 
-/* Key and value are copied. BUSY: in_flight_max operations are not yet taken. USAGE: no such
+/* CLOCK takes a key, and completes with the time of its group in tag.ts.
+ * Key and value are copied. BUSY: in_flight_max operations are not yet taken. USAGE: no such
  * operation, timeout, key or shard; a value that is not a put's or a batch's. TOO_BIG. FULL: no
  * room in our heap. */
 RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q);

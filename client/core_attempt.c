@@ -4,7 +4,6 @@
 #include "common/slots.h"
 
 static const uint64_t MS = UINT64_C(1000000);
-static const uint8_t nothing; /* where the value of no bytes lies */
 
 /* Cookie: generation << 32 | call << 24 | operation. */
 _Static_assert(CORE_IN_FLIGHT_MAX <= 1 << 24 && CORE_CALLS_MAX <= 256, "fits a cookie");
@@ -125,7 +124,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
     };
-    struct rpc_question q = {.key = m.key, .value = m.value};
+    struct rpc_question q = {0};
     struct op_call *call = NULL;
     uint32_t i;
 
@@ -138,6 +137,11 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     if (call == NULL) {
         return ERR_FULL;
     }
+    if (o->naming != OP_UNNAMED) {
+        core_name_request(c, o, &m);
+    }
+    q.key = m.key;
+    q.value = m.value;
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
     q.cookie = cookie_of(c, o, i - 1);
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
@@ -151,8 +155,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     return OK;
 }
 
-/* The call no longer exists for rpc. */
-static void drop_call(struct core *c, struct op *o, struct op_call *call)
+void core_drop_call(struct core *c, struct op *o, struct op_call *call)
 {
     struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
 
@@ -185,9 +188,12 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
     for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
         if (o->calls[i].live) {
             rpc_cancel(c->rpc, &o->calls[i].call);
-            drop_call(c, o, &o->calls[i]);
+            core_drop_call(c, o, &o->calls[i]);
             freed[freed_n++] = o->calls[i].call.session & ((1U << 20) - 1);
         }
+    }
+    if (o->naming != OP_UNNAMED) {
+        status = core_name_end(c, o, status);
     }
     core_look_leave(c, o);
     op_list_remove(o);
@@ -210,7 +216,7 @@ static void expire(struct core *c, struct op *o)
 {
     enum err cause = o->cause == OK ? ERR_TIMEOUT : o->cause;
 
-    for (uint32_t i = 0; i < CORE_CALLS_MAX && !op_is_read(o); i++) {
+    for (uint32_t i = 0; i < CORE_CALLS_MAX && !op_is_read(o) && o->naming != OP_ASKS_CLOCK; i++) {
         if (o->calls[i].live && o->calls[i].sent_before != c->sent) {
             core_finish(c, o, ERR_INDETERMINATE, ERR_TIMEOUT);
             return;
@@ -244,11 +250,22 @@ static void wait_in(struct core *c, struct op *o, struct op_list *l, enum op_sta
     set_alarm(c, o, o->deadline_at_ns);
 }
 
+/* A coordinator has half of the time that is left, if another can be asked (CLI-5). */
+static uint64_t overdue_at(const struct core *c, const struct op *o)
+{
+    if (o->naming == OP_UNNAMED || c->now_ns + MS >= o->deadline_at_ns) {
+        return o->deadline_at_ns;
+    }
+    return c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
+}
+
 /* What start_call said, other than FULL. */
 static void started(struct core *c, struct op *o, struct session *s, enum err err)
 {
     if (err == OK) {
-        set_alarm(c, o, op_is_read(o) ? c->now_ns + o->share_ns : o->deadline_at_ns);
+        set_alarm(c, o,
+                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + o->share_ns
+                                                              : overdue_at(c, o));
         return;
     }
     if (err == ERR_TOO_BIG) {
@@ -280,7 +297,7 @@ static void enter(struct core *c, struct op *o, uint32_t place, struct session *
  * answer could hardly come in time. */
 static bool too_late(const struct core *c, const struct op *o)
 {
-    return !op_is_read(o) && o->cause != OK &&
+    return !op_is_read(o) && o->cause != OK && o->naming != OP_REPEATS &&
            o->deadline_at_ns - c->now_ns < o->share_ns * CORE_CALLS_MAX / 16;
 }
 
@@ -304,12 +321,39 @@ void core_dispatch(struct core *c, struct op *o)
     enter(c, o, place, core_session(c, place, shard));
 }
 
+/* A write has one call at a time, so it leaves the coordinator that does not answer. */
+static void move_write(struct core *c, struct op *o)
+{
+    struct op_call *call = &o->calls[0];
+    struct session *s = core_session(c, call->place, core_shard_of(c, o));
+
+    if (o->naming == OP_REPEATS) {
+        o->tried = bit(call->place);
+    }
+    if (o->naming == OP_UNNAMED || !core_has_other(c, o)) {
+        set_alarm(c, o, o->deadline_at_ns);
+        return;
+    }
+    rpc_cancel(c->rpc, &call->call);
+    core_drop_call(c, o, call);
+    if (o->naming == OP_ASKS_CLOCK) {
+        core_try_again(c, o, ERR_TIMEOUT, true);
+    } else {
+        core_unknown(c, o, ERR_TIMEOUT);
+    }
+    core_pump(c, s);
+}
+
 void core_hedge(struct core *c, struct op *o)
 {
     uint32_t shard = core_shard_of(c, o);
     uint32_t place;
 
-    CHECK(o->state == OP_CALLED && op_is_read(o));
+    CHECK(o->state == OP_CALLED);
+    if (!op_is_read(o)) {
+        move_write(c, o);
+        return;
+    }
     set_alarm(c, o, c->now_ns + o->share_ns);
     if (!choose(c, o, shard, o->tried | live_places(o), &place) &&
         !choose(c, o, shard, live_places(o), &place)) {
@@ -333,11 +377,7 @@ void core_alarm(struct core *c, struct op *o)
         core_dispatch(c, o);
         return;
     case OP_CALLED:
-        if (op_is_read(o)) {
-            core_hedge(c, o);
-            return;
-        }
-        set_alarm(c, o, o->deadline_at_ns);
+        core_hedge(c, o);
         return;
     case OP_WAITING:
     case OP_PARKED:
@@ -371,11 +411,7 @@ void core_pump(struct core *c, struct session *s)
     }
 }
 
-/* ---- answers ---- */
-
-/* CLI-7: this coordinator is known to have done nothing (or it is a read): another attempt, unless
- * one is under way. */
-static void try_again(struct core *c, struct op *o, enum err cause, bool at_once)
+void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once)
 {
     if (o->cause != ERR_INTEGRITY) {
         o->cause = cause;
@@ -392,185 +428,9 @@ static void try_again(struct core *c, struct op *o, enum err cause, bool at_once
     pause_op(c, o);
 }
 
-/* Whether this answer has a value, be it empty. */
-static bool has_value(const struct op *o, const struct client_response *m)
+bool core_has_other(const struct core *c, const struct op *o)
 {
-    if (o->op == CLIENT_GET || client_op_is_batch(o->op)) {
-        return m->status == OK;
-    }
-    if (o->op != CLIENT_RMW || m->absent) {
-        return false;
-    }
-    return m->status == ERR_MISMATCH ||
-           (m->status == OK && rmw_rule_of(o->rmw, &o->terms).result != RMW_RESULT_NOTHING);
-}
-
-/* A value is kept in the block it came in, or in a copy. */
-static void finish_answered(struct core *c, struct op *o, const struct client_response *m)
-{
-    o->tag = m->tag;
-    o->ttl_ms = m->ttl_ms;
-    if (!has_value(o, m)) {
-        core_finish(c, o, m->status, OK);
-        return;
-    }
-    if (rpc_take_body(c->rpc, &o->value_block, &o->value_block_n)) {
-        o->value = m->value;
-    } else if (m->value.n != 0) {
-        o->value_block_n = m->value.n;
-        o->value_block = heap_alloc(c->config.heap, m->value.n);
-        if (o->value_block == NULL) {
-            core_finish(c, o, op_is_read(o) ? ERR_FULL : ERR_INDETERMINATE, OK);
-            return;
-        }
-        memcpy(o->value_block, m->value.p, m->value.n);
-        o->value = (struct bytes){.p = o->value_block, .n = m->value.n};
-    }
-    if (o->value.n == 0) {
-        o->value = (struct bytes){.p = &nothing, .n = 0};
-    }
-    core_finish(c, o, m->status, OK);
-}
-
-/* Whether another coordinator may do it although this one may have done it. */
-static bool may_repeat(const struct core *c, const struct op *o)
-{
-    return op_is_read(o) || planted(c->plants, CORE_PLANT_RETRY_TWICE);
-}
-
-/* CLI-7: the answer of one coordinator. */
-static void on_answer(struct core *c, struct op *o, const struct client_response *m)
-{
-    bool is_read = op_is_read(o);
     uint32_t place;
 
-    switch (m->status) {
-    case OK:
-    case ERR_NOT_FOUND:
-    case ERR_MISMATCH:
-    case ERR_NOT_NUMBER:
-    case ERR_OVERFLOW:
-        finish_answered(c, o, m);
-        return;
-    case ERR_BUSY:
-        c->counters.busy++;
-        try_again(c, o, ERR_BUSY, false);
-        core_turn_await(c, o);
-        return;
-    case ERR_UNAVAILABLE:
-    case ERR_EPOCH:
-        try_again(c, o, m->status, false);
-        return;
-    case ERR_CLOSED: /* it is about to end, and did nothing */
-        try_again(c, o, ERR_CLOSED, choose(c, o, core_shard_of(c, o), o->tried, &place));
-        return;
-    case ERR_INTEGRITY: /* CLI-11: another coordinator may reach an intact copy */
-        if (!is_read) {
-            core_finish(c, o, ERR_INTEGRITY, OK);
-            return;
-        }
-        try_again(c, o, ERR_INTEGRITY, false);
-        return;
-    case ERR_LOST: /* CLI-11: it knows nothing of the key, and did nothing */
-        try_again(c, o, ERR_INTEGRITY, false);
-        return;
-    case ERR_TOO_BIG:
-    case ERR_ENCLAVE_MEMORY:
-    case ERR_HOST_MEMORY:
-    case ERR_POLICY:
-    case ERR_USAGE:
-        o->lacks = m->lacks;
-        core_finish(c, o, m->status, OK);
-        return;
-    case ERR_MALFORMED:
-    case ERR_AUTH:
-    case ERR_REPLAY:
-    case ERR_BOUNDARY:
-    case ERR_UNKNOWN_INDEX:
-    case ERR_FULL:
-    case ERR_TIMEOUT:
-    case ERR_INDETERMINATE:
-    case ERR_IO:
-    case ERR_N:
-    default:
-        if (may_repeat(c, o)) {
-            try_again(c, o, m->status, false);
-            return;
-        }
-        core_finish(c, o, ERR_INDETERMINATE, m->status);
-        return;
-    }
-}
-
-/* One encoding, but not every answer fits every question. */
-static bool answers(const struct op *o, const struct client_response *m)
-{
-    /* Row 0 allows nothing. */
-    const struct rmw_rule rule =
-        o->op == CLIENT_RMW ? rmw_rule_of(o->rmw, &o->terms) : rmw_rules[0];
-
-    if ((m->value.n != 0 && !has_value(o, m)) ||
-        (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
-        return false;
-    }
-    if (client_op_is_batch(o->op) && m->status == OK && m->value.n == 0) {
-        return false;
-    }
-    if (m->status == ERR_NOT_FOUND) {
-        return rule.may_be_absent || o->op == CLIENT_GET;
-    }
-    if (m->status == ERR_MISMATCH) {
-        return rule.may_mismatch;
-    }
-    if (m->status == ERR_NOT_NUMBER) {
-        return rule.needs_number;
-    }
-    /* Every kind overflows when the tag has no successor (RMW-1). */
-    return m->status != ERR_OVERFLOW || o->op == CLIENT_RMW;
-}
-
-static void on_failure(struct core *c, struct op *o, bool left, enum err err)
-{
-    if (op_is_read(o) && err == ERR_TOO_BIG) {
-        core_finish(c, o, ERR_TOO_BIG, OK);
-        return;
-    }
-    if (may_repeat(c, o) || !left) {
-        try_again(c, o, err, err == ERR_CLOSED);
-        return;
-    }
-    core_finish(c, o, ERR_INDETERMINATE, err);
-}
-
-void core_ended(struct core *c, const struct rpc_event *e)
-{
-    struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
-    struct client_response m;
-    struct op_call *call;
-    struct op *o;
-    bool left;
-
-    if (core_look_ended(c, e)) {
-        return;
-    }
-    o = core_lookup(c, e->cookie, &call);
-    if (o == NULL) {
-        c->counters.answers_stale++;
-        return;
-    }
-    left = call->sent_before != c->sent;
-    drop_call(c, o, call);
-    if (e->kind == RPC_EVENT_FAILED) {
-        on_failure(c, o, left, e->err);
-    } else if (client_response_decode(e->body, &m) != OK || !answers(o, &m)) {
-        c->counters.answers_malformed++;
-        on_failure(c, o, true, ERR_MALFORMED);
-    } else {
-        s->leaving = s->leaving || m.status == ERR_CLOSED;
-        on_answer(c, o, &m);
-        if (m.value.n > c->config.datagram_bytes) {
-            core_turn_give(c, s);
-        }
-    }
-    core_pump(c, s);
+    return choose(c, o, core_shard_of(c, o), o->tried, &place);
 }

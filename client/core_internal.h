@@ -26,6 +26,12 @@ struct lent {
     struct look_values *values; /* instead of block */
 };
 
+/* What the names of writes to one part of the keys are made of. */
+struct part_names {
+    uint64_t clock_ms, read_at_ns, good_until_ns;
+    struct lane *free[2]; /* for single writes, and for multi-puts */
+};
+
 struct core {
     struct core_config config;
     struct rpc *rpc;
@@ -44,6 +50,8 @@ struct core {
     struct op_list free, parked, done, done_batches;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    bool has_names;
+    struct part_names names[PARTS_MAX];
     uint32_t in_flight;
     struct lent *lent;
     uint32_t lent_n;
@@ -74,12 +82,34 @@ bool core_call(struct core *c, struct op *o, struct session *s);
 uint32_t core_shard_of(const struct core *c, const struct op *o);
 /* A slot of the session may have become free. */
 void core_pump(struct core *c, struct session *s);
-/* A RESPONSE or FAILED event. */
-void core_ended(struct core *c, const struct rpc_event *e);
+/* The call no longer exists for rpc. */
+void core_drop_call(struct core *c, struct op *o, struct op_call *call);
+/* CLI-7: another attempt, unless one is under way. */
+void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
+/* Whether there is a coordinator that was not asked yet. */
+bool core_has_other(const struct core *c, const struct op *o);
 /* The session to place and shard can take one more call. */
 bool core_has_room(const struct session *s);
 /* The operation named by a cookie and which of its calls; NULL for one that has ended. */
 struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call);
+
+/* core_answer.c */
+
+/* A RESPONSE or FAILED event. */
+void core_ended(struct core *c, const struct rpc_event *e);
+
+/* core_name.c */
+
+void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
+/* Turns the request of a named write into what is to be sent now. */
+void core_name_request(struct core *c, struct op *o, struct client_request *m);
+/* Returns false if the answer is final, or means what it does for a write without a name. */
+bool core_name_takes(struct core *c, struct op *o, const struct client_response *m);
+/* The write has no call any more, and may have been done: repeats it, or ends it. */
+void core_unknown(struct core *c, struct op *o, enum err cause);
+/* The write ends. Returns the status that it is to have. */
+enum err core_name_end(struct core *c, struct op *o, enum err status);
+void core_names_fini(struct core *c);
 
 /* core_turns.c */
 

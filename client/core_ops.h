@@ -48,6 +48,20 @@ struct op_call {
     bool live;
 };
 
+/* ONCE-1 */
+struct lane {
+    struct lane *next; /* of the free ones */
+    uint64_t id;       /* 0: the next write draws one */
+    uint16_t number;
+};
+
+enum op_naming {
+    OP_UNNAMED = 0,
+    OP_ASKS_CLOCK, /* Its call reads the time of the group. */
+    OP_FIRST,      /* Its call is the first attempt under its name. */
+    OP_REPEATS,    /* An attempt may have been made. */
+};
+
 struct op {
     enum op_state state;
     enum client_op op;
@@ -65,6 +79,12 @@ struct op {
     uint32_t expect_len;
     int64_t delta;
     struct client_terms terms;
+    struct write_name name;
+    struct lane *lane; /* NULL: it has none, or the application has made the name */
+    uint32_t item_at;  /* MPUT that repeats: where the item stands in its body, */
+    uint16_t item;     /* and its number */
+    uint8_t naming;    /* enum op_naming */
+    bool is_unknown;   /* This process has sent an attempt whose outcome it does not know. */
     uint32_t calls_n;
     struct op_call calls[CORE_CALLS_MAX];
     uint8_t group;
@@ -90,7 +110,8 @@ struct op {
 /* Reads may be asked of any coordinator, and of several. */
 static inline bool op_is_read(const struct op *o)
 {
-    return o->op == CLIENT_GET || o->op == CLIENT_SCAN || o->op == CLIENT_MGET;
+    return o->op == CLIENT_GET || o->op == CLIENT_SCAN || o->op == CLIENT_MGET ||
+           o->op == CLIENT_CLOCK;
 }
 
 void op_list_push(struct op_list *l, struct op *o);

@@ -121,6 +121,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->map_epoch = k->epoch;
     c->level = k->level;
     c->factor = k->replication_factor;
+    core_set_level(c->core, k->level);
 }
 
 enum err client_read_ca(struct avo_client *c, struct explain *why)

@@ -1,8 +1,10 @@
 client_core_deps = [common_dep, mem_dep, crypto_dep, wire_dep, rpc_dep, config_dep]
 client_core_sources = files(
     'core.c',
+    'core_answer.c',
     'core_attempt.c',
     'core_look.c',
+    'core_name.c',
     'core_ops.c',
     'core_reach.c',
     'core_turns.c',
@@ -39,6 +41,7 @@ client_lib = static_library('client', files(
     'rmw.c',
     'scan.c',
     'status.c',
+    'write_id.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,

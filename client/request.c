@@ -27,7 +27,7 @@ static struct tag tag_of(struct avo_tag t)
 
 AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b)
 {
-    return tag_compare(tag_of(a), tag_of(b));
+    return tag_compare_fields(tag_of(a), tag_of(b));
 }
 
 /* What is wrong with the request; NULL if nothing is. */
@@ -75,6 +75,7 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     uint8_t version[TAG_WIRE_LEN];
     enum avo_status status = client_admit(c, 0);
     struct core_request q;
+    struct write_name name;
 
     if (status != AVO_OK) {
         return status;
@@ -91,6 +92,12 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
         .delta = r->delta,
         .terms = {.ttl_ms = r->ttl_ms, .when = (uint8_t)r->when, .flags = (uint8_t)r->flags},
     };
+    if (r->id != NULL && (r->op == AVO_GET || !client_name_of(c, r->id, q.key, &name))) {
+        return client_refuse(c, AVO_USAGE,
+                             "this id was not made by avo_write_id_new for a write of this key "
+                             "in this cluster, or has been damaged since");
+    }
+    q.name = r->id != NULL ? &name : NULL;
     if (!is_plain(r)) {
         q.op = CLIENT_RMW;
         q.rmw = kinds[r->op];

@@ -35,10 +35,11 @@ enum {
     /* A message is a request or a response: operation header, key and value; or a batch: several
      * keys with what is said of each, at most so many bytes of keys and values unless one alone
      * is longer. */
-    MESSAGE_HEAD_MAX = 64,
+    MESSAGE_HEAD_MAX = 80,
     BATCH_KEYS_MAX = 256,
     BATCH_BYTES = 64 << 10,
     BATCH_ITEM_MAX = 32,     /* what is said of a key, besides its bytes and its value's */
+    BATCH_NAME_MAX = 24,     /* and besides the name of a write */
     BOUND_MAX = KEY_MAX + 1, /* a bound of a range: also just above the longest key */
     MESSAGE_MAX = VALUE_MAX + 2 * BOUND_MAX + MESSAGE_HEAD_MAX,
 
@@ -79,7 +80,7 @@ _Static_assert(NODES_MAX <= 8, "sets of members of a group are bytes");
 /* The longest message of a cluster that accepts values of `value_max` bytes. */
 static inline uint32_t message_max_for(uint32_t value_max)
 {
-    uint32_t batch = BATCH_BYTES + BATCH_KEYS_MAX * BATCH_ITEM_MAX;
+    uint32_t batch = BATCH_BYTES + BATCH_KEYS_MAX * (BATCH_ITEM_MAX + BATCH_NAME_MAX);
 
     return (value_max > batch ? value_max : batch) + 2 * BOUND_MAX + MESSAGE_HEAD_MAX;
 }

@@ -102,7 +102,6 @@ static void aim_offers(struct swarm *s, struct prng *p, enum level level)
     s->hedge_ns = PICK(p, 20 * ms, UINT64_MAX, UINT64_MAX);
     s->hasty_chance = (uint32_t)PICK(p, 700, 1000);
     s->scattered = true;
-    s->limits.offer_chain = (uint32_t)PICK(p, 1, 4, 4);
     s->limits.offer_bytes = (uint32_t)PICK(p, 30, 40, 40);
     s->dynamic = level == LEVEL_REPLICA && prng_chance(p, 1, 4);
     s->restart = s->dynamic ? 1 : 0;
@@ -309,6 +308,52 @@ static void aim_power(struct swarm *s, struct prng *p, enum level level)
     s->fault_ns = PICK(p, 30 * ms, 150 * ms);
 }
 
+static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 1, 1, 2);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 300, 900);
+    s->get_chance = (uint32_t)PICK(p, 300, 600);
+    s->batch_chance = (uint32_t)PICK(p, 0, 0, 200);
+    s->sync_ns = PICK(p, 0, 0, 20 * ms);
+    s->reset = (uint32_t)PICK(p, 0, 2);
+    s->slow = (uint32_t)PICK(p, 0, 100, 300);
+    s->timeout_ms_min = (uint32_t)PICK(p, 10, 40, 400);
+    s->timeout_ms_max = 4 * s->timeout_ms_min;
+    s->impatience = (uint32_t)PICK(p, 100, 400, 1000);
+    if (s->rmw_chance == 0) {
+        only_registers(s);
+    }
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+    if (prng_chance(p, 1, 3)) {
+        members_move(s, p);
+    }
+}
+
+static void aim_ends(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    only_registers(s);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->ops_n = (s->ops_n + 1) / 2;
+    s->keys_n = 4;
+    s->partition = s->pause = s->reset = s->slow = s->skew = 0;
+    s->away = 1;
+    s->fault_ns = 1000 * ms;
+    s->think_ns = PICK(p, 1000 * ms, 6000 * ms);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->get_chance = 700;
+    s->hasty_chance = (uint32_t)PICK(p, 0, 500, 1000);
+    s->timeout_ms_min = s->timeout_ms_max = 5000;
+}
+
 const struct aim aims[] = {
     {"votes", "votes move under read-modify-writes of one key", true, aim_votes},
     {"offers", "offered writes end in doubt while others read the key", false, aim_offers},
@@ -323,6 +368,10 @@ const struct aim aims[] = {
     {"expiry", "keys expire under conditional writes while clocks jump and stop", false,
      aim_expiry},
     {"power", "durable members lose power at once and return from their disks", true, aim_power},
+    {"repeats", "clients repeat writes whose first attempts are still under way", true,
+     aim_repeats},
+    {"ends", "one host at a time is away for minutes, with writes of unknown outcome", true,
+     aim_ends},
     {"none", "ordinary draws alone", false, NULL},
 };
 

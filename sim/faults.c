@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults.h"
 
+#include "sim/once.h"
 #include "sim/shortage.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 
-enum { FAULTS_N = 14 };
+enum { FAULTS_N = 15 };
 
 /* ---- the network ---- */
 
@@ -246,12 +247,12 @@ static void squeeze(struct run *r)
 void faults_next(struct run *r)
 {
     const struct swarm *s = &r->swarm;
-    void (*const kinds[])(struct run *) = {partition, pause_node, crash,   reset,  tamper,
-                                           jump,      stop,       restart, sleeps, clone,
-                                           change,    keeper,     leave,   squeeze};
-    const uint32_t weights[] = {s->partition, s->pause,  s->crash,   s->reset,  s->tamper,
-                                s->jump,      s->stop,   s->restart, s->sleep,  s->clone,
-                                s->change,    s->keeper, s->leave,   s->squeeze};
+    void (*const kinds[])(struct run *) = {partition, pause_node, crash,   reset,   tamper,
+                                           jump,      stop,       restart, sleeps,  clone,
+                                           change,    keeper,     leave,   squeeze, once_send_away};
+    const uint32_t weights[] = {s->partition, s->pause,  s->crash,   s->reset,   s->tamper,
+                                s->jump,      s->stop,   s->restart, s->sleep,   s->clone,
+                                s->change,    s->keeper, s->leave,   s->squeeze, s->away};
     uint64_t sum = 0, at;
 
     for (size_t i = 0; i < FAULTS_N; i++) {

@@ -20,6 +20,7 @@ sim_lib = static_library('sim', files(
     'leases.c',
     'linear.c',
     'members.c',
+    'once.c',
     'plants.c',
     'power.c',
     'process.c',

@@ -74,6 +74,7 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .hedge_ns = s->hedge_ns,
                                     .sync_ns = s->sync_ns,
                                     .collect_ns = s->collect_ns,
+                                    .clock_ns = ABD_CLOCK_NS,
                                     .seed = r->seed + boot,
                                     .members = m,
                                     .shards_n = 1,

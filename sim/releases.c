@@ -17,6 +17,10 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_OFFER:
         return r->swarm.limits.offer_level;
     case PEER_LEASE:
+    case PEER_CLAIM:
+    case PEER_VERDICT:
+    case PEER_CLOCK:
+    case PEER_COPY_NOTES:
         return LEVEL_0_2;
     case PEER_QUERY:
     case PEER_READ:

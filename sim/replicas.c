@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/batches.h"
+#include "sim/once.h"
 #include "sim/plants.h"
 
 #include <stdlib.h>
@@ -191,6 +192,9 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
                               .delta = m.delta,
                               .terms = m.terms,
                               .group = o->batch != 0 ? run_key_group(r, o->key) : 0};
+    if (m.op != CLIENT_GET) {
+        once_interrupt(r, end);
+    }
     err = core_submit(c->ends[end].core, r->world.now_ns, &q);
     free(value);
     if (err != OK) {
@@ -413,6 +417,8 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end, uint32_t
     c->host_of[end] = RUN_CLIENT;
     config.heap = e->heap;
     CHECK(core_init(&config, &e->core) == OK);
+    /* Members of a lower level refuse names, and are then asked without. */
+    core_set_level(e->core, once_client_has_names(r, end) ? LEVEL_NEWEST : LEVEL_0_1);
     core_plant(e->core, r->client_plants);
 }
 
@@ -487,6 +493,6 @@ const struct level_ops replica_level = {
     .clone = members_clone,
     .change = members_change,
     .keeper_away = keeper_away,
-    .wants = members_want,
+    .wants = once_wants,
     .serves = members_serve,
 };

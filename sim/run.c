@@ -7,6 +7,7 @@
 #include "sim/entropy.h"
 #include "sim/faults.h"
 #include "sim/leases.h"
+#include "sim/once.h"
 #include "sim/shortage.h"
 
 #include <inttypes.h>
@@ -552,6 +553,7 @@ void run_end(struct run *r)
 enum verdict run_judge(struct run *r)
 {
     r->ops->close(r);
+    once_judge(r);
     judge(r);
     return r->verdict;
 }

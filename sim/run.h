@@ -81,11 +81,12 @@ struct swarm {
 
     /* Only aims (aims.h) draw what follows. */
     struct abd_limits limits;
-    uint32_t value_limit;    /* The longest value that the cluster takes. */
-    uint32_t answers_kept;   /* As in rpc.h. */
-    uint32_t leave, squeeze; /* Weights of two more faults. */
-    uint32_t hasty_chance;   /* A write has a deadline that may cut it off halfway. */
-    uint32_t ttl_ms_max;     /* Requests have terms (leases.h). */
+    uint32_t value_limit;          /* The longest value that the cluster takes. */
+    uint32_t answers_kept;         /* As in rpc.h. */
+    uint32_t leave, squeeze, away; /* Weights of more faults. */
+    uint32_t impatience;           /* Chance that a client loses its sessions soon after a write. */
+    uint32_t hasty_chance;         /* A write has a deadline that may cut it off halfway. */
+    uint32_t ttl_ms_max;           /* Requests have terms (leases.h). */
     uint32_t late_ms; /* The network is so calm that keys must be gone so long after their time. */
     uint8_t true_clocks_n; /* The clocks of so many hosts, the last ones, never jump or stop. */
     bool erases;           /* A host that tampers destroys all values at once. */
@@ -94,6 +95,7 @@ struct swarm {
     bool ballast;          /* Host memory is full from the start (shortage.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
+    bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
 };
 
@@ -189,6 +191,7 @@ struct run {
     bool blocked[NODES_MAX][NODES_MAX];
     uint32_t lag[NODES_MAX][NODES_MAX]; /* factor on the delay of a link */
     bool crashed[NODES_MAX];
+    uint64_t all_here_ns; /* once_send_away */
     uint64_t paused_until_ns[NODES_MAX];
     int64_t clock_ns[NODES_MAX]; /* how far the clock of a node is ahead */
     uint64_t stopped_at_ns[NODES_MAX], stopped_until_ns[NODES_MAX]; /* it stands */

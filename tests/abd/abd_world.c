@@ -31,6 +31,8 @@ static void open_node(struct world *w, uint8_t i, const struct world_options *o)
                             .sync_ns = o->sync_ns,
                             .collect_ns = o->collect_ns,
                             .reap_ns = o->reap_ns,
+                            .clock_ns = o->notes_bytes != 0 ? ABD_CLOCK_NS : 0,
+                            .notes_bytes = o->notes_bytes,
                             .limits = o->limits,
                             .past = o->past,
                             .level = o->level,

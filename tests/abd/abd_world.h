@@ -60,7 +60,8 @@ struct world_options {
     uint64_t hedge_ns; /* 0 here means never */
     uint64_t sync_ns, collect_ns, reap_ns;
     size_t heap_bytes, arena_bytes;
-    size_t leaves; /* bytes of the index that stay inside, about; 0: all */
+    size_t leaves;      /* bytes of the index that stay inside, about; 0: all */
+    size_t notes_bytes; /* 0: no named writes */
     bool nobody_up;
     const struct abd_limits *limits;
     struct abd_past past;

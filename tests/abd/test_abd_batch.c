@@ -474,7 +474,7 @@ static void a_multi_put_fits_or_is_refused_whole(void **state)
         }
     }
     assert_int_equal(world_tag(w, 1, "a").ts, 1);
-    assert_int_equal(world_tag(w, 2, "b").ts, 1);
+    assert_int_equal(world_tag(w, 2, "b").ts, 2);
     world_close(w);
 }
 
@@ -540,7 +540,7 @@ static void memory_comes_back_when_tails_and_batches_are_many(void **state)
     for (uint32_t i = 0; i < BATCHES_MAX; i++) {
         assert_list(w, users[i], BATCH_STATES, OK, NULL, OK, NULL);
     }
-    assert_int_equal(world_tag(w, 2, "a").ts, BATCHES_MAX);
+    assert_int_equal(world_tag(w, 2, "b").ts, 2 * BATCHES_MAX);
     world_close(w);
 }
 
@@ -562,7 +562,7 @@ static void batches_across_configurations(void **state)
     world_up(w, 0, 2, true);
     assert_true(world_exchange(w, 0, 2));
     assert_list(w, put, BATCH_STATES, OK, NULL, OK, NULL);
-    assert_int_equal(world_tag(w, 2, "b").ts, 1);
+    assert_int_equal(world_tag(w, 2, "b").ts, 2);
     world_settle(w);
     world_close(w);
 }

@@ -271,7 +271,7 @@ static void test_refused_writes(void **state)
 /* ABD-17 */
 static void test_tag_that_jumps_is_refused(void **state)
 {
-    const struct tag far = {.ts = TAG_JUMP_MAX + 2, .writer = 9};
+    const struct tag far = {.ts = TAG_JUMP_MAX + 3, .writer = 9};
     const struct peer_ask ask = {.kind = PEER_APPLY,
                                  .tag = far,
                                  .key = {.p = (const uint8_t *)"k", .n = 1},

@@ -389,9 +389,9 @@ static void when_it_takes_two_rounds(void **state)
     w = open_n(3);
     (void)world_put_bytes(w, 0, (struct bytes){key, 1}, (struct bytes){big, sizeof(big)});
     assert_int_equal(w->calls[0].call.ask.kind, PEER_QUERY);
-    for (int i = 0; i < 5; i++) { /* more at once of one key than are looked through */
+    for (int i = 0; i < 5; i++) { /* Many at once of one key are no reason. */
         (void)world_put(w, 0, "k", "v", 1000);
-        assert_int_equal(w->calls[1 + i].call.ask.kind, i < 4 ? PEER_OFFER : PEER_QUERY);
+        assert_int_equal(w->calls[1 + i].call.ask.kind, PEER_OFFER);
     }
     world_settle(w);
     assert_true(world_holds(w, 1, "k", "v"));

@@ -61,8 +61,6 @@ class Clients(Case):
         works()
         self.redis("SET", "stop", 1)
         said = app.communicate(timeout=HANG_S)[1]
-        if self.redis.info("avocado_indeterminate") > 0:
-            self.skipTest("the kill left a write's outcome unknown, which the application cannot check")
         self.assertTrue(app.returncode == 0 and rounds() > 20, said)
 
     def test_node_redis_ioredis_sessions_limiter_and_redlock(self):

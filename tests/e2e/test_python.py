@@ -195,8 +195,5 @@ class Kills(Case):
         with Cluster(restart=True) as cluster, kv.Client(cluster.yaml, connect_timeout=30) as shared:
             total = asyncio.run(main())
             self.eventually("the outage is seen", lambda: not shared.ready())
-        sums = [o for o in outcomes if isinstance(o, int)]
-        unknown = sum(isinstance(o, kv.Indeterminate) for o in outcomes)
-        self.assertLessEqual(set(map(type, outcomes)), {int, kv.Indeterminate, kv.Unavailable})
-        self.assertEqual(len(sums), len(set(sums)))
-        self.assertIn(total - len(sums), range(unknown + 1))
+        self.assertEqual([o for o in outcomes if not isinstance(o, int)], [])
+        self.assertEqual(sorted(outcomes), list(range(1, total + 1)))

@@ -65,7 +65,8 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry']
+foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
+    'repeats', 'ends']
     test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -83,6 +84,11 @@ foreach aimed : [
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
     ['power', 'disk-forgets', 'replica', '5000'],
+    ['repeats', 'no-promise', 'replica', '3000'],
+    ['repeats', 'nameless-copies', 'replica', '3000'],
+    ['repeats', 'covered-is-done', 'replica', '3000'],
+    ['ends', 'no-end', 'replica', '3000'],
+    ['ends', 'ends-unsettled', 'replica', '3000'],
     ['full', 'copy-skips', 'replica', '2000'],
     ['expiry', 'foreign-stopwatch', 'protocol', '3000'],
     ['expiry', 'one-clock', 'protocol', '3000'],
@@ -109,6 +115,7 @@ test('sim-finds-look-strangers-replica', python, suite: 'plants', timeout: 600, 
     '--seeds', '5000', '--twice', '1000'])
 # look-lives needs a whole collection between the two answers of a look, which random runs meet less
 # than once in 10,000: the model and tests/client/test_core_look.c find it.
+# no-fence, notes-uncopied and same-lives are rare, too: tests/abd/test_abd_once.c finds them.
 # A group has to come back to a process that left it, after something was deleted and collected.
 test('sim-finds-keeps-left-replica', python, suite: 'plants', timeout: 600, args: [expect, '1',
     'Planted bug found', avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',

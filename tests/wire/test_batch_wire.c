@@ -220,7 +220,7 @@ static void listed_prints_have_these_bytes(void **state)
 static void bodies_travel_like_other_messages(void **state)
 {
     const struct bytes body = {(const uint8_t *)"body", 4};
-    uint8_t to[64];
+    uint8_t to[MESSAGE_HEAD_MAX];
     struct peer_ask ask = {.kind = PEER_LOOK, .gc = 7, .value = body};
     struct peer_answer answer = {.kind = PEER_PUSHED, .value = body};
     struct client_request request = {.op = CLIENT_SCAN, .timeout_ms = 5, .value = body};

@@ -307,7 +307,9 @@ static void test_response_status(void **state)
     b[0] = OK;
     for (unsigned v = 2; v < 256; v++) {
         b[1] = (uint8_t)v;
-        response_refused(b, sizeof(b) - 1);
+        if ((v & ~(unsigned)CLIENT_FLAG_ABSENT) != CLIENT_FLAG_VERDICT) {
+            response_refused(b, sizeof(b) - 1);
+        }
     }
     b[0] = ERR_POLICY; /* its flags are rights */
     for (unsigned v = 0; v < 256; v++) {

@@ -341,13 +341,12 @@ static void test_unknown_kinds(void **state)
     for (unsigned kind = 0; kind < 256; kind++) {
         b[0] = (uint8_t)kind;
         if ((kind == 0 || kind > PEER_COMMIT) && !peer_ask_is_batch(kind) && kind != PEER_LEASE &&
-            !peer_ask_is_copy(kind)) {
+            kind != PEER_CLOCK && !peer_ask_is_copy(kind)) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 ask_refused(b, n);
             }
         }
-        if ((kind == 0 || kind > PEER_LEFT) && (kind < PEER_SAME || kind > PEER_COLLECTED) &&
-            kind != PEER_PAGE) {
+        if ((kind == 0 || kind > PEER_MARKS) && kind != PEER_PAGE) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 answer_refused(b, n);
             }

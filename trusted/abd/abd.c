@@ -2,6 +2,7 @@
 #include "trusted/abd/abd.h"
 
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /* ---- peers ---- */
@@ -25,6 +26,7 @@ static void on_peer(struct abd *a, uint8_t peer, bool is_up, struct abd_out *out
     if (is_up) {
         a->up |= abd_bit(peer);
         a->sweep_clear |= abd_bit(peer);
+        abd_clock_wake(a);
         begin_sweep(a);
     } else {
         abd_peer_leaves(a, peer);
@@ -50,6 +52,7 @@ static void set_members(struct abd *a, const struct abd_members *m)
     abd_pace_forget(a);
     abd_sync_forget(a);
     abd_collect_forget(a);
+    abd_clock_forget(a);
     a->quorum.voters = m->voters == 0 ? a->all : m->voters;
     CHECK((a->quorum.voters & ~a->all) == 0 && m->epoch < UINT32_MAX);
     a->config.epoch = m->epoch;
@@ -107,6 +110,7 @@ static void sweep(struct abd *a, struct abd_out *out)
                 abd_restart(a, op, out);
             } else {
                 abd_pursue(a, op, out);
+                abd_attempt_leave_if_stuck(a, op, out);
             }
         }
     }
@@ -146,6 +150,10 @@ static bool serve(struct abd *a, struct abd_out *out)
         }
     }
     if (a->batches_n != 0 && abd_batch_serve(a, out)) {
+        return true;
+    }
+    if (a->clock.due_ns <= a->now_ns) {
+        abd_clock_serve(a, out);
         return true;
     }
     if (a->reaper.at_ns <= a->now_ns) {
@@ -199,6 +207,7 @@ uint64_t abd_deadline(const struct abd *a)
     if (abd_collect_deadline(a) < at) {
         at = a->collect.at_ns;
     }
+    at = a->clock.due_ns < at ? a->clock.due_ns : at;
     at = a->reaper.at_ns < at ? a->reaper.at_ns : at;
     return a->sweeping && a->now_ns < at ? a->now_ns : at;
 }
@@ -223,11 +232,11 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
     a->config = *c;
     a->limits = c->limits == NULL ? ABD_LIMITS : *c->limits;
     a->generation = c->past.generation;
-    a->minted = c->past.ts;
+    a->greatest_ts = c->past.ts;
     a->prng = (struct prng){.state = c->seed};
     a->rotor = (uint8_t)prng_below(&a->prng, c->members_n);
     set_members(a, &(struct abd_members){c->self, c->members_n, c->voters, c->epoch, c->level});
-    abd_write_init(a);
+    abd_clock_init(a);
     abd_pace_init(a);
     abd_sync_init(a);
     abd_collect_init(a);
@@ -247,6 +256,7 @@ void abd_fini(struct abd *a)
         abd_pool_fini(a);
         abd_acceptor_fini(a);
         abd_gc_fini(a);
+        notes_fini(&a->notes);
         heap_free(a->heap, a, sizeof(*a));
     }
 }
@@ -271,7 +281,7 @@ uint8_t abd_majority(const struct abd *a)
 
 struct abd_past abd_past(const struct abd *a)
 {
-    return (struct abd_past){a->minted, a->generation};
+    return (struct abd_past){a->greatest_ts, a->generation};
 }
 
 /* ---- the door ---- */

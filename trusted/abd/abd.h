@@ -35,7 +35,7 @@
 
 struct abd;
 
-enum { ABD_SYNC_MIN_NS = 1000, ABD_REAP_NS = 10000000 };
+enum { ABD_SYNC_MIN_NS = 1000, ABD_REAP_NS = 10000000, ABD_CLOCK_NS = 500000000 };
 
 /* What a replica that left a group and comes back under its incarnation must remember of it (ABD-2,
  * RMW-12): below this, tags and ids were given out. */
@@ -63,6 +63,9 @@ struct abd_config {
     uint64_t collect_ns;
     /* Between two steps of the search for expired keys (EXP-7): 0 for none. */
     uint64_t reap_ns;
+    /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */
+    uint64_t clock_ns;
+    size_t notes_bytes; /* ONCE-15 */
     uint64_t seed;
     struct abd_past past;            /* of our former lives in this group; zero: there was none */
     const struct abd_limits *limits; /* NULL: ABD_LIMITS, as in production */
@@ -198,6 +201,14 @@ static const uint64_t ABD_PLANT_RECORD_SURVIVES = UINT64_C(1) << 43;
 static const uint64_t ABD_PLANT_STAMPS_ONLY_RISE = UINT64_C(1) << 44;
 static const uint64_t ABD_PLANT_LEAVER_VOTES = UINT64_C(1) << 45;
 static const uint64_t ABD_PLANT_COPY_SKIPS = UINT64_C(1) << 46;
+static const uint64_t ABD_PLANT_NO_PROMISE = UINT64_C(1) << 47;
+static const uint64_t ABD_PLANT_NAMELESS_COPIES = UINT64_C(1) << 48;
+static const uint64_t ABD_PLANT_NO_FENCE = UINT64_C(1) << 49;
+static const uint64_t ABD_PLANT_COVERED_IS_DONE = UINT64_C(1) << 50;
+static const uint64_t ABD_PLANT_NO_END = UINT64_C(1) << 51;
+static const uint64_t ABD_PLANT_ENDS_UNSETTLED = UINT64_C(1) << 52;
+static const uint64_t ABD_PLANT_NOTES_UNCOPIED = UINT64_C(1) << 53;
+static const uint64_t ABD_PLANT_SAME_LIVES = UINT64_C(1) << 54;
 static const uint64_t ABD_PLANTS = 0xffffU | 0x7U << 18 | UINT64_C(0xffffffff) << 30;
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */
@@ -236,6 +247,7 @@ struct abd_rmw_item {
     uint64_t ballot;
     bool tombstone, headed;
     struct bytes key, value;
+    struct write_name name;
 };
 
 /* What was accepted for the successor of `base`. False: nothing. */
@@ -248,6 +260,24 @@ bool abd_rmw_absent(const struct abd *a, struct bytes after, struct abd_rmw_item
 /* Merges an item of another replica whose keys this one holds already (MISMATCH: the item's key is
  * not here in that version). MALFORMED: no item of any replica; ENCLAVE_MEMORY, BUSY. */
 RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item);
+
+/* ---- of named writes (ONCE-5, ONCE-12) ---- */
+
+/* The name without which the value of this tag must not leave; mostly there is none. */
+struct write_name abd_origin(const struct abd *a, struct bytes key, struct tag tag);
+
+struct abd_notes_page {
+    uint64_t after, end; /* cursors; the first page is after 0 */
+    size_t bytes;
+    bool is_last;
+};
+
+bool abd_has_notes(const struct abd *a);
+/* Measures the next page, which is longer than `room` only if its first note is. */
+struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t room);
+RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w);
+/* MALFORMED, ENCLAVE_MEMORY, LOST. */
+RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end);
 
 /* ---- and of collection (COL-9) ---- */
 
@@ -271,6 +301,7 @@ struct abd_copied {
      * Without a sender the stopwatch starts anew. */
     uint8_t witness, witnesses_needed;
     uint16_t copy;
+    struct write_name name;
 };
 
 /* Tells this copy from earlier ones, in which the bits of witnesses meant other members. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "common/siphash.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /*
@@ -15,6 +16,7 @@ struct record {
     uint64_t promised;
     uint64_t ballot; /* accepted; 0: nothing */
     struct rmw_id op;
+    struct write_name name;
     uint8_t *value;
     uint32_t value_len;
     uint32_t hash;
@@ -100,6 +102,19 @@ uint32_t abd_key_hash(const struct abd *a, struct bytes key)
     return (uint32_t)siphash(seed, key);
 }
 
+/* ONCE-8, ONCE-16. The value stays, for an answer may borrow it. */
+static void review(const struct abd *a, struct record *r)
+{
+    if (r->ballot == 0 || !is_named(&r->name)) {
+        return;
+    }
+    if (abd_clock_is_of_former_founding(a, r->name.end_ms)) {
+        r->name.lane = 0;
+    } else if (abd_plan_is_void(a, &r->name, (struct bytes){r->key, r->key_len}, r->base)) {
+        r->ballot = 0;
+    }
+}
+
 static struct record *find(const struct abd *a, struct bytes key, uint32_t hash)
 {
     struct record *r = a->acceptor->heads[hash % ABD_RECORD_HEADS];
@@ -107,6 +122,9 @@ static struct record *find(const struct abd *a, struct bytes key, uint32_t hash)
     while (r != NULL &&
            (r->hash != hash || !bytes_equal((struct bytes){r->key, r->key_len}, key))) {
         r = r->next;
+    }
+    if (r != NULL) {
+        review(a, r);
     }
     return r;
 }
@@ -162,6 +180,7 @@ static void tidy(struct abd *a)
          i < a->limits.records_tidied && a->counters.rmw_records > a->limits.records_soft; i++) {
         struct record *r = a->acceptor->oldest;
 
+        review(a, r);
         if (may_drop(a, r)) {
             drop(a, r);
         } else {
@@ -221,6 +240,7 @@ static struct abd_rmw_item item_of(const struct record *r)
 {
     return (struct abd_rmw_item){.base = r->base,
                                  .op = r->op,
+                                 .name = r->name,
                                  .ballot = r->ballot,
                                  .tombstone = r->tombstone,
                                  .headed = r->headed,
@@ -250,6 +270,7 @@ static void closed(struct abd *a, uint8_t from, const struct peer_ask *ask,
     if (from == a->config.self || ask->kind != PEER_PREPARE) {
         return;
     }
+    ret->name = abd_origin(a, ask->key, e->tag);
     if (e->tombstone) {
         ret->value_given = ret->tombstone = true;
     } else if (abd_read_lent(a, ask->key, e, &value, out) == OK) {
@@ -273,6 +294,7 @@ static void on_prepare(struct record *r, const struct peer_ask *ask, bool readab
     if (r->ballot != 0) {
         ret->ballot = r->ballot;
         ret->op = r->op;
+        ret->name = r->name;
         ret->value_given = true;
         ret->tombstone = r->tombstone;
         ret->headed = r->headed;
@@ -280,19 +302,11 @@ static void on_prepare(struct record *r, const struct peer_ask *ask, bool readab
     }
 }
 
-static RESULT apply_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
-                            struct bytes value, struct abd_out *out)
-{
-    bool applied;
-
-    return abd_keep(a, ask->key, abd_successor(ask->tag), form, value, &applied, out);
-}
-
 /* RMW-18: it was decided here, by this replica's own voice. Without room the asker commits it. */
 static void apply_at_once(struct abd *a, struct record *r, const struct peer_ask *ask,
                           struct abd_out *out, struct peer_answer *ret)
 {
-    if (apply_decided(a, ask, FORM_OF(ask), ask->value, out) == OK) {
+    if (abd_keep_decided(a, ask, FORM_OF(ask), &ask->value, out) == OK) {
         abd_remember(a, ask->op, false, true);
         drop(a, r);
         ret->committed = true;
@@ -310,6 +324,9 @@ static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const str
         return OK;
     }
     TRY(abd_memory_need(a, ask->op));
+    if (is_named(&ask->name)) {
+        TRY(abd_plan_accept_rmw(a, ask));
+    }
     if (ask->value.n != 0) {
         copy = abd_alloc_lasting(a, ask->value.n, out);
         if (copy == NULL) {
@@ -323,9 +340,10 @@ static RESULT on_accept(struct abd *a, uint8_t from, struct record *r, const str
     set_value(a, r, copy, (uint32_t)ask->value.n);
     r->promised = r->ballot = ask->ballot;
     r->op = ask->op;
+    r->name = ask->name;
     r->tombstone = ask->tombstone;
     r->headed = ask->headed;
-    abd_remember(a, ask->op, from != ask->op.owner, false);
+    abd_remember(a, ask->op, from != ask->op.owner || ask->name.claim != 0, false);
     tell_disk(a, r);
     ret->instance = PEER_ACCEPTED;
     if (ask->decides && a->quorum.need == 2 && from < NODES_MAX &&
@@ -344,9 +362,9 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
 
     TRY(abd_memory_need(a, ask->op));
     if (ask->value_given) {
-        TRY(apply_decided(a, ask, FORM_OF(ask), ask->value, out));
+        TRY(abd_keep_decided(a, ask, FORM_OF(ask), &ask->value, out));
     } else if (is_ours && r->ballot != 0 && rmw_id_equal(r->op, ask->op)) {
-        TRY(apply_decided(a, ask, FORM_OF(r), (struct bytes){r->value, r->value_len}, out));
+        TRY(abd_keep_decided(a, ask, FORM_OF(r), &(struct bytes){r->value, r->value_len}, out));
     } else {
         TRY(abd_find(a, ask->key, &e));
         if (tag_compare(e.tag, ask->tag) <= 0) {
@@ -354,6 +372,7 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
              * stays while the instance is open. A member of release 0.1 may have renamed it. */
             return ERR_MISMATCH;
         }
+        TRY(abd_keep_decided(a, ask, VALUE_PLAIN, NULL, out));
     }
     abd_remember(a, ask->op, false, true);
     if (is_ours) {
@@ -383,6 +402,10 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
     if (ask->kind == PEER_COMMIT) {
         *ret = (struct peer_answer){.kind = PEER_APPLIED};
         return on_commit(a, ask, out);
+    }
+    if (ask->kind == PEER_PREPARE && is_named(&ask->name) &&
+        abd_claim_is_overtaken(a, &ask->name, ask->key)) {
+        return ERR_REPLAY;
     }
     if (abd_gc_is_listed(a, ask->key)) {
         return ERR_BUSY; /* COL-5 */
@@ -445,7 +468,7 @@ bool abd_accepted_value(struct abd *a, struct bytes key, struct tag *ret_tag, bo
         tag_compare(e.tag, r->base) > 0) {
         return false;
     }
-    *ret_tag = abd_successor(r->base);
+    *ret_tag = abd_successor(r->base, r->op);
     *ret_tombstone = r->tombstone;
     *ret_value = (struct bytes){.p = r->value_len == 0 ? NULL : r->value, .n = r->value_len};
     return true;
@@ -566,6 +589,7 @@ RESULT abd_rmw_import(struct abd *a, const struct abd_rmw_item *item)
     }
     r->tombstone = item->tombstone;
     r->headed = item->headed;
+    r->name = item->name;
     tell_disk(a, r);
     return OK;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Answers to the questions of peers. A new question is a row of `questions` and its function. */
 #include "trusted/abd/abd_batch.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 void abd_refuse(struct abd_out *out, enum err err)
@@ -26,6 +27,7 @@ static void answer_newer(struct abd *a, const struct peer_ask *ask, const struct
     enum err err;
 
     out->answer.holds = PEER_HOLDS_NEWER;
+    out->answer.name = abd_origin(a, ask->key, e->tag);
     out->answer.tombstone = e->tombstone;
     if (e->tombstone) {
         return;
@@ -98,35 +100,50 @@ static void on_query(struct abd *a, const struct abd_in *in, struct abd_out *out
 }
 
 /* ABD-21: taken if it is above everything that stands or stood here, floor included; what is held
- * already was taken before. */
+ * already was taken before. MISMATCH: it is denied, and *ret_held says why. */
+static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store_entry *ret_held,
+                         struct abd_out *out)
+{
+    struct abd_note *note = NULL;
+    bool applied;
+
+    if (ask->tag.ts <= abd_gc_floor(a) || ask->tag.ts <= a->created_ts) {
+        TRY(abd_find(a, ask->key, ret_held));
+        /* RMW-19: a put would prevail over a created tag in any case, but versions are to rise. */
+        if (ask->tag.ts <= abd_gc_floor(a) || tag_compare_fields(ask->tag, ret_held->tag) < 0) {
+            return ERR_MISMATCH;
+        }
+    }
+    if (is_named(&ask->name)) {
+        TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &note));
+    }
+    TRY(abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out));
+    if (!applied) {
+        TRY(abd_find(a, ask->key, ret_held));
+        if (tag_compare(ret_held->tag, ask->tag) > 0) {
+            return ERR_MISMATCH;
+        }
+    }
+    return abd_pass_end(a, note, &ask->name, ask->tag, applied);
+}
+
 static void on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
-    const struct peer_ask *ask = in->ask;
-    bool above = ask->tag.ts > abd_gc_floor(a), applied = false;
-    struct store_entry e;
-    enum err err = OK;
+    struct store_entry e = {0};
+    enum err err = take_offer(a, in->ask, &e, out);
 
-    if (above) {
-        err = abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out);
-    }
-    if (err == OK && !applied) {
-        err = abd_find(a, ask->key, &e);
-    }
-    if (err != OK) {
-        abd_refuse(out, err);
-    } else if (applied || (above && tag_compare(e.tag, ask->tag) <= 0) ||
-               abd_has_plant(a, ABD_PLANT_OFFER_UNCHECKED)) {
+    if (err == OK || (err == ERR_MISMATCH && abd_has_plant(a, ABD_PLANT_OFFER_UNCHECKED))) {
         out->answer = (struct peer_answer){.kind = PEER_APPLIED};
-    } else {
+    } else if (err == ERR_MISMATCH) {
         out->answer = (struct peer_answer){.kind = PEER_TAG, .tag = abd_seen_tag(a, e.tag)};
+    } else {
+        abd_refuse(out, err);
     }
 }
 
 static void on_apply(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
-    const struct peer_ask *ask = in->ask;
-    bool applied;
-    enum err err = abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out);
+    enum err err = abd_apply(a, in->ask, out);
 
     if (err == OK) {
         out->answer = (struct peer_answer){.kind = PEER_APPLIED};
@@ -160,6 +177,9 @@ static const struct question {
     [PEER_ACCEPT] = {on_instance, .has_key = true},
     [PEER_COMMIT] = {on_instance, .has_key = true},
     [PEER_LEASE] = {on_lease, .has_key = true},
+    [PEER_CLAIM] = {abd_on_claim, .has_key = true},
+    [PEER_VERDICT] = {abd_on_verdict, .has_key = true},
+    [PEER_CLOCK] = {abd_on_clock, .passes_barriers = true},
     [PEER_RANGE] = {abd_on_range, .has_key = false},
     [PEER_TAGS] = {abd_on_tags, .has_key = false},
     [PEER_LOOK] = {abd_on_look, .has_key = false},

@@ -375,13 +375,15 @@ void abd_batch_reconfigure(struct abd *a)
     }
 }
 
-/* A write that stands here goes on with its tags. Anything else has done nothing yet: the client
- * asks again, under the new configuration. */
+/* A write that stands here goes on with its tags, unless it has a name (ONCE-12). For anything
+ * else the client asks again, under the new configuration. */
 static void restart(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     b->stale = false;
     b->quorum = a->quorum;
-    if (b->phase == BATCH_PUSH_ROUND && !is_background(b)) {
+    if (b->phase == BATCH_PUSH_ROUND && is_named(&b->name)) {
+        expire(a, b, out);
+    } else if (b->phase == BATCH_PUSH_ROUND && b->kind == BATCH_KIND_MPUT) {
         abd_push_again(a, b, out);
     } else {
         abd_batch_fail(a, b, ERR_EPOCH, out);
@@ -420,6 +422,7 @@ void abd_batch_on_request(struct abd *a, const struct abd_in *in, struct abd_out
     } else if (r->op == CLIENT_MGET) {
         err = abd_mget_start(a, b, r->value, out);
     } else {
+        b->name = r->name;
         err = abd_mput_start(a, b, r->value, out);
     }
     /* After a failure nothing was answered yet. */

@@ -38,6 +38,9 @@ enum abd_batch_kind {
     BATCH_KIND_COLLECT,
 };
 
+/* What a question or an answer may take besides names, unless one key alone needs more. */
+enum { LIST_BYTES = BATCH_BYTES + BATCH_KEYS_MAX * BATCH_ITEM_MAX };
+
 struct abd_buffer {
     uint8_t *p;
     uint32_t n, cap;
@@ -55,6 +58,7 @@ struct abd_item {
     uint8_t status;     /* enum err; once closed */
     bool closed;        /* decided: `status` says how */
     bool asked;         /* in the body of the round under way */
+    bool is_overtaken;  /* Somebody has refused it with REPLAY. */
     bool was_tombstone; /* SCAN, SYNC: of `own` */
 };
 
@@ -72,7 +76,8 @@ struct abd_batch {
     struct abd_buffer body;  /* of the round under way: lent to the transport */
     struct abd_item *items;
     uint32_t items_n, items_cap;
-    uint32_t checks_n; /* CHECKING: under way */
+    uint32_t checks_n;      /* CHECKING: under way */
+    struct write_name name; /* MPUT; its use is that of the PUSH under way */
     /* SCAN, SYNC */
     bool down, values, ttls, more;
     bool prints; /* values are compared, too */
@@ -99,6 +104,12 @@ static inline struct bytes item_value(const struct abd_batch *b, const struct ab
 static inline struct bytes item_body(const struct abd_batch *b, const struct abd_item *i)
 {
     return value_body(i->vote.headed && i->vote.value_len != 0, item_value(b, i));
+}
+
+static inline void close_item(struct abd_item *i, enum err status)
+{
+    i->closed = true;
+    i->status = (uint8_t)status;
 }
 
 /* ---- abd_batch.c: places, memory, rounds ---- */
@@ -163,7 +174,11 @@ uint64_t abd_scan_print(const uint8_t secret[16], struct bytes key, struct tag t
 /* ---- abd_many.c: the rounds TAGS, LOOK and PUSH ---- */
 
 RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
-RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
+bool abd_all_closed(const struct abd_batch *b);
+RESULT abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out);
+RESULT abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out);
+void abd_item_hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i,
+                        struct abd_out *out);
 /* A batched get of the items that are not closed. */
 RESULT abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out);
 bool abd_many_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const struct peer_answer *m,
@@ -172,6 +187,14 @@ bool abd_many_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const stru
 void abd_many_check(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* MEM-8: pushes again what was pushed to members of a former configuration. */
 void abd_push_again(struct abd *a, struct abd_batch *b, struct abd_out *out);
+
+/* ---- abd_mput.c ---- */
+
+RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out);
+/* A majority has named its tags. */
+void abd_mput_mint(struct abd *a, struct abd_batch *b, struct abd_out *out);
+/* After each answer to a named PUSH. Returns false if its holders are to be counted. */
+bool abd_mput_is_planning(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
 /* ---- abd_batch_peer.c: answers to the questions of batches ---- */
 

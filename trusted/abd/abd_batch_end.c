@@ -2,6 +2,7 @@
 /* What a batch answers when all of its items are closed. */
 #include "common/check.h"
 #include "trusted/abd/abd_collect.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /* The statuses of all keys in the order asked, with the values as far as they fit. */
@@ -47,7 +48,13 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
     put_u16(&w, (uint16_t)b->items_n);
     for (uint32_t i = 0; i < b->items_n; i++) {
-        batch_item_put(&w, BATCH_STATES, &(struct batch_item){.state = b->items[i].status});
+        const struct abd_item *m = &b->items[i];
+        enum err status = (enum err)m->status;
+
+        if (is_named(&m->vote.origin)) {
+            status = abd_attempt_end(a, &m->vote.origin, item_key(b, m), status, m->vote.tag);
+        }
+        put_u8(&w, (uint8_t)status);
     }
     CHECK(!w.failed);
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);

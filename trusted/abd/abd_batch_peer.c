@@ -2,6 +2,7 @@
 #include "common/check.h"
 #include "common/siphash.h"
 #include "trusted/abd/abd_batch.h"
+#include "trusted/abd/abd_once.h"
 
 /* The answering side of batches. Nothing is kept between two questions. */
 
@@ -215,6 +216,7 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
         m.state = PEER_HOLDS_OLDER;
     } else if (c > 0) {
         m.state = PEER_HOLDS_NEWER | (e->tombstone ? BATCH_LOOKED_TOMBSTONE : 0);
+        m.name = abd_origin(a, key, e->tag);
         m.value.n = e->value_len; /* its bytes follow */
     }
     if (e->headed) {
@@ -222,14 +224,14 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
                              (abd_is_due(a, key) ? BATCH_LOOKED_DUE : 0));
     }
     if (m.value.n != 0 && !damaged) {
-        size_t head = batch_item_len(BATCH_LOOKED, &(struct batch_item){0});
+        size_t head = batch_item_len(BATCH_LOOKED, &m) - m.value.n;
 
         damaged =
             store_read(a->store, key, (struct mbytes){w->to.p + at + head, w->to.n - at - head},
                        &read) != OK;
         if (!damaged) {
-            put_u8(w, m.state);
-            put_tag(w, m.tag);
+            m.value.n = 0;
+            batch_item_put(w, BATCH_LOOKED & ~BATCH_VALUE, &m);
             put_u32(w, read.value_len);
             w->len += read.value_len;
             return;
@@ -288,7 +290,7 @@ void abd_on_look(struct abd *a, const struct abd_in *in, struct abd_out *out)
         abd_refuse(out, err);
         return;
     }
-    w.to.n = 2 + list.n * (1UL + TAG_WIRE_LEN + 4) + bytes;
+    w.to.n = 2 + list.n * (1UL + WRITE_NAME_LEN + TAG_WIRE_LEN + 4) + bytes;
     w.to.p = abd_alloc(a, w.to.n, out);
     if (w.to.p == NULL) {
         abd_refuse(out, ERR_ENCLAVE_MEMORY);
@@ -333,10 +335,14 @@ void abd_on_push(struct abd *a, const struct abd_in *in, struct abd_out *out)
     put_u16(&w, list.n);
     abd_prefetch(a, list);
     while (batch_list_next(&list, &m)) {
-        bool applied;
+        const struct peer_ask one = {.key = m.key,
+                                     .tag = m.tag,
+                                     .tombstone = m.state == VALUE_TOMBSTONE,
+                                     .headed = m.state == VALUE_HEADED,
+                                     .value = m.value,
+                                     .name = m.name};
 
-        put_u8(&w, (uint8_t)abd_take_in(a, m.key, m.tag, (enum value_form)m.state, m.value,
-                                        &applied, out));
+        put_u8(&w, (uint8_t)abd_apply(a, &one, out));
     }
     answer(a, PEER_PUSHED, &w, out);
 }

@@ -1,8 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /* ---- answers ---- */
+
+/* A voter refuses what this operation has sent of a named write, its own or another. */
+static void on_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, enum err why,
+                         struct abd_out *out)
+{
+    if (op->phase >= ABD_PHASE_PREPARE) {
+        abd_rmw_overtaken(a, op, bit, out);
+    } else if (op->phase == ABD_PHASE_APPLY && op->kind != ABD_OP_WRITE) {
+        abd_read_again(a, op, out);
+    } else if (is_named(&op->name)) {
+        abd_finish(a, op, op->phase == ABD_PHASE_CLAIM ? why : ERR_INDETERMINATE, out);
+    } else {
+        abd_no_vote(a, op, bit, out);
+    }
+}
 
 static void on_refusal(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                        struct abd_out *out)
@@ -13,6 +29,8 @@ static void on_refusal(struct abd *a, struct abd_op *op, uint8_t bit, const stru
         op->phase == ABD_PHASE_READ) {
         abd_read_answer(a, op, bit,
                         &(struct peer_answer){.holds = PEER_HOLDS_SAME, .tag = op->vote.own}, out);
+    } else if ((why == ERR_REPLAY || why == ERR_TIMEOUT) && (a->quorum.voters & bit) != 0) {
+        on_overtaken(a, op, bit, why, out);
     } else if (op->phase == ABD_PHASE_COMMIT && (op->rmw->accepted & bit) != 0 &&
                why == ERR_MISMATCH) {
         op->rmw->accepted = (uint8_t)(op->rmw->accepted & ~bit); /* RMW-6: now with the value */
@@ -37,9 +55,17 @@ static void on_applied(struct abd *a, struct abd_op *op, uint8_t bit, const stru
     } else if (abd_is_last_round(op)) {
         op->vote.holders |= bit;
         abd_check_applied(a, op, out);
+    } else if (op->phase == ABD_PHASE_VERDICT) {
+        abd_repeat_on_recorded(a, op, bit, out);
     } else {
         abd_rmw_lacks(a, op, bit, false, out);
     }
+}
+
+static void on_instance(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
+                        struct abd_out *out)
+{
+    (op->phase == ABD_PHASE_CLAIM ? abd_repeat_on_note : abd_rmw_answer)(a, op, bit, m, out);
 }
 
 #define IN(phase) (1U << ABD_PHASE_##phase)
@@ -52,9 +78,12 @@ static const struct {
 } answers[] = {
     [PEER_TAG] = {IN(QUERY) | IN(OFFER), abd_write_on_tag},
     [PEER_HOLDS] = {IN(READ), abd_read_answer},
-    [PEER_APPLIED] = {IN(OFFER) | IN(APPLY) | IN(PREPARE) | IN(ACCEPT) | IN(COMMIT), on_applied},
+    [PEER_APPLIED] = {IN(OFFER) | IN(APPLY) | IN(PREPARE) | IN(ACCEPT) | IN(COMMIT) | IN(VERDICT),
+                      on_applied},
     [PEER_REFUSED] = {~0U, on_refusal},
-    [PEER_INSTANCE] = {IN(PREPARE) | IN(ACCEPT), abd_rmw_answer},
+    [PEER_INSTANCE] = {IN(PREPARE) | IN(ACCEPT) | IN(CLAIM), on_instance},
+    [PEER_NOTE] = {IN(CLAIM), abd_repeat_on_note},
+    [PEER_MARKS] = {IN(CLOCK), abd_clock_on_marks},
     [PEER_LEFT] = {IN(LEASE), abd_expiry_answer},
 };
 
@@ -106,6 +135,9 @@ void abd_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_out *o
         op->doubt = true; /* The peer may have done what it was asked. */
         abd_no_vote(a, op, abd_bit(in->peer), out);
     }
+    if ((a->up | a->self_bit) != a->all && !out->have_reply) {
+        abd_attempt_leave_if_stuck(a, op, out);
+    }
 }
 
 /* ---- time ---- */
@@ -130,7 +162,7 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
         return;
     }
     if (alarm == ABD_ALARM_PAUSE) {
-        abd_rmw_go(a, op, out);
+        (op->rmw != NULL ? abd_rmw_go : abd_repeat_go)(a, op, out);
         return;
     }
     abd_round_on_alarm(a, &op->round, op->vote.voted);
@@ -183,8 +215,8 @@ static RESULT take_value(struct abd *a, struct abd_op *op, const struct client_r
     return OK;
 }
 
-static RESULT start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
-                            struct abd_out *out)
+RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out)
 {
     switch (r->op) {
     case CLIENT_GET:
@@ -206,11 +238,23 @@ static RESULT start_request(struct abd *a, struct abd_op *op, const struct clien
     case CLIENT_MGET:
     case CLIENT_MPUT:
     case CLIENT_LOOK:
+    case CLIENT_CLOCK:
     default:
         CHECK(false); /* request_fault */
     }
     abd_write_start(a, op, out);
     return OK;
+}
+
+static RESULT start_named(struct abd *a, struct abd_op *op, const struct client_request *r,
+                          struct abd_out *out)
+{
+    struct abd_note *note;
+
+    TRY(abd_attempt_begin(a, &r->name, r->key, &note));
+    note->is_tended = true;
+    op->name = r->name;
+    return r->name.claim == 0 ? abd_start_request(a, op, r, out) : abd_repeat_start(a, op, r, out);
 }
 
 void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
@@ -220,6 +264,14 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct abd_op *op = NULL;
     enum err err;
 
+    if (is_named(&r->name) || r->op == CLIENT_CLOCK) {
+        err = abd_name_admit(a, r);
+        if (err != OK || r->op == CLIENT_CLOCK) {
+            abd_reply_now(a, in->user, err, out);
+            out->reply.response.tag.ts = abd_clock_now(a);
+            return;
+        }
+    }
     if (client_op_is_batch(r->op)) {
         abd_batch_on_request(a, in, out);
         return;
@@ -235,7 +287,7 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     op->user = in->user;
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_QUERY; /* taken, whatever comes */
-    err = start_request(a, op, r, out);
+    err = (is_named(&r->name) ? start_named : abd_start_request)(a, op, r, out);
     if (err != OK) {
         abd_finish(a, op, err, out);
     }
@@ -253,6 +305,10 @@ void abd_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
     enum err err = OK;
 
     op->stale = false;
+    if (op->repeat != NULL || op->kind == ABD_OP_CLOCK || op->has_plan) { /* ONCE-12 */
+        abd_finish(a, op, op->has_plan ? ERR_INDETERMINATE : ERR_EPOCH, out);
+        return;
+    }
     if (op->kind == ABD_OP_RMW) {
         abd_rmw_restart(a, op, out);
         return;
@@ -261,11 +317,8 @@ void abd_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_write_restart(a, op, out);
         return;
     }
-    if (op->phase == ABD_PHASE_READ) {
-        err = abd_start_read(a, op, (enum abd_op_kind)op->kind, out);
-        if (err != OK) {
-            abd_finish(a, op, err, out);
-        }
+    if (op->phase == ABD_PHASE_READ || is_named(&op->vote.origin)) {
+        abd_read_again(a, op, out);
         return;
     }
     abd_op_enter(a, op, ABD_PHASE_APPLY, out);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "trusted/abd/abd_collect.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /*
@@ -221,7 +222,22 @@ static enum collect_state state_of(struct abd *a, struct bytes key, struct tag t
     if (!e.tombstone || tag_compare(e.tag, tag) != 0) {
         return COLLECT_OTHER;
     }
+    if (find(a, key) != NULL && find(a, key)->has_open_plan) {
+        return COLLECT_OPEN;
+    }
     return abd_rmw_accepted(a, key, tag, &item) ? COLLECT_OPEN : COLLECT_HELD;
+}
+
+/* ONCE-13 */
+static void mark_open_plans(struct abd *a)
+{
+    for (const struct abd_note *n = a->notes.open; n != NULL; n = n->next_open) {
+        const struct abd_listed *l = find(a, note_key(n));
+
+        if (l != NULL && tag_compare(n->plan.tag, l->tag) <= 0) {
+            a->gc.listed[l - a->gc.listed].has_open_plan = true;
+        }
+    }
 }
 
 static enum err list(struct abd *a, const struct collect_ask *m)
@@ -244,6 +260,9 @@ static enum err list(struct abd *a, const struct collect_ask *m)
         }
     }
     TRY(set_list(a, m->list));
+    if (m->step == COLLECT_LIST) {
+        mark_open_plans(a);
+    }
     raise_gc(a, m->gc);
     a->gc.listed_round = m->round;
     a->gc.sealed = m->step == COLLECT_RELIST;
@@ -486,14 +505,21 @@ RESULT abd_gc_import(struct abd *a, struct bytes page)
 
 RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 {
+    struct abd_note *note = NULL;
     enum err err;
 
     if (abd_gc_is_dead(a, m->key, m->tag)) {
         *ret_applied = false;
         return OK;
     }
-    abd_note_ts(a, m->tag.ts);
+    if (is_named(&m->name)) {
+        TRY(abd_pass_begin(a, &m->name, m->key, m->tag, &note));
+    }
+    abd_note_tag(a, m->tag);
     err = m->headed ? abd_copy_in_headed(a, m, ret_applied)
                     : store_apply(a->store, m->key, m->tag, m->tombstone, m->value, ret_applied);
+    if (err == OK && *ret_applied) {
+        err = abd_pass_end(a, note, &m->name, m->tag, true);
+    }
     return abd_has_plant(a, ABD_PLANT_COPY_SKIPS) ? OK : err;
 }

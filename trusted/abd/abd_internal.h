@@ -6,6 +6,7 @@
 #include "common/plant.h"
 #include "common/prng.h"
 #include "trusted/abd/abd_expiry.h"
+#include "trusted/abd/abd_notes.h"
 #include "trusted/abd/abd_round.h"
 #include "trusted/wire/collect_wire.h"
 
@@ -29,11 +30,14 @@
 enum abd_phase {
     ABD_PHASE_FREE = 0,
     ABD_PHASE_QUERY, /* W1 */
-    ABD_PHASE_OFFER, /* W1 and W2 in one (abd_write.c) */
+    ABD_PHASE_OFFER, /* the peers get a write before this replica (abd_write.c) */
     ABD_PHASE_READ,  /* R1 */
     ABD_PHASE_APPLY, /* W2, R2 */
     ABD_PHASE_WAIT,  /* asks nobody: a read-modify-write that waits for its turn or after OUTBID */
     ABD_PHASE_LEASE, /* a read-modify-write asks whether its base has expired (abd_expiry.c) */
+    ABD_PHASE_CLOCK, /* abd_clock.c */
+    ABD_PHASE_CLAIM, /* this and the next: abd_repeat.c */
+    ABD_PHASE_VERDICT,
     ABD_PHASE_PREPARE, /* from here on: questions of read-modify-writes */
     ABD_PHASE_ACCEPT,
     ABD_PHASE_COMMIT,
@@ -44,6 +48,7 @@ enum abd_op_kind {
     ABD_OP_WRITE,  /* put, or delete when `tombstone` */
     ABD_OP_REPAIR, /* a get without client, to replace a damaged value */
     ABD_OP_RMW,    /* has `rmw` */
+    ABD_OP_CLOCK,
 };
 
 enum {
@@ -53,7 +58,6 @@ enum {
     ABD_REPAIRS_MAX = 4,
     ABD_SWEEP_STEP = 64, /* places looked at in one step after a peer changed */
     ABD_TURN = 16,       /* rounds that fill a datagram with their questions */
-    ABD_OFFER_HEADS = 512,
 };
 
 static const uint64_t ABD_NEVER = UINT64_MAX;
@@ -62,6 +66,7 @@ static const uint64_t ABD_TAIL_NS = UINT64_C(2000000000);
 static const uint64_t ABD_REPAIR_NS = UINT64_C(5000000000);
 
 struct abd_rmw;
+struct abd_repeat;
 struct abd_acceptor;
 struct abd_memory;
 
@@ -74,16 +79,19 @@ struct abd_op {
     uint64_t expires_at_ns;
     uint8_t *key;
     uint8_t *value;
-    struct abd_rmw *rmw; /* NULL unless RMW */
+    struct abd_rmw *rmw;       /* NULL unless RMW */
+    struct abd_repeat *repeat; /* NULL unless it repeats or settles a write */
+    struct write_name name;
     uint32_t value_cap;
     uint32_t gc; /* stamp (COL-2) */
     uint16_t key_len;
     uint16_t next_free;
-    uint16_t timer_at;               /* place in the heap of deadlines; ABD_NONE: in none */
-    uint16_t offer_head, offer_next; /* OFFER: of the operations whose offers are out */
+    uint16_t timer_at; /* place in the heap of deadlines; ABD_NONE: in none */
     uint8_t phase, kind;
     bool stale;     /* Its round belongs to a former configuration, and begins again. */
     bool doubt;     /* OFFER: a peer may hold the write without having said so. */
+    bool is_sure;   /* OFFER: the tag is known to be above a majority's, and is not denied. */
+    bool has_plan;  /* The note of its name may borrow `value`. */
     bool wants_ttl; /* GET */
     uint8_t key_inline[ABD_KEY_INLINE];
 };
@@ -115,6 +123,7 @@ struct abd_listed {
     struct tag tag;
     uint32_t key_at; /* bytes behind `listed` */
     uint16_t key_len;
+    bool has_open_plan; /* ONCE-13 */
 };
 
 /* abd_gc.c */
@@ -155,6 +164,23 @@ struct abd_collect {
     uint8_t low[BOUND_MAX]; /* where the next walk begins */
 };
 
+enum abd_mark { ABD_MARK_OWN, ABD_MARK_READY, ABD_MARK_BARRED, ABD_MARKS_N };
+
+/* abd_clock.c. Times without a unit are milliseconds of the group, as in struct clock_marks. */
+struct abd_clock {
+    uint64_t agreed, ready, barred, ended;
+    uint64_t own_offset; /* The host's time plus this is the mark `own`. */
+    uint64_t offset;     /* The host's time plus this is the estimate of the group's. */
+    uint64_t due_ns, round_at_ns, sweep_at_ns, asked_ns;
+    uint64_t cursor, swept_ready; /* of the sweep under way */
+    uint64_t heard[ABD_MARKS_N][NODES_MAX];
+    uint16_t op; /* of the round under way, or ABD_NONE */
+    uint16_t settlements_n;
+    uint8_t was_up; /* when that round began */
+    bool runs;      /* A majority has answered once. */
+    bool is_aging;  /* A round has ended since the last sweep. */
+};
+
 struct abd {
     struct heap *heap;
     struct store *store;
@@ -163,11 +189,10 @@ struct abd {
     struct abd_counters counters;
     uint64_t now_ns;
     uint64_t generation;
-    uint64_t minted;      /* the greatest ts given out */
-    uint64_t greatest_ts; /* of any key that was kept here (ABD-17) */
+    uint64_t greatest_ts; /* given out or seen here, of any key (ABD-4, ABD-17) */
+    uint64_t created_ts;  /* the same, of tags with TAG_CREATED that were kept */
     uint64_t turn_at_ns;
     uint64_t tight_until_ns; /* there was no room here: writes come here first until then */
-    uint32_t offers_n;       /* out now */
     uint64_t plants;
     void (*on_accepted)(void *ctx, const struct abd_rmw_item *item); /* abd_disk.h; may be NULL */
     void *on_accepted_ctx;
@@ -185,19 +210,20 @@ struct abd {
     uint16_t repairs[ABD_REPAIRS_MAX];
     struct abd_pace pace;
     struct abd_list alarms[ABD_ALARMS_N];
-    uint16_t offers[ABD_OFFER_HEADS]; /* by hash of the key */
     struct abd_op *ops;
     struct abd_acceptor *acceptor;      /* NULL before the first read-modify-write */
     struct abd_memory *memory;          /* likewise */
     struct abd_list *rmw_lines;         /* RMW-14: by hash of the key; likewise */
     uint8_t text[CLIENT_NUMBER_MAX];    /* what the last reply lends */
-    uint8_t states[2 + BATCH_KEYS_MAX]; /* or, of a multi-put */
+    uint8_t states[2 + BATCH_KEYS_MAX]; /* or, of a multi-put or the clock */
     uint16_t *timers;                   /* binary heap of places by expires_at_ns */
     struct prng prng;                   /* secrets of digests, lengths of pauses */
     struct abd_sync sync;
     struct abd_gc gc;
     struct abd_collect collect;
     struct abd_reaper reaper;
+    struct abd_clock clock;
+    struct abd_notes notes;
     uint16_t copies; /* that were begun */
     uint32_t batches_n;
     struct abd_batch *batches[BATCHES_MAX]; /* NULL: free */
@@ -232,10 +258,24 @@ static inline uint16_t abd_place(const struct abd *a, const struct abd_op *op)
     return (uint16_t)(op - a->ops);
 }
 
+/* Whether one peer's vote besides our own is a majority. */
+static inline bool abd_needs_one_peer(const struct abd *a)
+{
+    return a->quorum.need - ((a->quorum.voters & a->self_bit) != 0) == 1;
+}
+
 static inline void abd_note_ts(struct abd *a, uint64_t ts)
 {
-    if (__builtin_expect(ts > a->greatest_ts, 0)) {
+    if (ts > a->greatest_ts) {
         a->greatest_ts = ts;
+    }
+}
+
+static inline void abd_note_tag(struct abd *a, struct tag tag)
+{
+    abd_note_ts(a, tag.ts);
+    if ((tag.writer & TAG_CREATED) != 0 && tag.ts > a->created_ts) {
+        a->created_ts = tag.ts;
     }
 }
 
@@ -281,6 +321,7 @@ void abd_lend(struct abd *a, void *p, size_t n);
 RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret);
 /* COL-10: the tag that a new write must exceed; a floor is a tag of nobody. */
 struct tag abd_seen_tag(const struct abd *a, struct tag held);
+/* ABD-17 for such a tag of a peer. New tags are above it from then on. */
 bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* ABD-17 */
 bool abd_tag_plausible(struct abd *a, struct bytes key, struct tag tag);
@@ -290,10 +331,13 @@ RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form
 /* ABD-11: puts a value back that does not open here. OK also when something newer stands here by
  * now, which is as good. */
 RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value);
+/* MALFORMED or POLICY unless a peer can have sent this. */
+RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                       struct bytes value);
 /* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. */
 RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
                    struct bytes value, bool *ret_applied, struct abd_out *out);
-/* ABD-4: a tag of ours above *tag, above what stands here and above what is on offer from here.
+/* ABD-4: a tag of ours above *tag and above all that this replica has seen or given out.
  * UNAVAILABLE when the key's tags are used up; LOST. */
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
 /* Gives the write its tag, and keeps it here. UNAVAILABLE, LOST, ENCLAVE_MEMORY, HOST_MEMORY:
@@ -337,6 +381,7 @@ void abd_check_applied(struct abd *a, struct abd_op *op, struct abd_out *out);
 bool abd_on_refused(struct abd *a, struct abd_op *op, uint8_t bit, enum err why,
                     struct abd_out *out);
 void abd_reply_now(struct abd *a, uint64_t user, enum err status, struct abd_out *out);
+void abd_op_reply(struct abd *a, const struct abd_op *op, enum err status, struct abd_out *out);
 void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out);
 void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out);
 
@@ -358,6 +403,8 @@ uint8_t abd_pace_preferred(struct abd *a);
 RESULT abd_read_own(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* R1 from the start, whatever the operation did so far. ENCLAVE_MEMORY, LOST. */
 RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, struct abd_out *out);
+/* ONCE-6: what it has found may not be written back. */
+void abd_read_again(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_read_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out);
 /* ABD-13: replaces the damaged value of `key`, unless enough of that is going on already. */
@@ -366,6 +413,9 @@ void abd_repair(struct abd *a, struct bytes key, struct abd_out *out);
 /* ---- abd_coordinator.c: hands requests, answers and alarms to their operations ---- */
 
 void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out);
+/* Begins the get, put, delete or read-modify-write with an operation that has its key. */
+RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out);
 /* ANSWER or CALL_FAILED. */
 void abd_on_call_ended(struct abd *a, const struct abd_in *in, struct abd_out *out);
 /* MEM-8: begins the round of a stale operation again, among the members there are now. */
@@ -377,8 +427,9 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 
 /* ---- abd_write.c: put and delete ---- */
 
-void abd_write_init(struct abd *a);
 void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* ONCE-3: writes under op->vote.tag, which is above what a majority held. */
+void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* QUERY: the peer holds this. OFFER: it holds this, which is above what it was offered. */
 void abd_write_on_tag(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
@@ -392,8 +443,6 @@ void abd_write_on_refused(struct abd *a, struct abd_op *op, uint8_t bit, enum er
 void abd_write_retry(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* OFFER: the operation ends, with `why` if nothing can have come of it. */
 void abd_write_give_up(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out);
-/* The greatest timestamp of this key that is on offer from here; 0: none. */
-uint64_t abd_write_offered(const struct abd *a, struct bytes key);
 
 /* ---- abd_batch.c: several keys at once (abd_batch.h) ---- */
 

@@ -19,7 +19,6 @@ struct abd_limits {
     uint32_t records_soft;   /* above this, old records are looked at for what can go, */
     uint32_t records_tidied; /* so many for each new one */
     uint32_t records_max;
-    uint32_t offer_chain;      /* offers of one head that may be out at once */
     uint32_t offer_bytes;      /* longer values are not sent twice (ABD-21) */
     uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/releases.h) */
     uint32_t rounds_max;       /* of the ballots of one configuration (RMW-4) */
@@ -36,7 +35,6 @@ static const struct abd_limits ABD_LIMITS = {
     .records_soft = 512,
     .records_tidied = 2,
     .records_max = 65536,
-    .offer_chain = 4,
     .offer_bytes = 16384,
     .offer_level = LEVEL_0_1,
     .rounds_max = (1 << 28) - 1,

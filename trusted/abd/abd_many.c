@@ -3,16 +3,7 @@
 #include "common/check.h"
 #include "trusted/abd/abd_collect.h"
 
-/* What a question or an answer may take, unless one key alone needs more. */
-enum { LIST_BYTES = BATCH_BYTES + BATCH_KEYS_MAX * BATCH_ITEM_MAX };
-
-static void close_item(struct abd_item *i, enum err status)
-{
-    i->closed = true;
-    i->status = (uint8_t)status;
-}
-
-static bool all_closed(const struct abd_batch *b)
+bool abd_all_closed(const struct abd_batch *b)
 {
     for (uint32_t i = 0; i < b->items_n; i++) {
         if (!b->items[i].closed) {
@@ -32,6 +23,7 @@ static struct batch_item wire_of(const struct abd_batch *b, const struct abd_ite
         m.tag = abd_vote_asks_with(&i->vote);
     }
     if (b->phase == BATCH_PUSH_ROUND) {
+        m.name = i->vote.origin;
         m.state = (uint8_t)FORM_OF(&i->vote);
         m.value = i->vote.tombstone ? (struct bytes){0} : item_value(b, i);
     }
@@ -48,10 +40,10 @@ static unsigned fields_of(const struct abd_batch *b)
 
 /* The body of the round under way: the open items. What has no room is not done (BUSY): a scan goes
  * on there with its next page, a client asks again. */
-static RESULT write_list(struct abd *a, struct abd_batch *b, struct abd_out *out)
+RESULT abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     unsigned fields = fields_of(b);
-    size_t bytes = 2;
+    size_t bytes = 2, names = 0;
     uint16_t n = 0;
     struct writer w = {0};
 
@@ -60,7 +52,9 @@ static RESULT write_list(struct abd *a, struct abd_batch *b, struct abd_out *out
         struct batch_item wire = wire_of(b, m);
         size_t len = batch_item_len(fields, &wire);
 
-        m->asked = !m->closed && n < BATCH_KEYS_MAX && (n == 0 || bytes + len <= LIST_BYTES);
+        names += m->closed ? 0 : name_len(&wire.name);
+        m->asked =
+            !m->closed && n < BATCH_KEYS_MAX && (n == 0 || bytes + len <= LIST_BYTES + names);
         if (m->asked) {
             bytes += len;
             n++;
@@ -89,6 +83,9 @@ static RESULT write_list(struct abd *a, struct abd_batch *b, struct abd_out *out
 
 static void check_pushed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
+    if (is_named(&b->name) && abd_mput_is_planning(a, b, out)) {
+        return;
+    }
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
 
@@ -97,20 +94,22 @@ static void check_pushed(struct abd *a, struct abd_batch *b, struct abd_out *out
         }
         if (abd_vote_is_held(&m->vote, b->quorum)) {
             close_item(m, b->kind == BATCH_KIND_MPUT ? OK : abd_vote_status(&m->vote));
+        } else if (m->is_overtaken) { /* ONCE-6: the client asks again. */
+            close_item(m, b->kind == BATCH_KIND_MPUT ? ERR_INDETERMINATE : ERR_BUSY);
         } else if (abd_vote_is_hopeless(&m->vote, b->quorum)) {
             /* ABD-10: too many said no; a write stands here at least. */
             close_item(m, b->kind == BATCH_KIND_MPUT ? ERR_INDETERMINATE : b->refused_by);
         }
     }
-    if (all_closed(b)) {
+    if (abd_all_closed(b)) {
         abd_batch_finish(a, b, out);
     }
 }
 
-static RESULT push_start(struct abd *a, struct abd_batch *b, struct abd_out *out)
+RESULT abd_push(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     abd_batch_enter(a, b, BATCH_PUSH_ROUND, out);
-    TRY(write_list(a, b, out));
+    TRY(abd_many_write_list(a, b, out));
     abd_batch_pursue(a, b, out);
     check_pushed(a, b, out);
     return OK;
@@ -151,7 +150,7 @@ RESULT abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out)
         }
     }
     abd_batch_enter(a, b, BATCH_LOOK_ROUND, out);
-    TRY(write_list(a, b, out));
+    TRY(abd_many_write_list(a, b, out));
     for (uint32_t i = 0; i < b->items_n && !b->round.wide; i++) {
         if (b->items[i].asked && b->items[i].vote.damaged) {
             abd_round_widen(a, &b->round);
@@ -165,7 +164,7 @@ RESULT abd_many_read(struct abd *a, struct abd_batch *b, struct abd_out *out)
 }
 
 /* Makes this replica hold the maximum too; that is its own vote. */
-static void hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i, struct abd_out *out)
+void abd_item_hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i, struct abd_out *out)
 {
     enum err err;
 
@@ -178,7 +177,8 @@ static void hold_here(struct abd *a, struct abd_batch *b, struct abd_item *i, st
     }
     if (err != OK) {
         i->vote.refused |= a->self_bit;
-        b->refused_by = (uint8_t)err;
+        i->is_overtaken |= err == ERR_REPLAY;
+        b->refused_by = err == ERR_REPLAY ? b->refused_by : (uint8_t)err;
     }
 }
 
@@ -191,10 +191,10 @@ void abd_push_again(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
         if (!m->closed) {
             m->vote.holders = m->vote.refused = 0;
-            hold_here(a, b, m, out);
+            abd_item_hold_here(a, b, m, out);
         }
     }
-    err = push_start(a, b, out);
+    err = abd_push(a, b, out);
     if (err != OK) {
         abd_batch_fail(a, b, b->kind == BATCH_KIND_MPUT ? ERR_INDETERMINATE : err, out);
     }
@@ -242,7 +242,7 @@ static void check_looked(struct abd *a, struct abd_batch *b, struct abd_out *out
             continue;
         }
         if ((m->vote.holders & a->self_bit) == 0) {
-            hold_here(a, b, m, out);
+            abd_item_hold_here(a, b, m, out);
         }
         if (abd_vote_is_held(&m->vote, b->quorum) ||
             (abd_has_plant(a, ABD_PLANT_NO_WRITE_BACK) && b->kind != BATCH_KIND_SYNC)) {
@@ -253,48 +253,12 @@ static void check_looked(struct abd *a, struct abd_batch *b, struct abd_out *out
         }
     }
     if (push) {
-        err = push_start(a, b, out);
+        err = abd_push(a, b, out);
     } else {
         abd_batch_finish(a, b, out);
     }
     if (err != OK) {
         abd_batch_fail(a, b, err, out);
-    }
-}
-
-/* ---- MPUT ---- */
-
-/* ABD-4 for each key, in the step that pushes them. */
-static void mint_all(struct abd *a, struct abd_batch *b, struct abd_out *out)
-{
-    enum err err;
-
-    for (uint32_t i = 0; i < b->items_n; i++) {
-        struct abd_item *m = &b->items[i];
-
-        if (m->closed) {
-            continue;
-        }
-        err = store_admit(a->store, item_key(b, m), m->vote.tombstone, m->vote.value_len);
-        if (err == OK) {
-            err = abd_mint(a, item_key(b, m), FORM_OF(&m->vote),
-                           m->vote.tombstone ? (struct bytes){0} : item_value(b, m), &m->vote.tag,
-                           out);
-        }
-        if (err != OK) {
-            close_item(m, err); /* nothing was sent: nothing happened */
-        }
-        m->vote.holders = a->self_bit;
-    }
-    err = OK;
-    if (all_closed(b)) {
-        abd_batch_finish(a, b, out);
-    } else {
-        err = push_start(a, b, out);
-    }
-    /* The tags are minted and the values stand here, though nobody was told. */
-    if (err != OK) {
-        abd_batch_fail(a, b, ERR_INDETERMINATE, out);
     }
 }
 
@@ -307,7 +271,8 @@ static struct abd_held held_of(const struct batch_item *m)
                              .headed = (m->state & BATCH_LOOKED_HEADED) != 0,
                              .due = (m->state & BATCH_LOOKED_DUE) != 0,
                              .tag = m->tag,
-                             .value = m->value};
+                             .value = m->value,
+                             .origin = m->name};
 }
 
 /* The peer had no room to answer for this key. */
@@ -346,7 +311,8 @@ static RESULT vote_item(struct abd *a, struct abd_batch *b, struct abd_item *i, 
         i->vote.holders |= bit;
     } else {
         i->vote.refused |= bit;
-        b->refused_by = m->state;
+        i->is_overtaken |= m->state == ERR_REPLAY;
+        b->refused_by = m->state == ERR_REPLAY ? b->refused_by : m->state;
     }
     return OK;
 }
@@ -424,7 +390,7 @@ void abd_many_check(struct abd *a, struct abd_batch *b, struct abd_out *out)
     } else if (b->phase == BATCH_PUSH_ROUND) {
         check_pushed(a, b, out);
     } else if (abd_is_quorum(b->quorum, b->answered | a->self_bit)) {
-        mint_all(a, b, out);
+        abd_mput_mint(a, b, out);
     }
 }
 
@@ -446,53 +412,4 @@ RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, str
         TRY(abd_batch_add(a, b, m.key, out, &i));
     }
     return abd_many_read(a, b, out);
-}
-
-RESULT abd_mput_start(struct abd *a, struct abd_batch *b, struct bytes body, struct abd_out *out)
-{
-    struct batch_list list;
-    struct batch_item m;
-    struct abd_item *i;
-
-    if (batch_list_decode(body, BATCH_MPUT, BATCH_TOMBSTONE + 1, &list) != OK) {
-        return ERR_USAGE;
-    }
-    /* PUSH carries a tag for each: what does not fit there must not be minted. */
-    if (list.n > 1 && body.n + list.n * (size_t)TAG_WIRE_LEN > LIST_BYTES) {
-        return ERR_TOO_BIG;
-    }
-    a->counters.batch_puts += list.n;
-    b->kind = BATCH_KIND_MPUT;
-    TRY(abd_buffer_room(a, &b->bytes, body.n, out));
-    while (batch_list_next(&list, &m)) {
-        if (m.state == BATCH_TOMBSTONE && m.value.n != 0) {
-            return ERR_USAGE;
-        }
-        TRY(abd_batch_add(a, b, m.key, out, &i));
-        i->vote.tombstone = m.state == BATCH_TOMBSTONE;
-        i->value_at = b->bytes.n;
-        i->vote.value_len = (uint32_t)m.value.n;
-        i->vote.voted = a->self_bit;
-        if (m.value.n > a->config.value_max) {
-            close_item(i, ERR_TOO_BIG);
-            i->vote.value_len = 0;
-        } else if (m.value.n != 0) {
-            TRY(abd_buffer_room(a, &b->bytes, m.value.n, out));
-            memcpy(b->bytes.p + b->bytes.n, m.value.p, m.value.n);
-            b->bytes.n += i->vote.value_len;
-        }
-    }
-    if (all_closed(b)) {
-        abd_batch_finish(a, b, out);
-        return OK;
-    }
-    abd_batch_enter(a, b, BATCH_TAGS_ROUND, out);
-    /* What PUSH will take: from the tags on it must not fail for want of memory. */
-    TRY(abd_buffer_room(a, &b->body, body.n + list.n * (size_t)TAG_WIRE_LEN, out));
-    TRY(write_list(a, b, out));
-    abd_batch_pursue(a, b, out);
-    if (abd_is_quorum(b->quorum, a->self_bit)) {
-        mint_all(a, b, out);
-    }
-    return OK;
 }

@@ -46,10 +46,21 @@ void abd_memory_clear(struct abd *a)
     }
 }
 
+struct rmw_id abd_new_rmw_id(struct abd *a, const struct abd_op *op)
+{
+    /* RMW-19: the number has a timestamp in it, for 142 years at a million writes a second. */
+    bool creates = a->config.level >= LEVEL_0_2 && !abd_has_plant(a, ABD_PLANT_SAME_LIVES);
+    uint64_t count = creates ? ++a->greatest_ts : ++a->generation;
+
+    return (struct rmw_id){.number = count * OPS_MAX + abd_place(a, op),
+                           .writer = a->config.incarnation | (creates ? TAG_CREATED : 0),
+                           .owner = a->config.self};
+}
+
 bool abd_is_rmw_id(const struct abd *a, struct rmw_id op)
 {
     return (op.owner < a->config.members_n || op.owner == RMW_ORPHAN) && op.writer != 0 &&
-           op.number != 0;
+           op.number >= ((op.writer & TAG_CREATED) != 0 ? OPS_MAX : 1);
 }
 
 /* NULL: nothing was ever remembered for this place. */

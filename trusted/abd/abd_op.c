@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /* ---- questions ---- */
@@ -19,8 +20,13 @@ static struct peer_ask question(const struct abd_op *op, uint8_t peer)
     } else if (op->phase == ABD_PHASE_LEASE) {
         ask.kind = PEER_LEASE;
         ask.tag = abd_lease_of(op);
+    } else if (op->phase == ABD_PHASE_CLOCK) {
+        return (struct peer_ask){.kind = PEER_CLOCK, .tag = op->vote.tag};
+    } else if (op->phase >= ABD_PHASE_CLAIM) {
+        return abd_repeat_question(op);
     } else {
-        ask.kind = op->phase == ABD_PHASE_OFFER ? PEER_OFFER : PEER_APPLY;
+        ask.kind = op->phase == ABD_PHASE_OFFER && !op->is_sure ? PEER_OFFER : PEER_APPLY;
+        ask.name = op->vote.origin;
         ask.tag = op->vote.tag;
         ask.tombstone = op->vote.tombstone;
         ask.headed = op->vote.headed;
@@ -61,9 +67,18 @@ void abd_reply_now(struct abd *a, uint64_t user, enum err status, struct abd_out
     CHECK(!out->have_reply);
     out->have_reply = true;
     out->reply = (struct abd_reply){.user = user, .response = {.status = status}};
+    a->counters.notes_full += status == ERR_FULL;
     a->counters.busy += status == ERR_BUSY;
     a->counters.unavailable += status == ERR_UNAVAILABLE;
     a->counters.indeterminate += status == ERR_INDETERMINATE;
+}
+
+void abd_op_reply(struct abd *a, const struct abd_op *op, enum err status, struct abd_out *out)
+{
+    abd_reply_now(a, op->user, status, out);
+    if (status == ERR_INDETERMINATE && is_named(&op->name) && a->now_ns < op->expires_at_ns) {
+        a->counters.indeterminate--; /* Its client has time to repeat it, so nobody is alarmed. */
+    }
 }
 
 /* Answers the client; then the operation ends, or its last calls go on as a tail (ABD-14). */
@@ -71,13 +86,21 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
 {
     bool lends = false;
 
-    if (op->kind == ABD_OP_REPAIR) {
+    if (op->repeat != NULL && abd_repeat_step_ended(a, op, status, out)) {
+        return;
+    }
+    if (op->kind == ABD_OP_CLOCK) {
+        a->clock.op = ABD_NONE;
+    } else if (op->kind == ABD_OP_REPAIR) {
         a->counters.repairs_failed += status != OK && status != ERR_NOT_FOUND;
     } else if (op->rmw != NULL && op->rmw->expiry.asker != ABD_FOR_CLIENT) {
         abd_expiry_checked(a, op, status, out);
     } else {
         status = op->kind == ABD_OP_RMW ? abd_rmw_outcome(op, status) : status;
-        abd_reply_now(a, op->user, status, out);
+        if (is_named(&op->name)) {
+            status = abd_attempt_end(a, &op->name, abd_key(op), status, op->vote.tag);
+        }
+        abd_op_reply(a, op, status, out);
         if (status == OK || status == ERR_NOT_FOUND) {
             out->reply.response.tag = op->vote.tag;
         }
@@ -111,7 +134,8 @@ void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_rmw_read_done(a, op, out);
         return;
     }
-    if (op->vote.headed && op->kind == ABD_OP_GET && (op->vote.due || op->wants_ttl)) {
+    if (op->vote.headed && op->kind == ABD_OP_GET && op->repeat == NULL &&
+        (op->vote.due || op->wants_ttl)) {
         abd_expiry_take_get(a, op, out);
         return;
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 _Static_assert((int)OPS_MAX < (int)ABD_NONE, "a place is never NONE");
@@ -193,6 +194,9 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     abd_round_open(a, &op->round, place);
     op->value = NULL;
     op->rmw = NULL;
+    op->repeat = NULL;
+    op->name.lane = op->vote.origin.lane = 0;
+    op->has_plan = false;
     op->vote.value_len = op->value_cap = 0;
     op->vote.tag = op->vote.own = (struct tag){0};
     op->vote.tombstone = op->vote.headed = op->vote.damaged = op->stale = op->doubt = false;
@@ -222,6 +226,12 @@ void abd_op_give(struct abd *a, struct abd_op *op)
     }
     if (op->kind == ABD_OP_REPAIR) {
         forget_repair(a, op);
+    }
+    if (op->has_plan) {
+        abd_attempt_hand_over(a, op);
+    }
+    if (op->repeat != NULL) {
+        abd_repeat_free(a, op);
     }
     abd_flight_leave(a, op->gc);
     timer_leave(a, op);
@@ -269,6 +279,9 @@ void abd_pool_fini(struct abd *a)
         struct abd_op *op = &a->ops[i];
 
         if (op->phase != ABD_PHASE_FREE) {
+            if (op->repeat != NULL) {
+                abd_repeat_free(a, op);
+            }
             key_free(a, op);
             abd_rmw_free(a, op);
             heap_free(a->heap, op->value, op->value_cap);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Gets: R1 finds the greatest tag of a majority, and R2 writes it back if no majority holds it. */
 #include "trusted/abd/abd_internal.h"
+#include "trusted/abd/abd_once.h"
 
 static bool may_answer(const struct abd *a, const struct abd_op *op)
 {
@@ -15,6 +16,10 @@ static void answer_or_write_back(struct abd *a, struct abd_op *op, struct abd_ou
 {
     enum err err = (op->vote.holders & a->self_bit) == 0 ? abd_hold_here(a, op, out) : OK;
 
+    if (err == ERR_REPLAY) {
+        abd_read_again(a, op, out);
+        return;
+    }
     if (may_answer(a, op)) {
         a->counters.reads_one_round += op->kind == ABD_OP_GET;
         abd_finish_read(a, op, out);
@@ -67,7 +72,11 @@ RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, s
     op->kind = (uint8_t)kind;
     abd_op_enter(a, op, ABD_PHASE_READ, out);
     TRY(abd_read_own(a, op, out));
-    abd_round_choose(a, &op->round, a->quorum);
+    if (op->repeat != NULL && abd_repeat_witnesses(op) != 0) {
+        abd_round_narrow(a, &op->round, abd_repeat_witnesses(op) & (uint8_t)~a->self_bit);
+    } else {
+        abd_round_choose(a, &op->round, a->quorum);
+    }
     if (op->vote.damaged) {
         abd_round_widen(a, &op->round);
     }
@@ -76,10 +85,20 @@ RESULT abd_start_read(struct abd *a, struct abd_op *op, enum abd_op_kind kind, s
     return OK;
 }
 
+void abd_read_again(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    enum err err = abd_start_read(a, op, (enum abd_op_kind)op->kind, out);
+
+    if (err != OK) {
+        abd_finish(a, op, err, out);
+    }
+}
+
 void abd_read_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                      struct abd_out *out)
 {
-    const struct abd_held held = {m->holds, m->tombstone, m->headed, m->due, m->tag, m->value};
+    const struct abd_held held = {m->holds, m->tombstone, m->headed, m->due,
+                                  m->tag,   m->value,     m->name};
 
     if (!abd_vote_makes_sense(a, &op->vote, abd_key(op), &held)) {
         abd_no_vote(a, op, bit, out);

@@ -45,7 +45,11 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag)
     if (tag.ts != 0 && tag.writer == 0 && tag.rmwc == 0) {
         tag.writer = a->config.incarnation; /* a floor: held to the same bound */
     }
-    return abd_tag_plausible(a, key, tag);
+    if (!abd_tag_plausible(a, key, tag)) {
+        return false;
+    }
+    abd_note_ts(a, tag.ts);
+    return true;
 }
 
 /* NOLINTNEXTLINE(readability-function-size): what store_apply takes, and the output */
@@ -58,7 +62,7 @@ RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form
         *ret_applied = false;
         return OK;
     }
-    abd_note_ts(a, tag.ts);
+    abd_note_tag(a, tag);
     do {
         err = form == VALUE_HEADED
                   ? abd_keep_headed(a, key, tag, value, ret_applied)
@@ -87,19 +91,20 @@ RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes va
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
 {
     struct store_entry own;
-    uint64_t offered = abd_write_offered(a, key);
     uint64_t ts;
 
     TRY(abd_find(a, key, &own));
     ts = abd_seen_tag(a, own.tag).ts;
     ts = ts > tag->ts ? ts : tag->ts;
-    ts = ts > offered ? ts : offered;
-    ts = a->config.past.ts > ts ? a->config.past.ts : ts;
+    if (abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) && tag_is_zero(own.tag)) {
+        a->greatest_ts = 0;
+    }
+    ts = ts > a->greatest_ts ? ts : a->greatest_ts;
     if (ts > UINT64_MAX - TAG_JUMP_MAX) {
         return ERR_UNAVAILABLE;
     }
     *tag = (struct tag){.ts = ts + 1, .writer = a->config.incarnation};
-    a->minted = tag->ts > a->minted ? tag->ts : a->minted;
+    a->greatest_ts = tag->ts;
     if (abd_has_plant(a, ABD_PLANT_SHARED_TAGS)) {
         tag->writer = 1;
     }
@@ -161,6 +166,18 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
     }
 }
 
+RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                       struct bytes value)
+{
+    if (tag_is_zero(tag) || !value_is_legal(form, value, a->config.value_max)) {
+        return ERR_MALFORMED;
+    }
+    if (!abd_tag_plausible(a, key, tag)) {
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
 /* NOLINTNEXTLINE(readability-function-size): what abd_keep takes */
@@ -168,12 +185,7 @@ RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_f
                    struct bytes value, bool *ret_applied, struct abd_out *out)
 {
     *ret_applied = false;
-    if (tag_is_zero(tag) || !value_is_legal(form, value, a->config.value_max)) {
-        return ERR_MALFORMED;
-    }
-    if (!abd_tag_plausible(a, key, tag)) {
-        return ERR_POLICY;
-    }
+    TRY(abd_check_value(a, key, tag, form, value));
     TRY(abd_keep(a, key, tag, form, value, ret_applied, out));
     if (!*ret_applied && form != VALUE_TOMBSTONE) {
         struct store_entry e;

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/abd_rmw.h"
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 
 /* The coordinator's half of read-modify-write; the picture stands above enum abd_phase. */
+
+/* After so many tries a named write leaves it to a claim to find out its fate. */
+enum { DOUBTS_MAX = 6 };
 
 /* ---- rounds ---- */
 
@@ -18,6 +22,7 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer)
 
     if (op->phase != ABD_PHASE_COMMIT && (rmw->lacking & abd_bit(peer)) != 0) {
         ask.kind = PEER_APPLY;
+        ask.name = op->vote.origin;
         ask.tombstone = op->vote.tombstone;
         ask.headed = op->vote.headed;
         ask.value = op->vote.tombstone ? (struct bytes){0} : abd_value(op);
@@ -25,9 +30,11 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer)
     }
     if (op->phase == ABD_PHASE_PREPARE) {
         ask.op = rmw->own.op;
+        ask.name = op->name;
         return ask;
     }
     ask.op = p->op;
+    ask.name = p->name;
     ask.kind = op->phase == ABD_PHASE_ACCEPT ? PEER_ACCEPT : PEER_COMMIT;
     ask.decides = op->phase == ABD_PHASE_ACCEPT && rmw->decides;
     if (op->phase == ABD_PHASE_COMMIT && (rmw->accepted & abd_bit(peer)) != 0) {
@@ -74,25 +81,44 @@ static void begin_votes(struct abd_op *op)
     op->vote.voted = op->vote.holders = 0;
 }
 
+void abd_rmw_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, struct abd_out *out)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    bool was_base = op->phase != ABD_PHASE_COMMIT && (rmw->lacking & bit) != 0;
+
+    if (!rmw->finishes && (rmw->helping || was_base)) {
+        pause_op(a, op, out); /* ONCE-8 */
+    } else {
+        abd_finish(a, op, ERR_INDETERMINATE, out);
+    }
+}
+
 /* ---- COMMIT ---- */
 
 static void commit(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
     struct peer_answer self;
+    struct abd_proposal *p = rmw->helping ? &rmw->other : &rmw->own;
     uint8_t accepted = rmw->accepted;
 
     abd_op_enter(a, op, ABD_PHASE_COMMIT, out);
     rmw->decided = !rmw->helping;
-    op->vote.tag = abd_successor(rmw->base);
+    op->vote.tag = abd_successor(rmw->base, p->op);
     begin_votes(op);
     rmw->accepted = (uint8_t)(accepted & ~a->self_bit);
     op->vote.holders = rmw->applied;
     ask_self(a, op, out, &self);
     if (self.kind == PEER_APPLIED) {
         op->vote.holders |= a->self_bit;
+    } else if (self.err == ERR_REPLAY) {
+        abd_rmw_overtaken(a, op, a->self_bit, out);
+        return;
     } else if (abd_on_refused(a, op, a->self_bit, self.err, out)) {
         return;
+    }
+    if (abd_vote_is_held(&op->vote, a->quorum)) {
+        p->name.lane = 0; /* ONCE-5: the others need no note. */
     }
     abd_pursue(a, op, out);
     abd_check_applied(a, op, out);
@@ -143,9 +169,17 @@ static void propose(struct abd *a, struct abd_op *op, bool helping, struct abd_o
     if (helping && abd_has_plant(a, ABD_PLANT_LOSE_ID)) {
         rmw->other.op = rmw->own.op;
     }
+    if (helping && is_named(&op->name) && is_same_write(&rmw->other.name, &op->name)) {
+        rmw->finishes = true; /* It is another attempt at this very write. */
+        rmw->other.name.claim = op->name.claim;
+    }
     begin_votes(op);
     abd_round_narrow(a, &op->round, promised & (uint8_t)~a->self_bit);
     ask_self(a, op, out, &self);
+    if (self.kind == PEER_REFUSED && self.err == ERR_REPLAY) {
+        abd_rmw_overtaken(a, op, a->self_bit, out);
+        return;
+    }
     if (self.kind != PEER_INSTANCE) {
         op->round.failed |= a->self_bit; /* no memory for a vote of our own */
         abd_round_widen(a, &op->round);
@@ -168,7 +202,10 @@ static void check_prepared(struct abd *a, struct abd_op *op, struct abd_out *out
     struct abd_rmw *rmw = op->rmw;
     bool is_own = rmw->in_doubt && rmw_id_equal(rmw->other.op, rmw->own.op);
 
-    if (abd_is_quorum(a->quorum, op->vote.voted)) {
+    if (abd_is_quorum(a->quorum, op->vote.voted) && rmw->finishes &&
+        (rmw->other_ballot == 0 || !is_same_write(&rmw->other.name, &op->name))) {
+        abd_finish(a, op, ERR_NOT_FOUND, out);
+    } else if (abd_is_quorum(a->quorum, op->vote.voted)) {
         propose(a, op, rmw->other_ballot != 0 && !is_own, out); /* RMW-8 */
     } else if (rmw->in_doubt && op->round.outstanding == 0) {
         pause_op(a, op, out);
@@ -233,7 +270,7 @@ static void on_promised(struct abd *a, struct abd_op *op, uint8_t bit, const str
     const struct bytes parts[3] = {m->value};
 
     rmw->expiry.suspected |= m->due;
-    if (m->due && !rmw->in_doubt && abd_expiry_is_open(op)) {
+    if (m->due && !rmw->in_doubt && !rmw->finishes && abd_expiry_is_open(op)) {
         pause_op(a, op, out); /* EXP-4 */
         return;
     }
@@ -243,6 +280,7 @@ static void on_promised(struct abd *a, struct abd_op *op, uint8_t bit, const str
             return;
         }
         rmw->other.op = m->op;
+        rmw->other.name = m->name;
         rmw->other.tombstone = m->tombstone;
         rmw->other.headed = m->headed;
         rmw->other_ballot = m->ballot;
@@ -281,6 +319,10 @@ static void on_closed_in_doubt(struct abd *a, struct abd_op *op, uint8_t bit,
         return;
     }
     a->counters.rmw_doubts++;
+    if (is_named(&rmw->own.name) && (op->name.claim != 0 || rmw->tries > DOUBTS_MAX)) {
+        abd_finish(a, op, ERR_INDETERMINATE, out);
+        return;
+    }
     op->round.failed |= bit;
     rmw->clean |= m->helped ? 0 : bit;
     rmw->deciders &= (uint8_t)~bit; /* RMW-18: had it decided, it would have said so. */
@@ -309,6 +351,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
     err = abd_op_reserve(a, op, m->value.n, out);
     if (err == OK) {
         op->vote.tag = m->tag;
+        op->vote.origin = m->name;
         op->vote.tombstone = m->tombstone;
         op->vote.headed = m->headed;
         op->vote.value_len = (uint32_t)m->value.n;
@@ -318,7 +361,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
         }
         err = abd_hold_here(a, op, out);
     }
-    if (err != OK) {
+    if (err != OK && err != ERR_REPLAY) {
         abd_finish(a, op, err, out);
         return;
     }
@@ -415,14 +458,19 @@ static RESULT begin(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_rmw *rmw = op->rmw;
     enum err err;
 
-    if (rmw->in_doubt) {
+    if (rmw->finishes) {
+        TRY(abd_read_own(a, op, out));
+        if (rmw->behind || rmw->in_doubt || op->vote.damaged ||
+            tag_compare(op->vote.tag, rmw->base) != 0) {
+            return ERR_MISMATCH;
+        }
+    }
+    if (rmw->in_doubt || rmw->finishes) {
         prepare(a, op, out);
         return OK;
     }
     /* RMW-12: what was proposed under the former name is dead. */
-    rmw->own.op = (struct rmw_id){.number = ++a->generation * OPS_MAX + abd_place(a, op),
-                                  .writer = a->config.incarnation,
-                                  .owner = a->config.self};
+    rmw->own.op = abd_new_rmw_id(a, op);
     rmw->deciders = 0;
     if (!rmw->behind) {
         TRY(abd_read_own(a, op, out));
@@ -502,6 +550,17 @@ RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_reque
     return OK;
 }
 
+RESULT abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
+                               struct abd_out *out)
+{
+    TRY(abd_rmw_open(a, op, &(struct client_request){.op = CLIENT_GET}, out));
+    op->rmw->finishes = true;
+    op->rmw->base = base;
+    op->rmw->own.op = abd_new_rmw_id(a, op);
+    abd_rmw_go(a, op, out); /* The others in its line may be waiting for this very instance. */
+    return OK;
+}
+
 /* RMW-17. What was decided is committed; what is in doubt stays so; the rest begins again. */
 void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
@@ -509,7 +568,7 @@ void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
 
     rmw->own.op.owner = a->config.self;
     rmw->accepted = rmw->applied = 0;
-    if (rmw->decided) {
+    if (rmw->decided && !is_named(&op->name)) {
         rmw->ballot = abd_first_ballot(a); /* acceptors take none of a former configuration */
         commit(a, op, out);
     } else if (rmw->in_doubt) {

@@ -29,10 +29,18 @@ static inline uint64_t abd_first_ballot(const struct abd *a)
 static const uint64_t ABD_PAUSE_NS = UINT64_C(100000); /* RMW-14; doubled up to 6 times */
 
 /* RMW-1. The last tag of a base has no successor: abd_has_successor. */
-static inline struct tag abd_successor(struct tag base)
+static inline struct tag abd_successor(struct tag base, struct rmw_id op)
 {
+    if ((op.writer & TAG_CREATED) != 0 && tag_is_zero(base)) { /* RMW-19 */
+        return (struct tag){.ts = op.number / OPS_MAX, .writer = op.writer, .rmwc = 1};
+    }
     base.rmwc++;
     return base;
+}
+
+static inline struct tag abd_predecessor(struct tag tag)
+{
+    return --tag.rmwc == 0 && (tag.writer & TAG_CREATED) != 0 ? (struct tag){0} : tag;
 }
 
 static inline bool abd_has_successor(struct tag base)
@@ -59,6 +67,8 @@ struct abd_eval {
     uint8_t text[CLIENT_NUMBER_MAX];
 };
 
+/* Returns the length of the decimal text. */
+uint8_t abd_format_number(int64_t n, uint8_t to[static CLIENT_NUMBER_MAX]);
 enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret);
 
 /* ---- abd_rmw_result.c: what an operation proposes and answers ---- */
@@ -99,6 +109,8 @@ bool abd_accepted_value(struct abd *a, struct bytes key, struct tag *ret_tag, bo
 RESULT abd_memory_init(struct abd *a);
 void abd_memory_fini(struct abd *a);
 void abd_memory_clear(struct abd *a);
+/* RMW-12: the id of the operation's next attempt. */
+struct rmw_id abd_new_rmw_id(struct abd *a, const struct abd_op *op);
 bool abd_is_rmw_id(const struct abd *a, struct rmw_id op);
 /* Room to remember this operation. ENCLAVE_MEMORY. */
 RESULT abd_memory_need(struct abd *a, struct rmw_id op);
@@ -116,6 +128,7 @@ void abd_recall(const struct abd *a, struct rmw_id op, struct peer_answer *ret);
 /* A value or tombstone under the successor of `base`, by operation `op`. */
 struct abd_proposal {
     struct rmw_id op;
+    struct write_name name;
     bool tombstone, headed;
     uint8_t *value;
     uint32_t len;
@@ -133,6 +146,7 @@ struct abd_rmw {
     uint64_t other_ballot;     /* 0: nothing accepted was seen */
     bool helping;              /* ACCEPT, COMMIT: `other` is proposed, not `own` */
     bool in_doubt;
+    bool finishes;    /* ONCE-7: it sees the instance of `base` through, and proposes nothing new */
     bool decided;     /* own was decided: COMMIT is all that is left */
     bool was_read;    /* RMW-11: it ended without a write, as a read of op->vote.tag */
     bool was_absent;  /* GET_SET */
@@ -155,6 +169,12 @@ RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_reques
 /* The same, and it begins if it is the first. */
 RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
                      struct abd_out *out);
+/* ONCE-7: helps the operation's write to become the successor of `base`. Ends with NOT_FOUND if
+ * no majority can have accepted it, and with MISMATCH once this replica holds another tag. */
+RESULT abd_rmw_finish_instance(struct abd *a, struct abd_op *op, struct tag base,
+                               struct abd_out *out);
+/* `bit` has refused with REPLAY. */
+void abd_rmw_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, struct abd_out *out);
 void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                     struct abd_out *out);
 /* The question of phase PREPARE, ACCEPT or COMMIT. */

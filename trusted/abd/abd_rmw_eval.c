@@ -28,7 +28,7 @@ static bool parse_int64(struct bytes text, int64_t *ret)
     return true;
 }
 
-static uint8_t print_int64(int64_t n, uint8_t to[static CLIENT_NUMBER_MAX])
+uint8_t abd_format_number(int64_t n, uint8_t to[static CLIENT_NUMBER_MAX])
 {
     uint64_t rest = n < 0 ? 0 - (uint64_t)n : (uint64_t)n;
     uint8_t digits[CLIENT_NUMBER_MAX];
@@ -59,7 +59,7 @@ static enum err increment(const struct abd_eval_in *in, struct abd_eval *ret)
     if (__builtin_add_overflow(old, in->request->delta, &sum)) {
         return ERR_OVERFLOW;
     }
-    ret->text_len = print_int64(sum, ret->text);
+    ret->text_len = abd_format_number(sum, ret->text);
     ret->parts[0] = (struct bytes){.p = ret->text, .n = ret->text_len};
     return OK;
 }
@@ -74,7 +74,7 @@ static enum err append(const struct abd_eval_in *in, struct abd_eval *ret)
     }
     ret->parts[0] = (struct bytes){.p = in->value.p, .n = old_n};
     ret->parts[1] = more;
-    ret->text_len = print_int64((int64_t)(old_n + more.n), ret->text);
+    ret->text_len = abd_format_number((int64_t)(old_n + more.n), ret->text);
     return OK;
 }
 

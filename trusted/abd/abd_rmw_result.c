@@ -24,6 +24,24 @@ static struct value_head next_head(struct abd_op *op)
     return h;
 }
 
+/* ONCE-4: tells the acceptors what to note as the answer. */
+static struct write_name name_of_proposal(const struct abd_op *op)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    struct write_name name = op->name;
+
+    if (!is_named(&name) || rmw->expiry.reaping) {
+        return (struct write_name){0};
+    }
+    if (rmw->request.rmw == CLIENT_RMW_INCR) {
+        name.use = NAME_NOTE_NEW;
+    } else if (!rmw->was_absent &&
+               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
+        name.use = NAME_NOTE_OLD;
+    }
+    return name;
+}
+
 static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
                            struct abd_out *out)
 {
@@ -47,6 +65,7 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
     }
     rmw->own.tombstone = result->tombstone;
     rmw->own.headed = headed;
+    rmw->own.name = name_of_proposal(op);
     TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
     return abd_rmw_set_value(a, &rmw->own, parts, out);
 }
@@ -84,6 +103,9 @@ enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
 
 enum err abd_rmw_outcome(const struct abd_op *op, enum err status)
 {
+    if (op->rmw != NULL && op->rmw->finishes) {
+        return ERR_INDETERMINATE;
+    }
     return status != OK && op->rmw != NULL && !op->rmw->expiry.reaping &&
                    (op->rmw->in_doubt || op->rmw->decided)
                ? ERR_INDETERMINATE

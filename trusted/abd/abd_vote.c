@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "trusted/abd/abd_internal.h"
+#include "trusted/abd/abd_once.h"
 
 /* A table, because baseline x86-64 has no instruction that counts bits. */
 #define SIZES_2(n) (n), (n) + 1, (n) + 1, (n) + 2
@@ -21,6 +22,7 @@ RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, st
     }
     CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_INTEGRITY);
     v->own = v->tag = e.tag;
+    v->origin = abd_origin(a, key, e.tag);
     v->tombstone = e.tombstone;
     v->headed = e.headed && err == OK;
     v->due = false;
@@ -84,6 +86,8 @@ void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m)
     if (abd_vote_wants_value(v, m)) {
         v->tombstone = m->tombstone;
         v->headed = m->headed;
+        v->origin = m->origin;
+        v->origin.use = NAME_ORIGIN;
         v->value_len = (uint32_t)m->value.n;
     }
     v->due |= m->due;
@@ -107,14 +111,20 @@ enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quo
 RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
                           struct abd_out *out)
 {
-    bool applied;
+    struct abd_note *note = NULL;
+    bool applied = false;
 
+    if (is_named(&v->origin)) {
+        v->origin.use = NAME_ORIGIN;
+        TRY(abd_pass_begin(a, &v->origin, key, v->tag, &note));
+    }
     if (v->damaged && tag_compare(v->tag, v->own) == 0) {
         TRY(abd_mend(a, key, v->tag, value));
     } else {
         TRY(abd_keep(a, key, v->tag, FORM_OF(v), v->tombstone ? (struct bytes){0} : value, &applied,
                      out));
     }
+    TRY(abd_pass_end(a, note, &v->origin, v->tag, applied));
     v->holders |= a->self_bit;
     return OK;
 }

@@ -18,8 +18,9 @@ struct abd_quorum {
 };
 
 struct abd_vote {
-    struct tag tag; /* The greatest that was seen, or the one that is being written. */
-    struct tag own; /* What this replica held when the read began. */
+    struct tag tag;           /* The greatest that was seen, or the one that is being written. */
+    struct tag own;           /* What this replica held when the read began. */
+    struct write_name origin; /* The value of `tag` goes nowhere without it (ONCE-5). */
     uint32_t value_len;
     uint8_t voted;   /* These have said what they hold, this replica included. */
     uint8_t holders; /* These hold `tag` or something newer, and can open it. */
@@ -37,6 +38,7 @@ struct abd_held {
     bool tombstone, headed, due;
     struct tag tag;
     struct bytes value;
+    struct write_name origin;
 };
 
 enum abd_read_state {
@@ -99,7 +101,8 @@ void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m);
 /* Counts a tag that comes without its value. Returns how it compares with the greatest before. */
 int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool opens);
 enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quorum q);
-/* ABD-7, ABD-11: makes this replica a holder of the tag, by keeping or by repairing the value. */
+/* ABD-7, ABD-11: makes this replica a holder of the tag, by keeping or by repairing the value.
+ * REPLAY (ONCE-6). */
 RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
                           struct abd_out *out);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
 /*
@@ -11,70 +12,11 @@
  *
  * A write has one tag for good as soon as anybody may hold it. So another one is given out only if
  * all who were asked have said no.
+ *
+ * A named write is never stored here first (ONCE-3). After W1 it is offered, too, as a sure one.
  */
 
 static const uint64_t TIGHT_NS = UINT64_C(1000000000);
-
-/* ---- the offers that are out ---- */
-
-void abd_write_init(struct abd *a)
-{
-    for (size_t i = 0; i < ABD_OFFER_HEADS; i++) {
-        a->offers[i] = ABD_NONE;
-    }
-}
-
-/*
- * A tag on offer does not stand in the store yet, and the next one of the same key has to be
- * another. Few share a head, so that nobody is slowed down by keys that collide.
- */
-uint64_t abd_write_offered(const struct abd *a, struct bytes key)
-{
-    uint64_t ts = 0;
-    uint16_t at;
-
-    if (a->offers_n == 0) {
-        return 0;
-    }
-    at = a->offers[abd_key_hash(a, key) % ABD_OFFER_HEADS];
-    for (; at != ABD_NONE; at = a->ops[at].offer_next) {
-        const struct abd_op *op = &a->ops[at];
-
-        if (op->vote.tag.ts > ts && bytes_equal(abd_key(op), key)) {
-            ts = op->vote.tag.ts;
-        }
-    }
-    return ts;
-}
-
-static bool offer_add(struct abd *a, struct abd_op *op)
-{
-    uint16_t head = (uint16_t)(abd_key_hash(a, abd_key(op)) % ABD_OFFER_HEADS);
-    int n = 0;
-
-    for (uint16_t at = a->offers[head]; at != ABD_NONE; at = a->ops[at].offer_next) {
-        n++;
-    }
-    if (n >= (int)a->limits.offer_chain) {
-        return false;
-    }
-    op->offer_head = head;
-    op->offer_next = a->offers[head];
-    a->offers[head] = abd_place(a, op);
-    a->offers_n++;
-    return true;
-}
-
-static void offer_remove(struct abd *a, struct abd_op *op)
-{
-    uint16_t *at = &a->offers[op->offer_head];
-
-    while (*at != abd_place(a, op)) {
-        at = &a->ops[*at].offer_next;
-    }
-    *at = op->offer_next;
-    a->offers_n--;
-}
 
 /* ---- W2 ---- */
 
@@ -84,15 +26,22 @@ static enum err admit(struct abd *a, const struct abd_op *op)
                        op->vote.tombstone ? 0 : op->vote.value_len);
 }
 
-/* ABD-4: in the same step, so that the next write of the key sees this one in the store. */
+/* ABD-4 */
 static void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err;
 
     abd_round_cancel(&op->round, out);
     err = admit(a, op);
+    if (err == OK && is_named(&op->name)) {
+        err = abd_next_tag(a, abd_key(op), &op->vote.tag);
+    }
     if (err != OK) {
         abd_finish(a, op, err, out);
+        return;
+    }
+    if (is_named(&op->name)) {
+        abd_write_propose(a, op, out);
         return;
     }
     err = abd_mint(a, abd_key(op), FORM_OF(&op->vote),
@@ -107,19 +56,11 @@ static void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_check_applied(a, op, out);
 }
 
-/* The tag may stand somewhere and does not stand here, where the next one is made: from now on all
- * tags that this replica gives out, of any key, are above it. */
-static void spend_tag(struct abd *a, struct tag tag)
-{
-    a->config.past.ts = tag.ts > a->config.past.ts ? tag.ts : a->config.past.ts;
-}
-
 static enum err hold_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err = abd_hold_here(a, op, out);
 
-    if (err != OK) {
-        spend_tag(a, op->vote.tag);
+    if (err != OK && err != ERR_REPLAY) {
         a->tight_until_ns = a->now_ns + TIGHT_NS;
     }
     return err;
@@ -155,25 +96,32 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err;
 
-    offer_remove(a, op);
+    if (is_named(&op->name) && op->vote.origin.use == NAME_PLAN) {
+        op->vote.holders = 0;
+    }
     err = hold_here(a, op, out);
+    if (err == ERR_REPLAY) {
+        abd_finish(a, op, err, out);
+        return;
+    }
+    if (abd_vote_is_held(&op->vote, a->quorum)) {
+        op->vote.origin.lane = 0; /* ONCE-5: the others need no note. */
+    }
     abd_op_enter(a, op, ABD_PHASE_APPLY, out); /* holders stay: they took it */
     abd_pursue(a, op, out);
     if (err != OK && abd_on_refused(a, op, a->self_bit, err, out)) {
         return;
     }
-    a->counters.writes_one_round += abd_vote_is_held(&op->vote, a->quorum);
+    a->counters.writes_one_round += !op->is_sure && abd_vote_is_held(&op->vote, a->quorum);
     abd_check_applied(a, op, out);
 }
 
 void abd_write_give_up(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out)
 {
-    offer_remove(a, op);
     if (!nobody_may_hold_it(a, op)) {
         /* It must not be read here. Nobody but this replica has said that it held less after the
          * write had begun, so an acknowledged write may stand above it that was complete by then.
          */
-        spend_tag(a, op->vote.tag);
         if (abd_has_plant(a, ABD_PLANT_DOUBT_STANDS)) {
             (void)hold_here(a, op, out);
         }
@@ -188,7 +136,6 @@ static void check_offered(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (abd_is_quorum(a->quorum, op->vote.holders | (op->vote.voted & a->self_bit))) {
         taken(a, op, out);
     } else if (abd_is_quorum(a->quorum, op->vote.voted) && nobody_may_hold_it(a, op)) {
-        offer_remove(a, op);
         op->vote.tag = op->vote.own;
         mint(a, op, out);
     } else if (op->round.outstanding == 0 &&
@@ -200,6 +147,15 @@ static void check_offered(struct abd *a, struct abd_op *op, struct abd_out *out)
 /* `self`: this replica votes for it. */
 static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *out)
 {
+    if (is_named(&op->name)) {
+        enum err err = abd_attempt_plan(a, op);
+
+        if (err != OK) {
+            abd_finish(a, op, err, out);
+            return;
+        }
+        op->vote.origin.use = abd_needs_one_peer(a) ? NAME_TAKE : NAME_PLAN;
+    }
     abd_op_enter(a, op, ABD_PHASE_OFFER, out);
     op->vote.own = (struct tag){0};
     op->vote.voted = self ? a->self_bit : 0;
@@ -209,6 +165,13 @@ static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *o
     check_offered(a, op, out);
 }
 
+void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    op->is_sure = true;
+    op->doubt = false;
+    offer(a, op, true, out);
+}
+
 /*
  * Where more than one peer has to take it, some may and others not, and then it would have no way
  * on. And not while somebody is down or learns: then the members are about to change, with which
@@ -216,8 +179,7 @@ static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *o
  */
 static bool may_offer(const struct abd *a, const struct abd_op *op)
 {
-    return a->quorum.need - ((a->quorum.voters & a->self_bit) != 0) == 1 &&
-           a->quorum.voters == a->all && (a->up | a->self_bit) == a->all &&
+    return abd_needs_one_peer(a) && a->quorum.voters == a->all && (a->up | a->self_bit) == a->all &&
            op->vote.value_len <= a->limits.offer_bytes && a->now_ns >= a->tight_until_ns &&
            a->config.level >= a->limits.offer_level;
 }
@@ -227,7 +189,7 @@ void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
     enum err err;
 
     op->kind = ABD_OP_WRITE;
-    op->doubt = false;
+    op->doubt = op->is_sure = false;
     if (!may_offer(a, op)) {
         query(a, op, out);
         return;
@@ -236,11 +198,6 @@ void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
     err = err == OK ? abd_next_tag(a, abd_key(op), &op->vote.tag) : err;
     if (err != OK) {
         abd_finish(a, op, err, out);
-        return;
-    }
-    if (!offer_add(a, op)) {
-        op->vote.tag = (struct tag){0};
-        query(a, op, out);
         return;
     }
     offer(a, op, true, out);
@@ -261,16 +218,13 @@ void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
         offer(a, op, tag_compare(e.tag, op->vote.tag) <= 0, out);
         return;
     }
-    if (op->phase == ABD_PHASE_OFFER) {
-        offer_remove(a, op);
-    }
     op->vote.tag = (struct tag){0};
     abd_write_start(a, op, out);
 }
 
 void abd_write_retry(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    if (op->phase == ABD_PHASE_OFFER && nobody_may_hold_it(a, op)) {
+    if (op->phase == ABD_PHASE_OFFER && !op->is_sure && nobody_may_hold_it(a, op)) {
         abd_write_restart(a, op, out);
     } else {
         abd_pursue(a, op, out);
@@ -293,7 +247,8 @@ void abd_write_on_tag(struct abd *a, struct abd_op *op, uint8_t bit, const struc
     struct tag *seen = offered ? &op->vote.own : &op->vote.tag;
 
     note_no(op, bit);
-    if ((offered && tag.ts < op->vote.tag.ts) || !abd_seen_plausible(a, abd_key(op), tag)) {
+    if ((offered && (op->is_sure || tag.ts < op->vote.tag.ts)) ||
+        !abd_seen_plausible(a, abd_key(op), tag)) {
         op->doubt = true;
         abd_no_vote(a, op, bit, out);
         return;

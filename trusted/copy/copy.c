@@ -50,14 +50,15 @@ static RESULT add_entry(struct maker *m, const struct cursor *at, const struct s
     struct store_entry read = *e;
     uint8_t *value;
 
-    TRY(make_room(m, COPY_ENTRY_HEAD_LEN + at->len + value_len, ret_fits));
+    entry.name = abd_origin(m->from->abd, entry.key, e->tag);
+    TRY(make_room(m, COPY_ENTRY_HEAD_LEN + name_len(&entry.name) + at->len + value_len, ret_fits));
     if (!*ret_fits) {
         return OK;
     }
     if (value_len > 0) {
         enum err err;
 
-        value = m->w.to.p + m->w.len + COPY_ENTRY_HEAD_LEN + at->len;
+        value = m->w.to.p + m->w.len + COPY_ENTRY_HEAD_LEN + name_len(&entry.name) + at->len;
         err = store_read(m->from->store, entry.key, (struct mbytes){value, value_len}, &read);
         if (err == ERR_LOST) { /* The host has changed the page since the key was found in it. */
             return err;
@@ -87,10 +88,12 @@ static RESULT add_accepted(struct maker *m, const struct abd_rmw_item *item, boo
                                      .headed = item->headed,
                                      .ballot = item->ballot,
                                      .op = item->op,
+                                     .name = item->name,
                                      .key = item->key,
                                      .value = item->value};
 
-    TRY(make_room(m, COPY_ACCEPTED_HEAD_LEN + item->key.n + item->value.n, ret_fits));
+    TRY(make_room(m, COPY_ACCEPTED_HEAD_LEN + name_len(&item->name) + item->key.n + item->value.n,
+                  ret_fits));
     if (*ret_fits) {
         copy_entry_put_head(&m->w, &entry);
         put_bytes(&m->w, entry.value);
@@ -160,6 +163,16 @@ static RESULT add_gc(struct maker *m)
     return OK;
 }
 
+static RESULT add_notes(struct maker *m, uint64_t after)
+{
+    const struct abd_notes_page page = abd_notes_page(m->from->abd, after, COPY_PAGE_BYTES);
+    bool fits;
+
+    TRY(make_room(m, page.bytes, &fits));
+    m->page.last = page.is_last;
+    return abd_notes_export(m->from->abd, &page, &m->w);
+}
+
 RESULT copy_page_make(const struct copy_source *from, const struct peer_ask *ask,
                       struct copy_page *ret)
 {
@@ -169,6 +182,8 @@ RESULT copy_page_make(const struct copy_source *from, const struct peer_ask *ask
 
     if (ask->kind == PEER_COPY_GC) {
         err = add_gc(&m);
+    } else if (ask->kind == PEER_COPY_NOTES) {
+        err = add_notes(&m, ask->tag.ts);
     } else {
         err = ask->kind == PEER_COPY ? add_keys(&m, ask) : add_absent(&m, ask);
     }
@@ -230,7 +245,9 @@ bool copy_next(struct copy *c, uint64_t now_ns, uint8_t *ret_peer, struct peer_a
             s->stamp = abd_copy_asked(c->abd);
             *ret_peer = i;
             *ret = (struct peer_ask){.kind = PEER_COPY_GC};
-            if (s->gc_done) {
+            if (s->keys_done) {
+                *ret = (struct peer_ask){.kind = PEER_COPY_NOTES, .tag = s->again};
+            } else if (s->gc_done) {
                 ret->kind = s->absent_done ? PEER_COPY : PEER_COPY_ABSENT;
                 ret->tag = s->again;
                 ret->key = (struct bytes){s->key, s->key_len};
@@ -263,6 +280,7 @@ static bool take_accepted(struct copy *c, struct copy_stream *s, const struct co
 {
     const struct abd_rmw_item item = {.base = e->tag,
                                       .op = e->op,
+                                      .name = e->name,
                                       .ballot = e->ballot,
                                       .tombstone = e->tombstone,
                                       .headed = e->headed,
@@ -286,6 +304,7 @@ static bool take(struct copy *c, struct copy_stream *s, const struct copy_entry 
                                       .headed = e->headed,
                                       .key = e->key,
                                       .value = e->value,
+                                      .name = e->name,
                                       .witness = s->witness,
                                       .witnesses_needed = c->majority,
                                       .copy = c->number};
@@ -321,6 +340,8 @@ static void finish(struct copy *c, struct copy_stream *s, uint64_t now_ns)
         key_set(s->key, &s->key_len, s->behind_key, s->behind_len);
         s->not_before_ns = now_ns + COPY_WAIT_NS;
         c->err = ERR_INTEGRITY;
+    } else if (!s->keys_done && abd_has_notes(c->abd)) {
+        s->keys_done = true;
     } else {
         s->complete = true;
         c->complete_n++;
@@ -332,6 +353,21 @@ static void ended(struct copy *c, struct copy_stream *s)
 {
     s->asked = false;
     abd_copy_ended(c->abd, s->stamp);
+}
+
+static void take_notes(struct copy *c, struct copy_stream *s, uint64_t now_ns,
+                       const struct peer_answer *m)
+{
+    uint64_t end = 0;
+
+    c->err = abd_notes_import(c->abd, m->value, &end);
+    if (c->err != OK) {
+        s->not_before_ns = now_ns + COPY_WAIT_NS;
+    } else if (m->last) {
+        finish(c, s, now_ns);
+    } else {
+        s->again.ts = end;
+    }
 }
 
 void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, const struct peer_answer *m)
@@ -352,6 +388,10 @@ void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, const struct 
         c->err = abd_gc_import(c->abd, m->value);
         s->gc_done = c->err == OK;
         s->not_before_ns = s->gc_done ? now_ns : now_ns + COPY_WAIT_NS;
+        return;
+    }
+    if (s->keys_done) {
+        take_notes(c, s, now_ns, m);
         return;
     }
     while (r.rest.n > 0) {

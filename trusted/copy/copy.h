@@ -8,7 +8,8 @@
  * one's own is kept, so order, repetition and concurrent writes do not matter. With a key comes
  * what the voter has accepted for its successor, as of one instant (RMW-16); first of all comes
  * what it has accepted for keys that do not exist, and before that what it knows of collection
- * (COL-9). It is complete once the streams of a majority are.
+ * (COL-9). The notes of named writes come last (ONCE-12).
+ * It is complete once the streams of a majority are.
  *
  * Pure: no clock, no socket; the driver makes the calls and feeds the answers.
  */
@@ -38,7 +39,7 @@ struct copy_source {
     struct abd *abd;
 };
 
-/* The page that answers a COPY, COPY_ABSENT or COPY_GC. ENCLAVE_MEMORY; LOST: keys are missing
+/* The page that answers one of the questions COPY*. ENCLAVE_MEMORY; LOST: keys are missing
  * here. */
 RESULT copy_page_make(const struct copy_source *from, const struct peer_ask *ask,
                       struct copy_page *ret);
@@ -51,6 +52,7 @@ struct copy_stream {
     bool up, asked, complete;
     bool gc_done;     /* floor and list of collection are here; the absent ones are next */
     bool absent_done; /* what was accepted for absent keys is here; the keys are next */
+    bool keys_done;   /* the notes are next; again.ts is their cursor */
     bool behind;      /* a page held a value that did not open there and is not held here */
     uint64_t not_before_ns;
     uint32_t stamp;   /* of the question (COL-3) */

@@ -336,6 +336,7 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
                                         .hedge_ns = c->hedge_ns,
                                         .sync_ns = c->sync_ns,
                                         .collect_ns = c->collect_ns,
+                                        .clock_ns = c->clock_ns,
                                         .limits = c->limits,
                                         .seed = c->seed ^ 1};
     take_members(r, c);

@@ -45,6 +45,7 @@ struct replica_config {
     uint32_t sessions_max;
     uint64_t key_packets; /* as in rpc.h */
     uint64_t hedge_ns;
+    uint64_t clock_ns;                     /* as in abd.h */
     uint64_t sync_ns, collect_ns;          /* as in abd.h */
     const struct abd_limits *limits;       /* as in abd.h; borrowed */
     uint32_t answers_kept;                 /* as in rpc.h */

@@ -50,7 +50,7 @@ static bool batch_is_of(const struct replica *r, const struct client_request *m)
     struct batch_list list;
     struct batch_item i;
 
-    if (m->op == CLIENT_SCAN || m->op == CLIENT_LOOK) { /* replica_on_look checks its keys. */
+    if (m->op != CLIENT_MGET && m->op != CLIENT_MPUT) { /* replica_on_look checks its keys. */
         return true;
     }
     if (batch_list_decode(m->value, fields, BATCH_TOMBSTONE + 1, &list) != OK) {
@@ -74,7 +74,7 @@ static bool find_group(const struct replica *r, const struct client_request *m, 
     if (r->members.groups_n == 1) {
         return m->group == 0;
     }
-    if (client_op_is_batch(m->op)) {
+    if (m->key.n == 0) {
         return m->group >= r->first_group && m->group < r->groups_end && batch_is_of(r, m);
     }
     slot = slot_of(r->cluster_id, m->key);

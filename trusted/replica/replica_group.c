@@ -308,6 +308,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     c.past = r->past[g->number];
     c.seed ^= (uint64_t)g->number << 8;
     c.reap_ns = (uint64_t)ABD_REAP_NS * share;
+    c.notes_bytes = heap_limit(r->heap) / 16 / share; /* ONCE-15 */
     if (share > 1) {
         c.ops_max =
             OPS_MAX / share < REPLICA_GROUP_OPS_MIN ? REPLICA_GROUP_OPS_MIN : OPS_MAX / share;

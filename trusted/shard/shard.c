@@ -353,6 +353,7 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
                                .hedge_ns = c->hedge_ns,
                                .sync_ns = c->sync_ns,
                                .collect_ns = c->collect_ns,
+                               .clock_ns = ABD_CLOCK_NS,
                                .limits = &s->limits,
                                .arena = c->regions.arena,
                                .arena_bytes = c->regions.arena_bytes};

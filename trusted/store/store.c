@@ -255,7 +255,7 @@ static SPECIALIZED RESULT keep(struct store *s, struct bytes key, struct store_r
         TRY(find_room(s, payload == NULL ? NULL : &was, store_record_len(r), &r->place, &kept));
         store_seal_put(s->sealer, &binding, value, store_padded(store_record_len(r)),
                        store_arena_at(s->arena, r->place));
-    } else if (value.n > 0) {
+    } else if (head == NULL && value.n > 0) { /* A value with a head is always outside. */
         memcpy(&r->place, value.p, store_record_len(r));
     }
     if (payload == NULL) {

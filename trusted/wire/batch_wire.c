@@ -6,11 +6,18 @@
 _Static_assert((int)BOUND_MAX <= (int)UINT16_MAX, "a bound's length is two bytes");
 _Static_assert(1 + TAG_WIRE_LEN + 8 + 2 + 4 <= BATCH_ITEM_MAX, "what limits.h allows for an item");
 
+_Static_assert((int)WRITE_NAME_LEN <= (int)BATCH_NAME_MAX, "and for its name");
+
 /* ---- items ---- */
+
+static bool sends_name(unsigned fields, const struct batch_item *m)
+{
+    return (fields & BATCH_NAME) != 0 && is_named(&m->name);
+}
 
 size_t batch_item_len(unsigned fields, const struct batch_item *m)
 {
-    size_t n = 0;
+    size_t n = sends_name(fields, m) ? WRITE_NAME_LEN : 0;
 
     n += (fields & BATCH_STATE) != 0 ? 1 : 0;
     n += (fields & BATCH_TAG) != 0 ? TAG_WIRE_LEN : 0;
@@ -23,7 +30,10 @@ size_t batch_item_len(unsigned fields, const struct batch_item *m)
 
 void batch_item_put(struct writer *w, unsigned fields, const struct batch_item *m)
 {
-    if ((fields & BATCH_STATE) != 0) {
+    if (sends_name(fields, m)) {
+        put_u8(w, m->state | WIRE_NAMED);
+        put_write_name(w, &m->name);
+    } else if ((fields & BATCH_STATE) != 0) {
         put_u8(w, m->state);
     }
     if ((fields & BATCH_TAG) != 0) {
@@ -51,6 +61,10 @@ static struct batch_item item_get(struct reader *r, unsigned fields)
 
     if ((fields & BATCH_STATE) != 0) {
         m.state = get_u8(r);
+    }
+    if ((fields & BATCH_NAME) != 0 && (m.state & WIRE_NAMED) != 0) {
+        m.state &= (uint8_t)~WIRE_NAMED;
+        get_write_name(r, &m.name);
     }
     if ((fields & BATCH_TAG) != 0) {
         m.tag = get_tag(r);

@@ -10,6 +10,8 @@
  *
  *   state u8 | tag 16 | print u64 | ttl_ms u64 | key_len u16 | key | value_len u32 | value
  *
+ * In LOOKED and PUSH the name of a write follows a state that has WIRE_NAMED.
+ *
  *   client asks                                         is answered
  *   SCAN   flags u8 | keys_max u16 | bytes_max u32      PAGE     flags u8 | next | n u16 | items
  *          | low | high                                          (key; value and ttl_ms if asked)
@@ -31,6 +33,7 @@
 #include "common/limits.h"
 #include "common/result.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/write_name.h"
 
 enum batch_fields {
     BATCH_STATE = 1 << 0,
@@ -39,6 +42,7 @@ enum batch_fields {
     BATCH_KEY = 1 << 3,
     BATCH_VALUE = 1 << 4,
     BATCH_TTL = 1 << 5,
+    BATCH_NAME = 1 << 6,
 };
 
 /* The fields of each list. */
@@ -54,8 +58,8 @@ enum {
     BATCH_TAGS = BATCH_KEY,
     BATCH_TAGGED = BATCH_TAG,
     BATCH_LOOK = BATCH_TAG | BATCH_KEY,
-    BATCH_LOOKED = BATCH_STATE | BATCH_TAG | BATCH_VALUE,
-    BATCH_PUSH = BATCH_STATE | BATCH_TAG | BATCH_KEY | BATCH_VALUE,
+    BATCH_LOOKED = BATCH_NAME | BATCH_STATE | BATCH_TAG | BATCH_VALUE,
+    BATCH_PUSH = BATCH_NAME | BATCH_STATE | BATCH_TAG | BATCH_KEY | BATCH_VALUE,
     BATCH_PUSHED = BATCH_STATE,
 };
 
@@ -80,6 +84,7 @@ struct batch_item {
     uint64_t print;
     uint64_t ttl_ms;
     struct bytes key, value;
+    struct write_name name;
 };
 
 /* n items that were checked once and are read one after another. */

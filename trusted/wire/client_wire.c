@@ -84,6 +84,14 @@ static bool rmw_is_legal(const struct client_request *m)
            (rule.has_value || m->expect_len == m->value.n) && (rule.has_delta || m->delta == 0);
 }
 
+static bool name_is_legal(const struct client_request *m)
+{
+    bool is_single = m->op >= CLIENT_PUT && m->op <= CLIENT_RMW;
+
+    return m->name.use == NAME_ORIGIN &&
+           (is_single ? m->name.claim <= 1 : m->op == CLIENT_MPUT && m->name.claim == 0);
+}
+
 /* CLI-2: what both ends hold to be one request. */
 bool client_request_is_legal(const struct client_request *m)
 {
@@ -92,6 +100,12 @@ bool client_request_is_legal(const struct client_request *m)
     }
     if (client_has_terms(&m->terms) && !terms_are_legal(m)) {
         return false;
+    }
+    if (is_named(&m->name) && !name_is_legal(m)) {
+        return false;
+    }
+    if (m->op == CLIENT_CLOCK) {
+        return m->group < GROUPS_MAX && m->key.n == 0 && m->value.n == 0;
     }
     if (client_op_is_batch(m->op)) {
         return m->group < GROUPS_MAX && m->key.n == 0 && m->value.n != 0 &&
@@ -112,6 +126,7 @@ bool client_request_is_legal(const struct client_request *m)
     case CLIENT_MGET:
     case CLIENT_MPUT:
     case CLIENT_LOOK:
+    case CLIENT_CLOCK:
     default:
         return false;
     }
@@ -139,6 +154,10 @@ size_t client_request_encode_head(const struct client_request *m,
         put_u8(&w, m->terms.flags);
         put_u64(&w, m->terms.ttl_ms);
     }
+    if (is_named(&m->name)) {
+        to[0] |= CLIENT_OP_NAMED;
+        put_write_name(&w, &m->name);
+    }
     CHECK(!w.failed);
     return w.len;
 }
@@ -147,7 +166,7 @@ RESULT client_request_decode(struct bytes from, struct client_request *ret)
 {
     struct reader r = {.rest = from};
     uint8_t op = get_u8(&r);
-    struct client_request m = {.op = (enum client_op)(op & ~CLIENT_OP_TERMS)};
+    struct client_request m = {.op = (enum client_op)(op & ~(CLIENT_OP_TERMS | CLIENT_OP_NAMED))};
     uint16_t key_len;
 
     m.group = get_u8(&r);
@@ -163,6 +182,9 @@ RESULT client_request_decode(struct bytes from, struct client_request *ret)
         m.terms.flags = get_u8(&r);
         m.terms.ttl_ms = get_u64(&r);
         r.failed |= !client_has_terms(&m.terms);
+    }
+    if ((op & CLIENT_OP_NAMED) != 0) {
+        get_write_name(&r, &m.name);
     }
     m.key = get_bytes(&r, key_len);
     m.value = get_rest(&r);
@@ -198,7 +220,8 @@ void client_response_encode_head(const struct client_response *m,
     CHECK(response_is_legal(m));
     put_u8(&w, (uint8_t)m->status);
     put_u8(&w, (uint8_t)((m->absent ? CLIENT_FLAG_ABSENT : m->lacks) |
-                         (m->ttl_ms != 0 ? CLIENT_FLAG_TTL : 0)));
+                         (m->ttl_ms != 0 ? CLIENT_FLAG_TTL : 0) |
+                         (m->is_verdict ? CLIENT_FLAG_VERDICT : 0)));
     put_tag(&w, m->tag);
     CHECK(!w.failed && w.len == CLIENT_RESPONSE_HEAD_LEN);
 }
@@ -230,7 +253,8 @@ RESULT client_response_decode(struct bytes from, struct client_response *ret)
         m.lacks = flags;
     } else if (flags != 0) {
         m.absent = (flags & CLIENT_FLAG_ABSENT) != 0;
-        r.failed |= flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL) ||
+        m.is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
+        r.failed |= flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
                     ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(&m));
     }
     if (!reader_done(&r) || !response_is_legal(&m)) {

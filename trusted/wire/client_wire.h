@@ -10,9 +10,12 @@
  *   RMW       op 4  | flags u8 (zero) | timeout_ms u32 | key_len u16 |
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
+ *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
+ *             4: this is the verdict on a repetition
+ *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2)
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
  */
 
@@ -21,6 +24,7 @@
 #include "common/result.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
+#include "trusted/wire/write_name.h"
 
 enum client_op {
     CLIENT_GET = 1,
@@ -32,7 +36,8 @@ enum client_op {
     CLIENT_SCAN,
     CLIENT_MGET,
     CLIENT_MPUT,
-    CLIENT_LOOK, /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
+    CLIENT_LOOK,  /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
+    CLIENT_CLOCK, /* From LEVEL_0_2 on: the time of a group; no key and no value */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -111,6 +116,8 @@ static inline bool client_op_is_batch(enum client_op op)
 enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
     CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
+    CLIENT_FLAG_VERDICT = 4,
+    CLIENT_OP_NAMED = 0x40,
     CLIENT_OP_TERMS = 0x80, /* request: terms follow the head */
     CLIENT_RIGHTS = 0x0f,   /* flags of a response POLICY: what the asker lacks, access.md */
 
@@ -119,7 +126,7 @@ enum {
     CLIENT_RMW_HEAD_LEN = CLIENT_REQUEST_HEAD_LEN + 1 + 8 + 4,
     CLIENT_TERMS_LEN = 1 + 1 + 8,
     CLIENT_TTL_LEN = 8,
-    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN + CLIENT_TERMS_LEN,
+    CLIENT_REQUEST_HEAD_MAX = CLIENT_RMW_HEAD_LEN + CLIENT_TERMS_LEN + WRITE_NAME_LEN,
     CLIENT_NUMBER_MAX = 20, /* bytes of a decimal int64 */
     CLIENT_RESPONSE_HEAD_LEN = 1 + 1 + TAG_WIRE_LEN,
     CLIENT_BODY_MAX = MESSAGE_MAX - MESSAGE_HEAD_MAX,
@@ -135,6 +142,7 @@ struct client_request {
     uint32_t expect_len;
     int64_t delta;
     struct client_terms terms; /* GET, PUT, RMW */
+    struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
     uint32_t old_max; /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
@@ -167,6 +175,7 @@ static inline uint32_t client_level_of(enum client_rmw kind, const struct client
 struct client_response {
     enum err status;    /* OK, NOT_FOUND (get and RMW), or why not */
     bool absent;        /* RMW GET_SET, OK: there was no old value */
+    bool is_verdict;    /* It speaks for all attempts at the write (ONCE-7). */
     uint8_t lacks;      /* POLICY: rights (access.md) that the asker's certificate does not give */
     struct tag tag;     /* of the value read or written; zero when there is none */
     struct bytes value; /* GET or batch with OK; RMW with OK or MISMATCH */

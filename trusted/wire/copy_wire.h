@@ -9,6 +9,8 @@
  *   kind u8 | tag 16 | key_len u16 | value_len u32 | key | value
  *   ACCEPTED, ACCEPTED_TOMBSTONE: kind u8 | base 16 | key_len u16 | value_len u32
  *                                 | ballot u64 | op 13 | key | value
+ *
+ * With WIRE_NAMED in the kind, the name of a write follows it.
  */
 
 #include "common/codec.h"
@@ -16,6 +18,7 @@
 #include "trusted/wire/rmw_id.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
+#include "trusted/wire/write_name.h"
 
 enum copy_kind {
     COPY_VALUE = 0,
@@ -43,6 +46,7 @@ struct copy_entry {
     uint64_t ballot;
     struct rmw_id op;
     struct bytes key, value;
+    struct write_name name;
 };
 
 /* All but the value, e->value.n bytes of which the caller writes next. Sets the writer's failure

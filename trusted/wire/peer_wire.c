@@ -20,6 +20,7 @@ enum field {
     BODY = 1 << 6,     /* the rest, never empty: batch_wire.h or collect_wire.h decodes it */
     ENTRIES = 1 << 7,  /* the rest, possibly empty: copy_wire.h decodes it */
     TIME = 1 << 8,     /* u64, alone */
+    NAME = 1 << 9,     /* before all of these, if the kind says so */
 };
 
 struct layout {
@@ -30,7 +31,7 @@ struct layout {
 };
 
 enum {
-    WRITE = FLAGS | TAG | KEY | VALUE,
+    WRITE = NAME | FLAGS | TAG | KEY | VALUE,
     FORM = PEER_FLAG_TOMBSTONE | PEER_FLAG_HEADED,
     INSTANCE_FLAGS = FORM | PEER_FLAG_DUE | PEER_FLAG_VALUE | PEER_FLAG_HOLDS_BASE |
                      PEER_FLAG_HELPED | PEER_FLAG_COMMITTED,
@@ -45,7 +46,7 @@ enum {
     ROW(PEER_QUERY, KEY, 0, 0)                                                                     \
     ROW(PEER_READ, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_APPLY, WRITE, FORM, 0)                                                                \
-    ROW(PEER_PREPARE, FLAGS | TAG | PROPOSAL | KEY, 0, 0)                                          \
+    ROW(PEER_PREPARE, NAME | FLAGS | TAG | PROPOSAL | KEY, 0, 0)                                   \
     ROW(PEER_ACCEPT, WRITE | PROPOSAL, FORM | PEER_FLAG_DECIDES, 0)                                \
     ROW(PEER_COMMIT, WRITE | PROPOSAL, FORM | PEER_FLAG_VALUE, 0)                                  \
     ROW(PEER_OFFER, WRITE, FORM, 0)                                                                \
@@ -55,17 +56,23 @@ enum {
     ROW(PEER_PUSH, BODY, 0, 0)                                                                     \
     ROW(PEER_COLLECT, BODY, 0, 0)                                                                  \
     ROW(PEER_LEASE, TAG | KEY, 0, 0)                                                               \
+    ROW(PEER_CLAIM, NAME | KEY, 0, 0)                                                              \
+    ROW(PEER_VERDICT, KEY | BODY, 0, 0)                                                            \
+    ROW(PEER_CLOCK, TAG, 0, 0)                                                                     \
+    ROW(PEER_COPY_NOTES, TAG | KEY, 0, 0)                                                          \
     ROW(PEER_COPY, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_COPY_ABSENT, TAG | KEY, 0, 0)                                                         \
     ROW(PEER_COPY_GC, TAG | KEY, 0, 0)
 
 #define ANSWERS(ROW)                                                                               \
     ROW(PEER_TAG, TAG, 0, 0)                                                                       \
-    ROW(PEER_HOLDS, STATE | FLAGS | TAG | VALUE, FORM | PEER_FLAG_DUE, PEER_HOLDS_DAMAGED)         \
+    ROW(PEER_HOLDS, NAME | STATE | FLAGS | TAG | VALUE, FORM | PEER_FLAG_DUE, PEER_HOLDS_DAMAGED)  \
     ROW(PEER_APPLIED, 0, 0, 0)                                                                     \
     ROW(PEER_REFUSED, STATE, 0, ERR_N - 1)                                                         \
-    ROW(PEER_INSTANCE, STATE | FLAGS | TAG | PROPOSAL | VALUE, INSTANCE_FLAGS, PEER_CLOSED)        \
+    ROW(PEER_INSTANCE, NAME | STATE | FLAGS | TAG | PROPOSAL | VALUE, INSTANCE_FLAGS, PEER_CLOSED) \
     ROW(PEER_LEFT, TIME, 0, 0)                                                                     \
+    ROW(PEER_NOTE, TAG | BODY, 0, 0)                                                               \
+    ROW(PEER_MARKS, BODY, 0, 0)                                                                    \
     ROW(PEER_SAME, 0, 0, 0)                                                                        \
     ROW(PEER_LISTED, BODY, 0, 0)                                                                   \
     ROW(PEER_TAGGED, BODY, 0, 0)                                                                   \
@@ -79,6 +86,20 @@ enum {
 static bool has(struct layout l, unsigned fields)
 {
     return (l.fields & fields) != 0;
+}
+
+static bool sends_name(struct layout l, const struct write_name *name)
+{
+    return has(l, NAME) && is_named(name);
+}
+
+static void get_name(struct reader *r, struct layout l, uint8_t first, struct write_name *ret)
+{
+    if (has(l, NAME) && (first & WIRE_NAMED) != 0) {
+        get_write_name(r, ret);
+    } else if ((first & WIRE_NAMED) != 0) {
+        r->failed = true;
+    }
 }
 
 /* Checks the flags, and the `n` bytes at the end of a message, against its layout. */
@@ -104,7 +125,7 @@ static bool rest_is_legal(struct layout l, uint8_t flags, size_t n)
 static bool cursor_is_legal(const struct peer_ask *m)
 {
     if (m->key.n == 0) {
-        return tag_is_zero(m->tag);
+        return tag_is_zero(m->tag) || m->kind == PEER_COPY_NOTES;
     }
     return m->kind == PEER_COPY || (m->kind == PEER_COPY_ABSENT && tag_is_zero(m->tag));
 }
@@ -112,6 +133,7 @@ static bool cursor_is_legal(const struct peer_ask *m)
 static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flags)
 {
     return rest_is_legal(l, flags, m->value.n) && m->key.n <= KEY_MAX &&
+           (l.kind != PEER_CLAIM || is_named(&m->name)) &&
            (peer_ask_is_copy(m->kind) ? cursor_is_legal(m) : has(l, KEY) == (m->key.n != 0));
 }
 
@@ -130,6 +152,10 @@ static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
     CHECK(ask_is_legal(m, l, flags));
     put_u8(&w, (uint8_t)m->kind);
     put_u32(&w, m->gc);
+    if (sends_name(l, &m->name)) {
+        to[0] |= WIRE_NAMED;
+        put_write_name(&w, &m->name);
+    }
     if (has(l, FLAGS)) {
         put_u8(&w, flags);
     }
@@ -147,12 +173,13 @@ static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
     return w.len;
 }
 
-static RESULT decode_ask(struct reader r, struct layout l, struct peer_ask *ret)
+static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct peer_ask *ret)
 {
     struct peer_ask m = {.kind = (enum peer_ask_kind)l.kind};
     uint8_t flags = 0;
 
     m.gc = get_u32(&r);
+    get_name(&r, l, first, &m.name);
     if (has(l, FLAGS)) {
         flags = get_u8(&r);
         m.tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
@@ -251,8 +278,9 @@ static bool answer_is_legal(const struct peer_answer *m, struct layout l, uint8_
 
 static size_t answer_len(const struct peer_answer *m, struct layout l)
 {
-    return 1U + has(l, STATE) + has(l, FLAGS) + (has(l, TAG) ? TAG_WIRE_LEN : 0U) +
-           (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) + (has(l, TIME) ? 8U : 0U) + rest_len(m, l);
+    return 1U + (sends_name(l, &m->name) ? WRITE_NAME_LEN : 0U) + has(l, STATE) + has(l, FLAGS) +
+           (has(l, TAG) ? TAG_WIRE_LEN : 0U) + (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) +
+           (has(l, TIME) ? 8U : 0U) + rest_len(m, l);
 }
 
 static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct mbytes to,
@@ -266,6 +294,10 @@ static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct
         return ERR_TOO_BIG;
     }
     put_u8(&w, l.kind);
+    if (sends_name(l, &m->name)) {
+        to.p[0] |= WIRE_NAMED;
+        put_write_name(&w, &m->name);
+    }
     if (has(l, STATE)) {
         put_u8(&w, (uint8_t)answer_state(m));
     }
@@ -289,11 +321,13 @@ static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct
     return OK;
 }
 
-static RESULT decode_answer(struct reader r, struct layout l, struct peer_answer *ret)
+static RESULT decode_answer(struct reader r, uint8_t first, struct layout l,
+                            struct peer_answer *ret)
 {
     struct peer_answer m = {.kind = (enum peer_answer_kind)l.kind};
     uint8_t flags = 0;
 
+    get_name(&r, l, first, &m.name);
     if (has(l, STATE)) {
         set_answer_state(&m, get_u8(&r));
     }
@@ -338,12 +372,13 @@ FLATTEN size_t peer_ask_encode_head(const struct peer_ask *m, uint8_t to[static 
 
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
-        return decode_ask(r, (struct layout){kind, __VA_ARGS__}, ret);
+        return decode_ask(r, first, (struct layout){kind, __VA_ARGS__}, ret);
 FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *ret)
 {
     struct reader r = {.rest = from};
+    uint8_t first = get_u8(&r);
 
-    switch ((enum peer_ask_kind)get_u8(&r)) {
+    switch ((enum peer_ask_kind)(first & ~WIRE_NAMED)) {
         ASKS(CASE)
     }
     return ERR_MALFORMED;
@@ -378,12 +413,13 @@ FLATTEN RESULT peer_answer_encode(const struct peer_answer *m, struct mbytes to,
 
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
-        return decode_answer(r, (struct layout){kind, __VA_ARGS__}, ret);
+        return decode_answer(r, first, (struct layout){kind, __VA_ARGS__}, ret);
 FLATTEN RESULT peer_answer_decode(struct bytes from, struct peer_answer *ret)
 {
     struct reader r = {.rest = from};
+    uint8_t first = get_u8(&r);
 
-    switch ((enum peer_answer_kind)get_u8(&r)) {
+    switch ((enum peer_answer_kind)(first & ~WIRE_NAMED)) {
         ANSWERS(CASE)
     }
     return ERR_MALFORMED;

@@ -6,6 +6,7 @@
  * What replicas ask each other, as RPC request and response bodies. docs/protocol/abd.md, ABD-n,
  * and docs/protocol/rmw.md, RMW-n. Behind the kind of every question stands gc u32, the stamp of
  * the operation that asks (COL-2; COLLECT and COPY* have 0); it is left out below.
+ * With WIRE_NAMED in the kind, the name of a write (write_name.h) comes before the other fields.
  * A new message is a kind here, a row in a table of peer_wire.c, and its handler.
  *
  *   QUERY    kind 1 | key_len u16 | key                             W1: which tag do you hold?
@@ -19,6 +20,9 @@
  *   batch    kind 8 to 11 | body                                    batch_wire.h
  *   COLLECT  kind 12 | body                                         collect_wire.h
  *   LEASE    kind 13 | tag 16 | key_len u16 | key                   EXP-2: what is left of it?
+ *   CLAIM    kind 14 | key_len u16 | key, with a name               ONCE-7
+ *   VERDICT  kind 15 | key_len u16 | key | note                     note_wire.h
+ *   CLOCK    kind 16 | tag 16, whose ts is the agreed time          ONCE-9
  *   COPY     kind 20 | tag 16 | key_len u16 | key     the page of entries after this key; none:
  *                                                     from the beginning (MEM-7). A tag that is not
  *                                                     zero: from this key on, which the asker holds
@@ -26,6 +30,7 @@
  *   COPY_ABSENT kind 21 | the same, zero tag          likewise, what was accepted for keys that do
  *                                                     not exist (RMW-16)
  *   COPY_GC  kind 22 | the same, zero tag, no key     what must be known before all else (COL-9)
+ *   COPY_NOTES kind 23 | the same, no key, tag.ts is the cursor     ONCE-12
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this
@@ -37,6 +42,8 @@
  *   INSTANCE kind 5 | state u8 | flags u8 | tag 16 | ballot u64 | op 13 | value
  *                                                                   to PREPARE and ACCEPT
  *   LEFT     kind 6 | left_ms u64                                   to LEASE
+ *   NOTE     kind 7 | tag 16 | note             to CLAIM; if it is outbid, INSTANCE says so
+ *   MARKS    kind 14 | clock                                        to CLOCK
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
  *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY and COPY_ABSENT;
@@ -47,6 +54,7 @@
 #include "common/result.h"
 #include "trusted/wire/rmw_id.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/write_name.h"
 
 enum peer_ask_kind {
     PEER_QUERY = 1,
@@ -62,10 +70,14 @@ enum peer_ask_kind {
     PEER_LOOK,
     PEER_PUSH,
     PEER_COLLECT,
-    PEER_LEASE, /* from LEVEL_0_2 on */
+    PEER_LEASE, /* This, the next three and COPY_NOTES: from LEVEL_0_2 on. */
+    PEER_CLAIM,
+    PEER_VERDICT,
+    PEER_CLOCK,
     PEER_COPY = 20,
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
+    PEER_COPY_NOTES,
 };
 
 enum peer_answer_kind {
@@ -75,6 +87,7 @@ enum peer_answer_kind {
     PEER_REFUSED,
     PEER_INSTANCE,
     PEER_LEFT,
+    PEER_NOTE,
     /* To questions of several keys: SAME or LISTED to RANGE, and so on. The value is a body. */
     PEER_SAME = 8,
     PEER_LISTED,
@@ -82,6 +95,7 @@ enum peer_answer_kind {
     PEER_LOOKED,
     PEER_PUSHED,
     PEER_COLLECTED,
+    PEER_MARKS,
     PEER_PAGE = 20,
 };
 
@@ -97,7 +111,7 @@ static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
 
 static inline bool peer_ask_is_copy(enum peer_ask_kind kind)
 {
-    return kind >= PEER_COPY && kind <= PEER_COPY_GC;
+    return kind >= PEER_COPY && kind <= PEER_COPY_NOTES;
 }
 
 enum {
@@ -149,6 +163,7 @@ struct peer_ask {
     struct bytes value; /* APPLY, OFFER, ACCEPT, COMMIT; empty for a tombstone. Batch: its body */
     uint64_t ballot;    /* PREPARE, ACCEPT, COMMIT */
     struct rmw_id op;   /* PREPARE: the asker's own; ACCEPT, COMMIT: whose proposal it is */
+    struct write_name name;
 };
 
 struct peer_answer {
@@ -168,10 +183,12 @@ struct peer_answer {
         uint64_t left_ms; /* LEFT, or one of PEER_LEFT_* */
     };
     struct rmw_id op;
+    struct write_name name; /* HOLDS, INSTANCE: of the value */
 };
 
 enum {
-    PEER_ASK_HEAD_MAX = 1 + 4 + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN + 2, /* bytes before the key */
+    /* bytes before the key */
+    PEER_ASK_HEAD_MAX = 1 + 4 + WRITE_NAME_LEN + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN + 2,
     PEER_HOLDS_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN,
     PEER_INSTANCE_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN,
 };

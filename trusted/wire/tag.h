@@ -7,7 +7,7 @@
 /*
  * The tag of a write (carstamp of Gryff, NSDI'20): orders all values a key ever had. `writer` is
  * the incarnation that minted it, never a host or node number, so that no two writes share a tag.
- * Lexicographic order; all zero means "absent, never written". Clauses ABD-1 and ABD-2.
+ * All zero means "absent, never written". Clauses ABD-1 and ABD-2.
  */
 struct tag {
     uint64_t ts;
@@ -17,7 +17,10 @@ struct tag {
 
 enum { TAG_WIRE_LEN = 16 };
 
-static inline int tag_compare(struct tag a, struct tag b)
+/* In `writer`: a read-modify-write has created the key, and no put has followed (RMW-19). */
+static const uint32_t TAG_CREATED = UINT32_C(1) << 31;
+
+static inline int tag_compare_fields(struct tag a, struct tag b)
 {
     if (a.ts != b.ts) {
         return a.ts < b.ts ? -1 : 1;
@@ -29,6 +32,15 @@ static inline int tag_compare(struct tag a, struct tag b)
         return a.rmwc < b.rmwc ? -1 : 1;
     }
     return 0;
+}
+
+/* Created tags are below those of all puts, and above those without a timestamp. */
+static inline int tag_compare(struct tag a, struct tag b)
+{
+    if (__builtin_expect(((a.writer ^ b.writer) & TAG_CREATED) != 0, 0) && a.ts != 0 && b.ts != 0) {
+        return (a.writer & TAG_CREATED) != 0 ? -1 : 1;
+    }
+    return tag_compare_fields(a, b);
 }
 
 static inline bool tag_is_zero(struct tag t)

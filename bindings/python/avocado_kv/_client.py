@@ -4,14 +4,14 @@
 import contextlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from ctypes import c_char_p, c_void_p, cast, string_at
+from ctypes import c_char_p, c_void_p, cast, create_string_buffer, string_at
 from typing import Concatenate, ParamSpec, Self, TypeVar
 
 from . import _native as native
 from . import _operations as operations
 from ._handle import Handle, scan_options
 from ._native import lib
-from ._operations import Operation, to_bytes
+from ._operations import Operation, to_bytes, to_ms
 from ._types import Data, Error, PartlyWritten, Status, error_of
 
 P = ParamSpec("P")
@@ -60,6 +60,13 @@ class Client:
     def ready(self, timeout: float = 0) -> bool:
         """Whether a majority can be reached, now or within `timeout`."""
         return self._handle.ready(timeout)
+
+    def new_write_id(self, key: Data, life: float = 60) -> bytes:
+        """An id for one write of this key. Within `life` seconds it takes effect once, however often it is given."""
+        key, made = to_bytes(key), create_string_buffer(native.WRITE_ID_LEN)
+        with self._handle as c:
+            self._handle.check(lib.avo_write_id_new(c, key, len(key), to_ms("life", life, 600), made))
+        return made.raw
 
     get = _method(operations.get)
     entry = _method(operations.entry)

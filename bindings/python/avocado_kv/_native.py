@@ -9,6 +9,7 @@ GET, PUT, DELETE, INCR, APPEND, EXPIRE = 1, 2, 3, 18, 19, 22
 IF_VERSION, IF_VALUE = 3, 4
 RETURN_OLD, KEEP_TTL, RETURN_TTL, TTL_IF_NEW = 1, 2, 4, 8
 ITEM_DELETE = 1
+WRITE_ID_LEN = 32
 SCAN_REVERSE, SCAN_VALUES = 1, 2
 
 
@@ -28,7 +29,8 @@ class Tag(Structure):
 
 class Request(Structure):
     _fields_ = [("op", c_int), ("when", c_int), ("flags", c_uint32), *_spans(c_char_p, "key", "value", "expect"),
-                ("delta", c_int64), ("version", Tag), ("ttl_ms", c_uint64), ("reserved", c_uint64 * 8)]
+                ("delta", c_int64), ("version", Tag), ("ttl_ms", c_uint64), ("id", c_char_p),
+                ("reserved", c_uint64 * 7)]
 
 
 class Result(Structure):
@@ -60,6 +62,7 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_run": [c_int, c_void_p, POINTER(Request), POINTER(Result)],
     "avo_start": [c_int, c_void_p, POINTER(Request), c_uint64],
     "avo_collect": [c_size_t, c_void_p, POINTER(Result), c_size_t, c_int],
+    "avo_write_id_new": [c_int, c_void_p, c_char_p, c_size_t, c_uint32, c_char_p],
     "avo_fd": [c_int, c_void_p],
     "avo_next_ms": [c_int, c_void_p],
     "avo_mget": [c_int, c_void_p, POINTER(Item), c_size_t, POINTER(c_void_p)],

@@ -71,9 +71,13 @@ def describe(method: Callable[..., object], build: Callable[..., object]) -> Non
 
 
 def _request(op: int, key: Data, value: Data = b"", *, when: Condition = None, ttl: float | None = None,
-             flags: int = 0) -> native.Request:
+             flags: int = 0, write_id: bytes | None = None) -> native.Request:
     key, value = to_bytes(key), to_bytes(value)
     request = native.Request(op=op, flags=flags, key=key, key_len=len(key), value=value, value_len=len(value))
+    if write_id is not None:
+        if len(write_id) != native.WRITE_ID_LEN:
+            raise ValueError(f"write_id has {len(write_id)} bytes; those of new_write_id have {native.WRITE_ID_LEN}")
+        request.id = bytes(write_id)
     if ttl is not None:
         request.ttl_ms = to_ms("ttl", ttl, 10**15)
     if isinstance(when, If):
@@ -97,39 +101,44 @@ def entry(key: Data) -> Operation[Entry | None]:
 
 
 def put(key: Data, value: Data, *, when: Condition = None, ttl: float | None = None,
-        keep_ttl: bool = False) -> Operation[Version]:
+        keep_ttl: bool = False, write_id: bytes | None = None) -> Operation[Version]:
     """Writes the value, for `ttl` seconds or for ever, and returns its version."""
     flags = native.KEEP_TTL if keep_ttl else 0
-    return Operation(_request(native.PUT, key, value, when=when, ttl=ttl, flags=flags), _version)
+    return Operation(_request(native.PUT, key, value, when=when, write_id=write_id, ttl=ttl, flags=flags), _version)
 
 
-def swap(key: Data, value: Data, *, when: Condition = None, ttl: float | None = None) -> Operation[bytes | None]:
+def swap(key: Data, value: Data, *, when: Condition = None, ttl: float | None = None,
+         write_id: bytes | None = None) -> Operation[bytes | None]:
     """Writes the value, and returns the one before or None."""
-    return Operation(_request(native.PUT, key, value, when=when, ttl=ttl, flags=native.RETURN_OLD), _value)
+    request = _request(native.PUT, key, value, when=when, write_id=write_id, ttl=ttl, flags=native.RETURN_OLD)
+    return Operation(request, _value)
 
 
-def delete(key: Data, *, when: Condition = None) -> Operation[None]:
+def delete(key: Data, *, when: Condition = None, write_id: bytes | None = None) -> Operation[None]:
     """Deletes the key. Without a condition it need not exist."""
-    return Operation(_request(native.DELETE, key, when=when), lambda _: None)
+    return Operation(_request(native.DELETE, key, when=when, write_id=write_id), lambda _: None)
 
 
-def incr(key: Data, delta: int = 1, *, when: Condition = None, ttl_if_new: float | None = None) -> Operation[int]:
+def incr(key: Data, delta: int = 1, *, when: Condition = None, ttl_if_new: float | None = None,
+         write_id: bytes | None = None) -> Operation[int]:
     """Adds to a decimal number, no key being 0, and returns the sum."""
     if not -2**63 <= delta < 2**63:
         raise ValueError(f"delta is {delta}, which does not fit 64 bits")
-    request = _request(native.INCR, key, when=when, ttl=ttl_if_new, flags=native.TTL_IF_NEW if ttl_if_new else 0)
+    request = _request(native.INCR, key, when=when, write_id=write_id, ttl=ttl_if_new,
+                       flags=native.TTL_IF_NEW if ttl_if_new else 0)
     request.delta = delta
     return Operation(request, _number)
 
 
-def append(key: Data, value: Data, *, when: Condition = None) -> Operation[int]:
+def append(key: Data, value: Data, *, when: Condition = None, write_id: bytes | None = None) -> Operation[int]:
     """Writes behind the present value, and returns the new length."""
-    return Operation(_request(native.APPEND, key, value, when=when), _number)
+    return Operation(_request(native.APPEND, key, value, when=when, write_id=write_id), _number)
 
 
-def expire(key: Data, ttl: float | None, *, when: Condition = None) -> Operation[Version]:
+def expire(key: Data, ttl: float | None, *, when: Condition = None,
+           write_id: bytes | None = None) -> Operation[Version]:
     """Lets the key live for `ttl` seconds from now, or with None for ever. Returns its new version."""
-    return Operation(_request(native.EXPIRE, key, when=when, ttl=ttl), _version)
+    return Operation(_request(native.EXPIRE, key, when=when, write_id=write_id, ttl=ttl), _version)
 
 
 def time_to_live(key: Data) -> Operation[float]:

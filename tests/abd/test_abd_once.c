@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Named writes under schedules that the simulator seldom draws. docs/protocol/once.md */
+#include "tests/abd/collect_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { END_MS = 6000, NOBODY = 9 };
+
+/* Delivers everything, but for calls from and to `away`. */
+static void run_without(struct world *w, uint8_t away)
+{
+    for (int step = 0; step < 60; step++) {
+        for (uint8_t from = 0; from < w->n; from++) {
+            for (uint8_t to = 0; to < w->n && from != away; to++) {
+                world_tick(w, from, 10000);
+                while (to != away && world_exchange(w, from, to)) {
+                }
+            }
+        }
+    }
+}
+
+static void pass_seconds(struct world *w, int seconds, uint8_t away)
+{
+    for (int i = 0; i < 2 * seconds; i++) {
+        w->now_ns += ABD_CLOCK_NS;
+        run_without(w, away);
+    }
+}
+
+static void set_reachable(struct world *w, uint8_t node, bool up)
+{
+    for (uint8_t i = 0; i < w->n; i++) {
+        if (i != node) {
+            world_up(w, i, node, up);
+        }
+    }
+}
+
+static struct world *open_with(struct world_options o, uint64_t plant)
+{
+    struct world *w;
+
+    o.level = LEVEL_0_2;
+    o.notes_bytes = o.notes_bytes != 0 ? o.notes_bytes : 1 << 20;
+    w = world_open(&o);
+    for (uint8_t i = 0; i < w->n; i++) {
+        abd_plant(w->nodes[i].abd, plant);
+    }
+    run_without(w, NOBODY);
+    return w;
+}
+
+static struct world *open_three(uint64_t plant)
+{
+    return open_with((struct world_options){.n = 3}, plant);
+}
+
+/* Kind 0 is a put. */
+static struct client_request named(enum client_rmw kind, uint32_t claim)
+{
+    return (struct client_request){
+        .op = kind == 0 ? CLIENT_PUT : CLIENT_RMW,
+        .rmw = kind,
+        .timeout_ms = 1000,
+        .key = {(const uint8_t *)"k", 1},
+        .value = {(const uint8_t *)"77", kind == CLIENT_RMW_INCR ? 0 : 2},
+        .delta = kind == CLIENT_RMW_INCR,
+        .name = {.lane = 1, .end_ms = END_MS, .claim = claim}};
+}
+
+static uint32_t ask(struct world *w, uint8_t node, struct client_request r, uint8_t away)
+{
+    uint32_t user = world_request(w, node, &r);
+
+    run_without(w, away);
+    return user;
+}
+
+/* ONCE-3, ONCE-4, ONCE-7 */
+static void a_repetition_gives_the_first_answer_and_writes_nothing(void **state)
+{
+    static const struct {
+        enum client_rmw kind;
+        const char *answer;
+    } cases[] = {
+        {0, NULL}, {CLIENT_RMW_INCR, "6"}, {CLIENT_RMW_APPEND, "3"}, {CLIENT_RMW_GET_SET, "5"}};
+
+    (void)state;
+    for (size_t i = 0; i < 8; i++) {
+        struct world *w = open_with((struct world_options){.n = i < 4 ? 3 : 5}, 0);
+        uint32_t first;
+
+        plant_all(w, "k", older, "5");
+        first = ask(w, 0, named(cases[i % 4].kind, 0), NOBODY);
+        assert_true(world_is(w, first, OK, cases[i % 4].answer));
+        set_reachable(w, 0, false);
+        (void)world_put(w, 1, "k", "100", 1000);
+        run_without(w, 0);
+        for (uint8_t node = 1; node < w->n; node++) {
+            uint32_t again = ask(w, node, named(cases[i % 4].kind, 1), 0);
+
+            assert_true(world_is(w, again, OK, cases[i % 4].answer));
+            assert_int_equal(tag_compare(w->replies[again].tag, w->replies[first].tag), 0);
+            assert_true(world_holds(w, node, "k", "100"));
+        }
+        world_close(w);
+    }
+}
+
+static void a_no_stays_a_no(void **state)
+{
+    struct world *w = open_three(0);
+
+    (void)state;
+    plant_all(w, "k", older, "5");
+    assert_true(world_is(w, ask(w, 1, named(CLIENT_RMW_PUT_NEW, 1), NOBODY), ERR_MISMATCH, "5"));
+    (void)world_delete(w, 1, "k", 1000);
+    run_without(w, NOBODY);
+    assert_true(world_is(w, ask(w, 2, named(CLIENT_RMW_PUT_NEW, 1), NOBODY), ERR_MISMATCH, "5"));
+    (void)ask(w, 0, named(CLIENT_RMW_PUT_NEW, 0), NOBODY); /* The first attempt has slept. */
+    assert_false(world_holds(w, 0, "k", "77"));
+    world_close(w);
+}
+
+/* ONCE-5, ONCE-6 */
+static bool is_read_under_two_tags(uint64_t plant)
+{
+    const struct client_request first = named(0, 0);
+    struct world *w = open_three(plant);
+    uint32_t get, again;
+    uint8_t taker, other;
+    struct peer_answer lost;
+    bool differ;
+
+    (void)world_request(w, 0, &first);
+    taker = world_call(w, 0, 1) != NULL ? 1 : 2;
+    other = (uint8_t)(3 - taker);
+    world_ask(w, world_call(w, 0, taker), &lost);
+    world_up(w, taker, 0, false);
+    get = world_get(w, taker, "k", 1000);
+    assert_true(world_exchange(w, taker, other)); /* Its write-back is held up from here on. */
+    world_plant(w, 0, "k", newer, "rival");
+    world_plant(w, other, "k", newer, "rival");
+    set_reachable(w, taker, false);
+    again = ask(w, other, named(0, 1), taker);
+    run_without(w, NOBODY);
+    assert_true(world_is(w, again, OK, NULL) && world_is(w, get, OK, "77"));
+    differ = tag_compare(w->replies[get].tag, w->replies[again].tag) != 0;
+    world_close(w);
+    return differ;
+}
+
+static void an_attempt_that_was_given_up_is_not_read(void **state)
+{
+    (void)state;
+    assert_false(is_read_under_two_tags(0));
+    assert_true(is_read_under_two_tags(ABD_PLANT_NO_FENCE));
+}
+
+/* ONCE-2, ONCE-8, ONCE-9, ONCE-10, ONCE-11 */
+static void what_has_slept_past_its_end_does_nothing(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        const struct client_request r = named(i == 0 ? 0 : CLIENT_RMW_INCR, 0);
+        struct world *w = open_three(0);
+        uint32_t later;
+
+        plant_all(w, "k", older, "5");
+        (void)world_request(w, 0, &r);
+        assert_true(i == 0 || world_exchange(w, 0, 1) || world_exchange(w, 0, 2));
+        pass_seconds(w, END_MS / 1000 + 2, 0); /* Its OFFER or ACCEPT is on its way. */
+        world_settle(w);
+        pass_seconds(w, 1, NOBODY);
+        assert_true(world_is(w, ask(w, 0, r, NOBODY), ERR_TIMEOUT, NULL));
+        later = world_rmw(w, 0, CLIENT_RMW_INCR, "k", NULL, "10");
+        run_without(w, NOBODY);
+        assert_true(world_is(w, later, OK, "15"));
+        assert_int_equal(world_counters(w, 0)->notes, 0);
+        world_close(w);
+    }
+}
+
+static void copy_notes(struct world *w, uint8_t from, uint8_t to)
+{
+    uint8_t room[1000];
+    struct writer page = {.to = {room, sizeof(room)}};
+    const struct abd_notes_page measured = abd_notes_page(w->nodes[from].abd, 0, sizeof(room));
+    uint64_t end;
+
+    assert_true(measured.is_last);
+    assert_int_equal(abd_notes_export(w->nodes[from].abd, &measured, &page), OK);
+    assert_int_equal(abd_notes_import(w->nodes[to].abd, (struct bytes){room, page.len}, &end), OK);
+}
+
+/* ONCE-12. Nodes 0 and 1 have the note; 0 is replaced by 3, and then 1 is away. */
+static bool is_counted_twice_by_new_members(uint64_t plant)
+{
+    struct world *w = open_with((struct world_options){.n = 4}, plant);
+    bool twice;
+
+    reconfigure_all(w, 0x7);
+    world_up(w, 0, 2, false);
+    assert_true(world_is(w, ask(w, 0, named(CLIENT_RMW_INCR, 0), NOBODY), OK, "1"));
+    reconfigure_all(w, 0x6);
+    copy_notes(w, 1, 3);
+    copy_notes(w, 2, 3);
+    reconfigure_all(w, 0xe);
+    set_reachable(w, 1, false);
+    twice = !world_is(w, ask(w, 2, named(CLIENT_RMW_INCR, 1), 1), OK, "1");
+    assert_true(world_holds(w, 2, "k", twice ? "2" : "1"));
+    world_close(w);
+    return twice;
+}
+
+static void new_members_know_what_was_done(void **state)
+{
+    (void)state;
+    assert_false(is_counted_twice_by_new_members(0));
+    assert_true(is_counted_twice_by_new_members(ABD_PLANT_NOTES_UNCOPIED));
+}
+
+static void delete_and_collect(struct world *w)
+{
+    (void)world_delete(w, 1, "k", 1000);
+    pass_seconds(w, 1, NOBODY);
+    assert_true(tag_is_zero(world_tag(w, 2, "k")));
+}
+
+/* ONCE-13 */
+static void a_repetition_does_not_bring_a_collected_key_back(void **state)
+{
+    struct world *w = open_with((struct world_options){.n = 3, .collect_ns = ROUND}, 0);
+
+    (void)state;
+    assert_true(world_is(w, ask(w, 0, named(0, 0), NOBODY), OK, NULL));
+    delete_and_collect(w);
+    assert_true(world_is(w, ask(w, 2, named(0, 1), NOBODY), OK, NULL));
+    assert_true(tag_is_zero(world_tag(w, 2, "k")));
+    world_close(w);
+}
+
+/* RMW-19 */
+static bool versions_rise(uint64_t plant)
+{
+    struct world *w = open_with((struct world_options){.n = 3, .collect_ns = ROUND}, plant);
+    struct tag last = {0};
+    bool rise = true;
+
+    for (uint8_t life = 0; life < 5; life++) {
+        uint32_t user = life == 2 ? world_put(w, 0, "k", "v", 1000)
+                                  : world_rmw(w, life % 3, CLIENT_RMW_PUT_NEW, "k", NULL, "v");
+
+        run_without(w, NOBODY);
+        rise = rise && tag_compare_fields(w->replies[user].tag, last) > 0;
+        last = w->replies[user].tag;
+        delete_and_collect(w);
+    }
+    world_close(w);
+    return rise;
+}
+
+static void versions_rise_across_the_lives_of_a_key(void **state)
+{
+    (void)state;
+    assert_true(versions_rise(0));
+    assert_false(versions_rise(ABD_PLANT_SAME_LIVES));
+}
+
+/* ONCE-1, ONCE-15 */
+static void a_lane_has_one_note_and_lanes_are_bounded(void **state)
+{
+    struct world *w = open_with((struct world_options){.n = 3, .notes_bytes = 1000}, 0);
+    struct client_request r = named(0, 0);
+
+    (void)state;
+    for (; r.name.number < 50; r.name.number++) {
+        assert_true(world_is(w, ask(w, 0, r, NOBODY), OK, NULL));
+    }
+    for (r.name.lane = 3; world_is(w, ask(w, 0, r, NOBODY), OK, NULL); r.name.lane += 2) {
+        assert_true(r.name.lane < 20);
+    }
+    assert_int_equal(world_counters(w, 0)->notes_full, 1);
+    pass_seconds(w, END_MS / 1000 + 3, NOBODY);
+    r.name.end_ms += 9000;
+    assert_true(world_is(w, ask(w, 0, r, NOBODY), OK, NULL));
+    world_close(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_repetition_gives_the_first_answer_and_writes_nothing),
+        cmocka_unit_test(a_no_stays_a_no),
+        cmocka_unit_test(an_attempt_that_was_given_up_is_not_read),
+        cmocka_unit_test(what_has_slept_past_its_end_does_nothing),
+        cmocka_unit_test(new_members_know_what_was_done),
+        cmocka_unit_test(a_repetition_does_not_bring_a_collected_key_back),
+        cmocka_unit_test(versions_rise_across_the_lives_of_a_key),
+        cmocka_unit_test(a_lane_has_one_note_and_lanes_are_bounded),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
