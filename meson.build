@@ -56,6 +56,8 @@ endif
 
 # Pure rooms (docs/architecture.md) also promise small stacks.
 pure_args = sanitized ? [] : cc.get_supported_arguments('-Wframe-larger-than=8192', '-Wstack-usage=8192')
+# An operation passes through many short functions. Inlining more of them saves 3 % of its instructions.
+hot_args = pure_args + (cc.get_id() == 'gcc' ? ['--param=max-inline-insns-auto=50'] : [])
 
 openssl = dependency('openssl', version: '>= 3.0')
 ipsec_mb = cc.find_library('IPSec_MB', required: host_machine.cpu_family() == 'x86_64')

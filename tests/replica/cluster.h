@@ -15,9 +15,11 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-/* A test that wants other than three nodes that hold everything defines these two. */
+/* A test that wants other than three nodes that hold everything defines these. */
 #ifndef CLUSTER_NODES_N
 #define CLUSTER_NODES_N 3
+#endif
+#ifndef CLUSTER_CONFIGURE
 #define CLUSTER_CONFIGURE(config, node) (void)0
 #endif
 

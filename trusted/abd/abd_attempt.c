@@ -54,13 +54,40 @@ RESULT abd_attempt_plan(struct abd *a, struct abd_op *op)
                                  .tag = op->vote.tag,
                                  .form = (uint8_t)FORM_OF(&op->vote),
                                  .has_data = true};
-    struct abd_note *n;
+    struct abd_note *n = a->blank_note;
 
-    TRY(abd_plan_check(a, &op->name, abd_key(op), &p, &n));
-    abd_plan_set(a, n, &p, (struct mbytes){op->value, op->vote.value_len}, 0);
+    if (n != NULL) {
+        n->plan = p;
+        notes_set_data(&a->notes, n, op->value, op->vote.value_len, 0);
+        notes_set_open(&a->notes, n, true);
+        a->blank_note = NULL;
+    } else {
+        TRY(abd_plan_check(a, &op->name, abd_key(op), &p, &n));
+        abd_plan_set(a, n, &p, (struct mbytes){op->value, op->vote.value_len}, 0);
+    }
     op->has_plan = true;
     op->vote.origin = op->name;
     return OK;
+}
+
+bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct abd_note *n = notes_find(&a->notes, &op->name, abd_key(op));
+    bool applied;
+
+    if (n == NULL || n->name.claim != 0 || n->is_unconfirmed || op->vote.origin.use != NAME_TAKE ||
+        abd_keep(a, abd_key(op), op->vote.tag, FORM_OF(&op->vote), abd_value(op), &applied, out) !=
+            OK) {
+        return false;
+    }
+    n->passed = op->vote.tag;
+    n->plan.has_data = n->is_tended = false;
+    notes_set_open(&a->notes, n, false);
+    notes_set_data(&a->notes, n, NULL, 0, 0);
+    op->vote.holders |= a->self_bit;
+    op->name.lane = 0;
+    op->has_plan = false;
+    return true;
 }
 
 void abd_attempt_hand_over(struct abd *a, struct abd_op *op)

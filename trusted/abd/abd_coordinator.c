@@ -250,11 +250,18 @@ static RESULT start_named(struct abd *a, struct abd_op *op, const struct client_
                           struct abd_out *out)
 {
     struct abd_note *note;
+    enum err err;
 
     TRY(abd_attempt_begin(a, &r->name, r->key, &note));
     note->is_tended = true;
     op->name = r->name;
-    return r->name.claim == 0 ? abd_start_request(a, op, r, out) : abd_repeat_start(a, op, r, out);
+    if (r->name.claim != 0) {
+        return abd_repeat_start(a, op, r, out);
+    }
+    a->blank_note = note->name.claim == 0 && note->plan.kind == PLAN_NONE ? note : NULL;
+    err = abd_start_request(a, op, r, out);
+    a->blank_note = NULL;
+    return err;
 }
 
 void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)

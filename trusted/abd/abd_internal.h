@@ -224,7 +224,8 @@ struct abd {
     struct abd_reaper reaper;
     struct abd_clock clock;
     struct abd_notes notes;
-    uint16_t copies; /* that were begun */
+    struct abd_note *blank_note; /* While a request starts: its note, if that has nothing yet. */
+    uint16_t copies;             /* that were begun */
     uint32_t batches_n;
     struct abd_batch *batches[BATCHES_MAX]; /* NULL: free */
     void *limbo;                            /* what the last output lends; freed by the next step */

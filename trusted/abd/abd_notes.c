@@ -91,36 +91,6 @@ void notes_set_passed(struct abd_notes *t, struct abd_note *n, struct tag tag, b
     }
 }
 
-void notes_set_open(struct abd_notes *t, struct abd_note *n, bool is_open)
-{
-    if (is_open && n->open_link == NULL) {
-        n->next_open = t->open;
-        n->open_link = &t->open;
-        if (t->open != NULL) {
-            t->open->open_link = &n->next_open;
-        }
-        t->open = n;
-    } else if (!is_open && n->open_link != NULL) {
-        *n->open_link = n->next_open;
-        if (n->next_open != NULL) {
-            n->next_open->open_link = n->open_link;
-        }
-        n->open_link = NULL;
-    }
-}
-
-void notes_set_data(struct abd_notes *t, struct abd_note *n, uint8_t *p, uint32_t len, uint32_t cap)
-{
-    if (n->data_cap != 0) {
-        heap_free(t->heap, n->data, n->data_cap);
-        t->bytes -= n->data_cap;
-    }
-    n->data = p;
-    n->data_len = len;
-    n->data_cap = cap;
-    t->bytes += cap;
-}
-
 static void empty(struct abd_notes *t, struct abd_note *n)
 {
     notes_set_passed(t, n, (struct tag){0}, false);
@@ -130,7 +100,7 @@ static void empty(struct abd_notes *t, struct abd_note *n)
 
 /* ---- notes come and go ---- */
 
-void notes_drop(struct abd_notes *t, struct abd_note *n)
+__attribute__((noinline)) void notes_drop(struct abd_notes *t, struct abd_note *n)
 {
     struct abd_note **at = lane_head(t, n->name.lane);
 
@@ -207,14 +177,15 @@ static struct abd_note *match(struct abd_note *n, const struct write_name *name,
     return n;
 }
 
-struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,
-                            struct bytes key)
+__attribute__((flatten)) struct abd_note *
+notes_find(const struct abd_notes *t, const struct write_name *name, struct bytes key)
 {
     return match(first_in_lane(t, name->lane), name, key);
 }
 
-RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
-                  uint32_t epoch, bool optional, struct abd_note **ret)
+__attribute__((flatten)) RESULT notes_need(struct abd_notes *t, const struct write_name *name,
+                                           struct bytes key, uint32_t epoch, bool optional,
+                                           struct abd_note **ret)
 {
     struct abd_note *former = first_in_lane(t, name->lane), *n;
 

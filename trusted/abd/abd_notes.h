@@ -63,10 +63,38 @@ void notes_drop(struct abd_notes *t, struct abd_note *n);
 /* The note that has this value as its unconfirmed one; NULL: none has. */
 const struct abd_note *notes_of_value(const struct abd_notes *t, struct bytes key, struct tag tag);
 void notes_set_passed(struct abd_notes *t, struct abd_note *n, struct tag tag, bool is_unconfirmed);
-void notes_set_open(struct abd_notes *t, struct abd_note *n, bool is_open);
+
+static inline void notes_set_open(struct abd_notes *t, struct abd_note *n, bool is_open)
+{
+    if (is_open && n->open_link == NULL) {
+        n->next_open = t->open;
+        n->open_link = &t->open;
+        if (t->open != NULL) {
+            t->open->open_link = &n->next_open;
+        }
+        t->open = n;
+    } else if (!is_open && n->open_link != NULL) {
+        *n->open_link = n->next_open;
+        if (n->next_open != NULL) {
+            n->next_open->open_link = n->open_link;
+        }
+        n->open_link = NULL;
+    }
+}
+
 /* The note owns the block from now on, unless `cap` is 0. */
-void notes_set_data(struct abd_notes *t, struct abd_note *n, uint8_t *p, uint32_t len,
-                    uint32_t cap);
+static inline void notes_set_data(struct abd_notes *t, struct abd_note *n, uint8_t *p, uint32_t len,
+                                  uint32_t cap)
+{
+    if (n->data_cap != 0) {
+        heap_free(t->heap, n->data, n->data_cap);
+        t->bytes -= n->data_cap;
+    }
+    n->data = p;
+    n->data_len = len;
+    n->data_cap = cap;
+    t->bytes += cap;
+}
 
 /* Walks the table in an order that notes coming and going do not disturb. Begin with a cursor of 0.
  * Returns the first note of the next lane and moves the cursor past that lane; NULL at the end. */

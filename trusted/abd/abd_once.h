@@ -82,6 +82,9 @@ RESULT abd_attempt_plan(struct abd *a, struct abd_op *op);
 /* The attempt has ended with `status`, under `tag` if that is OK. Returns what may be answered. */
 enum err abd_attempt_end(struct abd *a, const struct write_name *name, struct bytes key,
                          enum err status, struct tag tag);
+/* The common end of a put: a peer has taken its first attempt, and nobody has claimed it. Stores
+ * it here and closes its note, so that it goes on without a name. False: that is not the case. */
+bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* The operation is done with its value, which goes to the note if that still needs it. */
 void abd_attempt_hand_over(struct abd *a, struct abd_op *op);
 /* Ends a named attempt that waits for a member that is down: a claim can do without it. */

@@ -90,10 +90,12 @@ RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes va
 
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
 {
-    struct store_entry own;
+    struct store_entry own = {0};
     uint64_t ts;
 
-    TRY(abd_find(a, key, &own));
+    if (!store_is_below(a->store, a->greatest_ts) || abd_has_plant(a, ABD_PLANT_MISSING_FLOOR)) {
+        TRY(abd_find(a, key, &own));
+    }
     ts = abd_seen_tag(a, own.tag).ts;
     ts = ts > tag->ts ? ts : tag->ts;
     if (abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) && tag_is_zero(own.tag)) {

@@ -99,7 +99,7 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (is_named(&op->name) && op->vote.origin.use == NAME_PLAN) {
         op->vote.holders = 0;
     }
-    err = hold_here(a, op, out);
+    err = is_named(&op->name) && abd_attempt_complete(a, op, out) ? OK : hold_here(a, op, out);
     if (err == ERR_REPLAY) {
         abd_finish(a, op, err, out);
         return;

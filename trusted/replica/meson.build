@@ -17,6 +17,6 @@ replica_sources = files(
     'replica_room.c',
 )
 replica_lib = static_library('replica', replica_sources,
-    include_directories: root, c_args: pure_args)
+    include_directories: root, c_args: hot_args)
 replica_dep = declare_dependency(link_with: replica_lib, include_directories: root,
     dependencies: [abd_dep, access_dep, copy_dep, journal_dep, rpc_dep, store_dep])

@@ -118,6 +118,11 @@ bool store_waits(const struct store *s)
     return store_index_is_far(s->index);
 }
 
+bool store_is_below(const struct store *s, uint64_t ts)
+{
+    return s->greatest_ts <= ts && s->index->pager.cold == 0 && s->index->pager.lost == 0;
+}
+
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
 {
     enum { SHORT = 96 }; /* longer ones are not worth the copy */
@@ -293,6 +298,7 @@ static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag ta
 
     CHECK(key.n >= 1 && key.n <= KEY_MAX && value.n <= VALUE_MAX);
     CHECK(flags != STORE_TOMBSTONE || value.n == 0);
+    s->greatest_ts = tag.ts > s->greatest_ts ? tag.ts : s->greatest_ts;
     store_index_balance(s->index);
     payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
     if (s->index->lost) {

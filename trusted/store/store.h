@@ -97,6 +97,8 @@ enum { STORE_PREFETCH_MAX = 16 };
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n);
 /* Whether that is worth it: the index is larger than what a processor keeps near. */
 bool store_waits(const struct store *s);
+/* True if, without a search, no key can be lost or have a timestamp above this. */
+bool store_is_below(const struct store *s, uint64_t ts);
 
 /* Metadata and value. `to` needs room for the value: TOO_BIG otherwise, and then *ret is set all
  * the same, so that the caller can come back with ret->value_len bytes. NOT_FOUND when absent. A

@@ -29,6 +29,7 @@ struct store {
     uint64_t keys, tombstones, value_bytes, damaged, integrity_failures, repairs;
     void (*changed)(void *ctx, const struct store_change *c); /* may be NULL */
     void *changed_ctx;
+    uint64_t greatest_ts; /* of all tags that were ever applied */
     unsigned plants;
     bool owns; /* the core is ours */
     bool is_part;
