@@ -49,9 +49,10 @@ RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why)
     }
     TRY(supervision_service(v, NODE_BACKUP, &child, why));
     if (service_is_due(child)) {
-        const struct node_words w = {
-            .start = {
-                v->dir, child->program, NODE_BACKUP, {"avocado", "backup", "--scheduled", "."}}};
+        const struct node_words w = {.start = {.dir = v->dir,
+                                               .program = child->program,
+                                               .node = NODE_BACKUP,
+                                               .argv = {"avocado", "backup", "--scheduled", "."}}};
 
         service_start(child, &w);
         child->is_leaving = true;
