@@ -2,6 +2,7 @@
 /* Whatever decodes encodes to the very same bytes. */
 #include "common/check.h"
 #include "trusted/wire/copy_wire.h"
+#include "trusted/wire/note_wire.h"
 #include "trusted/wire/peer_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -55,8 +56,21 @@ static void page(struct bytes in)
     }
 }
 
+static void note(struct bytes in)
+{
+    static uint8_t to[1 << 16];
+    struct writer w = {.to = {to, sizeof(to)}};
+    struct write_note m;
+
+    if (in.n <= sizeof(to) && note_decode(in, &m) == OK) {
+        put_note(&w, &m);
+        CHECK(w.len == in.n && note_len(&m) == in.n && memcmp(to, in.p, in.n) == 0);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    note((struct bytes){data, size});
     ask((struct bytes){data, size});
     answer((struct bytes){data, size});
     page((struct bytes){data, size});

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Named writes under schedules that the simulator seldom draws. docs/protocol/once.md */
+#include "common/prng.h"
 #include "tests/abd/collect_world.h"
 
 #include <setjmp.h>
@@ -291,10 +292,43 @@ static void a_lane_has_one_note_and_lanes_are_bounded(void **state)
     world_close(w);
 }
 
+/* A client gives few names to all kinds of writes of two keys, at all coordinators at once. */
+static void misused_names_harm_no_replica(void **state)
+{
+    static const enum client_rmw kinds[] = {0, 0, CLIENT_RMW_INCR, CLIENT_RMW_GET_SET,
+                                            CLIENT_RMW_PUT_NEW};
+    struct prng p = {.state = 1};
+
+    (void)state;
+    for (int run = 0; run < 30; run++) {
+        struct world *w = open_three(0);
+
+        for (int i = 0; i < 400; i++) {
+            struct client_request r = named(kinds[prng_below(&p, 5)], i % 30 == 0);
+            uint8_t node = (uint8_t)prng_below(&p, 3);
+
+            r.key.p = (const uint8_t *)(prng_chance(&p, 1, 4) ? "j" : "k");
+            r.name.lane += 2 * (uint64_t)(i / 80);
+            r.name.number = (uint16_t)prng_below(&p, 2);
+            if (i % 10 == 0) {
+                (void)world_request(w, node, &r);
+            }
+            world_tick(w, node, 20000);
+            (void)world_exchange(w, node, (uint8_t)prng_below(&p, 3));
+        }
+        pass_seconds(w, END_MS / 1000 + 4, NOBODY);
+        for (uint8_t node = 0; node < 3; node++) {
+            assert_int_equal(world_counters(w, node)->notes, 0);
+        }
+        world_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_repetition_gives_the_first_answer_and_writes_nothing),
+        cmocka_unit_test(misused_names_harm_no_replica),
         cmocka_unit_test(a_no_stays_a_no),
         cmocka_unit_test(an_attempt_that_was_given_up_is_not_read),
         cmocka_unit_test(what_has_slept_past_its_end_does_nothing),
