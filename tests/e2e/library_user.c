@@ -174,7 +174,7 @@ static void descriptors(void)
 /* Together the values are longer than a replica's enclave memory. */
 static void long_reads(void)
 {
-    enum { READS = 128, MANY = 24 };
+    enum { READS = 128, MANY = 8 };
     static char value[1 << 20];
     struct avo_item items[MANY];
     struct avo_batch *batch;

@@ -20,6 +20,14 @@ static void on_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, enum err
     }
 }
 
+/* Whether a newer value has come here since the read began, which peers then need not send. */
+static bool has_caught_up(struct abd *a, const struct abd_op *op)
+{
+    struct store_entry e;
+
+    return abd_find(a, abd_key(op), &e) == OK && tag_compare(e.tag, op->vote.own) > 0;
+}
+
 static void on_refusal(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                        struct abd_out *out)
 {
@@ -31,6 +39,8 @@ static void on_refusal(struct abd *a, struct abd_op *op, uint8_t bit, const stru
                         &(struct peer_answer){.holds = PEER_HOLDS_SAME, .tag = op->vote.own}, out);
     } else if ((why == ERR_REPLAY || why == ERR_TIMEOUT) && (a->quorum.voters & bit) != 0) {
         on_overtaken(a, op, bit, why, out);
+    } else if (why == ERR_BUSY && op->phase == ABD_PHASE_READ && has_caught_up(a, op)) {
+        abd_read_again(a, op, out);
     } else if (op->phase == ABD_PHASE_COMMIT && (op->rmw->accepted & bit) != 0 &&
                why == ERR_MISMATCH) {
         op->rmw->accepted = (uint8_t)(op->rmw->accepted & ~bit); /* RMW-6: now with the value */

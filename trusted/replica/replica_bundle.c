@@ -362,7 +362,7 @@ void replica_on_bundle(struct replica *r, const struct rpc_event *e)
     }
     CHECK(!w.failed);
     err = rpc_reply_begin(r->rpc, e->request, w.len, &room);
-    if (err == ERR_ENCLAVE_MEMORY) {
+    if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) {
         /* They have been executed and cannot be answered: nothing that could be taken for a no. */
         r->bundle_answers[0] = UINT8_MAX;
         w.len = 1;

@@ -5,7 +5,8 @@
 
 void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a)
 {
-    const struct peer_answer no_memory = {.kind = PEER_REFUSED, .err = ERR_ENCLAVE_MEMORY};
+    static const struct peer_answer no_memory = {.kind = PEER_REFUSED, .err = ERR_ENCLAVE_MEMORY};
+    static const struct peer_answer busy = {.kind = PEER_REFUSED, .err = ERR_BUSY};
     struct mbytes room;
     size_t len;
     enum err err;
@@ -15,8 +16,8 @@ void replica_answer(struct replica *r, const struct replica_asker *to, const str
         return;
     }
     err = rpc_reply_begin(r->rpc, to->request, peer_answer_len(a), &room);
-    if (err == ERR_ENCLAVE_MEMORY) {
-        a = &no_memory;
+    if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) { /* RPC-24: the peer asks again. */
+        a = err == ERR_BUSY ? &busy : &no_memory;
         err = rpc_reply_begin(r->rpc, to->request, peer_answer_len(a), &room);
     }
     if (err == OK) {
