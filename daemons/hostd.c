@@ -14,7 +14,6 @@
 #include <event2/event.h>
 #include <getopt.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -404,14 +403,18 @@ __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
     _exit(serve(d));
 }
 
-/* CAS-66: the host gives the rings once it has its ports, or else ends and says why. */
+/* CAS-66: the host gives the rings once it has its ports, or else ends and says why. Only the rings
+ * come with descriptors, for which this look at the message has no room. */
 static bool has_ports(int socket)
 {
-    struct pollfd p = {.fd = socket, .events = POLLIN};
+    char first;
+    struct msghdr m = {.msg_iov = &(struct iovec){&first, 1}, .msg_iovlen = 1};
+    ssize_t got;
 
-    while (poll(&p, 1, -1) < 0 && errno == EINTR) {
-    }
-    return (p.revents & POLLHUP) == 0;
+    do {
+        got = recvmsg(socket, &m, MSG_PEEK);
+    } while (got < 0 && errno == EINTR);
+    return got > 0 && (m.msg_flags & MSG_CTRUNC) != 0;
 }
 
 static int become_replica(const struct options *o, int socket)
