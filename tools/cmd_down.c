@@ -35,6 +35,7 @@ static int stop(const struct cli *c, struct cluster_dir *d)
     node_process_stop_services(d->fd, SUPERVISOR_MS);
     (void)unlinkat(d->fd, "run/supervisor.sock", 0);
     (void)unlinkat(d->fd, "run/las.sock", 0);
+    (void)unlinkat(d->fd, "run/gateway.lock", 0);
     if (c->json) {
         cli_json_print(json_pack("{s:s,s:i,s:i,s:i}", "status", "OK", "stopped", (int)alive,
                                  "killed", (int)killed, "lost_before", (int)dead));
