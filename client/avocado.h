@@ -221,8 +221,9 @@ enum avo_request_flags {
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
  * secret as the client's key. docs/unknown-outcomes.md */
+#define AVO_WRITE_ID_LEN 32
 struct avo_write_id {
-    uint8_t bytes[32];
+    uint8_t bytes[AVO_WRITE_ID_LEN];
 };
 
 /* Makes an id for one write of this key, good for life_ms (1,000 to 600,000). Store it, then put it

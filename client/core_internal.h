@@ -39,7 +39,7 @@ struct core {
     uint32_t start; /* place that is asked first */
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
-    bool has_map;
+    bool has_map, has_names;
     struct core_map map;
     uint64_t sent;            /* datagrams that left */
     uint64_t now_ns;          /* the latest time heard of */
@@ -50,7 +50,6 @@ struct core {
     struct op_list free, parked, done, done_batches;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
-    bool has_names;
     struct part_names names[PARTS_MAX];
     uint32_t in_flight;
     struct lent *lent;
