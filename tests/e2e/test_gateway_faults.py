@@ -106,7 +106,7 @@ class Histories(Case):
 class Ends(Case):
     def test_without_a_majority_every_command_gets_a_true_answer(self):
         with Cluster() as c, Gateway(c, timeout_ms=500) as gateway, gateway.connect() as r:
-            self.eventually("it serves", lambda: r("GET", "n") is None)
+            self.eventually("it serves", lambda: r("DEL", "n") == 0)  # It now knows the time, too.
             for node in (1, 2, 3):
                 c.pause(node)
             first, *others = (reply.code for reply in r.pipeline("INCR n", *["INCR later"] * 500))

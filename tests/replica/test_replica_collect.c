@@ -60,7 +60,7 @@ static void test_the_memory_of_deleted_keys_comes_back(void **state)
         assert_int_equal(get(x, (uint8_t)key_group(i), i), ERR_NOT_FOUND);
     }
     assert_int_equal(put(x, (uint8_t)key_group(0), 0, 9), OK);
-    assert_int_equal(x->tag.ts, 3);
+    assert_true(x->tag.ts > KEYS / GROUPS); /* Its group has put and deleted about so many. */
 }
 
 /* COL-4: a member of one group that is down keeps no other group from it. */

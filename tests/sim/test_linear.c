@@ -121,7 +121,7 @@ static void test_names_the_culprit(void **state)
 
 static void test_gives_up(void **state)
 {
-    struct linear_op ops[200];
+    struct linear_op ops[200] = {0};
 
     (void)state;
     for (size_t i = 0; i < 200; i++) { /* all at once, and one read that cannot be */
@@ -161,7 +161,7 @@ static void test_true_histories_hold(void **state)
     (void)state;
     for (uint64_t seed = 0; seed < 200; seed++) {
         struct prng p = {.state = seed};
-        struct linear_op ops[400];
+        struct linear_op ops[400] = {0};
 
         make_history(&p, ops, 400, 2 + (unsigned)seed % 6);
         assert_int_equal(linear_check(ops, 400, MANY, NULL), LINEAR_YES);
@@ -176,7 +176,7 @@ static void test_stale_reads_are_found(void **state)
     (void)state;
     for (uint64_t seed = 0; seed < 200; seed++) {
         struct prng p = {.state = seed};
-        struct linear_op ops[400];
+        struct linear_op ops[400] = {0};
         uint64_t old = 0;
 
         make_history(&p, ops, 400, 2 + (unsigned)seed % 6);
