@@ -20,10 +20,18 @@
 #define PLANTS_BUILT false
 #endif
 
-/* True if any of the plants in `which` is switched on in `word`. */
+/* Plants are numbered, and a word holds the one that is switched on, or 0. The rooms that share a
+ * replica's word begin their numbers here. */
+enum { PLANTS_OF_ABD = 0x100, PLANTS_OF_REPLICA = 0x200, PLANTS_OF_SIM = 0x300 };
+
 static inline bool planted(uint64_t word, uint64_t which)
 {
-    return PLANTS_BUILT && (word & which) != 0;
+    return PLANTS_BUILT && word == which;
+}
+
+static inline bool planted_in_abd(uint64_t word)
+{
+    return PLANTS_BUILT && word >= PLANTS_OF_ABD && word < PLANTS_OF_REPLICA;
 }
 
 #endif

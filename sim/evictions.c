@@ -31,7 +31,7 @@ static bool decide(const struct run *r, struct config_register *k, uint32_t plac
     const struct cluster_member m = k->current.members[place];
     struct explain why;
 
-    if ((r->plants & SIM_PLANT_EVICTS_ANYBODY) == 0) {
+    if (r->plants != SIM_PLANT_EVICTS_ANYBODY) {
         return register_evict(k, place, live_places(r, &k->current));
     }
     if (register_wish_remove(k, m.node, &why) != OK) {

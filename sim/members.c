@@ -52,7 +52,7 @@ bool members_may_lose(const struct run *r, uint32_t incarnation)
 
 static bool is_reborn(const struct run *r)
 {
-    return (r->plants & (SIM_PLANT_MEMORYLESS_VOTER | REPLICA_PLANT_SYNC_THEN_VOTE)) != 0;
+    return r->plants == SIM_PLANT_MEMORYLESS_VOTER || r->plants == REPLICA_PLANT_SYNC_THEN_VOTE;
 }
 
 void members_end(struct run *r, uint8_t process, bool told)
@@ -65,7 +65,7 @@ void members_end(struct run *r, uint8_t process, bool told)
     *b = (struct birth){.host = host,
                         .incarnation = c->ends[process].incarnation,
                         .epoch = c->ends[process].epoch,
-                        .copies = (r->plants & REPLICA_PLANT_SYNC_THEN_VOTE) != 0};
+                        .copies = r->plants == REPLICA_PLANT_SYNC_THEN_VOTE};
     process_end(r, process, told);
     if (is_reborn(r)) {
         c->reborn[host] = b->incarnation;

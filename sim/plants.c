@@ -3,7 +3,6 @@
 
 #include "client/core.h"
 #include "trusted/replica/replica.h"
-#include "trusted/replica/replica_disk.h"
 
 const struct plant plants[] = {
     {"early-reply", "answer a get before its write-back is acknowledged", ABD_PLANT_EARLY_REPLY, 0,

@@ -4,19 +4,19 @@
 
 /* Bugs that can be switched on, to prove that the simulator finds them. */
 
+#include "common/plant.h"
 #include "sim/run.h"
 
 /* Those of the simulator's own parts; the machines' are enum abd_plant and enum replica_plant. */
 enum sim_plant {
-    SIM_PLANT_MEMORYLESS_VOTER = 1 << 24,
-    SIM_PLANT_CLONE_VOTES = 1 << 26,
-    SIM_PLANT_NO_EPOCH_FENCE = 1 << 27,
+    SIM_PLANT_MEMORYLESS_VOTER = PLANTS_OF_SIM,
+    SIM_PLANT_CLONE_VOTES,
+    SIM_PLANT_NO_EPOCH_FENCE,
+    SIM_PLANT_MESSAGE_EARLY,
+    SIM_PLANT_VOTERS_RAISE,
+    SIM_PLANT_JOINS_BELOW,
+    SIM_PLANT_EVICTS_ANYBODY,
 };
-
-#define SIM_PLANT_MESSAGE_EARLY (UINT64_C(1) << 56)
-#define SIM_PLANT_VOTERS_RAISE (UINT64_C(1) << 57)
-#define SIM_PLANT_JOINS_BELOW (UINT64_C(1) << 58)
-#define SIM_PLANT_EVICTS_ANYBODY (UINT64_C(1) << 59)
 
 struct plant {
     const char *name;

@@ -74,7 +74,7 @@ bool releases_admit(struct run *r, uint8_t host, uint32_t incarnation)
     CHECK(incarnation < INCARNATIONS_MAX);
     s->knows[incarnation] = *installed;
     return levels_include((struct levels){LEVEL_OLDEST, *installed}, latest->level) ||
-           (r->plants & SIM_PLANT_JOINS_BELOW) != 0;
+           r->plants == SIM_PLANT_JOINS_BELOW;
 }
 
 void releases_hear(struct run *r, uint32_t incarnation)
@@ -98,8 +98,8 @@ bool releases_raise(struct run *r)
         return false;
     }
     for (uint32_t i = 0; i < reg->current.members_n; i++) {
-        bool overlooked = (r->plants & SIM_PLANT_VOTERS_RAISE) != 0 &&
-                          (cluster_voters(&reg->current) >> i & 1) == 0;
+        bool overlooked =
+            r->plants == SIM_PLANT_VOTERS_RAISE && (cluster_voters(&reg->current) >> i & 1) == 0;
 
         newest[i] = overlooked ? LEVEL_LIMIT : s->said[reg->current.members[i].incarnation];
     }
@@ -112,8 +112,7 @@ bool releases_raise(struct run *r)
 
 uint32_t releases_level(const struct run *r, const struct cluster *c, uint32_t incarnation)
 {
-    return (r->plants & SIM_PLANT_MESSAGE_EARLY) != 0 ? releases_of(r)->knows[incarnation]
-                                                      : c->level;
+    return r->plants == SIM_PLANT_MESSAGE_EARLY ? releases_of(r)->knows[incarnation] : c->level;
 }
 
 void releases_check(struct run *r, uint8_t process)

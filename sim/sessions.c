@@ -126,7 +126,7 @@ static void open_both(struct run *r, uint8_t a, uint8_t b, uint8_t place_of_a, u
 static uint8_t place_of(const struct run *r, uint64_t epoch, const struct end *e)
 {
     const struct cluster *cluster = registrar_config(r, epoch);
-    bool by_node = (r->plants & SIM_PLANT_NO_EPOCH_FENCE) != 0;
+    bool by_node = r->plants == SIM_PLANT_NO_EPOCH_FENCE;
 
     for (uint8_t i = 0; i < cluster->members_n; i++) {
         const struct cluster_member *m = &cluster->members[i];
@@ -143,13 +143,14 @@ static uint8_t place_of(const struct run *r, uint64_t epoch, const struct end *e
 static bool pin(const struct run *r, struct end *e, const struct end *peer)
 {
     uint32_t *boot = &e->pins[peer->incarnation];
-    const unsigned off = peer->is_clone ? SIM_PLANT_CLONE_VOTES
-                                        : SIM_PLANT_MEMORYLESS_VOTER | REPLICA_PLANT_SYNC_THEN_VOTE;
+    bool unchecked = peer->is_clone ? r->plants == SIM_PLANT_CLONE_VOTES
+                                    : r->plants == SIM_PLANT_MEMORYLESS_VOTER ||
+                                          r->plants == REPLICA_PLANT_SYNC_THEN_VOTE;
 
     if (*boot == 0 && !peer->is_clone) {
         *boot = peer->boot;
     }
-    return *boot == peer->boot || (r->plants & off) != 0;
+    return *boot == peer->boot || unchecked;
 }
 
 static bool is_reachable(const struct run *r, const struct end *a, const struct end *b)
@@ -179,7 +180,7 @@ static void meet(struct run *r, uint8_t p, uint8_t q)
     if (p == q || !is_reachable(r, a, b)) {
         return;
     }
-    if (a->epoch != b->epoch && (r->plants & SIM_PLANT_NO_EPOCH_FENCE) == 0) {
+    if (a->epoch != b->epoch && r->plants != SIM_PLANT_NO_EPOCH_FENCE) {
         tell(r, a->epoch < b->epoch ? p : q, a->epoch < b->epoch ? b->epoch : a->epoch);
         return;
     }
@@ -230,7 +231,7 @@ static void dial_all(struct run *r, uint8_t p)
         }
         if (!replica_has_session(e->replica, i) ||
             (c->ends[q].epoch == e->epoch ? !replica_has_session(c->ends[q].replica, e->self)
-                                          : (r->plants & SIM_PLANT_NO_EPOCH_FENCE) == 0)) {
+                                          : r->plants != SIM_PLANT_NO_EPOCH_FENCE)) {
             meet(r, p, q);
         }
     }

@@ -26,6 +26,7 @@
  */
 
 #include "common/level.h"
+#include "common/plant.h"
 #include "trusted/abd/abd_limits.h"
 #include "trusted/mem/heap.h"
 #include "trusted/store/store.h"
@@ -157,59 +158,53 @@ struct abd_counters {
     uint64_t diverged_from; /* the set of members with which `divergences` were met */
 };
 
-/* How the simulator proves that it finds bugs: each plant breaks one rule. 0 in production. */
+/* Each plant breaks one rule; sim/plants.c says which. */
 enum abd_plant {
-    ABD_PLANT_EARLY_REPLY = 1 << 0,      /* answer a get before its write-back is acknowledged */
-    ABD_PLANT_SHARED_TAGS = 1 << 1,      /* all members mint with the same `writer` */
-    ABD_PLANT_QUORUM_OF_ONE = 1 << 2,    /* one vote is a majority */
-    ABD_PLANT_NO_WRITE_BACK = 1 << 3,    /* answer a get after R1 whatever the votes */
-    ABD_PLANT_COUNT_DUPLICATES = 1 << 4, /* a peer may vote twice in a phase */
-    ABD_PLANT_WRONG_AGREEMENT =
-        1 << 5,                        /* fast read when a majority, self unseen, has any one tag */
-    ABD_PLANT_LOCAL_COMPARE = 1 << 6,  /* a failed compare is answered from one replica */
-    ABD_PLANT_LOSE_ID = 1 << 7,        /* a helper proposes under an id of its own */
-    ABD_PLANT_SHOW_ACCEPTED = 1 << 8,  /* gets are shown what was accepted and not committed */
-    ABD_PLANT_NO_DOUBT = 1 << 9,       /* an owner in doubt evaluates again on a newer base */
-    ABD_PLANT_REJOIN_ROUND = 1 << 10,  /* who went back is let into the round of collection again */
-    ABD_PLANT_SYNC_AS_WRITE = 1 << 11, /* anti-entropy writes what it copies under a new tag */
-    ABD_PLANT_SCAN_SILENCE = 1 << 12,  /* a list that ends early speaks for the whole range */
-    ABD_PLANT_SCAN_NO_WRITE_BACK = 1 << 13, /* a page shows the maximum whoever holds it */
-    ABD_PLANT_DIVERGENCE_QUIET = 1 << 14,   /* different values under equal tags are not counted */
-    ABD_PLANT_SYNC_FIRST_PAGE = 1 << 15,    /* anti-entropy never goes beyond its first page */
-    /* The other bits belong to others. */
-    ABD_PLANT_EARLY_DROP = 1 << 18,      /* tombstones are dropped before all members hold them */
-    ABD_PLANT_NO_BARRIER = 1 << 19,      /* collection waits for nobody and refuses nothing */
-    ABD_PLANT_MISSING_FLOOR = 1 << 20,   /* after a collection keys begin at zero again */
-    ABD_PLANT_OFFER_UNCHECKED = 1 << 30, /* an offer is said to be taken whatever stands here */
+    ABD_PLANT_EARLY_REPLY = PLANTS_OF_ABD,
+    ABD_PLANT_SHARED_TAGS,
+    ABD_PLANT_QUORUM_OF_ONE,
+    ABD_PLANT_NO_WRITE_BACK,
+    ABD_PLANT_COUNT_DUPLICATES,
+    ABD_PLANT_WRONG_AGREEMENT,
+    ABD_PLANT_LOCAL_COMPARE,
+    ABD_PLANT_LOSE_ID,
+    ABD_PLANT_SHOW_ACCEPTED,
+    ABD_PLANT_NO_DOUBT,
+    ABD_PLANT_REJOIN_ROUND,
+    ABD_PLANT_SYNC_AS_WRITE,
+    ABD_PLANT_SCAN_SILENCE,
+    ABD_PLANT_SCAN_NO_WRITE_BACK,
+    ABD_PLANT_DIVERGENCE_QUIET,
+    ABD_PLANT_SYNC_FIRST_PAGE,
+    ABD_PLANT_EARLY_DROP,
+    ABD_PLANT_NO_BARRIER,
+    ABD_PLANT_MISSING_FLOOR,
+    ABD_PLANT_OFFER_UNCHECKED,
+    ABD_PLANT_OFFER_TWICE,
+    ABD_PLANT_FOREIGN_STOPWATCH,
+    ABD_PLANT_ONE_CLOCK,
+    ABD_PLANT_GONE_UNWRITTEN,
+    ABD_PLANT_DUE_UNTOLD,
+    ABD_PLANT_LEASE_RESTARTS,
+    ABD_PLANT_COPY_ONE_WITNESS,
+    ABD_PLANT_COPY_RESTARTS,
+    ABD_PLANT_NO_REAPER,
+    ABD_PLANT_DOUBT_STANDS,
+    ABD_PLANT_COPY_LOSES_NAME,
+    ABD_PLANT_PROMISE_FORGOTTEN,
+    ABD_PLANT_RECORD_SURVIVES,
+    ABD_PLANT_STAMPS_ONLY_RISE,
+    ABD_PLANT_LEAVER_VOTES,
+    ABD_PLANT_COPY_SKIPS,
+    ABD_PLANT_NO_PROMISE,
+    ABD_PLANT_NAMELESS_COPIES,
+    ABD_PLANT_NO_FENCE,
+    ABD_PLANT_COVERED_IS_DONE,
+    ABD_PLANT_NO_END,
+    ABD_PLANT_ENDS_UNSETTLED,
+    ABD_PLANT_NOTES_UNCOPIED,
+    ABD_PLANT_SAME_LIVES,
 };
-/* Those that an enum has no room for. A denied write gets another tag although one more member may
- * hold the first: */
-static const uint64_t ABD_PLANT_OFFER_TWICE = UINT64_C(1) << 31;
-/* sim/plants.c says what each of these breaks. */
-static const uint64_t ABD_PLANT_FOREIGN_STOPWATCH = UINT64_C(1) << 32;
-static const uint64_t ABD_PLANT_ONE_CLOCK = UINT64_C(1) << 33;
-static const uint64_t ABD_PLANT_GONE_UNWRITTEN = UINT64_C(1) << 34;
-static const uint64_t ABD_PLANT_DUE_UNTOLD = UINT64_C(1) << 35;
-static const uint64_t ABD_PLANT_LEASE_RESTARTS = UINT64_C(1) << 36;
-static const uint64_t ABD_PLANT_COPY_ONE_WITNESS = UINT64_C(1) << 37;
-static const uint64_t ABD_PLANT_COPY_RESTARTS = UINT64_C(1) << 38;
-static const uint64_t ABD_PLANT_NO_REAPER = UINT64_C(1) << 39;
-static const uint64_t ABD_PLANT_DOUBT_STANDS = UINT64_C(1) << 40;
-static const uint64_t ABD_PLANT_COPY_LOSES_NAME = UINT64_C(1) << 41;
-static const uint64_t ABD_PLANT_PROMISE_FORGOTTEN = UINT64_C(1) << 42;
-static const uint64_t ABD_PLANT_RECORD_SURVIVES = UINT64_C(1) << 43;
-static const uint64_t ABD_PLANT_STAMPS_ONLY_RISE = UINT64_C(1) << 44;
-static const uint64_t ABD_PLANT_LEAVER_VOTES = UINT64_C(1) << 45;
-static const uint64_t ABD_PLANT_COPY_SKIPS = UINT64_C(1) << 46;
-static const uint64_t ABD_PLANT_NO_PROMISE = UINT64_C(1) << 47;
-static const uint64_t ABD_PLANT_NAMELESS_COPIES = UINT64_C(1) << 48;
-static const uint64_t ABD_PLANT_NO_FENCE = UINT64_C(1) << 49;
-static const uint64_t ABD_PLANT_COVERED_IS_DONE = UINT64_C(1) << 50;
-static const uint64_t ABD_PLANT_NO_END = UINT64_C(1) << 51;
-static const uint64_t ABD_PLANT_ENDS_UNSETTLED = UINT64_C(1) << 52;
-static const uint64_t ABD_PLANT_NOTES_UNCOPIED = UINT64_C(1) << 53;
-static const uint64_t ABD_PLANT_SAME_LIVES = UINT64_C(1) << 54;
-static const uint64_t ABD_PLANTS = 0xffffU | 0x7U << 18 | UINT64_C(0xffffffff) << 30;
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */
 void abd_fini(struct abd *a);                                  /* NULL is allowed */

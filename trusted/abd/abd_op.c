@@ -129,7 +129,7 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
 /* What a get answers once a majority holds the maximum (ABD-6, ABD-18). */
 void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    CHECK(abd_has_plant(a, ABD_PLANTS) || abd_vote_is_held(&op->vote, a->quorum));
+    CHECK(planted_in_abd(a->plants) || abd_vote_is_held(&op->vote, a->quorum));
     if (op->kind == ABD_OP_RMW) {
         abd_rmw_read_done(a, op, out);
         return;

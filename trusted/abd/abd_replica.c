@@ -120,7 +120,7 @@ RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct by
 
     TRY(abd_next_tag(a, key, tag));
     TRY(abd_keep(a, key, *tag, form, value, &applied, out));
-    CHECK(applied || abd_has_plant(a, ABD_PLANTS));
+    CHECK(applied || planted_in_abd(a->plants));
     return OK;
 }
 

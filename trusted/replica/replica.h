@@ -10,6 +10,7 @@
  */
 
 #include "common/latency.h"
+#include "common/plant.h"
 #include "common/siphash.h"
 #include "trusted/abd/abd.h"
 #include "trusted/access/access.h"
@@ -108,19 +109,17 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret); /* EN
 void replica_fini(struct replica *r);
 /* Simulator only: enum abd_plant and these. */
 enum replica_plant {
-    REPLICA_PLANT_REPLAY_OFF = 1 << 16,     /* RPC_PLANT_REPLAY_OFF */
-    REPLICA_PLANT_STORE_TRUSTING = 1 << 17, /* STORE_PLANT_TRUSTING */
-    /* a replica that has left a group serves its clients there, from what it holds */
-    REPLICA_PLANT_SERVES_LEFT = 1 << 21,
-    REPLICA_PLANT_COPY_FROM_ONE = 1 << 22, /* one voter's stream completes a copy */
-    /* a voter that copies refuses everything until it has; it does not count itself */
-    REPLICA_PLANT_SYNC_THEN_VOTE = 1 << 23,
-    REPLICA_PLANT_VOTE_UNFINISHED = 1 << 25, /* a copy that has begun is reported as complete */
-    REPLICA_PLANT_TRUST_ADDRESS = 1 << 28,   /* RPC_PLANT_TRUST_ADDRESS */
-    REPLICA_PLANT_KEEPS_LEFT = 1 << 29,      /* a group that was left is not forgotten (MEM-16) */
+    REPLICA_PLANT_REPLAY_OFF = PLANTS_OF_REPLICA,
+    REPLICA_PLANT_STORE_TRUSTING,
+    REPLICA_PLANT_SERVES_LEFT,
+    REPLICA_PLANT_COPY_FROM_ONE,
+    REPLICA_PLANT_SYNC_THEN_VOTE,
+    REPLICA_PLANT_VOTE_UNFINISHED,
+    REPLICA_PLANT_TRUST_ADDRESS,
+    REPLICA_PLANT_KEEPS_LEFT,
+    REPLICA_PLANT_ANSWERS_LATE,
+    REPLICA_PLANT_DISK_FORGETS,
 };
-/* A request that was executed and cannot be answered is reported as refused (ABD-10). */
-static const uint64_t REPLICA_PLANT_ANSWERS_LATE = UINT64_C(1) << 62;
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */
 struct store *replica_store(struct replica *r);

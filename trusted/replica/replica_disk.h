@@ -36,7 +36,4 @@ bool replica_disk_has_news(const struct replica *r);
 /* As journal_mark. */
 void replica_disk_mark(struct replica *r, uint64_t mark);
 
-/* Accepted proposals are not recorded (DUR-3). */
-static const uint64_t REPLICA_PLANT_DISK_FORGETS = UINT64_C(1) << 63;
-
 #endif
