@@ -17,15 +17,15 @@ enum { SEALED_CHUNK = 64 << 10 };
 
 struct sealed_file {
     struct aead_key key;
-    FILE *file;   /* borrowed */
-    enum err err; /* IO; USAGE: no backup; AUTH: for other keys; INTEGRITY */
-    struct explain why;
-    uint8_t id[SHA256_LEN]; /* the hash of the header */
+    FILE *file; /* borrowed */
     uint64_t header_bytes, bytes, chunks;
     struct aead *aead;
     EVP_MD_CTX *hash;
     size_t at, n, hashed; /* positions in `chunk` */
+    enum err err;         /* IO; USAGE: no backup; AUTH: for other keys; INTEGRITY */
     bool is_keyed;
+    uint8_t id[SHA256_LEN]; /* the hash of the header */
+    struct explain why;
     uint8_t chunk[SEALED_CHUNK + AEAD_TAG_LEN];
 };
 
