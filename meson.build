@@ -32,6 +32,12 @@ add_project_arguments(cc.get_supported_arguments(
     '-fno-common', '-fno-strict-aliasing', '-fstack-protector-strong', '-fstack-clash-protection',
     '-fcf-protection', '-ftrivial-auto-var-init=zero', '-fno-omit-frame-pointer',
 ), language: 'c')
+if cc.get_id() == 'gcc' and host_machine.cpu_family() == 'x86_64' and get_option('optimization') in ['2', '3']
+    # gcc's generic tuning clears and copies small structs with `rep stos` and `rep movs`, which take
+    # long to start (ADR 77). The programs still run on every x86-64.
+    add_project_arguments('-mtune=skylake', '-mstringop-strategy=libcall', '-fno-semantic-interposition',
+        language: 'c')
+endif
 prefix_maps = ['-ffile-prefix-map=@0@/='.format(meson.project_source_root()),
     '-ffile-prefix-map=@0@=build'.format(meson.project_build_root())]
 add_project_arguments('-D_GNU_SOURCE', prefix_maps, '-DAVOCADO_VERSION="@0@"'.format(meson.project_version()), language: 'c')
