@@ -2,6 +2,8 @@
 #include "sim/history_file.h"
 
 #include "common/check.h"
+#include "sim/grow.h"
+#include "sim/serial_file.h"
 
 #include <errno.h>
 #include <jansson.h>
@@ -30,19 +32,8 @@ struct reader {
     json_t *keys; /* text -> place in registers */
     struct register_history *registers;
     size_t n, cap, ops_n;
+    struct serial_file txns;
 };
-
-static void *grow(void *p, size_t n, size_t *cap, size_t size)
-{
-    void *q = p;
-
-    if (n == *cap) {
-        *cap = *cap == 0 ? 16 : *cap * 2;
-        q = realloc(p, *cap * size);
-        CHECK(q != NULL);
-    }
-    return q;
-}
 
 /* The number of a text in a table, a new one if it was not there. */
 static uint64_t number_of(json_t *table, const char *text, uint64_t next)
@@ -160,7 +151,6 @@ static const char *take(struct reader *r, const json_t *line)
         return "a field is missing or of another type";
     }
     h = register_of(r, key);
-    r->ops_n++;
     if (strcmp(op, "get") == 0) {
         o.kind = LINEAR_READ;
         o.value = value_of(h, json_object_get(line, "result"));
@@ -283,7 +273,12 @@ static int read_all(FILE *from, struct reader *r, struct history_file *ret)
             continue;
         }
         o = json_loads(text, 0, &error);
-        wrong = o == NULL ? "it is no JSON" : take(r, o);
+        if (r->ops_n++ == 0) {
+            ret->has_txns = json_object_get(o, "txn") != NULL;
+        }
+        wrong = o == NULL       ? "it is no JSON"
+                : ret->has_txns ? serial_file_take(&r->txns, o, n)
+                                : take(r, o);
         if (o == NULL) {
             (void)snprintf(ret->why, sizeof(ret->why), "line %zu: %s: %s", n, wrong, error.text);
         } else if (wrong != NULL) {
@@ -297,25 +292,31 @@ static int read_all(FILE *from, struct reader *r, struct history_file *ret)
 
 int history_file_check(const char *path, struct history_file *ret)
 {
-    struct reader r = {.keys = json_object()};
+    struct reader r = {0};
     FILE *from = fopen(path, "re");
-    int result = -1;
+    int result;
 
     *ret = (struct history_file){0};
     if (from == NULL) {
         (void)snprintf(ret->why, sizeof(ret->why), "%s", strerror(errno));
-    } else {
-        result = read_all(from, &r, ret);
-        (void)fclose(from);
+        return -1;
     }
+    r.keys = json_object();
+    serial_file_init(&r.txns);
+    result = read_all(from, &r, ret);
+    (void)fclose(from);
     if (result == 0 && r.ops_n == 0) {
         (void)snprintf(ret->why, sizeof(ret->why), "no operation is in it");
         result = -1;
+    } else if (result == 0 && ret->has_txns) {
+        ret->verdict = serial_lists_check(r.txns.lists, ret->why);
     } else if (result == 0) {
         judge(&r, ret);
     }
     ret->ops_n = r.ops_n;
-    ret->keys_n = r.n;
+    ret->keys_n = r.n + json_object_size(r.txns.keys);
+    ret->committed_n = r.txns.committed_n;
+    serial_file_fini(&r.txns);
     for (size_t i = 0; i < r.n; i++) {
         json_decref(r.registers[i].values);
         free(r.registers[i].ops);

@@ -5,15 +5,16 @@
 /*
  * A recorded history of a real cluster, as avocado-bench --history writes it (docs/man/
  * avocado-bench.1): JSON lines with get, put, delete, cas, incr and expire, times of one monotonic
- * clock. Every key by itself is judged as a register.
+ * clock. Every key by itself is judged as a register. A history of transactions is judged as a whole.
  */
 
-#include "sim/linear.h"
+#include "sim/serial.h"
 
 struct history_file {
     enum linear_verdict verdict;
-    size_t ops_n, keys_n;
-    char why[256]; /* on NO and GAVE_UP: which key, and the operation that fits nowhere */
+    bool has_txns;
+    size_t ops_n, keys_n, committed_n;
+    char why[SERIAL_WHY_MAX]; /* It explains NO and GAVE_UP. */
 };
 
 /* 0, or -1 with one line in `why`: the file cannot be read or is no such history. */

@@ -288,6 +288,15 @@ static int check_history(const char *path)
         (void)fprintf(stderr, "avocado-sim: %s: %s\n", path, h.why);
         return EXIT_USAGE;
     }
+    if (h.has_txns && h.verdict == LINEAR_YES) {
+        (void)printf("strictly serializable: %zu transactions (%zu committed) on %zu keys\n",
+                     h.ops_n, h.committed_n, h.keys_n);
+        return VERDICT_HELD;
+    }
+    if (h.has_txns && h.verdict == LINEAR_NO) {
+        (void)printf("NOT STRICTLY SERIALIZABLE (Tn is line n): %s\n", h.why);
+        return VERDICT_WRONG;
+    }
     if (h.verdict == LINEAR_YES) {
         (void)printf("linearizable: %zu operations on %zu keys\n", h.ops_n, h.keys_n);
         return VERDICT_HELD;

@@ -1,5 +1,8 @@
 test('linear', executable('test_linear', 'test_linear.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit')
+test('serial', executable('test_serial', 'test_serial.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.
 sim_product = executable('sim-product', programs['avocado-sim']['sources'], 'no_plants.c',
