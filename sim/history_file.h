@@ -5,7 +5,7 @@
 /*
  * A recorded history of a real cluster, as avocado-bench --history writes it (docs/man/
  * avocado-bench.1): JSON lines with get, put, delete, cas, incr and expire, times of one monotonic
- * clock. Every key by itself is judged as a register. A history of transactions is judged as a whole.
+ * clock. Every key by itself is judged as a register. Transactions are judged all together.
  */
 
 #include "sim/serial.h"
