@@ -335,6 +335,39 @@ static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+static void aim_convoys(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_repeats(s, p, level);
+    s->clients_n = 8;
+    s->keys_n = 1;
+    s->scattered = prng_chance(p, 1, 2);
+    s->rmw_chance = (uint32_t)PICK(p, 750, 950);
+    s->get_chance = 150;
+    s->think_ns = 200 * us;
+    s->impatience = (uint32_t)PICK(p, 0, 20, 100);
+    s->hasty_chance = (uint32_t)PICK(p, 0, 0, 200);
+    s->limits.convoy_bytes = (uint32_t)PICK(p, 160, ABD_LIMITS.convoy_bytes);
+}
+
+static void aim_direct(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->scattered = true;
+    s->clients_n = (uint32_t)PICK(p, 3, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 800, 1000);
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->hedge_ns = PICK(p, 1 * ms, 20 * ms);
+    s->hasty_chance = (uint32_t)PICK(p, 0, 500);
+    s->slow = (uint32_t)PICK(p, 0, 100);
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+    if (prng_chance(p, 1, 3)) {
+        members_move(s, p);
+    }
+}
+
 static void aim_ends(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
@@ -370,6 +403,9 @@ const struct aim aims[] = {
     {"power", "durable members lose power at once and return from their disks", true, aim_power},
     {"repeats", "clients repeat writes whose first attempts are still under way", true,
      aim_repeats},
+    {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
+     aim_convoys},
+    {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
     {"ends", "one host at a time is away for minutes, with writes of unknown outcome", true,
      aim_ends},
     {"none", "ordinary draws alone", false, NULL},

@@ -19,6 +19,7 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_LEASE:
     case PEER_CLAIM:
     case PEER_VERDICT:
+    case PEER_DIRECT:
     case PEER_CLOCK:
     case PEER_COPY_NOTES:
         return LEVEL_0_2;

@@ -71,6 +71,7 @@ struct world *world_open(const struct world_options *o)
 
     assert_non_null(w);
     w->n = o->n;
+    w->level = o->level;
     w->now_ns = 1;
     for (uint8_t i = 0; i < o->n; i++) {
         open_node(w, i, o);
@@ -346,8 +347,11 @@ void world_fail(struct world *w, struct world_call *c)
 
 void world_reconfigure(struct world *w, uint8_t node, uint8_t voters)
 {
-    const struct abd_members m = {
-        .self = node, .members_n = w->n, .voters = voters, .epoch = ++w->nodes[node].epoch};
+    const struct abd_members m = {.self = node,
+                                  .members_n = w->n,
+                                  .voters = voters,
+                                  .epoch = ++w->nodes[node].epoch,
+                                  .level = w->level};
 
     for (uint8_t i = 0; i < w->n; i++) {
         if (i != node) {

@@ -42,6 +42,7 @@ struct world_reply {
 
 struct world {
     uint8_t n;
+    uint32_t level;
     uint64_t now_ns;
     struct world_node nodes[NODES_MAX];
     struct world_call calls[WORLD_CALLS_MAX];

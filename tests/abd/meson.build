@@ -3,7 +3,7 @@ foreach name : ['abd', 'abd_batch', 'abd_expiry', 'abd_faults', 'abd_lost', 'abd
         include_directories: root, dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
 
-foreach name : ['abd_collect', 'abd_collect_ends', 'abd_fate', 'abd_once', 'abd_years']
+foreach name : ['abd_collect', 'abd_collect_ends', 'abd_convoy', 'abd_direct', 'abd_fate', 'abd_once', 'abd_years']
     test(name, executable('test_' + name, 'test_@0@.c'.format(name), 'abd_world.c', 'collect_world.c',
         include_directories: root, dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
 endforeach

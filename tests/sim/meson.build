@@ -69,7 +69,7 @@ foreach plant : [
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
 foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
-    'repeats', 'ends']
+    'direct', 'convoys', 'repeats', 'ends']
     test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -92,6 +92,12 @@ foreach aimed : [
     ['repeats', 'no-promise', 'replica', '3000'],
     ['repeats', 'nameless-copies', 'replica', '3000'],
     ['repeats', 'covered-is-done', 'replica', '3000'],
+    ['direct', 'direct-unchecked', 'replica', '3000'],
+    ['direct', 'no-ring', 'replica', '3000'],
+    ['convoys', 'rides-unplanned', 'replica', '3000'],
+    ['convoys', 'ride-is-done', 'replica', '3000'],
+    ['convoys', 'lane-after-failure', 'replica', '3000'],
+    ['convoys', 'convoy-keeps-name', 'replica', '3000'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
     ['full', 'copy-skips', 'replica', '2000'],

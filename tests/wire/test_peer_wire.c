@@ -1,34 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "tests/wire/peer_fields.h"
 #include "tests/wire/wire_test.h"
-#include "trusted/wire/copy_wire.h"
 #include "trusted/wire/peer_wire.h"
-
-/* ABD messages between replicas: the bytes that are a promise. */
-
-#define TAG_BYTES "\x08\x07\x06\x05\x04\x03\x02\x01\x0c\x0b\x0a\x09\x10\x0f\x0e\x0d"
-#define TAG_OF                                                                                     \
-    {                                                                                              \
-        .ts = UINT64_C(0x0102030405060708), .writer = 0x090a0b0c, .rmwc = 0x0d0e0f10               \
-    }
-#define NO_TAG "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
-#define KEY_OF                                                                                     \
-    {                                                                                              \
-        (const uint8_t *)"k\0", 2                                                                  \
-    }
-
-#define GC_BYTES "\x54\x53\x52\x51"
-#define GC_OF 0x51525354
-
-#define BALLOT_BYTES "\x38\x37\x36\x35\x34\x33\x32\x31"
-#define BALLOT_OF UINT64_C(0x3132333435363738)
-#define OP_BYTES                                                                                   \
-    "\x02"                                                                                         \
-    "\x14\x13\x12\x11"                                                                             \
-    "\x28\x27\x26\x25\x24\x23\x22\x21"
-#define OP_OF                                                                                      \
-    {                                                                                              \
-        .number = UINT64_C(0x2122232425262728), .writer = 0x11121314, .owner = 2                   \
-    }
 
 struct ask_case {
     struct peer_ask m;
@@ -145,6 +118,25 @@ static const struct ask_case asks[] = {
     {{.kind = PEER_LEASE, .gc = GC_OF, .tag = TAG_OF, .key = KEY_OF},
      {(const uint8_t *)"\x0d" GC_BYTES TAG_BYTES "\x02\x00k\0", 25},
      false},
+    {{.kind = PEER_DIRECT,
+      .gc = GC_OF,
+      .tag = TAG_OF,
+      .ballot = BALLOT_OF,
+      .op = OP_OF,
+      .key = KEY_OF,
+      .value = {(const uint8_t *)"vw", 2}},
+     {(const uint8_t *)"\x11" GC_BYTES "\x00" TAG_BYTES BALLOT_BYTES OP_BYTES "\x02\x00k\0vw", 49},
+     true},
+    {{.kind = PEER_COMMIT,
+      .gc = GC_OF,
+      .tag = TAG_OF,
+      .ballot = BALLOT_OF,
+      .op = {.number = BALLOT_OF, .writer = GC_OF, .owner = 1, .skipped = 7},
+      .key = KEY_OF},
+     {(const uint8_t *)"\x06" GC_BYTES "\x00" TAG_BYTES BALLOT_BYTES
+                       "\xfe\x07\x01" GC_BYTES BALLOT_BYTES "\x02\x00k\0",
+      49},
+     false},
 };
 
 struct answer_case {
@@ -210,6 +202,7 @@ static const struct answer_case answers[] = {
       9},
      true},
     {{.kind = PEER_PAGE}, {(const uint8_t *)"\x14\x00", 2}, true},
+    {{.kind = PEER_DECIDED}, {(const uint8_t *)"\x0f", 1}, false},
     {{.kind = PEER_LEFT, .left_ms = BALLOT_OF}, {(const uint8_t *)"\x06" BALLOT_BYTES, 9}, false},
     {{.kind = PEER_HOLDS, .holds = PEER_HOLDS_SAME, .due = true, .tag = TAG_OF},
      {(const uint8_t *)"\x02\x01\x80" TAG_BYTES, 19},
@@ -346,103 +339,12 @@ static void test_unknown_kinds(void **state)
                 ask_refused(b, n);
             }
         }
-        if ((kind == 0 || kind > PEER_MARKS) && kind != PEER_PAGE) {
+        if ((kind == 0 || kind > PEER_DECIDED) && kind != PEER_PAGE) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 answer_refused(b, n);
             }
         }
     }
-}
-
-struct entry_case {
-    struct copy_entry e;
-    struct bytes golden;
-};
-
-static const struct entry_case entries[] = {
-    {{.tag = TAG_OF, .key = KEY_OF, .value = {(const uint8_t *)"abc", 3}},
-     {(const uint8_t *)"\x00" TAG_BYTES "\x02\x00\x03\x00\x00\x00k\0abc", 28}},
-    {{.tag = TAG_OF, .tombstone = true, .follows = true, .key = KEY_OF},
-     {(const uint8_t *)"\x09" TAG_BYTES "\x02\x00\x00\x00\x00\x00k\0", 25}},
-    {{.tag = TAG_OF, .damaged = true, .key = KEY_OF},
-     {(const uint8_t *)"\x02" TAG_BYTES "\x02\x00\x00\x00\x00\x00k\0", 25}},
-    {{.accepted = true,
-      .ballot = BALLOT_OF,
-      .op = OP_OF,
-      .key = KEY_OF,
-      .value = {(const uint8_t *)"abc", 3}},
-     {(const uint8_t *)"\x03" NO_TAG "\x02\x00\x03\x00\x00\x00" BALLOT_BYTES OP_BYTES "k\0abc",
-      49}},
-    {{.tag = TAG_OF,
-      .accepted = true,
-      .tombstone = true,
-      .ballot = BALLOT_OF,
-      .op = OP_OF,
-      .key = KEY_OF},
-     {(const uint8_t *)"\x04" TAG_BYTES "\x02\x00\x00\x00\x00\x00" BALLOT_BYTES OP_BYTES "k\0",
-      46}},
-};
-
-/* MEM-7, RMW-16: what a page consists of. */
-static void test_page_entries(void **state)
-{
-    (void)state;
-    for (size_t i = 0; i < sizeof(entries) / sizeof(entries[0]); i++) {
-        const struct copy_entry *want = &entries[i].e;
-        struct bytes golden = entries[i].golden;
-        uint8_t to[64];
-        struct writer w = {.to = {to, sizeof(to)}};
-        struct reader r = {.rest = golden};
-        struct copy_entry got;
-
-        copy_entry_put_head(&w, want);
-        put_bytes(&w, want->value);
-        assert_bytes((struct bytes){to, w.len}, golden);
-        assert_true(copy_entry_get(&r, &got));
-        assert_true(reader_done(&r));
-        assert_int_equal(tag_compare(got.tag, want->tag), 0);
-        assert_int_equal(got.tombstone, want->tombstone);
-        assert_int_equal(got.damaged, want->damaged);
-        assert_int_equal(got.follows, want->follows);
-        assert_int_equal(got.accepted, want->accepted);
-        assert_true(got.ballot == want->ballot);
-        assert_true(rmw_id_equal(got.op, want->op));
-        assert_bytes(got.key, want->key);
-        assert_bytes(got.value, want->value);
-        for (size_t n = 0; n < golden.n; n++) {
-            uint8_t *copy = exact_copy(golden.p, n);
-
-            r = (struct reader){.rest = {copy, n}};
-            assert_false(copy_entry_get(&r, &got));
-            free(copy);
-        }
-    }
-}
-
-/* Kinds that do not exist, values where there are none, and keys without a tag. */
-static void test_page_entries_refused(void **state)
-{
-    uint8_t b[64] = {0};
-    struct copy_entry got;
-    struct reader r;
-
-    (void)state;
-    for (unsigned kind = 1; kind < 256; kind++) {
-        memcpy(b, entries[0].golden.p, entries[0].golden.n);
-        b[0] = (uint8_t)kind;
-        r = (struct reader){.rest = {b, entries[0].golden.n}};
-        assert_true(copy_entry_get(&r, &got) == (kind == COPY_FOLLOWS));
-    }
-    for (unsigned kind = 5; kind < 256; kind++) {
-        memcpy(b, entries[4].golden.p, entries[4].golden.n);
-        b[0] = (uint8_t)kind;
-        r = (struct reader){.rest = {b, sizeof(b)}};
-        assert_true(copy_entry_get(&r, &got) == (kind >= 8 && kind <= 10));
-    }
-    memcpy(b, entries[0].golden.p, entries[0].golden.n);
-    memset(b + 1, 0, TAG_WIRE_LEN);
-    r = (struct reader){.rest = {b, entries[0].golden.n}};
-    assert_false(copy_entry_get(&r, &got));
 }
 
 static void test_reserved_bits(void **state)
@@ -585,7 +487,6 @@ int main(void)
         cmocka_unit_test(test_lengths),       cmocka_unit_test(test_unknown_kinds),
 
         cmocka_unit_test(test_reserved_bits), cmocka_unit_test(test_refusal_needs_a_reason),
-        cmocka_unit_test(test_page_entries),  cmocka_unit_test(test_page_entries_refused),
         cmocka_unit_test(test_key_limits),    cmocka_unit_test(test_value_limits),
     };
 

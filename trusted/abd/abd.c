@@ -53,6 +53,7 @@ static void set_members(struct abd *a, const struct abd_members *m)
     abd_sync_forget(a);
     abd_collect_forget(a);
     abd_clock_forget(a);
+    abd_direct_reconfigure(a);
     a->quorum.voters = m->voters == 0 ? a->all : m->voters;
     CHECK((a->quorum.voters & ~a->all) == 0 && m->epoch < UINT32_MAX);
     a->config.epoch = m->epoch;

@@ -84,10 +84,12 @@ void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 enum { PAGE_HEAD_LEN = CLOCK_MARKS_LEN + 8, PAGE_LANES = 1024 };
 
-/* What began in this configuration is at a majority of this configuration. */
+/* What began in this configuration is at a majority of this configuration. The note of a
+ * convoy also speaks for the earlier ones of its lane (RMW-25). */
 static bool is_copied(const struct abd *a, const struct abd_note *n)
 {
-    return n->epoch != a->config.epoch && !abd_has_plant(a, ABD_PLANT_NOTES_UNCOPIED);
+    return (n->epoch != a->config.epoch || is_convoy(&n->name)) &&
+           !abd_has_plant(a, ABD_PLANT_NOTES_UNCOPIED);
 }
 
 struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t room)

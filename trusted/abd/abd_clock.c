@@ -5,6 +5,7 @@
  * nobody has finished, and forgets those that have ended.
  */
 #include "trusted/abd/abd_once.h"
+#include "trusted/abd/abd_rmw.h"
 
 enum {
     MS = 1000000,
@@ -107,8 +108,8 @@ struct clock_marks abd_clock_marks(const struct abd *a)
 {
     const struct abd_clock *c = &a->clock;
 
-    return (struct clock_marks){own_ms(a), c->agreed, c->ready,
-                                c->barred, c->ended,  a->greatest_ts};
+    return (struct clock_marks){own_ms(a), c->agreed,      c->ready,  c->barred,
+                                c->ended,  a->greatest_ts, UINT64_MAX};
 }
 
 void abd_clock_import(struct abd *a, const struct clock_marks *m)
@@ -154,6 +155,7 @@ void abd_on_clock(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
     agree(a, in->ask->tag.ts);
     marks = abd_clock_marks(a);
+    marks.leftovers = abd_direct_report(a);
     put_clock_marks(&w, &marks);
     out->answer = (struct peer_answer){.kind = PEER_MARKS, .value = {w.to.p, w.len}};
 }
@@ -195,6 +197,7 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
     c->heard[ABD_MARK_OWN][peer] = marks.own;
     c->heard[ABD_MARK_READY][peer] = marks.ready;
     c->heard[ABD_MARK_BARRED][peer] = lesser(marks.ready, marks.barred);
+    abd_direct_on_report(a, (uint8_t)peer, marks.leftovers);
     agree(a, marks.agreed);
     raise_to(&c->ended, marks.ended);
     if (marks.ts - a->greatest_ts <= a->limits.ts_jump) {
@@ -276,7 +279,7 @@ static bool is_due(const struct abd *a, const struct abd_note *n)
     return n->is_unconfirmed && n->name.end_ms <= a->clock.agreed + CONFIRM_AHEAD_MS;
 }
 
-static void settle(struct abd *a, struct abd_note *n, struct abd_out *out)
+void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out)
 {
     struct abd_op *op;
 
@@ -301,8 +304,9 @@ static void sweep_note(struct abd *a, struct abd_note *n, struct abd_out *out)
         notes_drop(&a->notes, n);
     } else if (!abd_note_is_settled(n)) {
         abd_clock_hold(a, n->name.end_ms);
+        abd_ride_review(a, n);
         if (is_due(a, n)) {
-            settle(a, n, out);
+            abd_clock_settle(a, n, out);
         }
         n->is_overdue = n->is_overdue || a->clock.is_aging;
     }

@@ -92,6 +92,7 @@ static const struct {
                       on_applied},
     [PEER_REFUSED] = {~0U, on_refusal},
     [PEER_INSTANCE] = {IN(PREPARE) | IN(ACCEPT) | IN(CLAIM), on_instance},
+    [PEER_DECIDED] = {IN(DIRECT), abd_direct_on_decided},
     [PEER_NOTE] = {IN(CLAIM), abd_repeat_on_note},
     [PEER_MARKS] = {IN(CLOCK), abd_clock_on_marks},
     [PEER_LEFT] = {IN(LEASE), abd_expiry_answer},

@@ -7,7 +7,8 @@
 #include "trusted/abd/abd.h"
 #include "trusted/wire/copy_wire.h"
 
-/* `accepted` is called whenever this replica has accepted a proposal, or has imported one. */
+/* `accepted` is called whenever this replica has accepted a proposal, or has imported one. With
+ * NULL it says that all writes so far must be flushed before the next message (RMW-22). */
 void abd_disk_watch(struct abd *a, void (*accepted)(void *ctx, const struct abd_rmw_item *item),
                     void *ctx);
 

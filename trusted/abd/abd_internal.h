@@ -38,6 +38,7 @@ enum abd_phase {
     ABD_PHASE_CLOCK, /* abd_clock.c */
     ABD_PHASE_CLAIM, /* this and the next: abd_repeat.c */
     ABD_PHASE_VERDICT,
+    ABD_PHASE_DIRECT,  /* abd_direct.c */
     ABD_PHASE_PREPARE, /* from here on: questions of read-modify-writes */
     ABD_PHASE_ACCEPT,
     ABD_PHASE_COMMIT,
@@ -56,6 +57,7 @@ enum {
     ABD_KEY_INLINE = 64,
     ABD_READ_ROOM = 512, /* taken for a get before the length is known */
     ABD_REPAIRS_MAX = 4,
+    ABD_LANES_KEPT = 32,
     ABD_SWEEP_STEP = 64, /* places looked at in one step after a peer changed */
     ABD_TURN = 16,       /* rounds that fill a datagram with their questions */
 };
@@ -181,6 +183,12 @@ struct abd_clock {
     bool is_aging;  /* A round has ended since the last sweep. */
 };
 
+/* abd_direct.c. Bits are classes of keys (RMW-22). */
+struct abd_direct {
+    uint64_t leftovers[NODES_MAX]; /* as each member has reported them; all until it has */
+    uint64_t barred;               /* These begin with PREPARE. */
+};
+
 struct abd {
     struct heap *heap;
     struct store *store;
@@ -223,6 +231,9 @@ struct abd {
     struct abd_collect collect;
     struct abd_reaper reaper;
     struct abd_clock clock;
+    struct abd_direct direct;
+    struct write_name lanes[ABD_LANES_KEPT]; /* of convoys that have succeeded (RMW-25) */
+    uint8_t lanes_n;
     struct abd_notes notes;
     struct abd_note *blank_note; /* While a request starts: its note, if that has nothing yet. */
     uint16_t copies;             /* that were begun */

@@ -25,6 +25,7 @@ struct abd_limits {
     uint32_t first_stamp;      /* of a group's first barrier (COL-2) */
     uint32_t session_barriers; /* that a question may have been held back for (COL-12) */
     uint32_t collect_keys;     /* of one round, at most */
+    uint32_t convoy_bytes;     /* of the values that the riders of one convoy see (RMW-23) */
 };
 
 enum { ABD_FLOORS = 1024 };
@@ -41,6 +42,7 @@ static const struct abd_limits ABD_LIMITS = {
     .first_stamp = 1,
     .session_barriers = 1 << 30,
     .collect_keys = BATCH_KEYS_MAX,
+    .convoy_bytes = 32768,
 };
 
 #endif

@@ -10,6 +10,9 @@
 #include "trusted/mem/heap.h"
 #include "trusted/wire/note_wire.h"
 
+/* RMW-25: what is known here of a convoy. */
+enum abd_fate { FATE_UNKNOWN = 0, FATE_WANTED, FATE_DONE, FATE_NOTHING };
+
 struct abd_note {
     struct abd_note *next_by_lane, *next_by_tag;
     struct abd_note *next_open, **open_link; /* open_link is NULL unless the plan is open. */
@@ -26,6 +29,7 @@ struct abd_note {
     bool is_final;       /* It needs no further claim (ONCE-10). */
     bool is_tended;      /* An operation of this replica works on it. */
     bool is_overdue;     /* It was open in the sweep before, or its operation has failed. */
+    uint8_t fate;
     uint8_t key[];
 };
 

@@ -31,6 +31,13 @@ RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct byte
                        const struct write_plan *p, struct bytes data);
 /* The same for a read-modify-write that this replica is about to accept. */
 RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask);
+/* RMW-24: the same for the riders that a PREPARE lists. */
+RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask);
+/* RMW-25: OK if the convoy in this data of a ride is known to have succeeded. Otherwise
+ * INDETERMINATE with the convoy's note, or ENCLAVE_MEMORY. */
+RESULT abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret);
+/* Closes the note if it is of such a ride, which saves its settlement. */
+void abd_ride_review(struct abd *a, struct abd_note *n);
 bool abd_claim_is_overtaken(const struct abd *a, const struct write_name *name, struct bytes key);
 /* ONCE-8: what was accepted under this name for the successor of `base` counts no longer. */
 bool abd_plan_is_void(const struct abd *a, const struct write_name *name, struct bytes key,
@@ -132,6 +139,8 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
 /* A write with this end is not settled here any more. */
 void abd_clock_hold(struct abd *a, uint64_t end_ms);
 void abd_clock_sweep_within(struct abd *a, uint64_t ns);
+/* Begins a settlement of the note, which is tended then, if there is room for one. */
+void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out);
 void abd_clock_settlement_ended(struct abd *a);
 
 #endif

@@ -42,6 +42,8 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     CHECK(op->phase != ABD_PHASE_FREE && !abd_round_is_tail(&op->round));
     if (abd_is_last_round(op)) {
         wanted = a->all & (uint8_t) ~(op->vote.holders | op->vote.refused);
+    } else if (op->phase == ABD_PHASE_DIRECT) {
+        abd_direct_pursue(a, op, out);
     } else if (op->phase != ABD_PHASE_WAIT) {
         wanted = abd_round_awaited(a, &op->round, a->quorum, op->vote.voted);
     }
@@ -93,10 +95,13 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
         a->clock.op = ABD_NONE;
     } else if (op->kind == ABD_OP_REPAIR) {
         a->counters.repairs_failed += status != OK && status != ERR_NOT_FOUND;
+    } else if (abd_is_carrier(op)) {
+        abd_convoy_end(a, op, status, out);
     } else if (op->rmw != NULL && op->rmw->expiry.asker != ABD_FOR_CLIENT) {
         abd_expiry_checked(a, op, status, out);
     } else {
-        status = op->kind == ABD_OP_RMW ? abd_rmw_outcome(op, status) : status;
+        status =
+            op->kind == ABD_OP_RMW ? abd_rmw_outcome(op, abd_ride_end(op, status, out)) : status;
         if (is_named(&op->name)) {
             status = abd_attempt_end(a, &op->name, abd_key(op), status, op->vote.tag);
         }

@@ -10,13 +10,16 @@ int plan_compare(const struct write_plan *x, const struct write_plan *y)
     if (x->claim != y->claim) {
         return x->claim < y->claim ? -1 : 1;
     }
+    if (x->kind == PLAN_RIDE && y->kind == PLAN_RIDE) {
+        return x->form - y->form;
+    }
     return x->kind != y->kind ? x->kind - y->kind : tag_compare(x->tag, y->tag);
 }
 
 bool plan_leads_to(const struct write_plan *p, struct tag tag)
 {
     if (p->kind == PLAN_RMW) {
-        return tag.rmwc != 0 && tag_compare(abd_predecessor(tag), p->tag) == 0;
+        return tag.rmwc > p->form && tag_compare(abd_predecessor(tag, p->form), p->tag) == 0;
     }
     return p->kind == PLAN_PUT && tag_compare(tag, p->tag) == 0;
 }
@@ -121,6 +124,7 @@ RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask)
     struct write_plan p = {.kind = PLAN_RMW,
                            .claim = ask->name.claim,
                            .tag = ask->tag,
+                           .form = ask->op.skipped,
                            .ttl_ms = ask->headed ? value_head_decode(ask->value.p).ttl_ms : 0,
                            .was_absent = ask->name.use != NAME_NOTE_OLD,
                            .length = (uint32_t)value.n};
@@ -130,6 +134,43 @@ RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask)
     }
     p.has_data = ask->name.use == NAME_NOTE_NEW;
     return abd_plan_accept(a, &ask->name, ask->key, &p, p.has_data ? value : (struct bytes){0});
+}
+
+RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask)
+{
+    struct reader r = {.rest = ask->value};
+    struct write_note m;
+
+    while (r.rest.n != 0 && !abd_has_plant(a, ABD_PLANT_RIDES_UNPLANNED)) {
+        get_note(&r, &m);
+        if (r.failed || m.plan.kind != PLAN_RIDE || m.name.claim != 0) {
+            return ERR_MALFORMED;
+        }
+        TRY(abd_plan_accept(a, &m.name, ask->key, &m.plan, m.data));
+    }
+    return OK;
+}
+
+RESULT abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct abd_note **ret)
+{
+    struct bytes answer;
+    const struct write_name convoy = ride_convoy(ride, &answer);
+    enum err err = notes_need(&a->notes, &convoy, key, (uint32_t)a->config.epoch, false, ret);
+
+    if (err == ERR_REPLAY || (err == OK && (*ret)->fate == FATE_DONE)) {
+        return OK;
+    }
+    return err == OK ? ERR_INDETERMINATE : err;
+}
+
+void abd_ride_review(struct abd *a, struct abd_note *n)
+{
+    struct abd_note *convoy;
+
+    if (n->plan.kind == PLAN_RIDE && n->name.claim == 0 &&
+        abd_ride_fate(a, note_key(n), (struct bytes){n->data, n->data_len}, &convoy) == OK) {
+        notes_set_open(&a->notes, n, false);
+    }
 }
 
 bool abd_plan_is_void(const struct abd *a, const struct write_name *name, struct bytes key,

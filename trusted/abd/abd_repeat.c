@@ -6,6 +6,7 @@
  *            +--some have reached its plan--> LEVEL (a get) ---------------------> CLAIM
  *   CLAIM ---+--nobody has------------------> FINISH (its put, or its instance) -> CLAIM
  *            +--all have, and it passed-----> VERDICT --> answered
+ *            +--it is a rider---------------> FOLLOW (its convoy) --> VERDICT or ATTEMPT
  *            +--it has had no effect--------> ATTEMPT --> answered, or VERDICT if refused
  *
  * LEVEL, FINISH and ATTEMPT are ordinary gets, puts and read-modify-writes of the same operation.
@@ -19,6 +20,7 @@ enum step {
     STEP_CLAIM,
     STEP_LEVEL,
     STEP_FINISH,
+    STEP_FOLLOW,
     STEP_ATTEMPT,
     STEP_VERDICT,
     STEP_CONFIRM, /* A settlement reads the key, so that what stands here alone is spread. */
@@ -26,6 +28,8 @@ enum step {
 
 /* After so many claims the client asks again, or the next sweep does. */
 enum { CLAIMS_MAX = 8 };
+
+static const uint64_t FOLLOW_PAUSE_NS = UINT64_C(1000000);
 
 struct abd_repeat {
     struct client_request request; /* Its op is 0 in a settlement, and its value lies behind. */
@@ -195,6 +199,9 @@ void abd_repeat_on_recorded(struct abd *a, struct abd_op *op, uint8_t bit, struc
         if (n != NULL && op->name.claim > CLAIM_LATE) {
             n->is_final = true;
         }
+        if (n != NULL && is_convoy(&n->name)) {
+            n->fate = r->best.plan.kind == PLAN_DONE ? FATE_DONE : FATE_NOTHING;
+        }
         go_to(a, op, STEP_CONFIRM, out);
         return;
     }
@@ -262,6 +269,8 @@ static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
     r->promised = op->vote.voted |= bit;
     if (!abd_is_quorum(a->quorum, r->promised)) {
         abd_pursue(a, op, out);
+    } else if (best->kind == PLAN_RIDE) {
+        go_to(a, op, STEP_FOLLOW, out);
     } else if (plan_is_attempt(best)) {
         judge_attempt(a, op, out);
     } else if (best->kind >= PLAN_REFUSED) {
@@ -354,6 +363,39 @@ static RESULT finish(struct abd *a, struct abd_op *op, struct abd_out *out)
     return OK;
 }
 
+/* RMW-25. All riders of a convoy wait for one settlement, so that they do not outbid each other. */
+static RESULT follow(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct write_plan done = op->repeat->best.plan;
+    struct bytes answer;
+    const struct write_name convoy = ride_convoy(op->repeat->best.data, &answer);
+    struct abd_note *n = NULL;
+    enum err err;
+
+    if (op->name.end_ms <= a->clock.ended) {
+        return ERR_TIMEOUT;
+    }
+    err = abd_ride_fate(a, abd_key(op), op->repeat->best.data, &n);
+    if (err != OK && err != ERR_INDETERMINATE) {
+        return err;
+    }
+    if (err == OK || abd_has_plant(a, ABD_PLANT_RIDE_IS_DONE)) {
+        done.kind = PLAN_DONE;
+        done.has_data = convoy.use == NAME_NOTE_NEW;
+        give_verdict(a, op, done, answer, out);
+    } else if (n->fate == FATE_NOTHING) {
+        had_no_effect(a, op, out);
+    } else {
+        n->fate = FATE_WANTED;
+        if (!n->is_tended) {
+            abd_clock_settle(a, n, out);
+        }
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, FOLLOW_PAUSE_NS);
+        return n->is_tended ? OK : ERR_BUSY;
+    }
+    return OK;
+}
+
 static RESULT confirm(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     const struct abd_note *n = own_note(a, op);
@@ -374,6 +416,8 @@ static RESULT begin_step(struct abd *a, struct abd_op *op, struct abd_out *out)
         return abd_start_read(a, op, ABD_OP_GET, out);
     case STEP_FINISH:
         return finish(a, op, out);
+    case STEP_FOLLOW:
+        return follow(a, op, out);
     case STEP_ATTEMPT:
         return abd_start_request(a, op, &op->repeat->request, out);
     case STEP_VERDICT:
@@ -423,11 +467,18 @@ static void attempt_failed(struct abd *a, struct abd_op *op, enum err status, st
     }
 }
 
-/* The lane has a later write somewhere, so the client had its answer from the first attempt. */
+/* The lane has a later write somewhere, so the client had its answer from the first attempt. A
+ * convoy has succeeded then (RMW-25). */
 static void close_answered(struct abd *a, struct abd_note *n)
 {
+    uint8_t kind = PLAN_NOTHING;
+
+    if (is_convoy(&n->name)) {
+        kind = PLAN_DONE;
+        n->fate = FATE_DONE;
+    }
     n->is_final = true;
-    abd_plan_set(a, n, &(struct write_plan){.kind = PLAN_NOTHING, .claim = n->name.claim},
+    abd_plan_set(a, n, &(struct write_plan){.kind = kind, .claim = n->name.claim},
                  (struct mbytes){0}, 0);
 }
 
@@ -466,8 +517,9 @@ RESULT abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_re
 {
     size_t value_len = r == NULL ? 0 : r->value.n;
     struct abd_repeat *repeat = abd_alloc(a, sizeof(*repeat) + value_len, out);
-    bool claims =
-        r != NULL || (abd_note_needs_claim(own_note(a, op)) && op->name.end_ms > a->clock.ended);
+    const struct abd_note *n = own_note(a, op);
+    bool claims = r != NULL || ((abd_note_needs_claim(n) || n->fate == FATE_WANTED) &&
+                                op->name.end_ms > a->clock.ended);
 
     if (repeat == NULL) {
         return ERR_BUSY;

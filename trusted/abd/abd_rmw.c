@@ -31,6 +31,7 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer)
     if (op->phase == ABD_PHASE_PREPARE) {
         ask.op = rmw->own.op;
         ask.name = op->name;
+        ask.value = abd_convoy_plans(op);
         return ask;
     }
     ask.op = p->op;
@@ -62,8 +63,7 @@ static void ask_self(struct abd *a, struct abd_op *op, struct abd_out *out, stru
     abd_on_instance(a, a->config.self, &ask, out, ret);
 }
 
-/* RMW-14 */
-static void pause_op(struct abd *a, struct abd_op *op, struct abd_out *out)
+void abd_rmw_pause(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     uint8_t tries = op->rmw->tries;
     uint64_t most_ns = ABD_PAUSE_NS << (tries < 6 ? tries : 6);
@@ -87,7 +87,7 @@ void abd_rmw_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, struct abd
     bool was_base = op->phase != ABD_PHASE_COMMIT && (rmw->lacking & bit) != 0;
 
     if (!rmw->finishes && (rmw->helping || was_base)) {
-        pause_op(a, op, out); /* ONCE-8 */
+        abd_rmw_pause(a, op, out); /* ONCE-8 */
     } else {
         abd_finish(a, op, ERR_INDETERMINATE, out);
     }
@@ -95,7 +95,7 @@ void abd_rmw_overtaken(struct abd *a, struct abd_op *op, uint8_t bit, struct abd
 
 /* ---- COMMIT ---- */
 
-static void commit(struct abd *a, struct abd_op *op, struct abd_out *out)
+void abd_rmw_commit(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
     struct peer_answer self;
@@ -146,7 +146,7 @@ static void check_accepted(struct abd *a, struct abd_op *op, struct abd_out *out
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
         op->rmw->in_doubt = op->rmw->in_doubt && !op->rmw->helping; /* RMW-13: dead, or decided */
-        commit(a, op, out);
+        abd_rmw_commit(a, op, out);
     }
 }
 
@@ -157,8 +157,8 @@ static void propose(struct abd *a, struct abd_op *op, bool helping, struct abd_o
     bool was_in_doubt = rmw->in_doubt;
     struct peer_answer self;
 
-    if (abd_gc_is_listed(a, abd_key(op))) {
-        pause_op(a, op, out); /* COL-5 */
+    if (abd_gc_is_listed(a, abd_key(op)) || abd_convoy_is_spoiled(op)) {
+        abd_rmw_pause(a, op, out); /* COL-5, RMW-23 */
         return;
     }
     abd_op_enter(a, op, ABD_PHASE_ACCEPT, out);
@@ -188,7 +188,8 @@ static void propose(struct abd *a, struct abd_op *op, bool helping, struct abd_o
         rmw->decides = a->quorum.need == 2 && (a->quorum.voters & a->self_bit) != 0; /* RMW-18 */
     } else {
         rmw->in_doubt = was_in_doubt; /* nobody has seen this proposal */
-        pause_op(a, op, out); /* meanwhile this replica promised to somebody else, or moved on */
+        abd_rmw_pause(a, op,
+                      out); /* meanwhile this replica promised to somebody else, or moved on */
         return;
     }
     abd_pursue(a, op, out);
@@ -208,7 +209,7 @@ static void check_prepared(struct abd *a, struct abd_op *op, struct abd_out *out
     } else if (abd_is_quorum(a->quorum, op->vote.voted)) {
         propose(a, op, rmw->other_ballot != 0 && !is_own, out); /* RMW-8 */
     } else if (rmw->in_doubt && op->round.outstanding == 0) {
-        pause_op(a, op, out);
+        abd_rmw_pause(a, op, out);
     }
 }
 
@@ -218,7 +219,7 @@ static void prepare(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct peer_answer self;
 
     if (abd_gc_is_listed(a, abd_key(op))) {
-        pause_op(a, op, out); /* COL-5 */
+        abd_rmw_pause(a, op, out); /* COL-5 */
         return;
     }
     abd_op_enter(a, op, ABD_PHASE_PREPARE, out);
@@ -258,7 +259,7 @@ static bool let_go(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     rmw->in_doubt = false;
     rmw->behind = true;
-    pause_op(a, op, out);
+    abd_rmw_pause(a, op, out);
     return true;
 }
 
@@ -271,10 +272,10 @@ static void on_promised(struct abd *a, struct abd_op *op, uint8_t bit, const str
 
     rmw->expiry.suspected |= m->due;
     if (m->due && !rmw->in_doubt && !rmw->finishes && abd_expiry_is_open(op)) {
-        pause_op(a, op, out); /* EXP-4 */
+        abd_rmw_pause(a, op, out); /* EXP-4 */
         return;
     }
-    if (m->value_given && m->ballot > rmw->other_ballot) {
+    if (m->value_given && abd_ballot_outranks(a, m->ballot, rmw->other_ballot)) {
         if (abd_rmw_set_value(a, &rmw->other, parts, out) != OK) {
             abd_no_vote(a, op, bit, out);
             return;
@@ -315,7 +316,7 @@ static void on_closed_in_doubt(struct abd *a, struct abd_op *op, uint8_t bit,
     if (m->committed) {
         rmw->helping = false;
         rmw->accepted = rmw->applied = 0;
-        commit(a, op, out);
+        abd_rmw_commit(a, op, out);
         return;
     }
     a->counters.rmw_doubts++;
@@ -332,7 +333,7 @@ static void on_closed_in_doubt(struct abd *a, struct abd_op *op, uint8_t bit,
     abd_round_widen(a, &op->round);
     abd_pursue(a, op, out);
     if (op->round.outstanding == 0) {
-        pause_op(a, op, out); /* nobody is left to ask: a helper may be about to commit it */
+        abd_rmw_pause(a, op, out); /* nobody is left to ask: a helper may be about to commit it */
     }
 }
 
@@ -344,7 +345,7 @@ static void on_closed(struct abd *a, struct abd_op *op, uint8_t bit, const struc
 
     if (!m->value_given) {
         op->rmw->behind = bit != a->self_bit; /* damaged there; or here by now */
-        pause_op(a, op, out);
+        abd_rmw_pause(a, op, out);
         return;
     }
     abd_op_enter(a, op, ABD_PHASE_WAIT, out);
@@ -410,11 +411,11 @@ void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct 
     case PEER_OUTBID:
         a->counters.rmw_outbid++;
         rmw->outbid = m->ballot > rmw->outbid ? m->ballot : rmw->outbid;
-        pause_op(a, op, out);
+        abd_rmw_pause(a, op, out);
         return;
     case PEER_CLOSED:
         if (op->phase == ABD_PHASE_ACCEPT && (rmw->helping || !m->committed)) {
-            pause_op(a, op, out); /* ask all what became of it */
+            abd_rmw_pause(a, op, out); /* ask all what became of it */
         } else if (rmw->in_doubt) {
             on_closed_in_doubt(a, op, bit, m, out);
         } else {
@@ -426,11 +427,9 @@ void abd_rmw_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct 
 
 /* ---- from the start ---- */
 
-/* Nothing was found out about the value: there is no room for what it would become, or for the
- * answer (ABD-10). */
-static bool wants_room(enum err err)
+static enum err evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    return err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY || err == ERR_BUSY;
+    return abd_is_carrier(op) ? abd_convoy_evaluate(a, op, out) : abd_rmw_evaluate(a, op, out);
 }
 
 /* RMW-11: a majority holds op->vote.tag. If there is nothing to write now, that was a read. */
@@ -442,12 +441,12 @@ void abd_rmw_read_done(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_expiry_ask(a, op, true, out);
         return;
     }
-    err = abd_rmw_evaluate(a, op, out);
+    err = evaluate(a, op, out);
     if (err == OK) {
         prepare(a, op, out);
         return;
     }
-    op->rmw->was_read = !wants_room(err);
+    op->rmw->was_read = !abd_wants_room(err);
     abd_finish(a, op, err, out);
 }
 
@@ -481,12 +480,14 @@ static RESULT begin(struct abd *a, struct abd_op *op, struct abd_out *out)
             abd_expiry_ask(a, op, false, out);
             return OK;
         }
-        err = op->vote.damaged ? ERR_INTEGRITY : abd_rmw_evaluate(a, op, out);
+        err = op->vote.damaged ? ERR_INTEGRITY : evaluate(a, op, out);
         if (err == OK) {
-            prepare(a, op, out);
+            if (!abd_direct_propose(a, op, out)) {
+                prepare(a, op, out);
+            }
             return OK;
         }
-        if (wants_room(err)) {
+        if (abd_wants_room(err)) {
             return err;
         }
         if (err != ERR_INTEGRITY && abd_has_plant(a, ABD_PLANT_LOCAL_COMPARE)) {
@@ -503,6 +504,9 @@ void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out)
     enum err err;
 
     abd_round_clear_alarm(a, &op->round);
+    if (abd_convoy_takes(a, op, out)) {
+        return;
+    }
     if (!op->rmw->in_doubt && !op->rmw->decided && op->round.outstanding == 0) {
         abd_flight_renew(a, &op->gc); /* COL-3: what it sent before is void */
     }
@@ -510,34 +514,6 @@ void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (err != OK) {
         abd_finish(a, op, err, out);
     }
-}
-
-RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
-                    struct abd_out *out)
-{
-    struct abd_rmw *rmw;
-
-    TRY(abd_acceptor_need(a));
-    rmw = abd_alloc(a, sizeof(*rmw), out);
-    if (rmw == NULL) {
-        return ERR_ENCLAVE_MEMORY;
-    }
-    memset(rmw, 0, sizeof(*rmw));
-    rmw->line = ABD_NONE;
-    rmw->request = *r;
-    rmw->request.value.n = 0;
-    op->rmw = rmw;
-    op->kind = ABD_OP_RMW;
-    op->phase = ABD_PHASE_WAIT;
-    if (r->value.n != 0) {
-        rmw->arg = abd_alloc(a, r->value.n, out);
-        if (rmw->arg == NULL) {
-            return ERR_ENCLAVE_MEMORY;
-        }
-        memcpy(rmw->arg, r->value.p, r->value.n);
-    }
-    rmw->request.value = (struct bytes){.p = rmw->arg, .n = r->value.n};
-    return abd_rmw_enter_line(a, op);
 }
 
 RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
@@ -570,12 +546,12 @@ void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out)
     rmw->accepted = rmw->applied = 0;
     if (rmw->decided && !is_named(&op->name)) {
         rmw->ballot = abd_first_ballot(a); /* acceptors take none of a former configuration */
-        commit(a, op, out);
+        abd_rmw_commit(a, op, out);
     } else if (rmw->in_doubt) {
         abd_finish(a, op, ERR_UNAVAILABLE, out); /* INDETERMINATE, that is */
-    } else if (abd_rmw_is_first(a, op)) {
+    } else if (rmw->ride.state == ABD_RIDE_ARRIVED || abd_rmw_is_first(a, op)) {
         rmw->helping = false;
         rmw->tries = 0;
-        pause_op(a, op, out);
+        abd_rmw_pause(a, op, out);
     }
 }

@@ -11,6 +11,7 @@ enum {
     ABD_RMW_LINES = 1024, /* of operations that wait for each other; a power of 2 */
     ABD_RECORD_HEADS = 1024,
     ABD_PLACE_BITS = 4,
+    ABD_RING = 3, /* Only a group of so many voters has direct proposals. */
 };
 
 _Static_assert((int)NODES_MAX <= 1 << ABD_PLACE_BITS, "a place fits a ballot");
@@ -19,6 +20,27 @@ _Static_assert((int)NODES_MAX <= 1 << ABD_PLACE_BITS, "a place fits a ballot");
 static inline bool abd_ballot_is_of(uint64_t ballot, uint64_t epoch)
 {
     return ballot >> 32 == epoch && (uint32_t)ballot >> ABD_PLACE_BITS != 0;
+}
+
+static inline bool abd_ballot_is_current(uint64_t ballot, uint64_t epoch)
+{
+    return ballot != 0 && ballot >> 32 == epoch;
+}
+
+/* RMW-20: a direct ballot has round 0, and in place of a place its seat in the ring, 1 to 3. */
+static inline bool abd_ballot_is_direct(uint64_t ballot)
+{
+    return (uint32_t)ballot >= 1 && (uint32_t)ballot <= ABD_RING;
+}
+
+/* Which of two acceptances counts. RMW-21: of two direct ones, that of the other's partner. */
+static inline bool abd_ballot_outranks(const struct abd *a, uint64_t x, uint64_t y)
+{
+    if (x >> 32 == y >> 32 && abd_ballot_is_direct(x) && abd_ballot_is_direct(y) &&
+        !abd_has_plant(a, ABD_PLANT_NO_RING)) {
+        return (uint32_t)x == (uint32_t)y % ABD_RING + 1;
+    }
+    return x > y;
 }
 
 static inline uint64_t abd_first_ballot(const struct abd *a)
@@ -32,20 +54,28 @@ static const uint64_t ABD_PAUSE_NS = UINT64_C(100000); /* RMW-14; doubled up to 
 static inline struct tag abd_successor(struct tag base, struct rmw_id op)
 {
     if ((op.writer & TAG_CREATED) != 0 && tag_is_zero(base)) { /* RMW-19 */
-        return (struct tag){.ts = op.number / OPS_MAX, .writer = op.writer, .rmwc = 1};
+        return (struct tag){
+            .ts = op.number / OPS_MAX, .writer = op.writer, .rmwc = 1U + op.skipped};
     }
-    base.rmwc++;
+    base.rmwc += 1U + op.skipped;
     return base;
 }
 
-static inline struct tag abd_predecessor(struct tag tag)
+static inline struct tag abd_predecessor(struct tag tag, uint8_t skipped)
 {
-    return --tag.rmwc == 0 && (tag.writer & TAG_CREATED) != 0 ? (struct tag){0} : tag;
+    tag.rmwc -= 1U + skipped;
+    return tag.rmwc == 0 && (tag.writer & TAG_CREATED) != 0 ? (struct tag){0} : tag;
 }
 
 static inline bool abd_has_successor(struct tag base)
 {
     return base.rmwc != UINT32_MAX;
+}
+
+/* The same for an operation that may skip tags. */
+static inline bool abd_has_result_tag(struct tag base, struct rmw_id op)
+{
+    return base.rmwc < UINT32_MAX - op.skipped;
 }
 
 /* ---- abd_rmw_eval.c: what an operation makes of a value ---- */
@@ -76,12 +106,19 @@ enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret);
 /* Evaluates the operation on the value that stands in it, which is that of op->vote.tag. OK:
  * op->rmw->own is to be proposed. */
 enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* Nothing was found out about the value: there is no room for what it would become, or for the
+ * answer (ABD-10). */
+static inline bool abd_wants_room(enum err err)
+{
+    return err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY || err == ERR_BUSY;
+}
+
 /* What may be said when an operation ends with `status`: what was proposed is not UNAVAILABLE. */
 enum err abd_rmw_outcome(const struct abd_op *op, enum err status);
 /* Fills in what the reply has beyond status and tag. */
 void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret);
 
-/* ---- abd_acceptor.c ---- */
+/* ---- abd_acceptor.c, abd_record.c ---- */
 
 uint32_t abd_key_hash(const struct abd *a, struct bytes key);
 /* ENCLAVE_MEMORY. Nothing to do after the first time. */
@@ -134,6 +171,18 @@ struct abd_proposal {
     uint32_t len;
 };
 
+enum abd_ride_state { ABD_RIDE_NONE = 0, ABD_RIDE_ABOARD, ABD_RIDE_ARRIVED, ABD_RIDE_CARRIES };
+
+/* The part that an operation has in a convoy (RMW-23). */
+struct abd_ride {
+    struct abd_convoy *convoy; /* ABOARD, CARRIES */
+    uint8_t state;
+    uint8_t status;  /* enum err: what it answers if the convoy succeeds, or has ARRIVED with */
+    uint8_t plans_n; /* Rides that were planned for it. After one it cannot go alone (ONCE-3). */
+    bool writes;     /* Its latest plan names the convoy as that is named now. */
+    bool starved;    /* as in struct abd_out */
+};
+
 struct abd_rmw {
     struct client_request request; /* views into `arg`; the key is the operation's */
     uint8_t *arg;
@@ -160,13 +209,12 @@ struct abd_rmw {
     uint8_t text_len;
     uint8_t text[CLIENT_NUMBER_MAX];
     struct abd_expiry expiry;
+    struct abd_ride ride;
+    uint32_t hash;                       /* abd_key_hash */
     uint16_t line, line_prev, line_next; /* RMW-14: places or ABD_NONE */
 };
 
-/* Makes the operation a read-modify-write that waits in its line. */
-RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
-                    struct abd_out *out);
-/* The same, and it begins if it is the first. */
+/* abd_rmw_open, and it begins if it is the first. */
 RESULT abd_rmw_start(struct abd *a, struct abd_op *op, const struct client_request *r,
                      struct abd_out *out);
 /* ONCE-7: helps the operation's write to become the successor of `base`. Ends with NOT_FOUND if
@@ -183,6 +231,10 @@ struct peer_ask abd_rmw_question(const struct abd_op *op, uint8_t peer);
 void abd_rmw_asked(struct abd_op *op, uint8_t bit);
 /* PREPARE, ACCEPT: the peer says that it holds less than the base, or that it has it now. */
 void abd_rmw_lacks(struct abd *a, struct abd_op *op, uint8_t bit, bool lacks, struct abd_out *out);
+/* RMW-14: ends the round, and goes on with abd_rmw_go after a while. */
+void abd_rmw_pause(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* The proposal is decided, and rmw->applied have applied it. */
+void abd_rmw_commit(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* A majority has applied the commit. */
 void abd_rmw_committed(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* A majority holds op->vote.tag (RMW-11, or a base that had to be fetched). */
@@ -192,9 +244,51 @@ void abd_rmw_go(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* RMW-17: another configuration is in force. */
 void abd_rmw_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
 
+/* ---- abd_direct.c: one round trip among three voters (RMW-20) ---- */
+
+void abd_direct_reconfigure(struct abd *a);
+/* RMW-22: the classes of keys that this replica reports, and those that a peer has reported. */
+uint64_t abd_direct_report(struct abd *a);
+void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers);
+/* Proposes op->rmw->own, which was evaluated in this step on what stands here. Returns false if the
+ * operation has to begin with PREPARE. */
+bool abd_direct_propose(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* Goes on with PREPARE if the partner has refused, is late or is down. */
+void abd_direct_pursue(struct abd *a, struct abd_op *op, struct abd_out *out);
+void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
+                           const struct peer_answer *m, struct abd_out *out);
+void abd_on_direct(struct abd *a, const struct abd_in *in, struct abd_out *out);
+
+/* ---- abd_convoy.c: one instance for all that wait in a line (RMW-23) ---- */
+
+/* Its turn has come. Returns true if it is or was a rider, and so needs nothing more. */
+bool abd_convoy_takes(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* abd_rmw_evaluate for a carrier. */
+enum err abd_convoy_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* What its PREPARE carries. */
+struct bytes abd_convoy_plans(const struct abd_op *op);
+/* Whether a rider has gone since the carrier was evaluated, and before anything was proposed. */
+bool abd_convoy_is_spoiled(const struct abd_op *op);
+/* The carrier ends. Its riders are answered in the following steps. */
+void abd_convoy_end(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out);
+/* A rider ends. Returns its status. */
+enum err abd_ride_end(struct abd_op *op, enum err status, struct abd_out *out);
+void abd_convoy_free(struct abd *a, struct abd_convoy *c);
+
+static inline bool abd_is_carrier(const struct abd_op *op)
+{
+    return op->rmw != NULL && op->rmw->ride.state == ABD_RIDE_CARRIES;
+}
+
 /* ---- abd_rmw_line.c ---- */
 
-RESULT abd_rmw_enter_line(struct abd *a, struct abd_op *op);
+/* Makes the operation a read-modify-write that waits in its line. */
+RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                    struct abd_out *out);
+/* Puts it before all others in its line. */
+void abd_rmw_overtake(struct abd *a, struct abd_op *op);
+/* The next one in its line that has the same key, or NULL. */
+struct abd_op *abd_rmw_next(const struct abd *a, const struct abd_op *op);
 /* Nobody before it in its line has the same key. */
 bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op);
 /* A copy of the parts; what was there must not be lent to a call. ENCLAVE_MEMORY. */

@@ -21,7 +21,7 @@ bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op)
     return other == op;
 }
 
-RESULT abd_rmw_enter_line(struct abd *a, struct abd_op *op)
+static RESULT enter_line(struct abd *a, struct abd_op *op)
 {
     struct abd_list *line;
 
@@ -34,13 +34,43 @@ RESULT abd_rmw_enter_line(struct abd *a, struct abd_op *op)
             a->rmw_lines[i] = (struct abd_list){.head = ABD_NONE, .tail = ABD_NONE};
         }
     }
-    op->rmw->line = (uint16_t)(abd_key_hash(a, abd_key(op)) % ABD_RMW_LINES);
+    op->rmw->hash = abd_key_hash(a, abd_key(op));
+    op->rmw->line = (uint16_t)(op->rmw->hash % ABD_RMW_LINES);
     line = &a->rmw_lines[op->rmw->line];
     op->rmw->line_prev = line->tail;
     op->rmw->line_next = ABD_NONE;
     *(line->tail == ABD_NONE ? &line->head : &a->ops[line->tail].rmw->line_next) = abd_place(a, op);
     line->tail = abd_place(a, op);
     return OK;
+}
+
+static void unlink_from(struct abd *a, struct abd_list *line, const struct abd_rmw *rmw)
+{
+    *(rmw->line_prev == ABD_NONE ? &line->head : &a->ops[rmw->line_prev].rmw->line_next) =
+        rmw->line_next;
+    *(rmw->line_next == ABD_NONE ? &line->tail : &a->ops[rmw->line_next].rmw->line_prev) =
+        rmw->line_prev;
+}
+
+void abd_rmw_overtake(struct abd *a, struct abd_op *op)
+{
+    struct abd_list *line = &a->rmw_lines[op->rmw->line];
+
+    unlink_from(a, line, op->rmw);
+    op->rmw->line_prev = ABD_NONE;
+    op->rmw->line_next = line->head;
+    *(line->head == ABD_NONE ? &line->tail : &a->ops[line->head].rmw->line_prev) = abd_place(a, op);
+    line->head = abd_place(a, op);
+}
+
+struct abd_op *abd_rmw_next(const struct abd *a, const struct abd_op *op)
+{
+    uint16_t next = op->rmw->line_next;
+
+    while (next != ABD_NONE && !same_key(&a->ops[next], op)) {
+        next = a->ops[next].rmw->line_next;
+    }
+    return next == ABD_NONE ? NULL : &a->ops[next];
 }
 
 void abd_rmw_leave(struct abd *a, struct abd_op *op)
@@ -52,10 +82,7 @@ void abd_rmw_leave(struct abd *a, struct abd_op *op)
         return;
     }
     line = &a->rmw_lines[rmw->line];
-    *(rmw->line_prev == ABD_NONE ? &line->head : &a->ops[rmw->line_prev].rmw->line_next) =
-        rmw->line_next;
-    *(rmw->line_next == ABD_NONE ? &line->tail : &a->ops[rmw->line_next].rmw->line_prev) =
-        rmw->line_prev;
+    unlink_from(a, line, rmw);
     rmw->line = ABD_NONE;
     for (uint16_t next = line->head; next != ABD_NONE; next = a->ops[next].rmw->line_next) {
         struct abd_op *other = &a->ops[next];
@@ -103,12 +130,43 @@ RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct byt
     return OK;
 }
 
+RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_request *r,
+                    struct abd_out *out)
+{
+    struct abd_rmw *rmw;
+
+    TRY(abd_acceptor_need(a));
+    rmw = abd_alloc(a, sizeof(*rmw), out);
+    if (rmw == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    memset(rmw, 0, sizeof(*rmw));
+    rmw->line = ABD_NONE;
+    rmw->request = *r;
+    rmw->request.value.n = 0;
+    op->rmw = rmw;
+    op->kind = ABD_OP_RMW;
+    op->phase = ABD_PHASE_WAIT;
+    if (r->value.n != 0) {
+        rmw->arg = abd_alloc(a, r->value.n, out);
+        if (rmw->arg == NULL) {
+            return ERR_ENCLAVE_MEMORY;
+        }
+        memcpy(rmw->arg, r->value.p, r->value.n);
+    }
+    rmw->request.value = (struct bytes){.p = rmw->arg, .n = r->value.n};
+    return enter_line(a, op);
+}
+
 void abd_rmw_free(struct abd *a, struct abd_op *op)
 {
     struct abd_rmw *rmw = op->rmw;
 
     if (rmw != NULL) {
         abd_rmw_leave(a, op);
+        if (abd_is_carrier(op)) {
+            abd_convoy_free(a, rmw->ride.convoy);
+        }
         abd_rmw_drop_value(a, &rmw->own);
         abd_rmw_drop_value(a, &rmw->other);
         heap_free(a->heap, rmw->arg, rmw->request.value.n);

@@ -92,7 +92,9 @@ static RESULT add_accepted(struct maker *m, const struct abd_rmw_item *item, boo
                                      .key = item->key,
                                      .value = item->value};
 
-    TRY(make_room(m, COPY_ACCEPTED_HEAD_LEN + name_len(&item->name) + item->key.n + item->value.n,
+    TRY(make_room(m,
+                  COPY_ACCEPTED_HEAD_LEN + rmw_skips_len(item->op) + name_len(&item->name) +
+                      item->key.n + item->value.n,
                   ret_fits));
     if (*ret_fits) {
         copy_entry_put_head(&m->w, &entry);

@@ -35,7 +35,7 @@ static void on_stored(void *group, const struct store_change *c)
     put_entry(group, c->is_removed ? DISK_DROP : DISK_ENTRIES, &e);
 }
 
-static void on_accepted(void *group, const struct abd_rmw_item *item)
+static void put_accepted(struct replica_group *g, const struct abd_rmw_item *item)
 {
     const struct copy_entry e = {.tag = item->base,
                                  .tombstone = item->tombstone,
@@ -45,10 +45,20 @@ static void on_accepted(void *group, const struct abd_rmw_item *item)
                                  .op = item->op,
                                  .key = item->key,
                                  .value = item->value};
-    struct replica_group *g = group;
 
     if (!planted(g->replica->plants, REPLICA_PLANT_DISK_FORGETS)) {
         put_entry(g, DISK_ENTRIES, &e);
+    }
+}
+
+static void on_accepted(void *group, const struct abd_rmw_item *item)
+{
+    struct replica_group *g = group;
+
+    if (item != NULL) {
+        put_accepted(g, item);
+    } else {
+        g->replica->disk->must_flush = true;
     }
 }
 

@@ -47,7 +47,7 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
     }
     if (group >= GROUPS_MAX || peer_ask_decode(body, &m) != OK ||
         (m.value.n > r->value_max && !m.headed && m.kind != PEER_VERDICT &&
-         !peer_ask_is_batch(m.kind)) ||
+         m.kind != PEER_PREPARE && !peer_ask_is_batch(m.kind)) ||
         (to->bundle != NULL && !bundle_takes(m.kind))) {
         r->requests_refused++;
         replica_answer(r, to, &malformed);

@@ -6,7 +6,7 @@
  * Questions of one moment from one member to another, as one RPC (ABD-23). They have nothing to do
  * with each other, except that each is answered at once, so that none waits for another.
  *
- *   question  0xff | items: len u16 | group u8 | a question of peer_wire.h, QUERY, APPLY or OFFER
+ *   question  0xff | items: len u16 | group u8 | a question of peer_wire.h (bundle_takes)
  *   answer    items, one for each: len u8 | an answer of peer_wire.h
  *
  * 0xff stands where a question alone has its group.
@@ -31,7 +31,7 @@ _Static_assert((int)GROUPS_MAX <= (int)BUNDLE_MARK, "no group has the mark");
 /* Whether its answer is short, and so may share a bundle. */
 static inline bool bundle_takes(enum peer_ask_kind kind)
 {
-    return kind == PEER_QUERY || peer_ask_is_write(kind);
+    return kind == PEER_QUERY || kind == PEER_DIRECT || peer_ask_is_write(kind);
 }
 
 static inline bool bundle_is(struct bytes body)

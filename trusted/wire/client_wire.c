@@ -88,7 +88,7 @@ static bool name_is_legal(const struct client_request *m)
 {
     bool is_single = m->op >= CLIENT_PUT && m->op <= CLIENT_RMW;
 
-    return m->name.use == NAME_ORIGIN &&
+    return m->name.use == NAME_ORIGIN && !is_convoy(&m->name) &&
            (is_single ? m->name.claim <= 1 : m->op == CLIENT_MPUT && m->name.claim == 0);
 }
 

@@ -6,7 +6,7 @@
 
 enum { WAS_ABSENT = 1, HAS_DATA = 2, IS_COLLECTED = 4, FLAGS_END = 8 };
 
-void put_note(struct writer *w, const struct write_note *m)
+void put_note_head(struct writer *w, const struct write_note *m)
 {
     const struct write_plan *p = &m->plan;
 
@@ -24,6 +24,11 @@ void put_note(struct writer *w, const struct write_note *m)
     put_u16(w, (uint16_t)m->key.n);
     put_bytes(w, m->key);
     put_u32(w, (uint32_t)m->data.n);
+}
+
+void put_note(struct writer *w, const struct write_note *m)
+{
+    put_note_head(w, m);
     put_bytes(w, m->data);
 }
 
@@ -33,6 +38,14 @@ static bool note_is_legal(const struct write_note *m)
 
     if (p->kind == PLAN_PUT && (tag_is_zero(p->tag) || p->form > VALUE_HEADED)) {
         return false;
+    }
+    if (p->kind == PLAN_RIDE) {
+        struct bytes answer;
+        const struct write_name convoy = ride_convoy(m->data, &answer);
+
+        if (!is_convoy(&convoy) || is_convoy(&m->name) || convoy.end_ms < m->name.end_ms) {
+            return false;
+        }
     }
     return p->kind <= PLAN_DONE && p->claim <= m->name.claim && p->status < ERR_N &&
            (p->status != OK) == (p->kind == PLAN_REFUSED) && p->ttl_ms <= TTL_MS_MAX &&
@@ -78,6 +91,7 @@ void put_clock_marks(struct writer *w, const struct clock_marks *m)
     put_u64(w, m->barred);
     put_u64(w, m->ended);
     put_u64(w, m->ts);
+    put_u64(w, m->leftovers);
 }
 
 void get_clock_marks(struct reader *r, struct clock_marks *ret)
@@ -88,5 +102,6 @@ void get_clock_marks(struct reader *r, struct clock_marks *ret)
     ret->barred = get_u64(r);
     ret->ended = get_u64(r);
     ret->ts = get_u64(r);
+    ret->leftovers = get_u64(r);
     r->failed |= ret->ready > ret->agreed || ret->barred > ret->agreed || ret->ended > ret->agreed;
 }

@@ -18,7 +18,7 @@ enum field {
     KEY = 1 << 4,      /* key_len u16 | key */
     VALUE = 1 << 5,    /* the rest: one value of at most VALUE_MAX bytes */
     BODY = 1 << 6,     /* the rest, never empty: batch_wire.h or collect_wire.h decodes it */
-    ENTRIES = 1 << 7,  /* the rest, possibly empty: copy_wire.h decodes it */
+    ENTRIES = 1 << 7,  /* the rest, possibly empty: copy_wire.h or note_wire.h decodes it */
     TIME = 1 << 8,     /* u64, alone */
     NAME = 1 << 9,     /* before all of these, if the kind says so */
 };
@@ -46,9 +46,10 @@ enum {
     ROW(PEER_QUERY, KEY, 0, 0)                                                                     \
     ROW(PEER_READ, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_APPLY, WRITE, FORM, 0)                                                                \
-    ROW(PEER_PREPARE, NAME | FLAGS | TAG | PROPOSAL | KEY, 0, 0)                                   \
+    ROW(PEER_PREPARE, NAME | FLAGS | TAG | PROPOSAL | KEY | ENTRIES, 0, 0)                         \
     ROW(PEER_ACCEPT, WRITE | PROPOSAL, FORM | PEER_FLAG_DECIDES, 0)                                \
     ROW(PEER_COMMIT, WRITE | PROPOSAL, FORM | PEER_FLAG_VALUE, 0)                                  \
+    ROW(PEER_DIRECT, WRITE | PROPOSAL, FORM, 0)                                                    \
     ROW(PEER_OFFER, WRITE, FORM, 0)                                                                \
     ROW(PEER_RANGE, BODY, 0, 0)                                                                    \
     ROW(PEER_TAGS, BODY, 0, 0)                                                                     \
@@ -73,6 +74,7 @@ enum {
     ROW(PEER_LEFT, TIME, 0, 0)                                                                     \
     ROW(PEER_NOTE, TAG | BODY, 0, 0)                                                               \
     ROW(PEER_MARKS, BODY, 0, 0)                                                                    \
+    ROW(PEER_DECIDED, 0, 0, 0)                                                                     \
     ROW(PEER_SAME, 0, 0, 0)                                                                        \
     ROW(PEER_LISTED, BODY, 0, 0)                                                                   \
     ROW(PEER_TAGGED, BODY, 0, 0)                                                                   \
@@ -133,6 +135,7 @@ static bool cursor_is_legal(const struct peer_ask *m)
 static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flags)
 {
     return rest_is_legal(l, flags, m->value.n) && m->key.n <= KEY_MAX &&
+           (l.kind != PEER_PREPARE || m->value.n == 0 || is_convoy(&m->name)) &&
            (l.kind != PEER_CLAIM || is_named(&m->name)) &&
            (peer_ask_is_copy(m->kind) ? cursor_is_legal(m) : has(l, KEY) == (m->key.n != 0));
 }
@@ -279,7 +282,8 @@ static bool answer_is_legal(const struct peer_answer *m, struct layout l, uint8_
 static size_t answer_len(const struct peer_answer *m, struct layout l)
 {
     return 1U + (sends_name(l, &m->name) ? WRITE_NAME_LEN : 0U) + has(l, STATE) + has(l, FLAGS) +
-           (has(l, TAG) ? TAG_WIRE_LEN : 0U) + (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) +
+           (has(l, TAG) ? TAG_WIRE_LEN : 0U) +
+           (has(l, PROPOSAL) ? 8U + RMW_ID_LEN + rmw_skips_len(m->op) : 0U) +
            (has(l, TIME) ? 8U : 0U) + rest_len(m, l);
 }
 

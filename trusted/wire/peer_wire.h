@@ -13,9 +13,10 @@
  *   READ     kind 2 | tag 16 | key_len u16 | key                    R1: I hold this tag; and you?
  *   APPLY    kind 3 | flags u8 | tag 16 | key_len u16 | key | value                  W2 and R2
  *   PREPARE  kind 4 | flags u8 | tag 16 | ballot u64 | op 13 | key_len u16 | key      RMW-4
- *   ACCEPT   kind 5 | the same | value                                                RMW-4
+ *            of a convoy: | notes of its riders (note_wire.h)                       RMW-24
+ *   ACCEPT   kind 5 | the same up to the key | value                                  RMW-4
  *   COMMIT   kind 6 | the same | value                                                RMW-6
- *     op     owner u8 | writer u32 | number u64                     the operation's id, RMW-12
+ *     op     rmw_id.h                                               the operation's id, RMW-12
  *   OFFER    kind 7 | as APPLY                         W1 and W2 in one: take this if it is newer
  *   batch    kind 8 to 11 | body                                    batch_wire.h
  *   COLLECT  kind 12 | body                                         collect_wire.h
@@ -23,6 +24,7 @@
  *   CLAIM    kind 14 | key_len u16 | key, with a name               ONCE-7
  *   VERDICT  kind 15 | key_len u16 | key | note                     note_wire.h
  *   CLOCK    kind 16 | tag 16, whose ts is the agreed time          ONCE-9
+ *   DIRECT   kind 17 | as ACCEPT                                    RMW-20
  *   COPY     kind 20 | tag 16 | key_len u16 | key     the page of entries after this key; none:
  *                                                     from the beginning (MEM-7). A tag that is not
  *                                                     zero: from this key on, which the asker holds
@@ -44,6 +46,7 @@
  *   LEFT     kind 6 | left_ms u64                                   to LEASE
  *   NOTE     kind 7 | tag 16 | note             to CLAIM; if it is outbid, INSTANCE says so
  *   MARKS    kind 14 | clock                                        to CLOCK
+ *   DECIDED  kind 15                                                to DIRECT
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
  *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY and COPY_ABSENT;
@@ -70,10 +73,11 @@ enum peer_ask_kind {
     PEER_LOOK,
     PEER_PUSH,
     PEER_COLLECT,
-    PEER_LEASE, /* This, the next three and COPY_NOTES: from LEVEL_0_2 on. */
+    PEER_LEASE, /* This, the next four and COPY_NOTES: from LEVEL_0_2 on. */
     PEER_CLAIM,
     PEER_VERDICT,
     PEER_CLOCK,
+    PEER_DIRECT,
     PEER_COPY = 20,
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
@@ -96,6 +100,7 @@ enum peer_answer_kind {
     PEER_PUSHED,
     PEER_COLLECTED,
     PEER_MARKS,
+    PEER_DECIDED,
     PEER_PAGE = 20,
 };
 
@@ -188,7 +193,8 @@ struct peer_answer {
 
 enum {
     /* bytes before the key */
-    PEER_ASK_HEAD_MAX = 1 + 4 + WRITE_NAME_LEN + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN + 2,
+    PEER_ASK_HEAD_MAX =
+        1 + 4 + WRITE_NAME_LEN + 1 + TAG_WIRE_LEN + 8 + RMW_SKIPS_LEN + RMW_ID_LEN + 2,
     PEER_HOLDS_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN,
     PEER_INSTANCE_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN,
 };

@@ -40,6 +40,12 @@ static inline bool is_named(const struct write_name *n)
     return n->lane != 0;
 }
 
+/* RMW-24: the lanes of clients are odd, and those of coordinators even. */
+static inline bool is_convoy(const struct write_name *n)
+{
+    return is_named(n) && n->lane % 2 == 0;
+}
+
 static inline size_t name_len(const struct write_name *n)
 {
     return is_named(n) ? WRITE_NAME_LEN : 0;
@@ -73,7 +79,7 @@ static inline void get_write_name(struct reader *r, struct write_name *ret)
     ret->number = get_u16(r);
     ret->claim = get_u32(r);
     ret->use = get_u8(r);
-    r->failed |= ret->lane % 2 == 0 || ret->use > NAME_NOTE_OLD;
+    r->failed |= ret->lane == 0 || ret->use > NAME_NOTE_OLD;
 }
 
 #endif
