@@ -178,10 +178,12 @@ static int look(struct app *a)
     if (status != AVO_OK) {
         return complain_status(status, why);
     }
-    if (strcmp(a->coordinator, "spread") != 0) {
+    b->is_spread = strcmp(a->coordinator, "spread") == 0;
+    if (!b->is_spread && strcmp(a->coordinator, "auto") != 0) {
         if (!options_number(a->coordinator, &place) || place == 0 || place > b->nodes_n) {
-            return complain(EXIT_USAGE, "--coordinator: must be 'spread' or the number of a "
-                                        "replica in client.yaml");
+            return complain(EXIT_USAGE,
+                            "--coordinator: must be 'spread', 'auto' or the number of a "
+                            "replica in client.yaml");
         }
         b->coordinator = place;
     }
@@ -468,7 +470,7 @@ static size_t other_options(struct app *a, struct option_spec *to)
 {
     struct bench *b = &a->team->bench;
     const struct option_spec specs[] = {
-        {"coordinator", "WHICH", "'spread' clients over replicas (default), or one's number",
+        {"coordinator", "WHICH", "'spread' over replicas (default), 'auto', or one's number",
          OPTION_TEXT, &a->coordinator, 0, 0, NULL},
         {"no-load", NULL, "the records are there from an earlier run", OPTION_FLAG, &a->no_load, 0,
          0, NULL},

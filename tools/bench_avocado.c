@@ -26,7 +26,7 @@ static enum avo_status open_client(const struct bench *b, uint64_t number, uint3
         .timeout_ms = (uint32_t)b->timeout_ms,
         .connect_ms = (uint32_t)b->timeout_ms,
         .in_flight_max = in_flight,
-        .coordinator = (uint32_t)(b->coordinator != 0 ? b->coordinator : number % b->nodes_n + 1),
+        .coordinator = (uint32_t)(b->is_spread ? number % b->nodes_n + 1 : b->coordinator),
     };
     struct avo_client *c = NULL;
     enum avo_status status = avo_open(b->cluster, &options, &c, why, why_size);

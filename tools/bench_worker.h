@@ -38,7 +38,8 @@ struct bench {
     struct bench_history *history; /* or NULL */
     uint64_t clients, depth, load_depth, threads, value_size, timeout_ms, seed;
     uint64_t rate;        /* operations a second of all clients, open loop; 0: closed loop */
-    uint64_t coordinator; /* place + 1; 0: client i prefers node i modulo their number */
+    uint64_t coordinator; /* place + 1; 0: libavocado chooses */
+    bool is_spread;       /* Instead, client i prefers node i modulo their number. */
     uint64_t nodes_n;
     _Atomic int phase;
     _Atomic bool measuring; /* what ends now counts */

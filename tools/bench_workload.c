@@ -42,6 +42,7 @@ const struct workload_mix workload_mixes[] = {
      "atomic read-modify-writes: half increments of counters, half compare-and-sets of records",
      {[BENCH_INCR] = 50, [BENCH_CAS] = 50},
      false},
+    {"cas", "compare-and-sets only, each after a get", {[BENCH_CAS] = 100}, false},
     {"incr", "increments of counters only", {[BENCH_INCR] = 100}, false},
     {NULL, NULL, {0}, false},
 };
