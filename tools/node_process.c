@@ -177,7 +177,8 @@ static bool is_named_daemon(pid_t pid, const char *name)
         return false;
     }
     is = strncmp((const char *)text, name, strlen(name)) == 0 ||
-         strncmp((const char *)text, host_name, strlen(host_name)) == 0;
+         strncmp((const char *)text, host_name, strlen(host_name)) == 0 ||
+         (n == sizeof(starter_name) && memcmp(text, starter_name, n - 1) == 0);
     free(text);
     return is;
 }
@@ -308,8 +309,9 @@ static char **keep_environment(char *to[static ENVIRONMENT_MAX + 1])
 }
 
 /* In the new process: never returns. It writes its own record before it becomes the daemon, so that
- * there is no instant at which a daemon runs unrecorded. */
-__attribute__((noreturn)) static void become_daemon(const struct node_start *s, int log)
+ * there is no instant at which a daemon runs unrecorded, and says so on the pipe `recorded`. */
+__attribute__((noreturn)) static void become_daemon(const struct node_start *s, int log,
+                                                    int recorded)
 {
     char *kept[ENVIRONMENT_MAX + 1];
     sigset_t none;
@@ -327,10 +329,35 @@ __attribute__((noreturn)) static void become_daemon(const struct node_start *s, 
         (void)dprintf(log, "cannot write run/: %s\n", strerror(errno));
         _exit(126);
     }
+    /* If the starter was killed meanwhile, `avocado down` may have missed the record. */
+    if (write(recorded, "", 1) != 1) {
+        _exit(126);
+    }
     (void)close_range(STDERR_FILENO + 1, ~0U, 0);
     (void)execve(s->program, (char *const *)(uintptr_t)s->argv, keep_environment(kept));
     (void)dprintf(STDERR_FILENO, "cannot execute %s: %s\n", s->program, strerror(errno));
     _exit(127);
+}
+
+/* Returns when the child has its record, or has ended. */
+static pid_t fork_daemon(const struct node_start *s, int log)
+{
+    int recorded[2];
+    pid_t pid;
+    char byte;
+
+    if (pipe2(recorded, O_CLOEXEC) != 0) {
+        return -1;
+    }
+    pid = fork();
+    if (pid == 0) {
+        (void)close(recorded[0]);
+        become_daemon(s, log, recorded[1]);
+    }
+    (void)close(recorded[1]);
+    (void)TEMP_FAILURE_RETRY(read(recorded[0], &byte, 1));
+    (void)close(recorded[0]);
+    return pid;
 }
 
 /* Whether the kernel has killed anybody for want of memory since this was asked last; *ret_known:
@@ -380,10 +407,7 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret, 
                        node_process_title(s->node, title), path, strerror(errno));
         return ERR_IO;
     }
-    p.pid = fork();
-    if (p.pid == 0) {
-        become_daemon(s, log);
-    }
+    p.pid = fork_daemon(s, log);
     (void)close(log);
     if (p.pid > 0) {
         p.pidfd = pidfd_open(p.pid, 0);

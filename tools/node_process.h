@@ -54,8 +54,9 @@ struct node_start {
     bool is_launcher; /* `program` runs the daemon under a name that we do not know */
 };
 
-/* Starts it as a process of its own (session, log file, record). IO: *why says what failed. That
- * the program could be executed shows in the process's life. */
+/* Starts it as a process of its own (session, log file, record), which node_process_find
+ * finds from now on. IO: *why says what failed. That the program could be executed shows in the
+ * process's life. */
 RESULT node_process_start(const struct node_start *s, struct node_process *ret,
                           struct explain *why);
 

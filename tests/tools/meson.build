@@ -1,4 +1,4 @@
-foreach name : ['cluster_dir', 'doctor', 'histogram', 'node_report', 'options', 'pace', 'policy_edit', 'records', 'room', 'sigstruct', 'workload']
+foreach name : ['cluster_dir', 'doctor', 'histogram', 'node_process', 'node_report', 'options', 'pace', 'policy_edit', 'records', 'room', 'sigstruct', 'workload']
     test('tools-' + name, executable('test_tools_' + name, 'test_@0@.c'.format(name),
         include_directories: root, dependencies: [tools_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
