@@ -147,11 +147,45 @@ static void a_cache_without_memory_finds_nothing(void **state)
     close_world(&w);
 }
 
+/* Each key is announced and then another is read that differs only in its middle or its length. */
+static void an_announced_key_is_not_taken_for_a_similar_one(void **state)
+{
+    enum { SIMILAR = 12000, LENGTHS = 3 };
+    static uint32_t words[SIMILAR][5 + LENGTHS];
+    static struct bytes keys[SIMILAR];
+    struct prng p = {1};
+    struct store_stats stats;
+    struct store_entry e;
+    struct fixture f;
+    bool applied;
+
+    (void)state;
+    fixture_open(&f, &(struct fixture_options){HEAP, 4 << 20, .leaves = 300 << 10});
+    for (uint32_t i = 0; i < SIMILAR; i++) {
+        words[i][2] = i / LENGTHS;
+        keys[i] = (struct bytes){(const uint8_t *)words[i], (5 + i % LENGTHS) * sizeof(uint32_t)};
+        assert_int_equal(store_apply(f.store, keys[i], (struct tag){.ts = i + 1}, false,
+                                     (struct bytes){0}, &applied),
+                         OK);
+    }
+    for (uint32_t step = 0; step < 4 * SIMILAR; step++) {
+        uint32_t i = (uint32_t)prng_below(&p, SIMILAR);
+
+        store_prefetch(f.store, &keys[(i + step % 7) % SIMILAR], 1);
+        assert_int_equal(store_find(f.store, keys[i], &e), OK);
+        assert_int_equal(e.tag.ts, i + 1);
+    }
+    store_stats(f.store, &stats);
+    assert_true(stats.cache_hits > 0);
+    assert_true(fixture_close(&f));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_is_found_is_never_old),
         cmocka_unit_test(what_is_used_once_displaces_nothing),
+        cmocka_unit_test(an_announced_key_is_not_taken_for_a_similar_one),
         cmocka_unit_test(a_cache_without_memory_finds_nothing),
     };
 

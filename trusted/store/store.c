@@ -123,33 +123,39 @@ bool store_is_below(const struct store *s, uint64_t ts)
     return s->greatest_ts <= ts && s->index->pager.cold == 0 && s->index->pager.lost == 0;
 }
 
-void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
+/* Not inline: a store without parts would have to clear the copies, too. */
+__attribute__((noinline)) static void prefetch_in_part(struct store *s, const struct bytes *keys,
+                                                       size_t n)
 {
     enum { SHORT = 96 }; /* longer ones are not worth the copy */
     uint8_t copies[STORE_PREFETCH_MAX][SHORT];
     struct bytes own[STORE_PREFETCH_MAX];
     size_t own_n = 0;
 
-    CHECK(n <= STORE_PREFETCH_MAX);
-    if (!s->is_part) {
-        store_index_prefetch(s->index, keys, n);
-        return;
-    }
     for (size_t i = 0; i < n; i++) {
         if (keys[i].n < SHORT) {
-            struct bytes key = store_in_index(s, keys[i]);
-
-            memcpy(copies[own_n], key.p, key.n);
-            own[own_n] = (struct bytes){copies[own_n], key.n};
+            copies[own_n][0] = s->part;
+            memcpy(copies[own_n] + 1, keys[i].p, keys[i].n);
+            own[own_n] = (struct bytes){copies[own_n], keys[i].n + 1};
             own_n++;
         }
     }
     store_index_prefetch(s->index, own, own_n);
 }
 
+void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
+{
+    CHECK(n <= STORE_PREFETCH_MAX);
+    if (s->is_part) {
+        prefetch_in_part(s, keys, n);
+    } else {
+        store_index_prefetch(s->index, keys, n);
+    }
+}
+
 /* INTEGRITY when what the host holds does not open, or did not once. */
-static RESULT read_value(struct store *s, const struct store_record *r, struct bytes key,
-                         struct mbytes to, struct store_entry *ret)
+static inline RESULT read_value(struct store *s, const struct store_record *r, struct bytes key,
+                                struct mbytes to, struct store_entry *ret)
 {
     uint32_t len = store_record_len(r);
 
@@ -206,8 +212,8 @@ static uint32_t block_of(const struct store_record *r)
 
 /* Finds room for the new value, a long one, before anything changes (STORE-11). `was` is what the
  * key is held with, NULL for a new key. *ret_kept: the new value goes where the old one lies. */
-static SPECIALIZED RESULT find_room(struct store *s, const struct store_record *was, uint32_t len,
-                                    uint32_t *ret_place, bool *ret_kept)
+static RESULT find_room(struct store *s, const struct store_record *was, uint32_t len,
+                        uint32_t *ret_place, bool *ret_kept)
 {
     uint32_t padded = store_padded(len);
     uint32_t block = store_seal_block(padded);
@@ -245,8 +251,8 @@ static void count(struct store *s, const struct store_record *r, bool held)
 }
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
-static SPECIALIZED RESULT keep(struct store *s, struct bytes key, struct store_record *r,
-                               struct bytes value, const uint8_t *head, uint8_t *payload)
+static RESULT keep(struct store *s, struct bytes key, struct store_record *r, struct bytes value,
+                   const uint8_t *head, uint8_t *payload)
 {
     struct store_record was = {0};
     struct store_binding binding = store_binding_of(r, key);
@@ -283,6 +289,18 @@ static SPECIALIZED RESULT keep(struct store *s, struct bytes key, struct store_r
     return OK;
 }
 
+/* The same for a sealed value with the length and flags of the old one: place and counts stay. */
+static SPECIALIZED void overwrite(struct store *s, struct bytes key, struct store_record *r,
+                                  struct bytes value, const uint8_t *head, uint8_t *payload)
+{
+    const struct store_binding binding = {store_tag_of(r), key, store_record_len(r), head};
+
+    r->place = store_record_load(payload).place;
+    store_index_save(s->index, store_in_index(s, key), payload, r);
+    store_seal_put(s->sealer, &binding, value, store_padded(binding.value_len),
+                   store_arena_at(s->arena, r->place));
+}
+
 /* NOLINTNEXTLINE(readability-function-size): what its two callers take */
 static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag tag, uint32_t flags,
                                 const uint8_t *head, struct bytes value, bool *ret_applied)
@@ -299,7 +317,9 @@ static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag ta
     CHECK(key.n >= 1 && key.n <= KEY_MAX && value.n <= VALUE_MAX);
     CHECK(flags != STORE_TOMBSTONE || value.n == 0);
     s->greatest_ts = tag.ts > s->greatest_ts ? tag.ts : s->greatest_ts;
-    store_index_balance(s->index);
+    if (store_index_may_be_short(s->index)) {
+        store_index_balance(s->index);
+    }
     payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
     if (s->index->lost) {
         return ERR_LOST;
@@ -313,7 +333,12 @@ static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag ta
         *ret_applied = false;
         return OK;
     }
-    TRY(keep(s, key, &r, value, head, payload));
+    if (payload != NULL && store_record_load(payload).value == r.value &&
+        value.n > STORE_SMALL_MAX) {
+        overwrite(s, key, &r, value, head, payload);
+    } else {
+        TRY(keep(s, key, &r, value, head, payload));
+    }
     if (s->changed != NULL) {
         s->changed(s->changed_ctx, &(struct store_change){key, value, entry_of(&r), false});
     }

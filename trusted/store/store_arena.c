@@ -29,16 +29,6 @@ static unsigned log2_floor(uint32_t n)
     return 31U - (unsigned)__builtin_clz(n);
 }
 
-uint32_t store_padded(uint32_t n)
-{
-    uint32_t step = 16;
-
-    if (n > 256) {
-        step = UINT32_C(1) << (log2_floor(n - 1) - 3);
-    }
-    return (n + step - 1) & ~(step - 1);
-}
-
 /* Classes are numbered in the order of their padded lengths: 16, 32, ..., 256, 288, ..., 8192. */
 static unsigned class_of(uint32_t padded)
 {

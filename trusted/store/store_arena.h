@@ -68,7 +68,12 @@ struct store_arena {
 };
 
 /* The length that a value of n bytes is padded to before it is sealed; 0 for 0. STORE-7. */
-uint32_t store_padded(uint32_t n);
+static inline uint32_t store_padded(uint32_t n)
+{
+    uint32_t step = n <= 256 ? 16 : UINT32_C(1) << (31 - __builtin_clz(n - 1) - 3);
+
+    return (n + step - 1) & ~(step - 1);
+}
 
 /* ENCLAVE_MEMORY when the heap cannot hold the tables. */
 RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base, uint64_t bytes);

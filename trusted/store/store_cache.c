@@ -85,26 +85,39 @@ struct store_hash store_cache_hash(const struct store_cache *c, struct bytes key
     return hash;
 }
 
-static struct slot slot_of(const struct store_cache *c, const struct store_hash *key)
+static inline __attribute__((always_inline)) struct slot slot_of(const struct store_cache *c,
+                                                                 const struct store_hash *key)
 {
     return (struct slot){
         .bucket = bucket_at(c, chunk_of(c, key->h[0]), key->h[0]),
         .hash = *key,
-        .mark = (uint8_t)(1 + key->h[1] % UINT8_MAX),
+        .mark = (uint8_t)(key->h[1] | 0x80),
     };
 }
 
-/* The entry's number, or STORE_CACHE_WAYS. */
-static unsigned search(const struct slot *s)
+/* The top bit of each byte whose entry has the slot's mark. All are compared in one word, because a
+ * loop over them would end in a branch that cannot be predicted. */
+static inline uint64_t candidates(const struct slot *s)
 {
-    unsigned i = 0;
+    const uint64_t ones = UINT64_C(0x0101010101010101), low = 0x7f * ones;
+    uint64_t marks;
 
-    while (i < STORE_CACHE_WAYS &&
-           (s->bucket->mark[i] != s->mark || s->bucket->e[i].hash[0] != s->hash.h[0] ||
-            s->bucket->e[i].hash[1] != s->hash.h[1])) {
-        i++;
+    memcpy(&marks, s->bucket->mark, sizeof(marks));
+    marks ^= s->mark * ones;
+    return ~(((marks & low) + low) | marks | low);
+}
+
+/* The entry's number, or STORE_CACHE_WAYS. */
+static inline unsigned search(const struct slot *s)
+{
+    for (uint64_t left = candidates(s); left != 0; left &= left - 1) {
+        unsigned i = (unsigned)__builtin_ctzll(left) / 8;
+
+        if (s->bucket->e[i].hash[0] == s->hash.h[0] && s->bucket->e[i].hash[1] == s->hash.h[1]) {
+            return i;
+        }
     }
-    return i;
+    return STORE_CACHE_WAYS;
 }
 
 const struct store_record *store_cache_get(struct store_cache *c, const struct store_hash *key)
@@ -134,30 +147,30 @@ void store_cache_fetch(const struct store_cache *c, const struct store_hash *key
     }
 }
 
-void store_cache_prefetch_bucket(const struct store_cache *c, const struct store_hash *key)
+void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
+                      const struct store_record **ret)
 {
-    __builtin_prefetch(slot_of(c, key).bucket);
-}
+    struct slot slots[STORE_CACHE_PEEK_MAX];
 
-void store_cache_prefetch_entry(const struct store_cache *c, const struct store_hash *key)
-{
-    struct slot s = slot_of(c, key);
-
-    for (unsigned i = 0; i < STORE_CACHE_WAYS; i++) {
-        if (s.bucket->mark[i] == s.mark) {
-            __builtin_prefetch(&s.bucket->e[i]);
-            __builtin_prefetch((uint8_t *)&s.bucket->e[i + 1] - 1);
-        }
+    CHECK(n <= STORE_CACHE_PEEK_MAX);
+    for (size_t i = 0; i < n; i++) {
+        slots[i] = slot_of(c, &keys[i]);
     }
-}
+    for (size_t i = 0; i < n; i++) {
+        __builtin_prefetch(slots[i].bucket);
+    }
+    for (size_t i = 0; i < n; i++) {
+        uint64_t found = candidates(&slots[i]);
+        const struct entry *e = &slots[i].bucket->e[__builtin_ctzll(found | (found == 0)) / 8];
 
-const struct store_record *store_cache_peek(const struct store_cache *c,
-                                            const struct store_hash *key)
-{
-    struct slot s = slot_of(c, key);
-    unsigned i = search(&s);
+        __builtin_prefetch(e);
+        __builtin_prefetch((const uint8_t *)(e + 1) - 1);
+    }
+    for (size_t i = 0; i < n; i++) {
+        unsigned way = search(&slots[i]);
 
-    return i == STORE_CACHE_WAYS ? NULL : &s.bucket->e[i].record;
+        ret[i] = way == STORE_CACHE_WAYS ? NULL : &slots[i].bucket->e[way].record;
+    }
 }
 
 static void fill(struct bucket *b, unsigned i, const struct slot *s, const struct store_record *r)

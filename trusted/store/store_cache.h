@@ -23,6 +23,7 @@
 enum {
     STORE_CACHE_CHUNK = 8 << 10, /* bytes: two pages of the heap, found wherever a slab was */
     STORE_CACHE_WAYS = 6,
+    STORE_CACHE_PEEK_MAX = 16,
 };
 
 /* How a key is known here. */
@@ -51,13 +52,9 @@ struct store_hash store_cache_hash(const struct store_cache *c, struct bytes key
 const struct store_record *store_cache_get(struct store_cache *c, const struct store_hash *key);
 /* Asks for the memory that one of these will wait for. There is a chunk. */
 void store_cache_fetch(const struct store_cache *c, const struct store_hash *key);
-/* These three do the work of store_cache_fetch in steps, so that the waits of several keys overlap
- * and less memory is read: prefetch the bucket, prefetch the entry, and return the entry without
- * counting a use. */
-void store_cache_prefetch_bucket(const struct store_cache *c, const struct store_hash *key);
-void store_cache_prefetch_entry(const struct store_cache *c, const struct store_hash *key);
-const struct store_record *store_cache_peek(const struct store_cache *c,
-                                            const struct store_hash *key);
+/* As store_cache_get for several keys, whose waits for memory overlap. It counts no use. */
+void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
+                      const struct store_record **ret);
 /* Remembers what a key is held with, or not: one that is used more often keeps its place. */
 void store_cache_put(struct store_cache *c, const struct store_hash *key,
                      const struct store_record *r);

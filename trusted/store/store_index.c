@@ -10,20 +10,91 @@ static inline void use(struct store_index *x, struct store_node *leaf)
     x->pager.pinned[0] = leaf;
 }
 
-/* The leaf where the key is or belongs; NULL: lost. */
-static struct store_node *leaf_of(struct store_index *x, struct bytes key,
-                                  const struct store_hint *hint)
+/* The payload of the key's entry, or NULL. Pins the leaf where it is or belongs, unless that is
+ * lost, and writes the way there to `path`, unless that is NULL. */
+static uint8_t *seek(struct store_index *x, struct bytes key, enum store_want want,
+                     struct store_path *path)
 {
-    struct store_node *node;
+    struct store_node *node = node_at(x, x->root);
 
-    if (hint != NULL && hint->parent != NULL) {
-        return go_down(x, hint->parent, hint->at, STORE_USE, STORE_HEAD_LINES);
+    x->lost = false;
+    for (uint32_t level = 0; level < x->depth; level++) {
+        unsigned at = store_node_route(node, key);
+
+        if (path != NULL) {
+            path->level[level].node = node;
+            path->level[level].at = at;
+        }
+        node = go_down(x, node, at, want, store_index_lines(x, level));
+        if (node == NULL) {
+            return NULL;
+        }
     }
-    node = enter(x, x->root, STORE_HEAD_LINES);
-    for (uint32_t level = 0; node != NULL && level < x->depth; level++) {
-        node = go_down(x, node, route(node, key), STORE_USE, store_index_lines(x, level));
+    struct store_position p = store_leaf_search(node, key);
+
+    if (path != NULL) {
+        path->level[x->depth].node = node;
+        path->level[x->depth].at = p.at;
     }
-    return node;
+    x->pager.pinned[0] = node;
+    if (want != STORE_PEEK) {
+        use(x, node);
+    }
+    return p.found ? store_node_payload(node, p.at) : NULL;
+}
+
+/* The shortcut in a small index that has neither cold nor lost leaves. */
+static uint8_t *seek_near(struct store_index *x, struct bytes key)
+{
+    struct store_node *node = node_at(x, x->root);
+
+    for (uint32_t levels = x->depth; levels > 0; levels--) {
+        node = enter(x, child(node, store_node_route(node, key)), STORE_HEAD_LINES);
+    }
+    struct store_position p = store_leaf_search(node, key);
+
+    use(x, node);
+    return p.found ? store_node_payload(node, p.at) : NULL;
+}
+
+/* The shortcut for a key that was announced. NULL: seek decides. */
+static uint8_t *seek_by_hint(struct store_index *x, struct bytes key, struct store_hint *hint)
+{
+    uint32_t ref = child(hint->parent, hint->at);
+    struct store_node *leaf = store_is_cold(ref) ? store_leaf_opened(x, ref) : node_at(x, ref);
+
+    if (leaf == NULL) {
+        return NULL;
+    }
+    if (!store_leaf_has_at(leaf, hint->entry, store_node_suffix(leaf, key))) {
+        struct store_position p = store_leaf_search(leaf, key);
+
+        if (!p.found) {
+            return NULL;
+        }
+        hint->entry = p.at;
+    }
+    x->lost = false;
+    if (store_is_cold(ref)) {
+        leaf = store_leaf_load(x, hint->parent, hint->at, STORE_USE);
+        CHECK(leaf != NULL);
+    }
+    use(x, leaf);
+    return store_node_payload(leaf, hint->entry);
+}
+
+/* `path` is written if the key is not found, which is when an insertion needs it. */
+static STORE_INLINE uint8_t *look_up(struct store_index *x, struct bytes key,
+                                     struct store_hint *hint, struct store_path *path)
+{
+    uint8_t *payload = hint != NULL && hint->parent != NULL ? seek_by_hint(x, key, hint) : NULL;
+
+    return payload != NULL ? payload : seek(x, key, STORE_USE, path);
+}
+
+static STORE_INLINE bool is_near(const struct store_index *x)
+{
+    return !store_index_is_far(x) && x->pager.lost == 0;
 }
 
 /* How the cache knows the key; made once if the lookup was announced. */
@@ -49,111 +120,68 @@ void store_index_change_cached(struct store_index *x, struct bytes key,
     }
 }
 
-bool store_index_find(struct store_index *x, struct bytes key, struct store_record *ret)
+/* Not inline, so that a small index does not set up its frame. */
+__attribute__((noinline)) static bool find_far(struct store_index *x, struct bytes key,
+                                               struct store_record *ret)
 {
-    const struct store_hint *hint = store_index_hint(x, key);
+    struct store_hint *hint = store_index_hint(x, key);
     struct store_hash hash = {0}; /* of no use while there is no cache */
-    struct store_node *node;
-    bool found;
-    unsigned at;
+    const uint8_t *payload;
 
-    x->lost = false;
     if (x->cache.chunks_n > 0) {
         hash = hash_of(x, key, hint);
         const struct store_record *known = store_cache_get(&x->cache, &hash);
 
         if (known != NULL) {
+            x->lost = false;
             *ret = *known;
             return true;
         }
     }
-    node = leaf_of(x, key, hint);
-    if (node == NULL) {
-        return false;
-    }
-    at = store_node_search(node, STORE_RECORD_LEN, store_node_suffix(node, key), &found);
-    use(x, node);
-    if (found) {
-        *ret = store_record_load(store_node_payload(node, at));
-        if (!store_leaf_stays(node)) {
+    payload = look_up(x, key, hint, NULL);
+    if (payload != NULL) {
+        *ret = store_record_load(payload);
+        if (!store_leaf_stays(x->pager.pinned[0])) {
             store_leaf_remember(x, &hash, ret);
         }
     }
-    return found;
+    return payload != NULL;
 }
 
-/* Goes to where the key is or belongs. False: that is lost. */
-static bool seek(struct store_index *x, struct bytes key, enum store_want want, bool *ret_found)
+bool store_index_find(struct store_index *x, struct bytes key, struct store_record *ret)
 {
-    struct store_node *node = enter(x, x->root, STORE_HEAD_LINES);
-    unsigned at;
+    if (!is_near(x)) {
+        return find_far(x, key, ret);
+    }
+    const uint8_t *payload = seek_near(x, key);
 
-    x->lost = false;
-    for (uint32_t level = 0; level < x->depth; level++) {
-        at = route(node, key);
-        x->path.level[level].node = node;
-        x->path.level[level].at = at;
-        node = go_down(x, node, at, want, store_index_lines(x, level));
-        if (node == NULL) {
-            return false;
-        }
+    if (payload != NULL) {
+        memcpy(ret, payload, sizeof(*ret));
     }
-    at = store_node_search(node, STORE_RECORD_LEN, store_node_suffix(node, key), ret_found);
-    x->path.level[x->depth].node = node;
-    x->path.level[x->depth].at = at;
-    x->pager.pinned[0] = node;
-    return true;
-}
-
-/* The payload of a key whose way is known already. NULL: to be sought. */
-static uint8_t *seek_by_hint(struct store_index *x, struct bytes key)
-{
-    const struct store_hint *hint = store_index_hint(x, key);
-    struct store_node *leaf;
-    bool found;
-    unsigned at;
-
-    if (hint == NULL || hint->parent == NULL) {
-        return NULL;
-    }
-    leaf = store_leaf_opened(x, child(hint->parent, hint->at));
-    if (leaf == NULL) {
-        return NULL;
-    }
-    at = store_node_search(leaf, STORE_RECORD_LEN, store_node_suffix(leaf, key), &found);
-    if (!found) { /* what inserts needs the whole way */
-        return NULL;
-    }
-    x->lost = false;
-    leaf = go_down(x, hint->parent, hint->at, STORE_USE, 0);
-    CHECK(leaf != NULL);
-    use(x, leaf);
-    return store_node_payload(leaf, at);
+    return payload != NULL;
 }
 
 uint8_t *store_index_seek(struct store_index *x, struct bytes key, enum store_want want)
 {
-    uint8_t *payload = want == STORE_USE && x->hints.n > 0 ? seek_by_hint(x, key) : NULL;
-    struct store_node *leaf;
-    bool found;
+    uint8_t *payload = want == STORE_USE && is_near(x) ? seek_near(x, key) : NULL;
 
     if (payload != NULL) {
         return payload;
     }
-    if (!seek(x, key, want, &found)) {
+    x->hints.writes++;
+    payload = want == STORE_USE ? look_up(x, key, store_index_hint(x, key), &x->path)
+                                : seek(x, key, want, &x->path);
+    if (x->lost) {
         store_index_change_cached(x, key, NULL); /* what was called lost once stays lost */
-        return NULL;
     }
-    leaf = x->path.level[x->depth].node;
-    use(x, leaf);
-    return found ? store_node_payload(leaf, x->path.level[x->depth].at) : NULL;
+    return payload;
 }
 
-void store_index_save(struct store_index *x, struct bytes key, uint8_t *payload,
-                      const struct store_record *r)
+void store_index_save_paged(struct store_index *x, struct bytes key, const uint8_t *payload)
 {
-    memcpy(payload, r, sizeof(*r));
-    store_index_change_cached(x, key, r);
+    const struct store_record r = store_record_load(payload);
+
+    store_index_change_cached(x, key, &r);
     (void)store_leaf_changed(x, x->pager.pinned[0]);
 }
 
@@ -266,7 +294,6 @@ uint8_t *store_index_here(const struct store_index *x)
 uint8_t *store_index_walk(struct store_index *x, struct bytes from, bool backwards)
 {
     struct store_node *leaf;
-    bool found;
     uint32_t at;
 
     if (backwards && from.n == 0) {
@@ -276,7 +303,9 @@ uint8_t *store_index_walk(struct store_index *x, struct bytes from, bool backwar
         }
         return x->path.level[x->depth].node->n > 0 || cross(x, true) ? store_index_here(x) : NULL;
     }
-    if (!seek(x, from, STORE_PEEK, &found)) {
+    /* An empty bound may come without a pointer. */
+    (void)seek(x, from.n > 0 ? from : (struct bytes){(const uint8_t *)"", 0}, STORE_PEEK, &x->path);
+    if (x->lost) {
         return NULL;
     }
     leaf = x->path.level[x->depth].node;

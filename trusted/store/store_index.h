@@ -48,21 +48,28 @@ struct store_path {
     } level[STORE_DEPTH_MAX + 1];
 };
 
+/* The ends of a key, which are all of a key of up to 16 bytes. */
+struct store_ends {
+    uint64_t first, last;
+};
+
 /* A lookup that was announced, and how far its way is known. */
 struct store_hint {
+    struct store_ends ends;
+    size_t key_len;            /* 0: the key is too long to be remembered */
     struct store_node *parent; /* of the leaf; NULL: not known (any more) */
     uint32_t at;
-    uint32_t key_len;
+    uint32_t entry;         /* a guess where the key stands in the leaf, checked before each use */
     struct store_hash hash; /* if `hashed` */
     bool hashed;
-    uint8_t key[STORE_HINT_KEY_MAX];
+    uint8_t key[STORE_HINT_KEY_MAX]; /* if it is longer than its ends */
 };
 
 struct store_hints {
-    uint64_t digest[STORE_HINTS_MAX]; /* of the key: not secret, and compared first */
     uint32_t n;
     uint32_t next;   /* they come in the order in which they were announced, as a rule */
     uint32_t misses; /* lookups since then that were not announced */
+    uint32_t writes; /* lookups since then that needed the leaf itself */
     struct store_hint hint[STORE_HINTS_MAX];
 };
 
@@ -104,15 +111,31 @@ bool store_index_find(struct store_index *x, struct bytes key, struct store_reco
 /* Lookups of n <= STORE_HINTS_MAX keys are about to come: the memory that they need is asked for,
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n);
-/* The payload of the key's entry, to change it, and remembers the way there; NULL if there is none.
+/* The payload of the key's entry, to change it, or NULL; remembers the way for an insertion.
  * `want`: STORE_USE, or STORE_KEEP for what changes the leaf's shape. */
 uint8_t *store_index_seek(struct store_index *x, struct bytes key, enum store_want want);
+/* The part of store_index_save that keeps the cache and a cold leaf up to date. */
+void store_index_save_paged(struct store_index *x, struct bytes key, const uint8_t *payload);
 /* Changes the record of `key` at the payload that the last call, a seek or a step of a walk, found.
  * Needs no memory. */
-void store_index_save(struct store_index *x, struct bytes key, uint8_t *payload,
-                      const struct store_record *r);
+static inline void store_index_save(struct store_index *x, struct bytes key, uint8_t *payload,
+                                    const struct store_record *r)
+{
+    struct store_node *leaf = x->pager.pinned[0];
+
+    memcpy(payload, r, sizeof(*r));
+    leaf->dirty = 1;
+    if (leaf->copy != 0 || x->cache.chunks_n > 0) {
+        store_index_save_paged(x, key, payload);
+    }
+}
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
+/* False if that has certainly nothing to do. */
+static inline bool store_index_may_be_short(const struct store_index *x)
+{
+    return x->cache.chunks_n > 0 || heap_limit(x->heap) - heap_held(x->heap) < x->pager.reserve;
+}
 /* There is little memory left that more keys could take; `can_page`: the host's is not short. With
  * `most`, half as little. */
 bool store_index_is_tight(const struct store_index *x, bool can_page, bool most);

@@ -7,6 +7,7 @@
 #include "common/check.h"
 #include "trusted/store/store_index.h"
 #include "trusted/store/store_ref.h"
+#include "trusted/store/store_search.h"
 
 enum {
     STORE_LINE = 64,
@@ -57,6 +58,7 @@ static inline struct store_node *enter(const struct store_index *x, uint32_t ref
 {
     struct store_node *node = node_at(x, ref);
 
+#pragma GCC unroll 4
     for (unsigned i = 0; i < STORE_HEAD_LINES; i++) {
         __builtin_prefetch((const uint8_t *)node + (size_t)i * STORE_LINE);
     }
@@ -64,15 +66,6 @@ static inline struct store_node *enter(const struct store_index *x, uint32_t ref
         __builtin_prefetch((const uint8_t *)node + (size_t)i * STORE_LINE);
     }
     return node;
-}
-
-/* How many separators are not above the key: the child to go down to. */
-static inline unsigned route(struct store_node *node, struct bytes key)
-{
-    bool equal;
-    unsigned at = store_node_search(node, STORE_CHILD_LEN, store_node_suffix(node, key), &equal);
-
-    return equal ? at + 1 : at;
 }
 
 /* What nodes should not be longer than. Small pages keep keys that are used apart from others, and
@@ -102,7 +95,11 @@ void store_index_change_cached(struct store_index *x, struct bytes key,
 /* ---- store_index_prefetch.c ---- */
 
 /* The key's lookup, if it was announced. */
-struct store_hint *store_index_hint(struct store_index *x, struct bytes key);
+struct store_hint *store_hints_search(struct store_hints *all, struct bytes key);
+static inline struct store_hint *store_index_hint(struct store_index *x, struct bytes key)
+{
+    return x->hints.n == 0 ? NULL : store_hints_search(&x->hints, key);
+}
 /* An inner node changes, or goes: ways that end there are not known any more. */
 void store_index_forget_ways(struct store_index *x, const struct store_node *node);
 
@@ -119,7 +116,7 @@ struct store_node *store_leaf_load(struct store_index *x, struct store_node *par
 /* A record of a cold leaf was used: remembers it, and sees to it that there is room for more. */
 void store_leaf_remember(struct store_index *x, const struct store_hash *key,
                          const struct store_record *r);
-/* The leaf, if it is resident or a copy of it open. */
+/* The copy of a cold leaf, if one is open. */
 struct store_node *store_leaf_opened(struct store_index *x, uint32_t ref);
 /* Opens a cold leaf for announced lookup `i`. NULL: not now. */
 struct store_node *store_leaf_prefetch(struct store_index *x, uint32_t ref, unsigned i);

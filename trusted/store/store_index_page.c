@@ -88,7 +88,7 @@ static bool locate(struct store_index *x, struct store_node *leaf, struct store_
     struct bytes key = {buffer, prefix.n + c.suffix_len};
 
     for (uint32_t level = 0;; level++) {
-        unsigned at = route(node, key);
+        unsigned at = store_node_route(node, key);
 
         if (level + 1 == x->depth) {
             *ret_parent = node;
@@ -427,12 +427,8 @@ static struct store_node *peek(struct store_index *x, uint32_t ref)
 
 struct store_node *store_leaf_opened(struct store_index *x, uint32_t ref)
 {
-    unsigned i;
+    unsigned i = copy_of(&x->pager, ref & ~STORE_REF_COLD);
 
-    if (!store_is_cold(ref)) {
-        return node_at(x, ref);
-    }
-    i = copy_of(&x->pager, ref & ~STORE_REF_COLD);
     return i < STORE_COPIES ? x->pager.copies[i] : NULL;
 }
 

@@ -11,43 +11,37 @@
 
 enum { KEY_TAIL = 24 }; /* what stands behind a record, for most keys */
 
-enum way {
-    GOES_DOWN,
-    AT_LEAF,
-    COLD,
-    ENDS, /* nothing more to ask for */
-};
+/* A set of the announced lookups, a bit for each. */
+typedef uint32_t lookups;
 
-struct step {
-    struct bytes key;
-    enum way way;
-    uint32_t ref; /* of the node that is next */
-    struct store_node *node;
-    const uint8_t *payload; /* on its way; NULL: none */
-};
+static unsigned take_first(lookups *set)
+{
+    unsigned i = (unsigned)__builtin_ctz(*set);
+
+    *set &= *set - 1;
+    return i;
+}
 
 struct steps {
-    struct step s[STORE_HINTS_MAX];
-    unsigned n;
+    const struct bytes *keys;
+    uint32_t refs[STORE_HINTS_MAX]; /* of the node that is next */
 };
 
 /* All lines that the bytes lie in: what is sealed begins anywhere in a line. */
-static void fetch(const uint8_t *p, size_t bytes)
+static STORE_INLINE void fetch(const uint8_t *p, size_t bytes)
 {
-    size_t into = (uintptr_t)p % STORE_LINE;
-
-    for (size_t i = 0; i < into + bytes; i += STORE_LINE) {
-        __builtin_prefetch(p - into + i);
+    for (size_t i = 0; i < bytes; i += STORE_LINE) {
+        __builtin_prefetch(p + i);
     }
+    __builtin_prefetch(p + bytes - 1);
 }
 
-static void fetch_value(const struct store_index *x, const uint8_t *payload)
+static STORE_INLINE void fetch_value(const struct store_index *x, const uint8_t *payload)
 {
     const struct store_record r = store_record_load(payload);
-    uint32_t len = store_record_len(&r);
 
-    if (len > STORE_SMALL_MAX) {
-        size_t block = store_seal_block(store_padded(len));
+    if (store_record_is_outside(&r)) {
+        size_t block = store_padded(store_record_len(&r)) + STORE_BLOCK_EXTRA;
 
         fetch(store_arena_at(x->pager.arena, r.place),
               block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
@@ -56,39 +50,66 @@ static void fetch_value(const struct store_index *x, const uint8_t *payload)
 
 /* ---- down to the leaf ---- */
 
-static void go(const struct store_index *x, struct store_hint *l, struct step *s, bool above_leaf)
+static void go_to_inner(const struct store_index *x, struct steps *all, lookups set)
 {
-    unsigned at;
+    while (set != 0) {
+        unsigned i = take_first(&set);
+        struct store_node *node = node_at(x, all->refs[i]);
 
-    if (s->way != GOES_DOWN) {
-        return;
+        all->refs[i] = child(node, store_node_route(node, all->keys[i]));
+        (void)enter(x, all->refs[i], STORE_INNER_LINES);
     }
-    at = route(s->node, s->key);
-    s->ref = child(s->node, at);
-    if (above_leaf) {
-        l->parent = s->node;
-        l->at = at;
-        s->way = store_is_cold(s->ref) ? COLD : AT_LEAF;
-    }
-    s->node = node_at(x, s->ref & ~STORE_REF_COLD);
-    fetch((const uint8_t *)s->node, s->way == COLD ? sizeof(struct store_cold)
-                                    : above_leaf   ? (size_t)STORE_HEAD_LINES * STORE_LINE
-                                                   : (size_t)STORE_INNER_LINES * STORE_LINE);
 }
 
-/* The entry whose head is the key's, or the next one: as a rule it is the one. */
-static const uint8_t *guess_payload(struct store_node *leaf, struct bytes key)
+/* Returns those whose leaf is cold. */
+static lookups go_to_leaves(struct store_index *x, struct steps *all, lookups set)
 {
-    unsigned at = store_node_guess(leaf, store_node_suffix(leaf, key));
+    lookups cold = 0;
 
-    return at < leaf->n ? store_node_payload(leaf, at) : NULL;
+    while (set != 0) {
+        unsigned i = take_first(&set);
+        struct store_hint *hint = &x->hints.hint[i];
+        struct store_node *parent = node_at(x, all->refs[i]);
+        unsigned at = store_node_route(parent, all->keys[i]);
+        uint32_t ref = child(parent, at);
+
+        hint->parent = parent;
+        hint->at = at;
+        all->refs[i] = ref;
+        if (store_is_cold(ref)) {
+            __builtin_prefetch(node_at(x, ref & ~STORE_REF_COLD));
+            cold |= 1U << i;
+        } else {
+            (void)enter(x, ref, STORE_HEAD_LINES + 1);
+        }
+    }
+    return cold;
 }
 
-static void guess_record(struct step *s)
+/* Notes the entry whose head is the key's, or the next one. False: there is none. */
+static STORE_INLINE bool guess_entry(struct store_hint *hint, const struct store_node *leaf,
+                                     struct bytes key)
 {
-    s->payload = s->way == AT_LEAF ? guess_payload(s->node, s->key) : NULL;
-    if (s->payload != NULL) {
-        fetch(s->payload, STORE_RECORD_LEN + KEY_TAIL);
+    hint->entry = store_node_bound(leaf, store_head_of(store_node_suffix(leaf, key)));
+    return hint->entry < leaf->n;
+}
+
+static void fetch_resident(struct store_index *x, const struct steps *all, lookups set)
+{
+    const uint8_t *payloads[STORE_HINTS_MAX];
+    unsigned n = 0;
+
+    while (set != 0) {
+        unsigned i = take_first(&set);
+        struct store_node *leaf = node_at(x, all->refs[i]);
+
+        if (guess_entry(&x->hints.hint[i], leaf, all->keys[i])) {
+            payloads[n] = store_node_payload(leaf, x->hints.hint[i].entry);
+            fetch(payloads[n++], STORE_RECORD_LEN + KEY_TAIL);
+        }
+    }
+    for (unsigned i = 0; i < n; i++) {
+        fetch_value(x, payloads[i]);
     }
 }
 
@@ -97,9 +118,9 @@ static void guess_record(struct step *s)
 /* Pages are long: so many are on their way while one is opened. */
 enum { PAGES_AHEAD = 4 };
 
-static void fetch_page(const struct store_index *x, const struct step *s, size_t most)
+static STORE_INLINE void fetch_page(const struct store_index *x, uint32_t ref, size_t most)
 {
-    const struct store_cold *cold = (const void *)s->node;
+    const struct store_cold *cold = store_deref(x->heap, ref & ~STORE_REF_COLD);
     size_t n = cold->block + (size_t)AEAD_TAG_LEN;
 
     if (cold->block != 0) {
@@ -107,155 +128,128 @@ static void fetch_page(const struct store_index *x, const struct step *s, size_t
     }
 }
 
-static void open_page(struct store_index *x, const struct step *s, unsigned i)
+static void open_pages(struct store_index *x, const struct steps *all, lookups set)
 {
-    struct store_node *leaf = store_leaf_prefetch(x, s->ref, i);
-    const uint8_t *payload = leaf == NULL ? NULL : guess_payload(leaf, s->key);
+    lookups ahead = set;
 
-    if (payload != NULL) {
-        fetch_value(x, payload);
+    for (lookups rest = set; rest != 0;) {
+        fetch_page(x, all->refs[take_first(&rest)], 1);
     }
-}
+    for (unsigned k = 0; k < PAGES_AHEAD && ahead != 0; k++) {
+        fetch_page(x, all->refs[take_first(&ahead)], STORE_COPY_MAX);
+    }
+    while (set != 0) {
+        unsigned i = take_first(&set);
+        struct store_node *leaf;
 
-static void open_pages(struct store_index *x, struct steps *all)
-{
-    unsigned cold[STORE_HINTS_MAX];
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < all->n; i++) {
-        if (all->s[i].way == COLD) {
-            cold[n++] = i;
+        if (ahead != 0) {
+            fetch_page(x, all->refs[take_first(&ahead)], STORE_COPY_MAX);
         }
-    }
-    for (unsigned k = 0; k < n; k++) {
-        fetch_page(x, &all->s[cold[k]], 1);
-    }
-    for (unsigned k = 0; k < n && k < PAGES_AHEAD; k++) {
-        fetch_page(x, &all->s[cold[k]], STORE_COPY_MAX);
-    }
-    for (unsigned k = 0; k < n; k++) {
-        if (k + PAGES_AHEAD < n) {
-            fetch_page(x, &all->s[cold[k + PAGES_AHEAD]], STORE_COPY_MAX);
+        leaf = store_leaf_prefetch(x, all->refs[i], i);
+        if (leaf != NULL && guess_entry(&x->hints.hint[i], leaf, all->keys[i])) {
+            fetch_value(x, store_node_payload(leaf, x->hints.hint[i].entry));
         }
-        open_page(x, &all->s[cold[k]], cold[k]);
     }
 }
 
 /* ---- cached records ---- */
 
-static void find_cached(struct store_index *x, struct steps *all)
+static lookups find_cached(struct store_index *x, const struct bytes *keys, size_t n)
 {
-    struct store_hint *hints = x->hints.hint;
+    const struct store_record *known[STORE_HINTS_MAX];
+    struct store_hash hashes[STORE_HINTS_MAX] = {0};
+    lookups cached = 0;
 
-    for (unsigned i = 0; i < all->n; i++) {
-        hints[i].hash = store_cache_hash(&x->cache, all->s[i].key);
-        hints[i].hashed = true;
+    for (unsigned i = 0; i < n; i++) {
+        x->hints.hint[i].hash = hashes[i] = store_cache_hash(&x->cache, keys[i]);
+        x->hints.hint[i].hashed = true;
     }
-    for (unsigned i = 0; i < all->n; i++) {
-        store_cache_prefetch_bucket(&x->cache, &hints[i].hash);
+    store_cache_peek(&x->cache, hashes, n, known);
+    for (unsigned i = 0; i < n; i++) {
+        cached |= (lookups)(known[i] != NULL) << i;
     }
-    for (unsigned i = 0; i < all->n; i++) {
-        store_cache_prefetch_entry(&x->cache, &hints[i].hash);
+    for (lookups rest = cached; rest != 0;) {
+        fetch_value(x, (const uint8_t *)known[take_first(&rest)]);
     }
-    for (unsigned i = 0; i < all->n; i++) {
-        const struct store_record *known = store_cache_peek(&x->cache, &hints[i].hash);
-
-        if (known != NULL) {
-            fetch_value(x, (const uint8_t *)known);
-            all->s[i].way = ENDS;
-        }
-    }
+    return cached;
 }
 
 /* ---- what is remembered ---- */
 
-static struct bytes key_of(const struct store_hint *l)
+static STORE_INLINE struct store_ends ends_of(struct bytes key)
 {
-    return (struct bytes){l->key, l->key_len};
-}
+    struct store_ends ends = {0};
 
-static uint64_t digest_of(struct bytes key)
-{
-    uint64_t a = 0;
-    uint64_t b = 0;
-
-    if (key.n >= sizeof(a)) {
-        memcpy(&a, key.p, sizeof(a));
-        memcpy(&b, key.p + key.n - sizeof(b), sizeof(b));
-    } else if (key.n > 0) {
-        memcpy(&a, key.p, key.n);
+    if (key.n >= sizeof(ends.last)) {
+        return (struct store_ends){store_word_at(key.p),
+                                   store_word_at(key.p + key.n - sizeof(ends.last))};
     }
-    return a ^ (b << 32 | b >> 32) ^ key.n;
+    for (size_t i = 0; i < key.n; i++) {
+        ends.last = ends.last << 8 | key.p[i];
+    }
+    return ends;
 }
 
-/* Keys that are too long are not remembered: no key is as long as nothing. */
-static void remember(struct store_hints *all, unsigned i, struct bytes key)
+static void remember(struct store_hint *hint, struct bytes key)
 {
-    struct store_hint *l = &all->hint[i];
-
-    all->digest[i] = digest_of(key);
-    l->parent = NULL;
-    l->hashed = false;
-    l->key_len = 0;
-    if (key.n <= sizeof(l->key)) {
-        l->key_len = (uint32_t)key.n;
-        memcpy(l->key, key.p, key.n);
+    hint->ends = ends_of(key);
+    hint->key_len = key.n;
+    hint->parent = NULL;
+    hint->hashed = false;
+    if (key.n > sizeof(hint->key)) {
+        hint->key_len = 0;
+    } else if (key.n > sizeof(hint->ends)) {
+        memcpy(hint->key, key.p, key.n);
     }
 }
 
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n)
 {
-    struct steps all;
+    struct steps all = {.keys = keys};
+    /* A cached record spares a read its leaf, but not a write. Bursts resemble the one before. */
+    bool expects_writes = x->hints.writes > x->hints.n / 2;
+    lookups set, cold = 0;
 
     CHECK(n <= STORE_HINTS_MAX);
-    all.n = x->hints.n = (uint32_t)n;
-    x->hints.next = x->hints.misses = 0;
+    x->hints.n = (uint32_t)n;
+    x->hints.next = x->hints.misses = x->hints.writes = 0;
     for (unsigned i = 0; i < n; i++) {
-        remember(&x->hints, i, keys[i]);
-        all.s[i] = (struct step){.key = keys[i],
-                                 .way = x->depth == 0 ? AT_LEAF : GOES_DOWN,
-                                 .node = node_at(x, x->root)};
+        remember(&x->hints.hint[i], keys[i]);
+        all.refs[i] = x->root;
     }
+    set = (1U << n) - 1;
     if (x->cache.chunks_n > 0) {
-        find_cached(x, &all);
+        lookups cached = find_cached(x, keys, n);
+
+        set = expects_writes ? set : set & ~cached;
     }
-    for (uint32_t level = 0; level < x->depth; level++) {
-        for (unsigned i = 0; i < n; i++) {
-            go(x, &x->hints.hint[i], &all.s[i], level + 1 == x->depth);
-        }
+    for (uint32_t level = 1; level < x->depth; level++) {
+        go_to_inner(x, &all, set);
     }
-    for (unsigned i = 0; i < n; i++) {
-        guess_record(&all.s[i]);
+    if (x->depth > 0) {
+        cold = go_to_leaves(x, &all, set);
     }
-    for (unsigned i = 0; i < n; i++) {
-        if (all.s[i].payload != NULL) {
-            fetch_value(x, all.s[i].payload);
-        }
-    }
-    if (x->pager.cold > 0) {
-        open_pages(x, &all);
-    }
+    fetch_resident(x, &all, set & ~cold);
+    open_pages(x, &all, cold);
 }
 
-struct store_hint *store_index_hint(struct store_index *x, struct bytes key)
+struct store_hint *store_hints_search(struct store_hints *all, struct bytes key)
 {
-    struct store_hints *all = &x->hints;
-    uint64_t digest;
+    const struct store_ends ends = ends_of(key);
+    uint32_t i = all->next;
 
-    if (all->n == 0) {
-        return NULL;
-    }
-    digest = digest_of(key);
-    for (uint32_t k = 0; k < all->n; k++) {
-        uint32_t i = all->next + k < all->n ? all->next + k : all->next + k - all->n;
+    do {
+        struct store_hint *hint = &all->hint[i];
 
-        if (all->digest[i] == digest && bytes_equal(key_of(&all->hint[i]), key)) {
+        if (hint->ends.last == ends.last && hint->ends.first == ends.first &&
+            hint->key_len == key.n &&
+            (key.n <= sizeof(ends) || memcmp(hint->key, key.p, key.n) == 0)) {
             all->next = i;
-            return &all->hint[i];
+            return hint;
         }
-    }
-    all->misses++;
-    if (all->misses >= STORE_HINTS_MAX) {
+        i = i + 1 < all->n ? i + 1 : 0;
+    } while (i != all->next);
+    if (++all->misses >= STORE_HINTS_MAX) {
         all->n = 0;
     }
     return NULL;

@@ -2,34 +2,7 @@
 #include "trusted/store/store_node.h"
 
 #include "common/check.h"
-
-/* The first bytes as a number that orders as they do; missing ones count as zero. */
-static uint32_t head_of(struct bytes suffix)
-{
-    uint32_t v = 0;
-
-    if (suffix.n >= STORE_HEAD_LEN) {
-        memcpy(&v, suffix.p, sizeof(v));
-        return __builtin_bswap32(v);
-    }
-    for (size_t i = 0; i < suffix.n; i++) {
-        v |= (uint32_t)suffix.p[i] << (24 - 8 * i);
-    }
-    return v;
-}
-
-struct store_cell store_node_cell(struct store_node *x, unsigned i, size_t payload_len)
-{
-    struct store_cell c = {.payload = store_node_payload(x, i), .head = store_node_head(x, i)};
-    const uint8_t *p = c.payload + payload_len;
-
-    c.suffix_len = *p++;
-    if (c.suffix_len >= 128) {
-        c.suffix_len = (c.suffix_len & 127) << 8 | *p++;
-    }
-    c.tail = p;
-    return c;
-}
+#include "trusted/store/store_search.h"
 
 /* Order of a suffix and a cell whose heads are equal. Zero padding made equal what differs in
  * length only, and then the length decides. */
@@ -42,66 +15,31 @@ static int compare_tail(struct bytes suffix, const struct store_cell *c)
     return suffix.n < c->suffix_len ? -1 : suffix.n > c->suffix_len;
 }
 
-/* First entry in [from, n) whose head is not below (or, with `after`, is above) `head`. Without a
- * branch on what is compared: nobody could predict it. */
-static inline unsigned bound(const struct store_node *x, unsigned from, uint32_t head, bool after)
+struct store_position store_node_search_tails(struct store_node *x, size_t payload_len,
+                                              struct bytes suffix, unsigned first)
 {
-    unsigned lo = from;
-    unsigned len = x->n - from;
+    uint32_t head = store_head_of(suffix);
+    unsigned lo = first, hi = first + 1;
 
-    while (len > 0) {
-        unsigned half = (len + 1) / 2;
-        uint32_t h = store_node_head(x, lo + half - 1);
-        unsigned below = h < head || (after && h == head);
-
-        lo += half & -below;
-        len -= half;
-    }
-    return lo;
-}
-
-unsigned store_node_search(struct store_node *x, size_t payload_len, struct bytes suffix,
-                           bool *ret_found)
-{
-    uint32_t head = head_of(suffix);
-    unsigned lo = bound(x, 0, head, false);
-    unsigned hi = lo;
-
-    *ret_found = false;
     if (lo == x->n || store_node_head(x, lo) != head) {
-        return lo;
+        return (struct store_position){lo, false};
     }
     /* As a rule exactly one entry has this head; in nodes without a prefix many may. */
-    if (lo + 1 < x->n && store_node_head(x, lo + 1) == head) {
-        hi = bound(x, lo + 1, head, true) - 1;
+    if (hi < x->n && store_node_head(x, hi) == head) {
+        hi = head == UINT32_MAX ? x->n : store_node_bound(x, head + 1);
     }
-    for (;;) {
-        unsigned mid = lo + (hi - lo) / 2;
+    while (lo < hi) {
+        unsigned mid = (lo + hi) / 2;
         struct store_cell c = store_node_cell(x, mid, payload_len);
         int order = compare_tail(suffix, &c);
 
         if (order == 0) {
-            *ret_found = true;
-            return mid;
+            return (struct store_position){mid, true};
         }
-        if (order > 0) {
-            lo = mid + 1;
-        }
-        if (order < 0) {
-            if (mid == lo) {
-                return lo;
-            }
-            hi = mid - 1;
-        }
-        if (lo > hi) {
-            return lo;
-        }
+        lo = order > 0 ? mid + 1 : lo;
+        hi = order > 0 ? hi : mid;
     }
-}
-
-unsigned store_node_guess(const struct store_node *x, struct bytes suffix)
-{
-    return bound(x, 0, head_of(suffix), false);
+    return (struct store_position){lo, false};
 }
 
 void store_node_init(struct store_node *x, size_t block, struct bytes prefix)
@@ -130,7 +68,7 @@ void store_node_insert(struct store_node *x, unsigned i, struct bytes suffix, st
 {
     size_t cost = store_node_cost(payload.n, suffix.n);
     uint16_t distance = (uint16_t)(x->cells + cost - STORE_ENTRY_LEN);
-    uint32_t head = head_of(suffix);
+    uint32_t head = store_head_of(suffix);
     uint8_t *entry = x->b + (size_t)i * STORE_ENTRY_LEN;
     uint8_t *p = (uint8_t *)x + x->block - distance;
 

@@ -86,21 +86,25 @@ static inline size_t store_node_used(const struct store_node *x)
     return sizeof(*x) + (size_t)x->n * STORE_ENTRY_LEN + x->cells;
 }
 
-/* The part of a key that is routed to x which x stores. */
+/* The part of a key that is routed to x which x stores. key.p is not NULL. */
 static inline struct bytes store_node_suffix(const struct store_node *x, struct bytes key)
 {
-    /* The empty key may come without a pointer, and null must not be moved, not even by nothing. */
-    return x->prefix_len == 0 ? key : (struct bytes){key.p + x->prefix_len, key.n - x->prefix_len};
+    return (struct bytes){key.p + x->prefix_len, key.n - x->prefix_len};
 }
 
-struct store_cell store_node_cell(struct store_node *x, unsigned i, size_t payload_len);
+static inline struct store_cell store_node_cell(struct store_node *x, unsigned i,
+                                                size_t payload_len)
+{
+    struct store_cell c = {.payload = store_node_payload(x, i), .head = store_node_head(x, i)};
+    const uint8_t *p = c.payload + payload_len;
 
-/* Position of the first entry that is not below `suffix`; *ret_found: that entry equals it. */
-unsigned store_node_search(struct store_node *x, size_t payload_len, struct bytes suffix,
-                           bool *ret_found);
-
-/* The same, by what the entries tell: right as a rule, and the entry's cell is not looked at. */
-unsigned store_node_guess(const struct store_node *x, struct bytes suffix);
+    c.suffix_len = *p++;
+    if (c.suffix_len >= 128) {
+        c.suffix_len = (c.suffix_len & 127) << 8 | *p++;
+    }
+    c.tail = p;
+    return c;
+}
 
 /* Makes an empty node of a block that has room for the prefix. */
 void store_node_init(struct store_node *x, size_t block, struct bytes prefix);

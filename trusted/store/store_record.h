@@ -27,10 +27,12 @@ enum {
 
 static inline struct store_record store_record_load(const uint8_t *payload)
 {
-    struct store_record r;
+    /* A memcpy would go through the stack, also where only one field is read. */
+    const struct __attribute__((packed)) {
+        struct store_record record;
+    } *unaligned = (const void *)payload;
 
-    memcpy(&r, payload, sizeof(r));
-    return r;
+    return unaligned->record;
 }
 
 static inline uint32_t store_record_len(const struct store_record *r)

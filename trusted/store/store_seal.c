@@ -6,7 +6,7 @@
 #include "common/copy_in.h"
 #include "trusted/crypto/kdf.h"
 
-enum { LINE = 64, PREFETCH_LINES = 3, ERA_SHIFT = 32 };
+enum { LINE = 64, ERA_SHIFT = 32 };
 
 static void make_page_key(struct store_sealer *s, uint64_t era, struct aead_key *ret)
 {
@@ -52,17 +52,23 @@ uint32_t store_seal_block(uint32_t padded)
 }
 
 /* STORE-4: every field but the last has a fixed length, so two bindings never encode alike. */
-static struct bytes encode_aad(struct store_sealer *s, const struct store_binding *b)
+static inline struct bytes encode_aad(struct store_sealer *s, const struct store_binding *b)
 {
-    struct writer w = {.to = {.p = s->aad, .n = sizeof(s->aad)}};
-    struct bytes aad = {.p = s->aad};
+    struct writer w = {.to = {.p = s->aad, .n = STORE_AAD_HEAD_LEN}};
+    uint8_t *to = s->aad + STORE_AAD_HEAD_LEN;
+    const struct bytes key = b->key;
 
     put_u32(&w, s->shard);
     put_tag(&w, b->tag);
     put_u32(&w, b->value_len);
-    put_bytes(&w, b->key);
-    CHECK(writer_done(&w, &aad.n));
-    return aad;
+    if (key.n >= 16 && key.n <= 32) { /* Two moves cost less than a call. */
+        memcpy(to, key.p, 16);
+        memcpy(to + key.n - 16, key.p + key.n - 16, 16);
+    } else {
+        CHECK(key.n <= KEY_MAX);
+        memcpy(to, key.p, key.n);
+    }
+    return (struct bytes){s->aad, STORE_AAD_HEAD_LEN + key.n};
 }
 
 static void encode_nonce(uint64_t counter, uint32_t chunk, uint8_t ret[static AEAD_IV_LEN])
@@ -71,67 +77,91 @@ static void encode_nonce(uint64_t counter, uint32_t chunk, uint8_t ret[static AE
     memcpy(ret + sizeof(counter), &chunk, sizeof(chunk));
 }
 
+/* Seals one chunk under the current counter, and returns where the next begins. Not straight into
+ * host memory: the authenticator is computed over the ciphertext, and the host could have it
+ * computed over bytes of its own. */
+static inline uint8_t *seal_chunk(struct store_sealer *s, struct bytes aad, uint32_t chunk,
+                                  struct bytes plain, uint8_t *to)
+{
+    encode_nonce(s->counter, chunk, s->nonce);
+    aead_seal(s->aead, &s->key, s->nonce, aad, plain, s->chunk);
+    memcpy(to, s->chunk, plain.n + AEAD_TAG_LEN);
+    return to + plain.n + AEAD_TAG_LEN;
+}
+
+/* The n bytes that are sealed of a piece of a value. It is copied only if they differ from it. */
+static inline struct bytes pad(struct store_sealer *s, struct bytes piece, const uint8_t *head,
+                               uint32_t n)
+{
+    if (piece.n == n && head == NULL) {
+        return piece;
+    }
+    memcpy(s->chunk, piece.p, piece.n);
+    memset(s->chunk + piece.n, 0, n - piece.n);
+    if (head != NULL) {
+        memcpy(s->chunk, head, VALUE_HEAD_LEN);
+    }
+    return (struct bytes){s->chunk, n};
+}
+
+__attribute__((noinline)) static uint8_t *seal_chunks(struct store_sealer *s,
+                                                      const struct store_binding *b,
+                                                      struct bytes value, uint32_t left,
+                                                      uint8_t *to)
+{
+    const struct bytes aad = encode_aad(s, b);
+
+    for (uint32_t chunk = 0; left > 0; chunk++) {
+        uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
+        struct bytes piece = {value.p, value.n < n ? value.n : n};
+
+        to = seal_chunk(s, aad, chunk, pad(s, piece, chunk == 0 ? b->head : NULL, n), to);
+        value = (struct bytes){value.p + piece.n, value.n - piece.n};
+        left -= n;
+    }
+    return to;
+}
+
 void store_seal_put(struct store_sealer *s, const struct store_binding *b, struct bytes value,
                     uint32_t padded, uint8_t *to)
 {
-    uint8_t nonce[AEAD_IV_LEN];
-    struct bytes aad;
-    uint32_t left = padded;
-
     CHECK(s->counter < UINT64_MAX && value.n == b->value_len && value.n <= padded);
     s->counter++;
-    for (uint32_t i = 0; i < PREFETCH_LINES; i++) {
-        __builtin_prefetch(to + (size_t)i * LINE, 1); /* host memory: on its way while we seal */
-    }
-    aad = encode_aad(s, b);
-    for (uint32_t chunk = 0; left > 0; chunk++) {
-        uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
-        size_t take = value.n < n ? value.n : n;
-
-        if (take > 0) {
-            memcpy(s->chunk, value.p, take);
-            value = (struct bytes){.p = value.p + take, .n = value.n - take};
-        }
-        if (b->head != NULL && chunk == 0) {
-            memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
-        }
-        memset(s->chunk + take, 0, n - take);
-        encode_nonce(s->counter, chunk, nonce);
-        /* Not straight into host memory: the authenticator is computed over the ciphertext, and the
-         * host could have it computed over bytes of its own. */
-        aead_seal(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n}, s->chunk);
-        memcpy(to, s->chunk, n + AEAD_TAG_LEN);
-        to += n + AEAD_TAG_LEN;
-        left -= n;
-    }
+    /* Host memory is on its way while we seal. */
+    __builtin_prefetch(to, 1);
+    __builtin_prefetch(to + LINE, 1);
+    __builtin_prefetch(to + padded + AEAD_TAG_LEN, 1);
+    to = padded <= STORE_CHUNK
+             ? seal_chunk(s, encode_aad(s, b), 0, pad(s, value, b->head, padded), to)
+             : seal_chunks(s, b, value, padded, to);
     memcpy(to, &s->counter, sizeof(s->counter));
 }
 
-RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                      const uint8_t *from, struct mbytes to)
+/* Opens one chunk of n bytes under s->nonce. INTEGRITY: `to` is zeroed. */
+static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, const uint8_t *from,
+                                uint32_t n, uint8_t *to)
 {
-    uint8_t nonce[AEAD_IV_LEN];
-    uint64_t counter;
-    struct bytes aad;
-    uint32_t at = 0;
+    const struct bytes sealed = {s->chunk, n + AEAD_TAG_LEN};
 
-    CHECK(b->value_len <= to.n && b->value_len <= padded);
-    for (uint32_t i = 0; i < PREFETCH_LINES; i++) {
-        __builtin_prefetch(from + (size_t)i * LINE);
-    }
+    copy_in(s->chunk, from, sealed.n);
+    return aead_open(s->aead, &s->key, s->nonce, aad, sealed, to) == OK ? OK : ERR_INTEGRITY;
+}
+
+__attribute__((noinline)) static RESULT open_chunks(struct store_sealer *s,
+                                                    const struct store_binding *b, uint32_t padded,
+                                                    const uint8_t *from, struct mbytes to)
+{
+    const struct bytes aad = encode_aad(s, b);
+    uint64_t counter;
+
     copy_in(&counter, from + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(counter));
-    aad = encode_aad(s, b);
-    for (uint32_t chunk = 0; at < padded; chunk++) {
+    for (uint32_t chunk = 0, at = 0; at < padded; chunk++) {
         uint32_t n = padded - at < STORE_CHUNK ? padded - at : STORE_CHUNK;
         bool direct = at + n <= to.n; /* else the padding does not fit */
 
-        copy_in(s->chunk, from, n + AEAD_TAG_LEN);
-        encode_nonce(counter, chunk, nonce);
-        if (aead_open(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n + AEAD_TAG_LEN},
-                      direct ? to.p + at : s->chunk) != OK) {
-            if (b->value_len > 0) {
-                memset(to.p, 0, b->value_len);
-            }
+        encode_nonce(counter, chunk, s->nonce);
+        if (open_chunk(s, aad, from, n, direct ? to.p + at : s->chunk) != OK) {
+            memset(to.p, 0, b->value_len);
             return ERR_INTEGRITY;
         }
         if (!direct && at < b->value_len) {
@@ -143,19 +173,18 @@ RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uin
     return OK;
 }
 
-/* Opens one chunk of n bytes into s->chunk. */
-static RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint64_t counter, uint32_t chunk,
-                         const uint8_t *from, uint32_t n)
+RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
+                      const uint8_t *from, struct mbytes to)
 {
-    uint8_t nonce[AEAD_IV_LEN];
-
-    copy_in(s->chunk, from, n + AEAD_TAG_LEN);
-    encode_nonce(counter, chunk, nonce);
-    if (aead_open(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n + AEAD_TAG_LEN},
-                  s->chunk) != OK) {
-        return ERR_INTEGRITY;
+    CHECK(b->value_len <= to.n && b->value_len <= padded);
+    if (padded > STORE_CHUNK || padded > to.n) {
+        return open_chunks(s, b, padded, from, to);
     }
-    return OK;
+    __builtin_prefetch(from);
+    __builtin_prefetch(from + LINE);
+    copy_in(s->nonce, from + padded + AEAD_TAG_LEN, STORE_COUNTER_LEN);
+    memset(s->nonce + STORE_COUNTER_LEN, 0, AEAD_IV_LEN - STORE_COUNTER_LEN);
+    return open_chunk(s, encode_aad(s, b), from, padded, to.p);
 }
 
 RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
@@ -164,8 +193,9 @@ RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b
     uint64_t counter;
 
     copy_in(&counter, from + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(counter));
-    TRY(open_chunk(s, encode_aad(s, b), counter, 0, from,
-                   padded < STORE_CHUNK ? padded : STORE_CHUNK));
+    encode_nonce(counter, 0, s->nonce);
+    TRY(open_chunk(s, encode_aad(s, b), from, padded < STORE_CHUNK ? padded : STORE_CHUNK,
+                   s->chunk));
     *ret = value_head_decode(s->chunk);
     return OK;
 }
@@ -174,7 +204,6 @@ RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, u
                         uint8_t *at)
 {
     struct bytes aad = encode_aad(s, b);
-    uint8_t nonce[AEAD_IV_LEN];
     uint64_t former;
 
     CHECK(s->counter < UINT64_MAX);
@@ -183,14 +212,12 @@ RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, u
     for (uint32_t chunk = 0, left = padded; left > 0; chunk++) {
         uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
 
-        TRY(open_chunk(s, aad, former, chunk, at, n));
+        encode_nonce(former, chunk, s->nonce);
+        TRY(open_chunk(s, aad, at, n, s->chunk));
         if (chunk == 0) {
             memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
         }
-        encode_nonce(s->counter, chunk, nonce);
-        aead_seal(s->aead, &s->key, nonce, aad, (struct bytes){s->chunk, n}, s->chunk);
-        memcpy(at, s->chunk, n + AEAD_TAG_LEN);
-        at += n + AEAD_TAG_LEN;
+        at = seal_chunk(s, aad, chunk, (struct bytes){s->chunk, n}, at);
         left -= n;
     }
     memcpy(at, &s->counter, sizeof(s->counter));
