@@ -13,7 +13,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().with_name("once.pml")
 HOLD = [
     "PUT=2 REPEAT=2 READER=1",
     "RMW PUT=2 REPEAT=2 READER=1",
@@ -38,23 +37,23 @@ FAIL = [
 ]
 
 
-def search(words: str) -> str:
+def search(model: str, words: str) -> str:
     with tempfile.TemporaryDirectory() as work:
-        shutil.copy(SOURCE, work)
-        subprocess.run(["spin", *(f"-D{w}" for w in words.split()), "-a", SOURCE.name], cwd=work, check=True)
+        shutil.copy(Path(__file__).resolve().with_name(model), work)
+        subprocess.run(["spin", *(f"-D{w}" for w in words.split()), "-a", model], cwd=work, check=True)
         subprocess.run(["gcc", "-w", "-DSAFETY", "-o", "pan", "pan.c"], cwd=work, check=True)
         return subprocess.run(["./pan", "-b", "-E", "-n", "-w22"], cwd=work, capture_output=True, text=True).stdout
 
 
-def main() -> int:
+def check(model: str, hold: list[str], fail: list[str]) -> int:
     if shutil.which("spin") is None:
         print("left out: spin is not installed")
         return 77
-    for words in HOLD + FAIL + (MORE if "--more" in sys.argv else []):
-        output = search(words)
-        expected = "assertion violated" if words in FAIL else "errors: 0"
+    for words in hold + fail:
+        output = search(model, words)
+        expected = "assertion violated" if words in fail else "errors: 0"
         states = re.search(r"(\S+) states, stored", output)
-        if expected not in output or states is None or (words not in FAIL and "not completed" in output):
+        if expected not in output or states is None or (words not in fail and "not completed" in output):
             print(f"{words}: expected '{expected}'\n{output}")
             return 1
         print(f"{words}: {expected}, {states[1]} states", flush=True)
@@ -62,4 +61,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(check("once.pml", HOLD + (MORE if "--more" in sys.argv else []), FAIL))

@@ -7,5 +7,6 @@ if not sanitized
     test('model-expiry', python, suite: 'proof', timeout: 300, args: [files('check_expiry.py')])
     test('model-levels', python, suite: 'proof', timeout: 120, args: [files('check_levels.py')])
     test('model-once', python, suite: ['proof', 'sim'], timeout: 300, args: [files('check_once.py')])
+    test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
 endif
