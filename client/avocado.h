@@ -51,6 +51,7 @@ enum avo_status {
     AVO_MISMATCH = 12,      /* the compare failed, or the key exists already: nothing was done */
     AVO_NOT_NUMBER = 13,    /* increment: the value is no decimal int64: nothing was done */
     AVO_OVERFLOW = 14,      /* a sum or a key's version does not fit: nothing was done */
+    AVO_CONFLICT = 15,      /* a transaction met another write: nothing was done, try again */
 };
 
 /* A sentence fragment; a stable upper-case name. Static storage, never NULL. */
@@ -82,8 +83,8 @@ struct avo_options {
  * blocking calls wait up to connect_ms for one, and the others say AVO_UNAVAILABLE at once. */
 AVO_API enum avo_status avo_open(const char *path, const struct avo_options *options,
                                  struct avo_client **ret_client, char *why, size_t why_size);
-/* Operations in flight end without a completion; of batches and scans that are still there, only
- * avo_batch_free and avo_scan_close are of use. NULL is allowed. */
+/* Operations in flight end without a completion; batches, scans and transactions that are still
+ * there can only be freed. It tidies up after transactions for up to 1 s. NULL is allowed. */
 AVO_API void avo_close(struct avo_client *c);
 /* For what avo_get, avo_rmw and avo_node_report return; it is the library's free(3). */
 AVO_API void avo_free(void *p);
@@ -112,15 +113,16 @@ enum avo_op {
     AVO_PUT,
     AVO_DELETE,
     /* Read-modify-writes, one atomic step each, with avo_submit_rmw or avo_rmw: */
-    AVO_CAS = 16,  /* writes `value` if the key holds exactly `expect`; else AVO_MISMATCH with the
+    AVO_CAS = 16,    /* writes `value` if the key holds exactly `expect`; else AVO_MISMATCH with the
                       present value, or AVO_NOT_FOUND */
-    AVO_PUT_NEW,   /* writes `value` if there is none; else AVO_MISMATCH with the present value */
-    AVO_INCR,      /* adds `delta` to a decimal int64, no key being 0: the sum as text, or
+    AVO_PUT_NEW,     /* writes `value` if there is none; else AVO_MISMATCH with the present value */
+    AVO_INCR,        /* adds `delta` to a decimal int64, no key being 0: the sum as text, or
                       AVO_NOT_NUMBER, AVO_OVERFLOW */
-    AVO_APPEND,    /* writes `value` behind the old one: the new length as decimal text */
-    AVO_GET_SET,   /* writes `value`: the old one, or NULL when there was none */
-    AVO_DELETE_IF, /* deletes if the key holds exactly `expect`; else as AVO_CAS */
-    AVO_EXPIRE,    /* in an avo_request only: sets the time to live of a key that exists */
+    AVO_APPEND,      /* writes `value` behind the old one: the new length as decimal text */
+    AVO_GET_SET,     /* writes `value`: the old one, or NULL when there was none */
+    AVO_DELETE_IF,   /* deletes if the key holds exactly `expect`; else as AVO_CAS */
+    AVO_EXPIRE,      /* in an avo_request only: sets the time to live of a key that exists */
+    AVO_COMMIT = 32, /* in a result only: of avo_txn_start_commit */
 };
 
 /* Key, expect and value may hold any bytes; what an operation does not use is zero. The lengths of
@@ -328,6 +330,9 @@ enum avo_scan_flags {
     AVO_SCAN_REVERSE = 1, /* from the end to the start */
     AVO_SCAN_VALUES = 2,  /* keys with their values */
     AVO_SCAN_TTL = 4,     /* for avo_scan_ttl_ms */
+    /* After the last key avo_scan_next checks the range again. AVO_NOT_FOUND: all that it handed
+     * out was of one instant. AVO_CONFLICT: it was not; discard it and open another scan. */
+    AVO_SCAN_SNAPSHOT = 8,
 };
 
 /* All zero: every key, without values. */
@@ -373,6 +378,77 @@ AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s);
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size);
 /* NULL is allowed. */
 AVO_API void avo_scan_close(struct avo_scan *s);
+
+/* ---- transactions ---- */
+
+/*
+ * Reads and writes of any keys that take effect at one instant, or not at all. They are strictly
+ * serializable together with all other operations. Writes stay in this process until the commit;
+ * reads see them, and the last write of a key counts. What a transaction has read need not fit
+ * together unless its commit says AVO_OK, so commit one that only reads, too.
+ *
+ * It may name AVO_TXN_KEYS_MAX keys and write values of avo_value_max bytes in all. A call that
+ * fails (AVO_NOT_FOUND and AVO_MISMATCH are answers) spoils the transaction: all later calls and
+ * the commit say the same, and nothing is done. After commit or abort they say AVO_USAGE.
+ * Many transactions may be open on a client, beside operations in flight.
+ */
+struct avo_txn;
+
+#define AVO_TXN_KEYS_MAX 1024
+
+enum avo_txn_flags {
+    /* Writes are refused, and it never holds a key against others, however often it restarts. */
+    AVO_TXN_READ_ONLY = 1,
+};
+
+/* Asks the cluster nothing. */
+AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
+                                      struct avo_txn **ret_txn);
+/* Blocks. *ret_value has a zero byte after it, and is lent until avo_txn_restart or _free. */
+AVO_API enum avo_status avo_txn_get(struct avo_txn *t, const void *key, size_t key_len,
+                                    const void **ret_value, size_t *ret_value_len);
+/* Blocks. Reads the key: AVO_MISMATCH unless it has this version (all zero: it is absent). */
+AVO_API enum avo_status avo_txn_expect(struct avo_txn *t, const void *key, size_t key_len,
+                                       struct avo_tag version);
+/* These two copy their arguments and never wait. */
+AVO_API enum avo_status avo_txn_put(struct avo_txn *t, const void *key, size_t key_len,
+                                    const void *value, size_t value_len);
+AVO_API enum avo_status avo_txn_delete(struct avo_txn *t, const void *key, size_t key_len);
+/* The same with versions and times to live, without conditions: AVO_GET (which blocks) with
+ * AVO_RETURN_TTL, AVO_PUT with ttl_ms or AVO_KEEP_TTL, or AVO_DELETE. A value that the transaction
+ * has written has no version yet. `ret_result` may be NULL. */
+AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_request *request,
+                                        struct avo_result *ret_result);
+/* As avo_scan_open. The scan shows the writes made before this call, and the commit checks as much
+ * of the range as avo_scan_next has passed. Its keys do not count against AVO_TXN_KEYS_MAX. */
+AVO_API enum avo_status avo_txn_scan(struct avo_txn *t, const struct avo_scan_options *options,
+                                     struct avo_scan **ret_scan);
+/* Blocks. AVO_OK: all of it was done. AVO_INDETERMINATE: all or nothing; a read of a key that it
+ * wrote tells which, for good. Anything else: nothing was done, and nothing will be. */
+AVO_API enum avo_status avo_txn_commit(struct avo_txn *t);
+/* Forgets its writes so far, so that a commit only checks what was read. */
+AVO_API enum avo_status avo_txn_drop_writes(struct avo_txn *t);
+/* Ends it with nothing done. AVO_USAGE: its commit has begun. */
+AVO_API enum avo_status avo_txn_abort(struct avo_txn *t);
+/* Empties it for another try, after AVO_CONFLICT. It keeps its age, and the older of two
+ * transactions goes first; so restart it at once, and do not begin a new one. */
+AVO_API enum avo_status avo_txn_restart(struct avo_txn *t);
+/* Aborts it unless its commit has begun. Like restart, it drops the results that were not
+ * collected. NULL is allowed. */
+AVO_API void avo_txn_free(struct avo_txn *t);
+
+/* Asynchronous: after AVO_OK one result comes through avo_collect or avo_poll, with `user` and the
+ * op AVO_GET or AVO_COMMIT. Many gets may be in flight, but none when the commit starts. */
+AVO_API enum avo_status avo_txn_start_get(struct avo_txn *t, const struct avo_request *request,
+                                          uint64_t user);
+AVO_API enum avo_status avo_txn_start_commit(struct avo_txn *t, uint64_t user);
+
+/* Calls `body` and commits, again after each AVO_CONFLICT until the client's timeout_ms is over.
+ * If `body` returns anything but AVO_OK, nothing is written, and that status is returned once what
+ * it has read is known to fit together. `body` neither commits nor frees. */
+typedef enum avo_status avo_txn_fn(struct avo_txn *t, void *arg);
+AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
+                                    void *arg);
 
 /* ---- cluster state ---- */
 

@@ -119,6 +119,6 @@ void client_run(struct avo_client *c, const bool *ready, uint64_t until_ns)
         client_wait(c, now_ns, until_ns);
         now_ns = client_now_ns();
     }
-    c->passed_over += !*ready && c->core != NULL && core_done(c->core) > 0;
+    c->passed_over += !*ready && c->core != NULL && client_has_results(c);
     client_arm(c, now_ns);
 }

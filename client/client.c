@@ -145,8 +145,19 @@ static size_t take_completions(struct avo_client *c, void *array, size_t max)
 {
     struct avo_completion *to = array;
     struct core_completion done;
+    struct avo_result r;
     size_t n = 0;
 
+    while (c->txns != NULL && n < max && client_take_txn_result(c, &r)) {
+        to[n++] = (struct avo_completion){.user = r.user,
+                                          .op = r.op,
+                                          .status = r.status,
+                                          .value = r.value,
+                                          .value_len = r.value_len,
+                                          .tag_ts = r.version.ts,
+                                          .tag_writer = r.version.writer,
+                                          .tag_rmwc = r.version.rmwc};
+    }
     while (n < max && core_take(c->core, &done)) {
         to[n++] = (struct avo_completion){
             .user = done.user,
@@ -171,6 +182,9 @@ static size_t take_results(struct avo_client *c, void *array, size_t max)
     struct core_completion done;
     size_t n = 0;
 
+    while (c->txns != NULL && n < max && client_take_txn_result(c, &to[n])) {
+        n++;
+    }
     for (; n < max && core_take(c->core, &done); n++) {
         to[n] = (struct avo_result){
             .user = done.user,
@@ -215,7 +229,7 @@ static size_t collect(struct avo_client *c, size_t (*take)(struct avo_client *, 
         client_calls_serve(c);
         n = take(c, to, max);
         if (n > 0 || now_ns >= until_ns || (timeout_ms < 0 && avo_in_flight(c) == 0) ||
-            (max == 0 && core_done(c->core) > 0)) {
+            (max == 0 && client_has_results(c))) {
             break;
         }
         client_wait(c, now_ns, until_ns);
@@ -268,5 +282,6 @@ AVO_API size_t avo_in_flight(const struct avo_client *c)
 {
     return c == NULL || c->core == NULL || !life_goes_on(c->life)
                ? 0
-               : core_in_flight(c->core) - c->calls_n;
+               : core_in_flight(c->core) - c->calls_n +
+                     (c->txns == NULL ? 0 : txns_in_flight(c->txns));
 }

@@ -15,6 +15,7 @@
 #include "client/net.h"
 #include "client/profile.h"
 #include "client/renewer.h"
+#include "client/txn.h"
 #include "host/run/courtesy.h"
 
 /* data.u32 of epoll's events; below CLUSTER_MAX: the link of that place. */
@@ -70,6 +71,8 @@ struct avo_client {
     void *region;      /* the core's memory */
     size_t region_bytes;
     struct core *core;       /* NULL until the first WELCOME */
+    struct txns *txns;       /* NULL until the first transaction */
+    bool awaits_txn;         /* A snapshot has said AVO_BUSY, and wants news of its commit. */
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */
     uint64_t map_epoch;      /* of the configuration that the core goes by; 0: none yet */
@@ -168,6 +171,19 @@ uint64_t client_rotate_at(const struct avo_client *c);
 enum avo_status client_admit_blocking(struct avo_client *c);
 /* Sets the timer behind avo_fd, if anybody looks at it. */
 void client_arm(struct avo_client *c, uint64_t now_ns);
+
+/* What is wrong with the request; NULL if nothing is. */
+const char *client_request_fault(const struct avo_request *r);
+
+/* transaction.c. The next result of a transaction, of a client that has `txns`. */
+bool client_take_txn_result(struct avo_client *c, struct avo_result *ret);
+/* Before closing: settles intents and removes records, for a second at most. */
+void client_end_txns(struct avo_client *c);
+
+static inline bool client_has_results(const struct avo_client *c)
+{
+    return core_done(c->core) > 0 || (c->txns != NULL && txns_have_event(c->txns));
+}
 
 /* write_id.c. Returns false unless the id was made for this key of this cluster. */
 bool client_name_of(const struct avo_client *c, const struct avo_write_id *id, struct bytes key,

@@ -14,15 +14,20 @@ static uint32_t places_below(uint32_t n)
     return n == 32 ? UINT32_MAX : (UINT32_C(1) << n) - 1;
 }
 
+static size_t ops_max(const struct core *c)
+{
+    return (size_t)c->config.in_flight_max + c->config.inner_max + core_helps_max(c);
+}
+
 static bool allocate(struct core *c)
 {
     const struct core_config *k = &c->config;
-    size_t n = k->in_flight_max;
+    size_t n = ops_max(c);
 
     /* Not zeroed: of a client that asks little most of it is never touched, and takes no memory. */
     c->ops = heap_alloc(k->heap, n * sizeof(*c->ops));
     c->alarms.at = heap_alloc(k->heap, n * sizeof(struct op *));
-    c->lent = heap_alloc(k->heap, n * sizeof(*c->lent));
+    c->lent = heap_alloc(k->heap, k->in_flight_max * sizeof(*c->lent));
     c->sessions = heap_zalloc(k->heap, (size_t)k->nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     return core_look_init(c) == OK && c->ops != NULL && c->alarms.at != NULL && c->lent != NULL &&
            c->sessions != NULL;
@@ -89,10 +94,11 @@ void core_fini(struct core *c)
     }
     core_look_fini(c);
     core_names_fini(c);
+    core_helps_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
-    heap_free(heap, c->alarms.at, c->config.in_flight_max * sizeof(struct op *));
-    heap_free(heap, c->ops, c->config.in_flight_max * sizeof(*c->ops));
+    heap_free(heap, c->alarms.at, ops_max(c) * sizeof(struct op *));
+    heap_free(heap, c->ops, ops_max(c) * sizeof(*c->ops));
     heap_free(heap, c, sizeof(*c));
 }
 
@@ -102,6 +108,11 @@ void core_plant(struct core *c, unsigned plants)
     c->plants = plants;
 }
 #endif
+
+unsigned core_plants(const struct core *c)
+{
+    return c->plants;
+}
 
 /* ---- sessions ---- */
 
@@ -375,13 +386,25 @@ static uint32_t nth_place(uint32_t set, uint32_t slot)
 /* A free operation; NULL: all are in flight. */
 static struct op *free_op(struct core *c)
 {
-    if (c->free.head == NULL && c->ops_n < c->config.in_flight_max) {
+    if (c->free.head == NULL && c->ops_n < ops_max(c)) {
         struct op *o = &c->ops[c->ops_n++];
 
         *o = (struct op){0};
         op_list_push(&c->free, o);
     }
     return c->free.head;
+}
+
+static void count_in(struct core *c, struct op *o, struct core_inner *inner)
+{
+    if (inner == NULL) {
+        c->in_flight++;
+        return;
+    }
+    o->inner = inner;
+    o->is_read |= inner->is_repeatable;
+    o->is_help = inner->is_help;
+    c->inner_n += !inner->is_help;
 }
 
 RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q)
@@ -391,7 +414,7 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     uint8_t *block;
 
     TRY(check_request(c, q));
-    if (o == NULL) {
+    if (o == NULL || (q->inner == NULL && c->in_flight == c->config.in_flight_max)) {
         return ERR_BUSY;
     }
     block = o->key_inline;
@@ -410,6 +433,8 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         .share_ns = timeout_ns / CORE_CALLS_MAX,
         .no_memory_before = rpc_counters(c->rpc)->no_memory,
         .user = q->user,
+        .is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
+                   q->op == CLIENT_CLOCK,
         .block = block,
         .key_len = (uint32_t)q->key.n,
         .value_len = (uint32_t)q->value.n,
@@ -434,8 +459,8 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     if (o->op == CLIENT_RMW && c->spill) { /* RMW-14: all clients ask the same one */
         o->start = (uint8_t)nth_place(c->map.at[o->group], o->slot);
     }
+    count_in(c, o, q->inner);
     core_name_begin(c, o, q->name);
-    c->in_flight++;
     c->counters.submitted++;
     if (!core_look_gather(c, o)) {
         core_dispatch(c, o);
@@ -476,8 +501,10 @@ void core_tick(struct core *c, uint64_t now_ns)
     }
     core_look_tick(c);
     for (;;) {
-        struct op *o = alarms_first(&c->alarms);
+        struct op *o;
 
+        core_take_helps(c);
+        o = alarms_first(&c->alarms);
         if (o == NULL || o->wake_at_ns > c->now_ns) {
             return;
         }
@@ -490,82 +517,11 @@ uint64_t core_deadline(const struct core *c)
     const struct op *o = alarms_first(&c->alarms);
     uint64_t at = rpc_deadline(c->rpc), looks = core_look_deadline(c);
 
+    if (c->done_helps.n != 0) {
+        return c->now_ns;
+    }
     at = looks < at ? looks : at;
     return o != NULL && o->wake_at_ns < at ? o->wake_at_ns : at;
-}
-
-static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
-                      struct core_completion *ret)
-{
-    struct op *o = op_list_pop(l);
-
-    if (o == NULL) {
-        return false;
-    }
-    *ret = (struct core_completion){
-        .user = o->user,
-        .op = o->op,
-        .rmw = o->rmw,
-        .status = o->status,
-        .cause = o->cause,
-        .lacks = o->lacks,
-        .has_end = o->naming != OP_UNNAMED,
-        .tag = o->tag,
-        .ttl_ms = o->ttl_ms,
-        .value = o->value,
-    };
-    *lend = (struct lent){.block = o->value_block, .n = o->value_block_n, .values = o->values};
-    o->value_block = NULL;
-    o->values = NULL;
-    o->state = OP_FREE;
-    op_list_push(&c->free, o);
-    c->in_flight--;
-    return true;
-}
-
-bool core_take(struct core *c, struct core_completion *ret)
-{
-    struct lent lend = {0};
-
-    if (!take_from(c, &c->done, &lend, ret)) {
-        return false;
-    }
-    if (lend.block != NULL || lend.values != NULL) {
-        CHECK(c->lent_n < c->config.in_flight_max);
-        c->lent[c->lent_n++] = lend;
-    }
-    return true;
-}
-
-bool core_take_batch(struct core *c, struct core_completion *ret)
-{
-    heap_free(c->config.heap, c->lent_batch.block, c->lent_batch.n);
-    c->lent_batch = (struct lent){0};
-    return take_from(c, &c->done_batches, &c->lent_batch, ret);
-}
-
-void core_release(struct core *c)
-{
-    for (uint32_t i = 0; i < c->lent_n; i++) {
-        heap_free(c->config.heap, c->lent[i].block, c->lent[i].n);
-        core_look_values_give(c, c->lent[i].values);
-    }
-    c->lent_n = 0;
-}
-
-uint32_t core_in_flight(const struct core *c)
-{
-    return c->in_flight;
-}
-
-uint32_t core_done(const struct core *c)
-{
-    return c->done.n;
-}
-
-uint32_t core_done_batches(const struct core *c)
-{
-    return c->done_batches.n;
 }
 
 const struct core_counters *core_counters(const struct core *c)

@@ -23,6 +23,7 @@
 #include "trusted/wire/client_wire.h"
 
 struct core;
+struct core_inner;
 
 enum {
     CORE_IN_FLIGHT_MAX = 1 << 16,
@@ -38,6 +39,8 @@ struct core_config {
     uint32_t datagram_bytes; /* as welcomed */
     uint32_t value_max;      /* as welcomed */
     uint32_t in_flight_max;  /* 1..CORE_IN_FLIGHT_MAX */
+    uint32_t inner_max;      /* operations of transactions, beside those */
+    uint64_t day_offset_ns;  /* the time of day less now_ns (TXN-13) */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
     uint64_t seed;           /* jitter, that draw and lanes; never keys */
@@ -54,6 +57,7 @@ struct core_request {
     int64_t delta;
     struct client_terms terms;
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
+    struct core_inner *inner;      /* core_intent.h; NULL for the application */
 };
 
 struct core_completion {
@@ -77,7 +81,8 @@ struct core_completion {
 
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
-    uint64_t repeated; /* writes (ONCE-7) */
+    uint64_t repeated;       /* writes (ONCE-7) */
+    uint64_t intents_helped; /* TXN-5 */
     uint64_t answers_malformed, answers_stale;
     uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
 };
@@ -160,6 +165,11 @@ enum core_plant {
     CORE_PLANT_LOOK_EPOCHS,
     CORE_PLANT_LOOK_STRANGERS,
     CORE_PLANT_LOOK_LIVES,
+    CORE_PLANT_TXN_NO_VALIDATION,
+    CORE_PLANT_TXN_WRITES_UNCHECKED,
+    CORE_PLANT_TXN_RECORD_EARLY,
+    CORE_PLANT_TXN_ABSENCE,
+    CORE_PLANT_TXN_NO_RANGES,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -23,6 +23,9 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
     o->tag = m->tag;
     o->ttl_ms = m->ttl_ms;
     if (!has_value(o, m)) {
+        if (o->op == CLIENT_GET && o->inner == NULL && m->tag.writer == 0) {
+            o->tag.ts = 0; /* Only transactions want the gc epoch (TXN-8). */
+        }
         core_finish(c, o, m->status, OK);
         return;
     }
@@ -69,6 +72,9 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
         core_try_again(c, o, ERR_BUSY, false);
         core_turn_await(c, o);
         return;
+    case ERR_INTENT:
+        core_meet_intent(c, o, m->value);
+        return;
     case ERR_UNAVAILABLE:
     case ERR_EPOCH:
         core_try_again(c, o, m->status, false);
@@ -103,6 +109,7 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     case ERR_TIMEOUT:
     case ERR_INDETERMINATE:
     case ERR_IO:
+    case ERR_CONFLICT:
     case ERR_N:
     default:
         if (may_repeat(c, o)) {
@@ -121,6 +128,9 @@ static bool answers(const struct op *o, const struct client_response *m)
     const struct rmw_rule rule =
         o->op == CLIENT_RMW ? rmw_rule_of(o->rmw, &o->terms) : rmw_rules[0];
 
+    if (m->status == ERR_INTENT) {
+        return m->value.n >= TXN_NOTICE_LEN && !o->is_help;
+    }
     if ((m->value.n != 0 && !has_value(o, m)) ||
         (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
         return false;
@@ -180,7 +190,7 @@ void core_ended(struct core *c, const struct rpc_event *e)
         on_failure(c, o, true, ERR_MALFORMED);
     } else {
         s->leaving = s->leaving || m.status == ERR_CLOSED;
-        if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
+        if (o->naming == OP_UNNAMED || m.status == ERR_INTENT || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }
         if (m.value.n > c->config.datagram_bytes) {

@@ -123,6 +123,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .delta = o->delta,
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
+        .knows_intents = c->has_names,
     };
     struct rpc_question q = {0};
     struct op_call *call = NULL;
@@ -180,6 +181,26 @@ void core_free_block(struct core *c, struct op *o)
     o->block = NULL;
 }
 
+void core_cancel_calls(struct core *c, struct op *o)
+{
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        if (o->calls[i].live) {
+            rpc_cancel(c->rpc, &o->calls[i].call);
+            core_drop_call(c, o, &o->calls[i]);
+            core_pump(c, &c->sessions[o->calls[i].call.session & ((1U << 20) - 1)]);
+        }
+    }
+}
+
+static struct op_list *done_list(struct core *c, const struct op *o)
+{
+    if (o->inner == NULL) {
+        return client_op_is_batch(o->op) ? &c->done_batches : &c->done;
+    }
+    o->inner->was_repeated = o->cause != OK || (o->tried & (o->tried - 1)) != 0;
+    return o->is_help ? &c->done_helps : &c->done_inner;
+}
+
 void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
 {
     uint32_t freed[CORE_CALLS_MAX];
@@ -199,13 +220,13 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
     op_list_remove(o);
     alarms_clear(&c->alarms, o);
     core_free_block(c, o);
+    op_list_push(done_list(c, o), o);
     o->state = OP_DONE;
     o->status = status;
     o->cause = cause;
     c->counters.completed++;
     c->counters.indeterminate += status == ERR_INDETERMINATE;
     c->counters.unavailable += status == ERR_UNAVAILABLE;
-    op_list_push(client_op_is_batch(o->op) ? &c->done_batches : &c->done, o);
     for (uint32_t i = 0; i < freed_n; i++) {
         core_pump(c, &c->sessions[freed[i]]);
     }
@@ -330,7 +351,8 @@ static void move_write(struct core *c, struct op *o)
     if (o->naming == OP_REPEATS) {
         o->tried = bit(call->place);
     }
-    if (o->naming == OP_UNNAMED || !core_has_other(c, o)) {
+    /* A step has no name, but its transaction can make another attempt (TXN-2). */
+    if ((o->naming == OP_UNNAMED && o->rmw != CLIENT_RMW_TXN) || !core_has_other(c, o)) {
         set_alarm(c, o, o->deadline_at_ns);
         return;
     }

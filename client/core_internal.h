@@ -32,6 +32,14 @@ struct part_names {
     struct lane *free[2]; /* for single writes, and for multi-puts */
 };
 
+enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 64 };
+
+/* Of another's transaction. The proof is 0 if its record has gone. */
+struct outcome {
+    uint64_t record, ticket, proof;
+    uint32_t number;
+};
+
 struct core {
     struct core_config config;
     struct rpc *rpc;
@@ -47,14 +55,16 @@ struct core {
     struct op *ops;
     uint32_t ops_n; /* of these were in use so far */
     struct alarms alarms;
-    struct op_list free, parked, done, done_batches;
+    struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
     struct part_names names[PARTS_MAX];
-    uint32_t in_flight;
+    uint32_t in_flight, inner_n, helps_n;
+    uint64_t last_birth;
+    struct outcome outcomes[CORE_OUTCOMES];
     struct lent *lent;
     uint32_t lent_n;
-    struct lent lent_batch; /* of the batch that was taken last */
+    struct lent lent_batch, lent_inner; /* of those that were taken last */
     struct core_counters counters;
     unsigned plants; /* enum core_plant; 0 in production */
 };
@@ -62,6 +72,13 @@ struct core {
 static inline struct session *core_session(const struct core *c, uint32_t place, uint32_t shard)
 {
     return &c->sessions[place * SHARDS_MAX + shard];
+}
+
+static inline uint32_t core_helps_max(const struct core *c)
+{
+    uint32_t waiters = c->config.in_flight_max + c->config.inner_max;
+
+    return waiters < CORE_HELPS_MAX ? waiters : CORE_HELPS_MAX;
 }
 
 /* core_attempt.c: how an operation moves. */
@@ -74,6 +91,7 @@ void core_hedge(struct core *c, struct op *o);
 void core_free_block(struct core *c, struct op *o);
 /* Ends the operation; cancels its calls. */
 void core_finish(struct core *c, struct op *o, enum err status, enum err cause);
+void core_cancel_calls(struct core *c, struct op *o);
 /* Its alarm rang. */
 void core_alarm(struct core *c, struct op *o);
 /* Moves the operation from its list to the session. False: there is no slot, and it stays. */
@@ -96,6 +114,21 @@ struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_cal
 
 /* A RESPONSE or FAILED event. */
 void core_ended(struct core *c, const struct rpc_event *e);
+
+/* core_intent.c */
+
+/* `answer` is the value of an INTENT. */
+void core_meet_intent(struct core *c, struct op *o, struct bytes answer);
+void core_help_ended(struct core *c, struct core_inner *inner, const struct core_completion *done);
+void core_helps_fini(struct core *c);
+/* Turns an item LOOK_INTENT into what it means for this get. */
+void core_look_at_intent(const struct op *o, struct look_item *m);
+/* Of a get whose look has found no value; this also sets its tag. */
+enum err core_look_status(const struct look *l, struct op *o);
+
+/* core_take.c */
+
+void core_take_helps(struct core *c);
 
 /* core_name.c */
 

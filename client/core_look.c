@@ -40,7 +40,8 @@ RESULT core_look_init(struct core *c)
     if (!c->config.looks) {
         return OK;
     }
-    k->pool_n = c->config.in_flight_max < LOOKS_MAX ? c->config.in_flight_max : LOOKS_MAX;
+    k->pool_n = c->config.in_flight_max + c->config.inner_max;
+    k->pool_n = k->pool_n < LOOKS_MAX ? k->pool_n : LOOKS_MAX;
     k->pool = heap_zalloc(c->config.heap, k->pool_n * sizeof(*k->pool));
     if (k->pool == NULL) {
         return ERR_ENCLAVE_MEMORY;
@@ -240,11 +241,12 @@ static RESULT ask(struct core *c, struct look *l, uint32_t group, uint32_t i)
     const struct client_request m = {.op = CLIENT_LOOK,
                                      .timeout_ms = LOOK_TIMEOUT_MS,
                                      .group = (uint8_t)group,
+                                     .knows_intents = c->has_names,
                                      .value = {.p = l->body, .n = l->body_n}};
     struct rpc_question q = {.value = m.value};
 
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
-    look_ask_encode_head(i == 0, l->keys_n, q.head + q.head_len);
+    look_ask_encode_head(i == 0 && l->wants_values, l->keys_n, q.head + q.head_len);
     q.head_len += LOOK_ASK_HEAD_LEN;
     q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
                (uint64_t)(l - c->looks.pool);
@@ -268,6 +270,7 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         o->look = l;
         o->look_at = (uint8_t)i;
         l->ops[i] = o;
+        l->wants_values = l->wants_values || o->inner == NULL || !o->inner->needs_no_value;
         l->due_at_ns = o->deadline_at_ns < l->due_at_ns ? o->deadline_at_ns : l->due_at_ns;
     }
     CHECK(!w.failed && w.len == l->body_n);
@@ -319,7 +322,7 @@ static bool begin(struct core *c, uint32_t part, struct op_list *from)
     l->keys_n = l->left_n = keys_n;
     l->calls_n = calls_n;
     l->answered_n = 0;
-    l->torn = false;
+    l->torn = l->wants_values = false;
     l->body = body;
     l->body_n = body_n;
     l->began_at_ns = c->now_ns;
@@ -370,11 +373,13 @@ static struct look_values *keep(struct core *c, struct bytes body)
 }
 
 /* One more says what it holds of the operation's key. */
-static void merge(struct core *c, struct look *l, struct op *o, const struct look_item *m,
-                  uint8_t place)
+static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
 {
     bool one = planted(c->plants, CORE_PLANT_LOOK_ONE) && l->calls_n > 1;
 
+    if (m->state == LOOK_INTENT) {
+        core_look_at_intent(o, m);
+    }
     if (m->state == LOOK_ASK) { /* it will say why, and mend what is to be mended */
         o->look_state = LOOK_ASK;
         o->start = place;
@@ -403,12 +408,9 @@ static void conclude(struct core *c, struct look *l)
         struct op *o = l->ops[i];
 
         if (o != NULL && !torn && o->look_state != LOOK_ASK) {
-            bool live = o->look_state == LOOK_LIVE;
-
             detach(l, o);
             c->looks.fails -= c->looks.fails / LOOK_SMOOTH;
-            o->tag = live ? o->tag : (struct tag){0};
-            core_finish(c, o, live ? OK : ERR_NOT_FOUND, OK);
+            core_finish(c, o, o->look_state == LOOK_LIVE ? OK : core_look_status(l, o), OK);
         }
     }
     c->counters.look_differed += l->left_n;
@@ -474,7 +476,7 @@ static void lend_values(struct core *c, struct look *l, struct bytes body)
 /* False: it is none. */
 static bool take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body)
 {
-    bool values = call == 0;
+    bool values = call == 0 && l->wants_values;
     struct client_response m;
     struct look_witness w;
 

@@ -37,6 +37,7 @@ struct look {
     uint32_t keys_n, left_n; /* operations at first, and now */
     uint32_t calls_n, answered_n;
     uint64_t began_at_ns, due_at_ns;
+    bool wants_values;
     bool torn; /* those who answered do not speak for one configuration */
     struct look_witness witnesses[LOOK_CALLS_MAX]; /* the first answered_n */
     uint8_t *body;

@@ -129,7 +129,8 @@ void core_name_begin(const struct core *c, struct op *o, const struct write_name
     if (kept != NULL) {
         o->name = *kept;
         o->naming = OP_REPEATS;
-    } else if (o->op == CLIENT_CLOCK || (c->has_names && !op_is_read(o))) {
+    } else if (o->op == CLIENT_CLOCK ||
+               (c->has_names && !op_is_read(o) && o->rmw != CLIENT_RMW_TXN)) {
         o->naming = OP_ASKS_CLOCK;
     }
 }

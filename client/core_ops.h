@@ -4,7 +4,7 @@
 
 /* Operations of the core, their lists and their alarms. Only client/core*.c include this. */
 
-#include "client/core.h"
+#include "client/core_intent.h"
 
 enum {
     CORE_CALLS_MAX = 3, /* a GET asks at most so many coordinators at a time */
@@ -85,6 +85,10 @@ struct op {
     uint16_t item;     /* and its number */
     uint8_t naming;    /* enum op_naming */
     bool is_unknown;   /* This process has sent an attempt whose outcome it does not know. */
+    bool is_read, is_help, was_helped;
+    struct core_inner *inner;
+    uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */
+    uint64_t blocked_at_ns;         /* when it met the first */
     uint32_t calls_n;
     struct op_call calls[CORE_CALLS_MAX];
     uint8_t group;
@@ -107,11 +111,10 @@ struct op {
     uint8_t key_inline[CORE_KEY_INLINE];
 };
 
-/* Reads may be asked of any coordinator, and of several. */
+/* Reads, and steps that are repeatable, may be asked of any coordinator, and of several. */
 static inline bool op_is_read(const struct op *o)
 {
-    return o->op == CLIENT_GET || o->op == CLIENT_SCAN || o->op == CLIENT_MGET ||
-           o->op == CLIENT_CLOCK;
+    return o->is_read;
 }
 
 void op_list_push(struct op_list *l, struct op *o);

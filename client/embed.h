@@ -2,7 +2,7 @@
 #ifndef CLIENT_EMBED_H
 #define CLIENT_EMBED_H
 
-/* What the gateway needs of a client beyond avocado.h. The library does not export it. */
+/* What the gateway and the CAS need of a client beyond avocado.h. It is not exported. */
 
 #include "client/avocado.h"
 #include "trusted/control/identity.h"
@@ -25,5 +25,9 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
 bool client_is_refused(const struct avo_client *c);
 /* How many replicas keep each key; 0 until a node has answered. */
 uint32_t client_replication_factor(const struct avo_client *c);
+
+/* As txns_sweep and txns_records_left. The result of the sweep comes through avo_collect. */
+enum avo_status client_start_sweep(struct avo_client *c, bool clears);
+uint32_t client_records_left(const struct avo_client *c);
 
 #endif

@@ -18,6 +18,7 @@ enum {
     CLOGGED_WAIT_MS = 1, /* when the kernel takes no more datagrams */
     PASSED_OVER_MAX = 64,
     REMIND_MS = 10,
+    INNER_MAX = 2 * TXN_KEYS_MAX,
     REGION_BASE = 64 << 20,
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
 };
@@ -28,6 +29,14 @@ uint64_t client_now_ns(void)
 
     (void)clock_gettime(CLOCK_MONOTONIC, &t);
     return (uint64_t)t.tv_sec * SECOND + (uint64_t)t.tv_nsec;
+}
+
+static uint64_t day_offset_ns(void)
+{
+    struct timespec t;
+
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * SECOND + (uint64_t)t.tv_nsec - client_now_ns();
 }
 
 /* ---- nodes ---- */
@@ -43,6 +52,8 @@ static enum err start_core(struct avo_client *c, const struct control_message *w
         .datagram_bytes = welcome->datagram_bytes,
         .value_max = welcome->value_max,
         .in_flight_max = c->options.in_flight_max,
+        .inner_max = INNER_MAX,
+        .day_offset_ns = day_offset_ns(),
         .prefer = c->options.coordinator,
         .looks = true,
         .seed = prng_u64(&c->env.prng),
@@ -266,6 +277,21 @@ void client_transmit(struct avo_client *c, uint64_t now_ns)
 
 /* ---- the loop ---- */
 
+static bool txns_are_due(const struct avo_client *c)
+{
+    return c->txns != NULL && txns_step_is_due(c->txns);
+}
+
+static void serve_txns(struct avo_client *c, uint64_t now_ns)
+{
+    if (txns_are_due(c)) {
+        txns_step(c->txns, now_ns);
+        c->unsent++;
+        c->watch->has_news |= c->awaits_txn;
+        c->awaits_txn = false;
+    }
+}
+
 void client_serve(struct avo_client *c, uint64_t now_ns)
 {
     if (now_ns - c->links_at_ns >= CLIENT_LINKS_EVERY_MS * MS || links_deadline(c) <= now_ns) {
@@ -275,6 +301,7 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
         client_find_nodes(c, now_ns);
         return;
     }
+    serve_txns(c, now_ns);
     if (c->unsent > 0) {
         client_transmit(c, now_ns);
     }
@@ -284,6 +311,7 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
     }
     renew_lost(c, now_ns);
     client_rotate(c, now_ns);
+    serve_txns(c, now_ns);
     client_transmit(c, now_ns);
 }
 
@@ -295,7 +323,7 @@ uint64_t client_deadline(const struct avo_client *c)
 
     core = links < core ? links : core;
     core = rotate < core ? rotate : core;
-    core = net_pending(c->net) ? 0 : core;
+    core = net_pending(c->net) || txns_are_due(c) ? 0 : core;
     return net < core ? net : core;
 }
 
@@ -309,7 +337,7 @@ uint64_t client_due(const struct avo_client *c, uint64_t now_ns)
     if (c->unsent > 0 || core_done_batches(c->core) > 0) {
         return now_ns;
     }
-    if (core_done(c->core) == 0) {
+    if (!client_has_results(c)) {
         return at;
     }
     /* A loop that waits for a batch or a scan, and leaves results for later, must not spin. */

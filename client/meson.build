@@ -3,11 +3,17 @@ client_core_sources = files(
     'core.c',
     'core_answer.c',
     'core_attempt.c',
+    'core_intent.c',
     'core_look.c',
     'core_name.c',
     'core_ops.c',
     'core_reach.c',
+    'core_take.c',
     'core_turns.c',
+    'txn.c',
+    'txn_commit.c',
+    'txn_jobs.c',
+    'txn_range.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
     build_by_default: server, include_directories: root, c_args: hot_args, dependencies: client_core_deps)
@@ -40,7 +46,9 @@ client_lib = static_library('client', files(
     'request.c',
     'rmw.c',
     'scan.c',
+    'scan_view.c',
     'status.c',
+    'transaction.c',
     'write_id.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.

@@ -254,10 +254,11 @@ AVO_API void avo_close(struct avo_client *c)
     if (c == NULL) {
         return;
     }
-    client_untie_all(c);
     if (life_goes_on(c->life)) {
+        client_end_txns(c);
         say_goodbye(c);
     }
+    client_untie_all(c);
     renewer_stop(c->renewer, !life_goes_on(c->life));
     finder_free(c->finder, !life_goes_on(c->life));
     close_descriptors(c); /* of which a child has copies: the parent keeps its own */
@@ -265,6 +266,7 @@ AVO_API void avo_close(struct avo_client *c)
         for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
             link_fini(&c->links[i]);
         }
+        txns_fini(c->txns);
         core_fini(c->core);
         client_calls_fini(c);
         aead_close_impl(c->aead);

@@ -30,8 +30,7 @@ AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b)
     return tag_compare_fields(tag_of(a), tag_of(b));
 }
 
-/* What is wrong with the request; NULL if nothing is. */
-static const char *fault_of(const struct avo_request *r)
+const char *client_request_fault(const struct avo_request *r)
 {
     bool is_get = r->op == AVO_GET;
     uint64_t reserved = 0;
@@ -71,7 +70,7 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
                                   uint64_t user)
 {
     const struct avo_request *r = request;
-    const char *fault = r == NULL ? "the request is NULL" : fault_of(r);
+    const char *fault = r == NULL ? "the request is NULL" : client_request_fault(r);
     uint8_t version[TAG_WIRE_LEN];
     enum avo_status status = client_admit(c, 0);
     struct core_request q;

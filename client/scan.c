@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/calls.h"
+#include "client/scan.h"
+
 #include "client/cursor.h"
 #include "client/status.h"
 #include "common/check.h"
-#include "trusted/wire/batch_wire.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,37 +15,6 @@
  */
 
 enum { PREFETCH_ABOVE = 2 * BATCH_KEYS_MAX }; /* keys that are still wanted */
-
-struct page {
-    uint8_t *body; /* NULL: none */
-    struct scan_page m;
-};
-
-struct stream {
-    struct avo_scan *scan;
-    struct page now, ahead; /* `ahead` has arrived before it was needed */
-    struct batch_item item; /* the next one of `now`, when `has_item` */
-    bool has_item, ended;
-    bool asked;             /* a page is under way */
-    enum avo_status status; /* of the last page */
-    uint16_t bound_n;
-    uint8_t bound[BOUND_MAX]; /* from where the next page is asked: low, or high downwards */
-};
-
-struct avo_scan {
-    struct avo_client *client; /* NULL: it was closed */
-    struct client_tie tie;
-    struct stream *streams;
-    uint32_t streams_n;
-    bool down, values, ttls, nothing;
-    uint64_t last_ttl_ms;
-    bool ready;    /* a page has come, or is known not to come */
-    bool asked;    /* some stream waits for its page */
-    uint8_t lacks; /* rights (access.h) for which a page was refused */
-    uint64_t left; /* keys that are still wanted */
-    uint8_t low[BOUND_MAX], high[BOUND_MAX], last[BOUND_MAX];
-    uint16_t low_n, high_n, last_n; /* last: handed out last */
-};
 
 static struct bytes low(const struct avo_scan *s)
 {
@@ -80,6 +49,8 @@ static struct scan_ask question(const struct stream *t)
         .down = s->down,
         .values = s->values,
         .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
+        .versions = s->view != NULL,
+        .own = scan_view_ticket(s->view),
         .keys_max = (uint16_t)(s->left < BATCH_KEYS_MAX ? s->left : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,
         .low = s->down ? low(s) : bound,
@@ -114,7 +85,7 @@ static bool page_makes_sense(const struct stream *t, const struct scan_page *m)
     struct bytes from = {0};
     struct batch_item i;
 
-    if (m->values != q.values ||
+    if (m->values != q.values || m->versions != q.versions ||
         (m->more && (bytes_compare(m->next, q.low) <= 0 ||
                      (q.high.n != 0 && bytes_compare(m->next, q.high) >= 0)))) {
         return false;
@@ -176,6 +147,7 @@ static void take_page(struct stream *t, struct bytes body)
     if (p.m.more) {
         memcpy(t->bound, p.m.next.p, p.m.next.n);
     }
+    scan_view_page(t->scan->view, (uint32_t)(t - t->scan->streams), &p.m);
     t->ahead = p;
 }
 
@@ -325,7 +297,7 @@ static enum avo_status take_options(struct avo_scan *s, const struct avo_scan_op
             return refuse(s->client, "a reserved option is not zero; start from all zeroes");
         }
     }
-    if ((o->flags & ~(unsigned)(AVO_SCAN_REVERSE | AVO_SCAN_VALUES | AVO_SCAN_TTL)) != 0) {
+    if (o->flags >= 2 * AVO_SCAN_SNAPSHOT) {
         return refuse(s->client, "an unknown flag");
     }
     s->down = (o->flags & AVO_SCAN_REVERSE) != 0;
@@ -368,6 +340,9 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
     }
     client_tie(c, &s->tie, &s->client);
     status = take_options(s, options == NULL ? &everything : options);
+    if (status == AVO_OK && options != NULL && (options->flags & AVO_SCAN_SNAPSHOT) != 0) {
+        status = scan_view_snapshot(s);
+    }
     if (status == AVO_OK && !open_streams(s)) {
         status = AVO_NO_MEMORY;
     }
@@ -382,6 +357,7 @@ AVO_API enum avo_status avo_scan_open(struct avo_client *c, const struct avo_sca
 AVO_API void avo_scan_close(struct avo_scan *s)
 {
     if (s != NULL) {
+        scan_view_close(s->view);
         free_streams(s);
         if (s->client != NULL) {
             client_untie(&s->tie);
@@ -430,19 +406,21 @@ static struct stream *first(struct avo_scan *s, enum avo_status *ret)
     return best;
 }
 
-static void hand_out(struct avo_scan *s, struct stream *t, struct avo_entry *ret)
+void scan_hand_out(struct avo_scan *s, const struct batch_item *item, struct avo_entry *ret)
 {
-    *ret = (struct avo_entry){.key = t->item.key.p,
-                              .key_len = t->item.key.n,
-                              .value = s->values ? "" : NULL,
-                              .value_len = t->item.value.n};
-    if (t->item.value.n != 0) {
-        ret->value = t->item.value.p;
+    memcpy(s->last, item->key.p, item->key.n);
+    s->last_n = (uint16_t)item->key.n;
+    if (item->state == BATCH_TOMBSTONE) {
+        return;
     }
-    memcpy(s->last, t->item.key.p, t->item.key.n);
-    s->last_n = (uint16_t)t->item.key.n;
-    s->last_ttl_ms = t->item.ttl_ms;
-    t->has_item = false; /* its bytes stay until the next call moves on */
+    *ret = (struct avo_entry){.key = item->key.p,
+                              .key_len = item->key.n,
+                              .value = s->values ? "" : NULL,
+                              .value_len = item->value.n};
+    if (item->value.n != 0) {
+        ret->value = item->value.p;
+    }
+    s->last_ttl_ms = item->ttl_ms;
     s->left--;
 }
 
@@ -457,46 +435,54 @@ static enum avo_status failed(struct avo_scan *s, enum avo_status status)
     return status;
 }
 
-AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret, int timeout_ms)
+struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status *ret_status)
 {
-    uint64_t until_ns;
-    enum avo_status status;
-
-    CLEAR_OUT(ret);
-    if (s == NULL || ret == NULL || s->client == NULL || client_is_dead(s->client)) {
-        return AVO_USAGE;
-    }
-    if (s->left == 0) {
-        return AVO_NOT_FOUND;
-    }
-    until_ns =
-        timeout_ms < 0 ? UINT64_MAX : client_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000);
-    for (;;) {
+    do {
         struct stream *t;
 
         if (core_parts(s->client->core) != s->streams_n) {
             free_streams(s); /* keys have moved: begin anew behind the last one */
             if (!open_streams(s)) {
-                return failed(s, AVO_NO_MEMORY);
+                *ret_status = failed(s, AVO_NO_MEMORY);
+                return NULL;
             }
         }
         s->ready = false;
-        t = first(s, &status);
-        if (t != NULL) {
-            hand_out(s, t, ret);
-            return AVO_OK;
+        t = first(s, ret_status);
+        if (t != NULL || *ret_status == AVO_NOT_FOUND) {
+            return t;
         }
-        if (status != AVO_BUSY) {
-            return status == AVO_NOT_FOUND ? status : failed(s, status);
-        }
-        if (!s->asked) {
-            return failed(s, AVO_BUSY); /* in_flight_max leaves no room for a page */
+        if (*ret_status != AVO_BUSY || !s->asked) { /* or in_flight_max leaves no room for a page */
+            (void)failed(s, *ret_status);
+            return NULL;
         }
         client_run(s->client, &s->ready, until_ns);
-        if (!s->ready) {
-            return AVO_BUSY;
-        }
+    } while (s->ready);
+    return NULL;
+}
+
+AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret, int timeout_ms)
+{
+    uint64_t until_ns;
+    enum avo_status status = AVO_NOT_FOUND;
+    struct stream *t;
+
+    CLEAR_OUT(ret);
+    if (s == NULL || ret == NULL || s->client == NULL || client_is_dead(s->client)) {
+        return AVO_USAGE;
     }
+    until_ns =
+        timeout_ms < 0 ? UINT64_MAX : client_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000);
+    if (s->view != NULL) {
+        return scan_view_next(s, ret, until_ns);
+    }
+    t = s->left == 0 ? NULL : scan_peek(s, until_ns, &status);
+    if (t == NULL) {
+        return status;
+    }
+    scan_hand_out(s, &t->item, ret);
+    t->has_item = false; /* its bytes stay until the next call moves on */
+    return AVO_OK;
 }
 
 AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s)

@@ -29,6 +29,7 @@ static const struct {
     [AVO_OVERFLOW] = {"OVERFLOW",
                       "the sum does not fit 64 bits, or the key needs a put after 2^32 updates; "
                       "nothing was done"},
+    [AVO_CONFLICT] = {"CONFLICT", "the transaction met another write, nothing was done; try again"},
 };
 
 enum { STATUSES_N = sizeof(statuses) / sizeof(statuses[0]) };
@@ -76,6 +77,8 @@ const char *status_op_name(enum avo_op op)
         return "delete-if";
     case AVO_EXPIRE:
         return "expire";
+    case AVO_COMMIT:
+        return "commit";
     default:
         return "operation";
     }
@@ -116,6 +119,9 @@ enum avo_status status_of(enum err err)
         return AVO_NOT_NUMBER;
     case ERR_OVERFLOW:
         return AVO_OVERFLOW;
+    case ERR_CONFLICT:
+        return AVO_CONFLICT;
+    case ERR_INTENT:
     case ERR_UNAVAILABLE:
     case ERR_TIMEOUT:
     case ERR_CLOSED:

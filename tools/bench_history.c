@@ -47,6 +47,7 @@ static const char *name_of(enum avo_op op)
     case AVO_GET_SET:
     case AVO_DELETE_IF:
     case AVO_EXPIRE:
+    case AVO_COMMIT:
     default:
         return "unknown"; /* the benchmark does nothing else */
     }

@@ -178,6 +178,7 @@ int cli_exit_of(enum avo_status status)
     case AVO_ENCLAVE_MEMORY:
     case AVO_HOST_MEMORY:
     case AVO_BUSY:
+    case AVO_CONFLICT:
     case AVO_NO_MEMORY:
         return CLI_UNAVAILABLE;
     case AVO_INDETERMINATE:

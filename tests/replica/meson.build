@@ -17,3 +17,5 @@ test('replica-groups', executable('test_replica_groups', 'test_replica_groups.c'
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-collect', executable('test_replica_collect', 'test_replica_collect.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include_directories: root,
+    dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')

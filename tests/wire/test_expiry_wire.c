@@ -14,7 +14,7 @@ static void test_headed_value(void **state)
     uint8_t b[] = "\x03"
                   "\x07\0\0\0"
                   "\x40" NO_TAG "\x01\x00k" NO_TAG "\0\0\0\x01"
-                  "\x07\0\0\0" TTL_BYTES "v";
+                  "\x07\0\0\0" TTL_BYTES "\0\0\0\0v";
     uint8_t head[VALUE_HEAD_LEN];
     struct peer_ask m;
 
@@ -27,7 +27,7 @@ static void test_headed_value(void **state)
         assert_int_equal(value_is_legal(FORM_OF(&m), m.value, 1), n >= VALUE_HEAD_LEN);
     }
     assert_false(value_is_legal(VALUE_HEADED, m.value, 0));
-    b[25 + VALUE_STOPWATCH_LEN] = 3; /* a part of a later level */
+    b[25 + VALUE_STOPWATCH_LEN] = 9; /* a part of a later level */
     assert_false(value_is_legal(VALUE_HEADED, m.value, 1));
 }
 

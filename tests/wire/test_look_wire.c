@@ -155,7 +155,7 @@ static void test_items_that_are_none(void **state)
     refuse_item("\x03\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 21);    /* so unsaid */
     refuse_item("\x02\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0v", 22); /* deleted, a value */
     refuse_item("\x00\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0v", 22);   /* absent, a value */
-    refuse_item("\x04\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 21);    /* no such state */
+    refuse_item("\x05\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 21);    /* no such state */
 }
 
 int main(void)

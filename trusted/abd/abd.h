@@ -211,6 +211,8 @@ enum abd_plant {
     ABD_PLANT_RIDE_IS_DONE,
     ABD_PLANT_LANE_AFTER_FAILURE,
     ABD_PLANT_CONVOY_KEEPS_NAME,
+    ABD_PLANT_TXN_READS_PAST,
+    ABD_PLANT_TXN_ABORT_LOSES,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */

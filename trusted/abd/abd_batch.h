@@ -76,10 +76,13 @@ struct abd_batch {
     struct abd_buffer body;  /* of the round under way: lent to the transport */
     struct abd_item *items;
     uint32_t items_n, items_cap;
-    uint32_t checks_n;      /* CHECKING: under way */
-    struct write_name name; /* MPUT; its use is that of the PUSH under way */
+    uint32_t checks_n;              /* CHECKING: under way */
+    struct write_name name;         /* MPUT; its use is that of the PUSH under way */
+    uint32_t intent_at;             /* the first item that holds an intent, plus 1 */
+    uint8_t notice[TXN_NOTICE_LEN]; /* of that intent */
     /* SCAN, SYNC */
-    bool down, values, ttls, more;
+    uint64_t own;
+    bool down, values, ttls, versions, records, more;
     bool prints; /* values are compared, too */
     bool listed; /* somebody held other things */
     uint16_t keys_max;
@@ -143,6 +146,8 @@ void abd_batch_drop(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
 /* Ends a batch of any kind whose items are closed. */
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out);
+/* Fails a read with the status of this item. */
+void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out);
 /* The check of an item has ended. The batch with this cookie may have gone meanwhile. */
 void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
                        const struct client_response *answer, struct abd_out *out);

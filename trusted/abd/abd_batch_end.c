@@ -5,12 +5,34 @@
 #include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_rmw.h"
 
+void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out)
+{
+    const struct bytes key = item_key(b, &b->items[item]);
+    struct writer w = {.to.n = TXN_NOTICE_LEN + key.n};
+
+    if (b->intent_at != item + 1) {
+        abd_batch_fail(a, b, (enum err)b->items[item].status, out);
+        return;
+    }
+    w.to.p = abd_alloc(a, w.to.n, out);
+    if (w.to.p == NULL) {
+        abd_batch_fail(a, b, ERR_BUSY, out);
+        return;
+    }
+    abd_lend(a, w.to.p, w.to.n);
+    put_bytes(&w, (struct bytes){b->notice, TXN_NOTICE_LEN});
+    put_bytes(&w, key);
+    abd_batch_reply(a, b, w.to, out);
+    out->reply.response.status = ERR_INTENT;
+}
+
 /* The statuses of all keys in the order asked, with the values as far as they fit. */
 static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     size_t cap = 2 + b->items_n * 5UL;
     struct writer w = {0};
     size_t bytes = 0;
+    bool is_stuck = b->intent_at != 0;
 
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
@@ -19,6 +41,11 @@ static void finish_mget(struct abd *a, struct abd_batch *b, struct abd_out *out)
             m->status = ERR_BUSY;
         }
         bytes += m->status == OK ? m->vote.value_len : 0;
+        is_stuck = is_stuck && m->status == ERR_BUSY;
+    }
+    if (is_stuck) { /* Otherwise the client comes back with the keys that are left. */
+        abd_batch_fail_at(a, b, b->intent_at - 1, out);
+        return;
     }
     cap += bytes;
     w.to = (struct mbytes){abd_alloc(a, cap, out), cap};
@@ -60,15 +87,39 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);
 }
 
+/* TXN-7: turns the tag into the version. Returns false if the head is not here, or an intent's. */
+static bool take_version(struct abd *a, const struct abd_batch *b, struct abd_item *m)
+{
+    struct value_head h;
+    struct tag tag;
+
+    if (m->vote.value_len != 0) {
+        h = value_head_decode(item_value(b, m).p);
+    } else if (store_head(a->store, item_key(b, m), &tag, &h) != OK ||
+               tag_compare(tag, m->vote.tag) != 0) {
+        return false;
+    }
+    m->vote.tag.rmwc -= h.is_intent ? 0 : h.undone;
+    return !h.is_intent;
+}
+
+static bool needs_check(struct abd *a, const struct abd_batch *b, struct abd_item *m)
+{
+    return m->status == OK &&
+           (m->vote.due ||
+            (m->vote.headed &&
+             (b->ttls || ((b->versions || m->vote.value_len != 0) && !take_version(a, b, m)))));
+}
+
 /* EXP-4: keys whose lease may be over, or whose time is asked for, are read again one by one.
- * Returns true if the batch has to wait for that. */
+ * So are intents. Returns true if the batch has to wait for that. */
 static bool check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
         struct abd_op *op;
 
-        if (m->status != OK || !(m->vote.due || (b->ttls && m->vote.headed))) {
+        if (!needs_check(a, b, m)) {
             continue;
         }
         if (b->phase != BATCH_CHECKING) {
@@ -79,6 +130,7 @@ static bool check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out
         if (abd_expiry_check(a, item_key(b, m), ABD_FOR_BATCH, b->expires_at_ns, out, &op) == OK) {
             op->user = b->round.cookie;
             op->rmw->expiry.item = i;
+            op->rmw->request.delta = (int64_t)b->own;
             b->checks_n++;
         }
     }
@@ -120,7 +172,11 @@ void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
         m->status = (uint8_t)take_checked(a, b, m, answer, out);
     } else if (answer->status == ERR_NOT_FOUND || answer->status == ERR_INTEGRITY) {
         m->status = (uint8_t)answer->status;
+    } else if (answer->status == ERR_INTENT && (b->intent_at == 0 || item < b->intent_at)) {
+        b->intent_at = item + 1;
+        memcpy(b->notice, answer->value.p, TXN_NOTICE_LEN);
     }
+    m->vote.tag = answer->tag;
     if (--b->checks_n == 0) {
         b->expires_at_ns = a->now_ns; /* It answers in a step of its own. */
     }

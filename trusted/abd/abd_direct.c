@@ -11,6 +11,7 @@
  */
 #include "trusted/abd/abd_once.h"
 #include "trusted/abd/abd_record.h"
+#include "trusted/abd/abd_txn.h"
 
 /* ---- for which keys (RMW-22) ---- */
 
@@ -69,7 +70,7 @@ void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers)
 static bool is_allowed(const struct abd *a, const struct abd_op *op)
 {
     return (a->direct.barred == 0 || (a->direct.barred & abd_key_class(abd_key(op))) == 0) &&
-           !op->vote.headed && !abd_is_carrier(op) && !abd_gc_is_listed(a, abd_key(op));
+           !abd_has_lease(op) && !abd_is_carrier(op) && !abd_gc_is_listed(a, abd_key(op));
 }
 
 /* As with offers (ABD-21), a doubt is not risked where the members are about to change. */

@@ -3,7 +3,7 @@
 #include "trusted/abd/abd_expiry.h"
 
 #include "trusted/abd/abd_batch.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/abd_txn.h"
 
 enum {
     AGREE_MS = 50,    /* Stopwatches that differ by more are worth waiting for another one, */
@@ -27,14 +27,14 @@ bool abd_expiry_is_open(const struct abd_op *op)
 {
     const struct abd_rmw *rmw = op->rmw;
 
-    return op->vote.headed && !is_judged(op) &&
+    return abd_has_lease(op) && !is_judged(op) &&
            (op->vote.due || rmw->expiry.suspected ||
             (rmw->request.terms.flags & CLIENT_RETURN_TTL) != 0);
 }
 
 bool abd_has_expired(const struct abd_op *op)
 {
-    return op->vote.headed && is_judged(op) && op->rmw->expiry.left_ms == 0;
+    return abd_has_lease(op) && is_judged(op) && op->rmw->expiry.left_ms == 0;
 }
 
 /* ---- the round ---- */

@@ -46,6 +46,7 @@ struct abd_reaper {
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
 bool abd_is_due(struct abd *a, struct bytes key);
+/* Whether a scan must read this key again: it is due, or may be an intent (TXN-1). */
 bool abd_walk_is_due(struct abd *a, struct store_walk *w);
 /* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
@@ -55,9 +56,10 @@ RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct b
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
-/* For a look: takes the head off `value`, which is NULL if only the tag is wanted. Returns false if
- * a coordinator must be asked. */
-bool abd_show_headed(struct abd *a, struct bytes key, uint8_t *value, uint32_t *len);
+/* For a look: corrects the item, and takes the head off the `len` bytes that were read into `room`,
+ * which are 0 if only the tag is wanted. Returns how many are left. */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
+                         struct look_item *item);
 
 /* ---- abd_expiry.c: the verdict of a majority ---- */
 

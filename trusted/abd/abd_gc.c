@@ -264,6 +264,9 @@ static enum err list(struct abd *a, const struct collect_ask *m)
         mark_open_plans(a);
     }
     raise_gc(a, m->gc);
+    for (items = m->list; batch_list_next(&items, &i);) {
+        abd_dropped_note(a, i.key);
+    }
     a->gc.listed_round = m->round;
     a->gc.sealed = m->step == COLLECT_RELIST;
     return OK;
@@ -371,6 +374,7 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
 void abd_gc_reconfigure(struct abd *a, struct abd_out *out)
 {
     abd_gc_restore(a, out);
+    abd_dropped_note_all(a);
     a->gc.round = a->gc.left_round = 0;
     a->gc.listed_round = 0; /* COL-8: who asks next is told of the list */
 }

@@ -53,6 +53,7 @@ enum abd_op_kind {
 };
 
 enum {
+    ABD_DROPPED_N = 128,
     ABD_NONE = 0xffff, /* no operation */
     ABD_KEY_INLINE = 64,
     ABD_READ_ROOM = 512, /* taken for a get before the length is known */
@@ -130,15 +131,16 @@ struct abd_listed {
 
 /* abd_gc.c */
 struct abd_gc {
-    uint32_t gc;               /* what is stamped below is refused */
-    uint32_t stamp;            /* of operations that begin now; never below gc */
-    uint32_t flight_n;         /* operations and batches in work, tails included; */
-    uint32_t old_n;            /* those of them that are stamped below `stamp` */
-    uint64_t floor;            /* timestamps of new writes are above it */
-    uint64_t round;            /* that raised the stamp last; 0: none of this configuration */
-    uint64_t left_round;       /* that was gone back from last (COL-8); 0: none, as above */
-    uint64_t listed_round;     /* that listed; 0: one of a former configuration */
-    struct abd_listed *listed; /* in the order of keys, and behind them the keys' bytes */
+    uint32_t dropped[ABD_DROPPED_N]; /* abd_dropped.c */
+    uint32_t gc;                     /* what is stamped below is refused */
+    uint32_t stamp;                  /* of operations that begin now; never below gc */
+    uint32_t flight_n;               /* operations and batches in work, tails included; */
+    uint32_t old_n;                  /* those of them that are stamped below `stamp` */
+    uint64_t floor;                  /* timestamps of new writes are above it */
+    uint64_t round;                  /* that raised the stamp last; 0: none of this configuration */
+    uint64_t left_round;             /* that was gone back from last (COL-8); 0: none, as above */
+    uint64_t listed_round;           /* that listed; 0: one of a former configuration */
+    struct abd_listed *listed;       /* in the order of keys, and behind them the keys' bytes */
     size_t listed_bytes;
     uint16_t listed_n;
     bool sealed; /* somebody may have finished (COL-8) */
@@ -223,6 +225,7 @@ struct abd {
     struct abd_memory *memory;          /* likewise */
     struct abd_list *rmw_lines;         /* RMW-14: by hash of the key; likewise */
     uint8_t text[CLIENT_NUMBER_MAX];    /* what the last reply lends */
+    uint8_t txn_text[TXN_NOTICE_LEN];   /* or, of a transaction; also a record that is proposed */
     uint8_t states[2 + BATCH_KEYS_MAX]; /* or, of a multi-put or the clock */
     uint16_t *timers;                   /* binary heap of places by expires_at_ns */
     struct prng prng;                   /* secrets of digests, lengths of pauses */
@@ -507,5 +510,12 @@ void abd_sync_forget(struct abd *a);
 /* When the next page is due, and its beginning. */
 uint64_t abd_sync_deadline(const struct abd *a);
 void abd_sync_begin(struct abd *a, struct abd_out *out);
+
+/* ---- abd_dropped.c ---- */
+
+void abd_dropped_note(struct abd *a, struct bytes key);
+/* A new voter does not know what was dropped before it came. */
+void abd_dropped_note_all(struct abd *a);
+uint32_t abd_dropped_within(const struct abd *a, struct bytes low, struct bytes high);
 
 #endif

@@ -409,6 +409,9 @@ RESULT abd_mget_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->kind = BATCH_KIND_MGET;
     abd_prefetch(a, list);
     while (batch_list_next(&list, &m)) {
+        if (txn_is_record_key(m.key)) {
+            return ERR_USAGE;
+        }
         TRY(abd_batch_add(a, b, m.key, out, &i));
     }
     return abd_many_read(a, b, out);

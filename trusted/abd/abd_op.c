@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "trusted/abd/abd_once.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/abd_txn.h"
 
 /* ---- questions ---- */
 
@@ -112,6 +112,9 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
         if (status == OK && op->kind == ABD_OP_GET) {
             out->reply.response.value = abd_body(op);
         }
+        if (op->kind == ABD_OP_GET && op->vote.headed && (status == OK || status == ERR_INTENT)) {
+            abd_txn_reply(a, op, &out->reply.response);
+        }
         if (op->kind == ABD_OP_RMW) {
             abd_rmw_reply(a, op, &out->reply.response);
             abd_rmw_leave(a, op);
@@ -139,10 +142,15 @@ void abd_finish_read(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_rmw_read_done(a, op, out);
         return;
     }
-    if (op->vote.headed && op->kind == ABD_OP_GET && op->repeat == NULL &&
-        (op->vote.due || op->wants_ttl)) {
-        abd_expiry_take_get(a, op, out);
-        return;
+    if (op->vote.headed && op->kind == ABD_OP_GET && op->repeat == NULL) {
+        if (abd_has_intent(op) && !abd_has_plant(a, ABD_PLANT_TXN_READS_PAST)) {
+            abd_finish(a, op, ERR_INTENT, out); /* TXN-1 */
+            return;
+        }
+        if (abd_has_lease(op) && (op->vote.due || op->wants_ttl)) {
+            abd_expiry_take_get(a, op, out);
+            return;
+        }
     }
     abd_finish(a, op, abd_vote_status(&op->vote), out);
 }

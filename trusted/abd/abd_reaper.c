@@ -58,7 +58,8 @@ static bool is_our_turn(struct abd *a, struct store_walk *w)
     uint64_t now_ms = a->now_ns / ABD_MS, at_ms;
     struct value_head h;
 
-    if (!w->entry.headed || store_walk_head(a->store, w, &h) != OK) {
+    if (!w->entry.headed || store_walk_head(a->store, w, &h) != OK || h.ttl_ms == 0 ||
+        h.is_intent) {
         return false;
     }
     at_ms = h.watch.ends_ms + delay_ms(a, w->key);

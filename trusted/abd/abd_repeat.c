@@ -154,7 +154,7 @@ static uint64_t ttl_left(struct abd *a, struct bytes key, const struct write_pla
     struct value_head h;
     struct tag held;
 
-    if (store_head(a->store, key, &held, &h) == OK &&
+    if (store_head(a->store, key, &held, &h) == OK && h.ttl_ms != 0 &&
         tag_compare(value_lease(held, &h), p->tag) <= 0) {
         left_ms = abd_time_left(a, &h) + 1;
     }
@@ -453,6 +453,9 @@ static void attempt_failed(struct abd *a, struct abd_op *op, enum err status, st
 
     if (no.status == ERR_BUSY || (no.status == ERR_ENCLAVE_MEMORY && out->starved)) {
         end_unknown(a, op, out);
+    } else if (no.status == ERR_INTENT) { /* No verdict: the client repeats it once more. */
+        abd_rmw_reply(a, op, &no);
+        end(a, op, &no, out);
     } else if (!is_refusal(no.status)) {
         go_to(a, op, STEP_CLAIM, out);
     } else {

@@ -158,13 +158,15 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
     *ret_len = 0;
     if (err == ERR_NOT_FOUND) {
         *ret = (struct look_item){.state = LOOK_ABSENT};
-    } else if (err != OK || e.damaged ||
-               (e.headed && !abd_show_headed(a, key, values ? room.p : NULL, &e.value_len))) {
-        /* LOST (ABD-20), INTEGRITY (a coordinator repairs it, ABD-13), too long, or due. */
+    } else if (err != OK || e.damaged || txn_is_record_key(key)) {
+        /* LOST (ABD-20), INTEGRITY (a coordinator repairs it, ABD-13), too long, or secret. */
         *ret = (struct look_item){.state = LOOK_ASK};
     } else {
         *ret = (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE, .tag = e.tag};
         *ret_len = values ? e.value_len : 0;
+        if (e.headed) {
+            *ret_len = abd_show_headed(a, key, room, *ret_len, ret);
+        }
     }
 }
 

@@ -487,7 +487,8 @@ static RESULT begin(struct abd *a, struct abd_op *op, struct abd_out *out)
             }
             return OK;
         }
-        if (abd_wants_room(err)) {
+        /* INTENT only makes the client ask again, so it does not hold up the line with a get. */
+        if (abd_wants_room(err) || (err == ERR_INTENT && rmw->request.op != CLIENT_GET)) {
             return err;
         }
         if (err != ERR_INTEGRITY && abd_has_plant(a, ABD_PLANT_LOCAL_COMPARE)) {

@@ -159,7 +159,7 @@ static enum err (*const evaluators[])(const struct abd_eval_in *in, struct abd_e
     [CLIENT_RMW_EXPIRE] = keep_bytes,
 };
 
-_Static_assert(sizeof(evaluators) / sizeof(evaluators[0]) == CLIENT_RMW_END, "each kind has one");
+_Static_assert(sizeof(evaluators) / sizeof(evaluators[0]) == CLIENT_RMW_TXN, "abd_txn.c has that");
 
 enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a read-modify-write proposes for its base, and what it answers in the end. */
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/abd_txn.h"
 
 static bool keeps_lease(const struct client_request *r)
 {
@@ -20,6 +20,7 @@ static struct value_head next_head(struct abd_op *op)
     } else if (op->vote.headed) {
         h = value_head_decode(op->value);
         h.watch = (struct stopwatch){0};
+        h.undone = 0;
     }
     return h;
 }
@@ -43,11 +44,10 @@ static struct write_name name_of_proposal(const struct abd_op *op)
 }
 
 static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
-                           struct abd_out *out)
+                           const struct value_head *h, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
-    const struct value_head h = next_head(op);
-    bool headed = h.ttl_ms != 0 && !result->tombstone;
+    bool headed = (h->ttl_ms != 0 || h->undone != 0 || h->is_intent) && !result->tombstone;
     uint8_t head[VALUE_HEAD_LEN];
     const struct bytes parts[3] = {
         {head, headed ? sizeof(head) : 0}, result->parts[0], result->parts[1]};
@@ -61,12 +61,14 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
         return ERR_TOO_BIG;
     }
     if (headed) {
-        value_head_encode(&h, head);
+        value_head_encode(h, head);
     }
     rmw->own.tombstone = result->tombstone;
     rmw->own.headed = headed;
     rmw->own.name = name_of_proposal(op);
-    TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
+    if (!result->is_admitted) {
+        TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
+    }
     return abd_rmw_set_value(a, &rmw->own, parts, out);
 }
 
@@ -76,11 +78,13 @@ enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
     bool expired = abd_has_expired(op);
     struct abd_eval_in in = {.request = &rmw->request,
                              .absent = expired || op->vote.tombstone || tag_is_zero(op->vote.tag),
-                             .tag = op->vote.tag,
+                             .tag = abd_version(op),
                              .value = abd_body(op),
                              .value_max = a->config.value_max};
     struct abd_eval result;
-    enum err err = abd_evaluate(&in, &result);
+    struct value_head h = {0};
+    bool is_txn = rmw->request.rmw == CLIENT_RMW_TXN || abd_has_intent(op);
+    enum err err = is_txn ? abd_txn_evaluate(a, op, &in, &result, &h) : abd_evaluate(&in, &result);
 
     if (tag_compare(rmw->base, op->vote.tag) != 0) {
         rmw->outbid = 0; /* that was another instance */
@@ -89,14 +93,17 @@ enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
     rmw->was_absent = in.absent;
     rmw->text_len = result.text_len;
     memcpy(rmw->text, result.text, sizeof(rmw->text));
-    rmw->expiry.reply_ms = op->vote.headed ? rmw->expiry.left_ms : 0;
+    rmw->expiry.reply_ms = abd_has_lease(op) ? rmw->expiry.left_ms : 0;
     /* EXP-3: nobody is told that the key has gone before its tombstone is decided. */
     rmw->expiry.reaping =
         expired && err == ERR_NOT_FOUND && !abd_has_plant(a, ABD_PLANT_GONE_UNWRITTEN);
     if (rmw->expiry.reaping) {
-        return set_proposal(a, op, &(struct abd_eval){.tombstone = true}, out);
+        return set_proposal(a, op, &(struct abd_eval){.tombstone = true}, &h, out);
     }
-    return err == OK ? set_proposal(a, op, &result, out) : err;
+    if (err == OK && !is_txn) {
+        h = next_head(op);
+    }
+    return err == OK ? set_proposal(a, op, &result, &h, out) : err;
 }
 
 /* ---- the end ---- */
@@ -117,6 +124,10 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
     const struct abd_rmw *rmw = op->rmw;
     bool answered = rmw != NULL && (ret->status == OK || rmw->was_read);
 
+    if (ret->status == ERR_INTENT) {
+        abd_txn_reply(a, op, ret);
+        return;
+    }
     if (!answered) {
         return;
     }
@@ -135,5 +146,8 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
     } else if (ret->status == OK && rmw->text_len != 0) {
         memcpy(a->text, rmw->text, rmw->text_len);
         ret->value = (struct bytes){.p = a->text, .n = rmw->text_len};
+    }
+    if (rmw->request.rmw == CLIENT_RMW_TXN || (rmw->was_read && op->vote.headed)) {
+        abd_txn_reply(a, op, ret);
     }
 }

@@ -193,6 +193,9 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->down = ask.down;
     b->values = ask.values;
     b->ttls = ask.ttls;
+    b->versions = ask.versions;
+    b->records = ask.records;
+    b->own = ask.own;
     b->keys_max = ask.keys_max;
     b->bytes_max = ask.bytes_max < BATCH_BYTES ? ask.bytes_max : BATCH_BYTES;
     b->low_n = (uint16_t)ask.low.n;
@@ -365,7 +368,8 @@ static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
         if ((abd_vote_is_held(&m->vote, b->quorum) ||
              (abd_has_plant(a, ABD_PLANT_SCAN_NO_WRITE_BACK) && b->kind == BATCH_KIND_SCAN)) &&
-            (here || !(b->values || b->ttls))) {
+            (here ||
+             (!b->values && !b->ttls && (!b->versions || (m->vote.holders & a->self_bit) != 0)))) {
             m->closed = true;
             m->status = m->vote.tombstone ? ERR_NOT_FOUND : OK;
         }
@@ -389,29 +393,46 @@ void abd_scan_cut_before(struct abd_batch *b, uint32_t item)
 
 /* ---- the page ---- */
 
+/* Records are not listed (TXN-11), and tombstones only with versions. */
+static bool is_left_out(const struct abd_batch *b, const struct abd_item *m)
+{
+    return (m->status == ERR_NOT_FOUND && (!b->versions || tag_is_zero(m->vote.tag))) ||
+           (txn_is_record_key(item_key(b, m)) && !b->records);
+}
+
+static struct batch_item page_item(const struct abd_batch *b, const struct abd_item *m)
+{
+    return (struct batch_item){.state = m->status == OK ? BATCH_LIVE : BATCH_TOMBSTONE,
+                               .tag = m->vote.tag,
+                               .ttl_ms = m->ttl_ms,
+                               .key = item_key(b, m),
+                               .value = m->status == OK ? item_body(b, m) : (struct bytes){0}};
+}
+
 /* SCAN-5: a page ends before the first key that could not be decided, or that has no room. Returns
- * how many items to look at; *ret_n of them are live and take *ret_bytes. */
+ * how many items to look at; *ret_n of them are listed and take *ret_bytes. */
 static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_t *ret_n,
                              size_t *ret_bytes)
 {
     size_t bytes = 0;
-    uint32_t n = 0, i;
+    uint32_t n = 0, live_n = 0, i;
 
     for (i = 0; i < b->items_n; i++) {
         const struct abd_item *m = &b->items[i];
-        struct batch_item wire = {
-            .key = item_key(b, m), .value = item_body(b, m), .ttl_ms = m->ttl_ms};
+        struct batch_item wire = page_item(b, m);
         size_t len = batch_item_len(fields, &wire);
 
-        if (m->status == ERR_NOT_FOUND) {
+        if (is_left_out(b, m)) {
             continue;
         }
-        if (m->status != OK || n == b->keys_max ||
+        if ((m->status != OK && m->status != ERR_NOT_FOUND) || live_n == b->keys_max ||
+            n == BATCH_KEYS_MAX ||
             (n > 0 && bytes + len > BATCH_BYTES + BATCH_KEYS_MAX * BATCH_ITEM_MAX)) {
             break;
         }
         bytes += len;
         n++;
+        live_n += m->status == OK;
     }
     *ret_n = (uint16_t)n;
     *ret_bytes = bytes;
@@ -420,21 +441,22 @@ static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_
 
 void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    unsigned fields =
-        (b->values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS) | (b->ttls ? BATCH_TTL : 0U);
+    struct scan_page page = {.values = b->values, .ttls = b->ttls, .versions = b->versions};
+    unsigned fields = scan_page_fields(&page);
     size_t bytes;
     uint16_t n;
     uint32_t end = choose_items(b, fields, &n, &bytes);
-    struct scan_page page = {.values = b->values, .ttls = b->ttls};
     struct writer w = {0};
 
     if (end == 0 && b->items_n > 0) {
-        abd_batch_fail(a, b, (enum err)b->items[0].status, out);
+        abd_batch_fail_at(a, b, 0, out);
         return;
     }
     if (end < b->items_n) {
         cut(b, item_key(b, &b->items[end]), true);
     }
+    page.gc = abd_gc_epoch(a);
+    page.dropped = b->versions ? abd_dropped_within(a, low(b), high(b)) : 0;
     page.more = b->more;
     page.next = b->down ? low(b) : high(b);
     w.to = (struct mbytes){abd_alloc(a, PAGE_HEAD_MAX + bytes, out), PAGE_HEAD_MAX + bytes};
@@ -446,10 +468,9 @@ void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
     scan_page_put_head(&w, &page, n);
     for (uint32_t i = 0; i < end; i++) {
         const struct abd_item *m = &b->items[i];
-        struct batch_item wire = {
-            .key = item_key(b, m), .value = item_body(b, m), .ttl_ms = m->ttl_ms};
+        struct batch_item wire = page_item(b, m);
 
-        if (m->status == OK) {
+        if (!is_left_out(b, m)) {
             batch_item_put(&w, fields, &wire);
         }
     }

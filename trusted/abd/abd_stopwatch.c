@@ -8,6 +8,11 @@ static uint64_t end_after(const struct abd *a, uint64_t ms)
     return (a->now_ns + ABD_MS - 1) / ABD_MS + ms;
 }
 
+static struct stopwatch start(const struct abd *a, const struct value_head *h)
+{
+    return (struct stopwatch){.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : end_after(a, h->ttl_ms)};
+}
+
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
 {
     uint64_t now_ms = a->now_ns / ABD_MS;
@@ -28,14 +33,15 @@ bool abd_walk_is_due(struct abd *a, struct store_walk *w)
 {
     struct value_head h;
 
-    return w->entry.headed && store_walk_head(a->store, w, &h) == OK && abd_time_left(a, &h) == 0;
+    return w->entry.headed &&
+           (store_walk_head(a->store, w, &h) != OK || h.is_intent || abd_time_left(a, &h) == 0);
 }
 
 static bool find_lease(struct abd *a, struct bytes key, struct tag lease, struct value_head *ret)
 {
     struct tag tag;
 
-    return store_head(a->store, key, &tag, ret) == OK &&
+    return store_head(a->store, key, &tag, ret) == OK && ret->ttl_ms != 0 &&
            tag_compare(value_lease(tag, ret), lease) == 0;
 }
 
@@ -57,11 +63,11 @@ RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct b
 {
     struct value_head h = value_head_decode(value.p), held;
 
-    if (h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
+    if (h.ttl_ms != 0 && h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
         !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS)) {
         h.watch = held.watch; /* EXP-5 */
     } else if (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0) {
-        h.watch = (struct stopwatch){.ends_ms = end_after(a, h.ttl_ms)}; /* EXP-1 */
+        h.watch = start(a, &h); /* EXP-1 */
     }
     abd_reaper_note(a, h.watch.ends_ms);
     return store_apply_headed(a->store, key, tag, &h, value, ret_applied);
@@ -81,23 +87,53 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key)
     struct tag tag;
 
     if (store_head(a->store, key, &tag, &h) == OK) {
-        h.watch = (struct stopwatch){.ends_ms = end_after(a, h.ttl_ms)};
+        h.watch = start(a, &h);
         save(a, key, &h);
     }
 }
 
-/* EXP-4 */
-bool abd_show_headed(struct abd *a, struct bytes key, uint8_t *value, uint32_t *len)
+/* The ticket stands at the end of an intent, so the value is read even if only tags are wanted. */
+static void show_intent(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
+                        struct look_item *ret)
 {
+    struct store_entry e = {.value_len = len};
+    struct txn_notice notice;
+
+    if (len != 0 || store_read(a->store, key, room, &e) == OK) {
+        txn_notice_get(
+            &(struct reader){.rest = txn_intent_notice((struct bytes){room.p, e.value_len})},
+            &notice);
+        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
+    }
+}
+
+/* EXP-4, TXN-1, TXN-7 */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
+                         struct look_item *item)
+{
+    struct tag tag = item->tag;
     struct value_head h;
 
-    if (value == NULL) {
-        return !abd_is_due(a, key);
+    *item = (struct look_item){.state = LOOK_ASK};
+    if (len != 0) {
+        h = value_head_decode(room.p);
+    } else if (store_head(a->store, key, &tag, &h) != OK) {
+        return 0;
     }
-    h = value_head_decode(value);
-    *len -= VALUE_HEAD_LEN;
-    memmove(value, value + VALUE_HEAD_LEN, *len);
-    return abd_time_left(a, &h) != 0;
+    if (h.is_intent) {
+        show_intent(a, key, room, len, item);
+        return 0;
+    }
+    if (abd_time_left(a, &h) == 0 && (len != 0 || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {
+        return 0;
+    }
+    tag.rmwc -= h.undone;
+    *item = (struct look_item){.state = LOOK_LIVE, .tag = tag};
+    if (len == 0) {
+        return 0;
+    }
+    memmove(room.p, room.p + VALUE_HEAD_LEN, len - VALUE_HEAD_LEN);
+    return len - VALUE_HEAD_LEN;
 }
 
 /* ---- EXP-6: copying ---- */

@@ -11,6 +11,7 @@ abd_sources = files(
     'abd_collect.c',
     'abd_convoy.c',
     'abd_coordinator.c',
+    'abd_dropped.c',
     'abd_expiry.c',
     'abd_direct.c',
     'abd_disk.c',
@@ -36,6 +37,7 @@ abd_sources = files(
     'abd_scan.c',
     'abd_stopwatch.c',
     'abd_sync.c',
+    'abd_txn.c',
     'abd_vote.c',
     'abd_write.c',
 )

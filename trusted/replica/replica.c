@@ -279,14 +279,16 @@ static RESULT init_parts(struct replica *r, const struct replica_config *c)
                                  .arena = c->arena,
                                  .arena_bytes = c->arena_bytes,
                                  .reserve = heap_limit(c->heap) / 32};
-    const struct rpc_config rpc = {.heap = c->heap,
-                                   .aead = c->aead,
-                                   .sessions_max = c->sessions_max,
-                                   .datagram_bytes = c->datagram_bytes,
-                                   .message_max = message_max_for(c->value_max),
-                                   .key_packets = c->key_packets,
-                                   .answers_kept = c->answers_kept,
-                                   .seed = c->seed};
+    const struct rpc_config rpc = {
+        .heap = c->heap,
+        .aead = c->aead,
+        .sessions_max = c->sessions_max,
+        .datagram_bytes = c->datagram_bytes,
+        .message_max = message_max_for(c->value_max + value_intent_extra(c->value_max)),
+        .message_usual = message_max_for(c->value_max),
+        .key_packets = c->key_packets,
+        .answers_kept = c->answers_kept,
+        .seed = c->seed};
     enum err err = heap_set_aside(c->heap, aside_of(c->heap));
 
     if (err == OK) {

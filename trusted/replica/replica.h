@@ -89,6 +89,7 @@ struct replica_report {
     uint64_t requests_joining;   /* refused because we are a learner (MEM-9) */
     uint64_t requests_leaving;   /* sent elsewhere because we are about to end (MEM-14) */
     uint32_t pending;            /* operations of clients that have no answer yet */
+    uint64_t intents_blocking;   /* TXN-16 */
     uint64_t requests_forbidden; /* refused by the rules of a client's certificate (ACL-3) */
     uint64_t requests_strayed;   /* refused because the key's group is not here (MEM-16) */
     uint32_t members_up;         /* bit = place; our own bit is set */

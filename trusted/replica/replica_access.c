@@ -87,6 +87,24 @@ static enum err judge_scan(const struct access *a, const struct client_request *
     return OK;
 }
 
+/* TXN-15. A step that is left out here proves its right by a secret, a ticket or a proof. */
+static unsigned step_lacks(const struct access *a, const struct client_request *m)
+{
+    struct txn_step step;
+
+    txn_step_decode(m->value, &step);
+    if (step.kind <= TXN_HOLD) {
+        return access_lacks_key(a, ACCESS_READ | ACCESS_WRITE, m->key);
+    }
+    if (step.kind == TXN_OPEN) {
+        return access_lacks(a, ACCESS_WRITE);
+    }
+    if (step.flags == TXN_FORCED) {
+        return step.kind == TXN_SETTLE ? access_lacks_key(a, ACCESS_WRITE, m->key) : ACCESS_WRITE;
+    }
+    return 0;
+}
+
 enum err replica_access_judge(const struct replica *r, uint32_t session,
                               const struct client_request *m, unsigned *ret_lacks)
 {
@@ -104,7 +122,9 @@ enum err replica_access_judge(const struct replica *r, uint32_t session,
         *ret_lacks = access_lacks_key(a, ACCESS_WRITE, m->key);
         return OK;
     case CLIENT_RMW: /* its answers tell of the old value */
-        *ret_lacks = access_lacks_key(a, ACCESS_READ | ACCESS_WRITE, m->key);
+        *ret_lacks = m->rmw == CLIENT_RMW_TXN
+                         ? step_lacks(a, m)
+                         : access_lacks_key(a, ACCESS_READ | ACCESS_WRITE, m->key);
         return OK;
     case CLIENT_SCAN:
         return judge_scan(a, m, ret_lacks);

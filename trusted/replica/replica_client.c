@@ -135,8 +135,10 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
 {
     struct replica *r = g->replica;
     struct abd_in in = {.kind = ABD_IN_REQUEST, .request = m};
-    const struct replica_pending p = {
-        .request = e->request, .group = g->number, .is_read = is_read(m)};
+    const struct replica_pending p = {.request = e->request,
+                                      .group = g->number,
+                                      .is_read = is_read(m),
+                                      .knows_intents = m->knows_intents};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : replica_room_take(g, e, m);
 
@@ -191,7 +193,7 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     if (g == NULL) {
         return;
     }
-    if (r->hot.is_on) {
+    if (r->hot.is_on && !txn_is_record_key(m.key)) {
         count_hot_keys(&r->hot, &m);
     }
     if (m.op == CLIENT_LOOK) {

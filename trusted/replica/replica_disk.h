@@ -20,7 +20,7 @@ struct replica_disk_config {
 
 static inline size_t replica_disk_room(uint32_t value_max)
 {
-    return (size_t)value_max + 2 * (size_t)JOURNAL_BLOCK;
+    return (size_t)value_max + value_intent_extra(value_max) + 2 * (size_t)JOURNAL_BLOCK;
 }
 
 /* Right after replica_init: loads the disk if it is inherited, else empties it. Fails as

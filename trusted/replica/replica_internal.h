@@ -43,7 +43,7 @@ struct replica_pending {
     uint32_t began_us; /* wraps around */
     uint16_t next_free;
     uint8_t group; /* GROUPS_MAX: free */
-    bool is_read;
+    bool is_read : 1, knows_intents : 1;
 };
 
 /* The rules of one session; a later one in the same slot has another index. */
@@ -111,6 +111,8 @@ struct replica {
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
     uint32_t value_max;
+    uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client of 0.1 has met */
+    uint64_t intents_blocking;
     uint32_t shard, shards_n;
     uint8_t cluster_id[SIPHASH_KEY_LEN];
     uint64_t kinds_asked; /* noted only where plants are built */

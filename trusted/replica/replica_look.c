@@ -62,7 +62,8 @@ static size_t introduce(const struct replica_group *g, uint8_t to[static LOOK_WI
 }
 
 /* Puts the items one behind the other, room kept for what must be said of those to come. */
-static size_t fill(struct replica_group *g, const struct rpc_event *e, const struct look_ask *ask)
+static size_t fill(struct replica_group *g, const struct rpc_event *e, const struct look_ask *ask,
+                   bool knows_intents)
 {
     struct replica *r = g->replica;
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
@@ -78,6 +79,9 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
             struct mbytes room = {.p = r->look + at + head, .n = sizeof(r->look) - at - later};
 
             abd_show(g->abd, ask->keys[i], ask->values, room, &item, &value_len);
+        }
+        if (item.state == LOOK_INTENT && !knows_intents) {
+            item = (struct look_item){.state = LOOK_ASK};
         }
         at += look_item_encode_head(&item, ask->values, value_len, r->look + at) + value_len;
     }
@@ -103,6 +107,6 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
         hot_keys_count(&r->hot, r->look_ask.keys[i]);
     }
-    answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask)};
+    answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask, m->knows_intents)};
     replica_respond(r, e->request, &answer);
 }

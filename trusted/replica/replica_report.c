@@ -130,6 +130,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .requests_joining = r->requests_joining,
         .requests_leaving = r->requests_leaving,
         .pending = r->pending_n,
+        .intents_blocking = r->intents_blocking,
         .requests_forbidden = r->requests_forbidden,
         .requests_strayed = r->requests_strayed,
         .members_up = 1U << r->members.self,

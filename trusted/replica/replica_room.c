@@ -7,7 +7,9 @@
 
 enum {
     OLD_VALUE_ROOM = 110, /* an old value may have grown since it was looked at */
-    RELIEF = 32,          /* times that parts of the index are paged out for one answer */
+    BLOCKING_MS = 100,
+    WATCH_MS = 300,
+    RELIEF = 32, /* times that parts of the index are paged out for one answer */
 };
 
 _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN + (int)CLIENT_NUMBER_MAX <= (int)RPC_SMALL_REPLY,
@@ -73,6 +75,7 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
     if (m->op == CLIENT_GET &&
         rpc_reply_share(r->rpc, e->session) < message_max_for(r->value_max) &&
         store_find(g->store, m->key, &held) == OK &&
+        held.value_len <= r->value_max + VALUE_HEAD_LEN &&
         CLIENT_RESPONSE_HEAD_LEN + held.value_len > rpc_reply_share(r->rpc, e->session)) {
         return ERR_BUSY;
     }
@@ -121,15 +124,39 @@ void replica_respond(struct replica *r, struct rpc_request to, const struct clie
     respond(r, to, m, false);
 }
 
+/* TXN-16: counts what calls for the caretaker. One intent at a time is watched. */
+static void note_blocking(struct replica *r, struct bytes answer)
+{
+    uint64_t watched_ms = (r->now_ns - r->blocking_since_ns) / 1000000;
+    struct txn_notice notice;
+
+    txn_notice_get(&(struct reader){.rest = answer}, &notice);
+    if (notice.ticket == r->blocking_ticket) {
+        r->intents_blocking += watched_ms >= BLOCKING_MS;
+    } else if (watched_ms >= WATCH_MS) {
+        r->blocking_ticket = notice.ticket;
+        r->blocking_since_ns = r->now_ns;
+    }
+}
+
 void replica_respond_pending(struct replica *r, const struct abd_out *out)
 {
     const struct client_response *m = &out->reply.response;
-    bool wrote = m->status == OK && !r->pending[out->reply.user].is_read &&
-                 !planted(r->plants, REPLICA_PLANT_ANSWERS_LATE);
+    const struct replica_pending *p = &r->pending[out->reply.user];
+    const uint8_t group = p->group;
+    bool wrote = m->status == OK && !p->is_read && !planted(r->plants, REPLICA_PLANT_ANSWERS_LATE);
     struct rpc_request to = replica_pending_give(r, out->reply.user);
 
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
         respond_status(r, to, heap_shortage(r->heap));
+    } else if (m->status == ERR_INTENT && !p->knows_intents) {
+        note_blocking(r, m->value);
+        respond_status(r, to, ERR_BUSY);
+    } else if (m->status == ERR_NOT_FOUND && p->knows_intents && p->is_read &&
+               tag_is_zero(m->tag)) {
+        const struct tag gc = {.ts = abd_gc_epoch(r->groups[group]->abd)}; /* TXN-8 */
+
+        respond(r, to, &(struct client_response){.status = ERR_NOT_FOUND, .tag = gc}, false);
     } else {
         respond(r, to, m, wrote);
     }

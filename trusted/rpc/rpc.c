@@ -23,6 +23,9 @@ RESULT rpc_init(const struct rpc_config *c, struct rpc **ret)
     if (r->config.key_packets == 0) {
         r->config.key_packets = RPC_KEY_PACKETS;
     }
+    if (r->config.message_usual == 0) {
+        r->config.message_usual = c->message_max;
+    }
     if (r->config.answers_kept == 0) {
         r->config.answers_kept = RPC_ANSWERS_KEPT;
     }

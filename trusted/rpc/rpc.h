@@ -39,9 +39,11 @@ struct rpc_config {
     uint32_t sessions_max;   /* at most RPC_SESSIONS_MAX */
     uint32_t datagram_bytes; /* largest datagram we send, DATAGRAM_MIN..DATAGRAM_MAX */
     uint32_t message_max;    /* largest request or response accepted, at most MESSAGE_MAX */
-    uint64_t key_packets;    /* key update after so many packets; 0 means the default, 2^26 */
-    uint64_t seed;           /* jitter, and tokens that only who gets a PING knows */
-    /* Long answers that a peer has not acknowledged, in messages of `message_max` (RPC-24). 0 means
+    uint32_t
+        message_usual;    /* the unit of bounds on memory, at least a third of that; 0: the same */
+    uint64_t key_packets; /* key update after so many packets; 0 means the default, 2^26 */
+    uint64_t seed;        /* jitter, and tokens that only who gets a PING knows */
+    /* Long answers that a peer has not acknowledged, in units of `message_usual` (RPC-24). 0 means
      * the default, 16 */
     uint32_t answers_kept;
 };

@@ -36,8 +36,8 @@ enum {
     RPC_WINDOW_STEP = 2,       /* one round trip more */
     RPC_WINDOW_MAX = 4 << 20,  /* bytes: half of what a receiver's socket holds */
     RPC_FRAG_REORDER = 3,      /* so many later fragments arrived: this one is lost */
-    RPC_ANSWERS_KEPT = 16,     /* times message_max: bytes of long answers kept */
-    RPC_REASSEMBLY_FACTOR = 4, /* times message_max: bytes of requests in reassembly */
+    RPC_ANSWERS_KEPT = 16,     /* times message_usual: bytes of long answers kept */
+    RPC_REASSEMBLY_FACTOR = 4, /* times message_usual: bytes of requests in reassembly */
 };
 
 static const uint64_t RPC_RTO_START_NS = 10 * UINT64_C(1000000);

@@ -164,7 +164,7 @@ bool rpc_answer_request(struct rpc *r, struct rpc_session *s, const struct rpc_f
 static bool begin_receiving(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
                             const struct rpc_frame *f)
 {
-    uint64_t limit = (uint64_t)RPC_REASSEMBLY_FACTOR * r->config.message_max;
+    uint64_t limit = (uint64_t)RPC_REASSEMBLY_FACTOR * r->config.message_usual;
     uint64_t held = a->state == RPC_ANSWER_RECEIVING ? a->u.in->total : 0;
     struct rpc_in *in;
 
@@ -285,7 +285,9 @@ static struct rpc_answer *find(const struct rpc *r, struct rpc_request q,
 
 static uint64_t share_of(const struct rpc *r, const struct rpc_session *s)
 {
-    return (uint64_t)r->config.answers_kept * r->config.message_max - s->kept;
+    uint64_t share = (uint64_t)r->config.answers_kept * r->config.message_usual;
+
+    return (share > r->config.message_max ? share : r->config.message_max) - s->kept;
 }
 
 size_t rpc_reply_share(const struct rpc *r, uint32_t session)

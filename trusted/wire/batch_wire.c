@@ -152,10 +152,13 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     struct scan_ask m = {.down = (flags & SCAN_DOWN) != 0, .values = (flags & SCAN_VALUES) != 0};
 
     m.ttls = (flags & SCAN_TTLS) != 0;
+    m.versions = (flags & SCAN_VERSIONS) != 0;
+    m.records = (flags & SCAN_RECORDS) != 0;
     m.keys_max = get_u16(&r);
     m.bytes_max = get_u32(&r);
     m.low = get_bound(&r);
     m.high = get_bound(&r);
+    m.own = m.versions ? get_u64(&r) : 0;
     if (is_range) {
         struct bytes secret = get_bytes(&r, sizeof(m.secret));
 
@@ -165,9 +168,8 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
         m.digest = get_u64(&r);
         m.count = get_u16(&r);
     }
-    if (!reader_done(&r) ||
-        (flags & ~(unsigned)(SCAN_DOWN | SCAN_VALUES | (is_range ? 0 : SCAN_TTLS))) != 0 ||
-        m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
+    if (!reader_done(&r) || flags >= 2 * (is_range ? SCAN_VALUES : SCAN_RECORDS) ||
+        (m.records && m.values) || m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
         (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
         return ERR_MALFORMED;
     }
@@ -182,11 +184,15 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
 
     CHECK(m->keys_max > 0 && m->keys_max <= BATCH_KEYS_MAX);
     put_u8(&w, (uint8_t)((m->down ? SCAN_DOWN : 0) | (m->values ? SCAN_VALUES : 0) |
-                         (m->ttls ? SCAN_TTLS : 0)));
+                         (m->ttls ? SCAN_TTLS : 0) | (m->versions ? SCAN_VERSIONS : 0) |
+                         (m->records ? SCAN_RECORDS : 0)));
     put_u16(&w, m->keys_max);
     put_u32(&w, m->bytes_max);
     put_bound(&w, m->low);
     put_bound(&w, m->high);
+    if (m->versions) {
+        put_u64(&w, m->own);
+    }
     if (is_range) {
         put_bytes(&w, (struct bytes){m->secret, sizeof(m->secret)});
         put_u64(&w, m->digest);
@@ -196,11 +202,21 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
     return n;
 }
 
+unsigned scan_page_fields(const struct scan_page *m)
+{
+    return (m->values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS) | (m->ttls ? BATCH_TTL : 0U) |
+           (m->versions ? BATCH_STATE | BATCH_TAG : 0U);
+}
+
 void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n)
 {
     put_u8(w, (uint8_t)((m->more ? PAGE_MORE : 0) | (m->values ? PAGE_VALUES : 0) |
-                        (m->ttls ? PAGE_TTLS : 0)));
+                        (m->ttls ? PAGE_TTLS : 0) | (m->versions ? PAGE_VERSIONS : 0)));
     put_bound(w, m->more ? m->next : (struct bytes){0});
+    if (m->versions) {
+        put_u32(w, m->gc);
+        put_u32(w, m->dropped);
+    }
     put_u16(w, n);
 }
 
@@ -209,16 +225,20 @@ RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret
     struct reader r = {.rest = from};
     uint8_t flags = get_u8(&r);
     struct scan_page m = {.more = (flags & PAGE_MORE) != 0, .values = (flags & PAGE_VALUES) != 0};
-    unsigned fields = m.values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS;
+    unsigned fields;
 
     m.ttls = (flags & PAGE_TTLS) != 0;
-    fields |= m.ttls ? BATCH_TTL : 0;
+    m.versions = (flags & PAGE_VERSIONS) != 0;
+    fields = scan_page_fields(&m);
     if (is_listed) {
         fields = m.values ? BATCH_LISTED_PRINTS : BATCH_LISTED;
     }
     m.next = get_bound(&r);
-    if (r.failed ||
-        (flags & ~(unsigned)(PAGE_MORE | PAGE_VALUES | (is_listed ? 0 : PAGE_TTLS))) != 0 ||
+    if (m.versions) {
+        m.gc = get_u32(&r);
+        m.dropped = get_u32(&r);
+    }
+    if (r.failed || flags >= 2 * (is_listed ? PAGE_VALUES : PAGE_VERSIONS) ||
         m.more != (m.next.n != 0)) {
         return ERR_MALFORMED;
     }

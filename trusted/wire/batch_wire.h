@@ -26,6 +26,9 @@
  *   LOOK   n u16 | items (tag, key)                     LOOKED   n u16 | items (state, tag, value)
  *   PUSH   n u16 | items (state, tag, key, value)       PUSHED   n u16 | items (state)
  *
+ * A SCAN with VERSIONS ends with own u64. Its PAGE has gc u32 | dropped u32 behind `next`, and
+ * state and tag in its items, among which are the tombstones (TXN-9).
+ *
  * low, high and next are bounds: len u16 | bytes, 0 to BOUND_MAX.
  */
 
@@ -109,24 +112,27 @@ RESULT batch_list_decode(struct bytes from, unsigned fields, unsigned states_n,
 bool batch_list_next(struct batch_list *l, struct batch_item *ret);
 
 enum scan_flags {
-    SCAN_DOWN = 1 << 0,   /* from high to low */
-    SCAN_VALUES = 1 << 1, /* RANGE: the digest covers the values too */
-    SCAN_TTLS = 1 << 2,   /* SCAN, from LEVEL_0_2 on: with the time that each key has left */
+    SCAN_DOWN = 1 << 0,     /* from high to low */
+    SCAN_VALUES = 1 << 1,   /* RANGE: the digest covers the values too */
+    SCAN_TTLS = 1 << 2,     /* SCAN, from LEVEL_0_2 on: with the time that each key has left */
+    SCAN_VERSIONS = 1 << 3, /* likewise */
+    SCAN_RECORDS = 1 << 4,  /* likewise, without VALUES: records are listed too (TXN-12) */
 };
 
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values, ttls;
+    bool down, values, ttls, versions, records;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;
+    uint64_t own; /* with versions: the ticket of the asking transaction, or 0 */
     /* RANGE: what the asker holds in all of [low, high) */
     uint8_t secret[16];
     uint64_t digest;
     uint16_t count;
 };
 
-enum { SCAN_ASK_MAX = 1 + 2 + 4 + 2 * (2 + BOUND_MAX), RANGE_ASK_MAX = SCAN_ASK_MAX + 16 + 8 + 2 };
+enum { SCAN_ASK_MAX = 1 + 2 + 4 + 2 * (2 + BOUND_MAX) + 8, RANGE_ASK_MAX = SCAN_ASK_MAX + 16 + 2 };
 
 /* MALFORMED unless low < high (or high is empty). */
 RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret);
@@ -137,18 +143,23 @@ enum page_flags {
     PAGE_MORE = 1 << 0,   /* the page ends before the range does: at `next` */
     PAGE_VALUES = 1 << 1, /* LISTED: prints */
     PAGE_TTLS = 1 << 2,
+    PAGE_VERSIONS = 1 << 3,
 };
 
 /* PAGE and LISTED. Without MORE it covers all that was asked. With MORE it covers [low, next), or,
  * downwards, [next, high): about keys beyond, an absent one included, it says nothing. */
 struct scan_page {
-    bool more, values, ttls;
+    bool more, values, ttls, versions;
+    uint32_t gc,
+        dropped; /* the gc epoch, and the last one that may have dropped a key of the page */
     struct bytes next;
     struct batch_list list;
 };
 
 /* The bytes before the items; PAGE_HEAD_MAX bytes of room. */
-enum { PAGE_HEAD_MAX = 1 + 2 + BOUND_MAX + 2 };
+enum { PAGE_HEAD_MAX = 1 + 2 + BOUND_MAX + 4 + 4 + 2 };
+/* The fields of the items of a PAGE. */
+unsigned scan_page_fields(const struct scan_page *m);
 void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n);
 RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret);
 

@@ -32,6 +32,11 @@ const struct rmw_rule rmw_rules[CLIENT_RMW_END] = {
                            .term_flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL},
     [CLIENT_RMW_EXPIRE] = {.may_be_absent = true,
                            .term_flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL},
+    [CLIENT_RMW_TXN] = {.result = RMW_RESULT_NUMBER,
+                        .has_value = true,
+                        .may_mismatch = true,
+                        .may_be_absent = true,
+                        .term_flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL},
 };
 
 struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t)
@@ -72,12 +77,23 @@ static bool terms_are_legal(const struct client_request *m)
            (t->when != CLIENT_IF_VERSION || m->expect_len == TAG_WIRE_LEN);
 }
 
+/* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. */
+static bool step_is_legal(const struct client_request *m)
+{
+    return txn_request_is_legal(m->key, m->value) && !is_named(&m->name) && m->expect_len == 0 &&
+           m->delta == 0 && m->terms.when == CLIENT_ALWAYS && m->terms.ttl_ms == 0 &&
+           (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
+}
+
 static bool rmw_is_legal(const struct client_request *m)
 {
     struct rmw_rule rule;
 
     if (!rmw_is_known(m->rmw) || m->expect_len > m->value.n || m->value.n > VALUE_MAX) {
         return false;
+    }
+    if (m->rmw == CLIENT_RMW_TXN) {
+        return step_is_legal(m);
     }
     rule = rmw_rule_of(m->rmw, &m->terms);
     return (rule.has_expected || m->expect_len == 0) &&
@@ -139,7 +155,7 @@ size_t client_request_encode_head(const struct client_request *m,
 
     w.to.p = to;
     CHECK(client_request_is_legal(m));
-    put_u8(&w, (uint8_t)m->op);
+    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS));
     put_u8(&w, m->group);
     put_u32(&w, m->timeout_ms);
     put_u16(&w, (uint16_t)m->key.n);
@@ -166,9 +182,10 @@ RESULT client_request_decode(struct bytes from, struct client_request *ret)
 {
     struct reader r = {.rest = from};
     uint8_t op = get_u8(&r);
-    struct client_request m = {.op = (enum client_op)(op & ~(CLIENT_OP_TERMS | CLIENT_OP_NAMED))};
+    struct client_request m = {.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
     uint16_t key_len;
 
+    m.knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
     m.group = get_u8(&r);
     m.timeout_ms = get_u32(&r);
     key_len = get_u16(&r);
@@ -208,7 +225,7 @@ static bool response_is_legal(const struct client_response *m)
         return m->status == OK && m->value.n == 0;
     }
     return m->value.n == 0 || (m->status == OK && m->value.n <= CLIENT_BODY_MAX) ||
-           (m->status == ERR_MISMATCH && m->value.n <= VALUE_MAX);
+           ((m->status == ERR_MISMATCH || m->status == ERR_INTENT) && m->value.n <= VALUE_MAX);
 }
 
 void client_response_encode_head(const struct client_response *m,

@@ -11,11 +11,13 @@
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
+ *             The bit 0x20 of op says that the client knows intents (TXN-16).
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
  *             4: this is the verdict on a repetition
  *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2)
+ *             NOT_FOUND to such a client, without a tombstone: tag.ts is the gc epoch (TXN-8)
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
  */
 
@@ -53,9 +55,10 @@ enum client_rmw {
     CLIENT_RMW_SET,    /* new */
     CLIENT_RMW_DELETE, /* deletes, or NOT_FOUND */
     CLIENT_RMW_EXPIRE, /* the same bytes with the time to live of the terms, or NOT_FOUND */
+    CLIENT_RMW_TXN,    /* a step of a transaction: txn_wire.h */
 };
 
-enum { CLIENT_RMW_END = CLIENT_RMW_EXPIRE + 1 };
+enum { CLIENT_RMW_END = CLIENT_RMW_TXN + 1 };
 
 enum client_when {
     CLIENT_ALWAYS = 0,
@@ -117,6 +120,7 @@ enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
     CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
     CLIENT_FLAG_VERDICT = 4,
+    CLIENT_OP_KNOWS_INTENTS = 0x20,
     CLIENT_OP_NAMED = 0x40,
     CLIENT_OP_TERMS = 0x80, /* request: terms follow the head */
     CLIENT_RIGHTS = 0x0f,   /* flags of a response POLICY: what the asker lacks, access.md */
@@ -144,6 +148,7 @@ struct client_request {
     struct client_terms terms; /* GET, PUT, RMW */
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
+    bool knows_intents;
     uint32_t old_max; /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
 };
@@ -160,9 +165,12 @@ static inline struct bytes client_request_new(const struct client_request *m)
                           .n = m->value.n - m->expect_len};
 }
 
-/* The bytes that count against the cluster's value_max: a version does not. */
+/* The bytes that count against the cluster's value_max: a version and a step do not. */
 static inline size_t client_request_size(const struct client_request *m)
 {
+    if (m->rmw == CLIENT_RMW_TXN) {
+        return m->value.n > TXN_PLACE_LEN ? m->value.n - TXN_PLACE_LEN : 0;
+    }
     return m->value.n - (m->terms.when == CLIENT_IF_VERSION ? m->expect_len : 0);
 }
 

@@ -105,6 +105,7 @@ static bool item_is_legal(const struct look_item *m)
     case LOOK_LIVE:
         return !tag_is_zero(m->tag);
     case LOOK_TOMBSTONE:
+    case LOOK_INTENT:
         return !tag_is_zero(m->tag) && m->value.n == 0;
     case LOOK_ABSENT:
     case LOOK_ASK:

@@ -33,7 +33,8 @@ enum look_state {
     LOOK_ABSENT = 0, /* zero tag */
     LOOK_LIVE,
     LOOK_TOMBSTONE,
-    LOOK_ASK, /* zero tag; this replica cannot or may not say: a coordinator will tell why */
+    LOOK_ASK,    /* zero tag; this replica cannot or may not say: a coordinator will tell why */
+    LOOK_INTENT, /* TXN-16; tag.ts is its ticket */
     LOOK_STATES_N,
 };
 

@@ -10,6 +10,7 @@ wire_lib = static_library('wire', files(
     'hello_wire.c',
     'look_wire.c',
     'rpc_wire.c',
+    'txn_wire.c',
     'value_head.c',
 ), server ? wire_of_replicas : [],
     build_by_default: server, include_directories: root, c_args: hot_args)

@@ -7,14 +7,13 @@
  * head and bytes as one value, and a flag beside it says that it has a head. Clients see no head.
  *
  *   stopwatch  ends_ms u64 | heard_ms u64 | copy u16 | witnesses u8     each replica has its own
- *   shared     parts u8 | the fields of each part                       equal under equal tags
- *   part 1     since u32 | ttl_ms u64                                   a lease
+ *   shared     parts u8 | since u32 | ttl_ms u64 | undone u32           equal under equal tags
  *
- * A lease is the only part so far. A later level may add others behind it.
+ * The bits of `parts` say that there is a lease, and that the bytes are an intent (txn_wire.h).
  */
 
 #include "common/limits.h"
-#include "trusted/wire/tag.h"
+#include "trusted/wire/txn_wire.h"
 
 static const uint64_t TTL_MS_MAX = INT64_MAX;
 
@@ -25,8 +24,10 @@ enum value_form { VALUE_PLAIN = 0, VALUE_TOMBSTONE, VALUE_HEADED };
 
 enum {
     VALUE_PART_LEASE = 1,
+    VALUE_PART_INTENT = 2,
+    VALUE_PART_WAS_ABSENT = 4,
     VALUE_STOPWATCH_LEN = 8 + 8 + 2 + 1,
-    VALUE_HEAD_LEN = VALUE_STOPWATCH_LEN + 1 + 4 + 8,
+    VALUE_HEAD_LEN = VALUE_STOPWATCH_LEN + 1 + 4 + 8 + 4,
 };
 
 /* Times are those of the replica that stores it. A receiver ignores the sender's stopwatch, except
@@ -40,14 +41,29 @@ struct stopwatch {
 
 struct value_head {
     struct stopwatch watch;
-    uint32_t since; /* rmwc of the write that set the time to live */
-    uint64_t ttl_ms;
+    uint32_t since;             /* rmwc of the write that set the time to live */
+    uint32_t undone;            /* The version is so many tags back (TXN-7). */
+    uint64_t ttl_ms;            /* 0: no lease */
+    bool is_intent, was_absent; /* The rest speaks of the old value, if there was one. */
 };
 
 /* Whether `value` begins with a well-formed head. */
 bool value_head_is_legal(struct bytes value);
 struct value_head value_head_decode(const uint8_t from[static VALUE_HEAD_LEN]);
 void value_head_encode(const struct value_head *h, uint8_t to[static VALUE_HEAD_LEN]);
+
+static inline bool value_is_intent(const uint8_t head[static VALUE_HEAD_LEN])
+{
+    return (head[VALUE_STOPWATCH_LEN] & VALUE_PART_INTENT) != 0;
+}
+
+/* By how much an intent may be longer than a value with a head. */
+static inline uint32_t value_intent_extra(uint32_t value_max)
+{
+    uint32_t extra = value_max + TXN_PLACE_LEN;
+
+    return extra < VALUE_MAX - value_max ? extra : VALUE_MAX - value_max;
+}
 
 /* A lease is named by the tag of the write that began it. `tag` is that of the value. */
 static inline struct tag value_lease(struct tag tag, const struct value_head *h)
@@ -79,7 +95,9 @@ static inline bool value_is_legal(enum value_form form, struct bytes value, uint
         return value.n == 0;
     }
     return form == VALUE_HEADED && value_head_is_legal(value) &&
-           value.n - VALUE_HEAD_LEN <= value_max;
+           (value.n - VALUE_HEAD_LEN <= value_max ||
+            (value_is_intent(value.p) &&
+             txn_intent_is_legal(value_body(true, value), value_max, value_max)));
 }
 
 #endif

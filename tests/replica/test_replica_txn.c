@@ -1,0 +1,319 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Transactions beside everything else that the store does. The simulator judges their histories. */
+#include "tests/replica/txn_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define assert_text(value, s) assert_true(bytes_equal(value, text(s)))
+
+static struct world *w;
+static struct user *owner, *other;
+static const uint8_t big[SMALL_VALUE_MAX];
+
+static struct core_completion get(struct user *u, const char *key)
+{
+    return user_run(u, (struct core_request){.op = CLIENT_GET, .key = text(key)});
+}
+
+static enum err put(const char *key, struct bytes value, uint64_t ttl_ms)
+{
+    const struct core_request q = {
+        .op = CLIENT_PUT, .key = text(key), .value = value, .terms.ttl_ms = ttl_ms};
+
+    return user_run(other, q).status;
+}
+
+static struct core_completion step(struct user *u, struct bytes key, struct txn_step m)
+{
+    uint8_t room[TXN_PLACE_LEN];
+    const struct core_request q = {
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_TXN, .key = key, .value = txn_step_encode(&m, room)};
+
+    return user_run(u, q);
+}
+
+/* The number of keys that a scan lists. */
+static uint32_t count(struct user *u, bool records)
+{
+    uint8_t body[SCAN_ASK_MAX];
+    struct scan_page page = {.more = true};
+    uint32_t n = 0;
+
+    for (; page.more; n += page.list.n) {
+        const struct scan_ask m = {
+            .records = records, .keys_max = 256, .bytes_max = BATCH_BYTES, .low = page.next};
+        const size_t len = scan_ask_encode(&m, false, (struct mbytes){body, sizeof(body)});
+        const struct core_request q = {.op = CLIENT_SCAN, .value = {body, len}};
+
+        assert_int_equal(scan_page_decode(user_run(u, q).value, false, &page), OK);
+    }
+    return n;
+}
+
+static void write_key(struct txn *t, const char *key, struct bytes value)
+{
+    assert_int_equal(txn_write(t, &(struct txn_write){.key = text(key), .value = value}), OK);
+}
+
+/* x exists before it, and z does not. */
+static struct txn *change(struct user *u)
+{
+    struct txn *t = user_begin(u, NULL);
+
+    write_key(t, "x", text("2"));
+    write_key(t, "z", text("2"));
+    return t;
+}
+
+static enum err commit(struct user *u, struct txn *t)
+{
+    assert_int_equal(txn_commit(t, w->c.now_ns, 0), OK);
+    return user_await(u).status;
+}
+
+static void commit_until(struct txn *t, enum txn_state state)
+{
+    assert_int_equal(txn_commit(t, w->c.now_ns, 0), OK);
+    while (t->state != state) {
+        assert_int_equal(t->failure, OK);
+        world_hop(w);
+    }
+}
+
+/* What it has sent in that state still arrives. */
+static struct txn *die_in(struct txn *t, enum txn_state state)
+{
+    commit_until(t, state);
+    owner->is_frozen = true;
+    world_pass(w, 5);
+    return t;
+}
+
+static void sweep(void)
+{
+    assert_int_equal(txns_sweep(other->txns, true, TIMEOUT_MS, 0), OK);
+    assert_int_equal(user_await(other).status, OK);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    w = world_open(8 << 20);
+    owner = world_user(w, LEVEL_0_2, NULL);
+    other = world_user(w, LEVEL_0_2, NULL);
+    return put("x", text("1"), 0) != OK;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    world_close(w);
+    return 0;
+}
+
+static void an_abort_keeps_version_and_lease(void **state)
+{
+    struct tag version;
+
+    (void)state;
+    assert_int_equal(put("x", text("1"), 300), OK);
+    version = get(other, "x").tag;
+    world_pass(w, 100);
+    die_in(change(owner), TXN_VALIDATING);
+    for (int i = 0; i < 2; i++) { /* through a coordinator, then by a look */
+        assert_int_equal(tag_compare(get(other, "x").tag, version), 0);
+        world_pass(w, 20);
+    }
+    assert_int_equal(count(other, false), 1);
+    owner->is_frozen = false;
+    assert_int_equal(user_await(owner).status, ERR_CONFLICT);
+    assert_text(get(other, "x").value, "1");
+    world_pass(w, 150);
+    assert_int_equal(get(other, "x").status, ERR_NOT_FOUND);
+}
+
+static void increments_and_multi_gets_finish_a_commit(void **state)
+{
+    const struct core_request incr = {
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_INCR, .key = text("x"), .delta = 5};
+    const uint8_t keys[] = {1, 0, 1, 0, 'z'}, values[] = {1, 0, OK, 1, 0, 0, 0, '2'};
+    const struct core_request mget = {.op = CLIENT_MGET, .value = {keys, sizeof(keys)}};
+
+    (void)state;
+    die_in(change(owner), TXN_DECIDING);
+    assert_text(user_run(other, incr).value, "7");
+    assert_true(bytes_equal(user_run(other, mget).value, (struct bytes){values, sizeof(values)}));
+}
+
+/* TXN-15 */
+static void a_reader_finishes_but_cannot_choose(void **state)
+{
+    struct user *reader = world_user(w, LEVEL_0_2, "read,scan:");
+    struct txn_step m = {.kind = TXN_SETTLE, .notice = die_in(change(owner), TXN_DECIDING)->notice};
+    uint8_t room[TXN_RECORD_KEY_LEN];
+    const struct bytes record = txn_record_key(m.notice.record, room);
+    const struct core_request peek = {.op = CLIENT_GET, .key = record};
+
+    (void)state;
+    assert_int_equal(user_run(reader, peek).status, ERR_USAGE);
+    assert_int_equal(step(reader, text("x"), m).status, ERR_NOT_FOUND);
+    m.flags = TXN_FORCED;
+    assert_int_equal(step(reader, text("x"), m).status, ERR_POLICY);
+    m.kind = TXN_CLEAR;
+    assert_int_equal(step(reader, record, m).status, ERR_POLICY);
+    m.flags = 0;
+    m.notice.number++;
+    for (m.kind = TXN_DECIDE; m.kind <= TXN_CLEAR; m.kind++) {
+        assert_int_equal(step(reader, record, m).status, ERR_NOT_FOUND);
+    }
+    assert_text(get(reader, "x").value, "2");
+    assert_int_equal(count(reader, false), 2);
+}
+
+static void one_forbidden_key_refuses_all(void **state)
+{
+    struct user *u = world_user(w, LEVEL_0_2, "read,write:x");
+
+    (void)state;
+    assert_int_equal(commit(u, change(u)), ERR_POLICY);
+    assert_text(get(u, "x").value, "1");
+}
+
+/* TXN-12, TXN-16 */
+static void a_sweep_serves_old_clients_and_clears_records(void **state)
+{
+    struct user *old = world_user(w, LEVEL_0_1, NULL);
+
+    (void)state;
+    die_in(change(owner), TXN_DECIDING);
+    assert_int_equal(get(old, "x").cause, ERR_BUSY);
+    sweep();
+    assert_text(get(old, "x").value, "2");
+    assert_int_equal(count(other, true), 3);
+    sweep();
+    assert_int_equal(count(other, true), 2);
+    owner->is_frozen = false;
+    assert_int_equal(user_await(owner).status, OK);
+    world_pass(w, 5);
+    assert_int_equal(commit(owner, change(owner)), OK);
+    txns_retire(owner->txns);
+    world_pass(w, 5);
+    assert_int_equal(count(other, true), 2);
+}
+
+static void many_dead_intents_are_waited_for_once(void **state)
+{
+    struct txn *t = user_begin(owner, NULL);
+    uint64_t began_ns;
+    char key[16];
+
+    (void)state;
+    for (int i = 0; i < TXN_KEYS_MAX; i++) {
+        (void)snprintf(key, sizeof(key), "k%d", i);
+        write_key(t, key, text("v"));
+    }
+    die_in(t, TXN_DECIDING);
+    began_ns = w->c.now_ns;
+    assert_int_equal(count(other, false), TXN_KEYS_MAX + 1);
+    assert_in_range((w->c.now_ns - began_ns) / 1000000, 0, 3000);
+}
+
+static void the_longest_value_replaces_the_longest(void **state)
+{
+    struct txn *t = user_begin(owner, NULL);
+
+    (void)state;
+    assert_int_equal(put("x", (struct bytes){big, sizeof(big)}, 0), OK);
+    write_key(t, "x", (struct bytes){big, sizeof(big) - 1});
+    write_key(t, "z", text("2"));
+    w->c.nodes[2].dead = true;
+    die_in(t, TXN_DECIDING);
+    world_pass(w, 100);
+    w->c.nodes[2].dead = false;
+    w->c.nodes[0].dead = true;
+    assert_int_equal(get(other, "x").value.n, sizeof(big) - 1);
+}
+
+static void a_store_that_fills_halfway_shows_nothing(void **state)
+{
+    struct txn *t = change(owner);
+    uint32_t n = 0;
+    char key[16] = "f";
+
+    (void)state;
+    assert_int_equal(commit(owner, t), OK);
+    while (put(key, (struct bytes){big, 30000}, 0) == OK) {
+        (void)snprintf(key, sizeof(key), "f%u", ++n);
+    }
+    t = user_begin(owner, NULL);
+    write_key(t, "x", text("3"));
+    write_key(t, "long", (struct bytes){big, 100000});
+    assert_int_equal(commit(owner, t), ERR_HOST_MEMORY);
+    assert_text(get(other, "x").value, "2");
+    assert_int_equal(count(other, false), n + 2);
+}
+
+static void a_deadline_in_the_middle_is_typed(void **state)
+{
+    (void)state;
+    for (enum txn_state s = TXN_PLACING; s <= TXN_DECIDING; s++) {
+        bool has_z;
+
+        commit_until(change(owner), s);
+        w->c.nodes[0].dead = w->c.nodes[1].dead = true;
+        assert_int_equal(user_await(owner).status,
+                         s == TXN_DECIDING ? ERR_INDETERMINATE : ERR_UNAVAILABLE);
+        w->c.nodes[0].dead = w->c.nodes[1].dead = false;
+        world_pass(w, 2000);
+        has_z = get(other, "z").status == OK;
+        assert_text(get(other, "x").value, has_z ? "2" : "1");
+        assert_true(!has_z || s == TXN_DECIDING);
+    }
+}
+
+/* TXN-13, TXN-14 */
+static void the_older_goes_first(void **state)
+{
+    struct txn *first = user_begin(owner, NULL), *older = user_begin(owner, first), *younger;
+    uint64_t began_ns;
+
+    (void)state;
+    world_pass(w, 1);
+    younger = user_begin(other, user_begin(other, NULL));
+    assert_int_equal(txn_get(younger, text("x"), false, 0), OK);
+    assert_text(user_await(other).value, "1");
+    began_ns = w->c.now_ns;
+    assert_int_equal(txn_get(older, text("x"), false, 0), OK);
+    assert_text(user_await(owner).value, "1");
+    assert_in_range((w->c.now_ns - began_ns) / 1000000, 0, TXN_PATIENCE_MS_MIN / 2);
+    write_key(younger, "x", text("young"));
+    assert_int_equal(txn_commit(younger, w->c.now_ns, 0), OK);
+    world_pass(w, TXN_PATIENCE_MS_MIN / 2);
+    write_key(older, "x", text("old"));
+    assert_int_equal(commit(owner, older), OK);
+    assert_int_equal(user_await(other).status, ERR_CONFLICT);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(an_abort_keeps_version_and_lease),
+        TEST(increments_and_multi_gets_finish_a_commit),
+        TEST(a_reader_finishes_but_cannot_choose),
+        TEST(one_forbidden_key_refuses_all),
+        TEST(a_sweep_serves_old_clients_and_clears_records),
+        TEST(many_dead_intents_are_waited_for_once),
+        TEST(the_longest_value_replaces_the_longest),
+        TEST(a_store_that_fills_halfway_shows_nothing),
+        TEST(a_deadline_in_the_middle_is_typed),
+        TEST(the_older_goes_first),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/wire/txn_wire.h"
+
+#include "trusted/wire/value_head.h"
+
+struct bytes txn_record_key(uint64_t record, uint8_t to[static TXN_RECORD_KEY_LEN])
+{
+    struct writer w = {.to.n = TXN_RECORD_KEY_LEN};
+
+    w.to.p = to;
+    put_bytes(&w, (struct bytes){(const uint8_t *)TXN_RECORD_PREFIX, TXN_PREFIX_LEN});
+    put_u64(&w, record);
+    return (struct bytes){to, w.len};
+}
+
+uint64_t txn_word(const uint8_t secret[static SIPHASH_KEY_LEN], uint32_t number, enum txn_word w)
+{
+    uint8_t text[4 + 1] = {[4] = (uint8_t)w};
+
+    put_u32(&(struct writer){.to = {text, sizeof(text)}}, number);
+    return siphash(secret, (struct bytes){text, sizeof(text)}) | 1;
+}
+
+static void put_notice(struct writer *w, const struct txn_notice *m)
+{
+    put_u64(w, m->record);
+    put_u32(w, m->number);
+    put_u64(w, m->ticket);
+    put_u64(w, m->birth);
+    put_u16(w, m->patience_ms);
+}
+
+void txn_notice_get(struct reader *r, struct txn_notice *ret)
+{
+    ret->record = get_u64(r);
+    ret->number = get_u32(r);
+    ret->ticket = get_u64(r);
+    ret->birth = get_u64(r);
+    ret->patience_ms = get_u16(r);
+}
+
+struct bytes txn_step_encode(const struct txn_step *m, uint8_t *to)
+{
+    struct writer w = {.to = {to + m->value.n, TXN_PLACE_LEN}};
+
+    if (m->value.n != 0) {
+        memcpy(to, m->value.p, m->value.n);
+    }
+    if (m->kind <= TXN_HOLD) {
+        put_notice(&w, &m->notice);
+        put_u64(&w, m->proof);
+        put_u64(&w, m->commit_proof);
+        put_tag(&w, m->version);
+        put_u64(&w, m->ttl_ms);
+        put_u32(&w, (uint32_t)m->value.n);
+    } else {
+        put_bytes(&w, (struct bytes){m->secret, sizeof(m->secret)});
+        put_u64(&w, m->notice.record);
+        put_u32(&w, m->notice.number);
+        put_u64(&w, m->notice.ticket);
+        put_u64(&w, m->proof);
+    }
+    put_u8(&w, m->flags);
+    put_u8(&w, m->kind);
+    return (struct bytes){to, m->value.n + w.len};
+}
+
+/* `from` has at least TXN_PLACE_LEN bytes. Of the value only the length is set. */
+static inline void get_placement(struct bytes from, struct txn_step *ret)
+{
+    struct reader r = {.rest = {from.p + from.n - TXN_PLACE_LEN, TXN_PLACE_LEN}};
+
+    txn_notice_get(&r, &ret->notice);
+    ret->proof = get_u64(&r);
+    ret->commit_proof = get_u64(&r);
+    ret->version = get_tag(&r);
+    ret->ttl_ms = get_u64(&r);
+    ret->value.n = get_u32(&r);
+    ret->flags = get_u8(&r);
+    ret->kind = get_u8(&r);
+}
+
+void txn_step_decode(struct bytes from, struct txn_step *ret)
+{
+    struct reader r = {.rest = {from.p, TXN_STEP_LEN}};
+
+    if (txn_kind_of(from) <= TXN_HOLD) {
+        get_placement(from, ret);
+        ret->before = (struct bytes){from.p, from.n - TXN_PLACE_LEN - ret->value.n};
+        ret->value.p = from.p + ret->before.n;
+        return;
+    }
+    get_array(&r, ret->secret, sizeof(ret->secret));
+    ret->notice.record = get_u64(&r);
+    ret->notice.number = get_u32(&r);
+    ret->notice.ticket = get_u64(&r);
+    ret->proof = get_u64(&r);
+    ret->flags = get_u8(&r);
+    ret->kind = get_u8(&r);
+}
+
+bool txn_intent_is_legal(struct bytes from, size_t old_max, size_t new_max)
+{
+    struct txn_step m;
+    bool has_value;
+
+    if (from.n < TXN_PLACE_LEN) {
+        return false;
+    }
+    get_placement(from, &m);
+    has_value = m.kind == TXN_PLACE && (m.flags & TXN_DELETES) == 0;
+    return (m.kind == TXN_PLACE ? m.flags < TXN_FORCED : m.kind == TXN_HOLD && m.flags == 0) &&
+           m.notice.ticket != 0 && m.notice.patience_ms <= TXN_PATIENCE_MS_MAX &&
+           m.ttl_ms <= (has_value ? TTL_MS_MAX : 0) && m.value.n <= (has_value ? new_max : 0) &&
+           m.value.n <= from.n - TXN_PLACE_LEN && from.n - TXN_PLACE_LEN - m.value.n <= old_max;
+}
+
+bool txn_request_is_legal(struct bytes key, struct bytes from)
+{
+    uint8_t kind, flags;
+
+    if (from.n != TXN_STEP_LEN) {
+        return !txn_is_record_key(key) && txn_intent_is_legal(from, 0, VALUE_MAX);
+    }
+    kind = txn_kind_of(from);
+    flags = from.p[from.n - 2];
+    return kind >= TXN_SETTLE && kind <= TXN_CLEAR &&
+           txn_is_record_key(key) == (kind >= TXN_OPEN) &&
+           (flags == 0 || (flags == TXN_FORCED && (kind == TXN_SETTLE || kind == TXN_CLEAR)));
+}
