@@ -124,6 +124,9 @@ static size_t via_read(void *ctx, void *to, size_t room, uint64_t until_ms)
         memcpy(to, b->in.p + b->in_at, n);
         b->in_at += n;
     }
+    if (b->in_at == b->in.n) {
+        b->in_at = b->in.n = 0;
+    }
     (void)pthread_mutex_unlock(&b->lock);
     return n;
 }

@@ -18,6 +18,8 @@
 
 enum { BACKLOG = 128 };
 
+static const struct timeval LIFE = {.tv_sec = CAS_CONN_LIFE_S};
+
 /* Lives as long as its SSL object, which libevent frees when it closes the descriptor. */
 struct conn {
     struct cas_conns *of;
@@ -90,7 +92,6 @@ static int place(void)
 
 static bool keep(struct cas_conns *c, struct event_base *base, struct bufferevent *bev, SSL *tls)
 {
-    static const struct timeval life = {.tv_sec = CAS_CONN_LIFE_S};
     struct conn *x = calloc(1, sizeof(*x));
 
     if (x == NULL) {
@@ -98,7 +99,7 @@ static bool keep(struct cas_conns *c, struct event_base *base, struct buffereven
     }
     *x = (struct conn){.of = c, .older = c->newest, .bev = bev};
     x->deadline = evtimer_new(base, on_deadline, x);
-    if (x->deadline == NULL || evtimer_add(x->deadline, &life) != 0 ||
+    if (x->deadline == NULL || evtimer_add(x->deadline, &LIFE) != 0 ||
         SSL_set_ex_data(tls, place(), x) != 1) {
         if (x->deadline != NULL) {
             event_free(x->deadline);
@@ -132,6 +133,15 @@ struct bufferevent *cas_conns_add(struct cas_conns *c, struct event_base *base, 
         end(c->oldest);
     }
     return b;
+}
+
+void cas_conns_prolong(const SSL *tls)
+{
+    const struct conn *x = tls == NULL ? NULL : SSL_get_ex_data(tls, place());
+
+    if (x != NULL) {
+        (void)evtimer_add(x->deadline, &LIFE);
+    }
 }
 
 static struct evconnlistener *listen_at(struct event_base *base, const char *address, uint16_t port)

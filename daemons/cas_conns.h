@@ -16,7 +16,7 @@
 
 enum {
     CAS_CONNS_MAX = 256,
-    CAS_CONN_LIFE_S = 30, /* whatever it does; a request takes milliseconds */
+    CAS_CONN_LIFE_S = 30, /* from its start, or from cas_conns_prolong */
 };
 
 struct cas_conns;
@@ -29,6 +29,8 @@ RESULT cas_conns_open(struct evhttp *http, struct event_base *base, const char *
  * memory). NULL: there is none, and libevent goes on in plain text, which the server must refuse.
  */
 struct bufferevent *cas_conns_add(struct cas_conns *c, struct event_base *base, SSL *tls);
+/* The connection of `tls`, which may be NULL, has had a good answer. */
+void cas_conns_prolong(const SSL *tls);
 /* Before evhttp_free, which frees the listener. */
 void cas_conns_stop(struct cas_conns *c);
 /* After event_base_free: connections end later than they are closed. NULL is allowed, for both. */

@@ -305,6 +305,9 @@ static void on_answer(void *arg, void *pending, const struct cas_response *answe
     if (is_over(h) && p->began_ns != 0 && answer->status != 502) { /* it says why we end */
         evhttp_request_set_on_complete_cb(p->request, on_last_answer, h->base);
     }
+    if (answer->status == 200) {
+        cas_conns_prolong(tls_of(p->request));
+    }
     reply(p->request, answer->status, answer->body);
     free(p);
 }

@@ -52,20 +52,22 @@ static void *carry(void *arg)
     while (!atomic_load(&k->ends)) {
         struct https_ask ask = {.method = "POST", .path = CAS_PEER_PATH};
         struct https_peer peer;
+        enum err err;
 
         if (sem_wait(&k->go) != 0 || atomic_load(&k->ends)) {
             continue;
         }
         ask.body = (struct bytes){(const uint8_t *)k->body, strlen(k->body)};
         ask.timeout_ms = k->timeout_ms;
-        if (https_peer_parse(k->address, &peer, &k->why) == OK &&
-            https_line_call(&line, &peer, &ask, &k->answer, &k->why) == OK) {
+        err = https_peer_parse(k->address, &peer, &k->why);
+        peer.line = &line;
+        if (err == OK && https_line_call(&peer, &ask, &k->answer, &k->why) == OK) {
             explain(&k->why, "who answers at %s is not the member of the CAS that was there",
                     k->address);
         }
         finish(k);
     }
-    https_line_close(line);
+    https_line_close(&line);
     return NULL;
 }
 

@@ -33,7 +33,8 @@ struct renewal {
     uint64_t epoch;                /* of the configuration that we had last */
     struct renewal_standing tried; /* what we told last */
     struct witness witness;
-    bool is_occupied; /* somebody answered last time, and did not serve */
+    struct https_line *line; /* A handshake costs more than all else that an idle node does. */
+    bool is_occupied;        /* somebody answered last time, and did not serve */
 
     pthread_mutex_t lock; /* over what follows */
     pthread_cond_t changed;
@@ -152,6 +153,7 @@ static enum err ask(struct renewal *k, const struct prove_ask *with, json_t **re
     k->is_occupied = false;
     o.cas.ret_is_occupied = &k->is_occupied;
     o.cas.ca_pem = k->from.ca_pem;
+    o.cas.line = &k->line;
     a.key = k->from.key;
     a.cert = k->from.cert;
     return prove_call(&o, &a, ret, why);
@@ -281,6 +283,7 @@ static void renew(struct renewal *k)
     json_t *answer = NULL;
     enum err err = https_new_key(&key, &self_signed, &why);
 
+    https_line_close(&k->line); /* Over a kept line the request could arrive twice. */
     if (err == OK) {
         with.body = join_key_json(key);
         err = ask(k, &with, &answer, &why);
@@ -355,6 +358,7 @@ static void *keep(void *arg)
         left_s = k->time.due_up_s > now_s() ? k->time.due_up_s - now_s() : period_s;
         left_s = left_s < period_s ? left_s : period_s;
     } while (!wait_for_stop(k, found.was_heard && !k->tried.leaves ? left_s * 1000 : RETRY_MS));
+    https_line_close(&k->line);
     return NULL;
 }
 

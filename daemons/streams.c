@@ -223,6 +223,7 @@ static void start_reports(struct server *s)
         return;
     }
     s->is_round = true;
+    (void)event_add(s->look, &POLL_EVERY); /* A round that somebody asked for serves us, too. */
     s->reports_missing = s->node->shards_n;
     report_queue_begin(&s->askers, s->node);
 }

@@ -104,6 +104,17 @@ RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_l
     return OK;
 }
 
+RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
+                          struct cas_link *ret, struct explain *why)
+{
+    const struct cas_link_files files = {f->address, f->ca, *line == NULL ? f->key : NULL};
+
+    TRY(cas_link_open_files(dir, &files, ret, why));
+    https_line_shown(*line, &ret->key, &ret->cert);
+    ret->at.line = line;
+    return OK;
+}
+
 void cas_link_close(struct cas_link *l)
 {
     free(l->ca_pem);

@@ -30,6 +30,10 @@ struct cas_link_files {
 };
 RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
                            struct explain *why);
+/* The same for regular questions over *line (https_peer.line). The key is read only while there is
+ * no line, because that costs as much as a handshake. */
+RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
+                          struct cas_link *ret, struct explain *why);
 void cas_link_close(struct cas_link *l); /* of one that was never opened, too */
 
 struct cas_link_ask {

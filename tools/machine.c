@@ -208,6 +208,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
 
 void machine_close(struct machine *m)
 {
+    https_line_close(&m->line);
     json_decref(m->settings);
     if (m->fd >= 0) {
         (void)close(m->fd);
@@ -238,6 +239,14 @@ RESULT machine_link(const struct machine *m, const char *key, struct cas_link *r
     const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt", key};
 
     return cas_link_open_files(m->fd, &files, ret, why);
+}
+
+RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why)
+{
+    const struct cas_link_files files = {machine_text(m, "cas"), "ca/ca.crt",
+                                         m->is_cas ? NULL : "machine.key"};
+
+    return cas_link_open_kept(m->fd, &files, &m->line, ret, why);
 }
 
 RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why)

@@ -53,7 +53,8 @@ struct machine {
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     uint64_t asked_at_ms;
-    bool is_heir_refused; /* recover.h */
+    struct https_line *line; /* for the regular questions to the CAS */
+    bool is_heir_refused;    /* recover.h */
     bool is_removed;
     struct machine_programs programs;
 };
@@ -84,6 +85,8 @@ bool machine_is_supervised(const struct machine *m);
 /* To the CAS, showing the key in this file, or none (NULL). */
 RESULT machine_link(const struct machine *m, const char *key, struct cas_link *ret,
                     struct explain *why);
+/* The same for the supervisor's regular questions, which may arrive twice. */
+RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
 RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why);
 /* This node in such an answer; NULL: it is no member. */
 const json_t *machine_in_health(const struct machine *m, const json_t *health);

@@ -188,7 +188,7 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
     json_t *answer = NULL;
     enum err err;
 
-    TRY(machine_link(m, "machine.key", &cas, why));
+    TRY(runs ? machine_link_kept(m, &cas, why) : machine_link(m, "machine.key", &cas, why));
     err = machine_find_address(m, &cas.at, address, why);
     err = err == OK ? check_ports(m, address, why) : err;
     if (err == OK) {

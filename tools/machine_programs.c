@@ -58,7 +58,7 @@ static enum err check_order(const struct machine *m, const json_t *order,
     return machine_check_spare(m, why);
 }
 
-static enum err report(const struct machine *m, json_t **ret, struct explain *why)
+static enum err report(struct machine *m, json_t **ret, struct explain *why)
 {
     const struct machine_programs *p = &m->programs;
     struct cas_link_ask ask = {"POST", "/v1/programs", NULL, MACHINE_ANSWER_MS};
@@ -67,7 +67,7 @@ static enum err report(const struct machine *m, json_t **ret, struct explain *wh
     size_t n;
     enum err err;
 
-    TRY(machine_link(m, m->is_cas ? NULL : "machine.key", &cas, why));
+    TRY(machine_link_kept(m, &cas, why));
     if (m->is_cas) {
         (void)slurp_at(m->fd, "cas/cas.db.pass", PASS_MAX, (uint8_t **)&pass, &n);
         /* Only through our own CAS, so that a report also shows that it is back in the group. */

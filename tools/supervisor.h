@@ -55,8 +55,9 @@ enum { SUPERVISED_MAX = 2 * CLUSTER_MAX };
 
 struct supervisor_cas {
     struct cas_link link;
-    unsigned hangups; /* as for node_log_hung_up */
-    bool is_up;       /* it answered last time */
+    struct https_line *line; /* for the regular question */
+    unsigned hangups;        /* as for node_log_hung_up */
+    bool is_up;              /* it answered last time */
     struct explain why;
     uint64_t ask_at_ms;
     json_t *standing;             /* what it said last; NULL: nothing yet */

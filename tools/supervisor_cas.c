@@ -246,11 +246,15 @@ static void note(struct supervisor *s, enum err err, const struct explain *why)
 static enum err call(struct supervisor *s, const struct cas_link_ask *ask, json_t **ret,
                      struct explain *why)
 {
+    static const struct cas_link_files files = {NULL, "ca/ca.crt", "owner.key"};
     struct cas_link fresh;
     enum err err;
 
+    if (strcmp(ask->method, "GET") != 0) {
+        https_line_close(&s->cas.line); /* Over a kept line an order could arrive twice. */
+    }
     /* The files are read each time, because the CAS rewrites ca.crt when its CA changes. */
-    if (cas_link_open(s->folder.fd, &fresh, why) == OK) {
+    if (cas_link_open_kept(s->folder.fd, &files, &s->cas.line, &fresh, why) == OK) {
         cas_link_close(&s->cas.link);
         s->cas.link = fresh;
     } else if (s->cas.link.key == NULL) {
@@ -391,4 +395,5 @@ void supervisor_cas_close(struct supervisor *s)
     json_decref(s->cas.standing);
     cluster_signed_free(&s->cas.config);
     cas_link_close(&s->cas.link);
+    https_line_close(&s->cas.line);
 }

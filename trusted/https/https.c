@@ -24,7 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CHUNK = 16 << 10, ANSWER_MAX = HTTP_HEAD_MAX + HTTP_BODY_MAX, SELF_SIGNED_S = 7 * 86400 };
+enum { CHUNK = 16 << 10, ANSWER_MAX = HTTP_HEAD_MAX + HTTP_BODY_MAX };
 
 struct call {
     const struct https_peer *peer;
@@ -42,10 +42,12 @@ struct call {
 struct https_line {
     struct call call;
     struct https_peer peer;
-    uint64_t ends_ms;
+    uint64_t began_ms, ends_ms;
+    char ca_pem[]; /* by which the other end was judged */
 };
 
-enum { LINE_LIFE_MS = 25000 }; /* the other end closes it after 30 s, CAS-3 */
+/* The other end closes a line 30 s after its last good answer, CAS-3. */
+enum { LINE_IDLE_MS = 25000, LINE_LIFE_MS = 600000 };
 
 uint64_t https_now_ms(void)
 {
@@ -164,7 +166,7 @@ static enum err make_tls(struct call *c)
     }
     c->ssl = SSL_new(c->ctx);
     if (c->ssl != NULL && c->peer->via != NULL) {
-        BIO *bio = https_via_bio(c->peer->via, c->try->until_ms, &c->method);
+        BIO *bio = https_via_bio(c->peer->via, &c->until_ms, &c->method);
 
         SSL_set_bio(c->ssl, bio, bio);
         return bio != NULL ? OK : pki_refuse(c->why, "TLS cannot be set up");
@@ -424,47 +426,84 @@ RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, str
     return err;
 }
 
-/* A connection that has something to read between two requests was closed by the other end. */
-static bool is_usable(const struct https_line *l, const struct https_peer *peer, uint64_t until_ms)
+static const char *ca_of(const struct https_peer *peer)
 {
-    return l != NULL && until_ms < l->ends_ms && l->peer.port == peer->port &&
-           strcmp(l->peer.host, peer->host) == 0 &&
+    return peer->ca_pem == NULL ? "" : peer->ca_pem;
+}
+
+/* A connection that has something to read between two requests was closed by the other end. */
+bool https_line_fits(const struct https_line *l, const struct https_peer *peer,
+                     const struct https_ask *ask)
+{
+    const EVP_PKEY *key;
+
+    if (l == NULL || https_now_ms() + ask->timeout_ms >= l->ends_ms) {
+        return false;
+    }
+    key = SSL_get_privatekey(l->call.ssl);
+    return l->peer.port == peer->port && strcmp(l->peer.host, peer->host) == 0 &&
+           strcmp(l->ca_pem, ca_of(peer)) == 0 &&
+           (key == ask->key ||
+            (key != NULL && ask->key != NULL && EVP_PKEY_eq(key, ask->key) == 1)) &&
            poll(&(struct pollfd){.fd = l->call.fd, .events = POLLIN}, 1, 0) == 0;
 }
 
-RESULT https_line_call(struct https_line **line, const struct https_peer *peer,
-                       const struct https_ask *ask, struct https_answer *ret, struct explain *why)
+static struct https_line *line_new(const struct https_peer *peer)
 {
-    uint64_t until_ms = https_now_ms() + ask->timeout_ms;
-    struct https_try try = {.greeted_ms = until_ms, .until_ms = until_ms};
-    struct https_line *l = *line;
+    size_t ca_bytes = strlen(ca_of(peer)) + 1;
+    struct https_line *l = calloc(1, sizeof(*l) + ca_bytes);
+
+    if (l != NULL) {
+        l->peer = *peer;
+        l->began_ms = https_now_ms();
+        l->call = (struct call){.peer = &l->peer, .fd = -1, .stays = true};
+        memcpy(l->ca_pem, ca_of(peer), ca_bytes);
+    }
+    return l;
+}
+
+RESULT https_line_try(const struct https_peer *peer, const struct https_ask *ask,
+                      struct https_try *try, struct https_answer *ret, struct explain *why)
+{
+    struct https_line *l = *peer->line;
     enum err err;
 
-    if (!is_usable(l, peer, until_ms)) {
-        https_line_close(l);
-        *line = l = calloc(1, sizeof(*l));
+    if (!https_line_fits(l, peer, ask)) {
+        https_line_close(peer->line);
+        *peer->line = l = line_new(peer);
         if (l == NULL) {
             explain(why, "out of memory");
             return ERR_IO;
         }
-        l->peer = *peer;
-        l->ends_ms = https_now_ms() + LINE_LIFE_MS;
-        l->call = (struct call){.peer = &l->peer, .fd = -1, .stays = true};
     }
     l->call.ask = ask;
     l->call.why = why;
-    l->call.try = &try;
+    l->call.try = try;
     err = converse(&l->call, ret);
     l->call.try = NULL;
-    l->ends_ms = err == OK ? l->ends_ms : 0;
+    l->ends_ms = https_now_ms() + LINE_IDLE_MS;
+    if (err != OK || ret->status != 200 || l->ends_ms - l->began_ms > LINE_LIFE_MS) {
+        https_line_close(peer->line);
+    }
     return err;
 }
 
-void https_line_close(struct https_line *line)
+void https_line_shown(const struct https_line *line, EVP_PKEY **ret_key, X509 **ret_cert)
 {
-    if (line != NULL) {
-        hang_up(&line->call);
-        free(line);
+    if (line == NULL || SSL_get_certificate(line->call.ssl) == NULL) {
+        return;
+    }
+    *ret_key = SSL_get_privatekey(line->call.ssl);
+    *ret_cert = SSL_get_certificate(line->call.ssl);
+    CHECK(EVP_PKEY_up_ref(*ret_key) == 1 && X509_up_ref(*ret_cert) == 1);
+}
+
+void https_line_close(struct https_line **line)
+{
+    if (*line != NULL) {
+        hang_up(&(*line)->call);
+        free(*line);
+        *line = NULL;
     }
 }
 
@@ -512,45 +551,5 @@ RESULT https_resolve_host(struct https_peer *p, struct explain *why)
         memcpy(p->host, host, strlen(host) + 1);
     }
     freeaddrinfo(list);
-    return OK;
-}
-
-RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
-{
-    unsigned char *der = NULL;
-    int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der);
-
-    if (n <= 0) {
-        return ERR_MALFORMED;
-    }
-    n = EVP_Digest(der, (size_t)n, ret, NULL, EVP_sha512_256(), NULL);
-    OPENSSL_free(der);
-    return n == 1 ? OK : ERR_MALFORMED;
-}
-
-RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
-{
-    const struct pki_dates dates = {(uint64_t)time(NULL), SELF_SIGNED_S};
-    X509 *cert = key == NULL ? NULL : pki_cert_new("avocado, unproven", key, &dates);
-
-    if (cert == NULL || X509_set_issuer_name(cert, X509_get_subject_name(cert)) != 1 ||
-        X509_sign(cert, key, EVP_sha256()) == 0) {
-        X509_free(cert);
-        return pki_refuse(why, "a TLS key cannot be made");
-    }
-    *ret_cert = cert;
-    return OK;
-}
-
-RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why)
-{
-    EVP_PKEY *key = EVP_EC_gen("P-256");
-    enum err err = https_show_key(key, ret_cert, why);
-
-    if (err != OK) {
-        EVP_PKEY_free(key);
-        return err;
-    }
-    *ret_key = key;
     return OK;
 }

@@ -39,6 +39,9 @@ struct https_peer {
     const struct https_via *via;     /* NULL: a socket of our own */
     char members[HTTPS_MEMBERS_MAX]; /* "HOST:PORT,..." that are tried before `host`, QRM-13 */
     bool *ret_is_occupied;           /* may be NULL; set if somebody answers, but nobody serves */
+    /* May be NULL. Where the connection is kept from call to call, at first NULL. Only without
+     * key_hash, and for requests that may arrive twice. */
+    struct https_line **line;
 };
 
 struct https_ask {
@@ -66,11 +69,12 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
                   struct https_answer *ret, struct explain *why);
 void https_answer_free(struct https_answer *a); /* wipes: answers may hold secrets */
 
-/* The same at peer->host alone, over a connection that is kept in *line (at first NULL). */
-struct https_line;
-RESULT https_line_call(struct https_line **line, const struct https_peer *peer,
-                       const struct https_ask *ask, struct https_answer *ret, struct explain *why);
-void https_line_close(struct https_line *line); /* NULL is allowed */
+/* The same at peer->host alone, over peer->line, and never twice. */
+RESULT https_line_call(const struct https_peer *peer, const struct https_ask *ask,
+                       struct https_answer *ret, struct explain *why);
+/* New references to what a line has shown. Writes nothing if it is NULL or has shown nothing. */
+void https_line_shown(const struct https_line *line, EVP_PKEY **ret_key, X509 **ret_cert);
+void https_line_close(struct https_line **line); /* leaves NULL, and allows it */
 
 /* The addresses of a CAS's members are remembered beside its CA, in CA_FILE.cas. They are hints, so
  * failures are ignored. `members` may be NULL. */

@@ -16,4 +16,11 @@ RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, str
                  struct https_answer *ret, struct explain *why);
 RESULT https_resolve_host(struct https_peer *p, struct explain *why);
 
+/* Whether the line (may be NULL) leads to peer->host under this CA and key, and seems open. */
+bool https_line_fits(const struct https_line *l, const struct https_peer *peer,
+                     const struct https_ask *ask);
+/* https_try over *peer->line, which is replaced unless it fits. */
+RESULT https_line_try(const struct https_peer *peer, const struct https_ask *ask,
+                      struct https_try *try, struct https_answer *ret, struct explain *why);
+
 #endif

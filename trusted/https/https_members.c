@@ -42,6 +42,40 @@ static size_t list(const struct https_peer *p, struct address ret[static ADDRESS
     return add(ret, n, p);
 }
 
+RESULT https_line_call(const struct https_peer *peer, const struct https_ask *ask,
+                       struct https_answer *ret, struct explain *why)
+{
+    uint64_t until_ms = https_now_ms() + ask->timeout_ms;
+    struct https_try try = {.greeted_ms = until_ms, .until_ms = until_ms};
+
+    return https_line_try(peer, ask, &try, ret, why);
+}
+
+/* The machine of a kept line may have died without a word, so time is left for other members. */
+static bool ask_over_line(const struct https_peer *peer, const struct https_ask *ask,
+                          const struct address *all, size_t n, struct https_answer *ret)
+{
+    struct https_peer one = *peer;
+    struct https_ask brief = *ask;
+    struct https_answer answer;
+    struct explain why;
+
+    brief.timeout_ms /= n > 1 ? 4 : 1;
+    for (const struct address *a = all; a < all + n; a++) {
+        memcpy(one.host, a->host, sizeof(one.host));
+        one.port = a->port;
+        if (https_line_fits(*peer->line, &one, ask) &&
+            https_line_call(&one, &brief, &answer, &why) == OK) {
+            if (answer.status != NOTHING_DONE) {
+                *ret = answer;
+                return true;
+            }
+            https_answer_free(&answer);
+        }
+    }
+    return false;
+}
+
 /* First each gets a moment to shake hands, then those that were too slow share what is left. */
 RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
                   struct https_answer *ret, struct explain *why)
@@ -53,6 +87,9 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
     size_t n = list(peer, all), left = n, forged = 0;
     enum err err = ERR_UNAVAILABLE;
 
+    if (peer->line != NULL && ask_over_line(peer, ask, all, n, ret)) {
+        return OK;
+    }
     for (size_t k = 0; k < 2 * n && left > 0 && (k == 0 || https_now_ms() < try.until_ms); k++) {
         struct address *a = &all[k % n];
         uint64_t now_ms = https_now_ms();
@@ -65,7 +102,8 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
         one.port = a->port;
         try.greeted_ms =
             now_ms + (k < n && n > 1 && share_ms > FIRST_TRY_MS ? FIRST_TRY_MS : share_ms);
-        err = https_try(&one, ask, &try, &answer, why);
+        err = peer->line != NULL ? https_line_try(&one, ask, &try, &answer, why)
+                                 : https_try(&one, ask, &try, &answer, why);
         if (err == OK && answer.status == NOTHING_DONE) {
             https_answer_free(&refusal);
             refusal = answer;

@@ -4,7 +4,7 @@
 
 struct via {
     const struct https_via *to;
-    uint64_t until_ms;
+    const uint64_t *until_ms;
 };
 
 static int bio_read(BIO *bio, char *to, int room)
@@ -12,7 +12,7 @@ static int bio_read(BIO *bio, char *to, int room)
     const struct via *v = BIO_get_data(bio);
 
     BIO_clear_retry_flags(bio);
-    return (int)v->to->read(v->to->ctx, to, (size_t)room, v->until_ms);
+    return (int)v->to->read(v->to->ctx, to, (size_t)room, *v->until_ms);
 }
 
 static int bio_write(BIO *bio, const char *from, int n)
@@ -50,7 +50,7 @@ static BIO_METHOD *method(void)
     return m;
 }
 
-BIO *https_via_bio(const struct https_via *to, uint64_t until_ms, BIO_METHOD **ret_method)
+BIO *https_via_bio(const struct https_via *to, const uint64_t *until_ms, BIO_METHOD **ret_method)
 {
     struct via *v = OPENSSL_zalloc(sizeof(*v));
     BIO *bio = NULL;

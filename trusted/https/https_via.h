@@ -4,7 +4,7 @@
 
 #include "trusted/https/https.h"
 
-/* A BIO over `to`, for one call; its method is to be freed after it. NULL: no memory. */
-BIO *https_via_bio(const struct https_via *to, uint64_t until_ms, BIO_METHOD **ret_method);
+/* A BIO over `to`, which waits until *until_ms; free its method after it. NULL: no memory. */
+BIO *https_via_bio(const struct https_via *to, const uint64_t *until_ms, BIO_METHOD **ret_method);
 
 #endif

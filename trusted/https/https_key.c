@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Keys that are shown in TLS before anybody has certified them. */
+#include "trusted/https/https.h"
+#include "trusted/pki/pki_cert.h"
+
+#include <time.h>
+
+enum { SELF_SIGNED_S = 7 * 86400 };
+
+RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
+{
+    unsigned char *der = NULL;
+    int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der);
+
+    if (n <= 0) {
+        return ERR_MALFORMED;
+    }
+    n = EVP_Digest(der, (size_t)n, ret, NULL, EVP_sha512_256(), NULL);
+    OPENSSL_free(der);
+    return n == 1 ? OK : ERR_MALFORMED;
+}
+
+RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+{
+    const struct pki_dates dates = {(uint64_t)time(NULL), SELF_SIGNED_S};
+    X509 *cert = key == NULL ? NULL : pki_cert_new("avocado, unproven", key, &dates);
+
+    if (cert == NULL || X509_set_issuer_name(cert, X509_get_subject_name(cert)) != 1 ||
+        X509_sign(cert, key, EVP_sha256()) == 0) {
+        X509_free(cert);
+        return pki_refuse(why, "a TLS key cannot be made");
+    }
+    *ret_cert = cert;
+    return OK;
+}
+
+RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    enum err err = https_show_key(key, ret_cert, why);
+
+    if (err != OK) {
+        EVP_PKEY_free(key);
+        return err;
+    }
+    *ret_key = key;
+    return OK;
+}
