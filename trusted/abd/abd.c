@@ -26,6 +26,7 @@ static void on_peer(struct abd *a, uint8_t peer, bool is_up, struct abd_out *out
     if (is_up) {
         a->up |= abd_bit(peer);
         a->sweep_clear |= abd_bit(peer);
+        a->sync.has_news = true;
         abd_clock_wake(a);
         begin_sweep(a);
     } else {

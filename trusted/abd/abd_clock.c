@@ -13,6 +13,8 @@ enum {
     CONFIRM_AHEAD_MS = 1500, /* Until then the next write of its lane usually replaces a note. */
     SWEEP_STEP = 256,
     SETTLEMENTS_MAX = 16,
+    REST_AFTER_ROUNDS = 8,
+    REST = 4,            /* how much longer the pause between rounds is at rest */
     FOUNDING_SHIFT = 39, /* 17 years for each epoch */
 };
 
@@ -71,6 +73,7 @@ void abd_clock_forget(struct abd *a)
 void abd_clock_wake(struct abd *a)
 {
     a->clock.round_at_ns = a->now_ns;
+    a->clock.calm_rounds = 0;
     schedule(a);
 }
 
@@ -148,12 +151,38 @@ static void advance_end(struct abd *a)
 
 /* ---- rounds ---- */
 
+/* ONCE-9: rounds are rare while there are no notes and everybody answers. */
+static void pace_rounds(struct abd *a, uint8_t answered)
+{
+    struct abd_clock *c = &a->clock;
+
+    if (a->notes.n != 0 || (a->quorum.voters & ~answered) != 0) {
+        c->calm_rounds = 0;
+    } else if (++c->calm_rounds >= REST_AFTER_ROUNDS) {
+        c->round_at_ns = c->asked_ns + REST * a->config.clock_ns;
+        schedule(a);
+    }
+}
+
+/* A member at rest keeps pace with one that is not, and members at rest wake together. */
+static void follow_round(struct abd *a)
+{
+    struct abd_clock *c = &a->clock;
+
+    if (a->now_ns >= c->asked_ns + a->config.clock_ns / 2 && c->calm_rounds >= REST_AFTER_ROUNDS) {
+        c->round_at_ns = lesser(c->round_at_ns, c->asked_ns + a->config.clock_ns);
+        raise_to(&c->round_at_ns, a->now_ns);
+        schedule(a);
+    }
+}
+
 void abd_on_clock(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct writer w = {.to = {a->states, sizeof(a->states)}};
     struct clock_marks marks;
 
     agree(a, in->ask->tag.ts);
+    follow_round(a);
     marks = abd_clock_marks(a);
     marks.leftovers = abd_direct_report(a);
     put_clock_marks(&w, &marks);
@@ -177,6 +206,7 @@ static void check_round(struct abd *a, struct abd_op *op, struct abd_out *out)
         abd_clock_sweep_within(a, 0);
     }
     if ((op->round.outstanding & a->up) == 0) {
+        pace_rounds(a, op->vote.voted);
         abd_finish(a, op, OK, out);
     }
 }
@@ -231,6 +261,9 @@ static void begin_round(struct abd *a, struct abd_out *out)
     c->op = abd_place(a, op);
     c->asked_ns = a->now_ns;
     c->was_up = a->up;
+    if (c->calm_rounds >= REST_AFTER_ROUNDS) {
+        abd_sync_go_along(a, REST * a->config.clock_ns);
+    }
     op->kind = ABD_OP_CLOCK;
     abd_op_enter(a, op, ABD_PHASE_CLOCK, out);
     op->round.began_ns = ABD_NEVER;

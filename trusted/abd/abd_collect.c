@@ -21,6 +21,7 @@ enum {
     KEYS_BYTES = BATCH_BYTES / 4,
     CATCH_UP = 8,   /* how much sooner the next round comes after one that dropped something */
     BARREN_MAX = 6, /* doublings of the time after one that could not */
+    REST = 500,     /* how much later it looks by itself when there was no tombstone */
 };
 
 _Static_assert((int)CATCH_UP <= (int)ABD_SYNC_MIN_NS, "time passes between two rounds");
@@ -34,8 +35,17 @@ void abd_collect_init(struct abd *a)
     a->collect.resolve = true;
 }
 
+void abd_collect_wake(struct abd *a)
+{
+    if (a->collect.rests) {
+        a->collect.rests = false;
+        a->collect.at_ns = a->now_ns + a->config.collect_ns;
+    }
+}
+
 void abd_collect_forget(struct abd *a)
 {
+    abd_collect_wake(a);
     a->collect.low_n = 0;
     a->collect.resolve = true;
     a->collect.barren = 0;
@@ -480,10 +490,10 @@ void abd_collect_begin(struct abd *a, struct abd_out *out)
     struct abd_batch *b;
     enum err err;
 
-    next_round_at(a, a->config.collect_ns);
     store_stats(a->store, &stats);
-    if ((stats.tombstones == 0 && !c->resolve) ||
-        abd_batch_take(a, a->now_ns + STEP_NS, out, &b) != OK) {
+    c->rests = stats.tombstones == 0 && !c->resolve;
+    next_round_at(a, (c->rests ? REST : 1) * a->config.collect_ns);
+    if (c->rests || abd_batch_take(a, a->now_ns + STEP_NS, out, &b) != OK) {
         return;
     }
     c->active = true;

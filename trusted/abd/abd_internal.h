@@ -112,11 +112,14 @@ struct abd_pace {
 
 /* Where anti-entropy stands. */
 struct abd_sync {
+    /* In a row, without news or a difference. */
+    uint64_t calm_pages, calm_passes;
     uint64_t at_ns; /* the next page */
     bool active;    /* a page is under way */
     uint8_t peer;   /* who is compared with; any place when nobody is up */
     uint8_t fails;  /* of pages of one key in a row */
     uint16_t keys;  /* of the next page, at most */
+    bool has_news;  /* since the last page: a write, or a peer that came up */
     uint16_t low_n;
     uint8_t low[BOUND_MAX];
 };
@@ -162,6 +165,7 @@ struct abd_collect {
     bool adopted;   /* the list is not of this round */
     bool forgotten; /* it is of a former configuration */
     bool resolve;   /* something may still be listed somewhere */
+    bool rests;     /* there was nothing to do last time */
     uint8_t barren; /* rounds in a row that dropped nothing (COL-4) */
     uint16_t keys;  /* of the next round, at most */
     uint16_t low_n;
@@ -176,6 +180,7 @@ struct abd_clock {
     uint64_t own_offset; /* The host's time plus this is the mark `own`. */
     uint64_t offset;     /* The host's time plus this is the estimate of the group's. */
     uint64_t due_ns, round_at_ns, sweep_at_ns, asked_ns;
+    uint64_t calm_rounds;         /* in a row, which all voters answered while we had no notes */
     uint64_t cursor, swept_ready; /* of the sweep under way */
     uint64_t heard[ABD_MARKS_N][NODES_MAX];
     uint16_t op; /* of the round under way, or ABD_NONE */
@@ -499,6 +504,7 @@ void abd_gc_fini(struct abd *a);
 
 void abd_collect_init(struct abd *a);
 void abd_collect_forget(struct abd *a);
+void abd_collect_wake(struct abd *a); /* A tombstone is about to be stored. */
 uint64_t abd_collect_deadline(const struct abd *a);
 void abd_collect_begin(struct abd *a, struct abd_out *out);
 
@@ -507,6 +513,8 @@ void abd_collect_begin(struct abd *a, struct abd_out *out);
 void abd_sync_init(struct abd *a);
 /* Places have other members now. */
 void abd_sync_forget(struct abd *a);
+/* The peers are being woken anyway: a page that rests, and is due that soon, goes along. */
+void abd_sync_go_along(struct abd *a, uint64_t within_ns);
 /* When the next page is due, and its beginning. */
 uint64_t abd_sync_deadline(const struct abd *a);
 void abd_sync_begin(struct abd *a, struct abd_out *out);

@@ -63,6 +63,10 @@ RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form
         return OK;
     }
     abd_note_tag(a, tag);
+    a->sync.has_news = true;
+    if (form == VALUE_TOMBSTONE) {
+        abd_collect_wake(a);
+    }
     do {
         err = form == VALUE_HEADED
                   ? abd_keep_headed(a, key, tag, value, ret_applied)

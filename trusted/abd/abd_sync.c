@@ -10,6 +10,8 @@
 static const uint64_t PAGE_NS = UINT64_C(2000000000);
 enum {
     CATCH_UP = 8, /* how much sooner the next page comes after one that differed */
+    REST = 100,   /* how much later it comes at rest */
+    REST_AFTER_PAGES = 250,
     /* A quarter of a scan's page: what a get that arrives meanwhile has to wait for. */
     PAGE_KEYS = BATCH_KEYS_MAX / 4,
     PAGE_BYTES = BATCH_BYTES / 4,
@@ -52,6 +54,35 @@ static void next_page_at(struct abd *a, uint64_t after_ns)
 {
     a->sync.active = false;
     a->sync.at_ns = a->now_ns + after_ns;
+}
+
+/* SYNC-7. The first pass may have begun before the news, and then there is one for each peer. */
+static bool rests(const struct abd *a)
+{
+    return a->sync.calm_passes >= a->config.members_n && a->sync.calm_pages >= REST_AFTER_PAGES;
+}
+
+void abd_sync_go_along(struct abd *a, uint64_t within_ns)
+{
+    if (rests(a) && a->sync.at_ns < a->now_ns + within_ns) {
+        a->sync.at_ns = a->now_ns;
+    }
+}
+
+static uint64_t pause_after(struct abd *a, const struct abd_batch *page)
+{
+    struct abd_sync *s = &a->sync;
+
+    s->calm_pages++;
+    s->calm_passes += !page->more;
+    if (s->has_news || page->listed) {
+        s->calm_pages = s->calm_passes = 0;
+        s->has_news = false;
+    }
+    if (page->listed) {
+        return a->config.sync_ns / CATCH_UP;
+    }
+    return rests(a) ? REST * a->config.sync_ns : a->config.sync_ns;
 }
 
 void abd_sync_begin(struct abd *a, struct abd_out *out)
@@ -103,7 +134,7 @@ void abd_sync_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
         }
     }
     a->counters.sync_pages++;
-    next_page_at(a, b->listed ? a->config.sync_ns / CATCH_UP : a->config.sync_ns);
+    next_page_at(a, pause_after(a, b));
     s->fails = 0;
     s->keys = (uint16_t)(2 * s->keys < PAGE_KEYS ? 2 * s->keys : PAGE_KEYS);
     if (b->more && !abd_has_plant(a, ABD_PLANT_SYNC_FIRST_PAGE)) {
@@ -139,6 +170,7 @@ void abd_sync_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
     struct abd_sync *s = &a->sync;
 
     next_page_at(a, a->config.sync_ns);
+    s->has_news = true;
     s->keys = s->keys > 4 ? s->keys / 4 : 1;
     s->peer = after(a, s->peer);
     if (s->keys == 1 && ++s->fails > a->config.members_n) {
