@@ -33,7 +33,7 @@ uint64_t ring_memory_bytes(uint32_t shards)
     return RING_PAGE + 2 * STREAMS_BYTES + 2 * (uint64_t)shards * PACKETS_BYTES;
 }
 
-static struct ring ring_at(uint8_t *p, uint32_t size, uint32_t payload_max)
+struct ring ring_at(uint8_t *p, uint32_t size, uint32_t payload_max)
 {
     return (struct ring){.shared = (struct ring_shared *)(void *)p,
                          .data = p + RING_PAGE,
@@ -96,6 +96,11 @@ static bool look(struct ring *r)
     }
     r->seen = produced;
     return true;
+}
+
+bool ring_is_ready(const struct ring *r)
+{
+    return r->own != r->seen || !is_empty(r, RING_LOAD64(&r->shared->produced));
 }
 
 static void read_record(const struct ring *r, uint32_t off, struct ring_record *ret)

@@ -3,8 +3,8 @@
 #define BOUNDARY_RING_H
 
 /*
- * Split mode: a ring of records in memory that two processes share, one producer, one consumer, and
- * neither trusts the other.
+ * A ring of records in memory that two processes share, for split mode and for host/shm: one
+ * producer, one consumer, and neither trusts the other.
  *
  *    shared                                    private to each end (struct ring)
  *    +-----------+-----------+--------+        own     our position; never read back
@@ -76,6 +76,12 @@ struct ring_clock {
     uint64_t tsc_base, ns_base, mult;
 };
 
+/* A shard's thread, for the host to schedule it (RING-10). The replica never reads this. */
+struct ring_thread {
+    int32_t id;   /* 0: not told yet */
+    int32_t home; /* a processor; -1: any */
+};
+
 /* The first page of the memory. Each end works out the rest from the number of shards that it was
  * told by its owner. */
 struct ring_page {
@@ -85,6 +91,7 @@ struct ring_page {
     uint8_t zero[RING_LINE - 12];
     struct ring_clock clock;             /* on a line of its own */
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
+    struct ring_thread threads[SHARDS_MAX];
 };
 
 struct ring {
@@ -110,9 +117,13 @@ uint64_t ring_memory_bytes(uint32_t shards);
  * ring_memory_bytes says, on a page. Both ends start at position 0: one memory, one life. */
 struct ring ring_of_packets(uint8_t *memory, uint32_t shard, enum ring_which which);
 struct ring ring_of_streams(uint8_t *memory, enum ring_which which);
+/* A ring anywhere else: RING_PAGE bytes at `p`, and then `size`, which is a power of two. */
+struct ring ring_at(uint8_t *p, uint32_t size, uint32_t payload_max);
 
 /* ---- the consumer ---- */
 
+/* Whether ring_next has anything to look at. */
+bool ring_is_ready(const struct ring *r);
 /* The next record, copied and checked, and where in r->data its payload lies; false when there is
  * none. Records that cannot be are counted and skipped together with all that is there. */
 bool ring_next(struct ring *r, struct ring_record *ret, uint32_t *ret_off);

@@ -358,6 +358,10 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
     at = until_ns < at ? until_ns : at;
     left = at > now_ns ? at - now_ns : 0;
     left = left > 3600 * SECOND ? 3600 * SECOND : left;
+    if (net_poll_links(c->net, &c->courtesy, left)) {
+        courtesy_waited(&c->courtesy, client_now_ns() - now_ns);
+        return;
+    }
     n = courtesy_poll(&c->courtesy, c->epoll, events, CLIENT_EVENTS_MAX, left);
     if (n == 0) {
         n = patience_wait_noting(&is_coarse, c->epoll, events, CLIENT_EVENTS_MAX, left);

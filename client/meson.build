@@ -21,7 +21,7 @@ client_core_lib = static_library('client_core', client_core_sources,
 client_core_dep = declare_dependency(link_with: client_core_lib, include_directories: root,
     dependencies: client_core_deps)
 
-client_deps = [client_core_dep, control_dep, config_dep, udp_batch_dep, https_core_dep, threads, openssl, cyaml]
+client_deps = [client_core_dep, control_dep, config_dep, udp_batch_dep, shm_dep, https_core_dep, threads, openssl, cyaml]
 client_lib = static_library('client', files(
     'abi.c',
     'batch.c',
@@ -64,7 +64,8 @@ fs = import('fs')
 # What others get: one header, one library in both forms, one page. The shared library shows avo_*
 # and nothing else; so does the static one, in which every other name is local.
 avocado_map = meson.current_source_dir() / 'avocado.map'
-avocado_rooms = [client_lib, client_core_lib, udp_batch_lib, control_lib, config_lib, rpc_lib, access_lib, wire_lib, crypto_lib,
+avocado_rooms = [client_lib, client_core_lib, udp_batch_lib, shm_lib, boundary_lib,
+    control_lib, config_lib, rpc_lib, access_lib, wire_lib, crypto_lib,
     https_core_lib, pki_lib, mem_lib, common_lib, check_lib]
 avocado_needs = [openssl, cyaml, yaml, ipsec_mb, threads]
 if login

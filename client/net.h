@@ -4,13 +4,16 @@
 
 /*
  * The UDP socket of a client: datagrams of all nodes and shards, in batches (host/net/udp_batch.h).
- * A datagram that the kernel refuses is lost, as the network may lose it.
+ * A datagram that the kernel refuses is lost, as the network may lose it. Shards of the
+ * same machine may invite it to links in shared memory (host/shm/shm.h).
  */
 
 #include "boundary/abi.h"
 #include "common/bytes.h"
 #include "common/result.h"
 #include "host/net/udp_batch.h"
+#include "host/run/courtesy.h"
+#include "host/shm/shm.h"
 
 enum { NET_BATCH = UDP_BATCH };
 
@@ -22,19 +25,32 @@ struct net {
     struct udp_receiver receiver;
     struct udp_sender sender;
     struct udp_arrived arrived[NET_BATCH];
+
+    int epoll;         /* of net_watch, */
+    uint32_t event;    /* and what it reports */
+    struct shm *shm;   /* NULL until an invitation comes */
+    bool has_udp;      /* With links: the socket may have more. */
+    bool has_used_udp; /* for the last burst that was sent, so that answers will come that way */
+    bool is_linked;    /* The last burst came through links, and is in `linked`. */
+    struct abi_packet linked[NET_BATCH];
 };
 
 /* IO: errno says why. */
 RESULT net_open(bool is_v6, struct net **ret);
 void net_close(struct net *n); /* NULL is allowed */
+/* Makes `epoll` report `event` when datagrams come. False: errno says why. */
+bool net_watch(struct net *n, int epoll, uint32_t event);
 
 /* How many datagrams came, at most NET_BATCH; one system call or none. net_received gives each
  * until the next call. */
 uint32_t net_receive(struct net *n);
-/* False for one that is longer than any of ours. */
-bool net_received(const struct net *n, uint32_t i, struct bytes *ret, struct abi_addr *ret_from);
+/* False for one that is longer than any of ours, and for an invitation. */
+bool net_received(struct net *n, uint32_t i, struct bytes *ret, struct abi_addr *ret_from);
 /* More has come than the last call gave: the socket may not be readable, call again. */
 bool net_pending(const struct net *n);
+/* Watches the links, if there are any, for as long as `courtesy` says and at most for `left_ns`, so
+ * that nobody has to wake us. True: call net_receive. */
+bool net_poll_links(struct net *n, struct courtesy *courtesy, uint64_t left_ns);
 
 /* Room for one datagram; p is NULL when the batch is full and the kernel takes no more now. */
 struct mbytes net_room(struct net *n);

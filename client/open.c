@@ -118,7 +118,7 @@ static enum avo_status open_system(struct avo_client *c, struct explain *why)
         return AVO_NO_MEMORY;
     }
     if (c->epoll < 0 || c->timer < 0 || net_open(is_v6, &c->net) != OK ||
-        !add_event(c->epoll, c->net->fd, CLIENT_EVENT_NET) ||
+        !net_watch(c->net, c->epoll, CLIENT_EVENT_NET) ||
         !add_event(c->epoll, c->timer, CLIENT_EVENT_TIMER)) {
         explain(why, "this process cannot open its sockets: %s", strerror(errno));
         return AVO_NO_MEMORY;

@@ -29,7 +29,7 @@ struct options {
     uint32_t node;
     uint32_t sync_pages, collect_rounds, leave_s;
     int ring_fd;
-    bool is_ring, is_dpdk;
+    bool is_ring, is_dpdk, is_shm;
     struct dpdk_options dpdk;
     const char *mesh_dir;    /* with --io dpdk: links to all others there, instead of ports */
     char bad_port[DPDK_WHY]; /* what is wrong with --dpdk-port */
@@ -48,11 +48,13 @@ static const char help[] =
     "\n"
     "  --node N             which node this is\n"
     "  --listen ADDRESS     bind this address, such as 0.0.0.0, instead of the one at which the\n"
-    "                       others reach this node (NAT, containers); with --io udp\n"
+    "                       others reach this node (NAT, containers); with --io udp or shm\n"
     "  --listen-port P      likewise bind TCP port P, and UDP ports from P on\n"
     "  --io udp|ring|dpdk   who does the network's work: this process by the kernel (default),\n"
     "                       avocado-hostd through shared memory, and this process makes no\n"
     "                       network call, or this process by DPDK, past the kernel\n"
+    "  --io shm             as udp, but through shared memory with clients and members on this\n"
+    "                       machine\n"
     "  --dpdk-port PORT     with --io dpdk, up to 8 times: DEVICE,ip=ADDRESS/BITS and what else\n"
     "                       avocadod(8) says, or 'kernel': what no port leads to goes through it\n"
     "  --dpdk-eal WORDS     for DPDK's EAL, separated by blanks\n"
@@ -179,7 +181,8 @@ static bool set_option(int which, struct options *o)
     case 'o':
         o->is_ring = strcmp(optarg, "ring") == 0;
         o->is_dpdk = strcmp(optarg, "dpdk") == 0;
-        return o->is_ring || o->is_dpdk || strcmp(optarg, "udp") == 0;
+        o->is_shm = strcmp(optarg, "shm") == 0;
+        return o->is_shm || o->is_ring || o->is_dpdk || strcmp(optarg, "udp") == 0;
     case 'r':
         if (!parse_number(optarg, 1 << 20, &n)) {
             return false;
@@ -231,7 +234,7 @@ static bool io_fits(const struct options *o, int *ret_code)
     bool has_ports = o->dpdk.ports_n > 0 || o->dpdk.has_kernel;
 
     if ((o->join.listen != NULL || o->join.listen_port != 0) && !o->join.binds) {
-        *ret_code = fail(EXIT_USAGE, "--listen and --listen-port go with --io udp only");
+        *ret_code = fail(EXIT_USAGE, "--listen and --listen-port go with --io udp or shm only");
         return false;
     }
     if (o->is_dpdk ? has_ports == (o->mesh_dir != NULL)
@@ -465,6 +468,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .listen = o->join.listen,
                              .listen_port = o->join.listen_port,
                              .ring_fd = o->ring_fd,
+                             .has_shm = o->is_shm,
                              .sync_pages = o->sync_pages,
                              .collect_rounds = o->collect_rounds,
                              .leave_s = o->leave_s,

@@ -144,6 +144,12 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
                  "cost more",
                  port);
     }
+    if (n->options.has_shm && pktio_shm_wrap(node_listen_address(n), &s->regions, &s->io) != OK) {
+        (void)snprintf(why->text, sizeof(why->text),
+                       "--io shm cannot listen on a Unix socket: %s; permit that, or use --io udp",
+                       strerror(errno));
+        return ERR_IO;
+    }
     return OK;
 }
 

@@ -42,6 +42,7 @@ struct node_options {
     uint32_t leave_s;        /* how long SIGTERM waits for the others, MEM-14 */
     uint32_t sync_pages;     /* of anti-entropy, per second and shard; at most SYNC_PAGES_MAX */
     int ring_fd;             /* split mode: socket to avocado-hostd; -1: we do our own I/O */
+    bool has_shm;            /* links in shared memory beside the UDP sockets */
     const struct dpdk_options *dpdk; /* NULL: I/O by the kernel's UDP */
     const char *cas;                 /* its address, for people who ask us */
     struct renewal *renewal;

@@ -290,9 +290,10 @@ json_t *node_report(const struct node *n, const struct control *control)
     (void)json_object_set_new(o, "cluster", json_string(c->name));
     (void)json_object_set_new(o, "version", json_string(AVOCADO_VERSION));
     (void)json_object_set_new(o, "io",
-                              json_string(n->rings != NULL  ? "ring"
-                                          : n->dpdk != NULL ? "dpdk"
-                                                            : "udp"));
+                              json_string(n->rings != NULL     ? "ring"
+                                          : n->dpdk != NULL    ? "dpdk"
+                                          : n->options.has_shm ? "shm"
+                                                               : "udp"));
     (void)json_object_set_new(o, "state", json_string(state_of(c, n->self, up)));
     (void)json_object_set_new(o, "ready",
                               json_boolean(strcmp(state_of(c, n->self, up), "voting") == 0));

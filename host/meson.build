@@ -14,6 +14,7 @@ host_lib = static_library('host', files(
     'net/handover.c',
     'net/index_gate.c',
     'net/pktio_ring.c',
+    'net/pktio_shm.c',
     'net/pktio_udp.c',
     'net/streamio_ring.c',
     'net/streamio_tcp.c',
@@ -25,7 +26,7 @@ host_lib = static_library('host', files(
 ), include_directories: root, dependencies: [boundary_dep, udp_batch_dep, frame_dep, probe_dep, libevent, threads, dl],
     c_args: libdir_arg)
 host_dep = declare_dependency(link_with: host_lib, include_directories: root,
-    dependencies: [boundary_dep, common_dep, udp_batch_dep, frame_dep, probe_dep, libevent, threads])
+    dependencies: [boundary_dep, common_dep, udp_batch_dep, shm_dep, frame_dep, probe_dep, libevent, threads])
 
 # DPDK's headers are for other compilers' warnings than ours, and its libraries for those who want them.
 libdpdk = dependency('libdpdk', version: '>= 22.11', required: get_option('dpdk'), include_type: 'system')

@@ -179,7 +179,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
         {"enclave", "PATH", "with sgx: gramine-sgx runs PATH.manifest.sgx", OPTION_TEXT, &o.enclave,
          0, 0, NULL},
         {"las", "PATH", "socket of a LAS that runs already", OPTION_TEXT, &o.las, 0, 0, NULL},
-        {"io", "KIND", "udp (default), ring or dpdk", OPTION_TEXT, &o.io, 0, 0, NULL},
+        {"io", "KIND", "udp (default), shm, ring or dpdk", OPTION_TEXT, &o.io, 0, 0, NULL},
         {"dpdk-ports", "PORTS", "each as avocadod's --dpdk-port, separated by blanks", OPTION_TEXT,
          &o.dpdk_ports, 0, 0, NULL},
         {"dpdk-eal", "WORDS", "as for avocadod", OPTION_TEXT, &o.dpdk_eal, 0, 0, NULL},

@@ -142,7 +142,8 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
     TRY(check_choice(settings, "poll", (const char *const[]){"adaptive", "busy", NULL}, why));
     TRY(check_choice(settings, "memory", (const char *const[]){"auto", "secret", "huge", NULL},
                      why));
-    TRY(check_choice(settings, "io", (const char *const[]){"udp", "ring", "dpdk", NULL}, why));
+    TRY(check_choice(settings, "io", (const char *const[]){"udp", "shm", "ring", "dpdk", NULL},
+                     why));
     TRY(check_folder(settings, "arena-dir", W_OK, why));
     TRY(check_dpdk(settings, why));
     TRY(field_is(settings, "io", "ring") ? find_program("avocado-hostd", program, why) : OK);
@@ -202,6 +203,7 @@ static void add_network(const struct machine *m, char room[static PORTS_TEXT_MAX
         }
     } else if (!field_is(m->settings, "io", "ring")) {
         (void)snprintf(room, PORTS_TEXT_MAX, "%u", machine_listen_port(m));
+        node_words_add(w, "--io", field_is(m->settings, "io", "shm") ? "shm" : NULL);
         node_words_add(w, "--listen", machine_text(m, "listen"));
         node_words_add(w, "--listen-port", room);
     }

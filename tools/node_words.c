@@ -71,6 +71,7 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     node_words_add(w, "--cas-ca", "ca/ca.crt");
     node_words_add(w, "--las", n->evidence == NULL ? "run/las.sock" : NULL);
     node_words_add(w, "--evidence", n->evidence);
+    node_words_add(w, "--io", n->is_shm ? "shm" : NULL);
     if (n->is_dpdk) {
         node_words_add(w, "--io", "dpdk");
         node_words_add(w, "--dpdk-mesh", "run");

@@ -351,7 +351,7 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
          0, 0, NULL},
         {"found", NULL, "the folder is new: the CAS founds the cluster", OPTION_FLAG, &s->founds, 0,
          0, NULL},
-        {"io", "KIND", "of members: udp, ring or dpdk", OPTION_TEXT, &io, 0, 0, NULL},
+        {"io", "KIND", "of members: udp, shm, ring or dpdk", OPTION_TEXT, &io, 0, 0, NULL},
         {"poll", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.poll, 0, 0, NULL},
         {"cpus", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.cpus, 0, 0, NULL},
         {"homes", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.homes, 0, 0, NULL},
@@ -368,6 +368,7 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     } else {
         s->restarts = strcmp(restart, "no") != 0;
         s->is_new = s->founds;
+        s->wishes.is_shm = strcmp(io, "shm") == 0;
         s->wishes.is_dpdk = strcmp(io, "dpdk") == 0;
         err = open_all(s, dir, &why);
         code = err == OK ? serve(s, c, strcmp(io, "ring") == 0)

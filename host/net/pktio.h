@@ -39,6 +39,8 @@ struct pktio_ops {
     void (*wake)(struct pktio *p); /* any thread: the present or the next wait ends at once */
     /* The clock to go by; NULL: CLOCK_MONOTONIC. */
     uint64_t (*now)(struct pktio *p);
+    /* Leaves the deference (host/run/deference.h) of the calling thread to the host. */
+    void (*introduce)(struct pktio *p, int home);
 };
 
 struct pktio {
@@ -51,6 +53,10 @@ struct pktio {
  * UDP_BUFFER bytes (udp_batch.h). On failure IO and errno tells why. Free with ops->close. */
 RESULT pktio_udp_open(const char *address, uint16_t port, const struct abi_regions *regions,
                       struct pktio **ret);
+
+/* Adds links in shared memory (host/shm) to *io, which pktio_udp_open made with the same arguments.
+ * The rx region must have SHM_BURST_BYTES more. On failure IO, errno tells why, and *io stays. */
+RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io);
 
 /* Split mode, the replica's end of one shard's rings: no system call but to wait when there is
  * nothing to do, and to wake the host before that. Sets regions->rx to the ring; regions->tx stays

@@ -3,6 +3,7 @@
 
 #include "host/net/udp_batch.h"
 #include "host/run/arena_fault.h"
+#include "host/shm/shm.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 #include <unistd.h>
 
 /* Pages come with use: bursts of single datagrams touch the beginning of each buffer only. */
-static const uint64_t RX_BYTES = (uint64_t)UDP_BATCH * UDP_BUFFER;
+static const uint64_t RX_BYTES = (uint64_t)UDP_BATCH * UDP_BUFFER + SHM_BURST_BYTES;
 static const uint64_t TX_BYTES = (uint64_t)ABI_PACKET_STRIDE * ABI_REGION_PACKETS;
 
 static const uint64_t PAGE = 4096;

@@ -4,6 +4,8 @@ test('deference', executable('test_deference', 'test_deference.c', include_direc
     dependencies: [host_dep, check_dep, cmocka, threads]), suite: 'unit')
 test('udp_batch', executable('test_udp_batch', 'test_udp_batch.c', include_directories: root,
     dependencies: [udp_batch_dep, check_dep, cmocka]), suite: 'unit')
+test('shm', executable('test_shm', 'test_shm.c', include_directories: root,
+    dependencies: [shm_dep, check_dep, cmocka]), suite: 'unit')
 test('refusals', executable('test_refusals', 'test_refusals.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('streams', executable('test_streams', 'test_streams.c', include_directories: root,
