@@ -31,6 +31,8 @@ enum exit_code {
 enum {
     SOCKET_FD = 3, /* where each process finds its end */
     CLOCK_US = 100000,
+    IDLE_CLOCK_S = 2,
+    IDLE_PACKETS = 16, /* for each shard, between two readings of the clock */
 };
 
 static const char help[] =
@@ -74,6 +76,7 @@ struct hostd {
     struct relay_loop relays[SHARDS_MAX];
     uint32_t relays_n;
     uint64_t tsc, ns; /* of the last reading of both clocks */
+    uint64_t packets; /* that had come by then */
     uint32_t clock_seq;
     uint32_t index_key; /* CTL-7; 0: none */
 };
@@ -212,12 +215,27 @@ static void say_dropped(struct hostd *d)
     }
 }
 
+static bool was_idle(struct hostd *d)
+{
+    uint64_t before = d->packets;
+
+    d->packets = 0;
+    for (uint32_t i = 0; i < d->relays_n; i++) { /* A racy read of statistics does no harm. */
+        d->packets += d->relays[i].io->counters.rx_packets;
+    }
+    return d->packets - before < (uint64_t)IDLE_PACKETS * d->relays_n;
+}
+
 static void on_clock(evutil_socket_t fd, short what, void *arg)
 {
+    static const struct timeval soon = {.tv_usec = CLOCK_US}, later = {.tv_sec = IDLE_CLOCK_S};
+    struct hostd *d = arg;
+
     (void)fd;
     (void)what;
-    share_clock(arg);
-    say_dropped(arg);
+    share_clock(d);
+    say_dropped(d);
+    (void)event_add(d->clock, was_idle(d) ? &later : &soon);
 }
 
 static void on_gone(evutil_socket_t fd, short what, void *arg)

@@ -16,7 +16,7 @@
 struct pktio_ring {
     struct pktio base;
     struct ring in, out;
-    const struct ring_page *page;
+    struct ring_page *page;
     struct ring_clock clock; /* our copy */
     uint32_t shard;
     int bell;
@@ -26,7 +26,7 @@ struct pktio_ring {
 };
 
 /* No wait is longer: a host that loses a wake costs this much, not for ever. */
-static const uint64_t WAIT_MAX_NS = 100000000;
+static const uint64_t WAIT_MAX_NS = 2000000000;
 
 /* Nothing to do for the moment: the only time at which the host may be told of packets by a system
  * call. While we are busy it looks by itself (RING-6). */
@@ -137,6 +137,17 @@ static uint64_t now(struct pktio *base)
     return p->clock.ns_base + tsc_scale(tsc_now() - p->clock.tsc_base, p->clock.mult);
 }
 
+/* RING-10 */
+static void introduce(struct pktio *base, int home)
+{
+    struct pktio_ring *p = (struct pktio_ring *)base;
+    volatile struct ring_thread *t = &p->page->threads[p->shard];
+
+    t->home = home;
+    atomic_thread_fence(memory_order_release);
+    t->id = gettid();
+}
+
 static void close_ring(struct pktio *base)
 {
     free(base);
@@ -155,7 +166,8 @@ static const struct pktio_ops ring_ops = {.rx = rx,
                                           .dropped = dropped,
                                           .wait = wait_for_packets,
                                           .wake = wake,
-                                          .now = now};
+                                          .now = now,
+                                          .introduce = introduce};
 
 RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
                        struct pktio **ret)
@@ -168,7 +180,7 @@ RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regi
     p->base.ops = &ring_ops;
     p->in = ring_of_packets(h->memory, shard, RING_TO_REPLICA);
     p->out = ring_of_packets(h->memory, shard, RING_TO_HOST);
-    p->page = (const struct ring_page *)(const void *)h->memory;
+    p->page = (struct ring_page *)(void *)h->memory;
     p->shard = shard;
     p->bell = h->bell_shard[shard];
     p->tx = regions->tx;

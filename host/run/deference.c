@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -41,13 +42,25 @@ static void give_up(struct deference *d)
     d->fd = -1;
 }
 
-static void follow(struct deference *d, bool defers)
+static bool schedule(const struct deference *d, pid_t thread, bool defers)
 {
     struct sched_param none = {.sched_priority = 0};
 
-    if (sched_setscheduler(0, defers ? SCHED_BATCH : SCHED_OTHER, &none) == 0) {
-        if (d->has_home) { /* a processor that is gone since is no home: anywhere, then */
-            (void)sched_setaffinity(0, sizeof(d->home), defers ? &d->home : &d->anywhere);
+    if (sched_setscheduler(thread, defers ? SCHED_BATCH : SCHED_OTHER, &none) != 0) {
+        return false;
+    }
+    if (d->has_home) { /* a processor that is gone since is no home: anywhere, then */
+        (void)sched_setaffinity(thread, sizeof(d->home), defers ? &d->home : &d->anywhere);
+    }
+    return true;
+}
+
+static void follow(struct deference *d, bool defers)
+{
+    if (schedule(d, 0, defers)) {
+        /* Signal 0 is not sent. It only tells whether the thread is one of the parent's. */
+        if (d->companion > 0 && tgkill(getppid(), d->companion, 0) == 0) {
+            (void)schedule(d, d->companion, defers);
         }
         atomic_store_explicit(&d->defers, defers, memory_order_relaxed);
     } else {

@@ -33,6 +33,7 @@ struct deference {
     struct trial trial;
     uint64_t looked_ns, waited_ns, turns; /* at the last look */
     int fd;                               /* the thread's schedstat; -1: this is not used */
+    pid_t companion; /* a thread of the parent process that is treated alike; 0: none */
     bool has_home;
     cpu_set_t home, anywhere;  /* processors */
     _Atomic bool defers;       /* now */

@@ -13,9 +13,8 @@
 #include <unistd.h>
 
 enum {
-    SPIN_NS = 100000, /* an answer that comes at all comes soon; each turn gives the core away */
-    NAP_NS = 100000,  /* while the replica is awake */
-    SLEEP_NS = 100000000, /* while it sleeps: whoever wakes first rings */
+    NAP_NS = 100000,       /* while the replica is awake */
+    SLEEP_NS = 2000000000, /* while it sleeps: whoever wakes first rings */
 };
 
 RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
@@ -29,6 +28,8 @@ RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t 
     l->to_replica = ring_of_packets(h->memory, shard, RING_TO_REPLICA);
     l->to_host = ring_of_packets(h->memory, shard, RING_TO_HOST);
     l->bell = h->bell_shard[shard];
+    l->shard = &((const struct ring_page *)(const void *)h->memory)->threads[shard];
+    l->deference.fd = -1;
     l->rx = rx;
     l->rx_bytes = bytes;
     l->regions = (struct abi_regions){
@@ -109,7 +110,21 @@ static bool looks(const struct relay_loop *l, uint64_t since_ns)
 {
     uint64_t now = clock_now_ns();
 
-    return now - since_ns < SPIN_NS && courtesy_pays(&l->courtesy, now);
+    return now - since_ns < courtesy_patience(&l->courtesy, now);
+}
+
+/* RING-10: the shard may not ask the kernel, so this thread defers for both. On one processor they
+ * hand packets over without an interrupt, and find them in its cache. */
+static void defer(struct relay_loop *l, uint64_t now_ns)
+{
+    pid_t shard = l->deference.companion == 0 ? l->shard->id : 0;
+
+    if (shard != 0) {
+        atomic_thread_fence(memory_order_acquire);
+        deference_start(&l->deference, l->shard->home);
+        l->deference.companion = shard;
+    }
+    deference_review(&l->deference, now_ns);
 }
 
 static void *run(void *self)
@@ -122,14 +137,18 @@ static void *run(void *self)
 
         moved |= take_away(l);
         if (moved) {
-            since = clock_now_ns();
+            uint64_t now = clock_now_ns();
+
+            courtesy_waited(&l->courtesy, now - since);
+            defer(l, now);
+            since = now;
         } else if (l->polling == SHARD_LOOP_BUSY || looks(l, since)) {
             courtesy_yield(&l->courtesy); /* to the replica, if it waits for this core */
         } else {
             rest(l);
-            since = clock_now_ns();
         }
     }
+    deference_stop(&l->deference);
     return NULL;
 }
 

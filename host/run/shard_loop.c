@@ -66,11 +66,10 @@ static void sleep_until(struct shard_loop *l, uint64_t wake_at_ns)
 }
 
 /* How long to look before a sleep. Where nobody would wake us a sleep is a guess; elsewhere we look
- * if packets have come soon of late. *ret_yields: give the core away at each turn; not in split
- * mode, where that would be a system call beside the one that waits. */
+ * if packets have come soon of late. *ret_yields: give the core away at each turn. */
 static uint64_t patience_of(const struct shard_loop *l, bool *ret_yields)
 {
-    *ret_yields = l->io->ops->wait == NULL && courtesy_pays(&l->courtesy, clock_now_ns());
+    *ret_yields = courtesy_pays(&l->courtesy, clock_now_ns());
     if (*ret_yields) {
         return l->io->is_polled || l->courtesy.gap_ns < COURTESY_POLL_NS ? COURTESY_POLL_NS : 0;
     }
@@ -128,17 +127,20 @@ static void drop_idle(struct shard_loop *l)
 /* In split mode the thread may not even ask the kernel how long it waited. */
 static bool may_defer(const struct shard_loop *l)
 {
-    return l->io->ops->wait == NULL;
+    return l->io->ops->introduce == NULL;
 }
 
 static void *run(void *self)
 {
     struct shard_loop *l = self;
     struct abi_poll *b = &l->block;
+    int home = l->place == SHARD_LOOP_AT_HOME ? l->cpu : -1;
 
     (void)prctl(PR_SET_NAME, "shard");
     if (may_defer(l)) {
-        deference_start(&l->deference, l->place == SHARD_LOOP_AT_HOME ? l->cpu : -1);
+        deference_start(&l->deference, home);
+    } else {
+        l->io->ops->introduce(l->io, home);
     }
     b->rx_n = 0;
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
