@@ -133,6 +133,22 @@ static enum stream_result tls_result(const struct stream *s, int returned)
     return STREAM_BROKEN;
 }
 
+/* OpenSSL keeps the keys of the handshake as long as the connection, though TLS 1.3 has no further
+ * use for them, and each takes 3 KiB on a NIST curve. Giving a key a type clears it. */
+static void clear_handshake_keys(SSL *ssl)
+{
+    X509 *cert = SSL_get0_peer_certificate(ssl);
+    EVP_PKEY *keys[] = {NULL, NULL, cert == NULL ? NULL : X509_get_pubkey(cert)};
+
+    (void)SSL_get_tmp_key(ssl, &keys[0]);
+    (void)SSL_get_peer_tmp_key(ssl, &keys[1]);
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        (void)EVP_PKEY_set_type(keys[i], EVP_PKEY_EC);
+        EVP_PKEY_free(keys[i]);
+    }
+    ERR_clear_error();
+}
+
 enum stream_result stream_handshake(struct stream *s, const char **ret_why)
 {
     static const char hint[] =
@@ -150,6 +166,9 @@ enum stream_result stream_handshake(struct stream *s, const char **ret_why)
     *ret_why = SSL_get_verify_result(s->ssl) != X509_V_OK
                    ? X509_verify_cert_error_string(SSL_get_verify_result(s->ssl))
                    : ERR_reason_error_string(ERR_peek_error());
+    if (returned == 1) {
+        clear_handshake_keys(s->ssl);
+    }
     return tls_result(s, returned);
 }
 
@@ -179,7 +198,8 @@ enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n
 
 void stream_rest(struct stream *s)
 {
-    if (s->ssl != NULL && s->reads >= BUSY_READS) {
+    if (s->ssl != NULL && s->reads < BUSY_READS &&
+        (SSL_get_mode(s->ssl) & SSL_MODE_RELEASE_BUFFERS) == 0) {
         (void)SSL_set_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
         /* Before OpenSSL 3.0.14 this would also free a record that is half read (CVE-2024-4741). */
         if (s->ended_with_record) {

@@ -35,14 +35,16 @@ struct stream_credentials {
 RESULT stream_make_context(const struct stream_credentials *c, SSL_CTX **context,
                            struct explain *why);
 
-/* *ret_why is a static text if either side has refused the other, else NULL. */
+/* *ret_why is a static text if either side has refused the other, else NULL. After STREAM_DONE
+ * the peer's certificate has its names and dates, but no public key. */
 enum stream_result stream_handshake(struct stream *s, const char **ret_why);
 enum stream_result stream_read(struct stream *s, struct mbytes to, size_t *ret_n);
 /* After STREAM_WANTS_..., the next call must begin with the same bytes. */
 enum stream_result stream_write(struct stream *s, struct bytes from, size_t *ret_n);
 /* TLS holds bytes that the socket will not announce. */
 bool stream_has_pending(const struct stream *s);
-/* A busy stream keeps its 33 KiB of TLS buffers. Called now and then, this gives them back. */
+/* A busy stream keeps its 33 KiB of TLS buffers. Called now and then, this gives them back
+ * once the stream is no longer busy. */
 void stream_rest(struct stream *s);
 /* Tells the peer that nothing more comes. Afterwards the stream is a plain socket. */
 void stream_finish(struct stream *s);

@@ -4,6 +4,7 @@
 import os
 import socket
 import ssl
+import subprocess
 import types
 import unittest
 
@@ -91,6 +92,14 @@ class FromFiles(UsersCase):
         self.assertEqual(standing.rest(), [])
         self.assertEqual(self.codes("ping", tls=web), "NOAUTH")
         self.assertEqual(silent.rest(), [])
+
+    def test_traffic_keys_are_updated_without_the_keys_of_the_handshake(self):
+        g = self.start("--client-certificates", "optional", tls=True, users=[{"user": "admin"}])
+        with subprocess.Popen(["timeout", "60", "openssl", "s_client", "-brief", "-connect", f"127.0.0.1:{g.tls_port}"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as client:
+            for typed, answer in ((b"K\n", b"KEYUPDATE"), (b"ping\n", b"-NOAUTH")):
+                client.stdin.write(typed)
+                self.assertTrue(any(answer in line for line in client.stdout), answer)
 
     def test_passwords_change_without_a_restart(self):
         admin = {"user": "admin", "password_hash": hashed("kept")}

@@ -8,6 +8,7 @@
 #include "trusted/port/port.h"
 #include "trusted/port/port_internal.h"
 
+#include <malloc.h>
 #include <openssl/crypto.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -20,10 +21,9 @@ enum {
     REGION_BYTES = 64 << 20,
 };
 
-/* Before each block; OpenSSL does not say how large what it frees was. */
+/* Before each block of the region; OpenSSL does not say how large what it frees was. */
 struct head {
     _Alignas(16) size_t bytes;
-    bool spilled;
 };
 
 static struct {
@@ -32,6 +32,28 @@ static struct {
     uint8_t *region;
     _Atomic uint64_t spilled;
 } openssl = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Peers can fill the region with connections: that must not end those there are. malloc knows the
+ * size of its blocks, and a head on each would add a tenth to a connection. */
+static void *spill(size_t n)
+{
+    void *p = malloc(n);
+
+    if (p != NULL) {
+        atomic_fetch_add(&openssl.spilled, malloc_usable_size(p));
+    }
+    return p;
+}
+
+static bool is_spilled(const void *p)
+{
+    return (uintptr_t)p - (uintptr_t)openssl.region >= REGION_BYTES;
+}
+
+static size_t size_of(void *p)
+{
+    return is_spilled(p) ? malloc_usable_size(p) : ((struct head *)p - 1)->bytes;
+}
 
 static void *allocate(size_t n, const char *file, int line)
 {
@@ -46,15 +68,7 @@ static void *allocate(size_t n, const char *file, int line)
     h = heap_alloc(openssl.heap, sizeof(*h) + n);
     (void)pthread_mutex_unlock(&openssl.lock);
     if (h == NULL) {
-        /* Peers can fill the region with connections: that must not end those there are. */
-        h = malloc(sizeof(*h) + n);
-        if (h == NULL) {
-            return NULL;
-        }
-        h->spilled = true;
-        atomic_fetch_add(&openssl.spilled, n);
-    } else {
-        h->spilled = false;
+        return spill(n);
     }
     h->bytes = n;
     return h + 1;
@@ -69,13 +83,13 @@ static void release(void *p, const char *file, int line)
     if (p == NULL) {
         return;
     }
-    h = (struct head *)p - 1;
-    OPENSSL_cleanse(p, h->bytes); /* CRY-7: OpenSSL does not wipe the secrets of a connection */
-    if (h->spilled) {
-        atomic_fetch_sub(&openssl.spilled, h->bytes);
-        free(h);
+    OPENSSL_cleanse(p, size_of(p)); /* CRY-7: OpenSSL does not wipe the secrets of a connection */
+    if (is_spilled(p)) {
+        atomic_fetch_sub(&openssl.spilled, size_of(p));
+        free(p);
         return;
     }
+    h = (struct head *)p - 1;
     (void)pthread_mutex_lock(&openssl.lock);
     heap_free(openssl.heap, h, sizeof(*h) + h->bytes);
     (void)pthread_mutex_unlock(&openssl.lock);
@@ -83,7 +97,7 @@ static void release(void *p, const char *file, int line)
 
 static void *resize(void *p, size_t n, const char *file, int line)
 {
-    size_t had = p == NULL ? 0 : ((struct head *)p - 1)->bytes;
+    size_t had = p == NULL ? 0 : size_of(p);
     void *q;
 
     if (n == 0) {
