@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .experiments import Context, Experiment, ReadRatio, median
+from .goals import Goal
 from .systems import Avocado, Etcd, Redis
 
 
@@ -94,6 +95,10 @@ class Backup(Experiment):
         rows = "".join(f"<tr><th>{n}" + "".join(f"<td>{median([r[k] for r in runs])[0]:.2f}" for k in self.columns) + "</tr>"
                        for n, runs in data.items())
         return "<table><tr><th>records" + "".join(f"<th>{k}" for k in self.columns) + f"</tr>{rows}</table>"
+
+    def goals(self, data: dict[str, list[dict[str, float]]]) -> list[Goal]:
+        return [(f"restore of {n} records, s", median([r["restore s"] for r in runs])[0], "<=", 15)
+                for n, runs in data.items() if n == "1,000,000"]
 
 
 ALL = [Durable, Backup]

@@ -30,6 +30,7 @@ class Context:
         self.warmup = 0.2 if quick else 0.5
         self.repetitions = 1 if quick else 3
         self.records = 20_000 if quick else 100_000
+        self.bft_smart = None  # its checkout
         self.n = 0
 
     def up(self, stack, factory, *args, **kw):
@@ -78,6 +79,10 @@ class Experiment:
         """HTML from them."""
         raise NotImplementedError
 
+    def goals(self, data):
+        """A list of goals.Goal. What cannot be judged because a store is not installed is left out."""
+        return []
+
 
 def repeat(c, experiment, cells):
     """cells: [(series, x, callable)]. {series: {x: [result, ...]}}, interleaved."""
@@ -99,6 +104,10 @@ def errors_note(data):
     return f"<p class='warn'>Failed operations: {'; '.join(bad)}.</p>" if bad else ""
 
 
+def median_ratio(ours, theirs, field="ops_per_s"):
+    return statistics.median(a[field] / b[field] for a, b in zip(ours, theirs))
+
+
 def ratio(ours, theirs):
     """Of the rounds' ratios: median, and the range if there are several. What disturbs the machine disturbs both."""
     middle, low, high = median([a["ops_per_s"] / b["ops_per_s"] for a, b in zip(ours, theirs)])
@@ -111,6 +120,7 @@ class ReadRatio(Experiment):
             "only Avocado and etcd are linearizable, and only Avocado and etcd survive the loss of a node "
             "without losing acknowledged writes.")
     in_flight = {}  # clients and depth, where they are not the system's own
+    goal = 1.5  # times Redis without WAIT
 
     def ratios(self, c):
         return READ_RATIOS
@@ -142,6 +152,12 @@ class ReadRatio(Experiment):
         return (plots.bars(groups, list(data), "operations per second") + "\n".join(rows) +
                 "</table>" + errors_note(data))
 
+    def goals(self, data):
+        shape = "{clients} × {depth}".format_map(self.in_flight or {"clients": Avocado.clients, "depth": Avocado.depth})
+        return [(f"{shape}, {share} % reads: Avocado / {RedisAlone.name}",
+                 median_ratio(data[Avocado.name][share], runs), ">=", self.goal)
+                for share, runs in data.get(RedisAlone.name, {}).items()]
+
 
 class Deep(ReadRatio):
     name, title = "deep", "The same with 800 in flight"
@@ -160,6 +176,7 @@ class Deepest(Deep):
     name, title = "deepest", "The same with 1,024 in flight"
     text = "8 connections with 128 in flight on each: what each store does when its clients never wait for it."
     in_flight = {"clients": 8, "depth": 128}
+    goal = 2.5
 
 
 class ValueSize(Experiment):
@@ -206,6 +223,11 @@ class Unloaded(Experiment):
             for w in ("get", "put")) + "</tr>" for s, by_x in data.items())
         return ("<table><tr><th>µs<th>get p50<th>get p99<th>put p50<th>put p99</tr>" + rows + "</table>" +
                 errors_note(data))
+
+    def goals(self, data):
+        return [(f"lone {w}, p50: Avocado / {other.name}",
+                 median_ratio(data[Avocado.name][w], data[other.name][w], "p50_us"), "<=", 1)
+                for w, other in (("get", RedisAlone), ("put", RedisWait1)) if other.name in data]
 
 
 class LatencyCurve(Experiment):

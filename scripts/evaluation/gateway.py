@@ -13,7 +13,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .experiments import Context, Experiment, all_systems, errors_note, median, ratio, repeat
+from .experiments import Context, Experiment, all_systems, errors_note, median, median_ratio, repeat
+from .goals import Goal
 from .processes import cpu_s
 from .systems import Avocado, RedisAlone, RedisWait16, System
 
@@ -95,14 +96,17 @@ class Speed(Experiment):
             for name in data:
                 out += f"<tr><th>{x}: {name}<td>{middle(name, x, 'ops_per_s'):,.0f}" + "".join(
                     f"<td>{middle(name, x, f'{what}_us'):.1f}" for what in ("p50", "gateway", "servers", "load")) + "</tr>"
-        out += "</table>"
-        for x, other in (("SET, 50 × 16", RedisWait16.name), ("GET, 50 × 16", RedisAlone.name)):
-            if other in data:
-                out += f"<p>{x}: the gateway does {ratio(data[Gateway.name][x], data[other][x])} of {other}.</p>"
+        return out + "</table>" + str(errors_note(data))
+
+    def goals(self, data: Figures) -> list[Goal]:
+        ours = data[Gateway.name]
+        rivals = (("SET, 50 × 16", RedisWait16.name, 1.0), ("GET, 50 × 16", RedisAlone.name, 0.7))
+        out = [(f"{x}: gateway / {other}", median_ratio(ours[x], data[other][x]), ">=", bound)
+               for x, other, bound in rivals if other in data]
         for x in ("SET, alone", "GET, alone"):
-            added = middle(Gateway.name, x, "p50_us") - middle(Avocado.name, x, "p50_us")
-            out += f"<p>{x}: the gateway adds {added:.0f} µs.</p>"
-        return out + str(errors_note(data))
+            added = [a["p50_us"] - b["p50_us"] for a, b in zip(ours[x], data[Avocado.name][x])]
+            out.append((f"{x}: µs that the gateway adds", median(added)[0], "<=", 40))
+        return out
 
 
 def resident_mib(pid: int) -> float:
@@ -122,6 +126,7 @@ class Idle(Experiment):
         with ExitStack() as stack:
             g = c.up(stack, Gateway)
             context = ssl.create_default_context(cafile=g.ca)
+            context.set_ecdh_curve("prime256v1")  # Systems differ in their default, and P-384 would take minutes.
             if "certificate" in way:
                 context.load_cert_chain(g.identity)
             before = resident_mib(g.processes[0].pid)
@@ -145,6 +150,10 @@ class Idle(Experiment):
         rows = "".join(f"<tr><th>{way}<td>{r['connections']:,}<td>{r['mib']:.1f}<td>{r['before_mib']:.1f}</tr>"
                        for way, r in data.items())
         return f"<table><tr><th><th>connections<th>MiB<th>without them</tr>{rows}</table>"
+
+    def goals(self, data: Figures) -> list[Goal]:
+        return [(f"gateway with 10,000 idle connections ({way}), MiB", r["mib"], "<=", 200)
+                for way, r in data.items() if r["connections"] == 10_000]
 
 
 ALL = [Speed, Idle]

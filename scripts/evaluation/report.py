@@ -3,6 +3,7 @@
 
 from html import escape
 
+from . import goals
 from .systems import PEERS, Avocado
 
 STYLE = """body{font:15px/1.5 sans-serif;max-width:800px;margin:2em auto;padding:0 1em;color:#222}
@@ -25,6 +26,7 @@ def page(data, experiments):
            f"Servers and load share these cores, everything is on loopback{busy(data)}. {data['repetitions']} "
            f"repetition{'s' if data['repetitions'] > 1 else ''} of {data['seconds']:g} s a point; bars are medians, "
            "thin lines reach from the smallest to the largest. Compare figures within a plot, not with other machines.</p>",
+           goals.as_html(goals.rows(data, experiments)),
            "<h2>What the others promise</h2><table>"]
     for system in (Avocado, *PEERS):
         out.append(f"<tr><th>{escape(system.name)}<td style='text-align:left'>{escape(system.guarantee)}</tr>")

@@ -14,14 +14,14 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from evaluation import ALL, clusters, durable, flames, gateway, plots
+from evaluation import ALL, clusters, durable, flames, gateway, paging, plots
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
 
 def run(ops_per_s, errors=0, behind=0, rate=0):
     return {"ops": ops_per_s, "ops_per_s": ops_per_s, "errors": errors, "p50_us": 100, "p99_us": 300,
-            "max_us": 5000, "behind": behind, "errors_by_status": {}, "config": {"rate": rate},
+            "max_us": 5000, "lost_races": 0, "behind": behind, "errors_by_status": {}, "config": {"rate": rate},
             "cost": {"replicas_us": 7.25, "load_us": 3, "datagrams": 0.5, "bytes": 300}}
 
 
@@ -39,6 +39,8 @@ def made_up(name):
         return {system.name: {x: [at] for x in gateway.Speed.points} for system in gateway.Speed.systems}
     if name == "gateway_idle":
         return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
+    if name == "paging":
+        return {store: [dict.fromkeys(("keys", *paging.Paging.works), 5)] for store in (paging.BEYOND, "inside")}
     if name == "backup":
         return {"1000": [dict.fromkeys(durable.Backup.columns, 1.5)]}
     if name == "counts":
@@ -66,6 +68,32 @@ class Page(unittest.TestCase):
                                     "repetitions": 1, "load_before": 7.3, "notes": ["a note"],
                                     "experiments": experiments}))
         return path
+
+    def test_goals_are_judged_by_the_median_of_the_rounds(self):
+        redis = "Redis TLS, no WAIT"
+        rounds = {"Avocado": {"50": [run(200), run(400), run(300)]}, redis: {"50": [run(100), run(200), run(300)]}}
+        lone = {"Avocado": {"get": [run(1, errors=1)], "put": [run(1)]},
+                redis: {"get": [run(1) | {"p50_us": 125}], "put": [run(1)]}}
+        text = html.unescape(self.page({"deep": rounds, "deepest": rounds, "unloaded": lone})).replace("<td>", " ")
+        self.assertIn(f"50 × 16, 50 % reads: Avocado / {redis} 2 >= 1.5 met<", text)
+        self.assertIn(f"8 × 128, 50 % reads: Avocado / {redis} 2 >= 2.5 MISSED<", text)
+        self.assertIn(f"lone get, p50: Avocado / {redis} 0.8 <= 1 met, with failed operations<", text)
+        self.assertNotIn("lone put", text)
+
+    def test_a_wrong_checkout_of_bft_smart_is_refused_before_anything_is_built(self):
+        def refusal(*words):
+            done = subprocess.run([sys.executable, ROOT / "scripts/evaluate", "--no-install", "--build", "/dev/null", *words],
+                                  capture_output=True, text=True)
+            self.assertEqual(done.returncode, 2)
+            return done.stderr
+
+        self.assertIn("needs --bft-smart DIR", refusal("--only", "bft_smart"))
+        with tempfile.TemporaryDirectory() as d:
+            self.assertIn("top folder", refusal("--bft-smart", d))
+            Path(d, "config").mkdir()
+            for settings, words in (("", "has no MACs"), ("system.communication.useMACs = 1", "jar is missing")):
+                Path(d, "config/system.config").write_text(settings)
+                self.assertIn(words, refusal("--bft-smart", d))
 
     def test_all_experiments(self):
         page = self.page({e.name: made_up(e.name) for e in ALL})
