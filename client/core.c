@@ -241,7 +241,7 @@ RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t
     end_session(c, s, false);
     TRY(rpc_session_open(c->rpc, c->now_ns, p));
     s->index = p->index;
-    s->in_rpc = 0;
+    s->in_rpc = s->crowd = 0;
     s->open = true;
     s->up = true;
     s->leaving = false;
@@ -288,6 +288,7 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
     hear(c, now_ns);
     c->map = *m;
     c->has_map = true;
+    core_find_homes(c);
     core_look_scatter(c);
     unpark(c);
 }
@@ -327,6 +328,7 @@ void core_set_shards(struct core *c, uint32_t shards_n)
         CHECK(!c->sessions[i].open);
     }
     c->config.shards_n = shards_n;
+    core_find_homes(c);
     core_look_scatter(c);
 }
 
@@ -370,17 +372,6 @@ static enum err check_request(const struct core *c, const struct core_request *q
         return ERR_TOO_BIG;
     }
     return client_request_is_legal(&m) ? OK : ERR_USAGE;
-}
-
-/* One of the places by the slot; places are in the order of nodes, as a rule, for every client. */
-static uint32_t nth_place(uint32_t set, uint32_t slot)
-{
-    uint32_t n = (uint32_t)__builtin_popcount(set);
-
-    for (uint32_t i = n == 0 ? 0 : slot_run(slot, n); i > 0; i--) {
-        set &= set - 1;
-    }
-    return set == 0 ? 0 : (uint32_t)__builtin_ctz(set);
 }
 
 /* A free operation; NULL: all are in flight. */
@@ -456,8 +447,10 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         o->slot = (uint16_t)slot_of(c->config.cluster, q->key);
         o->group = (uint8_t)slot_run(o->slot, c->map.groups_n);
     }
-    if (o->op == CLIENT_RMW && c->spill) { /* RMW-14: all clients ask the same one */
-        o->start = (uint8_t)nth_place(c->map.at[o->group], o->slot);
+    if (c->has_homes) {
+        o->start = core_first_place(c, core_shard_of(c, o), o->group);
+    } else if (o->op == CLIENT_RMW && c->spill) { /* RMW-14: all clients ask the same one */
+        o->start = core_place_of_slot(c->map.at[o->group], o->slot);
     }
     count_in(c, o, q->inner);
     core_name_begin(c, o, q->name);

@@ -43,6 +43,7 @@ struct core_config {
     uint64_t day_offset_ns;  /* the time of day less now_ns (TXN-13) */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
+    bool always_relays;      /* for tests: whatever crowd the replicas report (ABD-26) */
     uint64_t seed;           /* jitter, that draw and lanes; never keys */
 };
 
@@ -84,7 +85,7 @@ struct core_counters {
     uint64_t repeated;       /* writes (ONCE-7) */
     uint64_t intents_helped; /* TXN-5 */
     uint64_t answers_malformed, answers_stale;
-    uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
+    uint64_t looked, look_differed, look_late, look_relayed; /* gets (CLI-19) */
 };
 
 /* ENCLAVE_MEMORY. */
@@ -114,6 +115,7 @@ void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say);
 struct core_map {
     uint32_t groups_n;
     uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
+    bool is_one_machine;     /* All nodes have one address, so they share their processors. */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 /* The level of the cluster. From LEVEL_0_2 on writes have names. */

@@ -153,6 +153,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     o->tried |= bit(place);
     o->state = OP_CALLED;
     s->in_rpc++;
+    s->called_at = c->sent + 1;
     return OK;
 }
 

@@ -13,6 +13,8 @@
 struct session {
     uint32_t index; /* ours */
     uint32_t in_rpc;
+    uint64_t called_at; /* core.sent + 1 while a call to it has not left */
+    uint32_t crowd;     /* as the replica said last (ABD-26) */
     bool open;
     bool up;      /* open and not silent */
     bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */
@@ -47,8 +49,9 @@ struct core {
     uint32_t start; /* place that is asked first */
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
-    bool has_map, has_names;
+    bool has_map, has_names, has_homes;
     struct core_map map;
+    uint8_t homes[PARTS_MAX]; /* places */
     uint64_t sent;            /* datagrams that left */
     uint64_t now_ns;          /* the latest time heard of */
     struct session *sessions; /* nodes_n times SHARDS_MAX */
@@ -109,6 +112,23 @@ bool core_has_other(const struct core *c, const struct op *o);
 bool core_has_room(const struct session *s);
 /* The operation named by a cookie and which of its calls; NULL for one that has ended. */
 struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call);
+
+/* core_route.c */
+
+static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uint32_t group)
+{
+    return c->has_homes ? c->homes[shard + group] : (uint8_t)c->start;
+}
+
+/* The map or the number of shards has changed. */
+void core_find_homes(struct core *c);
+uint8_t core_place_of_slot(uint32_t places, uint32_t slot);
+/* As many as make a majority of the group, from the preferred one on; those who are much slower
+ * than the fastest come last. Returns how many, 0: there are not enough. */
+uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+                          uint8_t to[static LOOK_CALLS_MAX]);
+/* Whether this replica is to ask the second one in our place. */
+bool core_look_relays(struct core *c, const struct session *s);
 
 /* core_answer.c */
 

@@ -5,14 +5,13 @@
 
 enum {
     LOOK_COOKIE = 0x80,     /* in the byte of a cookie that says which call it is */
-    LOOK_OVERHEAD = 128,    /* of a datagram: headers of all layers, with some to spare */
+    LOOK_OVERHEAD = 176,    /* of a datagram: headers of all layers, with some to spare */
     LOOK_TIMEOUT_MS = 1000, /* what the request says; a look keeps nobody waiting */
     LOOK_ALL = 1 << 16,
     LOOK_POOR = LOOK_ALL / 5 * 2, /* more fail: only some gets look, to see whether it got better */
     LOOK_SOME = 16,
     LOOK_SMOOTH = 64,
-    /* Every 64th quorum read also asks the slow replicas, to notice when they have recovered. */
-    LOOK_PROBE = 64,
+    LOOK_DIRECT = 16,      /* So many are not relayed after a relay has failed or was late. */
     LOOK_VALUE_GUESS = 64, /* until it is known how long values are */
     LOOK_VALUE_SMOOTH = 8,
 };
@@ -53,12 +52,20 @@ RESULT core_look_init(struct core *c)
     return OK;
 }
 
+static void free_body(struct core *c, struct look *l)
+{
+    if (l->body != l->body_inline) {
+        heap_free(c->config.heap, l->body, l->body_n);
+    }
+    l->body = NULL;
+}
+
 void core_look_fini(struct core *c)
 {
     struct looks *k = &c->looks;
 
     for (uint32_t i = 0; k->pool != NULL && i < k->pool_n; i++) {
-        heap_free(c->config.heap, k->pool[i].body, k->pool[i].body_n);
+        free_body(c, &k->pool[i]);
     }
     heap_free(c->config.heap, k->pool, k->pool_n * sizeof(*k->pool));
 }
@@ -106,8 +113,7 @@ static void end(struct core *c, struct look *l)
             drop_call(c, &l->calls[i]);
         }
     }
-    heap_free(c->config.heap, l->body, l->body_n);
-    l->body = NULL;
+    free_body(c, l);
     *(l->prev == NULL ? &k->first : &l->prev->next) = l->next;
     *(l->next == NULL ? &k->last : &l->next->prev) = l->prev;
     l->generation++;
@@ -133,49 +139,6 @@ void core_look_leave(struct core *c, struct op *o)
         }
     }
     CHECK(o->state != OP_GATHERED || o->in == NULL); /* it ends by core_look_scatter */
-}
-
-/* ---- whom to ask ---- */
-
-static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)
-{
-    const struct session *s = core_session(c, place, shard);
-
-    return s->up && !s->leaving && core_has_room(s);
-}
-
-/* As many as make a majority of the group, from the preferred one on; those who are much slower
- * than the fastest come last. Returns how many, 0: there are not enough. */
-static uint32_t choose(const struct core *c, uint32_t shard, uint32_t group,
-                       uint8_t to[static LOOK_CALLS_MAX])
-{
-    const struct looks *k = &c->looks;
-    uint32_t all = c->map.at[group], need = (uint32_t)__builtin_popcount(all) / 2 + 1, n = 0;
-    uint32_t below = (UINT32_C(1) << c->start) - 1, slow = 0, can = 0;
-    uint64_t best = UINT64_MAX;
-
-    for (uint32_t left = all; left != 0; left &= left - 1) {
-        uint32_t place = (uint32_t)__builtin_ctz(left);
-
-        can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
-        best = k->answer_ns[place] < best ? k->answer_ns[place] : best;
-    }
-    for (uint32_t left = k->begun % LOOK_PROBE == 0 ? 0 : can; left != 0; left &= left - 1) {
-        uint32_t place = (uint32_t)__builtin_ctz(left);
-
-        slow |= hedge_is_swift(k->answer_ns[place], best) ? 0 : UINT32_C(1) << place;
-    }
-    if (need > LOOK_CALLS_MAX || (uint32_t)__builtin_popcount(can) < need) {
-        return 0;
-    }
-    while (n < need) {
-        uint32_t set = (can & ~slow) != 0 ? can & ~slow : can;
-
-        set = (set & ~below) != 0 ? set & ~below : set;
-        to[n] = (uint8_t)__builtin_ctz(set);
-        can &= ~(UINT32_C(1) << to[n++]);
-    }
-    return n;
 }
 
 /* ---- asking ---- */
@@ -221,7 +184,7 @@ void core_look_scatter(struct core *c)
 static uint32_t count(const struct core *c, const struct op_list *from, size_t *ret_bytes)
 {
     size_t room = c->config.datagram_bytes - LOOK_OVERHEAD;
-    size_t most = room / c->looks.value_bytes, bytes = 0;
+    size_t most = room / (c->looks.value_bytes + LOOK_ITEM_LEN), bytes = 0;
     const struct op *o = from->head;
     uint32_t n = 0;
 
@@ -246,7 +209,9 @@ static RESULT ask(struct core *c, struct look *l, uint32_t group, uint32_t i)
     struct rpc_question q = {.value = m.value};
 
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
-    look_ask_encode_head(i == 0 && l->wants_values, l->keys_n, q.head + q.head_len);
+    look_ask_encode_head((i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
+                             (l->is_relayed ? LOOK_FLAG_RELAY : 0U),
+                         l->keys_n, q.head + q.head_len);
     q.head_len += LOOK_ASK_HEAD_LEN;
     q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
                (uint64_t)(l - c->looks.pool);
@@ -279,6 +244,9 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
 /* What the look was for goes to coordinators. */
 static void give_up(struct core *c, struct look *l)
 {
+    if (l->is_relayed && l->answered_n < l->calls_n) {
+        c->looks.direct_n = LOOK_DIRECT;
+    }
     for (uint32_t i = 0; i < l->keys_n && l->left_n > 0; i++) {
         struct op *o = l->ops[i];
 
@@ -309,8 +277,11 @@ static bool begin(struct core *c, uint32_t part, struct op_list *from)
     if (l == NULL || !core_part(c, part, &shard, &group)) {
         return false;
     }
-    calls_n = choose(c, shard, group, places);
-    body = calls_n == 0 ? NULL : heap_alloc(c->config.heap, body_n);
+    calls_n = core_look_choose(c, shard, group, places);
+    if (calls_n == 0) {
+        return false;
+    }
+    body = body_n <= sizeof(l->body_inline) ? l->body_inline : heap_alloc(c->config.heap, body_n);
     if (body == NULL) {
         return false;
     }
@@ -323,17 +294,19 @@ static bool begin(struct core *c, uint32_t part, struct op_list *from)
     l->calls_n = calls_n;
     l->answered_n = 0;
     l->torn = l->wants_values = false;
+    l->is_relayed = calls_n == 2 && core_look_relays(c, core_session(c, places[0], shard));
     l->body = body;
     l->body_n = body_n;
     l->began_at_ns = c->now_ns;
     l->due_at_ns = c->now_ns + k->hedge.delay_ns;
     take_keys(c, l, from);
     c->counters.looked += keys_n;
+    c->counters.look_relayed += l->is_relayed ? keys_n : 0;
     enter(k, l);
     for (uint32_t i = 0; i < calls_n; i++) {
         l->calls[i] = (struct look_call){.place = places[i]};
     }
-    for (uint32_t i = 0; i < calls_n; i++) {
+    for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
         if (ask(c, l, group, i) != OK) {
             give_up(c, l);
             break;
@@ -443,7 +416,9 @@ static void take_witness(const struct core *c, struct look *l, const struct look
 
 static void note_time(struct core *c, const struct look *l, uint8_t place)
 {
-    hedge_smooth(&c->looks.answer_ns[place], c->now_ns - l->began_at_ns + 1);
+    if (!l->is_relayed) {
+        hedge_smooth(&c->looks.answer_ns[place], c->now_ns - l->began_at_ns + 1);
+    }
     hedge_window(&c->looks.hedge, c->now_ns);
 }
 
@@ -474,32 +449,20 @@ static void lend_values(struct core *c, struct look *l, struct bytes body)
 }
 
 /* False: it is none. */
-static bool take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body)
+static bool take_shown(struct core *c, struct look *l, uint32_t call, struct bytes shown)
 {
     bool values = call == 0 && l->wants_values;
-    struct client_response m;
     struct look_witness w;
 
-    if (client_response_decode(body, &m) != OK) {
-        c->counters.answers_malformed++;
-        return false;
-    }
-    if (m.status != OK) {
-        struct session *s = core_session(c, l->calls[call].place, l->shard);
-
-        s->leaving = s->leaving || m.status == ERR_CLOSED;
-        c->counters.busy += m.status == ERR_BUSY;
-        return false;
-    }
-    if (look_witness_decode(&m.value, &w) != OK ||
-        look_items_decode(m.value, values, l->keys_n, c->looks.items) != OK) {
+    if (look_witness_decode(&shown, &w) != OK ||
+        look_items_decode(shown, values, l->keys_n, c->looks.items) != OK) {
         c->counters.answers_malformed++;
         return false;
     }
     take_witness(c, l, &w);
     note_time(c, l, l->calls[call].place);
     if (values) {
-        lend_values(c, l, m.value);
+        lend_values(c, l, shown);
     }
     for (uint32_t i = 0; i < l->keys_n; i++) {
         if (l->ops[i] != NULL) {
@@ -507,6 +470,36 @@ static bool take_answer(struct core *c, struct look *l, uint32_t call, struct by
         }
     }
     return true;
+}
+
+static bool take_relayed(struct core *c, struct look *l, struct bytes body)
+{
+    struct client_response m;
+
+    if (client_response_decode(body, &m) != OK || m.status != OK) {
+        c->counters.answers_malformed++;
+        return false;
+    }
+    return take_shown(c, l, 1, m.value);
+}
+
+static bool take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body)
+{
+    struct session *s = core_session(c, l->calls[call].place, l->shard);
+    struct client_response m;
+
+    if (client_response_decode(body, &m) != OK) {
+        c->counters.answers_malformed++;
+        return false;
+    }
+    if (m.status != OK) {
+        s->leaving = s->leaving || m.status == ERR_CLOSED;
+        c->counters.busy += m.status == ERR_BUSY;
+        return false;
+    }
+    s->crowd = m.tag.rmwc;
+    return (!l->is_relayed || take_relayed(c, l, look_relayed_decode(&m.value))) &&
+           take_shown(c, l, call, m.value);
 }
 
 bool core_look_ended(struct core *c, const struct rpc_event *e)
@@ -556,7 +549,7 @@ void core_look_down(struct core *c, uint32_t index)
 static void note_late(struct core *c, const struct look *l)
 {
     for (uint32_t i = 0; i < l->calls_n; i++) {
-        if (l->calls[i].live) {
+        if (l->calls[i].live && !l->is_relayed) {
             hedge_smooth(&c->looks.answer_ns[l->calls[i].place], 2 * (c->now_ns - l->began_at_ns));
         }
     }

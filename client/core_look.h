@@ -38,12 +38,14 @@ struct look {
     uint32_t calls_n, answered_n;
     uint64_t began_at_ns, due_at_ns;
     bool wants_values;
-    bool torn; /* those who answered do not speak for one configuration */
+    bool is_relayed; /* Only the first call is made, and it brings both answers (ABD-26). */
+    bool torn;       /* those who answered do not speak for one configuration */
     struct look_witness witnesses[LOOK_CALLS_MAX]; /* the first answered_n */
     uint8_t *body;
     size_t body_n;
     struct look_call calls[LOOK_CALLS_MAX]; /* the first one is asked for values */
-    struct op *ops[LOOK_KEYS_MAX];          /* NULL: ended */
+    uint8_t body_inline[CORE_KEY_INLINE];
+    struct op *ops[LOOK_KEYS_MAX]; /* NULL: ended */
 };
 
 /* Values of one answer, where operations have them until they are released. */
@@ -64,6 +66,7 @@ struct looks {
     uint64_t answer_ns[CLUSTER_MAX]; /* smoothed, by place */
     struct hedge hedge;
     uint32_t begun;       /* begins anew: every LOOK_PROBEth counts */
+    uint32_t direct_n;    /* So many more are not relayed. */
     uint32_t fails;       /* share of looks that led to nothing, smoothed: of LOOK_ALL */
     uint32_t value_bytes; /* of an item in an answer, smoothed */
     struct look_item items[LOOK_KEYS_MAX]; /* of the answer under way */

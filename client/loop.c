@@ -294,6 +294,8 @@ static void serve_txns(struct avo_client *c, uint64_t now_ns)
 
 void client_serve(struct avo_client *c, uint64_t now_ns)
 {
+    bool expects;
+
     if (now_ns - c->links_at_ns >= CLIENT_LINKS_EVERY_MS * MS || links_deadline(c) <= now_ns) {
         serve_links(c, now_ns);
     }
@@ -302,10 +304,14 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
         return;
     }
     serve_txns(c, now_ns);
+    /* If all that is in flight leaves only now, no answer can have come. */
+    expects = c->txns != NULL || c->unsent == 0 || c->unsent != core_in_flight(c->core);
     if (c->unsent > 0) {
         client_transmit(c, now_ns);
     }
-    receive(c, now_ns);
+    if (expects) {
+        receive(c, now_ns);
+    }
     if (core_deadline(c->core) <= now_ns) {
         core_tick(c->core, now_ns);
     }
@@ -383,14 +389,16 @@ void client_arm(struct avo_client *c, uint64_t now_ns)
     at = client_due(c, now_ns);
     /* Ringing early is harmless, so a timer that rings before the deadline stays as it is; one that
      * has rung is set anew, which also takes it off the list of the readable. */
-    if (c->timer_at_ns > now_ns && c->timer_at_ns <= at && c->timer_at_ns != UINT64_MAX) {
+    if (c->timer_at_ns > now_ns && c->timer_at_ns - (at > now_ns ? MS : 0) <= at &&
+        c->timer_at_ns != UINT64_MAX) {
         return;
     }
     if (at == UINT64_MAX && c->timer_at_ns == UINT64_MAX) {
         return;
     }
     if (at != UINT64_MAX) {
-        at = at == 0 ? 1 : at;
+        /* At whole milliseconds the timers of all clients share one interrupt. */
+        at = at <= now_ns ? 1 : (at + MS - 1) / MS * MS;
         t.it_value.tv_sec = (time_t)(at / SECOND);
         t.it_value.tv_nsec = (long)(at % SECOND);
     }

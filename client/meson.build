@@ -8,6 +8,7 @@ client_core_sources = files(
     'core_name.c',
     'core_ops.c',
     'core_reach.c',
+    'core_route.c',
     'core_take.c',
     'core_turns.c',
     'txn.c',

@@ -14,6 +14,10 @@
         }                                                                                          \
     } while (0)
 
+/* Keeps rare work out of a function that runs for every message, which would otherwise save
+ * registers and guard a larger stack for it each time. */
+#define NOINLINE __attribute__((noinline))
+
 /* Provided by the platform port: records the place, then never returns. */
 __attribute__((noreturn, cold)) void check_failed(const char *file, int line, const char *cond);
 

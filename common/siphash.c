@@ -69,13 +69,14 @@ static inline void absorb_all(struct state *s, struct bytes b)
 
 static inline uint64_t squeeze(struct state *s)
 {
-    for (int i = 0; i < 4; i++) {
-        round_once(s);
-    }
+    round_once(s);
+    round_once(s);
+    round_once(s);
+    round_once(s);
     return s->a ^ s->b ^ s->c ^ s->d;
 }
 
-uint64_t siphash(const uint8_t key[static SIPHASH_KEY_LEN], struct bytes b)
+__attribute__((flatten)) uint64_t siphash(const uint8_t key[static SIPHASH_KEY_LEN], struct bytes b)
 {
     struct state s = begin(key);
 

@@ -75,6 +75,7 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .sync_ns = s->sync_ns,
                                     .collect_ns = s->collect_ns,
                                     .clock_ns = ABD_CLOCK_NS,
+                                    .lazy_ns = s->lazy_ns,
                                     .seed = r->seed + boot,
                                     .members = m,
                                     .shards_n = 1,

@@ -408,6 +408,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end, uint32_t
                                  .in_flight_max = 16,
                                  .prefer = prefer,
                                  .looks = prefer == 0 && r->swarm.looks,
+                                 .always_relays = r->swarm.relays,
                                  .seed = r->seed + end};
 
     if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/aims.h"
 #include "sim/pick.h"
+#include "trusted/replica/replica.h"
 
 #include <string.h>
 
@@ -209,6 +210,9 @@ static void draw_looks(struct swarm *s, const struct run_spec *spec)
     struct prng prng = {.state = spec->seed ^ 0x6c6f6f6b73};
 
     s->looks = prng_chance(&prng, 3, 4);
+    s->lazy_ns =
+        prng_chance(&prng, 1, 2) ? 0 : (uint64_t)REPLICA_LAZY_NS << 2 * prng_below(&prng, 4);
+    s->relays = s->lazy_ns != 0 && prng_chance(&prng, 1, 2);
 }
 
 #define TRAIT(name, field)                                                                         \
@@ -252,6 +256,8 @@ const struct trait traits[] = {
     TRAIT("collect", collect_ns),
     TRAIT("groups", groups_n),
     TRAIT("looks", looks),
+    TRAIT("relays", relays),
+    TRAIT("lazy_ns", lazy_ns),
     TRAIT("leave", leave),
     TRAIT("squeeze", squeeze),
     TRAIT("ballast", ballast),

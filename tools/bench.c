@@ -178,6 +178,9 @@ static int look(struct app *a)
     if (status != AVO_OK) {
         return complain_status(status, why);
     }
+    if (a->coordinator == NULL) { /* A history says more when coordinators meet at its keys. */
+        a->coordinator = a->history_path != NULL ? "spread" : "auto";
+    }
     b->is_spread = strcmp(a->coordinator, "spread") == 0;
     if (!b->is_spread && strcmp(a->coordinator, "auto") != 0) {
         if (!options_number(a->coordinator, &place) || place == 0 || place > b->nodes_n) {
@@ -470,7 +473,7 @@ static size_t other_options(struct app *a, struct option_spec *to)
 {
     struct bench *b = &a->team->bench;
     const struct option_spec specs[] = {
-        {"coordinator", "WHICH", "'spread' over replicas (default), 'auto', or one's number",
+        {"coordinator", "WHICH", "'auto' (default), 'spread' over replicas, or one's number",
          OPTION_TEXT, &a->coordinator, 0, 0, NULL},
         {"no-load", NULL, "the records are there from an earlier run", OPTION_FLAG, &a->no_load, 0,
          0, NULL},
@@ -534,7 +537,6 @@ int bench_main(int argc, char **argv, const struct bench_target *const targets[]
         return complain_status(AVO_NO_MEMORY, "");
     }
     a->workload = "a";
-    a->coordinator = "spread";
     a->records = 10000;
     a->key_size = 16;
     a->seconds_ms = 10000;

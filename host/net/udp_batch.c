@@ -20,7 +20,9 @@ void udp_receiver_init(struct udp_receiver *r, int fd, uint8_t *buffers)
         r->msgs[i].msg_hdr = (struct msghdr){.msg_iov = &r->iov[i],
                                              .msg_iovlen = 1,
                                              .msg_name = &r->names[i],
-                                             .msg_control = r->control[i].bytes};
+                                             .msg_namelen = sizeof(r->names[i]),
+                                             .msg_control = r->control[i].bytes,
+                                             .msg_controllen = sizeof(r->control[i])};
     }
     /* An older kernel hands datagrams over one by one. */
     (void)setsockopt(fd, IPPROTO_UDP, UDP_GRO, &on, sizeof(on));
@@ -30,7 +32,8 @@ static void ask_kernel(struct udp_receiver *r, int fd, struct udp_counters *coun
 {
     int got;
 
-    for (size_t i = 0; i < UDP_BATCH; i++) {
+    /* The kernel has changed only those that it filled. */
+    for (size_t i = 0; i < r->got; i++) {
         r->msgs[i].msg_hdr.msg_namelen = sizeof(r->names[i]);
         r->msgs[i].msg_hdr.msg_controllen = sizeof(r->control[i]);
     }

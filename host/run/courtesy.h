@@ -6,7 +6,7 @@
  * Looking for work and giving the core away at each turn: the cheapest way to hand it over, as long
  * as those who get it give it back soon. Somebody who computes takes it for milliseconds, and
  * sleeping is better then: who wakes from a sleep is let in. So it is tried, and given up for a
- * while, longer each time, when a turn took long.
+ * while, longer each time, when turns took long.
  */
 
 #include "host/run/clock.h"
@@ -22,12 +22,16 @@ enum {
     COURTESY_POLL_NS = 100000,
     COURTESY_GAP_MAX_NS = 1000000,
     COURTESY_LONG_NS = 500000,
+    /* Every machine has a long turn now and then. So many short ones make up for it. */
+    COURTESY_LONG_COSTS = 200,
+    COURTESY_CREDIT_MAX = 8 * COURTESY_LONG_COSTS,
     COURTESY_PAUSE_NS = 50000000,
     COURTESY_PAUSE_MAX_NS = 1600000000,
 };
 
 struct courtesy {
     struct trial trial;
+    uint32_t credit; /* short turns */
     uint64_t gap_ns; /* smoothed time between having nothing to do and the next thing to do */
 };
 
@@ -56,10 +60,13 @@ static inline void courtesy_yield(struct courtesy *c)
 
     (void)sched_yield();
     now = clock_now_ns();
-    if (now - began > COURTESY_LONG_NS) {
-        trial_failed(&c->trial, now, COURTESY_PAUSE_NS, COURTESY_PAUSE_MAX_NS);
-    } else {
+    if (now - began <= COURTESY_LONG_NS) {
+        c->credit += c->credit < COURTESY_CREDIT_MAX;
         trial_well(&c->trial, now);
+    } else if (c->credit >= COURTESY_LONG_COSTS) {
+        c->credit -= COURTESY_LONG_COSTS;
+    } else {
+        trial_failed(&c->trial, now, COURTESY_PAUSE_NS, COURTESY_PAUSE_MAX_NS);
     }
 }
 

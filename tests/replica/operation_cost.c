@@ -10,7 +10,8 @@
  * Keys of 16 bytes, values of 64, one coordinator: replica 0. Prints one line of JSON: messages,
  * datagrams and bytes that each end has sent.
  */
-#define CLUSTER_CONFIGURE(config, node) ((config)->clock_ns = ABD_CLOCK_NS)
+#define CLUSTER_CONFIGURE(config, node)                                                            \
+    ((config)->clock_ns = ABD_CLOCK_NS, (config)->lazy_ns = REPLICA_LAZY_NS)
 
 #include "client/core.h"
 #include "tests/replica/cluster.h"
@@ -151,6 +152,19 @@ static __attribute__((noinline)) void member_turn(struct world *w, uint8_t self,
     replica_turn(w, self, end);
 }
 
+static void step(struct world *w)
+{
+    uint64_t end = w->c.tail;
+
+    client_turn(w, end);
+    coordinator_turn(w, end);
+    for (uint8_t i = 1; i < (uint8_t)CLUSTER_NODES; i++) {
+        member_turn(w, i, end);
+    }
+    w->c.head = end;
+    w->c.now_ns += STEP_NS;
+}
+
 static void run(struct world *w, enum client_op op, uint64_t depth, uint64_t total)
 {
     w->op = op;
@@ -158,15 +172,12 @@ static void run(struct world *w, enum client_op op, uint64_t depth, uint64_t tot
     w->submitted = w->done = 0;
     w->total = total;
     while (w->done < total) {
-        uint64_t end = w->c.tail;
-
-        client_turn(w, end);
-        coordinator_turn(w, end);
-        for (uint8_t i = 1; i < (uint8_t)CLUSTER_NODES; i++) {
-            member_turn(w, i, end);
-        }
-        w->c.head = end;
-        w->c.now_ns += STEP_NS;
+        step(w);
+    }
+    /* The copies for the third replica belong to these operations, not to the next ones. */
+    w->c.now_ns += REPLICA_LAZY_NS;
+    for (int i = 0; i < 3; i++) {
+        step(w);
     }
 }
 

@@ -72,7 +72,7 @@ static struct bytes body_of(const char *keys, bool values)
     static uint8_t body[3 + 3 * LOOK_KEYS_MAX];
     size_t n = strlen(keys);
 
-    look_ask_encode_head(values, (uint32_t)n, body);
+    look_ask_encode_head(values ? LOOK_FLAG_VALUES : 0, (uint32_t)n, body);
     for (size_t i = 0; i < n; i++) {
         body[3 + 3 * i] = 1;
         body[3 + 3 * i + 1] = 0;

@@ -103,10 +103,10 @@ static void request_refused(const uint8_t *p, size_t n)
 {
     uint8_t *copy = exact_copy(p, n);
     struct client_request m = request_marker();
-    const struct client_request marker = request_marker();
+    static const struct client_request nothing;
 
     assert_int_equal(client_request_decode((struct bytes){copy, n}, &m), ERR_MALFORMED);
-    assert_memory_equal(&m, &marker, sizeof(m));
+    assert_memory_equal(&m, &nothing, sizeof(m));
     free(copy);
 }
 

@@ -18,9 +18,9 @@ static void test_golden_question(void **state)
     assert_int_equal(m.keys[0].n, 1);
     assert_int_equal(m.keys[1].n, 3);
     assert_memory_equal(m.keys[1].p, "a\0\xff", 3);
-    look_ask_encode_head(true, 2, head);
+    look_ask_encode_head(LOOK_FLAG_VALUES, 2, head);
     assert_memory_equal(head, ASK, sizeof(head));
-    look_ask_encode_head(false, 64, head);
+    look_ask_encode_head(0, 64, head);
     assert_memory_equal(head, "\x00\x40\x00", sizeof(head));
 }
 
@@ -42,7 +42,7 @@ static void test_questions_that_are_none(void **state)
         refuse_ask((const char *)ASK, n);
     }
     refuse_ask("\x01\x01\x00\x01\x00kx", 7);   /* bytes behind it */
-    refuse_ask("\x02\x01\x00\x01\x00k", 6);    /* another flag */
+    refuse_ask("\x04\x01\x00\x01\x00k", 6);    /* another flag */
     refuse_ask("\x01\x00\x00", 3);             /* no key */
     refuse_ask("\x01\x01\x00\x00\x00", 5);     /* an empty key */
     refuse_ask("\x01\x01\x00\xff\xff\x00", 6); /* longer than there is */

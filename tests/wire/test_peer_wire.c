@@ -214,24 +214,24 @@ enum { ASKS_N = sizeof(asks) / sizeof(asks[0]), ANSWERS_N = sizeof(answers) / si
 static void ask_refused(const uint8_t *p, size_t n)
 {
     uint8_t *copy = exact_copy(p, n);
-    struct peer_ask m, marker;
+    struct peer_ask m, nothing;
 
     memset(&m, 0xa5, sizeof(m));
-    memset(&marker, 0xa5, sizeof(marker));
+    memset(&nothing, 0, sizeof(nothing));
     assert_int_equal(peer_ask_decode((struct bytes){copy, n}, &m), ERR_MALFORMED);
-    assert_memory_equal(&m, &marker, sizeof(m));
+    assert_memory_equal(&m, &nothing, sizeof(m));
     free(copy);
 }
 
 static void answer_refused(const uint8_t *p, size_t n)
 {
     uint8_t *copy = exact_copy(p, n);
-    struct peer_answer m, marker;
+    struct peer_answer m, nothing;
 
     memset(&m, 0xa5, sizeof(m));
-    memset(&marker, 0xa5, sizeof(marker));
+    memset(&nothing, 0, sizeof(nothing));
     assert_int_equal(peer_answer_decode((struct bytes){copy, n}, &m), ERR_MALFORMED);
-    assert_memory_equal(&m, &marker, sizeof(m));
+    assert_memory_equal(&m, &nothing, sizeof(m));
     free(copy);
 }
 

@@ -21,7 +21,7 @@ void abd_peer_leaves(struct abd *a, uint8_t peer)
     begin_sweep(a);
 }
 
-static void on_peer(struct abd *a, uint8_t peer, bool is_up, struct abd_out *out)
+static NOINLINE void on_peer(struct abd *a, uint8_t peer, bool is_up, struct abd_out *out)
 {
     if (is_up) {
         a->up |= abd_bit(peer);
@@ -64,7 +64,7 @@ static void set_members(struct abd *a, const struct abd_members *m)
 
 /* MEM-8: what was counted among the former members is void. Tails end; the others begin their round
  * again, spread over steps like after ABD-16. */
-static void on_reconfigure(struct abd *a, const struct abd_members *m, struct abd_out *out)
+static NOINLINE void on_reconfigure(struct abd *a, const struct abd_members *m, struct abd_out *out)
 {
     set_members(a, m);
     abd_gc_reconfigure(a, out);
@@ -173,7 +173,7 @@ static bool serve(struct abd *a, struct abd_out *out)
     return false;
 }
 
-static void on_timer(struct abd *a, struct abd_out *out)
+static NOINLINE void on_timer(struct abd *a, struct abd_out *out)
 {
     while (has_room(a, out) && serve(a, out)) {
     }
@@ -290,11 +290,12 @@ struct abd_past abd_past(const struct abd *a)
 
 static void start_output(struct abd *a, struct abd_out *out)
 {
-    heap_free(a->heap, a->limbo, a->limbo_n);
-    a->limbo = NULL;
-    a->limbo_n = 0;
+    if (a->limbo != NULL) {
+        heap_free(a->heap, a->limbo, a->limbo_n);
+        a->limbo = NULL;
+    }
     out->calls_n = out->cancels_n = 0;
-    out->have_reply = out->have_answer = out->again = out->starved = false;
+    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
 }
 
 /* Such an event makes nothing due at once, which saves looking for what is. */
@@ -325,6 +326,7 @@ void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out)
     CHECK(in->now_ns >= a->now_ns);
     CHECK(!from_peer || (in->peer < a->config.members_n && in->peer != a->config.self));
     a->now_ns = in->now_ns;
+    a->takes_lazy = in->takes_lazy;
     start_output(a, out);
     switch (in->kind) {
     case ABD_IN_REQUEST:

@@ -67,6 +67,7 @@ struct abd_config {
     /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */
     uint64_t clock_ns;
     size_t notes_bytes; /* ONCE-15 */
+    bool has_partner;   /* ABD-24 */
     uint64_t seed;
     struct abd_past past;            /* of our former lives in this group; zero: there was none */
     const struct abd_limits *limits; /* NULL: ABD_LIMITS, as in production */
@@ -98,6 +99,7 @@ struct abd_in {
     enum abd_in_kind kind;
     uint64_t now_ns;
     uint8_t peer;    /* ASK, ANSWER, PEER_*, CALL_FAILED; authenticated below */
+    bool takes_lazy; /* ANSWER: the driver has room for abd_out.lazy. */
     uint64_t cookie; /* ANSWER, CALL_FAILED: of the call */
     uint64_t user;   /* REQUEST: comes back in the reply */
     const struct client_request *request; /* REQUEST */
@@ -141,15 +143,25 @@ struct abd_reply {
  * call that has ended. */
 enum { ABD_CALLS_MAX = NODES_MAX, ABD_CANCELS_MAX = 3 * NODES_MAX };
 
+enum { ABD_LAZY_MAX = 512 }; /* bytes of key and value */
+
+/* ABD-25: an encoded APPLY whose answer nobody waits for. It may leave late, or never. */
+struct abd_lazy {
+    uint8_t peers;
+    uint16_t len;
+    uint8_t bytes[PEER_ASK_HEAD_MAX + ABD_LAZY_MAX];
+};
+
 struct abd_out {
     uint32_t calls_n, cancels_n;
-    bool have_reply, have_answer;
+    bool have_reply, have_answer, have_lazy;
     bool again;   /* more is due now: step with ABD_IN_TIMER and the same time */
     bool starved; /* memory for the work itself was wanting; less work at once may do */
     struct abd_call calls[ABD_CALLS_MAX];
     struct abd_cancel cancels[ABD_CANCELS_MAX]; /* take these before the calls */
     struct abd_reply reply;
     struct peer_answer answer; /* to ASK; value is valid until the next step */
+    struct abd_lazy lazy;
 };
 
 struct abd_counters {
@@ -236,6 +248,8 @@ const struct abd_counters *abd_counters(const struct abd *a);
  * it is longer than that. Nothing of the operation is kept. */
 void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len);
+/* ABD-24: the peer to ask first. Returns false if none is up. */
+bool abd_partner(struct abd *a, uint8_t *ret_place);
 /* How many of the voters make a majority. */
 uint8_t abd_majority(const struct abd *a);
 /* For the next life in this group, when this one ends. */

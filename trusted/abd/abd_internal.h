@@ -108,6 +108,7 @@ struct abd_pace {
     struct hedge hedge;            /* the others are asked after so long */
     uint64_t answer_ns[NODES_MAX]; /* smoothed, from question to answer; 0: unknown */
     uint32_t rounds;
+    uint8_t judged, swift; /* The swift ones among these, until an answer changes the times. */
 };
 
 /* Where anti-entropy stands. */
@@ -217,6 +218,7 @@ struct abd {
     uint8_t turn_n;            /* rounds of this turn */
     uint8_t sweep_clear;       /* peers that came up: forget their failures */
     bool sweeping;
+    bool takes_lazy; /* as abd_in says of this step */
     uint16_t sweep_at;
     uint16_t used_n; /* places that were ever in use */
     uint16_t free_head;
@@ -448,6 +450,9 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* ---- abd_write.c: put and delete ---- */
 
 void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out);
+/* ABD-25: a majority holds the operation's value; hands it to the driver for the other members.
+ * Returns false if they have to be called instead. */
+bool abd_copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out);
 /* ONCE-3: writes under op->vote.tag, which is above what a majority held. */
 void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out);

@@ -5,34 +5,31 @@
 
 /* ---- questions ---- */
 
-static struct peer_ask question(const struct abd_op *op, uint8_t peer)
+static void put_question(const struct abd_op *op, uint8_t peer, struct peer_ask *ask)
 {
-    struct peer_ask ask = {.gc = op->gc, .key = abd_key(op)};
-
+    *ask = (struct peer_ask){.gc = op->gc, .key = abd_key(op)};
     if (op->phase >= ABD_PHASE_PREPARE) {
-        return abd_rmw_question(op, peer);
-    }
-    if (op->phase == ABD_PHASE_QUERY) {
-        ask.kind = PEER_QUERY;
+        *ask = abd_rmw_question(op, peer);
+    } else if (op->phase == ABD_PHASE_QUERY) {
+        ask->kind = PEER_QUERY;
     } else if (op->phase == ABD_PHASE_READ) {
-        ask.kind = PEER_READ;
-        ask.tag = abd_vote_asks_with(&op->vote);
+        ask->kind = PEER_READ;
+        ask->tag = abd_vote_asks_with(&op->vote);
     } else if (op->phase == ABD_PHASE_LEASE) {
-        ask.kind = PEER_LEASE;
-        ask.tag = abd_lease_of(op);
+        ask->kind = PEER_LEASE;
+        ask->tag = abd_lease_of(op);
     } else if (op->phase == ABD_PHASE_CLOCK) {
-        return (struct peer_ask){.kind = PEER_CLOCK, .tag = op->vote.tag};
+        *ask = (struct peer_ask){.kind = PEER_CLOCK, .tag = op->vote.tag};
     } else if (op->phase >= ABD_PHASE_CLAIM) {
-        return abd_repeat_question(op);
+        *ask = abd_repeat_question(op);
     } else {
-        ask.kind = op->phase == ABD_PHASE_OFFER && !op->is_sure ? PEER_OFFER : PEER_APPLY;
-        ask.name = op->vote.origin;
-        ask.tag = op->vote.tag;
-        ask.tombstone = op->vote.tombstone;
-        ask.headed = op->vote.headed;
-        ask.value = op->vote.tombstone ? (struct bytes){0} : abd_value(op);
+        ask->kind = op->phase == ABD_PHASE_OFFER && !op->is_sure ? PEER_OFFER : PEER_APPLY;
+        ask->name = op->vote.origin;
+        ask->tag = op->vote.tag;
+        ask->tombstone = op->vote.tombstone;
+        ask->headed = op->vote.headed;
+        ask->value = op->vote.tombstone ? (struct bytes){0} : abd_value(op);
     }
-    return ask;
 }
 
 void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
@@ -49,7 +46,7 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     for (struct abd_call *c = abd_round_call(a, &op->round, wanted, out);
          c != out->calls + out->calls_n; c++) {
-        c->ask = question(op, c->peer);
+        put_question(op, c->peer, &c->ask);
         if (op->phase == ABD_PHASE_ACCEPT) {
             abd_rmw_asked(op, abd_bit(c->peer));
         }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/check.h"
 #include "trusted/abd/abd_internal.h"
 
 /*
@@ -19,12 +20,14 @@ void abd_pace_init(struct abd *a)
 void abd_pace_forget(struct abd *a)
 {
     memset(a->pace.answer_ns, 0, sizeof(a->pace.answer_ns));
+    a->pace.judged = a->pace.swift = 0;
 }
 
 void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer)
 {
     if ((r->first & abd_bit(peer)) != 0) {
         hedge_smooth(&a->pace.answer_ns[peer], a->now_ns - r->began_ns + 1);
+        a->pace.judged = a->pace.swift = 0;
         hedge_window(&a->pace.hedge, a->now_ns);
     }
 }
@@ -36,12 +39,13 @@ void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered)
             hedge_smooth(&a->pace.answer_ns[peer], 2 * (a->now_ns - r->began_ns));
         }
     }
+    a->pace.judged = a->pace.swift = 0;
     a->pace.hedge.late = true;
     hedge_window(&a->pace.hedge, a->now_ns);
 }
 
 /* Voters that are up and not much slower than the fastest. */
-static uint8_t swift(const struct abd *a)
+static NOINLINE uint8_t swift(const struct abd *a)
 {
     uint64_t best = ABD_NEVER;
     uint8_t up = (uint8_t)(a->up & a->quorum.voters);
@@ -62,6 +66,11 @@ static uint8_t swift(const struct abd *a)
 
 uint8_t abd_pace_preferred(struct abd *a)
 {
-    a->pace.rounds++;
-    return a->pace.rounds % PACE_PROBE == 0 ? (uint8_t)(a->up & a->quorum.voters) : swift(a);
+    uint8_t up = a->up & a->quorum.voters;
+
+    if (a->pace.judged != up) {
+        a->pace.judged = up;
+        a->pace.swift = swift(a);
+    }
+    return ++a->pace.rounds % PACE_PROBE == 0 ? up : a->pace.swift;
 }

@@ -91,7 +91,7 @@ void abd_round_open(struct abd *a, struct abd_round *r, uint64_t place)
 }
 
 /* Cancels are carried out before calls, so a call of this very step is simply not made. */
-static void cancel_call(struct abd_out *out, uint8_t peer, uint64_t cookie)
+static NOINLINE void cancel_call(struct abd_out *out, uint8_t peer, uint64_t cookie)
 {
     for (uint32_t i = 0; i < out->calls_n; i++) {
         if (out->calls[i].peer == peer && out->calls[i].cookie == cookie) {
@@ -163,10 +163,9 @@ void abd_round_narrow(struct abd *a, struct abd_round *r, uint8_t chosen)
     }
 }
 
-void abd_round_choose(struct abd *a, struct abd_round *r, struct abd_quorum q)
+static NOINLINE void choose_by_turns(struct abd *a, struct abd_round *r, uint8_t need, uint8_t up,
+                                     uint8_t preferred)
 {
-    uint8_t need = (uint8_t)(q.need - ((q.voters & a->self_bit) != 0));
-    uint8_t up = q.voters & a->up, preferred = up & abd_pace_preferred(a);
     uint8_t chosen = 0;
 
     take_turns(a);
@@ -176,6 +175,34 @@ void abd_round_choose(struct abd *a, struct abd_round *r, struct abd_quorum q)
         abd_round_narrow(a, r, chosen);
     } else {
         abd_round_widen(a, r);
+    }
+}
+
+/* ABD-24: the next place after this replica's, in a ring. The set is not empty. */
+static uint8_t partner_among(const struct abd *a, unsigned set)
+{
+    unsigned later = set & ~(a->self_bit - 1U);
+
+    return (uint8_t)__builtin_ctz(later != 0 ? later : set);
+}
+
+bool abd_partner(struct abd *a, uint8_t *ret_place)
+{
+    uint8_t preferred = abd_pace_preferred(a);
+
+    *ret_place = preferred == 0 ? 0 : partner_among(a, preferred);
+    return preferred != 0;
+}
+
+void abd_round_choose(struct abd *a, struct abd_round *r, struct abd_quorum q)
+{
+    uint8_t need = (uint8_t)(q.need - ((q.voters & a->self_bit) != 0));
+    uint8_t up = q.voters & a->up, preferred = up & abd_pace_preferred(a);
+
+    if (a->config.has_partner && need == 1 && preferred != 0) {
+        abd_round_narrow(a, r, abd_bit(partner_among(a, preferred)));
+    } else {
+        choose_by_turns(a, r, need, up, preferred);
     }
 }
 

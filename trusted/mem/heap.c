@@ -202,7 +202,7 @@ static void hold(struct heap *h, const struct heap_class *k, size_t more)
     h->held_movable += is_movable(h, k) ? more : 0;
 }
 
-static uint32_t slab_make(struct heap *h, const struct heap_class *k, bool brief)
+static NOINLINE uint32_t slab_make(struct heap *h, const struct heap_class *k, bool brief)
 {
     bool movable = is_movable(h, k);
     uint8_t aux = (uint8_t)(k - (movable ? h->movable : h->classes));
@@ -241,7 +241,7 @@ static uint32_t slab_open(struct heap *h, struct heap_class *k, bool brief)
     return slab;
 }
 
-static void slab_close(struct heap *h, struct heap_class *k, uint32_t slab)
+static NOINLINE void slab_close(struct heap *h, struct heap_class *k, uint32_t slab)
 {
     const struct heap_shape *shape = slab_shape(k, &h->pages[slab]);
 
@@ -307,7 +307,7 @@ static void count_used(struct heap *h, size_t n)
     }
 }
 
-static void *alloc_large(struct heap *h, size_t n)
+static NOINLINE void *alloc_large(struct heap *h, size_t n)
 {
     size_t pages = (n - 1) / HEAP_PAGE + 1;
     uint32_t page;
@@ -326,7 +326,7 @@ static void *alloc_large(struct heap *h, size_t n)
     return heap_page_at(h, page);
 }
 
-static void *alloc_small(struct heap *h, struct heap_class *k)
+static inline void *alloc_small(struct heap *h, struct heap_class *k)
 {
     uint32_t slab = k->partial;
     const struct heap_shape *shape;
@@ -453,7 +453,7 @@ void *heap_zalloc(struct heap *h, size_t n)
     return p;
 }
 
-static void free_large(struct heap *h, uint32_t page, size_t off, size_t n)
+static NOINLINE void free_large(struct heap *h, uint32_t page, size_t off, size_t n)
 {
     size_t pages = (n - 1) / HEAP_PAGE + 1;
     const struct heap_page *e = &h->pages[page];

@@ -25,6 +25,10 @@ void replica_set_member_up(struct replica *r, uint8_t member, bool up)
         return;
     }
     r->member_up[member] = up;
+    if (!up) {
+        replica_lazy_send(r); /* None may stay for a later session. */
+        replica_errands_drop(r, member);
+    }
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
             replica_group_peer(r->groups[i], member, up);
@@ -59,6 +63,7 @@ static void on_event(struct replica *r, const struct rpc_event *e)
         if (replica_is_member(e->user)) {
             replica_on_member_request(r, e);
         } else {
+            replica_crowd_count(&r->crowd, r->now_ns, e->session);
             replica_on_client_request(r, e);
         }
         break;
@@ -197,6 +202,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
 {
     advance(r, now_ns);
     store_balance(r->store);
+    if (r->lazy.due_ns <= now_ns) {
+        replica_lazy_send(r);
+    }
     if (rpc_deadline(r->rpc) <= now_ns) {
         rpc_tick(r->rpc, now_ns);
         drain(r);
@@ -215,6 +223,7 @@ uint64_t replica_deadline(const struct replica *r)
     if (r->disk != NULL && replica_snapshot_deadline(r) < a) {
         a = replica_snapshot_deadline(r);
     }
+    a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
     return a < b ? a : b;
 }
@@ -339,8 +348,12 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
                                         .sync_ns = c->sync_ns,
                                         .collect_ns = c->collect_ns,
                                         .clock_ns = c->clock_ns,
+                                        .has_partner = c->lazy_ns != 0,
                                         .limits = c->limits,
                                         .seed = c->seed ^ 1};
+    r->lazy.delay_ns = c->lazy_ns;
+    r->lazy.due_ns = UINT64_MAX;
+    r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
     take_members(r, c);
     err = init_parts(r, c);
     if (err != OK) {
@@ -372,6 +385,7 @@ void replica_fini(struct replica *r)
     heap = r->heap;
     rpc_fini(r->rpc);
     replica_bundles_fini(r); /* rpc had borrowed them */
+    replica_errands_fini(r);
     replica_access_fini(r);
     replica_groups_fini(r);
     replica_disk_fini(r);

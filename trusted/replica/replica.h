@@ -36,6 +36,8 @@ struct replica_members {
     struct replica_group_members groups[GROUPS_MAX];
 };
 
+enum { REPLICA_LAZY_NS = 500000 };
+
 struct replica_config {
     struct heap *heap;
     struct aead *aead;
@@ -46,7 +48,10 @@ struct replica_config {
     uint32_t sessions_max;
     uint64_t key_packets; /* as in rpc.h */
     uint64_t hedge_ns;
-    uint64_t clock_ns;                     /* as in abd.h */
+    uint64_t clock_ns; /* as in abd.h */
+    /* How long copies beyond the majority gather (ABD-25). 0: they leave at once, and coordinators
+     * have no partner (ABD-24). */
+    uint64_t lazy_ns;
     uint64_t sync_ns, collect_ns;          /* as in abd.h */
     const struct abd_limits *limits;       /* as in abd.h; borrowed */
     uint32_t answers_kept;                 /* as in rpc.h */

@@ -10,7 +10,6 @@
  * is then copied once more, to a block of its own size: many bundles can be under way when a member
  * is silent.
  */
-enum { STAGE_BYTES = 8192, STAGE_OVERHEAD = 128 /* of a datagram: headers of all layers */ };
 
 /* One that is alone so far: its operation lends key and value as to any call. */
 struct single {
@@ -25,7 +24,7 @@ struct replica_stage {
     size_t len;
     struct single single;
     uint64_t cookies[BUNDLE_MAX]; /* as the transport knows them */
-    uint8_t body[STAGE_BYTES];
+    uint8_t body[REPLICA_BUNDLE_BYTES];
 };
 
 struct replica_bundle {
@@ -37,13 +36,6 @@ struct replica_bundle {
     size_t block_n;
     uint64_t cookies[];
 };
-
-static size_t stage_room(const struct replica *r)
-{
-    size_t n = r->datagram_bytes - STAGE_OVERHEAD;
-
-    return n < STAGE_BYTES ? n : STAGE_BYTES;
-}
 
 static void bundle_free(struct replica *r, struct replica_bundle *b)
 {
@@ -142,7 +134,7 @@ static RESULT send_bundle(struct replica *r, uint8_t member, const struct replic
     return err;
 }
 
-static RESULT send(struct replica *r, uint8_t member, const struct replica_stage *s)
+static NOINLINE RESULT send(struct replica *r, uint8_t member, const struct replica_stage *s)
 {
     if (r->member_session[member] == 0) {
         return ERR_CLOSED;
@@ -150,54 +142,36 @@ static RESULT send(struct replica *r, uint8_t member, const struct replica_stage
     return s->n == 0 ? send_single(r, member, &s->single) : send_bundle(r, member, s);
 }
 
-/* False: there is no room. */
-static bool put(const struct replica *r, struct replica_stage *s, const struct single *one)
+/* The item's head of `head_n` bytes stands in its place already. */
+static void close_item(struct replica_stage *s, uint64_t cookie, size_t head_n, struct bytes key,
+                       struct bytes value)
 {
-    size_t n = BUNDLE_ITEM_HEAD + one->head_n + one->key.n + one->value.n;
-    struct writer w = {.to = {.p = s->body, .n = sizeof(s->body)}, .len = s->n == 0 ? 1 : s->len};
+    size_t n = head_n + key.n + value.n;
+    uint8_t *to =
+        bundle_begin_item(s->body + s->len, (uint8_t)replica_cookie_group(cookie), n) + head_n;
 
-    if (s->n == BUNDLE_MAX || w.len + n > stage_room(r)) {
-        return false;
+    s->len += BUNDLE_ITEM_HEAD + n;
+    s->cookies[s->n++] = cookie;
+    memcpy(to, key.p, key.n);
+    if (value.n != 0) {
+        memcpy(to + key.n, value.p, value.n);
     }
-    s->body[0] = BUNDLE_MARK;
-    put_u16(&w, (uint16_t)(n - 2));
-    put_u8(&w, one->group);
-    put_bytes(&w, (struct bytes){one->head, one->head_n});
-    put_bytes(&w, one->key);
-    put_bytes(&w, one->value);
-    CHECK(!w.failed);
-    s->len = w.len;
-    s->cookies[s->n++] = one->cookie;
-    return true;
 }
 
-/* Behind what is staged already; false: that could not be sent to make room. */
-static bool stage(struct replica *r, uint8_t member, const struct single *one)
+/* Begins a bundle with the question that was alone. Returns false if that was taken back. */
+static NOINLINE bool open_bundle(struct replica *r, uint8_t member, struct replica_stage *s)
 {
-    struct replica_stage *s = r->stages[member];
+    const struct single *one = &s->single;
     struct replica_group *g;
     uint8_t place;
 
-    if ((r->staged >> member & 1) == 0) {
-        r->staged |= UINT32_C(1) << member;
-        s->n = 0;
-        s->single = *one;
-        return true;
+    if (call_with(r, member, one->cookie, &g, &place) == NULL) {
+        return false;
     }
-    if (s->n == 0 && call_with(r, member, s->single.cookie, &g, &place) == NULL) {
-        s->single = *one; /* the former was taken back */
-        return true;
-    }
-    if (s->n == 0) {
-        CHECK(put(r, s, &s->single));
-    }
-    if (!put(r, s, one)) {
-        if (send(r, member, s) != OK) {
-            return false;
-        }
-        s->n = 0;
-        s->single = *one;
-    }
+    s->body[0] = BUNDLE_MARK;
+    s->len = 1;
+    memcpy(s->body + s->len + BUNDLE_ITEM_HEAD, one->head, one->head_n);
+    close_item(s, one->cookie, one->head_n, one->key, one->value);
     return true;
 }
 
@@ -206,26 +180,38 @@ bool replica_bundle_add(struct replica_group *g, const struct abd_call *c,
 {
     struct replica *r = g->replica;
     uint8_t member = g->member_at[c->peer];
-    struct single one;
+    struct replica_stage *s = r->stages[member];
+    size_t n = c->ask.key.n + c->ask.value.n, room = replica_bundle_room(r);
+    uint64_t cookie = replica_wire_cookie(g, c->cookie);
 
-    if (!bundle_takes(c->ask.kind) ||
-        c->ask.key.n + c->ask.value.n > stage_room(r) / 4) { /* a long one goes without a copy */
+    if (!bundle_takes(c->ask.kind) || n > room / 4) { /* A long one goes without a copy. */
         return false;
     }
-    if (r->stages[member] == NULL) {
-        r->stages[member] = heap_alloc(r->heap, sizeof(struct replica_stage));
-        if (r->stages[member] == NULL) {
+    if (s == NULL) {
+        s = r->stages[member] = heap_alloc(r->heap, sizeof(*s));
+        if (s == NULL) {
             return false;
         }
     }
-    one.cookie = replica_wire_cookie(g, c->cookie);
-    one.group = g->number;
-    one.head_n = (uint8_t)peer_ask_encode_head(&c->ask, one.head);
-    one.key = c->ask.key;
-    one.value = c->ask.value;
-    if (!stage(r, member, &one)) {
-        return false;
+    if ((r->staged >> member & 1) != 0 && (s->n != 0 || open_bundle(r, member, s))) {
+        if (s->n < BUNDLE_MAX && s->len + BUNDLE_ITEM_HEAD + PEER_ASK_HEAD_MAX + n <= room) {
+            call->way = REPLICA_CALL_STAGED;
+            close_item(s, cookie,
+                       peer_ask_encode_head(&c->ask, s->body + s->len + BUNDLE_ITEM_HEAD),
+                       c->ask.key, c->ask.value);
+            return true;
+        }
+        if (send(r, member, s) != OK) {
+            return false;
+        }
     }
+    r->staged |= UINT32_C(1) << member;
+    s->n = 0;
+    s->single.cookie = cookie;
+    s->single.group = g->number;
+    s->single.head_n = (uint8_t)peer_ask_encode_head(&c->ask, s->single.head);
+    s->single.key = c->ask.key;
+    s->single.value = c->ask.value;
     call->way = REPLICA_CALL_STAGED;
     return true;
 }
@@ -244,11 +230,10 @@ void replica_bundle_cancel(struct replica *r, struct replica_call *call)
 /* The question has ended: an answer, or NULL. */
 static void ended(struct replica *r, uint8_t member, uint64_t wire, const struct peer_answer *m)
 {
-    struct replica_group *g;
-    uint8_t place;
+    struct replica_group *g = r->groups[replica_cookie_group(wire)];
 
-    if (call_with(r, member, wire, &g, &place) != NULL) {
-        replica_group_answered(g, place, wire, m);
+    if (g != NULL && g->place_of[member] != REPLICA_NOWHERE) {
+        replica_group_answered(g, g->place_of[member], wire, m);
     }
 }
 
@@ -290,10 +275,10 @@ void replica_bundle_ended(struct replica *r, const struct rpc_event *e)
     struct replica_bundle *b =
         (struct replica_bundle *)(uintptr_t)(e->cookie & ~REPLICA_BUNDLE_COOKIE);
     struct reader answers = {.rest = e->body, .failed = e->kind == RPC_EVENT_FAILED};
+    struct peer_answer m;
 
     b->ending = true;
     for (uint32_t i = 0; i < b->n; i++) {
-        struct peer_answer m;
         bool good = bundle_get_answer(&answers, &m) == OK;
 
         r->requests_refused += e->kind != RPC_EVENT_FAILED && !good;
@@ -314,25 +299,25 @@ void replica_bundles_fini(struct replica *r)
 
 /* ---- the member that is asked ---- */
 
-/* The next few keys, so that the store waits for them together (STORE-28). */
-static void prefetch_keys(struct replica *r, struct reader items)
+/* Answers the next few questions, for whose keys the store waits together (STORE-28). */
+static void answer_some(struct replica *r, const struct replica_asker *to, struct reader *items)
 {
+    const struct peer_ask *asks[REPLICA_PREFETCH];
     struct bytes keys[REPLICA_PREFETCH], body;
-    size_t n = 0;
-    uint8_t group;
+    uint8_t groups[REPLICA_PREFETCH];
+    size_t n = 0, keys_n = 0;
 
-    if (!replica_prefetch_pays(r)) {
-        return;
-    }
-    while (n < REPLICA_PREFETCH && bundle_next(&items, &group, &body)) {
-        struct peer_ask m;
-
-        if (peer_ask_decode(body, &m) == OK && m.key.n > 0) {
-            keys[n++] = m.key;
+    for (; n < REPLICA_PREFETCH && bundle_next(items, &groups[n], &body); n++) {
+        asks[n] = peer_ask_decode(body, &r->bundle_asks[n]) == OK ? &r->bundle_asks[n] : NULL;
+        if (asks[n] != NULL && asks[n]->key.n > 0) {
+            keys[keys_n++] = asks[n]->key;
         }
     }
-    if (n > 1) {
-        store_prefetch(r->store, keys, n);
+    if (keys_n > 1 && replica_prefetch_pays(r)) {
+        store_prefetch(r->store, keys, keys_n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        replica_on_question(r, to, groups[i], asks[i]);
     }
 }
 
@@ -342,19 +327,12 @@ void replica_on_bundle(struct replica *r, const struct rpc_event *e)
     struct writer w = {.to = {.p = r->bundle_answers, .n = sizeof(r->bundle_answers)}};
     struct replica_asker to = {.request = e->request, .user = e->user, .bundle = &w};
     struct mbytes room;
-    uint8_t group;
     enum err err;
 
-    for (uint32_t i = 0; i < BUNDLE_MAX; i++) {
-        struct bytes body;
-
-        if (i % REPLICA_PREFETCH == 0) {
-            prefetch_keys(r, items);
-        }
-        if (!bundle_next(&items, &group, &body)) {
-            break;
-        }
-        replica_on_question(r, &to, group, body);
+    _Static_assert(BUNDLE_MAX % REPLICA_PREFETCH == 0,
+                   "no more are answered than there is room for");
+    for (uint32_t i = 0; i < BUNDLE_MAX && items.rest.n != 0; i += REPLICA_PREFETCH) {
+        answer_some(r, &to, &items);
     }
     r->requests_refused += !reader_done(&items);
     if (w.len == 0) {

@@ -101,9 +101,8 @@ static enum err judge(struct replica *r, const struct rpc_event *e, const struct
 static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
                                    const struct client_request *m)
 {
-    const struct client_response leaving = {.status = ERR_CLOSED};
-    const struct client_response strayed = {.status = ERR_EPOCH, .tag = {.ts = r->members.epoch}};
-    const struct client_response joining = {.status = ERR_BUSY};
+    static const struct client_response leaving = {.status = ERR_CLOSED};
+    static const struct client_response joining = {.status = ERR_BUSY};
     struct replica_group *g;
     uint32_t number = 0;
 
@@ -118,6 +117,9 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
     }
     g = r->groups[number];
     if (g == NULL) { /* MEM-16 */
+        const struct client_response strayed = {.status = ERR_EPOCH,
+                                                .tag = {.ts = r->members.epoch}};
+
         r->requests_strayed++;
         replica_respond(r, e->request, &strayed);
         return NULL;
@@ -176,7 +178,7 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     enum err err = client_request_decode(e->body, &m);
 
     if (err == OK && m.op != CLIENT_LOOK) { /* A quorum read is judged key by key. */
-        err = judge(r, e, &m, &lacks);
+        err = replica_is_member(e->user) ? ERR_MALFORMED : judge(r, e, &m, &lacks); /* ABD-26 */
     }
     if (err == ERR_POLICY) {
         const struct client_response no = {.status = err, .lacks = (uint8_t)lacks};

@@ -8,17 +8,7 @@ static const uint64_t LACKING_RETRY_NS = UINT64_C(200000000);
 
 /* ---- calls ---- */
 
-struct replica_call *replica_call_of(struct replica_group *g, uint8_t place, uint64_t cookie)
-{
-    uint32_t op = abd_cookie_op(cookie);
-
-    /* Batches stand behind the operations. */
-    op = op < OPS_MAX ? op : op - (uint32_t)OPS_MAX + g->places_n - (uint32_t)BATCHES_MAX;
-    CHECK(op < g->places_n);
-    return &g->calls[place][op];
-}
-
-static void cancel(struct replica_group *g, struct abd_cancel c)
+static NOINLINE void cancel(struct replica_group *g, struct abd_cancel c)
 {
     struct replica_call *call =
         g->calls[c.peer] == NULL ? NULL : replica_call_of(g, c.peer, c.cookie);
@@ -34,20 +24,16 @@ static void cancel(struct replica_group *g, struct abd_cancel c)
     }
 }
 
-static void ask(struct replica_group *g, const struct abd_call *c)
+static NOINLINE void ask_alone(struct replica_group *g, const struct abd_call *c,
+                               struct replica_call *call, uint32_t session)
 {
     struct replica *r = g->replica;
-    struct replica_call *call =
-        g->calls[c->peer] == NULL ? NULL : replica_call_of(g, c->peer, c->cookie);
-    struct rpc_question q;
-    uint32_t session = r->member_session[g->member_at[c->peer]];
-
-    if (session != 0 && call != NULL && replica_bundle_add(g, c, call)) {
-        call->cookie = c->cookie;
-        return;
-    }
-    q = (struct rpc_question){
+    struct rpc_question q = {
         .cookie = replica_wire_cookie(g, c->cookie), .key = c->ask.key, .value = c->ask.value};
+
+    if (c->ask.kind == PEER_COLLECT) {
+        replica_lazy_send(r); /* Behind its barrier they would be refused. */
+    }
     _Static_assert(1 + (int)PEER_ASK_HEAD_MAX <= (int)MESSAGE_HEAD_MAX, "the head fits");
     q.head[0] = g->number;
     q.head_len = (uint8_t)(1 + peer_ask_encode_head(&c->ask, q.head + 1));
@@ -61,11 +47,24 @@ static void ask(struct replica_group *g, const struct abd_call *c)
     call->cookie = c->cookie;
 }
 
+static void ask(struct replica_group *g, const struct abd_call *c)
+{
+    struct replica_call *call =
+        g->calls[c->peer] == NULL ? NULL : replica_call_of(g, c->peer, c->cookie);
+    uint32_t session = g->replica->member_session[g->member_at[c->peer]];
+
+    if (session != 0 && call != NULL && replica_bundle_add(g, c, call)) {
+        call->cookie = c->cookie;
+    } else {
+        ask_alone(g, c, call, session);
+    }
+}
+
 /* ---- steps ---- */
 
 /* Cancels before calls: both may name the same place of an operation. Who waits for an answer comes
  * before those who only have to know, too. */
-static void carry_out(struct replica_group *g, const struct abd_out *out)
+static inline void carry_out(struct replica_group *g, const struct abd_out *out)
 {
     for (uint32_t i = 0; i < out->cancels_n; i++) {
         cancel(g, out->cancels[i]);
@@ -75,6 +74,9 @@ static void carry_out(struct replica_group *g, const struct abd_out *out)
     }
     for (uint32_t i = 0; i < out->calls_n; i++) {
         ask(g, &out->calls[i]);
+    }
+    if (out->have_lazy) {
+        replica_lazy_add(g, &out->lazy);
     }
 }
 
@@ -90,19 +92,13 @@ static inline void note_deadline(struct replica_group *g)
     }
 }
 
-void replica_step(struct replica_group *g, struct abd_in *in, const struct replica_asker *asker)
+/* Steps on until nothing is due, and the machine knows of every call that has failed. */
+static NOINLINE void step_on(struct replica_group *g)
 {
     struct replica *r = g->replica;
     struct abd_out *out = &r->out;
-    bool again;
+    bool again = out->again;
 
-    in->now_ns = r->now_ns;
-    abd_step(g->abd, in, out);
-    if (out->have_answer && asker != NULL) {
-        replica_answer(r, asker, &out->answer);
-    }
-    carry_out(g, out);
-    again = out->again;
     while (again || g->failed_n > 0) {
         struct abd_in next = {.kind = ABD_IN_TIMER, .now_ns = r->now_ns};
 
@@ -119,6 +115,22 @@ void replica_step(struct replica_group *g, struct abd_in *in, const struct repli
         CHECK(!out->have_answer);
         carry_out(g, out);
         again = again || out->again;
+    }
+}
+
+void replica_step(struct replica_group *g, struct abd_in *in, const struct replica_asker *asker)
+{
+    struct replica *r = g->replica;
+    struct abd_out *out = &r->out;
+
+    in->now_ns = r->now_ns;
+    abd_step(g->abd, in, out);
+    if (asker != NULL && out->have_answer) {
+        replica_answer(r, asker, &out->answer);
+    }
+    carry_out(g, out);
+    if (out->again || g->failed_n > 0) {
+        step_on(g);
     }
     note_deadline(g);
 }
@@ -141,6 +153,7 @@ void replica_group_answered(struct replica_group *g, uint8_t place, uint64_t wir
     if (call->cookie == 0 || replica_wire_cookie(g, call->cookie) != wire) {
         return; /* of a former life of the group */
     }
+    in.takes_lazy = replica_errands_have_room(g->replica);
     in.cookie = call->cookie;
     call->cookie = 0;
     replica_bundle_cancel(g->replica, call);
@@ -178,11 +191,6 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
 }
 
 /* ---- time ---- */
-
-uint64_t replica_groups_deadline(const struct replica *r)
-{
-    return r->only != NULL ? replica_group_deadline(r->only) : r->groups_at_ns;
-}
 
 /* The set of groups here has changed. */
 static void recount(struct replica *r)

@@ -103,6 +103,35 @@ struct replica_totals {
         repairs; /* the totals that each part of the store has for itself */
 };
 
+struct replica_errand {
+    struct replica_errand *next, **link; /* of those that were sent */
+    uint64_t user;                       /* Of a relayed look: its client's session, */
+    struct rpc_request request;          /* and the request that waits. */
+    struct rpc_call call;
+    uint32_t bytes, len; /* of the block, and in `body` */
+    uint8_t member;
+    uint8_t n; /* lazy copies */
+    uint8_t body[];
+};
+
+struct replica_errands {
+    size_t bytes, bytes_max;
+    struct replica_errand *sent;
+};
+
+/* ABD-26: how many clients ask in one turn. */
+struct replica_crowd {
+    uint64_t turn_ns;
+    uint32_t session, n; /* the last one that asked, and how many did in this turn */
+    uint32_t mean;       /* LOOK_CROWD_ONE for each */
+};
+
+struct replica_lazy {
+    uint64_t delay_ns, due_ns;
+    size_t filling_n;
+    struct replica_errand *filling[CLUSTER_MAX];
+};
+
 struct replica {
     struct heap *heap;
     struct store *store; /* the whole */
@@ -152,6 +181,11 @@ struct replica {
     uint32_t staged;                           /* members (bits) whose stage is not empty */
     struct replica_stage *stages[CLUSTER_MAX]; /* NULL: nothing was asked yet */
     struct replica_bundle *bundles;            /* under way */
+    struct replica_lazy lazy;
+    struct replica_errands errands;
+    struct replica_crowd crowd;
+    struct bytes relayed; /* What the partner has answered to the look under way. */
+    struct peer_ask bundle_asks[REPLICA_PREFETCH]; /* the next ones of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask;    /* the look under way, */
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
@@ -167,6 +201,7 @@ struct replica {
 enum { REPLICA_GROUP_SHIFT = 56 };
 static const uint64_t REPLICA_COPY_COOKIE = UINT64_C(1) << 62;
 static const uint64_t REPLICA_BUNDLE_COOKIE = UINT64_C(3) << 62; /* and where the bundle lies */
+static const uint64_t REPLICA_ERRAND_COOKIE = UINT64_C(7) << 61; /* likewise */
 static const uint64_t REPLICA_COOKIE_MASK = (UINT64_C(1) << REPLICA_GROUP_SHIFT) - 1;
 
 _Static_assert(GROUPS_MAX <= 1 << (62 - REPLICA_GROUP_SHIFT), "a group fits its bits");
@@ -238,8 +273,9 @@ struct replica_asker {
 
 void replica_on_member_request(struct replica *r, const struct rpc_event *e);
 void replica_on_member_answer(struct replica *r, const struct rpc_event *e);
+/* `m` is NULL if the question did not parse. */
 void replica_on_question(struct replica *r, const struct replica_asker *to, uint8_t group,
-                         struct bytes body);
+                         const struct peer_ask *m);
 void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a);
 
 /* ---- replica_follow.c: sessions with members that follow each other, CTL-17 ---- */
@@ -280,7 +316,17 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
  * to a peer's question; NULL: nobody. */
 void replica_step(struct replica_group *g, struct abd_in *in, const struct replica_asker *asker);
 /* The call that the operation of this cookie has, or may have, to the member at this place. */
-struct replica_call *replica_call_of(struct replica_group *g, uint8_t place, uint64_t cookie);
+static inline struct replica_call *replica_call_of(struct replica_group *g, uint8_t place,
+                                                   uint64_t cookie)
+{
+    uint32_t op = abd_cookie_op(cookie);
+
+    /* Batches stand behind the operations. */
+    op = op < OPS_MAX ? op : op - (uint32_t)OPS_MAX + g->places_n - (uint32_t)BATCHES_MAX;
+    CHECK(op < g->places_n);
+    return &g->calls[place][op];
+}
+
 /* A call to the member has ended: an answer, or NULL. */
 void replica_group_answered(struct replica_group *g, uint8_t place, uint64_t wire,
                             const struct peer_answer *m);
@@ -297,8 +343,7 @@ RESULT replica_groups_open(struct replica *r);
 /* Leaves the group: answers its clients, and forgets. */
 void replica_group_leave(struct replica_group *g);
 void replica_groups_fini(struct replica *r);
-/* Nothing is due in any group before. */
-uint64_t replica_groups_deadline(const struct replica *r);
+
 static inline uint64_t replica_group_deadline(const struct replica_group *g)
 {
     uint64_t at = abd_deadline(g->abd);
@@ -307,7 +352,68 @@ static inline uint64_t replica_group_deadline(const struct replica_group *g)
     return at < copy ? at : copy;
 }
 
+/* Nothing is due in any group before. */
+static inline uint64_t replica_groups_deadline(const struct replica *r)
+{
+    return r->only != NULL ? replica_group_deadline(r->only) : r->groups_at_ns;
+}
+
+/* ---- replica_lazy.c: copies that nobody waits for ---- */
+
+void replica_lazy_add(struct replica_group *g, const struct abd_lazy *copy);
+/* Sends all that have gathered. */
+void replica_lazy_send(struct replica *r);
+
+/* ---- replica_relay.c: looks that a replica passes on to its partner ---- */
+
+static inline void replica_crowd_count(struct replica_crowd *c, uint64_t now_ns, uint32_t session)
+{
+    enum { SMOOTH = 32 };
+
+    if (c->turn_ns != now_ns) {
+        c->mean = c->mean - c->mean / SMOOTH + c->n * (LOOK_CROWD_ONE / SMOOTH);
+        c->turn_ns = now_ns;
+        c->n = 1;
+    } else if (c->session != session && c->n < BURST_MAX) {
+        c->n++;
+    }
+    c->session = session;
+}
+
+/* The crowd that clients are told of; 0 if they are not to ask for relays. */
+uint32_t replica_relay_crowd(struct replica_group *g);
+void replica_relay(struct replica_group *g, const struct rpc_event *e);
+void replica_relay_ended(struct replica *r, const struct replica_errand *errand,
+                         struct bytes answer);
+/* A member has passed a look on to this replica. */
+void replica_on_relayed(struct replica *r, const struct rpc_event *e);
+
+/* ---- replica_errand.c: the calls of both ---- */
+
+/* Without room, writes keep their tails, which can give way, and clients look for themselves. */
+static inline bool replica_errands_have_room(const struct replica *r)
+{
+    return r->errands.bytes < r->errands.bytes_max;
+}
+
+/* NULL: there is no memory. */
+struct replica_errand *replica_errand_new(struct replica *r, uint8_t member, size_t room);
+/* Takes the errand over, and frees it when it has ended. */
+void replica_errand_send(struct replica *r, struct replica_errand *e);
+void replica_errand_ended(struct replica *r, const struct rpc_event *event);
+void replica_errands_drop(struct replica *r, uint8_t member);
+void replica_errands_fini(struct replica *r);
+
 /* ---- replica_bundle.c: questions that share an RPC ---- */
+
+enum { REPLICA_BUNDLE_BYTES = 8192, REPLICA_HEADERS = 128 /* of all layers, in a datagram */ };
+
+static inline size_t replica_bundle_room(const struct replica *r)
+{
+    size_t n = r->datagram_bytes - REPLICA_HEADERS;
+
+    return n < REPLICA_BUNDLE_BYTES ? n : REPLICA_BUNDLE_BYTES;
+}
 
 /* Takes the question, to be asked at the end of the turn. False: it has to go alone. */
 bool replica_bundle_add(struct replica_group *g, const struct abd_call *c,

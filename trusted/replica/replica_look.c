@@ -67,8 +67,9 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
 {
     struct replica *r = g->replica;
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
-    size_t at = introduce(g, r->look);
+    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, r->look);
 
+    at += introduce(g, r->look + at);
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head; /* this one's head included */
         struct look_item item = {.state = LOOK_ASK};
@@ -102,10 +103,19 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
         replica_refuse_client(r, e->request, ERR_USAGE);
         return;
     }
+    if (replica_is_member(e->user)) {
+        r->look_ask.values = false;
+    } else if (r->look_ask.relay && r->relayed.n == 0) {
+        replica_relay(g, e);
+        return;
+    }
     abd_set_time(g->abd, r->now_ns);
     /* A get is counted where its value comes from, as it asks several replicas. */
     for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
         hot_keys_count(&r->hot, r->look_ask.keys[i]);
+    }
+    if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
+        answer.tag.rmwc = replica_relay_crowd(g);
     }
     answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask, m->knows_intents)};
     replica_respond(r, e->request, &answer);

@@ -3,7 +3,8 @@
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
 
-void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a)
+static NOINLINE void answer_alone(struct replica *r, const struct replica_asker *to,
+                                  const struct peer_answer *a)
 {
     static const struct peer_answer no_memory = {.kind = PEER_REFUSED, .err = ERR_ENCLAVE_MEMORY};
     static const struct peer_answer busy = {.kind = PEER_REFUSED, .err = ERR_BUSY};
@@ -11,10 +12,6 @@ void replica_answer(struct replica *r, const struct replica_asker *to, const str
     size_t len;
     enum err err;
 
-    if (to->bundle != NULL) {
-        bundle_put_answer(to->bundle, a);
-        return;
-    }
     err = rpc_reply_begin(r->rpc, to->request, peer_answer_len(a), &room);
     if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) { /* RPC-24: the peer asks again. */
         a = err == ERR_BUSY ? &busy : &no_memory;
@@ -26,35 +23,43 @@ void replica_answer(struct replica *r, const struct replica_asker *to, const str
     }
 }
 
+void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a)
+{
+    if (to->bundle != NULL) {
+        bundle_put_answer(to->bundle, a);
+    } else {
+        answer_alone(r, to, a);
+    }
+}
+
 /* So long a replica that leaves goes on serving its peers (MEM-14). */
 static const uint64_t LEAVE_PEERS_NS = UINT64_C(200000000);
 
 /* A question, alone or of a bundle. */
 void replica_on_question(struct replica *r, const struct replica_asker *to, uint8_t group,
-                         struct bytes body)
+                         const struct peer_ask *m)
 {
-    struct peer_ask m;
-    struct abd_in in = {.kind = ABD_IN_ASK, .ask = &m};
+    struct abd_in in = {.kind = ABD_IN_ASK, .ask = m};
     struct replica_group *g = NULL;
-    const struct peer_answer malformed = {.kind = PEER_REFUSED, .err = ERR_MALFORMED};
-    const struct peer_answer strayed = {.kind = PEER_REFUSED, .err = ERR_EPOCH};
-    const struct peer_answer busy = {.kind = PEER_REFUSED, .err = ERR_BUSY};
-    const struct peer_answer leaving = {.kind = PEER_REFUSED, .err = ERR_CLOSED};
+    static const struct peer_answer malformed = {.kind = PEER_REFUSED, .err = ERR_MALFORMED};
+    static const struct peer_answer strayed = {.kind = PEER_REFUSED, .err = ERR_EPOCH};
+    static const struct peer_answer busy = {.kind = PEER_REFUSED, .err = ERR_BUSY};
+    static const struct peer_answer leaving = {.kind = PEER_REFUSED, .err = ERR_CLOSED};
 
     if (r->is_leaving && r->now_ns - r->leaving_at_ns >= LEAVE_PEERS_NS) { /* MEM-14 */
         replica_answer(r, to, &leaving);
         return;
     }
-    if (group >= GROUPS_MAX || peer_ask_decode(body, &m) != OK ||
-        (m.value.n > r->value_max && !m.headed && m.kind != PEER_VERDICT &&
-         m.kind != PEER_PREPARE && !peer_ask_is_batch(m.kind)) ||
-        (to->bundle != NULL && !bundle_takes(m.kind))) {
+    if (group >= GROUPS_MAX || m == NULL ||
+        (m->value.n > r->value_max && !m->headed && m->kind != PEER_VERDICT &&
+         m->kind != PEER_PREPARE && !peer_ask_is_batch(m->kind)) ||
+        (to->bundle != NULL && !bundle_takes(m->kind))) {
         r->requests_refused++;
         replica_answer(r, to, &malformed);
         return;
     }
     if (PLANTS_BUILT) {
-        r->kinds_asked |= UINT64_C(1) << m.kind;
+        r->kinds_asked |= UINT64_C(1) << m->kind;
     }
     g = r->groups[group];
     in.peer = g == NULL ? REPLICA_NOWHERE : g->place_of[replica_member_of(to->user)];
@@ -63,8 +68,8 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
         replica_answer(r, to, &strayed);
         return;
     }
-    if (peer_ask_is_copy(m.kind)) {
-        replica_on_copy(g, in.peer, &m, to);
+    if (peer_ask_is_copy(m->kind)) {
+        replica_on_copy(g, in.peer, m, to);
         return;
     }
     if (replica_holds_back(g)) {
@@ -74,17 +79,24 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
     replica_step(g, &in, to);
 }
 
-/* What a member asks begins with the number of the group, or the mark of a bundle. */
+/* What a member asks begins with the number of the group, or with a mark. */
 void replica_on_member_request(struct replica *r, const struct rpc_event *e)
 {
     const struct replica_asker to = {.request = e->request, .user = e->user};
+    struct peer_ask m;
 
     if (bundle_is(e->body)) {
         replica_on_bundle(r, e);
-    } else if (e->body.n == 0) {
-        replica_on_question(r, &to, BUNDLE_MARK, e->body); /* refused */
+    } else if (e->body.n > 0 && e->body.p[0] == LOOK_RELAY_MARK) {
+        replica_on_relayed(r, e);
+    } else if (e->body.n == 0 ||
+               peer_ask_decode((struct bytes){e->body.p + 1, e->body.n - 1}, &m) != OK) {
+        replica_on_question(r, &to, BUNDLE_MARK, NULL);
     } else {
-        replica_on_question(r, &to, e->body.p[0], (struct bytes){e->body.p + 1, e->body.n - 1});
+        if (m.kind == PEER_COLLECT) {
+            replica_lazy_send(r); /* Behind its barrier they would be refused. */
+        }
+        replica_on_question(r, &to, e->body.p[0], &m);
     }
 }
 
@@ -96,6 +108,10 @@ void replica_on_member_answer(struct replica *r, const struct rpc_event *e)
     uint8_t place;
     bool good;
 
+    if ((e->cookie & REPLICA_ERRAND_COOKIE) == REPLICA_ERRAND_COOKIE) {
+        replica_errand_ended(r, e);
+        return;
+    }
     if ((e->cookie & REPLICA_BUNDLE_COOKIE) == REPLICA_BUNDLE_COOKIE) {
         replica_bundle_ended(r, e);
         return;

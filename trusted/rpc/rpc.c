@@ -144,7 +144,7 @@ static bool take_frame(struct rpc *r, struct rpc_session *s, const struct rpc_fr
     return false;
 }
 
-bool rpc_next(struct rpc *r, struct rpc_event *ret)
+static NOINLINE bool next_event(struct rpc *r, struct rpc_event *ret)
 {
     drop_body(r);
     if (rpc_has_news(r) && rpc_session_next(r, ret)) {
@@ -161,6 +161,14 @@ bool rpc_next(struct rpc *r, struct rpc_event *ret)
         }
     }
     return false;
+}
+
+bool rpc_next(struct rpc *r, struct rpc_event *ret)
+{
+    if (r->rx_frames.rest.n == 0 && r->body_block == NULL && !rpc_has_news(r)) {
+        return false;
+    }
+    return next_event(r, ret);
 }
 
 size_t rpc_peek(const struct rpc *r, struct bytes *ret, size_t max, uint64_t *ret_user)
@@ -225,7 +233,7 @@ bool rpc_session_info(const struct rpc *r, uint32_t *cursor, struct rpc_session_
                 .down = s->down,
                 .srtt_ns = s->srtt_ns,
                 .rttvar_ns = s->rttvar_ns,
-                .base_rtt_ns = s->base_ns < s->old_base_ns ? s->base_ns : s->old_base_ns,
+                .base_rtt_ns = rpc_base_rtt_ns(r, s->index),
                 .rto_ns = rpc_session_rto(s),
                 .window = s->window,
                 .flight = s->flight,

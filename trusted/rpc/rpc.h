@@ -169,6 +169,8 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
 /* Ends a call without an event. A call that has ended is left alone. */
 void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 
+/* False: its session has ended, or its slot has a newer request. */
+bool rpc_request_waits(const struct rpc *r, struct rpc_request q);
 /* Room for an answer of up to n bytes: write to ret->p, then rpc_reply_send. ENCLAVE_MEMORY,
  * TOO_BIG, or CLOSED when the request is stale; BUSY when the peer has to acknowledge others first
  * (RPC-24). Answers up to RPC_SMALL_REPLY never fail for memory. */
@@ -192,6 +194,8 @@ void rpc_tick(struct rpc *r, uint64_t now_ns);
 /* When rpc_tick is due; UINT64_MAX: never. */
 uint64_t rpc_deadline(const struct rpc *r);
 
+/* The shortest round trip of late; 0: unknown. */
+uint64_t rpc_base_rtt_ns(const struct rpc *r, uint32_t session);
 const struct rpc_counters *rpc_counters(const struct rpc *r);
 /* The next session from place *cursor on, which begins at 0 and moves. False: no more. */
 bool rpc_session_info(const struct rpc *r, uint32_t *cursor, struct rpc_session_info *ret);

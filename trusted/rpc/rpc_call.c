@@ -12,7 +12,7 @@
  * rpc_cancel leads from anywhere to FREE. The next call in the slot carries the next seq.
  */
 
-static RESULT grow(struct rpc *r, struct rpc_session *s)
+static NOINLINE RESULT grow(struct rpc *r, struct rpc_session *s)
 {
     uint32_t first = s->asks_n;
     uint32_t n = s->slots - first < RPC_CHUNK_SLOTS ? s->slots - first : RPC_CHUNK_SLOTS;
@@ -112,7 +112,7 @@ void rpc_ask_gather(const struct rpc_ask *a, uint32_t offset, struct mbytes to)
     CHECK(w.len == to.n && !w.failed);
 }
 
-void rpc_ask_release(struct rpc *r, struct rpc_session *s, struct rpc_ask *a)
+NOINLINE void rpc_ask_release(struct rpc *r, struct rpc_session *s, struct rpc_ask *a)
 {
     if (a->out != NULL) {
         rpc_out_close(r, s, a->out);
@@ -260,8 +260,8 @@ static bool end_call(struct rpc *r, struct rpc_session *s, const struct rpc_fram
     return true;
 }
 
-bool rpc_ask_response(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
-                      struct rpc_event *ret)
+__attribute__((flatten)) bool rpc_ask_response(struct rpc *r, struct rpc_session *s,
+                                               const struct rpc_frame *f, struct rpc_event *ret)
 {
     struct rpc_ask *a = find(r, s, f);
 

@@ -57,6 +57,16 @@ static uint64_t base_rtt(const struct rpc *r, struct rpc_session *s, uint64_t rt
     return s->base_ns < s->old_base_ns ? s->base_ns : s->old_base_ns;
 }
 
+uint64_t rpc_base_rtt_ns(const struct rpc *r, uint32_t session)
+{
+    const struct rpc_session *s = rpc_session_find(r, session);
+
+    if (s == NULL) {
+        return 0;
+    }
+    return s->base_ns < s->old_base_ns ? s->base_ns : s->old_base_ns;
+}
+
 static void grow(const struct rpc *r, struct rpc_session *s)
 {
     uint32_t step = s->is_slow_start ? s->window : RPC_WINDOW_STEP * r->config.datagram_bytes;

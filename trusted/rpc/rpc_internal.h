@@ -379,9 +379,25 @@ static inline void rpc_ask_dequeue(struct rpc_session *s, struct rpc_fifo *q, ui
     }
 }
 
+static inline void rpc_session_busy(struct rpc *r, struct rpc_session *s)
+{
+    if (s->busy++ == 0) {
+        s->asked_ns = r->now_ns;
+        if (link_empty(&s->active)) {
+            link_put(&r->active, &s->active);
+        }
+    }
+}
+
+static inline void rpc_session_idle(struct rpc_session *s)
+{
+    CHECK(s->busy > 0);
+    if (--s->busy == 0 && !s->down) {
+        link_take(&s->active);
+    }
+}
+
 /* rpc_session.c */
-void rpc_session_busy(struct rpc *r, struct rpc_session *s);
-void rpc_session_idle(struct rpc_session *s);
 void rpc_session_notice(struct rpc *r, struct rpc_session *s, uint8_t notice);
 /* The session is over for the peer's or a limit's sake; the owner still has to close it. */
 void rpc_session_end(struct rpc *r, struct rpc_session *s);
@@ -440,7 +456,13 @@ bool rpc_packet_seal(struct rpc *r, struct rpc_session *s, uint8_t *to, size_t n
 /* Wipes former keys whose time is over, also of sessions where nothing comes any more. */
 void rpc_keys_tick(struct rpc *r);
 /* When that is due. */
-uint64_t rpc_keys_deadline(const struct rpc *r);
+static inline uint64_t rpc_keys_deadline(const struct rpc *r)
+{
+    return link_empty(&r->former)
+               ? UINT64_MAX
+               : LINK_OWNER(r->former.next, struct rpc_session, former)->keys->before_ns +
+                     RPC_KEY_FORMER_NS;
+}
 
 /* rpc_call.c: frames to the asking end. True: *ret is an event. */
 bool rpc_ask_response(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,

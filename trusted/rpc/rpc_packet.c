@@ -79,7 +79,7 @@ void rpc_keys_close(struct rpc *r, struct rpc_session *s)
     s->keys = NULL;
 }
 
-static void advance_send(struct rpc *r, struct rpc_keys *k)
+static NOINLINE void advance_send(struct rpc *r, struct rpc_keys *k)
 {
     next_secret(&k->send_secret);
     aead_key_fini(r->aead, &k->send.key);
@@ -91,7 +91,7 @@ static void advance_send(struct rpc *r, struct rpc_keys *k)
 }
 
 /* A packet of the next phase opened. */
-static void advance_recv(struct rpc *r, struct rpc_session *s, uint64_t number)
+static NOINLINE void advance_recv(struct rpc *r, struct rpc_session *s, uint64_t number)
 {
     struct rpc_keys *k = s->keys;
 
@@ -147,7 +147,7 @@ static void make_nonce(const struct rpc_direction_key *k, uint64_t number,
     memcpy(to + 4, &x, sizeof(x));
 }
 
-static void forget_before(struct rpc *r, struct rpc_session *s)
+static NOINLINE void forget_before(struct rpc *r, struct rpc_session *s)
 {
     struct rpc_keys *k = s->keys;
 
@@ -155,14 +155,6 @@ static void forget_before(struct rpc *r, struct rpc_session *s)
     k->has_before = false;
     aead_key_fini(r->aead, &k->before.key);
     wipe(&k->before, sizeof(k->before));
-}
-
-uint64_t rpc_keys_deadline(const struct rpc *r)
-{
-    return link_empty(&r->former)
-               ? UINT64_MAX
-               : LINK_OWNER(r->former.next, struct rpc_session, former)->keys->before_ns +
-                     RPC_KEY_FORMER_NS;
 }
 
 void rpc_keys_tick(struct rpc *r)

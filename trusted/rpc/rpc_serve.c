@@ -74,7 +74,7 @@ static void drop_block(struct rpc *r, struct rpc_answer *a)
     }
 }
 
-void rpc_answer_release(struct rpc *r, struct rpc_session *s, struct rpc_answer *a)
+NOINLINE void rpc_answer_release(struct rpc *r, struct rpc_session *s, struct rpc_answer *a)
 {
     if (a->state == RPC_ANSWER_RECEIVING) {
         s->reassembly -= a->u.in->total;
@@ -112,7 +112,8 @@ static bool request_event(struct rpc *r, struct rpc_session *s, const struct rpc
 }
 
 /* The same request once more: say what we have, execute nothing. */
-static void repeat(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, uint16_t slot)
+static NOINLINE void repeat(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
+                            uint16_t slot)
 {
     if (a->state == RPC_ANSWER_EXECUTING) {
         want(r, s, slot, RPC_WANT_WORKING);
@@ -283,6 +284,13 @@ static struct rpc_answer *find(const struct rpc *r, struct rpc_request q,
     return a;
 }
 
+bool rpc_request_waits(const struct rpc *r, struct rpc_request q)
+{
+    struct rpc_session *s;
+
+    return find(r, q, &s) != NULL;
+}
+
 static uint64_t share_of(const struct rpc *r, const struct rpc_session *s)
 {
     uint64_t share = (uint64_t)r->config.answers_kept * r->config.message_usual;
@@ -334,6 +342,23 @@ static bool fits_block(const struct rpc *r, const struct rpc_answer *a, size_t n
            n > RPC_SMALL_REPLY && n <= a->u.block.n && n >= a->u.block.n / 2;
 }
 
+static NOINLINE RESULT begin_anew(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret)
+{
+    struct rpc_session *s = NULL;
+    struct rpc_answer *a = find(r, q, &s);
+
+    CHECK(a != NULL);
+    drop_out(r, s, a); /* what an earlier rpc_reply_begin without a rpc_reply_send left */
+    drop_block(r, a);
+    if (n <= RPC_SMALL_REPLY) {
+        *ret = (struct mbytes){.p = a->u.small, .n = n};
+        return OK;
+    }
+    TRY(begin_block(r, s, a, q, n));
+    *ret = (struct mbytes){.p = a->u.block.p, .n = n};
+    return OK;
+}
+
 RESULT rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mbytes *ret)
 {
     struct rpc_session *s = NULL;
@@ -349,15 +374,11 @@ RESULT rpc_reply_begin(struct rpc *r, struct rpc_request q, size_t n, struct mby
         *ret = (struct mbytes){.p = a->u.block.p, .n = n};
         return OK;
     }
-    drop_out(r, s, a); /* what an earlier rpc_reply_begin without a rpc_reply_send left */
-    drop_block(r, a);
-    if (n <= RPC_SMALL_REPLY) {
+    if (n <= RPC_SMALL_REPLY && (a->flags & RPC_ANSWER_BLOCK) == 0) {
         *ret = (struct mbytes){.p = a->u.small, .n = n};
         return OK;
     }
-    TRY(begin_block(r, s, a, q, n));
-    *ret = (struct mbytes){.p = a->u.block.p, .n = n};
-    return OK;
+    return begin_anew(r, q, n, ret);
 }
 
 void rpc_reply_reserve(struct rpc *r, struct rpc_request q)
@@ -391,6 +412,21 @@ static void trim_block(struct rpc *r, struct rpc_answer *a)
     heap_free(r->heap, from, had);
 }
 
+static NOINLINE void send_begun_long(struct rpc *r, struct rpc_session *s, struct rpc_answer *a,
+                                     uint16_t slot)
+{
+    if (a->len <= r->small_max) {
+        drop_out(r, s, a);
+        trim_block(r, a);
+        want(r, s, slot, RPC_WANT_ANSWER);
+    } else {
+        rpc_session_busy(r, s);
+        rpc_out_start(r, s, a->u.block.out, a->len);
+        rpc_session_dirty(r, s);
+    }
+    a->state = RPC_ANSWER_KEPT;
+}
+
 void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
 {
     struct rpc_session *s = NULL;
@@ -398,23 +434,13 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
 
     CHECK(a != NULL);
     a->len = (uint32_t)n;
-    if ((a->flags & RPC_ANSWER_BLOCK) == 0) {
-        CHECK(n <= RPC_SMALL_REPLY);
-    } else {
-        CHECK(n <= a->u.block.n);
-        if (n <= r->small_max && a->u.block.out != NULL) { /* begun long, became short */
-            drop_out(r, s, a);
-            trim_block(r, a);
-        }
+    a->flags &= (uint8_t) ~(RPC_WANT_WORKING | RPC_ANSWER_RESERVED);
+    r->counters.responses_out++;
+    CHECK(n <= ((a->flags & RPC_ANSWER_BLOCK) != 0 ? a->u.block.n : RPC_SMALL_REPLY));
+    if ((a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL) {
+        send_begun_long(r, s, a, q.slot);
+        return;
     }
     a->state = RPC_ANSWER_KEPT;
-    a->flags &= (uint8_t) ~(RPC_WANT_WORKING | RPC_ANSWER_RESERVED);
-    if ((a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL) {
-        rpc_session_busy(r, s);
-        rpc_out_start(r, s, a->u.block.out, a->len);
-        rpc_session_dirty(r, s);
-    } else {
-        want(r, s, q.slot, RPC_WANT_ANSWER);
-    }
-    r->counters.responses_out++;
+    want(r, s, q.slot, RPC_WANT_ANSWER);
 }

@@ -1,24 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/rpc/rpc_internal.h"
 
-void rpc_session_busy(struct rpc *r, struct rpc_session *s)
-{
-    if (s->busy++ == 0) {
-        s->asked_ns = r->now_ns;
-        if (link_empty(&s->active)) {
-            link_put(&r->active, &s->active);
-        }
-    }
-}
-
-void rpc_session_idle(struct rpc_session *s)
-{
-    CHECK(s->busy > 0);
-    if (--s->busy == 0 && !s->down) {
-        link_take(&s->active);
-    }
-}
-
 void rpc_session_notice(struct rpc *r, struct rpc_session *s, uint8_t notice)
 {
     s->notices |= notice;

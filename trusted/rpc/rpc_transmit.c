@@ -13,6 +13,12 @@ static size_t room_of(const struct writer *w)
     return w->to.n - w->len;
 }
 
+/* Rare frames are written to this, so that the writer of the common ones can stay in registers. */
+static struct mbytes rest_of(const struct writer *w)
+{
+    return (struct mbytes){w->to.p + w->len, room_of(w)};
+}
+
 static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
 {
     if (s->pong_due) {
@@ -53,6 +59,30 @@ static void answer_body(const struct rpc_answer *a, uint16_t slot, struct writer
     put_bytes(w, (struct bytes){.p = p, .n = a->len});
 }
 
+/* Says how far a request has come. Returns the length; what does not fit stays wanted. */
+static NOINLINE size_t answer_news(struct rpc_answer *a, uint16_t slot, struct mbytes to)
+{
+    struct writer w = {.to = to};
+
+    if ((a->flags & RPC_WANT_ACK) != 0) {
+        if (RPC_ACK_FRAME_LEN > room_of(&w)) {
+            return w.len;
+        }
+        answer_ack(a, slot, &w);
+        a->flags &= (uint8_t)~RPC_WANT_ACK;
+    }
+    if ((a->flags & RPC_WANT_WORKING) != 0) {
+        struct rpc_frame f = {.kind = RPC_FRAME_WORKING, .slot = slot, .seq = a->seq};
+
+        if (RPC_WORKING_FRAME_LEN > room_of(&w)) {
+            return w.len;
+        }
+        rpc_frame_encode(&w, &f);
+        a->flags &= (uint8_t)~RPC_WANT_WORKING;
+    }
+    return w.len;
+}
+
 /* False: something did not fit and stays wanted. */
 static bool answer(struct rpc_answer *a, uint16_t slot, struct writer *w)
 {
@@ -64,23 +94,8 @@ static bool answer(struct rpc_answer *a, uint16_t slot, struct writer *w)
         a->flags &= (uint8_t) ~(RPC_WANT_ANSWER | RPC_WANT_WORKING | RPC_WANT_ACK);
         return true; /* an answer says that the request arrived, too */
     }
-    if ((a->flags & RPC_WANT_ACK) != 0) {
-        if (RPC_ACK_FRAME_LEN > room_of(w)) {
-            return false;
-        }
-        answer_ack(a, slot, w);
-        a->flags &= (uint8_t)~RPC_WANT_ACK;
-    }
-    if ((a->flags & RPC_WANT_WORKING) != 0) {
-        struct rpc_frame f = {.kind = RPC_FRAME_WORKING, .slot = slot, .seq = a->seq};
-
-        if (RPC_WORKING_FRAME_LEN > room_of(w)) {
-            return false;
-        }
-        rpc_frame_encode(w, &f);
-        a->flags &= (uint8_t)~RPC_WANT_WORKING;
-    }
-    return true;
+    w->len += answer_news(a, slot, rest_of(w));
+    return (a->flags & (RPC_WANT_ACK | RPC_WANT_WORKING)) == 0;
 }
 
 static bool answers(struct rpc_session *s, struct writer *w)
@@ -148,20 +163,20 @@ static void put_fragment(const struct rpc_session *s, const struct rpc_frame *f,
 }
 
 /* RPC-13: a long request that had arrived whole is asked about again by its first fragment. */
-static bool probe(const struct rpc *r, const struct rpc_session *s, const struct rpc_ask *a,
-                  uint16_t slot, struct writer *w)
+static NOINLINE size_t probe(const struct rpc *r, const struct rpc_session *s,
+                             const struct rpc_ask *a, uint16_t slot, struct mbytes to)
 {
+    struct writer w = {.to = to};
     struct rpc_frame f = {.kind = RPC_FRAME_REQ_FRAG,
                           .slot = slot,
                           .seq = a->seq,
                           .total = a->total,
                           .body = {.n = r->frag}};
 
-    if (RPC_FRAG_FRAME_LEN + f.body.n > room_of(w)) {
-        return false;
+    if (RPC_FRAG_FRAME_LEN + f.body.n <= to.n) {
+        put_fragment(s, &f, &w);
     }
-    put_fragment(s, &f, w);
-    return true;
+    return w.len;
 }
 
 /* Up to MESSAGE_HEAD_MAX bytes: moved as a fixed number where there is room, what is too much is
@@ -180,7 +195,10 @@ static bool request(const struct rpc *r, const struct rpc_session *s, const stru
                     uint16_t slot, struct writer *w)
 {
     if (a->total > r->small_max) {
-        return probe(r, s, a, slot, w);
+        size_t n = probe(r, s, a, slot, rest_of(w));
+
+        w->len += n;
+        return n != 0;
     }
     if (RPC_MESSAGE_FRAME_LEN + a->total > room_of(w)) {
         return false;
@@ -226,46 +244,68 @@ static bool fragment(struct rpc *r, struct rpc_session *s, struct writer *w)
     return true;
 }
 
-static void fill(struct rpc *r, struct rpc_session *s, struct writer *w)
+static NOINLINE size_t fill_any(struct rpc *r, struct rpc_session *s, struct mbytes to)
 {
-    if (s->pong_due || s->ping_due) {
-        control(r, s, w);
-    }
+    struct writer w = {.to = to};
+
+    control(r, s, &w);
     s->turn = !s->turn;
-    if (s->turn && fragment(r, s, w)) {
-        return; /* it takes a whole datagram, the last one apart */
+    if (s->turn && fragment(r, s, &w)) {
+        return w.len; /* it takes a whole datagram, the last one apart */
     }
-    if (answers(s, w) && acks(s, w) && requests(r, s, w)) {
-        while (fragment(r, s, w)) {
+    if (answers(s, &w) && acks(s, &w) && requests(r, s, &w)) {
+        while (fragment(r, s, &w)) {
         }
     }
-    CHECK(!w->failed);
+    CHECK(!w.failed);
+    return w.len;
 }
 
-bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,
-                  size_t *ret_len)
+static bool has_only_messages(const struct rpc_session *s)
+{
+    return !s->pong_due && !s->ping_due && s->acks.head == RPC_NIL && link_empty(&s->ready);
+}
+
+static bool has_more(const struct rpc_session *s)
+{
+    return s->answering.head != RPC_NIL || s->tosend.head != RPC_NIL || !has_only_messages(s);
+}
+
+/* Returns the bytes of frames. */
+static size_t fill(struct rpc *r, struct rpc_session *s, struct mbytes to)
+{
+    struct writer w = {.to = to};
+
+    if (!has_only_messages(s)) {
+        return fill_any(r, s, to);
+    }
+    if (answers(s, &w)) {
+        (void)requests(r, s, &w);
+    }
+    CHECK(!w.failed);
+    return w.len;
+}
+
+static NOINLINE __attribute__((flatten)) bool transmit(struct rpc *r, struct mbytes to,
+                                                       struct abi_addr *ret_addr, size_t *ret_len)
 {
     CHECK(to.n >= r->config.datagram_bytes);
-    r->now_ns = now_ns;
     if (!link_empty(&r->closing) && rpc_session_farewell(r, to, ret_addr, ret_len)) {
         return true;
     }
     while (!link_empty(&r->dirty)) {
         struct rpc_session *s = LINK_OWNER(r->dirty.next, struct rpc_session, dirty);
-        struct writer w = {.to = {.p = to.p + RPC_HEADER_LEN, .n = r->body_max}};
+        size_t room = rpc_path_room(r, s), len;
 
         link_take(&s->dirty);
-        if (!rpc_path_is_proven(s)) {
-            w.to.n = rpc_path_room(r, s);
-            if (w.to.n == 0) {
-                continue; /* RPC-11, RPC-26: dirty again once the peer was heard */
+        /* RPC-11, RPC-26: without room it is dirty again once the peer was heard. */
+        len = room == 0 ? 0 : fill(r, s, (struct mbytes){to.p + RPC_HEADER_LEN, room});
+        if (len != 0 && rpc_packet_seal(r, s, to.p, len)) {
+            if (has_more(s)) {
+                link_put(&r->dirty, &s->dirty); /* another turn, after the others */
             }
-        }
-        fill(r, s, &w);
-        if (w.len != 0 && rpc_packet_seal(r, s, to.p, w.len)) {
-            link_put(&r->dirty, &s->dirty); /* another turn, after the others */
             *ret_addr = s->addr;
-            *ret_len = RPC_HEADER_LEN + w.len + AEAD_TAG_LEN;
+            *ret_len = RPC_HEADER_LEN + len + AEAD_TAG_LEN;
             if (!rpc_path_is_proven(s)) {
                 s->credit -= *ret_len;
             }
@@ -273,4 +313,14 @@ bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_a
         }
     }
     return false;
+}
+
+bool rpc_transmit(struct rpc *r, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,
+                  size_t *ret_len)
+{
+    r->now_ns = now_ns;
+    if (link_empty(&r->dirty) && link_empty(&r->closing)) {
+        return false;
+    }
+    return transmit(r, to, ret_addr, ret_len);
 }

@@ -354,6 +354,7 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
                                .sync_ns = c->sync_ns,
                                .collect_ns = c->collect_ns,
                                .clock_ns = ABD_CLOCK_NS,
+                               .lazy_ns = REPLICA_LAZY_NS,
                                .limits = &s->limits,
                                .arena = c->regions.arena,
                                .arena_bytes = c->regions.arena_bytes};

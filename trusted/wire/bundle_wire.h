@@ -13,6 +13,7 @@
  */
 
 #include "common/bytes.h"
+#include "common/check.h"
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/result.h"
@@ -57,10 +58,21 @@ static inline bool bundle_next(struct reader *r, uint8_t *ret_group, struct byte
     return true;
 }
 
-static inline void bundle_put_answer(struct writer *w, const struct peer_answer *a)
+/* Writes the head of an item. Returns where its question of `n` bytes belongs. */
+static inline uint8_t *bundle_begin_item(uint8_t *to, uint8_t group, size_t n)
+{
+    uint16_t len = (uint16_t)(1 + n);
+
+    memcpy(to, &len, sizeof(len));
+    to[sizeof(len)] = group;
+    return to + BUNDLE_ITEM_HEAD;
+}
+
+static NOINLINE __attribute__((unused)) void bundle_put_any_answer(struct writer *w,
+                                                                   const struct peer_answer *a)
 {
     uint8_t bytes[BUNDLE_ANSWER_MAX];
-    const struct peer_answer odd = {.kind = PEER_REFUSED, .err = ERR_MALFORMED};
+    static const struct peer_answer odd = {.kind = PEER_REFUSED, .err = ERR_MALFORMED};
     size_t n;
 
     if (peer_answer_encode(a, (struct mbytes){bytes, sizeof(bytes)}, &n) != OK) {
@@ -68,6 +80,15 @@ static inline void bundle_put_answer(struct writer *w, const struct peer_answer 
     }
     put_u8(w, (uint8_t)n);
     put_bytes(w, (struct bytes){bytes, n});
+}
+
+static inline void bundle_put_answer(struct writer *w, const struct peer_answer *a)
+{
+    if (a->kind == PEER_APPLIED) { /* Nearly all are, and it has no fields. */
+        put_u16(w, 1 | PEER_APPLIED << 8);
+    } else {
+        bundle_put_any_answer(w, a);
+    }
 }
 
 /* MALFORMED: it is none; then all that follows fails, too. */

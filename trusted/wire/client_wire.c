@@ -55,7 +55,7 @@ struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t)
 }
 
 /* CLI-40, of a request that has terms. */
-static bool terms_are_legal(const struct client_request *m)
+static NOINLINE bool terms_are_legal(const struct client_request *m)
 {
     const struct client_terms *t = &m->terms;
     unsigned allowed =
@@ -85,7 +85,7 @@ static bool step_is_legal(const struct client_request *m)
            (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
 }
 
-static bool rmw_is_legal(const struct client_request *m)
+static NOINLINE bool rmw_is_legal(const struct client_request *m)
 {
     struct rmw_rule rule;
 
@@ -148,8 +148,9 @@ bool client_request_is_legal(const struct client_request *m)
     }
 }
 
-size_t client_request_encode_head(const struct client_request *m,
-                                  uint8_t to[static CLIENT_REQUEST_HEAD_MAX])
+__attribute__((flatten)) size_t
+client_request_encode_head(const struct client_request *m,
+                           uint8_t to[static CLIENT_REQUEST_HEAD_MAX])
 {
     struct writer w = {.to.n = CLIENT_REQUEST_HEAD_MAX};
 
@@ -178,37 +179,37 @@ size_t client_request_encode_head(const struct client_request *m,
     return w.len;
 }
 
-RESULT client_request_decode(struct bytes from, struct client_request *ret)
+__attribute__((flatten)) RESULT client_request_decode(struct bytes from, struct client_request *ret)
 {
     struct reader r = {.rest = from};
     uint8_t op = get_u8(&r);
-    struct client_request m = {.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
     uint16_t key_len;
 
-    m.knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
-    m.group = get_u8(&r);
-    m.timeout_ms = get_u32(&r);
+    *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
+    ret->knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
+    ret->group = get_u8(&r);
+    ret->timeout_ms = get_u32(&r);
     key_len = get_u16(&r);
-    if (m.op == CLIENT_RMW) {
-        m.rmw = (enum client_rmw)get_u8(&r);
-        m.delta = (int64_t)get_u64(&r);
-        m.expect_len = get_u32(&r);
+    if (ret->op == CLIENT_RMW) {
+        ret->rmw = (enum client_rmw)get_u8(&r);
+        ret->delta = (int64_t)get_u64(&r);
+        ret->expect_len = get_u32(&r);
     }
     if ((op & CLIENT_OP_TERMS) != 0) {
-        m.terms.when = get_u8(&r);
-        m.terms.flags = get_u8(&r);
-        m.terms.ttl_ms = get_u64(&r);
-        r.failed |= !client_has_terms(&m.terms);
+        ret->terms.when = get_u8(&r);
+        ret->terms.flags = get_u8(&r);
+        ret->terms.ttl_ms = get_u64(&r);
+        r.failed |= !client_has_terms(&ret->terms);
     }
     if ((op & CLIENT_OP_NAMED) != 0) {
-        get_write_name(&r, &m.name);
+        get_write_name(&r, &ret->name);
     }
-    m.key = get_bytes(&r, key_len);
-    m.value = get_rest(&r);
-    if (!reader_done(&r) || !client_request_is_legal(&m)) {
+    ret->key = get_bytes(&r, key_len);
+    ret->value = get_rest(&r);
+    if (!reader_done(&r) || !client_request_is_legal(ret)) {
+        memset(ret, 0, sizeof(*ret));
         return ERR_MALFORMED;
     }
-    *ret = m;
     return OK;
 }
 

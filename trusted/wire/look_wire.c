@@ -4,15 +4,13 @@
 #include "common/check.h"
 #include "common/codec.h"
 
-enum { LOOK_FLAG_VALUES = 1 };
-
-void look_ask_encode_head(bool values, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN])
+void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN])
 {
     struct writer w = {.to.n = LOOK_ASK_HEAD_LEN};
 
     CHECK(n >= 1 && n <= LOOK_KEYS_MAX);
     w.to.p = to;
-    put_u8(&w, values ? LOOK_FLAG_VALUES : 0);
+    put_u8(&w, (uint8_t)flags);
     put_u16(&w, (uint16_t)n);
 }
 
@@ -22,7 +20,7 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
     uint8_t flags = get_u8(&r);
     uint16_t n = get_u16(&r);
 
-    if (flags > LOOK_FLAG_VALUES || n < 1 || n > LOOK_KEYS_MAX) {
+    if (flags > (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY) || n < 1 || n > LOOK_KEYS_MAX) {
         return ERR_MALFORMED;
     }
     for (uint16_t i = 0; i < n; i++) {
@@ -31,9 +29,30 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
             return ERR_MALFORMED;
         }
     }
-    ret->values = flags == LOOK_FLAG_VALUES;
+    ret->values = (flags & LOOK_FLAG_VALUES) != 0;
+    ret->relay = (flags & LOOK_FLAG_RELAY) != 0;
     ret->n = n;
     return reader_done(&r) ? OK : ERR_MALFORMED;
+}
+
+size_t look_relayed_encode(struct bytes response, uint8_t to[static 2 + LOOK_RELAYED_MAX])
+{
+    struct writer w = {.to.n = 2 + LOOK_RELAYED_MAX};
+
+    w.to.p = to;
+    put_u16(&w, (uint16_t)response.n);
+    put_bytes(&w, response);
+    CHECK(!w.failed);
+    return w.len;
+}
+
+struct bytes look_relayed_decode(struct bytes *from)
+{
+    struct reader r = {.rest = *from};
+    struct bytes response = get_bytes(&r, get_u16(&r));
+
+    *from = r.rest;
+    return response;
 }
 
 size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_WITNESS_MAX])

@@ -7,10 +7,13 @@
  * whether that is an answer. docs/protocol/client.md, CLI-19; ABD-22.
  *
  *   LOOK    flags u8 | n u16 | n times: key_len u16 | key
- *           flags: 1 with values
+ *           flags: 1 with values; 2 relay it to your partner (ABD-26)
  *   LOOKED  witness | n times: state u8 | tag 16, and with values: value_len u32 | value
  *           in the order of the keys
+ *           relayed, before all that: len u16 | the partner's response, without values
  *   witness epoch u64 | gc u32 | majority u8 | place u8 | members u8 | members times: bond u64
+ *
+ * The tag of the response is no key's: its rmwc is the replica's crowd (ABD-26).
  */
 
 #include "common/bytes.h"
@@ -21,13 +24,18 @@
 enum {
     LOOK_KEYS_MAX = 64,
     LOOK_BODY_MAX = 32 << 10, /* of an answer; what does not fit is ASK */
+    LOOK_CROWD_ONE = 256,     /* a crowd of one client in each turn */
+    LOOK_RELAYED_MAX = 2 << 10,
+    LOOK_RELAY_MARK = 0xfe, /* Between members it stands before the request, in place of a group. */
     LOOK_ASK_HEAD_LEN = 1 + 2,
     LOOK_ITEM_LEN = 1 + TAG_WIRE_LEN,
     LOOK_VALUE_ITEM_LEN = LOOK_ITEM_LEN + 4, /* and the value */
 };
 
-_Static_assert(LOOK_KEYS_MAX *LOOK_VALUE_ITEM_LEN + 128 <= LOOK_BODY_MAX,
+_Static_assert(LOOK_KEYS_MAX *LOOK_VALUE_ITEM_LEN + 128 + LOOK_RELAYED_MAX <= LOOK_BODY_MAX,
                "all may be without a value");
+
+enum look_flag { LOOK_FLAG_VALUES = 1, LOOK_FLAG_RELAY = 2 };
 
 enum look_state {
     LOOK_ABSENT = 0, /* zero tag */
@@ -54,7 +62,7 @@ struct look_witness {
 enum { LOOK_WITNESS_MAX = 8 + 4 + 1 + 1 + 1 + 8 * NODES_MAX };
 
 struct look_ask {
-    bool values;
+    bool values, relay;
     uint32_t n;
     struct bytes keys[LOOK_KEYS_MAX]; /* borrowed */
 };
@@ -66,9 +74,14 @@ struct look_item {
 };
 
 /* The bytes before the keys. */
-void look_ask_encode_head(bool values, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN]);
+void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN]);
 /* MALFORMED. */
 RESULT look_ask_decode(struct bytes from, struct look_ask *ret);
+
+/* Returns the length. */
+size_t look_relayed_encode(struct bytes response, uint8_t to[static 2 + LOOK_RELAYED_MAX]);
+/* Takes the partner's response from the front of *from. It is empty if there is none. */
+struct bytes look_relayed_decode(struct bytes *from);
 
 /* Returns the length. */
 size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_WITNESS_MAX]);

@@ -176,35 +176,41 @@ static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
     return w.len;
 }
 
+/* Messages are decoded in place, and nothing of a malformed one may stay there. */
+static NOINLINE enum err refuse(void *message, size_t n)
+{
+    memset(message, 0, n);
+    return ERR_MALFORMED;
+}
+
 static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct peer_ask *ret)
 {
-    struct peer_ask m = {.kind = (enum peer_ask_kind)l.kind};
     uint8_t flags = 0;
 
-    m.gc = get_u32(&r);
-    get_name(&r, l, first, &m.name);
+    *ret = (struct peer_ask){.kind = (enum peer_ask_kind)l.kind};
+    ret->gc = get_u32(&r);
+    get_name(&r, l, first, &ret->name);
     if (has(l, FLAGS)) {
         flags = get_u8(&r);
-        m.tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
-        m.headed = (flags & PEER_FLAG_HEADED) != 0;
-        m.value_given = (flags & PEER_FLAG_VALUE) != 0;
-        m.decides = (flags & PEER_FLAG_DECIDES) != 0;
+        ret->tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
+        ret->headed = (flags & PEER_FLAG_HEADED) != 0;
+        ret->value_given = (flags & PEER_FLAG_VALUE) != 0;
+        ret->decides = (flags & PEER_FLAG_DECIDES) != 0;
     }
     if (has(l, TAG)) {
-        m.tag = get_tag(&r);
+        ret->tag = get_tag(&r);
     }
     if (has(l, PROPOSAL)) {
-        m.ballot = get_u64(&r);
-        m.op = get_rmw_id(&r);
+        ret->ballot = get_u64(&r);
+        ret->op = get_rmw_id(&r);
     }
     if (has(l, KEY)) {
-        m.key = get_bytes(&r, get_u16(&r));
+        ret->key = get_bytes(&r, get_u16(&r));
     }
-    m.value = get_rest(&r);
-    if (!reader_done(&r) || !ask_is_legal(&m, l, flags)) {
-        return ERR_MALFORMED;
+    ret->value = get_rest(&r);
+    if (!reader_done(&r) || !ask_is_legal(ret, l, flags)) {
+        return refuse(ret, sizeof(*ret));
     }
-    *ret = m;
     return OK;
 }
 
@@ -328,34 +334,33 @@ static RESULT encode_answer(const struct peer_answer *m, struct layout l, struct
 static RESULT decode_answer(struct reader r, uint8_t first, struct layout l,
                             struct peer_answer *ret)
 {
-    struct peer_answer m = {.kind = (enum peer_answer_kind)l.kind};
     uint8_t flags = 0;
 
-    get_name(&r, l, first, &m.name);
+    *ret = (struct peer_answer){.kind = (enum peer_answer_kind)l.kind};
+    get_name(&r, l, first, &ret->name);
     if (has(l, STATE)) {
-        set_answer_state(&m, get_u8(&r));
+        set_answer_state(ret, get_u8(&r));
     }
     if (has(l, FLAGS)) {
         flags = get_u8(&r);
-        set_answer_flags(&m, flags);
+        set_answer_flags(ret, flags);
     }
     if (has(l, TAG)) {
-        m.tag = get_tag(&r);
+        ret->tag = get_tag(&r);
     }
     if (has(l, PROPOSAL)) {
-        m.ballot = get_u64(&r);
-        m.op = get_rmw_id(&r);
+        ret->ballot = get_u64(&r);
+        ret->op = get_rmw_id(&r);
     }
     if (has(l, TIME)) {
-        m.left_ms = get_u64(&r);
+        ret->left_ms = get_u64(&r);
     }
     if (has(l, VALUE | BODY | ENTRIES)) {
-        m.value = get_rest(&r);
+        ret->value = get_rest(&r);
     }
-    if (!reader_done(&r) || !answer_is_legal(&m, l, flags)) {
-        return ERR_MALFORMED;
+    if (!reader_done(&r) || !answer_is_legal(ret, l, flags)) {
+        return refuse(ret, sizeof(*ret));
     }
-    *ret = m;
     return OK;
 }
 
@@ -364,7 +369,8 @@ static RESULT decode_answer(struct reader r, uint8_t first, struct layout l,
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
         return encode_ask(m, (struct layout){kind, __VA_ARGS__}, to);
-FLATTEN size_t peer_ask_encode_head(const struct peer_ask *m, uint8_t to[static PEER_ASK_HEAD_MAX])
+FLATTEN size_t peer_ask_encode_head(const struct peer_ask *restrict m,
+                                    uint8_t to[static PEER_ASK_HEAD_MAX])
 {
     switch (m->kind) {
         ASKS(CASE)
@@ -377,7 +383,7 @@ FLATTEN size_t peer_ask_encode_head(const struct peer_ask *m, uint8_t to[static 
 #define CASE(kind, ...)                                                                            \
     case kind:                                                                                     \
         return decode_ask(r, first, (struct layout){kind, __VA_ARGS__}, ret);
-FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *ret)
+FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *restrict ret)
 {
     struct reader r = {.rest = from};
     uint8_t first = get_u8(&r);
@@ -385,7 +391,7 @@ FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *ret)
     switch ((enum peer_ask_kind)(first & ~WIRE_NAMED)) {
         ASKS(CASE)
     }
-    return ERR_MALFORMED;
+    return refuse(ret, sizeof(*ret));
 }
 #undef CASE
 
@@ -426,6 +432,6 @@ FLATTEN RESULT peer_answer_decode(struct bytes from, struct peer_answer *ret)
     switch ((enum peer_answer_kind)(first & ~WIRE_NAMED)) {
         ANSWERS(CASE)
     }
-    return ERR_MALFORMED;
+    return refuse(ret, sizeof(*ret));
 }
 #undef CASE

@@ -3,45 +3,6 @@
 
 #include "common/check.h"
 
-RESULT rpc_header_decode(struct bytes datagram, struct rpc_header *ret, struct bytes *ret_clear,
-                         struct bytes *ret_sealed)
-{
-    struct reader r = {.rest = datagram};
-    struct rpc_header h;
-    uint8_t kind;
-    uint16_t zero;
-
-    /* RPC-2: a datagram longer than the largest permitted one is no more ours than a short one. */
-    if (datagram.n < RPC_HEADER_LEN + AEAD_TAG_LEN || datagram.n > DATAGRAM_MAX) {
-        return ERR_MALFORMED;
-    }
-    kind = get_u8(&r);
-    h.phase = get_u8(&r);
-    zero = get_u16(&r);
-    h.index = get_u32(&r);
-    h.number = get_u64(&r);
-    if (kind != (RPC_VERSION << 4 | RPC_TYPE_DATA) || h.phase > RPC_PHASE_MASK || zero != 0) {
-        return ERR_MALFORMED;
-    }
-    *ret = h;
-    *ret_clear = (struct bytes){.p = datagram.p, .n = RPC_HEADER_LEN};
-    *ret_sealed = r.rest;
-    return OK;
-}
-
-void rpc_header_encode(const struct rpc_header *h, uint8_t to[static RPC_HEADER_LEN])
-{
-    struct writer w = {.to.n = RPC_HEADER_LEN};
-
-    CHECK(h->phase <= RPC_PHASE_MASK);
-    w.to.p = to;
-    put_u8(&w, RPC_VERSION << 4 | RPC_TYPE_DATA);
-    put_u8(&w, h->phase);
-    put_u16(&w, 0);
-    put_u32(&w, h->index);
-    put_u64(&w, h->number);
-}
-
 /* The two kinds that make nearly all traffic, by position: one check of length, then loads. */
 static enum err decode_message(struct reader *r, struct rpc_frame *ret)
 {
@@ -102,7 +63,7 @@ static bool decode_fields(struct reader *r, struct rpc_frame *f)
     return false;
 }
 
-static enum err decode_other(struct reader *r, struct rpc_frame *ret)
+static NOINLINE enum err decode_other(struct reader *r, struct rpc_frame *ret)
 {
     struct reader at = *r;
     uint8_t kind = get_u8(&at);

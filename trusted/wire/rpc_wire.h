@@ -25,6 +25,7 @@
  *     CLOSE     kind 9 | reason u8
  */
 
+#include "common/check.h"
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/result.h"
@@ -77,10 +78,45 @@ struct rpc_frame {
 
 /* MALFORMED for another version, type, non-zero reserved bits, or a datagram too short to be one.
  * On success *ret_clear is the 16 header bytes and *ret_sealed the rest, at least a tag long. */
-RESULT rpc_header_decode(struct bytes datagram, struct rpc_header *ret, struct bytes *ret_clear,
-                         struct bytes *ret_sealed);
+static inline RESULT rpc_header_decode(struct bytes datagram, struct rpc_header *ret,
+                                       struct bytes *ret_clear, struct bytes *ret_sealed)
+{
+    struct reader r = {.rest = datagram};
+    struct rpc_header h;
+    uint8_t kind;
+    uint16_t zero;
+
+    /* RPC-2: a datagram longer than the largest permitted one is no more ours than a short one. */
+    if (datagram.n < RPC_HEADER_LEN + AEAD_TAG_LEN || datagram.n > DATAGRAM_MAX) {
+        return ERR_MALFORMED;
+    }
+    kind = get_u8(&r);
+    h.phase = get_u8(&r);
+    zero = get_u16(&r);
+    h.index = get_u32(&r);
+    h.number = get_u64(&r);
+    if (kind != (RPC_VERSION << 4 | RPC_TYPE_DATA) || h.phase > RPC_PHASE_MASK || zero != 0) {
+        return ERR_MALFORMED;
+    }
+    *ret = h;
+    *ret_clear = (struct bytes){.p = datagram.p, .n = RPC_HEADER_LEN};
+    *ret_sealed = r.rest;
+    return OK;
+}
+
 /* Writes RPC_HEADER_LEN bytes to `to`. */
-void rpc_header_encode(const struct rpc_header *h, uint8_t to[static RPC_HEADER_LEN]);
+static inline void rpc_header_encode(const struct rpc_header *h, uint8_t to[static RPC_HEADER_LEN])
+{
+    struct writer w = {.to.n = RPC_HEADER_LEN};
+
+    CHECK(h->phase <= RPC_PHASE_MASK);
+    w.to.p = to;
+    put_u8(&w, RPC_VERSION << 4 | RPC_TYPE_DATA);
+    put_u8(&w, h->phase);
+    put_u16(&w, 0);
+    put_u32(&w, h->index);
+    put_u64(&w, h->number);
+}
 
 /* Takes the next frame off `r`; call until r->rest.n is 0. MALFORMED: drop the rest of the
  * datagram. Checks shape and constant limits only (total <= MESSAGE_MAX, offset + len <= total, len

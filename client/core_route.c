@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Whom a client asks first (CLI-6, CLI-19). All of it is about speed, never about what is true. */
+#include "client/core_internal.h"
+#include "common/slots.h"
+
+enum {
+    /* Every 64th quorum read also asks the slow replicas, to notice when they have recovered. */
+    LOOK_PROBE = 64,
+    /* A relay pays from these crowds on. Beside writes it adds no datagram of its own. */
+    RELAY_CROWD = 2 * LOOK_CROWD_ONE,
+    RELAY_CROWD_BESIDE_WRITES = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
+};
+
+/* Places are in the order of nodes, as a rule, for every client. */
+static uint8_t nth_place(uint32_t set, uint32_t n)
+{
+    for (; n > 0; n--) {
+        set &= set - 1;
+    }
+    return set == 0 ? 0 : (uint8_t)__builtin_ctz(set);
+}
+
+void core_find_homes(struct core *c)
+{
+    c->has_homes = c->spill && c->map.is_one_machine;
+    for (uint32_t part = 0, shard, group; part < core_parts(c); part++) {
+        if (core_part(c, part, &shard, &group) && c->map.at[group] != 0) {
+            c->homes[part] =
+                nth_place(c->map.at[group], part % (uint32_t)__builtin_popcount(c->map.at[group]));
+        }
+    }
+}
+
+uint8_t core_place_of_slot(uint32_t places, uint32_t slot)
+{
+    return places == 0 ? 0
+                       : nth_place(places, slot_run(slot, (uint32_t)__builtin_popcount(places)));
+}
+
+static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)
+{
+    const struct session *s = core_session(c, place, shard);
+
+    return s->up && !s->leaving && core_has_room(s);
+}
+
+uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+                          uint8_t to[static LOOK_CALLS_MAX])
+{
+    const struct looks *k = &c->looks;
+    uint32_t all = c->map.at[group], need = (uint32_t)__builtin_popcount(all) / 2 + 1, n = 0;
+    uint32_t below = (UINT32_C(1) << core_first_place(c, shard, group)) - 1, slow = 0, can = 0;
+    uint64_t best = UINT64_MAX;
+
+    for (uint32_t left = all; left != 0; left &= left - 1) {
+        uint32_t place = (uint32_t)__builtin_ctz(left);
+
+        can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
+        best = k->answer_ns[place] < best ? k->answer_ns[place] : best;
+    }
+    for (uint32_t left = k->begun % LOOK_PROBE == 0 ? 0 : can; left != 0; left &= left - 1) {
+        uint32_t place = (uint32_t)__builtin_ctz(left);
+
+        slow |= hedge_is_swift(k->answer_ns[place], best) ? 0 : UINT32_C(1) << place;
+    }
+    if (need > LOOK_CALLS_MAX || (uint32_t)__builtin_popcount(can) < need) {
+        return 0;
+    }
+    while (n < need) {
+        uint32_t set = (can & ~slow) != 0 ? can & ~slow : can;
+
+        set = (set & ~below) != 0 ? set & ~below : set;
+        to[n] = (uint8_t)__builtin_ctz(set);
+        can &= ~(UINT32_C(1) << to[n++]);
+    }
+    return n;
+}
+
+bool core_look_relays(struct core *c, const struct session *s)
+{
+    if (c->looks.direct_n > 0) {
+        c->looks.direct_n--;
+        return false;
+    }
+    if (!c->has_names || c->looks.begun % LOOK_PROBE == 1) {
+        return false;
+    }
+    return c->config.always_relays ||
+           s->crowd >= (s->called_at == c->sent + 1 ? RELAY_CROWD_BESIDE_WRITES : RELAY_CROWD);
+}
