@@ -26,8 +26,8 @@ bool client_is_refused(const struct avo_client *c);
 /* How many replicas keep each key; 0 until a node has answered. */
 uint32_t client_replication_factor(const struct avo_client *c);
 
-/* As txns_sweep and txns_records_left. The result of the sweep comes through avo_collect. */
-enum avo_status client_start_sweep(struct avo_client *c, bool clears);
+/* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
+enum avo_status client_start_sweep(struct avo_client *c);
 uint32_t client_records_left(const struct avo_client *c);
 
 #endif

@@ -126,12 +126,12 @@ void client_end_txns(struct avo_client *c)
     }
 }
 
-enum avo_status client_start_sweep(struct avo_client *c, bool clears)
+enum avo_status client_start_sweep(struct avo_client *c)
 {
     enum avo_status status = need_txns(c);
 
     return status != AVO_OK ? status
-                            : status_of(txns_sweep(c->txns, clears, c->options.timeout_ms, 0));
+                            : status_of(txns_sweep(c->txns, true, c->options.timeout_ms, 0));
 }
 
 uint32_t client_records_left(const struct avo_client *c)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas_http.h"
 
+#include "daemons/caretaker.h"
 #include "daemons/cas_conns.h"
 #include "daemons/cas_lanes.h"
 #include "daemons/cas_metrics.h"
@@ -38,6 +39,7 @@ struct cas_http {
     struct cas *cas;
     struct cas_group *group; /* NULL during a recovery */
     struct cas_lanes *lanes;
+    struct caretaker *caretaker; /* like the group */
     struct event_base *base;
     struct evhttp *http;
     struct cas_conns *conns;
@@ -280,6 +282,9 @@ static void catch_up(struct cas_http *h)
         return;
     }
     cas_home_publish(h->home);
+    if (h->caretaker != NULL) {
+        caretaker_hear(h->caretaker, h->cas);
+    }
     if (h->group != NULL && !cas_group_is_idle(h->group) && !evtimer_pending(h->on_tick, NULL)) {
         (void)evtimer_add(h->on_tick, &tick);
     }
@@ -439,7 +444,8 @@ static enum err take_part(struct cas_http *h, struct explain *why)
     }
     h->lanes = cas_lanes_open(h->base, on_heard, h);
     h->group = cas_group_open(h->cas, &io, clock_now_ns(), now());
-    if (h->lanes == NULL || h->group == NULL) {
+    h->caretaker = caretaker_open(h->base);
+    if (h->lanes == NULL || h->caretaker == NULL || h->group == NULL) {
         explain(why, "out of memory");
         return ERR_UNAVAILABLE;
     }
@@ -502,6 +508,7 @@ void cas_http_stop(struct cas_http *h)
     }
     cas_group_close(h->group);
     cas_lanes_close(h->lanes);
+    caretaker_close(h->caretaker);
     metrics_port_close(h->metrics);
     cas_conns_stop(h->conns);
     if (h->http != NULL) {

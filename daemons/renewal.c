@@ -238,6 +238,10 @@ static struct polled poll_cas(struct renewal *k)
             json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)k->tried.installed, "copied",
                       group_list(k->tried.copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
         (void)json_object_set_new(with.body, "misses", json_integer(k->tried.misses));
+        if (k->tried.has_records || k->tried.is_blocked) {
+            (void)json_object_set_new(with.body, "has_records", json_boolean(k->tried.has_records));
+            (void)json_object_set_new(with.body, "is_blocked", json_boolean(k->tried.is_blocked));
+        }
         disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());
@@ -313,7 +317,8 @@ static void renew(struct renewal *k)
 static bool is_tried(const struct renewal *k)
 {
     return k->standing.installed == k->tried.installed && k->standing.copied == k->tried.copied &&
-           k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses;
+           k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses &&
+           k->standing.is_blocked == k->tried.is_blocked;
 }
 
 /* For so long, or until there is something new to report. True: stop. */

@@ -17,10 +17,11 @@ struct renewal;
 
 /* How far this member is, MEM-4 and MEM-7. */
 struct renewal_standing {
-    uint64_t installed; /* all shards work under this epoch */
-    uint64_t copied;    /* groups (bits) that are copied in it */
-    bool leaves;        /* it wants to end, MEM-14 */
-    uint32_t misses;    /* places of the members that it cannot reach */
+    uint64_t installed;           /* all shards work under this epoch */
+    uint64_t copied;              /* groups (bits) that are copied in it */
+    bool leaves;                  /* it wants to end, MEM-14 */
+    uint32_t misses;              /* places of the members that it cannot reach */
+    bool has_records, is_blocked; /* TXN-18 */
 };
 
 /* What the CAS says to a member that wants to end. */

@@ -9,8 +9,9 @@
 struct standing {
     struct renewal_standing told;
     uint64_t epoch, sampled_ns;
-    uint32_t down;   /* places that were not up at the last sample, */
-    uint32_t misses; /* and not at the one before either */
+    uint64_t intents_blocking; /* at the last round */
+    uint32_t down;             /* places that were not up at the last sample, */
+    uint32_t misses;           /* and not at the one before either */
 };
 
 /* After a round of the shards' reports. `up`: members with a control connection. True: we are on

@@ -40,6 +40,18 @@ class Clients(ReleaseCase):
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
+    def test_the_caretaker_frees_old_clients_from_a_dead_transaction(self):
+        """TXN-18"""
+        with Cluster() as c:
+            def count(name):
+                return max(sum(shard["store"][name] for shard in c.shards(node)) for node in (1, 2, 3))
+
+            self.expect(c.avocado("put", "held", "before"), OK)
+            self.expect(run("tests/e2e/txn_user", c.yaml, "held"), OK)
+            self.assertEqual((count("keys"), count("txn_records")), (1, 1))
+            self.eventually("an answer", lambda: b"before" in c.avocado("get", "held", programs=OLD).stdout, 60)
+            self.eventually("no record", lambda: count("txn_records") == 0, 60)
+
     def test_new_clients_with_old_nodes(self):
         with OldCluster(*GROUPS, nodes=4) as c:
             self.use(c, NEW)

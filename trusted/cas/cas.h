@@ -71,6 +71,17 @@ const char *cas_ca_pem(const struct cas *c);
 const struct cas_policy *cas_policy(const struct cas *c);
 uint64_t cas_epoch(const struct cas *c);
 
+/* TXN-18: some member holds records, or has turned a client of 0.1 back for long. */
+struct cas_care {
+    bool has_records, is_blocked;
+};
+/* What was reported since the last call. */
+struct cas_care cas_take_care(struct cas *c);
+const struct cluster *cas_cluster(const struct cas *c);
+/* A client that may list and write all keys, but read no value. IO */
+RESULT cas_caretaker_identity(const struct cas *c, uint64_t now_s, struct identity **ret,
+                              struct explain *why);
+
 /* This process as a member of a group. */
 struct cas_self {
     struct cas_id seat;

@@ -90,7 +90,8 @@ struct cas {
     struct cas_fleet fleet;
     struct cas_programs programs;
     struct cas_disks disks;
-    json_t *platform; /* files of software evidence for enrolled machines; may be NULL */
+    struct cas_care care; /* not stored */
+    json_t *platform;     /* files of software evidence for enrolled machines; may be NULL */
     struct cas_clock clock;
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
@@ -392,5 +393,8 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
 /* Configuration, CA, versions: what every member of the cluster may know. */
 json_t *cas_public(const struct cas *c);
 bool cas_is_revoked(const struct cas *c, const char *name);
+
+/* cas_care.c: of a report. */
+void cas_care_hear(const struct cas_turn *t);
 
 #endif

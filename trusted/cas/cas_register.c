@@ -223,6 +223,7 @@ void cas_on_report(struct cas_turn *t)
         return;
     }
     cas_ca_heard(t);
+    cas_care_hear(t);
     claim->installed = (uint64_t)installed;
     claim->copied = groups_of(json_object_get(t->body, "copied"));
     claim->misses = cas_number(t->body, "misses");

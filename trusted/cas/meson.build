@@ -10,6 +10,7 @@ cas_lib = static_library('cas', files(
     'cas_box.c',
     'cas_ca.c',
     'cas_capsule.c',
+    'cas_care.c',
     'cas_clock.c',
     'cas_clock_keep.c',
     'cas_enroll.c',

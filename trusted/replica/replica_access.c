@@ -100,7 +100,9 @@ static unsigned step_lacks(const struct access *a, const struct client_request *
         return access_lacks(a, ACCESS_WRITE);
     }
     if (step.flags == TXN_FORCED) {
-        return step.kind == TXN_SETTLE ? access_lacks_key(a, ACCESS_WRITE, m->key) : ACCESS_WRITE;
+        return step.kind == TXN_SETTLE
+                   ? access_lacks_key(a, ACCESS_WRITE, m->key)
+                   : access_lacks_range(a, ACCESS_WRITE, (struct bytes){0}, (struct bytes){0});
     }
     return 0;
 }

@@ -70,6 +70,7 @@ static void add_store(struct store_stats *to, struct store *part)
 
     store_stats(part, &s);
     to->keys += s.keys;
+    to->txn_records += s.txn_records;
     to->tombstones += s.tombstones;
     to->value_bytes += s.value_bytes;
     to->damaged += s.damaged;
@@ -152,7 +153,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
     ret->copied = ret->groups_copied != 0 && !ret->copying;
     for (uint32_t i = 0; i < r->shedding_n; i++) {
         store_stats(r->shedding[i], &s);
-        ret->shedding += s.keys + s.tombstones;
+        ret->shedding += s.keys + s.tombstones + s.txn_records;
     }
     report_sessions(r, ret);
     rpc_heard(r->rpc, &ret->heard);

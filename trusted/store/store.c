@@ -235,7 +235,7 @@ static RESULT find_room(struct store *s, const struct store_record *was, uint32_
     return err;
 }
 
-static void count(struct store *s, const struct store_record *r, bool held)
+static void count(struct store *s, struct bytes key, const struct store_record *r, bool held)
 {
     uint64_t by = held ? 1 : (uint64_t)-1;
 
@@ -243,6 +243,9 @@ static void count(struct store *s, const struct store_record *r, bool held)
         s->tombstones += by;
     } else {
         s->keys += by;
+        if (store_record_len(r) == TXN_RECORD_LEN && txn_is_record_key(key)) {
+            s->txn_records += by;
+        }
     }
     if ((r->value & STORE_DAMAGED) != 0) {
         s->damaged += by;
@@ -283,9 +286,9 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
         if (!kept && store_record_is_outside(&was)) {
             store_arena_give(s->arena, was.place, block_of(&was));
         }
-        count(s, &was, false);
+        count(s, key, &was, false);
     }
-    count(s, r, true);
+    count(s, key, r, true);
     return OK;
 }
 
@@ -399,7 +402,7 @@ RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret
 
     if ((r.value & STORE_TOMBSTONE) != 0 && tag_compare(store_tag_of(&r), tag) == 0) {
         store_index_remove(s->index, store_in_index(s, key));
-        count(s, &r, false);
+        count(s, key, &r, false);
         if (s->changed != NULL) {
             s->changed(s->changed_ctx, &(struct store_change){key, {0}, entry_of(&r), true});
         }
@@ -439,7 +442,7 @@ bool store_shed(struct store *s, uint32_t most)
         if (store_record_is_outside(&r)) {
             store_arena_give(s->arena, r.place, block_of(&r));
         }
-        count(s, &r, false);
+        count(s, (struct bytes){key.p + s->is_part, key.n - s->is_part}, &r, false);
     }
     return false;
 }

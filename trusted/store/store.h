@@ -51,6 +51,7 @@ struct store_entry {
 struct store_stats {
     uint64_t keys; /* live */
     uint64_t tombstones;
+    uint64_t txn_records; /* TXN-11: they count neither as keys nor as bytes of values */
     uint64_t value_bytes; /* plaintext bytes of live values */
     uint64_t arena_used;  /* host bytes taken: padding and partly filled spans included */
     uint64_t arena_limit;

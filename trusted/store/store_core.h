@@ -26,7 +26,7 @@ struct store {
     struct store_sealer *sealer;
     struct store_arena *arena;
     struct heap *heap;
-    uint64_t keys, tombstones, value_bytes, damaged, integrity_failures, repairs;
+    uint64_t keys, tombstones, txn_records, value_bytes, damaged, integrity_failures, repairs;
     void (*changed)(void *ctx, const struct store_change *c); /* may be NULL */
     void *changed_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */

@@ -88,9 +88,10 @@ void store_may_grow(struct store *s, bool may)
 void store_stats(const struct store *s, struct store_stats *ret)
 {
     *ret = (struct store_stats){
-        .keys = s->keys,
+        .keys = s->keys - s->txn_records,
+        .txn_records = s->txn_records,
         .tombstones = s->tombstones,
-        .value_bytes = s->value_bytes,
+        .value_bytes = s->value_bytes - s->txn_records * TXN_RECORD_LEN,
         .arena_used = s->arena->pages_taken * STORE_PAGE,
         .arena_limit = s->arena->pages_limit * STORE_PAGE,
         .arena_resident = (uint64_t)s->arena->touched_n * STORE_SPAN,

@@ -27,6 +27,7 @@
 enum {
     TXN_PREFIX_LEN = sizeof(TXN_RECORD_PREFIX) - 1,
     TXN_RECORD_KEY_LEN = TXN_PREFIX_LEN + 8,
+    TXN_RECORD_LEN = SIPHASH_KEY_LEN + 4 + 1,
     TXN_NOTICE_LEN = 8 + 4 + 8 + 8 + 2,
     TXN_PLACE_LEN = TXN_NOTICE_LEN + 8 + 8 + TAG_WIRE_LEN + 8 + 4 + 1 + 1,
     TXN_STEP_LEN = SIPHASH_KEY_LEN + 8 + 4 + 8 + 8 + 1 + 1,
