@@ -9,4 +9,5 @@ if not sanitized
     test('model-once', python, suite: ['proof', 'sim'], timeout: 300, args: [files('check_once.py')])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
+    test('model-txn', python, suite: 'proof', timeout: 300, args: [files('check_txn.py')])
 endif
