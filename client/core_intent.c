@@ -147,6 +147,8 @@ static bool begin_help(struct core *c, struct op *o, const struct txn_notice *n,
     alarms_set(&c->alarms, o, o->deadline_at_ns);
     if (is_known(c, n)) {
         settle(c, h, outcome_of(c, n)->proof);
+    } else if (planted(c->plants, CORE_PLANT_TXN_RECORD_UNASKED)) {
+        settle(c, h, 0);
     } else {
         send_step(c, h);
     }
@@ -168,7 +170,7 @@ void core_helps_fini(struct core *c)
 static bool goes_first(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
     const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
-    uint64_t waited_ns = c->now_ns - o->met_at_ns;
+    uint64_t waited_ns = planted(c->plants, CORE_PLANT_TXN_WAITS) ? 0 : c->now_ns - o->met_at_ns;
     uint64_t birth = rank != NULL ? rank->birth : o->blocked_at_ns + c->config.day_offset_ns;
     bool is_pressing = (rank != NULL && rank->ticket != 0) ||
                        c->now_ns - o->blocked_at_ns >= TXN_PATIENCE_MS_MIN * MS;

@@ -22,7 +22,9 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .txns = x,
         .next = x->all,
         .at = &x->all,
-        .rank.birth = o->after != NULL ? o->after->rank.birth : core_birth(x->config.core, now_ns),
+        .rank.birth = o->after != NULL && !txns_have_plant(x, CORE_PLANT_TXN_AGELESS)
+                          ? o->after->rank.birth
+                          : core_birth(x->config.core, now_ns),
         .born_at_ns = o->after != NULL ? o->after->born_at_ns : now_ns,
         .keys_end = &t->keys,
         .room = {(uint8_t *)(t + 1), FIRST_BYTES - sizeof(*t)},
@@ -275,7 +277,7 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
         return;
     }
     k->asks_ttl = k->gets->wants_ttl;
-    if (!t->holds || k->is_unholdable) {
+    if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
         txn_job_start(t->txns, t, &k->job, &read);
     } else if (txn_need_record(t)) {
         txn_job_start(t->txns, t, &k->job, &hold);

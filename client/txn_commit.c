@@ -211,6 +211,9 @@ static enum err submit_place(struct txns *x, struct job *j)
         .value = k->write.value,
     };
 
+    if (txn_has_plant(j->txn, CORE_PLANT_TXN_PLACES_ANYWHERE)) {
+        step.flags &= (uint8_t)~TXN_IF_VERSION;
+    }
     txn_name_intent(j->txn, &step);
     return txn_job_submit_step(x, j, &q, &step);
 }
@@ -261,7 +264,9 @@ static void was_checked(struct txns *x, struct job *j, const struct core_complet
 {
     struct txn_key *k = (struct txn_key *)j;
     struct txn *t = j->txn;
-    bool is_same = tag_compare_fields(done->tag, k->seen) == 0;
+    bool is_same =
+        tag_compare_fields(done->tag, k->seen) == 0 ||
+        (txn_has_plant(t, CORE_PLANT_TXN_ANY_GC) && (done->tag.writer | k->seen.writer) == 0);
 
     (void)x;
     if (done->status == ERR_NOT_FOUND && k->is_absent && !k->has_intent) {
@@ -328,7 +333,8 @@ static void was_decided(struct txns *x, struct job *j, const struct core_complet
             k->has_intent = false; /* Whoever meets it will ask the record. */
         }
         t->abandons_record = true;
-        txn_fail(t, ERR_INDETERMINATE, 0);
+        txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : ERR_INDETERMINATE,
+                 0);
     }
 }
 
@@ -367,7 +373,7 @@ static enum err submit_alone(struct txns *x, struct job *j)
         .terms = {.ttl_ms = k->write.ttl_ms, .flags = k->write.keeps_ttl ? CLIENT_KEEP_TTL : 0},
     };
 
-    if (k->is_read) {
+    if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
         w.to.p = txn_alloc(j->txn, w.to.n);
         if (w.to.p == NULL) {
             return ERR_FULL;

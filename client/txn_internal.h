@@ -111,9 +111,14 @@ struct txns {
     uint8_t digest_key[SIPHASH_KEY_LEN];
 };
 
+static inline bool txns_have_plant(const struct txns *x, enum core_plant plant)
+{
+    return PLANTS_BUILT && planted(core_plants(x->config.core), plant);
+}
+
 static inline bool txn_has_plant(const struct txn *t, enum core_plant plant)
 {
-    return PLANTS_BUILT && planted(core_plants(t->txns->config.core), plant);
+    return txns_have_plant(t->txns, plant);
 }
 
 /* ---- txn_jobs.c ---- */

@@ -178,8 +178,9 @@ static void page_came(struct txns *x, struct job *j, const struct core_completio
         txn_fail(t, err, done->lacks);
         return;
     }
-    t->is_unproven |=
-        is_later(page.dropped, r->before.gc[w->part]) && !is_later(page.dropped, page.gc);
+    t->is_unproven |= is_later(page.dropped, r->before.gc[w->part]) &&
+                      !is_later(page.dropped, page.gc) &&
+                      !txn_has_plant(t, CORE_PLANT_TXN_ANY_DROP);
     note_page(&r->now, w->part, &page);
     while (batch_list_next(&page.list, &item)) {
         note_item(x, &r->now, &item);
@@ -275,7 +276,7 @@ static enum err submit_sweep(struct txns *x, struct job *j)
 {
     struct scan_ask m = {0};
 
-    if (x->sweep->is_listing) {
+    if (x->sweep->is_listing || txns_have_plant(x, CORE_PLANT_TXN_SWEEPS_EARLY)) {
         m.versions = m.records = true;
         m.low = (struct bytes){(const uint8_t *)TXN_RECORD_PREFIX, TXN_PREFIX_LEN};
     }

@@ -3,6 +3,7 @@
 
 #include "sim/pick.h"
 #include "sim/releases.h"
+#include "sim/serial.h"
 
 #include <string.h>
 
@@ -387,6 +388,115 @@ static void aim_ends(struct swarm *s, struct prng *p, enum level level)
     s->timeout_ms_min = s->timeout_ms_max = 5000;
 }
 
+/* Transactions take the place of nearly all of the ordinary load. */
+static void mostly_txns(struct swarm *s, struct prng *p)
+{
+    txn_load_draw(s, p);
+    s->clients_n = s->keys_n = 1;
+    s->ops_n = (s->ops_n + 9) / 10;
+}
+
+/* The stores have few spans, so they are full for some lengths of values and not for others. */
+static void few_spans(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->tight = true;
+    s->arena_bytes = (size_t)PICK(p, 5, 7, 9) << 16;
+}
+
+static void aim_txns(struct swarm *s, struct prng *p, enum level level)
+{
+    static void (*const worlds[])(struct swarm *, struct prng *, enum level) = {
+        aim_votes,  aim_collection, aim_leaving, aim_full,   aim_upgrades,
+        aim_expiry, aim_power,      aim_repeats, aim_direct, few_spans};
+
+    worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))](s, p, level);
+    mostly_txns(s, p);
+    if (prng_chance(p, 1, 4)) { /* Convoys of plain appends run into intents. */
+        s->txn.workers_n = 16;
+        s->txn.keys_n = 2;
+        s->txn.jobs_n *= 2;
+        s->txn.plain_chance = s->txn.write_chance = 800;
+        s->txn.replace_chance = 0;
+    }
+}
+
+static void txns_without_faults(struct swarm *s, struct prng *p)
+{
+    crowd(s, p);
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
+    s->delay_min_ns = 100 * us;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->groups_n = (uint8_t)PICK(p, 0, 2);
+    mostly_txns(s, p);
+    s->txn.jobs_n *= 3;
+    s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
+    s->txn.has_old_client = false;
+}
+
+/* Clients take the keys of a commit one by one, and whole plain operations fit in between. */
+static void aim_races(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->collect_ns = PICK(p, 0, 1 * ms);
+    s->txn.keys_n = (uint32_t)PICK(p, 2, 2, 3);
+    s->txn.plain_chance = (uint32_t)PICK(p, 600, 850);
+    s->txn.replace_chance = (uint32_t)PICK(p, 700, 1000);
+    s->txn.inner_max = 1;
+    s->txn.stall_chance = 200;
+    s->txn.stall_ns = 8 * ms;
+    s->txn.think_ns = 1 * ms;
+    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
+}
+
+/* Commits stay unsettled while their records are wanted for the next attempt, or by a sweep. */
+static void aim_records(struct swarm *s, struct prng *p, enum level level)
+{
+    bool sweeps = prng_chance(p, 1, 2);
+
+    (void)level;
+    txns_without_faults(s, p);
+    s->txn.keys_n = SERIAL_SEARCH_KEYS;
+    s->txn.plain_chance = s->txn.snapshot_chance = s->txn.range_chance = s->txn.replace_chance = 0;
+    s->txn.inner_max = sweeps ? 1 : 64;
+    s->txn.cut_chance = sweeps ? 0 : 100;
+    s->txn.sweep_chance = sweeps ? 1000 : 0;
+    s->txn.stall_chance = sweeps ? 30 : 0;
+}
+
+static void aim_absence(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->collect_ns = 1 * ms;
+    s->txn.moves_token = true;
+    s->txn.keys_n = 2;
+    s->txn.range_chance = 500;
+    s->txn.replace_chance = s->txn.stall_chance = 1000;
+    s->txn.inner_max = 1;
+    s->txn.think_ns = PICK(p, 4 * ms, 30 * ms);
+    s->txn.stall_ns = 4 * s->txn.think_ns;
+    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
+}
+
+static void aim_contention(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->txn = (struct txn_swarm){.clients_n = TXN_CLIENTS_MAX,
+                                .workers_n = TXN_WORKERS_MAX,
+                                .keys_n = 10,
+                                .jobs_n = s->txn.jobs_n,
+                                .inner_max = 64,
+                                .think_ns = 10 * us,
+                                .contends = true};
+}
+
+/* Seeds draw among the first aims only, so that a new one leaves recorded seeds as they are. */
+enum { AIMS_DRAWN = 14 };
+
 const struct aim aims[] = {
     {"votes", "votes move under read-modify-writes of one key", true, aim_votes},
     {"offers", "offered writes end in doubt while others read the key", false, aim_offers},
@@ -403,12 +513,19 @@ const struct aim aims[] = {
     {"power", "durable members lose power at once and return from their disks", true, aim_power},
     {"repeats", "clients repeat writes whose first attempts are still under way", true,
      aim_repeats},
-    {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
-     aim_convoys},
-    {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
     {"ends", "one host at a time is away for minutes, with writes of unknown outcome", true,
      aim_ends},
     {"none", "ordinary draws alone", false, NULL},
+    {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
+     aim_convoys},
+    {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
+    {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
+     aim_txns},
+    {"races", "transactions and plain operations on few keys overtake each other", true, aim_races},
+    {"records", "records are used again and swept while commits are unsettled", true, aim_records},
+    {"absence", "keys come, go and are collected between the reads of a snapshot", true,
+     aim_absence},
+    {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);
@@ -435,7 +552,7 @@ void aim_draw(struct swarm *s, const struct run_spec *spec)
 
     if (aim == NULL && !spec->collects && spec->groups == 0 && prng_chance(&prng, 1, 10)) {
         while (!can_draw(aim, spec->level)) {
-            aim = &aims[prng_below(&prng, aims_n)];
+            aim = &aims[prng_below(&prng, AIMS_DRAWN)];
         }
     }
     if (can_draw(aim, spec->level)) {

@@ -26,7 +26,7 @@ struct options {
 };
 
 struct totals {
-    uint64_t seeds, twice, ops, unknown, failed, events, undecided, transcript;
+    uint64_t seeds, twice, ops, unknown, failed, commits, events, undecided, transcript;
 };
 
 /* What is running, for the line that replays it. */
@@ -69,12 +69,13 @@ static void say_held(const struct options *o, const struct totals *t)
                      t->seeds);
         return;
     }
-    (void)printf("%" PRIu64 " seeds held (level %s): %" PRIu64 " operations, %" PRIu64
-                 " of unknown outcome, %" PRIu64 " refused, %" PRIu64 " events, %" PRIu64
-                 " seeds undecided; %" PRIu64
-                 " seeds ran twice with equal transcripts; all transcripts %016" PRIx64 "\n",
-                 t->seeds, o->any_level ? "protocol and replica" : level_name(o->spec.level),
-                 t->ops, t->unknown, t->failed, t->events, t->undecided, t->twice, t->transcript);
+    (void)printf(
+        "%" PRIu64 " seeds held (level %s): %" PRIu64 " operations, %" PRIu64
+        " of unknown outcome, %" PRIu64 " refused, %" PRIu64 " transactions committed, %" PRIu64
+        " events, %" PRIu64 " seeds undecided; %" PRIu64
+        " seeds ran twice with equal transcripts; all transcripts %016" PRIx64 "\n",
+        t->seeds, o->any_level ? "protocol and replica" : level_name(o->spec.level), t->ops,
+        t->unknown, t->failed, t->commits, t->events, t->undecided, t->twice, t->transcript);
 }
 
 static void say_failed(const struct options *o, const struct run_spec *spec,
@@ -91,12 +92,12 @@ static void say_json(const struct options *o, const struct totals *t, const stru
     json_t *j;
 
     (void)snprintf(transcript, sizeof(transcript), "%016" PRIx64, t->transcript);
-    j = json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:s, s:s?}", "held", bad == NULL,
+    j = json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:s, s:s?}", "held", bad == NULL,
                   "seeds", (json_int_t)t->seeds, "twice", (json_int_t)t->twice, "operations",
                   (json_int_t)t->ops, "unknown", (json_int_t)t->unknown, "refused",
-                  (json_int_t)t->failed, "undecided", (json_int_t)t->undecided, "events",
-                  (json_int_t)t->events, "transcript", transcript, "plant",
-                  o->plant != NULL ? o->plant->name : NULL);
+                  (json_int_t)t->failed, "commits", (json_int_t)t->commits, "undecided",
+                  (json_int_t)t->undecided, "events", (json_int_t)t->events, "transcript",
+                  transcript, "plant", o->plant != NULL ? o->plant->name : NULL);
     CHECK(j != NULL);
     if (bad != NULL) {
         (void)json_object_set_new(j, "verdict", json_string(verdict_name(bad->verdict)));
@@ -120,6 +121,7 @@ static void count(struct totals *t, const struct options *o, uint64_t i, const s
     t->ops += r->ops_n;
     t->unknown += r->unknown_n;
     t->failed += r->failed_n;
+    t->commits += r->commits_n;
     t->events += r->events;
     t->undecided += r->undecided;
     t->transcript = prng_u64(&mix);

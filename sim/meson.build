@@ -43,6 +43,10 @@ sim_lib = static_library('sim', files(
     'swarm.c',
     'tamper.c',
     'trace.c',
+    'txn_draw.c',
+    'txn_job.c',
+    'txn_load.c',
+    'txn_log.c',
     'world.c',
 ), include_directories: root, dependencies: sim_deps)
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,

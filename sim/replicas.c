@@ -83,13 +83,10 @@ static bool had_session(const struct replicas *c, uint8_t a, uint8_t b)
     return c->bonds[a < b ? a : b][a < b ? b : a].opened_n != 0;
 }
 
-void replicas_pump(struct run *r, uint8_t end)
+static void send_all(struct run *r, struct replicas *c, uint8_t end)
 {
-    struct replicas *c = replicas_of(r);
     struct end *e = &c->ends[end];
-    struct core_completion done;
     struct abi_addr addr;
-    uint64_t deadline;
     size_t n;
 
     while (transmit(c, e, replicas_clock(r, end), &addr, &n)) {
@@ -98,9 +95,24 @@ void replicas_pump(struct run *r, uint8_t end)
         if (r->swarm.durable && e->replica != NULL) {
             replica_disk_commit(e->replica);
         }
+        if (txn_load_is_cut(r, end, c->host_of[to])) {
+            continue;
+        }
         (had_session(c, end, to) ? datagrams_send : datagrams_send_astray)(
             r, &c->datagrams, end, to, (struct bytes){.p = c->buffer, .n = n});
     }
+}
+
+void replicas_pump(struct run *r, uint8_t end)
+{
+    struct replicas *c = replicas_of(r);
+    struct end *e = &c->ends[end];
+    struct core_completion done;
+    uint64_t deadline;
+
+    do {
+        send_all(r, c, end);
+    } while (txn_load_serve(r, end));
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
             history_note_tag(&r->history, done.user, done.tag);
@@ -278,6 +290,9 @@ static void event(struct run *r, struct event *e)
     case EVENT_LEFT:
         members_left(r, e);
         break;
+    case EVENT_TXN:
+        txn_load_event(r, e);
+        break;
     case EVENT_MAP:
         replicas_take_map(r, (uint8_t)e->a, e->b);
         break;
@@ -397,8 +412,12 @@ void replicas_close_heap(struct end *e)
     e->region = NULL;
 }
 
-static void open_client(struct run *r, struct replicas *c, uint8_t end, uint32_t prefer)
+static void open_client(struct run *r, struct replicas *c, uint8_t end)
 {
+    uint8_t own = replicas_own_first(c);
+    uint32_t scattered = r->swarm.scattered ? end % (c->hosts_n + 1U) : 0;
+    uint32_t prefer = end < own ? scattered : end - own + 1U;
+    bool has_txns = end >= FIRST_CLIENT + r->swarm.clients_n && end < own;
     struct end *e = &c->ends[end];
     struct core_config config = {.aead = c->aead,
                                  .nodes_n = c->hosts_n,
@@ -409,7 +428,9 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end, uint32_t
                                  .prefer = prefer,
                                  .looks = prefer == 0 && r->swarm.looks,
                                  .always_relays = r->swarm.relays,
-                                 .seed = r->seed + end};
+                                 .day_offset_ns = end % 3 * 1000 * ms, /* Their clocks disagree. */
+                                 .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
+                                 .seed = r->seed + end + r->world.now_ns};
 
     if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
         memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
@@ -423,6 +444,26 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end, uint32_t
     core_plant(e->core, r->client_plants);
 }
 
+void replicas_replace_client(struct run *r, uint8_t end)
+{
+    struct replicas *c = replicas_of(r);
+    struct end *e = &c->ends[end];
+    uint64_t epoch = e->epoch;
+
+    core_fini(e->core);
+    replicas_close_heap(e);
+    sessions_drop(r, end, false);
+    *e = (struct end){0};
+    open_client(r, c, end);
+    world_push(&r->world, r->world.now_ns, EVENT_MAP, end, (uint32_t)epoch, NULL);
+    for (uint8_t host = 0; host < c->hosts_n; host++) {
+        if (c->runs[host] != NOBODY) {
+            world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 20 * ms), EVENT_OPEN,
+                       c->runs[host], end, NULL);
+        }
+    }
+}
+
 static void open_cluster(struct run *r)
 {
     struct replicas *c = calloc(1, sizeof(*c));
@@ -433,15 +474,13 @@ static void open_cluster(struct run *r)
     c->aead = aead_open_impl(aead_best());
     CHECK(c->aead != NULL);
     c->hosts_n = r->swarm.hosts_n;
-    c->clients_n = (uint8_t)r->swarm.clients_n;
+    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n);
     own = replicas_own_first(c);
     c->ends_n = (uint8_t)(own + c->hosts_n);
     memset(c->runs, NOBODY, sizeof(c->runs));
     datagrams_open(&c->datagrams, EVENT_DATAGRAM, c->ends_n, c->host_of);
     for (uint8_t i = FIRST_CLIENT; i < c->ends_n; i++) {
-        uint32_t prefer = r->swarm.scattered ? i % (c->hosts_n + 1U) : 0;
-
-        open_client(r, c, i, i < own ? prefer : i - own + 1U);
+        open_client(r, c, i);
     }
     registrar_open(r, r->swarm.nodes_n);
     for (uint8_t i = FIRST_CLIENT; i < c->ends_n; i++) {
@@ -452,12 +491,14 @@ static void open_cluster(struct run *r)
     if (r->swarm.dynamic) {
         world_push(&r->world, 0, EVENT_KEEPER, 0, 0, NULL);
     }
+    txn_load_open(r);
 }
 
 static void close_cluster(struct run *r)
 {
     struct replicas *c = r->cluster;
 
+    txn_load_close(r);
     for (uint8_t i = 0; i < c->ends_n; i++) {
         if (is_process(i) && is_alive(c, i)) {
             process_end(r, i, false);

@@ -42,10 +42,11 @@ enum {
     EVENT_WAKE,   /* a: process */
     EVENT_LEFT,   /* a: process, b: boot; it was told to leave and ends now */
     EVENT_MAP,    /* a: client, b: epoch; it hears who holds which group */
+    EVENT_TXN,    /* txn_load.h */
 
     GHOSTS_MAX = 5,
     PROCESSES_MAX = NODES_MAX + GHOSTS_MAX,
-    CLIENTS_MAX = 8,
+    CLIENTS_MAX = 8 + TXN_CLIENTS_MAX,
     FIRST_CLIENT = PROCESSES_MAX,
     ENDS_MAX = PROCESSES_MAX + CLIENTS_MAX + NODES_MAX,
     SLOT_SETS = 4, /* a new session takes another slot than the one before */
@@ -130,6 +131,8 @@ uint64_t replicas_clock(const struct run *r, uint8_t end);
 bool replicas_awake(struct run *r, uint8_t end, struct event *e);
 /* The last endpoint that is a client's of all hosts, + 1. */
 uint8_t replicas_own_first(const struct replicas *c);
+/* The client dies, and a new one connects in its place. */
+void replicas_replace_client(struct run *r, uint8_t end);
 void replicas_open_heap(struct end *e, size_t n);
 /* Nothing was lost in it. */
 void replicas_close_heap(struct end *e);

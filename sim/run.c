@@ -270,6 +270,7 @@ static void final_begin(struct run *r)
 {
     const char *wanting = r->ops->wants != NULL ? r->ops->wants(r) : NULL;
 
+    wanting = wanting != NULL ? wanting : txn_load_wants(r);
     wanting = wanting != NULL ? wanting : entropy_wants(r);
     wanting = wanting != NULL ? wanting : leases_want(r);
     if (wanting == NULL) {
@@ -418,6 +419,10 @@ static void handle(struct run *r, struct event *e)
         squeeze_end(r, (uint8_t)e->a);
         break;
     case EVENT_HEAL:
+        if (txn_load_has_jobs(r)) {
+            world_push(&r->world, r->world.now_ns + 20 * ms, EVENT_HEAL, 0, 0, NULL);
+            break;
+        }
         faults_heal(r);
         r->settle_by_ns = r->world.now_ns + agree_ns(r);
         /* sessions come back first; what was called before has its own time */
@@ -500,6 +505,7 @@ static void summarize(const struct run *r, struct run_result *ret)
                                .events = r->trace.events,
                                .virtual_ns = r->world.now_ns,
                                .ops_n = (uint32_t)r->history.n,
+                               .commits_n = r->commits_n,
                                .undecided = r->undecided};
     for (size_t i = 0; i < r->history.n; i++) {
         const struct history_op *o = &r->history.ops[i];

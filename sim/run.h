@@ -20,6 +20,7 @@
 #include "common/siphash.h"
 #include "sim/history.h"
 #include "sim/trace.h"
+#include "sim/txn_load.h"
 #include "sim/world.h"
 #include "trusted/abd/abd_limits.h"
 
@@ -80,6 +81,7 @@ struct swarm {
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
     bool late_answers; /* level protocol: answers to calls that have ended are delivered */
+    struct txn_swarm txn;
 
     /* Only aims (aims.h) draw what follows. */
     struct abd_limits limits;
@@ -202,7 +204,8 @@ struct run {
     uint32_t ballast_n;
 
     /* clients */
-    uint32_t started_n, pending_n;
+    struct txn_load *txn; /* NULL: there are no transactions */
+    uint32_t started_n, pending_n, commits_n;
     uint64_t settle_by_ns; /* liveness phase: the living must hold the same */
     uint32_t final_step;   /* liveness phase: which operation comes next */
 
@@ -217,7 +220,7 @@ struct run {
 struct run_result {
     enum verdict verdict;
     uint64_t hash, events, virtual_ns;
-    uint32_t ops_n, unknown_n, failed_n;
+    uint32_t ops_n, unknown_n, failed_n, commits_n;
     bool undecided; /* the checker gave up */
     char why[200];
 };

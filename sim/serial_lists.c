@@ -279,22 +279,22 @@ static void add_dependencies(struct serial_lists *h, uint32_t step)
 {
     const struct step *s = &h->steps[step];
     const struct key *k = &h->keys[s->key];
-    size_t at = s->at == NONE ? k->n : s->at;
 
-    if (!h->txns[s->txn].took_effect) {
+    if (s->at == NONE) {
+        if (h->txns[s->txn].took_effect) {
+            precedes(h, k->end, s->txn, READ_WRITE, step);
+        }
         return;
     }
-    if (at > 0) {
-        uint32_t met = k->appends[at - 1];
+    if (s->at > 0) {
+        uint32_t met = k->appends[s->at - 1];
 
         precedes(h, h->steps[met].txn, s->txn, s->is_read ? WRITE_READ : WRITE_WRITE, met);
     }
-    if (s->is_read && at < k->n) {
-        precedes(h, s->txn, h->steps[k->appends[at]].txn, READ_WRITE, k->appends[at]);
+    if (s->is_read && s->at < k->n) {
+        precedes(h, s->txn, h->steps[k->appends[s->at]].txn, READ_WRITE, k->appends[s->at]);
     } else if (s->is_read) {
         precedes(h, s->txn, k->end, READ_WRITE, step);
-    } else if (s->at == NONE) {
-        precedes(h, k->end, s->txn, READ_WRITE, step);
     }
 }
 
@@ -341,7 +341,7 @@ static void add_real_time(struct serial_lists *h)
 static const char *name_of_cycle(const size_t edges_n[REASONS_N])
 {
     if (edges_n[REAL_TIME] != 0) {
-        return edges_n[READ_WRITE] != 0 ? "stale read" : "order against real time";
+        return edges_n[READ_WRITE] != 0 ? "stale read or lost append" : "order against real time";
     }
     if (edges_n[READ_WRITE] != 0) {
         return edges_n[READ_WRITE] == 1 ? "read skew or lost update" : "write skew or long fork";

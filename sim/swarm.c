@@ -215,6 +215,17 @@ static void draw_looks(struct swarm *s, const struct run_spec *spec)
     s->relays = s->lazy_ns != 0 && prng_chance(&prng, 1, 2);
 }
 
+/* A sixth of the runs that ask for nothing has transactions beside whatever else was drawn. */
+static void draw_txns(struct swarm *s, const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x74786e73};
+
+    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects && spec->groups == 0 &&
+        prng_chance(&prng, 1, 6)) {
+        txn_load_draw(s, &prng);
+    }
+}
+
 #define TRAIT(name, field)                                                                         \
     {                                                                                              \
         name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)                    \
@@ -265,6 +276,16 @@ const struct trait traits[] = {
     TRAIT("evicts", evicts),
     TRAIT("upgrades", upgrades),
     TRAIT("terms", ttl_ms_max),
+    TRAIT("txns", txn.clients_n),
+    TRAIT("txn-plain", txn.plain_chance),
+    TRAIT("txn-ranges", txn.range_chance),
+    TRAIT("txn-replace", txn.replace_chance),
+    TRAIT("txn-restarts", txn.restarts_max),
+    TRAIT("vanish", txn.vanish_chance),
+    TRAIT("sweep", txn.sweep_chance),
+    TRAIT("stall", txn.stall_chance),
+    TRAIT("client-cut", txn.cut_chance),
+    TRAIT("old-client", txn.has_old_client),
 };
 
 const size_t traits_n = sizeof(traits) / sizeof(traits[0]);
@@ -325,6 +346,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     }
     draw_focus(s, spec);
     aim_draw(s, spec);
+    draw_txns(s, spec);
     restrict_to(s, spec);
     if (spec->level == LEVEL_PROTOCOL) {
         s->heap_bytes = s->tight ? (size_t)1 << 20 : (size_t)4 << 20;

@@ -115,6 +115,23 @@ foreach aimed : [
             '--level', aimed[2], '--seed', first_seeds.get(aimed[1], '1'),
             '--seeds', aimed[3], '--twice', '1000'])
 endforeach
+# Transactions: each aim, how many of its seeds must hold, and the plants that it must find.
+foreach aimed : [
+    ['txns', '30', ['loses-lease']],
+    ['races', '15', ['no-validation', 'reads-past', 'writes-unchecked', 'no-ranges', 'new-version']],
+    ['records', '3', ['abort-loses', 'record-early', 'record-unasked', 'places-anywhere', 'doubt-fails',
+        'alone-blind', 'sweeps-early', 'clears-changed', 'waits']],
+    ['absence', '5', ['absence', 'any-gc', 'any-drop']],
+    ['contention', '1', ['ageless', 'no-holds']],
+]
+    test('sim-clean-aim-' + aimed[0], avocado_sim, suite: 'sim', timeout: 600,
+        args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
+    foreach plant : aimed[2]
+        test('sim-aim-@0@-finds-txn-@1@'.format(aimed[0], plant), python, suite: 'plants', timeout: 600,
+            args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
+                '--seeds', '1000', '--twice', '1000'])
+    endforeach
+endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.

@@ -16,7 +16,8 @@ FAKE = """#!/usr/bin/env python3
 import json, sys
 a = sys.argv
 first, n = int(a[a.index("--seed") + 1]), int(a[a.index("--seeds") + 1])
-out = {"held": True, "seeds": n, "twice": 0, "operations": n, "unknown": 0, "refused": 0, "events": n}
+out = {"held": True, "seeds": n, "twice": 0, "operations": n, "unknown": 0, "refused": 0, "events": n,
+       "commits": 0, "undecided": 0}
 for seed in range(first, first + n):
     replay = f"avocado-sim --seed {seed} -v"
     if seed == 112:

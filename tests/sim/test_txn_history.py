@@ -39,6 +39,7 @@ ANOMALIES = [
     ("long fork", t("x+1"), t("y+1"), t("x=1 y="), t("x= y=1")),
     ("stale read", t("x+1", end=1), t("x=", call=2)),
     ("stale read", t("x+1", end=1), t("y+1", call=2), t("x= y=1")),
+    ("lost append", t("x+1", end=1), t("x+2", call=2), t("x=2")),
     ("against real time", t("x=1", end=1), t("x+1", call=2)),
     ("incompatible reads", t("x+1"), t("x+2"), t("x=1"), t("x=2")),
     ("garbage read", t("y+1"), t("x=1")),

@@ -225,6 +225,9 @@ enum abd_plant {
     ABD_PLANT_CONVOY_KEEPS_NAME,
     ABD_PLANT_TXN_READS_PAST,
     ABD_PLANT_TXN_ABORT_LOSES,
+    ABD_PLANT_TXN_NEW_VERSION,
+    ABD_PLANT_TXN_LOSES_LEASE,
+    ABD_PLANT_TXN_CLEARS_CHANGED,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */

@@ -55,8 +55,8 @@ static enum err place(const struct abd_op *op, struct abd_eval_in in, const stru
 }
 
 /* TXN-6, TXN-7. NOT_FOUND: the proof is not one of this intent. */
-static enum err settle(const struct abd_op *op, const struct txn_step *m, struct abd_eval *ret,
-                       struct value_head *ret_head)
+static enum err settle(const struct abd *a, const struct abd_op *op, const struct txn_step *m,
+                       struct abd_eval *ret, struct value_head *ret_head)
 {
     const struct value_head h = abd_head(op);
     struct txn_step intent;
@@ -74,7 +74,7 @@ static enum err settle(const struct abd_op *op, const struct txn_step *m, struct
     }
     *ret_head = (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms};
     if (m->proof != intent.commit_proof || intent.kind == TXN_HOLD) {
-        ret_head->undone = h.undone + 1;
+        ret_head->undone = abd_has_plant(a, ABD_PLANT_TXN_NEW_VERSION) ? 0 : h.undone + 1;
         ret->tombstone = h.was_absent;
         ret->parts[0] = intent.before;
         return OK;
@@ -151,7 +151,8 @@ static enum err change_record(struct abd *a, const struct abd_eval_in *in, const
     r.secret = get_bytes(&from, SIPHASH_KEY_LEN).p;
     r.number = get_u32(&from);
     r.is_committed = get_u8(&from) != 0;
-    if (in->absent || !reader_done(&from) || !is_entitled(&r, m, in->tag)) {
+    if (in->absent || !reader_done(&from) ||
+        !(is_entitled(&r, m, in->tag) || abd_has_plant(a, ABD_PLANT_TXN_CLEARS_CHANGED))) {
         return ERR_NOT_FOUND;
     }
     if (m->kind == TXN_CLEAR) {
@@ -182,10 +183,15 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
     }
     txn_step_decode(in->request->value, &m);
     if (m.kind <= TXN_HOLD) {
-        return place(op, *in, &m, ret, ret_head);
+        enum err err = place(op, *in, &m, ret, ret_head);
+
+        if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_LEASE)) {
+            ret_head->ttl_ms = 0;
+        }
+        return err;
     }
     ret->is_admitted = m.kind != TXN_OPEN;
-    return m.kind == TXN_SETTLE ? settle(op, &m, ret, ret_head) : change_record(a, in, &m, ret);
+    return m.kind == TXN_SETTLE ? settle(a, op, &m, ret, ret_head) : change_record(a, in, &m, ret);
 }
 
 /* ---- replies ---- */
