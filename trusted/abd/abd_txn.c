@@ -205,7 +205,7 @@ static void reply_to_step(struct abd *a, const struct abd_op *op, struct client_
     if (txn_kind_of(rmw->request.value) > TXN_HOLD) {
         ret->status = ret->status == ERR_MISMATCH ? OK : ret->status;
         memcpy(a->txn_text, rmw->text, rmw->text_len);
-        ret->value = (struct bytes){a->txn_text, rmw->text_len};
+        ret->value = (struct bytes){a->txn_text, ret->status == OK ? rmw->text_len : 0};
     } else if (ret->status != OK) {
         *ret = (struct client_response){.status = ret->status};
     } else if (!rmw->was_absent && !h.was_absent) {
@@ -245,7 +245,8 @@ void abd_txn_reply(struct abd *a, const struct abd_op *op, struct client_respons
         reply_to_step(a, op, ret);
     } else {
         ret->tag = abd_version(op);
-        if (abd_has_intent(op)) {
+        /* A named write that was claimed meanwhile ends INDETERMINATE, not INTENT. */
+        if (abd_has_intent(op) && (ret->status == OK || ret->status == ERR_NOT_FOUND)) {
             show_old_value(a, op, ret);
         }
     }
