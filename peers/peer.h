@@ -12,7 +12,7 @@
  *   memcached://HOST:PORT[,...][?ca=FILE]
  *       Keys are spread over the servers; nothing is replicated.
  *   etcd://HOST:PORT[,...][?ca=FILE]
- *       Clients are spread over the members and use the JSON gateway.
+ *       Clients are spread over the members and speak gRPC, as its own clients do.
  *
  * ca=FILE: TLS, and the servers' certificates must be of that CA.
  * identity=FILE: a certificate and its key, for servers that ask for one.
@@ -41,6 +41,7 @@ struct peer_url {
     size_t servers_n;
     const char *ca, *identity; /* or NULL */
     uint64_t wait, every;
+    bool is_http2;
 };
 /* False: `why` says what is wrong. The strings point into ret->text. */
 bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why_size);
@@ -76,12 +77,15 @@ struct peer_reply {
 
 struct peer_protocol {
     const char *name;
-    bool (*request)(struct peer_buffer *out, const struct avo_rmw *op, const char *host);
+    bool (*request)(struct peer_buffer *out, const struct avo_rmw *op);
     /* 1: *ret; 0: it is not complete yet; -1: this is no reply. */
-    int (*reply)(const uint8_t *p, size_t n, enum avo_op op, struct peer_reply *ret);
+    int (*reply)(const uint8_t *p, size_t n, struct peer_reply *ret);
 };
 
-extern const struct peer_protocol peer_redis, peer_memcached, peer_etcd;
+/* The `look` of all these targets. */
+enum avo_status peer_look(struct bench *b, char *why, size_t why_size);
+
+extern const struct peer_protocol peer_redis, peer_memcached;
 extern const struct bench_target bench_redis, bench_memcached, bench_etcd;
 
 #endif

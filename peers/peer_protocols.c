@@ -2,7 +2,6 @@
 /* Requests and replies of the other stores, as far as gets and puts need them. */
 #include "peers/peer.h"
 
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,9 +38,8 @@ static bool redis_word(struct peer_buffer *out, const void *p, size_t n)
            peer_buffer_add(out, "\r\n", 2);
 }
 
-static bool redis_request(struct peer_buffer *out, const struct avo_rmw *op, const char *host)
+static bool redis_request(struct peer_buffer *out, const struct avo_rmw *op)
 {
-    (void)host;
     switch ((int)op->op) {
     case AVO_GET:
         return peer_buffer_text(out, "*2\r\n$3\r\nGET\r\n") &&
@@ -81,11 +79,10 @@ static int redis_bulk(const uint8_t *p, size_t n, size_t head, struct peer_reply
     return 1;
 }
 
-static int redis_reply(const uint8_t *p, size_t n, enum avo_op op, struct peer_reply *ret)
+static int redis_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
 {
     ptrdiff_t head = line(p, n);
 
-    (void)op;
     *ret = (struct peer_reply){.status = AVO_OK};
     if (head < 1) {
         return head == 0 ? -1 : 0;
@@ -110,9 +107,8 @@ const struct peer_protocol peer_redis = {"redis", redis_request, redis_reply};
 
 /* ---- memcached: its text protocol, doc/protocol.txt ---- */
 
-static bool memcached_request(struct peer_buffer *out, const struct avo_rmw *op, const char *host)
+static bool memcached_request(struct peer_buffer *out, const struct avo_rmw *op)
 {
-    (void)host;
     switch ((int)op->op) {
     case AVO_GET:
         return peer_buffer_text(out, "get ") && peer_buffer_add(out, op->key, op->key_len) &&
@@ -134,13 +130,12 @@ static bool is_line(const uint8_t *p, size_t n, const char *text)
     return n == strlen(text) && memcmp(p, text, n) == 0;
 }
 
-static int memcached_reply(const uint8_t *p, size_t n, enum avo_op op, struct peer_reply *ret)
+static int memcached_reply(const uint8_t *p, size_t n, struct peer_reply *ret)
 {
     ptrdiff_t head = line(p, n);
     size_t at = (size_t)head;
     uint64_t len;
 
-    (void)op;
     *ret = (struct peer_reply){.status = AVO_OK};
     if (head < 1) {
         return head == 0 ? -1 : 0;
@@ -170,98 +165,3 @@ static int memcached_reply(const uint8_t *p, size_t n, enum avo_op op, struct pe
 }
 
 const struct peer_protocol peer_memcached = {"memcached", memcached_request, memcached_reply};
-
-/* ---- etcd: the JSON gateway of its v3 API, over HTTP/1.1 ---- */
-
-static char *base64(const void *p, size_t n)
-{
-    char *to = malloc((n + 2) / 3 * 4 + 1);
-
-    if (to != NULL) {
-        (void)EVP_EncodeBlock((unsigned char *)to, p, (int)n);
-    }
-    return to;
-}
-
-static bool etcd_request(struct peer_buffer *out, const struct avo_rmw *op, const char *host)
-{
-    bool is_put = op->op == AVO_PUT;
-    const char *path = is_put ? "put" : op->op == AVO_GET ? "range" : "deleterange";
-    char *key = base64(op->key, op->key_len),
-         *value = is_put ? base64(op->value, op->value_len) : NULL;
-    bool good = key != NULL && (value != NULL || !is_put) && op->op < AVO_CAS;
-    size_t n = good ? strlen("{\"key\":\"\"}") + strlen(key) : 0;
-
-    n += good && is_put ? strlen(",\"value\":\"\"") + strlen(value) : 0;
-    good =
-        good &&
-        peer_buffer_text(out, "POST /v3/kv/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %zu\r\n\r\n",
-                         path, host, n) &&
-        peer_buffer_text(out, "{\"key\":\"") && peer_buffer_add(out, key, strlen(key));
-    if (good && is_put) {
-        good =
-            peer_buffer_text(out, "\",\"value\":\"") && peer_buffer_add(out, value, strlen(value));
-    }
-    good = good && peer_buffer_text(out, "\"}");
-    free(key);
-    free(value);
-    return good;
-}
-
-/* The body behind p[0..head) and an empty line, with its frame: of a given length, or in chunks,
- * the last of which is empty (bodies here are JSON in one line). */
-static int http_body(const uint8_t *p, size_t n, size_t head, size_t *ret_len, size_t *ret_used)
-{
-    static const char length[] = "\r\nContent-Length: ", last[] = "\r\n0\r\n\r\n";
-    const uint8_t *field = memmem(p, head, length, strlen(length)), *end;
-    ptrdiff_t digits;
-    uint64_t len;
-
-    if (field == NULL) {
-        end = memmem(p + head, n - head, last, strlen(last));
-        if (memmem(p, head, "\r\nTransfer-Encoding: chunked", 28) == NULL) {
-            return -1;
-        }
-        *ret_used = end == NULL ? 0 : (size_t)(end - p) + strlen(last);
-        *ret_len = *ret_used - head;
-        return end != NULL;
-    }
-    field += strlen(length);
-    digits = line(field, (size_t)(p + head - field));
-    if (digits < 0 || !number(field, (size_t)digits, &len) || len > INT32_MAX) {
-        return -1;
-    }
-    *ret_used = head + 2 + len;
-    *ret_len = len + 2;
-    return n >= *ret_used;
-}
-
-static int etcd_reply(const uint8_t *p, size_t n, enum avo_op op, struct peer_reply *ret)
-{
-    const uint8_t *end = memmem(p, n, "\r\n\r\n", 4);
-    size_t head, len;
-    int is;
-
-    *ret = (struct peer_reply){.status = AVO_OK};
-    if (end == NULL) {
-        return n > 65536 ? -1 : 0;
-    }
-    head = (size_t)(end - p) + 2;
-    if (head < 15 || memcmp(p, "HTTP/1.1 ", 9) != 0) {
-        return -1;
-    }
-    is = http_body(p, n, head, &len, &ret->used);
-    if (is <= 0) {
-        return is;
-    }
-    if (memcmp(p + 9, "200", 3) != 0) {
-        ret->status = memcmp(p + 9, "503", 3) == 0 ? AVO_UNAVAILABLE : AVO_REFUSED;
-    } else if (op == AVO_GET && memmem(end, len, "\"value\":\"", 9) == NULL) {
-        ret->status = AVO_NOT_FOUND;
-    } else if (op == AVO_GET) {
-        ret->value_len = len; /* of the JSON: it is counted, not decoded */
-    }
-    return 1;
-}
-
-const struct peer_protocol peer_etcd = {"etcd", etcd_request, etcd_reply};

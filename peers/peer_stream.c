@@ -126,6 +126,9 @@ static bool shake_hands(struct peer_stream *s, const struct peer_url *url)
          SSL_CTX_use_PrivateKey_file(s->context, url->identity, SSL_FILETYPE_PEM) != 1)) {
         return false;
     }
+    if (url->is_http2 && SSL_CTX_set_alpn_protos(s->context, (const uint8_t *)"\2h2", 3) != 0) {
+        return false;
+    }
     SSL_CTX_set_verify(s->context, SSL_VERIFY_PEER, NULL);
     (void)SSL_CTX_set_mode(s->context,
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);

@@ -41,18 +41,6 @@ struct peer {
     char why[256];
 };
 
-static const struct peer_protocol *protocol_of(const char *url)
-{
-    static const struct peer_protocol *const all[] = {&peer_redis, &peer_memcached, &peer_etcd};
-
-    for (size_t i = 0; i < 3; i++) {
-        if (strncmp(url, all[i]->name, strlen(all[i]->name)) == 0) {
-            return all[i];
-        }
-    }
-    return NULL;
-}
-
 static void peer_close(void *handle)
 {
     struct peer *p = handle;
@@ -90,12 +78,13 @@ static enum avo_status peer_open(const struct bench *b, uint64_t number, uint32_
     struct peer *p = calloc(1, sizeof(*p));
     bool good;
 
+    (void)number;
     *ret = NULL;
     if (p == NULL) {
         return AVO_NO_MEMORY;
     }
     p->epoll = epoll_create1(EPOLL_CLOEXEC);
-    p->protocol = protocol_of(b->cluster);
+    p->protocol = b->target == &bench_redis ? &peer_redis : &peer_memcached;
     p->in_flight_max = in_flight;
     p->calls_max = 2 * (size_t)in_flight; /* a WAIT for each, at most */
     p->confirmed = calloc(in_flight, sizeof(p->confirmed[0]));
@@ -106,8 +95,7 @@ static enum avo_status peer_open(const struct bench *b, uint64_t number, uint32_
             good = open_lane(p, i, b->timeout_ms);
         }
     } else if (good) {
-        good =
-            open_lane(p, p->protocol == &peer_etcd ? number % p->url.servers_n : 0, b->timeout_ms);
+        good = open_lane(p, 0, b->timeout_ms);
     }
     if (!good) {
         (void)snprintf(why, why_size, "%s", p->why);
@@ -118,7 +106,7 @@ static enum avo_status peer_open(const struct bench *b, uint64_t number, uint32_
     return AVO_OK;
 }
 
-static enum avo_status peer_look(struct bench *b, char *why, size_t why_size)
+enum avo_status peer_look(struct bench *b, char *why, size_t why_size)
 {
     struct peer_url url;
     void *handle;
@@ -128,8 +116,8 @@ static enum avo_status peer_look(struct bench *b, char *why, size_t why_size)
         return AVO_USAGE;
     }
     b->nodes_n = url.servers_n;
-    status = peer_open(b, 0, 1, &handle, why, why_size);
-    peer_close(handle);
+    status = b->target->open(b, 0, 1, &handle, why, why_size);
+    b->target->close(handle);
     return status;
 }
 
@@ -165,7 +153,7 @@ static enum avo_status peer_submit(void *handle, const struct avo_rmw *op, uint6
     if (p->broken) {
         return AVO_UNAVAILABLE;
     }
-    if (!p->protocol->request(peer_stream_out(l->stream), op, p->url.hosts[0])) {
+    if (!p->protocol->request(peer_stream_out(l->stream), op)) {
         (void)snprintf(p->why, sizeof(p->why), "this target has no such operation");
         return AVO_USAGE;
     }
@@ -224,9 +212,7 @@ static size_t read_lane(struct peer *p, struct lane *l, struct avo_completion *g
 
     while (done < n && l->n > 0 && p->confirmed_n == 0) {
         struct peer_reply r;
-        int op = l->calls[l->first].op;
-        int is = p->protocol->reply(in->p + in->at, in->n - in->at,
-                                    op == CALL_WAIT ? AVO_PUT : (enum avo_op)op, &r);
+        int is = p->protocol->reply(in->p + in->at, in->n - in->at, &r);
 
         if (is < 0) {
             p->broken = true;
@@ -322,7 +308,7 @@ static const char *peer_last_error(void *handle)
     return ((struct peer *)handle)->why;
 }
 
-/* etcd reads HTTP/1.1 requests one by one. memcached 1.6.18 stops for ever when the rest of a TLS
+/* memcached 1.6.18 stops for ever when the rest of a TLS
  * record is left in OpenSSL's buffer, which more than one request at a time makes happen. */
 #define TARGET(NAME, LOCK_STEP)                                                                    \
     {                                                                                              \
@@ -333,4 +319,3 @@ static const char *peer_last_error(void *handle)
 
 const struct bench_target bench_redis = TARGET("redis", false);
 const struct bench_target bench_memcached = TARGET("memcached", true);
-const struct bench_target bench_etcd = TARGET("etcd", true);

@@ -83,9 +83,15 @@ const struct cli_command cli_commands[] = {
     {"mget", "[--key-hex] KEY...", "Prints KEY<tab>VALUE for every key that there is.", cmd_mget},
     {"mput", "[--key-hex] KEY VALUE [KEY VALUE]...",
      "Writes several keys, each by itself: all, some or none may succeed.", cmd_mput},
-    {"scan", "[START [END]] [--prefix P] [--limit N] [--reverse] [--values] [--cursor C]",
+    {"txn", "[FILE]",
+     "Runs the lines of FILE or standard input as one transaction: get KEY, put KEY VALUE, "
+     "del KEY, incr KEY [N], scan PREFIX, expect KEY VALUE, expect-absent KEY. "
+     "Exit code 1 if an expectation fails: nothing was done.",
+     cmd_txn},
+    {"scan",
+     "[START [END]] [--prefix P] [--limit N] [--reverse] [--values] [--cursor C] [--snapshot]",
      "Prints the keys from START up to, but not, END in bytewise order.", cmd_scan},
-    {"export", "[START [END]] [--prefix P]",
+    {"export", "[START [END]] [--prefix P] [--snapshot]",
      "Prints the keys and values so that 'import' brings back every byte.", cmd_export},
     {"import", "[--raw] [--coordinator N] FILE",
      "Writes what 'export' or 'scan --values --json' printed, or lines KEY<tab>VALUE; '-' is "

@@ -6,17 +6,25 @@
 
 #include "tools/backup_file.h"
 #include "tools/cli.h"
+#include "tools/snapshot.h"
 
 struct backup_scan {
     struct avo_client *client;
     struct avo_scan *scan;
+    /* Or, without a scan: */
+    struct snapshot snapshot;
+    size_t given_n;
+    uint64_t taken_ms;
+
     uint64_t generation;
     struct backup_record record; /* the present one */
 };
 
-/* Both give the next record. UNAVAILABLE, POLICY, INTEGRITY, USAGE. Close after a failure too. */
+/* All give the next record. UNAVAILABLE, POLICY, INTEGRITY, USAGE. Close after a failure too. */
 RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, struct backup_scan *ret,
                         struct explain *why);
+RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
+                                 uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
 void backup_scan_close(struct backup_scan *s);
 

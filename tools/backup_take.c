@@ -105,13 +105,15 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
 
 static enum err write_content(struct backup_job *j, struct sealed_file *s, struct explain *why)
 {
+    struct bytes prefix = {j->head.prefix, j->head.prefix_len};
     struct backup_scan scan;
     enum err err;
 
     j->head.at_ms = backup_unix_ms();
     backup_write_head(s, &j->head);
-    err =
-        backup_scan_open(j->client, (struct bytes){j->head.prefix, j->head.prefix_len}, &scan, why);
+    err = j->is_snapshot
+              ? backup_scan_open_snapshot(j->client, prefix, j->cli->timeout_ms, &scan, why)
+              : backup_scan_open(j->client, prefix, &scan, why);
     err = err == OK ? write_records(j, &scan, s, why) : err;
     backup_scan_close(&scan);
     backup_progress_end();

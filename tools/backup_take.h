@@ -16,6 +16,7 @@ struct backup_job {
     struct backup_chain *base; /* NULL: a full backup */
     const char *base_ca;       /* as for backup_chain_origin */
     uint64_t rate;             /* records a second at most; 0: any */
+    bool is_snapshot;
     /* Results: */
     uint64_t records, changed, deleted, bytes;
 };

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 enum {
+    EXIT_WRONG_SUM = 1,
     EXIT_USAGE = 2,
     EXIT_UNAVAILABLE = 3,
     TICK_MS = 50,
@@ -36,7 +37,7 @@ struct app {
     uint64_t seconds_ms, warmup_ms, interval_ms, key_size, records;
     double theta, start_at_s; /* seconds since 1970; 0: at once */
     bool uniform, no_load, help, version, quiet, merge;
-    bool records_given, value_size_given;
+    bool records_given, value_size_given, theta_given;
     struct progress progress;
     struct timeline timeline;
     struct bench_result result;
@@ -304,6 +305,20 @@ static int report(struct app *a)
     return code;
 }
 
+static int conclude(struct app *a)
+{
+    char why[512] = "";
+    enum avo_status status = bench_txn_close_books(&a->team->bench, why, sizeof(why));
+    int code = report(a);
+
+    if (a->team->bench.books.wrong_sums > 0) {
+        return complain(EXIT_WRONG_SUM,
+                        "the sum of the accounts has changed; unless something else wrote "
+                        "keys bank:*, this is a fault of the store");
+    }
+    return status == AVO_OK ? code : complain_status(status, why);
+}
+
 static int run(struct app *a)
 {
     char why[256] = "";
@@ -322,7 +337,7 @@ static int run(struct app *a)
     }
     atomic_store_explicit(&a->team->bench.phase, PHASE_DRAIN, memory_order_release);
     team_join(a->team);
-    return good ? report(a) : code;
+    return good ? conclude(a) : code;
 }
 
 /* Results of several runs at the same time, as one. */
@@ -401,8 +416,19 @@ static int settle(struct app *a, const struct bench_target *const targets[])
         (a->team->processes > 1 || b->workload.mix->percent[BENCH_SCAN])) {
         return complain(EXIT_USAGE, "--history needs --processes 1 and a workload without scans");
     }
+    a->records = a->records_given || a->history_path == NULL ? a->records : HISTORY_RECORDS;
+    b->workload.records = a->records;
+    if (workload_has_transactions(&b->workload)) {
+        const char *wrong = bench_txn_settle(b, a->history_path != NULL);
+
+        if (wrong != NULL) {
+            return complain(EXIT_USAGE, wrong);
+        }
+        a->result.txns = b;
+        a->no_load |= workload_has(&b->workload, BENCH_LISTS);
+        a->uniform |= !a->theta_given && !workload_has(&b->workload, BENCH_READ4);
+    }
     if (a->history_path != NULL) {
-        a->records = a->records_given ? a->records : HISTORY_RECORDS;
         b->value_size = a->value_size_given ? b->value_size : HISTORY_VALUE_SIZE;
         b->workload.plain_keys = true;
         b->history = bench_history_open(a->history_path);
@@ -416,7 +442,6 @@ static int settle(struct app *a, const struct bench_target *const targets[])
     a->team->processes = a->team->processes > b->threads ? b->threads : a->team->processes;
     b->load_depth = b->depth > LOAD_DEPTH ? b->depth : LOAD_DEPTH;
     b->load_depth = b->history != NULL || b->target->lock_step ? b->depth : b->load_depth;
-    b->workload.records = a->records;
     b->workload.uniform = a->uniform;
     b->workload.key_len = (size_t)a->key_size;
     atomic_store(&b->workload.inserted, a->records);
@@ -460,7 +485,7 @@ static size_t load_options(struct app *a, struct option_spec *to)
         {"start-at", "TIME", "load, then wait until TIME (seconds since 1970), then begin",
          OPTION_REAL, &a->start_at_s, 0, UINT32_MAX, NULL},
         {"zipf", "THETA", "skew of the choice of records (default 0.99)", OPTION_REAL, &a->theta, 0,
-         1, NULL},
+         1, &a->theta_given},
         {"uniform", NULL, "choose all records equally often", OPTION_FLAG, &a->uniform, 0, 0, NULL},
     };
 

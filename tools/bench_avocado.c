@@ -68,9 +68,62 @@ static void close_client(void *handle)
     avo_close(handle);
 }
 
+/* The high half of a get's user word says which key it is for. */
+static enum avo_status read_txn(struct bench_txn *t)
+{
+    struct avo_txn *txn = t->driver_state;
+    enum avo_status status =
+        txn != NULL ? avo_txn_restart(txn)
+                    : avo_txn_begin(t->handle, t->op == BENCH_READ4 ? AVO_TXN_READ_ONLY : 0, &txn);
+    struct avo_request get = {.op = AVO_GET};
+
+    t->driver_state = txn;
+    for (uint64_t i = 0; status == AVO_OK && i < t->keys_n; i++) {
+        get.key = t->keys[i].name;
+        get.key_len = t->keys[i].name_len;
+        status = avo_txn_start_get(txn, &get, i << 32 | t->user);
+        t->pending += status == AVO_OK;
+    }
+    return status;
+}
+
+static enum avo_status commit_txn(struct bench_txn *t)
+{
+    enum avo_status status = AVO_OK;
+
+    for (const struct bench_txn_key *k = t->keys; status == AVO_OK && k < t->keys + t->keys_n;
+         k++) {
+        if (k->is_written) {
+            status = avo_txn_put(t->driver_state, k->name, k->name_len, k->value, k->value_len);
+        }
+    }
+    status = status == AVO_OK ? avo_txn_start_commit(t->driver_state, t->user) : status;
+    t->pending += status == AVO_OK;
+    return status;
+}
+
+static enum avo_status take_txn(struct bench_txn *t, const struct avo_completion *got)
+{
+    if (got->op != AVO_GET || (got->status != AVO_OK && got->status != AVO_NOT_FOUND)) {
+        return got->status;
+    }
+    return bench_txn_store(&t->keys[got->user >> 32], 0,
+                           (struct bytes){got->value, got->value_len});
+}
+
+static void end_txn(struct bench_txn *t)
+{
+    avo_txn_free(t->driver_state);
+    t->driver_state = NULL;
+}
+
+static const struct bench_txn_driver driver = {
+    .read = read_txn, .commit = commit_txn, .take = take_txn, .end = end_txn};
+
 const struct bench_target bench_avocado = {
     .name = "avocado",
     .has_scans = true,
+    .txn = &driver,
     .look = look,
     .open = open_client,
     .submit = submit,

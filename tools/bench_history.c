@@ -67,7 +67,6 @@ void bench_history_add(struct bench_history *h, const struct history_op *o)
     bool done = !is_cas && (o->status == AVO_OK || o->status == AVO_NOT_FOUND);
     bool unknown = o->status == AVO_INDETERMINATE;
     json_t *line;
-    char *text;
 
     done = done || o->status == AVO_OK;
     if (is_cas && !done && !lost && !unknown) {
@@ -84,7 +83,13 @@ void bench_history_add(struct bench_history *h, const struct history_op *o)
     (void)json_object_set_new(line, "invoke_ns", json_integer((json_int_t)o->invoke_ns));
     (void)json_object_set_new(line, "return_ns",
                               unknown ? json_null() : json_integer((json_int_t)o->return_ns));
-    text = json_dumps(line, JSON_COMPACT);
+    bench_history_write(h, line);
+}
+
+void bench_history_write(struct bench_history *h, json_t *line)
+{
+    char *text = json_dumps(line, JSON_COMPACT);
+
     if (text != NULL) {
         (void)fprintf(h->to, "%s\n", text); /* one call: lines of two threads do not mix */
     }

@@ -17,6 +17,7 @@
 
 #include "client/avocado.h"
 
+#include <jansson.h>
 #include <stdbool.h>
 
 struct bench_history;
@@ -36,6 +37,8 @@ struct history_op {
 struct bench_history *bench_history_open(const char *path);
 /* May be called by several threads at once. */
 void bench_history_add(struct bench_history *h, const struct history_op *o);
+/* The same for a line of another form, which it takes over. */
+void bench_history_write(struct bench_history *h, json_t *line);
 /* False if anything could not be written. NULL is allowed. */
 bool bench_history_close(struct bench_history *h);
 

@@ -96,6 +96,9 @@ static bool submit(struct state *t, struct client *c, uint32_t place)
         s->serial++;
         rmw.value_len = history_value(t, s);
         rmw.value = t->text;
+    } else if (s->is_load && workload_has(&t->b->workload, BENCH_TRANSFER)) {
+        rmw.value_len = strlen(BENCH_OPENING_BALANCE);
+        rmw.value = BENCH_OPENING_BALANCE;
     } else if (is_put(s)) {
         rmw.value_len = (size_t)t->b->value_size;
         rmw.value = t->noise + prng_below(&t->prng, NOISE_BYTES);
@@ -107,6 +110,34 @@ static bool submit(struct state *t, struct client *c, uint32_t place)
                                                      : submit_op(t, c, s, &rmw, place);
     if (status != AVO_OK) {
         note_error(t, status, t->b->target->last_error(c->handle));
+        return false;
+    }
+    t->in_flight++;
+    return true;
+}
+
+static bool is_txn(const struct slot *s)
+{
+    return s->step.op >= BENCH_LISTS;
+}
+
+/* False: it ended at once. */
+static bool submit_txn(struct state *t, struct client *c, uint32_t place)
+{
+    struct slot *s = &c->slots[place];
+
+    if (s->txn == NULL) {
+        s->txn = bench_txn_new(t->b, c->handle, place, bench_txn_keys_max(&t->b->workload));
+    }
+    if (s->txn == NULL) {
+        note_error(t, AVO_NO_MEMORY, "");
+        return false;
+    }
+    s->txn->client = s->logical;
+    bench_txn_plan(s->txn, s->step, &t->prng);
+    s->step.op = s->txn->op;
+    if (bench_txn_start(s->txn) != AVO_OK) {
+        note_error(t, s->txn->status, bench_txn_why(s->txn));
         return false;
     }
     t->in_flight++;
@@ -150,7 +181,7 @@ bool slot_start(struct state *t, struct client *c, uint64_t due_ns)
         return false;
     }
     s->began_ns = due_ns != 0 ? due_ns : bench_now_ns();
-    if (!submit(t, c, place)) {
+    if (!(is_txn(s) ? submit_txn(t, c, place) : submit(t, c, place))) {
         return false;
     }
     c->free_n--;
@@ -235,6 +266,35 @@ static void keep_found(struct slot *s, const struct avo_completion *got)
     }
 }
 
+static void release_slot(const struct state *t, struct client *c, uint32_t place,
+                         enum avo_status status)
+{
+    /* After an unknown outcome this sequential client is still busy, for all a checker knows. */
+    if (t->b->history != NULL && status == AVO_INDETERMINATE) {
+        c->slots[place].logical += t->b->clients * t->slots_n;
+    }
+    c->free[c->free_n++] = place;
+}
+
+static void complete_txn(struct state *t, struct client *c, uint32_t place, uint64_t now_ns)
+{
+    const struct slot *s = &c->slots[place];
+
+    t->in_flight--;
+    release_slot(t, c, place, s->txn->status);
+    if (s->txn->status != AVO_OK) {
+        note_error(t, s->txn->status, bench_txn_why(s->txn));
+        return;
+    }
+    count(t, s, &(struct avo_completion){.status = AVO_OK}, now_ns);
+    if (atomic_load_explicit(&t->b->measuring, memory_order_relaxed)) {
+        t->b->books.commits[t->w->first + (size_t)(c - t->clients)]++;
+    }
+    if (s->step.op == BENCH_AUDIT) {
+        bench_txn_judge_sum(t->b, s->txn->amount);
+    }
+}
+
 void slot_complete(struct state *t, struct client *c, const struct avo_completion *got,
                    uint64_t now_ns)
 {
@@ -242,6 +302,12 @@ void slot_complete(struct state *t, struct client *c, const struct avo_completio
     struct slot *s = &c->slots[place];
     bool fine = is_fine(got->status);
 
+    if (is_txn(s)) {
+        if (bench_txn_advance(s->txn, got)) {
+            complete_txn(t, c, place, now_ns);
+        }
+        return;
+    }
     t->in_flight--;
     if (t->b->history != NULL) {
         write_history(t, s, got, now_ns);
@@ -262,11 +328,7 @@ void slot_complete(struct state *t, struct client *c, const struct avo_completio
     if (fine || s->is_load) {
         count(t, s, got, now_ns);
     }
-    /* After an unknown outcome this sequential client is still busy, for all a checker knows. */
-    if (t->b->history != NULL && got->status == AVO_INDETERMINATE) {
-        s->logical += t->b->clients * t->slots_n;
-    }
-    c->free[c->free_n++] = place;
+    release_slot(t, c, place, got->status);
 }
 
 /* True when the scan is over. */
@@ -308,5 +370,9 @@ void slot_give_up(struct state *t, struct client *c, uint32_t place)
     struct avo_completion unknown = {
         .user = place, .op = op_of(&c->slots[place]), .status = AVO_INDETERMINATE};
 
-    write_history(t, &c->slots[place], &unknown, 0);
+    if (is_txn(&c->slots[place])) {
+        bench_txn_give_up(c->slots[place].txn);
+    } else {
+        write_history(t, &c->slots[place], &unknown, 0);
+    }
 }

@@ -52,6 +52,38 @@ static void print_row(const char *name, const struct histogram *h, double second
                  quantile_us(h, 0.99), quantile_us(h, 0.999), us((double)h->max));
 }
 
+static void print_books(const struct bench *b)
+{
+    uint64_t least = UINT64_MAX, most = 0;
+
+    for (uint64_t i = 0; i < b->clients; i++) {
+        least = b->books.commits[i] < least ? b->books.commits[i] : least;
+        most = b->books.commits[i] > most ? b->books.commits[i] : most;
+    }
+    (void)printf("%" PRIu64 " attempts met a conflict and ran again; each client committed %" PRIu64
+                 " to %" PRIu64 "\n",
+                 atomic_load(&b->books.conflicts), least, most);
+    if (b->books.audits > 0) {
+        (void)printf("the sum of all accounts is %" PRId64 "; it was wrong in %" PRIu64
+                     " of %" PRIu64 " audits\n",
+                     atomic_load(&b->books.sum), atomic_load(&b->books.wrong_sums),
+                     atomic_load(&b->books.audits));
+    }
+}
+
+static json_t *books_json(const struct bench *b)
+{
+    json_t *commits = json_array();
+
+    for (uint64_t i = 0; i < b->clients; i++) {
+        (void)json_array_append_new(commits, json_integer((json_int_t)b->books.commits[i]));
+    }
+    return json_pack("{s:I s:o s:I s:I s:o*}", "conflicts", (json_int_t)b->books.conflicts,
+                     "commits_by_client", commits, "audits", (json_int_t)b->books.audits,
+                     "wrong_sums", (json_int_t)b->books.wrong_sums, "sum",
+                     b->books.audits > 0 ? json_integer(b->books.sum) : NULL);
+}
+
 void bench_report_print(const char *title, const struct bench_result *r)
 {
     struct histogram *all = merge_all(r);
@@ -88,6 +120,9 @@ void bench_report_print(const char *title, const struct bench_result *r)
         (void)printf("; %" PRIu64 " compare-and-sets lost a race", r->tally.lost_races);
     }
     (void)printf("\n");
+    if (r->txns != NULL) {
+        print_books(r->txns);
+    }
     if (r->rate > 0) {
         (void)printf(
             "open loop: %" PRIu64 "/s asked for, %" PRIu64 " due and not begun at the end%s\n",
@@ -157,6 +192,9 @@ json_t *bench_report_json(const struct bench_result *r, json_t *config)
     (void)json_object_set_new(o, "loaded", json_integer((json_int_t)r->loaded));
     (void)json_object_set_new(o, "load_seconds", json_real(r->load_seconds));
     (void)json_object_set_new(o, "by_op", by_op);
+    if (r->txns != NULL) {
+        (void)json_object_set_new(o, "transactions", books_json(r->txns));
+    }
     (void)json_object_set_new(o, "config", config);
     free(all);
     return o;

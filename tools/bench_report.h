@@ -13,6 +13,7 @@ struct bench_result {
     double seconds;           /* measured */
     uint64_t loaded;
     double load_seconds;
+    const struct bench *txns; /* the run, if it was one of transactions */
     bool interrupted;
     uint64_t rate;   /* open loop: operations a second that were asked for; 0: closed loop */
     uint64_t behind; /* open loop: operations that were due and not begun at the end */

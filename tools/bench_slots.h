@@ -30,6 +30,7 @@ struct slot {
     size_t found_len;
     struct avo_scan *scan; /* under way, or NULL */
     size_t scanned_n, scanned_bytes;
+    struct bench_txn *txn; /* made for the first transaction, and used again */
 };
 
 struct client {

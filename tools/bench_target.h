@@ -13,11 +13,13 @@
 #include <stdbool.h>
 
 struct bench;
+struct bench_txn_driver;
 
 struct bench_target {
-    const char *name; /* --cluster NAME://... means this one */
-    bool has_scans;   /* the handle is a struct avo_client */
-    bool lock_step;   /* one operation at a time on a connection */
+    const char *name;                   /* --cluster NAME://... means this one */
+    bool has_scans;                     /* the handle is a struct avo_client */
+    bool lock_step;                     /* one operation at a time on a connection */
+    const struct bench_txn_driver *txn; /* NULL: it has no transactions */
     /* Before anything: is it there? Sets b->nodes_n. `why` is one line about a failure. */
     enum avo_status (*look)(struct bench *b, char *why, size_t why_size);
     /* The number-th client, for in_flight operations at once. */

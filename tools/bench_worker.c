@@ -288,6 +288,7 @@ static void release(struct state *t)
     for (uint64_t i = 0; t->clients != NULL && i < t->w->clients_n; i++) {
         for (uint32_t k = 0; t->clients[i].slots != NULL && k < t->slots_n; k++) {
             avo_scan_close(t->clients[i].slots[k].scan);
+            bench_txn_free(t->clients[i].slots[k].txn);
             free(t->clients[i].slots[k].found);
         }
         t->b->target->close(t->clients[i].handle);

@@ -12,6 +12,7 @@
 #include "client/avocado.h"
 #include "tools/bench_history.h"
 #include "tools/bench_target.h"
+#include "tools/bench_txn.h"
 #include "tools/bench_workload.h"
 #include "tools/histogram.h"
 
@@ -25,9 +26,18 @@ enum bench_phase {
 };
 
 enum {
-    STATUSES_N = AVO_OVERFLOW + 1,
+    STATUSES_N = AVO_CONFLICT + 1,
     CLIENTS_MAX = 8192,
     DEPTH_MAX = 1024,
+};
+
+/* What the transactions of a run have done. */
+struct bench_books {
+    _Atomic uint64_t appends, audits, wrong_sums;
+    _Atomic int64_t sum; /* of the last audit */
+    /* Since measuring began: */
+    _Atomic uint64_t conflicts;
+    uint64_t commits[CLIENTS_MAX];
 };
 
 /* What all threads share. Set before they start, except for the atomics. */
@@ -44,6 +54,7 @@ struct bench {
     _Atomic int phase;
     _Atomic bool measuring; /* what ends now counts */
     _Atomic uint64_t load_next, loaded;
+    struct bench_books books;
 };
 
 struct bench_tally {

@@ -8,9 +8,10 @@
 const char *bench_op_name(enum bench_op op)
 {
     static const char *const names[BENCH_OPS] = {
-        [BENCH_GET] = "get", [BENCH_PUT] = "put",       [BENCH_INSERT] = "insert",
-        [BENCH_RMW] = "rmw", [BENCH_DELETE] = "delete", [BENCH_INCR] = "incr",
-        [BENCH_CAS] = "cas", [BENCH_SCAN] = "scan",
+        [BENCH_GET] = "get",           [BENCH_PUT] = "put",       [BENCH_INSERT] = "insert",
+        [BENCH_RMW] = "rmw",           [BENCH_DELETE] = "delete", [BENCH_INCR] = "incr",
+        [BENCH_CAS] = "cas",           [BENCH_SCAN] = "scan",     [BENCH_LISTS] = "txn",
+        [BENCH_TRANSFER] = "transfer", [BENCH_AUDIT] = "audit",   [BENCH_READ4] = "read4",
     };
 
     return names[op];
@@ -44,6 +45,12 @@ const struct workload_mix workload_mixes[] = {
      false},
     {"cas", "compare-and-sets only, each after a get", {[BENCH_CAS] = 100}, false},
     {"incr", "increments of counters only", {[BENCH_INCR] = 100}, false},
+    {"txn",
+     "transactions of 1 to 4 appends to lists and reads of them",
+     {[BENCH_LISTS] = 100},
+     false},
+    {"bank", "transactions that move money between two accounts", {[BENCH_TRANSFER] = 100}, false},
+    {"read4", "transactions that read four records", {[BENCH_READ4] = 100}, false},
     {NULL, NULL, {0}, false},
 };
 
@@ -55,6 +62,17 @@ const struct workload_mix *workload_named(const char *name)
         }
     }
     return NULL;
+}
+
+bool workload_has_transactions(const struct workload *w)
+{
+    return workload_has(w, BENCH_LISTS) || workload_has(w, BENCH_TRANSFER) ||
+           workload_has(w, BENCH_READ4);
+}
+
+uint64_t workload_records_min(const struct workload *w)
+{
+    return workload_has(w, BENCH_READ4) ? 4 : workload_has(w, BENCH_TRANSFER) ? 2 : 1;
 }
 
 void zipf_init(struct zipf *z, uint64_t n, double theta)
@@ -100,7 +118,7 @@ static uint64_t scatter(uint64_t v)
     return h;
 }
 
-static uint64_t choose_record(const struct workload *w, struct prng *p)
+uint64_t workload_record(const struct workload *w, struct prng *p)
 {
     uint64_t newest, back;
 
@@ -129,7 +147,7 @@ struct workload_step workload_next(struct workload *w, struct prng *p)
     }
     s.record = s.op == BENCH_INSERT
                    ? atomic_fetch_add_explicit(&w->next_insert, 1, memory_order_relaxed)
-                   : choose_record(w, p);
+                   : workload_record(w, p);
     if (s.op == BENCH_SCAN) {
         s.count = 1 + (uint32_t)prng_below(p, WORKLOAD_SCAN_MAX);
     }
@@ -155,6 +173,10 @@ size_t workload_key(const struct workload *w, uint64_t record, char *to)
     static const char digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
     uint64_t v = permute(record);
 
+    if (w->prefix[0] != '\0') {
+        return (size_t)snprintf(to, WORKLOAD_NAME_MAX, "%s%llu", w->prefix,
+                                (unsigned long long)record);
+    }
     if (w->plain_keys) {
         char text[24];
         int n = snprintf(text, sizeof(text), "k%llu", (unsigned long long)record);

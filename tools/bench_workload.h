@@ -23,6 +23,11 @@ enum bench_op {
     BENCH_INCR, /* of a counter beside the record */
     BENCH_CAS,  /* a get, then a compare-and-set of what it found; a lost race is no error */
     BENCH_SCAN, /* of the records that follow one in order, with values */
+    /* Transactions: */
+    BENCH_LISTS,    /* appends to lists, and reads of them */
+    BENCH_TRANSFER, /* between two accounts */
+    BENCH_AUDIT,    /* reads all accounts */
+    BENCH_READ4,    /* reads four records */
     BENCH_OPS,
 };
 const char *bench_op_name(enum bench_op op);
@@ -55,6 +60,7 @@ struct workload {
     struct zipf zipf;
     size_t key_len;
     bool plain_keys;              /* "k17" instead of scattered ones, for histories */
+    char prefix[24];              /* unless empty, keys are this and a number */
     _Atomic uint64_t inserted;    /* records that exist by now */
     _Atomic uint64_t next_insert; /* number of the next one */
 };
@@ -68,8 +74,18 @@ struct workload_step {
 static const uint64_t WORKLOAD_COUNTER = UINT64_C(1) << 40;
 
 struct workload_step workload_next(struct workload *w, struct prng *p);
+uint64_t workload_record(const struct workload *w, struct prng *p);
 
-enum { WORKLOAD_KEY_MIN = 8, WORKLOAD_SCAN_MAX = 100 };
+static inline bool workload_has(const struct workload *w, enum bench_op op)
+{
+    return w->mix->percent[op] > 0;
+}
+
+bool workload_has_transactions(const struct workload *w);
+/* How many different records one step needs. */
+uint64_t workload_records_min(const struct workload *w);
+
+enum { WORKLOAD_KEY_MIN = 8, WORKLOAD_NAME_MAX = 48, WORKLOAD_SCAN_MAX = 100 };
 /* Key of a record, key_len bytes; distinct for distinct records below 2^48. Returns its length. */
 size_t workload_key(const struct workload *w, uint64_t record, char *to);
 

@@ -12,7 +12,7 @@
 struct backup_line {
     const char *file, *to, *since, *key, *ca, *prefix;
     uint64_t rate;
-    bool verifies, is_scheduled, forces, key_hex;
+    bool verifies, is_scheduled, forces, key_hex, is_snapshot;
 };
 
 static enum err count_records(struct backup_chain *chain, uint64_t *n, struct explain *why)
@@ -78,13 +78,13 @@ static enum err open_base(const struct backup_line *l, struct backup_job *j, str
 static void report(const struct backup_job *j, double seconds)
 {
     if (j->cli->json) {
-        cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:f}", "status", "OK", "records",
+        cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:f,s:b}", "status", "OK", "records",
                                  (json_int_t)j->records, "changed", (json_int_t)j->changed,
                                  "deleted", (json_int_t)j->deleted, "bytes", (json_int_t)j->bytes,
-                                 "seconds", seconds));
+                                 "seconds", seconds, "snapshot", j->is_snapshot));
         return;
     }
-    cli_print("backup: %" PRIu64 " records", j->records);
+    cli_print("backup: %" PRIu64 " records%s", j->records, j->is_snapshot ? " of one instant" : "");
     if (j->base != NULL) {
         cli_print(" (%" PRIu64 " new or changed, %" PRIu64 " deleted)", j->changed, j->deleted);
     }
@@ -101,7 +101,8 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
         .recipients = l->to != NULL ? l->to : backup_beside_profile(c, "recovery.pub", usual),
         .base = l->since == NULL ? NULL : chain,
         .base_ca = l->ca,
-        .rate = l->rate};
+        .is_snapshot = l->is_snapshot,
+        .rate = l->is_snapshot ? 0 : l->rate};
     uint64_t began_ms = cli_now_ms();
     struct explain why;
     enum err err = backup_read_prefix(l->prefix, l->key_hex, &j.head, &why);
@@ -143,7 +144,8 @@ static int take_to_stdout(const struct cli *c, const struct backup_line *l,
 
 static const char *contradiction(const struct backup_line *l)
 {
-    bool shapes = l->to != NULL || l->since != NULL || l->prefix != NULL || l->forces;
+    bool shapes =
+        l->to != NULL || l->since != NULL || l->prefix != NULL || l->forces || l->is_snapshot;
 
     if (l->is_scheduled && (shapes || l->verifies)) {
         return "--scheduled goes with --rate only; the policy says the rest";
@@ -153,6 +155,9 @@ static const char *contradiction(const struct backup_line *l)
     }
     if (!l->verifies && l->since == NULL && (l->key != NULL || l->ca != NULL)) {
         return "--key and --ca go with --verify or --since; --to names the keys to seal for";
+    }
+    if (l->is_snapshot && l->rate != BACKUP_RATE_DEFAULT && l->rate != 0) {
+        return "--snapshot reads at full speed; leave --rate out";
     }
     return l->rate != 0 && l->rate < 1000 ? "--rate must be 1000 or more, or 0 for no limit" : NULL;
 }
@@ -167,6 +172,8 @@ int cmd_backup(struct cli *c, int argc, char **argv)
          OPTION_TEXT, &l.since, 0, 0, NULL},
         {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &l.prefix, 0, 0, NULL},
         {"key-hex", NULL, "P is hexadecimal", OPTION_FLAG, &l.key_hex, 0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &l.is_snapshot, 0, 0, NULL},
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
          OPTION_NUMBER, &l.rate, 0, UINT32_MAX, NULL},
         {"force", NULL, "replace FILE, once the new backup is whole", OPTION_FLAG, &l.forces, 0, 0,

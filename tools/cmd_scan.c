@@ -2,6 +2,7 @@
 /* avocado scan, avocado export: the keys of a range. */
 #include "tools/cli.h"
 #include "tools/records.h"
+#include "tools/snapshot.h"
 
 #include "common/limits.h"
 
@@ -14,7 +15,7 @@
 struct scan_line {
     const char *prefix, *cursor;
     uint64_t limit;
-    bool reverse, values, key_hex;
+    bool reverse, values, key_hex, is_snapshot;
     bool exports;    /* in the form that import reads whatever the bytes are */
     bool raw;        /* plain lines, also those that cannot be told apart */
     bool has_cursor; /* the command takes one */
@@ -165,6 +166,38 @@ static int run(const struct cli *c, struct avo_client *client, struct scan_line 
     return cli_fail_status(c, status, avo_last_error(client));
 }
 
+static int print_snapshot(const struct cli *c, const struct scan_line *line,
+                          const struct snapshot *s)
+{
+    if (line->exports) {
+        records_write_first(stdout);
+    }
+    for (size_t i = 0; i < s->n && !ferror(stdout); i++) {
+        const struct snapshot_entry *e = &s->entries[i];
+        struct record r = {e->key.p, e->value.p, e->key.n, e->value.n, .ttl_ms = e->ttl_ms};
+
+        if (is_ambiguous(c, line, r)) {
+            return refuse_ambiguous(c, &r);
+        }
+        print_entry(c, line, &r);
+    }
+    print_end(c, line, s->n, s->cursor);
+    return CLI_OK;
+}
+
+static int run_snapshot(const struct cli *c, struct avo_client *client,
+                        const struct scan_line *line, const struct avo_scan_options *options)
+{
+    struct snapshot s = {0};
+    struct explain why;
+    enum avo_status status = snapshot_take(&s, client, options, c->timeout_ms, &why);
+    int code =
+        status == AVO_OK ? print_snapshot(c, line, &s) : cli_fail_status(c, status, why.text);
+
+    snapshot_clear(&s);
+    return code;
+}
+
 /* Between START and END, as the words and options say. */
 static int scan(struct cli *c, struct scan_line *line, char **words, int words_n)
 {
@@ -191,7 +224,7 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
 
         client = cli_open(c, NULL, &code);
         if (client != NULL) {
-            code = run(c, client, line, &o);
+            code = line->is_snapshot ? run_snapshot(c, client, line, &o) : run(c, client, line, &o);
             avo_close(client);
         }
     }
@@ -216,6 +249,8 @@ int cmd_scan(struct cli *c, int argc, char **argv)
          &line.raw, 0, 0, NULL},
         {"cursor", "C", "go on where a scan of the same range stopped", OPTION_TEXT, &line.cursor,
          0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
         {"key-hex", NULL, "START, END and P are hexadecimal, and keys are printed so", OPTION_FLAG,
          &line.key_hex, 0, 0, NULL},
         {0},
@@ -237,6 +272,8 @@ int cmd_export(struct cli *c, int argc, char **argv)
     struct scan_line line = {.values = true, .exports = true};
     const struct option_spec specs[] = {
         {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
         {"key-hex", NULL, "START, END and P are hexadecimal", OPTION_FLAG, &line.key_hex, 0, 0,
          NULL},
         {0},

@@ -1,6 +1,6 @@
 # What the programs are made of, so that tests can reach it.
 tools_lib = static_library('tools', files('bench.c', 'bench_avocado.c', 'bench_history.c', 'bench_html.c', 'bench_merge.c', 'bench_ops.c', 'bench_pace.c',
-    'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'cluster_dir.c',
+    'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_txn.c', 'bench_txn_work.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'cluster_dir.c',
     'doctor.c', 'doctor_dpdk.c', 'doctor_files.c', 'doctor_process.c', 'durable.c', 'escape.c', 'found.c', 'histogram.c', 'lines.c',
     'node_process.c', 'node_report.c', 'node_words.c', 'odd_keys.c', 'options.c', 'ports.c', 'records.c', 'room.c', 'sigstruct.c', 'slurp.c', 'status_connections.c', 'status_memory.c', 'status_services.c',
     'policy_edit.c', 'supervisor_call.c', 'transfer.c', 'utf.c', 'watch_alarms.c', 'watch_view.c'), port_secret,
@@ -26,7 +26,7 @@ programs += {
         'sources': files('avocado.c', 'cmd_attest.c', 'cmd_attest_fetch.c', 'cmd_attest_files.c',
             'cmd_attest_found.c', 'cmd_data.c', 'cmd_del.c', 'cmd_doctor.c', 'cmd_down.c', 'cmd_import.c',
             'cmd_measure.c', 'cmd_member.c', 'cmd_multi.c', 'cmd_policy.c', 'cmd_renew.c', 'cmd_restart.c', 'cmd_rmw.c',
-            'cmd_expire.c', 'terms.c', 'cmd_scan.c', 'cmd_status.c',
+            'cmd_expire.c', 'terms.c', 'cmd_scan.c', 'cmd_status.c', 'cmd_txn.c', 'snapshot.c', 'txn_script.c',
             'cmd_up.c', 'found_measure.c', 'supervisor.c', 'supervisor_ask.c', 'supervisor_cas.c',
             'supervisor_link.c', 'supervisor_renew.c', 'supervisor_service.c', 'up_gateway.c', 'up_processes.c', 'up_running.c', 'up_wishes.c',
             'cmd_upgrade.c', 'release.c', 'roll.c', 'upgrade_cas.c', 'upgrade_journal.c', 'upgrade_processes.c',

@@ -162,7 +162,7 @@ class ReadRatio(Experiment):
 class Deep(ReadRatio):
     name, title = "deep", "The same with 800 in flight"
     text = ("50 connections with 16 in flight on each, as redis-benchmark is often run. Avocado gets the same: 50 clients of 16. "
-            "etcd and memcached take one request at a time on a connection here and are left out.")
+            "etcd and memcached are left out.")
     in_flight = {"clients": 50, "depth": 16}
 
     def ratios(self, c):
@@ -181,7 +181,7 @@ class Deepest(Deep):
 
 class ValueSize(Experiment):
     name, title = "value_size", "Throughput by size of values"
-    text = "YCSB A (half reads, half writes), 8 clients with 16 in flight (etcd and memcached: 128 with one)."
+    text = "YCSB A (half reads, half writes), 8 clients with 16 in flight (memcached: 128 with one)."
 
     def sizes(self, c):
         return [64, 1024, 16384] if c.quick else [64, 256, 1024, 4096, 16384, 65536]

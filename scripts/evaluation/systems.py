@@ -39,6 +39,7 @@ def free_ports(n):
 class System:
     name = ""        # in plots
     guarantee = ""
+    cluster = ""     # set by start
     programs = ()    # that must be in $PATH
     package = ""     # where they come from
     clients, depth = 8, 16  # that make its best throughput with 128 operations in flight
@@ -221,11 +222,10 @@ class Memcached(System):
 class Etcd(System):
     name = "etcd TLS"
     guarantee = ("linearizable reads and writes, durable (Raft; its log is on a memory file system here). "
-                 "Loaded through its JSON gateway over HTTP/1.1; gRPC costs less")
+                 "Loaded over gRPC, as its own clients do")
     programs = ("etcd",)
     package = "etcd-server"
     on_disk = False
-    clients, depth = 128, 1  # HTTP/1.1 has no pipelining there
 
     def start(self):
         ca, key = self.certificate()

@@ -14,7 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from evaluation import ALL, clusters, durable, flames, gateway, paging, plots
+from evaluation import ALL, clusters, durable, flames, gateway, paging, plots, transactions
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
@@ -41,6 +41,10 @@ def made_up(name):
         return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
     if name == "paging":
         return {store: [dict.fromkeys(("keys", *paging.Paging.works), 5)] for store in (paging.BEYOND, "inside")}
+    if name == "transactions":
+        at = run(1000) | {"seconds": 1, "transactions": {"conflicts": 7, "commits_by_client": [400, 600]}}
+        points = (transactions.TRANSFERS, transactions.CONTENDED, transactions.FOUR, transactions.GETS)
+        return {system: dict.fromkeys(points, [at]) for system in ("Avocado", "etcd TLS")}
     if name == "backup":
         return {"1000": [dict.fromkeys(durable.Backup.columns, 1.5)]}
     if name == "counts":
