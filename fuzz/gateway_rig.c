@@ -126,6 +126,43 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     if (q->op != AVO_GET && result.status == AVO_OK) {
         k->cell.version.ts = ++r->writes;
     }
+    result.ttl_ms = (q->flags & AVO_RETURN_TTL) != 0 ? result.ttl_ms : 0;
+    return result;
+}
+
+/* What a transaction has asked for, with the versions that its gets have found. */
+struct rig_txn {
+    size_t n;
+    struct avo_request requests[2 * AVO_TXN_KEYS_MAX];
+};
+
+static enum avo_status commit(struct rig *r, const struct rig_txn *t)
+{
+    /* The gets come first. */
+    for (const struct avo_request *q = t->requests; q < t->requests + t->n; q++) {
+        if (serve_request(r, q).version.ts != q->version.ts && q->op == AVO_GET) {
+            return AVO_CONFLICT;
+        }
+    }
+    return AVO_OK;
+}
+
+static struct avo_result serve_in_txn(struct rig *r, const struct ask *a)
+{
+    struct rig_txn *t = a->txn->handle != NULL ? a->txn->handle : calloc(1, sizeof(*t));
+    struct avo_result result = {.status = AVO_OK};
+
+    CHECK(t != NULL);
+    a->txn->handle = t;
+    if (a->kind == ASK_COMMIT) {
+        return (struct avo_result){.status = commit(r, t)};
+    }
+    CHECK(a->request.op <= AVO_DELETE && a->request.when == AVO_ALWAYS);
+    if (a->request.op == AVO_GET) {
+        result = serve_request(r, &a->request);
+    }
+    t->requests[t->n] = a->request;
+    t->requests[t->n++].version = result.version;
     return result;
 }
 
@@ -142,8 +179,12 @@ void rig_answer(struct rig *r, enum avo_status fault)
         CHECK(a != NULL);
     }
     STAILQ_REMOVE_HEAD(&r->user.asks, link);
-    if (fault == AVO_OK) {
-        result = serve_request(r, &a->request);
+    if (a->kind == ASK_RESTART || a->kind == ASK_END) {
+        free(a->txn->handle);
+        a->txn->handle = NULL;
+        result.status = AVO_OK;
+    } else if (fault == AVO_OK) {
+        result = a->txn != NULL ? serve_in_txn(r, a) : serve_request(r, &a->request);
     }
     ask_finish(a, &result);
     rig_advance(r);

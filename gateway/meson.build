@@ -6,6 +6,7 @@ gateway_lib = static_library('gateway', files(
     'resp/word.c',
     'commands/call.c',
     'commands/cell.c',
+    'commands/cells.c',
     'commands/client.c',
     'commands/describe.c',
     'commands/dispatch.c',

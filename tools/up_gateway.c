@@ -27,7 +27,7 @@ static const char users_text[] =
     "  - user: default\n"
     "    client: client.yaml\n"
     "    uid: own              # the Unix user who started the cluster needs no password\n"
-    "    transactions: atomic  # or one-by-one: MULTI over several keys runs, without isolation\n";
+    "    transactions: atomic  # or one-by-one: MULTI, MSET, MGET, DEL of any size, not atomic\n";
 
 /* 0: it is none. */
 static uint16_t port_of(const char *text)

@@ -46,16 +46,6 @@ void call_settle(struct call *c)
     session_wake(c->session);
 }
 
-bool call_has_only_key(const struct call *c, struct bytes key)
-{
-    for (size_t i = 0; i < c->keys.n; i++) {
-        if (!bytes_equal(call_key(c, i), key)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* ---- the store ---- */
 
 struct avo_request *call_request(struct call *c, enum avo_op op)
@@ -85,13 +75,16 @@ void call_ask(struct call *c, call_then *then)
 void call_send(struct call *c, struct ask *a)
 {
     a->call = c;
-    if (c->cell != NULL) {
-        struct avo_result result = cell_serve(c->cell, &a->request);
+    if (c->cells != NULL) {
+        struct bytes key = {a->request.key, a->request.key_len};
+        struct avo_result result = cell_serve(cells_find(c->cells, key), &a->request);
 
         a->done(a, &result);
         return;
     }
     c->pending++;
+    a->txn = NULL;
+    a->kind = ASK_REQUEST;
     a->since_ms = c->session->engine->now_ms;
     STAILQ_INSERT_TAIL(&c->session->user->asks, a, link);
 }
@@ -101,7 +94,7 @@ void ask_finish(struct ask *a, const struct avo_result *result)
     struct call *c = a->call;
 
     c->pending--;
-    if (result->status == AVO_OK || result->status == AVO_MISMATCH) {
+    if (a->kind == ASK_REQUEST && (result->status == AVO_OK || result->status == AVO_MISMATCH)) {
         transaction_saw_key(c->session, (struct bytes){a->request.key, a->request.key_len});
     }
     a->done(a, result);
@@ -173,9 +166,13 @@ void call_fail_arity(struct call *c)
     reply_error(&c->reply, "ERR wrong number of arguments for '%s' command", c->command->name);
 }
 
-void call_fail_cross_slot(struct call *c)
+void call_fail_too_large(struct call *c)
 {
-    reply_error(&c->reply, "CROSSSLOT Keys in request don't hash to the same slot");
+    buffer_clear(&c->reply.buffer);
+    reply_error(&c->reply,
+                "ERR One atomic step may name %d keys and write %zu bytes; nothing was done. "
+                "Split it, or give this user 'transactions: one-by-one'",
+                AVO_TXN_KEYS_MAX, c->session->user->value_max);
 }
 
 bool call_integer(struct call *c, struct bytes word, int64_t *ret)

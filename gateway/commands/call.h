@@ -5,11 +5,11 @@
 /*
  * One command from its arrival to its reply. A handler either replies, or asks the store and names
  * the function that goes on with the result. The call is done when a function returns and nothing
- * is pending. In a transaction the same handlers run against a copy of the key (cell.h).
+ * is pending. In a transaction the same handlers run against copies of the keys (cells.h).
  */
 
 #include "common/check.h"
-#include "gateway/commands/cell.h"
+#include "gateway/commands/cells.h"
 #include "gateway/commands/session.h"
 #include "gateway/commands/table.h"
 #include "gateway/resp/reply.h"
@@ -36,7 +36,8 @@ struct call {
     uint64_t ends_at, started_at; /* in the bytes that the session has received */
     struct call *twin;            /* gets the same reply */
     struct reply reply;
-    struct cell *cell; /* stands in for the store */
+    const struct cells *cells; /* stand in for the store */
+    struct update *update;     /* under way for this call */
     call_then *then;
     size_t size, argc;
     union {
@@ -59,7 +60,11 @@ static inline struct bytes call_key(const struct call *c, size_t i)
     return c->argv[c->keys.first + i * c->keys.step];
 }
 
-bool call_has_only_key(const struct call *c, struct bytes key);
+/* Only while the call runs on cells. */
+static inline struct cell *call_cell(const struct call *c, size_t i)
+{
+    return cells_find(c->cells, call_key(c, i));
+}
 
 static inline struct bytes result_value(const struct avo_result *r)
 {
@@ -81,7 +86,7 @@ void call_send(struct call *c, struct ask *a);
 void call_fail(struct call *c, enum avo_status status);
 void call_fail_syntax(struct call *c);
 void call_fail_arity(struct call *c);
-void call_fail_cross_slot(struct call *c);
+void call_fail_too_large(struct call *c);
 /* These reply with the error and return false. */
 bool call_integer(struct call *c, struct bytes word, int64_t *ret);
 bool call_may(struct call *c, unsigned rights, struct bytes key);
@@ -95,14 +100,19 @@ enum each_reply { EACH_VALUE, EACH_COUNT, EACH_OK };
 /* AVO_PUT writes the argument behind each key. */
 void each_key(struct call *c, enum avo_op op, enum avo_condition when, enum each_reply reply);
 
-/* ---- update.c: any function of one key as one atomic step, GW-5 ---- */
+/* ---- update.c: any function of any keys as one atomic step, GW-5 ---- */
 
 struct update_steps {
-    /* Reads and changes the cell, and replies. It may run several times. False: write nothing. */
-    bool (*evaluate)(struct call *c, struct cell *cell);
+    /* Reads and changes c->cells, and replies. It may run several times. False: write nothing. */
+    bool (*evaluate)(struct call *c);
     /* Optional. `stands`: the last evaluation returned true and has taken effect. */
     void (*end)(struct call *c, bool stands);
+    bool may_write;
 };
-void update_key(struct call *c, struct bytes key, struct update_steps steps);
+/* Takes the cells over. */
+void update_cells(struct call *c, struct cells *cells, struct update_steps steps);
+void update_add_keys(struct cells *cells, const struct call *c);
+/* Runs the call's handler on cells of its keys. */
+void update_call(struct call *c);
 
 #endif

@@ -142,20 +142,26 @@ struct avo_result cell_serve(struct cell *cell, const struct avo_request *q)
     return r;
 }
 
-bool cell_commit_request(const struct cell *cell, struct avo_request *q)
+bool cell_write_request(const struct cell *cell, struct avo_request *q)
 {
-    *q = (struct avo_request){.op = cell->exists ? AVO_EXPIRE : AVO_DELETE,
-                              .when = cell->existed ? AVO_IF_VERSION : AVO_IF_ABSENT,
-                              .version = cell->version,
-                              .ttl_ms = cell->has_new_ttl ? cell->ttl_ms : 0};
-    if (!cell->exists) {
-        return cell->existed;
-    }
-    if (cell->has_new_value) {
-        q->op = AVO_PUT;
+    *q = (struct avo_request){.op = cell->exists ? AVO_PUT : AVO_DELETE};
+    if (cell->exists) {
         q->value = buffer_bytes(&cell->value).p;
         q->value_len = buffer_length(&cell->value);
+        q->ttl_ms = cell->has_new_ttl ? cell->ttl_ms : 0;
         q->flags = cell->existed && !cell->has_new_ttl ? AVO_KEEP_TTL : 0;
     }
-    return cell->has_new_value || cell->has_new_ttl;
+    return cell->exists ? cell->has_new_value || cell->has_new_ttl : cell->existed;
+}
+
+bool cell_commit_request(const struct cell *cell, struct avo_request *q)
+{
+    bool has_changed = cell_write_request(cell, q);
+
+    if (cell->exists && !cell->has_new_value) {
+        *q = (struct avo_request){.op = AVO_EXPIRE, .ttl_ms = cell->ttl_ms};
+    }
+    q->when = cell->existed ? AVO_IF_VERSION : AVO_IF_ABSENT;
+    q->version = cell->version;
+    return has_changed;
 }

@@ -39,6 +39,8 @@ enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_su
 /* The result is valid until the next change. */
 struct avo_result cell_serve(struct cell *cell, const struct avo_request *q);
 
+/* Makes *q the put or delete that stores the changes, without the key. False: there are none. */
+bool cell_write_request(const struct cell *cell, struct avo_request *q);
 /* Makes *q the request that stores the changes if the key is still as it was read; the caller adds
  * the key. False: nothing has changed. */
 bool cell_commit_request(const struct cell *cell, struct avo_request *q);

@@ -60,8 +60,10 @@ static void reply_names(struct reply *r, const char *const *names, size_t n)
 /* Ends with the head of the array of subcommands. */
 static void reply_info(struct reply *r, const struct command *row)
 {
-    static const int first_last_step[KEYS_COUNTED + 1][3] = {
-        [KEYS_FIRST] = {1, 1, 1}, [KEYS_ALL] = {1, -1, 1}, [KEYS_PAIRS] = {1, -1, 2}};
+    static const int first_last_step[KEYS_COUNTED + 1][3] = {[KEYS_FIRST] = {1, 1, 1},
+                                                             [KEYS_TWO] = {1, 2, 1},
+                                                             [KEYS_ALL] = {1, -1, 1},
+                                                             [KEYS_PAIRS] = {1, -1, 2}};
     bool is_pubsub = (row->flags & COMMAND_PUBSUB) != 0;
     bool is_data = !is_pubsub && (row->flags & COMMAND_CONTROL) == 0;
     bool writes = is_data && (row->flags & COMMAND_WRITE) != 0;

@@ -63,6 +63,8 @@ static bool fits_session(struct call *c)
 
 static bool has_good_keys(struct call *c)
 {
+    unsigned flags = c->command->flags;
+
     for (size_t i = 0; i < c->keys.n; i++) {
         struct bytes key = call_key(c, i);
 
@@ -70,7 +72,10 @@ static bool has_good_keys(struct call *c)
             reply_error(&c->reply, "ERR a key has 1 to %d bytes, not %zu", KEY_MAX, key.n);
             return false;
         }
-        if (!call_may(c, c->command->flags & ACCESS_RIGHTS, key)) {
+        if (!call_may(c,
+                      i == 0 && (flags & COMMAND_KEEPS_FIRST) != 0 ? ACCESS_READ
+                                                                   : flags & ACCESS_RIGHTS,
+                      key)) {
             return false;
         }
     }
@@ -93,6 +98,15 @@ static bool may_take_effect(struct call *c)
     return false;
 }
 
+/* GW-5 */
+static bool needs_transaction(const struct call *c)
+{
+    unsigned flags = c->command->flags;
+
+    return c->keys.n > 1 && (flags & COMMAND_CONTROL) == 0 &&
+           ((flags & COMMAND_DIVISIBLE) == 0 || !c->session->user->habits.one_by_one);
+}
+
 void dispatch(struct call *c)
 {
     struct session *s = c->session;
@@ -103,6 +117,8 @@ void dispatch(struct call *c)
         transaction_saw_refusal(c);
     } else if (s->transaction.is_open && (c->command->flags & COMMAND_CONTROL) == 0) {
         transaction_queue(c);
+    } else if (needs_transaction(c)) {
+        update_call(c);
     } else {
         c->command->run(c);
     }

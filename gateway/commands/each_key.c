@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Commands of several keys. Each key is linearizable by itself; they go to the store in waves. */
+/* Commands of several keys. They run on cells, unless there is one key or the user has chosen
+ * `one-by-one`: then the keys go to the store in waves. */
 #include "gateway/commands/call.h"
 
 enum { WAVE_MAX = 64 };
@@ -34,7 +35,7 @@ static void on_part(struct ask *a, const struct avo_result *result)
     } else if (e->reply == EACH_VALUE) {
         reply_null(&p->reply);
     }
-    if (a->call->cell == NULL && a->call->pending == 0) {
+    if (a->call->cells == NULL && a->call->pending == 0) {
         go_on(a->call, e);
     }
 }
@@ -88,7 +89,7 @@ static void end(struct call *c, struct each *e)
 /* A cell answers at once, so in a transaction this loop runs through all waves. */
 static void go_on(struct call *c, struct each *e)
 {
-    while (c->pending == 0) {
+    while (c->cells != NULL || c->pending == 0) {
         for (size_t i = 0; i < e->wave_n; i++) {
             buffer_move(&c->reply.buffer, &e->parts[i].reply.buffer);
         }

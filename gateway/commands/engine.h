@@ -30,12 +30,27 @@ enum {
     USER_UPDATE_BUCKETS = 256,
 };
 
+/* A transaction of the store. It begins with the first ask that names it. */
+struct store_txn {
+    void *handle; /* for the driver */
+};
+
+enum ask_kind {
+    ASK_REQUEST, /* in a transaction: a get, put or delete without condition */
+    ASK_COMMIT,
+    /* These two never fail. */
+    ASK_RESTART, /* empties the transaction, which keeps its age */
+    ASK_END,
+};
+
 /* One request for the store. */
 struct ask {
     STAILQ_ENTRY(ask) link;
     struct call *call;
     void (*done)(struct ask *a, const struct avo_result *result);
     uint64_t since_ms; /* it ends AVO_BUSY if it cannot start within the user's timeout of this */
+    struct store_txn *txn; /* or NULL */
+    enum ask_kind kind;
     struct avo_request request;
 };
 

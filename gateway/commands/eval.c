@@ -76,13 +76,13 @@ static const struct loaded_script *load(struct call *c, struct bytes text)
 
 static void run(struct call *c, const struct script *script)
 {
-    if (c->keys.n > 1) {
-        call_fail_cross_slot(c);
-    } else if (c->keys.n == 0 || c->argc < 4 + script->arguments) {
-        reply_error(&c->reply, "ERR This script takes one key, and arguments: %zu",
+    if (c->keys.n == 0 || c->argc < 3 + c->keys.n + script->arguments) {
+        reply_error(&c->reply, "ERR This script takes a key, and arguments: %zu",
                     script->arguments);
+    } else if (c->cells == NULL) {
+        update_call(c);
     } else {
-        update_key(c, call_key(c, 0), (struct update_steps){.evaluate = script->evaluate});
+        (void)script->evaluate(c, call_cell(c, 0));
     }
 }
 

@@ -59,15 +59,13 @@ static bool read_expire(struct call *c, unsigned *ret_conditions, int64_t *ret_m
     return call_integer(c, c->argv[2], &given) && to_duration(c, given, c->command->flags, ret_ms);
 }
 
-static bool expire_on_condition(struct call *c, struct cell *cell)
+static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
 {
-    int64_t ms, left = cell_pttl(cell);
-    unsigned wanted, met = IF_NONE | IF_LESS;
+    struct cell *cell = call_cell(c, 0);
+    int64_t left = cell_pttl(cell);
+    unsigned met = IF_NONE | IF_LESS;
     bool applies;
 
-    if (!read_expire(c, &wanted, &ms)) {
-        return false;
-    }
     if (left >= 0) {
         met = IF_SOME | (ms > left ? IF_GREATER : 0U) | (ms < left ? IF_LESS : 0U);
     }
@@ -76,7 +74,6 @@ static bool expire_on_condition(struct call *c, struct cell *cell)
         cell_expire(cell, ms);
     }
     reply_integer(&c->reply, applies);
-    return true;
 }
 
 void cmd_expire(struct call *c)
@@ -87,8 +84,10 @@ void cmd_expire(struct call *c)
     if (!read_expire(c, &conditions, &ms)) {
         return;
     }
-    if (conditions != 0) {
-        update_key(c, call_key(c, 0), (struct update_steps){.evaluate = expire_on_condition});
+    if (conditions != 0 && c->cells == NULL) {
+        update_call(c);
+    } else if (conditions != 0) {
+        expire_on_condition(c, conditions, ms);
     } else if (ms <= 0) {
         cmd_del(c);
     } else {
@@ -97,18 +96,16 @@ void cmd_expire(struct call *c)
     }
 }
 
-static bool persist(struct call *c, struct cell *cell)
-{
-    reply_integer(&c->reply, cell->ttl_ms != 0);
-    if (cell->ttl_ms != 0) {
-        (void)cell_serve(cell, &(struct avo_request){.op = AVO_EXPIRE});
-    }
-    return true;
-}
-
 void cmd_persist(struct call *c)
 {
-    update_key(c, call_key(c, 0), (struct update_steps){.evaluate = persist});
+    if (c->cells == NULL) {
+        update_call(c);
+    } else if (call_cell(c, 0)->ttl_ms == 0) {
+        reply_integer(&c->reply, 0);
+    } else {
+        (void)call_request(c, AVO_EXPIRE);
+        call_ask(c, then_boolean);
+    }
 }
 
 static void then_ttl(struct call *c, const struct avo_result *result)

@@ -9,9 +9,12 @@
 /* strings.c */
 command_handler cmd_append, cmd_decr, cmd_decrby, cmd_get, cmd_getdel, cmd_getex, cmd_getset,
     cmd_incr, cmd_incrby, cmd_mget, cmd_mset, cmd_msetnx, cmd_set, cmd_setex, cmd_setnx, cmd_strlen;
+/* Whether this SET may depend on what its key holds. */
+bool set_may_read(const struct call *c);
 
 /* keys.c */
-command_handler cmd_del, cmd_delex, cmd_delifeq, cmd_exists, cmd_tag, cmd_type;
+command_handler cmd_copy, cmd_del, cmd_delex, cmd_delifeq, cmd_exists, cmd_rename, cmd_renamenx,
+    cmd_tag, cmd_type;
 
 /* expiry.c */
 command_handler cmd_expire, cmd_persist, cmd_ttl;

@@ -33,6 +33,85 @@ void cmd_delex(struct call *c)
     }
 }
 
+static void copy_cell(struct cell *to, const struct cell *from)
+{
+    cell_delete(to);
+    cell_set(to, buffer_bytes(&from->value));
+    if (from->ttl_ms != 0) {
+        cell_expire(to, cell_pttl(from));
+    }
+}
+
+static void rename_key(struct call *c, bool replaces)
+{
+    struct cell *from = call_cell(c, 0), *to = call_cell(c, 1);
+    bool moves = from != to && (replaces || !to->exists);
+
+    if (!from->exists) {
+        reply_error(&c->reply, "ERR no such key");
+        return;
+    }
+    if (moves) {
+        copy_cell(to, from);
+        cell_delete(from);
+    }
+    if (replaces) {
+        reply_ok(&c->reply);
+    } else {
+        reply_integer(&c->reply, moves);
+    }
+}
+
+void cmd_rename(struct call *c)
+{
+    rename_key(c, true);
+}
+
+void cmd_renamenx(struct call *c)
+{
+    rename_key(c, false);
+}
+
+/* False: it has replied. */
+static bool read_copy_options(struct call *c, bool *ret_replaces)
+{
+    int64_t database;
+
+    *ret_replaces = false;
+    for (size_t i = 3; i < c->argc; i++) {
+        if (word_is(c->argv[i], "replace")) {
+            *ret_replaces = true;
+        } else if (!word_is(c->argv[i], "db") || i + 1 == c->argc) {
+            call_fail_syntax(c);
+            return false;
+        } else if (!call_integer(c, c->argv[++i], &database)) {
+            return false;
+        } else if (database != 0) {
+            reply_error(&c->reply, "ERR DB index is out of range");
+            return false;
+        }
+    }
+    return true;
+}
+
+void cmd_copy(struct call *c)
+{
+    struct cell *from = call_cell(c, 0), *to = call_cell(c, 1);
+    bool replaces;
+
+    if (!read_copy_options(c, &replaces)) {
+        return;
+    }
+    if (from == to) {
+        reply_error(&c->reply, "ERR source and destination objects are the same");
+    } else if (from->exists && (replaces || !to->exists)) {
+        copy_cell(to, from);
+        reply_integer(&c->reply, 1);
+    } else {
+        reply_integer(&c->reply, 0);
+    }
+}
+
 static void then_type(struct call *c, const struct avo_result *result)
 {
     reply_status(&c->reply, result->status == AVO_OK ? "string" : "none");

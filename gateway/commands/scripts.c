@@ -9,7 +9,7 @@
 /* ARGV[i] of Lua, which counts from 1. */
 static struct bytes argument(const struct call *c, size_t i)
 {
-    return c->argv[3 + i];
+    return c->argv[2 + c->keys.n + i];
 }
 
 static bool answer(struct call *c, int64_t value)
@@ -72,11 +72,6 @@ static bool prolong(struct call *c, struct cell *cell)
     return prolong_from(c, cell, 0);
 }
 
-static bool prolong_by_writing(struct call *c, struct cell *cell)
-{
-    return cell_holds(cell, argument(c, 1)) ? put(c, cell, 0) && answer(c, 1) : answer(c, 0);
-}
-
 static bool prolong_or_acquire(struct call *c, struct cell *cell)
 {
     return cell->exists ? prolong(c, cell) : acquire(c, cell);
@@ -98,6 +93,49 @@ static bool add_if_absent(struct call *c, struct cell *cell)
         reply_ok(&c->reply);
     }
     return true;
+}
+
+/* ---- locks on all keys of the call ---- */
+
+static bool put_all_if(struct call *c, bool are_held)
+{
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (are_held ? !cell_holds(call_cell(c, i), argument(c, 1)) : call_cell(c, i)->exists) {
+            return answer(c, 0);
+        }
+    }
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (!put(c, call_cell(c, i), 0)) {
+            return false;
+        }
+    }
+    return answer(c, c->keys.n);
+}
+
+static bool acquire_all(struct call *c, struct cell *first)
+{
+    (void)first;
+    return put_all_if(c, false);
+}
+
+static bool prolong_all(struct call *c, struct cell *first)
+{
+    (void)first;
+    return put_all_if(c, true);
+}
+
+static bool release_all(struct call *c, struct cell *first)
+{
+    int64_t released = 0;
+
+    (void)first;
+    for (size_t i = 0; i < c->keys.n; i++) {
+        if (cell_holds(call_cell(c, i), argument(c, 1))) {
+            cell_delete(call_cell(c, i));
+            released++;
+        }
+    }
+    return answer(c, released);
 }
 
 /* ---- limiters with a fixed window: they answer the hits and the milliseconds left ---- */
@@ -257,9 +295,9 @@ const struct script scripts[] = {
     {"3ad9a162dace07271ecd3d4fb06ce2c770f0a4f0", 1, release, "redis-py: Lock.release"},
     {"568f251ae144c32659f1faa8c727866b755df9e0", 3, extend, "redis-py: Lock.extend"},
     {"7bac02815679914e98a2d3abfc299e10f958a8cd", 2, prolong, "redis-py: Lock.reacquire"},
-    {"f4ff5804413438b225344cea793df441cb292c90", 2, acquire, "redlock 4 and 5: acquire"},
-    {"e3bfef2d961bfd59db5714548a385da4d4a56eca", 2, prolong_by_writing, "redlock 4 and 5: extend"},
-    {"81e4c483ea051e9d8ca856306380f78372ae5eb6", 1, release, "redlock 4 and 5: release"},
+    {"f4ff5804413438b225344cea793df441cb292c90", 2, acquire_all, "redlock 4 and 5: acquire"},
+    {"e3bfef2d961bfd59db5714548a385da4d4a56eca", 2, prolong_all, "redlock 4 and 5: extend"},
+    {"81e4c483ea051e9d8ca856306380f78372ae5eb6", 1, release_all, "redlock 4 and 5: release"},
     {"1eee6b413e1fa4fe71225373c1f8c91b73cf1778", 1, release_or_report_expiry, "redsync: Unlock"},
     {"4750e06642e703bcef2e1abefcca484d491d5fb2", 2, prolong_or_acquire,
      "redsync: Extend with SetNXOnExtend"},

@@ -2,7 +2,8 @@
 #ifndef GATEWAY_COMMANDS_SCRIPTS_H
 #define GATEWAY_COMMANDS_SCRIPTS_H
 
-/* The Lua scripts of well-known libraries, each as a function of one key (GW-11). */
+/* The Lua scripts of well-known libraries, each as a function of its first key (GW-11).
+ * It finds any others by call_cell. */
 
 #include "gateway/commands/call.h"
 

@@ -25,7 +25,7 @@ void session_init(struct session *s, struct engine *e)
     s->id = ++e->counters.connections_accepted;
     s->memory = (struct memory){.allocator = &e->allocator, .limit = MEMORY_MAX};
     s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
-    s->input = s->output = s->held = s->transaction.key = empty;
+    s->input = s->output = s->held = empty;
     s->name = s->library_name = s->library_version = empty;
     STAILQ_INIT(&s->calls);
     STAILQ_INIT(&s->transaction.queued);

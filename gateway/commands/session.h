@@ -19,10 +19,9 @@ struct transaction {
     bool is_open, is_spoiled;
     struct calls queued;
     size_t queued_n, queued_bytes;
-    /* WATCH */
-    struct buffer key;
-    struct avo_tag version;
-    bool existed, has_changed;
+    SLIST_HEAD(, watch) watches;
+    size_t watches_n;
+    bool has_changed; /* a watched key has, or a WATCH has failed */
 };
 
 struct session {

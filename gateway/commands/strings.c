@@ -112,6 +112,13 @@ static bool read_options(struct call *c, unsigned command, struct options *ret)
            expiry_read(c, ret->argument[OPTION_TIME], limit->meaning, &ret->ttl_ms);
 }
 
+bool set_may_read(const struct call *c)
+{
+    const struct option *o = c->argc == 5 ? find_option(c->argv[3], FOR_SET) : NULL;
+
+    return c->argc > 3 && (o == NULL || o->kind != OPTION_TIME || !o->has_argument);
+}
+
 /* ---- reads ---- */
 
 void cmd_get(struct call *c)
@@ -198,7 +205,7 @@ void cmd_setex(struct call *c)
 
 void cmd_setnx(struct call *c)
 {
-    write_request(c, AVO_PUT, c->argv[c->argc - 1])->when = AVO_IF_ABSENT;
+    write_request(c, AVO_PUT, c->argv[2])->when = AVO_IF_ABSENT;
     call_ask(c, then_boolean);
 }
 
@@ -208,24 +215,43 @@ void cmd_getset(struct call *c)
     call_ask(c, then_old_value);
 }
 
-void cmd_mset(struct call *c)
+/* False: it has replied. */
+static bool values_fit(struct call *c)
 {
     for (size_t i = 2; i < c->argc; i += 2) {
         if (c->argv[i].n > c->session->user->value_max) {
             call_fail(c, AVO_TOO_BIG);
-            return;
+            return false;
         }
     }
-    each_key(c, AVO_PUT, AVO_ALWAYS, EACH_OK);
+    return true;
+}
+
+void cmd_mset(struct call *c)
+{
+    if (values_fit(c)) {
+        each_key(c, AVO_PUT, AVO_ALWAYS, EACH_OK);
+    }
 }
 
 void cmd_msetnx(struct call *c)
 {
-    if (call_has_only_key(c, call_key(c, 0))) {
+    bool are_absent = true;
+
+    if (c->keys.n == 1) {
         cmd_setnx(c);
-    } else {
-        call_fail_cross_slot(c);
+        return;
     }
+    if (!values_fit(c)) {
+        return;
+    }
+    for (size_t i = 0; are_absent && i < c->keys.n; i++) {
+        are_absent = !call_cell(c, i)->exists;
+    }
+    for (size_t i = 0; are_absent && i < c->keys.n; i++) {
+        cell_set(call_cell(c, i), c->argv[2 + 2 * i]);
+    }
+    reply_integer(&c->reply, are_absent);
 }
 
 void cmd_append(struct call *c)

@@ -25,11 +25,16 @@ enum command_flag {
     COMMAND_SECONDS = 1 << 10,
     COMMAND_UNIX_TIME = 1 << 11,
     COMMAND_PATTERNS = 1 << 12,
+    /* For transactions. */
+    COMMAND_READS_TTL = 1 << 13,   /* its cells must know their time to live */
+    COMMAND_DIVISIBLE = 1 << 14,   /* can run key by key */
+    COMMAND_KEEPS_FIRST = 1 << 15, /* only reads its first key */
 };
 
 enum command_keys {
     KEYS_NONE,
     KEYS_FIRST,   /* the first argument */
+    KEYS_TWO,     /* the first two */
     KEYS_ALL,     /* all arguments */
     KEYS_PAIRS,   /* every other argument */
     KEYS_COUNTED, /* the second argument says how many follow */

@@ -1,11 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
-/* MULTI, EXEC and WATCH on one key, GW-5. */
+/* MULTI, EXEC and WATCH, GW-5. */
 #include "gateway/commands/handlers.h"
 
-static void unwatch(struct transaction *t)
+struct watch {
+    struct ask ask; /* first, so that the ask leads back to the watch */
+    SLIST_ENTRY(watch) link;
+    bool was_absent;
+    struct avo_tag version;
+    struct bytes key; /* its bytes follow */
+};
+
+static void unwatch(struct session *s)
 {
-    buffer_clear(&t->key);
+    struct transaction *t = &s->transaction;
+    struct watch *w;
+
+    while ((w = SLIST_FIRST(&t->watches)) != NULL) {
+        SLIST_REMOVE_HEAD(&t->watches, link);
+        memory_give(&s->memory, w, sizeof(*w) + w->key.n);
+    }
+    t->watches_n = 0;
     t->has_changed = false;
+}
+
+static const struct watch *find_watch(const struct transaction *t, struct bytes key)
+{
+    const struct watch *w = SLIST_FIRST(&t->watches);
+
+    while (w != NULL && !bytes_equal(w->key, key)) {
+        w = SLIST_NEXT(w, link);
+    }
+    return w;
 }
 
 void transaction_discard(struct session *s)
@@ -19,7 +44,7 @@ void transaction_discard(struct session *s)
     }
     t->queued_n = t->queued_bytes = 0;
     t->is_open = t->is_spoiled = false;
-    unwatch(t);
+    unwatch(s);
 }
 
 void transaction_queue(struct call *c)
@@ -65,45 +90,67 @@ void transaction_saw_refusal(struct call *c)
 void transaction_saw_key(struct session *s, struct bytes key)
 {
     struct transaction *t = &s->transaction;
+    const struct watch *w = t->is_open ? NULL : find_watch(t, key);
 
-    if (!t->existed && bytes_equal(buffer_bytes(&t->key), key)) {
+    if (w != NULL && w->was_absent) {
         t->has_changed = true;
     }
 }
 
-static void then_watch(struct call *c, const struct avo_result *result)
+static void on_watched(struct ask *a, const struct avo_result *result)
+{
+    struct transaction *t = &a->call->session->transaction;
+    struct watch *w = (struct watch *)a;
+
+    w->was_absent = result->status != AVO_OK;
+    w->version = result->version;
+    if (result_is_failure(result) && !t->has_changed) {
+        t->has_changed = true;
+        call_fail(a->call, result->status);
+    }
+}
+
+static void watch_key(struct call *c, struct bytes key)
 {
     struct transaction *t = &c->session->transaction;
+    struct watch *w = t->watches_n < AVO_TXN_KEYS_MAX
+                          ? memory_take(&c->session->memory, sizeof(*w) + key.n)
+                          : NULL;
 
-    buffer_append(&t->key, call_key(c, 0));
-    t->existed = result->status == AVO_OK;
-    t->version = result->version;
-    t->has_changed = false;
-    reply_ok(&c->reply);
+    if (w == NULL) {
+        t->has_changed = true;
+        buffer_clear(&c->reply.buffer);
+        reply_error(&c->reply, "ERR A connection may watch %d keys", AVO_TXN_KEYS_MAX);
+        return;
+    }
+    w->was_absent = false;
+    w->key = (struct bytes){memcpy(w + 1, key.p, key.n), key.n};
+    w->ask.request = (struct avo_request){.op = AVO_GET, .key = w->key.p, .key_len = key.n};
+    w->ask.done = on_watched;
+    SLIST_INSERT_HEAD(&t->watches, w, link);
+    t->watches_n++;
+    call_send(c, &w->ask);
 }
 
 void cmd_watch(struct call *c)
 {
     struct transaction *t = &c->session->transaction;
-    struct bytes watched = buffer_bytes(&t->key);
 
     if (t->is_open) {
         reply_error(&c->reply, "ERR WATCH inside MULTI is not allowed");
-    } else if (!call_has_only_key(c, watched.n > 0 ? watched : call_key(c, 0))) {
-        t->has_changed = true;
-        call_fail_cross_slot(c);
-    } else if (watched.n > 0 || t->has_changed) {
-        reply_ok(&c->reply);
-    } else {
-        t->has_changed = true; /* unless the read succeeds */
-        (void)call_request(c, AVO_GET);
-        call_ask(c, then_watch);
+        return;
+    }
+    reply_ok(&c->reply); /* a failure replaces it */
+    for (size_t i = 0; i < c->keys.n && !t->has_changed; i++) {
+        if (find_watch(t, call_key(c, i)) == NULL) {
+            watch_key(c, call_key(c, i));
+        }
     }
 }
 
 void cmd_unwatch(struct call *c)
 {
-    unwatch(&c->session->transaction);
+    unwatch(c->session);
     reply_ok(&c->reply);
 }
 
@@ -129,25 +176,30 @@ void cmd_discard(struct call *c)
 
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
-static bool evaluate(struct call *exec, struct cell *cell)
+static bool evaluate(struct call *exec)
 {
     struct transaction *t = &exec->session->transaction;
     size_t reply_bytes = 0;
+    const struct watch *w;
     struct call *c;
 
-    if (t->has_changed ||
-        (buffer_length(&t->key) > 0 && t->existed && !cell_has_version(cell, t->version))) {
-        reply_null_array(&exec->reply);
-        return false;
+    SLIST_FOREACH(w, &t->watches, link)
+    {
+        const struct cell *cell = cells_find(exec->cells, w->key);
+
+        if (w->was_absent ? cell->exists : !cell_has_version(cell, w->version)) {
+            reply_null_array(&exec->reply);
+            return false;
+        }
     }
     STAILQ_FOREACH (c, &t->queued, link) {
         if (c->keys.n == 0) {
             continue;
         }
         buffer_clear(&c->reply.buffer);
-        c->cell = cell;
+        c->cells = exec->cells;
         c->command->run(c);
-        c->cell = NULL;
+        c->cells = NULL;
         c->is_done = true;
         reply_bytes += buffer_length(&c->reply.buffer);
         if (reply_bytes > SESSION_BYTES_MAX) {
@@ -167,48 +219,52 @@ static void end(struct call *exec, bool stands)
     transaction_discard(exec->session);
 }
 
-/* False: there are several. *ret is empty if there is none. */
-static bool find_key(const struct transaction *t, struct bytes *ret)
+static void execute(struct call *exec)
 {
+    struct session *s = exec->session;
+    const struct transaction *t = &s->transaction;
+    struct update_steps steps = {.evaluate = evaluate, .end = end};
+    size_t mentions = t->watches_n;
+    const struct watch *w;
     const struct call *c;
+    struct cells cells;
 
-    *ret = buffer_bytes(&t->key);
     STAILQ_FOREACH (c, &t->queued, link) {
-        if (ret->n == 0 && c->keys.n > 0) {
-            *ret = call_key(c, 0);
-        }
-        if (!call_has_only_key(c, *ret)) {
-            return false;
-        }
+        mentions += c->keys.n;
+        steps.may_write |= (c->command->flags & COMMAND_WRITE) != 0;
     }
-    return true;
+    if (mentions == 0 || !cells_init(&cells, &s->memory, mentions)) {
+        end(exec, mentions == 0);
+        return;
+    }
+    SLIST_FOREACH(w, &t->watches, link)
+    {
+        cells_add(&cells, w->key, NEED_VALUE);
+    }
+    STAILQ_FOREACH (c, &t->queued, link) {
+        update_add_keys(&cells, c);
+    }
+    if (s->user->habits.one_by_one && t->watches_n == 0 && cells.n > 1) {
+        cells_fini(&cells);
+        end(exec, true);
+    } else {
+        update_cells(exec, &cells, steps);
+    }
 }
 
 void cmd_exec(struct call *c)
 {
-    struct transaction *t = &c->session->transaction;
-    bool stands = false;
-    struct bytes key;
+    const struct transaction *t = &c->session->transaction;
 
     if (!t->is_open) {
         reply_error(&c->reply, "ERR EXEC without MULTI");
-        return;
-    }
-    if (t->is_spoiled) {
+    } else if (t->is_spoiled) {
         reply_error(&c->reply, "EXECABORT Transaction discarded because of previous errors.");
-    } else if (!find_key(t, &key)) {
-        stands =
-            c->session->user->habits.one_by_one && buffer_length(&t->key) == 0 && !t->has_changed;
-        if (!stands) {
-            call_fail_cross_slot(c);
-        }
+        end(c, false);
     } else if (t->has_changed) {
         reply_null_array(&c->reply);
-    } else if (key.n == 0) {
-        stands = true;
-    } else if (call_may(c, ACCESS_READ, key)) {
-        update_key(c, key, (struct update_steps){evaluate, end});
-        return;
+        end(c, false);
+    } else {
+        execute(c);
     }
-    end(c, stands);
 }

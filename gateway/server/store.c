@@ -17,6 +17,47 @@ static bool is_overdue(const struct account *a, uint64_t since_ms)
     return a->gateway->engine.now_ms - since_ms > a->user.habits.timeout_ms;
 }
 
+static bool is_tidying(const struct ask *ask)
+{
+    return ask->kind == ASK_RESTART || ask->kind == ASK_END;
+}
+
+/* A transaction keeps its writes in this process until the commit. */
+static bool ends_at_once(const struct ask *ask)
+{
+    return ask->txn != NULL &&
+           (is_tidying(ask) || (ask->kind == ASK_REQUEST && ask->request.op != AVO_GET));
+}
+
+static void tidy(const struct ask *ask)
+{
+    if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
+        avo_txn_free(ask->txn->handle);
+        ask->txn->handle = NULL;
+    }
+}
+
+static enum avo_status start_ask(const struct account *a, struct ask *ask)
+{
+    enum avo_status status;
+    struct avo_txn *txn;
+
+    if (ask->txn == NULL) {
+        return avo_start(a->client, &ask->request, (uintptr_t)ask);
+    }
+    txn = ask->txn->handle;
+    status = txn == NULL ? avo_txn_begin(a->client, 0, &txn) : AVO_OK;
+    if (status != AVO_OK) {
+        return status;
+    }
+    ask->txn->handle = txn;
+    if (ask->kind == ASK_COMMIT) {
+        return avo_txn_start_commit(txn, (uintptr_t)ask);
+    }
+    return ends_at_once(ask) ? avo_txn_request(txn, &ask->request, NULL)
+                             : avo_txn_start_get(txn, &ask->request, (uintptr_t)ask);
+}
+
 static void start_asks(struct account *a)
 {
     struct ask *ask;
@@ -25,17 +66,19 @@ static void start_asks(struct account *a)
     while ((ask = STAILQ_FIRST(&a->user.asks)) != NULL) {
         enum avo_status status = a->readiness == AVO_OK ? AVO_BUSY : AVO_UNAVAILABLE;
 
-        if (!is_overdue(a, ask->since_ms)) {
-            status =
-                is_connected(a) ? avo_start(a->client, &ask->request, (uintptr_t)ask) : AVO_BUSY;
-            a->is_blocked =
-                status == AVO_BUSY || (status == AVO_NO_MEMORY && avo_in_flight(a->client) > 0);
+        if (is_tidying(ask)) {
+            tidy(ask);
+            status = AVO_OK;
+        } else if (!is_overdue(a, ask->since_ms)) {
+            status = is_connected(a) ? start_ask(a, ask) : AVO_BUSY;
+            a->is_blocked = status == AVO_BUSY || (status == AVO_NO_MEMORY && ask->txn == NULL &&
+                                                   avo_in_flight(a->client) > 0);
         }
         if (a->is_blocked) {
             return;
         }
         STAILQ_REMOVE_HEAD(&a->user.asks, link);
-        if (status != AVO_OK) {
+        if (status != AVO_OK || ends_at_once(ask)) {
             ask_finish(ask, &(struct avo_result){.status = status});
         }
     }

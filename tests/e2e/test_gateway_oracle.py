@@ -16,6 +16,7 @@ SERVER = shutil.which("redis-server") or shutil.which("redis-check-rdb")
 VALUES = ["", "x", "7", "-3", "007", " 1", 2**63 - 1, -2**63]
 FORMS = """get K;get;set K V;set K V O;set K V O O;set K V O O O;setnx K V;setex K S V;psetex K M V
 getset K V;getdel K;getex K;getex K O;getex K O O;mget K K;mset K V K V;msetnx K V;append K V
+rename K K;renamenx K K;copy K K;copy K K replace;copy K K db 0;copy K K db;msetnx K V K V
 strlen K;incr K;decr K;incrby K V;decrby K V;del K K;unlink K;exists K K;touch K;type K;persist K
 expire K S;expire K S C;pexpire K M C C;expireat K D C;ttl K;echo V;ping V;nonsense K V""".replace("\n", ";").split(";")
 
@@ -66,16 +67,16 @@ class Oracle(GatewayCase):
         rng = random.Random(1)
         for _ in range(400):
             for _ in range(3):
-                self.both(*draw(rng, "ab", rng.choice(FORMS)))
+                self.both(*draw(rng, "abc", rng.choice(FORMS)))
             self.both("multi")
-            queued = [draw(rng, "a", rng.choice(FORMS)) for _ in range(rng.randrange(4))]
+            queued = [draw(rng, rng.choice(["a", "abc"]), rng.choice(FORMS)) for _ in range(rng.randrange(4))]
             if all([self.both(*words) == "QUEUED" for words in queued]):
                 for replies in zip(queued, self.redis("exec"), self.oracle("exec"), strict=True):
                     self.agree(*replies)
             else:
                 self.both("exec")
-            self.both("get", "a")
-            self.both("ttl", "a")
+            self.both("mget", *"abc")
+            self.both("ttl", rng.choice("abc"))
 
     def test_patterns(self):
         rng = random.Random(2)

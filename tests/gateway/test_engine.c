@@ -217,7 +217,7 @@ TEST(watch_fails_whenever_the_client_may_have_seen_another_state)
     TALK(me, "set a 1;watch a;multi;incr a;exec", "+OK +OK +OK +QUEUED *1 :2");
     TALK(me, "watch a;set a 2;multi;incr a;exec", "+OK +OK +OK +QUEUED *-1");
     TALK(me, "watch b;set b 1;del b;multi;incr b;exec", "+OK +OK :1 +OK +QUEUED *-1");
-    TALK(me, "watch a b;multi;incr a;exec", "-CROSSSLOT +OK +QUEUED *-1");
+    TALK(me, "watch a b a;set b 1;multi;incr a;exec", "+OK +OK +OK +QUEUED *-1");
     TALK(me, "watch c", "+OK");
     TALK(other, "auth secret;set c 1", "+OK +OK");
     TALK(me, "multi;incr c;exec", "+OK +QUEUED *-1");
@@ -226,12 +226,31 @@ TEST(watch_fails_whenever_the_client_may_have_seen_another_state)
     TALK(me, "multi;incr a;exec;get a", "-CLUSTERDOWN +OK +QUEUED *-1 $1 2");
 }
 
-TEST(several_keys_need_one_by_one)
+TEST(several_keys_are_read_and_written_at_one_instant)
 {
-    TALK(me, "multi;incr a;incr b;exec", "+OK +QUEUED +QUEUED -CROSSSLOT");
+    TALK(other, "auth secret;mset a 1 b 1", "+OK +OK");
+    say(me, "mget a b");
+    rig_answer(rig, AVO_OK);
+    TALK(other, "mset a 2 b 2", "+OK");
+    HEARS(me, "*2 $1 2 $1 2");
+
+    TALK(me, "watch new;multi;incr new;incr b", "+OK +OK +QUEUED +QUEUED");
+    say(me, "exec");
+    rig_answer(rig, AVO_OK);
+    TALK(other, "set b 10 px 70", "+OK");
+    HEARS(me, "*2 :1 :11");
+    TALK(me, "rename b c;copy c d;pttl d;msetnx b 1 c 1;exists b", "+OK :1 :70 :0 :0");
+}
+
+TEST(one_by_one_gives_up_atomicity_only_without_watch)
+{
     rig->user.habits.one_by_one = true;
-    TALK(me, "watch a;multi;incr b;exec", "+OK +OK +QUEUED -CROSSSLOT");
     TALK(me, "multi;incr a;incr b;exec;ping", "+OK +QUEUED +QUEUED *2 :1 :1 +PONG");
+    TALK(me, "watch a;incr a;multi;incr b;exec", "+OK :2 +OK +QUEUED *-1");
+    say(me, "mset a 5 b 5");
+    rig_answer(rig, AVO_OK);
+    rig_answer(rig, AVO_UNAVAILABLE);
+    HEARS(me, "-INDETERMINATE");
 }
 
 TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
@@ -247,7 +266,9 @@ TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
         {"incr a;incr b", 0, AVO_UNAVAILABLE, "-UNAVAILABLE -UNAVAILABLE"},
         {"incr a;incr b", 1, AVO_UNAVAILABLE, ":1 -UNAVAILABLE"},
         {"set a 1;publish c a;ping", 0, AVO_INDETERMINATE, "-INDETERMINATE -UNAVAILABLE +PONG"},
-        {"mset a 1 b 1", 1, AVO_UNAVAILABLE, "-INDETERMINATE"},
+        {"mset a 1 b 1", 2, AVO_INDETERMINATE, "-INDETERMINATE"},
+        {"mset a 1 b 1;exists a b", 1, AVO_TOO_BIG, "-ERR :0"},
+        {"mset a 1 b 1;exists a b", 2, AVO_HOST_MEMORY, "-OOM :0"},
         {"multi;incr a;exec", 1, AVO_INDETERMINATE, "+OK +QUEUED -INDETERMINATE"},
         {"get a;multi;incr a;exec", 0, AVO_BUSY, "-UNAVAILABLE +OK -UNAVAILABLE -UNAVAILABLE"},
         {"set a 1;incr b", 0, AVO_HOST_MEMORY, "-OOM :1"},
@@ -332,8 +353,10 @@ TEST(known_scripts) /* GW-11 */
     TALK(me, "eval o 1 o 5 2;eval o 1 o 5 9;eval o 1 k 1 1", "*2 :5 :2000 *2 :10 :2000 -ERR");
     TALK(me, "eval p 1 p 4 2 1 3;eval p 1 p 4 2 1 3;eval q 1 p 4 2 1 3;ttl p",
          "*4 :3 :1 $2 -1 $3 1.5 *4 :0 :0 $1 1 $3 1.5 *4 :1 :0 $2 -1 $1 2 :2");
-    TALK(me, "eval a 2 k l t;eval a 1 k;eval a 9 k;eval zz 1 k;evalsha 00 1 k",
-         "-CROSSSLOT -ERR -ERR -ERR -NOSCRIPT");
+    TALK(me, "eval a 2 k l;eval a 1 k;eval a 9 k;eval zz 1 k;evalsha 00 1 k",
+         "-ERR -ERR -ERR -ERR -NOSCRIPT");
+    TALK(me, "eval f 2 x y t 9;eval f 2 z y u 9;eval g 2 x y t 20;pttl y;eval h 3 x y z t",
+         ":2 :0 :2 :20 :2");
 }
 
 TEST(memory_may_run_out_anywhere)
@@ -343,7 +366,8 @@ TEST(memory_may_run_out_anywhere)
     for (size_t limit = 0; failed; limit += 40) {
         start_over();
         rig->engine.allocator.limit = limit;
-        say(me, "mset a 1 b 2;watch a;multi;append a x;mget a a;exec;scan 0 count 1;subscribe c");
+        say(me, "mset a 1 b 2;watch a d;multi;append a x;rename a b;mget a b;exec;"
+                "scan 0 count 1;subscribe c");
         rig_answer_all(rig);
         failed = me->memory.failed;
         assert_int_equal(me->calls_n, 0);
@@ -363,7 +387,8 @@ int main(void)
         CASE(a_get_shares_no_read_that_began_before_it_came),
         CASE(a_transaction_that_is_overtaken_runs_again_and_publishes_once),
         CASE(watch_fails_whenever_the_client_may_have_seen_another_state),
-        CASE(several_keys_need_one_by_one),
+        CASE(several_keys_are_read_and_written_at_one_instant),
+        CASE(one_by_one_gives_up_atomicity_only_without_watch),
         CASE(no_error_makes_a_client_write_twice),
         CASE(a_scan_walks_the_prefixes_of_its_user),
         CASE(the_rules_of_a_certificate_bind_too),

@@ -16,7 +16,7 @@ enum gateway_pipeline {
 
 struct gateway_habits {
     enum gateway_pipeline pipeline;
-    bool one_by_one; /* a MULTI over several keys runs without isolation instead of failing */
+    bool one_by_one; /* MULTI, MSET, MGET, DEL and EXISTS run key by key, GW-5 */
     uint32_t timeout_ms;
 };
 

@@ -35,13 +35,13 @@ async function ioredisCalls(r) {
   same(await r.getBuffer("io:a"), bytes);
   same(await r.pipeline().incr("io:b").strlen("io:a").exec(), [[null, 2], [null, 4]]);
   same(await r.multi().incr("io:b").expire("io:b", 900, "NX").exec(), [[null, 3], [null, 1]]);
-  await rejects(r.multi().get("io:a").get("io:b").exec(), /CROSSSLOT/);
+  same(await r.multi().copy("io:b", "io:c").rename("io:c", "io:a").exec(), [[null, 1], [null, "OK"]]);
   same((await r.scanStream({ match: "io:*", count: 1 }).toArray()).flat(), ["io:a", "io:b"]);
   same(await r.unlink("io:a", "io:b", "io:c"), 2);
 }
 
 async function countUnderLock(redlock, r) {
-  const lock = await redlock.lock("js:lock", LONG_MS);
+  const lock = await redlock.lock(["js:lock", "js:lock2"], LONG_MS);
   const before = Number(await r.get("js:locked"));
   await lock.extend(LONG_MS);
   await r.set("js:locked", before + 1);

@@ -17,6 +17,7 @@ same($r->pipeline()->setex("php:b", 900, "x")->mget(["php:b", "php:c"])->exec(),
 $cursor = null;
 same($r->scan($cursor, "php:*"), ["php:a", "php:b"]);
 same([$r->type("php:a"), $r->del("php:a", "php:c"), $r->info()["role"]], [Redis::REDIS_STRING, 1, "master"]);
+same($r->multi()->msetnx(["php:a" => 1, "php:b" => 2])->rename("php:b", "php:c")->exec(), [false, true]);
 
 ini_set("session.save_handler", "redis");
 ini_set("session.save_path", "tcp://127.0.0.1:$argv[1]");

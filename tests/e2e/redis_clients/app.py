@@ -22,13 +22,14 @@ with r.pubsub() as listener:
 
 
 def count_watched(pipe):
-    before = int(pipe.get("py:watched") or 0)
+    before, twin = (int(n or 0) for n in pipe.mget("py:watched", "py:twin"))
+    assert before == twin
     pipe.multi()
-    pipe.set("py:watched", before + 1)
+    pipe.set("py:watched", before + 1).incr("py:twin")
 
 
 def count(_):
-    r.transaction(count_watched, "py:watched")
+    r.transaction(count_watched, "py:watched", "py:twin")
     with r.lock("py:lock", timeout=600, sleep=0.005) as lock:
         before = int(r.get("py:locked") or 0)
         assert lock.extend(600) and r.ttl("py:lock") > 600 and lock.reacquire() and r.ttl("py:lock") <= 600

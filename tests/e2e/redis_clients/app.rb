@@ -12,6 +12,7 @@ same r.watch("rb:a") { r.multi { |m| m.decrby("rb:a", 2) && m.expire("rb:a", 900
 same r.pipelined { |p| p.mset("rb:b", "é") && p.strlen("rb:b") && p.type("rb:c") }, ["OK", 2, "none"]
 same r.scan_each(match: "rb:*", count: 1).to_a, %w[rb:a rb:b]
 same [r.mget("rb:a", "rb:c"), r.del("rb:a", "rb:c"), r.info["role"]], [["3", nil], 1, "master"]
+same r.watch("rb:a", "rb:b") { r.multi { |m| m.renamenx("rb:b", "rb:a") && m.get("rb:a") } }, [true, "é"]
 
 n = 0
 until r.exists?("stop")
