@@ -69,6 +69,60 @@ class Calls(ClusterCase):
         self.eventually("it expires", lambda: s.get("t") is None)
         self.assertRaises(kv.NotFound, s.time_to_live, "t")
 
+    def test_a_transaction_does_all_or_nothing(self):
+        s = self.store
+        with s.transaction() as t:
+            t.put("x:1", "1", ttl=1000)
+            t.put("x:2", b"")
+            self.assertEqual((t.get("x:2"), t.get("x:3"), dict(t.scan("x:"))), (b"", None, {b"x:1": b"1", b"x:2": b""}))
+            self.assertIsNone(s.get("x:1"))
+            unfinished = t.scan("x:")
+            next(unfinished)
+        for late in (lambda: t.get("x:1"), lambda: t.put("x:1", "late"), lambda: next(unfinished)):
+            self.assertRaises(kv.UsageError, late)
+        with self.assertRaises(KeyError), s.transaction() as t:
+            t.delete("x:1")
+            raise KeyError
+        with self.assertRaises(kv.Conflict), s.transaction() as t:
+            t.put("x:1", str(len(list(t.scan("x:")))))
+            s.put("x:3", "a phantom")
+        with self.assertRaises(kv.UsageError), s.transaction(read_only=True) as t:
+            t.delete("x:1")
+        self.assertEqual((s.get("x:1"), s.time_to_live("x:1") <= 1000), (b"1", True))
+        with self.assertRaises(kv.UsageError), s.transaction():
+            s.close()
+
+    def test_an_exception_counts_only_if_the_reads_fit_together(self):
+        def body(t):
+            first = t.get("y:1")
+            if first == b"old":
+                self.store.put_many({"y:1": "new", "y:2": "new"})
+            t.put("y:3", "never")
+            raise KeyError(first, t.get("y:2"))
+
+        self.store.put_many({"y:1": "old", "y:2": "old"})
+        with self.assertRaises(KeyError) as caught:
+            self.store.transact(body)
+        self.assertEqual((caught.exception.args, self.store.get("y:3")), ((b"new", b"new"), None))
+
+    def test_transactions_of_tasks(self):
+        async def move(t):
+            a, b = await asyncio.gather(t.get("z:a"), t.get("z:b"))
+            t.put("z:a", str(int(a or 0) - 1))
+            t.put("z:b", str(int(b or 0) + 1))
+
+        async def main():
+            async with kv.AsyncClient(self.cluster.yaml, timeout=50, connect_timeout=30) as s:
+                cancelled, *others = (asyncio.create_task(s.transact(move)) for _ in range(21))
+                while not s._pending:
+                    await asyncio.sleep(0)
+                cancelled.cancel()
+                await asyncio.gather(*others)
+                async with s.transaction(read_only=True) as t:
+                    return [value async for _, value in t.scan("z:")], s._pending
+
+        self.assertEqual(run(main()), ([b"-20", b"20"], {}))
+
     def test_many_keys(self):
         s, pairs = self.store, {b"m\0%04d" % i: b"\0" * (i % 7) for i in range(1000)}
         s.put_many(pairs)

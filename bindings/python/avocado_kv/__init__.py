@@ -8,8 +8,9 @@
 
 from ._asyncio import AsyncClient
 from ._client import Client
-from ._types import (Entry, Error, If, Indeterminate, Mismatch, NotFound, PartlyWritten, Refused, Status,
+from ._transaction import AsyncTransaction, Transaction
+from ._types import (Conflict, Entry, Error, If, Indeterminate, Mismatch, NotFound, PartlyWritten, Refused, Status,
                      Unavailable, UsageError, Version)
 
-__all__ = ["AsyncClient", "Client", "Entry", "Error", "If", "Indeterminate", "Mismatch", "NotFound",
-           "PartlyWritten", "Refused", "Status", "Unavailable", "UsageError", "Version"]
+__all__ = ["AsyncClient", "AsyncTransaction", "Client", "Conflict", "Entry", "Error", "If", "Indeterminate", "Mismatch",
+           "NotFound", "PartlyWritten", "Refused", "Status", "Transaction", "Unavailable", "UsageError", "Version"]

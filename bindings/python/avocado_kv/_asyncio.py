@@ -5,18 +5,21 @@ import asyncio
 import contextlib
 import itertools
 import os
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from ctypes import c_void_p
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from . import _native as native
 from . import _operations as operations
-from ._handle import IN_FLIGHT_MAX, Handle, scan_options
+from ._handle import IN_FLIGHT_MAX, Handle, Within, scan_options
 from ._native import lib
 from ._operations import Operation
+from ._transaction import AsyncTransaction
 from ._types import Data, Error, Status, error_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
+Start = Callable[[c_void_p, native.Request, int], int]
 
 
 def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
@@ -92,11 +95,22 @@ class AsyncClient:
     expire = _method(operations.expire)
     time_to_live = _method(operations.time_to_live)
 
-    async def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
-                   values: bool = True) -> AsyncIterator[tuple[bytes, bytes]]:
+    def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
+             values: bool = True) -> AsyncIterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
+        return self._scan(scan_options(prefix, start, end, reverse, values), None)
+
+    def transaction(self, *, read_only: bool = False) -> AsyncTransaction:
+        """For an `async with` block, which tries once and may raise Conflict."""
+        return AsyncTransaction(self, read_only)
+
+    async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False) -> T:
+        """Awaits `body` and commits, again after each conflict until the client's timeout. Returns its result."""
+        return await self.transaction(read_only=read_only)._run(body)
+
+    async def _scan(self, options: native.ScanOptions, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
         await self._connect()
-        with contextlib.closing(self._handle.scan(scan_options(prefix, start, end, reverse, values), 0)) as pairs:
+        with contextlib.closing(self._handle.scan(options, 0, within)) as pairs:
             try:
                 for count, pair in enumerate(pairs):
                     if pair is None:
@@ -117,25 +131,34 @@ class AsyncClient:
             with self._handle as c:
                 self._handle.check(lib.avo_ready(c, 0))
 
-    async def _run(self, operation: Operation[T]) -> T:
+    async def _run(self, operation: Operation[T], start: Start = lib.avo_start) -> T:
         await self._connect()
         number = next(self._numbers)
         async with self._line:
-            while not self._start(operation.request, number):
+            while not self._start(start, operation.request, number):
                 await self._next_turn()
         future: asyncio.Future[T] = self._loop.create_future()
         self._pending[number] = operation, future
         self._schedule()
         return await future
 
-    def _start(self, request: native.Request, number: int) -> bool:
+    def _start(self, start: Start, request: native.Request, number: int) -> bool:
         """False: there is no room until other operations have ended."""
         with self._handle as c:
-            status = lib.avo_start(c, request, number)
+            status = start(c, request, number)
             if status == Status.BUSY or (status == Status.NO_MEMORY and self._pending):
                 return False
             self._handle.check(status)
             return True
+
+    def _forget(self, numbers: list[int]) -> None:
+        """Empties the list of a transaction that was freed or restarted, for which no result will come."""
+        while numbers:
+            if dropped := self._pending.pop(numbers.pop(), None):
+                dropped[1].cancel()
+        if self._handle.is_open:
+            self._wake()
+            self._schedule()
 
     async def _next_turn(self) -> None:
         self._schedule()

@@ -12,6 +12,7 @@ from . import _operations as operations
 from ._handle import Handle, scan_options
 from ._native import lib
 from ._operations import Operation, to_bytes, to_ms
+from ._transaction import Transaction
 from ._types import Data, Error, PartlyWritten, Status, error_of
 
 P = ParamSpec("P")
@@ -81,13 +82,15 @@ class Client:
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
              values: bool = True) -> Iterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
-        self._connect()
-        for pair in self._handle.scan(scan_options(prefix, start, end, reverse, values), -1):
-            if pair is not None:
-                yield pair
-            else:  # Pages of other scans take all the room for operations in flight.
-                with self._handle as c:
-                    lib.avo_collect(c, None, 0, 1)
+        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values), None)
+
+    def transaction(self, *, read_only: bool = False) -> Transaction:
+        """For a `with` block, which tries once and may raise Conflict."""
+        return Transaction(self._handle, read_only)
+
+    def transact(self, body: Callable[[Transaction], T], *, read_only: bool = False) -> T:
+        """Calls `body` and commits, again after each conflict until the client's timeout. Returns its result."""
+        return self.transaction(read_only=read_only)._run(body)
 
     def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
         """The value of each key, or None. It is no snapshot."""
@@ -112,15 +115,10 @@ class Client:
             error.failed = failed
             raise error
 
-    def _connect(self) -> None:
-        with self._handle as c:
-            if self.generation == 0:
-                self._handle.check(lib.avo_ready(c, -1))
-
     @contextlib.contextmanager
     def _batch(self, start: Callable[..., int], wanted: list[native.Item]) -> Iterator[list[native.Item]]:
         items, batch = (native.Item * len(wanted))(*wanted), c_void_p()
-        self._connect()
+        self._handle.connect()
         with self._handle as c:
             try:
                 if wanted:

@@ -4,7 +4,7 @@
 import os
 import threading
 import weakref
-from collections.abc import Generator
+from collections.abc import Callable, Generator, Iterator
 from ctypes import c_void_p, create_string_buffer, string_at
 
 from . import _native as native
@@ -13,6 +13,9 @@ from ._operations import to_bytes, to_ms
 from ._types import Data, Status, error_of
 
 IN_FLIGHT_MAX = 1024
+
+# Gives the pointer of a transaction, and raises once that has ended.
+Within = Callable[[], c_void_p] | None
 
 
 class Handle:
@@ -24,6 +27,7 @@ class Handle:
         self._pointer, why = c_void_p(), create_string_buffer(512)
         if status := lib.avo_open(os.fsencode(path), options, self._pointer, why, len(why)):
             raise error_of(status, why.value)
+        self.timeout = timeout
         self._pid = os.getpid()
         self._lock = threading.RLock()  # The garbage collector may close a scan while we hold it.
         self._close = weakref.finalize(self, lib.avo_close, self._pointer)
@@ -66,6 +70,17 @@ class Handle:
         with self as c:
             return int(lib.avo_generation(c))
 
+    def connect(self) -> None:
+        with self as c:
+            if self.generation() == 0:
+                self.check(lib.avo_ready(c, -1))
+
+    def release(self, free: Callable[[c_void_p], None], pointer: c_void_p) -> None:
+        """Frees a scan or a transaction, which may outlive the client."""
+        if not self.is_inherited:
+            with self._lock:
+                free(pointer)
+
     def ready(self, timeout: float) -> bool:
         with self as c:
             status = lib.avo_ready(c, 0 if timeout == 0 else to_ms("timeout", timeout, 10**6))
@@ -74,14 +89,17 @@ class Handle:
             self.check(status)
             return True
 
-    def scan(self, options: native.ScanOptions, wait_ms: int) -> Generator[tuple[bytes, bytes] | None, None, None]:
+    def scan(self, options: native.ScanOptions, wait_ms: int,
+             within: Within) -> Generator[tuple[bytes, bytes] | None, None, None]:
         """Yields None where nothing came within wait_ms."""
         scan, entry = c_void_p(), native.Entry()
         with self as c:
-            self.check(lib.avo_scan_open(c, options, scan))
+            self.check(lib.avo_txn_scan(within(), options, scan) if within else lib.avo_scan_open(c, options, scan))
         try:
             while True:
                 with self:
+                    if within:
+                        within()
                     status, pair = lib.avo_scan_next(scan, entry, wait_ms), None
                     if status == Status.NOT_FOUND:
                         return
@@ -90,9 +108,16 @@ class Handle:
                         pair = string_at(entry.key, entry.key_len), string_at(entry.value, entry.value_len)
                 yield pair
         finally:
-            if not self.is_inherited:
-                with self._lock:
-                    lib.avo_scan_close(scan)
+            self.release(lib.avo_scan_close, scan)
+
+    def scan_blocking(self, options: native.ScanOptions, within: Within) -> Iterator[tuple[bytes, bytes]]:
+        self.connect()
+        for pair in self.scan(options, -1, within):
+            if pair is not None:
+                yield pair
+            else:  # Pages of other scans take all the room for operations in flight.
+                with self as c:
+                    lib.avo_collect(c, None, 0, 1)
 
 
 def scan_options(prefix: Data, start: Data, end: Data, reverse: bool, values: bool) -> native.ScanOptions:

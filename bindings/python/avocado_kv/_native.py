@@ -5,12 +5,13 @@ import ctypes
 from ctypes import POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from typing import Any
 
-GET, PUT, DELETE, INCR, APPEND, EXPIRE = 1, 2, 3, 18, 19, 22
+GET, PUT, DELETE, INCR, APPEND, EXPIRE, COMMIT = 1, 2, 3, 18, 19, 22, 32
 IF_VERSION, IF_VALUE = 3, 4
 RETURN_OLD, KEEP_TTL, RETURN_TTL, TTL_IF_NEW = 1, 2, 4, 8
 ITEM_DELETE = 1
 WRITE_ID_LEN = 32
 SCAN_REVERSE, SCAN_VALUES = 1, 2
+TXN_READ_ONLY = 1
 
 
 def _spans(pointer: type, *names: str) -> list[tuple[str, Any]]:
@@ -72,6 +73,15 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_scan_open": [c_int, c_void_p, POINTER(ScanOptions), POINTER(c_void_p)],
     "avo_scan_next": [c_int, c_void_p, POINTER(Entry), c_int],
     "avo_scan_close": [None, c_void_p],
+    "avo_txn_begin": [c_int, c_void_p, c_uint32, POINTER(c_void_p)],
+    "avo_txn_request": [c_int, c_void_p, POINTER(Request), POINTER(Result)],
+    "avo_txn_scan": [c_int, c_void_p, POINTER(ScanOptions), POINTER(c_void_p)],
+    "avo_txn_commit": [c_int, c_void_p],
+    "avo_txn_drop_writes": [c_int, c_void_p],
+    "avo_txn_restart": [c_int, c_void_p],
+    "avo_txn_free": [None, c_void_p],
+    "avo_txn_start_get": [c_int, c_void_p, POINTER(Request), c_uint64],
+    "avo_txn_start_commit": [c_int, c_void_p, c_uint64],
 }
 
 

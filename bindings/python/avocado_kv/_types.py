@@ -23,6 +23,7 @@ class Status(enum.IntEnum):
     MISMATCH = 12
     NOT_NUMBER = 13
     OVERFLOW = 14
+    CONFLICT = 15
 
 
 class If(enum.Enum):
@@ -82,6 +83,10 @@ class Mismatch(Error):
     found: Entry
 
 
+class Conflict(Error):
+    """Another write came between the reads of a transaction and its commit. Nothing was done."""
+
+
 class PartlyWritten(Error):
     """put_many wrote all keys but those in `failed`. Each of these has its own error."""
 
@@ -90,5 +95,6 @@ class PartlyWritten(Error):
 
 def error_of(status: int, message: bytes) -> Error:
     kinds = {Status.USAGE: UsageError, Status.UNAVAILABLE: Unavailable, Status.INDETERMINATE: Indeterminate,
-             Status.REFUSED: Refused, Status.NOT_FOUND: NotFound, Status.MISMATCH: Mismatch}
+             Status.REFUSED: Refused, Status.NOT_FOUND: NotFound, Status.MISMATCH: Mismatch,
+             Status.CONFLICT: Conflict}
     return kinds.get(Status(status), Error)(Status(status), message.decode(errors="replace"))
