@@ -88,6 +88,26 @@ class RmwHistory(Case):
             self.assertGreater(kinds["cas"]["ops"], 50)
             self.expect(run("avocado-sim", "--check-history", path), OK, "linearizable")
 
+    def test_a_hot_counter_loses_its_coordinator_and_no_increment(self):
+        def riders():
+            nodes = json.loads(c.avocado("status", "--json").stdout)["nodes"]
+            return [sum(s["abd"]["rmw_riders"] for s in n["report"]["shards"]) for n in nodes]
+
+        with Cluster() as c, tempfile.TemporaryDirectory() as d:
+            path = Path(d) / "h.jsonl"
+            with subprocess.Popen(
+                    [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "incr", "--records", "1",
+                     "--seconds", "3", "--warmup", "0", "--clients", "4", "--depth", "8", "--timeout", "30",
+                     "--coordinator", "auto", "--history", path, "--quiet", "--json", "-"], stdout=subprocess.PIPE) as bench:
+                while not any(counts := riders()):
+                    self.assertIsNone(bench.poll(), "no increments shared their rounds")
+                c.kill(counts.index(max(counts)) + 1)
+                self.assertEqual(json.loads(bench.communicate(timeout=90)[0])["errors"], 0)
+            with path.open() as lines:
+                sums = sorted(int(op["result"]) for op in map(json.loads, lines) if op["op"] == "incr" and op["ok"])
+            self.assertEqual(len(set(sums)), len(sums), "two increments got the same sum")
+            self.assertEqual(sums[-1], len(sums), "an increment counted twice")
+
     def test_checker_finds_a_lost_increment(self):
         with tempfile.NamedTemporaryFile("w") as f:
             for client, begin in enumerate((1, 2)):
