@@ -152,6 +152,20 @@ static bool complete(struct abd *a, struct abd_op *op, struct abd_out *out)
     return true;
 }
 
+static void tell_others(struct abd *a, struct abd_op *op, uint8_t partner, struct abd_out *out)
+{
+    const struct peer_ask ask = question(op, PEER_APPLY);
+
+    if (abd_copy_lazily(a, &ask, partner, out)) {
+        return;
+    }
+    abd_op_enter(a, op, ABD_PHASE_COMMIT, out);
+    for (struct abd_call *c = abd_round_call(a, &op->round, a->all & (uint8_t)~partner, out);
+         c != out->calls + out->calls_n; c++) {
+        c->ask = ask;
+    }
+}
+
 void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
                            const struct peer_answer *m, struct abd_out *out)
 {
@@ -171,11 +185,7 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
     if (r != NULL && tag_compare(r->base, rmw->base) == 0) {
         record_drop(a, r);
     }
-    abd_op_enter(a, op, ABD_PHASE_COMMIT, out);
-    for (struct abd_call *c = abd_round_call(a, &op->round, a->all & (uint8_t)~bit, out);
-         c != out->calls + out->calls_n; c++) {
-        c->ask = question(op, PEER_APPLY);
-    }
+    tell_others(a, op, bit, out);
     abd_finish(a, op, OK, out);
 }
 
@@ -183,10 +193,13 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
 
 static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
 {
+    const struct tag tag = abd_successor(ask->tag, ask->op);
+    struct abd_note *n = NULL;
     struct store_entry e;
+    bool applied;
 
     if (!is_in_ring(a, from) || partner_of(a, from) != a->config.self ||
-        ask->ballot != direct_ballot(a, from) || ask->op.owner != from ||
+        ask->ballot != direct_ballot(a, from) || ask->op.owner != from || ask->name.claim != 0 ||
         !abd_is_rmw_id(a, ask->op) || !abd_has_result_tag(ask->tag, ask->op) ||
         !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max)) {
         return ERR_MALFORMED;
@@ -200,9 +213,14 @@ static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, st
     }
     TRY(abd_memory_need(a, ask->op));
     if (is_named(&ask->name)) {
-        TRY(abd_plan_accept_rmw(a, ask));
+        TRY(abd_plan_accept_rmw(a, ask, &n));
     }
-    TRY(abd_keep_decided(a, ask, FORM_OF(ask), &ask->value, out));
+    TRY(abd_keep(a, ask->key, tag, FORM_OF(ask), ask->value, &applied, out));
+    if (n != NULL) { /* ONCE-5 */
+        n->is_hearsay = false;
+        notes_set_passed(&a->notes, n, tag, true);
+        notes_set_open(&a->notes, n, false);
+    }
     abd_remember(a, ask->op, false, true);
     return OK;
 }

@@ -450,9 +450,10 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* ---- abd_write.c: put and delete ---- */
 
 void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out);
-/* ABD-25: a majority holds the operation's value; hands it to the driver for the other members.
+/* ABD-25: a majority holds the value of this APPLY; hands it to the driver for the other members.
  * Returns false if they have to be called instead. */
-bool abd_copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out);
+bool abd_copy_lazily(struct abd *a, const struct peer_ask *ask, uint8_t holders,
+                     struct abd_out *out);
 /* ONCE-3: writes under op->vote.tag, which is above what a majority held. */
 void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out);

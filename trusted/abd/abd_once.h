@@ -30,7 +30,7 @@ void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p,
 RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
                        const struct write_plan *p, struct bytes data);
 /* The same for a read-modify-write that this replica is about to accept. */
-RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask);
+RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret);
 /* RMW-24: the same for the riders that a PREPARE lists. */
 RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask);
 /* RMW-25: OK if the convoy in this data of a ride is known to have succeeded. Otherwise

@@ -75,34 +75,41 @@ void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p,
     abd_note_changed(a, n);
 }
 
-RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
-                       const struct write_plan *p, struct bytes data)
+static RESULT set_with_copy(struct abd *a, struct abd_note *n, const struct write_plan *p,
+                            struct bytes data)
 {
     struct mbytes copy = {.n = data.n};
-    struct abd_note *n;
+    size_t cap = data.n <= (size_t)(n->key_cap - n->key_len) ? 0 : data.n;
 
-    TRY(abd_plan_check(a, name, key, p, &n));
     if (data.n != 0) {
-        copy.p = heap_alloc_brief(a->heap, data.n);
+        copy.p = cap == 0 ? n->key + n->key_len : heap_alloc_brief(a->heap, cap);
         if (copy.p == NULL) {
             return ERR_ENCLAVE_MEMORY;
         }
         memcpy(copy.p, data.p, data.n);
     }
-    abd_plan_set(a, n, p, copy, copy.n);
+    abd_plan_set(a, n, p, copy, cap);
     return OK;
+}
+
+RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct bytes key,
+                       const struct write_plan *p, struct bytes data)
+{
+    struct abd_note *n;
+
+    TRY(abd_plan_check(a, name, key, p, &n));
+    return set_with_copy(a, n, p, data);
 }
 
 /* ONCE-4: the value that is about to be replaced is the answer. If there is no room for it the
  * write is done all the same, and only a repetition misses the answer. */
-static RESULT accept_with_old_value(struct abd *a, const struct peer_ask *ask, struct write_plan *p)
+static RESULT set_with_old_value(struct abd *a, struct abd_note *n, const struct peer_ask *ask,
+                                 struct write_plan *p)
 {
     struct mbytes old = {0};
     struct store_entry e;
-    struct abd_note *n;
     size_t cap = 0;
 
-    TRY(abd_plan_check(a, &ask->name, ask->key, p, &n));
     TRY(abd_find(a, ask->key, &e));
     p->has_data = e.value_len == 0;
     if (e.value_len != 0 && a->notes.bytes + e.value_len <= a->config.notes_bytes / 2) {
@@ -118,7 +125,7 @@ static RESULT accept_with_old_value(struct abd *a, const struct peer_ask *ask, s
     return OK;
 }
 
-RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask)
+RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask, struct abd_note **ret)
 {
     struct bytes value = value_body(ask->headed, ask->value);
     struct write_plan p = {.kind = PLAN_RMW,
@@ -129,11 +136,17 @@ RESULT abd_plan_accept_rmw(struct abd *a, const struct peer_ask *ask)
                            .was_absent = ask->name.use != NAME_NOTE_OLD,
                            .length = (uint32_t)value.n};
 
+    if (a->blank_note != NULL && is_same_write(&a->blank_note->name, &ask->name)) {
+        *ret = a->blank_note;
+        a->blank_note = NULL;
+    } else {
+        TRY(abd_plan_check(a, &ask->name, ask->key, &p, ret));
+    }
     if (ask->name.use == NAME_NOTE_OLD) {
-        return accept_with_old_value(a, ask, &p);
+        return set_with_old_value(a, *ret, ask, &p);
     }
     p.has_data = ask->name.use == NAME_NOTE_NEW;
-    return abd_plan_accept(a, &ask->name, ask->key, &p, p.has_data ? value : (struct bytes){0});
+    return set_with_copy(a, *ret, &p, p.has_data ? value : (struct bytes){0});
 }
 
 RESULT abd_plan_accept_rides(struct abd *a, const struct peer_ask *ask)

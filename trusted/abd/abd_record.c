@@ -23,7 +23,9 @@ RESULT abd_acceptor_need(struct abd *a)
 
 static void set_value(struct abd *a, struct record *r, uint8_t *value, uint32_t n)
 {
-    heap_free(a->heap, r->value, r->value_len);
+    if (r->value != NULL && r->value != r->small) {
+        heap_free(a->heap, r->value, r->value_len);
+    }
     r->value = value;
     r->value_len = n;
 }
@@ -245,13 +247,15 @@ static void tell_disk(const struct abd *a, const struct record *r)
 RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
                      struct abd_out *out)
 {
+    struct abd_note *n;
     uint8_t *copy = NULL;
 
     if (is_named(&ask->name)) {
-        TRY(abd_plan_accept_rmw(a, ask));
+        TRY(abd_plan_accept_rmw(a, ask, &n));
     }
     if (ask->value.n != 0) {
-        copy = abd_alloc_lasting(a, ask->value.n, out);
+        copy =
+            ask->value.n <= sizeof(r->small) ? r->small : abd_alloc_lasting(a, ask->value.n, out);
         if (copy == NULL) {
             return ERR_ENCLAVE_MEMORY;
         }

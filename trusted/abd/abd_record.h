@@ -22,6 +22,7 @@ struct record {
     uint32_t hash;
     uint16_t key_len;
     bool tombstone, headed;
+    uint8_t small[CLIENT_NUMBER_MAX]; /* A value that fits may lie here. */
     uint8_t key[];
 };
 

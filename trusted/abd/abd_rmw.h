@@ -170,6 +170,7 @@ struct abd_proposal {
     bool tombstone, headed;
     uint8_t *value;
     uint32_t len;
+    uint8_t small[CLIENT_NUMBER_MAX]; /* A value that fits lies here. */
 };
 
 enum abd_ride_state { ABD_RIDE_NONE = 0, ABD_RIDE_ABOARD, ABD_RIDE_ARRIVED, ABD_RIDE_CARRIES };
@@ -186,9 +187,8 @@ struct abd_ride {
 
 struct abd_rmw {
     struct client_request request; /* views into `arg`; the key is the operation's */
-    uint8_t *arg;
-    struct tag base; /* the instance; its value is op->value, op->vote.tombstone */
-    bool behind;     /* something newer exists that is not here: read before the next try */
+    struct tag base;               /* the instance; its value is op->value, op->vote.tombstone */
+    bool behind; /* something newer exists that is not here: read before the next try */
     uint64_t ballot;
     uint64_t outbid;           /* greatest ballot that was promised to others for `base` */
     struct abd_proposal own;   /* RMW-12: while in doubt, what was proposed for `base` */
@@ -213,6 +213,7 @@ struct abd_rmw {
     struct abd_ride ride;
     uint32_t hash;                       /* abd_key_hash */
     uint16_t line, line_prev, line_next; /* RMW-14: places or ABD_NONE */
+    uint8_t arg[];
 };
 
 /* abd_rmw_open, and it begins if it is the first. */

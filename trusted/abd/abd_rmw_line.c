@@ -100,7 +100,9 @@ void abd_rmw_leave(struct abd *a, struct abd_op *op)
 
 void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p)
 {
-    heap_free(a->heap, p->value, p->len);
+    if (p->len > sizeof(p->small)) {
+        heap_free(a->heap, p->value, p->len);
+    }
     p->value = NULL;
     p->len = 0;
 }
@@ -109,10 +111,10 @@ RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct byt
                          struct abd_out *out)
 {
     size_t n = parts[0].n + parts[1].n + parts[2].n;
-    uint8_t *value = NULL;
+    uint8_t *value = n == 0 ? NULL : p->small;
 
     CHECK(n <= VALUE_MAX);
-    if (n != 0) {
+    if (n > sizeof(p->small)) {
         value = abd_alloc(a, n, out);
         if (value == NULL) {
             return ERR_ENCLAVE_MEMORY;
@@ -136,25 +138,20 @@ RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_reques
     struct abd_rmw *rmw;
 
     TRY(abd_acceptor_need(a));
-    rmw = abd_alloc(a, sizeof(*rmw), out);
+    rmw = abd_alloc(a, sizeof(*rmw) + r->value.n, out);
     if (rmw == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
     memset(rmw, 0, sizeof(*rmw));
     rmw->line = ABD_NONE;
     rmw->request = *r;
-    rmw->request.value.n = 0;
     op->rmw = rmw;
     op->kind = ABD_OP_RMW;
     op->phase = ABD_PHASE_WAIT;
     if (r->value.n != 0) {
-        rmw->arg = abd_alloc(a, r->value.n, out);
-        if (rmw->arg == NULL) {
-            return ERR_ENCLAVE_MEMORY;
-        }
         memcpy(rmw->arg, r->value.p, r->value.n);
     }
-    rmw->request.value = (struct bytes){.p = rmw->arg, .n = r->value.n};
+    rmw->request.value.p = rmw->arg;
     return enter_line(a, op);
 }
 
@@ -169,8 +166,7 @@ void abd_rmw_free(struct abd *a, struct abd_op *op)
         }
         abd_rmw_drop_value(a, &rmw->own);
         abd_rmw_drop_value(a, &rmw->other);
-        heap_free(a->heap, rmw->arg, rmw->request.value.n);
-        heap_free(a->heap, rmw, sizeof(*rmw));
+        heap_free(a->heap, rmw, sizeof(*rmw) + rmw->request.value.n);
         op->rmw = NULL;
     }
 }

@@ -92,7 +92,26 @@ static bool nobody_may_hold_it(const struct abd *a, const struct abd_op *op)
            (!op->doubt && op->round.outstanding == 0 && op->vote.holders == 0);
 }
 
-bool abd_copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out)
+bool abd_copy_lazily(struct abd *a, const struct peer_ask *ask, uint8_t holders,
+                     struct abd_out *out)
+{
+    struct writer w = {.to = {out->lazy.bytes, sizeof(out->lazy.bytes)}};
+
+    /* A barrier waits for the calls of an older stamp, and would overtake a lazy copy (COL-3). */
+    if (!a->takes_lazy || out->have_lazy || ask->gc != a->gc.stamp || a->quorum.voters != a->all ||
+        ask->key.n + ask->value.n > ABD_LAZY_MAX) {
+        return false;
+    }
+    w.len = peer_ask_encode_head(ask, w.to.p);
+    put_bytes(&w, ask->key);
+    put_bytes(&w, ask->value);
+    out->lazy.len = (uint16_t)w.len;
+    out->lazy.peers = a->up & (uint8_t)~holders;
+    out->have_lazy = true;
+    return true;
+}
+
+static bool copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out)
 {
     const struct peer_ask ask = {.kind = PEER_APPLY,
                                  .gc = op->gc,
@@ -101,20 +120,8 @@ bool abd_copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out
                                  .tag = op->vote.tag,
                                  .key = abd_key(op),
                                  .value = op->vote.tombstone ? (struct bytes){0} : abd_value(op)};
-    struct writer w = {.to = {out->lazy.bytes, sizeof(out->lazy.bytes)}};
 
-    /* A barrier waits for the calls of an older stamp, and would overtake a lazy copy (COL-3). */
-    if (!a->takes_lazy || out->have_lazy || op->gc != a->gc.stamp || a->quorum.voters != a->all ||
-        ask.key.n + ask.value.n > ABD_LAZY_MAX) {
-        return false;
-    }
-    w.len = peer_ask_encode_head(&ask, w.to.p);
-    put_bytes(&w, ask.key);
-    put_bytes(&w, ask.value);
-    out->lazy.len = (uint16_t)w.len;
-    out->lazy.peers = a->up & (uint8_t)~op->vote.holders;
-    out->have_lazy = true;
-    return true;
+    return abd_copy_lazily(a, &ask, op->vote.holders, out);
 }
 
 static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
@@ -131,7 +138,7 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     if (abd_vote_is_held(&op->vote, a->quorum)) {
         op->vote.origin.lane = 0; /* ONCE-5: the others need no note. */
-        if (op->repeat == NULL && abd_copy_lazily(a, op, out)) {
+        if (op->repeat == NULL && copy_lazily(a, op, out)) {
             a->counters.writes_one_round += !op->is_sure;
             abd_finish(a, op, OK, out);
             return;

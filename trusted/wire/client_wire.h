@@ -104,7 +104,20 @@ struct rmw_rule {
 extern const struct rmw_rule rmw_rules[CLIENT_RMW_END];
 
 /* The row of `kind`, with what the terms add to it. */
-struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t);
+static inline struct rmw_rule rmw_rule_of(enum client_rmw kind, const struct client_terms *t)
+{
+    struct rmw_rule rule = rmw_rules[kind];
+
+    if (t->when != CLIENT_ALWAYS) {
+        rule.has_expected = t->when == CLIENT_IF_VERSION || t->when == CLIENT_IF_VALUE;
+        rule.may_mismatch = t->when != CLIENT_IF_PRESENT;
+        rule.may_be_absent = rule.may_be_absent || t->when != CLIENT_IF_ABSENT;
+    }
+    if ((t->flags & CLIENT_RETURN_OLD) != 0) {
+        rule.result = RMW_RESULT_OLD_VALUE;
+    }
+    return rule;
+}
 
 static inline bool rmw_is_known(enum client_rmw kind)
 {
