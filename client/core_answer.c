@@ -54,6 +54,16 @@ static bool may_repeat(const struct core *c, const struct op *o)
            planted(c->plants, CORE_PLANT_RETRY_TWICE);
 }
 
+/* TXN-6: a replica that had no room for an intent cannot settle it, but one that holds it can. */
+static void on_no_room(struct core *c, struct op *o, enum err status)
+{
+    if (o->inner != NULL && o->inner->is_repeatable && core_has_other(c, o)) {
+        core_try_again(c, o, status, true);
+    } else {
+        core_finish(c, o, status, OK);
+    }
+}
+
 /* CLI-7: the answer of one coordinator. */
 static void on_answer(struct core *c, struct op *o, const struct client_response *m)
 {
@@ -92,9 +102,11 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     case ERR_LOST: /* CLI-11: it knows nothing of the key, and did nothing */
         core_try_again(c, o, ERR_INTEGRITY, false);
         return;
-    case ERR_TOO_BIG:
     case ERR_ENCLAVE_MEMORY:
     case ERR_HOST_MEMORY:
+        on_no_room(c, o, m->status);
+        return;
+    case ERR_TOO_BIG:
     case ERR_POLICY:
     case ERR_USAGE:
         o->lacks = m->lacks;
