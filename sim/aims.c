@@ -405,6 +405,16 @@ static void few_spans(struct swarm *s, struct prng *p, enum level level)
     s->arena_bytes = (size_t)PICK(p, 5, 7, 9) << 16;
 }
 
+/* Plain appends form convoys, and run into intents. */
+static void many_appends(struct txn_swarm *t)
+{
+    t->workers_n = 16;
+    t->keys_n = 2;
+    t->jobs_n *= 2;
+    t->plain_chance = t->write_chance = 800;
+    t->replace_chance = 0;
+}
+
 static void aim_txns(struct swarm *s, struct prng *p, enum level level)
 {
     static void (*const worlds[])(struct swarm *, struct prng *, enum level) = {
@@ -413,12 +423,8 @@ static void aim_txns(struct swarm *s, struct prng *p, enum level level)
 
     worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))](s, p, level);
     mostly_txns(s, p);
-    if (prng_chance(p, 1, 4)) { /* Convoys of plain appends run into intents. */
-        s->txn.workers_n = 16;
-        s->txn.keys_n = 2;
-        s->txn.jobs_n *= 2;
-        s->txn.plain_chance = s->txn.write_chance = 800;
-        s->txn.replace_chance = 0;
+    if (prng_chance(p, 1, 4)) {
+        many_appends(&s->txn);
     }
 }
 
@@ -481,6 +487,21 @@ static void aim_absence(struct swarm *s, struct prng *p, enum level level)
     s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
 }
 
+/* Rounds take far longer than the first pauses of rivals, and many writes are left half done. */
+static void aim_duels(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    crowd(s, p);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 5, 7);
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
+    s->delay_max_ns = PICK(p, 20 * ms, 40 * ms);
+    s->timeout_ms_min = s->timeout_ms_max = 8000;
+    s->ops_n = (s->ops_n + 4) / 5;
+    mostly_txns(s, p);
+    many_appends(&s->txn);
+}
+
 static void aim_contention(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
@@ -519,6 +540,7 @@ const struct aim aims[] = {
     {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
      aim_convoys},
     {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
+    {"duels", "rivals outbid each other in a slow network", true, aim_duels},
     {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
      aim_txns},
     {"races", "transactions and plain operations on few keys overtake each other", true, aim_races},

@@ -98,6 +98,7 @@ foreach aimed : [
     ['convoys', 'ride-is-done', 'replica', '3000'],
     ['convoys', 'lane-after-failure', 'replica', '3000'],
     ['convoys', 'convoy-keeps-name', 'replica', '3000'],
+    ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
     ['full', 'copy-skips', 'replica', '2000'],
@@ -122,6 +123,7 @@ foreach aimed : [
     ['records', '3', ['abort-loses', 'record-early', 'record-unasked', 'places-anywhere', 'doubt-fails',
         'alone-blind', 'sweeps-early', 'clears-changed', 'waits']],
     ['absence', '5', ['absence', 'any-gc', 'any-drop']],
+    ['duels', '10', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: 'sim', timeout: 600,

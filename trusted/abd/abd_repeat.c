@@ -103,11 +103,23 @@ static void end_unknown(struct abd *a, struct abd_op *op, struct abd_out *out)
     end(a, op, &(struct client_response){.status = ERR_INDETERMINATE}, out);
 }
 
-/* Two that claim one write wait for random times, so that they miss each other. */
+/* Two that claim one write wait for random times, so that they miss each other. Settlements begin
+ * again for ever, so their pauses grow with the claims of all members until they outlast the rounds
+ * of a slow network (ONCE-10). */
+static uint64_t pause_before_claim(struct abd *a, const struct abd_op *op)
+{
+    uint32_t doublings = has_client(op) || abd_has_plant(a, ABD_PLANT_SHORT_PAUSES)
+                             ? 0
+                             : op->name.claim % CLAIM_LATE / 2;
+
+    doublings = doublings < ABD_PAUSE_DOUBLINGS_MAX ? doublings : ABD_PAUSE_DOUBLINGS_MAX;
+    doublings = doublings > op->repeat->claims_n ? doublings : op->repeat->claims_n;
+    return doublings > 1 ? prng_below(&a->prng, ABD_PAUSE_NS << doublings) : 0;
+}
+
 static void go_to(struct abd *a, struct abd_op *op, enum step step, struct abd_out *out)
 {
     struct abd_repeat *r = op->repeat;
-    bool waits = step == STEP_CLAIM && r->claims_n > 1;
 
     abd_op_enter(a, op, ABD_PHASE_WAIT, out);
     abd_rmw_free(a, op);
@@ -119,7 +131,7 @@ static void go_to(struct abd *a, struct abd_op *op, enum step step, struct abd_o
     op->stale = op->doubt = false;
     r->step = (uint8_t)step;
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
-                        waits ? prng_below(&a->prng, ABD_PAUSE_NS << r->claims_n) : 0);
+                        step == STEP_CLAIM ? pause_before_claim(a, op) : 0);
 }
 
 /* ---- VERDICT ---- */

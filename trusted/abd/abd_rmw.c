@@ -63,10 +63,26 @@ static void ask_self(struct abd *a, struct abd_op *op, struct abd_out *out, stru
     abd_on_instance(a, a->config.self, &ask, out, ret);
 }
 
+/* RMW-14: returns how often the pause is doubled. Only while nobody decides the instance does it
+ * grow long, for then the rivals' rounds take longer than their pauses. */
+static uint32_t count_pause(const struct abd *a, struct abd_rmw *rmw)
+{
+    uint32_t brief = rmw->tries < 6 ? rmw->tries : 6;
+
+    if (rmw->stalled_at != (uint8_t)(rmw->base.ts + rmw->base.rmwc)) {
+        rmw->stalled_at = (uint8_t)(rmw->base.ts + rmw->base.rmwc);
+        rmw->stalls = 0;
+    } else if (rmw->stalls < 2 * ABD_PAUSE_DOUBLINGS_MAX &&
+               !abd_has_plant(a, ABD_PLANT_SHORT_PAUSES)) {
+        rmw->stalls++;
+    }
+    return rmw->stalls / 2U > brief ? rmw->stalls / 2U : brief;
+}
+
 void abd_rmw_pause(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     uint8_t tries = op->rmw->tries;
-    uint64_t most_ns = ABD_PAUSE_NS << (tries < 6 ? tries : 6);
+    uint64_t most_ns = ABD_PAUSE_NS << count_pause(a, op->rmw);
 
     abd_op_enter(a, op, ABD_PHASE_WAIT, out);
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,

@@ -49,6 +49,7 @@ static inline uint64_t abd_first_ballot(const struct abd *a)
 }
 
 static const uint64_t ABD_PAUSE_NS = UINT64_C(100000); /* RMW-14; doubled up to 6 times */
+static const uint32_t ABD_PAUSE_DOUBLINGS_MAX = 13;
 
 /* RMW-1. The last tag of a base has no successor: abd_has_successor. */
 static inline struct tag abd_successor(struct tag base, struct rmw_id op)
@@ -207,6 +208,7 @@ struct abd_rmw {
     uint8_t lacking;  /* peers that hold less than the base: they are sent it first */
     uint8_t clean;    /* RMW-13: closed without a helper's proposal */
     uint8_t tries;    /* in a row that ended in a pause */
+    uint8_t stalls, stalled_at; /* pauses in one instance, and a digest of its base */
     uint8_t text_len;
     uint8_t text[CLIENT_NUMBER_MAX];
     struct abd_expiry expiry;
