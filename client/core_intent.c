@@ -6,7 +6,7 @@
 #include "client/core_internal.h"
 
 static const uint64_t MS = UINT64_C(1000000);
-static const uint64_t POLL_NS_MIN = 100000, POLL_NS_MAX = 4000000;
+static const uint64_t POLL_NS_MIN = 100000, POLL_NS_MAX = 16000000;
 static const uint64_t BIRTH_MAX = UINT64_C(1) << 62; /* the year 2116 */
 
 struct help {
@@ -179,9 +179,13 @@ static bool goes_first(const struct core *c, const struct op *o, const struct tx
            (is_pressing && birth < n->birth);
 }
 
-static void poll_later(struct core *c, struct op *o)
+/* Transactions go by age, so the distance between two births tells how long the queue is. One that
+ * asks too early only takes a key from an older one, which then has to abort it. */
+static void poll_later(struct core *c, struct op *o, const struct txn_notice *n)
 {
-    uint64_t pause_ns = POLL_NS_MIN + (c->now_ns - o->met_at_ns) / 2;
+    uint64_t birth = o->inner != NULL && o->inner->rank != NULL ? o->inner->rank->birth : 0;
+    uint64_t behind_ns = birth > n->birth ? birth - n->birth : 0;
+    uint64_t pause_ns = POLL_NS_MIN + (c->now_ns - o->met_at_ns) / 2 + behind_ns / 2;
     uint64_t at_ns = c->now_ns + (pause_ns < POLL_NS_MAX ? pause_ns : POLL_NS_MAX);
 
     o->tried = 0;
@@ -215,7 +219,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     o->cause = ERR_INTENT;
     if (!(is_known(c, &n) || goes_first(c, o, &n)) ||
         !begin_help(c, o, &n, o->key_len == 0 ? r.rest : (struct bytes){o->block, o->key_len})) {
-        poll_later(c, o);
+        poll_later(c, o, &n);
     }
 }
 
