@@ -56,10 +56,9 @@ RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct b
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
-/* For a look: corrects the item, and takes the head off the `len` bytes that were read into `room`,
- * which are 0 if only the tag is wanted. Returns how many are left. */
-uint32_t abd_show_headed(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
-                         struct look_item *item);
+/* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
+                         struct store_entry e, struct look_item *ret);
 
 /* ---- abd_expiry.c: the verdict of a majority ---- */
 

@@ -169,7 +169,7 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
         *ret = (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE, .tag = e.tag};
         *ret_len = values ? e.value_len : 0;
         if (e.headed) {
-            *ret_len = abd_show_headed(a, key, room, *ret_len, ret);
+            *ret_len = abd_show_headed(a, key, values, room, e, ret);
         }
     }
 }

@@ -2,6 +2,8 @@
 /* The stopwatch that this replica keeps for each lease that it holds. */
 #include "trusted/abd/abd_internal.h"
 
+enum { SHORT_VALUE = 4096 };
+
 /* Rounded up, so that no lease is shorter than it says. */
 static uint64_t end_after(const struct abd *a, uint64_t ms)
 {
@@ -92,48 +94,39 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key)
     }
 }
 
-/* The ticket stands at the end of an intent, so the value is read even if only tags are wanted. */
-static void show_intent(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
-                        struct look_item *ret)
+/* EXP-4, TXN-1, TXN-7. The ticket stands at the end of an intent, so a short value is read even if
+ * only its tag is wanted, and a long intent is left to a coordinator. */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
+                         struct store_entry e, struct look_item *ret)
 {
-    struct store_entry e = {.value_len = len};
-    struct txn_notice notice;
-
-    if (len != 0 || store_read(a->store, key, room, &e) == OK) {
-        txn_notice_get(
-            &(struct reader){.rest = txn_intent_notice((struct bytes){room.p, e.value_len})},
-            &notice);
-        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
-    }
-}
-
-/* EXP-4, TXN-1, TXN-7 */
-uint32_t abd_show_headed(struct abd *a, struct bytes key, struct mbytes room, uint32_t len,
-                         struct look_item *item)
-{
-    struct tag tag = item->tag;
+    bool is_read =
+        values || (e.value_len <= SHORT_VALUE && store_read(a->store, key, room, &e) == OK);
+    const struct bytes value = {room.p, e.value_len};
     struct value_head h;
 
-    *item = (struct look_item){.state = LOOK_ASK};
-    if (len != 0) {
-        h = value_head_decode(room.p);
-    } else if (store_head(a->store, key, &tag, &h) != OK) {
+    *ret = (struct look_item){.state = LOOK_ASK};
+    if (is_read) {
+        h = value_head_decode(value.p);
+    } else if (store_head(a->store, key, &e.tag, &h) != OK || h.is_intent) {
         return 0;
     }
     if (h.is_intent) {
-        show_intent(a, key, room, len, item);
+        struct txn_notice notice;
+
+        txn_notice_get(&(struct reader){.rest = txn_intent_notice(value)}, &notice);
+        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
         return 0;
     }
-    if (abd_time_left(a, &h) == 0 && (len != 0 || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {
+    if (abd_time_left(a, &h) == 0 && (values || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {
         return 0;
     }
-    tag.rmwc -= h.undone;
-    *item = (struct look_item){.state = LOOK_LIVE, .tag = tag};
-    if (len == 0) {
+    e.tag.rmwc -= h.undone;
+    *ret = (struct look_item){.state = LOOK_LIVE, .tag = e.tag};
+    if (!values) {
         return 0;
     }
-    memmove(room.p, room.p + VALUE_HEAD_LEN, len - VALUE_HEAD_LEN);
-    return len - VALUE_HEAD_LEN;
+    memmove(room.p, value.p + VALUE_HEAD_LEN, value.n - VALUE_HEAD_LEN);
+    return e.value_len - VALUE_HEAD_LEN;
 }
 
 /* ---- EXP-6: copying ---- */

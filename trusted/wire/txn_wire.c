@@ -30,15 +30,6 @@ static void put_notice(struct writer *w, const struct txn_notice *m)
     put_u16(w, m->patience_ms);
 }
 
-void txn_notice_get(struct reader *r, struct txn_notice *ret)
-{
-    ret->record = get_u64(r);
-    ret->number = get_u32(r);
-    ret->ticket = get_u64(r);
-    ret->birth = get_u64(r);
-    ret->patience_ms = get_u16(r);
-}
-
 struct bytes txn_step_encode(const struct txn_step *m, uint8_t *to)
 {
     struct writer w = {.to = {to + m->value.n, TXN_PLACE_LEN}};

@@ -76,7 +76,14 @@ struct bytes txn_record_key(uint64_t record, uint8_t to[static TXN_RECORD_KEY_LE
 enum txn_word { TXN_ABORTED, TXN_COMMITTED, TXN_TICKET };
 uint64_t txn_word(const uint8_t secret[static SIPHASH_KEY_LEN], uint32_t number, enum txn_word w);
 
-void txn_notice_get(struct reader *r, struct txn_notice *ret);
+static inline void txn_notice_get(struct reader *r, struct txn_notice *ret)
+{
+    ret->record = get_u64(r);
+    ret->number = get_u32(r);
+    ret->ticket = get_u64(r);
+    ret->birth = get_u64(r);
+    ret->patience_ms = get_u16(r);
+}
 
 /* `to` has room for m->value and TXN_PLACE_LEN bytes. */
 struct bytes txn_step_encode(const struct txn_step *m, uint8_t *to);
