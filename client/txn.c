@@ -13,6 +13,8 @@ struct chunk {
 
 RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret)
 {
+    /* A handle that is used again after each commit must not become the oldest for ever. */
+    const struct txn *after = o->after != NULL && !o->after->is_committed ? o->after : NULL;
     struct txn *t = heap_alloc(x->config.heap, FIRST_BYTES);
 
     if (t == NULL) {
@@ -22,15 +24,15 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .txns = x,
         .next = x->all,
         .at = &x->all,
-        .rank.birth = o->after != NULL && !txns_have_plant(x, CORE_PLANT_TXN_AGELESS)
-                          ? o->after->rank.birth
+        .rank.birth = after != NULL && !txns_have_plant(x, CORE_PLANT_TXN_AGELESS)
+                          ? after->rank.birth
                           : core_birth(x->config.core, now_ns),
-        .born_at_ns = o->after != NULL ? o->after->born_at_ns : now_ns,
+        .born_at_ns = after != NULL ? after->born_at_ns : now_ns,
         .keys_end = &t->keys,
         .room = {(uint8_t *)(t + 1), FIRST_BYTES - sizeof(*t)},
         .timeout_ms = o->timeout_ms,
         .is_read_only = o->is_read_only,
-        .holds = o->after != NULL && !o->is_read_only,
+        .holds = after != NULL && !o->is_read_only,
     };
     if (t->next != NULL) {
         t->next->at = &t->next;

@@ -298,6 +298,26 @@ static void the_older_goes_first(void **state)
     assert_int_equal(user_await(other).status, ERR_CONFLICT);
 }
 
+/* TXN-17 */
+static void the_last_tags_leave_no_intent_behind(void **state)
+{
+    struct tag worn = get(other, "x").tag;
+    bool applied;
+
+    (void)state;
+    worn.rmwc = UINT32_MAX - 4;
+    for (int i = 0; i < CLUSTER_NODES; i++) {
+        struct store *s = replica_group_store(w->c.nodes[i].replica, 0);
+
+        assert_int_equal(store_apply(s, text("x"), worn, false, text("1"), &applied), OK);
+    }
+    assert_int_equal(commit(owner, change(owner)), OK);
+    assert_int_equal(commit(owner, change(owner)), ERR_OVERFLOW);
+    assert_text(get(other, "x").value, "2");
+    assert_int_equal(put("x", text("2"), 0), OK);
+    assert_int_equal(commit(owner, change(owner)), OK);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -313,6 +333,7 @@ int main(void)
         TEST(a_store_that_fills_halfway_shows_nothing),
         TEST(a_deadline_in_the_middle_is_typed),
         TEST(the_older_goes_first),
+        TEST(the_last_tags_leave_no_intent_behind),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
