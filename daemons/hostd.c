@@ -48,6 +48,7 @@ static const char help[] =
     "  --shards N           as in the configuration (default 1)\n"
     "  --poll adaptive|busy how to wait (default adaptive)\n"
     "  --io udp|dpdk        packets by the kernel (default) or by DPDK, past it\n"
+    "  --io shm             as udp, but through shared memory with others on this machine\n"
     "  --dpdk-port PORT     with --io dpdk, up to 8 times: DEVICE,ip=ADDRESS/BITS and what else\n"
     "                       avocadod(8) says, or 'kernel': what no port leads to goes through it\n"
     "  --dpdk-eal WORDS     for DPDK's EAL, separated by blanks\n"
@@ -60,7 +61,7 @@ struct options {
     uint16_t data_port, control_port;
     uint32_t shards;
     enum shard_loop_polling polling;
-    bool is_dpdk;
+    bool is_dpdk, is_shm;
     struct dpdk_options dpdk;
     char bad_port[DPDK_WHY]; /* what is wrong with --dpdk-port */
     char **command;
@@ -117,7 +118,8 @@ static bool set_option(int which, struct options *o)
         return strcmp(optarg, "busy") == 0 || strcmp(optarg, "adaptive") == 0;
     case 'o':
         o->is_dpdk = strcmp(optarg, "dpdk") == 0;
-        return o->is_dpdk || strcmp(optarg, "udp") == 0;
+        o->is_shm = strcmp(optarg, "shm") == 0;
+        return o->is_dpdk || o->is_shm || strcmp(optarg, "udp") == 0;
     case 'P':
         return dpdk_port_parse(optarg, &o->dpdk, o->bad_port) == OK;
     case 'W':
@@ -308,6 +310,9 @@ static RESULT open_io(struct hostd *d, uint32_t shard)
                  "avocado-hostd: the kernel takes no filter for UDP port %u: forged datagrams "
                  "will cost more",
                  port);
+    }
+    if (d->o.is_shm && pktio_shm_wrap(d->o.address, &l->regions, &l->io) != OK) {
+        return refuse("--io shm cannot listen on a Unix socket", "; permit that, or use --io udp");
     }
     return OK;
 }

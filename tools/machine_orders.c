@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/machine.h"
 
+#include "tools/io_kind.h"
 #include "tools/json_field.h"
 #include "tools/status_health.h"
 #include "trusted/config/explain.h"
@@ -140,7 +141,8 @@ int machine_upgrade(struct machine *m, const void *folder)
     struct explain why = {{0}};
     char program[PATH_MAX + 16];
     struct release target;
-    enum err err = release_inspect(folder, field_is(m->settings, "io", "ring"), &target, &why);
+    enum err err =
+        release_inspect(folder, io_is_split(field_text(m->settings, "io")), &target, &why);
 
     err = err == OK ? check_target(m, &target, &why) : err;
     if (err != OK) {

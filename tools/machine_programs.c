@@ -3,6 +3,7 @@
 #include "tools/machine.h"
 
 #include "daemons/log.h"
+#include "tools/io_kind.h"
 #include "tools/json_field.h"
 #include "tools/slurp.h"
 #include "trusted/config/explain.h"
@@ -50,7 +51,7 @@ static enum err check_order(const struct machine *m, const json_t *order,
                 is_upgrade ? "on the owner's machine" : "those that run; see 'avocado upgrade'");
         return ERR_POLICY;
     }
-    TRY(release_inspect(ret_folder, field_is(m->settings, "io", "ring"), &target, why));
+    TRY(release_inspect(ret_folder, io_is_split(field_text(m->settings, "io")), &target, why));
     if (target.levels.newest < LEVEL_0_2) {
         explain(why, "release %s has no 'avocado init' and 'join'", target.version);
         return ERR_POLICY;

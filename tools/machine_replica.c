@@ -3,6 +3,7 @@
 #include "tools/machine.h"
 
 #include "host/run/cpus.h"
+#include "tools/io_kind.h"
 #include "tools/json_field.h"
 #include "tools/slurp.h"
 #include "trusted/config/explain.h"
@@ -142,11 +143,11 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
     TRY(check_choice(settings, "poll", (const char *const[]){"adaptive", "busy", NULL}, why));
     TRY(check_choice(settings, "memory", (const char *const[]){"auto", "secret", "huge", NULL},
                      why));
-    TRY(check_choice(settings, "io", (const char *const[]){"udp", "shm", "ring", "dpdk", NULL},
-                     why));
+    TRY(check_choice(settings, "io",
+                     (const char *const[]){"udp", "shm", "ring", "ring+shm", "dpdk", NULL}, why));
     TRY(check_folder(settings, "arena-dir", W_OK, why));
     TRY(check_dpdk(settings, why));
-    TRY(field_is(settings, "io", "ring") ? find_program("avocado-hostd", program, why) : OK);
+    TRY(io_is_split(field_text(settings, "io")) ? find_program("avocado-hostd", program, why) : OK);
     if (listen_at != NULL &&
         inet_pton(strchr(listen_at, ':') == NULL ? AF_INET : AF_INET6, listen_at, &ip) != 1) {
         explain(why, "--listen %s: must be an IP address without a port; see --listen-port",
@@ -201,9 +202,8 @@ static void add_network(const struct machine *m, char room[static PORTS_TEXT_MAX
         while ((port = strtok_r(room, " ", &room)) != NULL) {
             node_words_add(w, "--dpdk-port", port);
         }
-    } else if (!field_is(m->settings, "io", "ring")) {
+    } else if (!io_is_split(field_text(m->settings, "io"))) {
         (void)snprintf(room, PORTS_TEXT_MAX, "%u", machine_listen_port(m));
-        node_words_add(w, "--io", field_is(m->settings, "io", "shm") ? "shm" : NULL);
         node_words_add(w, "--listen", machine_text(m, "listen"));
         node_words_add(w, "--listen-port", room);
     }
@@ -234,11 +234,12 @@ RESULT machine_start_replica(const struct machine *m, struct service *replica, s
         TRY(prepare_enclave(m, why));
         wishes.program = starter;
         wishes.arena_dir = wishes.arena_dir != NULL ? wishes.arena_dir : enclave_arena;
-    } else if (field_is(m->settings, "io", "ring")) {
+    } else if (io_is_split(field_text(m->settings, "io"))) {
         TRY(find_program("avocado-hostd", starter, why));
         wishes.hostd = starter;
     }
     wishes.evidence = machine_text(m, "las") == NULL ? wishes.evidence : NULL;
+    wishes.is_shm = io_has_shm(field_text(m->settings, "io"));
     node_words_member(&wishes, &bound, &w);
     node_words_replace(&w, "--las", machine_text(m, "las"));
     node_words_replace(&w, "--cas-ca", wishes.enclave != NULL ? enclave_ca_inside : NULL);

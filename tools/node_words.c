@@ -48,6 +48,7 @@ static void add_host(const struct node_wishes *n, const struct cluster_member *m
     node_words_add(w, "--control-port", w->control_port);
     node_words_add(w, "--shards", w->shards);
     node_words_add(w, "--poll", n->poll == NULL ? "adaptive" : n->poll);
+    node_words_add(w, "--io", n->is_shm ? "shm" : NULL);
     node_words_flag(w, "--");
     node_words_flag(w, n->program);
 }
@@ -71,7 +72,7 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     node_words_add(w, "--cas-ca", "ca/ca.crt");
     node_words_add(w, "--las", n->evidence == NULL ? "run/las.sock" : NULL);
     node_words_add(w, "--evidence", n->evidence);
-    node_words_add(w, "--io", n->is_shm ? "shm" : NULL);
+    node_words_add(w, "--io", n->is_shm && n->hostd == NULL ? "shm" : NULL);
     if (n->is_dpdk) {
         node_words_add(w, "--io", "dpdk");
         node_words_add(w, "--dpdk-mesh", "run");

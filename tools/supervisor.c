@@ -5,6 +5,7 @@
 #include "tools/backup_schedule.h"
 #include "tools/cli.h"
 #include "tools/durable.h"
+#include "tools/io_kind.h"
 #include "tools/json_field.h"
 #include "tools/machine.h"
 #include "tools/up_gateway.h"
@@ -351,7 +352,8 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
          0, 0, NULL},
         {"found", NULL, "the folder is new: the CAS founds the cluster", OPTION_FLAG, &s->founds, 0,
          0, NULL},
-        {"io", "KIND", "of members: udp, shm, ring or dpdk", OPTION_TEXT, &io, 0, 0, NULL},
+        {"io", "KIND", "of members: udp, shm, ring, ring+shm or dpdk", OPTION_TEXT, &io, 0, 0,
+         NULL},
         {"poll", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.poll, 0, 0, NULL},
         {"cpus", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.cpus, 0, 0, NULL},
         {"homes", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.homes, 0, 0, NULL},
@@ -368,10 +370,10 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     } else {
         s->restarts = strcmp(restart, "no") != 0;
         s->is_new = s->founds;
-        s->wishes.is_shm = strcmp(io, "shm") == 0;
+        s->wishes.is_shm = io_has_shm(io);
         s->wishes.is_dpdk = strcmp(io, "dpdk") == 0;
         err = open_all(s, dir, &why);
-        code = err == OK ? serve(s, c, strcmp(io, "ring") == 0)
+        code = err == OK ? serve(s, c, io_is_split(io))
                          : cli_fail(c, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
     }
     while (s->n > 0) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Checks the options of `avocado up`, and that its programs are there. */
 #include "host/run/cpus.h"
+#include "tools/io_kind.h"
 #include "tools/up.h"
 
 static int find_programs(struct up *u)
@@ -69,11 +70,11 @@ int up_check_wishes(struct up *u)
             (unsigned)(w->workers == 0 ? 1 : w->workers),
             (unsigned)((w->workers == 0 ? 1 : w->workers) * (ENCLAVE_MEMORY_SHARD_MAX >> 30)));
     }
-    u->is_split = u->io != NULL && strcmp(u->io, "ring") == 0;
+    u->is_split = u->io != NULL && io_is_split(u->io);
     if (u->io != NULL && strcmp(u->io, "udp") != 0 && strcmp(u->io, "shm") != 0 &&
         strcmp(u->io, "dpdk") != 0 && !u->is_split) {
-        return cli_fail(u->cli, CLI_USAGE, "USAGE", "--io %s: must be udp, shm, ring or dpdk",
-                        u->io);
+        return cli_fail(u->cli, CLI_USAGE, "USAGE",
+                        "--io %s: must be udp, shm, ring, ring+shm or dpdk", u->io);
     }
     if (u->poll != NULL && strcmp(u->poll, "adaptive") != 0 && strcmp(u->poll, "busy") != 0) {
         return cli_fail(u->cli, CLI_USAGE, "USAGE", "--poll %s: must be adaptive or busy", u->poll);

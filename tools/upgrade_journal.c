@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What an upgrade must remember beyond the life of its command; upgrade.h lists the members. */
+#include "tools/io_kind.h"
 #include "tools/json_field.h"
 #include "tools/slurp.h"
 #include "tools/upgrade.h"
@@ -105,7 +106,7 @@ bool upgrade_needs_hostd(const struct upgrade *u)
 
     for (size_t i = 1; i < json_array_size(words); i++) {
         if (strcmp(json_string_value(json_array_get(words, i - 1)), "--io") == 0) {
-            return strcmp(json_string_value(json_array_get(words, i)), "ring") == 0;
+            return io_is_split(json_string_value(json_array_get(words, i)));
         }
     }
     return false;

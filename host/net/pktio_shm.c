@@ -11,8 +11,8 @@
 
 /* Datagrams of links are copied behind what the socket receives into. */
 static const uint32_t COPIES_OFF = UDP_BATCH * UDP_BUFFER;
-/* While links keep the shard awake, datagrams in the socket wait for at most this long. */
-static const uint64_t KERNEL_PAUSE_NS = 20000;
+/* The kernel is asked after this pause, or at every turn for a while after the socket was used. */
+static const uint64_t KERNEL_PAUSE_NS = 50000, SOCKET_IN_USE_NS = 1000000;
 
 struct pktio_shm {
     struct pktio base;
@@ -20,7 +20,7 @@ struct pktio_shm {
     struct shm *shm;
     struct abi_addr own;
     uint8_t *rx, *tx;
-    uint64_t now_ns, kernel_at_ns;
+    uint64_t now_ns, kernel_at_ns, socket_used_ns;
     bool has_udp, was_udp;             /* The socket may have more; it gave the last burst. */
     struct abi_packet rest[BURST_MAX]; /* what no link takes */
 };
@@ -74,7 +74,7 @@ static uint32_t rx(struct pktio *base, struct abi_packet *to)
 
     shm_awake(p->shm);
     p->now_ns = clock_now_ns();
-    if (p->now_ns >= p->kernel_at_ns) {
+    if (p->now_ns >= p->kernel_at_ns || p->now_ns - p->socket_used_ns < SOCKET_IN_USE_NS) {
         p->has_udp |= shm_serve(p->shm, p->now_ns);
         p->kernel_at_ns = p->now_ns + KERNEL_PAUSE_NS;
     }
@@ -120,6 +120,7 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
     }
     shm_flush(p->shm);
     if (rest_n > 0) {
+        p->socket_used_ns = p->now_ns;
         p->udp->ops->tx(p->udp, p->rest, rest_n);
     }
 }

@@ -5,6 +5,7 @@
 #include "host/run/clock.h"
 #include "host/run/futex.h"
 #include "host/run/patience.h"
+#include "host/shm/shm.h"
 
 #include <errno.h>
 #include <string.h>
@@ -19,7 +20,7 @@ enum {
 
 RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
 {
-    uint64_t bytes = (uint64_t)UDP_BATCH * UDP_BUFFER; /* trains arrive whole */
+    uint64_t bytes = (uint64_t)UDP_BATCH * UDP_BUFFER + SHM_BURST_BYTES; /* trains arrive whole */
     void *rx = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     if (rx == MAP_FAILED) {

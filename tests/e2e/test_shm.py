@@ -51,6 +51,12 @@ class Shm(Case):
             self.eventually("only members have links", lambda: total(c.shards(1), "shm_links") <= 4)
             self.assertEqual(total(c.shards(1), "shm_broken") + total(c.shards(1), "malformed"), 0)
 
+    def test_in_split_mode(self):
+        with Cluster("--io", "ring+shm", nodes=1) as c, self.linearizable_load(c):
+            report = c.status()[1]["nodes"][0]["report"]
+            self.assertEqual(report["io"], "ring")
+            self.eventually("it serves", lambda: total(c.shards(1), "puts") > total(report, "puts") + 300)
+
     @LOOKING
     def test_garbage_in_the_links_of_a_client(self):
         """SHM-5"""
