@@ -32,6 +32,10 @@ def made_up(name):
     if name == "model":
         at = {"ops_per_s": 100000, "cores": 2, "load_us": 5, "replicas_us": 15, "datagrams": 0.5, "bytes": 300}
         return {"get": {"16": [at], "128": [{**at, "replicas_us": 6, "datagrams": 0.1}]}}
+    if name == "packets":
+        return {"get": {"udp": [run(1000)], "shm": [run(2000)]}}
+    if name == "idle":
+        return {"udp": {"node-1": 0.05, "cas": 0.2}}
     if name == "attestation":
         return {"joins": {"a join": [{"p50_ms": 8.25, "p99_ms": 17, "per_s": 123}]}, "verdicts": {"sgx": [2.5, 3.5, 4.5]}}
     if name == "gateway":
@@ -118,7 +122,7 @@ class Page(unittest.TestCase):
         self.assertIn("<td>100,000<td>100,000</tr>", page)  # two cores, 20 us an operation
         self.assertIn("<td>1.60 M, by CPU", page)           # 24 cores, 15 us
         self.assertIn("get<td>3.75<td>22.5", page)          # the line through (0.5, 15) and (0.1, 6)
-        self.assertGreaterEqual(len(svgs), len(ALL) - 7)  # which are tables
+        self.assertGreaterEqual(len(svgs), len(ALL) - 8)  # which are tables
         for svg in svgs:
             xml.dom.minidom.parseString(svg)
             self.assertNotIn("nan", svg)
