@@ -20,6 +20,8 @@ void daemon_begin(void)
     struct rlimit files;
 
     (void)signal(SIGPIPE, SIG_IGN);
+    /* A limit on the size of files, which holds for shared memory too, is an error like others. */
+    (void)signal(SIGXFSZ, SIG_IGN);
     /* We wait for no child. As process 1 of a container we get those of others, such as what a
      * health check left behind, and the kernel buries them. */
     (void)signal(SIGCHLD, SIG_IGN);

@@ -205,7 +205,6 @@ RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain 
     if (d->is_inherited) {
         node_log("info", "loading shard %u from %s", user->number, d->folder);
     }
-    (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size of files is an error like a full disk */
     d->marks_fd = d->marks_fd >= 0 ? d->marks_fd : disk_files_lock(d->folder);
     if (d->marks_fd >= 0) {
         d->users[d->shards_n++] = *user;
