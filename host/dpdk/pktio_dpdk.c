@@ -16,6 +16,13 @@ enum {
     SLACK_NS = 1000,   /* of this thread's timers: naps are short */
 };
 
+/* A port has carried something, so more is likely. What comes through the kernel wakes us. */
+static void expect_frames(struct pktio_dpdk *p)
+{
+    p->nap_ns = DPDK_NAP_FIRST_NS;
+    p->base.is_polled = p->has_silent_port;
+}
+
 /* ---- out ---- */
 
 /* Returns how many the device took; the others are the caller's still. */
@@ -45,6 +52,7 @@ static void flush(struct pktio_dpdk *p, uint32_t port)
     }
     p->base.counters.tx_calls++;
     o->n = 0;
+    expect_frames(p);
 }
 
 /* A frame to fill, `n` bytes long, at the end of the port's outbox; NULL: no room. */
@@ -356,6 +364,9 @@ static uint32_t rx_ports(struct pktio_dpdk *p, struct abi_packet *to)
             from_kernel(p, &p->d->ports[port]);
         }
     }
+    if (n > 0) {
+        expect_frames(p);
+    }
     return n;
 }
 
@@ -434,10 +445,7 @@ uint32_t dpdk_rx(struct pktio *base, struct abi_packet *to)
     if (n == 0) {
         n = p->is_door_turn ? rx_ports(p, to) : rx_door(p, to);
     }
-    if (n > 0) {
-        p->nap_ns = DPDK_NAP_FIRST_NS;
-        base->counters.rx_packets += n;
-    }
+    base->counters.rx_packets += n;
     base->counters.rx_calls++;
     return n;
 }

@@ -34,7 +34,8 @@ static uint64_t nap(struct pktio *base)
     if (rte_ring_count(p->d->inbox[p->shard]) > 0) {
         return 0;
     }
-    if (!base->is_polled) {
+    base->is_polled = false;
+    if (!p->has_silent_port) {
         return UINT64_MAX;
     }
     p->nap_ns = p->nap_ns >= NAP_MAX_NS / 2 ? NAP_MAX_NS : 2 * p->nap_ns;
@@ -62,11 +63,10 @@ static bool watch_all(struct pktio_dpdk *p)
     if (p->epoll_fd < 0 || !watch(p, p->d->bell[p->shard])) {
         return false;
     }
-    p->base.is_polled = false;
     for (uint32_t i = 0; i < p->d->ports_n; i++) {
         bool device = watch_device(p, &p->d->ports[i].device);
 
-        p->base.is_polled |= !watch_device(p, &p->d->ports[i].kernel) || !device;
+        p->has_silent_port |= !watch_device(p, &p->d->ports[i].kernel) || !device;
     }
     return p->door == NULL || watch(p, p->door->ops->fd(p->door));
 }

@@ -45,7 +45,7 @@ struct pktio_ops {
 
 struct pktio {
     const struct pktio_ops *ops;
-    bool is_polled; /* packets can come that wake nobody: look longer before a sleep */
+    bool is_polled; /* packets are likely that wake nobody: look longer before a sleep */
     struct pktio_counters counters;
 };
 
