@@ -52,7 +52,7 @@ class Members(Case):
             report = Path(d) / "report"
             bench = subprocess.Popen(
                 [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "mix", "--records", "500",
-                 "--seconds", "3", "--clients", "4", "--depth", "8", "--json", report],
+                 "--seconds", "3", "--clients", "4", "--depth", "8", "--coordinator", "spread", "--json", report],
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
             self.eventually("there is load", lambda: sum(s["abd"]["puts"] for s in c.shards(2)) > 100)
             os.kill(c.pid(2), signal.SIGTERM)
