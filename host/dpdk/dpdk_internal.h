@@ -84,7 +84,7 @@ struct pktio_dpdk {
     uint8_t *region, *tx;
     bool is_ready, is_door_turn, has_slept;
     bool has_silent_port; /* one that can only be polled */
-    uint32_t first; /* the port that is looked at first */
+    uint32_t first;       /* the port that is looked at first */
     uint64_t now_ns, nap_ns, looked_ns;
     struct link *links; /* of each port */
     struct dpdk_outbox out[DPDK_PORTS_MAX];
