@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Orders that take all of their articles or none, although the store changes one key at a time.
+ * Orders that take all of their articles or none, built from conditional writes alone.
+ * A transaction (transfer.c) is the shorter way.
  *
  *     cc inventory.c $(pkg-config --cflags --libs libavocado) -o inventory
  *     avocado put stock:apple 10; avocado put stock:pear 10

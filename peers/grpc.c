@@ -78,6 +78,7 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t error, void *
     return 0;
 }
 
+/* NOLINTNEXTLINE(readability-function-size): nghttp2 prescribes the seven parameters. */
 static ssize_t give_request(nghttp2_session *session, int32_t id, uint8_t *to, size_t room,
                             uint32_t *flags, nghttp2_data_source *source, void *arg)
 {

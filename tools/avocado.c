@@ -82,7 +82,7 @@ const struct cli_command cli_commands[] = {
     {"delif", "[--key-hex] KEY OLD", "Deletes the key if it holds OLD; else exit code 1.", cmd_rmw},
     {"mget", "[--key-hex] KEY...", "Prints KEY<tab>VALUE for every key that there is.", cmd_mget},
     {"mput", "[--key-hex] KEY VALUE [KEY VALUE]...",
-     "Writes several keys, each by itself: all, some or none may succeed.", cmd_mput},
+     "Writes several keys, each by itself: all, some or none may succeed. See 'txn'.", cmd_mput},
     {"txn", "[FILE]",
      "Runs the lines of FILE or standard input as one transaction: get KEY, put KEY VALUE, "
      "del KEY, incr KEY [N], scan PREFIX, expect KEY VALUE, expect-absent KEY. "

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { WAIT_MAX_MS = 100 };
+enum { WAIT_MAX_MS = 100, FINAL_TIMEOUT_MS = 5000 };
 
 struct bench_txn *bench_txn_new(struct bench *b, void *handle, uint32_t user, size_t keys_max)
 {
@@ -195,16 +195,13 @@ const char *bench_txn_why(const struct bench_txn *t)
                : t->bench->target->last_error(t->handle);
 }
 
-enum avo_status bench_txn_close_books(struct bench *b, char *why, size_t why_size)
+static enum avo_status read_with_new_client(struct bench *b, char *why, size_t why_size)
 {
     bool is_bank = workload_has(&b->workload, BENCH_TRANSFER);
     enum avo_status status;
     struct bench_txn *t;
     void *handle;
 
-    if (!is_bank && (b->history == NULL || !workload_has(&b->workload, BENCH_LISTS))) {
-        return AVO_OK;
-    }
     status = b->target->open(b, 0, BENCH_TXN_KEYS_MAX, &handle, why, why_size);
     if (status != AVO_OK) {
         return status;
@@ -218,5 +215,20 @@ enum avo_status bench_txn_close_books(struct bench *b, char *why, size_t why_siz
     }
     bench_txn_free(t);
     b->target->close(handle);
+    return status;
+}
+
+enum avo_status bench_txn_close_books(struct bench *b, char *why, size_t why_size)
+{
+    uint64_t timeout_ms = b->timeout_ms;
+    enum avo_status status = AVO_OK;
+
+    if (workload_has(&b->workload, BENCH_TRANSFER) ||
+        (workload_has(&b->workload, BENCH_LISTS) && b->history != NULL)) {
+        /* A short --timeout is meant to provoke failures in the run, not in the final reading. */
+        b->timeout_ms = timeout_ms < FINAL_TIMEOUT_MS ? FINAL_TIMEOUT_MS : timeout_ms;
+        status = read_with_new_client(b, why, why_size);
+        b->timeout_ms = timeout_ms;
+    }
     return status;
 }

@@ -111,7 +111,7 @@ static enum avo_status scan_holding(struct snapshot *s, struct avo_client *clien
     status = status == AVO_OK ? snapshot_read_keys(s, client, txn) : status;
     status = status == AVO_OK ? avo_txn_scan(txn, options, &scan) : status;
     if (status != AVO_OK) {
-        return status;
+        return status == AVO_REFUSED ? AVO_CONFLICT : status; /* a client may scan and not read */
     }
     snapshot_clear(s);
     status = snapshot_add_scan(s, scan);

@@ -65,20 +65,25 @@ static enum err take_word(char **at, struct bytes *ret, struct explain *why)
     char *word = *at + (is_quoted ? 1 : 0);
     size_t n = is_quoted ? 0 : strcspn(word, blanks);
 
-    while (is_quoted && word[n] != quote) {
-        if (word[n] == '\0') {
+    for (*at = word + n; is_quoted && **at != quote; (*at)++) {
+        if (**at == '\0') {
             return refuse(why, "a quote is not closed");
         }
-        n++;
+        if (quote == '"' && strncmp(*at, "\\\"", 2) == 0) {
+            (*at)++; /* the one escape that unescape does not know */
+        } else if (quote == '"' && strncmp(*at, "\\\\", 2) == 0) {
+            word[n++] = *(*at)++;
+        }
+        word[n++] = **at;
     }
-    *at = word + n + (is_quoted ? 1 : 0);
+    *at += is_quoted ? 1 : 0;
     if (strcspn(*at, blanks) > 0) {
-        return refuse(
-            why, "a blank must follow the closing quote; inside double quotes, write one as \\x22");
+        return refuse(why, "a blank must follow the closing quote");
     }
     *at += strspn(*at, blanks);
     if (quote == '"' && !unescape((uint8_t *)word, &n)) {
-        return refuse(why, "in double quotes a backslash begins \\n, \\r, \\t, \\\\ or \\xHH");
+        return refuse(why,
+                      "in double quotes a backslash begins \\\", \\n, \\r, \\t, \\\\ or \\xHH");
     }
     word[n] = '\0';
     *ret = (struct bytes){(const uint8_t *)word, n};
@@ -124,7 +129,7 @@ static enum err parse_command(char *line, struct txn_command *to, struct explain
     if (n - 1 < f->operands_min || n - 1 > f->operands_max ||
         !take_operands(words + 1, n - 1, to)) {
         explain(why, "%s takes %s%s", f->name, f->operands,
-                n > 3 ? " (put words with blanks in quotes)" : "");
+                n > 3 && !is_word(words[3], "--ttl") ? " (put words with blanks in quotes)" : "");
         return ERR_USAGE;
     }
     if (to->key.n > KEY_MAX || (n > 1 && to->key.n == 0 && to->verb != VERB_SCAN)) {

@@ -15,7 +15,8 @@ TRANSFERS, CONTENDED, FOUR, GETS = "transfers", "transfers, 10 accounts", "reads
 
 class Transactions(Experiment):
     name, title = "transactions", "Transactions"
-    text = ("128 transactions in flight on 8 clients, or with 10 accounts one on each of 32. Only commits count, and "
+    text = ("128 transactions in flight on 8 clients (etcd's transfers: one for each member, which is faster there), "
+            "or with 10 accounts one on each of 32. Only commits count, and "
             "every run of transfers ends by adding up all accounts. etcd reads all keys with one Txn and commits with "
             "a second; its read-only transaction is one Txn. The gets have as many keys in flight as the reads of four.")
 
@@ -34,7 +35,7 @@ class Transactions(Experiment):
         with ExitStack() as stack:
             systems = all_systems(c, stack, (Avocado, Etcd))
             data: Figures = repeat(c, self.title, [cell for s in systems for cell in (
-                (s.name, TRANSFERS, partial(self.transfers, c, s, c.records, 8, 16)),
+                (s.name, TRANSFERS, partial(self.transfers, c, s, c.records, *((3, 43) if isinstance(s, Etcd) else (8, 16)))),
                 (s.name, FOUR, partial(c.bench, s, "read4", records=few)),
                 (s.name, GETS, partial(c.bench, s, "get", records=few, depth=64)))])
             # These come last, because they open the first ten accounts anew.

@@ -62,6 +62,7 @@ class Command(ClusterCase):
             self.assertEqual(json.loads(done.stdout)["reads"], [{"key": "k \0", "value_hex": "ff0a"},
                                                                 {"key": "é", "value": '"\\n'}, {"key": "no", "value": None}])
         self.expect(self.cluster.avocado("txn", stdin=text.encode("latin-1")), USAGE, "UTF-8")
+        self.expect(txn(self.cluster, r'put q "\"a\\"', "expect q '\"a\\'"), OK)
 
     def test_what_is_refused_does_nothing(self):
         self.expect(txn(self.cluster, "put there text", f"put most {2**63 - 1}"), OK)

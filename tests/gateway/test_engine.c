@@ -313,6 +313,7 @@ TEST(the_rules_of_a_certificate_bind_too) /* GW-14 */
     session_vouch(other, &rig->user, &narrow);
     TALK(other, "set a 1;set b 1;mset a 2 b 2;get a;set a 3 get;set a 3 nx;subscribe a;scan 0",
          "+OK -NOPERM -NOPERM -NOPERM -NOPERM -NOPERM -NOPERM *2 $1 0 *0");
+    TALK(other, "mset a 2 a2 2;rename a a2;copy b a;mset a 0 a 1", "-NOPERM -NOPERM -NOPERM +OK");
     TALK(other, "psubscribe *", "*3 $10 psubscribe $1 * :1");
     TALK(me, "publish a secret;get a", ":0 $1 1");
 }
