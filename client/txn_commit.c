@@ -88,6 +88,7 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks)
 
     if (t->state < TXN_SETTLING) {
         t->failure = has_changed ? ERR_CONFLICT : why;
+        t->failure = t->is_in_doubt ? ERR_INDETERMINATE : t->failure;
         t->lacks = lacks;
         end_attempt(t);
         serve_all_gets(t);
@@ -325,9 +326,10 @@ static void was_decided(struct txns *x, struct job *j, const struct core_complet
         }
     } else if (proof == t->abort_proof) {
         txn_fail(t, ERR_CONFLICT, 0);
-    } else if (done->status == ERR_NOT_FOUND && !j->inner.was_repeated) {
+    } else if (done->status == ERR_NOT_FOUND) {
         t->abandons_record = t->lost_record = true; /* TXN-12 */
-        end_attempt(t);
+        t->is_in_doubt = j->inner.was_repeated;
+        (t->is_in_doubt ? validate : end_attempt)(t);
     } else {
         for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
             k->has_intent = false; /* Whoever meets it will ask the record. */
@@ -342,7 +344,10 @@ static void conclude_validation(struct txn *t)
 {
     static const struct job_kind decide = {submit_decide, was_decided};
 
-    if (!txn_ranges_hold(t)) {
+    if (t->is_in_doubt) { /* TXN-4: a commit is settled before its record goes. */
+        t->is_in_doubt = false;
+        end_attempt(t);
+    } else if (!txn_ranges_hold(t)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (t->is_unproven && !txn_has_plant(t, CORE_PLANT_TXN_ABSENCE)) {
         if (++t->validations_n == VALIDATIONS_MAX) {

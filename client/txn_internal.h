@@ -94,6 +94,7 @@ struct txn {
     bool owes_end;     /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
     bool is_unproven;  /* TXN-8 */
+    bool is_in_doubt;  /* The record is gone, and an earlier DECIDE may have succeeded. */
     bool abandons_record;
     bool lost_record; /* A sweep has cleared it, and probably the other idle ones too. */
 };

@@ -317,12 +317,12 @@ proctype Transaction(byte id) {
     EACH_KEY(place);
     todo = (failed || bug == PLANT_NO_VALIDATION || bug == PLANT_VALIDATES_FIRST -> 0 : all);
     EACH_KEY(check);
-    seen[0] = 0; seen[1] = 0; seen[2] = 0;
     do
     :: d_step { !failed && written && loses -> decide(); in_doubt = 1 }
     :: d_step {
-           /* Without its record a decision in doubt stays unknown for ever. */
-           !in_doubt || !MY_RECORD.gone || plant == PLANT_GONE_IS_CONFLICT ->
+           /* Without its record a decision in doubt stays unknown, unless an intent stands. */
+           !in_doubt || !MY_RECORD.gone || plant == PLANT_GONE_IS_CONFLICT ||
+           (HAS(written, 0) && STANDS(0)) || (HAS(written, 1) && STANDS(1)) ->
            if
            :: !failed && written -> decide(); failed = !MY_RECORD.committed
            :: else
@@ -332,6 +332,7 @@ proctype Transaction(byte id) {
            :: else -> heard_abort = heard_abort | ME /* TXN-6: no DECIDE will succeed. */
            fi;
            end_as((failed -> FAILED : SUCCEEDED));
+           seen[0] = 0; seen[1] = 0; seen[2] = 0;
            in_doubt = 0;
            failed = 0;
            /* Nothing depends on the rest unless another attempt waits for the record. */

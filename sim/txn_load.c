@@ -290,7 +290,8 @@ static bool try_all_keys(struct run *r, enum action_kind kind)
     if (l->tries_n != 0 && (w->status == OK || may_fail)) {
         return true;
     }
-    if (l->tries_n == FINAL_TRIES) {
+    /* At each key, placing may finish a plain write whose outcome was unknown (RMW-8). */
+    if (l->tries_n >= FINAL_TRIES + (w->status == ERR_CONFLICT ? r->swarm.txn.keys_n : 0)) {
         run_fault(r, VERDICT_NOT_LIVE, "T%zu ended %s after the network healed", w->entry,
                   err_name(w->status));
     }

@@ -49,6 +49,36 @@ static void a_no_stays_a_no(void **state)
     world_close(w);
 }
 
+/* TXN-1 */
+static void a_claimed_write_is_told_nothing_of_an_intent(void **state)
+{
+    const struct client_request first = named(CLIENT_RMW_PUT_NEW, 0);
+    const struct client_request again = named(CLIENT_RMW_PUT_NEW, 1);
+    const struct txn_step step = {.kind = TXN_PLACE,
+                                  .notice = {1, 1, 1, 1, TXN_PATIENCE_MS_MIN},
+                                  .proof = 3,
+                                  .commit_proof = 5};
+    uint8_t room[TXN_PLACE_LEN];
+    const struct client_request place = {.op = CLIENT_RMW,
+                                         .rmw = CLIENT_RMW_TXN,
+                                         .timeout_ms = 1000,
+                                         .key = first.key,
+                                         .value = txn_step_encode(&step, room)};
+    struct world *w = open_three(0);
+    uint32_t user;
+
+    (void)state;
+    plant_all(w, "k", older, "5");
+    user = world_request(w, 0, &first);
+    (void)world_request(w, 0, &again);
+    world_tick(w, 0, 1);
+    set_reachable(w, 0, false);
+    assert_true(world_is(w, ask(w, 1, place, 0), OK, NULL));
+    run_without(w, NOBODY);
+    assert_true(world_is(w, user, ERR_INDETERMINATE, ""));
+    world_close(w);
+}
+
 /* ONCE-5, ONCE-6 */
 static bool is_read_under_two_tags(uint64_t plant)
 {
@@ -239,6 +269,7 @@ int main(void)
         cmocka_unit_test(a_repetition_gives_the_first_answer_and_writes_nothing),
         cmocka_unit_test(misused_names_harm_no_replica),
         cmocka_unit_test(a_no_stays_a_no),
+        cmocka_unit_test(a_claimed_write_is_told_nothing_of_an_intent),
         cmocka_unit_test(an_attempt_that_was_given_up_is_not_read),
         cmocka_unit_test(what_has_slept_past_its_end_does_nothing),
         cmocka_unit_test(new_members_know_what_was_done),

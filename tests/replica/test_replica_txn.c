@@ -275,6 +275,62 @@ static void a_deadline_in_the_middle_is_typed(void **state)
     }
 }
 
+/* TXN-4. The owner hears nothing of its first DECIDE, and sweeps remove the record. */
+static enum err decide_twice(bool first_arrives)
+{
+    struct txn *t = die_in(change(owner), TXN_VALIDATING);
+    const struct txn_step clear = {.kind = TXN_CLEAR, .flags = TXN_FORCED, .notice.number = 1};
+    struct txn_step decide = {.kind = TXN_DECIDE, .notice = t->notice};
+    uint8_t room[TXN_RECORD_KEY_LEN];
+    struct bytes key = txn_record_key(t->notice.record, room);
+
+    memcpy(decide.secret, t->record->secret, sizeof(decide.secret));
+    assert_int_equal(step(other, key, first_arrives ? decide : clear).status, OK);
+    if (first_arrives) {
+        sweep();
+        sweep();
+    }
+    txns_step(owner->txns, w->c.now_ns);
+    /* All that the owner sends is lost, so it asks other coordinators. */
+    for (int ms = 0; ms < TIMEOUT_MS / 2; ms++) {
+        w->c.now_ns += 1000000;
+        user_turn(owner);
+    }
+    owner->is_frozen = false;
+    return user_await(owner).status;
+}
+
+static void a_lost_record_leaves_doubt_only_after_a_commit(void **state)
+{
+    (void)state;
+    assert_int_equal(decide_twice(false), OK);
+    world_pass(w, 5);
+    assert_int_equal(decide_twice(true), ERR_INDETERMINATE);
+}
+
+/* TXN-6. Each replica in turn has no room for an intent that the others hold. */
+static void a_full_replica_does_not_block_a_settlement(void **state)
+{
+    for (size_t i = 0; i < CLUSTER_NODES; i++) {
+        struct store *s = replica_group_store(w->c.nodes[i].replica, 0);
+        struct txn *t = change(owner);
+        bool applied;
+
+        write_key(t, "x", (struct bytes){big, 2000});
+        w->c.nodes[i].dead = true;
+        (void)die_in(t, TXN_DECIDING);
+        for (uint32_t n = 0; store_apply(s, (struct bytes){(uint8_t *)&n, sizeof(n)},
+                                         (struct tag){.ts = 1, .writer = 9}, false,
+                                         (struct bytes){big, 8000}, &applied) == OK;) {
+            n++;
+        }
+        w->c.nodes[i].dead = false;
+        world_pass(w, 100);
+        assert_int_equal(get(world_user(w, LEVEL_0_2, NULL), "x").value.n, 2000);
+        assert_int_equal(tear_down(state) + set_up(state), 0);
+    }
+}
+
 /* TXN-13, TXN-14 */
 static void the_older_goes_first(void **state)
 {
@@ -332,6 +388,8 @@ int main(void)
         TEST(the_longest_value_replaces_the_longest),
         TEST(a_store_that_fills_halfway_shows_nothing),
         TEST(a_deadline_in_the_middle_is_typed),
+        TEST(a_lost_record_leaves_doubt_only_after_a_commit),
+        TEST(a_full_replica_does_not_block_a_settlement),
         TEST(the_older_goes_first),
         TEST(the_last_tags_leave_no_intent_behind),
     };
