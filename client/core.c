@@ -344,6 +344,13 @@ uint32_t core_value_max(const struct core *c)
 
 /* ---- operations ---- */
 
+/* The most frequent request is recognised without building its message. */
+static bool is_legal_plain_get(const struct core_request *q)
+{
+    return q->op == CLIENT_GET && q->key.n - 1 < KEY_MAX && q->value.n == 0 &&
+           q->timeout_ms - 1 < CLIENT_TIMEOUT_MS_MAX && !client_has_terms(&q->terms);
+}
+
 static enum err check_request(const struct core *c, const struct core_request *q)
 {
     const struct client_request m = {
@@ -404,7 +411,7 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     uint64_t timeout_ns = q->timeout_ms * UINT64_C(1000000);
     uint8_t *block;
 
-    TRY(check_request(c, q));
+    TRY(is_legal_plain_get(q) ? OK : check_request(c, q));
     if (o == NULL || (q->inner == NULL && c->in_flight == c->config.in_flight_max)) {
         return ERR_BUSY;
     }
