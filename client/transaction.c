@@ -182,7 +182,8 @@ enum avo_status transaction_spoil(struct avo_txn *t, enum err why)
 
 static enum avo_status misuse(struct avo_txn *t, const char *why)
 {
-    return client_refuse(t->client, transaction_spoil(t, ERR_USAGE), why);
+    (void)client_refuse(t->client, transaction_spoil(t, ERR_USAGE), why);
+    return AVO_USAGE;
 }
 
 static enum avo_status begin_life(struct avo_txn *t)

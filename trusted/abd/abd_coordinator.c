@@ -191,7 +191,8 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     if (r->key.n == 0 || r->key.n > KEY_MAX) {
         return ERR_USAGE;
     }
-    if (txn_is_record_key(r->key) && r->rmw != CLIENT_RMW_TXN) {
+    if (r->rmw == CLIENT_RMW_TXN ? !txn_request_is_legal(r->key, r->value)
+                                 : txn_is_record_key(r->key)) {
         return ERR_USAGE; /* TXN-11 */
     }
     if (r->op < CLIENT_GET || r->op > CLIENT_RMW) {

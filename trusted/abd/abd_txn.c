@@ -234,7 +234,8 @@ void abd_txn_reply(struct abd *a, const struct abd_op *op, struct client_respons
 {
     if (ret->status == ERR_INTENT) {
         a->counters.intents_met++;
-        memcpy(a->txn_text, txn_intent_notice(abd_value(op)).p, TXN_NOTICE_LEN);
+        memcpy(a->txn_text, txn_intent_notice((struct bytes){op->value, op->vote.value_len}).p,
+               TXN_NOTICE_LEN);
         ret->value = (struct bytes){a->txn_text, TXN_NOTICE_LEN};
     } else if (op->rmw != NULL && op->rmw->request.rmw == CLIENT_RMW_TXN) {
         uint8_t done = ret->status == OK ? txn_kind_of(op->rmw->request.value) : 0;

@@ -90,8 +90,7 @@ struct cas {
     struct cas_fleet fleet;
     struct cas_programs programs;
     struct cas_disks disks;
-    struct cas_care care; /* not stored */
-    json_t *platform;     /* files of software evidence for enrolled machines; may be NULL */
+    json_t *platform; /* files of software evidence for enrolled machines; may be NULL */
     struct cas_clock clock;
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
@@ -112,6 +111,7 @@ struct cas {
     uint32_t nonce_at;
     struct collateral_keeper *collateral; /* borrowed; may be NULL */
     struct attest_verdict verdict;        /* too large for a stack */
+    struct cas_care care;                 /* not stored */
     bool broken, rolled_back;
     struct explain broken_why;
 };
