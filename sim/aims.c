@@ -338,7 +338,9 @@ static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
 
 static void aim_convoys(struct swarm *s, struct prng *p, enum level level)
 {
-    aim_repeats(s, p, level);
+    uint64_t world = prng_below(p, 8);
+
+    (world == 0 ? aim_power : world <= 2 ? aim_expiry : aim_repeats)(s, p, level);
     s->clients_n = 8;
     s->keys_n = 1;
     s->scattered = prng_chance(p, 1, 2);

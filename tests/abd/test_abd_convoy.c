@@ -145,6 +145,31 @@ static void a_rider_that_was_refused_is_left_behind(void **state)
     world_close(w);
 }
 
+/* EXP-3, EXP-5: a limiter, whose window begins with its first increment. */
+static void a_lease_that_a_rider_begins_is_kept_and_ends(void **state)
+{
+    struct world *w = open_three(0);
+
+    (void)state;
+    for (uint32_t window = 0; window < 2; window++) {
+        uint32_t last = 0;
+
+        (void)world_rmw(w, 0, CLIENT_RMW_CAS, "k", "other", "x"); /* All others wait for it. */
+        for (uint32_t i = 0; i < 4; i++) {
+            struct client_request r = of_client(4 * window + i, CLIENT_RMW_INCR, 0);
+
+            r.terms.ttl_ms = i == 0 ? 500 : 9000;
+            r.terms.flags = CLIENT_TTL_IF_NEW | CLIENT_RETURN_TTL;
+            last = start(w, r);
+        }
+        pass_seconds(w, 1, NOBODY);
+        assert_true(world_is(w, last, OK, "4"));
+        assert_int_equal(w->replies[last].ttl_ms, 500);
+    }
+    assert_int_equal(world_counters(w, 0)->rmw_riders, 8);
+    world_close(w);
+}
+
 static void no_rider_gets_past_the_last_tag(void **state)
 {
     struct world *w = open_three(0);
@@ -165,6 +190,7 @@ int main(void)
         cmocka_unit_test(each_rider_has_its_own_answer_also_when_repeated),
         cmocka_unit_test(all_count_once_wherever_the_coordinator_sleeps),
         cmocka_unit_test(a_rider_that_was_refused_is_left_behind),
+        cmocka_unit_test(a_lease_that_a_rider_begins_is_kept_and_ends),
         cmocka_unit_test(no_rider_gets_past_the_last_tag),
     };
 

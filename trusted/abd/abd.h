@@ -15,7 +15,8 @@
  *           else R2 apply the maximum at a majority -> answer
  *   read-modify-write
  *           PREPARE at a majority -> evaluate -> ACCEPT at a majority -> COMMIT at a majority ->
- *           answer: Paxos for each base value decides what comes directly after it
+ *           answer: Paxos for each base value decides what comes directly after it;
+ *           among three voters mostly DIRECT at one peer -> apply here -> answer
  *   scan, multi-get, multi-put: the same for many keys in one round (abd_batch.h)
  *
  * The transport under it repeats a question until it is answered, cancelled, or fails; the machine
