@@ -122,13 +122,14 @@ static void all_count_once_wherever_the_coordinator_sleeps(void **state)
     }
 }
 
-static void a_rider_that_was_refused_is_left_behind(void **state)
+/* A rider times out with a plan, the convoy succeeds without it, and it is repeated. */
+static bool late_rider_is_counted(uint64_t plant)
 {
     struct client_request hasty = of_client(7, CLIENT_RMW_INCR, 0);
-    struct world *w = open_three(0);
+    struct world *w = open_three(plant);
     uint32_t user;
+    bool counted;
 
-    (void)state;
     hasty.timeout_ms = 1;
     hasty.name.end_ms = 2000;
     (void)start_increments(w, 0, 3);
@@ -141,8 +142,17 @@ static void a_rider_that_was_refused_is_left_behind(void **state)
     assert_true(world_holds(w, 1, "k", "3"));
     hasty.name.claim = 1;
     hasty.timeout_ms = 1000;
-    assert_sum(w, ask(w, 1, hasty, NOBODY), 4);
+    assert_sum(w, ask(w, 0, hasty, NOBODY), 4);
+    counted = world_holds(w, 1, "k", "4");
     world_close(w);
+    return counted;
+}
+
+static void a_rider_that_was_refused_is_left_behind(void **state)
+{
+    (void)state;
+    assert_true(late_rider_is_counted(0));
+    assert_false(late_rider_is_counted(ABD_PLANT_CONVOY_KEEPS_NAME));
 }
 
 /* EXP-3, EXP-5: a limiter, whose window begins with its first increment. */
