@@ -29,10 +29,10 @@ struct store_sealer {
     /* One chunk, private: sealed here before the host sees it, copied here before it is opened. */
     _Alignas(64) uint8_t chunk[STORE_CHUNK + AEAD_TAG_LEN];
     uint8_t aad[STORE_AAD_HEAD_LEN + KEY_MAX];
-    uint8_t nonce[AEAD_IV_LEN]; /* of the chunk in work */
     struct aead *aead;
     uint64_t counter; /* of the last seal */
     uint32_t shard;
+    uint8_t nonce[AEAD_IV_LEN];   /* of the chunk in work */
     uint64_t page_counter;        /* of the last page that was sealed */
     struct secret page_secret;    /* from which the keys of pages come, one for each era: CRY-9 */
     uint64_t page_era, other_era; /* that the keys are of; an era is the upper half of counters */
