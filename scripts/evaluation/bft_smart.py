@@ -104,12 +104,13 @@ class BftSmart(System):
         return self.executed(), time.monotonic()
 
     def run(self, seconds: float) -> dict[str, float]:
+        timeouts = self.log(REPLICAS).count("TIMEOUT")
         self.signal_all(signal.SIGCONT)
         first, began = self.next_report()
         time.sleep(seconds)
         last, ended = self.next_report()
         self.signal_all(signal.SIGSTOP)
-        return {"ops_per_s": (last - first) / (ended - began), "errors": self.log(REPLICAS).count("TIMEOUT")}
+        return {"ops_per_s": (last - first) / (ended - began), "errors": self.log(REPLICAS).count("TIMEOUT") - timeouts}
 
 
 class Byzantine(ReadRatio):

@@ -8,6 +8,7 @@ import secrets
 import socket
 import ssl
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -130,7 +131,8 @@ class Idle(Experiment):
             if "certificate" in way:
                 context.load_cert_chain(g.identity)
             before = resident_mib(g.processes[0].pid)
-            for _ in range(n):
+
+            def connect(_: int) -> None:
                 s = socket.create_connection(("127.0.0.1", g.tls_port if "TLS" in way else g.port), 30)
                 s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 s = stack.enter_context(context.wrap_socket(s, server_hostname="127.0.0.1") if "TLS" in way else s)
@@ -138,6 +140,9 @@ class Idle(Experiment):
                 with s.makefile("rb") as replies:
                     if (said := replies.readline() + replies.readline()) != b"+OK\r\n$-1\r\n":
                         raise RuntimeError(f"the gateway answered {said!r}")
+
+            with ThreadPoolExecutor(4) as pool:
+                list(pool.map(connect, range(n)))
             after = resident_mib(g.processes[0].pid)
         return {"connections": n, "before_mib": before, "mib": after}
 
