@@ -65,7 +65,7 @@ struct avo_options {
     uint32_t timeout_ms;    /* per operation, default 5000, at most 60000 */
     uint32_t connect_ms;    /* for avo_open, default 5000 */
     uint32_t in_flight_max; /* operations started and not yet collected, default 1024 */
-    uint32_t coordinator;   /* place of the replica to prefer + 1; 0: chosen at random */
+    uint32_t coordinator;   /* place of the replica to prefer + 1; 0: the library chooses */
     __extension__ union {
         uint32_t reserved[4]; /* zero, but for what is named below */
         __extension__ struct {

@@ -179,7 +179,7 @@ static struct session *session_of(struct core *c, uint32_t index)
     return s->open && s->index == index ? s : NULL;
 }
 
-static void on_session_event(struct core *c, const struct rpc_event *e)
+static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
 {
     struct session *s = session_of(c, e->session);
 
@@ -214,7 +214,7 @@ static void drain(struct core *c)
 
     while (rpc_next(c->rpc, &e)) {
         if (e.kind == RPC_EVENT_RESPONSE || e.kind == RPC_EVENT_FAILED) {
-            core_ended(c, &e);
+            ((e.cookie >> 24 & LOOK_COOKIE) != 0 ? core_look_ended : core_ended)(c, &e);
         } else {
             on_session_event(c, &e);
         }
@@ -329,6 +329,11 @@ void core_set_shards(struct core *c, uint32_t shards_n)
     }
     c->config.shards_n = shards_n;
     core_find_homes(c);
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        if (c->ops[i].block != NULL) {
+            core_route(c, &c->ops[i]);
+        }
+    }
     core_look_scatter(c);
 }
 
@@ -440,7 +445,6 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         .expect_len = q->expect_len,
         .delta = q->delta,
         .terms = q->terms,
-        .start = (uint8_t)c->start,
         .shard = q->shard,
         .group = (uint8_t)q->group,
     };
@@ -450,15 +454,7 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     if (q->value.n != 0) {
         memcpy(block + q->key.n, q->value.p, q->value.n);
     }
-    if (!client_op_is_batch(o->op)) {
-        o->slot = (uint16_t)slot_of(c->config.cluster, q->key);
-        o->group = (uint8_t)slot_run(o->slot, c->map.groups_n);
-    }
-    if (c->has_homes) {
-        o->start = core_first_place(c, core_shard_of(c, o), o->group);
-    } else if (o->op == CLIENT_RMW && c->spill) { /* RMW-14: all clients ask the same one */
-        o->start = core_place_of_slot(c->map.at[o->group], o->slot);
-    }
+    core_route(c, o);
     count_in(c, o, q->inner);
     core_name_begin(c, o, q->name);
     c->counters.submitted++;
@@ -489,6 +485,7 @@ bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi
         return false;
     }
     c->sent++;
+    c->is_deep = c->in_flight >= CORE_DEEP;
     return true;
 }
 

@@ -85,7 +85,7 @@ struct core_counters {
     uint64_t repeated;       /* writes (ONCE-7) */
     uint64_t intents_helped; /* TXN-5 */
     uint64_t answers_malformed, answers_stale;
-    uint64_t looked, look_differed, look_late, look_relayed; /* gets (CLI-19) */
+    uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
 };
 
 /* ENCLAVE_MEMORY. */

@@ -185,9 +185,6 @@ void core_ended(struct core *c, const struct rpc_event *e)
     struct op *o;
     bool left;
 
-    if (core_look_ended(c, e)) {
-        return;
-    }
     o = core_lookup(c, e->cookie, &call);
     if (o == NULL) {
         c->counters.answers_stale++;

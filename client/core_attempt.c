@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core_internal.h"
 #include "common/check.h"
-#include "common/slots.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 
@@ -29,12 +28,6 @@ struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_cal
     return o;
 }
 
-/* CFG-6: that of the key as long as the number of shards stays; a batch has named it. */
-uint32_t core_shard_of(const struct core *c, const struct op *o)
-{
-    return client_op_is_batch(o->op) ? o->shard : slot_run(o->slot, c->config.shards_n);
-}
-
 static uint32_t bit(uint32_t place)
 {
     return UINT32_C(1) << place;
@@ -48,11 +41,6 @@ static uint32_t live_places(const struct op *o)
         live |= o->calls[i].live ? bit(o->calls[i].place) : 0;
     }
     return live;
-}
-
-bool core_has_room(const struct session *s)
-{
-    return s->in_rpc < RPC_SLOTS_CLIENT && s->waiting.n == 0;
 }
 
 /*
@@ -115,7 +103,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
 {
     struct client_request m = {
         .op = o->op,
-        .timeout_ms = timeout_for(c, o, (uint32_t)(s - c->sessions) % SHARDS_MAX, place),
+        .timeout_ms = timeout_for(c, o, o->shard, place),
         .key = {.p = o->block, .n = o->key_len},
         .value = {.p = o->block + o->key_len, .n = o->value_len},
         .rmw = o->rmw,
@@ -184,7 +172,7 @@ void core_free_block(struct core *c, struct op *o)
 
 void core_cancel_calls(struct core *c, struct op *o)
 {
-    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+    for (uint32_t i = 0; i < CORE_CALLS_MAX && o->calls_n > 0; i++) {
         if (o->calls[i].live) {
             rpc_cancel(c->rpc, &o->calls[i].call);
             core_drop_call(c, o, &o->calls[i]);
@@ -217,7 +205,10 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
     if (o->naming != OP_UNNAMED) {
         status = core_name_end(c, o, status);
     }
-    core_look_leave(c, o);
+    if (o->look != NULL) {
+        core_look_leave(c, o);
+    }
+    CHECK(o->state != OP_GATHERED || o->in == NULL); /* It ends by core_look_scatter. */
     op_list_remove(o);
     alarms_clear(&c->alarms, o);
     core_free_block(c, o);
@@ -234,7 +225,7 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
 }
 
 /* CLI-10: what it is when time is up and nothing of it is under way. */
-static void expire(struct core *c, struct op *o)
+static NOINLINE void expire(struct core *c, struct op *o)
 {
     enum err cause = o->cause == OK ? ERR_TIMEOUT : o->cause;
 
@@ -253,7 +244,7 @@ static void expire(struct core *c, struct op *o)
 }
 
 /* CLI-8: 1 ms at first, doubling up to 64 ms, half of it drawn. */
-static void pause_op(struct core *c, struct op *o)
+static NOINLINE void pause_op(struct core *c, struct op *o)
 {
     uint64_t full = MS << (o->attempts < 6 ? o->attempts : 6);
 
@@ -275,10 +266,15 @@ static void wait_in(struct core *c, struct op *o, struct op_list *l, enum op_sta
 /* A coordinator has half of the time that is left, if another can be asked (CLI-5). */
 static uint64_t overdue_at(const struct core *c, const struct op *o)
 {
+    enum { COARSE_NS = 1 << 24 };
+    uint64_t at_ns;
+
     if (o->naming == OP_UNNAMED || c->now_ns + MS >= o->deadline_at_ns) {
         return o->deadline_at_ns;
     }
-    return c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
+    at_ns = c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
+    /* Equal times need no sorting among the alarms. */
+    return at_ns - c->now_ns > 32 * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
 }
 
 /* What start_call said, other than FULL. */
@@ -325,7 +321,7 @@ static bool too_late(const struct core *c, const struct op *o)
 
 void core_dispatch(struct core *c, struct op *o)
 {
-    uint32_t shard = core_shard_of(c, o);
+    uint32_t shard = o->shard;
     uint32_t place;
 
     CHECK(o->in == NULL && o->calls_n == 0);
@@ -347,7 +343,7 @@ void core_dispatch(struct core *c, struct op *o)
 static void move_write(struct core *c, struct op *o)
 {
     struct op_call *call = &o->calls[0];
-    struct session *s = core_session(c, call->place, core_shard_of(c, o));
+    struct session *s = core_session(c, call->place, o->shard);
 
     if (o->naming == OP_REPEATS) {
         o->tried = bit(call->place);
@@ -369,7 +365,7 @@ static void move_write(struct core *c, struct op *o)
 
 void core_hedge(struct core *c, struct op *o)
 {
-    uint32_t shard = core_shard_of(c, o);
+    uint32_t shard = o->shard;
     uint32_t place;
 
     CHECK(o->state == OP_CALLED);
@@ -428,12 +424,6 @@ bool core_call(struct core *c, struct op *o, struct session *s)
     return true;
 }
 
-void core_pump(struct core *c, struct session *s)
-{
-    while (s->up && s->waiting.head != NULL && core_call(c, s->waiting.head, s)) {
-    }
-}
-
 void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once)
 {
     if (o->cause != ERR_INTEGRITY) {
@@ -455,5 +445,5 @@ bool core_has_other(const struct core *c, const struct op *o)
 {
     uint32_t place;
 
-    return choose(c, o, core_shard_of(c, o), o->tried, &place);
+    return choose(c, o, o->shard, o->tried, &place);
 }

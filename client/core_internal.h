@@ -10,6 +10,8 @@
 #include "common/plant.h"
 #include "common/prng.h"
 
+enum { CORE_DEEP = 64 }; /* operations in flight */
+
 struct session {
     uint32_t index; /* ours */
     uint32_t in_rpc;
@@ -50,6 +52,7 @@ struct core {
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
     bool has_map, has_names, has_homes;
+    bool is_deep; /* It fills datagrams by itself, and gains nothing from a home. */
     struct core_map map;
     uint8_t homes[PARTS_MAX]; /* places */
     uint64_t sent;            /* datagrams that left */
@@ -99,9 +102,13 @@ void core_cancel_calls(struct core *c, struct op *o);
 void core_alarm(struct core *c, struct op *o);
 /* Moves the operation from its list to the session. False: there is no slot, and it stays. */
 bool core_call(struct core *c, struct op *o, struct session *s);
-uint32_t core_shard_of(const struct core *c, const struct op *o);
 /* A slot of the session may have become free. */
-void core_pump(struct core *c, struct session *s);
+static inline void core_pump(struct core *c, struct session *s)
+{
+    while (s->up && s->waiting.head != NULL && core_call(c, s->waiting.head, s)) {
+    }
+}
+
 /* The call no longer exists for rpc. */
 void core_drop_call(struct core *c, struct op *o, struct op_call *call);
 /* CLI-7: another attempt, unless one is under way. */
@@ -109,7 +116,11 @@ void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
 /* Whether there is a coordinator that was not asked yet. */
 bool core_has_other(const struct core *c, const struct op *o);
 /* The session to place and shard can take one more call. */
-bool core_has_room(const struct session *s);
+static inline bool core_has_room(const struct session *s)
+{
+    return s->in_rpc < RPC_SLOTS_CLIENT && s->waiting.n == 0;
+}
+
 /* The operation named by a cookie and which of its calls; NULL for one that has ended. */
 struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call);
 
@@ -117,12 +128,13 @@ struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_cal
 
 static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uint32_t group)
 {
-    return c->has_homes ? c->homes[shard + group] : (uint8_t)c->start;
+    return c->has_homes && !c->is_deep ? c->homes[shard + group] : (uint8_t)c->start;
 }
 
 /* The map or the number of shards has changed. */
 void core_find_homes(struct core *c);
-uint8_t core_place_of_slot(uint32_t places, uint32_t slot);
+/* Finds the part of the operation's key, and the place to ask first. */
+void core_route(const struct core *c, struct op *o);
 /* As many as make a majority of the group, from the preferred one on; those who are much slower
  * than the fastest come last. Returns how many, 0: there are not enough. */
 uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core_internal.h"
 #include "common/check.h"
-#include "common/slots.h"
 
 enum {
-    LOOK_COOKIE = 0x80,     /* in the byte of a cookie that says which call it is */
     LOOK_OVERHEAD = 176,    /* of a datagram: headers of all layers, with some to spare */
     LOOK_TIMEOUT_MS = 1000, /* what the request says; a look keeps nobody waiting */
     LOOK_ALL = 1 << 16,
@@ -14,6 +12,7 @@ enum {
     LOOK_DIRECT = 16,      /* So many are not relayed after a relay has failed or was late. */
     LOOK_VALUE_GUESS = 64, /* until it is known how long values are */
     LOOK_VALUE_SMOOTH = 8,
+    LOOK_SPARE_BYTES = 256,
 };
 
 static const uint64_t LOOK_HEDGE_NS = UINT64_C(2000000); /* at first */
@@ -67,12 +66,18 @@ void core_look_fini(struct core *c)
     for (uint32_t i = 0; k->pool != NULL && i < k->pool_n; i++) {
         free_body(c, &k->pool[i]);
     }
+    heap_free(c->config.heap, k->spare, LOOK_SPARE_BYTES);
     heap_free(c->config.heap, k->pool, k->pool_n * sizeof(*k->pool));
 }
 
 void core_look_values_give(struct core *c, struct look_values *v)
 {
-    if (v != NULL && --v->users == 0) {
+    if (v == NULL || --v->users != 0) {
+        return;
+    }
+    if (c->looks.spare == NULL && v->n == LOOK_SPARE_BYTES) {
+        c->looks.spare = v;
+    } else {
         heap_free(c->config.heap, v, v->n);
     }
 }
@@ -132,13 +137,10 @@ void core_look_leave(struct core *c, struct op *o)
 {
     struct look *l = o->look;
 
-    if (l != NULL) {
-        detach(l, o);
-        if (l->left_n == 0) {
-            end(c, l);
-        }
+    detach(l, o);
+    if (l->left_n == 0) {
+        end(c, l);
     }
-    CHECK(o->state != OP_GATHERED || o->in == NULL); /* it ends by core_look_scatter */
 }
 
 /* ---- asking ---- */
@@ -154,7 +156,7 @@ bool core_look_gather(struct core *c, struct op *o)
         return false;
     }
     o->state = OP_GATHERED;
-    op_list_push(&k->gathered[slot_part(o->slot, c->config.shards_n, c->map.groups_n)], o);
+    op_list_push(&k->gathered[o->shard + o->group], o);
     k->gathered_n++;
     k->gathered_due_ns =
         o->deadline_at_ns < k->gathered_due_ns ? o->deadline_at_ns : k->gathered_due_ns;
@@ -264,17 +266,17 @@ static void give_up(struct core *c, struct look *l)
 }
 
 /* False: it cannot be asked now. */
-static bool begin(struct core *c, uint32_t part, struct op_list *from)
+static bool begin(struct core *c, struct op_list *from)
 {
     struct looks *k = &c->looks;
     struct look *l = k->free;
     uint8_t places[LOOK_CALLS_MAX];
-    uint32_t shard, group, calls_n, generation;
+    uint32_t shard = from->head->shard, group = from->head->group, calls_n, generation;
     size_t body_n;
     uint8_t *body;
     uint32_t keys_n = count(c, from, &body_n);
 
-    if (l == NULL || !core_part(c, part, &shard, &group)) {
+    if (l == NULL) {
         return false;
     }
     calls_n = core_look_choose(c, shard, group, places);
@@ -301,7 +303,6 @@ static bool begin(struct core *c, uint32_t part, struct op_list *from)
     l->due_at_ns = c->now_ns + k->hedge.delay_ns;
     take_keys(c, l, from);
     c->counters.looked += keys_n;
-    c->counters.look_relayed += l->is_relayed ? keys_n : 0;
     enter(k, l);
     for (uint32_t i = 0; i < calls_n; i++) {
         l->calls[i] = (struct look_call){.place = places[i]};
@@ -323,7 +324,7 @@ void core_look_flush(struct core *c)
     for (uint32_t part = 0; part < parts && k->gathered_n > 0; part++) {
         struct op_list *l = &k->gathered[part];
 
-        while (l->head != NULL && begin(c, part, l)) {
+        while (l->head != NULL && begin(c, l)) {
         }
         scatter(c, l);
     }
@@ -336,8 +337,14 @@ void core_look_flush(struct core *c)
 static struct look_values *keep(struct core *c, struct bytes body)
 {
     size_t n = sizeof(struct look_values) + body.n;
-    struct look_values *v = heap_alloc(c->config.heap, n);
+    struct look_values *v = c->looks.spare;
 
+    n = n < LOOK_SPARE_BYTES ? LOOK_SPARE_BYTES : n;
+    if (v != NULL && n == LOOK_SPARE_BYTES) {
+        c->looks.spare = NULL;
+    } else {
+        v = heap_alloc(c->config.heap, n);
+    }
     if (v != NULL) {
         *v = (struct look_values){.users = 1, .n = n};
         memcpy(v->bytes, body.p, body.n);
@@ -387,13 +394,11 @@ static void conclude(struct core *c, struct look *l)
         }
     }
     c->counters.look_differed += l->left_n;
-    give_up(c, l);
+    (l->left_n == 0 ? end : give_up)(c, l);
 }
 
 static bool agree(const struct core *c, const struct look_witness *a, const struct look_witness *b)
 {
-    struct look_witness other = *b;
-
     if (planted(c->plants, CORE_PLANT_LOOK_EPOCHS)) {
         return true;
     }
@@ -401,17 +406,20 @@ static bool agree(const struct core *c, const struct look_witness *a, const stru
         return a->epoch == b->epoch && a->place != b->place;
     }
     if (planted(c->plants, CORE_PLANT_LOOK_LIVES)) {
+        struct look_witness other = *b;
+
         other.gc = a->gc;
+        return look_witnesses_agree(a, &other);
     }
-    return look_witnesses_agree(a, &other);
+    return look_witnesses_agree(a, b);
 }
 
-static void take_witness(const struct core *c, struct look *l, const struct look_witness *w)
+static void take_witness(const struct core *c, struct look *l)
 {
     for (uint32_t i = 0; i < l->answered_n; i++) {
-        l->torn = l->torn || !agree(c, w, &l->witnesses[i]);
+        l->torn = l->torn || !agree(c, &l->witnesses[l->answered_n], &l->witnesses[i]);
     }
-    l->witnesses[l->answered_n++] = *w;
+    l->answered_n++;
 }
 
 static void note_time(struct core *c, const struct look *l, uint8_t place)
@@ -452,14 +460,13 @@ static void lend_values(struct core *c, struct look *l, struct bytes body)
 static bool take_shown(struct core *c, struct look *l, uint32_t call, struct bytes shown)
 {
     bool values = call == 0 && l->wants_values;
-    struct look_witness w;
 
-    if (look_witness_decode(&shown, &w) != OK ||
+    if (look_witness_decode(&shown, &l->witnesses[l->answered_n]) != OK ||
         look_items_decode(shown, values, l->keys_n, c->looks.items) != OK) {
         c->counters.answers_malformed++;
         return false;
     }
-    take_witness(c, l, &w);
+    take_witness(c, l);
     note_time(c, l, l->calls[call].place);
     if (values) {
         lend_values(c, l, shown);
@@ -502,21 +509,18 @@ static bool take_answer(struct core *c, struct look *l, uint32_t call, struct by
            take_shown(c, l, call, m.value);
 }
 
-bool core_look_ended(struct core *c, const struct rpc_event *e)
+void core_look_ended(struct core *c, const struct rpc_event *e)
 {
     uint32_t i = (uint32_t)e->cookie & 0xffffff;
     uint32_t call = (uint32_t)e->cookie >> 24;
     struct look *l;
 
-    if ((call & LOOK_COOKIE) == 0) {
-        return false;
-    }
     call &= ~(unsigned)LOOK_COOKIE;
     CHECK(i < c->looks.pool_n && call < LOOK_CALLS_MAX);
     l = &c->looks.pool[i];
     if (l->generation != (uint32_t)(e->cookie >> 32) || !l->calls[call].live) {
         c->counters.answers_stale++;
-        return true;
+        return;
     }
     drop_call(c, &l->calls[call]);
     if (e->kind == RPC_EVENT_FAILED || !take_answer(c, l, call, e->body)) {
@@ -525,7 +529,6 @@ bool core_look_ended(struct core *c, const struct rpc_event *e)
         conclude(c, l);
     }
     core_pump(c, &c->sessions[e->session & ((1U << 20) - 1)]);
-    return true;
 }
 
 /* ---- time ---- */

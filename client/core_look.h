@@ -22,6 +22,7 @@
 enum {
     LOOKS_MAX = 64, /* under way */
     LOOK_CALLS_MAX = 3,
+    LOOK_COOKIE = 0x80, /* in the byte of a cookie that says which call it is */
 };
 
 struct look_call {
@@ -59,6 +60,7 @@ struct looks {
     struct look *pool;
     uint32_t pool_n;
     struct look *free;
+    struct look_values *spare; /* A small block that lone gets use again and again. */
     struct look *first, *last; /* under way */
     struct op_list gathered[PARTS_MAX];
     uint32_t gathered_n;
@@ -85,8 +87,8 @@ void core_look_scatter(struct core *c);
 void core_look_down(struct core *c, uint32_t index);
 /* The operation ends otherwise. */
 void core_look_leave(struct core *c, struct op *o);
-/* A RESPONSE or FAILED event, if it is of a look. */
-bool core_look_ended(struct core *c, const struct rpc_event *e);
+/* A RESPONSE or FAILED event whose cookie has LOOK_COOKIE. */
+void core_look_ended(struct core *c, const struct rpc_event *e);
 void core_look_tick(struct core *c);
 uint64_t core_look_deadline(const struct core *c);
 void core_look_values_give(struct core *c, struct look_values *v); /* NULL is allowed */

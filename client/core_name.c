@@ -16,7 +16,7 @@ void core_set_level(struct core *c, uint32_t level)
 
 static struct part_names *names_of(struct core *c, const struct op *o)
 {
-    return &c->names[core_shard_of(c, o) + o->group];
+    return &c->names[o->shard + o->group];
 }
 
 /* ---- lanes (ONCE-1) ---- */
@@ -135,7 +135,7 @@ void core_name_begin(const struct core *c, struct op *o, const struct write_name
     }
 }
 
-static void repetition(const struct op *o, struct client_request *m)
+static NOINLINE void repetition(const struct op *o, struct client_request *m)
 {
     m->name = name_of_item(o->name, o->item);
     m->name.claim = 1;
@@ -180,7 +180,7 @@ void core_name_request(struct core *c, struct op *o, struct client_request *m)
 
 /* ---- outcomes ---- */
 
-static void ask_same_again(struct core *c, struct op *o)
+static NOINLINE void ask_same_again(struct core *c, struct op *o)
 {
     o->start = o->calls[0].place;
     o->tried &= ~(UINT32_C(1) << o->start);
@@ -214,7 +214,7 @@ static bool is_final(const struct client_response *m)
     return m->is_verdict || m->status == OK || m->status == ERR_TOO_BIG;
 }
 
-static bool takes_repeated(struct core *c, struct op *o, const struct client_response *m)
+static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct client_response *m)
 {
     bool is_denied = m->status == ERR_POLICY || m->status == ERR_USAGE;
     bool has_ended = m->status == ERR_TIMEOUT && o->lane == NULL && !core_has_other(c, o);
@@ -238,7 +238,7 @@ static bool takes_repeated(struct core *c, struct op *o, const struct client_res
 }
 
 /* ONCE-2 */
-static void take_reading(struct core *c, struct op *o, const struct client_response *m)
+static NOINLINE void take_reading(struct core *c, struct op *o, const struct client_response *m)
 {
     struct part_names *names = names_of(c, o);
 

@@ -1,56 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core_ops.h"
 
-#include "common/check.h"
-
-void op_list_push(struct op_list *l, struct op *o)
-{
-    CHECK(o->in == NULL);
-    o->in = l;
-    o->next = NULL;
-    o->prev = l->tail;
-    if (l->tail != NULL) {
-        l->tail->next = o;
-    } else {
-        l->head = o;
-    }
-    l->tail = o;
-    l->n++;
-}
-
-void op_list_remove(struct op *o)
-{
-    struct op_list *l = o->in;
-
-    if (l == NULL) {
-        return;
-    }
-    if (o->prev != NULL) {
-        o->prev->next = o->next;
-    } else {
-        l->head = o->next;
-    }
-    if (o->next != NULL) {
-        o->next->prev = o->prev;
-    } else {
-        l->tail = o->prev;
-    }
-    l->n--;
-    o->in = NULL;
-    o->prev = NULL;
-    o->next = NULL;
-}
-
-struct op *op_list_pop(struct op_list *l)
-{
-    struct op *o = l->head;
-
-    if (o != NULL) {
-        op_list_remove(o);
-    }
-    return o;
-}
-
 static void place_at(struct alarms *a, uint32_t i, struct op *o)
 {
     a->at[i] = o;
@@ -124,9 +74,4 @@ void alarms_clear(struct alarms *a, struct op *o)
     } else {
         sift_down(a, i, last);
     }
-}
-
-struct op *alarms_first(const struct alarms *a)
-{
-    return a->n == 0 ? NULL : a->at[0];
 }

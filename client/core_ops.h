@@ -5,6 +5,7 @@
 /* Operations of the core, their lists and their alarms. Only client/core*.c include this. */
 
 #include "client/core_intent.h"
+#include "common/check.h"
 
 enum {
     CORE_CALLS_MAX = 3, /* a GET asks at most so many coordinators at a time */
@@ -92,7 +93,6 @@ struct op {
     uint32_t calls_n;
     struct op_call calls[CORE_CALLS_MAX];
     uint8_t group;
-    uint16_t slot;    /* of the key; a batch has none */
     uint32_t tried;   /* places that were asked and have not answered well (bits) */
     uint8_t start;    /* place to ask first */
     uint8_t attempts; /* pauses so far */
@@ -117,9 +117,54 @@ static inline bool op_is_read(const struct op *o)
     return o->is_read;
 }
 
-void op_list_push(struct op_list *l, struct op *o);
-void op_list_remove(struct op *o); /* from the list it is in, if any */
-struct op *op_list_pop(struct op_list *l);
+static inline void op_list_push(struct op_list *l, struct op *o)
+{
+    CHECK(o->in == NULL);
+    o->in = l;
+    o->next = NULL;
+    o->prev = l->tail;
+    if (l->tail != NULL) {
+        l->tail->next = o;
+    } else {
+        l->head = o;
+    }
+    l->tail = o;
+    l->n++;
+}
+
+/* Takes it from the list that it is in, if any. */
+static inline void op_list_remove(struct op *o)
+{
+    struct op_list *l = o->in;
+
+    if (l == NULL) {
+        return;
+    }
+    if (o->prev != NULL) {
+        o->prev->next = o->next;
+    } else {
+        l->head = o->next;
+    }
+    if (o->next != NULL) {
+        o->next->prev = o->prev;
+    } else {
+        l->tail = o->prev;
+    }
+    l->n--;
+    o->in = NULL;
+    o->prev = NULL;
+    o->next = NULL;
+}
+
+static inline struct op *op_list_pop(struct op_list *l)
+{
+    struct op *o = l->head;
+
+    if (o != NULL) {
+        op_list_remove(o);
+    }
+    return o;
+}
 
 /* A binary heap of operations by wake_at_ns; room for as many as there are operations. */
 struct alarms {
@@ -130,6 +175,9 @@ struct alarms {
 void alarms_set(struct alarms *a, struct op *o, uint64_t wake_at_ns);
 void alarms_clear(struct alarms *a, struct op *o);
 /* The earliest; NULL when there is none. */
-struct op *alarms_first(const struct alarms *a);
+static inline struct op *alarms_first(const struct alarms *a)
+{
+    return a->n == 0 ? NULL : a->at[0];
+}
 
 #endif

@@ -20,21 +20,45 @@ static uint8_t nth_place(uint32_t set, uint32_t n)
     return set == 0 ? 0 : (uint8_t)__builtin_ctz(set);
 }
 
+/* They begin at the second node, which has a processor to itself where three nodes share two. */
 void core_find_homes(struct core *c)
 {
     c->has_homes = c->spill && c->map.is_one_machine;
     for (uint32_t part = 0, shard, group; part < core_parts(c); part++) {
         if (core_part(c, part, &shard, &group) && c->map.at[group] != 0) {
-            c->homes[part] =
-                nth_place(c->map.at[group], part % (uint32_t)__builtin_popcount(c->map.at[group]));
+            c->homes[part] = nth_place(c->map.at[group],
+                                       (part + 1) % (uint32_t)__builtin_popcount(c->map.at[group]));
         }
     }
 }
 
-uint8_t core_place_of_slot(uint32_t places, uint32_t slot)
+static NOINLINE void route_by_slot(const struct core *c, struct op *o)
 {
-    return places == 0 ? 0
+    uint32_t slot = slot_of(c->config.cluster, (struct bytes){o->block, o->key_len}), places;
+
+    o->shard = slot_run(slot, c->config.shards_n);
+    o->group = (uint8_t)slot_run(slot, c->map.groups_n);
+    o->start = core_first_place(c, o->shard, o->group);
+    places = c->map.at[o->group];
+    if (o->op == CLIENT_RMW && c->spill &&
+        places != 0) { /* RMW-14: all clients ask the same one. */
+        o->start = c->has_homes
+                       ? c->homes[o->shard + o->group]
                        : nth_place(places, slot_run(slot, (uint32_t)__builtin_popcount(places)));
+    }
+}
+
+void core_route(const struct core *c, struct op *o)
+{
+    if (client_op_is_batch(o->op)) { /* It has named its part. */
+        o->start = core_first_place(c, o->shard, o->group);
+    } else if (c->config.shards_n > 1 || c->map.groups_n > 1 ||
+               (o->op == CLIENT_RMW && c->spill && !c->has_homes)) {
+        route_by_slot(c, o);
+    } else { /* With a single part no key needs hashing. */
+        o->shard = o->group = 0;
+        o->start = o->op == CLIENT_RMW && c->has_homes ? c->homes[0] : core_first_place(c, 0, 0);
+    }
 }
 
 static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)
@@ -48,13 +72,14 @@ uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX])
 {
     const struct looks *k = &c->looks;
-    uint32_t all = c->map.at[group], need = (uint32_t)__builtin_popcount(all) / 2 + 1, n = 0;
+    uint32_t all = c->map.at[group], voters_n = 0, need, n = 0;
     uint32_t below = (UINT32_C(1) << core_first_place(c, shard, group)) - 1, slow = 0, can = 0;
     uint64_t best = UINT64_MAX;
 
     for (uint32_t left = all; left != 0; left &= left - 1) {
         uint32_t place = (uint32_t)__builtin_ctz(left);
 
+        voters_n++;
         can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
         best = k->answer_ns[place] < best ? k->answer_ns[place] : best;
     }
@@ -63,17 +88,15 @@ uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
 
         slow |= hedge_is_swift(k->answer_ns[place], best) ? 0 : UINT32_C(1) << place;
     }
-    if (need > LOOK_CALLS_MAX || (uint32_t)__builtin_popcount(can) < need) {
-        return 0;
-    }
-    while (n < need) {
+    need = voters_n / 2 + 1;
+    while (n < need && n < LOOK_CALLS_MAX && can != 0) {
         uint32_t set = (can & ~slow) != 0 ? can & ~slow : can;
 
         set = (set & ~below) != 0 ? set & ~below : set;
         to[n] = (uint8_t)__builtin_ctz(set);
         can &= ~(UINT32_C(1) << to[n++]);
     }
-    return n;
+    return n == need ? n : 0;
 }
 
 bool core_look_relays(struct core *c, const struct session *s)

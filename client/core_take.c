@@ -56,7 +56,9 @@ bool core_take_batch(struct core *c, struct core_completion *ret)
 void core_release(struct core *c)
 {
     for (uint32_t i = 0; i < c->lent_n; i++) {
-        heap_free(c->config.heap, c->lent[i].block, c->lent[i].n);
+        if (c->lent[i].block != NULL) {
+            heap_free(c->config.heap, c->lent[i].block, c->lent[i].n);
+        }
         core_look_values_give(c, c->lent[i].values);
     }
     c->lent_n = 0;

@@ -21,8 +21,8 @@ void core_turn_give(struct core *c, struct session *s)
         return;
     }
     for (struct op *o = c->turns.head; o != NULL; o = o->next) {
-        if ((first == NULL || o->deadline_at_ns < first->deadline_at_ns) &&
-            core_shard_of(c, o) == shard && (c->map.at[o->group] >> place & 1) != 0) {
+        if ((first == NULL || o->deadline_at_ns < first->deadline_at_ns) && o->shard == shard &&
+            (c->map.at[o->group] >> place & 1) != 0) {
             first = o;
         }
     }

@@ -52,6 +52,35 @@ static void test_two_who_agree_are_enough(void **state)
     world_close(w);
 }
 
+/* The nodes (bits) that any of twelve clients without a preference looks at. */
+static unsigned nodes_asked(bool is_one_machine)
+{
+    unsigned asked = 0;
+
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        struct world *w = world_open(&(struct world_setup){.seed = seed, .looks = true});
+
+        core_set_map(
+            w->core, w->now_ns,
+            &(struct core_map){.groups_n = 1, .at = {7}, .is_one_machine = is_one_machine});
+        world_get(w, "k", 1000);
+        assert_int_equal(world_one(w, 1000).status, ERR_NOT_FOUND);
+        for (unsigned i = 0; i < 3; i++) {
+            asked |= w->nodes[i].looks << i;
+        }
+        world_close(w);
+    }
+    return asked;
+}
+
+/* CLI-6 */
+static void test_clients_meet_at_a_home_only_on_one_machine(void **state)
+{
+    (void)state;
+    assert_int_equal(__builtin_popcount(nodes_asked(true)), 2);
+    assert_int_equal(__builtin_popcount(nodes_asked(false)), 3);
+}
+
 static void test_absent_deleted_and_empty(void **state)
 {
     struct world *w = open_with(2, "empty", "");
@@ -432,6 +461,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_two_who_agree_are_enough),
+        cmocka_unit_test(test_clients_meet_at_a_home_only_on_one_machine),
         cmocka_unit_test(test_absent_deleted_and_empty),
         cmocka_unit_test(test_gets_of_one_moment_share_a_look),
         cmocka_unit_test(test_long_values_travel_in_several_looks),

@@ -206,7 +206,7 @@ uint64_t abd_deadline(const struct abd *a)
     if (abd_sync_deadline(a) < at) {
         at = a->sync.at_ns;
     }
-    if (abd_collect_deadline(a) < at) {
+    if (a->config.collect_ns != 0 && a->collect.at_ns < at && abd_collect_deadline(a) < at) {
         at = a->collect.at_ns;
     }
     at = a->clock.due_ns < at ? a->clock.due_ns : at;

@@ -279,6 +279,15 @@ static RESULT start_named(struct abd *a, struct abd_op *op, const struct client_
     return err;
 }
 
+/* Among many operations a long time is cut by up to 2 %: equal deadlines need no sorting. */
+static uint64_t expiry_of(const struct abd *a, uint32_t ms)
+{
+    enum { MANY = 16, LONG_MS = 1000, COARSE_NS = 1 << 24 };
+    uint64_t at_ns = a->now_ns + ms * UINT64_C(1000000);
+
+    return a->timers_n >= MANY && ms >= LONG_MS ? at_ns - at_ns % COARSE_NS : at_ns;
+}
+
 void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     const struct client_request *r = in->request;
@@ -300,7 +309,7 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
     err = request_fault(a, r);
     if (err == OK) {
-        err = abd_op_take(a, r->key, a->now_ns + ms * UINT64_C(1000000), out, &op);
+        err = abd_op_take(a, r->key, expiry_of(a, ms), out, &op);
     }
     if (err != OK) {
         abd_reply_now(a, in->user, err, out);

@@ -11,22 +11,6 @@
 
 /* ---- operations in work (COL-2, COL-3) ---- */
 
-uint32_t abd_flight_enter(struct abd *a)
-{
-    a->gc.flight_n++;
-    return a->gc.stamp;
-}
-
-void abd_flight_leave(struct abd *a, uint32_t stamp)
-{
-    CHECK(a->gc.flight_n > 0);
-    a->gc.flight_n--;
-    if (stamp != a->gc.stamp) {
-        CHECK(a->gc.old_n > 0);
-        a->gc.old_n--;
-    }
-}
-
 void abd_flight_renew(struct abd *a, uint32_t *stamp)
 {
     abd_flight_leave(a, *stamp);
@@ -93,11 +77,6 @@ static void raise_floor(struct abd *a, uint64_t ts)
     a->gc.floor = ts > a->gc.floor ? ts : a->gc.floor;
     a->counters.floor = a->gc.floor;
     abd_note_ts(a, ts);
-}
-
-uint64_t abd_gc_floor(const struct abd *a)
-{
-    return abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) ? 0 : a->gc.floor;
 }
 
 /* ---- the list (COL-5) ---- */

@@ -2,6 +2,7 @@
 #ifndef TRUSTED_ABD_ABD_INTERNAL_H
 #define TRUSTED_ABD_ABD_INTERNAL_H
 
+#include "common/check.h"
 #include "common/hedge.h"
 #include "common/plant.h"
 #include "common/prng.h"
@@ -489,13 +490,31 @@ void abd_batch_fini(struct abd *a);
 
 /* COL-3: an operation or batch begins, with the stamp that is returned; ends; or, having sent
  * nothing that still matters, begins anew. */
-uint32_t abd_flight_enter(struct abd *a);
-void abd_flight_leave(struct abd *a, uint32_t stamp);
+static inline uint32_t abd_flight_enter(struct abd *a)
+{
+    a->gc.flight_n++;
+    return a->gc.stamp;
+}
+
+static inline void abd_flight_leave(struct abd *a, uint32_t stamp)
+{
+    CHECK(a->gc.flight_n > 0);
+    a->gc.flight_n--;
+    if (stamp != a->gc.stamp) {
+        CHECK(a->gc.old_n > 0);
+        a->gc.old_n--;
+    }
+}
+
 void abd_flight_renew(struct abd *a, uint32_t *stamp);
 /* COL-2: a question with this stamp comes too late. */
 bool abd_gc_refuses(const struct abd *a, uint32_t stamp);
 /* New timestamps are above it (COL-10). */
-uint64_t abd_gc_floor(const struct abd *a);
+static inline uint64_t abd_gc_floor(const struct abd *a)
+{
+    return abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) ? 0 : a->gc.floor;
+}
+
 /* COL-5: the key takes part in no read-modify-write. */
 bool abd_gc_is_listed(const struct abd *a, struct bytes key);
 /* COL-5: this is the tombstone that is being collected: acknowledged, not kept. */
@@ -522,7 +541,11 @@ void abd_sync_forget(struct abd *a);
 /* The peers are being woken anyway: a page that rests, and is due that soon, goes along. */
 void abd_sync_go_along(struct abd *a, uint64_t within_ns);
 /* When the next page is due, and its beginning. */
-uint64_t abd_sync_deadline(const struct abd *a);
+static inline uint64_t abd_sync_deadline(const struct abd *a)
+{
+    return a->config.sync_ns == 0 || a->sync.active || a->up == 0 ? ABD_NEVER : a->sync.at_ns;
+}
+
 void abd_sync_begin(struct abd *a, struct abd_out *out);
 
 /* ---- abd_dropped.c ---- */

@@ -132,7 +132,9 @@ RESULT abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out
     if (n <= op->value_cap) {
         return OK;
     }
-    heap_free(a->heap, op->value, op->value_cap);
+    if (op->value != NULL) {
+        heap_free(a->heap, op->value, op->value_cap);
+    }
     op->value_cap = 0;
     op->value = abd_alloc(a, n, out);
     if (op->value == NULL) {

@@ -12,6 +12,14 @@ RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
     return err == ERR_LOST ? ERR_LOST : OK;
 }
 
+static NOINLINE bool is_near_own(struct abd *a, struct bytes key, struct tag tag)
+{
+    struct store_entry own;
+
+    return abd_find(a, key, &own) == OK &&
+           (tag.ts <= own.tag.ts || tag.ts - own.tag.ts <= a->limits.ts_jump);
+}
+
 /*
  * ABD-17: a tag that is far above what is known here comes from a peer gone wrong; stored, it would
  * wear out the key. Almost every tag passes on its own, without a look at the store.
@@ -22,10 +30,7 @@ bool abd_tag_plausible(struct abd *a, struct bytes key, struct tag tag)
     bool ok = (tag.ts == 0) == (tag.writer == 0);
 
     if (ok && tag.ts > a->limits.ts_jump && tag.ts - a->limits.ts_jump > a->greatest_ts) {
-        struct store_entry own;
-
-        ok = abd_find(a, key, &own) == OK &&
-             (tag.ts <= own.tag.ts || tag.ts - own.tag.ts <= a->limits.ts_jump);
+        ok = is_near_own(a, key, tag);
     }
     if (!ok) {
         a->counters.refused_tags++;
@@ -58,7 +63,7 @@ RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form
 {
     enum err err;
 
-    if (abd_gc_is_dead(a, key, tag)) {
+    if (a->gc.listed_n != 0 && abd_gc_is_dead(a, key, tag)) {
         *ret_applied = false;
         return OK;
     }
@@ -186,6 +191,15 @@ RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum val
     return OK;
 }
 
+static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, struct tag tag,
+                                       struct bytes value)
+{
+    struct store_entry e;
+
+    TRY(abd_find(a, key, &e));
+    return e.damaged && tag_compare(e.tag, tag) == 0 ? abd_mend(a, key, tag, value) : OK;
+}
+
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
 /* NOLINTNEXTLINE(readability-function-size): what abd_keep takes */
@@ -195,13 +209,5 @@ RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_f
     *ret_applied = false;
     TRY(abd_check_value(a, key, tag, form, value));
     TRY(abd_keep(a, key, tag, form, value, ret_applied, out));
-    if (!*ret_applied && form != VALUE_TOMBSTONE) {
-        struct store_entry e;
-
-        TRY(abd_find(a, key, &e));
-        if (e.damaged && tag_compare(e.tag, tag) == 0) {
-            return abd_mend(a, key, tag, value);
-        }
-    }
-    return OK;
+    return *ret_applied || form == VALUE_TOMBSTONE ? OK : mend_if_damaged(a, key, tag, value);
 }

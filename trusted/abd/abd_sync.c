@@ -45,11 +45,6 @@ void abd_sync_forget(struct abd *a)
     a->counters.diverged_from = 0;
 }
 
-uint64_t abd_sync_deadline(const struct abd *a)
-{
-    return a->config.sync_ns == 0 || a->sync.active || a->up == 0 ? ABD_NEVER : a->sync.at_ns;
-}
-
 static void next_page_at(struct abd *a, uint64_t after_ns)
 {
     a->sync.active = false;

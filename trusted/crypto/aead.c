@@ -39,15 +39,13 @@ void aead_seal(struct aead *a, const struct aead_key *k, const uint8_t nonce[sta
     aad = never_null(aad);
     CHECK(plain.n <= MESSAGE_MAX && aad.n <= AAD_MAX);
     CHECK(in_place_or_apart(plain.p, plain.n, to, plain.n + AEAD_TAG_LEN));
-    a->ops->seal(
-        a, k, &(struct aead_io){.nonce = nonce, .aad = aad, .in = plain.p, .out = to, .n = plain.n},
-        to + plain.n);
+    a->io = (struct aead_io){.nonce = nonce, .aad = aad, .in = plain.p, .out = to, .n = plain.n};
+    a->ops->seal(a, k, &a->io, to + plain.n);
 }
 
 RESULT aead_open(struct aead *a, const struct aead_key *k, const uint8_t nonce[static AEAD_IV_LEN],
                  struct bytes aad, struct bytes sealed, uint8_t *to)
 {
-    uint8_t none[1];
     size_t n;
 
     if (sealed.n < AEAD_TAG_LEN) {
@@ -57,11 +55,9 @@ RESULT aead_open(struct aead *a, const struct aead_key *k, const uint8_t nonce[s
     aad = never_null(aad);
     CHECK(n <= MESSAGE_MAX && aad.n <= AAD_MAX);
     CHECK(in_place_or_apart(sealed.p, sealed.n, to, n));
-    if (!a->ops->open(
-            a, k,
-            &(struct aead_io){
-                .nonce = nonce, .aad = aad, .in = sealed.p, .out = n != 0 ? to : none, .n = n},
-            sealed.p + n)) {
+    a->io = (struct aead_io){
+        .nonce = nonce, .aad = aad, .in = sealed.p, .out = n != 0 ? to : &a->none, .n = n};
+    if (!a->ops->open(a, k, &a->io, sealed.p + n)) {
         wipe(to, n);
         return ERR_AUTH;
     }

@@ -33,6 +33,8 @@ struct aead_ops {
 struct aead {
     const struct aead_ops *ops;
     const char *name;
+    struct aead_io io; /* Of the call under way; on the stack it would need a guard each time. */
+    uint8_t none;      /* where an empty text is opened to */
 };
 
 struct aead *aead_ipsec_mb_open(void);

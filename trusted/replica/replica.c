@@ -44,7 +44,7 @@ static void lose_member(struct replica *r, uint8_t member)
     replica_set_member_up(r, member, false);
 }
 
-static void on_closed(struct replica *r, const struct rpc_event *e)
+static NOINLINE void on_closed(struct replica *r, const struct rpc_event *e)
 {
     rpc_session_close(r->rpc, e->session, false);
     if ((e->user & REPLICA_HAS_RULES) != 0) {

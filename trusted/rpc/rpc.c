@@ -71,29 +71,29 @@ void rpc_fini(struct rpc *r)
 RESULT rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from)
 {
     struct rpc_session *s;
-    uint64_t number;
-    size_t len;
 
     CHECK(r->rx_frames.rest.n == 0); /* the former datagram was drained */
     drop_body(r);
     r->now_ns = now_ns;
     r->counters.rx_packets++;
     r->counters.rx_bytes += datagram.n;
-    TRY(rpc_packet_open(r, datagram, &s, &number, &len));
+    TRY(rpc_packet_open(r, datagram));
+    s = r->rx_session;
 
     /* Below this line the peer speaks, not the network. */
     r->counters.opened++;
     s->rx_packets++;
     s->rx_bytes += datagram.n;
-    if (number + 1 == s->replay.next && !addr_same(&from, &s->addr)) {
+    if (r->rx_is_newest && !addr_same(&from, &s->addr)) {
         rpc_path_move(r, s, &from); /* RPC-11: the newest authentic one says where the peer is */
     }
     if (!rpc_path_is_proven(s)) {
         rpc_path_heard(r, s, &from, datagram.n);
     }
-    rpc_session_heard(r, s);
-    r->rx_session = s;
-    r->rx_frames = (struct reader){.rest = {.p = r->rx, .n = len}};
+    s->heard_ns = now_ns;
+    if (s->down || s->tosend.head != RPC_NIL || !link_empty(&s->ready)) {
+        rpc_session_resume(r, s);
+    }
     return OK;
 }
 
@@ -151,12 +151,10 @@ static NOINLINE bool next_event(struct rpc *r, struct rpc_event *ret)
         return true;
     }
     while (r->rx_frames.rest.n != 0) {
-        struct rpc_frame f;
-
-        if (rpc_frame_decode(&r->rx_frames, &f) != OK) {
+        if (rpc_frame_decode(&r->rx_frames, &r->rx_frame) != OK) {
             r->counters.frames_malformed++;
             r->rx_frames = (struct reader){0};
-        } else if (take_frame(r, r->rx_session, &f, ret)) {
+        } else if (take_frame(r, r->rx_session, &r->rx_frame, ret)) {
             return true;
         }
     }

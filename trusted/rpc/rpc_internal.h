@@ -288,10 +288,13 @@ struct rpc {
     /* The datagram that rpc_next takes apart, and the body of the event it returned last. */
     struct rpc_session *rx_session;
     struct reader rx_frames;
+    bool rx_is_newest;
     void *body_block;
     size_t body_block_n;
 
     struct rpc_session **sessions;
+    struct rpc_frame rx_frame;
+    uint8_t nonce[AEAD_IV_LEN];
     uint8_t rx[DATAGRAM_MAX];
 };
 
@@ -448,8 +451,8 @@ static inline size_t rpc_path_room(const struct rpc *r, const struct rpc_session
 /* rpc_packet.c */
 RESULT rpc_keys_open(struct rpc *r, struct rpc_session *s, const struct rpc_session_params *p);
 void rpc_keys_close(struct rpc *r, struct rpc_session *s);
-RESULT rpc_packet_open(struct rpc *r, struct bytes datagram, struct rpc_session **ret,
-                       uint64_t *ret_number, size_t *ret_len);
+/* Sets rx_session, rx_frames and rx_is_newest. */
+RESULT rpc_packet_open(struct rpc *r, struct bytes datagram);
 /* Seals n bytes of frames that stand behind the header's place in `to`, in place. False: the
  * session has just reached a limit. */
 bool rpc_packet_seal(struct rpc *r, struct rpc_session *s, uint8_t *to, size_t n);
@@ -538,7 +541,8 @@ static inline uint32_t rpc_ask_bytes(const struct rpc *r, const struct rpc_ask *
 /* rpc_timer.c */
 uint64_t rpc_session_rto(const struct rpc_session *s);
 void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns);
-void rpc_session_heard(struct rpc *r, struct rpc_session *s);
+/* The peer was heard while it was down, or while something waited to be sent. */
+void rpc_session_resume(struct rpc *r, struct rpc_session *s);
 void rpc_session_back_off(struct rpc *r, struct rpc_session *s);
 
 #endif

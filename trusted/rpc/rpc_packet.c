@@ -202,11 +202,9 @@ static enum err refuse(uint64_t *counter, enum err err)
     return err;
 }
 
-RESULT rpc_packet_open(struct rpc *r, struct bytes datagram, struct rpc_session **ret,
-                       uint64_t *ret_number, size_t *ret_len)
+RESULT rpc_packet_open(struct rpc *r, struct bytes datagram)
 {
     const struct rpc_direction_key *key;
-    uint8_t nonce[AEAD_IV_LEN];
     struct rpc_session *s;
     struct rpc_header h;
     struct bytes clear;
@@ -232,17 +230,17 @@ RESULT rpc_packet_open(struct rpc *r, struct bytes datagram, struct rpc_session 
     if (key == NULL) {
         return refuse(&r->counters.old_phase, ERR_REPLAY);
     }
-    make_nonce(key, h.number, nonce);
-    if (aead_open(r->aead, &key->key, nonce, clear, sealed, r->rx) != OK) {
+    make_nonce(key, h.number, r->nonce);
+    if (aead_open(r->aead, &key->key, r->nonce, clear, sealed, r->rx) != OK) {
         if (++s->auth_failures >= RPC_AUTH_FAILURES_MAX) {
             rpc_session_end(r, s);
         }
         return refuse(&r->counters.auth_failed, ERR_AUTH);
     }
     commit(r, s, key, &h);
-    *ret = s;
-    *ret_number = h.number;
-    *ret_len = sealed.n - AEAD_TAG_LEN;
+    r->rx_session = s;
+    r->rx_frames = (struct reader){.rest = {.p = r->rx, .n = sealed.n - AEAD_TAG_LEN}};
+    r->rx_is_newest = h.number + 1 == s->replay.next;
     return OK;
 }
 
@@ -250,7 +248,6 @@ bool rpc_packet_seal(struct rpc *r, struct rpc_session *s, uint8_t *to, size_t n
 {
     struct rpc_keys *k = s->keys;
     struct rpc_header h = {.index = s->peer_index};
-    uint8_t nonce[AEAD_IV_LEN];
 
     if (update_due(r, s)) {
         advance_send(r, k);
@@ -262,8 +259,8 @@ bool rpc_packet_seal(struct rpc *r, struct rpc_session *s, uint8_t *to, size_t n
     h.phase = k->send_phase;
     h.number = k->send_number++;
     rpc_header_encode(&h, to);
-    make_nonce(&k->send, h.number, nonce);
-    aead_seal(r->aead, &k->send.key, nonce, (struct bytes){.p = to, .n = RPC_HEADER_LEN},
+    make_nonce(&k->send, h.number, r->nonce);
+    aead_seal(r->aead, &k->send.key, r->nonce, (struct bytes){.p = to, .n = RPC_HEADER_LEN},
               (struct bytes){.p = to + RPC_HEADER_LEN, .n = n}, to + RPC_HEADER_LEN);
     r->counters.tx_packets++;
     r->counters.tx_bytes += RPC_HEADER_LEN + n + AEAD_TAG_LEN;

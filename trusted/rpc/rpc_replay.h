@@ -40,7 +40,23 @@ static inline uint64_t rpc_replay_window(const struct rpc_replay *w)
 /* `words` has bits / 64 words; they are set to zero. */
 void rpc_replay_init(struct rpc_replay *w, uint64_t *words, uint32_t bits);
 /* Changes nothing. */
-enum rpc_replay_verdict rpc_replay_check(const struct rpc_replay *w, uint64_t number);
+static inline enum rpc_replay_verdict rpc_replay_check(const struct rpc_replay *w, uint64_t number)
+{
+    uint64_t word;
+
+    if (number >= RPC_NUMBER_MAX) {
+        return RPC_REPLAY_OLD;
+    }
+    if (number >= w->next) {
+        return RPC_REPLAY_NEW;
+    }
+    if (w->next - number > rpc_replay_window(w)) {
+        return RPC_REPLAY_OLD;
+    }
+    word = w->words[number / 64 & (w->words_n - 1)];
+    return (word >> number % 64 & 1) != 0 ? RPC_REPLAY_DUP : RPC_REPLAY_NEW;
+}
+
 /* For a number that rpc_replay_check called new and whose packet is authentic. */
 void rpc_replay_commit(struct rpc_replay *w, uint64_t number);
 

@@ -36,10 +36,9 @@ static struct rpc_answer *slot_of(struct rpc *r, struct rpc_session *s, uint32_t
     return answer_at(s, slot);
 }
 
-static void want(struct rpc *r, struct rpc_session *s, uint16_t slot, uint8_t flag)
+static void want(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, uint16_t slot,
+                 uint8_t flag)
 {
-    struct rpc_answer *a = answer_at(s, slot);
-
     a->flags |= flag;
     if ((a->flags & RPC_ANSWER_QUEUED) == 0) {
         a->flags |= RPC_ANSWER_QUEUED;
@@ -116,12 +115,12 @@ static NOINLINE void repeat(struct rpc *r, struct rpc_session *s, struct rpc_ans
                             uint16_t slot)
 {
     if (a->state == RPC_ANSWER_EXECUTING) {
-        want(r, s, slot, RPC_WANT_WORKING);
+        want(r, s, a, slot, RPC_WANT_WORKING);
     } else if (a->state == RPC_ANSWER_KEPT) {
         bool is_long = (a->flags & RPC_ANSWER_BLOCK) != 0 && a->u.block.out != NULL;
 
         /* A long answer repeats itself until it is acknowledged. */
-        want(r, s, slot, is_long ? RPC_WANT_WORKING : RPC_WANT_ANSWER);
+        want(r, s, a, slot, is_long ? RPC_WANT_WORKING : RPC_WANT_ANSWER);
         r->counters.duplicates_answered++;
     } else {
         r->counters.frames_stale++; /* DONE: the answer arrived, this is a late copy */
@@ -198,7 +197,7 @@ static bool take_fragment(struct rpc *r, struct rpc_session *s, struct rpc_answe
         return false;
     case RPC_IN_TAKEN:
     case RPC_IN_SEEN:
-        want(r, s, f->slot, RPC_WANT_ACK);
+        want(r, s, a, f->slot, RPC_WANT_ACK);
         return false;
     case RPC_IN_COMPLETE:
         break;
@@ -206,7 +205,7 @@ static bool take_fragment(struct rpc *r, struct rpc_session *s, struct rpc_answe
     s->reassembly -= in->total;
     a->u.in = NULL;
     a->state = RPC_ANSWER_EXECUTING;
-    want(r, s, f->slot, RPC_WANT_ACK);
+    want(r, s, a, f->slot, RPC_WANT_ACK);
     (void)request_event(r, s, f, ret);
     ret->body = rpc_in_detach(r, in);
     return true;
@@ -239,7 +238,7 @@ bool rpc_answer_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_
     if (a->state == RPC_ANSWER_RECEIVING) {
         return take_fragment(r, s, a, f, ret);
     }
-    want(r, s, f->slot, RPC_WANT_ACK);
+    want(r, s, a, f->slot, RPC_WANT_ACK);
     repeat(r, s, a, f->slot);
     return false;
 }
@@ -418,7 +417,7 @@ static NOINLINE void send_begun_long(struct rpc *r, struct rpc_session *s, struc
     if (a->len <= r->small_max) {
         drop_out(r, s, a);
         trim_block(r, a);
-        want(r, s, slot, RPC_WANT_ANSWER);
+        want(r, s, a, slot, RPC_WANT_ANSWER);
     } else {
         rpc_session_busy(r, s);
         rpc_out_start(r, s, a->u.block.out, a->len);
@@ -442,5 +441,5 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
         return;
     }
     a->state = RPC_ANSWER_KEPT;
-    want(r, s, q.slot, RPC_WANT_ANSWER);
+    want(r, s, a, q.slot, RPC_WANT_ANSWER);
 }

@@ -72,9 +72,8 @@ void rpc_session_back_off(struct rpc *r, struct rpc_session *s)
     }
 }
 
-void rpc_session_heard(struct rpc *r, struct rpc_session *s)
+void rpc_session_resume(struct rpc *r, struct rpc_session *s)
 {
-    s->heard_ns = r->now_ns;
     if (s->down) {
         s->down = false;
         s->backoff = 0;

@@ -75,24 +75,21 @@ size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_
 RESULT look_witness_decode(struct bytes *from, struct look_witness *ret)
 {
     struct reader r = {.rest = *from};
-    struct look_witness m = {.epoch = get_u64(&r)};
 
-    m.gc = get_u32(&r);
-    m.majority = get_u8(&r);
-    m.place = get_u8(&r);
-    m.members_n = get_u8(&r);
-    if (m.members_n > NODES_MAX || m.place >= m.members_n || m.majority < 1 ||
-        m.majority > m.members_n) {
+    *ret = (struct look_witness){.epoch = get_u64(&r)};
+    ret->gc = get_u32(&r);
+    ret->majority = get_u8(&r);
+    ret->place = get_u8(&r);
+    ret->members_n = get_u8(&r);
+    if (ret->members_n > NODES_MAX || ret->place >= ret->members_n || ret->majority < 1 ||
+        ret->majority > ret->members_n) {
         return ERR_MALFORMED;
     }
-    for (uint8_t i = 0; i < m.members_n; i++) {
-        m.bonds[i] = get_u64(&r);
-    }
+    get_array(&r, (uint8_t *)ret->bonds, ret->members_n * sizeof(ret->bonds[0]));
     if (r.failed) {
         return ERR_MALFORMED;
     }
     *from = r.rest;
-    *ret = m;
     return OK;
 }
 
