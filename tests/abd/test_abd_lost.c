@@ -13,7 +13,7 @@
 
 enum { KEYS = 120, KEY_LEN = 900 };
 
-static const struct tag planted = {.ts = 4, .writer = 9};
+static const struct tag first_tag = {.ts = 4, .writer = 9};
 
 /* Long, so that a leaf holds few. */
 static const char *key_of(unsigned i)
@@ -40,7 +40,7 @@ static struct world *open_robbed(uint8_t n)
 
     for (uint8_t node = 0; node < n; node++) {
         for (unsigned i = 0; i < KEYS; i++) {
-            world_plant(w, node, key_of(i), planted, "");
+            world_plant(w, node, key_of(i), first_tag, "");
         }
     }
     world_damage(w, 0);
