@@ -312,13 +312,32 @@ static void shed_memory(struct gateway *g)
     }
 }
 
+static bool is_memory_used_up(const struct gateway *g)
+{
+    return g->engine.allocator.used - g->engine.memory.used > g->options.memory_max;
+}
+
+bool connections_advance(struct gateway *g)
+{
+    struct session *s;
+    bool any = false;
+
+    TAILQ_FOREACH (s, &g->engine.woken, woken_link) {
+        if (s->waiting != NULL && !is_memory_used_up(g)) {
+            session_advance(s);
+            any = true;
+        }
+    }
+    return any;
+}
+
 void connections_serve(struct gateway *g)
 {
     struct session *s;
 
     while ((s = engine_next_woken(&g->engine)) != NULL) {
         serve((struct connection *)s);
-        if (g->engine.allocator.used - g->engine.memory.used > g->options.memory_max) {
+        if (is_memory_used_up(g)) {
             shed_memory(g);
         }
     }

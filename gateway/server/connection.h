@@ -10,6 +10,9 @@
 void connection_open(struct gateway *g, int fd, const char *peer, bool is_tls);
 /* Advances the sessions that were woken, and sends their replies. */
 void connections_serve(struct gateway *g);
+/* Starts the commands that waited for results, and leaves the rest to connections_serve. True if
+ * any waited. */
+bool connections_advance(struct gateway *g);
 /* Sends the replies that have waited too long for the rest of their pipelines. */
 void connections_release_held(struct gateway *g);
 /* Enforces the limits of time, and ends connections whose user or gateway is going. */

@@ -198,6 +198,10 @@ static void serve(struct gateway *g, struct event *soon)
         gateway_awake(g);
         connections_serve(g);
         accounts_serve(g);
+        /* The replicas work on the next writes of pipelines while the sockets are written. */
+        if (connections_advance(g)) {
+            accounts_serve(g);
+        }
         connections_serve(g);
         passwords_serve(g->passwords);
     }

@@ -4,6 +4,8 @@
 
 enum {
     RESULTS_MAX = 256,
+    /* The first writes of a turn leave early, so that the replicas begin while the rest is made. */
+    EARLY_WRITES = 24,
     SCANS_MAX = 16, /* of a user at a time; each holds pages of every shard */
 };
 
@@ -60,6 +62,7 @@ static enum avo_status start_ask(const struct account *a, struct ask *ask)
 
 static void start_asks(struct account *a)
 {
+    unsigned writes = 0;
     struct ask *ask;
 
     a->is_blocked = false;
@@ -80,6 +83,8 @@ static void start_asks(struct account *a)
         STAILQ_REMOVE_HEAD(&a->user.asks, link);
         if (status != AVO_OK || ends_at_once(ask)) {
             ask_finish(ask, &(struct avo_result){.status = status});
+        } else if (ask->txn == NULL && ask->request.op == AVO_PUT && ++writes == EARLY_WRITES) {
+            (void)avo_collect(a->client, NULL, 0, 0);
         }
     }
 }
