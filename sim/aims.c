@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/aims.h"
 
+#include "sim/aims_internal.h"
 #include "sim/pick.h"
 #include "sim/releases.h"
-#include "sim/serial.h"
 
 #include <string.h>
 
@@ -12,7 +12,7 @@ static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
 /* ---- what aims are made of ---- */
 
 /* Many clients on few keys at three replicas, without the faults that only make a run longer. */
-static void crowd(struct swarm *s, struct prng *p)
+void aims_crowd(struct swarm *s, struct prng *p)
 {
     s->crash = s->crashes_max = s->tamper = s->tampered_n = s->jump = s->stop = 0;
     s->restart = s->change = s->sleep = s->keeper = s->clone = 0;
@@ -73,7 +73,7 @@ static void members_move(struct swarm *s, struct prng *p)
 static void aim_votes(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->nodes_n = (uint8_t)PICK(p, 3, 3, 3, 5);
     members_move(s, p);
     s->get_chance = 100;
@@ -87,7 +87,7 @@ static void aim_votes(struct swarm *s, struct prng *p, enum level level)
 
 static void aim_offers(struct swarm *s, struct prng *p, enum level level)
 {
-    crowd(s, p);
+    aims_crowd(s, p);
     only_registers(s);
     s->rmw_chance = (uint32_t)PICK(p, 0, 0, 200);
     s->get_chance = (uint32_t)PICK(p, 600, 750);
@@ -111,7 +111,7 @@ static void aim_offers(struct swarm *s, struct prng *p, enum level level)
 static void aim_ballots(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->keys_n = (uint32_t)PICK(p, 2, 3, 4);
     s->scattered = true;
@@ -127,7 +127,7 @@ static void aim_ballots(struct swarm *s, struct prng *p, enum level level)
 
 static void aim_collection(struct swarm *s, struct prng *p, enum level level)
 {
-    crowd(s, p);
+    aims_crowd(s, p);
     short_lives(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->keys_n = (uint32_t)PICK(p, 1, 1, 3);
@@ -150,7 +150,7 @@ static void aim_collection(struct swarm *s, struct prng *p, enum level level)
 static void aim_answers(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     only_registers(s);
     s->ops_n = (s->ops_n + 1) / 2; /* Each of them takes many datagrams. */
     s->one_client = true;
@@ -168,7 +168,7 @@ static void aim_answers(struct swarm *s, struct prng *p, enum level level)
 static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     s->dynamic = true;
     s->leave = 4;
@@ -184,7 +184,7 @@ static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
 
 static void aim_full(struct swarm *s, struct prng *p, enum level level)
 {
-    crowd(s, p);
+    aims_crowd(s, p);
     only_registers(s);
     s->keys_n = (uint32_t)PICK(p, 2, 4);
     s->rmw_chance = (uint32_t)PICK(p, 0, 500);
@@ -217,7 +217,7 @@ static void aim_full(struct swarm *s, struct prng *p, enum level level)
 static void aim_evictions(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->evicts = s->dynamic = s->scattered = true;
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5, 5);
     s->groups_n = (uint8_t)PICK(p, 1, 1, 2);
@@ -261,7 +261,7 @@ static void calm(struct swarm *s)
 
 static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
 {
-    crowd(s, p);
+    aims_crowd(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
     s->clients_n = (uint32_t)PICK(p, 2, 3, 5);
     s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
@@ -293,7 +293,7 @@ static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
 static void aim_power(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
     if (prng_chance(p, 1, 2)) {
         members_move(s, p);
@@ -312,7 +312,7 @@ static void aim_power(struct swarm *s, struct prng *p, enum level level)
 static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->all_named = s->scattered = true;
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
     s->keys_n = (uint32_t)PICK(p, 1, 1, 2);
@@ -355,7 +355,7 @@ static void aim_convoys(struct swarm *s, struct prng *p, enum level level)
 static void aim_direct(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     s->scattered = true;
     s->clients_n = (uint32_t)PICK(p, 3, 4);
     s->rmw_chance = (uint32_t)PICK(p, 800, 1000);
@@ -374,7 +374,7 @@ static void aim_direct(struct swarm *s, struct prng *p, enum level level)
 static void aim_ends(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
+    aims_crowd(s, p);
     only_registers(s);
     s->all_named = s->scattered = true;
     s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
@@ -390,131 +390,21 @@ static void aim_ends(struct swarm *s, struct prng *p, enum level level)
     s->timeout_ms_min = s->timeout_ms_max = 5000;
 }
 
-/* Transactions take the place of nearly all of the ordinary load. */
-static void mostly_txns(struct swarm *s, struct prng *p)
-{
-    txn_load_draw(s, p);
-    s->clients_n = s->keys_n = 1;
-    s->ops_n = (s->ops_n + 9) / 10;
-}
-
-/* The stores have few spans, so they are full for some lengths of values and not for others. */
-static void few_spans(struct swarm *s, struct prng *p, enum level level)
+/* Results stand at one replica when the power fails, and that replica is heard last afterwards. */
+static void aim_blackouts(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
-    crowd(s, p);
-    s->tight = true;
-    s->arena_bytes = (size_t)PICK(p, 5, 7, 9) << 16;
-}
-
-/* Plain appends form convoys, and run into intents. */
-static void many_appends(struct txn_swarm *t)
-{
-    t->workers_n = 16;
-    t->keys_n = 2;
-    t->jobs_n *= 2;
-    t->plain_chance = t->write_chance = 800;
-    t->replace_chance = 0;
-}
-
-static void aim_txns(struct swarm *s, struct prng *p, enum level level)
-{
-    static void (*const worlds[])(struct swarm *, struct prng *, enum level) = {
-        aim_votes,  aim_collection, aim_leaving, aim_full,   aim_upgrades,
-        aim_expiry, aim_power,      aim_repeats, aim_direct, few_spans};
-
-    worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))](s, p, level);
-    mostly_txns(s, p);
-    if (prng_chance(p, 1, 4)) {
-        many_appends(&s->txn);
-    }
-}
-
-static void txns_without_faults(struct swarm *s, struct prng *p)
-{
-    crowd(s, p);
-    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
-    s->delay_min_ns = 100 * us;
-    s->delay_max_ns = 2 * s->delay_min_ns;
-    s->groups_n = (uint8_t)PICK(p, 0, 2);
-    mostly_txns(s, p);
-    s->txn.jobs_n *= 3;
-    s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
-    s->txn.has_old_client = false;
-}
-
-/* Clients take the keys of a commit one by one, and whole plain operations fit in between. */
-static void aim_races(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    txns_without_faults(s, p);
-    s->collect_ns = PICK(p, 0, 1 * ms);
-    s->txn.keys_n = (uint32_t)PICK(p, 2, 2, 3);
-    s->txn.plain_chance = (uint32_t)PICK(p, 600, 850);
-    s->txn.replace_chance = (uint32_t)PICK(p, 700, 1000);
-    s->txn.inner_max = 1;
-    s->txn.stall_chance = 200;
-    s->txn.stall_ns = 8 * ms;
-    s->txn.think_ns = 1 * ms;
-    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
-}
-
-/* Commits stay unsettled while their records are wanted for the next attempt, or by a sweep. */
-static void aim_records(struct swarm *s, struct prng *p, enum level level)
-{
-    bool sweeps = prng_chance(p, 1, 2);
-
-    (void)level;
-    txns_without_faults(s, p);
-    s->txn.keys_n = SERIAL_SEARCH_KEYS;
-    s->txn.plain_chance = s->txn.snapshot_chance = s->txn.range_chance = s->txn.replace_chance = 0;
-    s->txn.inner_max = sweeps ? 1 : 64;
-    s->txn.cut_chance = sweeps ? 0 : 100;
-    s->txn.sweep_chance = sweeps ? 1000 : 0;
-    s->txn.stall_chance = sweeps ? 30 : 0;
-}
-
-static void aim_absence(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    txns_without_faults(s, p);
-    s->collect_ns = 1 * ms;
-    s->txn.moves_token = true;
-    s->txn.keys_n = 2;
-    s->txn.range_chance = 500;
-    s->txn.replace_chance = s->txn.stall_chance = 1000;
-    s->txn.inner_max = 1;
-    s->txn.think_ns = PICK(p, 4 * ms, 30 * ms);
-    s->txn.stall_ns = 4 * s->txn.think_ns;
-    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
-}
-
-/* Rounds take far longer than the first pauses of rivals, and many writes are left half done. */
-static void aim_duels(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    crowd(s, p);
-    s->all_named = s->scattered = true;
-    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 5, 7);
-    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
-    s->delay_max_ns = PICK(p, 20 * ms, 40 * ms);
-    s->timeout_ms_min = s->timeout_ms_max = 8000;
-    s->ops_n = (s->ops_n + 4) / 5;
-    mostly_txns(s, p);
-    many_appends(&s->txn);
-}
-
-static void aim_contention(struct swarm *s, struct prng *p, enum level level)
-{
-    (void)level;
-    txns_without_faults(s, p);
-    s->txn = (struct txn_swarm){.clients_n = TXN_CLIENTS_MAX,
-                                .workers_n = TXN_WORKERS_MAX,
-                                .keys_n = 10,
-                                .jobs_n = s->txn.jobs_n,
-                                .inner_max = 64,
-                                .think_ns = 10 * us,
-                                .contends = true};
+    aims_crowd(s, p);
+    s->durable = s->dynamic = s->scattered = true;
+    s->restart = s->partition = 6;
+    s->loss = s->pause = s->reset = s->duplicate = s->delete_chance = 0;
+    s->skew = 300;
+    s->clients_n = s->keys_n = 8;
+    s->get_chance = 500;
+    s->rmw_chance = 1000;
+    s->think_ns = 200 * us;
+    s->fault_ns = 30 * ms;
+    s->ops_n *= 3;
 }
 
 /* Seeds draw among the first aims only, so that a new one leaves recorded seeds as they are. */
@@ -542,6 +432,8 @@ const struct aim aims[] = {
     {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
      aim_convoys},
     {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
+    {"blackouts", "the power fails while read-modify-writes are half committed", true,
+     aim_blackouts},
     {"duels", "rivals outbid each other in a slow network", true, aim_duels},
     {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
      aim_txns},

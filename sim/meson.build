@@ -10,6 +10,7 @@ planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_d
 sim_deps = [register_dep, jansson]
 sim_lib = static_library('sim', files(
     'aims.c',
+    'aims_txn.c',
     'batches.c',
     'datagrams.c',
     'entropy.c',

@@ -193,11 +193,16 @@ static enum err write_behind(struct worker *w, struct bytes old)
     return err;
 }
 
+static bool wants_ttl(const struct worker *w)
+{
+    return w->run->swarm.ttl_ms_max != 0 && w->entry % 2 == 0;
+}
+
 static enum err get(struct worker *w, const struct action *a)
 {
     struct sim_key key = job_key(a->key);
 
-    return txn_get(w->txn, bytes_of(&key), a->ttl_ms % 2 == 1, w->user);
+    return txn_get(w->txn, bytes_of(&key), wants_ttl(w), w->user);
 }
 
 /* Goes on to the next action that has to wait for an answer. */
@@ -316,6 +321,9 @@ void job_on_event(struct worker *w, const struct txn_event *e)
         w->eager_n--; /* Its action will get the key again, from the engine's memory. */
     } else {
         txn_log_read(w->run, w->log, w->entry, action_of(w)->key, e->value, e->version);
+        if (wants_ttl(w)) {
+            txn_log_check_ttl(w->run, w->log, w->entry, e->ttl_ms != 0);
+        }
         err = action_of(w)->kind == ACTION_APPEND ? write_behind(w, e->value) : OK;
         w->at++;
     }

@@ -37,7 +37,7 @@ struct txn_client {
     struct core *core;
     struct txns *engine;
     uint64_t stalled_until_ns, cut_until_ns;
-    uint8_t cut_host;
+    uint32_t cut_hosts; /* As bits. */
 };
 
 struct worker {

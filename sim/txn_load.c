@@ -182,7 +182,7 @@ static bool is_stalled(struct run *r, struct txn_client *client)
         return now_ns < client->stalled_until_ns;
     }
     if (client->cut_until_ns < now_ns && prng_chance(&l->prng, t->cut_chance, 1000)) {
-        client->cut_host = (uint8_t)prng_below(&l->prng, r->swarm.hosts_n);
+        client->cut_hosts = 1U << prng_below(&l->prng, r->swarm.hosts_n);
         client->cut_until_ns = now_ns + prng_below(&l->prng, 200 * ms);
     }
     if (prng_chance(&l->prng, t->stall_chance, 1000)) {
@@ -204,7 +204,8 @@ bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host)
 {
     const struct txn_client *client = client_at(r, end);
 
-    return client != NULL && client->cut_host == host && r->world.now_ns < client->cut_until_ns;
+    return client != NULL && host < NODES_MAX && (client->cut_hosts >> host & 1) != 0 &&
+           r->world.now_ns < client->cut_until_ns;
 }
 
 static struct worker *worker_of(struct run *r, uint64_t user)
@@ -224,6 +225,11 @@ bool txn_load_serve(struct run *r, uint8_t end)
     }
     for (bool served = false;; served = true) {
         if (core_take(client->core, &done) || core_take_batch(client->core, &done)) {
+            if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
+                client->cut_hosts = UINT32_MAX;
+                client->cut_until_ns =
+                    r->world.now_ns + prng_below(&r->txn->prng, r->swarm.txn.stall_ns);
+            }
             job_on_completion(worker_of(r, done.user), &done);
             after_step(r, &r->txn->workers[done.user]);
         } else if (txns_take(client->engine, &event)) {

@@ -16,6 +16,12 @@ struct txn_entry {
     int64_t *lists[STEPS_MAX]; /* The steps borrow these. */
 };
 
+/* What is known of the list that ends with a number. */
+struct txn_number {
+    struct tag version;
+    bool expires;
+};
+
 void txn_log_fini(struct txn_log *l)
 {
     for (size_t i = 0; i < l->n; i++) {
@@ -24,7 +30,7 @@ void txn_log_fini(struct txn_log *l)
         }
     }
     free(l->entries);
-    free(l->versions);
+    free(l->numbers);
 }
 
 size_t txn_log_begin(struct run *r, struct txn_log *l, const char *what, uint64_t call_ns)
@@ -56,9 +62,9 @@ static void check_version(struct run *r, struct txn_log *l, size_t entry, uint64
 {
     if (number >= l->numbers_n) {
         run_fault(r, VERDICT_WRONG, "T%zu read bytes that nobody wrote", entry);
-    } else if (tag_is_zero(l->versions[number])) {
-        l->versions[number] = version;
-    } else if (!tag_is_zero(version) && tag_compare(l->versions[number], version) != 0) {
+    } else if (tag_is_zero(l->numbers[number].version)) {
+        l->numbers[number].version = version;
+    } else if (!tag_is_zero(version) && tag_compare(l->numbers[number].version, version) != 0) {
         run_fault(r, VERDICT_WRONG, "T%zu read %" PRIu64 " under a second version", entry, number);
     }
 }
@@ -80,6 +86,17 @@ void txn_log_read(struct run *r, struct txn_log *l, size_t entry, uint32_t key, 
         list);
 }
 
+void txn_log_check_ttl(struct run *r, const struct txn_log *l, size_t entry, bool expires)
+{
+    const struct serial_step *read = &l->entries[entry].steps[l->entries[entry].n - 1];
+    uint64_t number = read->list_n == 0 ? UINT64_MAX : (uint64_t)read->list[read->list_n - 1];
+
+    if (number < l->numbers_n && l->numbers[number].expires != expires) {
+        run_fault(r, VERDICT_WRONG, "T%zu found that %" PRIu64 " has %s a time to live", entry,
+                  number, expires ? "gained" : "lost");
+    }
+}
+
 void txn_log_clear(struct txn_log *l, size_t entry, uint32_t key)
 {
     add(&l->entries[entry], (struct serial_step){.kind = SERIAL_CLEAR, .key = key}, NULL);
@@ -90,8 +107,8 @@ int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t t
     const struct serial_step step = {
         .kind = SERIAL_APPEND, .key = key, .number = (int64_t)l->numbers_n, .ttl = ttl_ns};
 
-    l->versions = grow(l->versions, l->numbers_n, &l->numbers_cap, sizeof(*l->versions));
-    l->versions[l->numbers_n++] = (struct tag){0};
+    l->numbers = grow(l->numbers, l->numbers_n, &l->numbers_cap, sizeof(*l->numbers));
+    l->numbers[l->numbers_n++] = (struct txn_number){.expires = ttl_ns != 0};
     add(&l->entries[entry], step, NULL);
     return step.number;
 }

@@ -10,8 +10,7 @@
 
 struct txn_log {
     struct txn_entry *entries;
-    struct tag
-        *versions; /* By number: the version under which a list that ends with it was read. */
+    struct txn_number *numbers;
     size_t n, cap, numbers_n, numbers_cap;
     uint64_t all_expired_ns; /* 0: not yet */
 };
@@ -24,6 +23,8 @@ void txn_log_end(struct run *r, struct txn_log *l, size_t entry, enum err status
 /* `version` is zero if none was told. */
 void txn_log_read(struct run *r, struct txn_log *l, size_t entry, uint32_t key, struct bytes value,
                   struct tag version);
+/* The last read of the entry was also told whether its value expires. */
+void txn_log_check_ttl(struct run *r, const struct txn_log *l, size_t entry, bool expires);
 void txn_log_clear(struct txn_log *l, size_t entry, uint32_t key);
 /* Returns the number to append. */
 int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t ttl_ns);

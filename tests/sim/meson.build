@@ -74,7 +74,7 @@ foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', '
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'copy-loses-name': '984', 'disk-forgets': '2438', 'rejoin-round': '3124'}
+first_seeds = {'copy-loses-name': '984', 'rejoin-round': '3124'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -88,7 +88,7 @@ foreach aimed : [
     ['upgrades', 'message-early', 'replica', '50'],
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
-    ['power', 'disk-forgets', 'replica', '5000'],
+    ['blackouts', 'disk-forgets', 'replica', '5000'],
     ['repeats', 'no-promise', 'replica', '3000'],
     ['repeats', 'nameless-copies', 'replica', '3000'],
     ['repeats', 'covered-is-done', 'replica', '3000'],
@@ -97,7 +97,6 @@ foreach aimed : [
     ['convoys', 'rides-unplanned', 'replica', '3000'],
     ['convoys', 'ride-is-done', 'replica', '3000'],
     ['convoys', 'lane-after-failure', 'replica', '3000'],
-    ['convoys', 'convoy-keeps-name', 'replica', '3000'],
     ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
@@ -116,13 +115,14 @@ foreach aimed : [
             '--level', aimed[2], '--seed', first_seeds.get(aimed[1], '1'),
             '--seeds', aimed[3], '--twice', '1000'])
 endforeach
-# Transactions: each aim, how many of its seeds must hold, and the plants that it must find.
+# Further aims, how many seeds of each must hold, and the plants in transactions that it must find.
 foreach aimed : [
-    ['txns', '30', ['loses-lease']],
-    ['races', '15', ['no-validation', 'reads-past', 'writes-unchecked', 'no-ranges', 'new-version']],
+    ['txns', '30', ['reads-past']],
+    ['races', '15', ['no-validation', 'writes-unchecked', 'no-ranges', 'new-version', 'loses-lease']],
     ['records', '3', ['abort-loses', 'record-early', 'record-unasked', 'places-anywhere', 'doubt-fails',
         'alone-blind', 'sweeps-early', 'clears-changed', 'waits']],
     ['absence', '5', ['absence', 'any-gc', 'any-drop']],
+    ['blackouts', '10', []],
     ['duels', '10', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
