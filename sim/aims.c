@@ -473,5 +473,9 @@ void aim_draw(struct swarm *s, const struct run_spec *spec)
     }
     if (can_draw(aim, spec->level)) {
         aim->draw(s, &prng, spec->level);
+        /* RMW-26: in some runs the first successors of each put carry. */
+        if (aim->needs_replicas && !s->upgrades && s->ttl_ms_max == 0 && spec->seed % 2 == 0) {
+            s->limits.first_rmwc = UINT32_MAX - (uint32_t)(spec->seed % 3);
+        }
     }
 }

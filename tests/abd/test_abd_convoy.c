@@ -180,13 +180,45 @@ static void a_lease_that_a_rider_begins_is_kept_and_ends(void **state)
     world_close(w);
 }
 
+/* RMW-26, with a lease that begins before the carry and must end in time. */
+static void a_counter_outlives_its_32_bits(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 8; i++) {
+        struct tag last = {older.ts, older.writer | (i < 4 ? 0 : TAG_CREATED), UINT32_MAX - i % 4};
+        struct client_request leased = of_client(9, CLIENT_RMW_INCR, 0);
+        struct world *w = open_three(0);
+        uint32_t first, get;
+
+        plant_all(w, "k", last, "0");
+        leased.terms.ttl_ms = 1500;
+        first = start(w, leased);
+        pass_seconds(w, 1, NOBODY);
+        (void)start_increments(w, 0, 4);
+        run_without(w, NOBODY);
+        for (uint32_t k = 0; k < 5; k++) {
+            struct tag next = w->replies[first + k].tag;
+
+            assert_true(tag_compare(next, last) > 0 && tag_compare_fields(next, last) > 0);
+            last = next;
+        }
+        assert_true(tag_compare(last, (struct tag){older.ts, older.writer + 1, 0}) < 0);
+        assert_true(world_is(w, ask(w, 2, of_client(3, CLIENT_RMW_INCR, 1), NOBODY), OK, "5"));
+        pass_seconds(w, 1, NOBODY);
+        get = world_get(w, 0, "k", 1000);
+        run_without(w, NOBODY);
+        assert_true(world_is(w, get, ERR_NOT_FOUND, NULL));
+        world_close(w);
+    }
+}
+
 static void no_rider_gets_past_the_last_tag(void **state)
 {
     struct world *w = open_three(0);
     uint32_t first;
 
     (void)state;
-    plant_all(w, "k", (struct tag){older.ts, older.writer, UINT32_MAX - 3}, "0");
+    plant_all(w, "k", (struct tag){older.ts, older.writer + 127 * TAG_LAP, UINT32_MAX - 3}, "0");
     first = start_increments(w, 0, 4);
     run_without(w, NOBODY);
     assert_true(world_is(w, first + 2, OK, "3") && world_is(w, first + 3, ERR_OVERFLOW, NULL));
@@ -201,6 +233,7 @@ int main(void)
         cmocka_unit_test(all_count_once_wherever_the_coordinator_sleeps),
         cmocka_unit_test(a_rider_that_was_refused_is_left_behind),
         cmocka_unit_test(a_lease_that_a_rider_begins_is_kept_and_ends),
+        cmocka_unit_test(a_counter_outlives_its_32_bits),
         cmocka_unit_test(no_rider_gets_past_the_last_tag),
     };
 

@@ -99,7 +99,7 @@ static bool take_version(struct abd *a, const struct abd_batch *b, struct abd_it
                tag_compare(tag, m->vote.tag) != 0) {
         return false;
     }
-    m->vote.tag.rmwc -= h.is_intent ? 0 : h.undone;
+    m->vote.tag = tag_before(m->vote.tag, h.is_intent ? 0 : h.undone);
     return !h.is_intent;
 }
 

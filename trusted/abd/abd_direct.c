@@ -200,7 +200,7 @@ static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, st
 
     if (!is_in_ring(a, from) || partner_of(a, from) != a->config.self ||
         ask->ballot != direct_ballot(a, from) || ask->op.owner != from || ask->name.claim != 0 ||
-        !abd_is_rmw_id(a, ask->op) || !abd_has_result_tag(ask->tag, ask->op) ||
+        !abd_is_rmw_id(a, ask->op) || !abd_has_successors(a, ask->tag, 1U + ask->op.skipped) ||
         !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max)) {
         return ERR_MALFORMED;
     }

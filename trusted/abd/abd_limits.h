@@ -23,6 +23,7 @@ struct abd_limits {
     uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/releases.h) */
     uint32_t rounds_max;       /* of the ballots of one configuration (RMW-4) */
     uint32_t first_stamp;      /* of a group's first barrier (COL-2) */
+    uint32_t first_rmwc;       /* of a put; not 0 only without times to live (RMW-26) */
     uint32_t session_barriers; /* that a question may have been held back for (COL-12) */
     uint32_t collect_keys;     /* of one round, at most */
     uint32_t convoy_bytes;     /* of the values that the riders of one convoy see (RMW-23) */

@@ -18,8 +18,11 @@ int plan_compare(const struct write_plan *x, const struct write_plan *y)
 
 bool plan_leads_to(const struct write_plan *p, struct tag tag)
 {
+    if (p->kind == PLAN_RMW && tag_is_zero(p->tag) && (tag.writer & TAG_CREATED) != 0) {
+        return tag.rmwc == 1U + p->form; /* RMW-19 */
+    }
     if (p->kind == PLAN_RMW) {
-        return tag.rmwc > p->form && tag_compare(abd_predecessor(tag, p->form), p->tag) == 0;
+        return tag_compare(tag, tag_after(p->tag, 1U + p->form)) == 0;
     }
     return p->kind == PLAN_PUT && tag_compare(tag, p->tag) == 0;
 }

@@ -114,7 +114,8 @@ RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
     if (ts > UINT64_MAX - TAG_JUMP_MAX) {
         return ERR_UNAVAILABLE;
     }
-    *tag = (struct tag){.ts = ts + 1, .writer = a->config.incarnation};
+    *tag =
+        (struct tag){.ts = ts + 1, .writer = a->config.incarnation, .rmwc = a->limits.first_rmwc};
     a->greatest_ts = tag->ts;
     if (abd_has_plant(a, ABD_PLANT_SHARED_TAGS)) {
         tag->writer = 1;

@@ -51,32 +51,20 @@ static inline uint64_t abd_first_ballot(const struct abd *a)
 static const uint64_t ABD_PAUSE_NS = UINT64_C(100000); /* RMW-14; doubled up to 6 times */
 static const uint32_t ABD_PAUSE_DOUBLINGS_MAX = 13;
 
-/* RMW-1. The last tag of a base has no successor: abd_has_successor. */
+/* RMW-1. The last tag of a base has no successor: abd_has_successors. */
 static inline struct tag abd_successor(struct tag base, struct rmw_id op)
 {
     if ((op.writer & TAG_CREATED) != 0 && tag_is_zero(base)) { /* RMW-19 */
         return (struct tag){
             .ts = op.number / OPS_MAX, .writer = op.writer, .rmwc = 1U + op.skipped};
     }
-    base.rmwc += 1U + op.skipped;
-    return base;
+    return tag_after(base, 1U + op.skipped);
 }
 
-static inline struct tag abd_predecessor(struct tag tag, uint8_t skipped)
+/* Whether at least n tags follow the base (RMW-26). */
+static inline bool abd_has_successors(const struct abd *a, struct tag base, uint32_t n)
 {
-    tag.rmwc -= 1U + skipped;
-    return tag.rmwc == 0 && (tag.writer & TAG_CREATED) != 0 ? (struct tag){0} : tag;
-}
-
-static inline bool abd_has_successor(struct tag base)
-{
-    return base.rmwc != UINT32_MAX;
-}
-
-/* The same for an operation that may skip tags. */
-static inline bool abd_has_result_tag(struct tag base, struct rmw_id op)
-{
-    return base.rmwc < UINT32_MAX - op.skipped;
+    return base.rmwc <= UINT32_MAX - n || (a->config.level >= LEVEL_0_2 && tag_can_carry(base));
 }
 
 /* ---- abd_rmw_eval.c: what an operation makes of a value ---- */

@@ -54,7 +54,8 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
     size_t len = parts[0].n + parts[1].n + parts[2].n;
 
     /* A value with a lease leaves one successor for its tombstone. */
-    if (!abd_has_successor(rmw->base) || (headed && rmw->base.rmwc == UINT32_MAX - 1)) {
+    if (!abd_has_successors(a, rmw->base, headed ? 2 : 1) ||
+        (headed && value_lease_age(tag_after(rmw->base, 1), h) == UINT32_MAX)) {
         return ERR_OVERFLOW;
     }
     if (len > VALUE_MAX) {

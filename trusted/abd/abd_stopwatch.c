@@ -120,7 +120,7 @@ uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mb
     if (abd_time_left(a, &h) == 0 && (values || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {
         return 0;
     }
-    e.tag.rmwc -= h.undone;
+    e.tag = tag_before(e.tag, h.undone);
     *ret = (struct look_item){.state = LOOK_LIVE, .tag = e.tag};
     if (!values) {
         return 0;

@@ -14,8 +14,8 @@ static bool has_version(const struct abd_eval_in *in, struct tag version)
 }
 
 /* TXN-2, TXN-14 */
-static enum err place(const struct abd_op *op, struct abd_eval_in in, const struct txn_step *m,
-                      struct abd_eval *ret, struct value_head *ret_head)
+static enum err place(const struct abd *a, const struct abd_op *op, struct abd_eval_in in,
+                      const struct txn_step *m, struct abd_eval *ret, struct value_head *ret_head)
 {
     const struct value_head h = abd_head(op);
     bool is_foreign = false;
@@ -40,7 +40,9 @@ static enum err place(const struct abd_op *op, struct abd_eval_in in, const stru
     if (in.request->old_max != 0 && !in.absent && in.value.n > in.request->old_max) {
         return ERR_BUSY; /* ABD-10 */
     }
-    if (op->vote.tag.rmwc > UINT32_MAX - SUCCESSORS_NEEDED) {
+    if (!abd_has_successors(a, op->vote.tag, SUCCESSORS_NEEDED) ||
+        h.undone > UINT32_MAX - SUCCESSORS_NEEDED ||
+        value_lease_age(op->vote.tag, &h) > UINT32_MAX - SUCCESSORS_NEEDED) {
         return ERR_OVERFLOW;
     }
     if (!in.absent) {
@@ -183,7 +185,7 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
     }
     txn_step_decode(in->request->value, &m);
     if (m.kind <= TXN_HOLD) {
-        enum err err = place(op, *in, &m, ret, ret_head);
+        enum err err = place(a, op, *in, &m, ret, ret_head);
 
         if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_LEASE)) {
             ret_head->ttl_ms = 0;
@@ -209,8 +211,7 @@ static void reply_to_step(struct abd *a, const struct abd_op *op, struct client_
     } else if (ret->status != OK) {
         *ret = (struct client_response){.status = ret->status};
     } else if (!rmw->was_absent && !h.was_absent) {
-        ret->tag = rmw->base;
-        ret->tag.rmwc -= h.undone;
+        ret->tag = tag_before(rmw->base, h.undone);
     }
 }
 

@@ -28,7 +28,7 @@ static inline struct tag abd_version(const struct abd_op *op)
 {
     struct tag version = op->vote.tag;
 
-    version.rmwc -= abd_head(op).undone;
+    version = tag_before(version, abd_head(op).undone);
     return version;
 }
 

@@ -21,7 +21,8 @@ static void put_entry(struct replica_group *g, enum disk_record kind, const stru
     copy_entry_put_head(&w, e);
     replica_disk_put(g, kind, (struct bytes){w.to.p, w.len}, e->value);
     /* DUR-4: only a plain write may be spoken of before it is on the disk. */
-    d->must_flush |= d->is_synchronous || kind == DISK_DROP || e->accepted || e->tag.rmwc != 0;
+    d->must_flush |=
+        d->is_synchronous || kind == DISK_DROP || e->accepted || tag_may_be_of_rmw(e->tag);
 }
 
 static void on_stored(void *group, const struct store_change *c)

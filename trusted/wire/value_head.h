@@ -68,8 +68,13 @@ static inline uint32_t value_intent_extra(uint32_t value_max)
 /* A lease is named by the tag of the write that began it. `tag` is that of the value. */
 static inline struct tag value_lease(struct tag tag, const struct value_head *h)
 {
-    tag.rmwc = h->since;
-    return tag;
+    return tag_before(tag, tag.rmwc - h->since);
+}
+
+/* How many writes have passed the lease on. This must not run over, or it would be a new one. */
+static inline uint32_t value_lease_age(struct tag tag, const struct value_head *h)
+{
+    return h->ttl_ms == 0 ? 0 : tag.rmwc - h->since;
 }
 
 /* The client's bytes. */
