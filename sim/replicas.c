@@ -428,7 +428,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
                                  .prefer = prefer,
                                  .looks = prefer == 0 && r->swarm.looks,
                                  .always_relays = r->swarm.relays,
-                                 .day_offset_ns = end % 3 * 1000 * ms, /* Their clocks disagree. */
+                                 .day_offset_ns = 1000 * ms * (end % 3U), /* Clocks disagree. */
                                  .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
                                  .seed = r->seed + end + r->world.now_ns};
 

@@ -74,7 +74,7 @@ foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', '
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'copy-loses-name': '984', 'rejoin-round': '3124'}
+first_seeds = {'copy-loses-name': '984', 'rejoin-round': '7315'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
