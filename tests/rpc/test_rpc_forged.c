@@ -229,7 +229,7 @@ static void other_indexes_and_keys_are_refused(void **state)
 static void reflected_datagrams_are_refused(void **state)
 {
     const struct rpc_counters *c;
-    struct rpc_header h;
+    struct rpc_header h = {0};
     struct bytes clear;
     struct bytes sealed;
     struct scene s;

@@ -347,7 +347,7 @@ static void kept_answers_are_bounded(void **state)
     }
     assert_int_equal(kept_answers, 16);
     while (pair_take(&p, &p.b, datagram, &n) || pair_take(&p, &p.a, datagram, &n)) {
-        struct rpc_header h;
+        struct rpc_header h = {0};
         struct bytes clear;
         struct bytes sealed;
 
