@@ -432,7 +432,7 @@ static void test_export_and_import(void **state)
     user = world_rmw(w, (uint8_t)(3 - peer), CLIENT_RMW_INCR, "k", NULL, "1");
     finish(w, user);
     IS(w, user, OK, "9");
-    item = (struct abd_rmw_item){.ballot = 1, .op = {1, 1, 0}};
+    item = (struct abd_rmw_item){.ballot = 1, .op = {1, 1, 0, 0}};
     assert_int_equal(abd_rmw_import(w->nodes[0].abd, &item), ERR_MALFORMED);
     world_close(w);
 }
