@@ -18,5 +18,6 @@ fi
 shift "$login_parts"
 # shellcheck disable=SC2086
 $cc -r -nostdlib $options -o "$work/libavocado.o" -Wl,--whole-archive "$@" -Wl,--no-whole-archive
-objcopy --wildcard --keep-global-symbol='avo_*' "$work/libavocado.o"
+# Link-time optimization names the parts of a function like avo_get.part.0.
+objcopy --wildcard --keep-global-symbol='avo_*' --localize-symbol='avo_*.*' "$work/libavocado.o"
 ar rcsD "$output" "$work/libavocado.o"
