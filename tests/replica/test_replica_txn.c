@@ -354,19 +354,36 @@ static void the_older_goes_first(void **state)
     assert_int_equal(user_await(other).status, ERR_CONFLICT);
 }
 
-/* TXN-17 */
-static void the_last_tags_leave_no_intent_behind(void **state)
+static void wear_x(uint32_t laps)
 {
     struct tag worn = get(other, "x").tag;
     bool applied;
 
-    (void)state;
+    worn.writer += laps * TAG_LAP;
     worn.rmwc = UINT32_MAX - 4;
     for (int i = 0; i < CLUSTER_NODES; i++) {
         struct store *s = replica_group_store(w->c.nodes[i].replica, 0);
 
         assert_int_equal(store_apply(s, text("x"), worn, false, text("1"), &applied), OK);
     }
+}
+
+/* RMW-26 */
+static void transactions_go_on_in_the_next_lap(void **state)
+{
+    (void)state;
+    wear_x(0);
+    for (int i = 0; i < 4; i++) {
+        assert_int_equal(commit(owner, change(owner)), OK);
+    }
+    assert_int_equal(get(other, "x").tag.writer / TAG_LAP, 1);
+}
+
+/* TXN-17 */
+static void the_last_tags_leave_no_intent_behind(void **state)
+{
+    (void)state;
+    wear_x(TAG_CREATED / TAG_LAP - 1);
     assert_int_equal(commit(owner, change(owner)), OK);
     assert_int_equal(commit(owner, change(owner)), ERR_OVERFLOW);
     assert_text(get(other, "x").value, "2");
@@ -391,6 +408,7 @@ int main(void)
         TEST(a_lost_record_leaves_doubt_only_after_a_commit),
         TEST(a_full_replica_does_not_block_a_settlement),
         TEST(the_older_goes_first),
+        TEST(transactions_go_on_in_the_next_lap),
         TEST(the_last_tags_leave_no_intent_behind),
     };
 
