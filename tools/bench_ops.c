@@ -88,9 +88,8 @@ static bool submit(struct state *t, struct client *c, uint32_t place)
 {
     struct slot *s = &c->slots[place];
     enum avo_status status;
-    char key[KEY_MAX];
-    struct avo_rmw rmw = {.key = key,
-                          .key_len = workload_key(&t->b->workload, s->step.record, key)};
+    struct avo_rmw rmw = {.key = t->key,
+                          .key_len = workload_key(&t->b->workload, s->step.record, t->key)};
 
     if (is_put(s) && t->b->history != NULL) {
         s->serial++;
@@ -180,7 +179,7 @@ bool slot_start(struct state *t, struct client *c, uint64_t due_ns)
     if (!choose(t, s)) {
         return false;
     }
-    s->began_ns = due_ns != 0 ? due_ns : bench_now_ns();
+    s->began_ns = due_ns;
     if (!(is_txn(s) ? submit_txn(t, c, place) : submit(t, c, place))) {
         return false;
     }

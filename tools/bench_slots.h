@@ -4,6 +4,7 @@
 
 /* Inside of the benchmark's threads: a client, and the operations that it has in flight. */
 
+#include "common/limits.h"
 #include "host/run/courtesy.h"
 #include "tools/bench_pace.h"
 #include "tools/bench_worker.h"
@@ -42,6 +43,8 @@ struct client {
     bool is_ready;
 };
 
+enum { COMPLETIONS_MAX = 256 };
+
 struct state {
     struct bench_worker *w;
     struct bench *b;
@@ -55,10 +58,13 @@ struct state {
     struct courtesy courtesy;
     uint32_t slots_n; /* of each client */
     uint64_t in_flight;
+    /* On the stack these would be zeroed for each use. */
+    char key[KEY_MAX];
+    struct avo_completion got[COMPLETIONS_MAX];
 };
 
-/* Starts what the next free slot of the client is to do. `due_ns`: when it should have begun, 0:
- * now. False: there is nothing to start, or it failed at once. */
+/* Starts what the next free slot of the client is to do. `due_ns`: when it should have begun.
+ * False: there is nothing to start, or it failed at once. */
 bool slot_start(struct state *t, struct client *c, uint64_t due_ns);
 /* An operation has ended. */
 void slot_complete(struct state *t, struct client *c, const struct avo_completion *got,

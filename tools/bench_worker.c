@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 enum {
-    COMPLETIONS = 64,
+    EVENTS_MAX = 64,
     ROUNDS_MAX = 4, /* of one client before the others have their turn */
     WAIT_MAX_MS = 100,
     DRAIN_MS = 5000,
@@ -26,8 +26,8 @@ uint64_t bench_now_ns(void)
     return (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec;
 }
 
-/* Closed loop: as many in flight as are wanted. */
-static uint32_t refill(struct state *t, struct client *c)
+/* Closed loop: as many in flight as are wanted. Each is due since its predecessor has ended. */
+static uint32_t refill(struct state *t, struct client *c, uint64_t now_ns)
 {
     int phase = atomic_load_explicit(&t->b->phase, memory_order_relaxed);
     uint32_t want = (uint32_t)(phase == PHASE_LOAD ? t->b->load_depth : t->b->depth), started = 0;
@@ -35,7 +35,7 @@ static uint32_t refill(struct state *t, struct client *c)
     if (phase == PHASE_RUN && t->b->rate > 0) {
         return 0;
     }
-    while (c->free_n > t->slots_n - want && slot_start(t, c, 0)) {
+    while (c->free_n > t->slots_n - want && slot_start(t, c, now_ns)) {
         started++;
     }
     return started;
@@ -88,20 +88,18 @@ static void dispatch(struct state *t)
 /* True when the client may have more to do at once. */
 static bool turn(struct state *t, struct client *c)
 {
-    struct avo_completion got[COMPLETIONS];
-
     for (int round = 0; round < ROUNDS_MAX; round++) {
-        size_t n = t->b->target->poll(c->handle, got, COMPLETIONS);
+        size_t n = t->b->target->poll(c->handle, t->got, COMPLETIONS_MAX);
         uint64_t now_ns = bench_now_ns();
         uint32_t started;
         int wait_ms;
 
         (void)pthread_mutex_lock(&t->w->lock);
         for (size_t i = 0; i < n; i++) {
-            slot_complete(t, c, &got[i], now_ns);
+            slot_complete(t, c, &t->got[i], now_ns);
         }
         slots_scan(t, c);
-        started = refill(t, c);
+        started = refill(t, c, now_ns);
         (void)pthread_mutex_unlock(&t->w->lock);
         if (n == 0 && started == 0) {
             wait_ms = t->b->target->next_ms(c->handle);
@@ -118,12 +116,12 @@ static bool turn(struct state *t, struct client *c)
 static void wait_ready(struct state *t, uint64_t timeout_ns)
 {
     uint64_t began = bench_now_ns();
-    struct epoll_event events[COMPLETIONS];
-    int n = courtesy_poll(&t->courtesy, t->epoll, events, COMPLETIONS, timeout_ns);
+    struct epoll_event events[EVENTS_MAX];
+    int n = courtesy_poll(&t->courtesy, t->epoll, events, EVENTS_MAX, timeout_ns);
     uint64_t now_ms;
 
     if (n == 0) {
-        n = patience_wait(t->epoll, events, COMPLETIONS, timeout_ns);
+        n = patience_wait(t->epoll, events, EVENTS_MAX, timeout_ns);
     }
     now_ms = bench_now_ns() / 1000000;
     if (timeout_ns > 0) {
