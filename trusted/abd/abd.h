@@ -334,4 +334,29 @@ void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
 /* store_apply, unless the key is being collected with this tag. */
 RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied);
 
+/* ---- prefetching (STORE-28) ---- */
+
+/* What the next steps will look up. */
+struct abd_expected {
+    size_t keys_n, lanes_n;
+    struct bytes keys[STORE_PREFETCH_MAX];
+    uint64_t lanes[STORE_PREFETCH_MAX];
+};
+
+/* At most STORE_PREFETCH_MAX times. The key may be empty, and the write unnamed. */
+static inline void abd_expected_add(struct abd_expected *soon, struct bytes key,
+                                    const struct write_name *name)
+{
+    soon->keys[soon->keys_n] = key;
+    soon->keys_n += key.n > 0;
+    soon->lanes[soon->lanes_n] = name->lane;
+    soon->lanes_n += is_named(name);
+}
+
+void abd_expect(struct abd *a, const struct abd_expected *soon);
+/* Whether the first step of this request will look up its key. */
+bool abd_begins_with_lookup(const struct abd *a, const struct client_request *r);
+/* The calls with these cookies are about to end. A stale cookie does no harm. */
+void abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n);
+
 #endif

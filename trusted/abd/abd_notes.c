@@ -8,17 +8,6 @@ static size_t heads_n(const struct abd_notes *t)
     return t->heads == NULL ? 0 : (size_t)1 << (64 - t->shift);
 }
 
-/* Different lanes have different hashes, and none has the hash 0. */
-static uint64_t hash_of(const struct abd_notes *t, uint64_t lane)
-{
-    return lane * t->multiplier;
-}
-
-static struct abd_note **lane_head(const struct abd_notes *t, uint64_t lane)
-{
-    return &t->heads[hash_of(t, lane) >> t->shift].by_lane;
-}
-
 /* Timestamps are counted across all keys (ABD-4), so the key need not be hashed. */
 static struct abd_note **tag_head(const struct abd_notes *t, struct tag tag)
 {
@@ -29,7 +18,7 @@ static struct abd_note **tag_head(const struct abd_notes *t, struct tag tag)
 
 static void link_by_lane(struct abd_notes *t, struct abd_note *n)
 {
-    struct abd_note **head = lane_head(t, n->name.lane);
+    struct abd_note **head = notes_lane_head(t, n->name.lane);
 
     n->next_by_lane = *head;
     *head = n;
@@ -102,7 +91,7 @@ static void empty(struct abd_notes *t, struct abd_note *n)
 
 __attribute__((noinline)) void notes_drop(struct abd_notes *t, struct abd_note *n)
 {
-    struct abd_note **at = lane_head(t, n->name.lane);
+    struct abd_note **at = notes_lane_head(t, n->name.lane);
 
     while (*at != n) {
         at = &(*at)->next_by_lane;
@@ -135,7 +124,7 @@ static __attribute__((noinline)) struct abd_note *create(struct abd_notes *t, ui
     size_t bytes = sizeof(struct abd_note) + cap;
     struct abd_note *n = optional ? heap_alloc(t->heap, bytes) : heap_alloc_brief(t->heap, bytes);
 
-    if (n != NULL && t->n >= heads_n(t)) {
+    if (n != NULL && 2 * (size_t)t->n >= heads_n(t)) {
         grow(t);
     }
     if (n == NULL || t->heads == NULL) {
@@ -161,7 +150,7 @@ static struct abd_note *in_lane(struct abd_note *n, uint64_t lane)
 
 static struct abd_note *first_in_lane(const struct abd_notes *t, uint64_t lane)
 {
-    return t->heads == NULL ? NULL : in_lane(*lane_head(t, lane), lane);
+    return t->heads == NULL ? NULL : in_lane(*notes_lane_head(t, lane), lane);
 }
 
 struct abd_note *notes_next_in_lane(const struct abd_note *n)
@@ -239,15 +228,15 @@ struct abd_note *notes_next_lane(const struct abd_notes *t, uint64_t *cursor)
 
     for (size_t i = *cursor >> t->shift; i < heads_n(t) && best == NULL; i++) {
         for (struct abd_note *n = t->heads[i].by_lane; n != NULL; n = n->next_by_lane) {
-            uint64_t hash = hash_of(t, n->name.lane);
+            uint64_t hash = notes_hash(t, n->name.lane);
 
-            if (hash > *cursor && (best == NULL || hash < hash_of(t, best->name.lane))) {
+            if (hash > *cursor && (best == NULL || hash < notes_hash(t, best->name.lane))) {
                 best = n;
             }
         }
     }
     if (best != NULL) {
-        *cursor = hash_of(t, best->name.lane);
+        *cursor = notes_hash(t, best->name.lane);
     }
     return best;
 }

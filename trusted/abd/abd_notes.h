@@ -52,6 +52,17 @@ static inline struct bytes note_key(const struct abd_note *n)
     return (struct bytes){n->key, n->key_len};
 }
 
+/* Different lanes have different hashes, and none has the hash 0. */
+static inline uint64_t notes_hash(const struct abd_notes *t, uint64_t lane)
+{
+    return lane * t->multiplier;
+}
+
+static inline struct abd_note **notes_lane_head(const struct abd_notes *t, uint64_t lane)
+{
+    return &t->heads[notes_hash(t, lane) >> t->shift].by_lane;
+}
+
 void notes_fini(struct abd_notes *t);
 
 /* NULL: there is none. */

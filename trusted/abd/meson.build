@@ -24,6 +24,7 @@ abd_sources = files(
     'abd_pace.c',
     'abd_plan.c',
     'abd_pool.c',
+    'abd_prefetch.c',
     'abd_read.c',
     'abd_reaper.c',
     'abd_record.c',

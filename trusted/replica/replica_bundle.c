@@ -281,6 +281,10 @@ void replica_bundle_ended(struct replica *r, const struct rpc_event *e)
     for (uint32_t i = 0; i < b->n; i++) {
         bool good = bundle_get_answer(&answers, &m) == OK;
 
+        if (i % REPLICA_PREFETCH == 0 && replica_prefetch_pays(r)) {
+            abd_expect_answers(r->groups[0]->abd, b->cookies + i,
+                               b->n - i < REPLICA_PREFETCH ? b->n - i : REPLICA_PREFETCH);
+        }
         r->requests_refused += e->kind != RPC_EVENT_FAILED && !good;
         ended(r, b->member, b->cookies[i], good ? &m : NULL);
     }
@@ -299,22 +303,31 @@ void replica_bundles_fini(struct replica *r)
 
 /* ---- the member that is asked ---- */
 
+static void expect(struct abd *a, const struct peer_ask *const *asks, size_t n)
+{
+    struct abd_expected soon = {0};
+
+    for (size_t i = 0; i < n; i++) {
+        if (asks[i] != NULL) {
+            abd_expected_add(&soon, asks[i]->key, &asks[i]->name);
+        }
+    }
+    abd_expect(a, &soon);
+}
+
 /* Answers the next few questions, for whose keys the store waits together (STORE-28). */
 static void answer_some(struct replica *r, const struct replica_asker *to, struct reader *items)
 {
     const struct peer_ask *asks[REPLICA_PREFETCH];
-    struct bytes keys[REPLICA_PREFETCH], body;
+    struct bytes body;
     uint8_t groups[REPLICA_PREFETCH];
-    size_t n = 0, keys_n = 0;
+    size_t n = 0;
 
     for (; n < REPLICA_PREFETCH && bundle_next(items, &groups[n], &body); n++) {
         asks[n] = peer_ask_decode(body, &r->bundle_asks[n]) == OK ? &r->bundle_asks[n] : NULL;
-        if (asks[n] != NULL && asks[n]->key.n > 0) {
-            keys[keys_n++] = asks[n]->key;
-        }
     }
-    if (keys_n > 1 && replica_prefetch_pays(r)) {
-        store_prefetch(r->store, keys, keys_n);
+    if (n > 1 && replica_prefetch_pays(r)) {
+        expect(r->groups[0]->abd, asks, n);
     }
     for (size_t i = 0; i < n; i++) {
         replica_on_question(r, to, groups[i], asks[i]);

@@ -461,7 +461,7 @@ void replica_copy_on(struct replica_group *g);
  * datagram lie in different parts of the store, and are not prefetched. */
 static inline bool replica_prefetch_pays(const struct replica *r)
 {
-    return r->members.groups_n == 1 && store_waits(r->store);
+    return r->members.groups_n == 1 && store_waits(r->store) && r->groups[0] != NULL;
 }
 
 /* Prefetches the keys of the next REPLICA_PREFETCH requests in this datagram, so that their cache

@@ -3,42 +3,47 @@
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/peer_wire.h"
 
-/* The key that a request speaks of; empty: none, several, or it is malformed. */
-static struct bytes key_in(struct bytes body, bool from_member)
+static void expect_question(struct abd_expected *soon, struct bytes body)
 {
-    if (from_member) {
-        struct peer_ask m;
+    struct peer_ask m;
 
-        if (body.n < 1) {
-            return (struct bytes){0};
-        }
-        body = (struct bytes){body.p + 1, body.n - 1}; /* behind the group */
-        return peer_ask_decode(body, &m) == OK && !peer_ask_is_batch(m.kind) &&
-                       !peer_ask_is_copy(m.kind)
-                   ? m.key
-                   : (struct bytes){0};
+    /* The first byte is the group. */
+    if (body.n > 0 && peer_ask_decode((struct bytes){body.p + 1, body.n - 1}, &m) == OK &&
+        !peer_ask_is_batch(m.kind) && !peer_ask_is_copy(m.kind)) {
+        abd_expected_add(soon, m.key, &m.name);
     }
+}
+
+static void expect_request(const struct abd *a, struct abd_expected *soon, struct bytes body)
+{
     struct client_request m;
 
-    return client_request_decode(body, &m) == OK && !client_op_is_batch(m.op) ? m.key
-                                                                              : (struct bytes){0};
+    if (client_request_decode(body, &m) == OK) {
+        abd_expected_add(soon, abd_begins_with_lookup(a, &m) ? m.key : (struct bytes){0}, &m.name);
+    }
+}
+
+static NOINLINE void expect_all(struct abd *a, const struct bytes *bodies, size_t n, uint64_t user)
+{
+    struct abd_expected soon = {0};
+
+    for (size_t i = 0; i < n; i++) {
+        if (replica_is_member(user)) {
+            expect_question(&soon, bodies[i]);
+        } else {
+            expect_request(a, &soon, bodies[i]);
+        }
+    }
+    abd_expect(a, &soon);
 }
 
 void replica_prefetch(const struct replica *r)
 {
-    struct bytes found[REPLICA_PREFETCH];
+    struct bytes bodies[REPLICA_PREFETCH];
     uint64_t user;
-    size_t n, keys_n = 0;
+    size_t n = rpc_peek(r->rpc, bodies, REPLICA_PREFETCH, &user);
 
-    n = rpc_peek(r->rpc, found, REPLICA_PREFETCH, &user);
-    for (size_t i = 0; i < n && n > 1; i++) {
-        struct bytes key = key_in(found[i], replica_is_member(user));
-
-        if (key.n > 0) {
-            found[keys_n++] = key;
-        }
-    }
-    if (keys_n > 1) {
-        store_prefetch(r->store, found, keys_n);
+    if (n > 1) {
+        expect_all(r->groups[0]->abd, bodies, n, user);
     }
 }

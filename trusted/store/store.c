@@ -292,12 +292,17 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
     return OK;
 }
 
-/* The same for a sealed value with the length and flags of the old one: place and counts stay. */
+/* The same for a value with the length and flags of the old one: place and counts stay. */
 static SPECIALIZED void overwrite(struct store *s, struct bytes key, struct store_record *r,
                                   struct bytes value, const uint8_t *head, uint8_t *payload)
 {
     const struct store_binding binding = {store_tag_of(r), key, store_record_len(r), head};
 
+    if (value.n <= STORE_SMALL_MAX) {
+        memcpy(&r->place, value.p, value.n);
+        store_index_save(s->index, store_in_index(s, key), payload, r);
+        return;
+    }
     r->place = store_record_load(payload).place;
     store_index_save(s->index, store_in_index(s, key), payload, r);
     store_seal_put(s->sealer, &binding, value, store_padded(binding.value_len),
@@ -336,8 +341,7 @@ static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag ta
         *ret_applied = false;
         return OK;
     }
-    if (payload != NULL && store_record_load(payload).value == r.value &&
-        value.n > STORE_SMALL_MAX) {
+    if (payload != NULL && store_record_load(payload).value == r.value && value.n > 0) {
         overwrite(s, key, &r, value, head, payload);
     } else {
         TRY(keep(s, key, &r, value, head, payload));

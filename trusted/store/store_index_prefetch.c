@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/prefetch.h"
 #include "trusted/store/store_index_internal.h"
 
 /*
@@ -27,15 +28,6 @@ struct steps {
     uint32_t refs[STORE_HINTS_MAX]; /* of the node that is next */
 };
 
-/* All lines that the bytes lie in: what is sealed begins anywhere in a line. */
-static STORE_INLINE void fetch(const uint8_t *p, size_t bytes)
-{
-    for (size_t i = 0; i < bytes; i += STORE_LINE) {
-        __builtin_prefetch(p + i);
-    }
-    __builtin_prefetch(p + bytes - 1);
-}
-
 static STORE_INLINE void fetch_value(const struct store_index *x, const uint8_t *payload)
 {
     const struct store_record r = store_record_load(payload);
@@ -43,8 +35,8 @@ static STORE_INLINE void fetch_value(const struct store_index *x, const uint8_t 
     if (store_record_is_outside(&r)) {
         size_t block = store_padded(store_record_len(&r)) + STORE_BLOCK_EXTRA;
 
-        fetch(store_arena_at(x->pager.arena, r.place),
-              block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
+        prefetch(store_arena_at(x->pager.arena, r.place),
+                 block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
     }
 }
 
@@ -105,7 +97,7 @@ static void fetch_resident(struct store_index *x, const struct steps *all, looku
 
         if (guess_entry(&x->hints.hint[i], leaf, all->keys[i])) {
             payloads[n] = store_node_payload(leaf, x->hints.hint[i].entry);
-            fetch(payloads[n++], STORE_RECORD_LEN + KEY_TAIL);
+            prefetch(payloads[n++], STORE_RECORD_LEN + KEY_TAIL);
         }
     }
     for (unsigned i = 0; i < n; i++) {
@@ -124,7 +116,7 @@ static STORE_INLINE void fetch_page(const struct store_index *x, uint32_t ref, s
     size_t n = cold->block + (size_t)AEAD_TAG_LEN;
 
     if (cold->block != 0) {
-        fetch(store_arena_at(x->pager.arena, cold->place), n < most ? n : most);
+        prefetch(store_arena_at(x->pager.arena, cold->place), n < most ? n : most);
     }
 }
 
