@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -24,7 +25,9 @@ static int pass(struct world *w, int ms)
             world_tick(w, node, node == 0 ? STEP_NS : 0);
         }
         world_settle(w);
-        w->calls_n = 0;
+        while (w->calls_n > 0) {
+            free(w->calls[--w->calls_n].copy);
+        }
     }
     return wakes;
 }

@@ -35,10 +35,10 @@ class Data(ClusterCase):
             self.expect(c.avocado("put", f"gone{i}", "x"), OK)
             self.expect(c.avocado("del", f"gone{i}"), OK)
         for n in nodes:
+            self.eventually("all are collected", lambda n=n: total(c.shards(n), "collected") >= before[n] + 6)
             self.eventually("no tombstones are left", lambda n=n: total(c.shards(n), "tombstones") == 0)
-            self.assertGreaterEqual(total(c.shards(n), "collected"), before[n] + 6)
             self.assertGreater(total(c.shards(n), "floor"), 0)
-            self.assertEqual(total(c.shards(n), "listed"), 0)
+            self.eventually("no keys are listed", lambda n=n: total(c.shards(n), "listed") == 0)
         self.expect(c.avocado("get", "gone0"), NOT_FOUND)
         self.expect(c.avocado("putnx", "gone0", "1"), OK)
         self.expect(c.avocado("incr", "gone0", "2"), OK)

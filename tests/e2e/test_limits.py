@@ -207,8 +207,9 @@ class Running(Case):
                     break
                 held.append(f"k{len(held)}")
                 self.assertLess(len(held), 200)
+            # A key that has been stored once is overwritten in place, so each try takes a new one.
             self.eventually("a typed refusal", lambda: b"host memory is used up" in
-                            c.avocado("put", "more", "-", stdin=value).stderr)
+                            c.avocado("put", os.urandom(8).hex(), "-", stdin=value).stderr)
             self.assertGreater(len(held), 10)
             for k in held:
                 self.assertEqual(self.expect(c.avocado("get", k), OK).stdout, value)
