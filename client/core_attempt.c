@@ -274,7 +274,7 @@ static uint64_t overdue_at(const struct core *c, const struct op *o)
     }
     at_ns = c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
     /* Equal times need no sorting among the alarms. */
-    return at_ns - c->now_ns > 32 * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
+    return at_ns - c->now_ns > UINT64_C(32) * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
 }
 
 /* What start_call said, other than FULL. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Whom a client asks first (CLI-6, CLI-19). All of it is about speed, never about what is true. */
+/* Whom a client can ask, and whom it asks first (CLI-6, CLI-19). The order is about speed, never
+ * about what is true. */
 #include "client/core_internal.h"
 #include "common/slots.h"
 
@@ -110,4 +111,43 @@ bool core_look_relays(struct core *c, const struct session *s)
     }
     return c->config.always_relays ||
            s->crowd >= (s->called_at == c->sent + 1 ? RELAY_CROWD_BESIDE_WRITES : RELAY_CROWD);
+}
+
+/* ---- who can be asked at the moment ---- */
+
+uint32_t core_sessions_up(const struct core *c)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < c->config.nodes_n * SHARDS_MAX; i++) {
+        n += c->sessions[i].up ? 1 : 0;
+    }
+    return n;
+}
+
+uint32_t core_places_up(const struct core *c)
+{
+    uint32_t places = 0;
+
+    for (uint32_t place = 0; place < c->config.nodes_n; place++) {
+        uint32_t shard = 0;
+
+        while (shard < c->config.shards_n && core_session(c, place, shard)->up) {
+            shard++;
+        }
+        places |= (uint32_t)(shard == c->config.shards_n) << place;
+    }
+    return places;
+}
+
+bool core_is_majority(const struct core *c, uint32_t places)
+{
+    for (uint32_t group = 0; group < c->map.groups_n; group++) {
+        uint32_t voters = c->map.at[group];
+
+        if (2 * __builtin_popcount(voters & places) <= __builtin_popcount(voters)) {
+            return false;
+        }
+    }
+    return true;
 }

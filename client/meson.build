@@ -7,7 +7,6 @@ client_core_sources = files(
     'core_look.c',
     'core_name.c',
     'core_ops.c',
-    'core_reach.c',
     'core_route.c',
     'core_take.c',
     'core_turns.c',

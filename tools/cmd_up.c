@@ -502,8 +502,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
          &w->workers, 1, SHARDS_MAX, NULL},
         {"io", "KIND",
          "udp (default), ring: a process of its own has the sockets, replicas make no network "
-         "call; "
-         "shm: shared memory between replicas and their clients; ring+shm: both; "
+         "call; shm: shared memory between replicas and their clients; ring+shm: both; "
          "or dpdk: replicas talk by DPDK through shared memory",
          OPTION_TEXT, &u->io, 0, 0, NULL},
         {"poll", "KIND", "adaptive (default) or busy: spin instead of sleeping", OPTION_TEXT,

@@ -65,9 +65,9 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
 /* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. */
 static bool step_is_legal(const struct client_request *m)
 {
-    return txn_request_is_legal(m->key, m->value) && !is_named(&m->name) && m->expect_len == 0 &&
-           m->delta == 0 && m->terms.when == CLIENT_ALWAYS && m->terms.ttl_ms == 0 &&
-           (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
+    return m->value.p != NULL && txn_request_is_legal(m->key, m->value) && !is_named(&m->name) &&
+           m->expect_len == 0 && m->delta == 0 && m->terms.when == CLIENT_ALWAYS &&
+           m->terms.ttl_ms == 0 && (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
 }
 
 static NOINLINE bool rmw_is_legal(const struct client_request *m)
