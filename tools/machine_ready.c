@@ -16,6 +16,10 @@ static bool is_ready(const struct machine *m, struct explain *why)
     const json_t *node;
     bool ready;
 
+    if (m->is_cas && runs && !machine_has(m, "cas/founded")) {
+        explain(why, "this machine's CAS is still being set up, and lets nobody join yet");
+        return false;
+    }
     if (machine_health(m, &health, why) != OK) {
         return false;
     }
