@@ -8,11 +8,13 @@ write and a read mean there, because figures without that mislead.
 
 import json
 import os
+import random
 import shutil
 import signal
 import socket
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from .processes import cpu_s, descendants
@@ -25,15 +27,16 @@ class Missing(Exception):
 
 
 def free_ports(n):
-    """So many TCP ports that nobody has at the moment."""
-    held = [socket.socket() for _ in range(n)]
-    try:
-        for s in held:
-            s.bind(("127.0.0.1", 0))
-        return [s.getsockname()[1] for s in held]
-    finally:
-        for s in held:
-            s.close()
+    """So many TCP ports that nobody has at the moment. They lie below those that the kernel gives to connections,
+    or a server that calls its peers could take the port of one that has not started yet."""
+    ports = []
+    for port in random.sample(range(10000, 20000), 1000):
+        with socket.socket() as s, suppress(OSError):
+            s.bind(("127.0.0.1", port))
+            ports.append(port)
+        if len(ports) == n:
+            return ports
+    raise RuntimeError(f"found no {n} free TCP ports between 10000 and 20000")
 
 
 class System:
