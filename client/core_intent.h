@@ -26,6 +26,7 @@ struct core_inner {
 
 /* Whether fewer than inner_max such operations are under way. */
 bool core_has_inner_room(const struct core *c);
+uint32_t core_inner_in_flight(const struct core *c);
 bool core_has_inner_done(const struct core *c);
 /* The next that has ended, or NULL. Its value goes with the next call. A GET that ends NOT_FOUND
  * has the proof of absence as its tag (TXN-8). */

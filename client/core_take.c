@@ -130,6 +130,11 @@ void core_drop_inner(struct core *c)
     }
 }
 
+uint32_t core_inner_in_flight(const struct core *c)
+{
+    return c->inner_n;
+}
+
 bool core_has_inner_room(const struct core *c)
 {
     return c->inner_n < c->config.inner_max;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
+#include "client/core_intent.h"
 #include "common/check.h"
 #include "host/run/patience.h"
 
@@ -303,9 +304,10 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
         client_find_nodes(c, now_ns);
         return;
     }
-    serve_txns(c, now_ns);
     /* If all that is in flight leaves only now, no answer can have come. */
-    expects = c->txns != NULL || c->unsent == 0 || c->unsent != core_in_flight(c->core);
+    expects = c->unsent != core_in_flight(c->core) || core_inner_in_flight(c->core) != 0;
+    serve_txns(c, now_ns);
+    expects = expects || c->unsent == 0;
     if (c->unsent > 0) {
         client_transmit(c, now_ns);
     }
