@@ -140,7 +140,7 @@ void core_route(const struct core *c, struct op *o);
 uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX]);
 /* Whether this replica is to ask the second one in our place. */
-bool core_look_relays(struct core *c, const struct session *s);
+bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
 
 /* core_answer.c */
 

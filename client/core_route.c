@@ -10,6 +10,8 @@ enum {
     /* A relay pays from these crowds on. Beside writes it adds no datagram of its own. */
     RELAY_CROWD = 2 * LOOK_CROWD_ONE,
     RELAY_CROWD_BESIDE_WRITES = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
+    /* A larger look pays for its own datagrams, and would only wait for a second round trip. */
+    RELAY_KEYS_MAX = 32,
 };
 
 /* Places are in the order of nodes, as a rule, for every client. */
@@ -100,7 +102,7 @@ uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
     return n == need ? n : 0;
 }
 
-bool core_look_relays(struct core *c, const struct session *s)
+bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n)
 {
     if (c->looks.direct_n > 0) {
         c->looks.direct_n--;
@@ -110,7 +112,8 @@ bool core_look_relays(struct core *c, const struct session *s)
         return false;
     }
     return c->config.always_relays ||
-           s->crowd >= (s->called_at == c->sent + 1 ? RELAY_CROWD_BESIDE_WRITES : RELAY_CROWD);
+           (s->called_at == c->sent + 1 ? s->crowd >= RELAY_CROWD_BESIDE_WRITES
+                                        : s->crowd >= RELAY_CROWD && keys_n <= RELAY_KEYS_MAX);
 }
 
 /* ---- who can be asked at the moment ---- */
