@@ -32,7 +32,7 @@ enum {
     /* This many entries are few, in the sense of STORE_NODE_MAX. */
     STORE_NODE_ENTRIES = 16,
     STORE_DEPTH_MAX = 32,
-    STORE_NEAR = 4 << 20, /* bytes */
+    STORE_NEAR = 1 << 20, /* bytes */
     STORE_LEAF_MIN = HEAP_MOVABLE_MIN,
     STORE_HINT_KEY_MAX = 64, /* longer keys are looked up from the root again */
     /* This much of a value is prefetched; the hardware prefetcher does the rest. */
@@ -85,7 +85,7 @@ struct store_index {
     struct store_cache cache; /* records in cold leaves */
 };
 
-/* It is larger than what a processor keeps near: some second-level caches and more. */
+/* It is larger than what a processor keeps near, in its second-level cache. */
 static inline bool store_index_is_far(const struct store_index *x)
 {
     return x->bytes > STORE_NEAR || x->pager.cold > 0;
