@@ -126,7 +126,8 @@ void abd_repair(struct abd *a, struct bytes key, struct abd_out *out)
             return;
         }
     }
-    if (a->repairs_n == ABD_REPAIRS_MAX ||
+    /* Even a small pool keeps half of its places for clients. */
+    if (a->repairs_n == ABD_REPAIRS_MAX || 2U * a->repairs_n >= a->config.ops_max ||
         abd_op_take(a, key, a->now_ns + ABD_REPAIR_NS, out, &op) != OK) {
         return;
     }
