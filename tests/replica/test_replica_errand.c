@@ -2,69 +2,7 @@
 /* Partners, lazy copies and relayed looks. */
 #define CLUSTER_CONFIGURE(config, node) ((config)->lazy_ns = REPLICA_LAZY_NS)
 
-#include "tests/replica/cluster.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
-
-enum { HEAP = 64 << 20, ARENA = 32 << 20 };
-
-struct ctx {
-    struct test_cluster c;
-    uint64_t answers;
-    enum err status;
-    size_t body_n;
-    uint8_t body[LOOK_BODY_MAX];
-};
-
-static void on_done(void *self, const struct rpc_event *e)
-{
-    struct ctx *x = self;
-    struct client_response r;
-
-    if (e->kind == RPC_EVENT_RESPONSE) {
-        assert_int_equal(client_response_decode(e->body, &r), OK);
-        x->answers++;
-        x->status = r.status;
-        x->body_n = cluster_keep((struct mbytes){x->body, sizeof(x->body)}, r.value);
-    }
-}
-
-static int setup(void **state)
-{
-    struct ctx *x = calloc(1, sizeof(*x));
-
-    cluster_open(&x->c, DATAGRAM_LOOPBACK, HEAP, ARENA);
-    x->c.on_done = on_done;
-    x->c.self = x;
-    *state = x;
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    struct ctx *x = *state;
-
-    cluster_close(&x->c);
-    free(x);
-    return 0;
-}
-
-static enum err ask(struct ctx *x, uint8_t node, struct client_request m)
-{
-    m.timeout_ms = 3000;
-    cluster_ask(&x->c, node, &m, &x->answers);
-    return x->status;
-}
-
-static void put(struct ctx *x, const char *key, struct bytes value)
-{
-    const struct client_request m = {.op = CLIENT_PUT, .key = text(key), .value = value};
-
-    assert_int_equal(ask(x, 0, m), OK);
-}
+#include "tests/replica/one_client.h"
 
 static const uint64_t MS = 1000000;
 static const uint8_t RELAY_A[] = {LOOK_FLAG_VALUES | LOOK_FLAG_RELAY, 1, 0, 1, 0, 'a'};
@@ -95,6 +33,20 @@ static void test_a_majority_holds_it_at_once_and_the_third_soon(void **state)
         assert_true(holds(x, 2, key));
     }
     assert_int_equal(x->c.datagrams - before, 10 * 4 + 2);
+}
+
+/* ABD-25: a coordinator whose clock stands must not hold back the third stopwatch. */
+static void test_a_lease_reaches_the_third_without_a_timer(void **state)
+{
+    const struct client_request m = {
+        .op = CLIENT_PUT, .key = text("a"), .value = text("v"), .terms.ttl_ms = 1000};
+    struct ctx *x = *state;
+
+    put(x, "first", text("proves the client's address"));
+    assert_int_equal(ask(x, 0, m), OK);
+    put(x, "b", text("v"));
+    assert_true(holds(x, 2, "a"));
+    assert_false(holds(x, 2, "b"));
 }
 
 /* ABD-25 */
@@ -185,6 +137,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_majority_holds_it_at_once_and_the_third_soon, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_lease_reaches_the_third_without_a_timer, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_copies_for_a_silent_member_are_bounded_and_given_up,
                                         setup, teardown),

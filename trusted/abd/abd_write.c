@@ -102,6 +102,10 @@ bool abd_copy_lazily(struct abd *a, const struct peer_ask *ask, uint8_t holders,
         ask->key.n + ask->value.n > ABD_LAZY_MAX) {
         return false;
     }
+    /* A lazy copy waits for this host's clock, on which no other stopwatch may depend (EXP-2). */
+    if (ask->headed && value_head_decode(ask->value.p).ttl_ms != 0) {
+        return false;
+    }
     w.len = peer_ask_encode_head(ask, w.to.p);
     put_bytes(&w, ask->key);
     put_bytes(&w, ask->value);
