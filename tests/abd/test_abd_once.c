@@ -137,6 +137,54 @@ static void what_has_slept_past_its_end_does_nothing(void **state)
     }
 }
 
+/* ONCE-10. One peer has the plan, and the others get it three seconds later. */
+static void a_slow_attempt_is_not_cut_off(void **state)
+{
+    struct world *w = open_with((struct world_options){.n = 5}, 0);
+    struct client_request r = named(0, 0);
+    uint32_t put;
+
+    (void)state;
+    r.timeout_ms = 4000;
+    world_up(w, 0, 3, false);
+    world_up(w, 0, 4, false);
+    put = world_request(w, 0, &r);
+    assert_true(world_exchange(w, 0, 1) && world_exchange(w, 0, 2) && world_exchange(w, 0, 1));
+    pass_seconds(w, 3, 0);
+    run_without(w, NOBODY);
+    assert_true(world_is(w, put, OK, NULL));
+    world_close(w);
+}
+
+/* ONCE-8, ONCE-10. Node 1 has accepted what node 2 has promised to refuse; then node 0 dies. */
+static void an_abandoned_write_holds_up_no_other_until_its_end(void **state)
+{
+    const struct client_request first = named(CLIENT_RMW_INCR, 0);
+    const struct client_request again = named(CLIENT_RMW_INCR, 1);
+    struct client_request other = first;
+    struct world *w = open_with((struct world_options){.n = 5}, 0);
+    uint32_t user;
+
+    (void)state;
+    plant_all(w, "k", older, "5");
+    set_reachable(w, 3, false);
+    set_reachable(w, 4, false);
+    (void)world_request(w, 0, &first);
+    assert_true(world_exchange(w, 0, 1) && world_exchange(w, 0, 2) && world_exchange(w, 0, 1));
+    (void)world_request(w, 0, &again);
+    world_tick(w, 0, 1);
+    world_fail(w, world_call(w, 0, 2));
+    assert_true(world_exchange(w, 0, 2));
+    set_reachable(w, 0, false);
+    set_reachable(w, 3, true);
+    other.name.lane = 2;
+    other.timeout_ms = 3000;
+    user = ask(w, 1, other, 0);
+    pass_seconds(w, 3, 0);
+    assert_true(world_is(w, user, OK, "7"));
+    world_close(w);
+}
+
 /* ONCE-12. Nodes 0 and 1 have the note; 0 is replaced by 3, and then 1 is away. */
 static bool is_counted_twice_by_new_members(uint64_t plant)
 {
@@ -272,6 +320,8 @@ int main(void)
         cmocka_unit_test(a_claimed_write_is_told_nothing_of_an_intent),
         cmocka_unit_test(an_attempt_that_was_given_up_is_not_read),
         cmocka_unit_test(what_has_slept_past_its_end_does_nothing),
+        cmocka_unit_test(a_slow_attempt_is_not_cut_off),
+        cmocka_unit_test(an_abandoned_write_holds_up_no_other_until_its_end),
         cmocka_unit_test(new_members_know_what_was_done),
         cmocka_unit_test(a_repetition_does_not_bring_a_collected_key_back),
         cmocka_unit_test(versions_rise_across_the_lives_of_a_key),

@@ -152,6 +152,9 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
         TRY(abd_plan_accept_rides(a, ask));
     }
     on_prepare(r, ask, !e.damaged, ret);
+    if (is_named(&ret->name) && !is_same_write(&ret->name, &ask->name)) {
+        abd_plan_hurry(a, &ret->name, ask->key);
+    }
     ret->due = e.headed && from != a->config.self && abd_is_due(a, ask->key);
     return OK;
 }

@@ -36,7 +36,8 @@ RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes ke
         return ERR_MISMATCH;
     }
     n->name.claim = name->claim;
-    n->is_overdue = false;
+    n->is_urgent = false;
+    n->age = 0;
     abd_note_changed(a, n);
     TRY(describe(a, n, ret, ret_held));
     if (name->end_ms <= a->clock.barred && n->plan.claim < CLAIM_LATE) { /* ONCE-11 */

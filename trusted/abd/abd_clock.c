@@ -13,6 +13,7 @@ enum {
     CONFIRM_AHEAD_MS = 1500, /* Until then the next write of its lane usually replaces a note. */
     SWEEP_STEP = 256,
     SETTLEMENTS_MAX = 16,
+    ABANDONED_AFTER_ROUNDS = 2 * CLIENT_TIMEOUT_MS_MAX / 1000, /* No attempt lasts longer. */
     REST_AFTER_ROUNDS = 8,
     REST = 4,            /* how much longer the pause between rounds is at rest */
     FOUNDING_SHIFT = 39, /* 17 years for each epoch */
@@ -307,7 +308,8 @@ static bool is_due(const struct abd *a, const struct abd_note *n)
     }
     if (abd_note_needs_claim(n) && n->name.end_ms > a->clock.ended) {
         return (a->quorum.voters & a->self_bit) != 0 &&
-               (n->is_overdue || n->name.end_ms <= a->clock.agreed);
+               (n->age >= (n->is_urgent ? 1 : ABANDONED_AFTER_ROUNDS) ||
+                n->name.end_ms <= a->clock.agreed);
     }
     return n->is_unconfirmed && n->name.end_ms <= a->clock.agreed + CONFIRM_AHEAD_MS;
 }
@@ -341,7 +343,9 @@ static void sweep_note(struct abd *a, struct abd_note *n, struct abd_out *out)
         if (is_due(a, n)) {
             abd_clock_settle(a, n, out);
         }
-        n->is_overdue = n->is_overdue || a->clock.is_aging;
+        if (a->clock.is_aging && n->age < ABANDONED_AFTER_ROUNDS) {
+            n->age++;
+        }
     }
 }
 

@@ -203,7 +203,8 @@ __attribute__((flatten)) RESULT notes_need(struct abd_notes *t, const struct wri
     n->plan = (struct write_plan){0};
     n->epoch = epoch;
     n->fate = FATE_UNKNOWN;
-    n->is_hearsay = n->is_final = n->is_tended = n->is_overdue = false;
+    n->is_hearsay = n->is_final = n->is_tended = n->is_urgent = false;
+    n->age = 0;
     n->key_len = (uint16_t)key.n;
     memcpy(n->key, key.p, key.n);
     *ret = n;

@@ -28,7 +28,8 @@ struct abd_note {
     bool is_hearsay;     /* `passed` was copied, and may never have stood here. */
     bool is_final;       /* It needs no further claim (ONCE-10). */
     bool is_tended;      /* An operation of this replica works on it. */
-    bool is_overdue;     /* It was open in the sweep before, or its operation has failed. */
+    bool is_urgent;      /* Another write has met its plan, or its operation has failed. */
+    uint8_t age;         /* rounds of the clock since its last plan or promise */
     uint8_t fate;
     uint8_t key[];
 };

@@ -39,6 +39,8 @@ RESULT abd_ride_fate(struct abd *a, struct bytes key, struct bytes ride, struct 
 /* Closes the note if it is of such a ride, which saves its settlement. */
 void abd_ride_review(struct abd *a, struct abd_note *n);
 bool abd_claim_is_overtaken(const struct abd *a, const struct write_name *name, struct bytes key);
+/* ONCE-10: another write may have to wait for this one. */
+void abd_plan_hurry(struct abd *a, const struct write_name *name, struct bytes key);
 /* ONCE-8: what was accepted under this name for the successor of `base` counts no longer. */
 bool abd_plan_is_void(const struct abd *a, const struct write_name *name, struct bytes key,
                       struct tag base);

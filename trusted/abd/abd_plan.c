@@ -71,9 +71,12 @@ RESULT abd_plan_check(struct abd *a, const struct write_name *name, struct bytes
 void abd_plan_set(struct abd *a, struct abd_note *n, const struct write_plan *p, struct mbytes data,
                   size_t cap)
 {
+    if (p->claim > n->plan.claim) { /* A helper that sends the same plan again is no progress. */
+        n->is_urgent = false;
+        n->age = 0;
+    }
     n->plan = *p;
     n->name.claim = p->claim > n->name.claim ? p->claim : n->name.claim;
-    n->is_overdue = false;
     notes_set_data(&a->notes, n, data.p, (uint32_t)data.n, (uint32_t)cap);
     abd_note_changed(a, n);
 }
@@ -186,6 +189,15 @@ void abd_ride_review(struct abd *a, struct abd_note *n)
     if (n->plan.kind == PLAN_RIDE && n->name.claim == 0 &&
         abd_ride_fate(a, note_key(n), (struct bytes){n->data, n->data_len}, &convoy) == OK) {
         notes_set_open(&a->notes, n, false);
+    }
+}
+
+void abd_plan_hurry(struct abd *a, const struct write_name *name, struct bytes key)
+{
+    struct abd_note *n = notes_find(&a->notes, name, key);
+
+    if (n != NULL) {
+        n->is_urgent = true;
     }
 }
 
