@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -308,6 +309,22 @@ static char **keep_environment(char *to[static ENVIRONMENT_MAX + 1])
     return to;
 }
 
+/* Neither Ctrl-C nor the end of the terminal reaches the process any more. It keeps its session,
+ * because Linux schedules each session as a group, and a thread that yields gives its core to no
+ * other group (ADR 76). */
+static void leave_terminal(void)
+{
+    int tty = open("/dev/tty", O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
+    bool has_left = tty < 0 ? errno == ENXIO : ioctl(tty, TIOCNOTTY) == 0;
+
+    if (tty >= 0) {
+        (void)close(tty);
+    }
+    if (!has_left || setpgid(0, 0) != 0) {
+        (void)setsid();
+    }
+}
+
 /* In the new process: never returns. It writes its own record before it becomes the daemon, so that
  * there is no instant at which a daemon runs unrecorded, and says so on the pipe `recorded`. */
 __attribute__((noreturn)) static void become_daemon(const struct node_start *s, int log,
@@ -319,7 +336,7 @@ __attribute__((noreturn)) static void become_daemon(const struct node_start *s, 
 
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    (void)setsid();
+    leave_terminal();
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGINT, SIG_DFL); /* shells have background jobs ignore it */
     null = open("/dev/null", O_RDWR | O_CLOEXEC);

@@ -19,19 +19,19 @@
 enum {
     /* Giving the core away at each turn costs others nothing, and who sends next is not slowed down
      * by waking us; an answer comes tens of microseconds earlier. */
-    COURTESY_POLL_NS = 100000,
+    COURTESY_POLL_NS = 400000,
     COURTESY_GAP_MAX_NS = 1000000,
-    COURTESY_LONG_NS = 500000,
+    COURTESY_LONG_NS = 700000, /* the shortest slice that Linux gives to who computes */
     /* Every machine has a long turn now and then. So many short ones make up for it. */
-    COURTESY_LONG_COSTS = 200,
-    COURTESY_CREDIT_MAX = 8 * COURTESY_LONG_COSTS,
-    COURTESY_PAUSE_NS = 50000000,
-    COURTESY_PAUSE_MAX_NS = 1600000000,
+    COURTESY_LONG_COSTS = 16,
+    COURTESY_DEBT_MAX = 4 * COURTESY_LONG_COSTS,
+    COURTESY_PAUSE_NS = 10000000,
+    COURTESY_PAUSE_MAX_NS = 640000000,
 };
 
 struct courtesy {
     struct trial trial;
-    uint32_t credit; /* short turns */
+    uint32_t debt;   /* short turns */
     uint64_t gap_ns; /* smoothed time between having nothing to do and the next thing to do */
 };
 
@@ -61,10 +61,10 @@ static inline void courtesy_yield(struct courtesy *c)
     (void)sched_yield();
     now = clock_now_ns();
     if (now - began <= COURTESY_LONG_NS) {
-        c->credit += c->credit < COURTESY_CREDIT_MAX;
+        c->debt -= c->debt > 0;
         trial_well(&c->trial, now);
-    } else if (c->credit >= COURTESY_LONG_COSTS) {
-        c->credit -= COURTESY_LONG_COSTS;
+    } else if (c->debt + COURTESY_LONG_COSTS <= COURTESY_DEBT_MAX) {
+        c->debt += COURTESY_LONG_COSTS;
     } else {
         trial_failed(&c->trial, now, COURTESY_PAUSE_NS, COURTESY_PAUSE_MAX_NS);
     }

@@ -3,6 +3,7 @@
 
 import json
 import os
+import pty
 import signal
 import socket
 import subprocess
@@ -60,6 +61,29 @@ class Signals(Case):
             os.kill(pids[0], signal.SIGHUP)
             self.eventually("it is in the moved folder", first.exists)
             moved.rename(c.dir)
+
+    def test_the_terminal_of_up_does_not_reach_the_cluster(self):
+        """A script starts the cluster. Then its user presses Ctrl-C and closes the window."""
+        c = Cluster()
+        self.addCleanup(c.close)
+        master, terminal = pty.openpty()
+        script = 'trap "echo interrupted" INT; "$@"; echo started; cat; exec cat'
+        shell = subprocess.Popen(
+            ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", script, "sh", BUILD / "avocado", "up",
+             "--dir", c.dir, *map(str, c.options)], stdin=terminal, stdout=terminal, stderr=terminal)
+        self.addCleanup(shell.kill)
+        os.close(terminal)
+        with open(master, "r+b", buffering=0) as window:
+            next(line for line in window if line.strip() == b"started")
+            self.expect(c.avocado("put", "k", "v"), OK)
+            for pid in (c.pid(1), c.supervisor_pid()):
+                fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+                self.assertEqual(fields[4], "0", "it could still read what the user types")
+            window.write(b"\x03")
+            next(line for line in window if b"interrupted" in line)
+        shell.wait(timeout=20)
+        self.expect(c.avocado("get", "k"), OK, "v")
+        self.assertTrue(c.whole())
 
     def test_all_are_told_to_end_at_once(self):
         """MEM-14: each waits for the successor of the one before, and nothing is lost."""
