@@ -129,6 +129,7 @@ static bool shake_hands(struct peer_stream *s, const struct peer_url *url)
     if (url->is_http2 && SSL_CTX_set_alpn_protos(s->context, (const uint8_t *)"\2h2", 3) != 0) {
         return false;
     }
+    SSL_CTX_set_read_ahead(s->context, 1);
     SSL_CTX_set_verify(s->context, SSL_VERIFY_PEER, NULL);
     (void)SSL_CTX_set_mode(s->context,
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
@@ -237,7 +238,8 @@ bool peer_stream_move(struct peer_stream *s, struct peer_moved *ret)
         }
         n = receive_some(s);
         s->in.n += n > 0 ? (size_t)n : 0;
-        if (n < 0) {
+        /* Whatever the socket still holds keeps it readable. */
+        if (n < 0 || (n > 0 && s->ssl != NULL && SSL_has_pending(s->ssl) == 0)) {
             return true;
         }
     }
