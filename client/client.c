@@ -12,7 +12,7 @@
 static const uint64_t MS = UINT64_C(1000000);
 
 enum {
-    FLUSH_AT = 64, /* submissions that share datagrams before avo_submit sends by itself */
+    FLUSH_AT = 256, /* submissions that share datagrams before avo_submit sends by itself */
 };
 
 /* ---- telling why ---- */

@@ -83,6 +83,8 @@ struct avo_client {
     struct link links[CLUSTER_MAX];
     int epoll, timer;
     struct courtesy courtesy;  /* of client_wait() */
+    uint64_t timer_grain_ns;   /* by how much the timer may be late */
+    uint64_t timer_completed;  /* operations that had ended when the grain was chosen */
     uint64_t timer_at_ns;      /* when the timer is set to ring; UINT64_MAX: it is not */
     uint64_t links_at_ns;      /* when links were last looked at */
     uint64_t clogged_at_ns;    /* when the kernel took no more datagrams; 0: it does */

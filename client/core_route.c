@@ -12,6 +12,8 @@ enum {
     RELAY_CROWD_BESIDE_WRITES = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
     /* A larger look pays for its own datagrams, and would only wait for a second round trip. */
     RELAY_KEYS_MAX = 32,
+    /* On one machine the busiest replica answers last, and leaving it only adds datagrams. */
+    HOME_SWIFT_NS = 3000000,
 };
 
 /* Places are in the order of nodes, as a rule, for every client. */
@@ -86,6 +88,7 @@ uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
         can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
         best = k->answer_ns[place] < best ? k->answer_ns[place] : best;
     }
+    best = c->has_homes && best < HOME_SWIFT_NS ? HOME_SWIFT_NS : best;
     for (uint32_t left = k->begun % LOOK_PROBE == 0 ? 0 : can; left != 0; left &= left - 1) {
         uint32_t place = (uint32_t)__builtin_ctz(left);
 
@@ -112,7 +115,7 @@ bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n)
         return false;
     }
     return c->config.always_relays ||
-           (s->called_at == c->sent + 1 ? s->crowd >= RELAY_CROWD_BESIDE_WRITES
+           (s->called_at == c->sent + 1 ? c->has_homes || s->crowd >= RELAY_CROWD_BESIDE_WRITES
                                         : s->crowd >= RELAY_CROWD && keys_n <= RELAY_KEYS_MAX);
 }
 

@@ -19,6 +19,8 @@ enum {
     CLOGGED_WAIT_MS = 1, /* when the kernel takes no more datagrams */
     PASSED_OVER_MAX = 64,
     REMIND_MS = 10,
+    BUSY_OPS = 8, /* that have ended between two rings of the timer */
+    BUSY_GRAIN_MS = 4,
     INNER_MAX = 2 * TXN_KEYS_MAX,
     REGION_BASE = 64 << 20,
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
@@ -380,30 +382,51 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
     }
 }
 
-void client_arm(struct avo_client *c, uint64_t now_ns)
+static void set_timer(struct avo_client *c, uint64_t at_ns)
 {
     struct itimerspec t = {0};
-    uint64_t at;
+
+    if (at_ns == c->timer_at_ns) {
+        return;
+    }
+    if (at_ns != UINT64_MAX) {
+        t.it_value.tv_sec = (time_t)(at_ns / SECOND);
+        t.it_value.tv_nsec = (long)(at_ns % SECOND);
+    }
+    (void)timerfd_settime(c->timer, TFD_TIMER_ABSTIME, &t, NULL);
+    c->timer_at_ns = at_ns;
+}
+
+/* A busy client is woken by answers, and its deadlines pass unused, so its timer is coarse. */
+static void choose_grain(struct avo_client *c)
+{
+    uint64_t completed = c->core == NULL ? 0 : core_counters(c->core)->completed;
+
+    c->timer_grain_ns = completed - c->timer_completed >= BUSY_OPS ? BUSY_GRAIN_MS * MS : MS;
+    c->timer_completed = completed;
+}
+
+void client_arm(struct avo_client *c, uint64_t now_ns)
+{
+    uint64_t at, grain;
 
     if (!c->watch->external) {
         return;
     }
     at = client_due(c, now_ns);
+    if (at <= now_ns) {
+        set_timer(c, 1);
+        return;
+    }
     /* Ringing early is harmless, so a timer that rings before the deadline stays as it is; one that
      * has rung is set anew, which also takes it off the list of the readable. */
-    if (c->timer_at_ns > now_ns && c->timer_at_ns - (at > now_ns ? MS : 0) <= at &&
-        c->timer_at_ns != UINT64_MAX) {
+    if (c->timer_at_ns <= now_ns || c->timer_at_ns == UINT64_MAX) {
+        choose_grain(c);
+    } else if (c->timer_at_ns - c->timer_grain_ns <= at) {
         return;
     }
-    if (at == UINT64_MAX && c->timer_at_ns == UINT64_MAX) {
-        return;
-    }
-    if (at != UINT64_MAX) {
-        /* At whole milliseconds the timers of all clients share one interrupt. */
-        at = at <= now_ns ? 1 : (at + MS - 1) / MS * MS;
-        t.it_value.tv_sec = (time_t)(at / SECOND);
-        t.it_value.tv_nsec = (long)(at % SECOND);
-    }
-    (void)timerfd_settime(c->timer, TFD_TIMER_ABSTIME, &t, NULL);
-    c->timer_at_ns = at;
+    grain = c->timer_grain_ns;
+    at = grain > MS ? now_ns + 1 : at; /* The next operation would call it forward anyway. */
+    /* At whole multiples the timers of all clients share one interrupt. */
+    set_timer(c, at == UINT64_MAX ? at : (at + grain - 1) / grain * grain);
 }

@@ -254,6 +254,11 @@ RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why
     return OK;
 }
 
+bool disk_is_in_use(const struct disk *d)
+{
+    return d->key != NULL;
+}
+
 bool disk_is_inherited(const struct disk *d)
 {
     return d->is_inherited;

@@ -24,6 +24,7 @@ void disk_free(struct disk *d);
 void disk_add_to_join(const struct disk *d, json_t *request);
 /* MALFORMED */
 RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why);
+bool disk_is_in_use(const struct disk *d);
 bool disk_is_inherited(const struct disk *d);
 /* Flushes first, so that nothing is reported as copied which is not on the disk (DUR-6). */
 void disk_add_to_report(struct disk *d, json_t *request);

@@ -17,6 +17,10 @@ enum {
      * long as somebody else computes on this core. */
     SPIN_NS = 5000,
     JOIN_PAUSE_US = 200,
+    PORTIONS = 4,
+    /* Less than this does not pay for the datagrams that another turn sends. */
+    PORTION_PACKETS_MIN = 2,
+    PORTION_BYTES_MIN = 640,
 };
 
 static const uint64_t NO_GROWTH_NS = 5000000000;
@@ -31,6 +35,35 @@ static void drain_wakes(struct shard_loop *l)
 static uint64_t now_ns(struct shard_loop *l)
 {
     return l->io->ops->now != NULL ? l->io->ops->now(l->io) : clock_now_ns();
+}
+
+/* Whether the n packets so far are a portion. Those of one sender stay together, so that its answers
+ * share datagrams. */
+static bool is_portion(const struct shard_loop *l, uint32_t n, uint32_t bytes)
+{
+    const struct abi_packet *next = &l->burst[l->given_n];
+
+    return !l->keeps_bursts_whole && n >= PORTION_PACKETS_MIN && n * PORTIONS >= l->burst_n &&
+           bytes >= PORTION_BYTES_MIN && next->addr.port != next[-1].addr.port;
+}
+
+/* A burst is worked off in portions, so that other replicas and clients go on with the results of
+ * the first while the shard is at the next. Otherwise all requests travel as one crowd, and only one
+ * process has work at a time (ADR 180). */
+static void receive(struct shard_loop *l)
+{
+    struct abi_poll *b = &l->block;
+    uint32_t n = 0, bytes = 0;
+
+    if (l->given_n == l->burst_n) {
+        l->burst_n = l->io->ops->rx(l->io, l->burst);
+        l->given_n = 0;
+    }
+    while (l->given_n < l->burst_n && !is_portion(l, n, bytes)) {
+        bytes += l->burst[l->given_n].len;
+        b->rx[n++] = l->burst[l->given_n++];
+    }
+    b->rx_n = n;
 }
 
 /* Sleeps until a packet, a wake, or `wake_at_ns`. */
@@ -85,7 +118,7 @@ static void idle(struct shard_loop *l, uint64_t since_ns)
     uint64_t now, patience = patience_of(l, &yields);
 
     do {
-        b->rx_n = l->io->ops->rx(l->io, b->rx);
+        receive(l);
         now = now_ns(l);
         if (b->rx_n > 0) {
             atomic_fetch_add_explicit(&l->spin_hits, 1, memory_order_relaxed);
@@ -101,7 +134,7 @@ static void idle(struct shard_loop *l, uint64_t since_ns)
     } while (now - since_ns < patience && now < b->wake_at_ns);
     sleep_until(l, b->wake_at_ns);
     courtesy_waited(&l->courtesy, now_ns(l) - since_ns);
-    b->rx_n = l->io->ops->rx(l->io, b->rx);
+    receive(l);
 }
 
 /* After a page was missing, nothing new is used for a while; then it is tried again. */
@@ -144,8 +177,6 @@ static void *run(void *self)
     }
     b->rx_n = 0;
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
-        uint32_t rx_n = b->rx_n;
-
         b->now_ns = now_ns(l);
         if (may_defer(l)) {
             deference_review(&l->deference, b->now_ns);
@@ -165,8 +196,8 @@ static void *run(void *self)
 
             (void)!write(l->notify_fd, &one, sizeof(one));
         }
-        if (b->more != 0 || rx_n == BURST_MAX) {
-            b->rx_n = l->io->ops->rx(l->io, b->rx);
+        if (b->more != 0 || l->given_n < l->burst_n || l->burst_n == BURST_MAX) {
+            receive(l);
         } else {
             idle(l, b->now_ns);
         }
