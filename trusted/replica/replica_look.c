@@ -42,7 +42,7 @@ static void expect(const struct replica_group *g, const struct look_ask *ask, ui
     uint32_t n = ask->n - i < STORE_PREFETCH_MAX ? ask->n - i : STORE_PREFETCH_MAX;
 
     if (i % STORE_PREFETCH_MAX == 0 && n > 1 && store_waits(g->store)) {
-        store_prefetch(g->store, ask->keys + i, n);
+        (ask->values ? store_prefetch : store_prefetch_tags)(g->store, ask->keys + i, n);
     }
 }
 

@@ -125,7 +125,7 @@ bool store_is_below(const struct store *s, uint64_t ts)
 
 /* Not inline: a store without parts would have to clear the copies, too. */
 __attribute__((noinline)) static void prefetch_in_part(struct store *s, const struct bytes *keys,
-                                                       size_t n)
+                                                       size_t n, bool with_values)
 {
     enum { SHORT = 96 }; /* longer ones are not worth the copy */
     uint8_t copies[STORE_PREFETCH_MAX][SHORT];
@@ -140,17 +140,27 @@ __attribute__((noinline)) static void prefetch_in_part(struct store *s, const st
             own_n++;
         }
     }
-    store_index_prefetch(s->index, own, own_n);
+    store_index_prefetch(s->index, own, own_n, with_values);
+}
+
+static void announce(struct store *s, const struct bytes *keys, size_t n, bool with_values)
+{
+    CHECK(n <= STORE_PREFETCH_MAX);
+    if (s->is_part) {
+        prefetch_in_part(s, keys, n, with_values);
+    } else {
+        store_index_prefetch(s->index, keys, n, with_values);
+    }
 }
 
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
 {
-    CHECK(n <= STORE_PREFETCH_MAX);
-    if (s->is_part) {
-        prefetch_in_part(s, keys, n);
-    } else {
-        store_index_prefetch(s->index, keys, n);
-    }
+    announce(s, keys, n, true);
+}
+
+void store_prefetch_tags(struct store *s, const struct bytes *keys, size_t n)
+{
+    announce(s, keys, n, false);
 }
 
 /* INTEGRITY when what the host holds does not open, or did not once. */

@@ -110,7 +110,8 @@ void store_index_fini(struct store_index *x);
 bool store_index_find(struct store_index *x, struct bytes key, struct store_record *ret);
 /* Lookups of n <= STORE_HINTS_MAX keys are about to come: the memory that they need is asked for,
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
-void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n);
+void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
+                          bool with_values);
 /* The payload of the key's entry, to change it, or NULL; remembers the way for an insertion.
  * `want`: STORE_USE, or STORE_KEEP for what changes the leaf's shape. */
 uint8_t *store_index_seek(struct store_index *x, struct bytes key, enum store_want want);

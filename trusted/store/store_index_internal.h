@@ -54,7 +54,9 @@ static inline void set_child(struct store_node *x, unsigned at, uint32_t ref)
     }
 }
 
-static inline struct store_node *enter(const struct store_index *x, uint32_t ref, unsigned lines)
+/* Always inline: gcc drops a call whose result is not used, because prefetches are no effect. */
+static STORE_INLINE struct store_node *enter(const struct store_index *x, uint32_t ref,
+                                             unsigned lines)
 {
     struct store_node *node = node_at(x, ref);
 
@@ -62,6 +64,7 @@ static inline struct store_node *enter(const struct store_index *x, uint32_t ref
     for (unsigned i = 0; i < STORE_HEAD_LINES; i++) {
         __builtin_prefetch((const uint8_t *)node + (size_t)i * STORE_LINE);
     }
+#pragma GCC unroll 2
     for (unsigned i = STORE_HEAD_LINES; i < lines; i++) {
         __builtin_prefetch((const uint8_t *)node + (size_t)i * STORE_LINE);
     }

@@ -25,6 +25,7 @@ static unsigned take_first(lookups *set)
 
 struct steps {
     const struct bytes *keys;
+    bool with_values;
     uint32_t refs[STORE_HINTS_MAX]; /* of the node that is next */
 };
 
@@ -100,7 +101,7 @@ static void fetch_resident(struct store_index *x, const struct steps *all, looku
             prefetch(payloads[n++], STORE_RECORD_LEN + KEY_TAIL);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
+    for (unsigned i = 0; all->with_values && i < n; i++) {
         fetch_value(x, payloads[i]);
     }
 }
@@ -138,7 +139,8 @@ static void open_pages(struct store_index *x, const struct steps *all, lookups s
             fetch_page(x, all->refs[take_first(&ahead)], STORE_COPY_MAX);
         }
         leaf = store_leaf_prefetch(x, all->refs[i], i);
-        if (leaf != NULL && guess_entry(&x->hints.hint[i], leaf, all->keys[i])) {
+        if (leaf != NULL && guess_entry(&x->hints.hint[i], leaf, all->keys[i]) &&
+            all->with_values) {
             fetch_value(x, store_node_payload(leaf, x->hints.hint[i].entry));
         }
     }
@@ -146,21 +148,21 @@ static void open_pages(struct store_index *x, const struct steps *all, lookups s
 
 /* ---- cached records ---- */
 
-static lookups find_cached(struct store_index *x, const struct bytes *keys, size_t n)
+static lookups find_cached(struct store_index *x, const struct steps *all, size_t n)
 {
     const struct store_record *known[STORE_HINTS_MAX];
     struct store_hash hashes[STORE_HINTS_MAX] = {0};
     lookups cached = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        x->hints.hint[i].hash = hashes[i] = store_cache_hash(&x->cache, keys[i]);
+        x->hints.hint[i].hash = hashes[i] = store_cache_hash(&x->cache, all->keys[i]);
         x->hints.hint[i].hashed = true;
     }
     store_cache_peek(&x->cache, hashes, n, known);
     for (unsigned i = 0; i < n; i++) {
         cached |= (lookups)(known[i] != NULL) << i;
     }
-    for (lookups rest = cached; rest != 0;) {
+    for (lookups rest = all->with_values ? cached : 0; rest != 0;) {
         fetch_value(x, (const uint8_t *)known[take_first(&rest)]);
     }
     return cached;
@@ -195,9 +197,10 @@ static void remember(struct store_hint *hint, struct bytes key)
     }
 }
 
-void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n)
+void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
+                          bool with_values)
 {
-    struct steps all = {.keys = keys};
+    struct steps all = {.keys = keys, .with_values = with_values};
     /* A cached record spares a read its leaf, but not a write. Bursts resemble the one before. */
     bool expects_writes = x->hints.writes > x->hints.n / 2;
     lookups set, cold = 0;
@@ -211,7 +214,7 @@ void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_
     }
     set = (1U << n) - 1;
     if (x->cache.chunks_n > 0) {
-        lookups cached = find_cached(x, keys, n);
+        lookups cached = find_cached(x, &all, n);
 
         set = expects_writes ? set : set & ~cached;
     }

@@ -8,9 +8,21 @@
  * length only, and then the length decides. */
 static int compare_tail(struct bytes suffix, const struct store_cell *c)
 {
-    if (suffix.n > STORE_HEAD_LEN && c->suffix_len > STORE_HEAD_LEN) {
-        return bytes_compare((struct bytes){suffix.p + STORE_HEAD_LEN, suffix.n - STORE_HEAD_LEN},
-                             (struct bytes){c->tail, c->suffix_len - STORE_HEAD_LEN});
+    size_t both = suffix.n < c->suffix_len ? suffix.n : c->suffix_len, at = STORE_HEAD_LEN;
+
+    /* Tails differ early as a rule, so a call of memcmp would cost more than the comparison. */
+    for (; at + sizeof(uint64_t) <= both; at += sizeof(uint64_t)) {
+        uint64_t ours = store_word_at(suffix.p + at);
+        uint64_t theirs = store_word_at(c->tail + (at - STORE_HEAD_LEN));
+
+        if (ours != theirs) {
+            return __builtin_bswap64(ours) < __builtin_bswap64(theirs) ? -1 : 1;
+        }
+    }
+    for (; at < both; at++) {
+        if (suffix.p[at] != c->tail[at - STORE_HEAD_LEN]) {
+            return suffix.p[at] - c->tail[at - STORE_HEAD_LEN];
+        }
     }
     return suffix.n < c->suffix_len ? -1 : suffix.n > c->suffix_len;
 }
