@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/abd_notes.h"
 
-enum { FIRST_SHIFT = 64 - 5, KEY_STEP = 32 };
+enum { FIRST_SHIFT = 64 - 5, KEY_STEP = 32, NEIGHBOURS = 16 };
+
+_Static_assert(NEIGHBOURS <= 1 << (64 - FIRST_SHIFT), "the smallest table has as many heads");
 
 static size_t heads_n(const struct abd_notes *t)
 {
     return t->heads == NULL ? 0 : (size_t)1 << (64 - t->shift);
 }
 
-/* Timestamps are counted across all keys (ABD-4), so the key need not be hashed. */
+/* Timestamps are counted across all keys (ABD-4), so the key need not be hashed. Those of a burst
+ * follow each other, and get neighbouring heads, which share cache lines. */
 static struct abd_note **tag_head(const struct abd_notes *t, struct tag tag)
 {
-    uint64_t mixed = (tag.ts + ((uint64_t)tag.rmwc << 32)) * UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t mixed =
+        (tag.ts / NEIGHBOURS + ((uint64_t)tag.rmwc << 32)) * UINT64_C(0x9e3779b97f4a7c15);
 
-    return &t->heads[mixed >> t->shift].by_tag;
+    return &t->heads[mixed >> t->shift ^ tag.ts % NEIGHBOURS].by_tag;
 }
 
 static void link_by_lane(struct abd_notes *t, struct abd_note *n)
