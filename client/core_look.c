@@ -13,6 +13,7 @@ enum {
     LOOK_VALUE_GUESS = 64, /* until it is known how long values are */
     LOOK_VALUE_SMOOTH = 8,
     LOOK_SPARE_BYTES = 256,
+    LOOK_KEYS_PER_DELAY = 16,
 };
 
 static const uint64_t LOOK_HEDGE_NS = UINT64_C(2000000); /* at first */
@@ -82,20 +83,6 @@ void core_look_values_give(struct core *c, struct look_values *v)
     }
 }
 
-/* Due dates rise nearly always, so the place is found at once. */
-static void enter(struct looks *k, struct look *l)
-{
-    struct look *at = k->last;
-
-    while (at != NULL && at->due_at_ns > l->due_at_ns) {
-        at = at->prev;
-    }
-    l->prev = at;
-    l->next = at == NULL ? k->first : at->next;
-    *(l->next == NULL ? &k->last : &l->next->prev) = l;
-    *(at == NULL ? &k->first : &at->next) = l;
-}
-
 static void drop_call(struct core *c, struct look_call *call)
 {
     struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
@@ -119,8 +106,7 @@ static void end(struct core *c, struct look *l)
         }
     }
     free_body(c, l);
-    *(l->prev == NULL ? &k->first : &l->prev->next) = l->next;
-    *(l->next == NULL ? &k->last : &l->next->prev) = l->prev;
+    looks_remove(k, l);
     l->generation++;
     l->next = k->free;
     k->free = l;
@@ -238,16 +224,22 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         o->look_at = (uint8_t)i;
         l->ops[i] = o;
         l->wants_values = l->wants_values || o->inner == NULL || !o->inner->needs_no_value;
-        l->due_at_ns = o->deadline_at_ns < l->due_at_ns ? o->deadline_at_ns : l->due_at_ns;
+        l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
     }
     CHECK(!w.failed && w.len == l->body_n);
 }
 
-/* What the look was for goes to coordinators. */
+/* What the look was for goes to coordinators. A missing answer counts as one failure, for it says
+ * nothing about the keys. */
 static void give_up(struct core *c, struct look *l)
 {
-    if (l->is_relayed && l->answered_n < l->calls_n) {
+    bool is_answered = l->answered_n == l->calls_n;
+
+    if (l->is_relayed && !is_answered) {
         c->looks.direct_n = LOOK_DIRECT;
+    }
+    for (uint32_t n = is_answered ? l->left_n : 1; n > 0; n--) {
+        c->looks.fails += (LOOK_ALL - c->looks.fails) / LOOK_SMOOTH;
     }
     for (uint32_t i = 0; i < l->keys_n && l->left_n > 0; i++) {
         struct op *o = l->ops[i];
@@ -258,11 +250,18 @@ static void give_up(struct core *c, struct look *l)
             o->values = NULL;
             o->value = (struct bytes){0};
             o->tag = (struct tag){0};
-            c->looks.fails += (LOOK_ALL - c->looks.fails) / LOOK_SMOOTH;
             core_dispatch(c, o);
         }
     }
     end(c, l);
+}
+
+/* Each key of a look that is given up becomes a request, so a large one is waited for longer. */
+static uint64_t patience_of(const struct looks *k, uint32_t keys_n)
+{
+    uint64_t ns = k->hedge.delay_ns * (1 + keys_n / LOOK_KEYS_PER_DELAY);
+
+    return ns < HEDGE_MAX_NS ? ns : HEDGE_MAX_NS;
 }
 
 /* False: it cannot be asked now. */
@@ -300,10 +299,12 @@ static bool begin(struct core *c, struct op_list *from)
     l->body = body;
     l->body_n = body_n;
     l->began_at_ns = c->now_ns;
-    l->due_at_ns = c->now_ns + k->hedge.delay_ns;
+    l->ends_at_ns = c->now_ns + patience_of(k, keys_n);
     take_keys(c, l, from);
+    l->due_at_ns = c->now_ns + k->hedge.delay_ns;
+    l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
     c->counters.looked += keys_n;
-    enter(k, l);
+    looks_enter(k, l);
     for (uint32_t i = 0; i < calls_n; i++) {
         l->calls[i] = (struct look_call){.place = places[i]};
     }
@@ -558,14 +559,22 @@ static void note_late(struct core *c, const struct look *l)
     }
     c->looks.hedge.late = true;
     hedge_window(&c->looks.hedge, c->now_ns);
-    c->counters.look_late += l->left_n;
 }
 
 void core_look_tick(struct core *c)
 {
-    while (c->looks.first != NULL && c->looks.first->due_at_ns <= c->now_ns) {
-        note_late(c, c->looks.first);
-        give_up(c, c->looks.first);
+    struct look *l;
+
+    while ((l = c->looks.first) != NULL && l->due_at_ns <= c->now_ns) {
+        note_late(c, l);
+        if (l->ends_at_ns <= c->now_ns) {
+            c->counters.look_late += l->left_n;
+            give_up(c, l);
+        } else {
+            looks_remove(&c->looks, l);
+            l->due_at_ns = l->ends_at_ns;
+            looks_enter(&c->looks, l);
+        }
     }
     if (c->looks.gathered_due_ns <= c->now_ns) {
         core_look_scatter(c);

@@ -38,6 +38,7 @@ struct look {
     uint32_t keys_n, left_n; /* operations at first, and now */
     uint32_t calls_n, answered_n;
     uint64_t began_at_ns, due_at_ns;
+    uint64_t ends_at_ns; /* It is late at due_at_ns, and given up at this time. */
     bool wants_values;
     bool is_relayed; /* Only the first call is made, and it brings both answers (ABD-26). */
     bool torn;       /* those who answered do not speak for one configuration */
@@ -73,6 +74,26 @@ struct looks {
     uint32_t value_bytes; /* of an item in an answer, smoothed */
     struct look_item items[LOOK_KEYS_MAX]; /* of the answer under way */
 };
+
+/* Due dates rise nearly always, so the place is found at once. */
+static inline void looks_enter(struct looks *k, struct look *l)
+{
+    struct look *at = k->last;
+
+    while (at != NULL && at->due_at_ns > l->due_at_ns) {
+        at = at->prev;
+    }
+    l->prev = at;
+    l->next = at == NULL ? k->first : at->next;
+    *(l->next == NULL ? &k->last : &l->next->prev) = l;
+    *(at == NULL ? &k->first : &at->next) = l;
+}
+
+static inline void looks_remove(struct looks *k, const struct look *l)
+{
+    *(l->prev == NULL ? &k->first : &l->prev->next) = l->next;
+    *(l->next == NULL ? &k->last : &l->next->prev) = l->prev;
+}
 
 RESULT core_look_init(struct core *c); /* ENCLAVE_MEMORY */
 void core_look_fini(struct core *c);

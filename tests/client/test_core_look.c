@@ -356,6 +356,63 @@ static void test_the_late_are_not_waited_for(void **state)
     world_close(w);
 }
 
+enum { MANY = 48 };
+
+static void get_many(struct world *w)
+{
+    for (int i = 0; i < MANY; i++) {
+        world_get(w, "k", 5000);
+    }
+}
+
+static void expect_many(struct world *w)
+{
+    for (int i = 0; i < MANY; i++) {
+        struct core_completion done = world_one(w, 5000);
+
+        expect_found(&done, "value");
+    }
+    core_release(w->core);
+}
+
+/* To give it up would put many requests to a cluster that is busy already. */
+static void test_a_large_look_is_waited_for_longer(void **state)
+{
+    struct world *w = open_with(46, "k", "value");
+    struct core_completion done;
+    uint64_t start;
+
+    (void)state;
+    for (int i = 0; i < 8; i++) { /* The client learns that many such values fit a datagram. */
+        get_many(w);
+        expect_many(w);
+    }
+    w->nodes[1].looks_silently = true;
+    start = w->now_ns;
+    get_many(w);
+    assert_false(world_run(w, start + 3 * MS_NS, &done));
+    assert_int_equal(gets(w), 0);
+    expect_many(w);
+    assert_true(w->now_ns - start < 20 * MS_NS);
+    assert_int_equal(gets(w), MANY);
+    world_close(w);
+}
+
+static void test_one_late_look_does_not_end_looking(void **state)
+{
+    struct world *w = open_with(47, "k", "value");
+
+    (void)state;
+    w->nodes[1].looks_silently = true;
+    get_many(w);
+    expect_many(w);
+    w->nodes[1].looks_silently = false;
+    get_many(w);
+    expect_many(w);
+    assert_int_equal(gets(w), MANY);
+    world_close(w);
+}
+
 static void test_ends_at_its_deadline(void **state)
 {
     struct world *w = open_with(41, NULL, NULL);
@@ -474,6 +531,8 @@ int main(void)
         cmocka_unit_test(test_refusals_lead_to_a_coordinator),
         cmocka_unit_test(test_a_value_too_long_for_a_look),
         cmocka_unit_test(test_the_late_are_not_waited_for),
+        cmocka_unit_test(test_a_large_look_is_waited_for_longer),
+        cmocka_unit_test(test_one_late_look_does_not_end_looking),
         cmocka_unit_test(test_ends_at_its_deadline),
         cmocka_unit_test(test_ends_though_nothing_is_transmitted),
         cmocka_unit_test(test_a_lost_node_is_not_looked_at),
