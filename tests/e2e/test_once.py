@@ -4,12 +4,14 @@
 import ctypes
 import importlib
 import itertools
+import json
 import os
 import signal
+import subprocess
 import sys
 import time
 
-from cluster import BUILD, ROOT, Case, Cluster
+from cluster import BUILD, OK, ROOT, Case, Cluster, run
 from kills import under_kills
 
 kv = None
@@ -77,6 +79,43 @@ class Once(Case):
             for _ in range(20):
                 store.incr("busy")
                 self.assertEqual(store.get("k"), b"before")
+
+
+class Campaign(Case):
+    """run.py --campaign MINUTES: a replica is killed every ten seconds, and no client notices."""
+
+    def start_load(self, cluster, workload):
+        load = subprocess.Popen(
+            [BUILD / "avocado-bench", "--cluster", cluster.yaml, "--workload", workload, "--records", "64",
+             "--clients", "6", "--rate", "2500", "--warmup", "0", "--seconds", "86400", "--quiet",
+             "--history", cluster.base / "history", "--json", cluster.base / "figures"],
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(load.kill)
+        return load
+
+    def check(self, workload):
+        until, kills = time.monotonic() + 60 * float(os.environ["AVOCADO_CAMPAIGN"]), 0
+        with Cluster(restart=True) as cluster:
+            load = self.start_load(cluster, workload)
+            while (began := time.monotonic()) < until:
+                epoch = cluster.members()["epoch"]
+                time.sleep(2)
+                cluster.kill(kills % 3 + 1)
+                kills += 1
+                self.eventually("a new member", lambda: (cluster.members() or {}).get("epoch", 0) > epoch and cluster.whole(), 90)
+                time.sleep(max(0, began + 10 - time.monotonic()))
+            self.assertIsNone(load.poll(), "the load has ended early")
+            load.send_signal(signal.SIGINT)
+            load.wait(timeout=30)
+            self.assertEqual(json.loads((cluster.base / "figures").read_text())["errors"], 0)
+            done = self.expect(run("avocado-sim", "--check-history", cluster.base / "history"), OK, "linearizable")
+        print(f"{kills} kills; {done.stdout.decode().strip()} ...", end=" ")
+
+    def campaign_no_put_or_delete_ends_unknown(self):
+        self.check("mix")
+
+    def campaign_no_increment_or_swap_ends_unknown(self):
+        self.check("rmw")
 
 
 def is_stopped(pid):
