@@ -84,8 +84,8 @@ static NOINLINE __attribute__((unused)) void bundle_put_any_answer(struct writer
 
 static inline void bundle_put_answer(struct writer *w, const struct peer_answer *a)
 {
-    if (a->kind == PEER_APPLIED) { /* Nearly all are, and it has no fields. */
-        put_u16(w, 1 | PEER_APPLIED << 8);
+    if (a->kind == PEER_APPLIED || a->kind == PEER_DECIDED) { /* Nearly all, and without fields. */
+        put_u16(w, (uint16_t)(1U | (unsigned)a->kind << 8));
     } else {
         bundle_put_any_answer(w, a);
     }
