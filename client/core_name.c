@@ -92,7 +92,7 @@ static bool keep_statuses(struct core *c, struct op *o, struct bytes answer)
     }
     memcpy(o->value_block, o->block, LIST_HEAD);
     memset(statuses(o), ERR_INDETERMINATE, list.n);
-    if (answer.n == o->value_block_n) {
+    if (answer.n > LIST_HEAD && answer.n == o->value_block_n) {
         memcpy(statuses(o), answer.p + LIST_HEAD, list.n);
     }
     o->value = (struct bytes){o->value_block, o->value_block_n};
