@@ -1,7 +1,7 @@
 # What the programs are made of, so that tests can reach it.
 tools_lib = static_library('tools', files('bench.c', 'bench_avocado.c', 'bench_history.c', 'bench_html.c', 'bench_merge.c', 'bench_ops.c', 'bench_pace.c',
     'bench_progress.c', 'bench_report.c', 'bench_team.c', 'bench_txn.c', 'bench_txn_work.c', 'bench_worker.c', 'bench_workload.c', 'cas_link.c', 'certificates.c', 'cli.c', 'cli_missing.c', 'cluster_dir.c',
-    'doctor.c', 'doctor_dpdk.c', 'doctor_files.c', 'doctor_process.c', 'durable.c', 'escape.c', 'found.c', 'histogram.c', 'lines.c',
+    'detach.c', 'doctor.c', 'doctor_dpdk.c', 'doctor_files.c', 'doctor_process.c', 'durable.c', 'escape.c', 'found.c', 'histogram.c', 'lines.c',
     'node_process.c', 'node_report.c', 'node_words.c', 'odd_keys.c', 'options.c', 'ports.c', 'records.c', 'room.c', 'sigstruct.c', 'slurp.c', 'status_connections.c', 'status_memory.c', 'status_services.c',
     'policy_edit.c', 'supervisor_call.c', 'transfer.c', 'utf.c', 'watch_alarms.c', 'watch_view.c'), port_secret,
     include_directories: root, c_args: libdir_arg, dependencies: [attest_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, quota_dep, register_dep,

@@ -2,6 +2,7 @@
 #include "tools/node_process.h"
 
 #include "tools/cli.h"
+#include "tools/detach.h"
 #include "tools/slurp.h"
 
 #include <errno.h>
@@ -12,7 +13,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -70,7 +70,6 @@ enum {
     SMALL_FILE_MAX = 4096,
     LINE_MAX_READ = 2048,
     VMSTAT_MAX = 64 << 10,
-    ENVIRONMENT_MAX = 64,
     KILL_WAIT_MS = 5000,
 };
 
@@ -275,68 +274,18 @@ bool node_process_record(int dir, uint32_t node)
     return record_write(dir, node, false);
 }
 
-/* Daemons run for months, and whoever said `avocado up` may have secrets in his environment: they
- * get what says where programs are, how time and texts look, and what is for them. */
-static char **keep_environment(char *to[static ENVIRONMENT_MAX + 1])
-{
-    static const char *const names[] = {"PATH=",
-                                        "LANG=",
-                                        "LANGUAGE=",
-                                        "LC_",
-                                        "TZ=",
-                                        "TMPDIR=",
-                                        "https_proxy=", /* the CAS fetches collateral */
-                                        "no_proxy=",
-                                        "AVOCADO_",
-                                        "SQLITE_TMPDIR=",
-                                        "OPENSSL_",
-                                        "LD_LIBRARY_PATH=",
-                                        "ASAN_OPTIONS=",
-                                        "LSAN_OPTIONS=",
-                                        "UBSAN_OPTIONS=",
-                                        "JOURNAL_STREAM="};
-    size_t n = 0;
-
-    for (char **e = environ; *e != NULL && n < ENVIRONMENT_MAX; e++) {
-        for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-            if (strncmp(*e, names[i], strlen(names[i])) == 0) {
-                to[n++] = *e;
-                break;
-            }
-        }
-    }
-    to[n] = NULL;
-    return to;
-}
-
-/* Neither Ctrl-C nor the end of the terminal reaches the process any more. It keeps its session,
- * because Linux schedules each session as a group, and a thread that yields gives its core to no
- * other group (ADR 76). */
-static void leave_terminal(void)
-{
-    int tty = open("/dev/tty", O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
-    bool has_left = tty < 0 ? errno == ENXIO : ioctl(tty, TIOCNOTTY) == 0;
-
-    if (tty >= 0) {
-        (void)close(tty);
-    }
-    if (!has_left || setpgid(0, 0) != 0) {
-        (void)setsid();
-    }
-}
-
 /* In the new process: never returns. It writes its own record before it becomes the daemon, so that
  * there is no instant at which a daemon runs unrecorded, and says so on the pipe `recorded`. */
 __attribute__((noreturn)) static void become_daemon(const struct node_start *s, int log,
                                                     int recorded)
 {
-    char *kept[ENVIRONMENT_MAX + 1];
+    char *kept[DETACH_ENVIRONMENT_MAX + 1];
     sigset_t none;
     int null;
 
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    leave_terminal();
+    detach_from_terminal();
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGINT, SIG_DFL); /* shells have background jobs ignore it */
     null = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -351,7 +300,7 @@ __attribute__((noreturn)) static void become_daemon(const struct node_start *s, 
         _exit(126);
     }
     (void)close_range(STDERR_FILENO + 1, ~0U, 0);
-    (void)execve(s->program, (char *const *)(uintptr_t)s->argv, keep_environment(kept));
+    (void)execve(s->program, (char *const *)(uintptr_t)s->argv, detach_environment(kept));
     (void)dprintf(STDERR_FILENO, "cannot execute %s: %s\n", s->program, strerror(errno));
     _exit(127);
 }

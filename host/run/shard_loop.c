@@ -37,8 +37,8 @@ static uint64_t now_ns(struct shard_loop *l)
     return l->io->ops->now != NULL ? l->io->ops->now(l->io) : clock_now_ns();
 }
 
-/* Whether the n packets so far are a portion. Those of one sender stay together, so that its answers
- * share datagrams. */
+/* Whether the n packets so far are a portion. Those of one sender stay together, so that its
+ * answers share datagrams. */
 static bool is_portion(const struct shard_loop *l, uint32_t n, uint32_t bytes)
 {
     const struct abi_packet *next = &l->burst[l->given_n];
@@ -48,8 +48,8 @@ static bool is_portion(const struct shard_loop *l, uint32_t n, uint32_t bytes)
 }
 
 /* A burst is worked off in portions, so that other replicas and clients go on with the results of
- * the first while the shard is at the next. Otherwise all requests travel as one crowd, and only one
- * process has work at a time (ADR 180). */
+ * the first while the shard is at the next. Otherwise all requests travel as one crowd, and only
+ * one process has work at a time (ADR 180). */
 static void receive(struct shard_loop *l)
 {
     struct abi_poll *b = &l->block;

@@ -16,7 +16,7 @@ def cut_power(c):
             *(m["pid"] for m in json.loads(c.up("--json").stdout)["nodes"])]
     for pid in pids:
         os.kill(pid, signal.SIGSTOP)
-    for pid in pids:
+    for pid in reversed(pids):  # The end of the supervisor would continue its stopped children.
         c.kill_pid(pid)
 
 

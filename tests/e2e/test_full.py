@@ -42,8 +42,8 @@ class Full(Case):
         made anew (MEM-13)."""
         with Cluster("--enclave-memory", "8M", "--host-memory", "8M", restart=True) as c:
             before = {m["node"]: m["incarnation"] for m in c.members()["members"]}
-            c.pause(3)
-            c.kill_pid(c.supervisor_pid())  # the next one has never heard from node 3
+            c.kill_pid(c.supervisor_pid())  # first, or the kernel would continue its stopped child
+            c.pause(3)  # The next supervisor never hears from it.
             c.up("--timeout", "2")
             for turn in range(12):
                 if c.avocado("import", "-", stdin=table(f"t{turn}-", range(50000), "v")).returncode != OK:
