@@ -31,6 +31,19 @@ static inline bool bytes_slice(struct bytes b, size_t off, size_t n, struct byte
     return true;
 }
 
+/* memcpy for what is as long as most keys: two moves that may overlap cost less than a call. */
+static inline __attribute__((always_inline)) void bytes_copy(uint8_t *to, struct bytes from)
+{
+    enum { MOVE = 16 };
+
+    if (from.n - MOVE <= MOVE) {
+        memcpy(to, from.p, MOVE);
+        memcpy(to + from.n - MOVE, from.p + from.n - MOVE, MOVE);
+    } else if (from.n != 0) {
+        memcpy(to, from.p, from.n);
+    }
+}
+
 /* Not for secrets: see trusted/crypto/ct.h. */
 static inline bool bytes_equal(struct bytes a, struct bytes b)
 {

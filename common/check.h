@@ -18,6 +18,13 @@
  * registers and guard a larger stack for it each time. */
 #define NOINLINE __attribute__((noinline))
 
+/* For the parts of a function that runs for every message, where gcc would rather call them. */
+#define ALWAYS_INLINE inline __attribute__((always_inline))
+
+/* The same for all that a function calls, but for what is NOINLINE. Programs are optimized across
+ * files, so use it only where few functions can be reached, or the link takes for ever. */
+#define FLATTEN __attribute__((flatten))
+
 /* Provided by the platform port: records the place, then never returns. */
 __attribute__((noreturn, cold)) void check_failed(const char *file, int line, const char *cond);
 

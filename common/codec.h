@@ -33,6 +33,16 @@ static inline struct bytes get_bytes(struct reader *r, size_t n)
     return out;
 }
 
+/* Fails unless n bytes are left. The compiler then drops the checks of the fields in them. */
+static inline bool reader_has(struct reader *r, size_t n)
+{
+    if (r->failed || r->rest.n < n) {
+        r->failed = true;
+        return false;
+    }
+    return true;
+}
+
 /* Exactly n bytes, copied. A failure leaves `to` as it is. */
 static inline void get_array(struct reader *r, uint8_t *to, size_t n)
 {

@@ -259,6 +259,25 @@ static void test_ask_golden(void **state)
     }
 }
 
+static void test_apply_from_parts(void **state)
+{
+    (void)state;
+    for (enum value_form form = VALUE_PLAIN; form <= VALUE_HEADED; form++) {
+        const struct peer_ask m = {.kind = PEER_APPLY,
+                                   .gc = 0x01020304,
+                                   .tombstone = form == VALUE_TOMBSTONE,
+                                   .headed = form == VALUE_HEADED,
+                                   .tag = {5, 6, 7},
+                                   .key = {(const uint8_t *)"key", 3},
+                                   .value = {(const uint8_t *)"v", form != VALUE_TOMBSTONE}};
+        uint8_t want[PEER_ASK_HEAD_MAX], got[PEER_APPLY_HEAD_LEN];
+
+        assert_int_equal(peer_ask_encode_head(&m, want), sizeof(got));
+        peer_apply_encode_head(m.gc, form, m.tag, m.key.n, got);
+        assert_memory_equal(got, want, sizeof(got));
+    }
+}
+
 static void test_answer_golden(void **state)
 {
     (void)state;
@@ -483,11 +502,15 @@ static void test_value_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ask_golden),    cmocka_unit_test(test_answer_golden),
-        cmocka_unit_test(test_lengths),       cmocka_unit_test(test_unknown_kinds),
-
-        cmocka_unit_test(test_reserved_bits), cmocka_unit_test(test_refusal_needs_a_reason),
-        cmocka_unit_test(test_key_limits),    cmocka_unit_test(test_value_limits),
+        cmocka_unit_test(test_ask_golden),
+        cmocka_unit_test(test_answer_golden),
+        cmocka_unit_test(test_lengths),
+        cmocka_unit_test(test_unknown_kinds),
+        cmocka_unit_test(test_apply_from_parts),
+        cmocka_unit_test(test_reserved_bits),
+        cmocka_unit_test(test_refusal_needs_a_reason),
+        cmocka_unit_test(test_key_limits),
+        cmocka_unit_test(test_value_limits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

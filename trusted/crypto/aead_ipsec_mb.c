@@ -20,6 +20,7 @@ struct ipsec_mb {
     struct aead base;
     IMB_MGR *mgr;
     struct gcm_context_data scratch;
+    uint64_t want[2]; /* The tag that is computed. On the stack it would need a guard each time. */
 };
 
 static struct ipsec_mb *of(struct aead *a)
@@ -65,15 +66,15 @@ static bool open(struct aead *a, const struct aead_key *k, const struct aead_io 
                  const uint8_t tag[static AEAD_TAG_LEN])
 {
     struct ipsec_mb *m = of(a);
-    uint8_t want[AEAD_TAG_LEN];
+    uint64_t given;
 
     /* A call that was refused leaves `want` alone; then it must not match. */
-    for (size_t i = 0; i < sizeof(want); i++) {
-        want[i] = (uint8_t)~tag[i];
-    }
+    _Static_assert(sizeof(m->want) == AEAD_TAG_LEN, "a tag");
+    memcpy(&given, tag, sizeof(given));
+    m->want[0] = ~given;
     IMB_AES256_GCM_DEC(m->mgr, expanded(k), &m->scratch, io->out, io->in, io->n, io->nonce,
-                       io->aad.p, io->aad.n, want, AEAD_TAG_LEN);
-    return ct_equal(want, tag, AEAD_TAG_LEN);
+                       io->aad.p, io->aad.n, (uint8_t *)m->want, AEAD_TAG_LEN);
+    return ct_equal(m->want, tag, AEAD_TAG_LEN);
 }
 
 /* Whether an instruction works on more than one block. Version 2 says of which kind the functions

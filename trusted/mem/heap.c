@@ -43,7 +43,7 @@ static uint64_t mark_of(const void *block)
 static uint32_t class_of(size_t n)
 {
     uint32_t m = (uint32_t)n - 1;
-    uint32_t shift = 28 - (uint32_t)__builtin_clz(m | 128);
+    uint32_t shift = (31 ^ (uint32_t)__builtin_clz(m | 128)) - 3;
 
     return (shift - 4) * 8 + (m >> shift);
 }
@@ -100,8 +100,8 @@ static struct heap *begin(void *region, size_t region_bytes)
     h->pages = (void *)((uint8_t *)region + head);
     h->base = (uint8_t *)region + head + table;
     h->pages_n = (uint32_t)pages_n;
-    h->used = h->peak = h->held = h->overhead = head + table;
-    h->limit = h->used + pages_n * HEAP_PAGE;
+    h->used = h->peak = h->gauge.held = h->overhead = head + table;
+    h->gauge.limit = h->used + pages_n * HEAP_PAGE;
     for (uint32_t c = 0; c < HEAP_CLASSES; c++) {
         class_init(&h->classes[c], class_bytes(c));
         class_init(&h->movable[c], class_bytes(c));
@@ -198,7 +198,7 @@ static bool is_movable(const struct heap *h, const struct heap_class *k)
 
 static void hold(struct heap *h, const struct heap_class *k, size_t more)
 {
-    h->held += more;
+    h->gauge.held += more;
     h->held_movable += is_movable(h, k) ? more : 0;
 }
 
@@ -224,7 +224,7 @@ static NOINLINE uint32_t slab_make(struct heap *h, const struct heap_class *k, b
 
 /* A slab without used blocks, listed; HEAP_NONE when there is no memory for it. `brief`: a new one
  * is to be short. */
-static uint32_t slab_open(struct heap *h, struct heap_class *k, bool brief)
+static NOINLINE uint32_t slab_open(struct heap *h, struct heap_class *k, bool brief)
 {
     uint32_t slab = k->empty;
 
@@ -321,43 +321,46 @@ static NOINLINE void *alloc_large(struct heap *h, size_t n)
     }
     h->pages[page].kind = HEAP_LARGE;
     h->pages[page].len = (uint32_t)pages;
-    h->held += pages * HEAP_PAGE;
+    h->gauge.held += pages * HEAP_PAGE;
     count_used(h, pages * HEAP_PAGE);
     return heap_page_at(h, page);
 }
 
-static inline void *alloc_small(struct heap *h, struct heap_class *k)
+/* The class has a slab with room. */
+static inline void *take_block(struct heap *h, struct heap_class *k)
 {
-    uint32_t slab = k->partial;
-    const struct heap_shape *shape;
-    struct heap_page *s;
+    const uint32_t slab = k->partial;
+    struct heap_page *s = &h->pages[slab];
+    const struct heap_shape shape = *slab_shape(k, s);
     uint8_t *block;
 
-    if (__builtin_expect(slab == HEAP_NONE, 0)) {
-        slab = slab_open(h, k, h->is_aside); /* there, room for others matters more */
-        if (slab == HEAP_NONE) {
-            return NULL;
-        }
-    }
-    s = &h->pages[slab];
-    shape = slab_shape(k, s);
     if (s->free != 0) {
         block = block_at(heap_page_at(h, slab), s->free);
-        pop_free(s, shape, block);
+        pop_free(s, &shape, block);
     } else {
         block = heap_page_at(h, slab) + (size_t)s->fresh * k->bytes;
         unmark(block);
         s->fresh++;
     }
-    s->used++;
-    if (s->used == shape->blocks) {
+    if (++s->used == shape.blocks) {
         slab_unlist(h, k, slab);
     }
     count_used(h, k->bytes);
     return block;
 }
 
-void *heap_alloc(struct heap *h, size_t n)
+static NOINLINE void *take_from_new_slab(struct heap *h, struct heap_class *k)
+{
+    /* In the part that is set aside, room for others matters more. */
+    return slab_open(h, k, h->is_aside) == HEAP_NONE ? NULL : take_block(h, k);
+}
+
+static inline void *alloc_small(struct heap *h, struct heap_class *k)
+{
+    return k->partial != HEAP_NONE ? take_block(h, k) : take_from_new_slab(h, k);
+}
+
+FLATTEN void *heap_alloc(struct heap *h, size_t n)
 {
     void *p;
 
@@ -373,7 +376,7 @@ void *heap_alloc_movable(struct heap *h, size_t n, size_t spare)
 {
     CHECK(n >= HEAP_MOVABLE_MIN && n <= HEAP_MOVABLE_MAX);
     struct heap_class *k = &h->movable[class_of(n)];
-    size_t pages = (h->limit - h->held) / HEAP_PAGE;
+    size_t pages = (h->gauge.limit - h->gauge.held) / HEAP_PAGE;
     size_t keep = (spare + HEAP_PAGE - 1) / HEAP_PAGE;
     void *p;
 
@@ -460,7 +463,7 @@ static NOINLINE void free_large(struct heap *h, uint32_t page, size_t off, size_
 
     CHECK(e->kind == HEAP_LARGE && e->len == pages && off % HEAP_PAGE == 0);
     h->used -= pages * HEAP_PAGE;
-    h->held -= pages * HEAP_PAGE;
+    h->gauge.held -= pages * HEAP_PAGE;
     heap_runs_give(h, page, (uint32_t)pages);
 }
 
@@ -487,6 +490,11 @@ static void free_small(struct heap *h, uint32_t page, size_t off, size_t n)
     }
 }
 
+static NOINLINE void free_aside(const struct heap *h, void *p, size_t n)
+{
+    heap_free(h->aside, p, n);
+}
+
 void heap_free(struct heap *h, void *p, size_t n)
 {
     size_t off;
@@ -497,7 +505,7 @@ void heap_free(struct heap *h, void *p, size_t n)
     off = (size_t)((uintptr_t)p - (uintptr_t)h->base);
     CHECK(n != 0 && off < (size_t)h->pages_n * HEAP_PAGE);
     if (off - h->aside_off < h->aside_n) {
-        heap_free(h->aside, p, n);
+        free_aside(h, p, n);
         return;
     }
     if (n <= HEAP_SMALL_MAX) {
@@ -567,19 +575,9 @@ size_t heap_peak(const struct heap *h)
     return h->aside == NULL ? h->peak : h->peak - h->aside_n + h->aside->peak;
 }
 
-size_t heap_held(const struct heap *h)
-{
-    return h->held;
-}
-
 size_t heap_held_movable(const struct heap *h)
 {
     return h->held_movable;
-}
-
-size_t heap_limit(const struct heap *h)
-{
-    return h->limit;
 }
 
 size_t heap_block_bytes(size_t n)

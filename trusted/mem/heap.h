@@ -18,6 +18,11 @@
 
 struct heap;
 
+/* A heap begins with these two, so that every write can look at them without a call. */
+struct heap_gauge {
+    size_t held, limit;
+};
+
 /* Bytes that heap_init needs for its own state: the caller places a struct heap at the start of
  * `region`. `region` is 64-byte aligned enclave memory of at least 1 MiB, whatever is in it; it
  * stays the caller's and must outlive the heap. ENCLAVE_MEMORY if it is too small. */
@@ -67,11 +72,19 @@ uint32_t heap_movable(const struct heap *h, size_t n, uint32_t *page,
  * limit. What is used depends on the live blocks alone, not on their history. */
 size_t heap_used(const struct heap *h);
 size_t heap_peak(const struct heap *h);
-size_t heap_limit(const struct heap *h);
+static inline size_t heap_limit(const struct heap *h)
+{
+    return ((const struct heap_gauge *)(const void *)h)->limit;
+}
+
 /* heap_used, what is set aside, and the free blocks between used ones, which only blocks of their
  * class can have: a page serves other sizes again when its last block is freed. What is left up to
  * heap_limit serves any. */
-size_t heap_held(const struct heap *h);
+static inline size_t heap_held(const struct heap *h)
+{
+    return ((const struct heap_gauge *)(const void *)h)->held;
+}
+
 /* The part of it that is pages of movable blocks. */
 size_t heap_held_movable(const struct heap *h);
 /* What one block of n bytes really takes. */

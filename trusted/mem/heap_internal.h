@@ -91,12 +91,13 @@ struct heap_class {
 };
 
 struct heap {
+    struct heap_gauge gauge;
     uint8_t *base;
     struct heap *aside; /* in a run of pages of ours; NULL: none */
     size_t aside_off, aside_n;
     struct heap_page *pages;
     uint32_t pages_n;
-    size_t used, peak, held, held_movable, limit;
+    size_t used, peak, held_movable;
     size_t overhead; /* of them: our own tables */
     bool is_aside;
     uint64_t bins_used[HEAP_BINS / 64];

@@ -96,6 +96,10 @@ static inline enum err bundle_get_answer(struct reader *r, struct peer_answer *r
 {
     struct bytes item = get_bytes(r, get_u8(r));
 
+    if (item.n == 1 && (item.p[0] == PEER_APPLIED || item.p[0] == PEER_DECIDED)) {
+        *ret = (struct peer_answer){.kind = (enum peer_answer_kind)item.p[0]};
+        return OK;
+    }
     return r->failed ? ERR_MALFORMED : peer_answer_decode(item, ret);
 }
 

@@ -70,7 +70,7 @@ static bool step_is_legal(const struct client_request *m)
            m->terms.ttl_ms == 0 && (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
 }
 
-static NOINLINE bool rmw_is_legal(const struct client_request *m)
+static NOINLINE bool any_rmw_is_legal(const struct client_request *m)
 {
     struct rmw_rule rule;
 
@@ -83,6 +83,12 @@ static NOINLINE bool rmw_is_legal(const struct client_request *m)
     rule = rmw_rule_of(m->rmw, &m->terms);
     return (rule.has_expected || m->expect_len == 0) &&
            (rule.has_value || m->expect_len == m->value.n) && (rule.has_delta || m->delta == 0);
+}
+
+static bool rmw_is_legal(const struct client_request *m)
+{
+    return (m->rmw == CLIENT_RMW_INCR && m->value.n == 0 && m->expect_len == 0) ||
+           any_rmw_is_legal(m);
 }
 
 static bool name_is_legal(const struct client_request *m)
@@ -133,9 +139,8 @@ bool client_request_is_legal(const struct client_request *m)
     }
 }
 
-__attribute__((flatten)) size_t
-client_request_encode_head(const struct client_request *m,
-                           uint8_t to[static CLIENT_REQUEST_HEAD_MAX])
+FLATTEN size_t client_request_encode_head(const struct client_request *restrict m,
+                                          uint8_t to[static CLIENT_REQUEST_HEAD_MAX])
 {
     struct writer w = {.to.n = CLIENT_REQUEST_HEAD_MAX};
 
@@ -164,12 +169,23 @@ client_request_encode_head(const struct client_request *m,
     return w.len;
 }
 
-__attribute__((flatten)) RESULT client_request_decode(struct bytes from, struct client_request *ret)
+/* A request is decoded in place, and nothing of a malformed one may stay there. */
+static NOINLINE enum err refuse(struct client_request *m)
+{
+    memset(m, 0, sizeof(*m));
+    return ERR_MALFORMED;
+}
+
+FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *restrict ret)
 {
     struct reader r = {.rest = from};
-    uint8_t op = get_u8(&r);
     uint16_t key_len;
+    uint8_t op;
 
+    if (!reader_has(&r, CLIENT_REQUEST_HEAD_LEN)) {
+        return refuse(ret);
+    }
+    op = get_u8(&r);
     *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
     ret->knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
     ret->group = get_u8(&r);
@@ -191,11 +207,7 @@ __attribute__((flatten)) RESULT client_request_decode(struct bytes from, struct 
     }
     ret->key = get_bytes(&r, key_len);
     ret->value = get_rest(&r);
-    if (!reader_done(&r) || !client_request_is_legal(ret)) {
-        memset(ret, 0, sizeof(*ret));
-        return ERR_MALFORMED;
-    }
-    return OK;
+    return reader_done(&r) && client_request_is_legal(ret) ? OK : refuse(ret);
 }
 
 /* CLI-3: what both ends hold to be one response. */
@@ -243,26 +255,35 @@ static bool take_ttl(struct client_response *m)
            (m->status == OK || m->status == ERR_MISMATCH);
 }
 
-RESULT client_response_decode(struct bytes from, struct client_response *ret)
+static NOINLINE RESULT decode_flags(uint8_t flags, struct client_response *m)
+{
+    if (m->status == ERR_POLICY) {
+        m->lacks = flags;
+    } else {
+        m->absent = (flags & CLIENT_FLAG_ABSENT) != 0;
+        m->is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
+        if (flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
+            ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(m))) {
+            return ERR_MALFORMED;
+        }
+    }
+    return response_is_legal(m) ? OK : ERR_MALFORMED;
+}
+
+FLATTEN RESULT client_response_decode(struct bytes from, struct client_response *restrict ret)
 {
     struct reader r = {.rest = from};
-    uint8_t status = get_u8(&r);
-    uint8_t flags = get_u8(&r);
-    struct tag tag = get_tag(&r);
-    struct bytes value = get_rest(&r);
-    struct client_response m = {.status = (enum err)status, .tag = tag, .value = value};
+    uint8_t flags;
 
-    if (m.status == ERR_POLICY) {
-        m.lacks = flags;
-    } else if (flags != 0) {
-        m.absent = (flags & CLIENT_FLAG_ABSENT) != 0;
-        m.is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
-        r.failed |= flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
-                    ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(&m));
-    }
-    if (!reader_done(&r) || !response_is_legal(&m)) {
+    if (!reader_has(&r, CLIENT_RESPONSE_HEAD_LEN)) {
         return ERR_MALFORMED;
     }
-    *ret = m;
-    return OK;
+    *ret = (struct client_response){.status = (enum err)get_u8(&r)};
+    flags = get_u8(&r);
+    ret->tag = get_tag(&r);
+    ret->value = get_rest(&r);
+    if (flags != 0) {
+        return decode_flags(flags, ret);
+    }
+    return response_is_legal(ret) ? OK : ERR_MALFORMED;
 }

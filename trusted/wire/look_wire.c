@@ -66,9 +66,7 @@ size_t look_witness_encode(const struct look_witness *m, uint8_t to[static LOOK_
     put_u8(&w, m->majority);
     put_u8(&w, m->place);
     put_u8(&w, m->members_n);
-    for (uint8_t i = 0; i < m->members_n; i++) {
-        put_u64(&w, m->bonds[i]);
-    }
+    put_bytes(&w, (struct bytes){(const uint8_t *)m->bonds, m->members_n * sizeof(m->bonds[0])});
     return w.len;
 }
 
@@ -76,6 +74,9 @@ RESULT look_witness_decode(struct bytes *from, struct look_witness *ret)
 {
     struct reader r = {.rest = *from};
 
+    if (!reader_has(&r, 8 + 4 + 1 + 1 + 1)) {
+        return ERR_MALFORMED;
+    }
     *ret = (struct look_witness){.epoch = get_u64(&r)};
     ret->gc = get_u32(&r);
     ret->majority = get_u8(&r);
@@ -141,6 +142,9 @@ RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
     for (uint32_t i = 0; i < n; i++) {
         struct look_item *m = &ret[i];
 
+        if (!reader_has(&r, LOOK_ITEM_LEN)) {
+            return ERR_MALFORMED;
+        }
         m->state = (enum look_state)get_u8(&r);
         m->tag = get_tag(&r);
         m->value = values ? get_bytes(&r, get_u32(&r)) : (struct bytes){0};

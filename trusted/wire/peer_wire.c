@@ -83,8 +83,6 @@ enum {
     ROW(PEER_COLLECTED, BODY, 0, 0)                                                                \
     ROW(PEER_PAGE, FLAGS | ENTRIES, PEER_FLAG_LAST, 0)
 
-#define FLATTEN __attribute__((flatten))
-
 static bool has(struct layout l, unsigned fields)
 {
     return (l.fields & fields) != 0;
@@ -185,13 +183,17 @@ static NOINLINE enum err refuse(void *message, size_t n)
 
 static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct peer_ask *ret)
 {
-    uint8_t flags = 0;
+    uint8_t flags;
 
     *ret = (struct peer_ask){.kind = (enum peer_ask_kind)l.kind};
     ret->gc = get_u32(&r);
     get_name(&r, l, first, &ret->name);
-    if (has(l, FLAGS)) {
-        flags = get_u8(&r);
+    if (!reader_has(&r, has(l, FLAGS) + (has(l, TAG) ? TAG_WIRE_LEN : 0U) +
+                            (has(l, PROPOSAL) ? 8U + RMW_ID_LEN : 0U) + (has(l, KEY) ? 2U : 0U))) {
+        return refuse(ret, sizeof(*ret));
+    }
+    flags = has(l, FLAGS) ? get_u8(&r) : 0;
+    if (flags != 0) {
         ret->tombstone = (flags & PEER_FLAG_TOMBSTONE) != 0;
         ret->headed = (flags & PEER_FLAG_HEADED) != 0;
         ret->value_given = (flags & PEER_FLAG_VALUE) != 0;

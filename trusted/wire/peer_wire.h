@@ -57,6 +57,7 @@
 #include "common/result.h"
 #include "trusted/wire/rmw_id.h"
 #include "trusted/wire/tag.h"
+#include "trusted/wire/value_head.h"
 #include "trusted/wire/write_name.h"
 
 enum peer_ask_kind {
@@ -195,12 +196,29 @@ enum {
     /* bytes before the key */
     PEER_ASK_HEAD_MAX =
         1 + 4 + WRITE_NAME_LEN + 1 + TAG_WIRE_LEN + 8 + RMW_SKIPS_LEN + RMW_ID_LEN + 2,
+    PEER_APPLY_HEAD_LEN = 1 + 4 + 1 + TAG_WIRE_LEN + 2, /* without a name */
     PEER_HOLDS_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN,
     PEER_INSTANCE_HEAD_LEN = 1 + 1 + 1 + TAG_WIRE_LEN + 8 + RMW_ID_LEN,
 };
 
 /* The bytes before the key; the whole body is head ‖ key ‖ value. At most PEER_ASK_HEAD_MAX. */
 size_t peer_ask_encode_head(const struct peer_ask *m, uint8_t to[static PEER_ASK_HEAD_MAX]);
+/* The same for an APPLY without a name, which every write sends, straight from its parts. */
+static inline void peer_apply_encode_head(uint32_t gc, enum value_form form, struct tag tag,
+                                          size_t key_len, uint8_t to[static PEER_APPLY_HEAD_LEN])
+{
+    struct writer w = {.to.n = PEER_APPLY_HEAD_LEN};
+
+    w.to.p = to;
+    put_u8(&w, PEER_APPLY);
+    put_u32(&w, gc);
+    put_u8(&w, form == VALUE_HEADED      ? PEER_FLAG_HEADED
+               : form == VALUE_TOMBSTONE ? PEER_FLAG_TOMBSTONE
+                                         : 0);
+    put_tag(&w, tag);
+    put_u16(&w, (uint16_t)key_len);
+}
+
 /* MALFORMED unless `from` is exactly one well-formed question. Views borrow from `from`. */
 RESULT peer_ask_decode(struct bytes from, struct peer_ask *ret);
 

@@ -3,32 +3,6 @@
 
 #include "common/check.h"
 
-/* The two kinds that make nearly all traffic, by position: one check of length, then loads. */
-static enum err decode_message(struct reader *r, struct rpc_frame *ret)
-{
-    const uint8_t *p = r->rest.p;
-    uint16_t len;
-
-    if (r->rest.n < RPC_MESSAGE_FRAME_LEN) {
-        return ERR_MALFORMED;
-    }
-    memcpy(&len, p + 7, sizeof(len));
-    if (len > r->rest.n - RPC_MESSAGE_FRAME_LEN) {
-        return ERR_MALFORMED;
-    }
-    ret->kind = (enum rpc_frame_kind)p[0];
-    memcpy(&ret->slot, p + 1, sizeof(ret->slot));
-    memcpy(&ret->seq, p + 3, sizeof(ret->seq));
-    ret->total = 0;
-    ret->offset = 0;
-    ret->bits = 0;
-    ret->code = 0;
-    ret->body = (struct bytes){.p = len == 0 ? NULL : p + RPC_MESSAGE_FRAME_LEN, .n = len};
-    r->rest.p += RPC_MESSAGE_FRAME_LEN + len;
-    r->rest.n -= RPC_MESSAGE_FRAME_LEN + (size_t)len;
-    return OK;
-}
-
 /* RPC-6: a fragment is never empty and never reaches past its message. */
 static bool fragment_fits(const struct rpc_frame *f)
 {
@@ -63,7 +37,7 @@ static bool decode_fields(struct reader *r, struct rpc_frame *f)
     return false;
 }
 
-static NOINLINE enum err decode_other(struct reader *r, struct rpc_frame *ret)
+RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
 {
     struct reader at = *r;
     uint8_t kind = get_u8(&at);
@@ -88,14 +62,6 @@ static NOINLINE enum err decode_other(struct reader *r, struct rpc_frame *ret)
     *r = at;
     *ret = f;
     return OK;
-}
-
-RESULT rpc_frame_decode(struct reader *r, struct rpc_frame *ret)
-{
-    if (!r->failed && r->rest.n != 0 && r->rest.p[0] - 1U < RPC_FRAME_RESPONSE) {
-        return decode_message(r, ret);
-    }
-    return decode_other(r, ret);
 }
 
 static void encode_short(struct writer *w, const struct rpc_frame *f)

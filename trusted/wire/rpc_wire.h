@@ -118,10 +118,50 @@ static inline void rpc_header_encode(const struct rpc_header *h, uint8_t to[stat
     put_u64(&w, h->number);
 }
 
+static inline bool rpc_frame_is_message(uint8_t kind)
+{
+    return kind == RPC_FRAME_REQUEST || kind == RPC_FRAME_RESPONSE;
+}
+
+/* The two kinds that make nearly all traffic, by position: one check of length, then loads. */
+static inline RESULT rpc_frame_decode_message(struct reader *r, struct rpc_frame *ret)
+{
+    const uint8_t *p = r->rest.p;
+    uint16_t len;
+
+    if (r->rest.n < RPC_MESSAGE_FRAME_LEN) {
+        return ERR_MALFORMED;
+    }
+    memcpy(&len, p + 7, sizeof(len));
+    if (len > r->rest.n - RPC_MESSAGE_FRAME_LEN) {
+        return ERR_MALFORMED;
+    }
+    ret->kind = (enum rpc_frame_kind)p[0];
+    memcpy(&ret->slot, p + 1, sizeof(ret->slot));
+    memcpy(&ret->seq, p + 3, sizeof(ret->seq));
+    ret->total = 0;
+    ret->offset = 0;
+    ret->bits = 0;
+    ret->code = 0;
+    ret->body = (struct bytes){.p = len == 0 ? NULL : p + RPC_MESSAGE_FRAME_LEN, .n = len};
+    r->rest.p += RPC_MESSAGE_FRAME_LEN + len;
+    r->rest.n -= RPC_MESSAGE_FRAME_LEN + (size_t)len;
+    return OK;
+}
+
+RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret);
+
 /* Takes the next frame off `r`; call until r->rest.n is 0. MALFORMED: drop the rest of the
  * datagram. Checks shape and constant limits only (total <= MESSAGE_MAX, offset + len <= total, len
  * > 0 for a fragment); what a slot or a sequence number may be is the session's business. */
-RESULT rpc_frame_decode(struct reader *r, struct rpc_frame *ret);
+static inline RESULT rpc_frame_decode(struct reader *r, struct rpc_frame *ret)
+{
+    if (!r->failed && r->rest.n != 0 && rpc_frame_is_message(r->rest.p[0])) {
+        return rpc_frame_decode_message(r, ret);
+    }
+    return rpc_frame_decode_other(r, ret);
+}
+
 /* Appends one frame. The writer fails when it does not fit, and nothing is appended then. */
 void rpc_frame_encode(struct writer *w, const struct rpc_frame *f);
 

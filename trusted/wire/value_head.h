@@ -57,6 +57,14 @@ static inline bool value_is_intent(const uint8_t head[static VALUE_HEAD_LEN])
     return (head[VALUE_STOPWATCH_LEN] & VALUE_PART_INTENT) != 0;
 }
 
+static inline uint64_t value_ttl_ms(const uint8_t head[static VALUE_HEAD_LEN])
+{
+    uint64_t ms;
+
+    memcpy(&ms, head + VALUE_STOPWATCH_LEN + 1 + 4, sizeof(ms));
+    return ms;
+}
+
 /* By how much an intent may be longer than a value with a head. */
 static inline uint32_t value_intent_extra(uint32_t value_max)
 {

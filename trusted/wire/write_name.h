@@ -74,12 +74,18 @@ static inline void put_write_name(struct writer *w, const struct write_name *n)
 
 static inline void get_write_name(struct reader *r, struct write_name *ret)
 {
+    if (!reader_has(r, WRITE_NAME_LEN)) {
+        *ret = (struct write_name){0};
+        return;
+    }
     ret->lane = get_u64(r);
     ret->end_ms = get_u64(r);
     ret->number = get_u16(r);
     ret->claim = get_u32(r);
     ret->use = get_u8(r);
-    r->failed |= ret->lane == 0 || ret->use > NAME_NOTE_OLD;
+    if (ret->lane == 0 || ret->use > NAME_NOTE_OLD) {
+        r->failed = true;
+    }
 }
 
 #endif
