@@ -83,10 +83,11 @@ static void fill(struct subject *s)
         do_burst(s, UPDATE_IN_BURSTS, 0);
     }
     s->zipf = zipf_init(s->keys);
-    /* The cache of records fills only by gets. */
+    /* The cache of records fills by use, and takes writes only from the second one of a key on. */
     store_stats(s->fixture.store, &stats);
     for (uint64_t n = 0; stats.pages_cold > 0 && n < s->keys; n += DRAWS) {
         (void)rate_of(s, GET_IN_BURSTS);
+        (void)rate_of(s, UPDATE_IN_BURSTS);
     }
 }
 

@@ -49,6 +49,13 @@ static const struct store_hash *key_of(struct world *w, const uint32_t *i)
     return &w->hash;
 }
 
+static void put(struct world *w, uint32_t i, const struct store_record *r)
+{
+    struct store_cached loan;
+
+    assert_false(store_cache_put(&w->c, key_of(w, &i), r, &loan));
+}
+
 /* Whatever comes, goes, grows and shrinks: what is found is what the key was held with last. */
 static void what_is_found_is_never_old(void **state)
 {
@@ -62,7 +69,7 @@ static void what_is_found_is_never_old(void **state)
     open_world(&w);
     for (unsigned step = 0; step < 600000; step++) {
         uint32_t i = (uint32_t)prng_below(&p, prng_chance(&p, 1, 2) ? KEYS : KEYS / 20);
-        const struct store_record *found;
+        const struct store_cached *found;
         struct store_record r = {.ts = step + 1, .value = i};
 
         switch (prng_below(&p, 8)) {
@@ -86,11 +93,12 @@ static void what_is_found_is_never_old(void **state)
         default:
             found = store_cache_get(&w.c, key_of(&w, &i));
             if (found != NULL) {
-                assert_true(held[i] != 0 && found->ts == held[i] && found->value == i);
+                assert_true(held[i] != 0 && found->record.ts == held[i] &&
+                            found->record.value == i);
                 hits++;
             } else if (held[i] != 0) { /* found in its page */
                 r.ts = held[i];
-                store_cache_put(&w.c, key_of(&w, &i), &r);
+                put(&w, i, &r);
             }
         }
     }
@@ -115,12 +123,12 @@ static void what_is_used_once_displaces_nothing(void **state)
     for (uint32_t once = 1 << 20; once < (1 << 20) + capacity * 20; once++) {
         uint32_t hot = once % (capacity / 4);
 
-        store_cache_put(&w.c, key_of(&w, &once), &r);
+        put(&w, once, &r);
         asked++;
         if (store_cache_get(&w.c, key_of(&w, &hot)) != NULL) {
             hits++;
         } else {
-            store_cache_put(&w.c, key_of(&w, &hot), &r);
+            put(&w, hot, &r);
         }
     }
     assert_true(hits > asked * 8 / 10);
@@ -136,13 +144,13 @@ static void a_cache_without_memory_finds_nothing(void **state)
 
     (void)state;
     open_world(&w);
-    store_cache_put(&w.c, key_of(&w, &k), &r);
+    put(&w, k, &r);
     store_cache_changed(&w.c, key_of(&w, &k), &r);
     assert_null(store_cache_get(&w.c, key_of(&w, &k)));
     while (store_cache_grow(&w.c)) {
     }
     assert_true(store_cache_bytes(&w.c) > HEAP / 2);
-    store_cache_put(&w.c, key_of(&w, &k), &r);
+    put(&w, k, &r);
     assert_non_null(store_cache_get(&w.c, key_of(&w, &k)));
     close_world(&w);
 }

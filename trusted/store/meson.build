@@ -7,6 +7,7 @@ store_sources = files(
     'store_index_change.c',
     'store_index_prefetch.c',
     'store_index_insert.c',
+    'store_index_loan.c',
     'store_index_page.c',
     'store_index_remove.c',
     'store_memory.c',

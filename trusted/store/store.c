@@ -9,10 +9,8 @@
 /* From 512 bytes on the heap aligns to a cache line. */
 _Static_assert(sizeof(struct store_core) >= 512 && _Alignof(struct store_core) <= 64,
                "the heap aligns it");
+_Static_assert(offsetof(struct store_record, place) == sizeof(struct tag), "a tag comes first");
 _Static_assert((int)STORE_PREFETCH_MAX == (int)STORE_HINTS_MAX, "the index takes all at once");
-
-/* Compiled once for values with a head and once for others, which then do not pay for it. */
-#define SPECIALIZED inline __attribute__((always_inline))
 
 static size_t reserve_of(const struct store_config *c)
 {
@@ -302,81 +300,125 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
     return OK;
 }
 
-/* The same for a value with the length and flags of the old one: place and counts stay. */
-static SPECIALIZED void overwrite(struct store *s, struct bytes key, struct store_record *r,
-                                  struct bytes value, const uint8_t *head, uint8_t *payload)
+static struct store_record record_of(const struct store_write *w)
 {
-    const struct store_binding binding = {store_tag_of(r), key, store_record_len(r), head};
+    const uint32_t flags[] = {[VALUE_TOMBSTONE] = STORE_TOMBSTONE, [VALUE_HEADED] = STORE_HEADED};
 
-    if (value.n <= STORE_SMALL_MAX) {
-        memcpy(&r->place, value.p, value.n);
-        store_index_save(s->index, store_in_index(s, key), payload, r);
-        return;
-    }
-    r->place = store_record_load(payload).place;
-    store_index_save(s->index, store_in_index(s, key), payload, r);
-    store_seal_put(s->sealer, &binding, value, store_padded(binding.value_len),
-                   store_arena_at(s->arena, r->place));
+    CHECK(w->form != VALUE_TOMBSTONE || w->value.n == 0);
+    return (struct store_record){.ts = w->tag.ts,
+                                 .writer = w->tag.writer,
+                                 .rmwc = w->tag.rmwc,
+                                 .value = (uint32_t)w->value.n | flags[w->form]};
 }
 
-/* NOLINTNEXTLINE(readability-function-size): what its two callers take */
-static SPECIALIZED RESULT apply(struct store *s, struct bytes key, struct tag tag, uint32_t flags,
-                                const uint8_t *head, struct bytes value, bool *ret_applied)
+static inline struct tag tag_at(const uint8_t *payload)
 {
-    uint8_t *payload;
-    struct tag held = {0};
-    struct store_record r = {
-        .ts = tag.ts,
-        .writer = tag.writer,
-        .rmwc = tag.rmwc,
-        .value = (uint32_t)value.n | flags,
-    };
+    const struct store_record r = store_record_load(payload);
 
-    CHECK(key.n >= 1 && key.n <= KEY_MAX && value.n <= VALUE_MAX);
-    CHECK(flags != STORE_TOMBSTONE || value.n == 0);
-    s->greatest_ts = tag.ts > s->greatest_ts ? tag.ts : s->greatest_ts;
+    return store_tag_of(&r);
+}
+
+/* Returns the payload of the key, or NULL. */
+static ALWAYS_INLINE uint8_t *begin_write(struct store *s, const struct store_write *w)
+{
+    CHECK(w->key.n - 1 < KEY_MAX && w->value.n <= VALUE_MAX);
+    s->greatest_ts = w->tag.ts > s->greatest_ts ? w->tag.ts : s->greatest_ts;
     if (store_index_may_be_short(s->index)) {
         store_index_balance(s->index);
     }
-    payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
+    return store_index_seek(s->index, store_in_index(s, w->key), STORE_USE);
+}
+
+static NOINLINE void tell_watcher(struct store *s, const struct store_write *w)
+{
+    const struct store_record r = record_of(w);
+
+    s->changed(s->changed_ctx, &(struct store_change){w->key, w->value, entry_of(&r), false});
+}
+
+static void overwrite_headed(struct store *s, const struct store_write *w, const uint8_t *head,
+                             uint8_t *payload)
+{
+    const struct store_binding binding = {w->tag, w->key, (uint32_t)w->value.n, head};
+
+    memcpy(payload, &w->tag, sizeof(w->tag));
+    store_seal_put(s->sealer, &binding, w->value, store_padded(binding.value_len),
+                   store_arena_at(s->arena, store_record_load(payload).place));
+    store_index_saved(s->index, store_in_index(s, w->key), payload);
+}
+
+static NOINLINE RESULT write_any(struct store *s, struct store_write *w, const uint8_t *head,
+                                 uint8_t *payload)
+{
+    struct store_record r = record_of(w);
+
+    w->applied = false;
     if (s->index->lost) {
         return ERR_LOST;
     }
-    if (payload != NULL) {
-        struct store_record was = store_record_load(payload);
-
-        held = store_tag_of(&was);
-    }
-    if (tag_compare(tag, held) <= 0) {
-        *ret_applied = false;
+    if (tag_compare(w->tag, payload == NULL ? (struct tag){0} : tag_at(payload)) <= 0) {
         return OK;
     }
-    if (payload != NULL && store_record_load(payload).value == r.value && value.n > 0) {
-        overwrite(s, key, &r, value, head, payload);
+    if (head != NULL && payload != NULL && store_record_load(payload).value == r.value) {
+        overwrite_headed(s, w, head, payload);
     } else {
-        TRY(keep(s, key, &r, value, head, payload));
+        TRY(keep(s, w->key, &r, w->value, head, payload));
     }
     if (s->changed != NULL) {
-        s->changed(s->changed_ctx, &(struct store_change){key, value, entry_of(&r), false});
+        tell_watcher(s, w);
     }
-    *ret_applied = true;
+    w->applied = true;
+    return OK;
+}
+
+/* Most writes replace a plain value by one of the same length, so that place and counts stay. */
+RESULT store_write(struct store *s, struct store_write *w)
+{
+    uint8_t *payload = begin_write(s, w);
+
+    if (payload == NULL || store_record_load(payload).value != w->value.n ||
+        w->value.n - 1 >= STORE_CHUNK || w->form != VALUE_PLAIN ||
+        tag_compare(w->tag, tag_at(payload)) <= 0) {
+        CHECK(w->form != VALUE_HEADED);
+        return write_any(s, w, NULL, payload);
+    }
+    memcpy(payload, &w->tag, sizeof(w->tag));
+    if (w->value.n <= STORE_SMALL_MAX) {
+        for (size_t i = 0; i < w->value.n; i++) {
+            payload[sizeof(w->tag) + i] = w->value.p[i];
+        }
+    } else {
+        store_seal_write(s->sealer, w, store_arena_at(s->arena, store_record_load(payload).place));
+    }
+    store_index_saved(s->index, store_in_index(s, w->key), payload);
+    if (s->changed != NULL) {
+        tell_watcher(s, w);
+    }
+    w->applied = true;
     return OK;
 }
 
 RESULT store_apply(struct store *s, struct bytes key, struct tag tag, bool tombstone,
                    struct bytes value, bool *ret_applied)
 {
-    return apply(s, key, tag, tombstone ? STORE_TOMBSTONE : 0, NULL, value, ret_applied);
+    struct store_write w = {tag, key, value, tombstone ? VALUE_TOMBSTONE : VALUE_PLAIN, false};
+
+    TRY(store_write(s, &w));
+    *ret_applied = w.applied;
+    return OK;
 }
 
 RESULT store_apply_headed(struct store *s, struct bytes key, struct tag tag,
                           const struct value_head *head, struct bytes value, bool *ret_applied)
 {
+    struct store_write w = {tag, key, value, VALUE_HEADED, false};
     uint8_t bytes[VALUE_HEAD_LEN];
 
     CHECK(value.n >= VALUE_HEAD_LEN);
     value_head_encode(head, bytes);
-    return apply(s, key, tag, STORE_HEADED, bytes, value, ret_applied);
+    TRY(write_any(s, &w, bytes, begin_write(s, &w)));
+    *ret_applied = w.applied;
+    return OK;
 }
 
 RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct bytes value)

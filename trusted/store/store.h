@@ -25,6 +25,7 @@
 #include "common/result.h"
 #include "trusted/crypto/aead.h"
 #include "trusted/mem/heap.h"
+#include "trusted/store/store_write.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
 
@@ -109,6 +110,9 @@ bool store_is_below(const struct store *s, uint64_t ts);
  * when the host's bytes do not authenticate: counted, *ret set, the value's bytes of `to` zeroed,
  * the entry marked damaged; it stays refused until store_repair or a newer store_apply. */
 RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct store_entry *ret);
+
+/* store_apply, for a form without a head. */
+RESULT store_write(struct store *s, struct store_write *w);
 
 /* STORE-3: keeps (tag, value) iff tag is greater than what is held. OK also when it lost; then
  * *ret_applied is false. ENCLAVE_MEMORY or HOST_MEMORY: nothing changed. `value` is private memory

@@ -13,13 +13,9 @@
 
 enum {
     HOT_MAX = 15,
+    LOAN_HEAT = 2, /* Displacing a loan costs the sealing of a page, so it stays longer. */
     BUCKETS = STORE_CACHE_CHUNK / 256,
     LINE = 64,
-};
-
-struct entry {
-    uint64_t hash[2];
-    struct store_record record;
 };
 
 struct bucket {
@@ -27,9 +23,9 @@ struct bucket {
     uint8_t hot[STORE_CACHE_WAYS];
     uint8_t hand;
     uint8_t spare;
-    struct entry e[STORE_CACHE_WAYS];
+    struct store_cached e[STORE_CACHE_WAYS];
 };
-_Static_assert(sizeof(struct bucket) == 256 && sizeof(struct entry) == 40, "four lines");
+_Static_assert(sizeof(struct bucket) == 256 && sizeof(struct store_cached) == 40, "four lines");
 
 struct slot {
     struct bucket *bucket;
@@ -91,7 +87,7 @@ static inline __attribute__((always_inline)) struct slot slot_of(const struct st
     return (struct slot){
         .bucket = bucket_at(c, chunk_of(c, key->h[0]), key->h[0]),
         .hash = *key,
-        .mark = (uint8_t)(key->h[1] | 0x80),
+        .mark = (uint8_t)(key->h[0] >> 56 | 0x80),
     };
 }
 
@@ -113,14 +109,14 @@ static inline unsigned search(const struct slot *s)
     for (uint64_t left = candidates(s); left != 0; left &= left - 1) {
         unsigned i = (unsigned)__builtin_ctzll(left) / 8;
 
-        if (s->bucket->e[i].hash[0] == s->hash.h[0] && s->bucket->e[i].hash[1] == s->hash.h[1]) {
+        if (store_cached_is(&s->bucket->e[i], &s->hash)) {
             return i;
         }
     }
     return STORE_CACHE_WAYS;
 }
 
-const struct store_record *store_cache_get(struct store_cache *c, const struct store_hash *key)
+struct store_cached *store_cache_get(struct store_cache *c, const struct store_hash *key)
 {
     if (c->chunks_n == 0) {
         return NULL;
@@ -135,7 +131,29 @@ const struct store_record *store_cache_get(struct store_cache *c, const struct s
         s.bucket->hot[i]++;
     }
     c->hits++;
-    return &s.bucket->e[i].record;
+    return &s.bucket->e[i];
+}
+
+struct store_cached *store_cache_find(const struct store_cache *c, const struct store_hash *key)
+{
+    if (c->chunks_n == 0) {
+        return NULL;
+    }
+    struct slot s = slot_of(c, key);
+    unsigned i = search(&s);
+
+    return i == STORE_CACHE_WAYS ? NULL : &s.bucket->e[i];
+}
+
+void store_cache_lend(struct store_cache *c, struct store_cached *e, const struct store_hash *key,
+                      uint32_t lender)
+{
+    struct bucket *b = slot_of(c, key).bucket;
+    uint8_t *hot = &b->hot[e - b->e];
+
+    *hot = *hot + LOAN_HEAT < HOT_MAX ? *hot + LOAN_HEAT : HOT_MAX;
+    e->lender = lender;
+    c->loans++;
 }
 
 void store_cache_fetch(const struct store_cache *c, const struct store_hash *key)
@@ -148,7 +166,7 @@ void store_cache_fetch(const struct store_cache *c, const struct store_hash *key
 }
 
 void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
-                      const struct store_record **ret)
+                      const struct store_cached **ret)
 {
     struct slot slots[STORE_CACHE_PEEK_MAX];
 
@@ -161,7 +179,8 @@ void store_cache_peek(const struct store_cache *c, const struct store_hash *keys
     }
     for (size_t i = 0; i < n; i++) {
         uint64_t found = candidates(&slots[i]);
-        const struct entry *e = &slots[i].bucket->e[__builtin_ctzll(found | (found == 0)) / 8];
+        const struct store_cached *e =
+            &slots[i].bucket->e[__builtin_ctzll(found | (found == 0)) / 8];
 
         __builtin_prefetch(e);
         __builtin_prefetch((const uint8_t *)(e + 1) - 1);
@@ -169,7 +188,7 @@ void store_cache_peek(const struct store_cache *c, const struct store_hash *keys
     for (size_t i = 0; i < n; i++) {
         unsigned way = search(&slots[i]);
 
-        ret[i] = way == STORE_CACHE_WAYS ? NULL : &slots[i].bucket->e[way].record;
+        ret[i] = way == STORE_CACHE_WAYS ? NULL : &slots[i].bucket->e[way];
     }
 }
 
@@ -177,28 +196,25 @@ static void fill(struct bucket *b, unsigned i, const struct slot *s, const struc
 {
     b->mark[i] = s->mark;
     b->hot[i] = 0;
-    b->e[i] = (struct entry){.hash = {s->hash.h[0], s->hash.h[1]}, .record = *r};
+    b->e[i] = (struct store_cached){
+        .hash_high = s->hash.h[1], .hash_low = (uint32_t)s->hash.h[0], .record = *r};
 }
 
-void store_cache_put(struct store_cache *c, const struct store_hash *key,
-                     const struct store_record *r)
+bool store_cache_put(struct store_cache *c, const struct store_hash *key,
+                     const struct store_record *r, struct store_cached *ret_loan)
 {
     if (c->chunks_n == 0) {
         c->turned_away++;
-        return;
+        return false;
     }
     struct slot s = slot_of(c, key);
     struct bucket *b = s.bucket;
-    unsigned i = search(&s);
+    unsigned i;
 
-    if (i < STORE_CACHE_WAYS) {
-        b->e[i].record = *r;
-        return;
-    }
     for (i = 0; i < STORE_CACHE_WAYS; i++) {
         if (b->mark[i] == 0) {
             fill(b, i, &s, r);
-            return;
+            return false;
         }
     }
     c->turned_away++;
@@ -206,9 +222,11 @@ void store_cache_put(struct store_cache *c, const struct store_hash *key,
     b->hand = (uint8_t)((i + 1) % STORE_CACHE_WAYS);
     if (b->hot[i] > 0) {
         b->hot[i]--;
-    } else {
-        fill(b, i, &s, r);
+        return false;
     }
+    *ret_loan = b->e[i];
+    fill(b, i, &s, r);
+    return ret_loan->lender != 0;
 }
 
 void store_cache_changed(struct store_cache *c, const struct store_hash *key,
@@ -226,8 +244,24 @@ void store_cache_changed(struct store_cache *c, const struct store_hash *key,
     if (r != NULL) {
         s.bucket->e[i].record = *r;
     } else {
+        store_cache_end_loan(c, &s.bucket->e[i]);
         s.bucket->mark[i] = 0;
     }
+}
+
+struct store_cached *store_cache_next_loan(const struct store_cache *c, uint32_t *cursor)
+{
+    struct bucket *buckets = store_deref(c->heap, c->chunks[c->chunks_n - 1]);
+
+    while (c->loans != 0 && *cursor < BUCKETS * STORE_CACHE_WAYS) {
+        struct bucket *b = &buckets[*cursor / STORE_CACHE_WAYS];
+        unsigned i = (*cursor)++ % STORE_CACHE_WAYS;
+
+        if (b->mark[i] != 0 && b->e[i].lender != 0) {
+            return &b->e[i];
+        }
+    }
+    return NULL;
 }
 
 /* What belongs into the new chunk moves there. Were it left behind, it would be found again, and
@@ -235,13 +269,14 @@ void store_cache_changed(struct store_cache *c, const struct store_hash *key,
 static void divide(struct store_cache *c, uint32_t from, uint32_t to)
 {
     struct bucket *buckets = store_deref(c->heap, c->chunks[from]);
+    struct bucket *others = store_deref(c->heap, c->chunks[to]);
 
     for (uint32_t at = 0; at < BUCKETS; at++) {
         struct bucket *b = &buckets[at];
 
         for (unsigned i = 0; i < STORE_CACHE_WAYS; i++) {
-            if (b->mark[i] != 0 && chunk_of(c, b->e[i].hash[0]) != from) {
-                struct bucket *other = bucket_at(c, to, b->e[i].hash[0]);
+            if (b->mark[i] != 0 && chunk_of(c, b->e[i].hash_low) != from) {
+                struct bucket *other = &others[at];
 
                 other->mark[i] = b->mark[i];
                 other->hot[i] = b->hot[i];

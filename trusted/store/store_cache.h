@@ -8,9 +8,9 @@
  *
  *   hash of the key -> chunk (linear hashing) -> bucket -> one of six entries
  *
- * A cache and no more: a change goes to the leaf first and then here, so that everything may be
- * dropped at any time. Keys are known by 128 bits of a hash under a secret key. Chunks come from
- * the heap one by one and go back to it in the opposite order.
+ * A change goes to the leaf first and then here, unless the leaf has lent its record (STORE-31).
+ * Keys are known by 108 bits of a hash under a secret key. Chunks come from the heap one by one and
+ * go back to it in the opposite order.
  */
 
 #include "common/bytes.h"
@@ -31,6 +31,19 @@ struct store_hash {
     uint64_t h[2];
 };
 
+struct store_cached {
+    uint64_t hash_high;
+    uint32_t hash_low;
+    uint32_t lender; /* The descriptor of the leaf that has lent the record; 0: this is a copy. */
+    struct store_record record;
+};
+
+/* The other twelve bits choose the bucket, and are the entry's mark there. */
+static inline bool store_cached_is(const struct store_cached *e, const struct store_hash *key)
+{
+    return e->hash_high == key->h[1] && e->hash_low == (uint32_t)key->h[0];
+}
+
 struct store_cache {
     struct heap *heap;
     uint32_t *chunks;    /* references, chunks_max of them; NULL until the first chunk */
@@ -38,6 +51,7 @@ struct store_cache {
     uint32_t chunks_n;
     uint32_t turned_away; /* entries that went or did not come since the last chunk did */
     uint64_t hits;
+    uint64_t loans; /* entries that have a lender */
     uint8_t key[SIPHASH_KEY_LEN];
 };
 
@@ -48,23 +62,39 @@ void store_cache_fini(struct store_cache *c);
 
 struct store_hash store_cache_hash(const struct store_cache *c, struct bytes key);
 
-/* What the key is held with, good until the next call; NULL: not known here. */
-const struct store_record *store_cache_get(struct store_cache *c, const struct store_hash *key);
+/* The key's entry, good until the next call; NULL: not known here. */
+struct store_cached *store_cache_get(struct store_cache *c, const struct store_hash *key);
+/* The same, but it counts no use. */
+struct store_cached *store_cache_find(const struct store_cache *c, const struct store_hash *key);
 /* Asks for the memory that one of these will wait for. There is a chunk. */
 void store_cache_fetch(const struct store_cache *c, const struct store_hash *key);
-/* As store_cache_get for several keys, whose waits for memory overlap. It counts no use. */
+/* As store_cache_find for several keys, whose waits for memory overlap. */
 void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
-                      const struct store_record **ret);
-/* Remembers what a key is held with, or not: one that is used more often keeps its place. */
-void store_cache_put(struct store_cache *c, const struct store_hash *key,
-                     const struct store_record *r);
+                      const struct store_cached **ret);
+/* Remembers the record of a key that is not known here, or not: one that is used more often keeps
+ * its place. Returns true if it has displaced a loan, which the caller must give back. */
+bool store_cache_put(struct store_cache *c, const struct store_hash *key,
+                     const struct store_record *r, struct store_cached *ret_loan);
 /* The key is held with something else now; NULL: it is no more. */
 void store_cache_changed(struct store_cache *c, const struct store_hash *key,
                          const struct store_record *r);
 
+/* The key's entry, which was a copy, is the record itself from now on. */
+void store_cache_lend(struct store_cache *c, struct store_cached *e, const struct store_hash *key,
+                      uint32_t lender);
+
+static inline void store_cache_end_loan(struct store_cache *c, struct store_cached *e)
+{
+    c->loans -= e->lender != 0;
+    e->lender = 0;
+}
+
+/* The next loan in the chunk that goes first, from *cursor on, which begins at 0. NULL: no more. */
+struct store_cached *store_cache_next_loan(const struct store_cache *c, uint32_t *cursor);
+
 /* One chunk more. False: the heap has none. */
 bool store_cache_grow(struct store_cache *c);
-/* Gives one chunk back, and all at the last one. */
+/* Gives one chunk back, and all at the last one. Its loans must have been given back. */
 void store_cache_shrink(struct store_cache *c);
 /* Bytes of the heap. */
 size_t store_cache_bytes(const struct store_cache *c);

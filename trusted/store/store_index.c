@@ -43,18 +43,55 @@ static uint8_t *seek(struct store_index *x, struct bytes key, enum store_want wa
     return p.found ? store_node_payload(node, p.at) : NULL;
 }
 
-/* The shortcut in a small index that has neither cold nor lost leaves. */
-static uint8_t *seek_near(struct store_index *x, struct bytes key)
+static NOINLINE uint8_t *seek_near_slowly(struct store_index *x, struct bytes key,
+                                          struct store_node *node)
 {
-    struct store_node *node = node_at(x, x->root);
-
-    for (uint32_t levels = x->depth; levels > 0; levels--) {
-        node = enter(x, child(node, store_node_route(node, key)), STORE_HEAD_LINES);
+    while (node->leaf == 0) {
+        node = node_at(x, child(node, store_node_route(node, key)));
     }
     struct store_position p = store_leaf_search(node, key);
 
     use(x, node);
     return p.found ? store_node_payload(node, p.at) : NULL;
+}
+
+/* This makes no call but the last, and so has no registers to save. */
+uint8_t *store_index_seek_near(struct store_index *x, struct bytes key)
+{
+    enum { PROBES = 3 };
+    struct store_node *node = node_at(x, x->root);
+    const uint8_t *entry;
+    struct bytes suffix;
+    uint32_t head, ref;
+
+    for (;; node = node_at(x, ref)) {
+        suffix = store_node_suffix(node, key);
+        head = store_head_of(suffix);
+        entry = store_node_lower(node, head);
+        if (store_entry_has_head(node, entry, head)) {
+            break;
+        }
+        if (node->leaf != 0) {
+            return NULL;
+        }
+        ref = node->first;
+        if (entry != node->b) {
+            memcpy(&ref, store_entry_payload(node, entry - STORE_ENTRY_LEN), sizeof(ref));
+        }
+    }
+    for (unsigned i = 0; node->leaf != 0 && suffix.n <= STORE_BRIEF && i < PROBES; i++) {
+        uint8_t *payload = store_entry_payload(node, entry);
+
+        if (store_record_has_tail(payload, suffix)) {
+            use(x, node);
+            return payload;
+        }
+        entry += STORE_ENTRY_LEN;
+        if (!store_entry_has_head(node, entry, head)) {
+            return NULL;
+        }
+    }
+    return seek_near_slowly(x, key, node);
 }
 
 /* The shortcut for a key that was announced. NULL: seek decides. */
@@ -92,11 +129,6 @@ static STORE_INLINE uint8_t *look_up(struct store_index *x, struct bytes key,
     return payload != NULL ? payload : seek(x, key, STORE_USE, path);
 }
 
-static STORE_INLINE bool is_near(const struct store_index *x)
-{
-    return !store_index_is_far(x) && x->pager.lost == 0;
-}
-
 /* How the cache knows the key; made once if the lookup was announced. */
 static struct store_hash hash_of(const struct store_index *x, struct bytes key,
                                  const struct store_hint *hint)
@@ -120,9 +152,7 @@ void store_index_change_cached(struct store_index *x, struct bytes key,
     }
 }
 
-/* Not inline, so that a small index does not set up its frame. */
-__attribute__((noinline)) static bool find_far(struct store_index *x, struct bytes key,
-                                               struct store_record *ret)
+const uint8_t *store_index_find_far(struct store_index *x, struct bytes key)
 {
     struct store_hint *hint = store_index_hint(x, key);
     struct store_hash hash = {0}; /* of no use while there is no cache */
@@ -130,59 +160,92 @@ __attribute__((noinline)) static bool find_far(struct store_index *x, struct byt
 
     if (x->cache.chunks_n > 0) {
         hash = hash_of(x, key, hint);
-        const struct store_record *known = store_cache_get(&x->cache, &hash);
+        const struct store_cached *known = store_cache_get(&x->cache, &hash);
 
         if (known != NULL) {
             x->lost = false;
-            *ret = *known;
-            return true;
+            return (const uint8_t *)&known->record;
         }
     }
     payload = look_up(x, key, hint, NULL);
-    if (payload != NULL) {
-        *ret = store_record_load(payload);
-        if (!store_leaf_stays(x->pager.pinned[0])) {
-            store_leaf_remember(x, &hash, ret);
+    if (payload != NULL && !store_leaf_stays(x->pager.pinned[0])) {
+        const struct store_record r = store_record_load(payload);
+
+        store_leaf_remember(x, &hash, &r);
+    }
+    return payload;
+}
+
+/* The record in the cache, if it is lent and may be changed there. */
+static uint8_t *seek_lent(struct store_index *x, struct bytes key, const struct store_hint *hint)
+{
+    const struct store_hash hash = hash_of(x, key, hint);
+    struct store_cached *known = store_cache_get(&x->cache, &hash);
+
+    if (known == NULL || known->lender == 0 || store_leaf_is_lost(x, known->lender)) {
+        return NULL;
+    }
+    x->lost = false;
+    x->pager.pinned[0] = NULL;
+    return (uint8_t *)&known->record;
+}
+
+uint8_t *store_index_seek_far(struct store_index *x, struct bytes key, enum store_want want)
+{
+    uint8_t *payload;
+
+    x->hints.writes++;
+    if (want == STORE_USE) {
+        struct store_hint *hint = store_index_hint(x, key);
+
+        payload = x->cache.chunks_n > 0 ? seek_lent(x, key, hint) : NULL;
+        payload = payload != NULL ? payload : look_up(x, key, hint, &x->path);
+    } else {
+        payload = seek(x, key, want, &x->path);
+        if (payload != NULL && store_is_lent(payload)) {
+            store_loan_recall(x, x->pager.pinned[0], payload);
         }
     }
-    return payload != NULL;
-}
-
-bool store_index_find(struct store_index *x, struct bytes key, struct store_record *ret)
-{
-    if (!is_near(x)) {
-        return find_far(x, key, ret);
-    }
-    const uint8_t *payload = seek_near(x, key);
-
-    if (payload != NULL) {
-        memcpy(ret, payload, sizeof(*ret));
-    }
-    return payload != NULL;
-}
-
-uint8_t *store_index_seek(struct store_index *x, struct bytes key, enum store_want want)
-{
-    uint8_t *payload = want == STORE_USE && is_near(x) ? seek_near(x, key) : NULL;
-
-    if (payload != NULL) {
-        return payload;
-    }
-    x->hints.writes++;
-    payload = want == STORE_USE ? look_up(x, key, store_index_hint(x, key), &x->path)
-                                : seek(x, key, want, &x->path);
     if (x->lost) {
         store_index_change_cached(x, key, NULL); /* what was called lost once stays lost */
     }
     return payload;
 }
 
-void store_index_save_paged(struct store_index *x, struct bytes key, const uint8_t *payload)
+/* A key that is written while the cache knows it is likely to be written again. */
+static void save_cold(struct store_index *x, struct bytes key, struct store_node *leaf,
+                      uint8_t *payload)
 {
     const struct store_record r = store_record_load(payload);
+    const struct store_hash hash =
+        x->cache.chunks_n > 0 ? hash_of(x, key, store_index_hint(x, key)) : (struct store_hash){0};
+    struct store_cached *known = store_cache_find(&x->cache, &hash);
 
-    store_index_change_cached(x, key, &r);
-    (void)store_leaf_changed(x, x->pager.pinned[0]);
+    if (known != NULL) {
+        known->record = r;
+        store_loan_begin(x, known, &hash, leaf, payload);
+    }
+    (void)store_leaf_changed(x, leaf);
+    if (known == NULL) {
+        store_leaf_remember(x, &hash, &r);
+    }
+}
+
+void store_index_saved_paged(struct store_index *x, struct bytes key, uint8_t *payload)
+{
+    struct store_node *leaf = x->pager.pinned[0];
+
+    if (leaf == NULL || (uintptr_t)payload - (uintptr_t)leaf >= leaf->block) {
+        return; /* It lies in the cache. */
+    }
+    if (store_leaf_stays(leaf)) {
+        const struct store_record r = store_record_load(payload);
+
+        store_index_change_cached(x, key, &r);
+        leaf->dirty = 1;
+    } else {
+        save_cold(x, key, leaf, payload);
+    }
 }
 
 RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_arena *arena,
@@ -288,7 +351,9 @@ static bool cross(struct store_index *x, bool backwards)
 
 uint8_t *store_index_here(const struct store_index *x)
 {
-    return store_node_payload(x->path.level[x->depth].node, x->path.level[x->depth].at);
+    uint8_t *payload = store_node_payload(x->path.level[x->depth].node, x->path.level[x->depth].at);
+
+    return store_is_lent(payload) ? store_loan_record(x, payload) : payload;
 }
 
 uint8_t *store_index_walk(struct store_index *x, struct bytes from, bool backwards)

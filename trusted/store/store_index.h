@@ -69,7 +69,7 @@ struct store_hints {
     uint32_t n;
     uint32_t next;   /* they come in the order in which they were announced, as a rule */
     uint32_t misses; /* lookups since then that were not announced */
-    uint32_t writes; /* lookups since then that needed the leaf itself */
+    uint32_t writes; /* lookups since then that were for a change */
     struct store_hint hint[STORE_HINTS_MAX];
 };
 
@@ -106,36 +106,73 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
                         const uint8_t key[static SIPHASH_KEY_LEN]);
 void store_index_fini(struct store_index *x);
 
+/* A small index that has neither cold nor lost leaves takes a shortcut. */
+static inline bool store_index_is_near(const struct store_index *x)
+{
+    return x->bytes <= STORE_NEAR && (x->pager.cold | x->pager.lost) == 0;
+}
+
+/* The two halves of each of the next two functions. */
+uint8_t *store_index_seek_near(struct store_index *x, struct bytes key);
+const uint8_t *store_index_find_far(struct store_index *x, struct bytes key);
+uint8_t *store_index_seek_far(struct store_index *x, struct bytes key, enum store_want want);
+
 /* What the key is held with; false if there is nothing. */
-bool store_index_find(struct store_index *x, struct bytes key, struct store_record *ret);
+static inline bool store_index_find(struct store_index *x, struct bytes key,
+                                    struct store_record *ret)
+{
+    const uint8_t *payload =
+        store_index_is_near(x) ? store_index_seek_near(x, key) : store_index_find_far(x, key);
+
+    if (payload != NULL) {
+        *ret = store_record_load(payload);
+    }
+    return payload != NULL;
+}
+
+/* The payload of the key's entry, to change it, or NULL; remembers the way for an insertion.
+ * `want`: STORE_USE, or STORE_KEEP for what changes the leaf's shape. */
+static inline uint8_t *store_index_seek(struct store_index *x, struct bytes key,
+                                        enum store_want want)
+{
+    uint8_t *payload =
+        want == STORE_USE && store_index_is_near(x) ? store_index_seek_near(x, key) : NULL;
+
+    return payload != NULL ? payload : store_index_seek_far(x, key, want);
+}
+
+/* The part of store_index_saved that keeps the cache and a cold leaf up to date. */
+void store_index_saved_paged(struct store_index *x, struct bytes key, uint8_t *payload);
+
+/* The record of `key` has changed at the payload that the last call, a seek or a step of a walk,
+ * found. Needs no memory. The payload is void afterwards, but a walk goes on. */
+static inline void store_index_saved(struct store_index *x, struct bytes key, uint8_t *payload)
+{
+    if ((x->cache.chunks_n | x->pager.cold) != 0) {
+        store_index_saved_paged(x, key, payload);
+    } else {
+        x->pager.pinned[0]->dirty = 1;
+    }
+}
+
+static inline void store_index_save(struct store_index *x, struct bytes key, uint8_t *payload,
+                                    const struct store_record *r)
+{
+    memcpy(payload, r, sizeof(*r));
+    store_index_saved(x, key, payload);
+}
+
 /* Lookups of n <= STORE_HINTS_MAX keys are about to come: the memory that they need is asked for,
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
                           bool with_values);
-/* The payload of the key's entry, to change it, or NULL; remembers the way for an insertion.
- * `want`: STORE_USE, or STORE_KEEP for what changes the leaf's shape. */
-uint8_t *store_index_seek(struct store_index *x, struct bytes key, enum store_want want);
-/* The part of store_index_save that keeps the cache and a cold leaf up to date. */
-void store_index_save_paged(struct store_index *x, struct bytes key, const uint8_t *payload);
-/* Changes the record of `key` at the payload that the last call, a seek or a step of a walk, found.
- * Needs no memory. */
-static inline void store_index_save(struct store_index *x, struct bytes key, uint8_t *payload,
-                                    const struct store_record *r)
-{
-    struct store_node *leaf = x->pager.pinned[0];
-
-    memcpy(payload, r, sizeof(*r));
-    leaf->dirty = 1;
-    if (leaf->copy != 0 || x->cache.chunks_n > 0) {
-        store_index_save_paged(x, key, payload);
-    }
-}
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
-/* False if that has certainly nothing to do. */
+/* False if that can wait. The cache outgrows its share only slowly, so every 16th write looks. */
 static inline bool store_index_may_be_short(const struct store_index *x)
 {
-    return x->cache.chunks_n > 0 || heap_limit(x->heap) - heap_held(x->heap) < x->pager.reserve;
+    return heap_limit(x->heap) - heap_held(x->heap) < x->pager.reserve ||
+           (x->cache.chunks_n > 0 && x->hints.writes % 16 == 0);
 }
 /* There is little memory left that more keys could take; `can_page`: the host's is not short. With
  * `most`, half as little. */

@@ -106,6 +106,26 @@ static inline struct store_hint *store_index_hint(struct store_index *x, struct 
 /* An inner node changes, or goes: ways that end there are not known any more. */
 void store_index_forget_ways(struct store_index *x, const struct store_node *node);
 
+/* ---- store_index_loan.c ---- */
+
+static inline bool store_is_lent(const uint8_t *payload)
+{
+    return (store_record_load(payload).value & STORE_LENT) != 0;
+}
+
+/* The copy of a cold leaf lends the record that `e` has already. The caller seals the leaf. */
+void store_loan_begin(struct store_index *x, struct store_cached *e, const struct store_hash *key,
+                      const struct store_node *leaf, uint8_t *payload);
+/* Where the cache has the record that was lent from this place. */
+uint8_t *store_loan_record(const struct store_index *x, const uint8_t *payload);
+/* An open leaf takes back one record, or all. The cache keeps copies of them. */
+void store_loan_recall(struct store_index *x, struct store_node *leaf, uint8_t *payload);
+void store_loans_recall(struct store_index *x, struct store_node *leaf);
+/* The cache gives a record back. This disturbs no lookup and no walk that is under way. */
+void store_loan_return(struct store_index *x, struct store_cached *loan);
+/* Gives up one chunk of the cache. */
+void store_index_shrink_cache(struct store_index *x);
+
 /* ---- store_index_page.c ---- */
 
 /* A block for a leaf of n bytes; others are paged out for it. NULL: none could. */
@@ -121,6 +141,14 @@ void store_leaf_remember(struct store_index *x, const struct store_hash *key,
                          const struct store_record *r);
 /* The copy of a cold leaf, if one is open. */
 struct store_node *store_leaf_opened(struct store_index *x, uint32_t ref);
+/* That copy, or a new one that displaces none. NULL: the leaf is lost. */
+struct store_node *store_leaf_open_aside(struct store_index *x, uint32_t ref);
+/* Whether the leaf of this descriptor is lost. */
+static inline bool store_leaf_is_lost(const struct store_index *x, uint32_t ref)
+{
+    return x->pager.lost != 0 && ((const struct store_cold *)store_deref(x->heap, ref))->block == 0;
+}
+
 /* Opens a cold leaf for announced lookup `i`. NULL: not now. */
 struct store_node *store_leaf_prefetch(struct store_index *x, uint32_t ref, unsigned i);
 void store_pager_fini(struct store_index *x);

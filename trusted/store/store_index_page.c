@@ -252,7 +252,7 @@ static void *make_frame(struct store_index *x, size_t n)
     }
     p->effort = frame != NULL ? p->effort : 0;
     while (frame == NULL && x->cache.chunks_n > 0) { /* a leaf that is needed comes first */
-        store_cache_shrink(&x->cache);
+        store_index_shrink_cache(x);
         frame = heap_alloc_movable(x->heap, n, p->reserve);
     }
     return frame;
@@ -343,7 +343,11 @@ static void grow_cache(struct store_index *x)
 void store_leaf_remember(struct store_index *x, const struct store_hash *key,
                          const struct store_record *r)
 {
-    store_cache_put(&x->cache, key, r);
+    struct store_cached displaced;
+
+    if (store_cache_put(&x->cache, key, r, &displaced)) {
+        store_loan_return(x, &displaced);
+    }
     if (cache_is_wanted(x)) {
         grow_cache(x);
     }
@@ -352,7 +356,7 @@ void store_leaf_remember(struct store_index *x, const struct store_hash *key,
 void store_index_balance(struct store_index *x)
 {
     if (x->cache.chunks_n > 0 && store_cache_bytes(&x->cache) > cache_max(x)) {
-        store_cache_shrink(&x->cache);
+        store_index_shrink_cache(x);
     } else if (free_bytes(x) < x->pager.reserve) {
         (void)sweep(x, 0, &x->pager.hand, true);
     }
@@ -372,7 +376,7 @@ bool store_index_relieve(struct store_index *x)
         turns += s == SWEEP_TURN;
     }
     if (free_bytes(x) == before && x->cache.chunks_n > 0) {
-        store_cache_shrink(&x->cache);
+        store_index_shrink_cache(x);
     }
     return free_bytes(x) > before;
 }
@@ -432,6 +436,23 @@ struct store_node *store_leaf_opened(struct store_index *x, uint32_t ref)
     return i < STORE_COPIES ? x->pager.copies[i] : NULL;
 }
 
+struct store_node *store_leaf_open_aside(struct store_index *x, uint32_t ref)
+{
+    struct store_node *leaf = store_leaf_opened(x, ref);
+    struct store_cold *cold = cold_at(x, ref);
+
+    if (leaf != NULL || cold->block == 0) {
+        return leaf;
+    }
+    leaf = (void *)x->pager.aside;
+    x->pager.reads++;
+    if (open_leaf(x, cold, true, leaf) != OK) {
+        lose(x, cold);
+        return NULL;
+    }
+    return leaf;
+}
+
 /* Copies are of use for a moment only: they get a small part of what leaves and records have. */
 static size_t copies_max(const struct store_index *x)
 {
@@ -464,6 +485,7 @@ void store_pager_fini(struct store_index *x)
     struct store_pager *p = &x->pager;
 
     wipe(p->scratch, sizeof(p->scratch));
+    wipe(p->aside, sizeof(p->aside));
     for (unsigned i = 1; i < STORE_COPIES; i++) {
         if (p->copies[i] != NULL) {
             wipe(p->copies[i], STORE_COPY_MAX);
@@ -497,17 +519,18 @@ struct store_node *store_leaf_load(struct store_index *x, struct store_node *par
     struct store_pager *p = &x->pager;
     uint32_t ref = child(parent, at) & ~STORE_REF_COLD;
     struct store_cold *cold = cold_at(x, ref);
-    struct store_node *leaf;
+    const size_t block = cold->block;
+    struct store_node *leaf = NULL;
     unsigned copy;
 
-    if (cold->block == 0) {
+    if (block != 0 && (want == STORE_KEEP || (want == STORE_USE && used_again(x, cold)))) {
+        leaf = store_leaf_alloc(x, block);
+    }
+    if (cold->block == 0) { /* Making room can end a loan, and so find the leaf lost. */
+        heap_free(x->heap, leaf, block);
         x->lost = true;
         return NULL;
     }
-    if (want == STORE_USE) {
-        want = used_again(x, cold) ? STORE_KEEP : STORE_PEEK;
-    }
-    leaf = want == STORE_KEEP ? store_leaf_alloc(x, cold->block) : NULL;
     if (leaf == NULL) {
         return peek(x, ref);
     }
@@ -526,6 +549,7 @@ struct store_node *store_leaf_load(struct store_index *x, struct store_node *par
     x->bytes += leaf->block;
     p->cold--;
     p->ins++;
+    store_loans_recall(x, leaf);
     return leaf;
 }
 

@@ -148,11 +148,12 @@ static void open_pages(struct store_index *x, const struct steps *all, lookups s
 
 /* ---- cached records ---- */
 
-static lookups find_cached(struct store_index *x, const struct steps *all, size_t n)
+/* Returns those that need no leaf. A copy of its record spares a read the leaf, but not a write. */
+static lookups find_cached(struct store_index *x, const struct steps *all, size_t n, bool writes)
 {
-    const struct store_record *known[STORE_HINTS_MAX];
+    const struct store_cached *known[STORE_HINTS_MAX];
     struct store_hash hashes[STORE_HINTS_MAX] = {0};
-    lookups cached = 0;
+    lookups cached = 0, lent = 0;
 
     for (unsigned i = 0; i < n; i++) {
         x->hints.hint[i].hash = hashes[i] = store_cache_hash(&x->cache, all->keys[i]);
@@ -163,9 +164,12 @@ static lookups find_cached(struct store_index *x, const struct steps *all, size_
         cached |= (lookups)(known[i] != NULL) << i;
     }
     for (lookups rest = all->with_values ? cached : 0; rest != 0;) {
-        fetch_value(x, (const uint8_t *)known[take_first(&rest)]);
+        unsigned i = take_first(&rest);
+
+        fetch_value(x, (const uint8_t *)&known[i]->record);
+        lent |= (lookups)(known[i]->lender != 0) << i;
     }
-    return cached;
+    return writes ? lent : cached;
 }
 
 /* ---- what is remembered ---- */
@@ -201,8 +205,8 @@ void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_
                           bool with_values)
 {
     struct steps all = {.keys = keys, .with_values = with_values};
-    /* A cached record spares a read its leaf, but not a write. Bursts resemble the one before. */
-    bool expects_writes = x->hints.writes > x->hints.n / 2;
+    /* Bursts resemble the one before. */
+    bool expects_writes = with_values && x->hints.writes > x->hints.n / 2;
     lookups set, cold = 0;
 
     CHECK(n <= STORE_HINTS_MAX);
@@ -214,9 +218,7 @@ void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_
     }
     set = (1U << n) - 1;
     if (x->cache.chunks_n > 0) {
-        lookups cached = find_cached(x, &all, n);
-
-        set = expects_writes ? set : set & ~cached;
+        set &= ~find_cached(x, &all, n, expects_writes);
     }
     for (uint32_t level = 1; level < x->depth; level++) {
         go_to_inner(x, &all, set);

@@ -93,7 +93,7 @@ void store_node_insert(struct store_node *x, unsigned i, struct bytes suffix, st
 
     memcpy(p, payload.p, payload.n);
     p += payload.n;
-    if (suffix.n < 128) {
+    if (suffix.n <= STORE_BRIEF) {
         *p++ = (uint8_t)suffix.n;
     } else {
         *p++ = (uint8_t)(128 | suffix.n >> 8);

@@ -27,6 +27,7 @@ enum {
     STORE_KEY_MAX = KEY_MAX + 1, /* a key, and the byte before it that names its part */
     STORE_ENTRY_LEN = 6,
     STORE_HEAD_LEN = 4, /* bytes of the suffix that stand in the entry */
+    STORE_BRIEF = 127,  /* The length of a suffix of up to so many bytes takes one. */
     STORE_RECORD_LEN = 24,
     STORE_CHILD_LEN = 4,
 };
@@ -52,20 +53,30 @@ struct store_cell {
     uint32_t suffix_len;
 };
 
-static inline uint32_t store_node_head(const struct store_node *x, unsigned i)
+static inline uint32_t store_entry_head(const uint8_t *entry)
 {
     uint32_t head;
 
-    memcpy(&head, x->b + (size_t)i * STORE_ENTRY_LEN, sizeof(head));
+    memcpy(&head, entry, sizeof(head));
     return head;
+}
+
+static inline uint8_t *store_entry_payload(struct store_node *x, const uint8_t *entry)
+{
+    uint16_t distance;
+
+    memcpy(&distance, entry + STORE_HEAD_LEN, sizeof(distance));
+    return (uint8_t *)x + x->block - distance;
+}
+
+static inline uint32_t store_node_head(const struct store_node *x, unsigned i)
+{
+    return store_entry_head(x->b + (size_t)i * STORE_ENTRY_LEN);
 }
 
 static inline uint8_t *store_node_payload(struct store_node *x, unsigned i)
 {
-    uint16_t distance;
-
-    memcpy(&distance, x->b + (size_t)i * STORE_ENTRY_LEN + STORE_HEAD_LEN, sizeof(distance));
-    return (uint8_t *)x + x->block - distance;
+    return store_entry_payload(x, x->b + (size_t)i * STORE_ENTRY_LEN);
 }
 
 static inline struct bytes store_node_prefix(const struct store_node *x)
@@ -78,7 +89,7 @@ static inline size_t store_node_cost(size_t payload_len, size_t suffix_len)
 {
     size_t tail = suffix_len > STORE_HEAD_LEN ? suffix_len - STORE_HEAD_LEN : 0;
 
-    return STORE_ENTRY_LEN + payload_len + (suffix_len < 128 ? 1 : 2) + tail;
+    return STORE_ENTRY_LEN + payload_len + (suffix_len <= STORE_BRIEF ? 1 : 2) + tail;
 }
 
 static inline size_t store_node_used(const struct store_node *x)
@@ -99,7 +110,7 @@ static inline struct store_cell store_node_cell(struct store_node *x, unsigned i
     const uint8_t *p = c.payload + payload_len;
 
     c.suffix_len = *p++;
-    if (c.suffix_len >= 128) {
+    if (c.suffix_len > STORE_BRIEF) {
         c.suffix_len = (c.suffix_len & 127) << 8 | *p++;
     }
     c.tail = p;

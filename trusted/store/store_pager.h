@@ -67,6 +67,7 @@ struct store_pager {
     uint32_t copy_of[STORE_COPIES];
     struct store_node *copies[STORE_COPIES];
     _Alignas(64) uint8_t scratch[STORE_PAGE_MAX];
+    uint8_t aside[STORE_PAGE_MAX]; /* A loan can end while all copies are in use. */
 };
 
 static inline bool store_is_cold(uint32_t ref)

@@ -22,7 +22,8 @@ enum {
     STORE_TOMBSTONE = 1 << 25,
     STORE_DAMAGED = 1 << 26,
     STORE_HEADED = 1 << 27,
-    STORE_SMALL_MAX = 4, /* bytes of a value that has its own place in the record */
+    STORE_LENT = 1 << 28, /* The cache has the record, and its place holds the hash (STORE-31). */
+    STORE_SMALL_MAX = 4,  /* bytes of a value that has its own place in the record */
 };
 
 static inline struct store_record store_record_load(const uint8_t *payload)

@@ -5,6 +5,7 @@
 #include "common/codec.h"
 #include "common/copy_in.h"
 #include "trusted/crypto/kdf.h"
+#include "trusted/store/store_arena.h"
 
 enum { LINE = 64, ERA_SHIFT = 32 };
 
@@ -55,19 +56,13 @@ uint32_t store_seal_block(uint32_t padded)
 static inline struct bytes encode_aad(struct store_sealer *s, const struct store_binding *b)
 {
     struct writer w = {.to = {.p = s->aad, .n = STORE_AAD_HEAD_LEN}};
-    uint8_t *to = s->aad + STORE_AAD_HEAD_LEN;
     const struct bytes key = b->key;
 
     put_u32(&w, s->shard);
     put_tag(&w, b->tag);
     put_u32(&w, b->value_len);
-    if (key.n >= 16 && key.n <= 32) { /* Two moves cost less than a call. */
-        memcpy(to, key.p, 16);
-        memcpy(to + key.n - 16, key.p + key.n - 16, 16);
-    } else {
-        CHECK(key.n <= KEY_MAX);
-        memcpy(to, key.p, key.n);
-    }
+    CHECK(key.n <= KEY_MAX);
+    bytes_copy(s->aad + STORE_AAD_HEAD_LEN, key);
     return (struct bytes){s->aad, STORE_AAD_HEAD_LEN + key.n};
 }
 
@@ -122,19 +117,37 @@ __attribute__((noinline)) static uint8_t *seal_chunks(struct store_sealer *s,
     return to;
 }
 
-void store_seal_put(struct store_sealer *s, const struct store_binding *b, struct bytes value,
-                    uint32_t padded, uint8_t *to)
+static void begin_seal(struct store_sealer *s, uint32_t padded, const uint8_t *to)
 {
-    CHECK(s->counter < UINT64_MAX && value.n == b->value_len && value.n <= padded);
+    CHECK(s->counter < UINT64_MAX);
     s->counter++;
     /* Host memory is on its way while we seal. */
     __builtin_prefetch(to, 1);
     __builtin_prefetch(to + LINE, 1);
     __builtin_prefetch(to + padded + AEAD_TAG_LEN, 1);
+}
+
+void store_seal_put(struct store_sealer *s, const struct store_binding *b, struct bytes value,
+                    uint32_t padded, uint8_t *to)
+{
+    CHECK(value.n == b->value_len && value.n <= padded);
+    begin_seal(s, padded, to);
     to = padded <= STORE_CHUNK
              ? seal_chunk(s, encode_aad(s, b), 0, pad(s, value, b->head, padded), to)
              : seal_chunks(s, b, value, padded, to);
     memcpy(to, &s->counter, sizeof(s->counter));
+}
+
+FLATTEN void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8_t *to)
+{
+    CHECK(w->value.n - 1 < STORE_CHUNK);
+    const struct store_binding b = {w->tag, w->key, (uint32_t)w->value.n, NULL};
+    const uint32_t padded = store_padded(b.value_len);
+    const struct bytes aad = encode_aad(s, &b);
+
+    begin_seal(s, padded, to);
+    memcpy(to + padded + AEAD_TAG_LEN, &s->counter, sizeof(s->counter));
+    (void)seal_chunk(s, aad, 0, pad(s, w->value, NULL, padded), to);
 }
 
 /* Opens one chunk of n bytes under s->nonce. INTEGRITY: `to` is zeroed. */
@@ -173,8 +186,8 @@ __attribute__((noinline)) static RESULT open_chunks(struct store_sealer *s,
     return OK;
 }
 
-RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
-                      const uint8_t *from, struct mbytes to)
+FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding *b,
+                              uint32_t padded, const uint8_t *from, struct mbytes to)
 {
     CHECK(b->value_len <= to.n && b->value_len <= padded);
     if (padded > STORE_CHUNK || padded > to.n) {

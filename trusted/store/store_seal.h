@@ -15,6 +15,7 @@
 
 #include "common/bytes.h"
 #include "trusted/crypto/aead.h"
+#include "trusted/store/store_write.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
 
@@ -59,6 +60,9 @@ uint32_t store_seal_block(uint32_t padded);
 /* Seals value (binding->value_len == value.n > 0), padded to `padded`, into host memory at `to`. */
 void store_seal_put(struct store_sealer *s, const struct store_binding *b, struct bytes value,
                     uint32_t padded, uint8_t *to);
+
+/* The same for the value of a write, which has no head and at most STORE_CHUNK bytes. */
+void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8_t *to);
 
 /* Opens into `to`, which has room for the value; bytes of `to` beyond it may be overwritten.
  * INTEGRITY: the value's bytes of `to` are zero. */

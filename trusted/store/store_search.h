@@ -50,51 +50,72 @@ static STORE_INLINE const uint8_t *store_node_skip(const uint8_t *entry, size_t 
 
 /* The first entry whose head is not below `head`. The first comparison leaves a power of two of
  * possible answers, so the other steps need no bounds (Shar's binary search). */
-static STORE_INLINE unsigned store_node_bound(const struct store_node *x, uint32_t head)
+static STORE_INLINE const uint8_t *store_node_lower(const struct store_node *x, uint32_t head)
 {
-    if (x->n == 0) {
-        return 0;
-    }
-    unsigned steps = 31 ^ (unsigned)__builtin_clz(x->n);
-    unsigned excess = x->n - (1U << steps);
-    size_t skipped = (excess + 1) & -(unsigned)(store_node_head(x, excess) < head);
-    const uint8_t *entry = x->b + skipped * STORE_ENTRY_LEN;
+    const size_t n = x->n;
 
-    for (; steps > 4; steps--) {
-        entry = store_node_skip(entry, (size_t)1 << (steps - 1), head);
+    if (n == 0) {
+        return x->b;
     }
-    /* Most nodes have 16 entries or more, and a step of constant size is three instructions. */
-    if (steps == 4) {
-        entry = store_node_skip(store_node_skip(entry, 8, head), 4, head);
-        entry = store_node_skip(store_node_skip(entry, 2, head), 1, head);
-    } else {
-        for (size_t step = (1U << steps) / 2; step > 0; step /= 2) {
-            entry = store_node_skip(entry, step, head);
-        }
+    size_t step = (size_t)1 << (31 ^ (unsigned)__builtin_clz((unsigned)n));
+    const uint8_t *entry = store_node_skip(x->b, n - step + 1, head);
+
+    for (; step > 16; step /= 2) {
+        entry = store_node_skip(entry, step / 2, head);
     }
-    return (unsigned)(entry - x->b) / STORE_ENTRY_LEN;
+    /* Most nodes have 8 entries or more, and a step of constant size is three instructions. */
+    if (__builtin_expect(step >= 8, 1)) {
+        entry = step == 16 ? store_node_skip(entry, 8, head) : entry;
+        return store_node_skip(store_node_skip(store_node_skip(entry, 4, head), 2, head), 1, head);
+    }
+    entry = step == 4 ? store_node_skip(entry, 2, head) : entry;
+    return step >= 2 ? store_node_skip(entry, 1, head) : entry;
 }
 
-/* Whether a leaf has an entry `at`, and that is the one of this suffix. */
+/* The number of that entry. */
+static STORE_INLINE unsigned store_node_bound(const struct store_node *x, uint32_t head)
+{
+    return (unsigned)(store_node_lower(x, head) - x->b) / STORE_ENTRY_LEN;
+}
+
+static STORE_INLINE bool store_entry_has_head(const struct store_node *x, const uint8_t *entry,
+                                              uint32_t head)
+{
+    return entry != x->b + (size_t)x->n * STORE_ENTRY_LEN && store_entry_head(entry) == head;
+}
+
+/* Whether the record belongs to this suffix, which has its head and is brief. */
+static STORE_INLINE bool store_record_has_tail(const uint8_t *payload, struct bytes suffix)
+{
+    /* The cell has the suffix without its head, behind one byte of length. */
+    const uint8_t *whole = payload + STORE_RECORD_LEN + 1 - STORE_HEAD_LEN;
+    const size_t last = suffix.n - sizeof(uint64_t);
+
+    if (payload[STORE_RECORD_LEN] != suffix.n) {
+        return false;
+    }
+    if (suffix.n < STORE_HEAD_LEN + sizeof(uint64_t)) {
+        size_t at = STORE_HEAD_LEN;
+
+        while (at < suffix.n && whole[at] == suffix.p[at]) {
+            at++;
+        }
+        return at >= suffix.n;
+    }
+    for (size_t at = STORE_HEAD_LEN; at < last; at += sizeof(uint64_t)) {
+        if (store_word_at(whole + at) != store_word_at(suffix.p + at)) {
+            return false;
+        }
+    }
+    return store_word_at(whole + last) == store_word_at(suffix.p + last);
+}
+
+/* Whether a leaf has an entry `at`, and that is certainly the one of this suffix. */
 static STORE_INLINE bool store_leaf_has_at(struct store_node *leaf, unsigned at,
                                            struct bytes suffix)
 {
-    if (at >= leaf->n || store_node_head(leaf, at) != store_head_of(suffix)) {
-        return false;
-    }
-    struct store_cell c = store_node_cell(leaf, at, STORE_RECORD_LEN);
-
-    if (c.suffix_len != suffix.n || suffix.n <= STORE_HEAD_LEN) {
-        return c.suffix_len == suffix.n;
-    }
-    const uint8_t *tail = suffix.p + STORE_HEAD_LEN;
-    size_t n = suffix.n - STORE_HEAD_LEN;
-
-    if (n >= 8 && n <= 16) {
-        return store_word_at(tail) == store_word_at(c.tail) &&
-               store_word_at(tail + n - 8) == store_word_at(c.tail + n - 8);
-    }
-    return memcmp(tail, c.tail, n) == 0;
+    return at < leaf->n && store_node_head(leaf, at) == store_head_of(suffix) &&
+           suffix.n <= STORE_BRIEF && store_record_has_tail(store_node_payload(leaf, at), suffix);
 }
 
 struct store_position {
