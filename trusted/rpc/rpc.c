@@ -161,12 +161,24 @@ static NOINLINE bool next_event(struct rpc *r, struct rpc_event *ret)
     return false;
 }
 
+/* A short request or response is nearly always next, and nearly always an event. */
+static NOINLINE bool next_message(struct rpc *r, struct rpc_event *ret)
+{
+    struct rpc_frame *f = &r->rx_frame;
+    bool is_event = rpc_frame_is_message(r->rx_frames.rest.p[0]) &&
+                    rpc_frame_decode_message(&r->rx_frames, f) == OK &&
+                    (f->kind == RPC_FRAME_REQUEST ? rpc_answer_request(r, r->rx_session, f, ret)
+                                                  : rpc_ask_response(r, r->rx_session, f, ret));
+
+    return is_event || next_event(r, ret);
+}
+
 bool rpc_next(struct rpc *r, struct rpc_event *ret)
 {
-    if (r->rx_frames.rest.n == 0 && r->body_block == NULL && !rpc_has_news(r)) {
-        return false;
+    if (r->body_block != NULL || rpc_has_news(r)) {
+        return next_event(r, ret);
     }
-    return next_event(r, ret);
+    return r->rx_frames.rest.n != 0 && next_message(r, ret);
 }
 
 size_t rpc_peek(const struct rpc *r, struct bytes *ret, size_t max, uint64_t *ret_user)

@@ -183,6 +183,9 @@ void rpc_reply_reserve(struct rpc *r, struct rpc_request q);
 size_t rpc_reply_share(const struct rpc *r, uint32_t session);
 /* n <= what was begun. Once per rpc_reply_begin, with no other rpc call in between. */
 void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n);
+/* Both at once, where the slot itself has room: write the n bytes to what is returned before the
+ * next call. NULL: nothing was done, take the two steps. */
+uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n);
 
 /* Seals the next datagram into `to` (private memory, at least datagram_bytes). False: nothing due.
  */
@@ -196,6 +199,8 @@ uint64_t rpc_deadline(const struct rpc *r);
 
 /* The shortest round trip of late; 0: unknown. */
 uint64_t rpc_base_rtt_ns(const struct rpc *r, uint32_t session);
+/* The smoothed round trip of the session that was measured last; 0 before any. */
+uint64_t rpc_latest_rtt_ns(const struct rpc *r);
 const struct rpc_counters *rpc_counters(const struct rpc *r);
 /* The next session from place *cursor on, which begins at 0 and moves. False: no more. */
 bool rpc_session_info(const struct rpc *r, uint32_t *cursor, struct rpc_session_info *ret);

@@ -84,7 +84,7 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
         rpc_out_start(r, s, out, a->total);
     } else {
         a->state = RPC_ASK_QUEUED;
-        rpc_ask_enqueue(s, &s->tosend, slot);
+        rpc_ask_enqueue(s, &s->tosend, a, slot);
     }
     rpc_session_dirty(r, s);
     r->counters.requests_out++;
@@ -124,14 +124,13 @@ NOINLINE void rpc_ask_release(struct rpc *r, struct rpc_session *s, struct rpc_a
     }
 }
 
-static void leave_queue(const struct rpc *r, struct rpc_session *s, struct rpc_ask *a,
-                        uint16_t slot)
+static void leave_queue(const struct rpc *r, struct rpc_session *s, struct rpc_ask *a)
 {
     if (a->state == RPC_ASK_WAITING) {
         rpc_flight_sub(s, rpc_ask_bytes(r, a));
-        rpc_ask_dequeue(s, &s->waiting, slot);
+        rpc_ask_dequeue(s, &s->waiting, a);
     } else if (a->state == RPC_ASK_QUEUED) {
-        rpc_ask_dequeue(s, &s->tosend, slot);
+        rpc_ask_dequeue(s, &s->tosend, a);
     }
 }
 
@@ -143,7 +142,7 @@ static void finish(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint
 {
     uint16_t *to = a->state == RPC_ASK_SENDING && a->out->next > 0 ? &s->abandoned : &s->free;
 
-    leave_queue(r, s, a, slot);
+    leave_queue(r, s, a);
     if (a->out != NULL || a->in != NULL) {
         rpc_ask_release(r, s, a);
     }
@@ -244,11 +243,9 @@ static void sample(struct rpc *r, struct rpc_session *s, const struct rpc_ask *a
     }
 }
 
-static bool end_call(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f, enum err err,
-                     struct rpc_event *ret)
+static bool end_call(struct rpc *r, struct rpc_session *s, struct rpc_ask *a,
+                     const struct rpc_frame *f, enum err err, struct rpc_event *ret)
 {
-    struct rpc_ask *a = ask_at(s, f->slot);
-
     ret->kind = err == OK ? RPC_EVENT_RESPONSE : RPC_EVENT_FAILED;
     ret->session = s->index;
     ret->user = s->user;
@@ -260,8 +257,8 @@ static bool end_call(struct rpc *r, struct rpc_session *s, const struct rpc_fram
     return true;
 }
 
-__attribute__((flatten)) bool rpc_ask_response(struct rpc *r, struct rpc_session *s,
-                                               const struct rpc_frame *f, struct rpc_event *ret)
+FLATTEN bool rpc_ask_response(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
+                              struct rpc_event *ret)
 {
     struct rpc_ask *a = find(r, s, f);
 
@@ -271,10 +268,10 @@ __attribute__((flatten)) bool rpc_ask_response(struct rpc *r, struct rpc_session
     sample(r, s, a);
     if (f->body.n > r->config.message_max) {
         r->counters.frames_refused++;
-        return end_call(r, s, f, ERR_TOO_BIG, ret);
+        return end_call(r, s, a, f, ERR_TOO_BIG, ret);
     }
     r->counters.responses_in++;
-    (void)end_call(r, s, f, OK, ret);
+    (void)end_call(r, s, a, f, OK, ret);
     ret->body = f->body;
     return true;
 }
@@ -288,7 +285,7 @@ static void sent_whole(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, 
         a->state = RPC_ASK_WAITING;
         a->sent_ns = r->now_ns;
         a->tries = UINT8_MAX; /* when the last fragment arrived we cannot tell: no sample */
-        rpc_ask_enqueue(s, &s->waiting, slot);
+        rpc_ask_enqueue(s, &s->waiting, a, slot);
     }
 }
 
@@ -296,12 +293,12 @@ static void sent_whole(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, 
 static void touch(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
 {
     sent_whole(r, s, a, slot);
-    leave_queue(r, s, a, slot);
+    leave_queue(r, s, a);
     rpc_flight_add(s, rpc_ask_bytes(r, a));
     a->state = RPC_ASK_WAITING;
     a->sent_ns = r->now_ns;
     a->tries = UINT8_MAX;
-    rpc_ask_enqueue(s, &s->waiting, slot);
+    rpc_ask_enqueue(s, &s->waiting, a, slot);
 }
 
 bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
@@ -318,7 +315,7 @@ bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_fra
     if (f->total > r->config.message_max) {
         r->counters.frames_refused++;
         ack_whole(r, s, f);
-        return end_call(r, s, f, ERR_TOO_BIG, ret);
+        return end_call(r, s, a, f, ERR_TOO_BIG, ret);
     }
     touch(r, s, a, f->slot);
     if (a->in == NULL) {
@@ -345,7 +342,7 @@ bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_fra
 
         a->in = NULL;
         ack_whole(r, s, f);
-        (void)end_call(r, s, f, OK, ret);
+        (void)end_call(r, s, a, f, OK, ret);
         ret->body = body;
     }
     return true;
@@ -382,9 +379,9 @@ void rpc_ask_send_again(struct rpc *r, struct rpc_session *s, uint16_t slot)
 {
     struct rpc_ask *a = ask_at(s, slot);
 
-    leave_queue(r, s, a, slot);
+    leave_queue(r, s, a);
     a->state = RPC_ASK_QUEUED;
-    rpc_ask_enqueue(s, &s->tosend, slot);
+    rpc_ask_enqueue(s, &s->tosend, a, slot);
     rpc_session_dirty(r, s);
     r->counters.retransmits++;
     s->retransmits++;

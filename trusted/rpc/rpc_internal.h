@@ -284,6 +284,7 @@ struct rpc {
     unsigned plants;
     uint8_t token_key[SIPHASH_KEY_LEN];
     uint64_t tokens;
+    uint64_t latest_srtt_ns; /* of the session that was measured last */
 
     /* The datagram that rpc_next takes apart, and the body of the event it returned last. */
     struct rpc_session *rx_session;
@@ -341,10 +342,9 @@ static inline void rpc_session_dirty(struct rpc *r, struct rpc_session *s)
     }
 }
 
-static inline void rpc_ask_enqueue(struct rpc_session *s, struct rpc_fifo *q, uint16_t slot)
+static inline void rpc_ask_enqueue(struct rpc_session *s, struct rpc_fifo *q, struct rpc_ask *a,
+                                   uint16_t slot)
 {
-    struct rpc_ask *a = ask_at(s, slot);
-
     a->prev = q->tail;
     a->next = RPC_NIL;
     if (q->tail == RPC_NIL) {
@@ -366,10 +366,9 @@ static inline void rpc_ask_pop(struct rpc_session *s, struct rpc_fifo *q, const 
     }
 }
 
-static inline void rpc_ask_dequeue(struct rpc_session *s, struct rpc_fifo *q, uint16_t slot)
+static inline void rpc_ask_dequeue(struct rpc_session *s, struct rpc_fifo *q,
+                                   const struct rpc_ask *a)
 {
-    const struct rpc_ask *a = ask_at(s, slot);
-
     if (a->prev == RPC_NIL) {
         q->head = a->next;
     } else {
@@ -424,12 +423,18 @@ void rpc_path_lost(struct rpc_session *s);
 
 static inline bool addr_same(const struct abi_addr *a, const struct abi_addr *b)
 {
-    uint64_t x[3], y[3];
+    uint64_t differ = 0;
 
-    _Static_assert(sizeof(x) == sizeof(*a), "compared in three steps, without a call");
-    memcpy(x, a, sizeof(x));
-    memcpy(y, b, sizeof(y));
-    return ((x[0] ^ y[0]) | (x[1] ^ y[1]) | (x[2] ^ y[2])) == 0;
+    _Static_assert(sizeof(*a) == 3 * sizeof(differ), "compared in three steps, without a call");
+#pragma GCC unroll 3
+    for (size_t at = 0; at < sizeof(*a); at += sizeof(differ)) {
+        uint64_t x, y;
+
+        memcpy(&x, (const uint8_t *)a + at, sizeof(x));
+        memcpy(&y, (const uint8_t *)b + at, sizeof(y));
+        differ |= x ^ y;
+    }
+    return differ == 0;
 }
 
 static inline bool rpc_path_is_proven(const struct rpc_session *s)
@@ -540,9 +545,21 @@ static inline uint32_t rpc_ask_bytes(const struct rpc *r, const struct rpc_ask *
 
 /* rpc_timer.c */
 uint64_t rpc_session_rto(const struct rpc_session *s);
-void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns);
+void rpc_session_measure(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns);
 /* The peer was heard while it was down, or while something waited to be sent. */
 void rpc_session_resume(struct rpc *r, struct rpc_session *s);
 void rpc_session_back_off(struct rpc *r, struct rpc_session *s);
+
+/* One sample per round trip counts: the hundred answers of one datagram took the same way, and
+ * would teach the variance that nothing ever varies. */
+static inline void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
+{
+    if (s->fastest_ns == 0 || rtt_ns < s->fastest_ns) {
+        s->fastest_ns = rtt_ns + 1;
+    }
+    if (s->backoff != 0 || r->now_ns - s->sampled_ns >= s->srtt_ns) {
+        rpc_session_measure(r, s, rtt_ns);
+    }
+}
 
 #endif

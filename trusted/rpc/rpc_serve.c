@@ -13,6 +13,19 @@
  * Only the step into EXECUTING makes an event, and no seq is entered twice: at most once.
  */
 
+static NOINLINE bool make_chunk(struct rpc *r, struct rpc_answer **chunk)
+{
+    *chunk = heap_zalloc(r->heap, RPC_CHUNK_SLOTS * sizeof(struct rpc_answer));
+    if (*chunk == NULL) {
+        r->counters.no_memory++;
+        return false;
+    }
+    for (uint32_t i = 0; i < RPC_CHUNK_SLOTS; i++) {
+        (*chunk)[i].next = RPC_NIL;
+    }
+    return true;
+}
+
 /* The record of the slot in which `total` bytes are asked, or NULL. */
 static struct rpc_answer *slot_of(struct rpc *r, struct rpc_session *s, uint32_t slot, size_t total)
 {
@@ -23,17 +36,7 @@ static struct rpc_answer *slot_of(struct rpc *r, struct rpc_session *s, uint32_t
         return NULL;
     }
     chunk = &s->answers[slot / RPC_CHUNK_SLOTS];
-    if (*chunk == NULL) {
-        *chunk = heap_zalloc(r->heap, RPC_CHUNK_SLOTS * sizeof(struct rpc_answer));
-        if (*chunk == NULL) {
-            r->counters.no_memory++;
-            return NULL;
-        }
-        for (uint32_t i = 0; i < RPC_CHUNK_SLOTS; i++) {
-            (*chunk)[i].next = RPC_NIL;
-        }
-    }
-    return answer_at(s, slot);
+    return *chunk != NULL || make_chunk(r, chunk) ? answer_at(s, slot) : NULL;
 }
 
 static void want(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, uint16_t slot,
@@ -127,8 +130,8 @@ static NOINLINE void repeat(struct rpc *r, struct rpc_session *s, struct rpc_ans
     }
 }
 
-bool rpc_answer_request(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
-                        struct rpc_event *ret)
+FLATTEN bool rpc_answer_request(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
+                                struct rpc_event *ret)
 {
     struct rpc_answer *a = slot_of(r, s, f->slot, f->body.n);
 
@@ -442,4 +445,21 @@ void rpc_reply_send(struct rpc *r, struct rpc_request q, size_t n)
     }
     a->state = RPC_ANSWER_KEPT;
     want(r, s, a, q.slot, RPC_WANT_ANSWER);
+}
+
+FLATTEN uint8_t *rpc_reply_small(struct rpc *r, struct rpc_request q, size_t n)
+{
+    struct rpc_session *s = NULL;
+    struct rpc_answer *a = find(r, q, &s);
+
+    if (a == NULL || n > RPC_SMALL_REPLY || n > r->config.message_max ||
+        (a->flags & RPC_ANSWER_BLOCK) != 0) {
+        return NULL;
+    }
+    a->len = (uint32_t)n;
+    a->flags &= (uint8_t)~RPC_WANT_WORKING;
+    a->state = RPC_ANSWER_KEPT;
+    r->counters.responses_out++;
+    want(r, s, a, q.slot, RPC_WANT_ANSWER);
+    return a->u.small;
 }

@@ -25,16 +25,9 @@ static void record(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
     r->counters.rtt_sum_us += us;
 }
 
-/* RFC 6298 §2 with a floor for local networks. One sample per round trip: the hundred answers of
- * one datagram took the same way, and would teach the variance that nothing ever varies. */
-void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
+/* RFC 6298 §2 with a floor for local networks. */
+void rpc_session_measure(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
 {
-    if (s->fastest_ns == 0 || rtt_ns < s->fastest_ns) {
-        s->fastest_ns = rtt_ns + 1;
-    }
-    if (s->srtt_ns != 0 && s->backoff == 0 && r->now_ns - s->sampled_ns < s->srtt_ns) {
-        return;
-    }
     s->sampled_ns = r->now_ns;
     record(r, s, rtt_ns);
     if (rtt_ns > RPC_DEAD_NS) {
@@ -52,9 +45,15 @@ void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
     s->rto_ns =
         s->srtt_ns + (4 * s->rttvar_ns > RPC_RTO_MIN_NS ? 4 * s->rttvar_ns : RPC_RTO_MIN_NS);
     s->backoff = 0;
+    r->latest_srtt_ns = s->srtt_ns;
     /* The fastest answer tells of the way; others waited for what they asked. */
     rpc_window_sample(r, s, s->fastest_ns);
     s->fastest_ns = 0;
+}
+
+uint64_t rpc_latest_rtt_ns(const struct rpc *r)
+{
+    return r->latest_srtt_ns;
 }
 
 /* Once per time-out, however many slots share it. */

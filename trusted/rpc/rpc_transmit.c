@@ -19,6 +19,17 @@ static struct mbytes rest_of(const struct writer *w)
     return (struct mbytes){w->to.p + w->len, room_of(w)};
 }
 
+/* Appends a REQUEST or RESPONSE, and returns where its body belongs. There is room for it. */
+static uint8_t *begin_message(struct writer *w, enum rpc_frame_kind kind, uint16_t slot,
+                              uint32_t seq, uint32_t len)
+{
+    struct writer head = {.to = {w->to.p + w->len, RPC_MESSAGE_FRAME_LEN}};
+
+    put_rpc_message(&head, kind, slot, seq, (uint16_t)len);
+    w->len += RPC_MESSAGE_FRAME_LEN + len;
+    return head.to.p + RPC_MESSAGE_FRAME_LEN;
+}
+
 static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
 {
     if (s->pong_due) {
@@ -55,8 +66,8 @@ static void answer_body(const struct rpc_answer *a, uint16_t slot, struct writer
 {
     const uint8_t *p = (a->flags & RPC_ANSWER_BLOCK) != 0 ? a->u.block.p : a->u.small;
 
-    put_rpc_message(w, RPC_FRAME_RESPONSE, slot, a->seq, (uint16_t)a->len);
-    put_bytes(w, (struct bytes){.p = p, .n = a->len});
+    bytes_copy(begin_message(w, RPC_FRAME_RESPONSE, slot, a->seq, a->len),
+               (struct bytes){.p = p, .n = a->len});
 }
 
 /* Says how far a request has come. Returns the length; what does not fit stays wanted. */
@@ -179,21 +190,11 @@ static NOINLINE size_t probe(const struct rpc *r, const struct rpc_session *s,
     return w.len;
 }
 
-/* Up to MESSAGE_HEAD_MAX bytes: moved as a fixed number where there is room, what is too much is
- * written over by what follows. */
-static void put_head(const struct rpc_ask *a, struct writer *w)
-{
-    if (room_of(w) >= sizeof(a->head)) {
-        memcpy(w->to.p + w->len, a->head, sizeof(a->head));
-        w->len += a->head_len;
-    } else {
-        put_bytes(w, (struct bytes){.p = a->head, .n = a->head_len});
-    }
-}
-
 static bool request(const struct rpc *r, const struct rpc_session *s, const struct rpc_ask *a,
                     uint16_t slot, struct writer *w)
 {
+    uint8_t *to;
+
     if (a->total > r->small_max) {
         size_t n = probe(r, s, a, slot, rest_of(w));
 
@@ -203,10 +204,10 @@ static bool request(const struct rpc *r, const struct rpc_session *s, const stru
     if (RPC_MESSAGE_FRAME_LEN + a->total > room_of(w)) {
         return false;
     }
-    put_rpc_message(w, RPC_FRAME_REQUEST, slot, a->seq, (uint16_t)a->total);
-    put_head(a, w);
-    put_bytes(w, a->key);
-    put_bytes(w, a->value);
+    to = begin_message(w, RPC_FRAME_REQUEST, slot, a->seq, a->total);
+    bytes_copy(to, (struct bytes){a->head, a->head_len});
+    bytes_copy(to + a->head_len, a->key);
+    bytes_copy(to + a->head_len + a->key.n, a->value);
     return true;
 }
 
@@ -227,7 +228,7 @@ static bool requests(struct rpc *r, struct rpc_session *s, struct writer *w)
         if (a->tries < UINT8_MAX) {
             a->tries++;
         }
-        rpc_ask_enqueue(s, &s->waiting, slot);
+        rpc_ask_enqueue(s, &s->waiting, a, slot);
     }
     return true;
 }
@@ -286,8 +287,8 @@ static size_t fill(struct rpc *r, struct rpc_session *s, struct mbytes to)
     return w.len;
 }
 
-static NOINLINE __attribute__((flatten)) bool transmit(struct rpc *r, struct mbytes to,
-                                                       struct abi_addr *ret_addr, size_t *ret_len)
+static NOINLINE FLATTEN bool transmit(struct rpc *r, struct mbytes to, struct abi_addr *ret_addr,
+                                      size_t *ret_len)
 {
     CHECK(to.n >= r->config.datagram_bytes);
     if (!link_empty(&r->closing) && rpc_session_farewell(r, to, ret_addr, ret_len)) {
