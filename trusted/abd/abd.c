@@ -188,6 +188,20 @@ void abd_set_time(struct abd *a, uint64_t now_ns)
     a->now_ns = now_ns;
 }
 
+/* The earlier of `at` and what takes calls to find out. Every turn asks for the deadline. */
+static NOINLINE uint64_t rare_deadline(const struct abd *a, uint64_t at)
+{
+    if (a->batches_n != 0) {
+        uint64_t due = abd_batch_deadline(a);
+
+        at = due < at ? due : at;
+    }
+    if (a->config.collect_ns != 0 && a->collect.at_ns < at && abd_collect_deadline(a) < at) {
+        at = a->collect.at_ns;
+    }
+    return a->sweeping && a->now_ns < at ? a->now_ns : at;
+}
+
 uint64_t abd_deadline(const struct abd *a)
 {
     uint64_t at = a->timers_n > 0 ? a->ops[a->timers[0]].expires_at_ns : ABD_NEVER;
@@ -198,20 +212,15 @@ uint64_t abd_deadline(const struct abd *a)
 
         at = due < at ? due : at;
     }
-    if (a->batches_n != 0) {
-        uint64_t due = abd_batch_deadline(a);
-
-        at = due < at ? due : at;
-    }
     if (abd_sync_deadline(a) < at) {
         at = a->sync.at_ns;
     }
-    if (a->config.collect_ns != 0 && a->collect.at_ns < at && abd_collect_deadline(a) < at) {
-        at = a->collect.at_ns;
-    }
     at = a->clock.due_ns < at ? a->clock.due_ns : at;
     at = a->reaper.at_ns < at ? a->reaper.at_ns : at;
-    return a->sweeping && a->now_ns < at ? a->now_ns : at;
+    if (a->batches_n != 0 || a->sweeping || (a->config.collect_ns != 0 && a->collect.at_ns < at)) {
+        return rare_deadline(a, at);
+    }
+    return at;
 }
 
 /* ---- life ---- */
@@ -288,16 +297,6 @@ struct abd_past abd_past(const struct abd *a)
 
 /* ---- the door ---- */
 
-static void start_output(struct abd *a, struct abd_out *out)
-{
-    if (a->limbo != NULL) {
-        heap_free(a->heap, a->limbo, a->limbo_n);
-        a->limbo = NULL;
-    }
-    out->calls_n = out->cancels_n = 0;
-    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
-}
-
 /* Such an event makes nothing due at once, which saves looking for what is. */
 static bool is_of_one_key(const struct abd_in *in)
 {
@@ -318,16 +317,12 @@ static bool is_of_one_key(const struct abd_in *in)
     }
 }
 
-void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out)
+static NOINLINE void step_any(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
-    bool from_peer =
-        in->kind != ABD_IN_REQUEST && in->kind != ABD_IN_TIMER && in->kind != ABD_IN_RECONFIGURE;
-
-    CHECK(in->now_ns >= a->now_ns);
-    CHECK(!from_peer || (in->peer < a->config.members_n && in->peer != a->config.self));
-    a->now_ns = in->now_ns;
-    a->takes_lazy = in->takes_lazy;
-    start_output(a, out);
+    if (a->limbo != NULL) {
+        heap_free(a->heap, a->limbo, a->limbo_n);
+        a->limbo = NULL;
+    }
     switch (in->kind) {
     case ABD_IN_REQUEST:
         abd_on_request(a, in, out);
@@ -353,4 +348,27 @@ void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out)
         break;
     }
     out->again = !is_of_one_key(in) && abd_deadline(a) <= a->now_ns;
+}
+
+/* The frequent events need nothing before or after them, so this only jumps to their handlers. */
+void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    CHECK(in->now_ns >= a->now_ns);
+    a->now_ns = in->now_ns;
+    a->takes_lazy = in->takes_lazy;
+    out->calls_n = out->cancels_n = 0;
+    out->have_reply = out->have_answer = out->have_lazy = out->again = out->starved = false;
+    if (in->kind == ABD_IN_REQUEST) {
+        (a->limbo == NULL && is_of_one_key(in) ? abd_on_request : step_any)(a, in, out);
+        return;
+    }
+    CHECK((in->peer < a->config.members_n && in->peer != a->config.self) ||
+          in->kind == ABD_IN_TIMER || in->kind == ABD_IN_RECONFIGURE);
+    if (a->limbo != NULL || !is_of_one_key(in)) {
+        step_any(a, in, out);
+    } else if (in->kind == ABD_IN_ASK) {
+        abd_on_ask(a, in, out);
+    } else {
+        abd_on_call_ended(a, in, out);
+    }
 }

@@ -230,6 +230,8 @@ enum abd_plant {
     ABD_PLANT_TXN_NEW_VERSION,
     ABD_PLANT_TXN_LOSES_LEASE,
     ABD_PLANT_TXN_CLEARS_CHANGED,
+    ABD_PLANT_LAZY_COUNTS,
+    ABD_PLANT_NO_CARRY,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */

@@ -117,7 +117,7 @@ static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store
     if (is_named(&ask->name)) {
         TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &note));
     }
-    TRY(abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out));
+    TRY(abd_take_in(a, ask, &applied, out));
     if (!applied) {
         TRY(abd_find(a, ask->key, ret_held));
         if (tag_compare(ret_held->tag, ask->tag) > 0) {
@@ -188,20 +188,41 @@ static const struct question {
     [PEER_COLLECT] = {abd_gc_on_ask, .passes_barriers = true},
 };
 
-void abd_on_ask(struct abd *a, const struct abd_in *in, struct abd_out *out)
+static const struct question *question_of(enum peer_ask_kind kind)
 {
-    const struct peer_ask *ask = in->ask;
-    bool is_known = (size_t)ask->kind < sizeof(questions) / sizeof(questions[0]);
-    const struct question *q = &questions[is_known ? ask->kind : 0];
+    return &questions[(size_t)kind < sizeof(questions) / sizeof(questions[0]) ? kind : 0];
+}
 
-    out->have_answer = true;
-    if ((a->gc.worn & abd_bit(in->peer)) != 0 ||
-        (ask->gc != a->gc.gc && !q->passes_barriers && abd_gc_refuses(a, ask->gc))) {
-        a->counters.gc_refused++;
-        abd_refuse(out, ERR_EPOCH);
-    } else if (q->answer == NULL || (q->has_key && (ask->key.n == 0 || ask->key.n > KEY_MAX))) {
+static ALWAYS_INLINE void answer(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    const struct question *q = question_of(in->ask->kind);
+
+    if (q->answer == NULL || (q->has_key && in->ask->key.n - 1 >= KEY_MAX)) {
         abd_refuse(out, ERR_MALFORMED);
     } else {
         q->answer(a, in, out);
+    }
+}
+
+static NOINLINE void judge_stamp(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    const struct peer_ask *ask = in->ask;
+
+    if ((a->gc.worn & abd_bit(in->peer)) != 0 ||
+        (!question_of(ask->kind)->passes_barriers && abd_gc_refuses(a, ask->gc))) {
+        a->counters.gc_refused++;
+        abd_refuse(out, ERR_EPOCH);
+    } else {
+        answer(a, in, out);
+    }
+}
+
+void abd_on_ask(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    out->have_answer = true;
+    if (in->ask->gc != a->gc.gc || (a->gc.worn & abd_bit(in->peer)) != 0) {
+        judge_stamp(a, in, out);
+    } else {
+        answer(a, in, out);
     }
 }

@@ -36,48 +36,29 @@ RESULT abd_name_admit(const struct abd *a, const struct client_request *r)
     return a->notes.bytes < 2 * a->config.notes_bytes ? OK : ERR_FULL;
 }
 
-RESULT abd_attempt_begin(struct abd *a, const struct write_name *name, struct bytes key,
-                         struct abd_note **ret)
-{
-    enum err err = notes_need(&a->notes, name, key, (uint32_t)a->config.epoch, true, ret);
-
-    if (err == ERR_ENCLAVE_MEMORY) {
-        return ERR_FULL;
-    }
-    return err == OK ? OK : ERR_USAGE;
-}
-
 RESULT abd_attempt_plan(struct abd *a, struct abd_op *op)
 {
-    const struct write_plan p = {.kind = PLAN_PUT,
-                                 .claim = op->name.claim,
-                                 .tag = op->vote.tag,
-                                 .form = (uint8_t)FORM_OF(&op->vote),
-                                 .has_data = true};
-    struct abd_note *n = a->blank_note;
+    const struct write_plan p = abd_plan_of(op);
+    struct abd_note *n;
 
-    if (n != NULL) {
-        n->plan = p;
-        notes_set_data(&a->notes, n, op->value, op->vote.value_len, 0);
-        notes_set_open(&a->notes, n, true);
-        a->blank_note = NULL;
-    } else {
-        TRY(abd_plan_check(a, &op->name, abd_key(op), &p, &n));
-        abd_plan_set(a, n, &p, (struct mbytes){op->value, op->vote.value_len}, 0);
+    if (a->blank_note != NULL) {
+        abd_attempt_plan_first(a, op);
+        return OK;
     }
+    TRY(abd_plan_check(a, &op->name, abd_key(op), &p, &n));
+    abd_plan_set(a, n, &p, (struct mbytes){op->value, op->vote.value_len}, 0);
     op->has_plan = true;
     op->vote.origin = op->name;
     return OK;
 }
 
-bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct abd_out *out)
+bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct store_write *w,
+                          struct abd_out *out)
 {
-    struct abd_note *n = notes_find(&a->notes, &op->name, abd_key(op));
-    bool applied;
+    struct abd_note *n = notes_find(&a->notes, &op->name, w->key);
 
     if (n == NULL || n->name.claim != 0 || n->is_unconfirmed || op->vote.origin.use != NAME_TAKE ||
-        abd_keep(a, abd_key(op), op->vote.tag, FORM_OF(&op->vote), abd_value(op), &applied, out) !=
-            OK) {
+        abd_keep(a, w, out) != OK) {
         return false;
     }
     n->passed = op->vote.tag;

@@ -9,7 +9,6 @@
 
 enum {
     MS = 1000000,
-    READING_AHEAD_MS = 5000, /* A host cannot tell clients a time that is further ahead. */
     CONFIRM_AHEAD_MS = 1500, /* Until then the next write of its lane usually replaces a note. */
     SWEEP_STEP = 256,
     SETTLEMENTS_MAX = 16,
@@ -81,17 +80,6 @@ void abd_clock_wake(struct abd *a)
 static uint64_t own_ms(const struct abd *a)
 {
     return a->clock.runs ? a->clock.own_offset + a->now_ns / MS : a->clock.agreed;
-}
-
-uint64_t abd_clock_now(const struct abd *a)
-{
-    return a->clock.offset + a->now_ns / MS;
-}
-
-bool abd_clock_is_current(const struct abd *a)
-{
-    return a->clock.runs && (abd_clock_now(a) <= a->clock.agreed + READING_AHEAD_MS ||
-                             abd_has_plant(a, ABD_PLANT_NO_END));
 }
 
 /* A host that is behind the majority catches up. */

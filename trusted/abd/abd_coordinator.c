@@ -210,8 +210,8 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     return OK;
 }
 
-static RESULT take_value(struct abd *a, struct abd_op *op, const struct client_request *r,
-                         struct abd_out *out)
+static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
+                                       const struct client_request *r, struct abd_out *out)
 {
     size_t head_len = r->terms.ttl_ms != 0 ? VALUE_HEAD_LEN : 0;
 
@@ -230,8 +230,8 @@ static RESULT take_value(struct abd *a, struct abd_op *op, const struct client_r
     return OK;
 }
 
-RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
-                         struct abd_out *out)
+static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                                  struct abd_out *out)
 {
     switch (r->op) {
     case CLIENT_GET:
@@ -261,8 +261,14 @@ RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_r
     return OK;
 }
 
-static RESULT start_named(struct abd *a, struct abd_op *op, const struct client_request *r,
-                          struct abd_out *out)
+RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out)
+{
+    return start(a, op, r, out);
+}
+
+static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op,
+                                        const struct client_request *r, struct abd_out *out)
 {
     struct abd_note *note;
     enum err err;
@@ -274,7 +280,7 @@ static RESULT start_named(struct abd *a, struct abd_op *op, const struct client_
         return abd_repeat_start(a, op, r, out);
     }
     a->blank_note = note->name.claim == 0 && note->plan.kind == PLAN_NONE ? note : NULL;
-    err = abd_start_request(a, op, r, out);
+    err = start(a, op, r, out);
     a->blank_note = NULL;
     return err;
 }
@@ -318,7 +324,7 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     op->user = in->user;
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_QUERY; /* taken, whatever comes */
-    err = (is_named(&r->name) ? start_named : abd_start_request)(a, op, r, out);
+    err = is_named(&r->name) ? start_named(a, op, r, out) : abd_start_request(a, op, r, out);
     if (err != OK) {
         abd_finish(a, op, err, out);
     }

@@ -113,9 +113,9 @@ bool abd_direct_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
     rmw->ballot = ask.ballot;
     rmw->in_doubt = true;
     rmw->deciders = partner;
-    abd_op_enter(a, op, ABD_PHASE_DIRECT, out);
-    abd_round_narrow(a, &op->round, partner);
-    abd_round_call(a, &op->round, partner, out)->ask = ask;
+    op->phase = ABD_PHASE_DIRECT;
+    op->vote.refused = 0;
+    abd_round_ask_one(a, &op->round, (uint8_t)__builtin_ctz(partner), out)->ask = ask;
     return true;
 }
 
@@ -127,11 +127,9 @@ void abd_direct_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
 }
 
 /* Stores the result and closes its note. False: it has been claimed, or there is no room. */
-static bool complete(struct abd *a, struct abd_op *op, struct abd_out *out)
+static bool complete(struct abd *a, struct abd_op *op, struct store_write *w, struct abd_out *out)
 {
-    const struct abd_proposal *p = &op->rmw->own;
     struct abd_note *n = NULL;
-    bool applied;
 
     if (is_named(&op->name)) {
         n = notes_find(&a->notes, &op->name, abd_key(op));
@@ -139,8 +137,7 @@ static bool complete(struct abd *a, struct abd_op *op, struct abd_out *out)
             return false;
         }
     }
-    if (abd_keep(a, abd_key(op), op->vote.tag, FORM_OF(p), (struct bytes){p->value, p->len},
-                 &applied, out) != OK) {
+    if (abd_keep(a, w, out) != OK) {
         return false;
     }
     if (n != NULL) {
@@ -152,13 +149,11 @@ static bool complete(struct abd *a, struct abd_op *op, struct abd_out *out)
     return true;
 }
 
-static void tell_others(struct abd *a, struct abd_op *op, uint8_t partner, struct abd_out *out)
+static NOINLINE void call_others(struct abd *a, struct abd_op *op, uint8_t partner,
+                                 struct abd_out *out)
 {
     const struct peer_ask ask = question(op, PEER_APPLY);
 
-    if (abd_copy_lazily(a, &ask, partner, out)) {
-        return;
-    }
     abd_op_enter(a, op, ABD_PHASE_COMMIT, out);
     for (struct abd_call *c = abd_round_call(a, &op->round, a->all & (uint8_t)~partner, out);
          c != out->calls + out->calls_n; c++) {
@@ -170,12 +165,17 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
                            const struct peer_answer *m, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
+    struct store_write w = {abd_successor(rmw->base, rmw->own.op),
+                            abd_key(op),
+                            {rmw->own.value, rmw->own.len},
+                            FORM_OF(&rmw->own),
+                            false};
     struct record *r;
 
     (void)m;
     a->counters.rmw_direct++;
-    op->vote.tag = abd_successor(rmw->base, rmw->own.op);
-    if (!complete(a, op, out)) {
+    op->vote.tag = w.tag;
+    if (!complete(a, op, &w, out)) {
         rmw->ballot = abd_first_ballot(a); /* COMMIT takes no direct one. */
         rmw->applied = bit;
         abd_rmw_commit(a, op, out);
@@ -185,7 +185,9 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
     if (r != NULL && tag_compare(r->base, rmw->base) == 0) {
         record_drop(a, r);
     }
-    tell_others(a, op, bit, out);
+    if (!abd_copy_lazily(a, op, &w, bit, out)) {
+        call_others(a, op, bit, out);
+    }
     abd_finish(a, op, OK, out);
 }
 
@@ -193,10 +195,10 @@ void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
 
 static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
 {
-    const struct tag tag = abd_successor(ask->tag, ask->op);
+    struct store_write w = {abd_successor(ask->tag, ask->op), ask->key, ask->value, FORM_OF(ask),
+                            false};
     struct abd_note *n = NULL;
     struct store_entry e;
-    bool applied;
 
     if (!is_in_ring(a, from) || partner_of(a, from) != a->config.self ||
         ask->ballot != direct_ballot(a, from) || ask->op.owner != from || ask->name.claim != 0 ||
@@ -215,10 +217,10 @@ static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, st
     if (is_named(&ask->name)) {
         TRY(abd_plan_accept_rmw(a, ask, &n));
     }
-    TRY(abd_keep(a, ask->key, tag, FORM_OF(ask), ask->value, &applied, out));
+    TRY(abd_keep(a, &w, out));
     if (n != NULL) { /* ONCE-5 */
         n->is_hearsay = false;
-        notes_set_passed(&a->notes, n, tag, true);
+        notes_set_passed(&a->notes, n, w.tag, true);
         notes_set_open(&a->notes, n, false);
     }
     abd_remember(a, ask->op, false, true);

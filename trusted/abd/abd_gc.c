@@ -106,9 +106,9 @@ static const struct abd_listed *find(const struct abd *a, struct bytes key)
     return NULL;
 }
 
-bool abd_gc_is_listed(const struct abd *a, struct bytes key)
+bool abd_gc_lists(const struct abd *a, struct bytes key)
 {
-    return a->gc.listed_n != 0 && find(a, key) != NULL;
+    return find(a, key) != NULL;
 }
 
 bool abd_gc_is_dead(const struct abd *a, struct bytes key, struct tag tag)

@@ -348,18 +348,34 @@ struct tag abd_seen_tag(const struct abd *a, struct tag held);
 bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag);
 /* ABD-17 */
 bool abd_tag_plausible(struct abd *a, struct bytes key, struct tag tag);
-/* store_apply, giving up tails for memory. */
-RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                struct bytes value, bool *ret_applied, struct abd_out *out);
+/* store_write of any form, giving up tails for memory. */
+RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out);
+
+/* The same, without a further call for the usual value. */
+static inline RESULT abd_keep(struct abd *a, struct store_write *w, struct abd_out *out)
+{
+    if (abd_has_plant(a, ABD_PLANT_NO_CARRY) && (w->tag.writer & TAG_CREATED) == 0) {
+        w->tag.writer %= TAG_LAP;
+    }
+    if (w->form == VALUE_PLAIN && a->gc.listed_n == 0) {
+        abd_note_tag(a, w->tag);
+        a->sync.has_news = true;
+        if (store_write(a->store, w) == OK) {
+            return OK;
+        }
+    }
+    return abd_keep_any(a, w, out);
+}
+
 /* ABD-11: puts a value back that does not open here. OK also when something newer stands here by
  * now, which is as good. */
 RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value);
 /* MALFORMED or POLICY unless a peer can have sent this. */
 RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
                        struct bytes value);
-/* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. */
-RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                   struct bytes value, bool *ret_applied, struct abd_out *out);
+/* ABD-3, ABD-12, ABD-17: what a peer wants this replica to hold. ret_applied may be NULL. */
+RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, bool *ret_applied,
+                   struct abd_out *out);
 /* ABD-4: a tag of ours above *tag and above all that this replica has seen or given out.
  * UNAVAILABLE when the key's tags are used up; LOST. */
 RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag);
@@ -451,10 +467,10 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* ---- abd_write.c: put and delete ---- */
 
 void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out);
-/* ABD-25: a majority holds the value of this APPLY; hands it to the driver for the other members.
- * Returns false if they have to be called instead. */
-bool abd_copy_lazily(struct abd *a, const struct peer_ask *ask, uint8_t holders,
-                     struct abd_out *out);
+/* ABD-25: a majority holds what the operation wrote; hands it to the driver for the other
+ * members. Returns false if they have to be called instead. */
+bool abd_copy_lazily(struct abd *a, const struct abd_op *op, const struct store_write *w,
+                     uint8_t holders, struct abd_out *out);
 /* ONCE-3: writes under op->vote.tag, which is above what a majority held. */
 void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out);
 void abd_write_restart(struct abd *a, struct abd_op *op, struct abd_out *out);
@@ -516,7 +532,12 @@ static inline uint64_t abd_gc_floor(const struct abd *a)
 }
 
 /* COL-5: the key takes part in no read-modify-write. */
-bool abd_gc_is_listed(const struct abd *a, struct bytes key);
+bool abd_gc_lists(const struct abd *a, struct bytes key);
+static inline bool abd_gc_is_listed(const struct abd *a, struct bytes key)
+{
+    return a->gc.listed_n != 0 && abd_gc_lists(a, key);
+}
+
 /* COL-5: this is the tombstone that is being collected: acknowledged, not kept. */
 bool abd_gc_is_dead(const struct abd *a, struct bytes key, struct tag tag);
 void abd_gc_on_ask(struct abd *a, const struct abd_in *in, struct abd_out *out);

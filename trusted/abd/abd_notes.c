@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/abd_notes.h"
 
+#include "common/check.h"
+
 enum { FIRST_SHIFT = 64 - 5, KEY_STEP = 32, NEIGHBOURS = 16 };
 
 _Static_assert(NEIGHBOURS <= 1 << (64 - FIRST_SHIFT), "the smallest table has as many heads");
@@ -170,15 +172,14 @@ static struct abd_note *match(struct abd_note *n, const struct write_name *name,
     return n;
 }
 
-__attribute__((flatten)) struct abd_note *
-notes_find(const struct abd_notes *t, const struct write_name *name, struct bytes key)
+FLATTEN struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,
+                                    struct bytes key)
 {
     return match(first_in_lane(t, name->lane), name, key);
 }
 
-__attribute__((flatten)) RESULT notes_need(struct abd_notes *t, const struct write_name *name,
-                                           struct bytes key, uint32_t epoch, bool optional,
-                                           struct abd_note **ret)
+FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
+                          uint32_t epoch, bool optional, struct abd_note **ret)
 {
     struct abd_note *former = first_in_lane(t, name->lane), *n;
 
@@ -210,7 +211,7 @@ __attribute__((flatten)) RESULT notes_need(struct abd_notes *t, const struct wri
     n->is_hearsay = n->is_final = n->is_tended = n->is_urgent = false;
     n->age = 0;
     n->key_len = (uint16_t)key.n;
-    memcpy(n->key, key.p, key.n);
+    bytes_copy(n->key, key);
     *ret = n;
     return OK;
 }

@@ -14,6 +14,8 @@
 /* ONCE-10: a replica that is past the end of a write has promised this claim. */
 static const uint32_t CLAIM_LATE = UINT32_C(1) << 28;
 
+enum { ABD_READING_AHEAD_MS = 5000 }; /* A host cannot tell clients a time that is further ahead. */
+
 /* ---- abd_plan.c: what every replica does with names ---- */
 
 int plan_compare(const struct write_plan *x, const struct write_plan *y);
@@ -84,16 +86,49 @@ void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
 /* Whether this replica takes a request with that name now. TIMEOUT, FULL, UNAVAILABLE. */
 RESULT abd_name_admit(const struct abd *a, const struct client_request *r);
 /* Makes the note of a write that this replica coordinates. FULL, USAGE. */
-RESULT abd_attempt_begin(struct abd *a, const struct write_name *name, struct bytes key,
-                         struct abd_note **ret);
+static inline RESULT abd_attempt_begin(struct abd *a, const struct write_name *name,
+                                       struct bytes key, struct abd_note **ret)
+{
+    enum err err = notes_need(&a->notes, name, key, (uint32_t)a->config.epoch, true, ret);
+
+    if (err == ERR_ENCLAVE_MEMORY) {
+        return ERR_FULL;
+    }
+    return err == OK ? OK : ERR_USAGE;
+}
+
 /* Accepts the operation's tag as its plan here. The note borrows the value. */
 RESULT abd_attempt_plan(struct abd *a, struct abd_op *op);
+
+static inline struct write_plan abd_plan_of(const struct abd_op *op)
+{
+    return (struct write_plan){.kind = PLAN_PUT,
+                               .claim = op->name.claim,
+                               .tag = op->vote.tag,
+                               .form = (uint8_t)FORM_OF(&op->vote),
+                               .has_data = true};
+}
+
+/* The same while a->blank_note is the operation's note, when nothing can be against it. */
+static inline void abd_attempt_plan_first(struct abd *a, struct abd_op *op)
+{
+    struct abd_note *n = a->blank_note;
+
+    n->plan = abd_plan_of(op);
+    notes_set_data(&a->notes, n, op->value, op->vote.value_len, 0);
+    notes_set_open(&a->notes, n, true);
+    a->blank_note = NULL;
+    op->has_plan = true;
+    op->vote.origin = op->name;
+}
+
 /* The attempt has ended with `status`, under `tag` if that is OK. Returns what may be answered. */
 enum err abd_attempt_end(struct abd *a, const struct write_name *name, struct bytes key,
                          enum err status, struct tag tag);
 /* The common end of a put: a peer has taken its first attempt, and nobody has claimed it. Stores
- * it here and closes its note, so that it goes on without a name. False: that is not the case. */
-bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct abd_out *out);
+ * `w` here and closes its note, so that it goes on without a name. False: that is not the case. */
+bool abd_attempt_complete(struct abd *a, struct abd_op *op, struct store_write *w,
+                          struct abd_out *out);
 /* The operation is done with its value, which goes to the note if that still needs it. */
 void abd_attempt_hand_over(struct abd *a, struct abd_op *op);
 /* Ends a named attempt that waits for a member that is down: a claim can do without it. */
@@ -127,9 +162,18 @@ void abd_clock_wake(struct abd *a);
 /* a->clock.due_ns has come. */
 void abd_clock_serve(struct abd *a, struct abd_out *out);
 /* The group's time as this replica estimates it. */
-uint64_t abd_clock_now(const struct abd *a);
+static inline uint64_t abd_clock_now(const struct abd *a)
+{
+    return a->clock.offset + a->now_ns / UINT64_C(1000000);
+}
+
 /* Whether a majority has lately confirmed that estimate. */
-bool abd_clock_is_current(const struct abd *a);
+static inline bool abd_clock_is_current(const struct abd *a)
+{
+    return a->clock.runs && (abd_clock_now(a) <= a->clock.agreed + ABD_READING_AHEAD_MS ||
+                             abd_has_plant(a, ABD_PLANT_NO_END));
+}
+
 /* ONCE-16: voters without notes have come since a write with this end began. */
 bool abd_clock_is_of_former_founding(const struct abd *a, uint64_t end_ms);
 struct clock_marks abd_clock_marks(const struct abd *a);

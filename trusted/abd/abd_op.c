@@ -80,8 +80,8 @@ void abd_op_reply(struct abd *a, const struct abd_op *op, enum err status, struc
     }
 }
 
-/* Answers the client; then the operation ends, or its last calls go on as a tail (ABD-14). */
-void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
+static NOINLINE void finish_any(struct abd *a, struct abd_op *op, enum err status,
+                                struct abd_out *out)
 {
     bool lends = false;
 
@@ -128,6 +128,19 @@ void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_ou
         op->value = NULL;
         op->value_cap = 0;
     }
+    abd_op_give(a, op);
+}
+
+/* Answers the client; then the operation ends, or its last calls go on as a tail (ABD-14). */
+void abd_finish(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
+{
+    if (status != OK || op->kind != ABD_OP_WRITE || is_named(&op->name) || op->repeat != NULL ||
+        op->round.outstanding != 0) {
+        finish_any(a, op, status, out);
+        return;
+    }
+    abd_reply_now(a, op->user, OK, out);
+    out->reply.response.tag = op->vote.tag;
     abd_op_give(a, op);
 }
 

@@ -109,8 +109,8 @@ RESULT abd_plan_accept(struct abd *a, const struct write_name *name, struct byte
 
 /* ONCE-4: the value that is about to be replaced is the answer. If there is no room for it the
  * write is done all the same, and only a repetition misses the answer. */
-static RESULT set_with_old_value(struct abd *a, struct abd_note *n, const struct peer_ask *ask,
-                                 struct write_plan *p)
+static NOINLINE RESULT set_with_old_value(struct abd *a, struct abd_note *n,
+                                          const struct peer_ask *ask, struct write_plan *p)
 {
     struct mbytes old = {0};
     struct store_entry e;
@@ -251,31 +251,57 @@ static bool is_fenced(const struct abd *a, const struct abd_note *n, struct tag 
     return is_claimed && (n->plan.claim != n->name.claim || !plan_leads_to(&n->plan, tag));
 }
 
-RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
-                    struct tag tag, bool applied)
+static NOINLINE void note_passed(struct abd *a, struct abd_note *n, struct tag tag)
+{
+    n->is_hearsay = false;
+    notes_set_passed(&a->notes, n, tag, true);
+    abd_note_changed(a, n);
+}
+
+/* The value was held already, or something newer is. */
+static NOINLINE RESULT pass_unapplied(struct abd *a, struct abd_note *n, struct tag tag)
 {
     struct store_entry e;
 
+    if (!n->is_hearsay && tag_compare(n->passed, tag) == 0) {
+        return OK;
+    }
+    TRY(abd_find(a, note_key(n), &e));
+    if (tag_compare(e.tag, tag) != 0 && is_fenced(a, n, tag)) {
+        return abd_has_plant(a, ABD_PLANT_NO_FENCE) ? OK : ERR_REPLAY;
+    }
+    if (n->name.end_ms > a->clock.ended) {
+        note_passed(a, n, tag);
+    }
+    return OK;
+}
+
+/* The plan is accepted and carried out at once, which leaves abd_note_changed little to do. */
+static void pass_taken(struct abd *a, struct abd_note *n, uint32_t claim, struct tag tag)
+{
+    n->plan = (struct write_plan){.kind = PLAN_PUT, .claim = claim, .tag = tag};
+    n->name.claim = claim;
+    n->is_hearsay = false;
+    notes_set_open(&a->notes, n, false);
+    notes_set_passed(&a->notes, n, tag, true);
+    if (n->data != NULL || n->name.end_ms <= a->clock.agreed) {
+        abd_note_changed(a, n);
+    }
+}
+
+RESULT abd_pass_end(struct abd *a, struct abd_note *n, const struct write_name *name,
+                    struct tag tag, bool applied)
+{
     if (n == NULL) {
         return OK;
     }
     if (name->use == NAME_TAKE) {
-        n->plan = (struct write_plan){.kind = PLAN_PUT, .claim = name->claim, .tag = tag};
-        n->name.claim = name->claim;
-    } else if (!applied && !n->is_hearsay && tag_compare(n->passed, tag) == 0) {
-        return OK;
-    } else if (!applied) {
-        TRY(abd_find(a, note_key(n), &e));
-        if (tag_compare(e.tag, tag) != 0 && is_fenced(a, n, tag)) {
-            return abd_has_plant(a, ABD_PLANT_NO_FENCE) ? OK : ERR_REPLAY;
-        }
-        if (n->name.end_ms <= a->clock.ended) {
-            return OK;
-        }
+        pass_taken(a, n, name->claim, tag);
+    } else if (applied) {
+        note_passed(a, n, tag);
+    } else {
+        return pass_unapplied(a, n, tag);
     }
-    n->is_hearsay = false;
-    notes_set_passed(&a->notes, n, tag, true);
-    abd_note_changed(a, n);
     return OK;
 }
 
@@ -286,14 +312,11 @@ void abd_note_confirm(struct abd *a, struct abd_note *n, struct tag tag)
     }
 }
 
-RESULT abd_apply(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
+static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
 {
     struct abd_note *n;
     bool applied;
 
-    if (!is_named(&ask->name)) {
-        return abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out);
-    }
     if (ask->name.use == NAME_PLAN) {
         const struct write_plan p = {.kind = PLAN_PUT,
                                      .claim = ask->name.claim,
@@ -305,22 +328,28 @@ RESULT abd_apply(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
         return abd_plan_accept(a, &ask->name, ask->key, &p, ask->value);
     }
     TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &n));
-    TRY(abd_take_in(a, ask->key, ask->tag, FORM_OF(ask), ask->value, &applied, out));
+    TRY(abd_take_in(a, ask, &applied, out));
     return abd_pass_end(a, n, &ask->name, ask->tag, applied);
+}
+
+RESULT abd_apply(struct abd *a, const struct peer_ask *ask, struct abd_out *out)
+{
+    return is_named(&ask->name) ? apply_named(a, ask, out) : abd_take_in(a, ask, NULL, out);
 }
 
 RESULT abd_keep_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
                         const struct bytes *value, struct abd_out *out)
 {
     const struct tag tag = abd_successor(ask->tag, ask->op);
+    struct store_write w = {.tag = tag, .key = ask->key, .form = form};
     struct abd_note *n = NULL;
-    bool applied = false;
 
     if (is_named(&ask->name)) {
         TRY(abd_pass_begin(a, &ask->name, ask->key, tag, &n));
     }
     if (value != NULL) {
-        TRY(abd_keep(a, ask->key, tag, form, *value, &applied, out));
+        w.value = *value;
+        TRY(abd_keep(a, &w, out));
     }
-    return abd_pass_end(a, n, &ask->name, tag, applied);
+    return abd_pass_end(a, n, &ask->name, tag, w.applied);
 }

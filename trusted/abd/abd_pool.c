@@ -18,7 +18,7 @@ static void timer_set(struct abd *a, size_t at, uint16_t place)
     a->ops[place].timer_at = (uint16_t)at;
 }
 
-static void sift_up(struct abd *a, size_t at)
+static NOINLINE void sift_up(struct abd *a, size_t at)
 {
     uint16_t place = a->timers[at];
 
@@ -29,7 +29,7 @@ static void sift_up(struct abd *a, size_t at)
     timer_set(a, at, place);
 }
 
-static void sift_down(struct abd *a, size_t at)
+static NOINLINE void sift_down(struct abd *a, size_t at)
 {
     uint16_t place = a->timers[at];
 
@@ -51,14 +51,19 @@ static void sift_down(struct abd *a, size_t at)
     timer_set(a, at, place);
 }
 
-static void timer_enter(struct abd *a, struct abd_op *op)
+static void timer_enter(struct abd *a, struct abd_op *op, uint16_t place)
 {
-    CHECK(a->timers_n < a->config.ops_max);
-    a->timers[a->timers_n++] = abd_place(a, op);
-    sift_up(a, a->timers_n - 1U);
+    const uint16_t at = a->timers_n++;
+
+    CHECK(at < a->config.ops_max);
+    a->timers[at] = place;
+    op->timer_at = at;
+    if (at > 0 && expiry(a, (at - 1U) / 2) > op->expires_at_ns) {
+        sift_up(a, at);
+    }
 }
 
-static void timer_leave(struct abd *a, struct abd_op *op)
+static ALWAYS_INLINE void timer_leave(struct abd *a, struct abd_op *op)
 {
     uint16_t at = op->timer_at;
     uint16_t last;
@@ -70,8 +75,10 @@ static void timer_leave(struct abd *a, struct abd_op *op)
     last = a->timers[--a->timers_n];
     if (at != a->timers_n) {
         timer_set(a, at, last);
-        sift_up(a, at);
-        sift_down(a, a->ops[last].timer_at);
+        if (a->ops[last].expires_at_ns != op->expires_at_ns) {
+            sift_up(a, at);
+            sift_down(a, a->ops[last].timer_at);
+        }
     }
 }
 
@@ -80,7 +87,7 @@ static void timer_leave(struct abd *a, struct abd_op *op)
 /* Times that parts of the index are paged out for one block; a long one may need many pages. */
 enum { RELIEF_MIN = 16, RELIEF_SHARE = 2048 };
 
-bool abd_relieve(struct abd *a, struct abd_out *out)
+NOINLINE bool abd_relieve(struct abd *a, struct abd_out *out)
 {
     struct abd_op *op;
 
@@ -97,7 +104,7 @@ bool abd_relieve(struct abd *a, struct abd_out *out)
     return true;
 }
 
-void *abd_alloc(struct abd *a, size_t n, struct abd_out *out)
+static NOINLINE void *alloc_with_relief(struct abd *a, size_t n, struct abd_out *out)
 {
     size_t tries = RELIEF_MIN + n / RELIEF_SHARE;
     void *p;
@@ -107,6 +114,13 @@ void *abd_alloc(struct abd *a, size_t n, struct abd_out *out)
     } while (p == NULL && (abd_relieve(a, out) || (tries-- > 0 && store_relieve(a->store))));
     out->starved = out->starved || p == NULL;
     return p;
+}
+
+void *abd_alloc(struct abd *a, size_t n, struct abd_out *out)
+{
+    void *p = heap_alloc(a->heap, n);
+
+    return p != NULL ? p : alloc_with_relief(a, n, out);
 }
 
 void *abd_alloc_lasting(struct abd *a, size_t n, struct abd_out *out)
@@ -156,7 +170,7 @@ static RESULT key_set(struct abd *a, struct abd_op *op, struct bytes key, struct
             return ERR_ENCLAVE_MEMORY;
         }
     }
-    memcpy(op->key, key.p, key.n);
+    bytes_copy(op->key, key);
     op->key_len = (uint16_t)key.n;
     return OK;
 }
@@ -192,7 +206,6 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     if (place >= a->used_n) {
         a->used_n = (uint16_t)(place + 1);
     }
-    op->timer_at = ABD_NONE;
     abd_round_open(a, &op->round, place);
     op->value = NULL;
     op->rmw = NULL;
@@ -204,13 +217,13 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     op->vote.tombstone = op->vote.headed = op->vote.damaged = op->stale = op->doubt = false;
     op->expires_at_ns = expires_at_ns;
     op->gc = abd_flight_enter(a);
-    timer_enter(a, op);
+    timer_enter(a, op, place);
     a->counters.ops++;
     *ret = op;
     return OK;
 }
 
-static void forget_repair(struct abd *a, const struct abd_op *op)
+static NOINLINE void forget_repair(struct abd *a, const struct abd_op *op)
 {
     for (uint16_t i = 0; i < a->repairs_n; i++) {
         if (a->repairs[i] == abd_place(a, op)) {
@@ -239,7 +252,9 @@ void abd_op_give(struct abd *a, struct abd_op *op)
     timer_leave(a, op);
     abd_round_clear_alarm(a, &op->round);
     key_free(a, op);
-    abd_rmw_free(a, op);
+    if (op->rmw != NULL) {
+        abd_rmw_free(a, op);
+    }
     heap_free(a->heap, op->value, op->value_cap);
     op->phase = ABD_PHASE_FREE;
     op->next_free = a->free_head;

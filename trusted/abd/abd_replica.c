@@ -2,7 +2,7 @@
 #include "common/check.h"
 #include "trusted/abd/abd_internal.h"
 
-RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
+NOINLINE RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
 {
     enum err err;
 
@@ -57,30 +57,27 @@ bool abd_seen_plausible(struct abd *a, struct bytes key, struct tag tag)
     return true;
 }
 
-/* NOLINTNEXTLINE(readability-function-size): what store_apply takes, and the output */
-RESULT abd_keep(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                struct bytes value, bool *ret_applied, struct abd_out *out)
+NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_out *out)
 {
     enum err err;
 
-    if (a->gc.listed_n != 0 && abd_gc_is_dead(a, key, tag)) {
-        *ret_applied = false;
+    if (a->gc.listed_n != 0 && abd_gc_is_dead(a, w->key, w->tag)) {
+        w->applied = false;
         return OK;
     }
-    abd_note_tag(a, tag);
+    abd_note_tag(a, w->tag);
     a->sync.has_news = true;
-    if (form == VALUE_TOMBSTONE) {
+    if (w->form == VALUE_TOMBSTONE) {
         abd_collect_wake(a);
     }
     do {
-        err = form == VALUE_HEADED
-                  ? abd_keep_headed(a, key, tag, value, ret_applied)
-                  : store_apply(a->store, key, tag, form == VALUE_TOMBSTONE, value, ret_applied);
+        err = w->form == VALUE_HEADED ? abd_keep_headed(a, w->key, w->tag, w->value, &w->applied)
+                                      : store_write(a->store, w);
     } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
     return err;
 }
 
-RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value)
+NOINLINE RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes value)
 {
     struct store_entry e;
     enum err err;
@@ -97,17 +94,12 @@ RESULT abd_mend(struct abd *a, struct bytes key, struct tag tag, struct bytes va
     return err;
 }
 
-RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
+static RESULT tag_above(struct abd *a, struct tag own, struct tag *tag)
 {
-    struct store_entry own = {0};
-    uint64_t ts;
+    uint64_t ts = abd_seen_tag(a, own).ts;
 
-    if (!store_is_below(a->store, a->greatest_ts) || abd_has_plant(a, ABD_PLANT_MISSING_FLOOR)) {
-        TRY(abd_find(a, key, &own));
-    }
-    ts = abd_seen_tag(a, own.tag).ts;
     ts = ts > tag->ts ? ts : tag->ts;
-    if (abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) && tag_is_zero(own.tag)) {
+    if (abd_has_plant(a, ABD_PLANT_MISSING_FLOOR) && tag_is_zero(own)) {
         a->greatest_ts = 0;
     }
     ts = ts > a->greatest_ts ? ts : a->greatest_ts;
@@ -123,14 +115,31 @@ RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
     return OK;
 }
 
+static NOINLINE RESULT tag_above_held(struct abd *a, struct bytes key, struct tag *tag)
+{
+    struct store_entry own;
+
+    TRY(abd_find(a, key, &own));
+    return tag_above(a, own.tag, tag);
+}
+
+FLATTEN RESULT abd_next_tag(struct abd *a, struct bytes key, struct tag *tag)
+{
+    if (!store_is_below(a->store, a->greatest_ts) || abd_has_plant(a, ABD_PLANT_MISSING_FLOOR)) {
+        return tag_above_held(a, key, tag);
+    }
+    return tag_above(a, (struct tag){0}, tag);
+}
+
 RESULT abd_mint(struct abd *a, struct bytes key, enum value_form form, struct bytes value,
                 struct tag *tag, struct abd_out *out)
 {
-    bool applied = false;
+    struct store_write w = {.key = key, .value = value, .form = form};
 
     TRY(abd_next_tag(a, key, tag));
-    TRY(abd_keep(a, key, *tag, form, value, &applied, out));
-    CHECK(applied || planted_in_abd(a->plants));
+    w.tag = *tag;
+    TRY(abd_keep(a, &w, out));
+    CHECK(w.applied || planted_in_abd(a->plants));
     return OK;
 }
 
@@ -180,16 +189,19 @@ void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
     }
 }
 
-RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                       struct bytes value)
+static ALWAYS_INLINE RESULT check_value(struct abd *a, struct bytes key, struct tag tag,
+                                        enum value_form form, struct bytes value)
 {
     if (tag_is_zero(tag) || !value_is_legal(form, value, a->config.value_max)) {
         return ERR_MALFORMED;
     }
-    if (!abd_tag_plausible(a, key, tag)) {
-        return ERR_POLICY;
-    }
-    return OK;
+    return abd_tag_plausible(a, key, tag) ? OK : ERR_POLICY;
+}
+
+RESULT abd_check_value(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
+                       struct bytes value)
+{
+    return check_value(a, key, tag, form, value);
 }
 
 static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, struct tag tag,
@@ -203,12 +215,15 @@ static NOINLINE RESULT mend_if_damaged(struct abd *a, struct bytes key, struct t
 
 /* ABD-3: keep the greater, acknowledge in any case -- the asker wants to know that we hold this or
  * something newer. Equal tags are equal values: a chance to replace one that was damaged. */
-/* NOLINTNEXTLINE(readability-function-size): what abd_keep takes */
-RESULT abd_take_in(struct abd *a, struct bytes key, struct tag tag, enum value_form form,
-                   struct bytes value, bool *ret_applied, struct abd_out *out)
+RESULT abd_take_in(struct abd *a, const struct peer_ask *ask, bool *ret_applied,
+                   struct abd_out *out)
 {
-    *ret_applied = false;
-    TRY(abd_check_value(a, key, tag, form, value));
-    TRY(abd_keep(a, key, tag, form, value, ret_applied, out));
-    return *ret_applied || form == VALUE_TOMBSTONE ? OK : mend_if_damaged(a, key, tag, value);
+    TRY(check_value(a, ask->key, ask->tag, FORM_OF(ask), ask->value));
+    struct store_write w = {ask->tag, ask->key, ask->value, FORM_OF(ask), false};
+
+    TRY(abd_keep(a, &w, out));
+    if (ret_applied != NULL) {
+        *ret_applied = w.applied;
+    }
+    return w.applied || w.form == VALUE_TOMBSTONE ? OK : mend_if_damaged(a, w.key, w.tag, w.value);
 }

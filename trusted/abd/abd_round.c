@@ -103,10 +103,17 @@ static NOINLINE void cancel_call(struct abd_out *out, uint8_t peer, uint64_t coo
     out->cancels[out->cancels_n++] = (struct abd_cancel){.peer = peer, .cookie = cookie};
 }
 
-void abd_round_cancel(struct abd_round *r, struct abd_out *out)
+static NOINLINE void cancel_calls(struct abd_round *r, struct abd_out *out)
 {
     for (; r->outstanding != 0; r->outstanding &= (uint8_t)(r->outstanding - 1)) {
         cancel_call(out, (uint8_t)__builtin_ctz(r->outstanding), r->cookie);
+    }
+}
+
+void abd_round_cancel(struct abd_round *r, struct abd_out *out)
+{
+    if (r->outstanding != 0) {
+        cancel_calls(r, out);
     }
 }
 
@@ -238,6 +245,26 @@ struct abd_call *abd_round_call(struct abd *a, struct abd_round *r, uint8_t want
         out->calls[out->calls_n++].cookie = r->cookie;
     }
     return first;
+}
+
+FLATTEN struct abd_call *abd_round_ask_one(struct abd *a, struct abd_round *r, uint8_t peer,
+                                           struct abd_out *out)
+{
+    struct abd_call *c;
+
+    abd_round_next(a, r, out);
+    r->outstanding = r->asked = r->first = abd_bit(peer);
+    abd_round_narrow(a, r, abd_bit(peer));
+    CHECK(out->calls_n < ABD_CALLS_MAX);
+    c = &out->calls[out->calls_n++];
+    c->peer = peer;
+    c->cookie = r->cookie;
+    return c;
+}
+
+struct abd_call *abd_round_ask_partner(struct abd *a, struct abd_round *r, struct abd_out *out)
+{
+    return abd_round_ask_one(a, r, partner_among(a, abd_pace_preferred(a)), out);
 }
 
 /* ---- what comes back ---- */

@@ -72,6 +72,13 @@ uint8_t abd_round_awaited(struct abd *a, struct abd_round *r, struct abd_quorum 
 struct abd_call *abd_round_call(struct abd *a, struct abd_round *r, uint8_t wanted,
                                 struct abd_out *out);
 
+/* The next round begins with this peer alone, which is up. Returns the call to fill in. Not for a
+ * replica that asks everybody at once (hedge_ns 0). */
+struct abd_call *abd_round_ask_one(struct abd *a, struct abd_round *r, uint8_t peer,
+                                   struct abd_out *out);
+/* The same with the partner (ABD-24), when all members vote and are up. */
+struct abd_call *abd_round_ask_partner(struct abd *a, struct abd_round *r, struct abd_out *out);
+
 /* A call was answered or has failed. Returns false if it was not outstanding (ABD-8). */
 bool abd_round_call_ended(struct abd *a, struct abd_round *r, const struct abd_in *in,
                           struct abd_out *out);

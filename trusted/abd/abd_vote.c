@@ -111,8 +111,9 @@ enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quo
 RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
                           struct abd_out *out)
 {
+    struct store_write w = {v->tag, key, v->tombstone ? (struct bytes){0} : value, FORM_OF(v),
+                            false};
     struct abd_note *note = NULL;
-    bool applied = false;
 
     if (is_named(&v->origin)) {
         v->origin.use = NAME_ORIGIN;
@@ -121,10 +122,9 @@ RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, s
     if (v->damaged && tag_compare(v->tag, v->own) == 0) {
         TRY(abd_mend(a, key, v->tag, value));
     } else {
-        TRY(abd_keep(a, key, v->tag, FORM_OF(v), v->tombstone ? (struct bytes){0} : value, &applied,
-                     out));
+        TRY(abd_keep(a, &w, out));
     }
-    TRY(abd_pass_end(a, note, &v->origin, v->tag, applied));
+    TRY(abd_pass_end(a, note, &v->origin, v->tag, w.applied));
     v->holders |= a->self_bit;
     return OK;
 }

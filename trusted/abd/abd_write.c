@@ -27,7 +27,7 @@ static enum err admit(struct abd *a, const struct abd_op *op)
 }
 
 /* ABD-4 */
-static void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
+static NOINLINE void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     enum err err;
 
@@ -75,7 +75,7 @@ static void check_queried(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
-static void query(struct abd *a, struct abd_op *op, struct abd_out *out)
+static NOINLINE void query(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     abd_op_enter(a, op, ABD_PHASE_QUERY, out);
     op->vote.voted = a->self_bit;
@@ -92,57 +92,59 @@ static bool nobody_may_hold_it(const struct abd *a, const struct abd_op *op)
            (!op->doubt && op->round.outstanding == 0 && op->vote.holders == 0);
 }
 
-bool abd_copy_lazily(struct abd *a, const struct peer_ask *ask, uint8_t holders,
-                     struct abd_out *out)
+static ALWAYS_INLINE bool copy_lazily(struct abd *a, const struct abd_op *op,
+                                      const struct store_write *w, uint8_t holders,
+                                      struct abd_out *out)
 {
-    struct writer w = {.to = {out->lazy.bytes, sizeof(out->lazy.bytes)}};
+    uint8_t *key = out->lazy.bytes + PEER_APPLY_HEAD_LEN;
 
     /* A barrier waits for the calls of an older stamp, and would overtake a lazy copy (COL-3). */
-    if (!a->takes_lazy || out->have_lazy || ask->gc != a->gc.stamp || a->quorum.voters != a->all ||
-        ask->key.n + ask->value.n > ABD_LAZY_MAX) {
+    if (!a->takes_lazy || out->have_lazy || op->gc != a->gc.stamp || a->quorum.voters != a->all ||
+        w->key.n + w->value.n > ABD_LAZY_MAX) {
         return false;
     }
     /* A lazy copy waits for this host's clock, on which no other stopwatch may depend (EXP-2). */
-    if (ask->headed && value_head_decode(ask->value.p).ttl_ms != 0) {
+    if (w->form == VALUE_HEADED && value_ttl_ms(w->value.p) != 0) {
         return false;
     }
-    w.len = peer_ask_encode_head(ask, w.to.p);
-    put_bytes(&w, ask->key);
-    put_bytes(&w, ask->value);
-    out->lazy.len = (uint16_t)w.len;
+    out->lazy.len = (uint16_t)(PEER_APPLY_HEAD_LEN + w->key.n + w->value.n);
     out->lazy.peers = a->up & (uint8_t)~holders;
     out->have_lazy = true;
+    peer_apply_encode_head(op->gc, w->form, w->tag, w->key.n, out->lazy.bytes);
+    bytes_copy(key, w->key);
+    bytes_copy(key + w->key.n, w->value);
     return true;
 }
 
-static bool copy_lazily(struct abd *a, const struct abd_op *op, struct abd_out *out)
+bool abd_copy_lazily(struct abd *a, const struct abd_op *op, const struct store_write *w,
+                     uint8_t holders, struct abd_out *out)
 {
-    const struct peer_ask ask = {.kind = PEER_APPLY,
-                                 .gc = op->gc,
-                                 .tombstone = op->vote.tombstone,
-                                 .headed = op->vote.headed,
-                                 .tag = op->vote.tag,
-                                 .key = abd_key(op),
-                                 .value = op->vote.tombstone ? (struct bytes){0} : abd_value(op)};
-
-    return abd_copy_lazily(a, &ask, op->vote.holders, out);
+    return copy_lazily(a, op, w, holders, out);
 }
 
 static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
+    struct store_write w = {op->vote.tag, abd_key(op),
+                            op->vote.tombstone ? (struct bytes){0} : abd_value(op),
+                            FORM_OF(&op->vote), false};
     enum err err;
 
+    if (abd_has_plant(a, ABD_PLANT_LAZY_COUNTS) && op->repeat == NULL &&
+        copy_lazily(a, op, &w, op->vote.holders, out)) {
+        abd_finish(a, op, OK, out);
+        return;
+    }
     if (is_named(&op->name) && op->vote.origin.use == NAME_PLAN) {
         op->vote.holders = 0;
     }
-    err = is_named(&op->name) && abd_attempt_complete(a, op, out) ? OK : hold_here(a, op, out);
+    err = is_named(&op->name) && abd_attempt_complete(a, op, &w, out) ? OK : hold_here(a, op, out);
     if (err == ERR_REPLAY) {
         abd_finish(a, op, err, out);
         return;
     }
     if (abd_vote_is_held(&op->vote, a->quorum)) {
         op->vote.origin.lane = 0; /* ONCE-5: the others need no note. */
-        if (op->repeat == NULL && copy_lazily(a, op, out)) {
+        if (op->repeat == NULL && copy_lazily(a, op, &w, op->vote.holders, out)) {
             a->counters.writes_one_round += !op->is_sure;
             abd_finish(a, op, OK, out);
             return;
@@ -157,7 +159,7 @@ static void taken(struct abd *a, struct abd_op *op, struct abd_out *out)
     abd_check_applied(a, op, out);
 }
 
-void abd_write_give_up(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out)
+NOINLINE void abd_write_give_up(struct abd *a, struct abd_op *op, enum err why, struct abd_out *out)
 {
     if (!nobody_may_hold_it(a, op)) {
         /* It must not be read here. Nobody but this replica has said that it held less after the
@@ -185,8 +187,13 @@ static void check_offered(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
 }
 
+static bool is_all_up(const struct abd *a)
+{
+    return a->quorum.voters == a->all && (a->up | a->self_bit) == a->all;
+}
+
 /* `self`: this replica votes for it. */
-static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *out)
+static NOINLINE void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *out)
 {
     if (is_named(&op->name)) {
         enum err err = abd_attempt_plan(a, op);
@@ -220,9 +227,28 @@ void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
  */
 static bool may_offer(const struct abd *a, const struct abd_op *op)
 {
-    return abd_needs_one_peer(a) && a->quorum.voters == a->all && (a->up | a->self_bit) == a->all &&
-           op->vote.value_len <= a->limits.offer_bytes && a->now_ns >= a->tight_until_ns &&
-           a->config.level >= a->limits.offer_level;
+    return abd_needs_one_peer(a) && is_all_up(a) && op->vote.value_len <= a->limits.offer_bytes &&
+           a->now_ns >= a->tight_until_ns && a->config.level >= a->limits.offer_level;
+}
+
+/* What `offer` comes to for the first attempt of a named write, which nearly every put is. */
+static void offer_to_partner(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    abd_attempt_plan_first(a, op);
+    op->vote.origin.use = NAME_TAKE;
+    op->phase = ABD_PHASE_OFFER;
+    op->vote.own = (struct tag){0};
+    op->vote.voted = a->self_bit;
+    op->vote.holders = op->vote.refused = 0;
+    abd_round_ask_partner(a, &op->round, out)->ask =
+        (struct peer_ask){.kind = PEER_OFFER,
+                          .gc = op->gc,
+                          .tombstone = op->vote.tombstone,
+                          .headed = op->vote.headed,
+                          .tag = op->vote.tag,
+                          .key = abd_key(op),
+                          .value = abd_value(op),
+                          .name = op->vote.origin};
 }
 
 void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
@@ -239,9 +265,11 @@ void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
     err = err == OK ? abd_next_tag(a, abd_key(op), &op->vote.tag) : err;
     if (err != OK) {
         abd_finish(a, op, err, out);
-        return;
+    } else if (a->blank_note != NULL && a->config.has_partner && a->config.hedge_ns != 0) {
+        offer_to_partner(a, op, out);
+    } else {
+        offer(a, op, true, out);
     }
-    offer(a, op, true, out);
 }
 
 /* MEM-8. What may stand somewhere goes on with its tag, among the members that there are now; it

@@ -143,8 +143,8 @@ static NOINLINE RESULT send(struct replica *r, uint8_t member, const struct repl
 }
 
 /* The item's head of `head_n` bytes stands in its place already. */
-static void close_item(struct replica_stage *s, uint64_t cookie, size_t head_n, struct bytes key,
-                       struct bytes value)
+static ALWAYS_INLINE void close_item(struct replica_stage *s, uint64_t cookie, size_t head_n,
+                                     struct bytes key, struct bytes value)
 {
     size_t n = head_n + key.n + value.n;
     uint8_t *to =
@@ -152,10 +152,8 @@ static void close_item(struct replica_stage *s, uint64_t cookie, size_t head_n, 
 
     s->len += BUNDLE_ITEM_HEAD + n;
     s->cookies[s->n++] = cookie;
-    memcpy(to, key.p, key.n);
-    if (value.n != 0) {
-        memcpy(to + key.n, value.p, value.n);
-    }
+    bytes_copy(to, key);
+    bytes_copy(to + key.n, value);
 }
 
 /* Begins a bundle with the question that was alone. Returns false if that was taken back. */
@@ -298,69 +296,5 @@ void replica_bundles_fini(struct replica *r)
     }
     for (unsigned i = 0; i < CLUSTER_MAX; i++) {
         heap_free(r->heap, r->stages[i], sizeof(*r->stages[i]));
-    }
-}
-
-/* ---- the member that is asked ---- */
-
-static void expect(struct abd *a, const struct peer_ask *const *asks, size_t n)
-{
-    struct abd_expected soon = {0};
-
-    for (size_t i = 0; i < n; i++) {
-        if (asks[i] != NULL) {
-            abd_expected_add(&soon, asks[i]->key, &asks[i]->name);
-        }
-    }
-    abd_expect(a, &soon);
-}
-
-/* Answers the next few questions, for whose keys the store waits together (STORE-28). */
-static void answer_some(struct replica *r, const struct replica_asker *to, struct reader *items)
-{
-    const struct peer_ask *asks[REPLICA_PREFETCH];
-    struct bytes body;
-    uint8_t groups[REPLICA_PREFETCH];
-    size_t n = 0;
-
-    for (; n < REPLICA_PREFETCH && bundle_next(items, &groups[n], &body); n++) {
-        asks[n] = peer_ask_decode(body, &r->bundle_asks[n]) == OK ? &r->bundle_asks[n] : NULL;
-    }
-    if (n > 1 && replica_prefetch_pays(r)) {
-        expect(r->groups[0]->abd, asks, n);
-    }
-    for (size_t i = 0; i < n; i++) {
-        replica_on_question(r, to, groups[i], asks[i]);
-    }
-}
-
-void replica_on_bundle(struct replica *r, const struct rpc_event *e)
-{
-    struct reader items = {.rest = {.p = e->body.p + 1, .n = e->body.n - 1}};
-    struct writer w = {.to = {.p = r->bundle_answers, .n = sizeof(r->bundle_answers)}};
-    struct replica_asker to = {.request = e->request, .user = e->user, .bundle = &w};
-    struct mbytes room;
-    enum err err;
-
-    _Static_assert(BUNDLE_MAX % REPLICA_PREFETCH == 0,
-                   "no more are answered than there is room for");
-    for (uint32_t i = 0; i < BUNDLE_MAX && items.rest.n != 0; i += REPLICA_PREFETCH) {
-        answer_some(r, &to, &items);
-    }
-    r->requests_refused += !reader_done(&items);
-    if (w.len == 0) {
-        bundle_put_answer(&w, &(struct peer_answer){.kind = PEER_REFUSED, .err = ERR_MALFORMED});
-    }
-    CHECK(!w.failed);
-    err = rpc_reply_begin(r->rpc, e->request, w.len, &room);
-    if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) {
-        /* They have been executed and cannot be answered: nothing that could be taken for a no. */
-        r->bundle_answers[0] = UINT8_MAX;
-        w.len = 1;
-        err = rpc_reply_begin(r->rpc, e->request, w.len, &room);
-    }
-    if (err == OK) {
-        memcpy(room.p, r->bundle_answers, w.len);
-        rpc_reply_send(r->rpc, e->request, w.len);
     }
 }

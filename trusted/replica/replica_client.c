@@ -142,13 +142,16 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
                                       .is_read = is_read(m),
                                       .knows_intents = m->knows_intents};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
-    enum err err = is_too_big ? ERR_TOO_BIG : replica_room_take(g, e, m);
+    enum err err = is_too_big ? ERR_TOO_BIG : OK;
 
+    if (err == OK && m->op != CLIENT_PUT) { /* The answer to a put fits its slot. */
+        err = replica_room_take(g, e, m);
+    }
     if (err == OK && !pending_take(r, &p, &in.user)) {
         err = ERR_BUSY;
     }
     if (err == OK) {
-        replica_step(g, &in, NULL);
+        replica_step(g, &in);
     } else {
         replica_refuse_client(r, e->request, err);
     }

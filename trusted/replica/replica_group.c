@@ -118,16 +118,10 @@ static NOINLINE void step_on(struct replica_group *g)
     }
 }
 
-void replica_step(struct replica_group *g, struct abd_in *in, const struct replica_asker *asker)
+void replica_carry_out(struct replica_group *g)
 {
-    struct replica *r = g->replica;
-    struct abd_out *out = &r->out;
+    const struct abd_out *out = &g->replica->out;
 
-    in->now_ns = r->now_ns;
-    abd_step(g->abd, in, out);
-    if (asker != NULL && out->have_answer) {
-        replica_answer(r, asker, &out->answer);
-    }
     carry_out(g, out);
     if (out->again || g->failed_n > 0) {
         step_on(g);
@@ -160,7 +154,7 @@ void replica_group_answered(struct replica_group *g, uint8_t place, uint64_t wir
     if (m == NULL) {
         in.kind = ABD_IN_CALL_FAILED;
     }
-    replica_step(g, &in, NULL);
+    replica_step(g, &in);
 }
 
 RESULT replica_group_meet(struct replica_group *g, uint8_t member)
@@ -182,7 +176,7 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
     if (place == REPLICA_NOWHERE || place == g->self) {
         return;
     }
-    replica_step(g, &in, NULL);
+    replica_step(g, &in);
     if (g->copy != NULL) {
         copy_peer(g->copy, place, up);
         replica_copy_on(g);
@@ -241,7 +235,7 @@ void replica_groups_tick(struct replica *r)
         if (abd_deadline(g->abd) <= r->now_ns) {
             struct abd_in in = {.kind = ABD_IN_TIMER};
 
-            replica_step(g, &in, NULL);
+            replica_step(g, &in);
         }
         if (g->copy != NULL && copy_deadline(g->copy) <= r->now_ns) {
             replica_copy_on(g);

@@ -11,7 +11,7 @@
  *   replica_access.c   what clients with rules may ask
  *   replica_look.c     what clients ask a majority themselves
  *   replica_bundle.c   questions to a member that share an RPC
- *   replica_peer.c     what members ask and answer
+ *   replica_peer.c     what members ask and answer, alone or in bundles
  *   replica_group.c    one group of slots: its ABD machine, and what that machine says
  *   replica_members.c  changes of membership, copying
  *   replica_report.c   what a person may see
@@ -273,9 +273,6 @@ struct replica_asker {
 
 void replica_on_member_request(struct replica *r, const struct rpc_event *e);
 void replica_on_member_answer(struct replica *r, const struct rpc_event *e);
-/* `m` is NULL if the question did not parse. */
-void replica_on_question(struct replica *r, const struct replica_asker *to, uint8_t group,
-                         const struct peer_ask *m);
 void replica_answer(struct replica *r, const struct replica_asker *to, const struct peer_answer *a);
 
 /* ---- replica_follow.c: sessions with members that follow each other, CTL-17 ---- */
@@ -312,9 +309,17 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
 
 /* ---- replica_group.c ---- */
 
-/* One event for the group's ABD machine and all that follows from it. `asker` is who gets an answer
- * to a peer's question; NULL: nobody. */
-void replica_step(struct replica_group *g, struct abd_in *in, const struct replica_asker *asker);
+/* Does what the ABD machine has said in its last step, but for an answer, and all that follows. */
+void replica_carry_out(struct replica_group *g);
+
+/* One event for the group's ABD machine, other than a question. */
+static inline void replica_step(struct replica_group *g, struct abd_in *in)
+{
+    in->now_ns = g->replica->now_ns;
+    abd_step(g->abd, in, &g->replica->out);
+    replica_carry_out(g);
+}
+
 /* The call that the operation of this cookie has, or may have, to the member at this place. */
 static inline struct replica_call *replica_call_of(struct replica_group *g, uint8_t place,
                                                    uint64_t cookie)
@@ -426,8 +431,6 @@ void replica_bundle_drop(struct replica *r, uint8_t member);
 void replica_bundles_send(struct replica *r);
 /* A RESPONSE or FAILED event of a bundle. */
 void replica_bundle_ended(struct replica *r, const struct rpc_event *e);
-/* A member asks. */
-void replica_on_bundle(struct replica *r, const struct rpc_event *e);
 void replica_bundles_fini(struct replica *r);
 
 /* ---- replica_members.c ---- */

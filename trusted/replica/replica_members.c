@@ -136,7 +136,7 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
     carry_copy(g, l);
     replica_group_place(g, l);
     memset(g->copy_calls, 0, sizeof(g->copy_calls));
-    replica_step(g, &in, NULL);
+    replica_step(g, &in);
 }
 
 /* MEM-16, broken on purpose. */
@@ -191,7 +191,7 @@ void replica_repair(struct replica_group *g, uint8_t place, struct bytes key)
         .kind = PEER_READ, .gc = abd_gc_epoch(g->abd), .tag = {.rmwc = 1}, .key = key};
     struct abd_in in = {.kind = ABD_IN_ASK, .peer = place, .ask = &read};
 
-    replica_step(g, &in, NULL);
+    replica_step(g, &in);
 }
 
 void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_ask *ask,

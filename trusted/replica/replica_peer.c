@@ -35,19 +35,21 @@ void replica_answer(struct replica *r, const struct replica_asker *to, const str
 /* So long a replica that leaves goes on serving its peers (MEM-14). */
 static const uint64_t LEAVE_PEERS_NS = UINT64_C(200000000);
 
-/* A question, alone or of a bundle. */
-void replica_on_question(struct replica *r, const struct replica_asker *to, uint8_t group,
-                         const struct peer_ask *m)
+static NOINLINE void refuse(struct replica *r, const struct replica_asker *to, enum err err)
 {
-    struct abd_in in = {.kind = ABD_IN_ASK, .ask = m};
+    replica_answer(r, to, &(struct peer_answer){.kind = PEER_REFUSED, .err = err});
+}
+
+/* A question, alone or of a bundle. `m` is NULL if it did not parse. */
+static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_asker *to,
+                                      uint8_t group, const struct peer_ask *m)
+{
+    struct abd_in in = {.kind = ABD_IN_ASK, .now_ns = r->now_ns, .ask = m};
     struct replica_group *g = NULL;
-    static const struct peer_answer malformed = {.kind = PEER_REFUSED, .err = ERR_MALFORMED};
-    static const struct peer_answer strayed = {.kind = PEER_REFUSED, .err = ERR_EPOCH};
-    static const struct peer_answer busy = {.kind = PEER_REFUSED, .err = ERR_BUSY};
-    static const struct peer_answer leaving = {.kind = PEER_REFUSED, .err = ERR_CLOSED};
+    const struct abd_out *out = &r->out;
 
     if (r->is_leaving && r->now_ns - r->leaving_at_ns >= LEAVE_PEERS_NS) { /* MEM-14 */
-        replica_answer(r, to, &leaving);
+        refuse(r, to, ERR_CLOSED);
         return;
     }
     if (group >= GROUPS_MAX || m == NULL ||
@@ -55,7 +57,7 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
          m->kind != PEER_PREPARE && !peer_ask_is_batch(m->kind)) ||
         (to->bundle != NULL && !bundle_takes(m->kind))) {
         r->requests_refused++;
-        replica_answer(r, to, &malformed);
+        refuse(r, to, ERR_MALFORMED);
         return;
     }
     if (PLANTS_BUILT) {
@@ -65,7 +67,7 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
     in.peer = g == NULL ? REPLICA_NOWHERE : g->place_of[replica_member_of(to->user)];
     if (in.peer == REPLICA_NOWHERE) {
         r->requests_strayed++;
-        replica_answer(r, to, &strayed);
+        refuse(r, to, ERR_EPOCH);
         return;
     }
     if (peer_ask_is_copy(m->kind)) {
@@ -73,10 +75,79 @@ void replica_on_question(struct replica *r, const struct replica_asker *to, uint
         return;
     }
     if (replica_holds_back(g)) {
-        replica_answer(r, to, &busy);
+        refuse(r, to, ERR_BUSY);
         return;
     }
-    replica_step(g, &in, to);
+    abd_step(g->abd, &in, &r->out);
+    replica_answer(r, to, &out->answer);
+    /* Nearly always the answer is all. */
+    if ((out->calls_n | out->cancels_n) != 0 || out->have_reply || out->have_lazy || out->again ||
+        r->hosted_n > 1) {
+        replica_carry_out(g);
+    }
+}
+
+static NOINLINE void expect(struct abd *a, const struct peer_ask *const *asks, size_t n)
+{
+    struct abd_expected soon = {0};
+
+    for (size_t i = 0; i < n; i++) {
+        if (asks[i] != NULL) {
+            abd_expected_add(&soon, asks[i]->key, &asks[i]->name);
+        }
+    }
+    abd_expect(a, &soon);
+}
+
+/* Answers the next few questions, for whose keys the store waits together (STORE-28). */
+static ALWAYS_INLINE void answer_some(struct replica *r, const struct replica_asker *to,
+                                      struct reader *items)
+{
+    const struct peer_ask *asks[REPLICA_PREFETCH];
+    struct bytes body;
+    uint8_t groups[REPLICA_PREFETCH];
+    size_t n = 0;
+
+    for (; n < REPLICA_PREFETCH && bundle_next(items, &groups[n], &body); n++) {
+        asks[n] = peer_ask_decode(body, &r->bundle_asks[n]) == OK ? &r->bundle_asks[n] : NULL;
+    }
+    if (n > 1 && replica_prefetch_pays(r)) {
+        expect(r->groups[0]->abd, asks, n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        on_question(r, to, groups[i], asks[i]);
+    }
+}
+
+static NOINLINE void on_bundle(struct replica *r, const struct rpc_event *e)
+{
+    struct reader items = {.rest = {.p = e->body.p + 1, .n = e->body.n - 1}};
+    struct writer w = {.to = {.p = r->bundle_answers, .n = sizeof(r->bundle_answers)}};
+    struct replica_asker to = {.request = e->request, .user = e->user, .bundle = &w};
+    struct mbytes room;
+    enum err err;
+
+    _Static_assert(BUNDLE_MAX % REPLICA_PREFETCH == 0,
+                   "no more are answered than there is room for");
+    for (uint32_t i = 0; i < BUNDLE_MAX && items.rest.n != 0; i += REPLICA_PREFETCH) {
+        answer_some(r, &to, &items);
+    }
+    r->requests_refused += !reader_done(&items);
+    if (w.len == 0) {
+        bundle_put_answer(&w, &(struct peer_answer){.kind = PEER_REFUSED, .err = ERR_MALFORMED});
+    }
+    CHECK(!w.failed);
+    err = rpc_reply_begin(r->rpc, e->request, w.len, &room);
+    if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) {
+        /* They have been executed and cannot be answered: nothing that could be taken for a no. */
+        r->bundle_answers[0] = UINT8_MAX;
+        w.len = 1;
+        err = rpc_reply_begin(r->rpc, e->request, w.len, &room);
+    }
+    if (err == OK) {
+        memcpy(room.p, r->bundle_answers, w.len);
+        rpc_reply_send(r->rpc, e->request, w.len);
+    }
 }
 
 /* What a member asks begins with the number of the group, or with a mark. */
@@ -86,17 +157,17 @@ void replica_on_member_request(struct replica *r, const struct rpc_event *e)
     struct peer_ask m;
 
     if (bundle_is(e->body)) {
-        replica_on_bundle(r, e);
+        on_bundle(r, e);
     } else if (e->body.n > 0 && e->body.p[0] == LOOK_RELAY_MARK) {
         replica_on_relayed(r, e);
     } else if (e->body.n == 0 ||
                peer_ask_decode((struct bytes){e->body.p + 1, e->body.n - 1}, &m) != OK) {
-        replica_on_question(r, &to, BUNDLE_MARK, NULL);
+        on_question(r, &to, BUNDLE_MARK, NULL);
     } else {
         if (m.kind == PEER_COLLECT) {
             replica_lazy_send(r); /* Behind its barrier they would be refused. */
         }
-        replica_on_question(r, &to, e->body.p[0], &m);
+        on_question(r, &to, e->body.p[0], &m);
     }
 }
 

@@ -96,8 +96,8 @@ static __attribute__((noinline)) void respond_status(struct replica *r, struct r
     }
 }
 
-static void respond(struct replica *r, struct rpc_request to, const struct client_response *m,
-                    bool wrote)
+static NOINLINE void respond(struct replica *r, struct rpc_request to,
+                             const struct client_response *m, bool wrote)
 {
     struct mbytes room;
     size_t len = CLIENT_RESPONSE_HEAD_LEN + m->value.n + (m->ttl_ms != 0 ? CLIENT_TTL_LEN : 0);
@@ -125,7 +125,7 @@ void replica_respond(struct replica *r, struct rpc_request to, const struct clie
 }
 
 /* TXN-16: counts what calls for the caretaker. One intent at a time is watched. */
-static void note_blocking(struct replica *r, struct bytes answer)
+static NOINLINE void note_blocking(struct replica *r, struct bytes answer)
 {
     uint64_t watched_ms = (r->now_ns - r->blocking_since_ns) / 1000000;
     struct txn_notice notice;
@@ -139,13 +139,12 @@ static void note_blocking(struct replica *r, struct bytes answer)
     }
 }
 
-void replica_respond_pending(struct replica *r, const struct abd_out *out)
+static NOINLINE void respond_pending(struct replica *r, const struct abd_out *out,
+                                     struct rpc_request to, uint8_t group)
 {
     const struct client_response *m = &out->reply.response;
     const struct replica_pending *p = &r->pending[out->reply.user];
-    const uint8_t group = p->group;
     bool wrote = m->status == OK && !p->is_read && !planted(r->plants, REPLICA_PLANT_ANSWERS_LATE);
-    struct rpc_request to = replica_pending_give(r, out->reply.user);
 
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
         respond_status(r, to, heap_shortage(r->heap));
@@ -159,5 +158,20 @@ void replica_respond_pending(struct replica *r, const struct abd_out *out)
         respond(r, to, &(struct client_response){.status = ERR_NOT_FOUND, .tag = gc}, false);
     } else {
         respond(r, to, m, wrote);
+    }
+}
+
+void replica_respond_pending(struct replica *r, const struct abd_out *out)
+{
+    const struct client_response *m = &out->reply.response;
+    const uint8_t group = r->pending[out->reply.user].group;
+    const struct rpc_request to = replica_pending_give(r, out->reply.user);
+    bool is_bare = m->status == OK && (m->value.n | m->ttl_ms) == 0;
+    uint8_t *head = is_bare ? rpc_reply_small(r->rpc, to, CLIENT_RESPONSE_HEAD_LEN) : NULL;
+
+    if (head != NULL) {
+        client_response_encode_head(m, head);
+    } else {
+        respond_pending(r, out, to, group);
     }
 }
