@@ -65,6 +65,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
         core_fini(c);
         return ERR_ENCLAVE_MEMORY;
     }
+    c->rpc_counters = rpc_counters(c->rpc);
     *ret = c;
     return OK;
 }
@@ -349,14 +350,18 @@ uint32_t core_value_max(const struct core *c)
 
 /* ---- operations ---- */
 
-/* The most frequent request is recognised without building its message. */
-static bool is_legal_plain_get(const struct core_request *q)
+/* The most frequent requests are recognised without building their message. */
+static bool is_legal_and_plain(const struct core *c, const struct core_request *q)
 {
-    return q->op == CLIENT_GET && q->key.n - 1 < KEY_MAX && q->value.n == 0 &&
-           q->timeout_ms - 1 < CLIENT_TIMEOUT_MS_MAX && !client_has_terms(&q->terms);
+    size_t value_max = q->op == CLIENT_PUT ? c->config.value_max : 0;
+    bool is_incr = q->op == CLIENT_RMW && q->rmw == CLIENT_RMW_INCR && q->expect_len == 0;
+
+    return (q->op == CLIENT_GET || q->op == CLIENT_PUT || is_incr) && q->key.n - 1 < KEY_MAX &&
+           q->value.n <= value_max && q->timeout_ms - 1 < CLIENT_TIMEOUT_MS_MAX &&
+           !client_has_terms(&q->terms);
 }
 
-static enum err check_request(const struct core *c, const struct core_request *q)
+static NOINLINE enum err check_request(const struct core *c, const struct core_request *q)
 {
     const struct client_request m = {
         .op = q->op == CLIENT_CLOCK ? CLIENT_GET : q->op,
@@ -410,13 +415,40 @@ static void count_in(struct core *c, struct op *o, struct core_inner *inner)
     c->inner_n += !inner->is_help;
 }
 
+/* Field by field: gcc would build a literal on the stack first, and clear the room for the key. */
+static void fill(const struct core *c, struct op *o, const struct core_request *q, uint8_t *block)
+{
+    const uint32_t generation = o->generation + 1;
+    const uint64_t timeout_ns = q->timeout_ms * UINT64_C(1000000);
+
+    memset(o, 0, offsetof(struct op, key_inline));
+    o->op = q->op;
+    o->generation = generation;
+    o->deadline_at_ns = c->now_ns + timeout_ns;
+    o->share_ns = timeout_ns / CORE_CALLS_MAX;
+    o->no_memory_before = c->rpc_counters->no_memory;
+    o->user = q->user;
+    o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
+                 q->op == CLIENT_CLOCK;
+    o->block = block;
+    o->key_len = (uint32_t)q->key.n;
+    o->value_len = (uint32_t)q->value.n;
+    o->rmw = q->rmw;
+    o->expect_len = q->expect_len;
+    o->delta = q->delta;
+    o->terms = q->terms;
+    o->shard = q->shard;
+    o->group = (uint8_t)q->group;
+    bytes_copy(block, q->key);
+    bytes_copy(block + q->key.n, q->value);
+}
+
 RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q)
 {
     struct op *o = free_op(c);
-    uint64_t timeout_ns = q->timeout_ms * UINT64_C(1000000);
     uint8_t *block;
 
-    TRY(is_legal_plain_get(q) ? OK : check_request(c, q));
+    TRY(is_legal_and_plain(c, q) ? OK : check_request(c, q));
     if (o == NULL || (q->inner == NULL && c->in_flight == c->config.in_flight_max)) {
         return ERR_BUSY;
     }
@@ -428,37 +460,13 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         return ERR_FULL;
     }
     hear(c, now_ns);
-    op_list_remove(o);
-    *o = (struct op){
-        .op = q->op,
-        .generation = o->generation + 1,
-        .deadline_at_ns = c->now_ns + timeout_ns,
-        .share_ns = timeout_ns / CORE_CALLS_MAX,
-        .no_memory_before = rpc_counters(c->rpc)->no_memory,
-        .user = q->user,
-        .is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                   q->op == CLIENT_CLOCK,
-        .block = block,
-        .key_len = (uint32_t)q->key.n,
-        .value_len = (uint32_t)q->value.n,
-        .rmw = q->rmw,
-        .expect_len = q->expect_len,
-        .delta = q->delta,
-        .terms = q->terms,
-        .shard = q->shard,
-        .group = (uint8_t)q->group,
-    };
-    if (q->key.n != 0) {
-        memcpy(block, q->key.p, q->key.n);
-    }
-    if (q->value.n != 0) {
-        memcpy(block + q->key.n, q->value.p, q->value.n);
-    }
+    (void)op_list_pop(&c->free);
+    fill(c, o, q, block);
     core_route(c, o);
     count_in(c, o, q->inner);
     core_name_begin(c, o, q->name);
     c->counters.submitted++;
-    if (!core_look_gather(c, o)) {
+    if (o->op != CLIENT_GET || !core_look_gather(c, o)) {
         core_dispatch(c, o);
     }
     return OK;
@@ -521,6 +529,11 @@ uint64_t core_deadline(const struct core *c)
     return o != NULL && o->wake_at_ns < at ? o->wake_at_ns : at;
 }
 
+uint64_t core_rtt_ns(const struct core *c)
+{
+    return rpc_latest_rtt_ns(c->rpc);
+}
+
 const struct core_counters *core_counters(const struct core *c)
 {
     return &c->counters;
@@ -528,5 +541,5 @@ const struct core_counters *core_counters(const struct core *c)
 
 const struct rpc_counters *core_rpc_counters(const struct core *c)
 {
-    return rpc_counters(c->rpc);
+    return c->rpc_counters;
 }

@@ -167,6 +167,7 @@ enum core_plant {
     CORE_PLANT_LOOK_EPOCHS,
     CORE_PLANT_LOOK_STRANGERS,
     CORE_PLANT_LOOK_LIVES,
+    CORE_PLANT_RELAY_UNJUDGED,
     CORE_PLANT_TXN_NO_VALIDATION,
     CORE_PLANT_TXN_WRITES_UNCHECKED,
     CORE_PLANT_TXN_RECORD_EARLY,
@@ -190,6 +191,8 @@ uint32_t core_in_flight(const struct core *c);
 /* Operations on one key, batches: ended and not yet taken. */
 uint32_t core_done(const struct core *c);
 uint32_t core_done_batches(const struct core *c);
+/* How long answers take at present. */
+uint64_t core_rtt_ns(const struct core *c);
 const struct core_counters *core_counters(const struct core *c);
 const struct rpc_counters *core_rpc_counters(const struct core *c);
 

@@ -136,6 +136,9 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
 /* One encoding, but not every answer fits every question. */
 static bool answers(const struct op *o, const struct client_response *m)
 {
+    if (m->status == OK && !m->absent && !client_op_is_batch(o->op)) {
+        return m->value.n == 0 || has_value(o, m);
+    }
     /* Row 0 allows nothing. */
     const struct rmw_rule rule =
         o->op == CLIENT_RMW ? rmw_rule_of(o->rmw, &o->terms) : rmw_rules[0];
@@ -177,6 +180,23 @@ static void on_failure(struct core *c, struct op *o, bool left, enum err err)
     core_unknown(c, o, err);
 }
 
+/* The operation named by a cookie and which of its calls; NULL for one that has ended. */
+static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_call)
+{
+    uint32_t i = (uint32_t)cookie & 0xffffff;
+    uint32_t call = (uint32_t)cookie >> 24;
+    struct op *o;
+
+    CHECK(i < c->ops_n && call < CORE_CALLS_MAX);
+    o = &c->ops[i];
+    if (o->state != OP_CALLED || o->generation != (uint32_t)(cookie >> 32) ||
+        !o->calls[call].live) {
+        return NULL;
+    }
+    *ret_call = &o->calls[call];
+    return o;
+}
+
 void core_ended(struct core *c, const struct rpc_event *e)
 {
     struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
@@ -185,7 +205,7 @@ void core_ended(struct core *c, const struct rpc_event *e)
     struct op *o;
     bool left;
 
-    o = core_lookup(c, e->cookie, &call);
+    o = look_up(c, e->cookie, &call);
     if (o == NULL) {
         c->counters.answers_stale++;
         return;

@@ -12,22 +12,6 @@ static uint64_t cookie_of(const struct core *c, const struct op *o, uint32_t cal
     return (uint64_t)o->generation << 32 | (uint64_t)call << 24 | (uint64_t)(o - c->ops);
 }
 
-struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call)
-{
-    uint32_t i = (uint32_t)cookie & 0xffffff;
-    uint32_t call = (uint32_t)cookie >> 24;
-    struct op *o;
-
-    CHECK(i < c->ops_n && call < CORE_CALLS_MAX);
-    o = &c->ops[i];
-    if (o->state != OP_CALLED || o->generation != (uint32_t)(cookie >> 32) ||
-        !o->calls[call].live) {
-        return NULL;
-    }
-    *ret_call = &o->calls[call];
-    return o;
-}
-
 static uint32_t bit(uint32_t place)
 {
     return UINT32_C(1) << place;
@@ -48,8 +32,8 @@ static uint32_t live_places(const struct op *o)
  * one on. With no preference of the user's, one with a free slot goes before one without. False:
  * there is none.
  */
-static bool choose(const struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
-                   uint32_t *ret_place)
+static NOINLINE bool choose(const struct core *c, const struct op *o, uint32_t shard,
+                            uint32_t avoid, uint32_t *ret_place)
 {
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
@@ -81,18 +65,27 @@ static bool choose(const struct core *c, const struct op *o, uint32_t shard, uin
     return true;
 }
 
+/* Whether `choose` would find one. */
+static bool has_choice(const struct core *c, const struct op *o, uint32_t avoid)
+{
+    uint32_t left = c->map.at[o->group] & ~avoid;
+
+    while (left != 0 && !core_session(c, (uint32_t)__builtin_ctz(left), o->shard)->up) {
+        left &= left - 1;
+    }
+    return left != 0;
+}
+
 /* CLI-5: what the coordinator may spend. It answers a little before we stop listening, so that a
  * write's "nothing was done" can still be told from "unknown"; and while another coordinator could
  * be asked, one that finds no majority must say so in time for that. */
-static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t shard,
-                            uint32_t place)
+static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t place)
 {
-    uint32_t other;
     uint64_t left_ms = o->deadline_at_ns > c->now_ns ? (o->deadline_at_ns - c->now_ns) / MS : 0;
     uint64_t margin_ms = left_ms / 8 < 250 ? left_ms / 8 : 250;
     uint64_t ms = left_ms - margin_ms;
 
-    if (!op_is_read(o) && choose(c, o, shard, o->tried | bit(place), &other)) {
+    if (!op_is_read(o) && has_choice(c, o, o->tried | bit(place))) {
         ms = left_ms / 2;
     }
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
@@ -103,7 +96,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
 {
     struct client_request m = {
         .op = o->op,
-        .timeout_ms = timeout_for(c, o, o->shard, place),
+        .timeout_ms = timeout_for(c, o, place),
         .key = {.p = o->block, .n = o->key_len},
         .value = {.p = o->block + o->key_len, .n = o->value_len},
         .rmw = o->rmw,
@@ -145,18 +138,6 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     return OK;
 }
 
-void core_drop_call(struct core *c, struct op *o, struct op_call *call)
-{
-    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
-
-    CHECK(call->live && o->calls_n > 0);
-    call->live = false;
-    o->calls_n--;
-    if (s->index == call->call.session && s->in_rpc > 0) {
-        s->in_rpc--;
-    }
-}
-
 static void set_alarm(struct core *c, struct op *o, uint64_t at_ns)
 {
     alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
@@ -190,7 +171,33 @@ static struct op_list *done_list(struct core *c, const struct op *o)
     return o->is_help ? &c->done_helps : &c->done_inner;
 }
 
-void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
+static void finish(struct core *c, struct op *o, enum err status, enum err cause)
+{
+    if (o->naming != OP_UNNAMED) {
+        status = core_name_end(c, o, status);
+    }
+    if (o->look != NULL) {
+        core_look_leave(c, o);
+    }
+    CHECK(o->state != OP_GATHERED || o->in == NULL); /* It ends by core_look_scatter. */
+    op_list_remove(o);
+    if (o->alarm != 0) {
+        alarms_clear(&c->alarms, o);
+    }
+    core_free_block(c, o);
+    op_list_push(done_list(c, o), o);
+    o->state = OP_DONE;
+    o->status = status;
+    o->cause = cause;
+    c->counters.completed++;
+    if (status != OK) {
+        c->counters.indeterminate += status == ERR_INDETERMINATE;
+        c->counters.unavailable += status == ERR_UNAVAILABLE;
+    }
+}
+
+static NOINLINE void finish_with_calls(struct core *c, struct op *o, enum err status,
+                                       enum err cause)
 {
     uint32_t freed[CORE_CALLS_MAX];
     uint32_t freed_n = 0;
@@ -202,26 +209,15 @@ void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
             freed[freed_n++] = o->calls[i].call.session & ((1U << 20) - 1);
         }
     }
-    if (o->naming != OP_UNNAMED) {
-        status = core_name_end(c, o, status);
-    }
-    if (o->look != NULL) {
-        core_look_leave(c, o);
-    }
-    CHECK(o->state != OP_GATHERED || o->in == NULL); /* It ends by core_look_scatter. */
-    op_list_remove(o);
-    alarms_clear(&c->alarms, o);
-    core_free_block(c, o);
-    op_list_push(done_list(c, o), o);
-    o->state = OP_DONE;
-    o->status = status;
-    o->cause = cause;
-    c->counters.completed++;
-    c->counters.indeterminate += status == ERR_INDETERMINATE;
-    c->counters.unavailable += status == ERR_UNAVAILABLE;
+    finish(c, o, status, cause);
     for (uint32_t i = 0; i < freed_n; i++) {
         core_pump(c, &c->sessions[freed[i]]);
     }
+}
+
+void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
+{
+    (o->calls_n == 0 ? finish : finish_with_calls)(c, o, status, cause);
 }
 
 /* CLI-10: what it is when time is up and nothing of it is under way. */
@@ -235,7 +231,7 @@ static NOINLINE void expire(struct core *c, struct op *o)
             return;
         }
     }
-    if (op_is_read(o) && rpc_counters(c->rpc)->no_memory != o->no_memory_before) {
+    if (op_is_read(o) && c->rpc_counters->no_memory != o->no_memory_before) {
         core_finish(c, o, ERR_FULL,
                     cause); /* there were answers, but no room to put them together */
         return;
@@ -319,24 +315,33 @@ static bool too_late(const struct core *c, const struct op *o)
            o->deadline_at_ns - c->now_ns < o->share_ns * CORE_CALLS_MAX / 16;
 }
 
-void core_dispatch(struct core *c, struct op *o)
+static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
-    uint32_t shard = o->shard;
     uint32_t place;
 
-    CHECK(o->in == NULL && o->calls_n == 0);
-    if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
-        expire(c, o);
-        return;
-    }
-    if (!choose(c, o, shard, o->tried, &place)) {
+    if (!choose(c, o, o->shard, o->tried, &place)) {
         o->tried = 0; /* everybody was asked: a new round */
-        if (!choose(c, o, shard, 0, &place)) {
+        if (!choose(c, o, o->shard, 0, &place)) {
             wait_in(c, o, &c->parked, OP_PARKED);
             return;
         }
     }
-    enter(c, o, place, core_session(c, place, shard));
+    enter(c, o, place, core_session(c, place, o->shard));
+}
+
+void core_dispatch(struct core *c, struct op *o)
+{
+    struct session *s = core_session(c, o->start, o->shard);
+
+    CHECK(o->in == NULL && o->calls_n == 0);
+    if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
+        expire(c, o);
+    } else if ((c->map.at[o->group] & ~o->tried & bit(o->start)) != 0 && s->up && !s->leaving &&
+               core_has_room(s)) {
+        enter(c, o, o->start, s);
+    } else {
+        dispatch_elsewhere(c, o);
+    }
 }
 
 /* A write has one call at a time, so it leaves the coordinator that does not answer. */
@@ -443,7 +448,5 @@ void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once)
 
 bool core_has_other(const struct core *c, const struct op *o)
 {
-    uint32_t place;
-
-    return choose(c, o, o->shard, o->tried, &place);
+    return has_choice(c, o, o->tried);
 }

@@ -47,6 +47,7 @@ struct outcome {
 struct core {
     struct core_config config;
     struct rpc *rpc;
+    const struct rpc_counters *rpc_counters;
     struct prng prng;
     uint32_t start; /* place that is asked first */
     bool spill;     /* that place was not asked for by the user: any other will do */
@@ -110,7 +111,18 @@ static inline void core_pump(struct core *c, struct session *s)
 }
 
 /* The call no longer exists for rpc. */
-void core_drop_call(struct core *c, struct op *o, struct op_call *call);
+static inline void core_drop_call(struct core *c, struct op *o, struct op_call *call)
+{
+    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
+
+    CHECK(call->live && o->calls_n > 0);
+    call->live = false;
+    o->calls_n--;
+    if (s->index == call->call.session && s->in_rpc > 0) {
+        s->in_rpc--;
+    }
+}
+
 /* CLI-7: another attempt, unless one is under way. */
 void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
 /* Whether there is a coordinator that was not asked yet. */
@@ -120,9 +132,6 @@ static inline bool core_has_room(const struct session *s)
 {
     return s->in_rpc < RPC_SLOTS_CLIENT && s->waiting.n == 0;
 }
-
-/* The operation named by a cookie and which of its calls; NULL for one that has ended. */
-struct op *core_lookup(struct core *c, uint64_t cookie, struct op_call **ret_call);
 
 /* core_route.c */
 

@@ -135,7 +135,7 @@ bool core_look_gather(struct core *c, struct op *o)
 {
     struct looks *k = &c->looks;
 
-    if (k->pool == NULL || o->op != CLIENT_GET || o->terms.flags != 0 || !c->has_map) {
+    if (k->pool == NULL || o->terms.flags != 0 || !c->has_map) {
         return false;
     }
     if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0) {
@@ -356,7 +356,8 @@ static struct look_values *keep(struct core *c, struct bytes body)
 /* One more says what it holds of the operation's key. */
 static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
 {
-    bool one = planted(c->plants, CORE_PLANT_LOOK_ONE) && l->calls_n > 1;
+    bool one = (planted(c->plants, CORE_PLANT_LOOK_ONE) && l->calls_n > 1) ||
+               (planted(c->plants, CORE_PLANT_RELAY_UNJUDGED) && l->is_relayed);
 
     if (m->state == LOOK_INTENT) {
         core_look_at_intent(o, m);

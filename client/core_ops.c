@@ -69,7 +69,9 @@ void alarms_clear(struct alarms *a, struct op *o)
     if (last == o) {
         return;
     }
-    if (last->wake_at_ns < o->wake_at_ns) {
+    if (last->wake_at_ns == o->wake_at_ns) {
+        place_at(a, i, last);
+    } else if (last->wake_at_ns < o->wake_at_ns) {
         sift_up(a, i, last);
     } else {
         sift_down(a, i, last);

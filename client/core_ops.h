@@ -161,7 +161,11 @@ static inline struct op *op_list_pop(struct op_list *l)
     struct op *o = l->head;
 
     if (o != NULL) {
-        op_list_remove(o);
+        l->head = o->next;
+        *(o->next != NULL ? &o->next->prev : &l->tail) = NULL;
+        l->n--;
+        o->in = NULL;
+        o->next = NULL;
     }
     return o;
 }

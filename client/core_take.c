@@ -32,7 +32,7 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
     return true;
 }
 
-bool core_take(struct core *c, struct core_completion *ret)
+FLATTEN bool core_take(struct core *c, struct core_completion *ret)
 {
     struct lent lend = {0};
 
