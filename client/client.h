@@ -25,7 +25,7 @@ enum {
     CLIENT_EVENTS_MAX,
 };
 
-/* A caller that never waits looks at control connections so often. */
+/* A caller that never waits looks at control connections so often, or once in a timer's grain. */
 enum { CLIENT_LINKS_EVERY_MS = 5 };
 
 /* The rule of avocado.h: an out-parameter is zero unless the call has something to return. */

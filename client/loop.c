@@ -21,6 +21,8 @@ enum {
     REMIND_MS = 10,
     BUSY_OPS = 8, /* that have ended between two rings of the timer */
     BUSY_GRAIN_MS = 4,
+    BUSY_GRAIN_MAX_MS = 32,
+    BUSY_GRAIN_RTTS = 4,
     INNER_MAX = 2 * TXN_KEYS_MAX,
     REGION_BASE = 64 << 20,
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
@@ -297,9 +299,11 @@ static void serve_txns(struct avo_client *c, uint64_t now_ns)
 
 void client_serve(struct avo_client *c, uint64_t now_ns)
 {
+    uint64_t unseen_ns = now_ns - c->links_at_ns;
     bool expects;
 
-    if (now_ns - c->links_at_ns >= CLIENT_LINKS_EVERY_MS * MS || links_deadline(c) <= now_ns) {
+    if ((unseen_ns >= CLIENT_LINKS_EVERY_MS * MS && unseen_ns >= c->timer_grain_ns) ||
+        links_deadline(c) <= now_ns) {
         serve_links(c, now_ns);
     }
     if (c->core == NULL) {
@@ -397,12 +401,21 @@ static void set_timer(struct avo_client *c, uint64_t at_ns)
     c->timer_at_ns = at_ns;
 }
 
-/* A busy client is woken by answers, and its deadlines pass unused, so its timer is coarse. */
+/* A busy client is woken by answers, and its deadlines pass unused, so its timer is coarse. A ring
+ * costs as many system calls as a burst does, so it comes only once in several round trips. */
 static void choose_grain(struct avo_client *c)
 {
     uint64_t completed = c->core == NULL ? 0 : core_counters(c->core)->completed;
+    uint64_t grain_ns = MS;
 
-    c->timer_grain_ns = completed - c->timer_completed >= BUSY_OPS ? BUSY_GRAIN_MS * MS : MS;
+    if (completed - c->timer_completed >= BUSY_OPS) {
+        grain_ns = BUSY_GRAIN_MS * MS;
+        while (grain_ns < BUSY_GRAIN_MAX_MS * MS &&
+               grain_ns < BUSY_GRAIN_RTTS * core_rtt_ns(c->core)) {
+            grain_ns *= 2;
+        }
+    }
+    c->timer_grain_ns = grain_ns;
     c->timer_completed = completed;
 }
 
