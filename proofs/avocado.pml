@@ -69,6 +69,7 @@ c_decl {
 #define NAME_STAYS 33
 #define COPY_LOSES_NAME 34
 #define COPIES_THE_DEAD 35
+#define LAZY_COUNTS 36
 #define EVERYTHING 99 /* no bug: stops at a state in which all that can happen has happened */
 
 /* Said at run time, the same in all states: outside of the state vector. */
@@ -458,8 +459,13 @@ begin:
     :: offer_lost(2)
     :: d_step {
             MAJORITY(votes | taken) && !STALE ->
-            apply(n, m_tag, m_val);
-            votes = BIT(n) | taken
+            if
+            :: IS_PLANT(LAZY_COUNTS) -> /* ABD-25: the copy for the third counts before it comes */
+                votes = 7 & ~BIT(n)
+            :: else ->
+                apply(n, m_tag, m_val);
+                votes = BIT(n) | taken
+            fi
         };
         break
     :: d_step {

@@ -127,6 +127,7 @@ FINDS = {
     "look-learner": "o0 l0 restart",
     "look-lives": "s1 s0 +d1 +l0 collect rounds=1",
     "doubt-stands": "o2 +o0 g1 +g2",
+    "lazy-counts": "o0 +g2",
     "name-stays": "s1 ~d0 ^s2 collect first=9 rounds=5",
     "copy-loses-name": "s0 ~s2 settle rounds=3",
     "copies-the-dead": "$s2 collect restart leftover",
