@@ -27,6 +27,7 @@ fuzz_targets = {
     'ring': ring_fuzz_dep,
     'rpc_frames': wire_dep,
     'rpc_session': rpc_dep,
+    'shm': shm_dep,
 }
 foreach name, deps : fuzz_targets
     replay = executable('replay_' + name, 'fuzz_@0@.c'.format(name), 'replay_main.c',
