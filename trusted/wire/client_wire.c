@@ -255,35 +255,31 @@ static bool take_ttl(struct client_response *m)
            (m->status == OK || m->status == ERR_MISMATCH);
 }
 
-static NOINLINE RESULT decode_flags(uint8_t flags, struct client_response *m)
-{
-    if (m->status == ERR_POLICY) {
-        m->lacks = flags;
-    } else {
-        m->absent = (flags & CLIENT_FLAG_ABSENT) != 0;
-        m->is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
-        if (flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
-            ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(m))) {
-            return ERR_MALFORMED;
-        }
-    }
-    return response_is_legal(m) ? OK : ERR_MALFORMED;
-}
-
 FLATTEN RESULT client_response_decode(struct bytes from, struct client_response *restrict ret)
 {
     struct reader r = {.rest = from};
-    uint8_t flags;
 
     if (!reader_has(&r, CLIENT_RESPONSE_HEAD_LEN)) {
         return ERR_MALFORMED;
     }
-    *ret = (struct client_response){.status = (enum err)get_u8(&r)};
-    flags = get_u8(&r);
-    ret->tag = get_tag(&r);
-    ret->value = get_rest(&r);
-    if (flags != 0) {
-        return decode_flags(flags, ret);
+    uint8_t status = get_u8(&r);
+    uint8_t flags = get_u8(&r);
+    struct tag tag = get_tag(&r);
+    struct client_response m = {.status = (enum err)status, .tag = tag, .value = get_rest(&r)};
+
+    if (flags != 0 && m.status == ERR_POLICY) {
+        m.lacks = flags;
+    } else if (flags != 0) {
+        m.absent = (flags & CLIENT_FLAG_ABSENT) != 0;
+        m.is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
+        if (flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
+            ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(&m))) {
+            return ERR_MALFORMED;
+        }
     }
-    return response_is_legal(ret) ? OK : ERR_MALFORMED;
+    if (!response_is_legal(&m)) {
+        return ERR_MALFORMED;
+    }
+    *ret = m;
+    return OK;
 }

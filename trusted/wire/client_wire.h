@@ -214,7 +214,6 @@ RESULT client_request_decode(struct bytes from, struct client_request *ret);
 /* The bytes before the value; the whole body is head ‖ value, and ttl_ms unless it is 0. */
 void client_response_encode_head(const struct client_response *m,
                                  uint8_t to[static CLIENT_RESPONSE_HEAD_LEN]);
-/* After MALFORMED *ret means nothing. */
 RESULT client_response_decode(struct bytes from, struct client_response *ret);
 
 #endif
