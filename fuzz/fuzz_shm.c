@@ -128,7 +128,7 @@ static void send_descriptor(int socket, int fd)
 static void scribble(int fd)
 {
     for (unsigned n = draw() % 8; n > 0; n--) {
-        off_t ring = draw() % 2 * (SHM_MEMORY_BYTES / 2), part = draw() % 2 * (off_t)RING_PAGE;
+        off_t ring = draw() % 2 * (off_t)SHM_MEMORY_BYTES / 2, part = draw() % 2 * (off_t)RING_PAGE;
         off_t at = ring + part + draw() % 8 * (off_t)RING_LINE;
         uint64_t word = draw() * (uint64_t)RING_LINE;
 
