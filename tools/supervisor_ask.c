@@ -34,6 +34,14 @@ static struct reach reach_of(const struct supervisor *s)
     return r;
 }
 
+/* A CAS that has just started has heard nobody, so a member must confirm what it says. A report
+ * from a member's own start confirms nothing, because it has not met the others by then. */
+static bool confirms(const struct node_report *r, enum condition state)
+{
+    return r->uptime_s * 1000 >= SILENT_MS &&
+           field_is(r->json, "cluster_state", condition_name(state));
+}
+
 /* MEM-18. Whether the members reach each other is known to the CAS, from their reports. */
 static void describe_state(const struct supervisor *s, json_t *to)
 {
@@ -42,8 +50,7 @@ static void describe_state(const struct supervisor *s, json_t *to)
 
     for (enum condition worse = state + 1; worse < CONDITION_LOST; worse++) {
         for (uint32_t i = 0; field_is(to, "state", condition_name(worse)) && i < s->n; i++) {
-            /* A CAS that has just started has heard nobody, so a member must confirm it. */
-            if (field_is(s->members[i].report.json, "cluster_state", condition_name(worse))) {
+            if (confirms(&s->members[i].report, worse)) {
                 state = worse;
             }
         }

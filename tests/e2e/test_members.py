@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import BUILD, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, hostile, run
@@ -93,6 +94,15 @@ class Members(Case):
                 c.kill(node)
                 listed = json.loads(self.expect(c.member("list", "--json"), code).stdout)
                 self.assertEqual((listed["state"], listed["members"][node - 1]["live"]), (state, False))
+
+    def test_a_cluster_that_has_just_started_is_whole(self):
+        """Several start at once, so that the first reports are taken before the members have met."""
+        def state(_):
+            with Cluster() as c:
+                return json.loads(c.member("list", "--json").stdout)["state"]
+
+        with ThreadPoolExecutor(4) as pool:
+            self.assertEqual(list(pool.map(state, range(12))), ["whole"] * 12)
 
     def test_a_replica_that_hangs_is_replaced_and_comes_back(self):
         """CAS-65 holds on one machine as on many."""
