@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tools/bench_slots.h"
 
+#include "common/prefetch.h"
 #include "host/run/patience.h"
 
 #include <stdio.h>
@@ -95,6 +96,9 @@ static bool turn(struct state *t, struct client *c)
         int wait_ms;
 
         (void)pthread_mutex_lock(&t->w->lock);
+        for (size_t i = 0; i < n; i++) {
+            prefetch(&c->slots[(uint32_t)t->got[i].user], sizeof(struct slot));
+        }
         for (size_t i = 0; i < n; i++) {
             slot_complete(t, c, &t->got[i], now_ns);
         }

@@ -118,6 +118,12 @@ static uint64_t scatter(uint64_t v)
     return h;
 }
 
+/* A division would take as long as the rest of making a request, on cores that stores share. */
+static uint64_t draw_below(struct prng *p, uint64_t n)
+{
+    return (uint64_t)(__extension__(unsigned __int128) prng_u64(p) * n >> 64);
+}
+
 uint64_t workload_record(const struct workload *w, struct prng *p)
 {
     uint64_t newest, back;
@@ -128,7 +134,7 @@ uint64_t workload_record(const struct workload *w, struct prng *p)
         return newest - 1 - (back < newest ? back : newest - 1);
     }
     if (w->uniform) {
-        return prng_below(p, w->records);
+        return draw_below(p, w->records);
     }
     return scatter(zipf_draw(&w->zipf, p)) % w->records;
 }
@@ -184,6 +190,7 @@ size_t workload_key(const struct workload *w, uint64_t record, char *to)
         memcpy(to, text, (size_t)n);
         return (size_t)n;
     }
+#pragma GCC unroll 8
     for (unsigned i = 0; i < WORKLOAD_KEY_MIN; i++) {
         to[i] = digits[v >> (42 - 6 * i) & 63];
     }

@@ -67,8 +67,8 @@ struct workload {
 
 struct workload_step {
     enum bench_op op;
-    uint64_t record;
     uint32_t count; /* of a scan */
+    uint64_t record;
 };
 /* The counter that belongs to a record is a record, too. */
 static const uint64_t WORKLOAD_COUNTER = UINT64_C(1) << 40;
