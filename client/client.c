@@ -4,6 +4,7 @@
 #include "client/calls.h"
 #include "client/life.h"
 #include "client/status.h"
+#include "host/run/clock.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -12,7 +13,8 @@
 static const uint64_t MS = UINT64_C(1000000);
 
 enum {
-    FLUSH_AT = 256, /* submissions that share datagrams before avo_submit sends by itself */
+    FLUSH_AT = 256,         /* submissions that share datagrams before avo_submit sends by itself */
+    LONG_TIMEOUT_MS = 1000, /* A tick of the kernel is a hundredth of this, or less. */
 };
 
 /* ---- telling why ---- */
@@ -85,7 +87,11 @@ AVO_API const char *avo_last_error(const struct avo_client *c)
 enum avo_status client_submit(struct avo_client *c, const struct core_request *q)
 {
     enum avo_status status = client_admit(c, 0);
-    uint64_t now_ns = client_now_ns();
+    /* In a burst the exact time would cost as much as the submission. The core's time never goes
+     * back, so an older one only lets the timeout begin up to a tick early. */
+    uint64_t now_ns = status == AVO_OK && c->unsent > 0 && q->timeout_ms >= LONG_TIMEOUT_MS
+                          ? clock_tick_ns()
+                          : client_now_ns();
     enum err err;
 
     if (status != AVO_OK) {
@@ -95,7 +101,7 @@ enum avo_status client_submit(struct avo_client *c, const struct core_request *q
     if (err == OK) {
         c->unsent++;
         if (c->unsent >= FLUSH_AT) {
-            client_transmit(c, now_ns);
+            client_transmit(c, client_now_ns());
         }
         return AVO_OK;
     }
