@@ -109,6 +109,7 @@ __attribute__((noinline)) void notes_drop(struct abd_notes *t, struct abd_note *
     if (--t->n == 0) {
         heap_free(t->heap, t->heads, heads_n(t) * sizeof(*t->heads));
         t->heads = NULL;
+        t->had_twins = false;
     }
 }
 
@@ -164,10 +165,12 @@ struct abd_note *notes_next_in_lane(const struct abd_note *n)
     return in_lane(n->next_by_lane, n->name.lane);
 }
 
-static struct abd_note *match(struct abd_note *n, const struct write_name *name, struct bytes key)
+/* The rest of a chain is memory that nobody has prefetched, so it is read only if that can help. */
+static struct abd_note *match(const struct abd_notes *t, struct abd_note *n,
+                              const struct write_name *name, struct bytes key)
 {
     while (n != NULL && !(is_same_write(&n->name, name) && bytes_equal(note_key(n), key))) {
-        n = notes_next_in_lane(n);
+        n = t->had_twins ? notes_next_in_lane(n) : NULL;
     }
     return n;
 }
@@ -175,7 +178,7 @@ static struct abd_note *match(struct abd_note *n, const struct write_name *name,
 FLATTEN struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,
                                     struct bytes key)
 {
-    return match(first_in_lane(t, name->lane), name, key);
+    return match(t, first_in_lane(t, name->lane), name, key);
 }
 
 FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
@@ -183,7 +186,7 @@ FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, st
 {
     struct abd_note *former = first_in_lane(t, name->lane), *n;
 
-    *ret = match(former, name, key);
+    *ret = match(t, former, name, key);
     if (*ret != NULL) {
         return OK;
     }
@@ -192,6 +195,7 @@ FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, st
             return former->name.number > name->number ? ERR_REPLAY : ERR_USAGE;
         }
         former = NULL;
+        t->had_twins = true;
     }
     n = former != NULL && former->key_cap >= key.n ? former
                                                    : create(t, name->lane, key.n, optional);

@@ -45,7 +45,8 @@ struct abd_notes {
     uint64_t multiplier; /* Odd and secret, so that no client can aim at one head. */
     size_t bytes;
     uint32_t n, unconfirmed_n;
-    uint8_t shift; /* A hash shifted right by this is the number of its head. */
+    bool had_twins; /* Since the table was made, a lane has had several notes. */
+    uint8_t shift;  /* A hash shifted right by this is the number of its head. */
 };
 
 static inline struct bytes note_key(const struct abd_note *n)
