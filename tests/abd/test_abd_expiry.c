@@ -250,9 +250,12 @@ static void test_looks(void **state)
     (void)state;
     put(w, "k", "value", 500);
     for (int i = 0; i < 4; i++) {
+        const struct bytes key = text("k");
+        struct store_burst burst;
+
+        store_burst_begin(w->nodes[1].store, &burst, &key, 1, i % 2 == 0);
         abd_set_time(w->nodes[1].abd, (i < 2 ? 500 : 501) * MS);
-        abd_show(w->nodes[1].abd, text("k"), i % 2 == 0, (struct mbytes){room, sizeof(room)}, &item,
-                 &len);
+        abd_show(w->nodes[1].abd, &burst, 0, (struct mbytes){room, sizeof(room)}, &item, &len);
         assert_int_equal(item.state, i < 2 ? LOOK_LIVE : LOOK_ASK);
         assert_true(bytes_equal((struct bytes){room, len}, text(i == 0 ? "value" : "")));
     }

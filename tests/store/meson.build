@@ -3,7 +3,8 @@ store_fixture = static_library('store_fixture', 'fixture.c', include_directories
 store_fixture_dep = declare_dependency(link_with: store_fixture, include_directories: root,
     dependencies: store_dep)
 
-foreach name : ['model', 'attack', 'memory', 'arena', 'page', 'parts', 'churn', 'cache', 'loan']
+foreach name : ['model', 'attack', 'memory', 'arena', 'page', 'parts', 'churn', 'cache', 'loan',
+        'burst']
     test('store-' + name, executable('test_store_' + name, 'test_store_@0@.c'.format(name),
         include_directories: root, dependencies: [store_fixture_dep, check_dep, cmocka, libm]), suite: 'unit',
         timeout: 120)

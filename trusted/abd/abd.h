@@ -30,7 +30,7 @@
 #include "common/plant.h"
 #include "trusted/abd/abd_limits.h"
 #include "trusted/mem/heap.h"
-#include "trusted/store/store.h"
+#include "trusted/store/store_burst.h"
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/look_wire.h"
 #include "trusted/wire/peer_wire.h"
@@ -250,10 +250,10 @@ void abd_set_time(struct abd *a, uint64_t now_ns);
 uint64_t abd_deadline(const struct abd *a);
 
 const struct abd_counters *abd_counters(const struct abd *a);
-/* ABD-22: what this replica holds of a key, for a client that asks a majority itself. Sets ret's
- * state and tag; with `values` writes a live value into `room` and sets *ret_len, and is ASK when
- * it is longer than that. Nothing of the operation is kept. */
-void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
+/* ABD-22: what this replica holds of key i, for a client that asks a majority itself. Sets ret's
+ * state and tag; a burst with values writes a live one into `room` and sets *ret_len, and is ASK
+ * when it is longer than that. Nothing of the operation is kept. */
+void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len);
 /* ABD-24: the peer to ask first. Returns false if none is up. */
 bool abd_partner(struct abd *a, uint8_t *ret_place);

@@ -166,11 +166,13 @@ RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *
     return err;
 }
 
-void abd_show(struct abd *a, struct bytes key, bool values, struct mbytes room,
+void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len)
 {
+    const struct bytes key = keys->keys[i];
+    const bool values = keys->with_values;
     struct store_entry e = {0};
-    enum err err = values ? store_read(a->store, key, room, &e) : store_find(a->store, key, &e);
+    enum err err = store_burst_read(a->store, keys, i, room, &e);
 
     a->counters.shown += values ? 1 : 0;
     a->counters.shown_tags += values ? 0 : 1;

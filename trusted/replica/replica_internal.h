@@ -187,7 +187,8 @@ struct replica {
     struct bytes relayed; /* What the partner has answered to the look under way. */
     struct peer_ask bundle_asks[REPLICA_PREFETCH]; /* the next ones of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
-    struct look_ask look_ask;    /* the look under way, */
+    struct look_ask look_ask; /* the look under way, */
+    struct store_burst look_burst;
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
     struct hot_keys hot;
 };

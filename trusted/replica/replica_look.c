@@ -36,16 +36,6 @@ static bool are_here(const struct replica_group *g, const struct look_ask *ask)
     return true;
 }
 
-/* Its cache lines are asked for together (STORE-28), a few keys ahead of those that are read. */
-static void expect(const struct replica_group *g, const struct look_ask *ask, uint32_t i)
-{
-    uint32_t n = ask->n - i < STORE_PREFETCH_MAX ? ask->n - i : STORE_PREFETCH_MAX;
-
-    if (i % STORE_PREFETCH_MAX == 0 && n > 1 && store_waits(g->store)) {
-        (ask->values ? store_prefetch : store_prefetch_tags)(g->store, ask->keys + i, n);
-    }
-}
-
 /* Who we are, and whom we know. */
 static size_t introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
 {
@@ -70,16 +60,16 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
     size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, r->look);
 
     at += introduce(g, r->look + at);
+    store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head; /* this one's head included */
         struct look_item item = {.state = LOOK_ASK};
         uint32_t value_len = 0;
 
-        expect(g, ask, i);
         if (replica_access_may_read(r, e->user, e->session, ask->keys[i])) {
             struct mbytes room = {.p = r->look + at + head, .n = sizeof(r->look) - at - later};
 
-            abd_show(g->abd, ask->keys[i], ask->values, room, &item, &value_len);
+            abd_show(g->abd, &r->look_burst, i, room, &item, &value_len);
         }
         if (item.state == LOOK_INTENT && !knows_intents) {
             item = (struct look_item){.state = LOOK_ASK};

@@ -1,6 +1,7 @@
 store_sources = files(
     'store.c',
     'store_arena.c',
+    'store_burst.c',
     'store_cache.c',
     'store_head.c',
     'store_index.c',

@@ -89,17 +89,6 @@ void store_fini(struct store *s)
     heap_free(s->heap, s, sizeof(*s));
 }
 
-static struct store_entry entry_of(const struct store_record *r)
-{
-    return (struct store_entry){
-        .tag = store_tag_of(r),
-        .tombstone = (r->value & STORE_TOMBSTONE) != 0,
-        .headed = (r->value & STORE_HEADED) != 0,
-        .damaged = (r->value & STORE_DAMAGED) != 0,
-        .value_len = store_record_len(r),
-    };
-}
-
 RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
 {
     struct store_record r;
@@ -107,7 +96,7 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret)
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
         return store_missing(s);
     }
-    *ret = entry_of(&r);
+    *ret = store_entry_of(&r);
     return OK;
 }
 
@@ -141,7 +130,7 @@ __attribute__((noinline)) static void prefetch_in_part(struct store *s, const st
     store_index_prefetch(s->index, own, own_n, with_values);
 }
 
-static void announce(struct store *s, const struct bytes *keys, size_t n, bool with_values)
+void store_announce(struct store *s, const struct bytes *keys, size_t n, bool with_values)
 {
     CHECK(n <= STORE_PREFETCH_MAX);
     if (s->is_part) {
@@ -153,44 +142,7 @@ static void announce(struct store *s, const struct bytes *keys, size_t n, bool w
 
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
 {
-    announce(s, keys, n, true);
-}
-
-void store_prefetch_tags(struct store *s, const struct bytes *keys, size_t n)
-{
-    announce(s, keys, n, false);
-}
-
-/* INTEGRITY when what the host holds does not open, or did not once. */
-static inline RESULT read_value(struct store *s, const struct store_record *r, struct bytes key,
-                                struct mbytes to, struct store_entry *ret)
-{
-    uint32_t len = store_record_len(r);
-
-    *ret = entry_of(r);
-    if (len > to.n) {
-        return ERR_TOO_BIG;
-    }
-    if (len == 0) {
-        return OK;
-    }
-    if (!store_record_is_outside(r)) {
-        memcpy(to.p, &r->place, len);
-        return OK;
-    }
-    if ((r->value & STORE_DAMAGED) != 0) {
-        memset(to.p, 0, len);
-        return ERR_INTEGRITY;
-    }
-    struct store_binding binding = store_binding_of(r, key);
-
-    if (store_seal_get(s->sealer, &binding, store_padded(len), store_arena_at(s->arena, r->place),
-                       to) != OK &&
-        !planted(s->plants, STORE_PLANT_TRUSTING)) {
-        ret->damaged = true;
-        return ERR_INTEGRITY;
-    }
-    return OK;
+    store_announce(s, keys, n, true);
 }
 
 RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct store_entry *ret)
@@ -201,7 +153,7 @@ RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct st
     if (!store_index_find(s->index, store_in_index(s, key), &r)) {
         return store_missing(s);
     }
-    err = read_value(s, &r, key, to, ret);
+    err = store_read_value(s, &r, key, to, ret);
     if (err == ERR_INTEGRITY && (r.value & STORE_DAMAGED) == 0) {
         uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_USE);
 
@@ -333,7 +285,7 @@ static NOINLINE void tell_watcher(struct store *s, const struct store_write *w)
 {
     const struct store_record r = record_of(w);
 
-    s->changed(s->changed_ctx, &(struct store_change){w->key, w->value, entry_of(&r), false});
+    s->changed(s->changed_ctx, &(struct store_change){w->key, w->value, store_entry_of(&r), false});
 }
 
 static void overwrite_headed(struct store *s, const struct store_write *w, const uint8_t *head,
@@ -460,7 +412,7 @@ RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret
         store_index_remove(s->index, store_in_index(s, key));
         count(s, key, &r, false);
         if (s->changed != NULL) {
-            s->changed(s->changed_ctx, &(struct store_change){key, {0}, entry_of(&r), true});
+            s->changed(s->changed_ctx, &(struct store_change){key, {0}, store_entry_of(&r), true});
         }
         *ret_removed = true;
     }
@@ -545,7 +497,7 @@ RESULT store_walk_next(struct store *s, struct store_walk *w)
         }
         w->key = (struct bytes){w->buffer + 1, w->key.n - 1};
     }
-    w->entry = entry_of(&r);
+    w->entry = store_entry_of(&r);
     if (w->down ? bytes_compare(w->key, w->low) < 0
                 : w->high.n > 0 && bytes_compare(w->key, w->high) >= 0) {
         return ERR_NOT_FOUND;
@@ -557,7 +509,7 @@ RESULT store_walk_read(struct store *s, struct store_walk *w, struct mbytes to)
 {
     uint8_t *payload = store_index_here(s->index);
     struct store_record r = store_record_load(payload);
-    enum err err = read_value(s, &r, w->key, to, &w->entry);
+    enum err err = store_read_value(s, &r, w->key, to, &w->entry);
 
     if (err == ERR_INTEGRITY && (r.value & STORE_DAMAGED) == 0) {
         store_mark_damaged(s, w->key, payload, &r);

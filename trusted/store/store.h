@@ -97,8 +97,6 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret);
  * Changes nothing; keys that do not come cost only that. Best in the order in which they come. */
 enum { STORE_PREFETCH_MAX = 16 };
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n);
-/* The same for store_find alone, which needs no value. */
-void store_prefetch_tags(struct store *s, const struct bytes *keys, size_t n);
 /* Whether that is worth it: the index is larger than what a processor keeps near. */
 bool store_waits(const struct store *s);
 /* True if, without a search, no key can be lost or have a timestamp above this. */

@@ -62,6 +62,52 @@ static inline struct store_binding store_binding_of(const struct store_record *r
         .tag = store_tag_of(r), .key = key, .value_len = store_record_len(r)};
 }
 
+static inline struct store_entry store_entry_of(const struct store_record *r)
+{
+    return (struct store_entry){
+        .tag = store_tag_of(r),
+        .tombstone = (r->value & STORE_TOMBSTONE) != 0,
+        .headed = (r->value & STORE_HEADED) != 0,
+        .damaged = (r->value & STORE_DAMAGED) != 0,
+        .value_len = store_record_len(r),
+    };
+}
+
+/* INTEGRITY when what the host holds does not open, or did not once. */
+static inline RESULT store_read_value(struct store *s, const struct store_record *r,
+                                      struct bytes key, struct mbytes to, struct store_entry *ret)
+{
+    uint32_t len = store_record_len(r);
+
+    *ret = store_entry_of(r);
+    if (len > to.n) {
+        return ERR_TOO_BIG;
+    }
+    if (len == 0) {
+        return OK;
+    }
+    if (!store_record_is_outside(r)) {
+        memcpy(to.p, &r->place, len);
+        return OK;
+    }
+    if ((r->value & STORE_DAMAGED) != 0) {
+        memset(to.p, 0, len);
+        return ERR_INTEGRITY;
+    }
+    struct store_binding binding = store_binding_of(r, key);
+
+    if (store_seal_get(s->sealer, &binding, store_padded(len), store_arena_at(s->arena, r->place),
+                       to) != OK &&
+        !planted(s->plants, STORE_PLANT_TRUSTING)) {
+        ret->damaged = true;
+        return ERR_INTEGRITY;
+    }
+    return OK;
+}
+
+/* store_prefetch, which leaves the values out if only tags will be asked for. */
+void store_announce(struct store *s, const struct bytes *keys, size_t n, bool with_values);
+
 /* Why the index has found nothing. STORE-18: what is lost is not absent. */
 static inline RESULT store_missing(const struct store *s)
 {

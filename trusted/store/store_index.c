@@ -1,15 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/store/store_index_internal.h"
 
-/* In use: stays at least until the next call, and as a rule longer. */
-static inline void use(struct store_index *x, struct store_node *leaf)
-{
-    if (leaf->hot < STORE_HOT_MAX) {
-        leaf->hot++;
-    }
-    x->pager.pinned[0] = leaf;
-}
-
 /* The payload of the key's entry, or NULL. Pins the leaf where it is or belongs, unless that is
  * lost, and writes the way there to `path`, unless that is NULL. */
 static uint8_t *seek(struct store_index *x, struct bytes key, enum store_want want,

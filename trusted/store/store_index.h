@@ -106,10 +106,16 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
                         const uint8_t key[static SIPHASH_KEY_LEN]);
 void store_index_fini(struct store_index *x);
 
+/* Every record stands in a leaf in the enclave. */
+static inline bool store_index_is_inside(const struct store_index *x)
+{
+    return (x->pager.cold | x->pager.lost) == 0;
+}
+
 /* A small index that has neither cold nor lost leaves takes a shortcut. */
 static inline bool store_index_is_near(const struct store_index *x)
 {
-    return x->bytes <= STORE_NEAR && (x->pager.cold | x->pager.lost) == 0;
+    return x->bytes <= STORE_NEAR && store_index_is_inside(x);
 }
 
 /* The two halves of each of the next two functions. */
@@ -166,6 +172,10 @@ static inline void store_index_save(struct store_index *x, struct bytes key, uin
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
                           bool with_values);
+/* Looks up n <= STORE_HINTS_MAX keys side by side, if store_index_is_inside. Returns a bit for
+ * each key that is there, whose record it has written to `to`. */
+uint32_t store_index_find_many(struct store_index *x, const struct bytes *keys, size_t n,
+                               bool with_values, struct store_record *to);
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
 /* False if that can wait. The cache outgrows its share only slowly, so every 16th write looks. */

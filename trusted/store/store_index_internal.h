@@ -71,6 +71,15 @@ static STORE_INLINE struct store_node *enter(const struct store_index *x, uint32
     return node;
 }
 
+/* In use: stays at least until the next call, and as a rule longer. */
+static inline void use(struct store_index *x, struct store_node *leaf)
+{
+    if (leaf->hot < STORE_HOT_MAX) {
+        leaf->hot++;
+    }
+    x->pager.pinned[0] = leaf;
+}
+
 /* What nodes should not be longer than. Small pages keep keys that are used apart from others, and
  * cost less to load. */
 static inline size_t store_index_soft(const struct store_index *x, bool leaf)

@@ -230,6 +230,50 @@ void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_
     open_pages(x, &all, cold);
 }
 
+/* ---- lookups that end here ---- */
+
+uint32_t store_index_find_many(struct store_index *x, const struct bytes *keys, size_t n,
+                               bool with_values, struct store_record *to)
+{
+    struct store_node *nodes[STORE_HINTS_MAX];
+    unsigned entries[STORE_HINTS_MAX];
+    lookups found = 0;
+
+    CHECK(n <= STORE_HINTS_MAX && store_index_is_inside(x));
+    for (size_t i = 0; i < n; i++) {
+        nodes[i] = node_at(x, x->root);
+    }
+    for (uint32_t level = 0; level < x->depth; level++) {
+        unsigned lines = level + 1 < x->depth ? STORE_INNER_LINES : STORE_HEAD_LINES + 1;
+
+        for (size_t i = 0; i < n; i++) {
+            nodes[i] = enter(x, child(nodes[i], store_node_route(nodes[i], keys[i])), lines);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        entries[i] =
+            store_node_bound(nodes[i], store_head_of(store_node_suffix(nodes[i], keys[i])));
+        if (entries[i] < nodes[i]->n) {
+            prefetch(store_node_payload(nodes[i], entries[i]), STORE_RECORD_LEN + KEY_TAIL);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct store_position p = store_leaf_search_from(nodes[i], keys[i], entries[i]);
+
+        if (p.found) {
+            const uint8_t *payload = store_node_payload(nodes[i], p.at);
+
+            if (with_values) {
+                fetch_value(x, payload);
+            }
+            to[i] = store_record_load(payload);
+            use(x, nodes[i]);
+            found |= 1U << i;
+        }
+    }
+    return found;
+}
+
 struct store_hint *store_hints_search(struct store_hints *all, struct bytes key)
 {
     const struct store_ends ends = ends_of(key);

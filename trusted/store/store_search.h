@@ -127,15 +127,22 @@ struct store_position {
 struct store_position store_node_search_tails(struct store_node *x, size_t payload_len,
                                               struct bytes suffix, unsigned first);
 
-static STORE_INLINE struct store_position store_leaf_search(struct store_node *leaf,
-                                                            struct bytes key)
+/* Goes on from the entry that store_node_bound has returned. */
+static STORE_INLINE struct store_position store_leaf_search_from(struct store_node *leaf,
+                                                                 struct bytes key, unsigned at)
 {
     struct bytes suffix = store_node_suffix(leaf, key);
-    unsigned at = store_node_bound(leaf, store_head_of(suffix));
 
     return store_leaf_has_at(leaf, at, suffix)
                ? (struct store_position){at, true}
                : store_node_search_tails(leaf, STORE_RECORD_LEN, suffix, at);
+}
+
+static STORE_INLINE struct store_position store_leaf_search(struct store_node *leaf,
+                                                            struct bytes key)
+{
+    return store_leaf_search_from(
+        leaf, key, store_node_bound(leaf, store_head_of(store_node_suffix(leaf, key))));
 }
 
 /* How many separators are not above the key: the child to go down to. */

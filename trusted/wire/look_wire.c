@@ -148,7 +148,8 @@ RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
         m->state = (enum look_state)get_u8(&r);
         m->tag = get_tag(&r);
         m->value = values ? get_bytes(&r, get_u32(&r)) : (struct bytes){0};
-        if (!item_is_legal(m)) {
+        /* The usual item is told apart without reading back the halves of its tag as one word. */
+        if ((m->state != LOOK_LIVE || m->tag.ts == 0) && !item_is_legal(m)) {
             return ERR_MALFORMED;
         }
     }
