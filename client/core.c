@@ -26,7 +26,7 @@ static bool allocate(struct core *c)
 
     /* Not zeroed: of a client that asks little most of it is never touched, and takes no memory. */
     c->ops = heap_alloc(k->heap, n * sizeof(*c->ops));
-    c->alarms.at = heap_alloc(k->heap, n * sizeof(struct op *));
+    c->alarms.at = heap_alloc(k->heap, n * sizeof(struct alarm));
     c->lent = heap_alloc(k->heap, k->in_flight_max * sizeof(*c->lent));
     c->sessions = heap_zalloc(k->heap, (size_t)k->nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     return core_look_init(c) == OK && c->ops != NULL && c->alarms.at != NULL && c->lent != NULL &&
@@ -98,7 +98,7 @@ void core_fini(struct core *c)
     core_helps_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
-    heap_free(heap, c->alarms.at, ops_max(c) * sizeof(struct op *));
+    heap_free(heap, c->alarms.at, ops_max(c) * sizeof(struct alarm));
     heap_free(heap, c->ops, ops_max(c) * sizeof(*c->ops));
     heap_free(heap, c, sizeof(*c));
 }
@@ -479,6 +479,10 @@ void core_receive(struct core *c, uint64_t now_ns, struct bytes datagram, struct
     enum err err = rpc_receive(c->rpc, c->now_ns, datagram, from);
 
     (void)err;
+    /* So many operations wait too long to stay in the processor's caches. */
+    if (c->in_flight > CORE_DEEP) {
+        core_expect_answers(c);
+    }
     drain(c);
 }
 
@@ -506,27 +510,27 @@ void core_tick(struct core *c, uint64_t now_ns)
     }
     core_look_tick(c);
     for (;;) {
-        struct op *o;
+        const struct alarm *first;
 
         core_take_helps(c);
-        o = alarms_first(&c->alarms);
-        if (o == NULL || o->wake_at_ns > c->now_ns) {
+        first = alarms_first(&c->alarms);
+        if (first == NULL || first->at_ns > c->now_ns) {
             return;
         }
-        core_alarm(c, o);
+        core_alarm(c, first->op);
     }
 }
 
 uint64_t core_deadline(const struct core *c)
 {
-    const struct op *o = alarms_first(&c->alarms);
+    const struct alarm *first = alarms_first(&c->alarms);
     uint64_t at = rpc_deadline(c->rpc), looks = core_look_deadline(c);
 
     if (c->done_helps.n != 0) {
         return c->now_ns;
     }
     at = looks < at ? looks : at;
-    return o != NULL && o->wake_at_ns < at ? o->wake_at_ns : at;
+    return first != NULL && first->at_ns < at ? first->at_ns : at;
 }
 
 uint64_t core_rtt_ns(const struct core *c)

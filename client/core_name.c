@@ -38,7 +38,9 @@ static void give_lane(struct core *c, struct op *o)
     struct lane **free = &names_of(c, o)->free[o->op == CLIENT_MPUT];
 
     if (o->lane != NULL) {
-        o->lane->id = o->is_unknown ? 0 : o->lane->id;
+        if (o->is_unknown) {
+            o->lane->id = 0;
+        }
         o->lane->next = *free;
         *free = o->lane;
         o->lane = NULL;
@@ -171,11 +173,10 @@ void core_name_request(struct core *c, struct op *o, struct client_request *m)
         *o->lane = (struct lane){.id = prng_u64(&c->prng) | 1};
     }
     /* Every first attempt has a name of its own: the one before is known to have done nothing. */
-    o->name.lane = o->lane->id;
-    o->name.number = ++o->lane->number;
-    o->name.end_ms =
+    m->name.lane = o->name.lane = o->lane->id;
+    m->name.number = o->name.number = ++o->lane->number;
+    m->name.end_ms = o->name.end_ms =
         names->clock_ms + o->deadline_at_ns / MS - names->read_at_ns / MS + WRITE_GRACE_MS;
-    m->name = o->name;
 }
 
 /* ---- outcomes ---- */

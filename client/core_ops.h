@@ -10,6 +10,7 @@
 enum {
     CORE_CALLS_MAX = 3, /* a GET asks at most so many coordinators at a time */
     CORE_KEY_INLINE = 128,
+    CORE_LINE = 64, /* bytes of a cache line */
 };
 
 /*
@@ -26,7 +27,7 @@ enum op_state {
     OP_FREE = 0,
     OP_WAITING,  /* in the queue of a session */
     OP_PARKED,   /* no session to its shard stands */
-    OP_PAUSED,   /* until wake_at_ns */
+    OP_PAUSED,   /* until its alarm */
     OP_CALLED,   /* calls_n calls are in rpc */
     OP_GATHERED, /* waits for company until the next datagrams leave */
     OP_LOOKED,   /* its look is under way */
@@ -63,53 +64,60 @@ enum op_naming {
     OP_REPEATS,    /* An attempt may have been made. */
 };
 
+/* The fields are ordered by who touches them, because a deep queue outgrows the processor's first
+ * cache. After its submission, a get that a look answers needs only the first three lines. */
 struct op {
-    enum op_state state;
+    _Alignas(CORE_LINE) enum op_state state;
     enum client_op op;
     struct op *prev, *next;
-    struct op_list *in;  /* the list it is in */
-    uint32_t alarm;      /* place in the alarm heap + 1; 0: none */
-    uint32_t generation; /* begins anew; calls end with their operation, within a minute */
-    uint64_t wake_at_ns, deadline_at_ns, share_ns;
-    uint64_t no_memory_before; /* rpc's counter when it was submitted */
+    struct op_list *in; /* the list it is in */
     uint64_t user;
-    uint32_t shard;
+    uint64_t deadline_at_ns;
     uint8_t *block; /* key, then value: key_inline or of the heap */
     uint32_t key_len, value_len;
+
+    struct look *look;
+    struct look_values *values; /* where the value lies; NULL: in value_block */
+    struct bytes value;         /* of the answer */
+    struct tag tag;
+    struct core_inner *inner;
+    uint8_t look_at;    /* which of the look's keys */
+    uint8_t look_state; /* enum look_state: what all who answered agree on; ASK: nothing */
+    uint8_t start;      /* place to ask first */
+    uint8_t naming;     /* enum op_naming */
+    uint32_t calls_n;
+
+    enum err status, cause;
     enum client_rmw rmw;
+    uint32_t alarm;  /* place in the alarm heap + 1; 0: none */
+    uint64_t ttl_ms; /* of the answer */
+    void *value_block;
+    size_t value_block_n;
+    struct lane *lane;   /* NULL: it has none, or the application has made the name */
+    uint32_t generation; /* begins anew; calls end with their operation, within a minute */
+    uint32_t shard;
+    uint8_t group;
+    uint8_t lacks;    /* POLICY: as in client_wire.h */
+    uint8_t attempts; /* pauses so far */
+    bool is_unknown;  /* This process has sent an attempt whose outcome it does not know. */
+    bool is_read, is_help, was_helped;
+
+    uint64_t share_ns;
+    struct op_call calls[CORE_CALLS_MAX];
+    uint32_t tried; /* places that were asked and have not answered well (bits) */
     uint32_t expect_len;
+    uint64_t no_memory_before; /* rpc's counter when it was submitted */
     int64_t delta;
     struct client_terms terms;
     struct write_name name;
-    struct lane *lane; /* NULL: it has none, or the application has made the name */
-    uint32_t item_at;  /* MPUT that repeats: where the item stands in its body, */
-    uint16_t item;     /* and its number */
-    uint8_t naming;    /* enum op_naming */
-    bool is_unknown;   /* This process has sent an attempt whose outcome it does not know. */
-    bool is_read, is_help, was_helped;
-    struct core_inner *inner;
+    uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
+    uint16_t item;                  /* and its number */
     uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */
     uint64_t blocked_at_ns;         /* when it met the first */
-    uint32_t calls_n;
-    struct op_call calls[CORE_CALLS_MAX];
-    uint8_t group;
-    uint32_t tried;   /* places that were asked and have not answered well (bits) */
-    uint8_t start;    /* place to ask first */
-    uint8_t attempts; /* pauses so far */
-    enum err status, cause;
-    uint8_t lacks; /* POLICY: as in client_wire.h */
-    struct tag tag;
-    uint64_t ttl_ms;    /* of the answer */
-    struct bytes value; /* of the answer */
-    void *value_block;
-    size_t value_block_n;
-    /* LOOKED, and then the value: */
-    struct look *look;
-    struct look_values *values; /* where the value lies; NULL: in value_block */
-    uint8_t look_at;            /* which of the look's keys */
-    uint8_t look_state;         /* enum look_state: what all who answered agree on; ASK: nothing */
     uint8_t key_inline[CORE_KEY_INLINE];
 };
+
+_Static_assert(sizeof(struct op) >= 512, "The heap aligns blocks of this size to a line.");
 
 /* Reads, and steps that are repeatable, may be asked of any coordinator, and of several. */
 static inline bool op_is_read(const struct op *o)
@@ -170,18 +178,24 @@ static inline struct op *op_list_pop(struct op_list *l)
     return o;
 }
 
-/* A binary heap of operations by wake_at_ns; room for as many as there are operations. */
+/* The time stands here, so that sorting reads no operation. */
+struct alarm {
+    uint64_t at_ns;
+    struct op *op;
+};
+
+/* A binary heap, with room for as many alarms as there are operations. */
 struct alarms {
-    struct op **at;
+    struct alarm *at;
     uint32_t n;
 };
 
 void alarms_set(struct alarms *a, struct op *o, uint64_t wake_at_ns);
 void alarms_clear(struct alarms *a, struct op *o);
 /* The earliest; NULL when there is none. */
-static inline struct op *alarms_first(const struct alarms *a)
+static inline const struct alarm *alarms_first(const struct alarms *a)
 {
-    return a->n == 0 ? NULL : a->at[0];
+    return a->n == 0 ? NULL : &a->at[0];
 }
 
 #endif

@@ -17,4 +17,7 @@ static inline __attribute__((always_inline)) void prefetch(const void *p, size_t
     __builtin_prefetch((const uint8_t *)p + bytes - 1);
 }
 
+/* Keeps gcc from dropping the calls of a function that does nothing but prefetch. */
+#define PREFETCHES_COUNT() __asm__ volatile("")
+
 #endif

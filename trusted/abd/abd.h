@@ -358,7 +358,10 @@ static inline void abd_expected_add(struct abd_expected *soon, struct bytes key,
 void abd_expect(struct abd *a, const struct abd_expected *soon);
 /* Whether the first step of this request will look up its key. */
 bool abd_begins_with_lookup(const struct abd *a, const struct client_request *r);
-/* The calls with these cookies are about to end. A stale cookie does no harm. */
-void abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n);
+/* So many operations are about to begin. */
+void abd_expect_requests(const struct abd *a, size_t n);
+/* The calls with these cookies are about to end. A stale cookie does no harm. Returns how many
+ * `user`s it has written, of the operations that will probably reply then. */
+size_t abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n, uint64_t *ret_users);
 
 #endif

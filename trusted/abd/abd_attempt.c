@@ -36,9 +36,18 @@ RESULT abd_name_admit(const struct abd *a, const struct client_request *r)
     return a->notes.bytes < 2 * a->config.notes_bytes ? OK : ERR_FULL;
 }
 
+static struct write_plan plan_of(const struct abd_op *op)
+{
+    return (struct write_plan){.kind = PLAN_PUT,
+                               .claim = op->name.claim,
+                               .tag = op->vote.tag,
+                               .form = (uint8_t)FORM_OF(&op->vote),
+                               .has_data = true};
+}
+
 RESULT abd_attempt_plan(struct abd *a, struct abd_op *op)
 {
-    const struct write_plan p = abd_plan_of(op);
+    const struct write_plan p = plan_of(op);
     struct abd_note *n;
 
     if (a->blank_note != NULL) {

@@ -89,7 +89,6 @@ struct abd_op {
     uint32_t value_cap;
     uint32_t gc; /* stamp (COL-2) */
     uint16_t key_len;
-    uint16_t next_free;
     uint16_t timer_at; /* place in the heap of deadlines; ABD_NONE: in none */
     uint8_t phase, kind;
     bool stale;     /* Its round belongs to a former configuration, and begins again. */
@@ -221,8 +220,8 @@ struct abd {
     bool sweeping;
     bool takes_lazy; /* as abd_in says of this step */
     uint16_t sweep_at;
-    uint16_t used_n; /* places that were ever in use */
-    uint16_t free_head;
+    uint16_t used_n;  /* places that were ever in use */
+    uint16_t taken_n; /* `places` has the free ones from here on. */
     uint16_t timers_n;
     uint16_t repairs_n;
     uint16_t repairs[ABD_REPAIRS_MAX];
@@ -236,7 +235,8 @@ struct abd {
     uint8_t txn_text[TXN_NOTICE_LEN];   /* or, of a transaction; also a record that is proposed */
     uint8_t states[2 + BATCH_KEYS_MAX]; /* or, of a multi-put or the clock */
     uint16_t *timers;                   /* binary heap of places by expires_at_ns */
-    struct prng prng;                   /* secrets of digests, lengths of pauses */
+    uint16_t *places; /* This is a stack, so that the next ones can be prefetched. */
+    struct prng prng; /* secrets of digests, lengths of pauses */
     struct abd_sync sync;
     struct abd_gc gc;
     struct abd_collect collect;

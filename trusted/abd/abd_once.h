@@ -100,21 +100,18 @@ static inline RESULT abd_attempt_begin(struct abd *a, const struct write_name *n
 /* Accepts the operation's tag as its plan here. The note borrows the value. */
 RESULT abd_attempt_plan(struct abd *a, struct abd_op *op);
 
-static inline struct write_plan abd_plan_of(const struct abd_op *op)
-{
-    return (struct write_plan){.kind = PLAN_PUT,
-                               .claim = op->name.claim,
-                               .tag = op->vote.tag,
-                               .form = (uint8_t)FORM_OF(&op->vote),
-                               .has_data = true};
-}
-
-/* The same while a->blank_note is the operation's note, when nothing can be against it. */
+/* The same while a->blank_note is the operation's note, when nothing can be against it. Its claim
+ * is then 0. */
 static inline void abd_attempt_plan_first(struct abd *a, struct abd_op *op)
 {
     struct abd_note *n = a->blank_note;
 
-    n->plan = abd_plan_of(op);
+    /* A literal would be built on the stack, and copying it would wait for its single bytes. */
+    n->plan = (struct write_plan){0};
+    n->plan.kind = PLAN_PUT;
+    n->plan.tag = op->vote.tag;
+    n->plan.form = (uint8_t)FORM_OF(&op->vote);
+    n->plan.has_data = true;
     notes_set_data(&a->notes, n, op->value, op->vote.value_len, 0);
     notes_set_open(&a->notes, n, true);
     a->blank_note = NULL;

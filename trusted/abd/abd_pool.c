@@ -189,17 +189,15 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     uint16_t place;
     enum err err;
 
-    if (a->free_head == ABD_NONE &&
+    if (a->taken_n == a->config.ops_max &&
         (a->alarms[ABD_ALARM_TAIL].head == ABD_NONE || !abd_relieve(a, out))) {
         return ERR_BUSY;
     }
-    place = a->free_head;
+    place = a->places[a->taken_n++];
     op = &a->ops[place];
-    a->free_head = op->next_free;
     err = key_set(a, op, key, out);
     if (err != OK) {
-        op->next_free = a->free_head;
-        a->free_head = place;
+        a->places[--a->taken_n] = place;
         return err;
     }
     /* Only what a round does not set; the rest of a place is whatever its last user left. */
@@ -257,8 +255,7 @@ void abd_op_give(struct abd *a, struct abd_op *op)
     }
     heap_free(a->heap, op->value, op->value_cap);
     op->phase = ABD_PHASE_FREE;
-    op->next_free = a->free_head;
-    a->free_head = abd_place(a, op);
+    a->places[--a->taken_n] = abd_place(a, op);
 }
 
 void abd_op_linger(struct abd *a, struct abd_op *op)
@@ -280,12 +277,13 @@ RESULT abd_pool_init(struct abd *a)
     }
     a->ops = heap_alloc(a->heap, n * sizeof(*a->ops));
     a->timers = heap_alloc(a->heap, n * sizeof(*a->timers));
-    if (a->ops == NULL || a->timers == NULL) {
+    a->places = heap_alloc(a->heap, n * sizeof(*a->places));
+    if (a->ops == NULL || a->timers == NULL || a->places == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
     for (uint32_t i = 0; i < n; i++) {
         a->ops[i].phase = ABD_PHASE_FREE;
-        a->ops[i].next_free = (uint16_t)(i + 1 < n ? i + 1 : ABD_NONE);
+        a->places[i] = (uint16_t)i;
     }
     return OK;
 }
@@ -308,4 +306,5 @@ void abd_pool_fini(struct abd *a)
     heap_free(a->heap, a->limbo, a->limbo_n);
     heap_free(a->heap, a->ops, a->config.ops_max * sizeof(*a->ops));
     heap_free(a->heap, a->timers, a->config.ops_max * sizeof(*a->timers));
+    heap_free(a->heap, a->places, a->config.ops_max * sizeof(*a->places));
 }

@@ -10,14 +10,17 @@ void abd_expect(struct abd *a, const struct abd_expected *soon)
     size_t lanes_n = a->notes.heads == NULL ? 0 : soon->lanes_n;
 
     for (size_t i = 0; i < lanes_n; i++) {
+        __builtin_prefetch(notes_lane_head(&a->notes, soon->lanes[i]));
+    }
+    if (soon->keys_n > 1) {
+        store_prefetch(a->store, soon->keys, soon->keys_n);
+    }
+    for (size_t i = 0; i < lanes_n; i++) {
         const struct abd_note *n = *notes_lane_head(&a->notes, soon->lanes[i]);
 
         if (n != NULL) {
             prefetch(n, sizeof(*n) + 1);
         }
-    }
-    if (soon->keys_n > 1) {
-        store_prefetch(a->store, soon->keys, soon->keys_n);
     }
 }
 
@@ -28,11 +31,19 @@ bool abd_begins_with_lookup(const struct abd *a, const struct client_request *r)
     return !client_op_is_batch(r->op) && !(is_blind && store_is_below(a->store, a->greatest_ts));
 }
 
-void abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n)
+void abd_expect_requests(const struct abd *a, size_t n)
+{
+    for (size_t i = a->taken_n; i < a->taken_n + n && i < a->config.ops_max; i++) {
+        prefetch(&a->ops[a->places[i]], sizeof(struct abd_op));
+    }
+    PREFETCHES_COUNT();
+}
+
+size_t abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n, uint64_t *ret_users)
 {
     const struct abd_op *ops[STORE_PREFETCH_MAX];
     struct abd_expected soon = {0};
-    size_t ops_n = 0;
+    size_t ops_n = 0, users_n = 0;
 
     CHECK(n <= STORE_PREFETCH_MAX);
     for (size_t i = 0; i < n; i++) {
@@ -46,7 +57,9 @@ void abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n)
         if (ops[i]->phase == ABD_PHASE_OFFER || ops[i]->phase == ABD_PHASE_DIRECT) {
             __builtin_prefetch(ops[i]->value);
             abd_expected_add(&soon, abd_key(ops[i]), &ops[i]->name);
+            ret_users[users_n++] = ops[i]->user;
         }
     }
     abd_expect(a, &soon);
+    return users_n;
 }

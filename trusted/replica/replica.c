@@ -262,7 +262,7 @@ static RESULT init_tables(struct replica *r)
         return ERR_ENCLAVE_MEMORY;
     }
     for (uint32_t i = 0; i < OPS_MAX; i++) {
-        r->pending[i].next_free = (uint16_t)(i + 1);
+        r->pending_places[i] = (uint16_t)i;
         r->pending[i].group = GROUPS_MAX;
     }
     return OK;

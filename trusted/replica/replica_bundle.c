@@ -280,8 +280,8 @@ void replica_bundle_ended(struct replica *r, const struct rpc_event *e)
         bool good = bundle_get_answer(&answers, &m) == OK;
 
         if (i % REPLICA_PREFETCH == 0 && replica_prefetch_pays(r)) {
-            abd_expect_answers(r->groups[0]->abd, b->cookies + i,
-                               b->n - i < REPLICA_PREFETCH ? b->n - i : REPLICA_PREFETCH);
+            replica_prefetch_answers(r, b->member, b->cookies + i,
+                                     b->n - i < REPLICA_PREFETCH ? b->n - i : REPLICA_PREFETCH);
         }
         r->requests_refused += e->kind != RPC_EVENT_FAILED && !good;
         ended(r, b->member, b->cookies[i], good ? &m : NULL);

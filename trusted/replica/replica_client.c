@@ -8,15 +8,14 @@
 
 static bool pending_take(struct replica *r, const struct replica_pending *p, uint64_t *ret_user)
 {
-    uint16_t i = r->free_head;
+    uint16_t i;
 
-    if (i == OPS_MAX) {
+    if (r->pending_n == OPS_MAX) {
         return false;
     }
-    r->free_head = r->pending[i].next_free;
+    i = r->pending_places[r->pending_n++];
     r->pending[i] = *p;
     r->pending[i].began_us = (uint32_t)(r->now_ns / 1000);
-    r->pending_n++;
     *ret_user = i;
     return true;
 }
@@ -27,9 +26,7 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user)
     latency_add(r->pending[user].is_read ? &r->reads : &r->writes,
                 (uint32_t)(r->now_ns / 1000) - r->pending[user].began_us);
     r->pending[user].group = GROUPS_MAX;
-    r->pending[user].next_free = r->free_head;
-    r->free_head = (uint16_t)user;
-    r->pending_n--;
+    r->pending_places[--r->pending_n] = (uint16_t)user;
     return r->pending[user].request;
 }
 

@@ -41,8 +41,7 @@ enum {
 struct replica_pending {
     struct rpc_request request;
     uint32_t began_us; /* wraps around */
-    uint16_t next_free;
-    uint8_t group; /* GROUPS_MAX: free */
+    uint8_t group;     /* GROUPS_MAX: free */
     bool is_read : 1, knows_intents : 1;
 };
 
@@ -163,9 +162,9 @@ struct replica {
     uint64_t member_bond[CLUSTER_MAX];    /* of that session (look_wire.h); 0: there is none */
     bool member_up[CLUSTER_MAX];
     struct replica_follow follow[CLUSTER_MAX];
-    uint32_t following;              /* bit = member that has a next session */
-    struct replica_pending *pending; /* OPS_MAX */
-    uint16_t free_head;              /* OPS_MAX: none */
+    uint32_t following;               /* bit = member that has a next session */
+    struct replica_pending *pending;  /* OPS_MAX */
+    uint16_t pending_places[OPS_MAX]; /* The free ones stand from pending_n on. */
     uint32_t pending_n;
     struct latency reads, writes;
     bool is_leaving; /* MEM-14 */
@@ -471,6 +470,9 @@ static inline bool replica_prefetch_pays(const struct replica *r)
 /* Prefetches the keys of the next REPLICA_PREFETCH requests in this datagram, so that their cache
  * misses overlap. */
 void replica_prefetch(const struct replica *r);
+/* The same for the answers of a member to n <= REPLICA_PREFETCH questions. */
+void replica_prefetch_answers(const struct replica *r, uint8_t member, const uint64_t *cookies,
+                              size_t n);
 
 /* ---- replica_report.c ---- */
 

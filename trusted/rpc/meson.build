@@ -5,6 +5,7 @@ rpc_sources = files(
     'rpc_frag.c',
     'rpc_packet.c',
     'rpc_path.c',
+    'rpc_prefetch.c',
     'rpc_replay.c',
     'rpc_serve.c',
     'rpc_session.c',

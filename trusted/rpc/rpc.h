@@ -157,6 +157,10 @@ bool rpc_next(struct rpc *r, struct rpc_event *ret);
  * `max`, and the user of their session. They are the peer's bytes, and whether each becomes an
  * event is not decided yet: for hints only. Valid as the body of an event is. */
 size_t rpc_peek(const struct rpc *r, struct bytes *ret, size_t max, uint64_t *ret_user);
+/* Likewise the cookies of the calls that its responses seem to answer; UINT64_MAX for none. */
+size_t rpc_peek_cookies(const struct rpc *r, uint64_t ret[static RPC_SLOTS_CLIENT]);
+/* A hint that this request is about to be answered. It may have ended long ago. */
+void rpc_expect_reply(const struct rpc *r, struct rpc_request q);
 /* Detaches the body of the event just returned: true if it was a reassembled message, whose heap
  * block (*ret_block, *ret_block_n for heap_free; the body lies inside) is the caller's now. False:
  * it lies in the receive buffer, copy it. */
