@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas_http.h"
 
+#include "daemons/ca_file.h"
 #include "daemons/caretaker.h"
 #include "daemons/cas_conns.h"
 #include "daemons/cas_lanes.h"
@@ -12,14 +13,12 @@
 #include "trusted/cas/cas_group.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
-#include "trusted/config/file.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
 
-#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -69,26 +68,11 @@ static uint64_t now_ms(void)
 
 /* ---- TLS ---- */
 
-/* A file that is right already is not touched: on a full disk it would be left empty. */
 static enum err write_ca(const struct cas_http *h, struct explain *why)
 {
     const char *pem = cas_ca_pem(h->cas);
-    char *former = NULL;
-    size_t n = 0;
-    bool good = h->ca_out == NULL || pem[0] == '\0' ||
-                (file_read(h->ca_out, FILE_PUBLIC, strlen(pem), &former, &n, why) == OK &&
-                 strcmp(former, pem) == 0);
-    FILE *f = good ? NULL : fopen(h->ca_out, "we");
 
-    if (f != NULL) {
-        good = fputs(pem, f) >= 0;
-        good = fclose(f) == 0 && good;
-    }
-    if (!good) {
-        explain(why, "%s cannot be written: %s", h->ca_out, strerror(errno));
-    }
-    file_free(former, n);
-    return good ? OK : ERR_IO;
+    return h->ca_out == NULL || pem[0] == '\0' ? OK : ca_file_write(h->ca_out, pem, why);
 }
 
 static void on_renew(evutil_socket_t fd, short what, void *arg)

@@ -20,7 +20,7 @@ programs += {
             port_dep, config_dep, control_dep, quota_dep, libevent, jansson, openssl, daemon_begin, daemon_metrics, prove_dep, threads],
     },
     'avocado-cas': {
-        'sources': [files('avocado-cas.c', 'caretaker.c', 'cas_conns.c', 'cas_home.c', 'cas_http.c', 'cas_lanes.c', 'cas_metrics.c', 'cas_tls.c', 'private.c'), wiping_heap],
+        'sources': [files('avocado-cas.c', 'ca_file.c', 'caretaker.c', 'cas_conns.c', 'cas_home.c', 'cas_http.c', 'cas_lanes.c', 'cas_metrics.c', 'cas_tls.c', 'private.c'), wiping_heap],
         'dependencies': [cas_dep, client_dep, https_dep, port_dep, prove_dep, threads, daemon_begin, daemon_metrics, libevent, libevent_extra,
             libevent_openssl, jansson, openssl],
     },

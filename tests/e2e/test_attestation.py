@@ -432,12 +432,18 @@ class OtherCa(Clients, WorldCase):
         worker.start()
         self.addCleanup(stop.set)
         try:
-            first = (w.dir / "ca.pem").read_text()
+            ca = w.dir / "ca.pem"  # The CAS keeps it, and the clients read it meanwhile.
+            first = ca.read_text()
+            ca.chmod(0o640)
+            slow_reader = ca.open()
+            self.addCleanup(slow_reader.close)
             self.assertEqual(w.owner("/v1/ca", {"step": "switch"})["error"]["code"], "STEP")
             both = self.rolled("add")
             self.assertEqual(both.count("BEGIN"), 2)
             self.assertTrue(both.startswith(first))
-            w.write_whole("ca.pem", both)
+            self.eventually("the CAS has written both", lambda: ca.read_text() == both)
+            self.assertEqual(slow_reader.read(), first, "the file was changed under a reader")
+            self.assertEqual(ca.stat().st_mode & 0o777, 0o640)
             self.ready_for("switch")
             self.rolled("switch", clients_know=True)
             old = self.pair
@@ -446,7 +452,7 @@ class OtherCa(Clients, WorldCase):
             last = self.rolled("retire", clients_know=True)
             self.assertEqual(last.count("BEGIN"), 1)
             self.assertTrue(both.endswith(last))
-            w.write_whole("ca.pem", last)
+            self.eventually("the CAS has written the last", lambda: ca.read_text() == last)
             for node in (1, 2, 3):
                 self.eventually("each step was a renewal", lambda: w.log(f"n{node}").count(
                     "our certificate is renewed") >= 3)
