@@ -8,6 +8,10 @@ import shutil
 from cluster import ROOT, Cluster
 from released import ReleaseCase, must, need
 
+LIBRARY_FOLDERS = ["boundary", "client", "common", "host/net", "host/shm", "trusted/access", "trusted/config",
+                   "trusted/control", "trusted/crypto", "trusted/https", "trusted/mem", "trusted/pki",
+                   "trusted/rpc", "trusted/wire"]
+
 
 def snippet(language):
     return re.search(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/install.md").read_text())[1]
@@ -28,9 +32,10 @@ class Library(ReleaseCase):
         said = must("meson", "setup", "alone", ROOT, "-Dserver=false", "-Dtests=disabled", **here)
         self.assertCountEqual(re.findall(r"Run-time dependency (\S+) found", said),
                               ["openssl", "libcyaml", "yaml-0.1", "threads"])
-        steps = len(must("ninja", "-C", "alone", "-t", "commands", **here).splitlines())
-        print(f"{steps} steps,", end=" ")
-        self.assertLess(steps, 100)
+        commands = must("ninja", "-C", "alone", "-t", "commands", **here)
+        compiled = [(self.dir / "alone" / source).resolve() for source in re.findall(r" -c (\S+)", commands)]
+        print(f"{len(compiled)} sources,", end=" ")
+        self.assertCountEqual({str(source.parent.relative_to(ROOT)) for source in compiled}, LIBRARY_FOLDERS)
 
         must("meson", "setup", "wrapped", f"--prefix={prefix}", "--libdir=lib", "--force-fallback-for=libavocado", **here)
         must("meson", "install", "-C", "wrapped", **here)
