@@ -104,7 +104,7 @@ static ALWAYS_INLINE bool copy_lazily(struct abd *a, const struct abd_op *op,
         return false;
     }
     /* A lazy copy waits for this host's clock, on which no other stopwatch may depend (EXP-2). */
-    if (w->form == VALUE_HEADED && value_ttl_ms(w->value.p) != 0) {
+    if (w->form == VALUE_HEADED && (w->value.n < VALUE_HEAD_LEN || value_ttl_ms(w->value.p) != 0)) {
         return false;
     }
     out->lazy.len = (uint16_t)(PEER_APPLY_HEAD_LEN + w->key.n + w->value.n);

@@ -138,7 +138,6 @@ struct replica {
     struct replica_disk *disk;    /* NULL: not durable */
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
-    uint32_t value_max;
     uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client of 0.1 has met */
     uint64_t intents_blocking;
     uint32_t shard, shards_n;
@@ -166,12 +165,12 @@ struct replica {
     struct replica_pending *pending;  /* OPS_MAX */
     uint16_t pending_places[OPS_MAX]; /* The free ones stand from pending_n on. */
     uint32_t pending_n;
-    struct latency reads, writes;
     bool is_leaving; /* MEM-14 */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;
+    struct latency reads, writes;
     uint64_t requests_refused, requests_joining, requests_forbidden, requests_strayed;
-    uint32_t sessions_max;
+    uint32_t value_max, sessions_max;
     struct replica_access **access; /* of clients with rules, by slot; NULL: there was none yet */
     struct replica_totals left;
     uint64_t copied_keys, copied_bytes; /* by copies that ended */
