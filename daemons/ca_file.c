@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/ca_file.h"
 
-#include "client/renew.h"
 #include "trusted/config/explain.h"
+#include "trusted/config/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,6 +12,18 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+static bool holds(const char *path, const char *pem)
+{
+    struct explain unused;
+    char *found = NULL;
+    size_t n = 0;
+    bool same = file_read(path, FILE_PUBLIC, strlen(pem), &found, &n, &unused) == OK &&
+                strcmp(found, pem) == 0;
+
+    file_free(found, n);
+    return same;
+}
 
 /* These two return 0 or an errno. */
 static int write_in_place(const char *path, const char *pem)
@@ -55,7 +67,7 @@ RESULT ca_file_write(const char *path, const char *pem, struct explain *why)
     int failure = ENOENT;
 
     if (realpath(path, real) != NULL && stat(real, &former) == 0 && S_ISREG(former.st_mode)) {
-        failure = renew_holds(real, pem) ? 0 : exchange(real, &former, pem);
+        failure = holds(real, pem) ? 0 : exchange(real, &former, pem);
     }
     /* On a full or failing disk a write in place would leave the file empty. */
     if (failure != 0 && failure != ENOSPC && failure != EDQUOT && failure != EIO) {
