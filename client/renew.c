@@ -110,18 +110,6 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
 }
 
 /* The CA's file may be shared and read-only, so it is written only when it has to be. */
-bool renew_holds(const char *path, const char *text)
-{
-    struct explain why;
-    char *found = NULL;
-    size_t n = 0;
-    bool same = file_read(path, FILE_PUBLIC, strlen(text), &found, &n, &why) == OK &&
-                strcmp(found, text) == 0;
-
-    file_free(found, n);
-    return same;
-}
-
 /* The CAs that are trusted now (CAS-41) come with the certificate, over a channel under one of
  * those that we have. */
 static enum err write_reply(const struct profile *p, const struct cas_reply *a, const char *key,
@@ -135,7 +123,7 @@ static enum err write_reply(const struct profile *p, const struct cas_reply *a, 
     }
     TRY(identity_from_pem(a->ca, a->certificate, key, (uint64_t)time(NULL), &id, why));
     identity_free(id);
-    if (!renew_holds(p->ca_file, a->ca)) {
+    if (!file_holds(p->ca_file, a->ca)) {
         TRY(renew_replace(p->ca_file, 0644, a->ca, why));
     }
     return renew_replace(p->cert_file, 0644, a->certificate, why);

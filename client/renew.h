@@ -24,8 +24,6 @@ RESULT renew_files(const struct profile *p, const struct renew_order *o, struct 
 
 /* Writes a file that nobody ever sees half-written. IO */
 RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why);
-/* The file has exactly this text. */
-bool renew_holds(const char *path, const char *text);
 
 /* Unix times; zeros if the certificate cannot be read. */
 struct renew_dates {

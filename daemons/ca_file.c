@@ -13,18 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static bool holds(const char *path, const char *pem)
-{
-    struct explain unused;
-    char *found = NULL;
-    size_t n = 0;
-    bool same = file_read(path, FILE_PUBLIC, strlen(pem), &found, &n, &unused) == OK &&
-                strcmp(found, pem) == 0;
-
-    file_free(found, n);
-    return same;
-}
-
 /* These two return 0 or an errno. */
 static int write_in_place(const char *path, const char *pem)
 {
@@ -67,7 +55,7 @@ RESULT ca_file_write(const char *path, const char *pem, struct explain *why)
     int failure = ENOENT;
 
     if (realpath(path, real) != NULL && stat(real, &former) == 0 && S_ISREG(former.st_mode)) {
-        failure = holds(real, pem) ? 0 : exchange(real, &former, pem);
+        failure = file_holds(real, pem) ? 0 : exchange(real, &former, pem);
     }
     /* On a full or failing disk a write in place would leave the file empty. */
     if (failure != 0 && failure != ENOSPC && failure != EDQUOT && failure != EIO) {

@@ -79,8 +79,8 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
                 l->path, flaw.text);
         return ERR_USAGE;
     }
-    return l->proof == NULL || renew_holds(p.ca_file, ca) ? OK
-                                                          : renew_replace(p.ca_file, 0644, ca, why);
+    return l->proof == NULL || file_holds(p.ca_file, ca) ? OK
+                                                         : renew_replace(p.ca_file, 0644, ca, why);
 }
 
 /* ---- a new login ---- */
@@ -93,7 +93,7 @@ static enum err check_folder(const struct login *l, const char *ca, struct expla
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (strcmp(beside(l, names[i], path), l->path) == 0 ||
-            (access(path, F_OK) == 0 && !renew_holds(path, ca))) {
+            (access(path, F_OK) == 0 && !file_holds(path, ca))) {
             explain(
                 why,
                 "%s is there already and is not overwritten; name a client.yaml in another folder",

@@ -110,3 +110,15 @@ void file_free(char *text, size_t n)
         free(text);
     }
 }
+
+bool file_holds(const char *path, const char *text)
+{
+    struct explain unused;
+    char *found = NULL;
+    size_t n = 0;
+    bool same = file_read(path, FILE_PUBLIC, strlen(text), &found, &n, &unused) == OK &&
+                strcmp(found, text) == 0;
+
+    file_free(found, n);
+    return same;
+}

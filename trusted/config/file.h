@@ -16,5 +16,7 @@ enum file_kind {
 RESULT file_read(const char *path, enum file_kind kind, size_t max, char **ret, size_t *ret_n,
                  struct explain *why);
 void file_free(char *text, size_t n);
+/* The file has exactly this text. */
+bool file_holds(const char *path, const char *text);
 
 #endif
