@@ -31,7 +31,8 @@ enum exit_code {
 enum {
     SOCKET_FD = 3, /* where each process finds its end */
     CLOCK_US = 100000,
-    IDLE_CLOCK_S = 2,
+    IDLE_CLOCK_S = 3,
+    IDLE_CLOCK_EARLY_NS = 1000000000,
     IDLE_PACKETS = 16, /* for each shard, between two readings of the clock */
 };
 
@@ -240,6 +241,16 @@ static void on_clock(evutil_socket_t fd, short what, void *arg)
     (void)event_add(d->clock, was_idle(d) ? &later : &soon);
 }
 
+/* An idle host reads its clock when a stream wakes it anyway, so that the timer seldom has to. */
+static void dispatch(struct hostd *d)
+{
+    while (event_base_loop(d->base, EVLOOP_ONCE) == 0 && !event_base_got_break(d->base)) {
+        if (d->ns != 0 && clock_now_ns() - d->ns >= IDLE_CLOCK_EARLY_NS) {
+            on_clock(-1, 0, d);
+        }
+    }
+}
+
 static void on_gone(evutil_socket_t fd, short what, void *arg)
 {
     struct hostd *d = arg;
@@ -408,7 +419,7 @@ static int serve(struct hostd *d)
         return EXIT_UNAVAILABLE;
     }
     metrics = metrics_port_open(d->base, METRICS_NODE, on_metrics, d);
-    (void)event_base_dispatch(d->base);
+    dispatch(d);
     metrics_port_close(metrics);
     stop(d);
     return 0;

@@ -10,6 +10,9 @@
 enum {
     BUCKETS = 1024,
     RETRY_US = 1000, /* a full ring is looked at again */
+    /* The replica only bounds what is unsent. Less than this is not worth waking it, and is told
+     * with the next bytes that come. */
+    WRITTEN_MIN = 16 << 10,
 };
 
 /* One stream. What the replica must be told and did not fit stays owed. */
@@ -175,7 +178,9 @@ static void on_written(void *arg, struct streamio_conn *conn, size_t n)
     struct relayed *r = conn->user;
 
     r->owes_written += n;
-    (void)settle(arg, r);
+    if (r->owes_written >= WRITTEN_MIN) {
+        (void)settle(arg, r);
+    }
 }
 
 static void on_closed(void *arg, struct streamio_conn *conn)

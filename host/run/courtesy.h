@@ -21,6 +21,10 @@ enum {
      * by waking us; an answer comes tens of microseconds earlier. */
     COURTESY_POLL_NS = 400000,
     COURTESY_GAP_MAX_NS = 1000000,
+    /* After a wait this long it takes some twenty short ones until we look again. The few datagrams
+     * with which an idle group keeps its time are not worth it. */
+    COURTESY_REST_NS = 500000000,
+    COURTESY_GAP_RESTED_NS = 6 * COURTESY_GAP_MAX_NS,
     COURTESY_LONG_NS = 700000, /* the shortest slice that Linux gives to who computes */
     /* Every machine has a long turn now and then. So many short ones make up for it. */
     COURTESY_LONG_COSTS = 16,
@@ -43,7 +47,9 @@ static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
 /* A wait has ended; say COURTESY_GAP_MAX_NS at the start. */
 static inline void courtesy_waited(struct courtesy *c, uint64_t ns)
 {
-    c->gap_ns = (7 * c->gap_ns + (ns < COURTESY_GAP_MAX_NS ? ns : COURTESY_GAP_MAX_NS)) / 8;
+    uint64_t counted = ns < COURTESY_GAP_MAX_NS ? ns : COURTESY_GAP_MAX_NS;
+
+    c->gap_ns = ns < COURTESY_REST_NS ? (7 * c->gap_ns + counted) / 8 : COURTESY_GAP_RESTED_NS;
 }
 
 /* How long to look before a sleep: not at all where nothing has come that soon of late, and where

@@ -13,10 +13,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum {
-    NAP_NS = 100000,       /* while the replica is awake */
-    SLEEP_NS = 2000000000, /* while it sleeps: whoever wakes first rings */
-};
+enum { NAP_NS = 100000 }; /* while the replica is awake */
+
+/* While the replica sleeps, whoever wakes first rings. This outlasts an idle group's pauses. */
+static const uint64_t SLEEP_NS = 3000000000;
 
 RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
 {

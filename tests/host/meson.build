@@ -2,6 +2,8 @@ test('host', executable('test_host', 'test_host.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('deference', executable('test_deference', 'test_deference.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka, threads]), suite: 'unit')
+test('courtesy', executable('test_courtesy', 'test_courtesy.c', include_directories: root,
+    dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('udp_batch', executable('test_udp_batch', 'test_udp_batch.c', include_directories: root,
     dependencies: [udp_batch_dep, check_dep, cmocka]), suite: 'unit')
 test('shm', executable('test_shm', 'test_shm.c', include_directories: root,

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+/* When a thread looks for work before it sleeps. */
+#include "host/run/courtesy.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static const uint64_t US = 1000, SECOND = 1000000000;
+
+/* Whether it would look after any of n short waits. */
+static bool looks_within(struct courtesy *c, int n)
+{
+    bool looks = false;
+
+    for (int i = 0; i < n; i++) {
+        courtesy_waited(c, 20 * US);
+        looks |= courtesy_patience(c, SECOND) != 0;
+    }
+    return looks;
+}
+
+static void the_rounds_of_an_idle_group_start_no_polling_but_load_does(void **state)
+{
+    struct courtesy c = {.gap_ns = COURTESY_GAP_MAX_NS};
+
+    (void)state;
+    for (int round = 0; round < 10; round++) {
+        courtesy_waited(&c, 2 * SECOND);
+        assert_false(looks_within(&c, 12));
+    }
+    assert_true(looks_within(&c, 12));
+    assert_true(looks_within(&c, 100));
+    courtesy_waited(&c, SECOND / 100);
+    assert_true(looks_within(&c, 1));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_rounds_of_an_idle_group_start_no_polling_but_load_does),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
