@@ -3,6 +3,7 @@
 #include "tools/bench_slots.h"
 
 #include "common/limits.h"
+#include "common/prefetch.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -100,7 +101,9 @@ static bool submit(struct state *t, struct client *c, uint32_t place)
         rmw.value = BENCH_OPENING_BALANCE;
     } else if (is_put(s)) {
         rmw.value_len = (size_t)t->b->value_size;
-        rmw.value = t->noise + prng_below(&t->prng, NOISE_BYTES);
+        rmw.value = t->noise + t->noise_at;
+        t->noise_at = prng_below(&t->prng, NOISE_BYTES);
+        prefetch(t->noise + t->noise_at, NOISE_AHEAD);
     }
     if (t->b->history != NULL) {
         s->invoke_ns = bench_now_ns();

@@ -9,7 +9,7 @@
 #include "tools/bench_pace.h"
 #include "tools/bench_worker.h"
 
-enum { NOISE_BYTES = 1 << 16 };
+enum { NOISE_BYTES = 1 << 16, NOISE_AHEAD = 64 };
 
 enum stage {
     STAGE_ONLY = 0,
@@ -50,10 +50,11 @@ struct state {
     struct bench *b;
     struct client *clients;
     struct prng prng;
-    struct pace pace; /* open loop */
-    uint64_t turn;    /* open loop: whose turn it is */
-    uint8_t *noise;   /* values are windows of it */
-    char *text;       /* a unique value, for a history */
+    struct pace pace;  /* open loop */
+    uint64_t turn;     /* open loop: whose turn it is */
+    uint8_t *noise;    /* values are windows of it */
+    uint64_t noise_at; /* The next one is drawn ahead, so that it is in the cache in time. */
+    char *text;        /* a unique value, for a history */
     int epoll;
     struct courtesy courtesy;
     uint32_t slots_n; /* of each client */
