@@ -3,6 +3,7 @@
 
 #include "client/core_internal.h"
 #include "common/check.h"
+#include "common/prefetch.h"
 #include "common/slots.h"
 
 _Static_assert(RPC_SESSIONS_MAX >= CLUSTER_MAX * SHARDS_MAX, "a session per node and shard");
@@ -209,16 +210,49 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
     }
 }
 
+static ALWAYS_INLINE void on_event(struct core *c, const struct rpc_event *e)
+{
+    if (e->kind == RPC_EVENT_RESPONSE || e->kind == RPC_EVENT_FAILED) {
+        ((e->cookie >> 24 & LOOK_COOKIE) != 0 ? core_look_ended : core_ended)(c, e);
+    } else {
+        on_session_event(c, e);
+    }
+}
+
 static void drain(struct core *c)
 {
     struct rpc_event e;
 
     while (rpc_next(c->rpc, &e)) {
-        if (e.kind == RPC_EVENT_RESPONSE || e.kind == RPC_EVENT_FAILED) {
-            ((e.cookie >> 24 & LOOK_COOKIE) != 0 ? core_look_ended : core_ended)(c, &e);
-        } else {
-            on_session_event(c, &e);
+        on_event(c, &e);
+    }
+}
+
+static ALWAYS_INLINE void fetch_caller(const struct core *c, uint64_t cookie)
+{
+    uint32_t i = (uint32_t)cookie; /* The first call of an operation has the number 0. */
+
+    if (i < c->ops_n) {
+        prefetch(&c->ops[i], offsetof(struct op, calls[1]));
+    }
+}
+
+/* With a deep queue, operations wait too long to stay in the processor's caches. */
+static NOINLINE void drain_looking_ahead(struct core *c)
+{
+    enum { AHEAD = 4 };
+    uint64_t cookies[RPC_SLOTS_CLIENT];
+    size_t n = rpc_peek_cookies(c->rpc, cookies), i = 0;
+    struct rpc_event e;
+
+    while (i < n && i < AHEAD) {
+        fetch_caller(c, cookies[i++]);
+    }
+    while (rpc_next(c->rpc, &e)) {
+        if (i < n) {
+            fetch_caller(c, cookies[i++]);
         }
+        on_event(c, &e);
     }
 }
 
@@ -461,6 +495,10 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     }
     hear(c, now_ns);
     (void)op_list_pop(&c->free);
+    /* Its answer did not touch the rest of an operation, which has left the caches by now. */
+    if (c->ops_n > CORE_DEEP && c->free.n > 1) {
+        prefetch(&c->free.head->next->calls, sizeof(*o) - offsetof(struct op, calls));
+    }
     fill(c, o, q, block);
     core_route(c, o);
     count_in(c, o, q->inner);
@@ -479,11 +517,11 @@ void core_receive(struct core *c, uint64_t now_ns, struct bytes datagram, struct
     enum err err = rpc_receive(c->rpc, c->now_ns, datagram, from);
 
     (void)err;
-    /* So many operations wait too long to stay in the processor's caches. */
     if (c->in_flight > CORE_DEEP) {
-        core_expect_answers(c);
+        drain_looking_ahead(c);
+    } else {
+        drain(c);
     }
-    drain(c);
 }
 
 bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What follows from the answer to a call, or from its failure (CLI-7). */
 #include "client/core_internal.h"
-#include "common/prefetch.h"
 
 static const uint8_t nothing; /* where the value of no bytes lies */
 
@@ -196,21 +195,6 @@ static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_
     }
     *ret_call = &o->calls[call];
     return o;
-}
-
-void core_expect_answers(const struct core *c)
-{
-    uint64_t cookies[RPC_SLOTS_CLIENT];
-    size_t n = rpc_peek_cookies(c->rpc, cookies);
-
-    for (size_t k = 0; k < n; k++) {
-        uint32_t i = (uint32_t)cookies[k]; /* The first call of an operation has the number 0. */
-
-        if (i < c->ops_n) {
-            prefetch(&c->ops[i], offsetof(struct op, calls[1]));
-        }
-    }
-    PREFETCHES_COUNT();
 }
 
 void core_ended(struct core *c, const struct rpc_event *e)

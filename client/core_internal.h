@@ -153,8 +153,6 @@ bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
 
 /* core_answer.c */
 
-/* Prefetches the operations that the datagram under way answers. */
-void core_expect_answers(const struct core *c);
 /* A RESPONSE or FAILED event. */
 void core_ended(struct core *c, const struct rpc_event *e);
 

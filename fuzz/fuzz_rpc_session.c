@@ -81,11 +81,12 @@ static void answer(struct victim *v, uint32_t i, size_t n)
 static void drain(struct victim *v)
 {
     struct rpc_event event;
-    struct bytes bodies[8];
+    struct bytes rest = {0}, body;
     uint64_t cookies[RPC_SLOTS_CLIENT], user;
     uint8_t sum = 0;
 
-    (void)rpc_peek(v->rpc, bodies, sizeof(bodies) / sizeof(bodies[0]), &user);
+    for (int i = 0; i < 4 && rpc_peek(v->rpc, &rest, &body, &user); i++) {
+    }
     (void)rpc_peek_cookies(v->rpc, cookies);
     while (rpc_next(v->rpc, &event)) {
         for (size_t i = 0; i < event.body.n; i++) {
@@ -97,6 +98,7 @@ static void drain(struct victim *v)
             }
             v->held[v->held_n++] = event.request;
         }
+        (void)rpc_peek(v->rpc, &rest, &body, &user);
     }
 }
 

@@ -302,7 +302,13 @@ static void do_expect(struct store *s, struct reader *r)
         soon[i] = draw % 4 == 0 || entries_n == 0 ? draw_key(r, keys[i])
                                                   : key_of(&entries[order[draw % entries_n]]);
     }
-    store_prefetch(s, soon, n);
+    if (n % 2 == 0) {
+        store_prefetch(s, soon, n);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) { /* The last ones stay under way. */
+        store_prefetch_next(s, soon[i]);
+    }
 }
 
 /* All keys in order, up to one that is lost. */

@@ -34,18 +34,22 @@ static void small_messages_share_datagrams(void **state)
         (void)pair_ask(&p, &p.a, i);
     }
     for (; pair_take(&p, &p.a, datagram, &n); packets++) {
-        struct bytes soon[40];
+        struct bytes soon[40], rest = {0}, lagging = {0}, next;
         uint64_t user = 0;
-        size_t soon_n, at = 0;
+        size_t soon_n = 0, at = 0;
 
         assert_int_equal(pair_give(&p, &p.b, datagram, n), OK);
-        soon_n = rpc_peek(p.b.rpc, soon, 40, &user);
+        while (soon_n < 40 && rpc_peek(p.b.rpc, &rest, &soon[soon_n], &user)) {
+            soon_n++;
+        }
         assert_true(soon_n > 0 && user == 'b');
-        assert_int_equal(rpc_peek(p.b.rpc, soon, 1, &user), 1); /* as often as one likes */
+        assert_false(rpc_peek(p.b.rpc, &rest, &next, &user));
         while (rpc_next(p.b.rpc, &event)) {
             assert_true(at < soon_n && event.body.p == soon[at].p && event.body.n == soon[at].n);
-            at++;
-            assert_int_equal(rpc_peek(p.b.rpc, soon + at, 40 - at, &user), soon_n - at);
+            if (++at % 3 == 0) { /* Who falls behind goes on with what has not been taken. */
+                assert_int_equal(rpc_peek(p.b.rpc, &lagging, &next, &user), at < soon_n);
+                assert_true(at == soon_n || next.p == soon[at].p);
+            }
             assert_int_equal(event.kind, RPC_EVENT_REQUEST);
             assert_int_equal(event.user, 'b');
             assert_int_equal(event.body.n, 40);

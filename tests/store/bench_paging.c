@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Zipf gets and updates in a store beyond its budget and in two that fit, in interleaved rounds.
+ * Bursts are as long as a replica's looks and bundles get, and are worked off as it does.
  *   bench_paging KEYS ENCLAVE_MIB ROUNDS
  * Prints a line of JSON for each store and round: operations in a second of processor time. */
 #include "common/check.h"
 #include "tests/store/fixture.h"
 #include "tests/store/zipf.h"
+#include "trusted/store/store_burst.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-enum { BENCH_KEY_LEN = 16, VALUE_LEN = 64, DRAWS = 1 << 18, BURST = STORE_PREFETCH_MAX };
+enum { BENCH_KEY_LEN = 16, VALUE_LEN = 64, DRAWS = 1 << 18, BURST = 64 };
 
 enum work { GET, GET_IN_BURSTS, UPDATE_IN_BURSTS };
 
@@ -32,27 +34,46 @@ static void make_key(size_t at, uint64_t rank)
     drawn[at][1] = prng_u64(&p);
 }
 
-static void do_burst(struct subject *s, enum work work, size_t from)
+static void update(struct subject *s, const struct bytes *keys)
+{
+    static const uint8_t value[VALUE_LEN];
+    struct store *store = s->fixture.store;
+    bool applied;
+
+    store_prefetch(store, keys, STORE_AHEAD);
+    for (size_t i = 0; i < BURST; i++) {
+        store_prefetch_next(store,
+                            i + STORE_AHEAD < BURST ? keys[i + STORE_AHEAD] : (struct bytes){0});
+        CHECK(store_apply(store, keys[i], (struct tag){.ts = ++s->ts}, false,
+                          (struct bytes){value, VALUE_LEN}, &applied) == OK);
+    }
+}
+
+static void get(struct store *store, const struct bytes *keys, bool in_burst)
 {
     static uint8_t value[VALUE_LEN];
-    struct store *store = s->fixture.store;
-    struct bytes keys[BURST];
+    static struct store_burst burst;
+    const struct mbytes to = {value, VALUE_LEN};
     struct store_entry entry;
-    bool applied;
+
+    store_burst_begin(store, &burst, keys, BURST, true);
+    for (uint32_t i = 0; i < BURST; i++) {
+        CHECK((in_burst ? store_burst_read(store, &burst, i, to, &entry)
+                        : store_read(store, keys[i], to, &entry)) == OK);
+    }
+}
+
+static void do_burst(struct subject *s, enum work work, size_t from)
+{
+    struct bytes keys[BURST];
 
     for (size_t i = 0; i < BURST; i++) {
         keys[i] = (struct bytes){(const uint8_t *)drawn[from + i], BENCH_KEY_LEN};
     }
-    if (work != GET) {
-        store_prefetch(store, keys, BURST);
-    }
-    for (size_t i = 0; i < BURST; i++) {
-        enum err err = work == UPDATE_IN_BURSTS
-                           ? store_apply(store, keys[i], (struct tag){.ts = ++s->ts}, false,
-                                         (struct bytes){value, VALUE_LEN}, &applied)
-                           : store_read(store, keys[i], (struct mbytes){value, VALUE_LEN}, &entry);
-
-        CHECK(err == OK);
+    if (work == UPDATE_IN_BURSTS) {
+        update(s, keys);
+    } else {
+        get(s->fixture.store, keys, work == GET_IN_BURSTS);
     }
 }
 

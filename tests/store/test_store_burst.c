@@ -74,11 +74,11 @@ static void check_read(struct store *s, struct burst *b, uint32_t at, size_t roo
         assert_int_equal(err, ERR_NOT_FOUND);
         return;
     }
-    assert_int_equal(err, b->reads.with_values && value.n > room ? ERR_TOO_BIG : OK);
+    assert_int_equal(err, b->reads.finds.with_values && value.n > room ? ERR_TOO_BIG : OK);
     assert_int_equal(e.tag.ts, i + 1);
     assert_int_equal(e.tombstone, is_deleted(i));
     assert_int_equal(e.value_len, value.n);
-    if (b->reads.with_values && err == OK) {
+    if (b->reads.finds.with_values && err == OK) {
         assert_memory_equal(got, value.p, value.n);
     }
 }
@@ -149,6 +149,31 @@ static void bursts_read_what_was_written(void **state)
     }
 }
 
+static void leaves_may_go_out_between_two_reads(void **state)
+{
+    static struct burst b;
+    struct store_stats stats;
+    struct fixture f;
+
+    (void)state;
+    fixture_open(&f, &(struct fixture_options){HEAP, ARENA, 0, 9, 0});
+    fill(f.store, 60000);
+    for (uint32_t at = 0; at < BURST; at++) {
+        b.numbers[at] = at * 1009;
+        b.keys[at] = key_of(b.numbers[at], b.names[at]);
+    }
+    store_burst_begin(f.store, &b.reads, b.keys, BURST, true);
+    check_read(f.store, &b, 0, VALUE_ROOM);
+    while (store_relieve(f.store)) {
+    }
+    store_stats(f.store, &stats);
+    assert_true(stats.pages_cold > 1000);
+    for (uint32_t at = 1; at < BURST; at++) {
+        check_read(f.store, &b, at, VALUE_ROOM);
+    }
+    assert_true(fixture_close(&f));
+}
+
 /* STORE-10 */
 static void a_changed_value_is_refused_and_counted_once(void **state)
 {
@@ -179,6 +204,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bursts_read_what_was_written),
+        cmocka_unit_test(leaves_may_go_out_between_two_reads),
         cmocka_unit_test(a_changed_value_is_refused_and_counted_once),
     };
 

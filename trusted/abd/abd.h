@@ -338,30 +338,24 @@ RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 
 /* ---- prefetching (STORE-28) ---- */
 
-/* What the next steps will look up. */
+/* A run of steps, as far as it has been announced. It begins zeroed. */
 struct abd_expected {
-    size_t keys_n, lanes_n;
-    struct bytes keys[STORE_PREFETCH_MAX];
-    uint64_t lanes[STORE_PREFETCH_MAX];
+    size_t n, keys_n;
+    struct bytes keys[STORE_AHEAD];
+    uint64_t lanes[STORE_AHEAD]; /* a ring; 0: the step has none */
 };
 
-/* At most STORE_PREFETCH_MAX times. The key may be empty, and the write unnamed. */
-static inline void abd_expected_add(struct abd_expected *soon, struct bytes key,
-                                    const struct write_name *name)
-{
-    soon->keys[soon->keys_n] = key;
-    soon->keys_n += key.n > 0;
-    soon->lanes[soon->lanes_n] = name->lane;
-    soon->lanes_n += is_named(name);
-}
-
-void abd_expect(struct abd *a, const struct abd_expected *soon);
-/* Whether the first step of this request will look up its key. */
-bool abd_begins_with_lookup(const struct abd *a, const struct client_request *r);
-/* So many operations are about to begin. */
-void abd_expect_requests(const struct abd *a, size_t n);
-/* The calls with these cookies are about to end. A stale cookie does no harm. Returns how many
- * `user`s it has written, of the operations that will probably reply then. */
-size_t abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n, uint64_t *ret_users);
+/* Announces one more step; its key may be empty, and its write unnamed. The first STORE_AHEAD steps
+ * of a run are announced before it begins, and then one before each step (STORE-28). */
+void abd_expect(struct abd *a, struct abd_expected *run, struct bytes key, uint64_t lane);
+/* The run begins, however few steps it has. */
+void abd_expect_begin(struct abd *a, struct abd_expected *run);
+/* The same as abd_expect for a request. */
+void abd_expect_request(struct abd *a, struct abd_expected *run, const struct client_request *r);
+/* The same for the end of a call. A stale cookie does no harm. Returns the `user` of an operation
+ * that will probably reply then, or UINT64_MAX. */
+uint64_t abd_expect_answer(struct abd *a, struct abd_expected *run, uint64_t cookie);
+/* Asks for what abd_expect_answer will read. */
+void abd_fetch_caller(const struct abd *a, uint64_t cookie);
 
 #endif

@@ -5,61 +5,85 @@
 #include "common/prefetch.h"
 #include "trusted/abd/abd_internal.h"
 
-void abd_expect(struct abd *a, const struct abd_expected *soon)
+enum {
+    NOTE_LAG = 3,         /* steps between asking for the head of a note's chain and reading it */
+    VALUE_BEGINNING = 64, /* bytes; the processor asks for the rest by itself */
+};
+
+static ALWAYS_INLINE void fetch_note(const struct abd *a, uint64_t lane)
 {
-    size_t lanes_n = a->notes.heads == NULL ? 0 : soon->lanes_n;
+    const struct abd_note *n =
+        lane == 0 || a->notes.heads == NULL ? NULL : *notes_lane_head(&a->notes, lane);
 
-    for (size_t i = 0; i < lanes_n; i++) {
-        __builtin_prefetch(notes_lane_head(&a->notes, soon->lanes[i]));
-    }
-    if (soon->keys_n > 1) {
-        store_prefetch(a->store, soon->keys, soon->keys_n);
-    }
-    for (size_t i = 0; i < lanes_n; i++) {
-        const struct abd_note *n = *notes_lane_head(&a->notes, soon->lanes[i]);
-
-        if (n != NULL) {
-            prefetch(n, sizeof(*n) + 1);
-        }
+    if (n != NULL) {
+        prefetch(n, sizeof(*n) + 1);
     }
 }
 
-bool abd_begins_with_lookup(const struct abd *a, const struct client_request *r)
+void abd_expect(struct abd *a, struct abd_expected *run, struct bytes key, uint64_t lane)
+{
+    const size_t i = run->n++;
+
+    if (lane != 0 && a->notes.heads != NULL) {
+        __builtin_prefetch(notes_lane_head(&a->notes, lane));
+    }
+    run->lanes[i % STORE_AHEAD] = lane;
+    if (i < STORE_AHEAD) {
+        run->keys[run->keys_n] = key;
+        run->keys_n += key.n > 0;
+        return;
+    }
+    fetch_note(a, run->lanes[(i - NOTE_LAG) % STORE_AHEAD]);
+    store_prefetch_next(a->store, key);
+}
+
+void abd_expect_begin(struct abd *a, struct abd_expected *run)
+{
+    if (run->keys_n > 1) {
+        store_prefetch(a->store, run->keys, run->keys_n);
+    }
+    for (size_t i = 0; i < run->n; i++) {
+        fetch_note(a, run->lanes[i]);
+    }
+    run->n = STORE_AHEAD;
+}
+
+static bool begins_with_lookup(const struct abd *a, const struct client_request *r)
 {
     bool is_blind = r->op == CLIENT_PUT || r->op == CLIENT_DELETE;
 
     return !client_op_is_batch(r->op) && !(is_blind && store_is_below(a->store, a->greatest_ts));
 }
 
-void abd_expect_requests(const struct abd *a, size_t n)
+void abd_expect_request(struct abd *a, struct abd_expected *run, const struct client_request *r)
 {
-    for (size_t i = a->taken_n; i < a->taken_n + n && i < a->config.ops_max; i++) {
-        prefetch(&a->ops[a->places[i]], sizeof(struct abd_op));
+    size_t place = a->taken_n + (run->n < STORE_AHEAD ? run->n : STORE_AHEAD);
+
+    if (place < a->config.ops_max) {
+        prefetch(&a->ops[a->places[place]], sizeof(struct abd_op));
+    }
+    abd_expect(a, run, begins_with_lookup(a, r) ? r->key : (struct bytes){0}, r->name.lane);
+}
+
+void abd_fetch_caller(const struct abd *a, uint64_t cookie)
+{
+    if (abd_cookie_op(cookie) < a->used_n) {
+        prefetch(&a->ops[abd_cookie_op(cookie)], sizeof(struct abd_op));
     }
     PREFETCHES_COUNT();
 }
 
-size_t abd_expect_answers(struct abd *a, const uint64_t *cookies, size_t n, uint64_t *ret_users)
+uint64_t abd_expect_answer(struct abd *a, struct abd_expected *run, uint64_t cookie)
 {
-    const struct abd_op *ops[STORE_PREFETCH_MAX];
-    struct abd_expected soon = {0};
-    size_t ops_n = 0, users_n = 0;
+    const struct abd_op *op =
+        abd_cookie_op(cookie) < a->used_n ? &a->ops[abd_cookie_op(cookie)] : NULL;
 
-    CHECK(n <= STORE_PREFETCH_MAX);
-    for (size_t i = 0; i < n; i++) {
-        if (abd_cookie_op(cookies[i]) < a->used_n) {
-            ops[ops_n] = &a->ops[abd_cookie_op(cookies[i])];
-            prefetch(ops[ops_n++], sizeof(struct abd_op));
-        }
-    }
     /* These store their value once the peer has it. */
-    for (size_t i = 0; i < ops_n; i++) {
-        if (ops[i]->phase == ABD_PHASE_OFFER || ops[i]->phase == ABD_PHASE_DIRECT) {
-            __builtin_prefetch(ops[i]->value);
-            abd_expected_add(&soon, abd_key(ops[i]), &ops[i]->name);
-            ret_users[users_n++] = ops[i]->user;
-        }
+    if (op == NULL || (op->phase != ABD_PHASE_OFFER && op->phase != ABD_PHASE_DIRECT)) {
+        abd_expect(a, run, (struct bytes){0}, 0);
+        return UINT64_MAX;
     }
-    abd_expect(a, &soon);
-    return users_n;
+    prefetch(op->value, VALUE_BEGINNING);
+    abd_expect(a, run, abd_key(op), op->name.lane);
+    return op->user;
 }

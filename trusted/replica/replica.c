@@ -86,17 +86,31 @@ static void on_event(struct replica *r, const struct rpc_event *e)
     }
 }
 
+static NOINLINE void drain_looking_ahead(struct replica *r)
+{
+    struct replica_ahead ahead = {0};
+    struct rpc_event e;
+
+    if (!replica_prefetch_requests(r, &ahead)) {
+        return;
+    }
+    while (replica_prefetch_pays(r)) {
+        replica_prefetch_request(r, &ahead);
+        if (!rpc_next(r->rpc, &e)) {
+            return;
+        }
+        on_event(r, &e);
+    }
+}
+
 static void drain(struct replica *r)
 {
     struct rpc_event e;
 
-    for (unsigned i = 0;; i++) {
-        if (i % REPLICA_PREFETCH == 0 && replica_prefetch_pays(r)) {
-            replica_prefetch(r);
-        }
-        if (!rpc_next(r->rpc, &e)) {
-            break;
-        }
+    if (replica_prefetch_pays(r)) {
+        drain_looking_ahead(r);
+    }
+    while (rpc_next(r->rpc, &e)) {
         on_event(r, &e);
     }
 }

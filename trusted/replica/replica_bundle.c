@@ -273,15 +273,16 @@ void replica_bundle_ended(struct replica *r, const struct rpc_event *e)
     struct replica_bundle *b =
         (struct replica_bundle *)(uintptr_t)(e->cookie & ~REPLICA_BUNDLE_COOKIE);
     struct reader answers = {.rest = e->body, .failed = e->kind == RPC_EVENT_FAILED};
+    const bool prefetches = replica_prefetch_pays(r);
+    struct abd_expected run = {0};
     struct peer_answer m;
 
     b->ending = true;
     for (uint32_t i = 0; i < b->n; i++) {
         bool good = bundle_get_answer(&answers, &m) == OK;
 
-        if (i % REPLICA_PREFETCH == 0 && replica_prefetch_pays(r)) {
-            replica_prefetch_answers(r, b->member, b->cookies + i,
-                                     b->n - i < REPLICA_PREFETCH ? b->n - i : REPLICA_PREFETCH);
+        if (prefetches) {
+            replica_prefetch_answer(r, &run, b->member, b->cookies + i, b->n - i);
         }
         r->requests_refused += e->kind != RPC_EVENT_FAILED && !good;
         ended(r, b->member, b->cookies[i], good ? &m : NULL);

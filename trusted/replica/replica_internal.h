@@ -30,7 +30,7 @@ enum {
      * One operation has at most one call to each member, and a failed call is not repeated before
      * the member comes up, so the list stays below the square of the members. */
     REPLICA_FAILED_MAX = NODES_MAX * NODES_MAX,
-    REPLICA_PREFETCH = STORE_PREFETCH_MAX,
+    REPLICA_ASKS_AHEAD = 2 * STORE_AHEAD,
     REPLICA_NOWHERE = 0xff,
     REPLICA_GROUP_OPS_MIN = 512,
     REPLICA_SHED_STEP = 64, /* keys that one step forgets */
@@ -183,7 +183,7 @@ struct replica {
     struct replica_errands errands;
     struct replica_crowd crowd;
     struct bytes relayed; /* What the partner has answered to the look under way. */
-    struct peer_ask bundle_asks[REPLICA_PREFETCH]; /* the next ones of the bundle under way */
+    struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask; /* the look under way, */
     struct store_burst look_burst;
@@ -466,12 +466,19 @@ static inline bool replica_prefetch_pays(const struct replica *r)
     return r->members.groups_n == 1 && store_waits(r->store) && r->groups[0] != NULL;
 }
 
-/* Prefetches the keys of the next REPLICA_PREFETCH requests in this datagram, so that their cache
- * misses overlap. */
-void replica_prefetch(const struct replica *r);
-/* The same for the answers of a member to n <= REPLICA_PREFETCH questions. */
-void replica_prefetch_answers(const struct replica *r, uint8_t member, const uint64_t *cookies,
-                              size_t n);
+/* How far the datagram under way has been looked at. It begins zeroed. */
+struct replica_ahead {
+    struct bytes frames;
+    struct abd_expected run;
+};
+
+/* Prefetches for the first requests of the datagram. True: replica_prefetch_request is to be called
+ * before each of its events. */
+bool replica_prefetch_requests(const struct replica *r, struct replica_ahead *ahead);
+void replica_prefetch_request(const struct replica *r, struct replica_ahead *ahead);
+/* Before each answer in a member's bundle, with the n cookies from that answer on. */
+void replica_prefetch_answer(const struct replica *r, struct abd_expected *run, uint8_t member,
+                             const uint64_t *cookies, size_t n);
 
 /* ---- replica_report.c ---- */
 

@@ -87,35 +87,49 @@ static ALWAYS_INLINE void on_question(struct replica *r, const struct replica_as
     }
 }
 
-static NOINLINE void expect(struct abd *a, const struct peer_ask *const *asks, size_t n)
+static ALWAYS_INLINE void answer_all(struct replica *r, const struct replica_asker *to,
+                                     struct reader *items)
 {
-    struct abd_expected soon = {0};
+    struct peer_ask *ask = &r->bundle_asks[0];
+    struct bytes body;
+    uint8_t group;
 
-    for (size_t i = 0; i < n; i++) {
-        if (asks[i] != NULL) {
-            abd_expected_add(&soon, asks[i]->key, &asks[i]->name);
-        }
+    for (size_t i = 0; i < BUNDLE_MAX && bundle_next(items, &group, &body); i++) {
+        on_question(r, to, group, peer_ask_decode(body, ask) == OK ? ask : NULL);
     }
-    abd_expect(a, &soon);
 }
 
-/* Answers the next few questions, for whose keys the store waits together (STORE-28). */
-static ALWAYS_INLINE void answer_some(struct replica *r, const struct replica_asker *to,
-                                      struct reader *items)
+/* The same, but questions are decoded and announced some time before their turn (STORE-28). */
+static NOINLINE void answer_all_looking_ahead(struct replica *r, const struct replica_asker *to,
+                                              struct reader *items)
 {
-    const struct peer_ask *asks[REPLICA_PREFETCH];
-    struct bytes body;
-    uint8_t groups[REPLICA_PREFETCH];
+    struct abd *a = r->groups[0]->abd;
+    struct abd_expected run = {0};
+    const struct peer_ask *asks[REPLICA_ASKS_AHEAD];
+    uint8_t groups[REPLICA_ASKS_AHEAD];
     size_t n = 0;
 
-    for (; n < REPLICA_PREFETCH && bundle_next(items, &groups[n], &body); n++) {
-        asks[n] = peer_ask_decode(body, &r->bundle_asks[n]) == OK ? &r->bundle_asks[n] : NULL;
-    }
-    if (n > 1 && replica_prefetch_pays(r)) {
-        expect(r->groups[0]->abd, asks, n);
-    }
-    for (size_t i = 0; i < n; i++) {
-        on_question(r, to, groups[i], asks[i]);
+    for (size_t i = 0; i < n + STORE_AHEAD; i++) {
+        const size_t at = i % REPLICA_ASKS_AHEAD, due = (i - STORE_AHEAD) % REPLICA_ASKS_AHEAD;
+        struct peer_ask *ask = &r->bundle_asks[at];
+        struct bytes body;
+
+        if (i == STORE_AHEAD) {
+            abd_expect_begin(a, &run);
+        }
+        asks[at] = NULL;
+        if (i == n && n < BUNDLE_MAX && bundle_next(items, &groups[at], &body)) {
+            asks[at] = peer_ask_decode(body, ask) == OK ? ask : NULL;
+            n++;
+        }
+        if (asks[at] != NULL) {
+            abd_expect(a, &run, ask->key, ask->name.lane);
+        } else if (i < n || n > STORE_AHEAD) {
+            abd_expect(a, &run, (struct bytes){0}, 0);
+        }
+        if (i >= STORE_AHEAD) {
+            on_question(r, to, groups[due], asks[due]);
+        }
     }
 }
 
@@ -127,10 +141,10 @@ static NOINLINE void on_bundle(struct replica *r, const struct rpc_event *e)
     struct mbytes room;
     enum err err;
 
-    _Static_assert(BUNDLE_MAX % REPLICA_PREFETCH == 0,
-                   "no more are answered than there is room for");
-    for (uint32_t i = 0; i < BUNDLE_MAX && items.rest.n != 0; i += REPLICA_PREFETCH) {
-        answer_some(r, &to, &items);
+    if (replica_prefetch_pays(r)) {
+        answer_all_looking_ahead(r, &to, &items);
+    } else {
+        answer_all(r, &to, &items);
     }
     r->requests_refused += !reader_done(&items);
     if (w.len == 0) {

@@ -4,71 +4,99 @@
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/peer_wire.h"
 
-static void expect_question(struct abd_expected *soon, struct bytes body)
+/* Answers between asking for an operation, and reading its key. */
+enum { CALLER_LAG = 3 };
+
+static void expect_body(struct abd *a, struct abd_expected *run, struct bytes body, uint64_t user)
 {
+    struct client_request request;
     struct peer_ask m;
 
+    if (!replica_is_member(user) && client_request_decode(body, &request) == OK) {
+        abd_expect_request(a, run, &request);
+        return;
+    }
     /* The first byte is the group. */
-    if (body.n > 0 && peer_ask_decode((struct bytes){body.p + 1, body.n - 1}, &m) == OK &&
+    if (replica_is_member(user) && body.n > 0 &&
+        peer_ask_decode((struct bytes){body.p + 1, body.n - 1}, &m) == OK &&
         !peer_ask_is_batch(m.kind) && !peer_ask_is_copy(m.kind)) {
-        abd_expected_add(soon, m.key, &m.name);
+        abd_expect(a, run, m.key, m.name.lane);
+    } else {
+        abd_expect(a, run, (struct bytes){0}, 0);
     }
 }
 
-static void expect_request(const struct abd *a, struct abd_expected *soon, struct bytes body)
+bool replica_prefetch_requests(const struct replica *r, struct replica_ahead *ahead)
 {
-    struct client_request m;
+    struct bytes bodies[STORE_AHEAD];
+    uint64_t user;
+    size_t n = 0;
 
-    if (client_request_decode(body, &m) == OK) {
-        abd_expected_add(soon, abd_begins_with_lookup(a, &m) ? m.key : (struct bytes){0}, &m.name);
+    while (n < STORE_AHEAD && rpc_peek(r->rpc, &ahead->frames, &bodies[n], &user)) {
+        n++;
     }
-}
-
-static NOINLINE void expect_all(struct abd *a, const struct bytes *bodies, size_t n, uint64_t user)
-{
-    struct abd_expected soon = {0};
-
-    if (!replica_is_member(user)) {
-        abd_expect_requests(a, n);
+    if (n < 2) {
+        return false;
     }
     for (size_t i = 0; i < n; i++) {
-        if (replica_is_member(user)) {
-            expect_question(&soon, bodies[i]);
-        } else {
-            expect_request(a, &soon, bodies[i]);
-        }
+        expect_body(r->groups[0]->abd, &ahead->run, bodies[i], user);
     }
-    abd_expect(a, &soon);
+    abd_expect_begin(r->groups[0]->abd, &ahead->run);
+    return n == STORE_AHEAD;
 }
 
-void replica_prefetch(const struct replica *r)
+void replica_prefetch_request(const struct replica *r, struct replica_ahead *ahead)
 {
-    struct bytes bodies[REPLICA_PREFETCH];
+    struct bytes body;
     uint64_t user;
-    size_t n = rpc_peek(r->rpc, bodies, REPLICA_PREFETCH, &user);
 
-    if (n > 1) {
-        expect_all(r->groups[0]->abd, bodies, n, user);
+    if (rpc_peek(r->rpc, &ahead->frames, &body, &user)) {
+        expect_body(r->groups[0]->abd, &ahead->run, body, user);
+    } else {
+        abd_expect(r->groups[0]->abd, &ahead->run, (struct bytes){0}, 0);
     }
 }
 
-void replica_prefetch_answers(const struct replica *r, uint8_t member, const uint64_t *cookies,
-                              size_t n)
+static void fetch_call(const struct replica_group *g, uint8_t member, uint64_t cookie)
+{
+    const uint8_t place = g->place_of[member];
+
+    if (place != REPLICA_NOWHERE && g->calls[place] != NULL &&
+        abd_cookie_op(cookie) < g->places_n) {
+        __builtin_prefetch(&g->calls[place][abd_cookie_op(cookie)]);
+    }
+    abd_fetch_caller(g->abd, cookie);
+}
+
+static void expect_answer(const struct replica *r, struct abd_expected *run, uint64_t cookie)
+{
+    uint64_t user = abd_expect_answer(r->groups[0]->abd, run, cookie);
+
+    if (user < OPS_MAX) {
+        rpc_expect_reply(r->rpc, r->pending[user].request);
+    }
+}
+
+void replica_prefetch_answer(const struct replica *r, struct abd_expected *run, uint8_t member,
+                             const uint64_t *cookies, size_t n)
 {
     const struct replica_group *g = r->groups[0];
-    const uint8_t place = g->place_of[member];
-    uint64_t users[REPLICA_PREFETCH];
-    size_t users_n;
 
-    for (size_t i = 0; i < n && place != REPLICA_NOWHERE && g->calls[place] != NULL; i++) {
-        if (abd_cookie_op(cookies[i]) < g->places_n) {
-            __builtin_prefetch(&g->calls[place][abd_cookie_op(cookies[i])]);
+    if (run->n == 0) {
+        for (size_t i = 0; i < n && i < STORE_AHEAD + CALLER_LAG; i++) {
+            fetch_call(g, member, cookies[i]);
         }
+        for (size_t i = 0; i < n && i < STORE_AHEAD; i++) {
+            expect_answer(r, run, cookies[i]);
+        }
+        abd_expect_begin(g->abd, run);
     }
-    users_n = abd_expect_answers(g->abd, cookies, n, users);
-    for (size_t i = 0; i < users_n; i++) {
-        if (users[i] < OPS_MAX) {
-            rpc_expect_reply(r->rpc, r->pending[users[i]].request);
-        }
+    if (STORE_AHEAD + CALLER_LAG < n) {
+        fetch_call(g, member, cookies[STORE_AHEAD + CALLER_LAG]);
+    }
+    if (STORE_AHEAD < n) {
+        expect_answer(r, run, cookies[STORE_AHEAD]);
+    } else if (n > 1) {
+        abd_expect(g->abd, run, (struct bytes){0}, 0);
     }
 }

@@ -153,10 +153,11 @@ void rpc_heard(const struct rpc *r, struct rpc_heard *ret);
 RESULT rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct abi_addr from);
 /* False when there is nothing more. */
 bool rpc_next(struct rpc *r, struct rpc_event *ret);
-/* Looks ahead: the bodies of the next requests that lie whole in the datagram under way, at most
- * `max`, and the user of their session. They are the peer's bytes, and whether each becomes an
- * event is not decided yet: for hints only. Valid as the body of an event is. */
-size_t rpc_peek(const struct rpc *r, struct bytes *ret, size_t max, uint64_t *ret_user);
+/* Looks ahead: the body of the next request that lies whole in the datagram under way, and the user
+ * of its session. *rest is zeroed before the first call for a datagram. The body is the peer's
+ * bytes, and whether it becomes an event is not decided yet: for hints only. It is valid as the
+ * body of an event is. */
+bool rpc_peek(const struct rpc *r, struct bytes *rest, struct bytes *ret, uint64_t *ret_user);
 /* Likewise the cookies of the calls that its responses seem to answer; UINT64_MAX for none. */
 size_t rpc_peek_cookies(const struct rpc *r, uint64_t ret[static RPC_SLOTS_CLIENT]);
 /* A hint that this request is about to be answered. It may have ended long ago. */

@@ -11,20 +11,24 @@ static ALWAYS_INLINE void fetch_answer(const struct rpc_session *s, uint32_t slo
     }
 }
 
-size_t rpc_peek(const struct rpc *r, struct bytes *ret, size_t max, uint64_t *ret_user)
+bool rpc_peek(const struct rpc *r, struct bytes *rest, struct bytes *ret, uint64_t *ret_user)
 {
-    struct reader frames = r->rx_frames;
+    /* This skips frames that were taken meanwhile, and those of a session that has ended. */
+    struct reader frames = {
+        .rest = rest->p == NULL || rest->n > r->rx_frames.rest.n ? r->rx_frames.rest : *rest};
     struct rpc_frame f;
-    size_t n = 0;
 
-    while (n < max && frames.rest.n != 0 && rpc_frame_decode(&frames, &f) == OK) {
+    while (frames.rest.n != 0 && rpc_frame_decode(&frames, &f) == OK) {
         if (f.kind == RPC_FRAME_REQUEST) {
             fetch_answer(r->rx_session, f.slot);
-            ret[n++] = f.body;
+            *rest = frames.rest;
+            *ret = f.body;
             *ret_user = r->rx_session->user;
+            return true;
         }
     }
-    return n;
+    *rest = (struct bytes){r->rx, 0};
+    return false;
 }
 
 size_t rpc_peek_cookies(const struct rpc *r, uint64_t ret[static RPC_SLOTS_CLIENT])

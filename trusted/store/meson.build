@@ -6,6 +6,7 @@ store_sources = files(
     'store_head.c',
     'store_index.c',
     'store_index_change.c',
+    'store_index_find.c',
     'store_index_prefetch.c',
     'store_index_insert.c',
     'store_index_loan.c',

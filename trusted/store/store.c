@@ -145,6 +145,12 @@ void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
     store_announce(s, keys, n, true);
 }
 
+void store_prefetch_next(struct store *s, struct bytes key)
+{
+    store_index_prefetch_next(s->index,
+                              key.n - 1 < KEY_MAX ? store_in_index(s, key) : (struct bytes){0});
+}
+
 RESULT store_read(struct store *s, struct bytes key, struct mbytes to, struct store_entry *ret)
 {
     struct store_record r;

@@ -97,6 +97,10 @@ RESULT store_find(struct store *s, struct bytes key, struct store_entry *ret);
  * Changes nothing; keys that do not come cost only that. Best in the order in which they come. */
 enum { STORE_PREFETCH_MAX = 16 };
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n);
+/* A longer run of operations begins with store_prefetch of its first STORE_AHEAD keys. Before each
+ * operation, this names the key that comes STORE_AHEAD later, or an empty one. Keys are copied. */
+enum { STORE_AHEAD = 8 };
+void store_prefetch_next(struct store *s, struct bytes key);
 /* Whether that is worth it: the index is larger than what a processor keeps near. */
 bool store_waits(const struct store *s);
 /* True if, without a search, no key can be lost or have a timestamp above this. */

@@ -6,24 +6,23 @@
  * between the beginning of a burst and its last read. */
 
 #include "trusted/store/store.h"
-#include "trusted/store/store_record.h"
+#include "trusted/store/store_finds.h"
 
 struct store_burst {
-    const struct bytes *keys; /* borrowed */
-    uint32_t n;
-    bool with_values;
-    bool is_far;         /* Looking ahead pays. */
-    uint32_t first, end; /* These keys have been looked up ahead, */
-    uint32_t found;      /* and these of them have their record here (bits). */
-    struct store_record records[STORE_PREFETCH_MAX];
+    struct store_finds finds;
+    bool is_far;       /* Looking ahead pays. */
+    bool is_inside;    /* The lookups end in `finds`. Otherwise they are only announced, */
+    bool is_announced; /* and a run of them has begun. */
+    uint32_t end;      /* Keys before this one need no more looking ahead. */
+    uint64_t reshapes; /* of the index, when the burst began */
 };
 
 static inline void store_burst_begin(const struct store *s, struct store_burst *b,
                                      const struct bytes *keys, uint32_t n, bool with_values)
 {
-    b->keys = keys;
-    b->n = n;
-    b->with_values = with_values;
+    b->finds.keys = keys;
+    b->finds.n = n;
+    b->finds.with_values = with_values;
     b->is_far = n > 1 && store_waits(s);
     b->end = 0;
 }
@@ -34,7 +33,9 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
 static inline RESULT store_burst_read_one(struct store *s, const struct store_burst *b, uint32_t i,
                                           struct mbytes to, struct store_entry *ret)
 {
-    return b->with_values ? store_read(s, b->keys[i], to, ret) : store_find(s, b->keys[i], ret);
+    const struct bytes key = b->finds.keys[i];
+
+    return b->finds.with_values ? store_read(s, key, to, ret) : store_find(s, key, ret);
 }
 
 /* store_read of key i, or store_find in a burst without values. Keys are read in their order, and

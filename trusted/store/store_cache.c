@@ -165,33 +165,6 @@ void store_cache_fetch(const struct store_cache *c, const struct store_hash *key
     }
 }
 
-void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
-                      const struct store_cached **ret)
-{
-    struct slot slots[STORE_CACHE_PEEK_MAX];
-
-    CHECK(n <= STORE_CACHE_PEEK_MAX);
-    for (size_t i = 0; i < n; i++) {
-        slots[i] = slot_of(c, &keys[i]);
-    }
-    for (size_t i = 0; i < n; i++) {
-        __builtin_prefetch(slots[i].bucket);
-    }
-    for (size_t i = 0; i < n; i++) {
-        uint64_t found = candidates(&slots[i]);
-        const struct store_cached *e =
-            &slots[i].bucket->e[__builtin_ctzll(found | (found == 0)) / 8];
-
-        __builtin_prefetch(e);
-        __builtin_prefetch((const uint8_t *)(e + 1) - 1);
-    }
-    for (size_t i = 0; i < n; i++) {
-        unsigned way = search(&slots[i]);
-
-        ret[i] = way == STORE_CACHE_WAYS ? NULL : &slots[i].bucket->e[way];
-    }
-}
-
 static void fill(struct bucket *b, unsigned i, const struct slot *s, const struct store_record *r)
 {
     b->mark[i] = s->mark;

@@ -23,7 +23,6 @@
 enum {
     STORE_CACHE_CHUNK = 8 << 10, /* bytes: two pages of the heap, found wherever a slab was */
     STORE_CACHE_WAYS = 6,
-    STORE_CACHE_PEEK_MAX = 16,
 };
 
 /* How a key is known here. */
@@ -68,9 +67,6 @@ struct store_cached *store_cache_get(struct store_cache *c, const struct store_h
 struct store_cached *store_cache_find(const struct store_cache *c, const struct store_hash *key);
 /* Asks for the memory that one of these will wait for. There is a chunk. */
 void store_cache_fetch(const struct store_cache *c, const struct store_hash *key);
-/* As store_cache_find for several keys, whose waits for memory overlap. */
-void store_cache_peek(const struct store_cache *c, const struct store_hash *keys, size_t n,
-                      const struct store_cached **ret);
 /* Remembers the record of a key that is not known here, or not: one that is used more often keeps
  * its place. Returns true if it has displaced a loan, which the caller must give back. */
 bool store_cache_put(struct store_cache *c, const struct store_hash *key,

@@ -115,7 +115,8 @@ static uint8_t *seek_by_hint(struct store_index *x, struct bytes key, struct sto
 static STORE_INLINE uint8_t *look_up(struct store_index *x, struct bytes key,
                                      struct store_hint *hint, struct store_path *path)
 {
-    uint8_t *payload = hint != NULL && hint->parent != NULL ? seek_by_hint(x, key, hint) : NULL;
+    bool has_way = hint != NULL && hint->parent != NULL && hint->stage == STORE_STAGE_DONE;
+    uint8_t *payload = has_way ? seek_by_hint(x, key, hint) : NULL;
 
     return payload != NULL ? payload : seek(x, key, STORE_USE, path);
 }
@@ -252,7 +253,7 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
     x->pager =
         (struct store_pager){.arena = arena, .sealer = sealer, .reserve = reserve, .period = 1};
     x->pager.copies[0] = (void *)x->pager.scratch;
-    x->hints.n = 0;
+    store_hints_clear(&x->hints);
     store_cache_init(&x->cache, heap, key);
     root = store_change_build(&c, true, sizeof(struct store_node), (struct bytes){0});
     if (root == NULL) {

@@ -15,6 +15,7 @@
 #include "common/result.h"
 #include "trusted/mem/heap.h"
 #include "trusted/store/store_cache.h"
+#include "trusted/store/store_finds.h"
 #include "trusted/store/store_node.h"
 #include "trusted/store/store_pager.h"
 #include "trusted/store/store_record.h"
@@ -53,23 +54,39 @@ struct store_ends {
     uint64_t first, last;
 };
 
+/* What an announced lookup has asked the memory for, and reads in its next step. */
+enum store_stage {
+    STORE_STAGE_DONE = 0,
+    STORE_STAGE_BUCKET,
+    STORE_STAGE_CHILD,
+    STORE_STAGE_NODE,
+    STORE_STAGE_RECORD,
+    STORE_STAGE_DESCRIPTOR,
+    STORE_STAGE_PAGE,
+};
+
 /* A lookup that was announced, and how far its way is known. */
 struct store_hint {
     struct store_ends ends;
-    size_t key_len;            /* 0: the key is too long to be remembered */
-    struct store_node *parent; /* of the leaf; NULL: not known (any more) */
+    size_t key_len;
+    struct store_node *parent; /* of the next node, and at last of the leaf; NULL: not known */
     uint32_t at;
     uint32_t entry;         /* a guess where the key stands in the leaf, checked before each use */
     struct store_hash hash; /* if `hashed` */
     bool hashed;
-    uint8_t key[STORE_HINT_KEY_MAX]; /* if it is longer than its ends */
+    uint8_t stage;                   /* enum store_stage */
+    uint8_t key[STORE_HINT_KEY_MAX]; /* its beginning, if it is longer */
 };
 
+/* A ring: the seventeenth lookup of a run takes the place of the first. */
 struct store_hints {
     uint32_t n;
-    uint32_t next;   /* they come in the order in which they were announced, as a rule */
-    uint32_t misses; /* lookups since then that were not announced */
-    uint32_t writes; /* lookups since then that were for a change */
+    uint32_t announced; /* in this run */
+    uint32_t under_way; /* a bit for each that has steps left */
+    uint32_t next;      /* they come in the order in which they were announced, as a rule */
+    uint32_t misses;    /* lookups since then that were not announced */
+    uint32_t writes;    /* lookups in this run that were for a change */
+    bool with_values, for_writes;
     struct store_hint hint[STORE_HINTS_MAX];
 };
 
@@ -78,6 +95,7 @@ struct store_index {
     uint32_t root;
     uint32_t depth;         /* inner levels above the leaves */
     uint64_t bytes;         /* of heap that nodes and descriptors of cold leaves take */
+    uint64_t reshapes;      /* It rises whenever a key comes or goes, or a node goes. */
     struct store_path path; /* of the last seek; here, for on the stack it would be cleared first */
     struct store_hints hints;
     bool lost; /* the last call met a leaf that the host destroyed: see below */
@@ -172,10 +190,11 @@ static inline void store_index_save(struct store_index *x, struct bytes key, uin
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
                           bool with_values);
-/* Looks up n <= STORE_HINTS_MAX keys side by side, if store_index_is_inside. Returns a bit for
- * each key that is there, whose record it has written to `to`. */
-uint32_t store_index_find_many(struct store_index *x, const struct bytes *keys, size_t n,
-                               bool with_values, struct store_record *to);
+/* The lookups that are under way make a step each. That of `key` joins them, unless it is empty. */
+void store_index_prefetch_next(struct store_index *x, struct bytes key);
+/* One more turn of these lookups. The index is inside, and has not been reshaped since their
+ * first turn. */
+void store_index_find_more(struct store_index *x, struct store_finds *f);
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
 /* False if that can wait. The cache outgrows its share only slowly, so every 16th write looks. */

@@ -276,6 +276,7 @@ RESULT store_index_insert(struct store_index *x, struct bytes key,
         .payload = {(const uint8_t *)record, sizeof(*record)},
     };
 
+    x->reshapes++;
     if (store_node_used(leaf) + store_node_cost(add.payload.n, key.n - leaf->prefix_len) <=
         leaf->block) {
         insert_into(x, leaf, true, &add);

@@ -5,6 +5,7 @@
 /* Inside of the index: how nodes refer to each other, and changes that either happen or do not. */
 
 #include "common/check.h"
+#include "common/prefetch.h"
 #include "trusted/store/store_index.h"
 #include "trusted/store/store_ref.h"
 #include "trusted/store/store_search.h"
@@ -71,6 +72,25 @@ static STORE_INLINE struct store_node *enter(const struct store_index *x, uint32
     return node;
 }
 
+static STORE_INLINE void store_fetch_record(struct store_node *leaf, unsigned at)
+{
+    enum { KEY_TAIL = 24 }; /* what stands behind a record, for most keys */
+
+    prefetch(store_node_payload(leaf, at), STORE_RECORD_LEN + KEY_TAIL);
+}
+
+static STORE_INLINE void store_fetch_value(const struct store_index *x, const uint8_t *payload)
+{
+    const struct store_record r = store_record_load(payload);
+
+    if (store_record_is_outside(&r)) {
+        size_t block = store_padded(store_record_len(&r)) + STORE_BLOCK_EXTRA;
+
+        prefetch(store_arena_at(x->pager.arena, r.place),
+                 block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
+    }
+}
+
 /* In use: stays at least until the next call, and as a rule longer. */
 static inline void use(struct store_index *x, struct store_node *leaf)
 {
@@ -105,6 +125,11 @@ void store_index_change_cached(struct store_index *x, struct bytes key,
                                const struct store_record *r);
 
 /* ---- store_index_prefetch.c ---- */
+
+static inline void store_hints_clear(struct store_hints *all)
+{
+    all->n = all->announced = all->under_way = all->next = all->misses = 0;
+}
 
 /* The key's lookup, if it was announced. */
 struct store_hint *store_hints_search(struct store_hints *all, struct bytes key);

@@ -3,14 +3,15 @@
 #include "trusted/store/store_index_internal.h"
 
 /*
- * Lookups that are about to come, made side by side: each step of one asks for the memory that its
- * next step needs and goes on with the others. One lookup waits for memory some five times; sixteen
- * of these wait hardly longer than one. Copies of cold leaves are opened, so that the values can be
- * asked for as well. What is read here is read again by the lookup itself, from the processor's
- * caches; only the way from the root is not gone twice.
+ * Lookups that are about to come, made in steps: each step asks for the memory that the next one
+ * needs. The first lookups of a run go side by side, and wait hardly longer than one of them would.
+ * The later ones make a step between two operations, so their memory comes during other work. That
+ * also keeps the prefetches apart, which matters on processors that drop those of a dense burst.
+ *
+ * Copies of cold leaves are opened, so that the values can be asked for as well. What is read here
+ * is read again by the lookup itself, from the processor's caches; only the way from the root is
+ * not gone twice.
  */
-
-enum { KEY_TAIL = 24 }; /* what stands behind a record, for most keys */
 
 /* A set of the announced lookups, a bit for each. */
 typedef uint32_t lookups;
@@ -23,60 +24,58 @@ static unsigned take_first(lookups *set)
     return i;
 }
 
-struct steps {
-    const struct bytes *keys;
-    bool with_values;
-    uint32_t refs[STORE_HINTS_MAX]; /* of the node that is next */
-};
+/* ---- steps, each of which returns the stage that follows ---- */
 
-static STORE_INLINE void fetch_value(const struct store_index *x, const uint8_t *payload)
+static STORE_INLINE enum store_stage at_child(const struct store_index *x, uint32_t ref)
 {
-    const struct store_record r = store_record_load(payload);
-
-    if (store_record_is_outside(&r)) {
-        size_t block = store_padded(store_record_len(&r)) + STORE_BLOCK_EXTRA;
-
-        prefetch(store_arena_at(x->pager.arena, r.place),
-                 block < STORE_PREFETCH_BYTES ? block : STORE_PREFETCH_BYTES);
+    if (store_is_cold(ref)) {
+        __builtin_prefetch(node_at(x, ref & ~STORE_REF_COLD));
+        return STORE_STAGE_DESCRIPTOR;
     }
+    (void)enter(x, ref, STORE_HEAD_LINES + 1);
+    return STORE_STAGE_NODE;
 }
 
-/* ---- down to the leaf ---- */
-
-static void go_to_inner(const struct store_index *x, struct steps *all, lookups set)
+static STORE_INLINE enum store_stage at_parent(const struct store_index *x, struct store_hint *hint,
+                                               struct store_node *node, struct bytes key)
 {
-    while (set != 0) {
-        unsigned i = take_first(&set);
-        struct store_node *node = node_at(x, all->refs[i]);
-
-        all->refs[i] = child(node, store_node_route(node, all->keys[i]));
-        (void)enter(x, all->refs[i], STORE_INNER_LINES);
+    hint->parent = node;
+    hint->at = store_node_route(node, key);
+    if (hint->at == 0) {
+        return at_child(x, child(node, hint->at));
     }
+    __builtin_prefetch(store_node_payload(node, hint->at - 1));
+    return STORE_STAGE_CHILD;
 }
 
-/* Returns those whose leaf is cold. */
-static lookups go_to_leaves(struct store_index *x, struct steps *all, lookups set)
+/* The upper levels are few nodes, which stay in the processor's caches. */
+static STORE_INLINE enum store_stage at_root(struct store_index *x, struct store_hint *hint,
+                                             struct bytes key)
 {
-    lookups cold = 0;
+    struct store_node *node = node_at(x, x->root);
 
-    while (set != 0) {
-        unsigned i = take_first(&set);
-        struct store_hint *hint = &x->hints.hint[i];
-        struct store_node *parent = node_at(x, all->refs[i]);
-        unsigned at = store_node_route(parent, all->keys[i]);
-        uint32_t ref = child(parent, at);
-
-        hint->parent = parent;
-        hint->at = at;
-        all->refs[i] = ref;
-        if (store_is_cold(ref)) {
-            __builtin_prefetch(node_at(x, ref & ~STORE_REF_COLD));
-            cold |= 1U << i;
-        } else {
-            (void)enter(x, ref, STORE_HEAD_LINES + 1);
-        }
+    if (x->depth < 2) {
+        return x->depth == 0 ? STORE_STAGE_DONE : at_parent(x, hint, node, key);
     }
-    return cold;
+    for (uint32_t level = 2; level < x->depth; level++) {
+        node = enter(x, child(node, store_node_route(node, key)), STORE_INNER_LINES);
+    }
+    hint->parent = node;
+    hint->at = store_node_route(node, key);
+    (void)enter(x, child(node, hint->at), STORE_INNER_LINES);
+    return STORE_STAGE_NODE;
+}
+
+/* A copy of its record spares a read the leaf, but not a write. */
+static enum store_stage at_bucket(struct store_index *x, struct store_hint *hint, struct bytes key)
+{
+    const struct store_cached *known = store_cache_find(&x->cache, &hint->hash);
+
+    if (known != NULL && x->hints.with_values) {
+        store_fetch_value(x, (const uint8_t *)&known->record);
+    }
+    return known != NULL && (known->lender != 0 || !x->hints.for_writes) ? STORE_STAGE_DONE
+                                                                         : at_root(x, hint, key);
 }
 
 /* Notes the entry whose head is the key's, or the next one. False: there is none. */
@@ -87,89 +86,92 @@ static STORE_INLINE bool guess_entry(struct store_hint *hint, const struct store
     return hint->entry < leaf->n;
 }
 
-static void fetch_resident(struct store_index *x, const struct steps *all, lookups set)
+static STORE_INLINE enum store_stage at_node(struct store_index *x, struct store_hint *hint,
+                                             struct store_node *node, struct bytes key)
 {
-    const uint8_t *payloads[STORE_HINTS_MAX];
-    unsigned n = 0;
-
-    while (set != 0) {
-        unsigned i = take_first(&set);
-        struct store_node *leaf = node_at(x, all->refs[i]);
-
-        if (guess_entry(&x->hints.hint[i], leaf, all->keys[i])) {
-            payloads[n] = store_node_payload(leaf, x->hints.hint[i].entry);
-            prefetch(payloads[n++], STORE_RECORD_LEN + KEY_TAIL);
-        }
+    CHECK(key.n >= node->prefix_len);
+    if (node->leaf == 0) {
+        return at_parent(x, hint, node, key);
     }
-    for (unsigned i = 0; all->with_values && i < n; i++) {
-        fetch_value(x, payloads[i]);
+    if (!guess_entry(hint, node, key)) {
+        return STORE_STAGE_DONE;
     }
+    store_fetch_record(node, hint->entry);
+    return x->hints.with_values ? STORE_STAGE_RECORD : STORE_STAGE_DONE;
 }
 
-/* ---- cold leaves ---- */
-
-/* Pages are long: so many are on their way while one is opened. */
-enum { PAGES_AHEAD = 4 };
-
-static STORE_INLINE void fetch_page(const struct store_index *x, uint32_t ref, size_t most)
+static enum store_stage at_descriptor(const struct store_index *x, uint32_t ref)
 {
     const struct store_cold *cold = store_deref(x->heap, ref & ~STORE_REF_COLD);
-    size_t n = cold->block + (size_t)AEAD_TAG_LEN;
 
-    if (cold->block != 0) {
-        prefetch(store_arena_at(x->pager.arena, cold->place), n < most ? n : most);
+    if (cold->block == 0 || cold->block > STORE_COPY_MAX) {
+        return STORE_STAGE_DONE;
     }
+    prefetch(store_arena_at(x->pager.arena, cold->place), cold->block + (size_t)AEAD_TAG_LEN);
+    return STORE_STAGE_PAGE;
 }
 
-static void open_pages(struct store_index *x, const struct steps *all, lookups set)
+static enum store_stage at_page(struct store_index *x, struct store_hint *hint, uint32_t ref,
+                                struct bytes key)
 {
-    lookups ahead = set;
+    struct store_node *leaf = store_leaf_prefetch(x, ref, (unsigned)(hint - x->hints.hint));
 
-    for (lookups rest = set; rest != 0;) {
-        fetch_page(x, all->refs[take_first(&rest)], 1);
+    if (leaf != NULL && guess_entry(hint, leaf, key) && x->hints.with_values) {
+        store_fetch_value(x, store_node_payload(leaf, hint->entry));
     }
-    for (unsigned k = 0; k < PAGES_AHEAD && ahead != 0; k++) {
-        fetch_page(x, all->refs[take_first(&ahead)], STORE_COPY_MAX);
-    }
-    while (set != 0) {
-        unsigned i = take_first(&set);
-        struct store_node *leaf;
-
-        if (ahead != 0) {
-            fetch_page(x, all->refs[take_first(&ahead)], STORE_COPY_MAX);
-        }
-        leaf = store_leaf_prefetch(x, all->refs[i], i);
-        if (leaf != NULL && guess_entry(&x->hints.hint[i], leaf, all->keys[i]) &&
-            all->with_values) {
-            fetch_value(x, store_node_payload(leaf, x->hints.hint[i].entry));
-        }
-    }
+    return STORE_STAGE_DONE;
 }
 
-/* ---- cached records ---- */
-
-/* Returns those that need no leaf. A copy of its record spares a read the leaf, but not a write. */
-static lookups find_cached(struct store_index *x, const struct steps *all, size_t n, bool writes)
+/* The store may have changed since the step before. A parent that is still known leads to the key,
+ * but its child may be another block by now, or have gone out or come in. */
+static STORE_INLINE enum store_stage step(struct store_index *x, struct store_hint *hint,
+                                          struct bytes key)
 {
-    const struct store_cached *known[STORE_HINTS_MAX];
-    struct store_hash hashes[STORE_HINTS_MAX] = {0};
-    lookups cached = 0, lent = 0;
+    if (hint->stage == STORE_STAGE_BUCKET) {
+        return at_bucket(x, hint, key);
+    }
+    if (hint->parent == NULL) {
+        return STORE_STAGE_DONE;
+    }
+    uint32_t ref = child(hint->parent, hint->at);
 
-    for (unsigned i = 0; i < n; i++) {
-        x->hints.hint[i].hash = hashes[i] = store_cache_hash(&x->cache, all->keys[i]);
-        x->hints.hint[i].hashed = true;
+    if (hint->stage == STORE_STAGE_CHILD) {
+        return at_child(x, ref);
     }
-    store_cache_peek(&x->cache, hashes, n, known);
-    for (unsigned i = 0; i < n; i++) {
-        cached |= (lookups)(known[i] != NULL) << i;
+    if (store_is_cold(ref)) {
+        return hint->stage == STORE_STAGE_PAGE ? at_page(x, hint, ref, key) : at_descriptor(x, ref);
     }
-    for (lookups rest = all->with_values ? cached : 0; rest != 0;) {
+    struct store_node *node = node_at(x, ref);
+
+    if (hint->stage != STORE_STAGE_RECORD) {
+        return at_node(x, hint, node, key);
+    }
+    if (hint->entry < node->n) {
+        store_fetch_value(x, store_node_payload(node, hint->entry));
+    }
+    return STORE_STAGE_DONE;
+}
+
+/* What is remembered of a long key. It is a key too, and nearly always leads to the same leaf. */
+static inline size_t kept_len(size_t key_len)
+{
+    return key_len < STORE_HINT_KEY_MAX ? key_len : STORE_HINT_KEY_MAX;
+}
+
+/* `keys` NULL: they go by what is remembered of their keys. */
+static void step_all(struct store_index *x, const struct bytes *keys)
+{
+    lookups rest = x->hints.under_way, left = 0;
+
+    while (rest != 0) {
         unsigned i = take_first(&rest);
+        struct store_hint *hint = &x->hints.hint[i];
+        const struct bytes kept = {hint->key, kept_len(hint->key_len)};
 
-        fetch_value(x, (const uint8_t *)&known[i]->record);
-        lent |= (lookups)(known[i]->lender != 0) << i;
+        hint->stage = step(x, hint, keys != NULL ? keys[i] : kept);
+        left |= (lookups)(hint->stage != STORE_STAGE_DONE) << i;
     }
-    return writes ? lent : cached;
+    x->hints.under_way = left;
 }
 
 /* ---- what is remembered ---- */
@@ -188,90 +190,57 @@ static STORE_INLINE struct store_ends ends_of(struct bytes key)
     return ends;
 }
 
-static void remember(struct store_hint *hint, struct bytes key)
+/* Remembers the key, and makes the first step of its lookup. All steps must go by the same
+ * `way_len` bytes of it, because a node takes for granted that a key has its prefix. */
+static void announce(struct store_index *x, struct bytes key, size_t way_len)
 {
+    struct store_hints *all = &x->hints;
+    const unsigned i = all->announced++ % STORE_HINTS_MAX;
+    struct store_hint *hint = &all->hint[i];
+
+    all->n += all->n < STORE_HINTS_MAX;
+    all->misses = 0;
     hint->ends = ends_of(key);
     hint->key_len = key.n;
     hint->parent = NULL;
-    hint->hashed = false;
-    if (key.n > sizeof(hint->key)) {
-        hint->key_len = 0;
-    } else if (key.n > sizeof(hint->ends)) {
-        memcpy(hint->key, key.p, key.n);
+    hint->hashed = x->cache.chunks_n > 0;
+    bytes_copy(hint->key, (struct bytes){key.p, kept_len(key.n)});
+    if (hint->hashed) {
+        hint->hash = store_cache_hash(&x->cache, key);
+        store_cache_fetch(&x->cache, &hint->hash);
+        hint->stage = STORE_STAGE_BUCKET;
+    } else {
+        hint->stage = at_root(x, hint, (struct bytes){key.p, way_len});
     }
+    all->under_way &= ~(1U << i);
+    all->under_way |= (lookups)(hint->stage != STORE_STAGE_DONE) << i;
 }
 
 void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
                           bool with_values)
 {
-    struct steps all = {.keys = keys, .with_values = with_values};
-    /* Bursts resemble the one before. */
-    bool expects_writes = with_values && x->hints.writes > x->hints.n / 2;
-    lookups set, cold = 0;
+    struct store_hints *all = &x->hints;
 
     CHECK(n <= STORE_HINTS_MAX);
-    x->hints.n = (uint32_t)n;
-    x->hints.next = x->hints.misses = x->hints.writes = 0;
-    for (unsigned i = 0; i < n; i++) {
-        remember(&x->hints.hint[i], keys[i]);
-        all.refs[i] = x->root;
+    /* Runs resemble the one before. */
+    all->for_writes = with_values && all->writes > all->announced / 2;
+    all->with_values = with_values;
+    all->writes = 0;
+    store_hints_clear(all);
+    for (size_t i = 0; i < n; i++) {
+        announce(x, keys[i], keys[i].n);
     }
-    set = (1U << n) - 1;
-    if (x->cache.chunks_n > 0) {
-        set &= ~find_cached(x, &all, n, expects_writes);
+    while (all->under_way != 0) {
+        step_all(x, keys);
     }
-    for (uint32_t level = 1; level < x->depth; level++) {
-        go_to_inner(x, &all, set);
-    }
-    if (x->depth > 0) {
-        cold = go_to_leaves(x, &all, set);
-    }
-    fetch_resident(x, &all, set & ~cold);
-    open_pages(x, &all, cold);
 }
 
-/* ---- lookups that end here ---- */
-
-uint32_t store_index_find_many(struct store_index *x, const struct bytes *keys, size_t n,
-                               bool with_values, struct store_record *to)
+void store_index_prefetch_next(struct store_index *x, struct bytes key)
 {
-    struct store_node *nodes[STORE_HINTS_MAX];
-    unsigned entries[STORE_HINTS_MAX];
-    lookups found = 0;
-
-    CHECK(n <= STORE_HINTS_MAX && store_index_is_inside(x));
-    for (size_t i = 0; i < n; i++) {
-        nodes[i] = node_at(x, x->root);
+    step_all(x, NULL);
+    if (key.n != 0) {
+        announce(x, key, kept_len(key.n));
     }
-    for (uint32_t level = 0; level < x->depth; level++) {
-        unsigned lines = level + 1 < x->depth ? STORE_INNER_LINES : STORE_HEAD_LINES + 1;
-
-        for (size_t i = 0; i < n; i++) {
-            nodes[i] = enter(x, child(nodes[i], store_node_route(nodes[i], keys[i])), lines);
-        }
-    }
-    for (size_t i = 0; i < n; i++) {
-        entries[i] =
-            store_node_bound(nodes[i], store_head_of(store_node_suffix(nodes[i], keys[i])));
-        if (entries[i] < nodes[i]->n) {
-            prefetch(store_node_payload(nodes[i], entries[i]), STORE_RECORD_LEN + KEY_TAIL);
-        }
-    }
-    for (size_t i = 0; i < n; i++) {
-        struct store_position p = store_leaf_search_from(nodes[i], keys[i], entries[i]);
-
-        if (p.found) {
-            const uint8_t *payload = store_node_payload(nodes[i], p.at);
-
-            if (with_values) {
-                fetch_value(x, payload);
-            }
-            to[i] = store_record_load(payload);
-            use(x, nodes[i]);
-            found |= 1U << i;
-        }
-    }
-    return found;
 }
 
 struct store_hint *store_hints_search(struct store_hints *all, struct bytes key)
@@ -284,14 +253,15 @@ struct store_hint *store_hints_search(struct store_hints *all, struct bytes key)
 
         if (hint->ends.last == ends.last && hint->ends.first == ends.first &&
             hint->key_len == key.n &&
-            (key.n <= sizeof(ends) || memcmp(hint->key, key.p, key.n) == 0)) {
+            (key.n <= sizeof(ends) ||
+             (key.n <= sizeof(hint->key) && memcmp(hint->key, key.p, key.n) == 0))) {
             all->next = i;
             return hint;
         }
         i = i + 1 < all->n ? i + 1 : 0;
     } while (i != all->next);
     if (++all->misses >= STORE_HINTS_MAX) {
-        all->n = 0;
+        store_hints_clear(all);
     }
     return NULL;
 }

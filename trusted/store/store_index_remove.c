@@ -186,6 +186,7 @@ void store_index_remove(struct store_index *x, struct bytes key)
     uint32_t level = x->depth;
     struct store_node *leaf = path->level[level].node;
 
+    x->reshapes++;
     store_node_remove(leaf, path->level[level].at, STORE_RECORD_LEN);
     store_index_change_cached(x, key, NULL);
     if (!store_leaf_changed(x, leaf)) {
