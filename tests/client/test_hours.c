@@ -117,6 +117,14 @@ static uint64_t sessions(const struct loopback *servers)
     return n;
 }
 
+/* Each node has made a whole turn of its loop when it answers for the second time. */
+static void await_turns(struct avo_client *c)
+{
+    for (uint32_t i = 0; i < 2 * LOOPBACK_NODES; i++) {
+        await_node(c, i % LOOPBACK_NODES, true);
+    }
+}
+
 /* CTL-17: a program that asks nothing for hours leaves no keys behind, and finds no difference when
  * it asks again. */
 static void silence_costs_nothing(void **state)
@@ -128,8 +136,12 @@ static void silence_costs_nothing(void **state)
     for (int hours = 0; hours < 3; hours++) {
         assert_int_equal(avo_put(c, "k", 1, "v", 1), AVO_OK);
         it_is_there(c);
+        /* What a node learns only after the jump, a handshake or a request, would seem recent. */
+        await_turns(c);
+        atomic_fetch_add(&later_s, MINUTE_S);
+        await_turns(c);
         assert_true(sessions(servers) > 0);
-        atomic_fetch_add(&later_s, (time_t)61 * MINUTE_S);
+        atomic_fetch_add(&later_s, (time_t)60 * MINUTE_S);
         while (sessions(servers) > 0) { /* for ever if they stay */
             (void)usleep(1000);
         }
