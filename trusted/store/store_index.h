@@ -73,8 +73,8 @@ struct store_hint {
     uint32_t at;
     uint32_t entry;         /* a guess where the key stands in the leaf, checked before each use */
     struct store_hash hash; /* if `hashed` */
+    enum store_stage stage;
     bool hashed;
-    uint8_t stage;                   /* enum store_stage */
     uint8_t key[STORE_HINT_KEY_MAX]; /* its beginning, if it is longer */
 };
 
