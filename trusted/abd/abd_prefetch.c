@@ -83,7 +83,9 @@ uint64_t abd_expect_answer(struct abd *a, struct abd_expected *run, uint64_t coo
         abd_expect(a, run, (struct bytes){0}, 0);
         return UINT64_MAX;
     }
-    prefetch(op->value, VALUE_BEGINNING);
+    if (op->value != NULL) {
+        prefetch(op->value, VALUE_BEGINNING);
+    }
     abd_expect(a, run, abd_key(op), op->name.lane);
     return op->user;
 }
