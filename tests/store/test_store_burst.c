@@ -10,7 +10,8 @@
 
 #include <cmocka.h>
 
-enum { HEAP = 32 << 20, ARENA = 32 << 20, BURST = 50, NAME_MAX_LEN = 200, VALUE_ROOM = 100 };
+enum { HEAP = 32 << 20, ARENA = 32 << 20, LEAVES = 768 << 10 };
+enum { BURST = STORE_BURST_MAX, NAME_MAX_LEN = 200, VALUE_ROOM = 100 };
 
 struct burst {
     unsigned numbers[BURST];
@@ -47,19 +48,25 @@ static struct bytes value_of(unsigned i, uint8_t to[static VALUE_ROOM])
     return (struct bytes){to, n};
 }
 
-static void fill(struct store *s, unsigned keys_n)
+static void write_as(struct store *s, unsigned keys_n, uint32_t writer)
 {
     for (unsigned i = 0; i < keys_n; i++) {
+        const struct tag tag = {.ts = i + 1, .writer = writer};
         char name[NAME_MAX_LEN];
         uint8_t value[VALUE_ROOM];
         bool applied;
 
         if (!is_absent(i)) {
-            assert_int_equal(store_apply(s, key_of(i, name), (struct tag){.ts = i + 1},
-                                         is_deleted(i), value_of(i, value), &applied),
-                             OK);
+            assert_int_equal(
+                store_apply(s, key_of(i, name), tag, is_deleted(i), value_of(i, value), &applied),
+                OK);
         }
     }
+}
+
+static void fill(struct store *s, unsigned keys_n)
+{
+    write_as(s, keys_n, 0);
 }
 
 static void check_read(struct store *s, struct burst *b, uint32_t at, size_t room)
@@ -74,11 +81,11 @@ static void check_read(struct store *s, struct burst *b, uint32_t at, size_t roo
         assert_int_equal(err, ERR_NOT_FOUND);
         return;
     }
-    assert_int_equal(err, b->reads.finds.with_values && value.n > room ? ERR_TOO_BIG : OK);
+    assert_int_equal(err, b->reads.with_values && value.n > room ? ERR_TOO_BIG : OK);
     assert_int_equal(e.tag.ts, i + 1);
     assert_int_equal(e.tombstone, is_deleted(i));
     assert_int_equal(e.value_len, value.n);
-    if (b->reads.finds.with_values && err == OK) {
+    if (b->reads.with_values && err == OK) {
         assert_memory_equal(got, value.p, value.n);
     }
 }
@@ -93,6 +100,9 @@ static void check_bursts(struct store *s, unsigned keys_n)
 
         for (uint32_t at = 0; at < n; at++) {
             b.numbers[at] = (unsigned)prng_below(&p, keys_n);
+            if (round % 5 == 0) { /* So many long keys do not all get a copy in a part. */
+                b.numbers[at] = b.numbers[at] % (keys_n / 97) * 97 + 1;
+            }
             b.keys[at] = key_of(b.numbers[at], b.names[at]);
         }
         store_burst_begin(s, &b.reads, b.keys, n, round % 2 == 0);
@@ -123,7 +133,11 @@ static void bursts_read_what_was_written(void **state)
         unsigned keys_n;
         size_t leaves;
         bool is_part;
-    } stores[] = {{500, 0, false}, {60000, 0, false}, {60000, 0, true}, {60000, 768 << 10, false}};
+    } stores[] = {{500, 0, false},
+                  {60000, 0, false},
+                  {60000, 0, true},
+                  {60000, LEAVES, false},
+                  {60000, LEAVES, true}};
 
     (void)state;
     for (size_t k = 0; k < sizeof(stores) / sizeof(stores[0]); k++) {
@@ -149,6 +163,93 @@ static void bursts_read_what_was_written(void **state)
     }
 }
 
+static void begin_burst(struct store *s, struct burst *b, unsigned first, unsigned step)
+{
+    for (uint32_t at = 0; at < BURST; at++) {
+        b->numbers[at] = first + at * step;
+        b->keys[at] = key_of(b->numbers[at], b->names[at]);
+    }
+    store_burst_begin(s, &b->reads, b->keys, BURST, true);
+}
+
+/* Returns how many pages it has opened. */
+static uint64_t read_burst(struct store *s, unsigned first, unsigned step)
+{
+    static struct burst b;
+    struct store_stats before, after;
+
+    store_stats(s, &before);
+    begin_burst(s, &b, first, step);
+    for (uint32_t at = 0; at < BURST; at++) {
+        check_read(s, &b, at, VALUE_ROOM);
+    }
+    store_stats(s, &after);
+    return after.page_reads + after.page_ins - before.page_reads - before.page_ins;
+}
+
+/* No leaf is inside, and no record. */
+static void open_cold(struct fixture *f)
+{
+    fixture_open(f, &(struct fixture_options){HEAP, ARENA, 0, 9, 0});
+    fill(f->store, 60000);
+    while (store_relieve(f->store)) {
+    }
+}
+
+static void a_key_costs_one_page_at_most_and_none_once_it_is_remembered(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    open_cold(&f);
+    assert_in_range(read_burst(f.store, 0, 7 * 131), BURST / 2, BURST); /* All are absent. */
+    for (unsigned first = 1; first < 7; first++) { /* The cache begins in the middle of these. */
+        assert_in_range(read_burst(f.store, first, 7 * 131), BURST / 2, BURST);
+    }
+    assert_in_range(read_burst(f.store, 6, 7 * 131), 0, BURST / 4);
+    assert_true(fixture_close(&f));
+}
+
+/* STORE-18 */
+static void a_key_of_a_lost_page_is_not_called_absent(void **state)
+{
+    static struct burst b;
+    unsigned lost = 0;
+    struct store_entry e;
+    struct fixture f;
+
+    (void)state;
+    open_cold(&f);
+    memset(f.arena, 0xaa, f.arena_bytes);
+    for (unsigned round = 0; round < 2; round++) {
+        begin_burst(f.store, &b, 1, 7 * 131);
+        for (uint32_t at = 0; at < BURST; at++) {
+            lost += store_burst_read(f.store, &b.reads, at, (struct mbytes){0}, &e) == ERR_LOST;
+        }
+    }
+    assert_int_equal(lost, 2 * BURST);
+    assert_true(fixture_close(&f));
+}
+
+/* STORE-31: the page of such a record has only a hash in its place. */
+static void lent_records_are_read_from_the_cache(void **state)
+{
+    struct store_stats before, after;
+    struct fixture f;
+
+    (void)state;
+    fixture_open(&f, &(struct fixture_options){HEAP, ARENA, 0, 9, LEAVES});
+    fill(f.store, 60000);
+    for (uint32_t writer = 1; writer < 5; writer++) {
+        store_stats(f.store, &before);
+        write_as(f.store, 10000, writer);
+    }
+    store_stats(f.store, &after);
+    assert_true(after.cache_hits - before.cache_hits > 1000);
+    check_bursts(f.store, 10000);
+    assert_true(fixture_close(&f));
+}
+
 static void leaves_may_go_out_between_two_reads(void **state)
 {
     static struct burst b;
@@ -158,11 +259,7 @@ static void leaves_may_go_out_between_two_reads(void **state)
     (void)state;
     fixture_open(&f, &(struct fixture_options){HEAP, ARENA, 0, 9, 0});
     fill(f.store, 60000);
-    for (uint32_t at = 0; at < BURST; at++) {
-        b.numbers[at] = at * 1009;
-        b.keys[at] = key_of(b.numbers[at], b.names[at]);
-    }
-    store_burst_begin(f.store, &b.reads, b.keys, BURST, true);
+    begin_burst(f.store, &b, 0, 919);
     check_read(f.store, &b, 0, VALUE_ROOM);
     while (store_relieve(f.store)) {
     }
@@ -204,6 +301,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bursts_read_what_was_written),
+        cmocka_unit_test(a_key_costs_one_page_at_most_and_none_once_it_is_remembered),
+        cmocka_unit_test(a_key_of_a_lost_page_is_not_called_absent),
+        cmocka_unit_test(lent_records_are_read_from_the_cache),
         cmocka_unit_test(leaves_may_go_out_between_two_reads),
         cmocka_unit_test(a_changed_value_is_refused_and_counted_once),
     };

@@ -45,7 +45,7 @@ static void close_world(struct world *w)
 
 static const struct store_hash *key_of(struct world *w, const uint32_t *i)
 {
-    w->hash = store_cache_hash(&w->c, (struct bytes){(const uint8_t *)i, sizeof(*i)});
+    store_cache_hash(&w->c, (struct bytes){(const uint8_t *)i, sizeof(*i)}, &w->hash);
     return &w->hash;
 }
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The store against a sorted array: STORE-1, STORE-3, STORE-10 and the contract of store.h. */
+/* The store against a sorted array: STORE-1, STORE-3, STORE-10, STORE-32 and the contract of
+ * store.h. */
 #include "common/limits.h"
 #include "tests/store/fixture.h"
+#include "trusted/store/store_burst.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -55,12 +57,15 @@ static void do_apply(struct run *r)
     assert_int_equal(applied, model_apply(&r->m, run_key(r), tag, tombstone, value));
 }
 
-static void do_read(struct run *r)
+/* Reads the key alone, or as key i of a burst. */
+static void check_read(struct run *r, struct bytes key, size_t room, struct store_burst *burst,
+                       uint32_t i)
 {
-    struct model_entry *e = model_find(&r->m, run_key(r));
+    const struct mbytes to = {read_buffer, room};
+    struct model_entry *e = model_find(&r->m, key);
     struct store_entry found = {.value_len = 12345};
-    size_t room = prng_chance(&r->p, 1, 2) ? sizeof(read_buffer) : prng_below(&r->p, 600);
-    enum err err = store_read(r->f.store, run_key(r), (struct mbytes){read_buffer, room}, &found);
+    enum err err = burst == NULL ? store_read(r->f.store, key, to, &found)
+                                 : store_burst_read(r->f.store, burst, i, to, &found);
 
     if (e == NULL) {
         assert_int_equal(err, ERR_NOT_FOUND);
@@ -77,6 +82,13 @@ static void do_read(struct run *r)
     if (err == OK) {
         assert_memory_equal(read_buffer, e->value, e->value_len);
     }
+}
+
+static void do_read(struct run *r)
+{
+    size_t room = prng_chance(&r->p, 1, 2) ? sizeof(read_buffer) : prng_below(&r->p, 600);
+
+    check_read(r, run_key(r), room, NULL, 0);
 }
 
 static void do_next(struct run *r)
@@ -157,22 +169,43 @@ static void do_walk(struct run *r)
     assert_int_equal(store_walk_next(r->f.store, &w), ERR_NOT_FOUND);
 }
 
-/* Announcing lookups changes nothing, whatever the keys: there, absent, a beginning of others. */
+/* Some are there, some absent, some a beginning of others. They are good until the next call. */
+static void draw_keys(struct run *r, struct bytes *ret, size_t n)
+{
+    static uint8_t bytes[STORE_BURST_MAX][KEY_MAX];
+
+    for (size_t i = 0; i < n; i++) {
+        ret[i] = (struct bytes){bytes[i], draw_key(&r->walks, bytes[i])};
+        if (r->m.n > 0 && prng_chance(&r->walks, 1, 2)) {
+            const struct model_entry *e = &r->m.entries[prng_below(&r->walks, r->m.n)];
+
+            ret[i] = (struct bytes){e->key, e->key_len};
+        }
+    }
+}
+
+static void do_burst(struct run *r)
+{
+    static struct store_burst burst;
+    struct bytes keys[STORE_BURST_MAX];
+    const uint32_t n = 1 + (uint32_t)prng_below(&r->walks, STORE_BURST_MAX);
+
+    draw_keys(r, keys, n);
+    keys[n - 1] = keys[n / 2]; /* The first lookup of a key changes what the second one finds. */
+    store_burst_begin(r->f.store, &burst, keys, n, true);
+    for (uint32_t i = 0; i < n; i++) {
+        check_read(r, keys[i], sizeof(read_buffer), &burst, i);
+    }
+}
+
+/* Announcing lookups changes nothing, whatever the keys. */
 static void do_expect(struct run *r)
 {
-    static uint8_t bytes[STORE_PREFETCH_MAX][KEY_MAX];
     struct bytes keys[STORE_PREFETCH_MAX];
     size_t n = prng_below(&r->walks, STORE_PREFETCH_MAX + 1);
     struct store_stats before, after;
 
-    for (size_t i = 0; i < n; i++) {
-        keys[i] = (struct bytes){bytes[i], draw_key(&r->walks, bytes[i])};
-        if (r->m.n > 0 && prng_chance(&r->walks, 1, 2)) {
-            const struct model_entry *e = &r->m.entries[prng_below(&r->walks, r->m.n)];
-
-            keys[i] = (struct bytes){e->key, e->key_len};
-        }
-    }
+    draw_keys(r, keys, n);
     store_stats(r->f.store, &before);
     store_prefetch(r->f.store, keys, n);
     store_stats(r->f.store, &after);
@@ -275,6 +308,9 @@ static void run_seed(uint64_t seed, unsigned ops, bool hostile, size_t leaves)
         if (prng_chance(&r.walks, 1, 16)) {
             do_expect(&r);
         }
+        if (prng_chance(&r.walks, 1, 64)) {
+            do_burst(&r);
+        }
         switch (prng_below(&r.p, 10)) {
         case 0:
         case 1:
@@ -337,7 +373,7 @@ static void paging_is_not_seen_from_outside(void **state)
 {
     (void)state;
     for (uint64_t seed = 8; seed <= 9; seed++) {
-        run_seed(seed, 12000, false, 256 << 10);
+        run_seed(seed, 12000, false, 320 << 10);
     }
 }
 

@@ -169,8 +169,8 @@ RESULT abd_read_lent(struct abd *a, struct bytes key, const struct store_entry *
 void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len)
 {
-    const struct bytes key = keys->finds.keys[i];
-    const bool values = keys->finds.with_values;
+    const struct bytes key = keys->keys[i];
+    const bool values = keys->with_values;
     struct store_entry e = {0};
     enum err err = store_burst_read(a->store, keys, i, room, &e);
 

@@ -3,6 +3,8 @@
 #include "trusted/crypto/kdf.h"
 #include "trusted/replica/replica_internal.h"
 
+_Static_assert((int)LOOK_KEYS_MAX <= (int)STORE_BURST_MAX, "a look is one burst");
+
 uint64_t replica_bond(const struct secret *send, const struct secret *recv)
 {
     uint64_t a, b;

@@ -12,6 +12,7 @@ store_sources = files(
     'store_index_loan.c',
     'store_index_page.c',
     'store_index_remove.c',
+    'store_index_sift.c',
     'store_memory.c',
     'store_node.c',
     'store_seal.c',

@@ -112,7 +112,7 @@ bool store_is_below(const struct store *s, uint64_t ts)
 
 /* Not inline: a store without parts would have to clear the copies, too. */
 __attribute__((noinline)) static void prefetch_in_part(struct store *s, const struct bytes *keys,
-                                                       size_t n, bool with_values)
+                                                       size_t n)
 {
     enum { SHORT = 96 }; /* longer ones are not worth the copy */
     uint8_t copies[STORE_PREFETCH_MAX][SHORT];
@@ -127,22 +127,17 @@ __attribute__((noinline)) static void prefetch_in_part(struct store *s, const st
             own_n++;
         }
     }
-    store_index_prefetch(s->index, own, own_n, with_values);
-}
-
-void store_announce(struct store *s, const struct bytes *keys, size_t n, bool with_values)
-{
-    CHECK(n <= STORE_PREFETCH_MAX);
-    if (s->is_part) {
-        prefetch_in_part(s, keys, n, with_values);
-    } else {
-        store_index_prefetch(s->index, keys, n, with_values);
-    }
+    store_index_prefetch(s->index, own, own_n);
 }
 
 void store_prefetch(struct store *s, const struct bytes *keys, size_t n)
 {
-    store_announce(s, keys, n, true);
+    CHECK(n <= STORE_PREFETCH_MAX);
+    if (s->is_part) {
+        prefetch_in_part(s, keys, n);
+    } else {
+        store_index_prefetch(s->index, keys, n);
+    }
 }
 
 void store_prefetch_next(struct store *s, struct bytes key)

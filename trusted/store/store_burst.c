@@ -3,64 +3,97 @@
 
 #include "trusted/store/store_core.h"
 
-/* STORE-28. A run begins anew where keys were left out. */
-static void announce(struct store *s, struct store_burst *b, uint32_t i)
-{
-    const struct store_finds *f = &b->finds;
-    const uint32_t left = f->n - i;
+_Static_assert((int)STORE_KEY_MAX <= (int)STORE_BURST_COPIES, "the first key has room");
 
-    if (!b->is_announced || i != b->end) {
-        store_announce(s, f->keys + i, left < STORE_AHEAD ? left : STORE_AHEAD, f->with_values);
+/* STORE-21: returns how many of the keys had room for a copy behind the byte of their part. */
+static uint32_t copy_into_part(const struct store *s, struct store_burst *b)
+{
+    size_t at = 0;
+    uint32_t n = 0;
+
+    for (; n < b->n && b->keys[n].n < sizeof(b->copies) - at; n++) {
+        b->copies[at] = s->part;
+        bytes_copy(b->copies + at + 1, b->keys[n]);
+        b->in_part[n] = (struct bytes){b->copies + at, b->keys[n].n + 1};
+        at += b->in_part[n].n;
     }
-    store_prefetch_next(s, left > STORE_AHEAD ? f->keys[i + STORE_AHEAD] : (struct bytes){0});
-    b->is_announced = true;
-    b->end = i + 1;
+    return n;
 }
 
-/* Where pages are cold, or keys need the byte of their part, the lookups are only announced. */
-static NOINLINE void look_ahead(struct store *s, struct store_burst *b, uint32_t i)
+static NOINLINE void choose_way(struct store *s, struct store_burst *b)
 {
-    struct store_finds *f = &b->finds;
+    const struct bytes *keys = s->is_part ? b->in_part : b->keys;
+
+    CHECK(b->n <= STORE_BURST_MAX);
+    b->ahead_n = s->is_part ? copy_into_part(s, b) : b->n;
+    b->asked = 0;
+    if (store_index_is_inside(s->index)) {
+        b->way = STORE_BURST_INSIDE;
+        b->reshapes = s->index->reshapes;
+        b->finds.keys = keys;
+        b->finds.n = b->ahead_n;
+        b->finds.with_values = b->with_values;
+        b->finds.turns = 0;
+    } else {
+        b->way = STORE_BURST_SIFTED;
+        store_index_sift(s->index, &b->sieve, keys, b->ahead_n);
+    }
+}
+
+static NOINLINE void find_ahead(struct store *s, struct store_burst *b, uint32_t i)
+{
     const uint32_t group = i / STORE_FINDS_GROUP;
 
-    CHECK(i < f->n);
-    if (b->end == 0) {
-        b->is_inside = !s->is_part && store_index_is_inside(s->index);
-        b->reshapes = s->index->reshapes;
-        b->is_announced = false;
-        f->turns = 0;
-    }
     /* Between two reads somebody may have needed memory, for which leaves went out. */
-    b->is_inside &= b->reshapes == s->index->reshapes;
-    if (!b->is_inside) {
-        announce(s, b, i);
+    if (b->reshapes != s->index->reshapes) {
+        b->way = STORE_BURST_SINGLY;
         return;
     }
     /* Values have one turn more to arrive. */
-    while (f->turns < group + STORE_FINDS_STEPS + f->with_values) {
-        store_index_find_more(s->index, f);
+    while (b->finds.turns < group + STORE_FINDS_STEPS + b->with_values) {
+        store_index_find_more(s->index, &b->finds);
     }
-    b->end = (group + 1) * STORE_FINDS_GROUP;
+    b->asked = (group + 1) * STORE_FINDS_GROUP;
+}
+
+/* The record of key i, if looking ahead has found one. */
+static const struct store_record *record_of(struct store *s, struct store_burst *b, uint32_t i)
+{
+    if (b->way == STORE_BURST_SIFTED) {
+        if (b->with_values) {
+            b->asked = store_index_fetch_sifted(s->index, &b->sieve, i, b->asked);
+        }
+        return store_sieve_has(b->sieve.found, i) ? &b->sieve.records[i] : NULL;
+    }
+    if (i >= b->asked) {
+        find_ahead(s, b, i);
+    }
+    return b->way == STORE_BURST_INSIDE && b->finds.found[i % STORE_FINDS_MAX]
+               ? &b->finds.records[i % STORE_FINDS_MAX]
+               : NULL;
 }
 
 RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, struct mbytes to,
                             struct store_entry *ret)
 {
-    const struct store_finds *f = &b->finds;
-
-    if (i >= b->end) {
-        look_ahead(s, b, i);
+    if (b->way == STORE_BURST_NOT_BEGUN) {
+        choose_way(s, b);
     }
-    if (b->is_inside && f->found[i % STORE_FINDS_MAX]) {
-        const struct store_record *r = &f->records[i % STORE_FINDS_MAX];
+    if (i >= b->ahead_n) {
+        return store_burst_read_one(s, b, i, to, ret);
+    }
+    const struct store_record *r = record_of(s, b, i);
 
-        if (!f->with_values) {
-            *ret = store_entry_of(r);
-            return OK;
-        }
-        if (store_read_value(s, r, f->keys[i], to, ret) == OK) {
-            return OK;
-        }
+    if (r != NULL && !b->with_values) {
+        *ret = store_entry_of(r);
+        return OK;
+    }
+    if (r != NULL && store_read_value(s, r, b->keys[i], to, ret) == OK) {
+        return OK;
+    }
+    /* Looking again for a key that is absent would open its page again. */
+    if (b->way == STORE_BURST_SIFTED && store_sieve_has(b->sieve.absent, i)) {
+        return ERR_NOT_FOUND;
     }
     return store_burst_read_one(s, b, i, to, ret);
 }

@@ -7,24 +7,44 @@
 
 #include "trusted/store/store.h"
 #include "trusted/store/store_finds.h"
+#include "trusted/store/store_sieve.h"
 
-struct store_burst {
-    struct store_finds finds;
-    bool is_far;       /* Looking ahead pays. */
-    bool is_inside;    /* The lookups end in `finds`. Otherwise they are only announced, */
-    bool is_announced; /* and a run of them has begun. */
-    uint32_t end;      /* Keys before this one need no more looking ahead. */
-    uint64_t reshapes; /* of the index, when the burst began */
+enum {
+    STORE_BURST_MAX = STORE_SIEVE_MAX,
+    STORE_BURST_COPIES = 4096, /* bytes; keys of a part that do not fit are read one by one */
 };
 
+enum store_burst_way {
+    STORE_BURST_NOT_BEGUN,
+    STORE_BURST_SINGLY, /* Looking ahead does not pay, or is not possible any more. */
+    STORE_BURST_INSIDE,
+    STORE_BURST_SIFTED,
+};
+
+struct store_burst {
+    const struct bytes *keys; /* borrowed */
+    uint32_t n;
+    bool with_values;
+    enum store_burst_way way;
+    uint32_t ahead_n;  /* The lookups of so many keys, the first ones, are made ahead. */
+    uint32_t asked;    /* The memory of the keys before this one has been asked for. */
+    uint64_t reshapes; /* of the index, at the first read */
+    union {
+        struct store_finds finds;
+        struct store_sieve sieve;
+    };
+    struct bytes in_part[STORE_BURST_MAX];
+    uint8_t copies[STORE_BURST_COPIES];
+};
+
+/* n <= STORE_BURST_MAX */
 static inline void store_burst_begin(const struct store *s, struct store_burst *b,
                                      const struct bytes *keys, uint32_t n, bool with_values)
 {
-    b->finds.keys = keys;
-    b->finds.n = n;
-    b->finds.with_values = with_values;
-    b->is_far = n > 1 && store_waits(s);
-    b->end = 0;
+    b->keys = keys;
+    b->n = n;
+    b->with_values = with_values;
+    b->way = n > 1 && store_waits(s) ? STORE_BURST_NOT_BEGUN : STORE_BURST_SINGLY;
 }
 
 /* The two halves of the next function. */
@@ -33,9 +53,7 @@ RESULT store_burst_read_far(struct store *s, struct store_burst *b, uint32_t i, 
 static inline RESULT store_burst_read_one(struct store *s, const struct store_burst *b, uint32_t i,
                                           struct mbytes to, struct store_entry *ret)
 {
-    const struct bytes key = b->finds.keys[i];
-
-    return b->finds.with_values ? store_read(s, key, to, ret) : store_find(s, key, ret);
+    return b->with_values ? store_read(s, b->keys[i], to, ret) : store_find(s, b->keys[i], ret);
 }
 
 /* store_read of key i, or store_find in a burst without values. Keys are read in their order, and
@@ -43,8 +61,8 @@ static inline RESULT store_burst_read_one(struct store *s, const struct store_bu
 static inline RESULT store_burst_read(struct store *s, struct store_burst *b, uint32_t i,
                                       struct mbytes to, struct store_entry *ret)
 {
-    return b->is_far ? store_burst_read_far(s, b, i, to, ret)
-                     : store_burst_read_one(s, b, i, to, ret);
+    return b->way == STORE_BURST_SINGLY ? store_burst_read_one(s, b, i, to, ret)
+                                        : store_burst_read_far(s, b, i, to, ret);
 }
 
 #endif

@@ -2,6 +2,7 @@
 #include "trusted/store/store_cache.h"
 
 #include "common/check.h"
+#include "common/prefetch.h"
 #include "trusted/store/store_ref.h"
 
 /*
@@ -18,17 +19,18 @@ enum {
     LINE = 64,
 };
 
-struct bucket {
+struct store_bucket {
     uint8_t mark[8]; /* of the entry's hash; 0: nothing there. The last two are not entries */
     uint8_t hot[STORE_CACHE_WAYS];
     uint8_t hand;
     uint8_t spare;
     struct store_cached e[STORE_CACHE_WAYS];
 };
-_Static_assert(sizeof(struct bucket) == 256 && sizeof(struct store_cached) == 40, "four lines");
+_Static_assert(sizeof(struct store_bucket) == 256 && sizeof(struct store_cached) == 40,
+               "four lines");
 
 struct slot {
-    struct bucket *bucket;
+    struct store_bucket *bucket;
     struct store_hash hash;
     uint8_t mark;
 };
@@ -66,19 +68,21 @@ static uint32_t chunk_of(const struct store_cache *c, uint64_t hash)
     return i < c->chunks_n ? i : i & (half - 1);
 }
 
-static struct bucket *bucket_at(const struct store_cache *c, uint32_t chunk, uint64_t hash)
+static struct store_bucket *bucket_at(const struct store_cache *c, uint32_t chunk, uint64_t hash)
 {
-    struct bucket *buckets = store_deref(c->heap, c->chunks[chunk]);
+    struct store_bucket *buckets = store_deref(c->heap, c->chunks[chunk]);
 
     return &buckets[hash >> 40 & (BUCKETS - 1)];
 }
 
-struct store_hash store_cache_hash(const struct store_cache *c, struct bytes key)
+void store_cache_hash(const struct store_cache *c, struct bytes key, struct store_hash *ret)
 {
-    struct store_hash hash;
+    siphash_wide(c->key, key, ret->h);
+}
 
-    siphash_wide(c->key, key, hash.h);
-    return hash;
+static inline uint8_t mark_of(const struct store_hash *key)
+{
+    return (uint8_t)(key->h[0] >> 56 | 0x80);
 }
 
 static inline __attribute__((always_inline)) struct slot slot_of(const struct store_cache *c,
@@ -87,26 +91,26 @@ static inline __attribute__((always_inline)) struct slot slot_of(const struct st
     return (struct slot){
         .bucket = bucket_at(c, chunk_of(c, key->h[0]), key->h[0]),
         .hash = *key,
-        .mark = (uint8_t)(key->h[0] >> 56 | 0x80),
+        .mark = mark_of(key),
     };
 }
 
-/* The top bit of each byte whose entry has the slot's mark. All are compared in one word, because a
+/* The top bit of each byte whose entry has this mark. All are compared in one word, because a
  * loop over them would end in a branch that cannot be predicted. */
-static inline uint64_t candidates(const struct slot *s)
+static inline uint64_t candidates(const struct store_bucket *b, uint8_t mark)
 {
     const uint64_t ones = UINT64_C(0x0101010101010101), low = 0x7f * ones;
     uint64_t marks;
 
-    memcpy(&marks, s->bucket->mark, sizeof(marks));
-    marks ^= s->mark * ones;
+    memcpy(&marks, b->mark, sizeof(marks));
+    marks ^= mark * ones;
     return ~(((marks & low) + low) | marks | low);
 }
 
 /* The entry's number, or STORE_CACHE_WAYS. */
 static inline unsigned search(const struct slot *s)
 {
-    for (uint64_t left = candidates(s); left != 0; left &= left - 1) {
+    for (uint64_t left = candidates(s->bucket, s->mark); left != 0; left &= left - 1) {
         unsigned i = (unsigned)__builtin_ctzll(left) / 8;
 
         if (store_cached_is(&s->bucket->e[i], &s->hash)) {
@@ -134,6 +138,36 @@ struct store_cached *store_cache_get(struct store_cache *c, const struct store_h
     return &s.bucket->e[i];
 }
 
+void store_probe_begin(const struct store_cache *c, struct store_probe *p)
+{
+    p->bucket = slot_of(c, &p->hash).bucket;
+}
+
+/* Without a candidate it is the entry that store_cache_put would look at. */
+void store_probe_choose(struct store_probe *p)
+{
+    const struct store_bucket *b = p->bucket;
+    const uint64_t marked = candidates(b, mark_of(&p->hash));
+
+    p->is_marked = marked != 0;
+    p->way = p->is_marked ? (uint8_t)(__builtin_ctzll(marked) / 8) : b->hand;
+    prefetch(&b->e[p->way], sizeof(b->e[0]));
+}
+
+/* Whether a key is known cannot be predicted, so this has no branch. */
+bool store_probe_end(struct store_cache *c, const struct store_probe *p, struct store_record *ret)
+{
+    const struct store_cached *e = &p->bucket->e[p->way];
+    uint8_t *hot = &p->bucket->hot[p->way];
+    const unsigned hit = (unsigned)p->is_marked & (unsigned)(e->hash_high == p->hash.h[1]) &
+                         (unsigned)(e->hash_low == (uint32_t)p->hash.h[0]);
+
+    *ret = e->record;
+    *hot = (uint8_t)(*hot + (hit & (unsigned)(*hot < HOT_MAX)));
+    c->hits += hit;
+    return hit != 0;
+}
+
 struct store_cached *store_cache_find(const struct store_cache *c, const struct store_hash *key)
 {
     if (c->chunks_n == 0) {
@@ -148,7 +182,7 @@ struct store_cached *store_cache_find(const struct store_cache *c, const struct 
 void store_cache_lend(struct store_cache *c, struct store_cached *e, const struct store_hash *key,
                       uint32_t lender)
 {
-    struct bucket *b = slot_of(c, key).bucket;
+    struct store_bucket *b = slot_of(c, key).bucket;
     uint8_t *hot = &b->hot[e - b->e];
 
     *hot = *hot + LOAN_HEAT < HOT_MAX ? *hot + LOAN_HEAT : HOT_MAX;
@@ -160,12 +194,13 @@ void store_cache_fetch(const struct store_cache *c, const struct store_hash *key
 {
     struct slot s = slot_of(c, key);
 
-    for (size_t i = 0; i < sizeof(struct bucket); i += LINE) {
+    for (size_t i = 0; i < sizeof(struct store_bucket); i += LINE) {
         __builtin_prefetch((uint8_t *)s.bucket + i);
     }
 }
 
-static void fill(struct bucket *b, unsigned i, const struct slot *s, const struct store_record *r)
+static void fill(struct store_bucket *b, unsigned i, const struct slot *s,
+                 const struct store_record *r)
 {
     b->mark[i] = s->mark;
     b->hot[i] = 0;
@@ -181,7 +216,7 @@ bool store_cache_put(struct store_cache *c, const struct store_hash *key,
         return false;
     }
     struct slot s = slot_of(c, key);
-    struct bucket *b = s.bucket;
+    struct store_bucket *b = s.bucket;
     unsigned i;
 
     for (i = 0; i < STORE_CACHE_WAYS; i++) {
@@ -224,10 +259,10 @@ void store_cache_changed(struct store_cache *c, const struct store_hash *key,
 
 struct store_cached *store_cache_next_loan(const struct store_cache *c, uint32_t *cursor)
 {
-    struct bucket *buckets = store_deref(c->heap, c->chunks[c->chunks_n - 1]);
+    struct store_bucket *buckets = store_deref(c->heap, c->chunks[c->chunks_n - 1]);
 
     while (c->loans != 0 && *cursor < BUCKETS * STORE_CACHE_WAYS) {
-        struct bucket *b = &buckets[*cursor / STORE_CACHE_WAYS];
+        struct store_bucket *b = &buckets[*cursor / STORE_CACHE_WAYS];
         unsigned i = (*cursor)++ % STORE_CACHE_WAYS;
 
         if (b->mark[i] != 0 && b->e[i].lender != 0) {
@@ -241,15 +276,15 @@ struct store_cached *store_cache_next_loan(const struct store_cache *c, uint32_t
  * be old, when the new chunk goes. */
 static void divide(struct store_cache *c, uint32_t from, uint32_t to)
 {
-    struct bucket *buckets = store_deref(c->heap, c->chunks[from]);
-    struct bucket *others = store_deref(c->heap, c->chunks[to]);
+    struct store_bucket *buckets = store_deref(c->heap, c->chunks[from]);
+    struct store_bucket *others = store_deref(c->heap, c->chunks[to]);
 
     for (uint32_t at = 0; at < BUCKETS; at++) {
-        struct bucket *b = &buckets[at];
+        struct store_bucket *b = &buckets[at];
 
         for (unsigned i = 0; i < STORE_CACHE_WAYS; i++) {
             if (b->mark[i] != 0 && chunk_of(c, b->e[i].hash_low) != from) {
-                struct bucket *other = &others[at];
+                struct store_bucket *other = &others[at];
 
                 other->mark[i] = b->mark[i];
                 other->hot[i] = b->hot[i];

@@ -59,7 +59,7 @@ void store_cache_init(struct store_cache *c, struct heap *heap,
                       const uint8_t key[static SIPHASH_KEY_LEN]);
 void store_cache_fini(struct store_cache *c);
 
-struct store_hash store_cache_hash(const struct store_cache *c, struct bytes key);
+void store_cache_hash(const struct store_cache *c, struct bytes key, struct store_hash *ret);
 
 /* The key's entry, good until the next call; NULL: not known here. */
 struct store_cached *store_cache_get(struct store_cache *c, const struct store_hash *key);
@@ -74,6 +74,20 @@ bool store_cache_put(struct store_cache *c, const struct store_hash *key,
 /* The key is held with something else now; NULL: it is no more. */
 void store_cache_changed(struct store_cache *c, const struct store_hash *key,
                          const struct store_record *r);
+
+/* A get in three steps, so that many can wait for memory together. The cache has a chunk, and
+ * nothing is put meanwhile. */
+struct store_probe {
+    struct store_hash hash;      /* given by the caller */
+    struct store_bucket *bucket; /* The second step reads its first line. */
+    uint8_t way;
+    bool is_marked;
+};
+
+void store_probe_begin(const struct store_cache *c, struct store_probe *p);
+void store_probe_choose(struct store_probe *p);
+/* False: *ret is void. Only one entry is compared, so a few keys are known all the same. */
+bool store_probe_end(struct store_cache *c, const struct store_probe *p, struct store_record *ret);
 
 /* The key's entry, which was a copy, is the record itself from now on. */
 void store_cache_lend(struct store_cache *c, struct store_cached *e, const struct store_hash *key,

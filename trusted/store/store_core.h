@@ -105,9 +105,6 @@ static inline RESULT store_read_value(struct store *s, const struct store_record
     return OK;
 }
 
-/* store_prefetch, which leaves the values out if only tags will be asked for. */
-void store_announce(struct store *s, const struct bytes *keys, size_t n, bool with_values);
-
 /* Why the index has found nothing. STORE-18: what is lost is not absent. */
 static inline RESULT store_missing(const struct store *s)
 {

@@ -128,8 +128,9 @@ static struct store_hash hash_of(const struct store_index *x, struct bytes key,
     if (hint != NULL && hint->hashed) {
         return hint->hash;
     }
-    struct store_hash hash = store_cache_hash(&x->cache, key);
+    struct store_hash hash;
 
+    store_cache_hash(&x->cache, key, &hash);
     store_cache_fetch(&x->cache, &hash);
     return hash;
 }
@@ -142,6 +143,18 @@ void store_index_change_cached(struct store_index *x, struct bytes key,
 
         store_cache_changed(&x->cache, &hash, r);
     }
+}
+
+/* A read has found this payload in the pinned leaf. The cache keeps it if that is only a copy. */
+static const uint8_t *remembered(struct store_index *x, const struct store_hash *hash,
+                                 const uint8_t *payload)
+{
+    if (!store_leaf_stays(x->pager.pinned[0])) {
+        const struct store_record r = store_record_load(payload);
+
+        store_leaf_remember(x, hash, &r);
+    }
+    return payload;
 }
 
 const uint8_t *store_index_find_far(struct store_index *x, struct bytes key)
@@ -160,12 +173,27 @@ const uint8_t *store_index_find_far(struct store_index *x, struct bytes key)
         }
     }
     payload = look_up(x, key, hint, NULL);
-    if (payload != NULL && !store_leaf_stays(x->pager.pinned[0])) {
-        const struct store_record r = store_record_load(payload);
+    return payload == NULL ? NULL : remembered(x, &hash, payload);
+}
 
-        store_leaf_remember(x, &hash, &r);
+const uint8_t *store_index_find_below(struct store_index *x, const struct store_way *w,
+                                      struct bytes key, const struct store_hash *hash)
+{
+    const struct store_cached *known = store_cache_get(&x->cache, hash);
+
+    x->lost = false;
+    if (known != NULL) {
+        return (const uint8_t *)&known->record;
     }
-    return payload;
+    struct store_node *leaf = go_down(x, w->parent, w->at, STORE_USE, STORE_HEAD_LINES);
+
+    if (leaf == NULL) {
+        return NULL;
+    }
+    const struct store_position p = store_leaf_search(leaf, key);
+
+    use(x, leaf);
+    return p.found ? remembered(x, hash, store_node_payload(leaf, p.at)) : NULL;
 }
 
 /* The record in the cache, if it is lent and may be changed there. */

@@ -19,6 +19,7 @@
 #include "trusted/store/store_node.h"
 #include "trusted/store/store_pager.h"
 #include "trusted/store/store_record.h"
+#include "trusted/store/store_sieve.h"
 #include "trusted/wire/tag.h"
 
 enum {
@@ -86,7 +87,7 @@ struct store_hints {
     uint32_t next;      /* they come in the order in which they were announced, as a rule */
     uint32_t misses;    /* lookups since then that were not announced */
     uint32_t writes;    /* lookups in this run that were for a change */
-    bool with_values, for_writes;
+    bool for_writes;
     struct store_hint hint[STORE_HINTS_MAX];
 };
 
@@ -188,13 +189,19 @@ static inline void store_index_save(struct store_index *x, struct bytes key, uin
 
 /* Lookups of n <= STORE_HINTS_MAX keys are about to come: the memory that they need is asked for,
  * cold leaves are opened, and the ways remembered. Changes nothing else. */
-void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
-                          bool with_values);
+void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n);
 /* The lookups that are under way make a step each. That of `key` joins them, unless it is empty. */
 void store_index_prefetch_next(struct store_index *x, struct bytes key);
 /* One more turn of these lookups. The index is inside, and has not been reshaped since their
  * first turn. */
 void store_index_find_more(struct store_index *x, struct store_finds *f);
+/* Looks up n <= STORE_SIEVE_MAX keys, as store_index_find would. The index has inner nodes. */
+void store_index_sift(struct store_index *x, struct store_sieve *s, const struct bytes *keys,
+                      uint32_t n);
+/* The values of the sifted keys are read in their order. This asks for those that key i, which is
+ * next, is followed by. `asked` is the result of the call before, and 0 at first. */
+uint32_t store_index_fetch_sifted(const struct store_index *x, const struct store_sieve *s,
+                                  uint32_t i, uint32_t asked);
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
 /* False if that can wait. The cache outgrows its share only slowly, so every 16th write looks. */

@@ -91,6 +91,18 @@ static STORE_INLINE void store_fetch_value(const struct store_index *x, const ui
     }
 }
 
+/* False: the cold leaf is lost, or too long for a copy. */
+static STORE_INLINE bool store_fetch_page(const struct store_index *x, uint32_t ref)
+{
+    const struct store_cold *cold = store_deref(x->heap, ref & ~STORE_REF_COLD);
+
+    if (cold->block == 0 || cold->block > STORE_COPY_MAX) {
+        return false;
+    }
+    prefetch(store_arena_at(x->pager.arena, cold->place), cold->block + (size_t)AEAD_TAG_LEN);
+    return true;
+}
+
 /* In use: stays at least until the next call, and as a rule longer. */
 static inline void use(struct store_index *x, struct store_node *leaf)
 {
@@ -123,6 +135,10 @@ static inline unsigned store_index_lines(const struct store_index *x, uint32_t l
 /* The cache learns what the key is held with now, if it knows it; NULL: nothing. */
 void store_index_change_cached(struct store_index *x, struct bytes key,
                                const struct store_record *r);
+
+/* store_index_find_far of a key whose way and hash are known. */
+const uint8_t *store_index_find_below(struct store_index *x, const struct store_way *w,
+                                      struct bytes key, const struct store_hash *hash);
 
 /* ---- store_index_prefetch.c ---- */
 

@@ -71,7 +71,7 @@ static enum store_stage at_bucket(struct store_index *x, struct store_hint *hint
 {
     const struct store_cached *known = store_cache_find(&x->cache, &hint->hash);
 
-    if (known != NULL && x->hints.with_values) {
+    if (known != NULL) {
         store_fetch_value(x, (const uint8_t *)&known->record);
     }
     return known != NULL && (known->lender != 0 || !x->hints.for_writes) ? STORE_STAGE_DONE
@@ -97,18 +97,12 @@ static STORE_INLINE enum store_stage at_node(struct store_index *x, struct store
         return STORE_STAGE_DONE;
     }
     store_fetch_record(node, hint->entry);
-    return x->hints.with_values ? STORE_STAGE_RECORD : STORE_STAGE_DONE;
+    return STORE_STAGE_RECORD;
 }
 
 static enum store_stage at_descriptor(const struct store_index *x, uint32_t ref)
 {
-    const struct store_cold *cold = store_deref(x->heap, ref & ~STORE_REF_COLD);
-
-    if (cold->block == 0 || cold->block > STORE_COPY_MAX) {
-        return STORE_STAGE_DONE;
-    }
-    prefetch(store_arena_at(x->pager.arena, cold->place), cold->block + (size_t)AEAD_TAG_LEN);
-    return STORE_STAGE_PAGE;
+    return store_fetch_page(x, ref) ? STORE_STAGE_PAGE : STORE_STAGE_DONE;
 }
 
 static enum store_stage at_page(struct store_index *x, struct store_hint *hint, uint32_t ref,
@@ -116,7 +110,7 @@ static enum store_stage at_page(struct store_index *x, struct store_hint *hint, 
 {
     struct store_node *leaf = store_leaf_prefetch(x, ref, (unsigned)(hint - x->hints.hint));
 
-    if (leaf != NULL && guess_entry(hint, leaf, key) && x->hints.with_values) {
+    if (leaf != NULL && guess_entry(hint, leaf, key)) {
         store_fetch_value(x, store_node_payload(leaf, hint->entry));
     }
     return STORE_STAGE_DONE;
@@ -206,7 +200,7 @@ static void announce(struct store_index *x, struct bytes key, size_t way_len)
     hint->hashed = x->cache.chunks_n > 0;
     bytes_copy(hint->key, (struct bytes){key.p, kept_len(key.n)});
     if (hint->hashed) {
-        hint->hash = store_cache_hash(&x->cache, key);
+        store_cache_hash(&x->cache, key, &hint->hash);
         store_cache_fetch(&x->cache, &hint->hash);
         hint->stage = STORE_STAGE_BUCKET;
     } else {
@@ -216,15 +210,13 @@ static void announce(struct store_index *x, struct bytes key, size_t way_len)
     all->under_way |= (lookups)(hint->stage != STORE_STAGE_DONE) << i;
 }
 
-void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n,
-                          bool with_values)
+void store_index_prefetch(struct store_index *x, const struct bytes *keys, size_t n)
 {
     struct store_hints *all = &x->hints;
 
     CHECK(n <= STORE_HINTS_MAX);
     /* Runs resemble the one before. */
-    all->for_writes = with_values && all->writes > all->announced / 2;
-    all->with_values = with_values;
+    all->for_writes = all->writes > all->announced / 2;
     all->writes = 0;
     store_hints_clear(all);
     for (size_t i = 0; i < n; i++) {
