@@ -15,7 +15,7 @@
 enum {
     RETRY_MS = 50,
     ASK_SOON_MS = 15, /* while something changes */
-    ASK_MS = 1500,    /* below the 2 s after which a node collects its reports by itself */
+    ASK_MS = 1900,    /* below the 2 s after which a node collects its reports by itself */
 };
 
 void supervisor_link_close(struct supervised *m)
