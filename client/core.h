@@ -42,6 +42,7 @@ struct core_config {
     uint32_t inner_max;      /* operations of transactions, beside those */
     uint64_t day_offset_ns;  /* the time of day less now_ns (TXN-13) */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
+    uint32_t processors;     /* that this process may run on; 0: unknown */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
     bool always_relays;      /* for tests: whatever crowd the replicas report (ABD-26) */
     uint64_t seed;           /* jitter, that draw and lanes; never keys */

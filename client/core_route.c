@@ -25,10 +25,25 @@ static uint8_t nth_place(uint32_t set, uint32_t n)
     return set == 0 ? 0 : (uint8_t)__builtin_ctz(set);
 }
 
+/* `avocado up` gives the third of three nodes on two processors that of its partner, the first. As
+ * a coordinator it would keep one processor busy and the other waiting. */
+static void avoid_shared_processor(struct core *c)
+{
+    const uint32_t places = c->map.at[0];
+
+    if (c->config.processors == 2 && c->config.shards_n == 1 && c->map.groups_n == 1 &&
+        __builtin_popcount(places) == 3 && c->start == nth_place(places, 2)) {
+        c->start = nth_place(places, (uint32_t)prng_below(&c->prng, 2));
+    }
+}
+
 /* They begin at the second node, which has a processor to itself where three nodes share two. */
 void core_find_homes(struct core *c)
 {
     c->has_homes = c->spill && c->map.is_one_machine;
+    if (c->has_homes) {
+        avoid_shared_processor(c);
+    }
     for (uint32_t part = 0, shard, group; part < core_parts(c); part++) {
         if (core_part(c, part, &shard, &group) && c->map.at[group] != 0) {
             c->homes[part] = nth_place(c->map.at[group],

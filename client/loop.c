@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "host/run/patience.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
@@ -44,6 +45,13 @@ static uint64_t day_offset_ns(void)
     return (uint64_t)t.tv_sec * SECOND + (uint64_t)t.tv_nsec - client_now_ns();
 }
 
+static uint32_t processors(void)
+{
+    cpu_set_t allowed;
+
+    return sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? (uint32_t)CPU_COUNT(&allowed) : 0;
+}
+
 /* ---- nodes ---- */
 
 /* CLI-4: the first WELCOME decides the sizes. The region is address space; pages come with use. */
@@ -60,6 +68,7 @@ static enum err start_core(struct avo_client *c, const struct control_message *w
         .inner_max = INNER_MAX,
         .day_offset_ns = day_offset_ns(),
         .prefer = c->options.coordinator,
+        .processors = processors(),
         .looks = true,
         .seed = prng_u64(&c->env.prng),
     };
