@@ -122,14 +122,17 @@ static void wait_ready(struct state *t, uint64_t timeout_ns)
     uint64_t began = bench_now_ns();
     struct epoll_event events[EVENTS_MAX];
     int n = courtesy_poll(&t->courtesy, t->epoll, events, EVENTS_MAX, timeout_ns);
-    uint64_t now_ms;
+    uint64_t now_ns, now_ms;
 
     if (n == 0) {
         n = patience_wait(t->epoll, events, EVENTS_MAX, timeout_ns);
     }
-    now_ms = bench_now_ns() / 1000000;
+    now_ns = bench_now_ns();
+    now_ms = now_ns / 1000000;
     if (timeout_ns > 0) {
-        courtesy_waited(&t->courtesy, bench_now_ns() - began);
+        courtesy_worked(&t->courtesy, began - t->woke_ns);
+        courtesy_waited(&t->courtesy, now_ns - began);
+        t->woke_ns = now_ns;
     }
     for (int i = 0; i < n; i++) {
         t->clients[events[i].data.u32].is_ready = true;
