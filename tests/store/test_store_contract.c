@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The contract of store.h at its edges: lengths, orders of arrival, removal, losing writes, repair. */
+/* The edges of store.h: lengths, orders of arrival, removal, losing writes and repair. */
 #include "common/limits.h"
 #include "tests/store/fixture.h"
 
