@@ -134,18 +134,20 @@ static void *run(void *self)
     uint64_t since = clock_now_ns();
 
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
-        bool moved = bring(l);
+        bool moved = take_away(l);
 
-        moved |= take_away(l);
+        moved |= bring(l);
         if (moved) {
             uint64_t now = clock_now_ns();
 
             courtesy_waited(&l->courtesy, now - since);
             defer(l, now);
             since = now;
-        } else if (l->polling == SHARD_LOOP_BUSY || looks(l, since)) {
+        }
+        /* Right after a hand-over the socket is empty as a rule, so the replica goes first. */
+        if (looks(l, since) || (!moved && l->polling == SHARD_LOOP_BUSY)) {
             courtesy_yield(&l->courtesy); /* to the replica, if it waits for this core */
-        } else {
+        } else if (!moved) {
             rest(l);
         }
     }
