@@ -208,8 +208,10 @@ class Running(Case):
                 held.append(f"k{len(held)}")
                 self.assertLess(len(held), 200)
             # A key that has been stored once is overwritten in place, so each try takes a new one.
+            # A put that only some nodes take waits until the others may grow again. With the usual
+            # timeout, which is as long as their pause, every try could come just after one.
             self.eventually("a typed refusal", lambda: b"host memory is used up" in
-                            c.avocado("put", os.urandom(8).hex(), "-", stdin=value).stderr)
+                            c.avocado("put", "--timeout", "500ms", os.urandom(8).hex(), "-", stdin=value).stderr)
             self.assertGreater(len(held), 10)
             for k in held:
                 self.assertEqual(self.expect(c.avocado("get", k), OK).stdout, value)
