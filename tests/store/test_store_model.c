@@ -212,6 +212,16 @@ static void do_expect(struct run *r)
     assert_memory_equal(&before, &after, sizeof(before));
 }
 
+static void maybe_look_ahead(struct run *r)
+{
+    if (prng_chance(&r->walks, 1, 16)) {
+        do_expect(r);
+    }
+    if (prng_chance(&r->walks, 1, 64)) {
+        do_burst(r);
+    }
+}
+
 /* Repair with what the model holds: right for a key that exists, refused for one that does not. */
 static void do_repair(struct run *r)
 {
@@ -304,12 +314,7 @@ static void run_seed(uint64_t seed, unsigned ops, bool hostile, size_t leaves)
         if (i % 4 == 0) {
             do_tidy(&r);
         }
-        if (prng_chance(&r.walks, 1, 16)) {
-            do_expect(&r);
-        }
-        if (prng_chance(&r.walks, 1, 64)) {
-            do_burst(&r);
-        }
+        maybe_look_ahead(&r);
         switch (prng_below(&r.p, 10)) {
         case 0:
         case 1:
