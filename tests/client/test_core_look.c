@@ -52,6 +52,12 @@ static void test_two_who_agree_are_enough(void **state)
     world_close(w);
 }
 
+static void place_nodes(struct world *w, bool is_one_machine)
+{
+    core_set_map(w->core, w->now_ns,
+                 &(struct core_map){.groups_n = 1, .at = {7}, .is_one_machine = is_one_machine});
+}
+
 /* The nodes (bits) that any of twelve clients without a preference looks at. */
 static unsigned nodes_asked(bool is_one_machine)
 {
@@ -60,9 +66,7 @@ static unsigned nodes_asked(bool is_one_machine)
     for (uint64_t seed = 1; seed <= 12; seed++) {
         struct world *w = world_open(&(struct world_setup){.seed = seed, .looks = true});
 
-        core_set_map(
-            w->core, w->now_ns,
-            &(struct core_map){.groups_n = 1, .at = {7}, .is_one_machine = is_one_machine});
+        place_nodes(w, is_one_machine);
         world_get(w, "k", 1000);
         assert_int_equal(world_one(w, 1000).status, ERR_NOT_FOUND);
         for (unsigned i = 0; i < 3; i++) {
@@ -89,9 +93,7 @@ static unsigned coordinators_of_deep_queues(uint32_t processors, bool is_one_mac
     for (uint64_t seed = 1; seed <= 12; seed++) {
         struct world *w = world_open(&(struct world_setup){.seed = seed, .processors = processors});
 
-        core_set_map(
-            w->core, w->now_ns,
-            &(struct core_map){.groups_n = 1, .at = {7}, .is_one_machine = is_one_machine});
+        place_nodes(w, is_one_machine);
         for (unsigned burst = 0; burst < 2; burst++) { /* The first one shows it to be deep. */
             for (unsigned i = 0; i < 3; i++) {
                 w->nodes[i].writes = 0;
