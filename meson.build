@@ -47,7 +47,7 @@ endif
 add_project_link_arguments(cc.get_supported_link_arguments(
     '-Wl,-z,relro', '-Wl,-z,now', '-Wl,-z,noexecstack'), language: 'c')
 
-# Programs and libavocado are optimized as wholes, across rooms (docs/adr/0077-programs-optimized-as-wholes.md).
+# Programs and libavocado are optimized as wholes, across rooms (docs/internals/adr/0077-programs-optimized-as-wholes.md).
 lto = get_option('lto') and cc.get_id() == 'gcc' and not sanitized
 lto_link = lto ? ['-flto', '-flto=auto'] + prefix_maps : []
 if lto
@@ -60,7 +60,7 @@ if get_option('fuzz')
     add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
-# Pure rooms (docs/architecture.md) also promise small stacks.
+# Pure rooms (docs/internals/architecture.md) also promise small stacks.
 pure_args = sanitized ? [] : cc.get_supported_arguments('-Wframe-larger-than=8192', '-Wstack-usage=8192')
 # An operation passes through many short functions. Inlining more of them saves 3 % of its instructions.
 hot_args = pure_args + (cc.get_id() == 'gcc' ? ['--param=max-inline-insns-auto=50'] : [])
@@ -88,7 +88,7 @@ libdir_arg = '-DAVOCADO_LIBDIR="@0@"'.format(get_option('prefix') / get_option('
 # programs += {'avocado-x': {'sources': files(...), 'dependencies': [...]}}
 programs = {}
 
-# In the order of dependency: docs/architecture.md draws it, scripts/layers.toml enforces it.
+# In the order of dependency: docs/internals/architecture.md draws it, scripts/layers.toml enforces it.
 # First libavocado and what it links; without the server these archives are built only on demand.
 subdir('common')
 subdir('trusted/mem')
@@ -103,7 +103,7 @@ subdir('trusted/attest')
 subdir('trusted/evidence')
 subdir('trusted/https')
 subdir('boundary')
-subdir('host/net')
+subdir('os')
 subdir('host/shm')
 subdir('client')
 if not server
@@ -126,13 +126,16 @@ subdir('trusted/register')
 subdir('trusted/las')
 subdir('trusted/collateral')
 subdir('trusted/cas')
+subdir('os/net')
 subdir('host')
 subdir('daemons')
 subdir('gateway')
-subdir('tools')
+subdir('admin')
+subdir('cli')
+subdir('bench')
 if tests
     subdir('examples')
-    subdir('peers')
+    subdir('bench/peers')
     subdir('sim')
 endif
 # scripts/check_symbols.py reads the link maps.
@@ -142,7 +145,7 @@ foreach name, p : programs
         dependencies: p['dependencies'] + [check_dep]))
 endforeach
 if libdpdk.found()
-    # Loaded by who is told --io dpdk; host/net/dpdk_load.c
+    # Loaded by who is told --io dpdk; host/dpdk/dpdk_load.c
     shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden', link_args: tests ? [] : lto_link,
         dependencies: [dpdk_dep, check_dep], install: true, install_dir: get_option('libdir') / 'avocado')
 endif

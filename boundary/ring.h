@@ -14,8 +14,8 @@
  *    +--------------------------------------------------+
  *
  * Whoever reads a word of shared memory reads it once, checks the copy, and uses the copy
- * (docs/protocol/ring.md). A position that cannot be is counted and never followed. Payload is
- * named by its offset; who uses it copies it once.
+ * (docs/internals/protocol/ring.md). A position that cannot be is counted and never followed.
+ * Payload is named by its offset; who uses it copies it once.
  *
  * One thread per end; the two ends may run at the same instant. No system call, no allocation.
  */

@@ -11,7 +11,8 @@
  *
  * Every single-key operation is linearizable. Reads and writes are repeated at other replicas
  * until their deadline, and a write takes effect once. If no majority answers until then it ends
- * with AVO_INDETERMINATE: it may have happened, or happen within seconds. docs/unknown-outcomes.md
+ * with AVO_INDETERMINATE: it may have happened, or happen within seconds.
+ * docs/use/unknown-outcomes.md
  *
  * Out-parameters (ret_...) are written whatever a call returns: with zero or NULL when it has
  * nothing to give. So what they point to may always be freed or closed.
@@ -222,7 +223,7 @@ enum avo_request_flags {
 };
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
- * secret as the client's key. docs/unknown-outcomes.md */
+ * secret as the client's key. docs/use/unknown-outcomes.md */
 #define AVO_WRITE_ID_LEN 32
 struct avo_write_id {
     uint8_t bytes[AVO_WRITE_ID_LEN];
@@ -322,7 +323,7 @@ AVO_API void avo_batch_free(struct avo_batch *b);
  * key that is handed out had that value, and every key that is passed over was absent, at an
  * instant between the call that asked for its page and the one that handed it out; instants differ
  * from key to key, so the whole is not a snapshot. A key that is not written meanwhile is seen
- * exactly once. docs/protocol/scan.md says more.
+ * exactly once. docs/internals/protocol/scan.md says more.
  */
 struct avo_scan;
 

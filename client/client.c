@@ -4,7 +4,7 @@
 #include "client/calls.h"
 #include "client/life.h"
 #include "client/status.h"
-#include "host/run/clock.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>

@@ -8,15 +8,15 @@
  */
 
 #include "client/avocado.h"
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/finder.h"
 #include "client/life.h"
 #include "client/link.h"
 #include "client/net.h"
 #include "client/profile.h"
 #include "client/renewer.h"
-#include "client/txn.h"
-#include "host/run/courtesy.h"
+#include "client/txn/txn.h"
+#include "os/courtesy.h"
 
 /* data.u32 of epoll's events; below CLUSTER_MAX: the link of that place. */
 enum {

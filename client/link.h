@@ -11,7 +11,7 @@
  *       +------------------+----- failed, late -----+------- ended -------+
  */
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/profile.h"
 #include "common/prng.h"
 #include "trusted/control/dialer.h"

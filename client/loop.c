@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
-#include "client/core_intent.h"
+#include "client/core/core_intent.h"
 #include "common/check.h"
-#include "host/run/patience.h"
+#include "os/patience.h"
 
 #include <sched.h>
 #include <stdlib.h>

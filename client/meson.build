@@ -1,19 +1,19 @@
 client_core_deps = [common_dep, mem_dep, crypto_dep, wire_dep, rpc_dep, config_dep]
 client_core_sources = files(
-    'core.c',
-    'core_answer.c',
-    'core_attempt.c',
-    'core_intent.c',
-    'core_look.c',
-    'core_name.c',
-    'core_ops.c',
-    'core_route.c',
-    'core_take.c',
-    'core_turns.c',
-    'txn.c',
-    'txn_commit.c',
-    'txn_jobs.c',
-    'txn_range.c',
+    'core/core.c',
+    'core/core_answer.c',
+    'core/core_attempt.c',
+    'core/core_intent.c',
+    'core/core_look.c',
+    'core/core_name.c',
+    'core/core_ops.c',
+    'core/core_route.c',
+    'core/core_take.c',
+    'core/core_turns.c',
+    'txn/txn.c',
+    'txn/txn_commit.c',
+    'txn/txn_jobs.c',
+    'txn/txn_range.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
     build_by_default: server, include_directories: root, c_args: hot_args, dependencies: client_core_deps)
@@ -29,7 +29,7 @@ client_lib = static_library('client', files(
     'cas_ask.c',
     'client.c',
     'client_blocking.c',
-    'cursor.c',
+    'scan/cursor.c',
     'finder.c',
     'life.c',
     'link.c',
@@ -45,10 +45,10 @@ client_lib = static_library('client', files(
     'renewer.c',
     'request.c',
     'rmw.c',
-    'scan.c',
-    'scan_view.c',
+    'scan/scan.c',
+    'scan/scan_view.c',
     'status.c',
-    'transaction.c',
+    'txn/transaction.c',
     'write_id.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.
@@ -102,7 +102,7 @@ if meson.is_subproject()
 endif
 
 install_headers('avocado.h')
-install_man(meson.project_source_root() / 'docs/man/libavocado.3')
+install_man(meson.project_source_root() / 'docs/reference/man/libavocado.3')
 import('pkgconfig').generate(name: 'libavocado', filebase: 'libavocado',
     description: 'Client of Avocado, a secure replicated key-value store',
     libraries: avocado_shared, version: meson.project_version(),

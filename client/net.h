@@ -3,7 +3,7 @@
 #define CLIENT_NET_H
 
 /*
- * The UDP socket of a client: datagrams of all nodes and shards, in batches (host/net/udp_batch.h).
+ * The UDP socket of a client: datagrams of all nodes and shards, in batches (os/net/udp_batch.h).
  * A datagram that the kernel refuses is lost, as the network may lose it. Shards of the
  * same machine may invite it to links in shared memory (host/shm/shm.h).
  */
@@ -11,9 +11,9 @@
 #include "boundary/abi.h"
 #include "common/bytes.h"
 #include "common/result.h"
-#include "host/net/udp_batch.h"
-#include "host/run/courtesy.h"
 #include "host/shm/shm.h"
+#include "os/courtesy.h"
+#include "os/net/udp_batch.h"
 
 enum { NET_BATCH = UDP_BATCH };
 

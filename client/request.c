@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Requests with conditions and times to live: docs/protocol/client.md, CLI-40. */
+/* Requests with conditions and times to live: docs/internals/protocol/client.md, CLI-40. */
 #include "client/client.h"
 
 _Static_assert((int)AVO_IF_ABSENT == (int)CLIENT_IF_ABSENT &&

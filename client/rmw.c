@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Read-modify-writes: docs/protocol/client.md, CLI-16. */
+/* Read-modify-writes: docs/internals/protocol/client.md, CLI-16. */
 
 _Static_assert((int)AVO_DELETE_IF - (int)AVO_CAS == (int)CLIENT_RMW_DELETE_IF - (int)CLIENT_RMW_CAS,
                "the same order");

@@ -4,7 +4,7 @@
 
 /*
  * Every size and count of the system in one place, with the relations that must hold between them.
- * docs/limits.md gives the reasons. Sizes are in bytes unless the name says otherwise.
+ * docs/reference/limits.md gives the reasons. Sizes are in bytes unless the name says otherwise.
  */
 
 #include <stdint.h>

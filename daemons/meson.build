@@ -1,37 +1,57 @@
-daemon_log_lib = static_library('daemon-log', 'log.c', 'notify.c', include_directories: root)
-daemon_begin_lib = static_library('daemon-begin', 'begin.c', include_directories: root)
-daemon_begin = declare_dependency(link_with: daemon_begin_lib)
-daemon_log = declare_dependency(link_with: daemon_log_lib)
-daemon_metrics = declare_dependency(dependencies: [daemon_log, jansson, libevent, openssl],
-    link_with: static_library('daemon-metrics', 'http_get.c', 'metrics.c', 'metrics_port.c',
-        include_directories: root, dependencies: [jansson, libevent, openssl]))
-prove_lib = static_library('prove', 'prove.c', 'las_address.c', 'las_ask.c', 'las_enclave.c', 'join.c', 'renewal.c',
-    'renewal_time.c', 'disk.c', 'disk_files.c', 'witness.c', include_directories: root,
-    dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, probe_dep, jansson, openssl, threads])
-prove_dep = declare_dependency(link_with: prove_lib, include_directories: root,
-    dependencies: [control_dep, evidence_dep, https_dep, las_dep, pki_dep, daemon_log, jansson, openssl])
-avocadod_objects = static_library('avocadod-objects', 'alarms.c', 'cas_bridge.c', 'leave.c', 'mesh.c', 'news.c', 'node.c', 'node_watch.c', 'standing.c', 'streams.c', 'report.c', 'report_queue.c',
-    include_directories: root, dependencies: [host_dep, shard_dep, port_dep, config_dep, control_dep,
-    libevent, jansson, openssl, daemon_log, prove_dep])
+# How a daemon attests itself; the gateway links it, too.
+enroll_deps = [control_dep, evidence_dep, https_dep, las_dep, pki_dep, port_dep, os_net_dep, jansson, openssl, threads]
+enroll_lib = static_library('enroll', files(
+    'enroll/las_address.c',
+    'enroll/las_ask.c',
+    'enroll/las_enclave.c',
+    'enroll/private.c',
+    'enroll/prove.c',
+), dependencies: enroll_deps)
+enroll_dep = declare_dependency(link_with: enroll_lib, dependencies: enroll_deps)
+
+avocadod_deps = [enroll_dep, host_dep, shard_dep, config_dep]
+avocadod_lib = static_library('avocadod', files(
+    'replica/alarms.c',
+    'replica/cas_bridge.c',
+    'replica/disk.c',
+    'replica/disk_files.c',
+    'replica/join.c',
+    'replica/leave.c',
+    'replica/mesh.c',
+    'replica/news.c',
+    'replica/node.c',
+    'replica/node_watch.c',
+    'replica/renewal.c',
+    'replica/renewal_time.c',
+    'replica/report.c',
+    'replica/report_queue.c',
+    'replica/standing.c',
+    'replica/streams.c',
+    'replica/witness.c',
+), dependencies: avocadod_deps)
+avocadod_dep = declare_dependency(link_with: avocadod_lib, dependencies: avocadod_deps)
+
 programs += {
     'avocadod': {
-        'sources': files('avocadod.c'),
-        'dependencies': [declare_dependency(link_with: avocadod_objects), host_dep, shard_dep,
-            port_dep, config_dep, control_dep, quota_dep, libevent, jansson, openssl, daemon_begin, daemon_metrics, prove_dep, threads],
+        'sources': files('replica/avocadod.c'),
+        'dependencies': [avocadod_dep],
     },
     'avocado-cas': {
-        'sources': [files('avocado-cas.c', 'ca_file.c', 'caretaker.c', 'cas_conns.c', 'cas_home.c', 'cas_http.c', 'cas_lanes.c', 'cas_metrics.c', 'cas_tls.c', 'private.c'), wiping_heap],
-        'dependencies': [cas_dep, client_dep, https_dep, port_dep, prove_dep, threads, daemon_begin, daemon_metrics, libevent, libevent_extra,
-            libevent_openssl, jansson, openssl],
+        'sources': [wiping_heap, files(
+            'cas/avocado-cas.c',
+            'cas/ca_file.c',
+            'cas/caretaker.c',
+            'cas/cas_conns.c',
+            'cas/cas_home.c',
+            'cas/cas_http.c',
+            'cas/cas_lanes.c',
+            'cas/cas_metrics.c',
+            'cas/cas_tls.c',
+        )],
+        'dependencies': [cas_dep, client_dep, enroll_dep, libevent_extra, libevent_openssl],
     },
     'avocado-las': {
-        'sources': [files('avocado-las.c', 'las_peer.c', 'las_serve.c', 'private.c'), wiping_heap],
-        'dependencies': [prove_dep, port_dep, daemon_begin, daemon_metrics, libevent, jansson, openssl],
-    },
-}
-programs += {
-    'avocado-hostd': {
-        'sources': files('hostd.c', 'hostd_streams.c'),
-        'dependencies': [host_dep, daemon_begin, daemon_metrics, libevent, threads],
+        'sources': [wiping_heap, files('las/avocado-las.c', 'las/las_peer.c', 'las/las_serve.c')],
+        'dependencies': [enroll_dep],
     },
 }

@@ -2,9 +2,9 @@
 /* The verifier: kind u8, then evidence and the files of a collateral folder in their order, each
  * u32 length and bytes. Nothing may crash, and only what is recorded may verify; the explanations
  * of evidence and verdict must be there for anything. */
+#include "cli/attest/attest_explain.h"
 #include "common/check.h"
 #include "common/codec.h"
-#include "tools/attest_explain.h"
 #include "trusted/attest/attest.h"
 
 #include <stdlib.h>

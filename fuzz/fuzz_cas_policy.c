@@ -2,7 +2,7 @@
 /* Policies of the CAS: whatever the text, one line of complaint or a policy that follows none
  * weaker. */
 #include "common/check.h"
-#include "trusted/cas/cas_policy.h"
+#include "trusted/cas/policy/cas_policy.h"
 
 #include <string.h>
 

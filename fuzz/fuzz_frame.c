@@ -2,7 +2,7 @@
 /* Frames of an arbitrary sender, one after the other, to a link: u16 length, frame. Whatever is
  * taken lies within its frame, and what is taken once is taken again when it is built anew. */
 #include "common/check.h"
-#include "host/frame/link.h"
+#include "host/dpdk/frame/link.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -45,8 +45,7 @@ gateway_server = files(
 )
 programs += {
     'avocado-gateway': {
-        'sources': [gateway_server, files('../daemons/private.c')],
-        'dependencies': [gateway_dep, client_dep, prove_dep, port_dep, daemon_begin, daemon_metrics,
-            dependency('libxcrypt'), libevent, jansson, openssl, threads],
+        'sources': gateway_server,
+        'dependencies': [gateway_dep, client_dep, enroll_dep, dependency('libxcrypt')],
     },
 }

@@ -1,16 +1,9 @@
-subdir('frame')
-# Tools that start daemons have it too.
-quota_lib = static_library('quota', 'run/quota.c', include_directories: root)
-quota_dep = declare_dependency(link_with: quota_lib, include_directories: root)
-
-# Tools try ports, too.
-probe_dep = declare_dependency(include_directories: root,
-    link_with: static_library('probe', 'net/probe.c', include_directories: root))
+subdir('dpdk/frame')
 
 host_lib = static_library('host', files(
+    'dpdk/dpdk_load.c',
+    'dpdk/dpdk_options.c',
     'net/addr.c',
-    'net/dpdk_load.c',
-    'net/dpdk_options.c',
     'net/handover.c',
     'net/index_gate.c',
     'net/pktio_ring.c',
@@ -23,10 +16,16 @@ host_lib = static_library('host', files(
     'run/deference.c',
     'run/relay_loop.c',
     'run/shard_loop.c',
-), include_directories: root, dependencies: [boundary_dep, udp_batch_dep, frame_dep, probe_dep, libevent, threads, dl],
-    c_args: libdir_arg)
+), dependencies: [boundary_dep, udp_batch_dep, frame_dep, os_net_dep, libevent, threads, dl], c_args: libdir_arg)
 host_dep = declare_dependency(link_with: host_lib, include_directories: root,
-    dependencies: [boundary_dep, common_dep, udp_batch_dep, shm_dep, frame_dep, probe_dep, libevent, threads])
+    dependencies: [boundary_dep, common_dep, udp_batch_dep, shm_dep, frame_dep, os_net_dep, libevent, threads])
+
+programs += {
+    'avocado-hostd': {
+        'sources': files('hostd/hostd.c', 'hostd/hostd_streams.c'),
+        'dependencies': [host_dep],
+    },
+}
 
 # DPDK's headers are for other compilers' warnings than ours, and its libraries for those who want them.
 libdpdk = dependency('libdpdk', version: '>= 22.11', required: get_option('dpdk'), include_type: 'system')

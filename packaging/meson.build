@@ -1,5 +1,5 @@
-# What is installed beside the programs. docs/install.md
-pages = run_command('find', meson.project_source_root() / 'docs/man', '-name', '*.[1578]', check: true)
+# What is installed beside the programs. docs/start/install.md
+pages = run_command('find', meson.project_source_root() / 'docs/reference/man', '-name', '*.[1578]', check: true)
 foreach page : pages.stdout().strip().split('\n')
     if tests or fs.name(page) != 'avocado-sim.1'
         install_man(page)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * One key on three replicas: register, read-modify-write, epochs with one memoryless restart, and
- * the collection of tombstones. docs/protocol/model.md says what is modelled, what is left out and
+ * the collection of tombstones. docs/internals/protocol/model.md says what is modelled, what is left out and
  * why that is no loss, and which clause each part stands for. proofs/check.py runs it.
  *
  * Messages. What an operation has sent in its current phase can be delivered to any replica at any

@@ -6,7 +6,7 @@ usage: check.py [--more] [--jobs J] [--only WORD] [--work FOLDER] [--json FILE] 
 
 Prints a table: each configuration of the model must hold in every state that can be reached; each
 planted bug must be found; and each witness shows that the configuration really gets to where
-everything has happened (a model that does nothing holds, too). docs/protocol/model.md explains.
+everything has happened (a model that does nothing holds, too). docs/internals/protocol/model.md explains.
 
 --more    bigger configurations as well: minutes each
 --trace   the steps that lead to what the row of that name found

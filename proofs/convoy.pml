@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One rider of a convoy at three replicas: RMW-23 to RMW-25 of docs/protocol/rmw.md. The convoy is
+ * One rider of a convoy at three replicas: RMW-23 to RMW-25 of docs/internals/protocol/rmw.md. The convoy is
  * evaluated up to three times, and the rider is repeated twice. That a named write has one verdict
  * is shown by once.pml, so the fate of a convoy, and a new attempt, are single steps here.
  *

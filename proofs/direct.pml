@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One instance at three voters that may propose directly: RMW-20 to RMW-22 of docs/protocol/rmw.md.
+ * One instance at three voters that may propose directly: RMW-20 to RMW-22 of docs/internals/protocol/rmw.md.
  * Each voter proposes its own number. DIRECT may arrive at any later time, and any process may
  * sleep for ever between two steps. To hold: all that is ever applied is one value.
  *

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One key that expires, at three replicas: docs/protocol/expiry.md. Reads and the decisions of
+ * One key that expires, at three replicas: docs/internals/protocol/expiry.md. Reads and the decisions of
  * read-modify-writes are single steps here, since avocado.pml shows that they are linearizable.
  * Stopwatches, late values, the round LEASE and the replacement of members are spelled out.
  * Replica 0 may lie about time, and with ALL_LIE any may.

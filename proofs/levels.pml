@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The level of a cluster: docs/protocol/levels.md. Processes end, and programs of any release join
+ * The level of a cluster: docs/internals/protocol/levels.md. Processes end, and programs of any release join
  * in their place; the CAS restarts; configurations reach members at any time. Votes are left out,
  * for no rule about the level depends on them, and so is the owner's hold, which only delays.
  *

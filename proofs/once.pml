@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * One named write of one key at three replicas: docs/protocol/once.md. A round is a step at the
+ * One named write of one key at three replicas: docs/internals/protocol/once.md. A round is a step at the
  * coordinator and a later one at a peer of its choice. Any process may sleep for ever between two
  * steps, which covers crashes and lost messages. Clocks may do anything.
  *

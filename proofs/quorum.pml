@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Three seats of the CAS: docs/protocol/quorum.md, QRM-2 to QRM-6. The hosts of seats 0 and 1 keep
+ * Three seats of the CAS: docs/internals/protocol/quorum.md, QRM-2 to QRM-6. The hosts of seats 0 and 1 keep
  * their disks, and that of seat 1 restarts its process. The host of seat 2 runs a second process
  * from any state that there ever was, beside the first. Nobody has a clock.
  *

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Recovery of the CAS: docs/protocol/quorum.md, QRM-23 and QRM-24. The former CAS (line 0) still
+ * Recovery of the CAS: docs/internals/protocol/quorum.md, QRM-23 and QRM-24. The former CAS (line 0) still
  * runs, and LINES - 1 recoveries begin from the first state at any time. Every configuration that
  * was signed may reach every node. A report is counted when it is sent, which is the worst case.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Transactions (docs/protocol/txn.md). Keys and records are atomic registers, as avocado.pml shows.
+ * Transactions (docs/internals/protocol/txn.md). Keys and records are atomic registers, as avocado.pml shows.
  *
  * A client that dies takes no more steps. Whoever meets an intent waits, and the process Anybody
  * sends every ABORT and SETTLE that somebody could send, at any time and any number of times. So

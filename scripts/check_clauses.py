@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clauses such as RPC-8: what the code cites the protocol documents define, and the reverse.
 
-A clause is defined where a line of docs/protocol/*.md starts with its id (after list, heading,
+A clause is defined where a line of docs/internals/protocol/*.md starts with its id (after list, heading,
 table or emphasis marks). usage: check_clauses.py ROOT
 """
 
@@ -19,7 +19,7 @@ RANGE = re.compile(r"\b([A-Z]{2,8})-(\d{1,3})(?:\.\.| to | through |–)(?:\1-)?
 
 def defined_in(root, errors):
     found = {}
-    for doc in sorted((root / "docs/protocol").glob("*.md")):
+    for doc in sorted((root / "docs/internals/protocol").glob("*.md")):
         path = doc.relative_to(root).as_posix()
         for n, line in enumerate(doc.read_text().splitlines(), 1):
             if not (m := DEFINED.match(line)):
@@ -55,7 +55,7 @@ def main():
                 if clause in found:
                     cited.add(clause)
                 elif prefix not in foreign:
-                    errors.append(f"{path}:{n}: {clause} is defined in no document of docs/protocol")
+                    errors.append(f"{path}:{n}: {clause} is defined in no document of docs/internals/protocol")
     for clause in sorted(set(found) - cited):
         errors.append(f"{found[clause]}: {clause} is cited by no source and no test")
     return tree.finish(f"{len(found)} clauses", errors)

@@ -24,8 +24,9 @@ def anchors(page: Path) -> set[str]:
 
 def long_lines(page: Path, limit: int) -> Iterator[str]:
     for n, line in enumerate(page.read_text().splitlines(), 1):
-        if len(line) > limit:
-            yield f"{page}:{n}: {len(line)} columns, at most {limit}"
+        columns = len(re.sub(r"\]\([^)]+\)", "]", line))  # readers do not see where a link leads
+        if columns > limit:
+            yield f"{page}:{n}: {columns} columns, at most {limit}"
 
 
 def broken_links(page: Path) -> Iterator[str]:
@@ -46,14 +47,14 @@ def misfiled_adrs(folder: Path) -> Iterator[str]:
         if not page.read_text().startswith(f"# ADR {number}: "):
             yield f"{page}: the first line must be '# ADR {number}: Title'"
         if f"({page.name})" not in index:
-            yield f"{page}: add it to docs/adr/README.md"
+            yield f"{page}: add it to docs/internals/adr/README.md"
 
 
 def main() -> int:
     root = Path(sys.argv[1])
     limit = tree.policy(root)["limits"]["line_columns"]
     pages = sorted(root.glob("*.md")) + tree.files(root / "docs", ".md", ".1", ".3", ".8")
-    errors = list(misfiled_adrs(root / "docs/adr"))
+    errors = list(misfiled_adrs(root / "docs/internals/adr"))
     for page in pages:
         errors += [*long_lines(page, limit), *broken_links(page)]
     return tree.finish(f"{len(pages)} documents", errors)

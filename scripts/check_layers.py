@@ -5,6 +5,7 @@
 usage: check_layers.py ROOT
 """
 
+import collections
 import fnmatch
 import graphlib
 import re
@@ -102,10 +103,16 @@ def check_file(layers, root, file):
     yield from check_words(layers, path, text)
 
 
+def crowded_folders(root: Path, limit: int) -> list[str]:
+    sources = collections.Counter(file.parent for file in tree.files(root, ".c", ".h", ".py"))
+    return [f"{folder.relative_to(root)}: {n} source files, at most {limit}; split the folder by job"
+            for folder, n in sources.items() if n > limit]
+
+
 def main():
     root = Path(sys.argv[1])
     layers = Layers(tree.policy(root))
-    errors = []
+    errors = crowded_folders(root, layers.limits["folder_files"])
     if cycle := layers.cycle():
         errors.append(f"scripts/layers.toml: the policy allows a cycle: {cycle}")
     for file in tree.files(root, ".c", ".h", ".def"):

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Every promise of docs/threat-model.md names a test, and that is there. usage: check_promises.py ROOT"""
+"""Every promise of docs/security/threat-model.md names a test, and that is there. usage: check_promises.py ROOT"""
 
 import re
 import sys
 from pathlib import Path
 
-TEST = re.compile(r"`([a-z0-9_]+/[a-z0-9_]+\.(?:c|py))(?::([a-z0-9_]+))?`")
+TEST = re.compile(r"`((?:[a-z0-9_]+/)+[a-z0-9_]+\.(?:c|py))(?::([a-z0-9_]+))?`")
 
 
 def missing(root: Path, row: str) -> list[str]:
@@ -24,7 +24,7 @@ def missing(root: Path, row: str) -> list[str]:
 
 
 def main() -> None:
-    page = Path(sys.argv[1]) / "docs/threat-model.md"
+    page = Path(sys.argv[1]) / "docs/security/threat-model.md"
     promised = page.read_text().split("## What is promised")[1].split("\n## ")[0]
     rows = re.findall(r"^- (.*(?:\n  .*)*)", promised, re.M)
     errors = [f"{row.splitlines()[0]}: {e}" for row in rows for e in missing(Path(sys.argv[1]), row)]

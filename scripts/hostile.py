@@ -25,7 +25,7 @@ from pathlib import Path
 PAGE = 4096
 NOT_ALLOWED = 77  # the exit code
 
-VERSION_AND_TYPE = 1 << 4 | 1  # docs/protocol/rpc.md
+VERSION_AND_TYPE = 1 << 4 | 1  # docs/internals/protocol/rpc.md
 GENERATIONS, SLOTS = 16, 32
 CAPTURE_S, CAPTURE_MAX = 10.0, 64
 LOOPBACK, ALL_PROTOCOLS = "lo", 3
@@ -165,7 +165,7 @@ def memory(pid):
     return {"pages": changed_n}
 
 
-RING_PAGE, RING_LINE = 4096, 64  # docs/protocol/ring.md
+RING_PAGE, RING_LINE = 4096, 64  # docs/internals/protocol/ring.md
 STREAM_BYTES, PACKET_BYTES = RING_PAGE + (1 << 18), RING_PAGE + (1 << 20)
 
 

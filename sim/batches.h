@@ -4,12 +4,13 @@
 
 /*
  * Scans and operations on several keys, as the history knows them: one operation per key, all
- * called at once and answered at once, the first of them the head. What docs/protocol/scan.md
- * promises is promised per key (SCAN-6), so each of them is judged like a get, put or delete of its
- * own: of a page, every key that it covers was read, as listed or as absent.
+ * called at once and answered at once, the first of them the head. What
+ * docs/internals/protocol/scan.md promises is promised per key (SCAN-6), so each of them is judged
+ * like a get, put or delete of its own: of a page, every key that it covers was read, as listed or
+ * as absent.
  */
 
-#include "sim/history.h"
+#include "sim/check/history.h"
 
 enum { BATCH_WHY_MAX = 120 };
 

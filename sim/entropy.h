@@ -3,10 +3,10 @@
 #define SIM_ENTROPY_H
 
 /*
- * What anti-entropy has to do (docs/protocol/sync.md), seen from outside: keys that no client
- * touches stand in different versions at the nodes from the start, and perhaps one under one tag
- * with different values. After the network has healed the living must come to hold the same, and
- * say so if they cannot; before that no client may help them.
+ * What anti-entropy has to do (docs/internals/protocol/sync.md), seen from outside: keys that no
+ * client touches stand in different versions at the nodes from the start, and perhaps one under one
+ * tag with different values. After the network has healed the living must come to hold the same,
+ * and say so if they cannot; before that no client may help them.
  */
 
 #include "sim/run.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
-#include "sim/aims.h"
-#include "sim/history_file.h"
-#include "sim/plants.h"
-#include "sim/scenario.h"
+#include "sim/check/history_file.h"
+#include "sim/faults/aims.h"
+#include "sim/faults/plants.h"
+#include "sim/scenario/scenario.h"
 #include "sim/shrink.h"
 #include "sim/spec.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What may happen to members: restarts, sleep, copies of processes, wishes of an operator. */
 #include "common/check.h"
-#include "sim/plants.h"
+#include "sim/faults/plants.h"
 #include "sim/replicas.h"
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A process of a replica, from its start until all its memory is lost. */
 #include "common/check.h"
-#include "sim/plants.h"
+#include "sim/faults/plants.h"
+#include "sim/faults/shortage.h"
 #include "sim/replicas.h"
-#include "sim/shortage.h"
 
 #include <stdlib.h>
 

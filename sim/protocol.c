@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "sim/batches.h"
-#include "sim/shortage.h"
-#include "sim/tamper.h"
+#include "sim/faults/shortage.h"
+#include "sim/faults/tamper.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/replica/replica.h"
 

@@ -3,8 +3,8 @@
 
 #include "common/check.h"
 #include "sim/batches.h"
-#include "sim/once.h"
-#include "sim/plants.h"
+#include "sim/check/once.h"
+#include "sim/faults/plants.h"
 
 #include <stdlib.h>
 

@@ -12,19 +12,19 @@
  * pauses belong to it. At most one process is the one that a host runs; others of the same host are
  * ghosts: clones, and those that slept while the keeper took them for dead.
  *
- * The control channel is a model of docs/protocol/control.md: who may have a session with whom
- * (CTL-3, CTL-4), and who tells whom of a newer configuration (CTL-11). Both ends of a session get
- * the same secrets, made from the seed.
+ * The control channel is a model of docs/internals/protocol/control.md: who may have a session with
+ * whom (CTL-3, CTL-4), and who tells whom of a newer configuration (CTL-11). Both ends of a session
+ * get the same secrets, made from the seed.
  */
 
-#include "client/core.h"
-#include "sim/datagrams.h"
-#include "sim/evictions.h"
-#include "sim/power.h"
+#include "client/core/core.h"
+#include "sim/faults/datagrams.h"
+#include "sim/faults/evictions.h"
+#include "sim/faults/power.h"
+#include "sim/faults/releases.h"
+#include "sim/faults/tamper.h"
 #include "sim/registrar.h"
-#include "sim/releases.h"
 #include "sim/run.h"
-#include "sim/tamper.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 

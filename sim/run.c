@@ -4,11 +4,11 @@
 #include "common/check.h"
 #include "common/slots.h"
 #include "sim/batches.h"
+#include "sim/check/leases.h"
+#include "sim/check/once.h"
 #include "sim/entropy.h"
-#include "sim/faults.h"
-#include "sim/leases.h"
-#include "sim/once.h"
-#include "sim/shortage.h"
+#include "sim/faults/faults.h"
+#include "sim/faults/shortage.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

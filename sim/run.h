@@ -18,9 +18,9 @@
 #include "common/limits.h"
 #include "common/prng.h"
 #include "common/siphash.h"
-#include "sim/history.h"
+#include "sim/check/history.h"
 #include "sim/trace.h"
-#include "sim/txn_load.h"
+#include "sim/txn/txn_load.h"
 #include "sim/world.h"
 #include "trusted/abd/abd_limits.h"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Who has a session with whom: the control channel, as a model. */
 #include "common/check.h"
-#include "sim/plants.h"
+#include "sim/faults/plants.h"
+#include "sim/faults/shortage.h"
 #include "sim/replicas.h"
-#include "sim/shortage.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/wire/rpc_wire.h"
 

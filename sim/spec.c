@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/spec.h"
 
-#include "sim/aims.h"
+#include "sim/faults/aims.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 
 /* A run in words: the options of avocado-sim that lead to it. */
 
-#include "sim/plants.h"
+#include "sim/faults/plants.h"
 #include "sim/run.h"
 
 enum { SPEC_COMMAND_MAX = 512 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "sim/aims.h"
+#include "sim/faults/aims.h"
 #include "sim/pick.h"
 #include "trusted/replica/replica.h"
 

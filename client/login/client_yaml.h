@@ -3,7 +3,7 @@
 #define CLIENT_LOGIN_CLIENT_YAML_H
 
 /* The client.yaml of a cluster folder: where the replicas are, and the client's own identity beside
- * it. Heap string, the caller frees; NULL: no memory. docs/protocol/client.md */
+ * it. Heap string, the caller frees; NULL: no memory. docs/internals/protocol/client.md */
 
 #include "trusted/config/cluster.h"
 

@@ -4,7 +4,8 @@
 
 /*
  * A Redis server without sockets, clock or store: bytes go into a session, requests for the store
- * appear in queues, results go back in, and replies come out. Pure. docs/protocol/gateway.md
+ * appear in queues, results go back in, and replies come out. Pure.
+ * docs/internals/protocol/gateway.md
  *
  * Whoever drives it sets the time, then calls session_receive, ask_finish, scan_finish or
  * login_finish, and then session_advance for every session that engine_next_woken returns.

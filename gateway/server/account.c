@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/account.h"
 
-#include "daemons/log.h"
 #include "gateway/resp/word.h"
+#include "os/log.h"
 
 #include <stdlib.h>
 #include <unistd.h>

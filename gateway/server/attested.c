@@ -4,12 +4,12 @@
  * certificates for a key that never leaves this process. It proves itself again, with a new key,
  * when half of their life is over or the CAS has news.
  */
-#include "daemons/log.h"
-#include "daemons/prove.h"
+#include "daemons/enroll/prove.h"
 #include "gateway/server/account.h"
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
 #include "gateway/server/worker.h"
+#include "os/log.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
 

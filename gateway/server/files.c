@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Users and certificates from files, which are all read again when one of them changes. */
 #include "client/profile.h"
-#include "daemons/log.h"
 #include "gateway/server/account.h"
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
+#include "os/log.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
 

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/gateway.h"
 
-#include "daemons/log.h"
-#include "daemons/metrics_port.h"
-#include "daemons/notify.h"
 #include "gateway/server/account.h"
 #include "gateway/server/connection.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/passwords.h"
 #include "gateway/server/sources.h"
-#include "host/run/courtesy.h"
+#include "os/courtesy.h"
+#include "os/log.h"
+#include "os/net/metrics_port.h"
+#include "os/notify.h"
 #include "trusted/crypto/entropy.h"
 
 #include <openssl/sha.h>

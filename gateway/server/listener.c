@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/listener.h"
 
-#include "daemons/log.h"
 #include "gateway/server/connection.h"
+#include "os/log.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-gateway: lets Redis clients use an Avocado cluster. */
-#include "daemons/begin.h"
-#include "daemons/log.h"
-#include "daemons/private.h"
+#include "daemons/enroll/private.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/passwords.h"
 #include "gateway/server/sources.h"
+#include "os/begin.h"
+#include "os/log.h"
 
 #include <getopt.h>
 #include <stdlib.h>

@@ -4,8 +4,8 @@
 
 /* avocado-dpdk.so: what ports.c starts, pktio_open.c puts together and pktio_dpdk.c uses. */
 
-#include "host/net/dpdk.h"
-#include "host/net/udp_batch.h"
+#include "host/dpdk/dpdk.h"
+#include "os/net/udp_batch.h"
 
 #include <pthread.h>
 #include <semaphore.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The data path of one shard: its queue of every port, its inbox, and the kernel's socket. */
 #include "host/dpdk/dpdk_internal.h"
-#include "host/run/clock.h"
+#include "os/clock.h"
 
 #include <rte_ethdev.h>
 #include <rte_lcore.h>

@@ -67,7 +67,7 @@ static RESULT start_eal(struct dpdk *d, char why[static DPDK_WHY])
         (void)snprintf(
             why, DPDK_WHY,
             "DPDK does not start: %s; its own words are above. Without hugepages it needs "
-            "--no-huge, without NICs --no-pci; see `avocado doctor` and docs/dpdk.md",
+            "--no-huge, without NICs --no-pci; see `avocado doctor` and docs/operate/dpdk.md",
             rte_strerror(rte_errno));
         return ERR_IO;
     }

@@ -4,9 +4,9 @@
  */
 #include "host/net/handover.h"
 #include "host/net/pktio.h"
-#include "host/run/clock.h"
 #include "host/run/futex.h"
 #include "host/run/tsc.h"
+#include "os/clock.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 /* A shard's UDP socket, with links in shared memory to those on its machine that talk much. */
 #include "host/net/addr.h"
 #include "host/net/pktio.h"
-#include "host/net/udp_batch.h"
-#include "host/run/clock.h"
 #include "host/shm/shm.h"
+#include "os/clock.h"
+#include "os/net/udp_batch.h"
 
 #include <errno.h>
 #include <stdlib.h>

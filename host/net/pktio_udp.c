@@ -2,8 +2,8 @@
 #include "host/net/addr.h"
 #include "host/net/index_gate.h"
 #include "host/net/pktio.h"
-#include "host/net/probe.h"
-#include "host/net/udp_batch.h"
+#include "os/net/probe.h"
+#include "os/net/udp_batch.h"
 
 #include <errno.h>
 #include <netinet/in.h>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/net/addr.h"
-#include "host/net/probe.h"
 #include "host/net/streamio.h"
-#include "host/run/clock.h"
+#include "os/clock.h"
+#include "os/net/probe.h"
 
 #include <errno.h>
 #include <event2/buffer.h>

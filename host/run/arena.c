@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/arena.h"
 
-#include "host/net/udp_batch.h"
 #include "host/run/arena_fault.h"
 #include "host/shm/shm.h"
+#include "os/net/udp_batch.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -8,9 +8,9 @@
 /*
  * Host memory for one shard: packet regions and the arena of sealed values. It holds nothing
  * secret. Pages appear when touched. With `dir` NULL the arena is anonymous memory, for which
- * nearly every kernel has huge pages (docs/adr/0078-anonymous-arenas.md); else a file in that
- * folder (a hugetlbfs or tmpfs mount) that loses its name at once, so that its memory is free when
- * the process ends, also if it is killed. IO: errno tells.
+ * nearly every kernel has huge pages (docs/internals/adr/0078-anonymous-arenas.md); else a file in
+ * that folder (a hugetlbfs or tmpfs mount) that loses its name at once, so that its memory is free
+ * when the process ends, also if it is killed. IO: errno tells.
  */
 struct arena {
     struct abi_regions regions;

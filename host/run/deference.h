@@ -11,11 +11,11 @@
  *
  * Beside somebody who computes for milliseconds, its turn is milliseconds away. So the thread
  * reads how long it was made to wait (the kernel's schedstat), and interrupts and goes where it
- * can again, for a while, where turns are long. docs/adr/0076-shards-let-others-finish.md has the
- * numbers.
+ * can again, for a while, where turns are long. docs/internals/adr/0076-shards-let-others-finish.md
+ * has the numbers.
  */
 
-#include "host/run/trial.h"
+#include "os/trial.h"
 
 #include <sched.h>
 #include <stdatomic.h>

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/relay_loop.h"
 
-#include "host/net/udp_batch.h"
-#include "host/run/clock.h"
 #include "host/run/futex.h"
-#include "host/run/patience.h"
 #include "host/shm/shm.h"
+#include "os/clock.h"
+#include "os/net/udp_batch.h"
+#include "os/patience.h"
 
 #include <errno.h>
 #include <string.h>

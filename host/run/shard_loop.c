@@ -2,8 +2,8 @@
 #include "host/run/shard_loop.h"
 
 #include "host/run/arena.h"
-#include "host/run/clock.h"
-#include "host/run/patience.h"
+#include "os/clock.h"
+#include "os/patience.h"
 
 #include <errno.h>
 #include <stdlib.h>

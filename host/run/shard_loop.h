@@ -10,8 +10,8 @@
 #include "boundary/abi.h"
 #include "host/net/pktio.h"
 #include "host/run/arena.h"
-#include "host/run/courtesy.h"
 #include "host/run/deference.h"
+#include "os/courtesy.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

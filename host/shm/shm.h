@@ -5,7 +5,7 @@
 /*
  * Links in shared memory beside a UDP socket, to other sockets of the same machine. A link carries
  * the sealed datagrams that the socket would have carried, and its other end is trusted no more
- * than the network (docs/protocol/shm.md). Shards and clients share this code.
+ * than the network (docs/internals/protocol/shm.md). Shards and clients share this code.
  *
  * One thread per object. Nothing blocks.
  */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# docs/operations.md says what to do about each alert.
+# docs/operate/operations.md says what to do about each alert.
 groups:
   - name: avocado
     rules:

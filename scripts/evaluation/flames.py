@@ -10,7 +10,7 @@ HEAD = 40
 STYLE = ("text{font:11px sans-serif;fill:#111}.t{font-size:14px}rect{stroke:#fff;stroke-width:.4}"
          "g:hover>rect{stroke:#000;stroke-width:1}")
 FRAME = re.compile(r"^\s+[0-9a-f]+ (.*?)(?:\+0x[0-9a-f]+)? \((.*)\)$")
-# The layers of docs/architecture.md by what their functions are called; the first that fits.
+# The layers of docs/internals/architecture.md by what their functions are called; the first that fits.
 LAYERS = [
     ("AES-GCM", "#e8743b", re.compile(r"^(aead_|aes_gcm|IPSec_MB|seal$|open$)")),
     ("rpc", "#5899da", re.compile(r"^(rpc_|frame_|reader_|writer_)")),

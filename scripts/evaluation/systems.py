@@ -49,7 +49,7 @@ class System:
 
     def __init__(self, build, folder):
         self.build = Path(build)
-        self.load = self.build / "peers/bench-peers"
+        self.load = self.build / "bench/peers/bench-peers"
         self.loaded = set()  # (records, bytes of a value) that it has
         self.folder = Path(folder) / self.name.replace(" ", "-").replace(",", "")
         self.processes = []
@@ -116,7 +116,7 @@ class System:
 
     def answers(self):
         """One get through the load generator itself."""
-        return subprocess.run([str(self.build / "peers/bench-peers"), "--cluster", self.cluster, "--no-load",
+        return subprocess.run([str(self.build / "bench/peers/bench-peers"), "--cluster", self.cluster, "--no-load",
                                "--records", "1", "--clients", "1", "--seconds", "0.01", "--warmup", "0",
                                "--workload", "get", "--timeout", "1", "--quiet", "--json", "-"],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode == 0
@@ -209,7 +209,7 @@ class Memcached(System):
     guarantee = "no replication: a dead node's keys are gone; keys are spread over three nodes by the client"
     programs = ("memcached",)
     package = "memcached"
-    clients, depth = 128, 1  # with TLS its pipelining hangs (peers/peer_target.c)
+    clients, depth = 128, 1  # with TLS its pipelining hangs (bench/peers/peer_target.c)
 
     def start(self):
         ca, key = self.certificate()

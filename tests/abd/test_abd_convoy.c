@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Read-modify-writes that share an instance. docs/protocol/rmw.md */
+/* Read-modify-writes that share an instance. docs/internals/protocol/rmw.md */
 #include "tests/abd/once_world.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Named writes under schedules that the simulator seldom draws. docs/protocol/once.md */
+/* Named writes under schedules that the simulator seldom draws. docs/internals/protocol/once.md */
 #include "common/prng.h"
 #include "tests/abd/once_world.h"
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-/* Read-modify-write, message by message. docs/protocol/rmw.md */
+/* Read-modify-write, message by message. docs/internals/protocol/rmw.md */
 
 static struct world *open_n(uint8_t n)
 {

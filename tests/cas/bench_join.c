@@ -8,8 +8,8 @@
  * All ask with the same key, which may ask again (CAS-33): else N places would be needed. Tokens
  * alone (the LAS without the CAS): CAS is "-".
  */
-#include "daemons/las_ask.h"
-#include "daemons/prove.h"
+#include "daemons/enroll/las_ask.h"
+#include "daemons/enroll/prove.h"
 #include "trusted/config/file.h"
 
 #include <pthread.h>

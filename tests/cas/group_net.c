@@ -2,7 +2,7 @@
 #include "tests/cas/group_net.h"
 
 #include "common/check.h"
-#include "trusted/cas/cas_box.h"
+#include "trusted/cas/group/cas_box.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
 
 #include "common/prng.h"
 #include "tests/cas/cas_world.h"
-#include "trusted/cas/cas_group.h"
+#include "trusted/cas/group/cas_group.h"
 
 enum { NET_MEMBERS = 7, NET_POSTS = 256 };
 

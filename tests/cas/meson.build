@@ -11,7 +11,7 @@ test('cas-emergency', executable('test_cas_emergency', 'test_cas_emergency.c', '
 test('cas-time', executable('test_cas_time', 'test_cas_time.c', 'cas_world.c', '../control/net.c',
     link_args: ['-Wl,--wrap=control_set_identity,--wrap=renewal_time_is_due',
         '-Wl,--wrap=cas_clock_read,--wrap=cas_clock_witness'],
-    dependencies: [cas_dep, prove_dep, shard_dep, port_dep, check_dep, cmocka]), suite: 'plants', timeout: 300)
+    dependencies: [cas_dep, avocadod_dep, shard_dep, port_dep, check_dep, cmocka]), suite: 'plants', timeout: 300)
 test('cas-level', executable('test_cas_level', 'test_cas_level.c', 'cas_world.c', include_directories: root,
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-policy', executable('test_cas_policy', 'test_cas_policy.c', 'cas_world.c', include_directories: root,
@@ -33,4 +33,4 @@ test('cas-group', executable('test_cas_group', 'test_cas_group.c', 'group_net.c'
     c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 test('cas-recovery', executable('test_cas_recovery', 'test_cas_recovery.c', 'no_flush.c', 'host_disk.c', 'cas_world.c',
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
-executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [prove_dep, check_dep, threads])
+executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [avocadod_dep, check_dep, threads])

@@ -4,7 +4,7 @@
 
 /* A state of the CAS in a folder of its own, and what a host with that folder can do. */
 
-#include "trusted/cas/cas_store.h"
+#include "trusted/cas/store/cas_store.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
 /* The CAS as a group, QRM-1 to QRM-13. `test_cas_group FIRST N` runs other seeds. */
 #include "tests/cas/group_net.h"
 #include "tests/cas/host_disk.h"
-#include "trusted/cas/cas_box.h"
+#include "trusted/cas/group/cas_box.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

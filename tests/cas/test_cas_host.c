@@ -16,7 +16,7 @@
  */
 #include "tests/cas/cas_world.h"
 #include "tests/cas/host_disk.h"
-#include "trusted/cas/cas_store_internal.h"
+#include "trusted/cas/store/cas_store_internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

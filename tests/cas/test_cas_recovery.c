@@ -2,8 +2,8 @@
 /* Recovery beside a former CAS that still runs, QRM-20 to QRM-26. */
 #include "tests/cas/cas_world.h"
 #include "tests/cas/host_disk.h"
-#include "trusted/cas/cas_pack.h"
-#include "trusted/cas/cas_recovery.h"
+#include "trusted/cas/recovery/cas_pack.h"
+#include "trusted/cas/recovery/cas_recovery.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

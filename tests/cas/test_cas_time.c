@@ -13,7 +13,7 @@
 #include "tests/cas/cas_world.h"
 #include "tests/control/net.h"
 
-#include "daemons/renewal_time.h"
+#include "daemons/replica/renewal_time.h"
 #include "trusted/cas/cas_clock.h"
 
 #include <stdio.h>
@@ -220,7 +220,7 @@ static void renew_member(struct sim *s, int place)
     }
 }
 
-/* One turn of the thread in daemons/renewal.c. */
+/* One turn of the thread in daemons/replica/renewal.c. */
 static void report(struct sim *s, int place)
 {
     json_int_t epoch = (json_int_t)control_cluster(s->net->nodes[place])->epoch;

@@ -38,4 +38,4 @@ test('client_fork', executable('test_client_fork', 'test_fork.c', 'loopback.c', 
     dependencies: [client_dep, pki_dep, threads, check_dep, cmocka]), suite: 'unit', timeout: 120,
     args: sanitized ? ['test_client_is_closed_first'] : [])
 test('client_doc_examples', python, suite: 'unit', args: [files('doc_examples.py'),
-    meson.project_source_root() / 'docs/c-api.md'] + example_files)
+    meson.project_source_root() / 'docs/use/c-api.md'] + example_files)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counters of the core that begin anew after years or hours, started near their ends. */
-#include "client/core_internal.h"
+#include "client/core/core_internal.h"
 #include "tests/client/world.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SCAN-8: a cursor goes on where its scan stood, and nowhere else. */
-#include "client/cursor.h"
+#include "client/scan/cursor.h"
 
 #include "common/prng.h"
 

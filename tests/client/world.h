@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "common/prng.h"
 #include "trusted/wire/look_wire.h"
 

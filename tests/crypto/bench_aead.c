@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * What the data path pays for cryptography and memory, in nanoseconds. Not a test: it prints a
- * table for docs/adr/0002-aead-two-implementations.md. Each figure is the best of ROUNDS rounds of
- * about a millisecond, which on a busy machine is the one that was interrupted least.
+ * table for docs/internals/adr/0002-aead-two-implementations.md. Each figure is the best of ROUNDS
+ * rounds of about a millisecond, which on a busy machine is the one that was interrupted least.
  */
 #include "common/prng.h"
 #include "common/siphash.h"

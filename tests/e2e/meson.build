@@ -15,5 +15,5 @@ executable('login', 'login.c', include_directories: root, link_with: avocado_sta
     dependencies: [openssl, cyaml, dependency('yaml-0.1'), ipsec_mb, jansson])
 hiredis = dependency('hiredis', required: false, include_type: 'system')
 if hiredis.found()
-    executable('hiredis_app', 'redis_clients/app.c', include_directories: root, dependencies: [hiredis, check_dep])
+    executable('hiredis_app', 'resp/redis_clients/app.c', include_directories: root, dependencies: [hiredis, check_dep])
 endif

@@ -134,10 +134,10 @@ def main():
     if args.campaign is not None:
         loader.testMethodPrefix = "campaign_"
         os.environ["AVOCADO_CAMPAIGN"] = str(args.campaign)
-    folders = (str(HERE.parent / "hosts"), str(HERE))
+    folders = [str(f) for f in (HERE.parent / "hosts", *sorted({t.parent for t in HERE.glob("*/test_*.py")}))]
     if args.release:
         os.environ["AVOCADO_RELEASE"] = str(Path(args.release).resolve())
-        folders = (str(HERE.parent / "packages"),)
+        folders = [str(HERE.parent / "packages")]
     found = flatten(loader.discover(f, pattern="test_*.py", top_level_dir=f) for f in folders)
     tests = [t for t in found if not args.patterns or any(p in t.id() for p in args.patterns)]
     lines = run_here(tests) if args.jobs <= 1 else run_side_by_side(tests, args.jobs)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What the framing of a datagram costs, out and in, without a device: bench_frame BYTES NUMBER */
 #include "common/check.h"
-#include "host/frame/link.h"
+#include "host/dpdk/frame/link.h"
 
 #include <stdio.h>
 #include <stdlib.h>

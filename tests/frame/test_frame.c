@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Frames by hand and by the builder: what is taken, and what is refused for which reason. */
-#include "host/frame/checksum.h"
-#include "host/frame/frame.h"
+#include "host/dpdk/frame/checksum.h"
+#include "host/dpdk/frame/frame.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Two hosts on one cable: they find each other, talk, age, and survive those who lie. */
-#include "host/frame/link.h"
+#include "host/dpdk/frame/link.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

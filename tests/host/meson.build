@@ -2,18 +2,12 @@ test('host', executable('test_host', 'test_host.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('deference', executable('test_deference', 'test_deference.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka, threads]), suite: 'unit')
-test('courtesy', executable('test_courtesy', 'test_courtesy.c', include_directories: root,
-    dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
-test('udp_batch', executable('test_udp_batch', 'test_udp_batch.c', include_directories: root,
-    dependencies: [udp_batch_dep, check_dep, cmocka]), suite: 'unit')
 test('shm', executable('test_shm', 'test_shm.c', include_directories: root,
     dependencies: [shm_dep, check_dep, cmocka]), suite: 'unit')
 test('refusals', executable('test_refusals', 'test_refusals.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 test('streams', executable('test_streams', 'test_streams.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka, libevent]), suite: 'unit')
-test('quota', executable('test_quota', 'test_quota.c', include_directories: root,
-    dependencies: [quota_dep, check_dep, cmocka]), suite: 'unit')
 test('dpdk-options', executable('test_dpdk_options', 'test_dpdk_options.c', include_directories: root,
     dependencies: [host_dep, check_dep, cmocka]), suite: 'unit')
 # DPDK keeps for ever what LeakSanitizer misses; it is in the gcc build only.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What operators write for a port, and what they are told. */
-#include "host/net/dpdk.h"
+#include "host/dpdk/dpdk.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

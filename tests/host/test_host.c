@@ -4,8 +4,8 @@
 #include "host/net/index_gate.h"
 #include "host/net/pktio.h"
 #include "host/run/arena.h"
-#include "host/run/cpus.h"
 #include "host/run/shard_loop.h"
+#include "os/cpus.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

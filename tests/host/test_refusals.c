@@ -3,9 +3,9 @@
  * younger than they are. The socket layer of these tests refuses on demand. */
 #include "host/net/addr.h"
 #include "host/net/pktio.h"
-#include "host/net/udp_batch.h"
 #include "host/run/arena.h"
 #include "host/run/shard_loop.h"
+#include "os/net/udp_batch.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -3,8 +3,8 @@
 #include "tests/hostile/pktio_hostile.h"
 
 #include "common/prng.h"
-#include "host/net/udp_batch.h"
-#include "host/run/clock.h"
+#include "os/clock.h"
+#include "os/net/udp_batch.h"
 
 #include <inttypes.h>
 #include <limits.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a host can do to the files of a journal: DUR-1, DUR-2. */
-#include "sim/power.h"
+#include "sim/faults/power.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

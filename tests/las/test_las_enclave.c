@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A process and its LAS over real TLS, with a known key in the place of the processor. LAS-5 */
 #include "common/check.h"
-#include "daemons/las_ask.h"
-#include "daemons/las_serve.h"
+#include "daemons/enroll/las_ask.h"
+#include "daemons/las/las_serve.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Debian packages in a new system under a real systemd, as docs/install.md describes them."""
+"""The Debian packages in a new system under a real systemd, as docs/start/install.md describes them."""
 
 import re
 import shutil
@@ -47,7 +47,7 @@ class Installed(ReleaseCase):
         self.assertEqual(self.sh(f"{CLIENT} get greeting", "avocado"), "hello")
 
     def found(self):
-        """The CAS and one node by their units, and two nodes by the commands of docs/deploy.md."""
+        """The CAS and one node by their units, and two nodes by the commands of docs/operate/deploy.md."""
         self.assertEqual(self.unit("node", "UnitFileState"), "disabled")
         self.sh("! systemctl start avocado-cas; systemctl stop avocado-cas")
         self.eventually("a unit says what it lacks", lambda: "set it to HOST:PORT" in self.sh("journalctl"))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""libavocado in other people's projects, with the build files that docs/install.md shows."""
+"""libavocado in other people's projects, with the build files that docs/start/install.md shows."""
 
 import os
 import re
@@ -14,7 +14,7 @@ LIBRARY_FOLDERS = ["boundary", "client", "common", "host/net", "host/shm", "trus
 
 
 def snippet(language):
-    return re.search(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/install.md").read_text())[1]
+    return re.search(rf"(?s)```{language}\n(.*?)```", (ROOT / "docs/start/install.md").read_text())[1]
 
 
 class Library(ReleaseCase):

@@ -42,7 +42,7 @@ class Prometheus(ReleaseCase):
         need("promtool")
         must("promtool", "check", "config", SHIPPED / "prometheus.yml")
         self.assertCountEqual(re.findall(r"alert: Avocado(\w+)", RULES), TROUBLES)
-        self.assertCountEqual(re.findall(r"\| `Avocado(\w+)`", (ROOT / "docs/operations.md").read_text()), TROUBLES)
+        self.assertCountEqual(re.findall(r"\| `Avocado(\w+)`", (ROOT / "docs/operate/operations.md").read_text()), TROUBLES)
         tests = [{"interval": "1m",
                   "input_series": [{"series": name, "values": f"{v}x90"} for name, v in series.items()],
                   "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "90m",

@@ -13,7 +13,7 @@
 #define CLUSTER_CONFIGURE(config, node)                                                            \
     ((config)->clock_ns = ABD_CLOCK_NS, (config)->lazy_ns = REPLICA_LAZY_NS)
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "tests/replica/cluster.h"
 
 #include <stdio.h>

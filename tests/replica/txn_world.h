@@ -8,7 +8,7 @@ enum { SMALL_VALUE_MAX = 128 << 10 };
 #define CLUSTER_CONFIGURE(config, node)                                                            \
     ((config)->clock_ns = ABD_CLOCK_NS, (config)->value_max = SMALL_VALUE_MAX)
 
-#include "client/txn_internal.h"
+#include "client/txn/txn_internal.h"
 #include "tests/replica/cluster.h"
 
 enum { USERS_MAX = 32, USER_HEAP = 16 << 20, HOP_NS = 50000, TIMEOUT_MS = 2000 };

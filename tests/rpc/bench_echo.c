@@ -14,9 +14,9 @@
  */
 #include "host/net/handover.h"
 #include "host/net/pktio.h"
-#include "host/run/clock.h"
 #include "host/run/shard_loop.h"
 #include "host/run/tsc.h"
+#include "os/clock.h"
 #include "trusted/rpc/rpc.h"
 
 #include <getopt.h>

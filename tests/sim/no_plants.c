@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Lets the simulator link against the product's archives, which do not define these functions. */
-#include "client/core.h"
+#include "client/core/core.h"
 #include "common/check.h"
 #include "trusted/replica/replica.h"
 

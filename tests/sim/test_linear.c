@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/prng.h"
-#include "sim/linear.h"
+#include "sim/check/linear.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

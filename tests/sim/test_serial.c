@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The two checkers of transactions, against each other and against trying every order. */
 #include "common/prng.h"
-#include "sim/serial.h"
+#include "sim/check/serial.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -6,6 +6,6 @@ executable('avocadod-open-store', ['aead_nothing.c', unprotected_avocadod['sourc
 executable('avocadod-open', ['aead_nothing.c', unprotected_avocadod['sources']], include_directories: root,
     dependencies: unprotected_avocadod['dependencies'] + [check_dep], build_by_default: not sanitized,
     link_args: ['-Wl,--wrap=aead_open_impl'] + lto_link)
-executable('bench-peers-open', ['aead_nothing.c', '../../peers/bench_peers.c'], include_directories: root,
+executable('bench-peers-open', ['aead_nothing.c', '../../bench/peers/bench_peers.c'], include_directories: root,
     dependencies: [peers_dep, store_dep, check_dep], build_by_default: not sanitized,
     link_args: ['-Wl,--wrap=aead_open_impl'] + lto_link)

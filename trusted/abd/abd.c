@@ -2,8 +2,8 @@
 #include "trusted/abd/abd.h"
 
 #include "common/check.h"
-#include "trusted/abd/abd_once.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/once/abd_once.h"
+#include "trusted/abd/rmw/abd_rmw.h"
 
 /* ---- peers ---- */
 

@@ -23,7 +23,8 @@
  * asks each peer again when it comes UP after a failure. Answers may be duplicated or late: a call
  * names the operation, its phase and generation, and a peer counts once per phase.
  *
- * Clauses ABD-1 to ABD-n: docs/protocol/abd.md; RMW-1 to RMW-n: docs/protocol/rmw.md.
+ * Clauses ABD-1 to ABD-n: docs/internals/protocol/abd.md; RMW-1 to RMW-n:
+ * docs/internals/protocol/rmw.md.
  */
 
 #include "common/level.h"
@@ -171,7 +172,7 @@ struct abd_counters {
     uint64_t diverged_from; /* the set of members with which `divergences` were met */
 };
 
-/* Each plant breaks one rule; sim/plants.c says which. */
+/* Each plant breaks one rule; sim/faults/plants.c says which. */
 enum abd_plant {
     ABD_PLANT_EARLY_REPLY = PLANTS_OF_ABD,
     ABD_PLANT_SHARED_TAGS,

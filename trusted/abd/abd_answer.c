@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Answers to the questions of peers. A new question is a row of `questions` and its function. */
-#include "trusted/abd/abd_batch.h"
-#include "trusted/abd/abd_once.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/batch/abd_batch.h"
+#include "trusted/abd/once/abd_once.h"
+#include "trusted/abd/rmw/abd_rmw.h"
 
 void abd_refuse(struct abd_out *out, enum err err)
 {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/abd_disk.h"
 
-#include "trusted/abd/abd_collect.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/gc/abd_collect.h"
+#include "trusted/abd/rmw/abd_rmw.h"
 
 /* The floor rises by this part of the jump that peers accept (ABD-17). */
 enum { FLOOR_STEPS = 1024 };

@@ -6,9 +6,9 @@
 #include "common/hedge.h"
 #include "common/plant.h"
 #include "common/prng.h"
-#include "trusted/abd/abd_expiry.h"
-#include "trusted/abd/abd_notes.h"
 #include "trusted/abd/abd_round.h"
+#include "trusted/abd/expiry/abd_expiry.h"
+#include "trusted/abd/once/abd_notes.h"
 #include "trusted/wire/collect_wire.h"
 
 /*

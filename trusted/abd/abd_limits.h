@@ -5,7 +5,7 @@
 /*
  * Bounds that an operation meets inside the machine, seldom or after years. Production has
  * ABD_LIMITS; the simulator has worlds in which they are small, so that a run meets them
- * (docs/testing.md).
+ * (docs/internals/testing.md).
  */
 
 #include "common/level.h"
@@ -20,7 +20,7 @@ struct abd_limits {
     uint32_t records_tidied; /* so many for each new one */
     uint32_t records_max;
     uint32_t offer_bytes;      /* longer values are not sent twice (ABD-21) */
-    uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/releases.h) */
+    uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/faults/releases.h) */
     uint32_t rounds_max;       /* of the ballots of one configuration (RMW-4) */
     uint32_t first_stamp;      /* of a group's first barrier (COL-2) */
     uint32_t first_rmwc;       /* of a put; not 0 only without times to live (RMW-26) */

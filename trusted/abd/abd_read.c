@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Gets: R1 finds the greatest tag of a majority, and R2 writes it back if no majority holds it. */
 #include "trusted/abd/abd_internal.h"
-#include "trusted/abd/abd_once.h"
+#include "trusted/abd/once/abd_once.h"
 
 static bool may_answer(const struct abd *a, const struct abd_op *op)
 {

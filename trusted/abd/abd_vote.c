@@ -3,7 +3,7 @@
 
 #include "common/check.h"
 #include "trusted/abd/abd_internal.h"
-#include "trusted/abd/abd_once.h"
+#include "trusted/abd/once/abd_once.h"
 
 /* A table, because baseline x86-64 has no instruction that counts bits. */
 #define SIZES_2(n) (n), (n) + 1, (n) + 1, (n) + 2

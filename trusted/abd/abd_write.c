@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
-#include "trusted/abd/abd_once.h"
-#include "trusted/abd/abd_rmw.h"
+#include "trusted/abd/once/abd_once.h"
+#include "trusted/abd/rmw/abd_rmw.h"
 
 /*
  * Puts and deletes. In two rounds: W1 asks a majority for its tags, W2 makes a majority hold value

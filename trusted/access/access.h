@@ -4,7 +4,8 @@
 
 /*
  * What a client may do: rules of rights and a prefix of keys. They stand in its certificate, so
- * that a replica can check them without asking anybody. Pure. docs/protocol/access.md, ACL-n.
+ * that a replica can check them without asking anybody. Pure. docs/internals/protocol/access.md,
+ * ACL-n.
  *
  *   rule     rights ":" prefix              read,scan:orders/
  *   rights   of read, write, scan, status in this order, joined by ","

@@ -4,7 +4,8 @@
 
 /*
  * The verifier of all evidence: bytes, collateral, roots, a policy and a time in, a verdict out. No
- * file, no socket, no clock (ATT-1); ordinary heap and OpenSSL. docs/protocol/attestation.md.
+ * file, no socket, no clock (ATT-1); ordinary heap and OpenSSL.
+ * docs/internals/protocol/attestation.md.
  */
 
 #include "common/bytes.h"

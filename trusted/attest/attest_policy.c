@@ -417,7 +417,7 @@ static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw
 static enum err parse(const struct attest_policy *base, const char *yaml, size_t n,
                       struct attest_policy *ret, struct explain *why)
 {
-    struct schema s = {.manual = "docs/protocol/attestation.md", .why = why};
+    struct schema s = {.manual = "docs/internals/protocol/attestation.md", .why = why};
     struct attest_policy *policy = NULL;
     void *raw = NULL;
     enum err err = OK;

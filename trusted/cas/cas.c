@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_internal.h"
 
-#include "trusted/cas/cas_pack.h"
+#include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/crypto/entropy.h"
 
 #include <openssl/err.h>

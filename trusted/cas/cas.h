@@ -6,14 +6,14 @@
  * The configuration and attestation service, without its sockets: a request and a time in, an
  * answer out, and between them a commit to the store before anything is acknowledged. Who proves
  * itself gets a certificate, the configuration and its secrets; everybody else one line that says
- * why not. docs/protocol/cas.md, clauses CAS-n.
+ * why not. docs/internals/protocol/cas.md, clauses CAS-n.
  *
  * One thread. Ordinary heap, OpenSSL (which brings its own randomness), jansson.
  */
 
-#include "trusted/cas/cas_policy.h"
-#include "trusted/cas/cas_seats.h"
-#include "trusted/cas/cas_store.h"
+#include "trusted/cas/group/cas_seats.h"
+#include "trusted/cas/policy/cas_policy.h"
+#include "trusted/cas/store/cas_store.h"
 #include "trusted/evidence/evidence.h"
 #include "trusted/pki/pki.h"
 

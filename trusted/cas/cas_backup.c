@@ -29,7 +29,8 @@ void cas_on_backup(struct cas_turn *t)
         return;
     }
     if (c->policy->backup.every_s == 0) {
-        cas_refuse(t, 409, "POLICY", "the policy has no section 'backup'; see docs/recovery.md");
+        cas_refuse(t, 409, "POLICY",
+                   "the policy has no section 'backup'; see docs/operate/recovery.md");
         return;
     }
     if (at <= 0) {

@@ -3,11 +3,11 @@
 #define TRUSTED_CAS_CAS_INTERNAL_H
 
 #include "trusted/cas/cas.h"
-#include "trusted/cas/cas_box.h"
 #include "trusted/cas/cas_clock.h"
 #include "trusted/cas/cas_disks.h"
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
+#include "trusted/cas/group/cas_box.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"

@@ -8,7 +8,7 @@
  */
 
 #include "trusted/cas/cas_fleet.h"
-#include "trusted/cas/cas_seats.h"
+#include "trusted/cas/group/cas_seats.h"
 
 enum { CAS_PROGRAMS_TEXT = 128, CAS_PROGRAMS_LINE = 512, CAS_SUPERVISORS_MAX = CLUSTER_MAX + 8 };
 

@@ -244,7 +244,7 @@ static enum err get_root_list(struct download *d)
     if (err == ERR_POLICY) {
         explain(d->why,
                 "%s does not serve the revocation list of Intel's root, as only a PCCS does; "
-                "give its URL as --pcs-root-crl (docs/collateral.md)",
+                "give its URL as --pcs-root-crl (docs/security/collateral.md)",
                 d->f->sources.pcs);
     }
     return err;

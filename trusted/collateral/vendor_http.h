@@ -3,7 +3,7 @@
 #define TRUSTED_COLLATERAL_VENDOR_HTTP_H
 
 /* One blocking GET from a vendor's service. libcurl is loaded by the first vendor_http_open, so a
- * program that fetches nothing has none of it (docs/adr/0132-collateral-folder.md). */
+ * program that fetches nothing has none of it (docs/internals/adr/0132-collateral-folder.md). */
 
 #include "common/bytes.h"
 #include "trusted/config/explain.h"

@@ -6,7 +6,8 @@
  * The signed configuration of a cluster: who is a member, under which incarnation, in which epoch.
  * A YAML file with a fixed schema (libcyaml; unknown keys are errors) and, beside it, a detached
  * signature by the cluster's CA key (ECDSA P-256, SHA-256, DER, in `FILE.sig`). Ordinary code with
- * heap and files: start-up only, not the data path. docs/protocol/config.md, clauses CFG-n.
+ * heap and files: start-up only, not the data path. docs/internals/protocol/config.md, clauses
+ * CFG-n.
  */
 
 #include "common/bytes.h"

@@ -2,7 +2,7 @@
 #ifndef TRUSTED_CONFIG_GATEWAY_HABITS_H
 #define TRUSTED_CONFIG_GATEWAY_HABITS_H
 
-/* How a gateway runs the commands of one user. docs/protocol/gateway.md */
+/* How a gateway runs the commands of one user. docs/internals/protocol/gateway.md */
 
 #include <stdbool.h>
 #include <stdint.h>

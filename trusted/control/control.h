@@ -12,7 +12,7 @@
  * process under the same incarnation (a restart without memory, a clone) gets no session.
  *
  * No socket, no clock, no thread. Ordinary heap (OpenSSL); not the data path.
- * docs/protocol/control.md
+ * docs/internals/protocol/control.md
  */
 
 #include "trusted/config/cluster.h"

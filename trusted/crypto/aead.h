@@ -5,8 +5,8 @@
 /*
  * AES-256-GCM (NIST SP 800-38D), 12-byte nonces, 16-byte tags, nothing else (CRY-1). Two
  * implementations behind one interface: intel-ipsec-mb (x86-64; picks the widest code path that the
- * CPU has) and OpenSSL. Both produce the same bytes (CRY-6). docs/protocol/crypto.md,
- * docs/adr/0002.
+ * CPU has) and OpenSSL. Both produce the same bytes (CRY-6). docs/internals/protocol/crypto.md,
+ * docs/internals/adr/0002.
  *
  * An aead_key holds one expanded key. It is set for one direction and one purpose; the caller
  * guarantees that no nonce is used twice for sealing under it (CRY-3), and that the key ends before

@@ -12,7 +12,7 @@
  *
  * DIR of snp and tdx may also be one entry that somebody with the right to make it has made
  * (mkdir, chown) for a process that lacks it. Opens files, may wait for the hardware (a TDX quote
- * takes seconds). Not the data path. docs/protocol/evidence.md, clauses EVD-n.
+ * takes seconds). Not the data path. docs/internals/protocol/evidence.md, clauses EVD-n.
  */
 
 #include "trusted/attest/attest.h"

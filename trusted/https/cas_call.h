@@ -3,7 +3,7 @@
 #define TRUSTED_HTTPS_CAS_CALL_H
 
 /* One question of the CAS's API: JSON there, JSON back, and what its refusals mean to who asks.
- * Blocking, as https_call is. docs/protocol/cas.md, CAS-1 */
+ * Blocking, as https_call is. docs/internals/protocol/cas.md, CAS-1 */
 
 #include "trusted/https/https.h"
 

@@ -4,7 +4,7 @@
 
 /*
  * What an avocado-las says of a process of its machine: a short statement under the key that the
- * CAS attested. Bytes, keys and time are arguments. docs/protocol/las.md, clauses LAS-n.
+ * CAS attested. Bytes, keys and time are arguments. docs/internals/protocol/las.md, clauses LAS-n.
  */
 
 #include "trusted/attest/attest.h"

@@ -5,7 +5,7 @@
 /*
  * The cluster's private CA (ECDSA P-256): certificates for replicas and clients, signatures under
  * configurations. Keys are PEM texts in memory; what is written where is the caller's choice.
- * docs/protocol/control.md
+ * docs/internals/protocol/control.md
  */
 
 #include "common/bytes.h"

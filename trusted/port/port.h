@@ -10,8 +10,8 @@
 
 /*
  * What the platform gives trusted code at start. port_process.c is an ordinary process: a
- * confidential VM, or software mode for development. docs/protocol/isolation.md says against whom
- * each kind of memory helps.
+ * confidential VM, or software mode for development. docs/internals/protocol/isolation.md says
+ * against whom each kind of memory helps.
  */
 
 enum port_memory_kind {
@@ -54,8 +54,8 @@ void port_stack_unmap(void *stack, size_t bytes);
 void port_harden(void);
 
 /* Gives up, for good and for every thread, all system calls but those that wait, use what is open,
- * and allocate: no socket, no file, no program. Split mode only; docs/protocol/ring.md. Call when
- * all is open. False: errno tells. */
+ * and allocate: no socket, no file, no program. Split mode only; docs/internals/protocol/ring.md.
+ * Call when all is open. False: errno tells. */
 bool port_sandbox(void);
 
 /* "software": nothing below us protects memory. */

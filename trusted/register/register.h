@@ -18,7 +18,7 @@
  *      only then act on it: sign and hand out the pending configuration, start processes.
  *
  * So whatever was handed out is in the register, and a keeper that dies anywhere goes on from what
- * is stored. Rules MEM-1 to MEM-12 and why they are safe: docs/protocol/membership.md.
+ * is stored. Rules MEM-1 to MEM-12 and why they are safe: docs/internals/protocol/membership.md.
  */
 
 #include "common/bytes.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What clients whose certificates have rules may ask. docs/protocol/access.md */
+/* What clients whose certificates have rules may ask. docs/internals/protocol/access.md */
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"

@@ -2,7 +2,8 @@
 #ifndef TRUSTED_REPLICA_REPLICA_DISK_H
 #define TRUSTED_REPLICA_REPLICA_DISK_H
 
-/* Durable mode of one shard: what it writes into its journal, and when. docs/protocol/durable.md */
+/* Durable mode of one shard: what it writes into its journal, and when.
+ * docs/internals/protocol/durable.md */
 
 #include "trusted/journal/journal.h"
 #include "trusted/replica/replica.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Changes of membership, and copying from other members. docs/protocol/membership.md */
+/* Changes of membership, and copying from other members. docs/internals/protocol/membership.md */
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
 

@@ -22,7 +22,7 @@
  * refusal has a counter.
  *
  * After eRPC (NSDI'19) for slots and at-most-once, RFC 6479 for the window, RFC 9001 §6 for keys.
- * Clauses: docs/protocol/rpc.md.
+ * Clauses: docs/internals/protocol/rpc.md.
  */
 
 #include "boundary/abi.h"

@@ -14,8 +14,8 @@
  * A value is sealed with AES-256-GCM under a key that lives as long as this store, with a counter
  * that never repeats as nonce and (shard, key, tag, length) as associated data. Tag and length stay
  * inside and the tag of a key only rises, so a value that was flipped, swapped, truncated or rolled
- * back does not open (STORE-4, STORE-8 in docs/protocol/store.md). Absent keys have the zero tag. A
- * tombstone is an entry without a value.
+ * back does not open (STORE-4, STORE-8 in docs/internals/protocol/store.md). Absent keys have the
+ * zero tag. A tombstone is an entry without a value.
  *
  * A store can be divided into parts, one per group of slots, that share index and arena.
  */

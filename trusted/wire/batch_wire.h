@@ -4,7 +4,7 @@
 
 /*
  * Bodies that speak of several keys: pages of a scan, multi-key reads and writes, and what replicas
- * ask each other for them. docs/protocol/scan.md, SCAN-n.
+ * ask each other for them. docs/internals/protocol/scan.md, SCAN-n.
  *
  * All are a head and a list. An item of a list has some of these fields, in this order:
  *

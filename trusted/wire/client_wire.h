@@ -3,7 +3,8 @@
 #define TRUSTED_WIRE_CLIENT_WIRE_H
 
 /*
- * What clients ask a shard, as RPC request and response bodies. docs/protocol/client.md, CLI-n.
+ * What clients ask a shard, as RPC request and response bodies. docs/internals/protocol/client.md,
+ * CLI-n.
  *
  *   request   op u8 | group u8 | timeout_ms u32 | key_len u16 | key | value
  *             group: of a batch, whose keys are all of one; zero where there is a key
@@ -92,7 +93,7 @@ static inline bool client_has_terms(const struct client_terms *t)
 enum rmw_result { RMW_RESULT_NOTHING, RMW_RESULT_NUMBER, RMW_RESULT_OLD_VALUE };
 
 /* CLI-16: the parts that a kind has, and how it may end. Clients and replicas judge by this; what
- * the kind does to a value is a function in trusted/abd/abd_rmw_eval.c. */
+ * the kind does to a value is a function in trusted/abd/rmw/abd_rmw_eval.c. */
 struct rmw_rule {
     enum rmw_result result;
     bool has_expected, has_value, has_delta;

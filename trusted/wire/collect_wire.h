@@ -4,7 +4,7 @@
 
 /*
  * Bodies of COLLECT and COLLECTED, by which members agree to forget tombstones.
- * docs/protocol/collect.md, COL-n.
+ * docs/internals/protocol/collect.md, COL-n.
  *
  *   COLLECT    step u8 | round u64 | gc u32 | n u16 | items (tag, key)
  *   COLLECTED  status u8 | gc u32 | n u16 | items

@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_HELLO_WIRE_H
 
 /*
- * Messages inside the TLS control channel. docs/protocol/control.md, CTL-2.
+ * Messages inside the TLS control channel. docs/internals/protocol/control.md, CTL-2.
  * Each is framed as: len u32 (bytes that follow) | kind u8 | fields.
  *
  *   HELLO    kind 1 | version u16 | role u8 | epoch u64 | incarnation u32 | boot 16

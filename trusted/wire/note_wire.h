@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_NOTE_WIRE_H
 
 /*
- * What replicas tell each other about named writes and about time. docs/protocol/once.md
+ * What replicas tell each other about named writes and about time. docs/internals/protocol/once.md
  *
  *   note   name (claim: what was promised) | kind u8 | form u8 | status u8 | flags u8 | claim u32
  *          | tag 16 | length u32 | ttl_ms u64 | passed 16 | key_len u16 | key | data_len u32 | data

@@ -3,11 +3,11 @@
 #define TRUSTED_WIRE_PEER_WIRE_H
 
 /*
- * What replicas ask each other, as RPC request and response bodies. docs/protocol/abd.md, ABD-n,
- * and docs/protocol/rmw.md, RMW-n. Behind the kind of every question stands gc u32, the stamp of
- * the operation that asks (COL-2; COLLECT and COPY* have 0); it is left out below.
- * With WIRE_NAMED in the kind, the name of a write (write_name.h) comes before the other fields.
- * A new message is a kind here, a row in a table of peer_wire.c, and its handler.
+ * What replicas ask each other, as RPC request and response bodies. docs/internals/protocol/abd.md,
+ * ABD-n, and docs/internals/protocol/rmw.md, RMW-n. Behind the kind of every question stands gc
+ * u32, the stamp of the operation that asks (COL-2; COLLECT and COPY* have 0); it is left out
+ * below. With WIRE_NAMED in the kind, the name of a write (write_name.h) comes before the other
+ * fields. A new message is a kind here, a row in a table of peer_wire.c, and its handler.
  *
  *   QUERY    kind 1 | key_len u16 | key                             W1: which tag do you hold?
  *   READ     kind 2 | tag 16 | key_len u16 | key                    R1: I hold this tag; and you?

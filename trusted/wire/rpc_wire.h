@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_RPC_WIRE_H
 
 /*
- * Datagrams of the secure RPC. docs/protocol/rpc.md has the byte tables; clauses RPC-n.
+ * Datagrams of the secure RPC. docs/internals/protocol/rpc.md has the byte tables; clauses RPC-n.
  *
  *   clear header, 16 bytes, all of it authenticated as associated data:
  *     0  version << 4 | type          (version 1; type 1 = DATA, the only one)

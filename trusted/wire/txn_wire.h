@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_TXN_WIRE_H
 
 /*
- * The bytes of transactions: docs/protocol/txn.md. A step is the end of the value of a
+ * The bytes of transactions: docs/internals/protocol/txn.md. A step is the end of the value of a
  * read-modify-write of the kind CLIENT_RMW_TXN, and its last byte says which one it is.
  *
  *   notice       record u64 | number u32 | ticket u64 | birth u64 | patience_ms u16

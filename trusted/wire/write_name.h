@@ -3,7 +3,7 @@
 #define TRUSTED_WIRE_WRITE_NAME_H
 
 /*
- * The name under which a write can be asked for again (ONCE-1, docs/protocol/once.md).
+ * The name under which a write can be asked for again (ONCE-1, docs/internals/protocol/once.md).
  *
  *   lane u64 | end_ms u64 | number u16 | claim u32 | use u8
  */

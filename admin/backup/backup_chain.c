@@ -1,0 +1,296 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/backup/backup_chain.h"
+
+#include "client/profile.h"
+#include "os/slurp.h"
+#include "trusted/attest/attest.h"
+#include "trusted/config/explain.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { KEY_FILE_MAX = 64 << 10 };
+
+static const char *beside(const char *path, const char *name, char to[static PATH_MAX])
+{
+    const char *slash = strrchr(path, '/');
+
+    (void)snprintf(to, PATH_MAX, "%.*s%s", slash == NULL ? 0 : (int)(slash - path + 1), path, name);
+    return to;
+}
+
+const char *backup_beside_profile(const struct cli *c, const char *name, char to[static PATH_MAX])
+{
+    return beside(cli_cluster_path(c), name, to);
+}
+
+int backup_fail(const struct cli *c, enum err err, const struct explain *why, const char *outcome)
+{
+    char text[sizeof(why->text) + 64];
+
+    (void)snprintf(text, sizeof(text), "%s%s", why->text, outcome);
+    return err == ERR_INTEGRITY ? cli_fail_status(c, AVO_INTEGRITY, text)
+                                : cli_fail_err(c, err, text);
+}
+
+static enum err read_key(const char *path, EVP_PKEY **ret, struct explain *why)
+{
+    struct explain what;
+    uint8_t *pem;
+    enum err err;
+    size_t n;
+    enum slurp_result got = slurp_at(AT_FDCWD, path, KEY_FILE_MAX, &pem, &n);
+
+    if (got != SLURP_OK) {
+        explain(why, "%s: %s; give the recovery key with --key", path,
+                strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+        return ERR_USAGE;
+    }
+    err = wrap_read_private((struct bytes){pem, n}, ret, &what);
+    if (err != OK) {
+        explain(why, "%s: %s", path, what.text);
+    }
+    wipe(pem, n);
+    free(pem);
+    return err;
+}
+
+/* A backup is read more than once, so a pipe is copied to a file first, sealed as it is. */
+static enum err spool(FILE **file, struct explain *why)
+{
+    const char *folder = getenv("TMPDIR");
+    char path[PATH_MAX], piece[16 << 10];
+    FILE *copy;
+    bool good;
+    size_t n;
+    int fd;
+
+    folder = folder == NULL || folder[0] == '\0' ? "/var/tmp" : folder;
+    (void)snprintf(path, sizeof(path), "%s/avocado-XXXXXX", folder);
+    fd = mkostemp(path, O_CLOEXEC);
+    copy = fd < 0 || unlink(path) != 0 ? NULL : fdopen(fd, "w+");
+    good = copy != NULL;
+    while (good && (n = fread(piece, 1, sizeof(piece), *file)) > 0) {
+        good = fwrite(piece, 1, n, copy) == n;
+    }
+    good = good && !ferror(*file) && fseeko(copy, 0, SEEK_SET) == 0;
+    if (!good) {
+        explain(why, "cannot copy the backup to %s: %s; set TMPDIR, or name a file", folder,
+                strerror(errno));
+    }
+    (void)fclose(*file);
+    *file = copy;
+    return good ? OK : ERR_IO;
+}
+
+static enum err check_link(const struct backup_link *l, struct explain *why)
+{
+    if (l->reader.sealed->err != OK) {
+        explain(why, "%s: %s", l->path, l->reader.sealed->why.text);
+    }
+    return l->reader.sealed->err;
+}
+
+static enum err open_link(struct backup_link *l, const char *path, EVP_PKEY *key,
+                          struct explain *why)
+{
+    bool is_stdin = strcmp(path, "-") == 0;
+
+    l->path = strdup(is_stdin ? "standard input" : path);
+    l->file = is_stdin ? fdopen(dup(STDIN_FILENO), "r") : fopen(path, "re");
+    if (l->file == NULL || isatty(fileno(l->file))) {
+        explain(why, "%s: %s", path, l->file == NULL ? strerror(errno) : "a terminal is no backup");
+        return ERR_USAGE;
+    }
+    TRY(ftello(l->file) == 0 ? OK : spool(&l->file, why));
+    l->reader.sealed = sealed_open(l->file, key);
+    if (l->path == NULL || l->reader.sealed == NULL) {
+        explain(why, "out of memory");
+        return ERR_IO;
+    }
+    backup_read_head(&l->reader);
+    return check_link(l, why);
+}
+
+/* The size of the file if it begins as the backup with this id, else 0. */
+static off_t size_if_named(const char *path, const uint8_t id[static SHA256_LEN])
+{
+    struct stat st;
+    FILE *file = stat(path, &st) == 0 && S_ISREG(st.st_mode) ? fopen(path, "re") : NULL;
+    struct sealed_file *s = file == NULL ? NULL : sealed_open(file, NULL);
+    bool is = s != NULL && s->err == OK && memcmp(s->id, id, SHA256_LEN) == 0;
+
+    sealed_free(s);
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return is ? st.st_size : 0;
+}
+
+/* Bases are found by id, so they may be renamed. The longest wins over a copy that broke off. */
+static enum err find_base(const struct backup_link *l, char ret[static PATH_MAX],
+                          struct explain *why)
+{
+    char path[PATH_MAX];
+    DIR *folder = opendir(beside(l->path, ".", path));
+    const struct dirent *e;
+    off_t longest = 0;
+
+    while (folder != NULL && (e = readdir(folder)) != NULL) {
+        off_t size = size_if_named(beside(l->path, e->d_name, path), l->reader.head.base);
+
+        if (size > longest) {
+            longest = size;
+            memcpy(ret, path, PATH_MAX);
+        }
+    }
+    if (folder != NULL) {
+        (void)closedir(folder);
+    }
+    if (longest == 0) {
+        explain(why,
+                "%s is incremental, and the backup that it adds to is not in the same "
+                "folder; put that one there, under any name",
+                l->path);
+    }
+    return longest == 0 ? ERR_USAGE : OK;
+}
+
+static enum err open_links(struct backup_chain *b, const char *path, EVP_PKEY *key,
+                           struct explain *why)
+{
+    char base[PATH_MAX];
+
+    while (b->n < BACKUP_CHAIN_MAX) {
+        struct backup_link *l = &b->link[b->n++];
+
+        TRY(open_link(l, path, key, why));
+        if (backup_is_full(&l->reader.head)) {
+            return OK;
+        }
+        TRY(find_base(l, base, why));
+        path = base;
+    }
+    explain(why, "more than %d backups add to each other", BACKUP_CHAIN_MAX);
+    return ERR_INTEGRITY;
+}
+
+RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
+                         struct backup_chain *ret, struct explain *why)
+{
+    char usual[PATH_MAX];
+    EVP_PKEY *key;
+    enum err err;
+
+    memset(ret, 0, sizeof(*ret));
+    TRY(read_key(key_path != NULL ? key_path : backup_beside_profile(c, "recovery.key", usual),
+                 &key, why));
+    err = open_links(ret, path, key, why);
+    EVP_PKEY_free(key);
+    return err;
+}
+
+void backup_chain_close(struct backup_chain *b)
+{
+    while (b->n > 0) {
+        struct backup_link *l = &b->link[--b->n];
+
+        sealed_free(l->reader.sealed);
+        backup_reader_free(&l->reader);
+        free(l->path);
+        if (l->file != NULL) {
+            (void)fclose(l->file);
+        }
+    }
+}
+
+RESULT backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why)
+{
+    do {
+        *ret = (struct backup_record){0};
+        for (size_t i = 0; i < b->n; i++) {
+            struct backup_reader *r = &b->link[i].reader;
+
+            if (b->link[i].is_used) {
+                backup_read(r);
+            }
+            TRY(check_link(&b->link[i], why));
+            if (r->record.key.n != 0 &&
+                (ret->key.n == 0 || bytes_compare(r->record.key, ret->key) < 0)) {
+                *ret = r->record;
+            }
+        }
+        for (size_t i = 0; i < b->n; i++) {
+            b->link[i].is_used =
+                ret->key.n != 0 && bytes_equal(b->link[i].reader.record.key, ret->key);
+        }
+    } while (ret->is_deleted);
+    return OK;
+}
+
+void backup_chain_rewind(struct backup_chain *b)
+{
+    for (size_t i = 0; i < b->n; i++) {
+        sealed_rewind(b->link[i].reader.sealed);
+        backup_read_head(&b->link[i].reader);
+        b->link[i].is_used = false;
+    }
+}
+
+RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
+                           bool *ret_is_proven, struct explain *why)
+{
+    bool is_required = ca_file != NULL;
+    struct profile p;
+
+    *ret_is_proven = false;
+    if (is_required && access(ca_file, R_OK) != 0) {
+        explain(why, "--ca %s: %s", ca_file, strerror(errno));
+        return ERR_USAGE;
+    }
+    if (!is_required) {
+        if (profile_load(cli_cluster_path(c), &p, why) != OK) {
+            return OK;
+        }
+        ca_file = p.ca_file;
+    }
+    for (size_t i = 0; i < b->n; i++) {
+        if (!backup_is_signed_under(&b->link[i].reader, ca_file)) {
+            explain(why, "%s was not signed by a client of the CA in %s", b->link[i].path, ca_file);
+            return is_required ? ERR_AUTH : OK;
+        }
+    }
+    *ret_is_proven = true;
+    return OK;
+}
+
+void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bool is_proven,
+                           json_t *object)
+{
+    const struct backup_reader *r = &b->link[0].reader;
+    char when[32] = "", cluster[2 * CLUSTER_ID_LEN + 1];
+
+    (void)attest_time_format(r->head.at_ms / 1000, when);
+    for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
+        (void)snprintf(cluster + 2 * i, 3, "%02x", r->name.cluster[i]);
+    }
+    if (c->json) {
+        (void)json_object_update_new(
+            object, json_pack("{s:s,s:s,s:s,s:b,s:i}", "taken", when, "cluster", cluster, "client",
+                              r->name.client, "origin_proven", is_proven, "files", (int)b->n));
+        cli_json_bytes(object, "prefix", r->head.prefix, r->head.prefix_len);
+        return;
+    }
+    cli_print("taken %s by client %s of cluster %s%s\n", when, r->name.client, cluster,
+              is_proven ? "" : " (not proven: --ca with that cluster's ca.crt checks it)");
+    if (r->head.prefix_len > 0) {
+        cli_print("of the keys that begin with '%.*s'\n", r->head.prefix_len, r->head.prefix);
+    }
+    for (size_t i = 1; i < b->n; i++) {
+        cli_print("adds to %s\n", b->link[i].path);
+    }
+}

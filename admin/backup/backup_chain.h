@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_BACKUP_BACKUP_CHAIN_H
+#define ADMIN_BACKUP_BACKUP_CHAIN_H
+
+/* A backup and those that it adds to, read as one sorted list of the keys that existed (BAK-5). */
+
+#include "admin/backup/backup_file.h"
+#include "admin/cli.h"
+
+enum { BACKUP_CHAIN_MAX = 32 };
+
+struct backup_link {
+    char *path;
+    FILE *file;
+    struct backup_reader reader;
+    bool is_used; /* its record has been handed out or overruled */
+};
+
+struct backup_chain {
+    struct backup_link link[BACKUP_CHAIN_MAX]; /* the newest first */
+    size_t n;
+};
+
+/* `path` may be "-" or a pipe. Without `key_path` the key is recovery.key beside client.yaml.
+ * Errors are those of sealed_file.h. Close the chain after a failure too. */
+RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_path,
+                         struct backup_chain *ret, struct explain *why);
+void backup_chain_close(struct backup_chain *b);
+/* The record is good until the next call; its key is empty at the end. */
+RESULT backup_chain_next(struct backup_chain *b, struct backup_record *ret, struct explain *why);
+void backup_chain_rewind(struct backup_chain *b);
+
+/* After the last record: whether clients of the CA in `ca_file` signed every file. AUTH if not.
+ * Without a file the CA is that of client.yaml, if any, and another signer is no error. */
+RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, const char *ca_file,
+                           bool *ret_is_proven, struct explain *why);
+/* Says when and by whom it was taken: in `object` with --json, else as a line. */
+void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bool is_proven,
+                           json_t *object);
+
+/* The file of this name beside client.yaml. */
+const char *backup_beside_profile(const struct cli *c, const char *name, char to[static PATH_MAX]);
+/* cli_fail_err, with the exit code for damage. */
+int backup_fail(const struct cli *c, enum err err, const struct explain *why, const char *outcome);
+
+#endif

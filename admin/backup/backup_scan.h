@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_BACKUP_BACKUP_SCAN_H
+#define ADMIN_BACKUP_BACKUP_SCAN_H
+
+/* What a cluster holds, as the records of a backup: a scan that outlasts the death of a replica. */
+
+#include "admin/backup/backup_file.h"
+#include "admin/backup/snapshot.h"
+#include "admin/cli.h"
+
+struct backup_scan {
+    struct avo_client *client;
+    struct avo_scan *scan;
+    /* Or, without a scan: */
+    struct snapshot snapshot;
+    size_t given_n;
+    uint64_t taken_ms;
+
+    uint64_t generation;
+    struct backup_record record; /* the present one */
+};
+
+/* All give the next record. UNAVAILABLE, POLICY, INTEGRITY, USAGE. Close after a failure too. */
+RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, struct backup_scan *ret,
+                        struct explain *why);
+RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
+                                 uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
+RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
+void backup_scan_close(struct backup_scan *s);
+
+uint64_t backup_unix_ms(void);
+/* The word of --prefix, which may be NULL, into a head. USAGE */
+RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
+                          struct explain *why);
+
+/* A line on a terminal that counts records; `total` may be 0. */
+struct backup_progress {
+    const char *what;
+    uint64_t total, shown_ms;
+};
+void backup_progress_show(void *progress, uint64_t done_n);
+void backup_progress_end(void);
+
+#endif

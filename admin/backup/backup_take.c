@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/backup/backup_take.h"
+
+#include "admin/backup/backup_scan.h"
+#include "client/profile.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    RECIPIENTS_FILE_MAX = 256 << 10,
+    PACE_RECORDS = 256,
+    EXPIRY_SLACK_MS = 1000, /* two scans never compute quite the same end of a key's life */
+};
+
+static enum err read_recipients(const char *path, struct wrap_keys *ret, struct explain *why)
+{
+    struct explain what;
+    uint8_t *pem;
+    enum err err;
+    size_t n;
+    enum slurp_result got = slurp_at(AT_FDCWD, path, RECIPIENTS_FILE_MAX, &pem, &n);
+
+    if (got != SLURP_OK) {
+        explain(why,
+                "%s: %s; put the public keys to seal for there, or name them with --to "
+                "(docs/operate/recovery.md)",
+                path, strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+        return ERR_USAGE;
+    }
+    err = wrap_read_public((struct bytes){pem, n}, ret, &what);
+    if (err != OK) {
+        explain(why, "%s: %s", path, what.text);
+    }
+    free(pem);
+    return err;
+}
+
+static bool is_same(const struct backup_record *a, const struct backup_record *b)
+{
+    return bytes_equal(a->key, b->key) && bytes_equal(a->value, b->value) &&
+           a->expires_ms <= b->expires_ms + EXPIRY_SLACK_MS &&
+           b->expires_ms <= a->expires_ms + EXPIRY_SLACK_MS;
+}
+
+static void pace(const struct backup_job *j, uint64_t began_ms)
+{
+    uint64_t due_ms = began_ms + (j->rate == 0 ? 0 : j->records * 1000 / j->rate);
+    uint64_t now_ms = cli_now_ms();
+
+    if (due_ms > now_ms) {
+        (void)usleep((useconds_t)(due_ms - now_ms) * 1000);
+    }
+}
+
+/* Both the scan and the base are sorted, so their difference takes no memory. */
+static enum err write_records(struct backup_job *j, struct backup_scan *scan, struct sealed_file *s,
+                              struct explain *why)
+{
+    struct backup_progress progress = {.what = "backup"};
+    const struct backup_record *now = &scan->record;
+    uint64_t began_ms = cli_now_ms();
+    struct backup_record old = {0};
+
+    TRY(j->base == NULL ? OK : backup_chain_next(j->base, &old, why));
+    while ((now->key.n != 0 || old.key.n != 0) && s->err == OK) {
+        int order = old.key.n == 0 ? 1 : now->key.n == 0 ? -1 : bytes_compare(old.key, now->key);
+
+        if (order < 0) {
+            backup_write(s, &(struct backup_record){.key = old.key, .is_deleted = true});
+            j->deleted++;
+        } else if (!is_same(&old, now)) {
+            backup_write(s, now);
+            j->changed++;
+        }
+        TRY(order > 0 ? OK : backup_chain_next(j->base, &old, why));
+        TRY(order < 0 ? OK : backup_scan_next(scan, why));
+        if (order >= 0 && ++j->records % PACE_RECORDS == 0) {
+            backup_progress_show(&progress, j->records);
+            pace(j, began_ms);
+        }
+    }
+    return OK;
+}
+
+static enum err sign(const struct backup_job *j, struct sealed_file *s, struct explain *why)
+{
+    struct identity *signer;
+    struct profile p;
+
+    TRY(profile_load(cli_cluster_path(j->cli), &p, why));
+    TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, backup_unix_ms() / 1000, &signer,
+                            why));
+    backup_write_end(s, signer);
+    identity_free(signer);
+    return OK;
+}
+
+static enum err write_content(struct backup_job *j, struct sealed_file *s, struct explain *why)
+{
+    struct bytes prefix = {j->head.prefix, j->head.prefix_len};
+    struct backup_scan scan;
+    enum err err;
+
+    j->head.at_ms = backup_unix_ms();
+    backup_write_head(s, &j->head);
+    err = j->is_snapshot
+              ? backup_scan_open_snapshot(j->client, prefix, j->cli->timeout_ms, &scan, why)
+              : backup_scan_open(j->client, prefix, &scan, why);
+    err = err == OK ? write_records(j, &scan, s, why) : err;
+    backup_scan_close(&scan);
+    backup_progress_end();
+    if (err == OK && s->err == OK && j->base != NULL) {
+        err = backup_chain_origin(j->cli, j->base, j->base_ca, &(bool){false}, why);
+    }
+    return err == OK ? sign(j, s, why) : err;
+}
+
+RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why)
+{
+    struct wrap_keys recipients = {0};
+    enum err err = read_recipients(j->recipients, &recipients, why);
+    struct sealed_file *s = err == OK ? sealed_create(to, &recipients) : NULL;
+
+    wrap_keys_free(&recipients);
+    TRY(err);
+    if (s == NULL) {
+        explain(why, "out of memory");
+        return ERR_IO;
+    }
+    err = write_content(j, s, why);
+    if (err == OK && s->err != OK) {
+        explain(why, "%s: %s", name, s->why.text);
+        err = s->err;
+    }
+    j->bytes = s->bytes;
+    sealed_free(s);
+    return err;
+}
+
+/* ---- into a file ---- */
+
+static enum err fail_file(const char *path, struct explain *why)
+{
+    explain(why, "%s: %s", path,
+            errno == EWOULDBLOCK ? "another backup is writing it" : strerror(errno));
+    return ERR_IO;
+}
+
+static bool sync_folder_of(const char *path)
+{
+    char copy[PATH_MAX];
+    bool good;
+    int fd;
+
+    (void)snprintf(copy, sizeof(copy), "%s", path);
+    fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == EACCES; /* a drop folder that may be written, but not read */
+    }
+    good = fsync(fd) == 0 || errno == EINVAL;
+    (void)close(fd);
+    return good;
+}
+
+/* Takes over what a killed backup left, but not the file of one that runs or has just ended. */
+static FILE *open_partial(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    struct stat opened, named;
+    FILE *file = NULL;
+
+    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &opened) == 0) {
+        if (stat(path, &named) != 0 || named.st_ino != opened.st_ino) {
+            errno = EWOULDBLOCK;
+        } else if (ftruncate(fd, 0) == 0) {
+            file = fdopen(fd, "w");
+        }
+    }
+    if (fd >= 0 && file == NULL) {
+        (void)close(fd);
+    }
+    return file;
+}
+
+static bool is_base(const struct backup_job *j, const struct stat *file)
+{
+    for (size_t i = 0; j->base != NULL && i < j->base->n; i++) {
+        struct stat st;
+
+        if (fstat(fileno(j->base->link[i].file), &st) == 0 && st.st_dev == file->st_dev &&
+            st.st_ino == file->st_ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, struct explain *why)
+{
+    char partial[PATH_MAX + 16];
+    struct stat st;
+    bool exists = stat(path, &st) == 0;
+    bool is_stream = exists && (S_ISFIFO(st.st_mode) || S_ISCHR(st.st_mode));
+    enum err err;
+    FILE *file;
+
+    if (exists && !is_stream && (!S_ISREG(st.st_mode) || is_base(j, &st))) {
+        explain(why, "%s is %s; choose another name", path,
+                S_ISREG(st.st_mode) ? "a backup that the new one would add to" : "no file");
+        return ERR_USAGE;
+    }
+    if (exists && !is_stream && st.st_size > 0 && !may_replace) {
+        explain(why, "%s exists; choose another name, or replace it with --force", path);
+        return ERR_USAGE;
+    }
+    (void)snprintf(partial, sizeof(partial), "%s.partial", path);
+    file = is_stream ? fopen(path, "we") : open_partial(partial);
+    if (file == NULL) {
+        return fail_file(path, why);
+    }
+    err = backup_to_stream(j, file, path, why);
+    if (!is_stream && err == OK &&
+        (fsync(fileno(file)) != 0 || rename(partial, path) != 0 || !sync_folder_of(path))) {
+        err = fail_file(path, why);
+    }
+    if (!is_stream && err != OK) {
+        (void)unlink(partial);
+    }
+    (void)fclose(file);
+    return err;
+}

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_BACKUP_BACKUP_TAKE_H
+#define ADMIN_BACKUP_BACKUP_TAKE_H
+
+/* Takes one backup of a cluster that serves. */
+
+#include "admin/backup/backup_chain.h"
+
+enum { BACKUP_RATE_DEFAULT = 250000 };
+
+struct backup_job {
+    const struct cli *cli; /* names the client */
+    struct avo_client *client;
+    const char *recipients;    /* a file of public keys */
+    struct backup_head head;   /* its prefix is given */
+    struct backup_chain *base; /* NULL: a full backup */
+    const char *base_ca;       /* as for backup_chain_origin */
+    uint64_t rate;             /* records a second at most; 0: any */
+    bool is_snapshot;
+    /* Results: */
+    uint64_t records, changed, deleted, bytes;
+};
+
+/* `name` is for messages. */
+RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why);
+/* The file appears under its name when it is whole and on disk, or not at all. */
+RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace,
+                      struct explain *why);
+
+#endif

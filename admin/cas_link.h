@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_CAS_LINK_H
+#define ADMIN_CAS_LINK_H
+
+/*
+ * Questions to the CAS of a cluster on this machine, by its owner: the folder has the address
+ * (cas/address), the CA that must have certified who answers (ca/ca.crt), and the owner's key.
+ * Blocking, with a deadline of seconds. docs/internals/protocol/cas.md
+ */
+
+#include "trusted/https/cas_call.h"
+
+enum { CAS_ADDRESS_MAX = HTTPS_HOST_MAX + 9 };
+
+struct cas_link {
+    struct https_peer at;
+    char address[CAS_ADDRESS_MAX]; /* of the folder, as a text */
+    char *ca_pem;
+    EVP_PKEY *key;
+    X509 *cert; /* shows the key */
+};
+
+/* UNAVAILABLE: the CAS has not left its CA yet; IO, MALFORMED. */
+RESULT cas_link_open(int dir, struct cas_link *ret, struct explain *why);
+/* The same of files below `dir`, or elsewhere. */
+struct cas_link_files {
+    const char *address; /* NULL: what cas/address says */
+    const char *ca;
+    const char *key; /* NULL: none is shown */
+};
+RESULT cas_link_open_files(int dir, const struct cas_link_files *f, struct cas_link *ret,
+                           struct explain *why);
+/* The same for regular questions over *line (https_peer.line). The key is read only while there is
+ * no line, because that costs as much as a handshake. */
+RESULT cas_link_open_kept(int dir, const struct cas_link_files *f, struct https_line **line,
+                          struct cas_link *ret, struct explain *why);
+void cas_link_close(struct cas_link *l); /* of one that was never opened, too */
+
+struct cas_link_ask {
+    const char *method, *path;
+    json_t *body; /* taken over in any case; NULL: none */
+    uint32_t timeout_ms;
+};
+/* cas_call with the owner's key. */
+RESULT cas_link_call(const struct cas_link *l, const struct cas_link_ask *ask, json_t **ret,
+                     struct explain *why);
+
+/* Only the address, for those who have no more; "" if there is none. */
+void cas_link_address(int dir, char to[static CAS_ADDRESS_MAX]);
+/* The same, parsed. Without one, *why says what the folder has lost. */
+RESULT cas_link_peer(int dir, char address[static CAS_ADDRESS_MAX], struct https_peer *ret,
+                     struct explain *why);
+
+#endif

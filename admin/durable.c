@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/durable.h"
+
+#include "os/json_field.h"
+#include "trusted/cas/policy/cas_policy.h"
+#include "trusted/config/explain.h"
+
+#include <glob.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why)
+{
+    uint64_t ms = w->has_interval ? w->flush_ms : CAS_FLUSH_MAX_MS;
+    char *longer;
+
+    if (!w->is_on && !w->has_interval) {
+        return OK;
+    }
+    if (ms != 0 && ms < CAS_FLUSH_MIN_MS) {
+        explain(why, "--flush-interval must be 0, or 100ms to 1s");
+        return ERR_USAGE;
+    }
+    if (asprintf(&longer, "%sdurable: yes\nflush_interval: %" PRIu64 "ms\n", *policy, ms) < 0) {
+        explain(why, "out of memory");
+        return ERR_IO;
+    }
+    free(*policy);
+    *policy = longer;
+    return OK;
+}
+
+bool durable_has_disks(int dir)
+{
+    char pattern[64];
+    glob_t found = {0};
+    bool has;
+
+    (void)snprintf(pattern, sizeof(pattern), "/proc/self/fd/%d/disk/node-*/shard-*", dir);
+    has = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
+    globfree(&found);
+    return has;
+}
+
+void durable_print(const json_t *health)
+{
+    int64_t disks = field_number(health, "disks"), members = field_number(health, "members");
+
+    if (field_number(health, "disks_refused") > 0) {
+        (void)printf("DISKS REFUSED: %" PRId64
+                     "; 'avocado policy audit' says why, docs/operate/recovery.md "
+                     "what to do\n",
+                     field_number(health, "disks_refused"));
+    }
+    if (field_number(health, "disks_loading") > 0) {
+        (void)printf("Nodes that have yet to return from their disks: %" PRId64 "\n",
+                     field_number(health, "disks_loading"));
+    }
+    if (field_flag(health, "durable")) {
+        (void)printf("Durable on %" PRId64 " of %" PRId64
+                     " nodes, with a flush interval of %" PRId64 " ms%s\n",
+                     disks, members, field_number(health, "flush_ms"),
+                     field_flag(health, "disks_outdated")
+                         ? "; NOT IN FORCE until every node was restarted"
+                         : "");
+    }
+}

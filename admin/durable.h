@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_DURABLE_H
+#define ADMIN_DURABLE_H
+
+/* What the commands need to know of durable mode. docs/operate/recovery.md */
+
+#include "trusted/config/cluster.h"
+
+#include <jansson.h>
+
+/* --durable and --flush-interval; the second implies the first. */
+struct durable_wishes {
+    bool is_on, has_interval;
+    uint64_t flush_ms;
+};
+
+#define DURABLE_OPTIONS(w)                                                                         \
+    {"durable",   NULL,        "keep sealed logs on disk, and come back after a power cut",        \
+     OPTION_FLAG, &(w)->is_on, 0,                                                                  \
+     0,           NULL},                                                                           \
+    {                                                                                              \
+        "flush-interval", "TIME",                                                                  \
+            "of these logs: 0 (before every answer), or 100ms to 1s (default)", OPTION_MS,         \
+            &(w)->flush_ms, 0, 1000, &(w)->has_interval                                            \
+    }
+
+/* Adds the lines for these wishes to a first policy on the heap. USAGE, IO */
+RESULT durable_add_to_policy(const struct durable_wishes *w, char **policy, struct explain *why);
+/* USAGE if the policy.yaml of this folder says something else. */
+RESULT durable_check_policy(const struct durable_wishes *w, int dir, struct explain *why);
+
+/* Whether replicas have left disks in this folder. */
+bool durable_has_disks(int dir);
+/* The lines of `avocado status`, from the CAS's health. */
+void durable_print(const json_t *health);
+
+#endif

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/invite.h"
+
+#include "admin/utf.h"
+#include "os/json_field.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { FILE_MAX = 1024, ANSWER_MS = 5000 };
+
+static const char prefix[] = "avocado1-";
+
+RESULT invite_read(const char *word, struct invite *ret, struct explain *why)
+{
+    uint8_t *text = NULL;
+    size_t n = 0;
+    bool good = word != NULL &&
+                (invite_parse(word, ret) ||
+                 (slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n) == SLURP_OK &&
+                  utf_decode(&text, &n, why) == OK && invite_parse((const char *)text, ret)));
+
+    free(text);
+    if (!good) { /* the word may be most of a secret, so it is not repeated */
+        explain(why,
+                "--invite needs the whole line \"%s...\" that 'avocado init' or 'avocado "
+                "invite' printed, or a readable file with it",
+                prefix);
+    }
+    return good ? OK : ERR_USAGE;
+}
+
+RESULT invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why)
+{
+    const struct cas_link_ask ask = {"POST", "/v1/invite", order, ANSWER_MS};
+    char pin[INVITE_PIN_LEN + 1];
+
+    TRY(cas_link_call(owner, &ask, ret, why));
+    (void)json_object_set_new(*ret, "invite",
+                              json_sprintf("%s%s-%s", prefix,
+                                           invite_pin_of(field_text(*ret, "ca"), pin),
+                                           field_text(*ret, "secret")));
+    (void)json_object_del(*ret, "ca");
+    (void)json_object_del(*ret, "secret");
+    return OK;
+}

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_INVITE_H
+#define ADMIN_INVITE_H
+
+/* Invites on the command line. CAS-60 */
+
+#include "admin/cas_link.h"
+#include "client/login/invite.h"
+
+enum { INVITE_USES = 100, INVITE_VALID_S = 86400 };
+
+/* `word` is the text, or a file with it. USAGE */
+RESULT invite_read(const char *word, struct invite *ret, struct explain *why);
+/* Orders one; takes `order` over. *ret is the CAS's description, with the text as "invite". */
+RESULT invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why);
+
+#endif

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/policy_edit.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Where the number of the policy stands; its owner may have written it in quotes, and with any ends
+ * of lines. */
+static const char *find_version(const char *policy)
+{
+    static const char key[] = "policy:";
+    const char *at = policy;
+
+    while (strncmp(at, key, strlen(key)) != 0) {
+        at += strcspn(at, "\r\n");
+        if (*at == '\0') {
+            return NULL;
+        }
+        at++;
+    }
+    at += strlen(key);
+    return at + strspn(at, " \t\"'");
+}
+
+char *policy_edit_next(const char *policy)
+{
+    const char *at = find_version(policy);
+    char *end = NULL, *text = NULL;
+    unsigned long version;
+
+    if (at == NULL) {
+        return NULL;
+    }
+    version = strtoul(at, &end, 10);
+    if (end == at ||
+        asprintf(&text, "%.*s%lu%s", (int)(at - policy), policy, version + 1, end) < 0) {
+        return NULL;
+    }
+    return text;
+}
+
+/* An item of a list, as offsets into the text. */
+struct item {
+    size_t line;       /* where its line begins */
+    size_t begin, end; /* with its quotes */
+    size_t opener;     /* the '[', ',' or '-' before it */
+};
+
+static bool is_one_of(char c, const char *set)
+{
+    return c != '\0' && strchr(set, c) != NULL;
+}
+
+/* The first offset from `at` on that is neither white space nor a comment. */
+static size_t skip_blanks(const char *text, size_t at)
+{
+    for (;;) {
+        at += strspn(text + at, " \t\r\n");
+        if (text[at] != '#') {
+            return at;
+        }
+        at += strcspn(text + at, "\r\n");
+    }
+}
+
+/* The next item from `from` on that is this measurement. */
+static bool find_item(const char *text, size_t from, const char *measurement, struct item *ret)
+{
+    const size_t n = strlen(measurement);
+
+    for (size_t at = skip_blanks(text, from); text[at] != '\0'; at = skip_blanks(text, at + 1)) {
+        size_t begin = skip_blanks(text, at + 1), line = begin;
+        size_t quote = is_one_of(text[begin], "\"'") ? 1 : 0, behind = begin + quote + n;
+
+        if (!is_one_of(text[at], "[,-") || strncasecmp(text + begin + quote, measurement, n) != 0 ||
+            (quote != 0 ? text[behind] != text[begin]
+                        : strchr(" \t\r\n,]", text[behind]) == NULL)) {
+            continue;
+        }
+        while (line > 0 && !is_one_of(text[line - 1], "\r\n")) {
+            line--;
+        }
+        if (text[at] != '-' || line + strspn(text + line, " ") == at) {
+            *ret = (struct item){.line = line, .begin = begin, .end = behind + quote, .opener = at};
+            return true;
+        }
+    }
+    return false;
+}
+
+bool policy_edit_names(const char *policy, const char *measurement)
+{
+    struct item unused;
+
+    return find_item(policy, 0, measurement, &unused);
+}
+
+char *policy_edit_add(const char *policy, const char *beside, const char *added)
+{
+    char *text = NULL;
+    size_t n = 0, done = 0;
+    FILE *f = open_memstream(&text, &n);
+    struct item item;
+
+    if (f == NULL) {
+        return NULL;
+    }
+    while (find_item(policy, done, beside, &item)) {
+        bool has_line = policy[item.opener] == '-';
+        size_t end = item.end + (has_line ? strcspn(policy + item.end, "\r\n") : 0);
+
+        (void)fwrite(policy + done, 1, end - done, f);
+        if (has_line) {
+            (void)fprintf(f, "%s%.*s%s", policy[end] == '\r' ? "\r\n" : "\n",
+                          (int)(item.begin - item.line), policy + item.line, added);
+        } else {
+            (void)fprintf(f, ", %s", added);
+        }
+        done = end;
+    }
+    (void)fputs(policy + done, f);
+    if (fclose(f) != 0) {
+        free(text);
+        return NULL;
+    }
+    return text;
+}
+
+static void erase(char *text, size_t begin, size_t end)
+{
+    memmove(text + begin, text + end, strlen(text + end) + 1);
+}
+
+void policy_edit_remove(char *policy, const char *measurement)
+{
+    struct item item;
+
+    while (find_item(policy, 0, measurement, &item)) {
+        size_t next = skip_blanks(policy, item.end);
+
+        if (policy[item.opener] == '-') {
+            size_t end = item.end + strcspn(policy + item.end, "\r\n");
+
+            end += policy[end] == '\r';
+            erase(policy, item.line, end + (policy[end] == '\n'));
+        } else if (policy[next] == ',') {
+            erase(policy, item.begin, next + 1 + (policy[next + 1] == ' '));
+        } else {
+            erase(policy, policy[item.opener] == ',' ? item.opener : item.begin, item.end);
+        }
+    }
+}

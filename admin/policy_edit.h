@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_POLICY_EDIT_H
+#define ADMIN_POLICY_EDIT_H
+
+/*
+ * Changes to the text of a policy that leave the rest as its owner wrote it, comments included.
+ * Measurements are found as items of YAML lists in either style, `[a, b]` or `- a`, quoted or not,
+ * in either case. The CAS judges the result like any other policy.
+ */
+
+#include <stdbool.h>
+
+/* The same policy with the next version; heap. NULL: it has no version, or out of memory. */
+char *policy_edit_next(const char *policy);
+bool policy_edit_names(const char *policy, const char *measurement);
+/* A copy in which `added` follows `beside` in every list that has it; heap. NULL: out of memory. */
+char *policy_edit_add(const char *policy, const char *beside, const char *added);
+/* Takes the measurement out of every list, in place. */
+void policy_edit_remove(char *policy, const char *measurement);
+
+#endif

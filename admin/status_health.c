@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/status_health.h"
+
+#include "admin/cas_link.h"
+#include "admin/durable.h"
+#include "admin/quorum.h"
+#include "admin/status_services.h"
+#include "admin/supervisor/backup_schedule.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+#include <fcntl.h>
+
+enum { ANSWER_MS = 5000 };
+
+static const char too_old[] = "this CAS is of release 0.1 and does not know who is up; 'avocado "
+                              "status --cluster FILE' asks the nodes";
+
+json_t *status_health_ask(const struct profile *p, uint32_t timeout_ms)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
+    const struct cas_link_files files = {p->cas, p->ca_file, NULL};
+    struct cas_link cas;
+    struct explain why;
+    json_t *health = NULL;
+
+    if (cas_link_open_files(AT_FDCWD, &files, &cas, &why) == OK) {
+        (void)!cas_link_call(&cas, &ask, &health, &why);
+        https_members_write(field_text(health, "cas_addresses"), AT_FDCWD, p->ca_file);
+        cas_link_close(&cas);
+    }
+    return health;
+}
+
+bool status_health_serves(const json_t *health)
+{
+    return !field_is(health, "state", "no_majority") && !field_is(health, "state", "lost");
+}
+
+void status_health_print(const json_t *health)
+{
+    const json_t *node;
+    size_t i;
+
+    if (json_object_get(health, "state") == NULL) {
+        cli_print("%s\n", too_old);
+        return;
+    }
+    json_array_foreach(json_object_get(health, "absent"), i, node)
+    {
+        cli_print("node %lld %s\n", (long long)json_integer_value(node),
+                  field_number(health, "vacancies") > 0
+                      ? "waits for the founding"
+                      : "was silent and is replaced; it joins again when its machine is back");
+    }
+    cli_print("%s: %s\n", field_text(health, "state"), field_text(health, "advice"));
+}
+
+int status_health_show(const struct cli *c, json_t *health)
+{
+    bool serves = status_health_serves(health);
+    const json_t *node;
+    size_t i;
+
+    if (c->json) {
+        (void)json_object_set_new(health, "status", json_string(serves ? "OK" : "UNAVAILABLE"));
+        (void)json_object_set_new(health, "majority", json_boolean(serves));
+        cli_json_print(json_incref(health));
+        return serves ? CLI_OK : CLI_UNAVAILABLE;
+    }
+    cli_print("%-5s %-8s %-5s %s\n", "NODE", "ROLE", "LIVE", "READY");
+    json_array_foreach(json_object_get(health, "nodes"), i, node)
+    {
+        bool stands_by = field_is(node, "role", "learner") && !field_flag(node, "copying");
+
+        cli_print("%-5lld %-8s %-5s %s\n", (long long)field_number(node, "node"),
+                  stands_by ? "standby" : field_text(node, "role"),
+                  field_flag(node, "live") ? "yes" : "no",
+                  field_flag(node, "ready") ? "yes" : "no");
+    }
+    status_health_print(health);
+    durable_print(health);
+    quorum_print(health);
+    backup_print_age(health);
+    status_services_emergency(health);
+    status_services_collateral(health);
+    return serves ? CLI_OK : CLI_UNAVAILABLE;
+}
+
+int status_health_for_owner(const struct cli *c, const struct owner *o)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL,
+                                     c->timeout_ms == 0 ? ANSWER_MS : (uint32_t)c->timeout_ms};
+    struct cas_link cas = {0};
+    struct explain why = {{0}};
+    json_t *health = NULL;
+    int code = owner_open(c, o, &cas);
+
+    if (code == CLI_OK) {
+        enum err err = cas_link_call(&cas, &ask, &health, &why);
+
+        if (err == OK && json_object_get(health, "state") == NULL) {
+            explain(&why, "%s", too_old);
+            err = ERR_USAGE;
+        }
+        code = err == OK ? status_health_show(c, health) : cli_fail_err(c, err, why.text);
+    }
+    json_decref(health);
+    cas_link_close(&cas);
+    return code;
+}

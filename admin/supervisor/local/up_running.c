@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Options of `avocado up` that a running cluster would ignore: refused, with the way to do it. */
+#include "admin/supervisor/local/up.h"
+#include "admin/supervisor/room.h"
+#include "os/slurp.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { COMMAND_LINE_MAX = 64 << 10 };
+
+static const char by_members[] = "'avocado member add', 'remove' and 'factor' change that while it "
+                                 "serves";
+static const char by_founding[] = "that is fixed while the cluster runs; 'avocado down' first, and "
+                                  "all that is stored ends with it";
+
+static const char by_restoring[] = "a durable cluster keeps that; restore a backup into a new one";
+
+/* What the cluster was founded with. */
+static int check_configuration(const struct up *u)
+{
+    const struct found_wishes *w = &u->wishes;
+    const struct cluster *c = &u->folder.cluster;
+    const struct {
+        const char *option, *how;
+        uint64_t wish, now;
+        bool is_size;
+    } settings[] = {
+        {"--nodes", by_members, w->nodes, c->members_n, false},
+        {"--rf", by_members, w->factor, c->replication_factor, false},
+        {"--groups", by_founding, w->groups, c->groups_n, false},
+        {"--workers", by_founding, w->workers, c->shards, false},
+        {"--base-port", by_founding, w->base_port, c->members[0].data_port, false},
+        {"--value-max", by_founding, w->value_max, c->value_max, false},
+        {"--enclave-memory", by_founding, w->enclave_memory, c->enclave_memory, true},
+        {"--host-memory", by_founding, w->host_memory, c->host_memory, true},
+    };
+
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        char now[ROOM_SIZE];
+
+        if (settings[i].wish == 0 || settings[i].wish == settings[i].now) {
+            continue;
+        }
+        if (settings[i].is_size) {
+            (void)room_size(settings[i].now, now);
+        } else {
+            (void)snprintf(now, sizeof(now), "%" PRIu64, settings[i].now);
+        }
+        return cli_fail(u->cli, CLI_USAGE, "USAGE", "%s: the cluster in %s runs with %s; %s",
+                        settings[i].option, u->folder.path, now,
+                        settings[i].how == by_founding && durable_has_disks(u->folder.fd)
+                            ? by_restoring
+                            : settings[i].how);
+    }
+    return CLI_OK;
+}
+
+/* The word behind an option among the words of a command line; NULL: it is not there. */
+static const char *word_behind(const char *words, size_t n, const char *option)
+{
+    for (size_t at = 0; at < n; at += strlen(words + at) + 1) {
+        size_t next = at + strlen(words + at) + 1;
+
+        if (strcmp(words + at, option) == 0 && next < n) {
+            return words + next;
+        }
+    }
+    return NULL;
+}
+
+/* What the supervisor starts members with; it was told when it started itself. */
+static int check_supervisor(const struct up *u)
+{
+    const struct {
+        const char *option, *wish, *otherwise;
+    } settings[] = {{"--io", u->io, "udp"},          {"--poll", u->poll, "adaptive"},
+                    {"--cpus", u->cpus, "auto"},     {"--arena-dir", u->arena_dir, "none"},
+                    {"--memory", u->memory, "auto"}, {"--restart", u->restart, "yes"}};
+    char path[64];
+    uint8_t *words = NULL;
+    size_t n = 0;
+    int code = CLI_OK;
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)u->supervisor.pid);
+    if (u->supervisor.state != NODE_ALIVE ||
+        slurp_at(AT_FDCWD, path, COMMAND_LINE_MAX, &words, &n) != SLURP_OK) {
+        return CLI_OK;
+    }
+    for (size_t i = 0; code == CLI_OK && i < sizeof(settings) / sizeof(settings[0]); i++) {
+        const char *now = word_behind((const char *)words, n, settings[i].option);
+
+        /* With enough processors, "auto" and "any" start the same supervisor. */
+        if (now == NULL && settings[i].wish != NULL && strcmp(settings[i].wish, "any") == 0 &&
+            word_behind((const char *)words, n, "--homes") == NULL) {
+            continue;
+        }
+        now = now == NULL ? settings[i].otherwise : now;
+        if (settings[i].wish != NULL && strcmp(settings[i].wish, now) != 0) {
+            code = cli_fail(u->cli, CLI_USAGE, "USAGE", "%s %s: the cluster in %s runs with %s; %s",
+                            settings[i].option, settings[i].wish, u->folder.path, now, by_founding);
+        }
+    }
+    free(words);
+    return code;
+}
+
+int up_check_running(const struct up *u)
+{
+    int code = check_configuration(u);
+
+    return code == CLI_OK ? check_supervisor(u) : code;
+}

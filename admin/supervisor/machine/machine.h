@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_SUPERVISOR_MACHINE_MACHINE_H
+#define ADMIN_SUPERVISOR_MACHINE_MACHINE_H
+
+/*
+ * One machine's part of a cluster: the CAS (`avocado init`), or a LAS and a replica (`avocado
+ * join`). Its folder is laid out as in cluster_dir.h, and has machine.json with what was asked for.
+ *
+ *   machine.c         the folder
+ *   machine_run.c     starts its supervisor (supervision.h), and gives it its duties
+ *   machine_cas.c     what the supervisor does for a CAS
+ *   machine_seat.c    a CAS that is one of several
+ *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
+ *   machine_replica.c the replica's options: evidence, I/O, ports
+ *   machine_orders.c  down, restart and upgrade, given on this machine
+ *   machine_programs.c  the last two, ordered from elsewhere
+ */
+
+#include "admin/cas_link.h"
+#include "admin/cli.h"
+#include "admin/supervisor/supervision.h"
+#include "admin/upgrade/release.h"
+
+enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
+
+/* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
+enum { MACHINE_CAS_OPTIONS = 6 };
+extern const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2];
+/* Appends those to a command's options that it does not have yet; and their values to its
+ * wishes. */
+void machine_cas_specs(const char *values[static MACHINE_CAS_OPTIONS],
+                       struct option_spec specs[static OPTIONS_MAX]);
+void machine_cas_wishes(const char *const values[static MACHINE_CAS_OPTIONS], json_t *wishes);
+
+/* What a supervisor tells the owner of itself, CAS-69. */
+struct machine_programs {
+    char run[24], release[RELEASE_ID_MAX];
+    char folder[PATH_MAX]; /* of its programs, or with is_ordered of the next ones */
+    bool is_awaited, is_ordered;
+    uint64_t ask_at_ms;
+    struct explain trouble;
+};
+
+struct machine {
+    struct cli *cli;
+    int fd;
+    char path[PATH_MAX];
+    json_t *settings; /* machine.json: options by their names, and what was learned */
+    bool is_cas;
+    bool is_foreground;
+    bool is_notified; /* the service manager was told that it is ready */
+    /* Of the supervisor: */
+    bool replica_runs, is_announced;
+    char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
+    uint64_t asked_at_ms;
+    struct https_line *line; /* for the regular questions to the CAS */
+    bool is_heir_refused;    /* recover.h */
+    bool is_removed;
+    struct machine_programs programs;
+};
+
+bool machine_is_folder(const char *dir);
+/* Opens such a folder, or makes one where there is none or an empty one. `wishes` (taken over) are
+ * the options that were given: they replace stored ones, unless a supervisor runs or they are among
+ * the `fixed` ones of a machine that has its place. USAGE, IO. machine_close in any case. */
+RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const char *const *fixed,
+                       struct explain *why);
+void machine_close(struct machine *m);
+/* Runs a command in such a folder; returns its exit code. */
+int machine_command(struct cli *c, const char *dir, int (*run)(struct machine *m, const void *arg),
+                    const void *arg);
+
+/* A setting that is a text; NULL if it is not set. */
+const char *machine_text(const struct machine *m, const char *name);
+/* NODE_CAS, or its node. */
+uint32_t machine_number(const struct machine *m);
+bool machine_has(const struct machine *m, const char *name);
+/* Writes only what differs, so that a full disk stops as little as possible. IO */
+RESULT machine_write(const struct machine *m, const char *name, const void *p, size_t n,
+                     struct explain *why);
+RESULT machine_make_key(const struct machine *m, const char *name, struct explain *why);
+RESULT machine_save(const struct machine *m, struct explain *why);
+bool machine_is_supervised(const struct machine *m);
+
+/* To the CAS, showing the key in this file, or none (NULL). */
+RESULT machine_link(const struct machine *m, const char *key, struct cas_link *ret,
+                    struct explain *why);
+/* The same for the supervisor's regular questions, which may arrive twice. */
+RESULT machine_link_kept(struct machine *m, struct cas_link *ret, struct explain *why);
+RESULT machine_health(const struct machine *m, json_t **ret, struct explain *why);
+/* This node in such an answer; NULL: it is no member. */
+const json_t *machine_in_health(const struct machine *m, const json_t *health);
+
+/* Supervises in this process, or starts `program` (NULL: this one) for that and waits until the
+ * machine serves. Returns the exit code. */
+int machine_start(struct machine *m, const char *program);
+/* Starts that supervisor, and does not wait. */
+RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                      struct explain *why);
+
+/* Duties of the supervisor; `machine` is a struct machine. */
+RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why);
+RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why);
+RESULT machine_programs_step(struct supervision *v, void *machine, struct explain *why);
+/* Becomes the supervisor that was ordered; returns only if that fails. */
+RESULT machine_programs_switch(const struct machine *m, struct explain *why);
+/* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
+RESULT machine_check_spare(const struct machine *m, struct explain *why);
+/* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
+ * owner. */
+RESULT machine_cas_announce(const struct machine *m, struct explain *why);
+RESULT machine_node_announce(const struct machine *m, struct explain *why);
+/* CAS-61, CAS-63. `invite`: its secret, the first time. */
+RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
+                      struct explain *why);
+RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
+                            char to[static HOST_MAX_LEN + 1], struct explain *why);
+RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why);
+
+bool machine_cas_is_new(const struct machine *m);
+/* Where other machines reach this CAS. */
+const char *machine_cas_address(const struct machine *m);
+RESULT machine_check_cas_address(const char *listen, const char *address, struct explain *why);
+/* The files of software evidence from the CAS `at` (NULL: ours), for the owner's `key` or for the
+ * invite in `body`, which is taken over. */
+RESULT machine_fetch_cas_files(const struct machine *m, const char *key, const char *at,
+                               json_t *body, struct explain *why);
+/* Prepares the folder so that its CAS joins the one at `cas`. */
+RESULT machine_take_seat(struct machine *m, const char *cas, const char *invite,
+                         struct explain *why);
+/* The role of this CAS; NULL until the group can count on its present process. */
+const char *machine_seat(const struct machine *m, const json_t *health);
+
+/* Refuse settings that a daemon would refuse, before the cluster counts on this machine. The first
+ * includes the second, which makes evidence once on trial. USAGE, IO */
+RESULT machine_check_replica(const json_t *settings, struct explain *why);
+RESULT machine_check_evidence(const json_t *settings, struct explain *why);
+/* The port that the replica binds, which behind NAT need not be the published one. */
+uint16_t machine_listen_port(const struct machine *m);
+RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);
+
+/* The duty that tells the service manager when the machine is ready, and until then why not. */
+RESULT machine_notify(struct supervision *v, void *machine, struct explain *why);
+
+/* For machine_command. */
+int machine_supervise(struct machine *m, const void *unused);
+int machine_status(struct machine *m, const void *unused);
+int machine_down(struct machine *m, const void *at_once);    /* bool */
+int machine_restart(struct machine *m, const void *program); /* as for machine_start */
+int machine_upgrade(struct machine *m, const void *folder);  /* of the programs */
+
+#endif

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/machine/machine.h"
+
+#include "admin/invite.h"
+#include "admin/quorum.h"
+#include "admin/supervisor/machine/recover.h"
+#include "os/json_field.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+#include "trusted/evidence/evidence.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { FILE_MAX = 16 << 10 };
+
+const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2] = {
+    {"--collateral", "DIR"}, {"--pcs", "URL"},          {"--pcs-root-crl", "URL"},
+    {"--kds", "URL"},        {"--tcb-update", "WHICH"}, {"--vendor-ca", "FILE"}};
+
+void machine_cas_specs(const char *values[static MACHINE_CAS_OPTIONS],
+                       struct option_spec specs[static OPTIONS_MAX])
+{
+    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+        const char *name = machine_cas_options[i][0] + strlen("--");
+        struct option_spec *s = specs;
+
+        while (s->name != NULL && strcmp(s->name, name) != 0) {
+            s++;
+        }
+        if (s->name == NULL) {
+            *s = (struct option_spec){.name = name,
+                                      .value_name = machine_cas_options[i][1],
+                                      .help = "as for avocado-cas",
+                                      .kind = OPTION_TEXT,
+                                      .to = &values[i]};
+        }
+    }
+}
+
+void machine_cas_wishes(const char *const values[static MACHINE_CAS_OPTIONS], json_t *wishes)
+{
+    for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+        if (values[i] != NULL) {
+            (void)json_object_set_new(wishes, machine_cas_options[i][0] + strlen("--"),
+                                      json_string(values[i]));
+        }
+    }
+}
+
+/* Without a TEE, a machine proves itself with these files: {name: base64}. NULL: unreadable. */
+static json_t *read_platform(const struct machine *m)
+{
+    int fd = openat(m->fd, "sw/platform", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *d = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *e;
+    json_t *files;
+
+    if (d == NULL) {
+        return NULL;
+    }
+    files = json_object();
+    while ((e = readdir(d)) != NULL) {
+        uint8_t *p = NULL;
+        size_t n = 0;
+
+        if (e->d_name[0] != '.' && slurp_at(fd, e->d_name, FILE_MAX, &p, &n) == SLURP_OK) {
+            char *text = evidence_base64((struct bytes){p, n});
+
+            (void)json_object_set_new(files, e->d_name, json_string(text));
+            free(text);
+            free(p);
+        }
+    }
+    (void)closedir(d);
+    return files;
+}
+
+/* What only a running CAS can be told: the end of the founding. */
+static enum err set_up(struct machine *m, const struct cas_link *cas, struct explain *why)
+{
+    json_t *seconds = json_object_get(m->settings, "replace-after"), *answer = NULL;
+    bool is_software = machine_text(m, "accept") == NULL;
+    char line[128];
+
+    if (seconds != NULL) {
+        const struct cas_link_ask ask = {
+            "POST", "/v1/member", json_pack("{s:s,s:O}", "do", "replace-after", "seconds", seconds),
+            MACHINE_ANSWER_MS};
+
+        TRY(cas_link_call(cas, &ask, &answer, why));
+        json_decref(answer);
+    }
+    TRY(invite_make(cas,
+                    json_pack("{s:b,s:b,s:b,s:i,s:i,s:o}", "cas", true, "machines", true, "clients",
+                              true, "uses", INVITE_USES, "valid_s", INVITE_VALID_S, "platform",
+                              is_software ? read_platform(m) : json_null()),
+                    &answer, why));
+    (void)snprintf(line, sizeof(line), "%s\n", field_text(answer, "invite"));
+    json_decref(answer);
+    TRY(machine_write(m, "invite", line, strlen(line), why));
+    return machine_write(m, "cas/founded", "", 0, why);
+}
+
+/* CAS-4: where there ever was a cluster, a missing state is no reason for a new one. */
+bool machine_cas_is_new(const struct machine *m)
+{
+    return !machine_has(m, "ca/ca.crt") && !machine_has(m, "cas/cas.db") &&
+           !machine_has(m, RECOVER_FILE);
+}
+
+RESULT machine_cas_step(struct supervision *v, void *machine, struct explain *why)
+{
+    struct machine *m = machine;
+    struct service *process;
+    struct cas_link cas;
+    enum err err;
+
+    TRY(supervision_service(v, NODE_CAS, &process, why));
+    if (machine_has(m, "cas/cas.db.removed") && !machine_has(m, RECOVER_FILE)) {
+        v->is_over = m->is_removed = true;
+        return OK;
+    }
+    recover_hurry(process);
+    if (service_is_due(process)) {
+        struct node_words w = {.start = {.dir = m->fd}};
+        bool founds = machine_cas_is_new(m);
+        struct https_peer at;
+
+        TRY(https_peer_parse(machine_cas_address(m), &at, why));
+        node_words_cas(process->program, machine_text(m, "listen"), founds, &w);
+        node_words_add(&w, "--name", at.host);
+        node_words_add(&w, "--address", machine_text(m, "address"));
+        if (founds && machine_text(m, "recovery-keys") != NULL) {
+            node_words_replace(&w, "--recovery-keys", "holders.pub");
+            node_words_add(&w, "--recovery-need", machine_text(m, "recovery-need"));
+        }
+        node_words_replace(&w, "--evidence", machine_text(m, "evidence"));
+        for (size_t i = 0; i < MACHINE_CAS_OPTIONS; i++) {
+            node_words_add(&w, machine_cas_options[i][0],
+                           machine_text(m, machine_cas_options[i][0] + strlen("--")));
+        }
+        service_start(process, &w);
+        return OK;
+    }
+    if (machine_has(m, "cas/founded") || !machine_has(m, "ca/ca.crt")) {
+        return recover_inherit(m, why);
+    }
+    TRY(machine_link(m, "owner.key", &cas, why));
+    err = set_up(m, &cas, why);
+    cas_link_close(&cas);
+    return err;
+}
+
+static void print_next_steps(const struct machine *m, const json_t *health)
+{
+    char quoted[CLI_QUOTED_MAX];
+    const char *cas = cli_quote(machine_cas_address(m), quoted), *invite = "INVITE";
+    uint8_t *text = NULL;
+    size_t n = 0;
+
+    /* What a unit or container prints goes to logs that many can read. */
+    if (!m->is_foreground && slurp_at(m->fd, "invite", FILE_MAX, &text, &n) == SLURP_OK) {
+        text[strcspn((const char *)text, "\n")] = '\0';
+        invite = (const char *)text;
+    }
+    cli_print("On each of %lld or more machines:\n"
+              "  avocado join %s --invite %s%s\n"
+              "On two more, so that the CAS survives a loss: the same with --cas.\n"
+              "Then for each client:\n"
+              "  avocado login %s --invite %s\n"
+              "The invite is in %s/invite. Keep it secret: for 24 hours it lets anybody in.\n",
+              (long long)field_number(health, "vacancies"), cas, invite,
+              machine_text(m, "accept") == NULL ? "" : " --evidence KIND", cas, invite, m->path);
+    free(text);
+}
+
+static bool is_protected(const struct machine *m)
+{
+    const char *evidence = machine_text(m, "evidence");
+
+    return evidence != NULL && strncmp(evidence, "software", strlen("software")) != 0;
+}
+
+RESULT machine_cas_announce(const struct machine *m, struct explain *why)
+{
+    json_t *health = NULL;
+
+    if (!machine_has(m, "cas/founded")) {
+        explain(why, "the CAS has not made the first invite yet");
+        return ERR_UNAVAILABLE;
+    }
+    TRY(machine_health(m, &health, why));
+    if (machine_seat(m, health) == NULL) {
+        explain(why, "the other members of the CAS do not reach this one at %s yet",
+                machine_cas_address(m));
+        json_decref(health);
+        return ERR_UNAVAILABLE;
+    }
+    if (m->cli->json) {
+        cli_json_print(json_pack(
+            "{s:s,s:s,s:o?,s:b}", "status", "OK", "cas", machine_cas_address(m), "invite_file",
+            machine_has(m, "invite") ? json_sprintf("%s/invite", m->path) : NULL, "protected",
+            is_protected(m)));
+    } else {
+        cli_print("The CAS serves at %s.%s\n", machine_cas_address(m),
+                  is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
+        quorum_print(health);
+        if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {
+            print_next_steps(m, health);
+        }
+    }
+    json_decref(health);
+    return OK;
+}

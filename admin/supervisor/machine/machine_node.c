@@ -1,0 +1,301 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/machine/machine.h"
+
+#include "os/json_field.h"
+#include "os/net/probe.h"
+#include "trusted/config/explain.h"
+#include "trusted/evidence/evidence.h"
+
+#include <netdb.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { RETRY_MS = 400, CHECK_MS = 5000 };
+
+/* ---- the address ---- */
+
+static bool to_literal(const struct sockaddr *a, socklen_t n, char to[static HOST_MAX_LEN + 1])
+{
+    return getnameinfo(a, n, to, HOST_MAX_LEN + 1, NULL, 0, NI_NUMERICHOST) == 0;
+}
+
+/* Ours on the way to the CAS. Connecting a datagram socket sends nothing. */
+static bool find_route(const char *cas, char to[static HOST_MAX_LEN + 1])
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
+    struct addrinfo *a = NULL;
+    struct sockaddr_storage own;
+    socklen_t n = sizeof(own);
+    bool found;
+    int fd;
+
+    if (getaddrinfo(cas, "9", &hints, &a) != 0) {
+        return false;
+    }
+    fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    found = fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) == 0 &&
+            getsockname(fd, (struct sockaddr *)&own, &n) == 0 &&
+            to_literal((struct sockaddr *)&own, n, to);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    freeaddrinfo(a);
+    return found;
+}
+
+static bool is_loopback(const char *literal)
+{
+    return strncmp(literal, "127.", 4) == 0 || strcmp(literal, "::1") == 0;
+}
+
+/* Of several addresses of a name the present one stays: a move costs a copy of all data. Loopback
+ * is passed over because many systems map their own name to it. */
+static enum err resolve(const struct machine *m, const char *route,
+                        char to[static HOST_MAX_LEN + 1], struct explain *why)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
+    const char *name = machine_text(m, "address");
+    struct addrinfo *list = NULL;
+    int code = getaddrinfo(name, NULL, &hints, &list);
+
+    if (code != 0) {
+        explain(why, "--address %s: %s", name, gai_strerror(code));
+        return ERR_UNAVAILABLE;
+    }
+    to[0] = '\0';
+    for (const struct addrinfo *a = list; a != NULL; a = a->ai_next) {
+        char one[HOST_MAX_LEN + 1];
+
+        if (to_literal(a->ai_addr, a->ai_addrlen, one) &&
+            (!is_loopback(one) || is_loopback(route)) &&
+            (to[0] == '\0' || strcmp(one, m->address) == 0)) {
+            memcpy(to, one, sizeof(one));
+        }
+    }
+    freeaddrinfo(list);
+    explain(why, "--address %s is loopback here, where no other machine reaches this one", name);
+    return to[0] == '\0' ? ERR_USAGE : OK;
+}
+
+/* The name of the member that we joined at may be gone with its machine. */
+static bool find_any_route(const struct https_peer *cas, char to[static HOST_MAX_LEN + 1])
+{
+    char list[HTTPS_MEMBERS_MAX], *rest = list, *word;
+    bool found = find_route(cas->host, to);
+    struct https_peer other;
+    struct explain why;
+
+    memcpy(list, cas->members, sizeof(list));
+    while (!found && (word = strsep(&rest, ",")) != NULL) {
+        found = https_peer_parse(word, &other, &why) == OK && find_route(other.host, to);
+    }
+    return found;
+}
+
+RESULT machine_find_address(const struct machine *m, const struct https_peer *cas,
+                            char to[static HOST_MAX_LEN + 1], struct explain *why)
+{
+    char route[HOST_MAX_LEN + 1];
+
+    if (!find_any_route(cas, route)) {
+        explain(why, "the CAS's host %s has no address, or no route leads there", cas->host);
+        return ERR_UNAVAILABLE;
+    }
+    if (machine_text(m, "address") != NULL) {
+        return resolve(m, route, to, why);
+    }
+    /* Routes and temporary addresses change; that is no reason to leave one that we still have. */
+    if (m->replica_runs && m->address[0] != '\0' &&
+        probe_ports(&(struct probe){.address = m->address}, why->text, sizeof(why->text))) {
+        memcpy(route, m->address, sizeof(route));
+    }
+    memcpy(to, route, sizeof(route));
+    return OK;
+}
+
+/* ---- enrolment ---- */
+
+RESULT machine_write_platform(const struct machine *m, json_t *files, struct explain *why)
+{
+    enum err err = ERR_POLICY;
+    const char *name;
+    json_t *text;
+
+    explain(why, "the CAS has no software evidence for this machine; give --evidence");
+    json_object_foreach(files, name, text)
+    {
+        char path[128];
+        size_t n = 0;
+        uint8_t *p = json_is_string(text)
+                         ? evidence_unbase64(json_string_value(text), json_string_length(text), &n)
+                         : NULL;
+
+        (void)snprintf(path, sizeof(path), "sw/platform/%s", name);
+        err = p == NULL || strchr(name, '/') != NULL ? ERR_MALFORMED
+                                                     : machine_write(m, path, p, n, why);
+        free(p);
+        TRY(err);
+    }
+    return err;
+}
+
+static enum err take_answer(struct machine *m, json_t *answer, struct explain *why)
+{
+    const char *ca = field_text(answer, "ca");
+
+    m->is_removed = field_flag(answer, "removed");
+    if (m->is_removed) {
+        return OK;
+    }
+    TRY(machine_write(m, "ca/ca.crt", ca, strlen(ca), why)); /* CAS-41 */
+    https_members_write(field_text(answer, "cas_addresses"), m->fd, "ca/ca.crt");
+    if (machine_text(m, "evidence") == NULL) {
+        TRY(machine_write_platform(m, json_object_get(answer, "platform"), why));
+    }
+    (void)json_object_set(m->settings, "node", json_object_get(answer, "node"));
+    (void)json_object_set_new(m->settings, "enrolled", json_true());
+    return machine_save(m, why);
+}
+
+/* Free ports also show that no former replica runs here, whatever became of its record. A replica
+ * that runs is given up only for an address that this machine has. With DPDK the kernel may not
+ * have the address before the replica runs. */
+static enum err check_ports(const struct machine *m, const char *address, struct explain *why)
+{
+    const char *listen_at = machine_text(m, "listen");
+    struct probe p = {.address = listen_at != NULL ? listen_at : address};
+
+    if (field_is(m->settings, "io", "dpdk")) {
+        p.address = strchr(address, ':') == NULL ? "0.0.0.0" : "::";
+    }
+    if (!m->replica_runs) {
+        p.tcp = p.udp = machine_listen_port(m);
+        p.udp_n = (uint32_t)field_number(m->settings, "shards");
+    }
+    return probe_ports(&p, why->text, sizeof(why->text)) ? OK : ERR_IO;
+}
+
+RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
+                      struct explain *why)
+{
+    const char *evidence = machine_text(m, "evidence");
+    uint16_t port = (uint16_t)field_number(m->settings, "port");
+    bool runs = m->replica_runs;
+    char address[HOST_MAX_LEN + 1];
+    struct cas_link_ask ask = {"POST", "/v1/enroll", NULL, MACHINE_ANSWER_MS};
+    struct cas_link cas;
+    json_t *answer = NULL;
+    enum err err;
+
+    TRY(runs ? machine_link_kept(m, &cas, why) : machine_link(m, "machine.key", &cas, why));
+    err = machine_find_address(m, &cas.at, address, why);
+    err = err == OK ? check_ports(m, address, why) : err;
+    if (err == OK) {
+        ask.body = json_pack("{s:s*,s:I,s:s,s:i,s:i,s:b}", "invite", invite, "node",
+                             (json_int_t)machine_number(m), "address", address, "control_port",
+                             (int)port, "data_port", (int)port, "runs", runs);
+        if (evidence != NULL) {
+            (void)json_object_set_new(ask.body, "evidence",
+                                      json_stringn(evidence, strcspn(evidence, ":")));
+        }
+        err = cas_link_call(&cas, &ask, &answer, why);
+    }
+    if (err == OK) {
+        memcpy(m->address, address, sizeof(address));
+        *ret_may_start = field_flag(answer, "may_start");
+        err = take_answer(m, answer, why);
+    }
+    json_decref(answer);
+    cas_link_close(&cas);
+    return err;
+}
+
+/* ---- the processes ---- */
+
+static void start_las(const struct machine *m, struct service *las)
+{
+    struct node_words w = {.start = {.dir = m->fd}};
+    char name[32];
+
+    (void)snprintf(name, sizeof(name), "las.node-%u", machine_number(m));
+    node_words_las(las->program, machine_text(m, "cas"), name, &w);
+    service_start(las, &w);
+}
+
+/* A replica that was moved, evicted or removed hears that from the CAS and ends (CAS-67). */
+RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
+{
+    struct machine *m = machine;
+    struct service *las, *replica;
+    bool is_due, las_is_due, may_start = false;
+    enum err err;
+
+    TRY(supervision_service(v, machine_number(m), &replica, why));
+    TRY(supervision_service(v, NODE_LAS, &las, why));
+    m->replica_runs = service_runs(replica);
+    is_due = service_is_due(replica);
+    /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
+    las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
+                 service_is_due(las);
+    if (cli_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
+        return OK;
+    }
+    err = machine_enroll(m, NULL, &may_start, why);
+    m->asked_at_ms = cli_now_ms();
+    TRY(err);
+    if (m->is_removed) {
+        m->is_removed = !m->replica_runs; /* others may still copy from it */
+        v->is_over = m->is_removed;
+        return OK;
+    }
+    if (las_is_due) {
+        start_las(m, las);
+    }
+    return is_due && may_start ? machine_start_replica(m, replica, why) : OK;
+}
+
+static void print_node(const struct machine *m, const json_t *health, const char *does)
+{
+    if (m->cli->json) {
+        cli_json_print(json_pack(
+            "{s:s,s:I,s:b,s:s,s:I}", "status", "OK", "node", (json_int_t)machine_number(m), "ready",
+            field_flag(machine_in_health(m, health), "ready"), "state", field_text(health, "state"),
+            "vacancies", (json_int_t)field_number(health, "vacancies")));
+    } else {
+        cli_print("Node %u %s: %s.\n", machine_number(m), does, field_text(health, "advice"));
+    }
+}
+
+RESULT machine_node_announce(const struct machine *m, struct explain *why)
+{
+    /* Looked at first: until our replica is started, the CAS may speak of the one before. */
+    bool runs = node_process_peek(m->fd, machine_number(m)).state == NODE_ALIVE;
+    json_t *health = NULL;
+    const json_t *node;
+    enum err err = OK;
+    char last[256];
+
+    TRY(machine_health(m, &health, why));
+    node = machine_in_health(m, health);
+    if (field_number(health, "vacancies") > 0) {
+        print_node(m, health, "has its place, and starts by itself");
+    } else if (runs && field_flag(node, "live") && !field_flag(node, "copying") &&
+               field_flag(node, "ready") == field_is(node, "role", "voter")) {
+        print_node(m, health, field_flag(node, "ready") ? "votes" : "stands by");
+    } else if (field_is(health, "state", "lost")) {
+        explain(why, "%s", field_text(health, "advice"));
+        err = ERR_LOST;
+    } else {
+        node_process_last_words(m->fd, runs ? machine_number(m) : NODE_SUPERVISOR, last,
+                                sizeof(last));
+        explain(why, "node %u %s; the cluster is %s, and the log ends with: %s", machine_number(m),
+                field_flag(node, "live")
+                    ? "is still copying, or does not reach the others by TCP and UDP"
+                    : "has not joined yet",
+                field_text(health, "state"), last);
+        err = ERR_UNAVAILABLE;
+    }
+    json_decref(health);
+    return err;
+}

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/machine/machine.h"
+
+#include "admin/status_health.h"
+#include "admin/supervisor/io_kind.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/pidfd.h>
+
+enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
+
+int machine_status(struct machine *m, const void *unused)
+{
+    struct explain why = {{0}};
+    json_t *health = NULL;
+    enum err err = machine_health(m, &health, &why);
+    int code;
+
+    (void)unused;
+    if (err != OK) {
+        return cli_fail(m->cli, CLI_UNAVAILABLE, err_name(err),
+                        "%s The nodes serve without it: 'avocado status --cluster FILE' asks them",
+                        why.text);
+    }
+    code = status_health_show(m->cli, health);
+    json_decref(health);
+    return code;
+}
+
+RESULT machine_check_spare(const struct machine *m, struct explain *why)
+{
+    json_t *health = NULL;
+    struct explain silent;
+    bool can;
+
+    if (m->is_cas || node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
+        return OK;
+    }
+    can = machine_health(m, &health, &silent) == OK &&
+          (!field_is(machine_in_health(m, health), "role", "voter") ||
+           (field_is(health, "state", "whole") && field_number(health, "replication_factor") > 1));
+    explain(why,
+            "node %u keeps running, because data could end with it: %s; see 'avocado "
+            "status', and 'avocado down --help'",
+            machine_number(m),
+            health == NULL ? "the CAS does not answer" : "the cluster cannot spare a replica now");
+    json_decref(health);
+    return can ? OK : ERR_POLICY;
+}
+
+static enum err stop(const struct machine *m, bool at_once, struct explain *why)
+{
+    const uint32_t number = machine_number(m);
+    struct node_process p;
+
+    TRY(at_once ? OK : machine_check_spare(m, why));
+    p = node_process_find(m->fd, NODE_SUPERVISOR);
+    if (p.state == NODE_ALIVE) {
+        (void)pidfd_send_signal(p.pidfd, at_once ? SIGINT : SIGTERM, NULL, 0);
+        (void)poll(&(struct pollfd){p.pidfd, POLLIN, 0}, 1, LEAVE_MS);
+        node_process_close(&p);
+    }
+    if (machine_is_supervised(m)) {
+        explain(why, "the supervisor of %s does not end; if it runs in a container, stop that",
+                m->path);
+        return ERR_BUSY;
+    }
+    /* A supervisor that was killed has left its children running. */
+    p = node_process_find(m->fd, number);
+    (void)node_process_stop(m->fd, &p, &number, 1, STOP_MS);
+    node_process_stop_services(m->fd, STOP_MS);
+    return OK;
+}
+
+static int done(const struct machine *m, const char *text)
+{
+    if (m->cli->json) {
+        cli_json_print(json_pack("{s:s,s:s}", "status", "OK", "what", text));
+    } else {
+        cli_print("%s\n", text);
+    }
+    return CLI_OK;
+}
+
+int machine_down(struct machine *m, const void *at_once)
+{
+    struct explain why = {{0}};
+    enum err err = stop(m, *(const bool *)at_once, &why);
+
+    if (err != OK) {
+        return cli_fail_err(m->cli, err, why.text);
+    }
+    return done(m, m->is_cas
+                       ? "the CAS is stopped: nodes serve on, but none can start until 'avocado "
+                         "init' is given again"
+                       : "this node is stopped; 'avocado join' brings it back");
+}
+
+static bool is_managed(const struct machine *m)
+{
+    return machine_has(m, "run/foreground") && machine_is_supervised(m);
+}
+
+int machine_restart(struct machine *m, const void *program)
+{
+    struct explain why = {"this machine runs with --foreground: restart its unit or container, "
+                          "while 'avocado status' says whole"};
+    enum err err = is_managed(m) ? ERR_USAGE : stop(m, false, &why);
+
+    return err == OK ? machine_start(m, program) : cli_fail_err(m->cli, err, why.text);
+}
+
+/* ---- upgrades ---- */
+
+/* The owner's step holds the level. Without that step the new programs would be refused. */
+static enum err check_target(const struct machine *m, const struct release *target,
+                             struct explain *why)
+{
+    json_t *health = NULL;
+    enum err err = ERR_POLICY;
+
+    TRY(machine_health(m, &health, why));
+    if (!levels_include(target->levels, (uint32_t)field_number(health, "level"))) {
+        explain(why, "release %s does not know the level of this cluster", target->version);
+    } else if (!field_flag(health, "level_held")) {
+        explain(why,
+                "no upgrade is under way; give this command in the folder of 'avocado init' first");
+    } else {
+        err = OK;
+    }
+    json_decref(health);
+    return err;
+}
+
+int machine_upgrade(struct machine *m, const void *folder)
+{
+    struct explain why = {{0}};
+    char program[PATH_MAX + 16];
+    struct release target;
+    enum err err =
+        release_inspect(folder, io_is_split(field_text(m->settings, "io")), &target, &why);
+
+    err = err == OK ? check_target(m, &target, &why) : err;
+    if (err != OK) {
+        return cli_fail_err(m->cli, err, why.text);
+    }
+    (void)snprintf(program, sizeof(program), "%s/avocado", target.folder);
+    return machine_restart(m, program);
+}

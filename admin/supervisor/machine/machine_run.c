@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/machine/machine.h"
+
+#include "admin/supervisor/backup_schedule.h"
+#include "admin/supervisor/machine/recover.h"
+#include "trusted/config/explain.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { LOOK_MS = 100, READY_MS = 60000 };
+
+static enum err announce(const struct machine *m, struct explain *why)
+{
+    enum err err = m->is_cas ? machine_cas_announce(m, why) : machine_node_announce(m, why);
+
+    (void)fflush(stdout);
+    return err;
+}
+
+/* In the foreground no command waits beside the supervisor, so it tells the user itself. */
+static enum err announce_once(struct supervision *v, void *machine, struct explain *why)
+{
+    struct machine *m = machine;
+
+    (void)v;
+    m->is_announced = m->is_announced || announce(m, why) == OK;
+    return OK;
+}
+
+static enum err run(struct machine *m, struct supervision *v, struct explain *why)
+{
+    uint64_t backup_asked_ms = cli_now_ms();
+    struct service *unused;
+    int heard;
+
+    /* Without its program the machine cannot do its part, and trying again would not help. */
+    TRY(supervision_service(v, machine_number(m), &unused, why));
+    supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
+    supervision_add(v, machine_programs_step, m);
+    if (machine_has(m, "owner.key") || machine_has(m, RECOVER_HEIR)) {
+        supervision_add(v, backup_duty, &backup_asked_ms);
+    }
+    if (m->is_foreground) {
+        (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
+        TRY(machine_write(m, "run/foreground", "", 0, why));
+        supervision_add(v, announce_once, m);
+        supervision_add(v, machine_notify, m);
+        node_process_choose_log();
+    }
+    heard = supervision_run(v);
+    if (supervision_stop(v, heard == SIGTERM || m->programs.is_ordered) && m->programs.is_ordered) {
+        return machine_programs_switch(m, why);
+    }
+    (void)unlinkat(m->fd, "run/supervisor.pid", 0);
+    return OK;
+}
+
+int machine_supervise(struct machine *m, const void *unused)
+{
+    struct supervision *v = NULL;
+    struct explain why = {{0}};
+    enum err err = supervision_open(m->fd, &v, &why);
+
+    (void)unused;
+    /* After machine_programs_switch we are still the process of a unit or container. */
+    m->is_foreground = m->is_foreground || machine_has(m, "run/foreground");
+    err = err == OK ? run(m, v, &why) : err;
+    supervision_close(v);
+    if (m->is_removed) {
+        char title[24];
+
+        return cli_fail(m->cli, CLI_REFUSED, "REMOVED",
+                        "%s was removed from the cluster, or another machine has its place; "
+                        "to come back, join with an invite and another --dir",
+                        node_process_title(machine_number(m), title));
+    }
+    return err == OK ? CLI_OK : cli_fail_err(m->cli, err, why.text);
+}
+
+/* ---- in the background ---- */
+
+RESULT machine_launch(const struct machine *m, const char *program, struct node_process *ret,
+                      struct explain *why)
+{
+    const uint32_t parts[] = {machine_number(m), NODE_LAS};
+    char own[PATH_MAX];
+    const struct node_start s = {.dir = m->fd,
+                                 .program = program == NULL ? own : program,
+                                 .node = NODE_SUPERVISOR,
+                                 .argv = {"avocado", "supervise", "--dir", m->path}};
+
+    if (!cli_find_program("avocado", own)) {
+        explain(why, "this program does not find itself under the name avocado");
+        return ERR_IO;
+    }
+    for (size_t i = 0; i < 2; i++) { /* records from before a reboot are no failures of now */
+        struct node_process p = node_process_peek(m->fd, parts[i]);
+
+        if (p.state == NODE_DEAD) {
+            (void)node_process_stop(m->fd, &p, &parts[i], 1, 0);
+        }
+    }
+    (void)unlinkat(m->fd, "run/foreground", 0);
+    return node_process_start(&s, ret, why);
+}
+
+static bool has_failed(const struct machine *m, uint32_t number, struct explain *why)
+{
+    char last[400], title[24];
+
+    if (node_process_peek(m->fd, number).state != NODE_DEAD) {
+        return false;
+    }
+    node_process_last_words(m->fd, number, last, sizeof(last));
+    explain(why, "%s ended: %s", node_process_title(number, title), last);
+    return last[0] != '\0';
+}
+
+static int await(const struct machine *m, const struct node_process *supervisor)
+{
+    uint64_t until_ms = cli_now_ms() + (m->cli->timeout_ms == 0 ? READY_MS : m->cli->timeout_ms);
+    struct pollfd ended = {.fd = supervisor->pidfd, .events = POLLIN};
+    struct explain why = {{0}};
+    enum err err = ERR_UNAVAILABLE;
+    int status = 0;
+
+    while (err == ERR_UNAVAILABLE && cli_now_ms() < until_ms) {
+        if (poll(&ended, 1, LOOK_MS) == 1) {
+            (void)waitpid(supervisor->pid, &status, 0);
+            node_process_last_words(m->fd, NODE_SUPERVISOR, why.text, sizeof(why.text));
+            return cli_fail(
+                m->cli, WEXITSTATUS(status) == CLI_REFUSED ? CLI_REFUSED : CLI_UNAVAILABLE, "ENDED",
+                "the supervisor ended: %s",
+                why.text[0] == '\0' ? "it could not write its log; is the disk full?" : why.text);
+        }
+        err = announce(m, &why);
+        if (err != OK &&
+            (has_failed(m, NODE_LAS, &why) || has_failed(m, machine_number(m), &why))) {
+            break;
+        }
+    }
+    return err == OK ? CLI_OK
+                     : cli_fail(m->cli, CLI_UNAVAILABLE, err_name(err),
+                                "%s. The supervisor keeps trying; see %s/log", why.text, m->path);
+}
+
+int machine_start(struct machine *m, const char *program)
+{
+    struct node_process supervisor = {.pidfd = -1};
+    struct explain why = {{0}};
+    int code;
+
+    if (m->is_foreground) {
+        return machine_supervise(m, NULL);
+    }
+    if (!machine_is_supervised(m) && machine_launch(m, program, &supervisor, &why) != OK) {
+        return cli_fail_err(m->cli, ERR_IO, why.text);
+    }
+    code = await(m, &supervisor);
+    node_process_close(&supervisor);
+    return code;
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_SUPERVISOR_ROOM_H
+#define ADMIN_SUPERVISOR_ROOM_H
+
+/* Whether a machine, or a container, has the memory that a cluster on it takes. Replicas map memory
+ * and touch it with use, so one that is too large starts well and is killed by the kernel later. */
+
+#include "os/quota.h"
+#include "trusted/config/cluster.h"
+
+struct room_wishes {
+    bool host_memory; /* somebody asked for this much host memory */
+    bool files;       /* which lies in files, and is not counted */
+};
+
+/* UNAVAILABLE: *why says how much is needed. A host memory that nobody asked for is made to fit;
+ * what is worth a line is in *note, else that is empty. */
+RESULT room_check(const struct quota *q, const struct room_wishes *w, struct cluster *c,
+                  struct explain *note, struct explain *why);
+
+enum { ROOM_SIZE = 24 };
+/* "94 MiB", "1.5 GiB". */
+const char *room_size(uint64_t bytes, char to[static ROOM_SIZE]);
+
+#endif

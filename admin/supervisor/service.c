@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/service.h"
+
+#include "admin/cli.h"
+#include "os/log.h"
+#include "trusted/config/explain.h"
+
+#include <poll.h>
+#include <sys/pidfd.h>
+
+enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7 };
+
+RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why)
+{
+    const char *program = node_process_program(number);
+
+    if (!cli_find_program(program, v->program)) {
+        explain(why, "%s is not beside this program", program);
+        return ERR_IO;
+    }
+    v->dir = dir;
+    v->number = number;
+    v->process = node_process_find(dir, number);
+    return OK;
+}
+
+void service_close(struct service *v)
+{
+    if (v->number != 0) {
+        node_process_close(&v->process);
+        *v = (struct service){0};
+    }
+}
+
+static void pause_after_end(struct service *v)
+{
+    v->start_at_ms = cli_now_ms();
+    if (v->is_leaving || v->start_at_ms - v->started_at_ms >= AT_ONCE_MS) {
+        v->ended_at_once = 0;
+        return;
+    }
+    v->start_at_ms += (uint64_t)PAUSE_MS << v->ended_at_once;
+    v->ended_at_once += v->ended_at_once < PAUSE_DOUBLINGS;
+}
+
+void service_reap(struct service *v)
+{
+    struct pollfd p = {.fd = v->process.pidfd, .events = POLLIN};
+    char why[NODE_END_TEXT], title[24];
+
+    if (!service_runs(v) || poll(&p, 1, 0) != 1) {
+        return;
+    }
+    node_process_reaped(v->dir, v->number, &v->process, why);
+    node_log(
+        v->is_leaving ? "info" : "warning", "%s ended%s: %s", node_process_title(v->number, title),
+        node_process_is_replica(v->number) && !v->is_leaving ? ", its memory is lost" : "", why);
+    pause_after_end(v);
+}
+
+bool service_runs(const struct service *v)
+{
+    return v->process.state == NODE_ALIVE;
+}
+
+bool service_is_due(const struct service *v)
+{
+    return !service_runs(v) && cli_now_ms() >= v->start_at_ms;
+}
+
+void service_start(struct service *v, const struct node_words *w)
+{
+    struct explain why = {{0}};
+    char title[24];
+
+    v->started_at_ms = cli_now_ms();
+    v->is_leaving = false;
+    if (node_process_start(&w->start, &v->process, &why) != OK) {
+        node_log("error", "%s", why.text);
+        pause_after_end(v);
+        return;
+    }
+    node_log("info", "%s started", node_process_title(v->number, title));
+}
+
+void service_signal(const struct service *v, int number)
+{
+    if (service_runs(v)) {
+        (void)pidfd_send_signal(v->process.pidfd, number, NULL, 0);
+    }
+}

@@ -1,0 +1,262 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/supervision.h"
+
+#include "common/check.h"
+#include "os/log.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { TURN_MS = 500, STOP_MS = 10000, LOCK_TRIES = 20, LOCK_PAUSE_US = 50000 };
+
+/* The lock is on a folder, so a full disk cannot refuse it. */
+static int open_lock(int dir)
+{
+    return openat(dir, "run", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+bool supervision_runs(int dir)
+{
+    int fd = open_lock(dir);
+    bool is_held = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is_held;
+}
+
+/* Tries for a moment, because supervision_runs holds the lock while it looks. */
+static bool take_lock(int fd)
+{
+    for (int i = 0; i < LOCK_TRIES; i++) {
+        if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+            return true;
+        }
+        (void)usleep(LOCK_PAUSE_US);
+    }
+    return false;
+}
+
+static int open_signals(void)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGHUP);
+    (void)sigprocmask(SIG_BLOCK, &set, NULL);
+    node_log_reopens();
+    return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+}
+
+RESULT supervision_open(int dir, struct supervision **ret, struct explain *why)
+{
+    struct supervision *v = calloc(1, sizeof(*v));
+    enum err err = ERR_IO;
+
+    if (v == NULL) {
+        explain(why, "out of memory");
+        return err;
+    }
+    v->dir = dir;
+    v->wait_ms = TURN_MS;
+    v->signals = open_signals();
+    v->lock = open_lock(dir);
+    if (v->signals < 0 || v->lock < 0) {
+        explain(why, "cannot open %s: %s", v->lock < 0 ? "run/" : "a signalfd", strerror(errno));
+    } else if (!take_lock(v->lock)) {
+        explain(why, "this folder has a supervisor already");
+        err = ERR_BUSY;
+    } else {
+        *ret = v;
+        return OK;
+    }
+    supervision_close(v);
+    return err;
+}
+
+void supervision_close(struct supervision *v)
+{
+    if (v == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        service_close(&v->services[i]);
+    }
+    if (v->signals >= 0) {
+        (void)close(v->signals);
+    }
+    if (v->lock >= 0) {
+        (void)close(v->lock);
+    }
+    free(v);
+}
+
+/* ---- for duties ---- */
+
+void supervision_add(struct supervision *v, supervision_duty step, void *ctx)
+{
+    CHECK(v->duties_n < SUPERVISION_DUTIES_MAX);
+    v->duties[v->duties_n].step = step;
+    v->duties[v->duties_n++].ctx = ctx;
+}
+
+RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,
+                           struct explain *why)
+{
+    struct service *vacant = NULL;
+
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        if (v->services[i].number == number) {
+            *ret = &v->services[i];
+            return OK;
+        }
+        if (vacant == NULL && v->services[i].number == 0) {
+            vacant = &v->services[i];
+        }
+    }
+    if (vacant == NULL) {
+        explain(why, "a supervisor keeps %d processes at most", SUPERVISION_SERVICES_MAX);
+        return ERR_FULL;
+    }
+    *ret = vacant;
+    return service_open(vacant, v->dir, number, why);
+}
+
+void supervision_wake_in(struct supervision *v, int ms)
+{
+    v->wait_ms = ms < v->wait_ms ? ms : v->wait_ms;
+}
+
+void supervision_wake_on(struct supervision *v, int fd, short events)
+{
+    CHECK(v->watched_n < SUPERVISION_WATCHED_MAX);
+    v->watched[v->watched_n++] = (struct pollfd){.fd = fd, .events = events};
+}
+
+bool supervision_woke_on(const struct supervision *v, int fd)
+{
+    for (size_t i = 0; i < v->woken_n; i++) {
+        if (v->woken[i].fd == fd) {
+            return v->woken[i].revents != 0;
+        }
+    }
+    return false;
+}
+
+/* ---- the loop ---- */
+
+static bool is_service(const struct supervision *v, pid_t pid)
+{
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        if (service_runs(&v->services[i]) && v->services[i].process.pid == pid) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void reap(struct supervision *v)
+{
+    siginfo_t ended = {0};
+
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        service_reap(&v->services[i]);
+    }
+    /* As process 1 of a container we also inherit what others leave behind. */
+    while (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid != 0 &&
+           !is_service(v, ended.si_pid)) {
+        (void)waitpid(ended.si_pid, NULL, 0);
+    }
+}
+
+static int hear_signals(const struct supervision *v)
+{
+    struct signalfd_siginfo heard;
+
+    while (read(v->signals, &heard, sizeof(heard)) == (ssize_t)sizeof(heard)) {
+        if (heard.ssi_signo != SIGHUP) {
+            return (int)heard.ssi_signo;
+        }
+        node_log_reopen();
+        for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+            node_process_rotate(&v->services[i].process);
+        }
+    }
+    return 0;
+}
+
+/* Returns SIGTERM or SIGINT if one came, else 0. */
+static int wait_for_turn(struct supervision *v)
+{
+    struct pollfd p[SUPERVISION_WATCHED_MAX + 1 + SUPERVISION_SERVICES_MAX];
+    nfds_t n = v->watched_n;
+
+    memcpy(p, v->watched, sizeof(v->watched));
+    p[n++] = (struct pollfd){.fd = v->signals, .events = POLLIN};
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        if (service_runs(&v->services[i])) {
+            p[n++] = (struct pollfd){.fd = v->services[i].process.pidfd, .events = POLLIN};
+        }
+    }
+    (void)poll(p, n, v->wait_ms);
+    memcpy(v->woken, p, sizeof(v->woken));
+    v->woken_n = v->watched_n;
+    v->watched_n = 0;
+    v->wait_ms = TURN_MS;
+    reap(v);
+    return hear_signals(v);
+}
+
+int supervision_run(struct supervision *v)
+{
+    int heard = 0;
+
+    while (heard == 0 && !v->is_over) {
+        for (size_t i = 0; i < v->duties_n; i++) {
+            struct explain why = {{0}};
+
+            if (v->duties[i].step(v, v->duties[i].ctx, &why) != OK &&
+                strcmp(why.text, v->duties[i].said.text) != 0) {
+                node_log("warning", "%s", why.text);
+                v->duties[i].said = why;
+            }
+        }
+        heard = v->is_over ? 0 : wait_for_turn(v);
+    }
+    return heard;
+}
+
+bool supervision_stop(struct supervision *v, bool in_order)
+{
+    node_log("info", "stopping");
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        struct service *replica = &v->services[i];
+
+        if (in_order && node_process_is_replica(replica->number)) {
+            replica->is_leaving = true;
+            service_signal(replica, SIGTERM);
+            while (in_order && service_runs(replica)) {
+                in_order = wait_for_turn(v) == 0;
+            }
+        }
+    }
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        struct service *child = &v->services[i];
+
+        if (child->number != 0) {
+            (void)node_process_stop(v->dir, &child->process, &child->number, 1, STOP_MS);
+        }
+    }
+    return in_order;
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_SUPERVISOR_SUPERVISION_H
+#define ADMIN_SUPERVISOR_SUPERVISION_H
+
+/*
+ * The supervisor of `avocado up`, `init` and `join`. It owns the child processes: it notices their
+ * end, makes them pause if they keep ending, passes SIGHUP on, and takes over those that an earlier
+ * supervisor left. What is to run, and with which words, is decided by duties. ADR 123
+ *
+ * To add a child, give it a row in `specials` (node_process.c), and supervision_add a duty that
+ * calls supervision_service, and then service_start if service_is_due.
+ */
+
+#include "admin/supervisor/service.h"
+
+#include <poll.h>
+
+enum {
+    SUPERVISION_SERVICES_MAX = 2 * CLUSTER_MAX + 8,
+    SUPERVISION_DUTIES_MAX = 12,
+    SUPERVISION_WATCHED_MAX = 2 * CLUSTER_MAX + 8,
+};
+
+struct supervision;
+
+/* Called in every turn, at least twice a second. An error is logged when its text is new. */
+typedef enum err (*supervision_duty)(struct supervision *v, void *ctx, struct explain *why);
+
+struct supervision {
+    int dir;      /* the folder; it stays the caller's */
+    bool is_over; /* a duty sets this to end the loop */
+    int lock, signals;
+    struct service services[SUPERVISION_SERVICES_MAX]; /* number 0 marks a free one */
+    struct {
+        supervision_duty step;
+        void *ctx;
+        struct explain said;
+    } duties[SUPERVISION_DUTIES_MAX];
+    size_t duties_n;
+    /* What the next wait is for, and what the last one found. */
+    struct pollfd watched[SUPERVISION_WATCHED_MAX], woken[SUPERVISION_WATCHED_MAX];
+    size_t watched_n, woken_n;
+    int wait_ms;
+};
+
+/* Whether a supervisor works in this folder, in whichever PID namespace. */
+bool supervision_runs(int dir);
+
+/* Locks the folder, and takes SIGTERM, SIGINT and SIGHUP. BUSY, IO */
+RESULT supervision_open(int dir, struct supervision **ret, struct explain *why);
+/* Leaves the children running. NULL is allowed. */
+void supervision_close(struct supervision *v);
+
+void supervision_add(struct supervision *v, supervision_duty step, void *ctx);
+/* Returns the signal that asked us to end, or 0 if a duty did. */
+int supervision_run(struct supervision *v);
+/* Ends all children. `in_order`: replicas may first wait until the others can do without them
+ * (MEM-14), unless a further signal arrives. False: not in order. */
+bool supervision_stop(struct supervision *v, bool in_order);
+
+/* The child of this number (node_process.h), valid until service_close. IO: no such program. */
+RESULT supervision_service(struct supervision *v, uint32_t number, struct service **ret,
+                           struct explain *why);
+
+/* These two bring the next turn forward; they count for one wait. */
+void supervision_wake_in(struct supervision *v, int ms);
+void supervision_wake_on(struct supervision *v, int fd, short events);
+bool supervision_woke_on(const struct supervision *v, int fd);
+
+#endif

@@ -1,0 +1,388 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/supervisor/supervisor.h"
+
+#include "admin/cli.h"
+#include "admin/durable.h"
+#include "admin/supervisor/backup_schedule.h"
+#include "admin/supervisor/io_kind.h"
+#include "admin/supervisor/local/up_gateway.h"
+#include "admin/supervisor/machine/machine.h"
+#include "os/json_field.h"
+#include "os/log.h"
+#include "trusted/register/keeping.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum {
+    TICK_MS = 15, /* while something changes */
+    TAKE_BACK_MS = 1000,
+    LEAVE_MS = 5000, /* who is no member any more stops by itself, or is stopped */
+};
+
+int supervisor_place(const struct supervisor *s, const struct supervised *m)
+{
+    return keeping_place(&s->cas.cluster, m->incarnation);
+}
+
+/* Returns how many. */
+static uint32_t processes(const struct supervisor *s, struct keeping_process ret[SUPERVISED_MAX])
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        const struct supervised *m = &s->members[i];
+
+        ret[i] = (struct keeping_process){m->node, m->incarnation, m->runs};
+    }
+    return s->n;
+}
+
+static struct supervised *find(struct supervisor *s, uint32_t incarnation)
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (s->members[i].incarnation == incarnation) {
+            return &s->members[i];
+        }
+    }
+    return NULL;
+}
+
+/* It has a place in the configuration, or a member that we still keep. */
+static bool is_in_use(const struct supervisor *s, uint32_t node)
+{
+    bool is = false;
+
+    for (uint32_t i = 0; i < s->cas.cluster.members_n; i++) {
+        is = is || s->cas.cluster.members[i].node == node;
+    }
+    for (uint32_t i = 0; i < s->n; i++) {
+        is = is || s->members[i].node == node;
+    }
+    return is;
+}
+
+static void forget(struct supervisor *s, struct supervised *m)
+{
+    struct service *service = m->service;
+
+    supervisor_link_close(m);
+    node_report_free(&m->report);
+    *m = s->members[--s->n];
+    s->members[s->n] = (struct supervised){0};
+    if (!is_in_use(s, service->number)) {
+        service_close(service);
+    }
+}
+
+/* ---- processes ---- */
+
+static void keep(struct supervisor *s, struct service *service, uint32_t incarnation)
+{
+    s->members[s->n++] = (struct supervised){.node = service->number,
+                                             .incarnation = incarnation,
+                                             .service = service,
+                                             .runs = service_runs(service),
+                                             .pid = service->process.pid,
+                                             .heard_at_ms = s->now_ms,
+                                             .link = {.fd = -1}};
+}
+
+/* Members of the configuration that is handed out and have no process: they begin now. */
+static enum err start_new(struct supervisor *s, struct explain *why)
+{
+    struct keeping_process known[SUPERVISED_MAX];
+    const struct cluster_member *m;
+
+    while (s->n < SUPERVISED_MAX &&
+           (m = keeping_to_start(&s->cas.cluster, known, processes(s, known))) != NULL) {
+        struct node_words w = {.start = {.dir = s->folder.fd}};
+        struct service *service;
+
+        TRY(supervision_service(s->supervision, m->node, &service, why));
+        if (service_runs(service)) { /* a former member, which an earlier supervisor left behind */
+            service_signal(service, SIGKILL);
+            break;
+        }
+        s->wishes.shards = s->cas.cluster.shards;
+        node_words_member(&s->wishes, m, &w);
+        service_start(service, &w);
+        keep(s, service, m->incarnation);
+    }
+    return OK;
+}
+
+static void note_ends(struct supervisor *s)
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct supervised *m = &s->members[i];
+
+        if (m->runs && !service_runs(m->service)) {
+            m->runs = false;
+            supervisor_link_close(m);
+        }
+    }
+}
+
+void supervisor_kill_lost(struct supervisor *s)
+{
+    const json_t *m;
+    size_t i;
+
+    json_array_foreach(json_object_get(s->cas.standing, "members"), i, m)
+    {
+        struct supervised *v =
+            find(s, (uint32_t)json_integer_value(json_object_get(m, "incarnation")));
+
+        if (json_is_true(json_object_get(m, "lost")) && v != NULL && v->runs) {
+            service_signal(v->service, SIGKILL);
+        }
+    }
+}
+
+void supervisor_tell_lost(struct supervisor *s, bool all)
+{
+    struct explain why = {{0}};
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct supervised *m = &s->members[i];
+
+        /* The CAS also hears of a former member's end: it may wait for that member's report. */
+        if (!m->runs && !m->is_told &&
+            (all || supervisor_place(s, m) < 0 || (s->restarts && service_is_due(m->service)))) {
+            m->is_told = supervisor_cas_order(s,
+                                              json_pack("{s:s,s:I}", "do", "lost", "incarnation",
+                                                        (json_int_t)m->incarnation),
+                                              NULL, &why) == OK;
+        }
+    }
+}
+
+/* Who is no member any more has a moment to find out and stop; the dead go at once. */
+static void dismiss(struct supervisor *s)
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct supervised *m = &s->members[i];
+
+        if (supervisor_place(s, m) >= 0) {
+            continue;
+        }
+        if (!m->runs) {
+            if (m->is_told) {
+                forget(s, m);
+                i--;
+            }
+        } else if (m->gone_at_ms == 0) {
+            m->gone_at_ms = s->now_ms + LEAVE_MS;
+            m->service->is_leaving = true;
+        } else if (s->now_ms >= m->gone_at_ms) {
+            service_signal(m->service, SIGKILL);
+        }
+    }
+}
+
+/* Takes over the members that run. One that has joined and has no process has lost its memory; one
+ * that has not begins now. */
+static enum err adopt(struct supervisor *s, struct explain *why)
+{
+    const json_t *o;
+    size_t i;
+
+    json_array_foreach(json_object_get(s->cas.standing, "members"), i, o)
+    {
+        uint32_t incarnation = (uint32_t)field_number(o, "incarnation");
+        struct service *service;
+
+        TRY(supervision_service(s->supervision, (uint32_t)field_number(o, "node"), &service, why));
+        if (find(s, incarnation) == NULL && (service_runs(service) || field_flag(o, "joined"))) {
+            keep(s, service, incarnation);
+        }
+    }
+    s->adopted = true;
+    return OK;
+}
+
+/* CAS-65: once the process of an evicted node is gone, the node comes back, as a machine would. */
+static enum err take_back(struct supervisor *s, struct explain *why)
+{
+    json_int_t node =
+        json_integer_value(json_array_get(json_object_get(s->cas.standing, "absent"), 0));
+
+    if (node == 0 || !s->restarts || s->now_ms < s->take_back_at_ms ||
+        is_in_use(s, (uint32_t)node)) {
+        return OK;
+    }
+    s->take_back_at_ms = s->now_ms + TAKE_BACK_MS;
+    return supervisor_cas_order(s, json_pack("{s:s,s:I}", "do", "add", "node", node), NULL, why);
+}
+
+RESULT supervisor_progress(struct supervisor *s, struct explain *why)
+{
+    if (s->cas.cluster.epoch == 0) {
+        return OK; /* the CAS has not said anything yet */
+    }
+    if (!s->adopted) {
+        if (!s->is_new) {
+            supervisor_service_measure(s);
+        }
+        TRY(adopt(s, why));
+        supervisor_tell_lost(s, durable_has_disks(s->folder.fd)); /* also with --restart no */
+    }
+    if (s->cas.is_up) {
+        supervisor_tell_lost(s, false);
+    }
+    dismiss(s);
+    TRY(start_new(s, why));
+    return s->cas.is_up ? take_back(s, why) : OK;
+}
+
+/* ---- one turn ---- */
+
+static bool is_quiet(const struct supervisor *s)
+{
+    return supervisor_cas_is_quiet(s) && service_runs(s->cas_service) &&
+           service_runs(s->las_service);
+}
+
+static enum err step(struct supervision *v, void *supervisor, struct explain *why)
+{
+    struct supervisor *s = supervisor;
+    bool urgent = !is_quiet(s);
+    enum err err;
+
+    s->now_ms = cli_now_ms();
+    note_ends(s);
+    for (uint32_t i = 0; i < s->n; i++) {
+        supervisor_link_step(s, &s->members[i], supervision_woke_on(v, s->members[i].link.fd),
+                             urgent);
+    }
+    supervisor_service_step(s);
+    supervisor_cas_step(s);
+    supervisor_renew(s);
+    err = supervisor_progress(s, why);
+    if (supervision_woke_on(v, s->socket)) {
+        supervisor_answer(s);
+    }
+    for (uint32_t i = 0; i < s->n; i++) { /* hand out at once what was just decided */
+        supervisor_link_step(s, &s->members[i], false, urgent);
+        supervision_wake_on(v, s->members[i].link.fd, supervisor_link_events(&s->members[i]));
+    }
+    supervision_wake_on(v, s->socket, POLLIN);
+    if (!is_quiet(s)) {
+        supervision_wake_in(v, TICK_MS);
+    }
+    return err;
+}
+
+/* ---- life ---- */
+
+static bool open_socket(struct supervisor *s)
+{
+    struct sockaddr_un a = {.sun_family = AF_UNIX};
+    int at;
+
+    /* A name in the folder may be longer than an address can be: go there by descriptor. */
+    at = snprintf(a.sun_path, sizeof(a.sun_path), "/proc/self/fd/%d/run/supervisor.sock",
+                  s->folder.fd);
+    (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);
+    s->socket = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    return at < (int)sizeof(a.sun_path) && s->socket >= 0 &&
+           bind(s->socket, (const struct sockaddr *)&a, sizeof(a)) == 0 &&
+           listen(s->socket, 16) == 0;
+}
+
+static enum err open_all(struct supervisor *s, const char *dir, struct explain *why)
+{
+    TRY(cluster_dir_look(dir, &s->folder, why));
+    TRY(supervision_open(s->folder.fd, &s->supervision, why));
+    TRY(supervisor_service_open(s, why));
+    if (getrandom(s->boot, sizeof(s->boot), 0) != (ssize_t)sizeof(s->boot) || !open_socket(s)) {
+        (void)snprintf(why->text, sizeof(why->text), "cannot open sockets: %s", strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+/* Programs and address, and then to work. */
+static int serve(struct supervisor *s, const struct cli *c, bool is_split)
+{
+    char address[CAS_ADDRESS_MAX];
+
+    if (!cli_find_program("avocadod", s->program) ||
+        (is_split && !cli_find_program("avocado-hostd", s->hostd))) {
+        return cli_fail(c, CLI_UNAVAILABLE, "NO_PROGRAM",
+                        "avocadod or avocado-hostd is not beside this program");
+    }
+    cas_link_address(s->folder.fd, address);
+    s->wishes.cas = address;
+    s->wishes.program = s->program;
+    s->wishes.hostd = is_split ? s->hostd : NULL;
+    s->now_ms = s->began_at_ms = cli_now_ms();
+    supervision_add(s->supervision, step, s);
+    supervision_add(s->supervision, backup_duty, &(uint64_t){cli_now_ms()});
+    supervision_add(s->supervision, gateway_duty, NULL);
+    (void)supervision_run(s->supervision);
+    node_log("info", "stopping; the members serve on");
+    (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);
+    return CLI_OK;
+}
+
+int cmd_supervise(struct cli *c, int argc, char **argv)
+{
+    struct supervisor *s = calloc(1, sizeof(*s));
+    const char *dir = cli_default_dir, *restart = "yes", *io = "udp";
+    struct explain why = {{0}};
+    int rest, code = CLI_UNAVAILABLE;
+    enum err err;
+
+    if (s == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    s->folder.fd = s->socket = -1;
+    const struct option_spec specs[] = {
+        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &dir, 0, 0,
+         NULL},
+        {"restart", "yes|no", "start members again that end (default yes)", OPTION_TEXT, &restart,
+         0, 0, NULL},
+        {"found", NULL, "the folder is new: the CAS founds the cluster", OPTION_FLAG, &s->founds, 0,
+         0, NULL},
+        {"io", "KIND", "of members: udp, shm, ring, ring+shm or dpdk", OPTION_TEXT, &io, 0, 0,
+         NULL},
+        {"poll", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.poll, 0, 0, NULL},
+        {"cpus", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.cpus, 0, 0, NULL},
+        {"homes", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.homes, 0, 0, NULL},
+        {"arena-dir", "DIR", "for avocadod", OPTION_TEXT, &s->wishes.arena_dir, 0, 0, NULL},
+        {"memory", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.memory, 0, 0, NULL},
+        {0},
+    };
+    if (!cli_parse(c, &(struct cli_line){"supervise", specs, 0, 0}, argc, argv, &rest, &code)) {
+        free(s);
+        return code;
+    }
+    if (machine_is_folder(dir)) {
+        code = machine_command(c, dir, machine_supervise, NULL);
+    } else {
+        s->restarts = strcmp(restart, "no") != 0;
+        s->is_new = s->founds;
+        s->wishes.is_shm = io_has_shm(io);
+        s->wishes.is_dpdk = strcmp(io, "dpdk") == 0;
+        err = open_all(s, dir, &why);
+        code = err == OK ? serve(s, c, io_is_split(io))
+                         : cli_fail(c, CLI_UNAVAILABLE, err_name(err), "%s", why.text);
+    }
+    while (s->n > 0) {
+        forget(s, &s->members[0]);
+    }
+    supervision_close(s->supervision);
+    supervisor_cas_close(s);
+    identity_free(s->owner);
+    cluster_dir_close(&s->folder);
+    free(s);
+    return code;
+}

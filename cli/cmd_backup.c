@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado backup: takes a backup, or checks one. */
+#include "admin/backup/backup_scan.h"
+#include "admin/backup/backup_take.h"
+#include "admin/supervisor/backup_schedule.h"
+#include "trusted/config/explain.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <unistd.h>
+
+struct backup_line {
+    const char *file, *to, *since, *key, *ca, *prefix;
+    uint64_t rate;
+    bool verifies, is_scheduled, forces, key_hex, is_snapshot;
+};
+
+static enum err count_records(struct backup_chain *chain, uint64_t *n, struct explain *why)
+{
+    struct backup_progress progress = {.what = "checking"};
+
+    for (struct backup_record r;; (*n)++) {
+        TRY(backup_chain_next(chain, &r, why));
+        if (r.key.n == 0) {
+            return OK;
+        }
+        backup_progress_show(&progress, *n);
+    }
+}
+
+static int verify(const struct cli *c, const struct backup_line *l, struct backup_chain *chain)
+{
+    bool is_proven = false;
+    struct explain why;
+    json_t *object = NULL;
+    uint64_t n = 0;
+    enum err err = backup_chain_open(c, l->file, l->key, chain, &why);
+
+    err = err == OK ? count_records(chain, &n, &why) : err;
+    err = err == OK ? backup_chain_origin(c, chain, l->ca, &is_proven, &why) : err;
+    backup_progress_end();
+    if (err != OK) {
+        return backup_fail(c, err, &why, "");
+    }
+    if (c->json) {
+        object = json_pack("{s:s,s:I}", "status", "OK", "records", (json_int_t)n);
+    } else {
+        cli_print("%s: whole, %" PRIu64 " records\n", chain->link[0].path, n);
+    }
+    backup_chain_describe(c, chain, is_proven, object);
+    if (c->json) {
+        cli_json_print(object);
+    }
+    return CLI_OK;
+}
+
+static enum err open_base(const struct backup_line *l, struct backup_job *j, struct explain *why)
+{
+    const struct backup_reader *newest = &j->base->link[0].reader;
+
+    TRY(backup_chain_open(j->cli, l->since, l->key, j->base, why));
+    if (j->base->n == BACKUP_CHAIN_MAX) {
+        explain(why, "%s is the last of %d backups that add to each other; take a full one",
+                l->since, BACKUP_CHAIN_MAX);
+        return ERR_USAGE;
+    }
+    if (l->prefix != NULL &&
+        !bytes_equal((struct bytes){j->head.prefix, j->head.prefix_len},
+                     (struct bytes){newest->head.prefix, newest->head.prefix_len})) {
+        explain(why, "%s was taken with another --prefix; leave the option out", l->since);
+        return ERR_USAGE;
+    }
+    j->head = newest->head;
+    memcpy(j->head.base, newest->sealed->id, sizeof(j->head.base));
+    return OK;
+}
+
+static void report(const struct backup_job *j, double seconds)
+{
+    if (j->cli->json) {
+        cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:f,s:b}", "status", "OK", "records",
+                                 (json_int_t)j->records, "changed", (json_int_t)j->changed,
+                                 "deleted", (json_int_t)j->deleted, "bytes", (json_int_t)j->bytes,
+                                 "seconds", seconds, "snapshot", j->is_snapshot));
+        return;
+    }
+    cli_print("backup: %" PRIu64 " records%s", j->records, j->is_snapshot ? " of one instant" : "");
+    if (j->base != NULL) {
+        cli_print(" (%" PRIu64 " new or changed, %" PRIu64 " deleted)", j->changed, j->deleted);
+    }
+    cli_print(", %" PRIu64 " bytes in %.2f s, sealed for %s\n", j->bytes, seconds, j->recipients);
+}
+
+/* `stream` is NULL unless the backup goes to standard output. */
+static int take(const struct cli *c, const struct backup_line *l, struct backup_chain *chain,
+                FILE *stream)
+{
+    char usual[PATH_MAX];
+    struct backup_job j = {
+        .cli = c,
+        .recipients = l->to != NULL ? l->to : backup_beside_profile(c, "recovery.pub", usual),
+        .base = l->since == NULL ? NULL : chain,
+        .base_ca = l->ca,
+        .is_snapshot = l->is_snapshot,
+        .rate = l->is_snapshot ? 0 : l->rate};
+    uint64_t began_ms = cli_now_ms();
+    struct explain why;
+    enum err err = backup_read_prefix(l->prefix, l->key_hex, &j.head, &why);
+    int code;
+
+    err = err == OK && j.base != NULL ? open_base(l, &j, &why) : err;
+    if (err == OK) {
+        j.client = cli_open(c, NULL, &code);
+        if (j.client == NULL) {
+            return code;
+        }
+        err = stream != NULL ? backup_to_stream(&j, stream, "standard output", &why)
+                             : backup_to_file(&j, l->file, l->forces, &why);
+        avo_close(j.client);
+    }
+    if (err != OK) {
+        return backup_fail(c, err, &why, "; no backup was made");
+    }
+    report(&j, (double)(cli_now_ms() - began_ms) / 1000);
+    return CLI_OK;
+}
+
+/* Reports, JSON included, go to standard error instead. */
+static int take_to_stdout(const struct cli *c, const struct backup_line *l,
+                          struct backup_chain *chain)
+{
+    FILE *stream = isatty(STDOUT_FILENO) ? NULL : fdopen(dup(STDOUT_FILENO), "w");
+    int code;
+
+    if (stream == NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "a backup is no text; name a file, or redirect standard output");
+    }
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    code = take(c, l, chain, stream);
+    (void)fclose(stream);
+    return code;
+}
+
+static const char *contradiction(const struct backup_line *l)
+{
+    bool shapes =
+        l->to != NULL || l->since != NULL || l->prefix != NULL || l->forces || l->is_snapshot;
+
+    if (l->is_scheduled && (shapes || l->verifies)) {
+        return "--scheduled goes with --rate only; the policy says the rest";
+    }
+    if (l->verifies && shapes) {
+        return "--verify goes with --key and --ca only";
+    }
+    if (!l->verifies && l->since == NULL && (l->key != NULL || l->ca != NULL)) {
+        return "--key and --ca go with --verify or --since; --to names the keys to seal for";
+    }
+    if (l->is_snapshot && l->rate != BACKUP_RATE_DEFAULT && l->rate != 0) {
+        return "--snapshot reads at full speed; leave --rate out";
+    }
+    return l->rate != 0 && l->rate < 1000 ? "--rate must be 1000 or more, or 0 for no limit" : NULL;
+}
+
+int cmd_backup(struct cli *c, int argc, char **argv)
+{
+    struct backup_line l = {.rate = BACKUP_RATE_DEFAULT};
+    const struct option_spec specs[] = {
+        {"to", "FILE", "public keys in PEM to seal for (default: recovery.pub beside client.yaml)",
+         OPTION_TEXT, &l.to, 0, 0, NULL},
+        {"since", "OLD", "only what has changed since this backup; keep both in one folder",
+         OPTION_TEXT, &l.since, 0, 0, NULL},
+        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &l.prefix, 0, 0, NULL},
+        {"key-hex", NULL, "P is hexadecimal", OPTION_FLAG, &l.key_hex, 0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &l.is_snapshot, 0, 0, NULL},
+        {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
+         OPTION_NUMBER, &l.rate, 0, UINT32_MAX, NULL},
+        {"force", NULL, "replace FILE, once the new backup is whole", OPTION_FLAG, &l.forces, 0, 0,
+         NULL},
+        {"verify", NULL, "open FILE and check every record; needs no cluster", OPTION_FLAG,
+         &l.verifies, 0, 0, NULL},
+        {"key", "FILE",
+         "private key for --verify and --since (default: recovery.key beside "
+         "client.yaml)",
+         OPTION_TEXT, &l.key, 0, 0, NULL},
+        {"ca", "FILE", "refuse a backup that no client of this CA has signed", OPTION_TEXT, &l.ca,
+         0, 0, NULL},
+        {"scheduled", NULL,
+         "take the backup that the policy asks for, now; D is the folder with owner.key",
+         OPTION_FLAG, &l.is_scheduled, 0, 0, NULL},
+        {0},
+    };
+    struct backup_chain chain = {0};
+    int rest, code;
+
+    if (!cli_parse(c, &(struct cli_line){"backup", specs, 1, 1}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    l.file = argv[rest];
+    if (contradiction(&l) != NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "%s", contradiction(&l));
+    }
+    (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size of files is an error like a full disk */
+    if (l.is_scheduled) {
+        return backup_scheduled(c, l.file, l.rate);
+    }
+    code = l.verifies                 ? verify(c, &l, &chain)
+           : strcmp(l.file, "-") == 0 ? take_to_stdout(c, &l, &chain)
+                                      : take(c, &l, &chain, NULL);
+    backup_chain_close(&chain);
+    return code;
+}

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado init: roots, owner's key, policy and CAS of a cluster that machines will join. */
+#include "admin/quorum.h"
+#include "admin/supervisor/found.h"
+#include "admin/supervisor/machine/machine.h"
+#include "admin/utf.h"
+#include "os/json_field.h"
+#include "os/net/probe.h"
+#include "os/slurp.h"
+#include "trusted/attest/attest_policy.h"
+#include "trusted/config/explain.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 };
+
+struct init {
+    const char *dir, *listen, *address, *accept, *evidence, *for_cas[MACHINE_CAS_OPTIONS];
+    char *accepted; /* the rules of evidence that --accept stands for; heap */
+    const char *holders;
+    char *holders_pem; /* heap */
+    uint64_t need;
+    struct found_wishes cluster;
+    uint64_t certificate_ms, replace_ms;
+    bool has_replace;
+};
+
+/* Options that count only for the founding, in the order of wishes_of. */
+static const char *const fixed[] = {"nodes",
+                                    "rf",
+                                    "groups",
+                                    "workers",
+                                    "value-max",
+                                    "enclave-memory",
+                                    "host-memory",
+                                    "certificate-lifetime",
+                                    "replace-after",
+                                    "accept",
+                                    "recovery-keys",
+                                    "recovery-need",
+                                    NULL};
+
+static json_t *wishes_of(const struct init *o)
+{
+    const struct found_wishes *w = &o->cluster;
+    const uint64_t numbers[] = {
+        w->nodes,     w->factor,         w->groups,      w->workers,
+        w->value_max, w->enclave_memory, w->host_memory, o->certificate_ms / 1000};
+    json_t *wishes = json_pack("{s:s,s:s*,s:s*,s:s*}", "listen", o->listen, "address", o->address,
+                               "accept", o->accepted, "evidence", o->evidence);
+
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        if (numbers[i] != 0) {
+            (void)json_object_set_new(wishes, fixed[i], json_integer((json_int_t)numbers[i]));
+        }
+    }
+    machine_cas_wishes(o->for_cas, wishes);
+    if (o->holders != NULL) {
+        (void)json_object_set_new(wishes, "recovery-keys", json_string(o->holders_pem));
+        (void)json_object_set_new(wishes, "recovery-need",
+                                  json_sprintf("%u", o->need == 0 ? 1 : (unsigned)o->need));
+    }
+    if (o->has_replace) {
+        (void)json_object_set_new(wishes, "replace-after",
+                                  json_integer((json_int_t)(o->replace_ms / 1000)));
+    }
+    return wishes;
+}
+
+static enum err check(const struct init *o, struct explain *why)
+{
+    const struct found_wishes *w = &o->cluster;
+
+    if (o->listen == NULL) {
+        explain(why, "say with --listen HOST:PORT where the other machines reach this one");
+        return ERR_USAGE;
+    }
+    TRY(machine_check_cas_address(o->listen, o->address, why));
+    if (o->need != 0 && o->holders == NULL) {
+        explain(why, "--recovery-need counts the keys of --recovery-keys");
+    } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
+        explain(why, "--rf must be 1, 3, 5 or 7, and at most --nodes");
+    } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0) {
+        explain(why, "init starts no CAS in an enclave; run it in an SNP or TDX guest, or "
+                     "without --evidence on a machine that you trust");
+    } else if (o->evidence != NULL && o->accept == NULL) {
+        explain(why, "--evidence is the CAS's own; say with --accept what replicas must show");
+    } else if (o->replace_ms != 0 && o->replace_ms < REPLACE_MIN_MS) {
+        explain(why, "--replace-after must be %d s or more, or 0 for never", REPLACE_MIN_MS / 1000);
+    } else {
+        return OK;
+    }
+    return ERR_USAGE;
+}
+
+/* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
+static enum err read_accepted(struct init *o, struct explain *why)
+{
+    size_t n = strlen(o->accept);
+    struct attest_policy *rules = calloc(1, sizeof(*rules));
+    struct explain inner = {"it is neither a readable file with rules of evidence, nor a "
+                            "measurement of SGX (64 hex digits) or SNP (96)"};
+    enum err err = ERR_USAGE;
+    char text[160];
+
+    if ((n == 64 || n == 96) && strspn(o->accept, "0123456789abcdefABCDEF") == n) {
+        (void)snprintf(text, sizeof(text), "version: 2\n%s: [%s]\n",
+                       n == 64 ? "sgx:\n  mrenclave" : "snp:\n  measurement", o->accept);
+        o->accepted = strdup(text);
+        n = strlen(text);
+    } else {
+        (void)slurp_at(AT_FDCWD, o->accept, RULES_MAX, (uint8_t **)&o->accepted, &n);
+    }
+    if (rules != NULL && o->accepted != NULL &&
+        utf_decode((uint8_t **)&o->accepted, &n, &inner) == OK &&
+        attest_policy_parse(o->accepted, n, rules, &inner) == OK) {
+        err = OK;
+    }
+    free(rules);
+    explain(why, "--accept %s: %s", o->accept, inner.text);
+    return err;
+}
+
+static enum err write_foundation(struct machine *m, const struct init *o, struct explain *why)
+{
+    struct foundation f = {.certificate_s =
+                               o->certificate_ms == 0 ? CERTIFICATE_S : o->certificate_ms / 1000};
+    struct found_wishes w = o->cluster;
+    struct found_measured measured;
+    struct cluster first;
+    enum err err = OK;
+    uint16_t unused;
+
+    f.accepted = o->accepted;
+    f.durable = w.durable;
+    w.is_vacant = true;
+    w.nodes = w.nodes == 0 ? w.factor : w.nodes;
+    if (o->holders != NULL) {
+        TRY(machine_write(m, "holders.pub", o->holders_pem, strlen(o->holders_pem), why));
+    }
+    TRY(found_measure(&measured, why));
+    TRY(found_describe(&w, NULL, &first, &unused, why));
+    TRY(found_first(&first, 0, &measured, &f, why));
+    for (size_t i = 0; i < f.n && err == OK; i++) {
+        err = machine_write(m, f.files[i].name, f.files[i].content.p, f.files[i].content.n, why);
+    }
+    foundation_free(&f);
+    return err == OK ? machine_save(m, why) : err;
+}
+
+static enum err prepare(struct machine *m, struct init *o, struct explain *why)
+{
+    struct https_peer at;
+
+    TRY(check(o, why));
+    TRY(o->accept == NULL ? OK : read_accepted(o, why));
+    TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
+    TRY(machine_prepare(m, o->dir, wishes_of(o), fixed, why));
+    TRY(machine_has(m, "ca/ca.crt") ? durable_check_policy(&o->cluster.durable, m->fd, why) : OK);
+    if (machine_is_supervised(m)) {
+        return OK;
+    }
+    /* Keys are made anew only as long as no CAS has ever used them. */
+    if (machine_cas_is_new(m)) {
+        TRY(https_peer_parse(o->listen, &at, why));
+        if (!probe_ports(&(struct probe){.address = at.host, .tcp = at.port}, why->text,
+                         sizeof(why->text))) {
+            return ERR_IO;
+        }
+        TRY(write_foundation(m, o, why));
+    }
+    return machine_write(m, "cas/address", o->listen, strlen(o->listen), why);
+}
+
+int cmd_init(struct cli *c, int argc, char **argv)
+{
+    const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
+    struct machine m = {.cli = c, .fd = -1, .is_cas = true};
+    struct init o = {.dir = cli_default_dir};
+    struct found_wishes *w = &o.cluster;
+    struct option_spec specs[OPTIONS_MAX] = {
+        {"listen", "HOST:PORT", "where the CAS serves", OPTION_TEXT, &o.listen, 0, 0, NULL},
+        {"address", "HOST:PORT", "where others reach it, if that differs (NAT, 0.0.0.0)",
+         OPTION_TEXT, &o.address, 0, 0, NULL},
+        {"dir", "D", "for its state and the owner's key (default ./avocado-data)", OPTION_TEXT,
+         &o.dir, 0, 0, NULL},
+        {"foreground", NULL, "stay, and stop on SIGTERM: for units and containers", OPTION_FLAG,
+         &m.is_foreground, 0, 0, NULL},
+        {"accept", "HEX|FILE",
+         "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of evidence",
+         OPTION_TEXT, &o.accept, 0, 0, NULL},
+        {"evidence", "KIND", "of the CAS itself, in a guest: snp or tdx", OPTION_TEXT, &o.evidence,
+         0, 0, NULL},
+        {"recovery-keys", "FILE", "public keys that recover the CAS (default: D/recovery.pub)",
+         OPTION_TEXT, &o.holders, 0, 0, NULL},
+        {"recovery-need", "M", "how many of them it takes", OPTION_NUMBER, &o.need, 1, 9, NULL},
+        {"replace-after", "TIME",
+         "a node that is silent so long is replaced (default 60s; 0: never)", OPTION_MS,
+         &o.replace_ms, 0, year_ms, &o.has_replace},
+        {"certificate-lifetime", "TIME", "of nodes and clients (default 30d)", OPTION_MS,
+         &o.certificate_ms, 10000, year_ms, NULL},
+        DURABLE_OPTIONS(&w->durable),
+        {"nodes", "N", "machines that found the cluster (default: --rf)", OPTION_NUMBER, &w->nodes,
+         1, CLUSTER_MAX, NULL},
+        {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3)", OPTION_NUMBER, &w->factor,
+         1, NODES_MAX, NULL},
+        {"groups", "G",
+         "groups of slots, for good: with 1 later machines stand by, with more "
+         "they take their share (default as for 'up')",
+         OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
+        {"workers", "W", "worker threads of a node (default 1)", OPTION_NUMBER, &w->workers, 1,
+         SHARDS_MAX, NULL},
+        {"value-max", "BYTES", "largest value (default 1M)", OPTION_BYTES, &w->value_max, 1,
+         VALUE_MAX, NULL},
+        {"enclave-memory", "BYTES", "of a node (default 94M)", OPTION_BYTES, &w->enclave_memory,
+         8 * mib, mib << 20, NULL},
+        {"host-memory", "BYTES", "for the values of a node (default 1G)", OPTION_BYTES,
+         &w->host_memory, 8 * mib, mib << 24, NULL},
+        {0},
+    };
+    struct explain why = {{0}};
+    int rest, code;
+
+    machine_cas_specs(o.for_cas, specs);
+    if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
+        enum err err = prepare(&m, &o, &why);
+
+        code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
+    }
+    free(o.accepted);
+    free(o.holders_pem);
+    machine_close(&m);
+    return code;
+}

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado join: this machine becomes a node, or comes back as the one that it was. */
+#include "admin/invite.h"
+#include "admin/supervisor/machine/machine.h"
+#include "os/json_field.h"
+#include "os/log.h"
+#include "os/net/ports.h"
+#include "trusted/config/explain.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { ENROLL_MS = 20000, RETRY_US = 500000 };
+
+struct join {
+    const char *cas, *dir, *invite, *address, *listen;
+    const char *poll, *cpus, *arena_dir, *memory;
+    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
+    const char *for_cas[MACHINE_CAS_OPTIONS];
+    uint64_t node, port, listen_port;
+};
+
+static json_t *if_given(uint64_t n)
+{
+    return n == 0 ? NULL : json_integer((json_int_t)n);
+}
+
+static enum err try_enroll(struct machine *m, const struct join *o, const struct invite *invite,
+                           struct explain *why)
+{
+    json_t *health = NULL;
+    char *ca = NULL;
+    uint16_t shards;
+    bool may_start;
+    enum err err;
+
+    TRY(invite_fetch_ca(invite, o->cas, &ca, why));
+    err = machine_write(m, "ca/ca.crt", ca, strlen(ca), why);
+    free(ca);
+    TRY(err);
+    if (m->is_cas) {
+        return machine_take_seat(m, o->cas, invite->secret, why);
+    }
+    TRY(machine_health(m, &health, why));
+    shards = (uint16_t)field_number(health, "shards");
+    json_decref(health);
+    (void)json_object_set_new(m->settings, "shards", json_integer(shards));
+    if (field_number(m->settings, "port") == 0) {
+        /* Whoever tries this out on one machine has several nodes at one address. */
+        bool is_trial = o->address == NULL && strncmp(o->cas, "127.", 4) == 0;
+
+        (void)json_object_set_new(
+            m->settings, "port",
+            json_integer(is_trial ? ports_find(shards, shards) : MACHINE_PORT));
+    }
+    return machine_enroll(m, invite->secret, &may_start, why);
+}
+
+/* Process 1 of a container gets only the signals that it handles. Nothing is started yet. */
+static void on_end(int number)
+{
+    (void)number;
+    _exit(CLI_OK);
+}
+
+/* Units and containers start in any order, so in the foreground this waits as long as it takes. */
+static enum err enroll(struct machine *m, const struct join *o, struct explain *why)
+{
+    uint64_t until_ms = cli_now_ms() + (m->cli->timeout_ms == 0 ? ENROLL_MS : m->cli->timeout_ms);
+    struct explain said = {{0}};
+    struct invite invite;
+    enum err err;
+
+    TRY(invite_read(o->invite, &invite, why));
+    TRY(m->is_cas || machine_has(m, "machine.key") ? OK : machine_make_key(m, "machine.key", why));
+    if (m->is_foreground) {
+        (void)signal(SIGTERM, on_end);
+        (void)signal(SIGINT, on_end);
+        node_log_reopens();
+    }
+    while ((err = try_enroll(m, o, &invite, why)) == ERR_UNAVAILABLE &&
+           (m->is_foreground || cli_now_ms() < until_ms)) {
+        if (m->is_foreground && strcmp(said.text, why->text) != 0) {
+            node_log("warning", "waiting to join: %s", why->text);
+            said = *why;
+        }
+        (void)usleep(RETRY_US);
+    }
+    return err;
+}
+
+/* Takes `wishes` over. The folder is one of `init` without the owner's files. */
+static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wishes,
+                            struct explain *why)
+{
+    static const char *const fixed[] = {NULL};
+    const char *name, *listen = o->listen != NULL ? o->listen : o->address;
+    enum err err = listen == NULL ? OK : machine_check_cas_address(listen, o->address, why);
+    json_t *value;
+
+    (void)json_object_del(wishes, "cas");
+    json_object_foreach(wishes, name, value)
+    {
+        if (strcmp(name, "address") != 0 && strcmp(name, "listen") != 0 &&
+            strcmp(name, "evidence") != 0 && strcmp(name, "collateral") != 0) {
+            explain(why, "--%s is for nodes; with --cas, --listen and --address take HOST:PORT",
+                    name);
+            err = ERR_USAGE;
+        }
+    }
+    if (err != OK) {
+        json_decref(wishes);
+        return err;
+    }
+    machine_cas_wishes(o->for_cas, wishes);
+    TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
+        TRY(enroll(m, o, why));
+    }
+    listen = field_text(m->settings, "listen");
+    return machine_write(m, "cas/address", listen, strlen(listen), why);
+}
+
+static enum err prepare(struct machine *m, const struct join *o, struct explain *why)
+{
+    static const char *const fixed[] = {"node", NULL};
+    struct https_peer at;
+    json_t *wishes;
+
+    TRY(https_peer_parse(o->cas, &at, why));
+    for (size_t i = 0; !m->is_cas && i < MACHINE_CAS_OPTIONS; i++) {
+        if (o->for_cas[i] != NULL) {
+            explain(why, "%s goes with --cas", machine_cas_options[i][0]);
+            return ERR_USAGE;
+        }
+    }
+    wishes = json_pack(
+        "{s:s,s:s*,s:s*,s:o*,s:o*,s:o*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*,s:s*}", "cas",
+        o->cas, "address", o->address, "listen", o->listen, "node", if_given(o->node), "port",
+        if_given(o->port), "listen-port", if_given(o->listen_port), "poll", o->poll, "cpus",
+        o->cpus, "arena-dir", o->arena_dir, "memory", o->memory, "io", o->io, "dpdk-ports",
+        o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
+        o->collateral, "enclave", o->enclave);
+    (void)json_object_set_new(wishes, "las", json_string(o->las));
+    if (m->is_cas) {
+        return prepare_cas(m, o, wishes, why);
+    }
+    TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    /* From then on its key lets it in. With the invite a removed machine would come back. */
+    return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
+}
+
+int cmd_join(struct cli *c, int argc, char **argv)
+{
+    struct machine m = {.cli = c, .fd = -1};
+    struct join o = {.dir = cli_default_dir};
+    struct option_spec specs[OPTIONS_MAX] = {
+        {"invite", "FILE|TEXT", "from 'avocado init' or 'avocado invite'; needed the first time",
+         OPTION_TEXT, &o.invite, 0, 0, NULL},
+        {"cas", NULL, "as a member of the CAS; --listen and --address then take HOST:PORT",
+         OPTION_FLAG, &m.is_cas, 0, 0, NULL},
+        {"dir", "D", "for this machine's key and logs (default ./avocado-data)", OPTION_TEXT,
+         &o.dir, 0, 0, NULL},
+        {"address", "HOST",
+         "name or address at which nodes and clients reach this machine (default: "
+         "its address towards the CAS)",
+         OPTION_TEXT, &o.address, 0, 0, NULL},
+        {"listen", "ADDRESS", "to bind, if that differs (NAT, containers), such as 0.0.0.0",
+         OPTION_TEXT, &o.listen, 0, 0, NULL},
+        {"port", "P", "TCP port, and the first of one UDP port per worker (default 7101)",
+         OPTION_NUMBER, &o.port, 1, UINT16_MAX, NULL},
+        {"listen-port", "P", "to bind, if that differs from the published --port", OPTION_NUMBER,
+         &o.listen_port, 1, UINT16_MAX, NULL},
+        {"evidence", "KIND[:DIR]",
+         "sgx, snp, tdx or software:DIR (default: software evidence from the CAS)", OPTION_TEXT,
+         &o.evidence, 0, 0, NULL},
+        {"collateral", "DIR", "to send along with it", OPTION_TEXT, &o.collateral, 0, 0, NULL},
+        {"enclave", "PATH", "with sgx: gramine-sgx runs PATH.manifest.sgx", OPTION_TEXT, &o.enclave,
+         0, 0, NULL},
+        {"las", "PATH", "socket of a LAS that runs already", OPTION_TEXT, &o.las, 0, 0, NULL},
+        {"io", "KIND", "udp (default), shm, ring, ring+shm or dpdk", OPTION_TEXT, &o.io, 0, 0,
+         NULL},
+        {"dpdk-ports", "PORTS", "each as avocadod's --dpdk-port, separated by blanks", OPTION_TEXT,
+         &o.dpdk_ports, 0, 0, NULL},
+        {"dpdk-eal", "WORDS", "as for avocadod", OPTION_TEXT, &o.dpdk_eal, 0, 0, NULL},
+        {"node", "N",
+         "its number: a new one, or that of a dead machine (default: chosen by the CAS)",
+         OPTION_NUMBER, &o.node, 1, INT32_MAX, NULL},
+        {"foreground", NULL, "stay, and stop on SIGTERM: for units and containers", OPTION_FLAG,
+         &m.is_foreground, 0, 0, NULL},
+        {"poll", "KIND", "as for avocadod", OPTION_TEXT, &o.poll, 0, 0, NULL},
+        {"cpus", "LIST", "as for avocadod", OPTION_TEXT, &o.cpus, 0, 0, NULL},
+        {"arena-dir", "DIR", "as for avocadod", OPTION_TEXT, &o.arena_dir, 0, 0, NULL},
+        {"memory", "KIND", "as for avocadod", OPTION_TEXT, &o.memory, 0, 0, NULL},
+        {0},
+    };
+    struct explain why = {{0}};
+    int rest, code;
+
+    machine_cas_specs(o.for_cas, specs);
+    if (cli_parse(c, &(struct cli_line){"join", specs, 1, 1}, argc, argv, &rest, &code)) {
+        enum err err;
+
+        o.cas = argv[rest];
+        err = prepare(&m, &o, &why);
+        code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
+    }
+    machine_close(&m);
+    return code;
+}

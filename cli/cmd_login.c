@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado login: a client's key, certificate and client.yaml for an invite. */
+#include "admin/invite.h"
+#include "cli/attest/cas_trust.h"
+#include "client/login/login.h"
+
+#include <stdlib.h>
+
+static void report(const struct cli *c, const struct login *l)
+{
+    const char *kind = l->proof == NULL ? "none" : attest_kind_name(l->proof->verdict.kind);
+    bool is_protected = l->proof != NULL && l->proof->verdict.kind != ATTEST_SOFTWARE;
+    char quoted[CLI_QUOTED_MAX];
+    json_t *o;
+
+    if (c->json) {
+        o = json_pack("{s:s,s:s,s:s,s:b}", "status", "OK", "client", l->name, "evidence", kind,
+                      "protected", is_protected);
+        cli_json_bytes(o, "client_yaml", l->path, strlen(l->path));
+        cli_json_print(o);
+        return;
+    }
+    if (l->proof != NULL) {
+        cli_print("The CAS's %s evidence holds.%s\n", kind,
+                  is_protected ? "" : " SOFTWARE, NOT PROTECTED.");
+    }
+    cli_print("Logged in as %s. Try:\n  avocado --cluster %s put greeting hello\n", l->name,
+              cli_quote(l->path, quoted));
+}
+
+static int log_in(const struct cli *c, struct login l, const char *word)
+{
+    struct explain why = {{0}};
+    struct invite invite;
+    enum err err = OK;
+
+    if (word != NULL || l.proof == NULL) {
+        err = invite_read(word, &invite, &why);
+        l.invite = &invite;
+    }
+    err = err == OK ? login_run(&l, &why) : err;
+    if (l.proof != NULL && l.proof->refusal != NULL) {
+        return cli_fail(c, CLI_REFUSED, l.proof->refusal, "%s", why.text);
+    }
+    if (err != OK) {
+        return cli_fail_err(c, err, why.text);
+    }
+    report(c, &l);
+    return CLI_OK;
+}
+
+int cmd_login(struct cli *c, int argc, char **argv)
+{
+    struct login l = {.path = "client.yaml"};
+    struct cas_trust trust = {0};
+    const char *word = NULL;
+    const struct option_spec specs[] = {
+        {"invite", "FILE|TEXT", "from 'avocado init' or 'avocado invite'", OPTION_TEXT, &word, 0, 0,
+         NULL},
+        {"out", "FILE",
+         "where to write (default client.yaml); CA, key and certificate go beside it", OPTION_TEXT,
+         &l.path, 0, 0, NULL},
+        {"client", "NAME", "for policy, logs and revocation (default: a random one)", OPTION_TEXT,
+         &l.client, 0, 0, NULL},
+        {"measurement", "HEX", "what the CAS must be measured as (avocado measure avocado-cas)",
+         OPTION_TEXT, &trust.measurement, 0, 0, NULL},
+        {"policy", "FILE",
+         "or a policy of evidence that it must meet (docs/internals/protocol/attestation.md)",
+         OPTION_TEXT, &trust.policy, 0, 0, NULL},
+        {"software", "FILE", "accept software evidence under this root: not protected", OPTION_TEXT,
+         &trust.software, 0, 0, NULL},
+        {0},
+    };
+    int rest, code;
+
+    if (!cli_parse(c, &(struct cli_line){"login", specs, 1, 1}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    l.cas = argv[rest];
+    l.timeout_ms = (uint32_t)c->timeout_ms;
+    if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
+        return log_in(c, l, word);
+    }
+    l.proof = calloc(1, sizeof(*l.proof));
+    if (l.proof == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    code = cas_trust_read(c, &trust, l.proof);
+    code = code == CLI_OK ? log_in(c, l, word) : code;
+    cas_proof_end(l.proof);
+    free(l.proof);
+    return code;
+}

@@ -1,0 +1,360 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado member: who belongs to a cluster, and orders to change that. */
+#include "admin/cli.h"
+#include "admin/cluster_dir.h"
+#include "admin/owner.h"
+#include "admin/status_health.h"
+#include "admin/supervisor/machine/machine.h"
+#include "admin/supervisor/supervisor_call.h"
+#include "os/json_field.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { WAIT_MS = 120000, PAUSE_MS = 50, ANSWER_MS = 5000 };
+
+struct member {
+    struct cli *cli;
+    const char *dir;
+    bool no_wait;
+    bool accepts_loss; /* until that shows in what the supervisor says */
+    char held_by[128]; /* nodes whose memory is what is left then */
+    int fd;            /* the folder of `avocado up`, whose supervisor carries the orders; or -1: */
+    struct cas_link cas;
+    const char *address; /* of a node that is started by hand */
+    uint64_t port, data_port;
+};
+
+static void print_table(const json_t *a)
+{
+    const json_t *m;
+    size_t i;
+
+    (void)printf("%-5s %-12s %-22s %-8s %-7s %6s %10s\n", "NODE", "INCARNATION", "ADDRESS", "ROLE",
+                 "EPOCH", "SLOTS", "KEYS");
+    json_array_foreach(json_object_get(a, "members"), i, m)
+    {
+        bool lost = json_is_true(json_object_get(m, "lost"));
+        char address[80], now[80] = "";
+
+        (void)snprintf(address, sizeof(address), "%s:%" PRId64, field_text(m, "address"),
+                       field_number(m, "port"));
+        if (!lost && field_number(m, "slots_joining") != 0) {
+            (void)snprintf(now, sizeof(now), "  joining %" PRId64 ", %" PRId64 " keys copied",
+                           field_number(m, "slots_joining"), field_number(m, "copied_keys"));
+        } else if (!lost && field_number(m, "shedding") != 0) {
+            (void)snprintf(now, sizeof(now), "  forgetting %" PRId64 " keys",
+                           field_number(m, "shedding"));
+        } else if (!lost && field_number(a, "groups") == 1 &&
+                   strcmp(field_text(m, "role"), "learner") == 0) {
+            (void)snprintf(now, sizeof(now), "  standing by");
+        }
+        (void)printf("%-5" PRId64 " %-12" PRId64 " %-22s %-8s %-7" PRId64 " %6" PRId64 " %10" PRId64
+                     "%s",
+                     field_number(m, "node"), field_number(m, "incarnation"), address,
+                     lost ? "lost" : field_text(m, "role"), field_number(m, "epoch"),
+                     field_number(m, "slots"), field_number(m, "keys"), now);
+        if (!lost && field_number(m, "keys_lost") > 0) {
+            (void)printf("  %" PRId64 " keys lost to its host", field_number(m, "keys_lost"));
+        }
+        (void)printf("\n");
+    }
+    (void)printf("epoch %" PRId64 ", %s\n", field_number(a, "epoch"), field_text(a, "what"));
+    if (json_is_true(json_object_get(a, "level_held"))) {
+        (void)printf("level %" PRId64 " is held; see 'avocado upgrade --help'\n",
+                     field_number(a, "level"));
+    }
+    if (json_object_get(a, "state") != NULL && !field_is(a, "state", "whole")) {
+        status_health_print(a);
+    }
+}
+
+static const char *yes_or_no(const json_t *member, const char *name)
+{
+    return json_object_get(member, name) == NULL ? "?" : field_flag(member, name) ? "yes" : "no";
+}
+
+/* The CAS knows who is heard, but nothing of keys. */
+static void print_members(const json_t *a)
+{
+    const json_t *m;
+    size_t i;
+
+    (void)printf("%-5s %-12s %-28s %-8s %-5s %-5s %6s\n", "NODE", "INCARNATION", "ADDRESS", "ROLE",
+                 "LIVE", "READY", "SLOTS");
+    json_array_foreach(json_object_get(a, "members"), i, m)
+    {
+        bool stands_by = field_is(m, "role", "learner") && field_number(m, "slots_joining") == 0;
+        const char *role = stands_by ? "standby" : field_text(m, "role");
+        char address[80];
+
+        (void)snprintf(address, sizeof(address),
+                       strchr(field_text(m, "address"), ':') != NULL ? "[%s]:%d" : "%s:%d",
+                       field_text(m, "address"), (int)field_number(m, "port"));
+        cli_print("%-5" PRId64 " %-12" PRId64 " %-28s %-8s %-5s %-5s %6" PRId64 "\n",
+                  field_number(m, "node"), field_number(m, "incarnation"), address,
+                  field_flag(m, "lost") ? "lost" : role, yes_or_no(m, "live"),
+                  yes_or_no(m, "ready"), field_number(m, "slots"));
+    }
+    if (!field_is(a, "health", "whole") && !field_is(a, "what", field_text(a, "advice"))) {
+        cli_print("%s\n", field_text(a, "what"));
+    }
+    status_health_print(a);
+}
+
+/* As supervisor_call, whoever carries the order. */
+static json_t *call(const struct member *m, json_t *q)
+{
+    static const char *const unwanted[] = {"ca", "cluster", "signature", "state_mark"};
+    struct cas_link_ask question = {"POST", "/v1/member", q, ANSWER_MS};
+    struct explain why = {{0}};
+    json_t *a = NULL;
+    enum err err;
+
+    if (m->fd >= 0) {
+        return supervisor_call(m->fd, q);
+    }
+    if (field_is(q, "do", "status")) {
+        json_decref(q);
+        question = (struct cas_link_ask){"GET", "/v1/members", NULL, ANSWER_MS};
+    }
+    err = cas_link_call(&m->cas, &question, &a, &why);
+    if (err != OK) {
+        return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
+    }
+    for (size_t i = 0; i < sizeof(unwanted) / sizeof(unwanted[0]); i++) {
+        (void)json_object_del(a, unwanted[i]);
+    }
+    (void)json_object_set_new(a, "status", json_string("OK"));
+    return a;
+}
+
+static int exit_of(const char *status)
+{
+    if (strcmp(status, "OK") == 0) {
+        return CLI_OK;
+    }
+    if (strcmp(status, "USAGE") == 0) {
+        return CLI_USAGE;
+    }
+    return strcmp(status, "POLICY") == 0 || strcmp(status, "AUTH") == 0 ? CLI_REFUSED
+                                                                        : CLI_UNAVAILABLE;
+}
+
+static json_t *ask(struct member *m, json_t *q, int *ret_code)
+{
+    json_t *a = call(m, q);
+
+    *ret_code = CLI_OK;
+    if (a == NULL) {
+        *ret_code =
+            cli_fail(m->cli, CLI_UNAVAILABLE, "NO_SUPERVISOR",
+                     "the cluster in %s has no supervisor; 'avocado up --dir %s' starts one",
+                     m->dir, m->dir);
+    } else if (strcmp(field_text(a, "status"), "OK") != 0) {
+        *ret_code = cli_fail(m->cli, exit_of(field_text(a, "status")), field_text(a, "status"),
+                             "%s", field_text(a, "why"));
+        json_decref(a);
+        a = NULL;
+    }
+    return a;
+}
+
+/* The order was taken, and the supervisor may still say what it said before. */
+static bool is_under_way(struct member *m, const json_t *a)
+{
+    const char *health = field_text(a, "health");
+
+    m->accepts_loss = m->accepts_loss && strcmp(health, "majority_lost") == 0;
+    return m->accepts_loss || strcmp(health, "changing") == 0;
+}
+
+/* Shows how far it is until nothing changes any more. */
+static int follow(struct member *m, json_t *a)
+{
+    uint64_t until = cli_now_ms() + (m->cli->timeout_ms == 0 ? WAIT_MS : m->cli->timeout_ms);
+    char last[512] = "";
+    int code = CLI_OK;
+
+    while (a != NULL && !m->no_wait && is_under_way(m, a)) {
+        if (!m->cli->json && !m->accepts_loss && strcmp(last, field_text(a, "what")) != 0) {
+            (void)snprintf(last, sizeof(last), "%s", field_text(a, "what"));
+            (void)printf("%s\n", last);
+            (void)fflush(stdout);
+        }
+        if (cli_now_ms() > until) {
+            json_decref(a);
+            return cli_fail(m->cli, CLI_UNAVAILABLE, "TIMEOUT",
+                            "timed out; the change continues, see 'avocado member list'");
+        }
+        (void)usleep(PAUSE_MS * 1000);
+        json_decref(a);
+        a = ask(m, json_pack("{s:s}", "do", "status"), &code);
+    }
+    if (a == NULL) {
+        return code;
+    }
+    if (m->cli->json) {
+        cli_json_print(a);
+    } else {
+        (m->fd >= 0 ? print_table : print_members)(a);
+        if (m->held_by[0] != '\0') {
+            (void)printf("the cluster goes on with what %s held\n", m->held_by);
+        }
+        json_decref(a);
+    }
+    return code;
+}
+
+/* Who is left before a loss is accepted. */
+static void note_survivors(struct member *m)
+{
+    json_t *a = call(m, json_pack("{s:s}", "do", "status"));
+    const json_t *member;
+    size_t i, at = 0;
+
+    json_array_foreach(json_object_get(a, "members"), i, member)
+    {
+        if (!json_is_true(json_object_get(member, "lost")) &&
+            strcmp(field_text(member, "role"), "voter") == 0 && at < sizeof(m->held_by)) {
+            at += (size_t)snprintf(m->held_by + at, sizeof(m->held_by) - at, "%s%" PRId64,
+                                   at == 0 ? "node " : ", ", field_number(member, "node"));
+        }
+    }
+    if (at == 0) {
+        (void)snprintf(m->held_by, sizeof(m->held_by), "nobody");
+    }
+    json_decref(a);
+}
+
+/* A whole number from 1 to 2^31-1; 0: it is none. */
+static int node_of(const char *word)
+{
+    char *end;
+    long n = strtol(word, &end, 10);
+
+    return *word >= '1' && *word <= '9' && *end == '\0' && n <= INT32_MAX ? (int)n : 0;
+}
+
+/* What an order needs where no supervisor of `avocado up` chooses ports and starts processes. */
+static int complete(struct member *m, json_t *q)
+{
+    bool needs_place = m->fd < 0 && (field_is(q, "do", "add") || field_is(q, "do", "replace"));
+    bool is_about_silence = field_is(q, "do", "lost") || field_is(q, "do", "replace-after");
+    uint64_t port = m->port == 0 ? MACHINE_PORT : m->port;
+
+    if (needs_place && m->address == NULL) {
+        return cli_fail(m->cli, CLI_USAGE, "USAGE",
+                        "say with --address where the new node will be; or just give 'avocado "
+                        "join' on its machine");
+    }
+    if (!needs_place && (m->address != NULL || m->port != 0 || m->data_port != 0)) {
+        return cli_fail(
+            m->cli, CLI_USAGE, "USAGE",
+            "--address and ports go with add and replace, in a cluster of several machines");
+    }
+    if (needs_place) {
+        (void)json_object_update_new(q, json_pack("{s:s,s:i,s:i}", "address", m->address,
+                                                  "control_port", (int)port, "data_port",
+                                                  (int)(m->data_port == 0 ? port : m->data_port)));
+    }
+    if (field_is(q, "do", "replace-after")) {
+        (void)json_object_set(q, "seconds", json_object_get(q, "node"));
+    }
+    /* These changes end only when some machine comes, which may be days later. */
+    m->no_wait |=
+        needs_place || is_about_silence || (m->fd < 0 && field_is(q, "do", "accept-loss"));
+    return CLI_OK;
+}
+
+static int order(struct member *m, char **words, int n)
+{
+    static const struct {
+        const char *name;
+        int min, max; /* operands after it */
+    } orders[] = {{"list", 0, 0},    {"add", 0, 1},          {"remove", 1, 1},
+                  {"replace", 1, 2}, {"factor", 1, 1},       {"accept-loss", 0, 0},
+                  {"lost", 1, 1},    {"replace-after", 1, 1}};
+    int numbers[2] = {0}, code;
+    size_t k = 0;
+    json_t *q, *a;
+    bool serves;
+
+    while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
+        k++;
+    }
+    if (k == sizeof(orders) / sizeof(orders[0]) || n - 1 < orders[k].min || n - 1 > orders[k].max) {
+        return cli_fail(m->cli, CLI_USAGE, "USAGE", "see avocado member --help");
+    }
+    for (int i = 1; i < n; i++) {
+        numbers[i - 1] = node_of(words[i]);
+        if (numbers[i - 1] == 0 &&
+            (strcmp(words[0], "replace-after") != 0 || strcmp(words[i], "0") != 0)) {
+            return cli_fail(m->cli, CLI_USAGE, "USAGE", "'%s' is no number of %s", words[i],
+                            strcmp(words[0], "replace-after") == 0 ? "seconds" : "a node");
+        }
+    }
+    q = json_pack("{s:s,s:i,s:i}", "do", k == 0 ? "status" : orders[k].name, "node", numbers[0],
+                  "by", numbers[1]);
+    code = complete(m, q);
+    if (code != CLI_OK) {
+        json_decref(q);
+        return code;
+    }
+    m->no_wait = m->no_wait || k == 0;
+    m->accepts_loss = strcmp(orders[k].name, "accept-loss") == 0;
+    if (m->accepts_loss) {
+        note_survivors(m);
+    }
+    a = ask(m, q, &code);
+    if (a == NULL) {
+        return code;
+    }
+    serves = k != 0 || status_health_serves(a);
+    code = follow(m, a);
+    return serves ? code : CLI_UNAVAILABLE;
+}
+
+int cmd_member(struct cli *c, int argc, char **argv)
+{
+    struct member m = {.cli = c, .fd = -1};
+    struct owner owner = {0};
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"no-wait", NULL,
+                           "give the order and do not wait until it is carried out", OPTION_FLAG,
+                           &m.no_wait, 0, 0, NULL},
+        {"address", "IP", "of the new node, in a cluster of several machines", OPTION_TEXT,
+         &m.address, 0, 0, NULL},
+        {"port", "P", "its TCP port (default 7101)", OPTION_NUMBER, &m.port, 1, UINT16_MAX, NULL},
+        {"data-port", "P", "its first UDP port (default: --port)", OPTION_NUMBER, &m.data_port, 1,
+         UINT16_MAX, NULL},
+        {0},
+    };
+    struct cluster_dir d = {.fd = -1};
+    struct explain why = {{0}};
+    int rest, code;
+
+    owner_options(&owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"member", specs, 1, 3}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    m.dir = owner_folder(&owner);
+    if (m.dir != NULL && cluster_dir_probe(m.dir) == CLUSTER_DIR_PRESENT) {
+        enum err err = cluster_dir_look(m.dir, &d, &why);
+
+        if (err != OK) {
+            return cli_fail_err(c, err, why.text);
+        }
+        m.fd = d.cluster.epoch != 0 ? d.fd : -1; /* only `avocado up` keeps a configuration there */
+    }
+    code = m.fd >= 0 ? owner_check_cluster(c, m.dir) : owner_open(c, &owner, &m.cas);
+    if (code == CLI_OK) {
+        code = order(&m, argv + rest, argc - rest);
+    }
+    cas_link_close(&m.cas);
+    cluster_dir_close(&d);
+    return code;
+}

@@ -1,0 +1,368 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado policy: what the owner of a cluster tells its CAS, and what that has
+ * done. */
+#include "admin/cas_link.h"
+#include "admin/cli.h"
+#include "admin/owner.h"
+#include "admin/policy_edit.h"
+#include "admin/supervisor/found.h"
+#include "admin/utf.h"
+#include "os/slurp.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { POLICY_MAX = 1 << 20, ANSWER_MS = 5000 };
+
+struct policy {
+    struct cli *cli;
+    const char *new_evidence;
+    struct owner owner;
+    struct cas_link cas;
+};
+
+/* NULL: it was refused or there was no answer, and *ret_code is what to return. */
+static json_t *ask(const struct policy *p, const char *method, const char *path, json_t *body,
+                   int *ret_code)
+{
+    uint64_t wait_ms = p->cli->timeout_ms == 0 ? ANSWER_MS : p->cli->timeout_ms;
+    const struct cas_link_ask q = {
+        .method = method, .path = path, .body = body, .timeout_ms = (uint32_t)wait_ms};
+    struct explain why = {{0}};
+    json_t *answer = NULL;
+    enum err err = cas_link_call(&p->cas, &q, &answer, &why);
+
+    *ret_code = CLI_OK;
+    if (err != OK) {
+        *ret_code = cli_fail_err(p->cli, err, why.text);
+        return NULL;
+    }
+    return answer;
+}
+
+static const char *text_of(const json_t *o, const char *name)
+{
+    const char *text = json_string_value(json_object_get(o, name));
+
+    return text == NULL ? "" : text;
+}
+
+static int show(const struct policy *p, const char *word)
+{
+    int code;
+    json_t *a = ask(p, "GET", "/v1/policy", NULL, &code);
+
+    (void)word;
+    if (a != NULL && p->cli->json) {
+        cli_json_print(a);
+    } else if (a != NULL) {
+        cli_print("%s", text_of(a, "text"));
+        json_decref(a);
+    }
+    return code;
+}
+
+/* The CAS has the policy; `avocado up` would miss it in the folder. */
+static void keep_copy(const struct policy *p, const uint8_t *text, size_t n)
+{
+    const char *dir = owner_folder(&p->owner);
+    char path[PATH_MAX];
+
+    if (dir != NULL) {
+        (void)snprintf(path, sizeof(path), "%s/policy.yaml", dir);
+        if (!spit_at(&(struct spit){AT_FDCWD, 0600, true}, path, text, n)) {
+            cli_error("%s cannot be written: %s", path, strerror(errno));
+        }
+    }
+}
+
+static int set(const struct policy *p, const char *path)
+{
+    struct explain why = {{0}};
+    uint64_t bad_line;
+    uint8_t *text = NULL;
+    size_t n = 0;
+    json_t *a;
+    int code;
+
+    if (slurp_at(AT_FDCWD, path, POLICY_MAX, &text, &n) != SLURP_OK) {
+        return cli_fail(p->cli, CLI_USAGE, "IO", "%s cannot be read: %s", path, strerror(errno));
+    }
+    if (utf_decode(&text, &n, &why) != OK) {
+        free(text);
+        return cli_fail(p->cli, CLI_USAGE, "MALFORMED", "%s %s", path, why.text);
+    }
+    bad_line = utf8_bad_line(text, n);
+    if (bad_line != 0 || strlen((const char *)text) != n) {
+        code = cli_fail(p->cli, CLI_USAGE, "MALFORMED",
+                        bad_line == 0 ? "%s is no text: it has zero bytes"
+                                      : "%s, line %llu: not UTF-8 but perhaps a code page of "
+                                        "Windows; save it as UTF-8",
+                        path, (unsigned long long)bad_line);
+        free(text);
+        return code;
+    }
+    a = ask(p, "POST", "/v1/policy",
+            json_pack("{s:s,s:s*}", "policy", text, "new_evidence", p->new_evidence), &code);
+    if (a == NULL) {
+        free(text);
+        return code;
+    }
+    keep_copy(p, text, n);
+    free(text);
+    if (p->cli->json) {
+        cli_json_print(a);
+        return CLI_OK;
+    }
+    (void)printf("policy %" JSON_INTEGER_FORMAT " is in force\n",
+                 json_integer_value(json_object_get(a, "policy")));
+    json_decref(a);
+    return CLI_OK;
+}
+
+/* The shell splits the variable, which may hold options, as for git. */
+static bool run_editor(char *path)
+{
+    char sh[] = "sh", option[] = "-c", script[] = "${VISUAL:-${EDITOR:-vi}} \"$0\"";
+    char *const words[] = {sh, option, script, path, NULL};
+    int status = 1;
+    pid_t pid;
+
+    return posix_spawn(&pid, "/bin/sh", NULL, NULL, words, environ) == 0 &&
+           waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+/* The draft may hold secrets, so it lies beside the owner's key. One that was refused is kept. */
+static int edit_draft(const struct policy *p, const char *draft)
+{
+    const char *dir = owner_folder(&p->owner);
+    char path[PATH_MAX];
+    uint8_t *text = NULL;
+    size_t n = 0;
+    int code = CLI_OK;
+
+    (void)snprintf(path, sizeof(path), dir != NULL ? "%s/policy-%d.yaml" : "%s.policy-%d.yaml",
+                   dir != NULL ? dir : p->owner.files.key, (int)getpid());
+    if (!spit_at(&(struct spit){AT_FDCWD, 0600, false}, path, draft, strlen(draft))) {
+        return cli_fail(p->cli, CLI_USAGE, "IO", "%s cannot be written: %s", path, strerror(errno));
+    }
+    if (!run_editor(path)) {
+        code = cli_fail(p->cli, CLI_USAGE, "USAGE", "the editor failed; check $VISUAL and $EDITOR");
+    } else if (slurp_at(AT_FDCWD, path, POLICY_MAX, &text, &n) == SLURP_OK &&
+               strcmp((const char *)text, draft) == 0) {
+        cli_error("nothing was changed");
+    } else {
+        code = set(p, path);
+    }
+    if (code == CLI_OK) {
+        (void)unlink(path);
+    } else {
+        cli_error("the draft is kept in %s, for 'avocado policy set'", path);
+    }
+    free(text);
+    return code;
+}
+
+static int edit(const struct policy *p, const char *word)
+{
+    int code;
+    json_t *a = ask(p, "GET", "/v1/policy", NULL, &code);
+    char *draft = a == NULL ? NULL : policy_edit_next(text_of(a, "text"));
+
+    (void)word;
+    if (a != NULL) {
+        code = edit_draft(p, draft == NULL ? text_of(a, "text") : draft);
+    }
+    free(draft);
+    json_decref(a);
+    return code;
+}
+
+/* A first policy for the installed programs, as `avocado init` writes it. It asks no CAS. */
+static int print_new(const struct policy *p, const char *root)
+{
+    const char *dir = owner_folder(&p->owner);
+    struct found_measured measured;
+    struct explain why = {{0}};
+    struct cluster first;
+    char path[PATH_MAX], *text = NULL;
+    uint8_t *pem = NULL;
+    uint16_t unused;
+    size_t n = 0;
+
+    (void)snprintf(path, sizeof(path),
+                   root != NULL ? "%s/root/root_ca.pem" : "%s/sw/root/root_ca.pem",
+                   root != NULL  ? root
+                   : dir != NULL ? dir
+                                 : cli_default_dir);
+    if (found_measure(&measured, &why) != OK ||
+        found_describe(&(struct found_wishes){.is_vacant = true}, NULL, &first, &unused, &why) !=
+            OK) {
+        return cli_fail_err(p->cli, ERR_IO, why.text);
+    }
+    if (slurp_at(AT_FDCWD, path, POLICY_MAX, &pem, &n) == SLURP_OK) {
+        text = found_policy(&first, &measured, (struct bytes){pem, n}, 0, NULL);
+    }
+    free(pem);
+    if (text == NULL) {
+        return cli_fail(p->cli, CLI_USAGE, "USAGE",
+                        "%s is no root of software evidence; make one with 'avocado attest found "
+                        "SW', then say 'avocado policy new SW'",
+                        path);
+    }
+    if (p->cli->json) {
+        cli_json_print(json_pack("{s:i,s:s}", "policy", 1, "text", text));
+    } else {
+        cli_print("# For nodes that you start by hand, put in their addresses and ports.\n%s",
+                  text);
+    }
+    free(text);
+    return CLI_OK;
+}
+
+static int revoke_client(const struct policy *p, const char *name)
+{
+    int code;
+    json_t *a = ask(p, "POST", "/v1/revoke", json_pack("{s:s}", "name", name), &code);
+
+    if (a != NULL && p->cli->json) {
+        cli_json_print(a);
+    } else if (a != NULL) {
+        cli_print("%s is revoked: no certificate is renewed, and sessions end within 10 "
+                  "s; the name cannot be used again\n",
+                  name);
+        json_decref(a);
+    }
+    return code;
+}
+
+/* All of the log, which comes in pieces: the first answer, with the entries of the others behind
+ * its own. */
+static json_t *whole_log(const struct policy *p, int *ret_code)
+{
+    json_t *all = ask(p, "GET", "/v1/audit", NULL, ret_code), *more;
+    json_t *log = json_object_get(all, "log");
+
+    for (size_t n = 0; all != NULL && json_array_size(log) > n;) {
+        char path[64];
+        json_int_t last;
+
+        n = json_array_size(log);
+        last = json_integer_value(json_object_get(json_array_get(log, n - 1), "seq"));
+        if (last >= json_integer_value(json_object_get(all, "entries"))) {
+            break;
+        }
+        (void)snprintf(path, sizeof(path), "/v1/audit?from=%lld", (long long)last + 1);
+        more = ask(p, "GET", path, NULL, ret_code);
+        if (more == NULL) {
+            json_decref(all);
+            return NULL;
+        }
+        (void)json_array_extend(log, json_object_get(more, "log"));
+        json_decref(more);
+    }
+    return all;
+}
+
+/* One line for each entry, whatever somebody called himself: no name can look like an entry. */
+static void print_entry(const json_t *e)
+{
+    char *line = NULL;
+    int n = asprintf(&line, "%-21s %-10s %-24s %s", text_of(e, "at"), text_of(e, "what"),
+                     text_of(e, "who"), text_of(e, "detail"));
+
+    if (json_object_get(e, "after_gap") != NULL) {
+        (void)puts("(entries before the next one may have been lost with the CAS)");
+    }
+    if (n >= 0) {
+        escape_write(stdout, line, (size_t)n, ESCAPE_LINE);
+        (void)putchar('\n');
+        free(line);
+    }
+}
+
+static int audit(const struct policy *p, const char *word)
+{
+    int code;
+    json_t *a = whole_log(p, &code);
+    const json_t *e;
+    size_t i;
+
+    (void)word;
+    if (a == NULL) {
+        return code;
+    }
+    if (p->cli->json) {
+        cli_json_print(a);
+        return CLI_OK;
+    }
+    json_array_foreach(json_object_get(a, "log"), i, e)
+    {
+        print_entry(e);
+    }
+    (void)printf("%" JSON_INTEGER_FORMAT " entries; the head of their chain is %s\n",
+                 json_integer_value(json_object_get(a, "entries")), text_of(a, "head"));
+    json_decref(a);
+    return CLI_OK;
+}
+
+static int order(struct policy *p, char **words, int n)
+{
+    static const struct {
+        const char *name;
+        int operands;
+        int (*run)(const struct policy *p, const char *word);
+    } orders[] = {{"show", 0, show},
+                  {"set", 1, set},
+                  {"revoke", 1, revoke_client},
+                  {"edit", 0, edit},
+                  {"audit", 0, audit}};
+    size_t k = 0;
+    int code;
+
+    if (strcmp(words[0], "new") == 0) {
+        return print_new(p, n > 1 ? words[1] : NULL);
+    }
+    while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
+        k++;
+    }
+    if (k == sizeof(orders) / sizeof(orders[0]) || n - 1 != orders[k].operands) {
+        return cli_fail(p->cli, CLI_USAGE, "USAGE", "see avocado policy --help");
+    }
+    code = owner_open(p->cli, &p->owner, &p->cas);
+    if (code != CLI_OK) {
+        return code;
+    }
+    code = orders[k].run(p, n > 1 ? words[1] : NULL);
+    cas_link_close(&p->cas);
+    return code;
+}
+
+int cmd_policy(struct cli *c, int argc, char **argv)
+{
+    struct policy p = {.cli = c};
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"new-evidence", "KINDS",
+                           "with set: these kinds of evidence (sgx, tdx, snp, software) may be "
+                           "accepted where they "
+                           "never were",
+                           OPTION_TEXT, &p.new_evidence, 0, 0, NULL},
+        {0},
+    };
+    int rest, code;
+
+    owner_options(&p.owner, specs);
+    if (argc > 1 && strcmp(argv[1], "explain") == 0) { /* it has its own options and no CAS */
+        return cmd_policy_explain(c, argc - 1, argv + 1);
+    }
+    if (!cli_parse(c, &(struct cli_line){"policy", specs, 1, 2}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    return order(&p, argv + rest, argc - rest);
+}

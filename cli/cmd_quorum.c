@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado quorum: the members of the CAS, and the keys that recover it. */
+#include "admin/owner.h"
+#include "admin/quorum.h"
+#include "admin/supervisor/machine/machine.h"
+#include "admin/utf.h"
+#include "os/json_field.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+#include "trusted/pki/wrap.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+enum { ANSWER_MS = 10000, KEYS_FILE_MAX = 64 << 10, HOLDERS_MAX = 9 };
+
+void quorum_print(const json_t *health)
+{
+    long long voters = field_number(health, "cas_voters"),
+              live = field_number(health, "cas_voters_live");
+
+    if (json_array_size(json_object_get(health, "cas_members")) > 1) {
+        cli_print("CAS: %lld of %lld voting members answer%s\n", live, voters,
+                  2 * (live - 1) > voters ? ""
+                  : live < voters         ? "; it stops if another fails, see 'avocado quorum'"
+                                  : "; it takes three to bear a loss, see 'avocado join --cas'");
+    }
+}
+
+RESULT quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)
+{
+    struct wrap_keys keys = {0};
+    struct explain what;
+    uint8_t *pem = NULL;
+    size_t n = 0;
+    enum slurp_result got = slurp_at(AT_FDCWD, path, KEYS_FILE_MAX, &pem, &n);
+    bool good;
+
+    explain(&what, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+    good = got == SLURP_OK && utf_decode(&pem, &n, &what) == OK &&
+           wrap_read_public((struct bytes){pem, n}, &keys, &what) == OK;
+    if (good && strstr((const char *)pem, "PRIVATE KEY") != NULL) {
+        explain(&what, "it has a private key; give public ones only (openssl pkey -pubout)");
+        good = false;
+    } else if (good && (keys.n > HOLDERS_MAX || need > keys.n || (need == 0 && keys.n > 1))) {
+        explain(&what,
+                "it has %zu different keys; give at most %d, and say how many of them are "
+                "needed (see --help)",
+                keys.n, HOLDERS_MAX);
+        good = false;
+    }
+    wrap_keys_free(&keys);
+    if (!good) {
+        explain(why, "%s: %s", path, what.text);
+        free(pem);
+        return ERR_USAGE;
+    }
+    *ret_pem = (char *)pem;
+    return OK;
+}
+
+/* Takes `health` over. */
+static int show(const struct cli *c, json_t *health)
+{
+    const json_t *members = json_object_get(health, "cas_members"), *m;
+    size_t i;
+
+    if (c->json) {
+        (void)json_object_set_new(health, "status", json_string("OK"));
+        cli_json_print(health);
+        return CLI_OK;
+    }
+    cli_print("%s\n", json_array_size(members) == 0
+                          ? "The CAS is alone; 'avocado join --cas' adds members."
+                          : "ROLE       LIVE  ADDRESS");
+    json_array_foreach(members, i, m)
+    {
+        cli_print("%-10s %-5s %s\n", field_text(m, "role"), field_flag(m, "live") ? "yes" : "no",
+                  field_text(m, "address"));
+    }
+    quorum_print(health);
+    if (field_number(health, "recovery_keys") == 0) {
+        cli_print("It has NO RECOVERY KEYS; name some with 'avocado quorum keys FILE'.\n");
+    } else {
+        cli_print("Its recovery takes %lld of %lld recovery keys.\n",
+                  (long long)field_number(health, "recovery_keys_needed"),
+                  (long long)field_number(health, "recovery_keys"));
+    }
+    json_decref(health);
+    return CLI_OK;
+}
+
+static int show_from_machine(struct machine *m, const void *unused)
+{
+    struct explain why;
+    json_t *health = NULL;
+    enum err err = machine_health(m, &health, &why);
+
+    (void)unused;
+    return err == OK ? show(m->cli, health) : cli_fail_err(m->cli, err, why.text);
+}
+
+static enum err ask(const struct cas_link *cas, char **words, int n, uint64_t need, json_t **ret,
+                    struct explain *why)
+{
+    struct cas_link_ask a = {n == 0 ? "GET" : "POST", "/v1/health", NULL, ANSWER_MS};
+    char *pem = NULL;
+
+    if (n == 2 && strcmp(words[0], "keys") == 0) {
+        TRY(quorum_read_keys(words[1], need, &pem, why));
+        a.path = "/v1/holders";
+        a.body = json_pack("{s:s,s:i}", "keys", pem, "need", need == 0 ? 1 : (int)need);
+        free(pem);
+    } else if (n == 2 && need == 0 && strcmp(words[0], "remove") == 0) {
+        a.path = "/v1/unseat";
+        a.body = json_pack("{s:s}", "address", words[1]);
+    } else if (n != 0 || need != 0) {
+        explain(why, "say 'remove HOST:PORT', 'keys FILE [--need M]', or nothing");
+        return ERR_USAGE;
+    }
+    return cas_link_call(cas, &a, ret, why);
+}
+
+int cmd_quorum(struct cli *c, int argc, char **argv)
+{
+    struct owner owner = {0};
+    uint64_t need = 0;
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"need", "M", "with keys: how many of them a recovery takes",
+                           OPTION_NUMBER, &need, 1, HOLDERS_MAX, NULL},
+        {0},
+    };
+    struct cas_link cas = {0};
+    json_t *answer = NULL;
+    struct explain why;
+    int rest, code;
+
+    owner_options(&owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"quorum", specs, 0, 2}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    if (rest == argc && need == 0 && owner_folder(&owner) != NULL &&
+        machine_is_folder(owner_folder(&owner))) {
+        return machine_command(c, owner_folder(&owner), show_from_machine, NULL);
+    }
+    code = owner_open(c, &owner, &cas);
+    if (code == CLI_OK) {
+        enum err err = ask(&cas, argv + rest, argc - rest, need, &answer, &why);
+
+        code = err == OK ? show(c, answer) : cli_fail_err(c, err, why.text);
+    }
+    cas_link_close(&cas);
+    return code;
+}

@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado recover: brings a lost CAS back, in a folder here or as a holder of a key elsewhere. */
+#include "admin/supervisor/machine/recover.h"
+#include "cli/attest/cas_trust.h"
+#include "os/json_field.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+enum {
+    PATIENCE_MS = 60000,
+    ANSWER_MS = 10000,
+    PAUSE_US = 250000,
+    HASH_HEX = 2 * HTTPS_KEY_HASH_LEN,
+    QUIET_LOOKS = 12, /* until then, last words are those of the process that we have ended */
+    CODE_MAX = 128
+};
+
+struct recover {
+    struct cli *cli;
+    struct recover_place place;
+    struct cas_trust trust;
+    const char *remote, *code, *key, *share, *shares_out, *owner_key, *new_owner;
+    bool is_alone, cancels;
+    struct machine m;
+    struct recover_keys keys;
+    struct cas_link cas;
+    uint8_t key_hash[HTTPS_KEY_HASH_LEN];
+    char pin[HASH_HEX + 1], secret[33]; /* the halves of the code */
+    char heir[HASH_HEX + 1], owner_path[PATH_MAX + 32];
+    uint64_t until_ms;
+    unsigned looks; /* for a code that was not there */
+    json_t *progress;
+};
+
+/* ---- who orders ---- */
+
+static bool parse_code(struct recover *r, const char *text)
+{
+    return sscanf(text + (text[0] == '"'), "%64[0-9a-f]-%32[0-9a-f]", r->pin, r->secret) == 2 &&
+           strlen(r->pin) == HASH_HEX &&
+           OPENSSL_hexstr2buf_ex(r->key_hash, sizeof(r->key_hash), NULL, r->pin, '\0') == 1;
+}
+
+static enum err show_key(struct recover *r, const char *path, struct explain *why)
+{
+    TRY(recover_read_key(path, &r->cas.key, why));
+    r->owner_key = realpath(path, r->owner_path);
+    return https_show_key(r->cas.key, &r->cas.cert, why);
+}
+
+/* The folder's owner.key is lost, and the holders are to name this one. */
+static enum err make_heir(struct recover *r, const char *path, struct explain *why)
+{
+    uint8_t hash[HTTPS_KEY_HASH_LEN];
+
+    TRY(machine_has(&r->m, RECOVER_HEIR) ? OK : machine_make_key(&r->m, RECOVER_HEIR, why));
+    TRY(show_key(r, path, why));
+    TRY(https_key_hash(r->cas.cert, hash));
+    for (size_t i = 0; i < sizeof(hash); i++) {
+        (void)snprintf(r->heir + 2 * i, 3, "%02x", hash[i]);
+    }
+    r->new_owner = r->heir;
+    r->owner_key = NULL;
+    return OK;
+}
+
+static enum err begin_here(struct recover *r, struct explain *why)
+{
+    char path[PATH_MAX + 32];
+    bool has_owner;
+
+    TRY(recover_folder_open(&r->m, &r->place, why));
+    has_owner = machine_has(&r->m, "owner.key");
+    (void)snprintf(path, sizeof(path), "%s/%s", r->m.path, has_owner ? "owner.key" : RECOVER_HEIR);
+    if (r->cas.key == NULL && !r->cancels) {
+        TRY(has_owner ? show_key(r, path, why) : make_heir(r, path, why));
+    }
+    TRY(cas_link_peer(r->m.fd, r->cas.address, &r->cas.at, why));
+    return recover_folder_start(&r->m, r->cancels, why);
+}
+
+static enum err begin(struct recover *r, struct explain *why)
+{
+    const struct recover_place *p = &r->place;
+    bool has_place = p->dir != cli_default_dir || p->listen != NULL || p->address != NULL ||
+                     p->evidence != NULL || p->from != NULL || r->cancels;
+    bool has_remote = r->code != NULL || r->new_owner != NULL || r->trust.policy != NULL ||
+                      r->trust.measurement != NULL;
+    char path[PATH_MAX];
+
+    if (r->remote == NULL ? has_remote : has_place || r->code == NULL || !parse_code(r, r->code)) {
+        explain(why, "give either the options of a folder here, or HOST:PORT with the whole "
+                     "--code that was printed there; see avocado recover --help");
+        return ERR_USAGE;
+    }
+    (void)snprintf(path, sizeof(path), "%s/recovery.key", p->dir);
+    TRY(recover_keys_read(
+        &r->keys, r->key == NULL && r->remote == NULL && access(path, F_OK) == 0 ? path : r->key,
+        r->share, why));
+    TRY(r->owner_key == NULL ? OK : show_key(r, r->owner_key, why));
+    TRY(r->remote == NULL ? begin_here(r, why) : https_peer_parse(r->remote, &r->cas.at, why));
+    r->cas.at.key_hash = r->key_hash;
+    return OK;
+}
+
+/* No share leaves before the evidence holds, and is of the key in the code. */
+static int check_evidence(const struct recover *r)
+{
+    struct cas_proof *proof = calloc(1, sizeof(*proof));
+    struct explain why;
+    enum err err = OK;
+    int code;
+
+    if (proof == NULL) {
+        return cli_fail_status(r->cli, AVO_NO_MEMORY, NULL);
+    }
+    code = cas_trust_read(r->cli, &r->trust, proof);
+    if (code == CLI_OK) {
+        err = cas_proof_ask(proof, r->remote, ANSWER_MS, &why);
+        err = err == OK ? cas_proof_judge(proof, &why) : err;
+    }
+    if (code == CLI_OK && err == OK &&
+        memcmp(proof->binding.key_hash, r->key_hash, sizeof(r->key_hash)) != 0) {
+        explain(&why, "the code is of another process than the evidence; ask for the present one");
+        err = ERR_AUTH;
+    }
+    cas_proof_end(proof);
+    free(proof);
+    return err == OK ? code : cli_fail_err(r->cli, err, why.text);
+}
+
+/* ---- the conversation ---- */
+
+static enum err read_code(struct recover *r, struct explain *why)
+{
+    uint8_t *text = NULL;
+    char last[400];
+    size_t n = 0;
+    bool good = slurp_at(r->m.fd, RECOVER_FILE, CODE_MAX, &text, &n) == SLURP_OK &&
+                parse_code(r, (const char *)text);
+
+    free(text);
+    explain(why, "starting the CAS");
+    if (!good && ++r->looks > QUIET_LOOKS &&
+        node_process_peek(r->m.fd, NODE_CAS).state == NODE_DEAD) {
+        node_process_last_words(r->m.fd, NODE_CAS, last, sizeof(last));
+        explain(why, "starting the CAS, which last said: %s", last);
+    }
+    return good ? OK : ERR_UNAVAILABLE;
+}
+
+static enum err order(struct recover *r, struct explain *why)
+{
+    const struct cas_link_ask ask = {"POST", "/v1/recover",
+                                     json_pack("{s:s,s:O,s:s*,s:b}", "code", r->secret, "shares",
+                                               r->keys.shares, "owner", r->new_owner, "alone",
+                                               r->is_alone),
+                                     ANSWER_MS};
+    json_t *answer = NULL;
+
+    TRY(cas_link_call(&r->cas, &ask, &answer, why));
+    json_decref(r->progress);
+    r->progress = answer;
+    return OK;
+}
+
+static void ask_for_holders(const struct recover *r, const json_t *pack, struct explain *why)
+{
+    const char *address = r->remote != NULL ? r->remote : machine_text(&r->m, "address");
+
+    explain(why,
+            "%s%lld of %lld needed recovery keys have agreed%s; a holder gives: avocado "
+            "recover %s --key KEY --code %s-%s%s%s%s",
+            r->key != NULL && json_array_size(r->keys.shares) == 0
+                ? "--key is not among this cluster's; "
+                : "",
+            (long long)field_number(pack, "given"), (long long)field_number(pack, "need"),
+            field_is(r->progress, "waits_for", "order") ? ", and there is no --owner-key" : "",
+            address == NULL ? r->cas.address : address, r->pin, r->secret,
+            r->new_owner == NULL ? "" : " --new-owner ", r->new_owner == NULL ? "" : r->new_owner,
+            r->is_alone ? " --alone" : "");
+}
+
+static void explain_wait(const struct recover *r, struct explain *why)
+{
+    const json_t *packs = json_object_get(r->progress, "packs");
+    char *silent = json_dumps(json_object_get(r->progress, "silent"), 0);
+
+    if (field_is(r->progress, "waits_for", "nodes")) {
+        explain(why, "waiting for a majority of the nodes; not heard yet: %s",
+                silent == NULL ? "?" : silent);
+    } else if (json_array_size(packs) > 0 && !field_is(r->progress, "waits_for", "state")) {
+        ask_for_holders(r, json_array_get(packs, json_array_size(packs) - 1), why);
+    } else if (field_is(r->progress, "waits_for", "order")) {
+        explain(why, "this cluster has no recovery keys, so it takes its --owner-key");
+    } else {
+        explain(
+            why,
+            "waiting for a node to bring the state; nodes come only to addresses that the CAS had");
+    }
+    free(silent);
+}
+
+/* UNAVAILABLE: not yet. */
+static enum err step(struct recover *r, struct explain *why)
+{
+    const json_t *packs;
+
+    if (r->remote == NULL && !machine_has(&r->m, RECOVER_FILE)) { /* another holder was the last */
+        return OK;
+    }
+    TRY(r->remote == NULL ? read_code(r, why) : OK);
+    TRY(order(r, why));
+    packs = json_object_get(r->progress, "packs");
+    if (r->shares_out != NULL && json_array_size(packs) > 0) {
+        TRY(recover_keys_export(packs, r->shares_out, why));
+        r->shares_out = NULL;
+    }
+    if (!field_is(r->progress, "waits_for", "nothing") && recover_keys_open(&r->keys, packs)) {
+        TRY(order(r, why));
+    }
+    explain_wait(r, why);
+    return field_is(r->progress, "waits_for", "nothing") ? OK : ERR_UNAVAILABLE;
+}
+
+/* A holder elsewhere need not wait for the other holders. */
+static bool has_done_its_part(const struct recover *r)
+{
+    return r->remote != NULL && json_array_size(json_object_get(r->progress, "packs")) > 0 &&
+           (field_is(r->progress, "waits_for", "keys") ||
+            field_is(r->progress, "waits_for", "order"));
+}
+
+static enum err converse(struct recover *r, struct explain *why)
+{
+    struct explain said = {{0}};
+    enum err err;
+
+    /* A CAS here that was started again has another key, and soon writes its new code. */
+    while (((err = step(r, why)) == ERR_UNAVAILABLE || (err == ERR_AUTH && r->remote == NULL)) &&
+           cli_now_ms() < r->until_ms && !has_done_its_part(r)) {
+        if (!r->cli->json && err != ERR_AUTH && strcmp(said.text, why->text) != 0) {
+            cli_print("%s\n", why->text);
+            (void)fflush(stdout);
+            said = *why;
+        }
+        (void)usleep(PAUSE_US);
+    }
+    if (err == ERR_AUTH) {
+        explain(why, "the process of this code does not answer any more: the recovery is done, "
+                     "or was begun anew");
+        return ERR_UNAVAILABLE;
+    }
+    return err;
+}
+
+static enum err finish_here(struct recover *r, struct explain *why)
+{
+    uint64_t until_ms = cli_now_ms() + PATIENCE_MS;
+    enum err err;
+
+    while ((err = recover_folder_finish(&r->m, r->owner_key, why)) == ERR_UNAVAILABLE &&
+           cli_now_ms() < until_ms) {
+        (void)usleep(PAUSE_US);
+    }
+    return err;
+}
+
+static int report(const struct recover *r)
+{
+    bool is_alone = field_is(r->progress, "waits_for", "nothing") ? field_flag(r->progress, "alone")
+                                                                  : r->is_alone;
+
+    if (r->cli->json) {
+        cli_json_print(json_pack("{s:s,s:b,s:b}", "status", "OK", "alone", is_alone, "new_owner",
+                                 r->new_owner != NULL));
+        return CLI_OK;
+    }
+    cli_print("The CAS is recovered. %s\n",
+              is_alone ? "A FORK IS POSSIBLE: no majority of the nodes witnessed it. Changes since "
+                         "its copy are lost, revocations too: see to it that no former CAS runs, "
+                         "and check the policy."
+                       : "A majority of the nodes has fenced every former one off. Changes of its "
+                         "last seconds may be lost.");
+    if (r->heir[0] != '\0') {
+        cli_print("The owner has a new key, %s/owner.key; the former one is void.\n", r->m.path);
+    }
+    return CLI_OK;
+}
+
+static int run(struct recover *r)
+{
+    struct explain why = {{0}};
+    enum err err = begin(r, &why);
+    int code = CLI_OK;
+
+    if (err != OK) {
+        return cli_fail_err(r->cli, err, why.text);
+    }
+    if (r->cancels && r->m.settings != NULL && machine_cas_is_new(&r->m)) { /* nothing could run */
+        (void)unlinkat(r->m.fd, "cas/founded", 0);
+        return machine_down(&r->m, &(bool){true});
+    }
+    if (r->cancels) {
+        (void)puts(r->cli->json ? "{\"status\":\"OK\"}" : "No recovery is under way any more.");
+        return CLI_OK;
+    }
+    if (r->trust.measurement != NULL || r->trust.policy != NULL) {
+        code = check_evidence(r);
+    }
+    if (code != CLI_OK) {
+        return code;
+    }
+    r->until_ms = cli_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
+    err = converse(r, &why);
+    if (err == ERR_UNAVAILABLE) {
+        return cli_fail(r->cli, CLI_UNAVAILABLE, "WAITING", "%s%s",
+                        r->remote == NULL ? "not done yet (give this command again, or --cancel): "
+                                          : "",
+                        why.text);
+    }
+    err = err == OK && r->remote == NULL ? finish_here(r, &why) : err;
+    return err == OK ? report(r) : cli_fail_err(r->cli, err, why.text);
+}
+
+int cmd_recover(struct cli *c, int argc, char **argv)
+{
+    struct recover r = {
+        .cli = c, .place.dir = cli_default_dir, .m = {.cli = c, .fd = -1, .is_cas = true}};
+    const struct option_spec specs[] = {
+        {"dir", "D", "folder of the CAS, or a new one (default ./avocado-data)", OPTION_TEXT,
+         &r.place.dir, 0, 0, NULL},
+        {"listen", "HOST:PORT", "for a new folder: an address that the CAS had", OPTION_TEXT,
+         &r.place.listen, 0, 0, NULL},
+        {"address", "HOST:PORT", "as for init", OPTION_TEXT, &r.place.address, 0, 0, NULL},
+        {"evidence", "KIND", "as for init", OPTION_TEXT, &r.place.evidence, 0, 0, NULL},
+        {"from", "FILE", "a copy of cas/cas.db, of any age", OPTION_TEXT, &r.place.from, 0, 0,
+         NULL},
+        {"key", "FILE,...", "recovery keys (default D/recovery.key)", OPTION_TEXT, &r.key, 0, 0,
+         NULL},
+        {"owner-key", "FILE", "default D/owner.key; without either a new one is made", OPTION_TEXT,
+         &r.owner_key, 0, 0, NULL},
+        {"alone", NULL, "do without a majority of the nodes; only if they do not run", OPTION_FLAG,
+         &r.is_alone, 0, 0, NULL},
+        {"cancel", NULL, "give a recovery up", OPTION_FLAG, &r.cancels, 0, 0, NULL},
+        {"shares-out", "DIR", "write the wrapped shares there, for an HSM", OPTION_TEXT,
+         &r.shares_out, 0, 0, NULL},
+        {"share", "FILE,...", "shares that 'openssl cms -decrypt' has opened", OPTION_TEXT,
+         &r.share, 0, 0, NULL},
+        {"code", "TEXT", "with HOST:PORT: as printed where the recovery began", OPTION_TEXT,
+         &r.code, 0, 0, NULL},
+        {"new-owner", "HEX", "likewise: agree to the owner's new key", OPTION_TEXT, &r.new_owner, 0,
+         0, NULL},
+        {"measurement", "HEX", "with HOST:PORT: what must run there, as for verify", OPTION_TEXT,
+         &r.trust.measurement, 0, 0, NULL},
+        {"policy", "FILE", "as for verify", OPTION_TEXT, &r.trust.policy, 0, 0, NULL},
+        {"software", "FILE", "as for verify", OPTION_TEXT, &r.trust.software, 0, 0, NULL},
+        {0},
+    };
+    int rest, code;
+
+    if (cli_parse(c, &(struct cli_line){"recover", specs, 0, 1}, argc, argv, &rest, &code)) {
+        (void)prctl(PR_SET_DUMPABLE, 0); /* keys and shares stay out of core files */
+        r.remote = rest < argc ? argv[rest] : NULL;
+        code = run(&r);
+    }
+    json_decref(r.progress);
+    recover_keys_free(&r.keys);
+    cas_link_close(&r.cas);
+    machine_close(&r.m);
+    return code;
+}

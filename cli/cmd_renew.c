@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * avocado renew: a new key and certificate for who client.yaml says we are, before the present one
+ * ends. Clients that run go over to them by themselves (CLI-17).
+ */
+#include "admin/cas_link.h"
+#include "admin/cli.h"
+#include "admin/utf.h"
+#include "client/renew.h"
+#include "os/slurp.h"
+#include "trusted/attest/attest.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256, YAML_MAX = 64 << 10 };
+
+struct renew {
+    struct cli *cli;
+    const char *yaml;
+    bool is_auto;
+    struct profile profile;
+    struct cas_link owner; /* without a key unless the owner's lies beside client.yaml */
+};
+
+/* Nodes know where their CAS is. */
+static bool ask_nodes(const struct renew *r, char to[static PROFILE_CAS_MAX],
+                      char why[static WHY_MAX])
+{
+    struct avo_client *client = NULL;
+    char *text = NULL;
+
+    to[0] = '\0';
+    if (avo_open(r->yaml, NULL, &client, why, WHY_MAX) != AVO_OK) {
+        return false;
+    }
+    for (size_t i = 0; i < avo_nodes(client) && to[0] == '\0'; i++) {
+        if (avo_node_report(client, i, NODE_MS, &text, why, WHY_MAX) == AVO_OK) {
+            json_t *report = json_loads(text, 0, NULL);
+            const char *cas = json_string_value(json_object_get(report, "cas"));
+
+            (void)snprintf(to, PROFILE_CAS_MAX, "%s", cas == NULL ? "" : cas);
+            json_decref(report);
+            free(text);
+        }
+    }
+    avo_close(client);
+    return to[0] != '\0';
+}
+
+/* In the folder of a cluster of ours its owner's key certifies everybody, also after the end. */
+static bool is_owners(struct renew *r)
+{
+    const char *slash = strrchr(r->yaml, '/');
+    struct explain why;
+    char dir[PATH_MAX];
+    bool is_owner;
+    int fd;
+
+    (void)snprintf(dir, sizeof(dir), "%.*s", slash == NULL ? 1 : (int)(slash - r->yaml + 1),
+                   slash == NULL ? "." : r->yaml);
+    fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    is_owner = faccessat(fd, "owner.key", R_OK, 0) == 0 && cas_link_open(fd, &r->owner, &why) == OK;
+    (void)close(fd);
+    return is_owner;
+}
+
+/* CLI-21: client.yaml gets the line that names the CAS, in the place of a former one. */
+static enum err name_cas(const struct renew *r, struct explain *why)
+{
+    static const char key[] = "\n#@1 cas: ";
+    char path[PATH_MAX], *text = NULL, *next = NULL;
+    struct stat st;
+    size_t n = 0;
+    bool good = realpath(r->yaml, path) != NULL && stat(path, &st) == 0 &&
+                slurp_at(AT_FDCWD, path, YAML_MAX, (uint8_t **)&text, &n) == SLURP_OK &&
+                utf_decode((uint8_t **)&text, &n, why) == OK;
+
+    if (good) {
+        const char *former = strstr(text, key);
+        int next_n =
+            asprintf(&next, "%.*s%s%s%s", former == NULL ? (int)n : (int)(former - text), text, key,
+                     r->profile.cas, former == NULL ? "\n" : strchrnul(former + 1, '\n'));
+
+        good = next_n > 0 && spit_at(&(struct spit){AT_FDCWD, st.st_mode & 0777, true}, path, next,
+                                     (size_t)next_n);
+    }
+    explain(why, "the certificate is renewed, but %s cannot be written: %s", r->yaml,
+            strerror(errno));
+    free(text);
+    free(next);
+    return good ? OK : ERR_IO;
+}
+
+static int report(const struct renew *r)
+{
+    struct renew_dates d = renew_dates_of(&r->profile);
+    char until[32];
+
+    if (r->cli->json) {
+        cli_json_print(
+            json_pack("{s:s,s:I}", "status", "OK", "certificate_until", (json_int_t)d.until_s));
+    } else {
+        cli_print("%s is good until %s; clients that run go over to it by themselves\n",
+                  r->profile.cert_file, attest_time_format(d.until_s, until));
+        cli_print("%s",
+                  r->is_auto ? "clients that are opened from now on renew it by themselves\n" : "");
+    }
+    return CLI_OK;
+}
+
+static int exit_of(enum err err)
+{
+    if (err == ERR_POLICY || err == ERR_AUTH) {
+        return CLI_REFUSED;
+    }
+    return err == ERR_USAGE || err == ERR_MALFORMED || err == ERR_IO ? CLI_USAGE : CLI_UNAVAILABLE;
+}
+
+static int go(struct renew *r, const char *cas)
+{
+    struct renew_order order = {
+        .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
+    struct explain why = {{0}};
+    char silent[WHY_MAX] = "";
+    enum err err = profile_load(r->yaml, &r->profile, &why);
+
+    if (err != OK) {
+        return cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);
+    }
+    if (cas == NULL && is_owners(r)) {
+        cas = r->owner.address;
+        order.owner_key = r->owner.key;
+        order.owner_cert = r->owner.cert;
+    }
+    if (r->is_auto && order.owner_key != NULL) {
+        return cli_fail(r->cli, CLI_USAGE, "USAGE",
+                        "--auto is for clients outside the cluster's folder; the supervisor of "
+                        "'avocado up' renews this one");
+    }
+    if (cas != NULL) {
+        (void)snprintf(r->profile.cas, sizeof(r->profile.cas), "%s", cas);
+    } else if (r->profile.cas[0] == '\0') {
+        (void)ask_nodes(r, r->profile.cas, silent); /* finishing a former call takes no CAS */
+    }
+    err = renew_files(&r->profile, &order, &why);
+    if ((err == ERR_USAGE || r->is_auto) && r->profile.cas[0] == '\0') {
+        return cli_fail(r->cli, CLI_USAGE, "USAGE",
+                        "no node says where the CAS is, so say --cas HOST:PORT%s%s",
+                        silent[0] == '\0' ? "" : ": ", silent);
+    }
+    err = err == OK && r->is_auto ? name_cas(r, &why) : err;
+    return err == OK ? report(r) : cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);
+}
+
+int cmd_renew(struct cli *c, int argc, char **argv)
+{
+    struct renew *r = calloc(1, sizeof(*r));
+    char yaml[PATH_MAX + 16];
+    const char *cas = NULL, *dir = NULL;
+    bool is_auto = false;
+    const struct option_spec specs[] = {
+        {"dir", "D", "folder of a cluster on this machine: the client.yaml there", OPTION_TEXT,
+         &dir, 0, 0, NULL},
+        {"cas", "HOST:PORT", "the cluster's CAS (default: as client.yaml or the nodes say)",
+         OPTION_TEXT, &cas, 0, 0, NULL},
+        {"auto", NULL, "also name the CAS in client.yaml, so that libavocado renews from now on",
+         OPTION_FLAG, &is_auto, 0, 0, NULL},
+        {0},
+    };
+    int rest, code;
+
+    if (r == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    if (cli_parse(c, &(struct cli_line){"renew", specs, 0, 0}, argc, argv, &rest, &code)) {
+        (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir == NULL ? "" : dir);
+        r->cli = c;
+        r->is_auto = is_auto;
+        r->yaml = dir == NULL ? cli_cluster_path(c) : yaml;
+        code = dir != NULL && c->cluster != NULL
+                   ? cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both")
+                   : go(r, cas);
+        cas_link_close(&r->owner);
+    }
+    free(r);
+    return code;
+}

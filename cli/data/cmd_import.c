@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * avocado import, avocado check: every record of a file written, or read and compared. All of the
+ * file is judged before anything is done with it.
+ */
+#include "admin/cli.h"
+#include "cli/data/transfer.h"
+
+#include "common/limits.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct import {
+    struct cli *cli;
+    const char *command;
+    bool is_check;
+    struct records records;
+    struct records_judgement judgement;
+    struct transfer_result result;
+    uint64_t began_ms;
+    char fault[640]; /* of the file: nothing was done */
+};
+
+/* ---- telling ---- */
+
+static void show_progress(void *arg, uint64_t done_n)
+{
+    const struct import *i = arg;
+    uint64_t spent = cli_now_ms() - i->began_ms;
+
+    (void)fprintf(stderr, "\r%" PRIu64 " of %" PRIu64 " records, %" PRIu64 "/s ", done_n,
+                  i->judgement.n, done_n * 1000 / (spent == 0 ? 1 : spent));
+}
+
+static int verdict(const struct import *i)
+{
+    const struct transfer_result *r = &i->result;
+
+    if (i->fault[0] != '\0' || r->is_bad_file) {
+        return CLI_USAGE;
+    }
+    if (r->first_failure != AVO_OK) {
+        return cli_exit_of(r->first_failure);
+    }
+    return r->missing_n + r->differ_n == 0 ? CLI_OK : CLI_NOT_FOUND;
+}
+
+static void add_notes(const struct import *i, json_t *object)
+{
+    json_t *notes = json_array();
+
+    for (size_t k = 0; k < RECORDS_NOTES; k++) {
+        const char *note = i->judgement.notes[k];
+
+        if (note[0] != '\0') {
+            (void)json_array_append_new(notes, json_string(note));
+        }
+    }
+    if (json_array_size(notes) > 0) {
+        (void)json_object_set(object, "notes", notes);
+    }
+    json_decref(notes);
+}
+
+static int report_json(const struct import *i, double seconds, const char *why)
+{
+    const struct transfer_result *r = &i->result;
+    json_t *object = json_object(), *failures = json_object();
+    int code = verdict(i);
+
+    (void)json_object_set_new(object, "status", json_string(code == CLI_OK ? "OK" : "FAILED"));
+    (void)json_object_set_new(object, "records", json_integer((json_int_t)r->done_n));
+    (void)json_object_set_new(object, "seconds", json_real(seconds));
+    (void)json_object_set_new(object, "ops_per_s", json_real((double)r->done_n / seconds));
+    (void)json_object_set_new(object, "missing", json_integer((json_int_t)r->missing_n));
+    (void)json_object_set_new(object, "different", json_integer((json_int_t)r->differ_n));
+    for (int s = 0; s < TRANSFER_STATUSES; s++) {
+        if (r->by_status[s] != 0) {
+            (void)json_object_set_new(failures, avo_status_name((enum avo_status)s),
+                                      json_integer((json_int_t)r->by_status[s]));
+        }
+    }
+    (void)json_object_set_new(object, "failures", failures);
+    if (why[0] != '\0') {
+        cli_json_bytes(object, "error", why, strlen(why));
+    }
+    add_notes(i, object);
+    cli_json_print(object);
+    return code;
+}
+
+static int report(const struct import *i)
+{
+    const struct transfer_result *r = &i->result;
+    uint64_t spent = i->began_ms == 0 ? 0 : cli_now_ms() - i->began_ms;
+    double seconds = (double)(spent == 0 ? 1 : spent) / 1000;
+    const char *why = i->fault[0] != '\0' ? i->fault : r->why;
+    int code = verdict(i);
+
+    if (i->cli->json) {
+        return report_json(i, seconds, why);
+    }
+    (void)printf("%s: %" PRIu64 " records in %.2f s, %.0f/s", i->command, r->done_n, seconds,
+                 (double)r->done_n / seconds);
+    if (i->is_check) {
+        (void)printf("; %" PRIu64 " missing, %" PRIu64 " different", r->missing_n, r->differ_n);
+    }
+    (void)printf("%s\n", code == CLI_OK ? "" : ": FAILED");
+    (void)fflush(stdout);
+    if (r->failed_n > 0) {
+        cli_error("%" PRIu64 " failed; first: %s", r->failed_n, why);
+    } else if (why[0] != '\0') {
+        cli_error("%s", why);
+    }
+    return code;
+}
+
+/* ---- the command ---- */
+
+static enum err judge(struct import *i, const char *path, bool raw)
+{
+    struct explain why = {{0}};
+    enum err err = records_open(path, raw, &i->records, &i->judgement, &why);
+
+    if (err != OK) {
+        (void)snprintf(i->fault, sizeof(i->fault), "%s; nothing was %s", why.text,
+                       i->is_check ? "compared" : "written");
+        return err;
+    }
+    for (size_t k = 0; k < RECORDS_NOTES; k++) {
+        if (i->judgement.notes[k][0] != '\0' && !i->cli->json) {
+            cli_error("%s", i->judgement.notes[k]);
+        }
+    }
+    return OK;
+}
+
+static enum err next_record(void *records, struct record *ret, struct explain *why)
+{
+    return records_next(records, ret, why);
+}
+
+static int run(struct import *i, uint64_t coordinator)
+{
+    const struct avo_options options = {.in_flight_max = TRANSFER_WINDOW,
+                                        .coordinator = (uint32_t)coordinator};
+    int code;
+    struct avo_client *client = cli_open(i->cli, &options, &code);
+    const struct transfer_order order = {
+        .next = next_record,
+        .from = &i->records,
+        .unit = "line",
+        .client = client,
+        .timeout_ms = i->cli->timeout_ms,
+        .is_check = i->is_check,
+        .progress = isatty(STDERR_FILENO) ? show_progress : NULL,
+        .arg = i,
+    };
+
+    if (client == NULL) {
+        return code;
+    }
+    i->began_ms = cli_now_ms();
+    if (!i->is_check && i->judgement.longest > avo_value_max(client)) {
+        (void)snprintf(i->fault, sizeof(i->fault),
+                       "%s, line %" PRIu64 ": the value has %zu bytes, and this cluster takes at "
+                       "most %zu (value_max); nothing was written",
+                       i->records.name, i->judgement.longest_line, i->judgement.longest,
+                       avo_value_max(client));
+    } else {
+        transfer_run(&order, &i->result);
+        if (order.progress != NULL) {
+            (void)fputs("\r\033[K", stderr);
+        }
+    }
+    avo_close(client);
+    return report(i);
+}
+
+static int transfer(struct cli *c, const char *command, int argc, char **argv)
+{
+    uint64_t coordinator = 0;
+    bool raw = false;
+    const struct option_spec specs[] = {
+        {"raw", NULL,
+         "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
+         "of Windows' line ends",
+         OPTION_FLAG, &raw, 0, 0, NULL},
+        {"coordinator", "N", "prefer the Nth replica of client.yaml", OPTION_NUMBER, &coordinator,
+         1, CLUSTER_MAX, NULL},
+        {0},
+    };
+    struct import *i;
+    enum err err;
+    int rest, code;
+
+    if (!cli_parse(c, &(struct cli_line){command, specs, 1, 1}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    i = calloc(1, sizeof(*i));
+    if (i == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    i->cli = c;
+    i->command = command;
+    i->is_check = strcmp(command, "check") == 0;
+    err = judge(i, argv[rest], raw);
+    if (err == OK) {
+        code = run(i, coordinator);
+    } else {
+        code = err == ERR_IO ? cli_fail(c, CLI_USAGE, "USAGE", "%s", i->fault) : report(i);
+    }
+    records_close(&i->records);
+    free(i);
+    return code;
+}
+
+int cmd_import(struct cli *c, int argc, char **argv)
+{
+    return transfer(c, "import", argc, argv);
+}
+
+int cmd_check(struct cli *c, int argc, char **argv)
+{
+    return transfer(c, "check", argc, argv);
+}

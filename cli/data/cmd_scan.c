@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado scan, avocado export: the keys of a range. */
+#include "admin/backup/snapshot.h"
+#include "admin/cli.h"
+#include "cli/data/records.h"
+
+#include "common/limits.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct scan_line {
+    const char *prefix, *cursor;
+    uint64_t limit;
+    bool reverse, values, key_hex, is_snapshot;
+    bool exports;    /* in the form that import reads whatever the bytes are */
+    bool raw;        /* plain lines, also those that cannot be told apart */
+    bool has_cursor; /* the command takes one */
+};
+
+/* A bound as given, or from hexadecimal. */
+struct bound {
+    const void *p;
+    size_t n;
+    void *owned; /* what to free */
+};
+
+static bool read_bound(const struct cli *c, const char *word, bool is_hex, struct bound *ret,
+                       int *ret_exit)
+{
+    *ret = (struct bound){.p = word, .n = word == NULL ? 0 : strlen(word)};
+    if (ret->n != 0 && is_hex) {
+        ret->owned = from_hex(word, &ret->n);
+        ret->p = ret->owned;
+        if (ret->owned == NULL) {
+            *ret_exit = cli_fail(c, CLI_USAGE, "USAGE",
+                                 "'%s' is not hexadecimal: an even number of digits 0-9 a-f", word);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void print_hex(const void *p, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        (void)printf("%02x", ((const uint8_t *)p)[i]);
+    }
+}
+
+static bool is_ambiguous(const struct cli *c, const struct scan_line *line, struct record r)
+{
+    r.key_len = line->key_hex ? 0 : r.key_len;
+    return line->values && !line->exports && !line->raw && !c->json && !records_is_plain(&r) &&
+           !isatty(STDOUT_FILENO);
+}
+
+/* The last line has no tab, so that import refuses the lines above it too. */
+static int refuse_ambiguous(const struct cli *c, const struct record *r)
+{
+    (void)puts("#incomplete: use avocado scan --values --escape");
+    (void)fflush(stdout);
+    return cli_fail(
+        c, CLI_USAGE, "USAGE",
+        "plain lines would be ambiguous: key '%.*s' or its value holds a newline, tab or mark "
+        "that would be read back otherwise; --escape and --json are exact, --raw prints it anyway",
+        (int)(r->key_len < 100 ? r->key_len : 100), (const char *)r->key);
+}
+
+static void print_entry(const struct cli *c, const struct scan_line *line, const struct record *e)
+{
+    if (line->exports) {
+        records_write(stdout, e);
+        return;
+    }
+    if (c->json) {
+        json_t *object = json_object();
+
+        cli_json_bytes(object, "key", e->key, e->key_len);
+        if (line->values) {
+            cli_json_bytes(object, "value", e->value, e->value_len);
+        }
+        if (e->ttl_ms != 0) {
+            (void)json_object_set_new(object, "ttl_ms", json_integer((json_int_t)e->ttl_ms));
+        }
+        cli_json_print(object);
+        return;
+    }
+    if (line->key_hex) {
+        print_hex(e->key, e->key_len);
+    } else {
+        cli_write(e->key, e->key_len, ESCAPE_LINE);
+    }
+    if (line->values) {
+        (void)putchar('\t');
+        cli_write(e->value, e->value_len, ESCAPE_LINE);
+    }
+    (void)putchar('\n');
+}
+
+/* The last line of JSON, or a hint on standard error when the limit ended the scan. */
+static void print_end(const struct cli *c, const struct scan_line *line, uint64_t count,
+                      const char *cursor)
+{
+    if (line->exports) {
+        records_write_last(stdout, count);
+    } else if (c->json) {
+        json_t *object = json_object();
+
+        (void)json_object_set_new(object, "status", json_string("OK"));
+        (void)json_object_set_new(object, "count", json_integer((json_int_t)count));
+        (void)json_object_set_new(object, "cursor", json_string(cursor));
+        cli_json_print(object);
+    }
+    if (!c->json && line->limit != 0 && count == line->limit) {
+        (void)fflush(stdout);
+        (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
+    }
+}
+
+static int run(const struct cli *c, struct avo_client *client, struct scan_line *line,
+               const struct avo_scan_options *options)
+{
+    char cursor[AVO_CURSOR_MAX] = "";
+    struct avo_scan *scan;
+    struct avo_entry e;
+    uint64_t count = 0;
+    enum avo_status status = avo_scan_open(client, options, &scan);
+
+    if (status != AVO_OK) {
+        return cli_fail_status(c, status, avo_last_error(client));
+    }
+    if (line->exports) {
+        records_write_first(stdout);
+    }
+    for (;;) {
+        struct record r;
+
+        status = avo_scan_next(scan, &e, -1);
+        if (status != AVO_OK || ferror(stdout)) {
+            break;
+        }
+        r = (struct record){e.key, e.value, e.key_len, e.value_len,
+                            .ttl_ms = avo_scan_ttl_ms(scan)};
+        if (is_ambiguous(c, line, r)) {
+            int code = refuse_ambiguous(c, &r);
+
+            avo_scan_close(scan);
+            return code;
+        }
+        print_entry(c, line, &r);
+        count++;
+    }
+    (void)avo_scan_cursor(scan, cursor, sizeof(cursor));
+    avo_scan_close(scan);
+    if (status == AVO_OK || status == AVO_NOT_FOUND) {
+        print_end(c, line, count, cursor);
+        return CLI_OK;
+    }
+    if (!c->json && line->has_cursor && cursor[0] != '\0') {
+        (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
+    }
+    return cli_fail_status(c, status, avo_last_error(client));
+}
+
+static int print_snapshot(const struct cli *c, const struct scan_line *line,
+                          const struct snapshot *s)
+{
+    if (line->exports) {
+        records_write_first(stdout);
+    }
+    for (size_t i = 0; i < s->n && !ferror(stdout); i++) {
+        const struct snapshot_entry *e = &s->entries[i];
+        struct record r = {e->key.p, e->value.p, e->key.n, e->value.n, .ttl_ms = e->ttl_ms};
+
+        if (is_ambiguous(c, line, r)) {
+            return refuse_ambiguous(c, &r);
+        }
+        print_entry(c, line, &r);
+    }
+    print_end(c, line, s->n, s->cursor);
+    return CLI_OK;
+}
+
+static int run_snapshot(const struct cli *c, struct avo_client *client,
+                        const struct scan_line *line, const struct avo_scan_options *options)
+{
+    struct snapshot s = {0};
+    struct explain why;
+    enum avo_status status = snapshot_take(&s, client, options, c->timeout_ms, &why);
+    int code =
+        status == AVO_OK ? print_snapshot(c, line, &s) : cli_fail_status(c, status, why.text);
+
+    snapshot_clear(&s);
+    return code;
+}
+
+/* Between START and END, as the words and options say. */
+static int scan(struct cli *c, struct scan_line *line, char **words, int words_n)
+{
+    struct bound start = {0}, end = {0}, prefix = {0};
+    struct avo_client *client;
+    int code;
+
+    if (read_bound(c, words_n > 0 ? words[0] : NULL, line->key_hex, &start, &code) &&
+        read_bound(c, words_n > 1 ? words[1] : NULL, line->key_hex, &end, &code) &&
+        read_bound(c, line->prefix, line->key_hex, &prefix, &code)) {
+        const struct avo_scan_options o = {
+            .start = start.p,
+            .start_len = start.n,
+            .end = end.p,
+            .end_len = end.n,
+            .prefix = prefix.p,
+            .prefix_len = prefix.n,
+            .cursor = line->cursor,
+            .limit = line->limit,
+            .flags = (line->reverse ? AVO_SCAN_REVERSE : 0U) |
+                     (line->values ? AVO_SCAN_VALUES : 0U) |
+                     (line->values && (line->exports || c->json) ? AVO_SCAN_TTL : 0U),
+        };
+
+        client = cli_open(c, NULL, &code);
+        if (client != NULL) {
+            code = line->is_snapshot ? run_snapshot(c, client, line, &o) : run(c, client, line, &o);
+            avo_close(client);
+        }
+    }
+    free(start.owned);
+    free(end.owned);
+    free(prefix.owned);
+    return code;
+}
+
+int cmd_scan(struct cli *c, int argc, char **argv)
+{
+    struct scan_line line = {.has_cursor = true};
+    const struct option_spec specs[] = {
+        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
+        {"limit", "N", "at most N keys", OPTION_NUMBER, &line.limit, 1, UINT32_MAX, NULL},
+        {"reverse", NULL, "from the end to the start", OPTION_FLAG, &line.reverse, 0, 0, NULL},
+        {"values", NULL, "print values, too: KEY<tab>VALUE", OPTION_FLAG, &line.values, 0, 0, NULL},
+        {"escape", NULL,
+         "with --values: as 'export' writes, so that 'import' reads every byte back", OPTION_FLAG,
+         &line.exports, 0, 0, NULL},
+        {"raw", NULL, "with --values: print also what makes lines ambiguous", OPTION_FLAG,
+         &line.raw, 0, 0, NULL},
+        {"cursor", "C", "go on where a scan of the same range stopped", OPTION_TEXT, &line.cursor,
+         0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
+        {"key-hex", NULL, "START, END and P are hexadecimal, and keys are printed so", OPTION_FLAG,
+         &line.key_hex, 0, 0, NULL},
+        {0},
+    };
+    int rest, code;
+
+    if (!cli_parse(c, &(struct cli_line){"scan", specs, 0, 2}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    if (line.exports && (!line.values || line.raw || c->json)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--escape needs --values, and goes with neither --raw nor --json");
+    }
+    return scan(c, &line, argv + rest, argc - rest);
+}
+
+int cmd_export(struct cli *c, int argc, char **argv)
+{
+    struct scan_line line = {.values = true, .exports = true};
+    const struct option_spec specs[] = {
+        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
+        {"snapshot", NULL, "all of one instant; reads again while the range is written",
+         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
+        {"key-hex", NULL, "START, END and P are hexadecimal", OPTION_FLAG, &line.key_hex, 0, 0,
+         NULL},
+        {0},
+    };
+    int rest, code;
+
+    if (!cli_parse(c, &(struct cli_line){"export", specs, 0, 2}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    return scan(c, &line, argv + rest, argc - rest);
+}

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/data/lines.h"
+
+#include "admin/utf.h"
+#include "common/limits.h"
+#include "os/slurp.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    CHUNK = 1 << 16,
+    LINE_BYTES_MAX = 6 * (KEY_MAX + VALUE_MAX) + 1024, /* JSON may take six for one */
+};
+
+static enum err fail_io(struct explain *why)
+{
+    explain(why, "cannot be read: %s", strerror(errno));
+    return ERR_IO;
+}
+
+/* ---- opening ---- */
+
+/* What cannot be read twice, or is in another encoding, is taken into memory. */
+static enum err keep(struct lines *l, bool raw, struct explain *why)
+{
+    bool is_all = false;
+
+    if (slurp_first(l->fd, LINES_KEPT_MAX, &l->kept, &l->kept_n, &is_all) != SLURP_OK) {
+        return fail_io(why);
+    }
+    l->has_more = !is_all;
+    if (raw) {
+        return OK;
+    }
+    if (!is_all && utf_mark_of(l->kept, l->kept_n) > UTF_8) {
+        explain(why, "is UTF-16 and longer than %d MiB; save it as UTF-8", LINES_KEPT_MAX >> 20);
+        return ERR_TOO_BIG;
+    }
+    return utf_decode(&l->kept, &l->kept_n, why);
+}
+
+RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why)
+{
+    uint8_t first[4];
+    enum utf_mark mark;
+    struct stat st;
+    off_t from;
+    ssize_t n;
+
+    *ret = (struct lines){.is_ours = strcmp(path, "-") != 0};
+    ret->fd = ret->is_ours ? open(path, O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
+    if (ret->fd < 0) {
+        explain(why, "cannot be opened: %s", strerror(errno));
+        ret->is_ours = false;
+        return ERR_IO;
+    }
+    from = lseek(ret->fd, 0, SEEK_CUR);
+    if (fstat(ret->fd, &st) != 0 || !S_ISREG(st.st_mode) || from < 0) {
+        return keep(ret, raw, why);
+    }
+    n = pread(ret->fd, first, sizeof(first), from);
+    if (n < 0) {
+        return fail_io(why);
+    }
+    mark = raw ? UTF_NO_MARK : utf_mark_of(first, (size_t)n);
+    if (mark > UTF_8) {
+        return keep(ret, raw, why);
+    }
+    ret->from = ret->at = (uint64_t)from + (mark == UTF_8 ? 3 : 0);
+    return OK;
+}
+
+void lines_close(struct lines *l)
+{
+    if (l->is_ours) {
+        (void)close(l->fd);
+    }
+    free(l->kept);
+    free(l->buffer);
+    *l = (struct lines){0};
+}
+
+void lines_again(struct lines *l)
+{
+    l->is_second = true;
+    l->at = l->from;
+    l->next = l->end = l->searched = 0;
+    l->number = 0;
+}
+
+/* ---- reading ---- */
+
+/* The next bytes of this reading; 0 at its end. */
+static ssize_t take(struct lines *l, uint8_t *to, size_t room)
+{
+    ssize_t n;
+
+    if (l->kept != NULL && l->at < l->kept_n) {
+        size_t left = l->kept_n - l->at;
+
+        n = (ssize_t)(room < left ? room : left);
+        memcpy(to, l->kept + l->at, (size_t)n);
+    } else if (l->kept != NULL && !(l->has_more && l->is_second)) {
+        n = 0;
+    } else {
+        do {
+            n = l->kept != NULL ? read(l->fd, to, room) : pread(l->fd, to, room, (off_t)l->at);
+        } while (n < 0 && errno == EINTR);
+    }
+    l->at += n < 0 ? 0 : (uint64_t)n;
+    return n;
+}
+
+/* Room for more behind the unread bytes. */
+static enum err make_room(struct lines *l, struct explain *why)
+{
+    size_t n = l->end - l->next, cap = l->cap == 0 ? CHUNK : l->cap;
+    uint8_t *grown;
+
+    if (n > LINE_BYTES_MAX) {
+        explain(why, "line %llu is longer than a key and a value can be",
+                (unsigned long long)l->number + 1);
+        return ERR_TOO_BIG;
+    }
+    if (l->next > 0) {
+        memmove(l->buffer, l->buffer + l->next, n);
+        l->next = 0;
+        l->end = n;
+    }
+    if (l->cap != 0 && l->cap - n >= CHUNK / 2) {
+        return OK;
+    }
+    cap = l->cap == 0 ? cap : 2 * cap;
+    grown = realloc(l->buffer, cap);
+    if (grown == NULL) {
+        explain(why, "this process is out of memory");
+        return ERR_FULL;
+    }
+    l->buffer = grown;
+    l->cap = cap;
+    return OK;
+}
+
+static void hand_over(struct lines *l, size_t n, bool is_ended, struct line *ret)
+{
+    *ret = (struct line){l->buffer + l->next, n, ++l->number, is_ended};
+    l->next += n + (is_ended ? 1 : 0);
+    l->searched = 0;
+}
+
+RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
+{
+    for (;;) {
+        size_t n = l->end - l->next;
+        const uint8_t *newline =
+            n == l->searched ? NULL
+                             : memchr(l->buffer + l->next + l->searched, '\n', n - l->searched);
+        ssize_t got;
+
+        if (newline != NULL) {
+            hand_over(l, (size_t)(newline - l->buffer) - l->next, true, ret);
+            return OK;
+        }
+        l->searched = n;
+        TRY(make_room(l, why));
+        got = take(l, l->buffer + l->end, l->cap - l->end);
+        if (got < 0) {
+            return fail_io(why);
+        }
+        if (got == 0) {
+            if (n == 0 || (l->has_more && !l->is_second)) { /* the second reading has the rest */
+                return ERR_NOT_FOUND;
+            }
+            hand_over(l, n, false, ret);
+            return OK;
+        }
+        l->end += (size_t)got;
+    }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_DATA_LINES_H
+#define CLI_DATA_LINES_H
+
+/*
+ * The lines of a file that is read twice: once to judge all of it, once to use it. What cannot be
+ * read twice (a pipe) is kept in memory, LINES_KEPT_MAX bytes of it; what a longer one has behind
+ * them is seen in the second reading alone.
+ */
+
+#include "trusted/config/explain.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { LINES_KEPT_MAX = 256 << 20 };
+
+struct line {
+    uint8_t *p; /* without its newline; may be changed, stays until the next call */
+    size_t n;
+    uint64_t number; /* from 1 */
+    bool is_ended;   /* by a newline; the last one may not be */
+};
+
+struct lines {
+    int fd;
+    bool is_ours;  /* to close */
+    uint64_t from; /* where a file that is read twice begins */
+    uint8_t *kept; /* what was read already, else NULL */
+    size_t kept_n;
+    bool has_more, is_second; /* a pipe goes on behind `kept`; which reading this is */
+    uint64_t at;              /* how far this reading has come */
+    uint8_t *buffer;
+    size_t cap, next, end, searched; /* of the buffer: unread bytes, and how many have no newline */
+    uint64_t number;
+};
+
+/* `path`: "-" is standard input. A byte-order mark is obeyed and goes away, unless `raw`. IO,
+ * MALFORMED, TOO_BIG, FULL; *why does not name the file. */
+RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why);
+/* NOT_FOUND: there are no more. IO, TOO_BIG, FULL. */
+RESULT lines_next(struct lines *l, struct line *ret, struct explain *why);
+/* The second reading, from the first line on. */
+void lines_again(struct lines *l);
+/* An all-zero struct is allowed. */
+void lines_close(struct lines *l);
+
+#endif

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_DATA_TRANSFER_H
+#define CLI_DATA_TRANSFER_H
+
+/*
+ * Every record of a file written, or read and compared, with many operations in flight on one
+ * client. The later line of a key counts: one waits until the one before it has ended. A write may
+ * be repeated, so one that ended without a known outcome is: with the same value, before anything
+ * else happens to its key.
+ */
+
+#include "cli/data/records.h"
+#include "client/avocado.h"
+
+enum {
+    TRANSFER_WINDOW = 512, /* operations in flight */
+    TRANSFER_STATUSES = AVO_OVERFLOW + 1,
+};
+
+struct transfer_result {
+    uint64_t done_n;              /* records that have ended, one way or the other */
+    uint64_t missing_n, differ_n; /* keys, when comparing */
+    uint64_t kept_n;              /* keys that existed, with keeps_existing */
+    uint64_t failed_n;            /* records */
+    uint64_t by_status[TRANSFER_STATUSES];
+    enum avo_status first_failure; /* AVO_OK: none */
+    char why[640];                 /* of the first failure, or of an end before the file's */
+    bool is_bad_file;              /* it changed since it was judged */
+};
+
+struct transfer_order {
+    enum err (*next)(void *from, struct record *ret, struct explain *why); /* as records_next */
+    void *from;
+    const char *unit;          /* what `line` of a record counts */
+    struct avo_client *client; /* opened for TRANSFER_WINDOW operations in flight */
+    uint64_t timeout_ms; /* of one operation, 0: the default; a record gets three times that */
+    bool keeps_existing; /* write only keys that are absent */
+    bool is_check;       /* read and compare */
+    void (*progress)(void *arg, uint64_t done_n); /* now and then; may be NULL */
+    void *arg;
+};
+
+void transfer_run(const struct transfer_order *o, struct transfer_result *ret);
+
+#endif

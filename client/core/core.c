@@ -1,0 +1,587 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/core/core.h"
+
+#include "client/core/core_internal.h"
+#include "common/check.h"
+#include "common/prefetch.h"
+#include "common/slots.h"
+
+_Static_assert(RPC_SESSIONS_MAX >= CLUSTER_MAX * SHARDS_MAX, "a session per node and shard");
+
+/* ---- life ---- */
+
+static uint32_t places_below(uint32_t n)
+{
+    return n == 32 ? UINT32_MAX : (UINT32_C(1) << n) - 1;
+}
+
+static size_t ops_max(const struct core *c)
+{
+    return (size_t)c->config.in_flight_max + c->config.inner_max + core_helps_max(c);
+}
+
+static bool allocate(struct core *c)
+{
+    const struct core_config *k = &c->config;
+    size_t n = ops_max(c);
+
+    /* Not zeroed: of a client that asks little most of it is never touched, and takes no memory. */
+    c->ops = heap_alloc(k->heap, n * sizeof(*c->ops));
+    c->alarms.at = heap_alloc(k->heap, n * sizeof(struct alarm));
+    c->lent = heap_alloc(k->heap, k->in_flight_max * sizeof(*c->lent));
+    c->sessions = heap_zalloc(k->heap, (size_t)k->nodes_n * SHARDS_MAX * sizeof(*c->sessions));
+    return core_look_init(c) == OK && c->ops != NULL && c->alarms.at != NULL && c->lent != NULL &&
+           c->sessions != NULL;
+}
+
+RESULT core_init(const struct core_config *k, struct core **ret)
+{
+    struct core *c = heap_zalloc(k->heap, sizeof(*c));
+    struct rpc_config rpc = {
+        .heap = k->heap,
+        .aead = k->aead,
+        .sessions_max = k->nodes_n * SHARDS_MAX,
+        .datagram_bytes = k->datagram_bytes,
+        .message_max = message_max_for(k->value_max),
+        .seed = k->seed,
+    };
+
+    uint32_t first_n;
+
+    if (c == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    CHECK(k->first_n <= k->nodes_n);
+    CHECK(k->nodes_n > 0 && k->nodes_n <= CLUSTER_MAX);
+    CHECK(k->shards_n > 0 && k->shards_n <= SHARDS_MAX);
+    CHECK(k->in_flight_max > 0 && k->in_flight_max <= CORE_IN_FLIGHT_MAX);
+    CHECK(k->prefer <= k->nodes_n && k->value_max <= VALUE_MAX);
+    c->config = *k;
+    c->prng = (struct prng){.state = k->seed};
+    c->spill = k->prefer == 0;
+    first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
+    c->map = (struct core_map){.groups_n = 1, .at = {places_below(first_n)}};
+    c->start = c->spill ? (uint32_t)prng_below(&c->prng, first_n) : k->prefer - 1;
+    if (!allocate(c) || rpc_init(&rpc, &c->rpc) != OK) {
+        core_fini(c);
+        return ERR_ENCLAVE_MEMORY;
+    }
+    c->rpc_counters = rpc_counters(c->rpc);
+    *ret = c;
+    return OK;
+}
+
+static void free_op_memory(struct core *c, struct op *o)
+{
+    core_free_block(c, o);
+    heap_free(c->config.heap, o->value_block, o->value_block_n);
+    core_look_values_give(c, o->values);
+    o->value_block = NULL;
+    o->values = NULL;
+}
+
+void core_fini(struct core *c)
+{
+    struct heap *heap;
+
+    if (c == NULL) {
+        return;
+    }
+    heap = c->config.heap;
+    rpc_fini(c->rpc); /* first: calls under way borrow from the operations */
+    core_release(c);
+    heap_free(heap, c->lent_batch.block, c->lent_batch.n);
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        free_op_memory(c, &c->ops[i]);
+    }
+    core_look_fini(c);
+    core_names_fini(c);
+    core_helps_fini(c);
+    heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
+    heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
+    heap_free(heap, c->alarms.at, ops_max(c) * sizeof(struct alarm));
+    heap_free(heap, c->ops, ops_max(c) * sizeof(*c->ops));
+    heap_free(heap, c, sizeof(*c));
+}
+
+#ifdef AVOCADO_PLANTS
+void core_plant(struct core *c, unsigned plants)
+{
+    c->plants = plants;
+}
+#endif
+
+unsigned core_plants(const struct core *c)
+{
+    return c->plants;
+}
+
+/* ---- sessions ---- */
+
+/* Everything that waited for the session goes elsewhere: none of it had left. */
+static void scatter(struct core *c, struct session *s)
+{
+    uint32_t n = s->waiting.n;
+
+    for (uint32_t i = 0; i < n; i++) {
+        struct op *o = op_list_pop(&s->waiting);
+
+        c->counters.failed_over++;
+        core_dispatch(c, o);
+    }
+}
+
+/* CLI-9: operations that wait for an answer of a silent node ask another one at once. */
+static void hedge_all(struct core *c, uint32_t index)
+{
+    core_look_down(c, index);
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        struct op *o = &c->ops[i];
+
+        for (uint32_t k = 0; o->state == OP_CALLED && k < CORE_CALLS_MAX; k++) {
+            if (o->calls[k].live && o->calls[k].call.session == index) {
+                core_hedge(c, o);
+                break;
+            }
+        }
+    }
+}
+
+static void unpark(struct core *c)
+{
+    uint32_t n = c->parked.n;
+
+    for (uint32_t i = 0; i < n; i++) {
+        core_dispatch(c, op_list_pop(&c->parked));
+    }
+}
+
+static void drain(struct core *c);
+
+static void end_session(struct core *c, struct session *s, bool say)
+{
+    if (!s->open) {
+        return;
+    }
+    s->open = false;
+    s->up = false;
+    rpc_session_close(c->rpc, s->index, say);
+    drain(c); /* its calls end with FAILED */
+    scatter(c, s);
+}
+
+/* The session of an event; NULL for one that was replaced meanwhile. */
+static struct session *session_of(struct core *c, uint32_t index)
+{
+    uint32_t slot = index & ((1U << 20) - 1);
+    struct session *s;
+
+    CHECK(slot < c->config.nodes_n * SHARDS_MAX);
+    s = &c->sessions[slot];
+    return s->open && s->index == index ? s : NULL;
+}
+
+static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
+{
+    struct session *s = session_of(c, e->session);
+
+    if (s == NULL) {
+        return;
+    }
+    switch (e->kind) {
+    case RPC_EVENT_UP:
+        s->up = true;
+        unpark(c);
+        return;
+    case RPC_EVENT_DOWN:
+        s->up = false;
+        scatter(c, s);
+        hedge_all(c, s->index);
+        return;
+    case RPC_EVENT_CLOSED:
+        c->lost |= UINT32_C(1) << (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
+        end_session(c, s, false);
+        return;
+    case RPC_EVENT_REQUEST: /* nobody asks a client: the request stays without an answer */
+    case RPC_EVENT_RESPONSE:
+    case RPC_EVENT_FAILED:
+    default:
+        return;
+    }
+}
+
+static ALWAYS_INLINE void on_event(struct core *c, const struct rpc_event *e)
+{
+    if (e->kind == RPC_EVENT_RESPONSE || e->kind == RPC_EVENT_FAILED) {
+        ((e->cookie >> 24 & LOOK_COOKIE) != 0 ? core_look_ended : core_ended)(c, e);
+    } else {
+        on_session_event(c, e);
+    }
+}
+
+static void drain(struct core *c)
+{
+    struct rpc_event e;
+
+    while (rpc_next(c->rpc, &e)) {
+        on_event(c, &e);
+    }
+}
+
+static ALWAYS_INLINE void fetch_caller(const struct core *c, uint64_t cookie)
+{
+    uint32_t i = (uint32_t)cookie; /* The first call of an operation has the number 0. */
+
+    if (i < c->ops_n) {
+        prefetch(&c->ops[i], offsetof(struct op, calls[1]));
+    }
+}
+
+/* With a deep queue, operations wait too long to stay in the processor's caches. */
+static NOINLINE void drain_looking_ahead(struct core *c)
+{
+    enum { AHEAD = 4 };
+    uint64_t cookies[RPC_SLOTS_CLIENT];
+    size_t n = rpc_peek_cookies(c->rpc, cookies), i = 0;
+    struct rpc_event e;
+
+    while (i < n && i < AHEAD) {
+        fetch_caller(c, cookies[i++]);
+    }
+    while (rpc_next(c->rpc, &e)) {
+        if (i < n) {
+            fetch_caller(c, cookies[i++]);
+        }
+        on_event(c, &e);
+    }
+}
+
+static void hear(struct core *c, uint64_t now_ns)
+{
+    if (now_ns > c->now_ns) {
+        c->now_ns = now_ns;
+    }
+}
+
+RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t shard,
+                       const struct rpc_session_params *p)
+{
+    struct session *s;
+
+    CHECK(place < c->config.nodes_n && shard < c->config.shards_n);
+    CHECK((p->index & ((1U << 20) - 1)) == place * SHARDS_MAX + shard);
+    CHECK(p->slots == RPC_SLOTS_CLIENT);
+    hear(c, now_ns);
+    s = core_session(c, place, shard);
+    end_session(c, s, false);
+    TRY(rpc_session_open(c->rpc, c->now_ns, p));
+    s->index = p->index;
+    s->in_rpc = s->crowd = 0;
+    s->open = true;
+    s->up = true;
+    s->leaving = false;
+    c->lost &= ~(UINT32_C(1) << place);
+    unpark(c);
+    return OK;
+}
+
+void core_node_leave(struct core *c, uint32_t place)
+{
+    CHECK(place < c->config.nodes_n);
+    for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
+        core_session(c, place, shard)->leaving = true;
+    }
+}
+
+bool core_node_idle(const struct core *c, uint32_t place)
+{
+    CHECK(place < c->config.nodes_n);
+    for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
+        const struct session *s = core_session(c, place, shard);
+
+        if (s->in_rpc > 0 || s->waiting.n > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say)
+{
+    CHECK(place < c->config.nodes_n);
+    hear(c, now_ns);
+    for (uint32_t shard = 0; shard < SHARDS_MAX; shard++) {
+        end_session(c, core_session(c, place, shard), say);
+    }
+    c->lost &= ~(UINT32_C(1) << place);
+}
+
+void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
+{
+    CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
+    CHECK(!c->has_map || m->groups_n == c->map.groups_n);
+    hear(c, now_ns);
+    c->map = *m;
+    c->has_map = true;
+    core_find_homes(c);
+    core_look_scatter(c);
+    unpark(c);
+}
+
+uint32_t core_groups(const struct core *c)
+{
+    return c->map.groups_n;
+}
+
+uint32_t core_parts(const struct core *c)
+{
+    return c->config.shards_n + c->map.groups_n - 1;
+}
+
+bool core_part(const struct core *c, uint32_t part, uint32_t *ret_shard, uint32_t *ret_group)
+{
+    return slot_part_is(part, c->config.shards_n, c->map.groups_n, ret_shard, ret_group);
+}
+
+uint32_t core_part_of(const struct core *c, struct bytes key)
+{
+    return slot_part(slot_of(c->config.cluster, key), c->config.shards_n, c->map.groups_n);
+}
+
+uint32_t core_take_lost(struct core *c)
+{
+    uint32_t lost = c->lost;
+
+    c->lost = 0;
+    return lost;
+}
+
+void core_set_shards(struct core *c, uint32_t shards_n)
+{
+    CHECK(shards_n > 0 && shards_n <= SHARDS_MAX);
+    for (uint32_t i = 0; i < c->config.nodes_n * SHARDS_MAX; i++) {
+        CHECK(!c->sessions[i].open);
+    }
+    c->config.shards_n = shards_n;
+    core_find_homes(c);
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        if (c->ops[i].block != NULL) {
+            core_route(c, &c->ops[i]);
+        }
+    }
+    core_look_scatter(c);
+}
+
+uint32_t core_shards(const struct core *c)
+{
+    return c->config.shards_n;
+}
+
+uint32_t core_value_max(const struct core *c)
+{
+    return c->config.value_max;
+}
+
+/* ---- operations ---- */
+
+/* The most frequent requests are recognised without building their message. */
+static bool is_legal_and_plain(const struct core *c, const struct core_request *q)
+{
+    size_t value_max = q->op == CLIENT_PUT ? c->config.value_max : 0;
+    bool is_incr = q->op == CLIENT_RMW && q->rmw == CLIENT_RMW_INCR && q->expect_len == 0;
+
+    return (q->op == CLIENT_GET || q->op == CLIENT_PUT || is_incr) && q->key.n - 1 < KEY_MAX &&
+           q->value.n <= value_max && q->timeout_ms - 1 < CLIENT_TIMEOUT_MS_MAX &&
+           !client_has_terms(&q->terms);
+}
+
+static NOINLINE enum err check_request(const struct core *c, const struct core_request *q)
+{
+    const struct client_request m = {
+        .op = q->op == CLIENT_CLOCK ? CLIENT_GET : q->op,
+        .timeout_ms = q->timeout_ms,
+        .key = q->key,
+        .value = q->value,
+        .rmw = q->rmw,
+        .expect_len = q->expect_len,
+        .delta = q->delta,
+        .terms = q->terms,
+        .group = (uint8_t)(client_op_is_batch(q->op) ? q->group : 0),
+    };
+    size_t value_max = c->config.value_max;
+
+    if (q->op == CLIENT_LOOK) { /* the core's own */
+        return ERR_USAGE;
+    }
+    if (client_op_is_batch(q->op)) {
+        value_max = message_max_for(c->config.value_max) - MESSAGE_HEAD_MAX;
+        if (q->shard >= c->config.shards_n || q->group >= c->map.groups_n) {
+            return ERR_USAGE;
+        }
+    }
+    if (q->key.n > KEY_MAX || client_request_size(&m) > value_max) {
+        return ERR_TOO_BIG;
+    }
+    return client_request_is_legal(&m) ? OK : ERR_USAGE;
+}
+
+/* A free operation; NULL: all are in flight. */
+static struct op *free_op(struct core *c)
+{
+    if (c->free.head == NULL && c->ops_n < ops_max(c)) {
+        struct op *o = &c->ops[c->ops_n++];
+
+        *o = (struct op){0};
+        op_list_push(&c->free, o);
+    }
+    return c->free.head;
+}
+
+static void count_in(struct core *c, struct op *o, struct core_inner *inner)
+{
+    if (inner == NULL) {
+        c->in_flight++;
+        return;
+    }
+    o->inner = inner;
+    o->is_read |= inner->is_repeatable;
+    o->is_help = inner->is_help;
+    c->inner_n += !inner->is_help;
+}
+
+/* Field by field: gcc would build a literal on the stack first, and clear the room for the key. */
+static void fill(const struct core *c, struct op *o, const struct core_request *q, uint8_t *block)
+{
+    const uint32_t generation = o->generation + 1;
+    const uint64_t timeout_ns = q->timeout_ms * UINT64_C(1000000);
+
+    memset(o, 0, offsetof(struct op, key_inline));
+    o->op = q->op;
+    o->generation = generation;
+    o->deadline_at_ns = c->now_ns + timeout_ns;
+    o->share_ns = timeout_ns / CORE_CALLS_MAX;
+    o->no_memory_before = c->rpc_counters->no_memory;
+    o->user = q->user;
+    o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
+                 q->op == CLIENT_CLOCK;
+    o->block = block;
+    o->key_len = (uint32_t)q->key.n;
+    o->value_len = (uint32_t)q->value.n;
+    o->rmw = q->rmw;
+    o->expect_len = q->expect_len;
+    o->delta = q->delta;
+    o->terms = q->terms;
+    o->shard = q->shard;
+    o->group = (uint8_t)q->group;
+    bytes_copy(block, q->key);
+    bytes_copy(block + q->key.n, q->value);
+}
+
+RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q)
+{
+    struct op *o = free_op(c);
+    uint8_t *block;
+
+    TRY(is_legal_and_plain(c, q) ? OK : check_request(c, q));
+    if (o == NULL || (q->inner == NULL && c->in_flight == c->config.in_flight_max)) {
+        return ERR_BUSY;
+    }
+    block = o->key_inline;
+    if (q->key.n + q->value.n > sizeof(o->key_inline)) {
+        block = heap_alloc(c->config.heap, q->key.n + q->value.n);
+    }
+    if (block == NULL) {
+        return ERR_FULL;
+    }
+    hear(c, now_ns);
+    (void)op_list_pop(&c->free);
+    /* Its answer did not touch the rest of an operation, which has left the caches by now. */
+    if (c->ops_n > CORE_DEEP && c->free.n > 1) {
+        prefetch(&c->free.head->next->calls, sizeof(*o) - offsetof(struct op, calls));
+    }
+    fill(c, o, q, block);
+    core_route(c, o);
+    count_in(c, o, q->inner);
+    core_name_begin(c, o, q->name);
+    c->counters.submitted++;
+    if (o->op != CLIENT_GET || !core_look_gather(c, o)) {
+        core_dispatch(c, o);
+    }
+    return OK;
+}
+
+void core_receive(struct core *c, uint64_t now_ns, struct bytes datagram, struct abi_addr from)
+{
+    hear(c, now_ns);
+    /* What was wrong with it, if anything, is in rpc's counters. */
+    enum err err = rpc_receive(c->rpc, c->now_ns, datagram, from);
+
+    (void)err;
+    if (c->in_flight > CORE_DEEP) {
+        drain_looking_ahead(c);
+    } else {
+        drain(c);
+    }
+}
+
+bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi_addr *ret_addr,
+                   size_t *ret_len)
+{
+    hear(c, now_ns);
+    if (c->looks.gathered_n > 0) {
+        core_look_flush(c);
+    }
+    if (!rpc_transmit(c->rpc, c->now_ns, to, ret_addr, ret_len)) {
+        return false;
+    }
+    c->sent++;
+    c->is_deep = c->in_flight >= CORE_DEEP;
+    return true;
+}
+
+void core_tick(struct core *c, uint64_t now_ns)
+{
+    hear(c, now_ns);
+    if (rpc_deadline(c->rpc) <= c->now_ns) {
+        rpc_tick(c->rpc, c->now_ns);
+        drain(c);
+    }
+    core_look_tick(c);
+    for (;;) {
+        const struct alarm *first;
+
+        core_take_helps(c);
+        first = alarms_first(&c->alarms);
+        if (first == NULL || first->at_ns > c->now_ns) {
+            return;
+        }
+        core_alarm(c, first->op);
+    }
+}
+
+uint64_t core_deadline(const struct core *c)
+{
+    const struct alarm *first = alarms_first(&c->alarms);
+    uint64_t at = rpc_deadline(c->rpc), looks = core_look_deadline(c);
+
+    if (c->done_helps.n != 0) {
+        return c->now_ns;
+    }
+    at = looks < at ? looks : at;
+    return first != NULL && first->at_ns < at ? first->at_ns : at;
+}
+
+uint64_t core_rtt_ns(const struct core *c)
+{
+    return rpc_latest_rtt_ns(c->rpc);
+}
+
+const struct core_counters *core_counters(const struct core *c)
+{
+    return &c->counters;
+}
+
+const struct rpc_counters *core_rpc_counters(const struct core *c)
+{
+    return c->rpc_counters;
+}

@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What follows from the answer to a call, or from its failure (CLI-7). */
+#include "client/core/core_internal.h"
+
+static const uint8_t nothing; /* where the value of no bytes lies */
+
+/* Whether this answer has a value, be it empty. */
+static bool has_value(const struct op *o, const struct client_response *m)
+{
+    if (o->op == CLIENT_GET || client_op_is_batch(o->op)) {
+        return m->status == OK;
+    }
+    if (o->op != CLIENT_RMW || m->absent) {
+        return false;
+    }
+    return m->status == ERR_MISMATCH ||
+           (m->status == OK && rmw_rule_of(o->rmw, &o->terms).result != RMW_RESULT_NOTHING);
+}
+
+/* A value is kept in the block it came in, or in a copy. */
+static void finish_answered(struct core *c, struct op *o, const struct client_response *m)
+{
+    o->tag = m->tag;
+    o->ttl_ms = m->ttl_ms;
+    if (!has_value(o, m)) {
+        if (o->op == CLIENT_GET && o->inner == NULL && m->tag.writer == 0) {
+            o->tag.ts = 0; /* Only transactions want the gc epoch (TXN-8). */
+        }
+        core_finish(c, o, m->status, OK);
+        return;
+    }
+    if (rpc_take_body(c->rpc, &o->value_block, &o->value_block_n)) {
+        o->value = m->value;
+    } else if (m->value.n != 0) {
+        o->value_block_n = m->value.n;
+        o->value_block = heap_alloc(c->config.heap, m->value.n);
+        if (o->value_block == NULL) {
+            core_finish(c, o, op_is_read(o) ? ERR_FULL : ERR_INDETERMINATE, OK);
+            return;
+        }
+        memcpy(o->value_block, m->value.p, m->value.n);
+        o->value = (struct bytes){.p = o->value_block, .n = m->value.n};
+    }
+    if (o->value.n == 0) {
+        o->value = (struct bytes){.p = &nothing, .n = 0};
+    }
+    core_finish(c, o, m->status, OK);
+}
+
+/* Whether another coordinator may do it although this one may have done it. */
+static bool may_repeat(const struct core *c, const struct op *o)
+{
+    return op_is_read(o) || o->naming == OP_ASKS_CLOCK ||
+           planted(c->plants, CORE_PLANT_RETRY_TWICE);
+}
+
+/* TXN-6: a replica that had no room for an intent cannot settle it, but one that holds it can. */
+static void on_no_room(struct core *c, struct op *o, enum err status)
+{
+    if (o->inner != NULL && o->inner->is_repeatable && core_has_other(c, o)) {
+        core_try_again(c, o, status, true);
+    } else {
+        core_finish(c, o, status, OK);
+    }
+}
+
+/* CLI-7: the answer of one coordinator. */
+static void on_answer(struct core *c, struct op *o, const struct client_response *m)
+{
+    bool is_read = op_is_read(o);
+
+    switch (m->status) {
+    case OK:
+    case ERR_NOT_FOUND:
+    case ERR_MISMATCH:
+    case ERR_NOT_NUMBER:
+    case ERR_OVERFLOW:
+        finish_answered(c, o, m);
+        return;
+    case ERR_BUSY:
+        c->counters.busy++;
+        core_try_again(c, o, ERR_BUSY, false);
+        core_turn_await(c, o);
+        return;
+    case ERR_INTENT:
+        core_meet_intent(c, o, m->value);
+        return;
+    case ERR_UNAVAILABLE:
+    case ERR_EPOCH:
+        core_try_again(c, o, m->status, false);
+        return;
+    case ERR_CLOSED: /* it is about to end, and did nothing */
+        core_try_again(c, o, ERR_CLOSED, core_has_other(c, o));
+        return;
+    case ERR_INTEGRITY: /* CLI-11: another coordinator may reach an intact copy */
+        if (!is_read) {
+            core_finish(c, o, ERR_INTEGRITY, OK);
+            return;
+        }
+        core_try_again(c, o, ERR_INTEGRITY, false);
+        return;
+    case ERR_LOST: /* CLI-11: it knows nothing of the key, and did nothing */
+        core_try_again(c, o, ERR_INTEGRITY, false);
+        return;
+    case ERR_ENCLAVE_MEMORY:
+    case ERR_HOST_MEMORY:
+        on_no_room(c, o, m->status);
+        return;
+    case ERR_TOO_BIG:
+    case ERR_POLICY:
+    case ERR_USAGE:
+        o->lacks = m->lacks;
+        core_finish(c, o, m->status, OK);
+        return;
+    case ERR_MALFORMED:
+    case ERR_AUTH:
+    case ERR_REPLAY:
+    case ERR_BOUNDARY:
+    case ERR_UNKNOWN_INDEX:
+    case ERR_FULL:
+    case ERR_TIMEOUT:
+    case ERR_INDETERMINATE:
+    case ERR_IO:
+    case ERR_CONFLICT:
+    case ERR_N:
+    default:
+        if (may_repeat(c, o)) {
+            core_try_again(c, o, m->status, false);
+            return;
+        }
+        core_unknown(c, o, m->status);
+        return;
+    }
+}
+
+/* One encoding, but not every answer fits every question. */
+static bool answers(const struct op *o, const struct client_response *m)
+{
+    if (m->status == OK && !m->absent && !client_op_is_batch(o->op)) {
+        return m->value.n == 0 || has_value(o, m);
+    }
+    /* Row 0 allows nothing. */
+    const struct rmw_rule rule =
+        o->op == CLIENT_RMW ? rmw_rule_of(o->rmw, &o->terms) : rmw_rules[0];
+
+    if (m->status == ERR_INTENT) {
+        return m->value.n >= TXN_NOTICE_LEN && !o->is_help;
+    }
+    if ((m->value.n != 0 && !has_value(o, m)) ||
+        (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
+        return false;
+    }
+    if (client_op_is_batch(o->op) && m->status == OK && m->value.n == 0 &&
+        o->naming != OP_ASKS_CLOCK && o->naming != OP_REPEATS) {
+        return false;
+    }
+    if (m->status == ERR_NOT_FOUND) {
+        return rule.may_be_absent || o->op == CLIENT_GET;
+    }
+    if (m->status == ERR_MISMATCH) {
+        return rule.may_mismatch;
+    }
+    if (m->status == ERR_NOT_NUMBER) {
+        return rule.needs_number;
+    }
+    /* Every kind overflows when the tag has no successor (RMW-1). */
+    return m->status != ERR_OVERFLOW || o->op == CLIENT_RMW;
+}
+
+static void on_failure(struct core *c, struct op *o, bool left, enum err err)
+{
+    if (op_is_read(o) && err == ERR_TOO_BIG) {
+        core_finish(c, o, ERR_TOO_BIG, OK);
+        return;
+    }
+    if (may_repeat(c, o) || !left) {
+        core_try_again(c, o, err, err == ERR_CLOSED);
+        return;
+    }
+    core_unknown(c, o, err);
+}
+
+/* The operation named by a cookie and which of its calls; NULL for one that has ended. */
+static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_call)
+{
+    uint32_t i = (uint32_t)cookie & 0xffffff;
+    uint32_t call = (uint32_t)cookie >> 24;
+    struct op *o;
+
+    CHECK(i < c->ops_n && call < CORE_CALLS_MAX);
+    o = &c->ops[i];
+    if (o->state != OP_CALLED || o->generation != (uint32_t)(cookie >> 32) ||
+        !o->calls[call].live) {
+        return NULL;
+    }
+    *ret_call = &o->calls[call];
+    return o;
+}
+
+void core_ended(struct core *c, const struct rpc_event *e)
+{
+    struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
+    struct client_response m;
+    struct op_call *call;
+    struct op *o;
+    bool left;
+
+    o = look_up(c, e->cookie, &call);
+    if (o == NULL) {
+        c->counters.answers_stale++;
+        return;
+    }
+    left = call->sent_before != c->sent;
+    core_drop_call(c, o, call);
+    if (e->kind == RPC_EVENT_FAILED) {
+        on_failure(c, o, left, e->err);
+    } else if (client_response_decode(e->body, &m) != OK || !answers(o, &m)) {
+        c->counters.answers_malformed++;
+        on_failure(c, o, true, ERR_MALFORMED);
+    } else {
+        s->leaving = s->leaving || m.status == ERR_CLOSED;
+        if (o->naming == OP_UNNAMED || m.status == ERR_INTENT || !core_name_takes(c, o, &m)) {
+            on_answer(c, o, &m);
+        }
+        if (m.value.n > c->config.datagram_bytes) {
+            core_turn_give(c, s);
+        }
+    }
+    core_pump(c, s);
+}

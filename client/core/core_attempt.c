@@ -1,0 +1,452 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/core/core_internal.h"
+#include "common/check.h"
+
+static const uint64_t MS = UINT64_C(1000000);
+
+/* Cookie: generation << 32 | call << 24 | operation. */
+_Static_assert(CORE_IN_FLIGHT_MAX <= 1 << 24 && CORE_CALLS_MAX <= 256, "fits a cookie");
+
+static uint64_t cookie_of(const struct core *c, const struct op *o, uint32_t call)
+{
+    return (uint64_t)o->generation << 32 | (uint64_t)call << 24 | (uint64_t)(o - c->ops);
+}
+
+static uint32_t bit(uint32_t place)
+{
+    return UINT32_C(1) << place;
+}
+
+static uint32_t live_places(const struct op *o)
+{
+    uint32_t live = 0;
+
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        live |= o->calls[i].live ? bit(o->calls[i].place) : 0;
+    }
+    return live;
+}
+
+/*
+ * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
+ * one on. With no preference of the user's, one with a free slot goes before one without. False:
+ * there is none.
+ */
+static NOINLINE bool choose(const struct core *c, const struct op *o, uint32_t shard,
+                            uint32_t avoid, uint32_t *ret_place)
+{
+    uint32_t found = UINT32_MAX, last = UINT32_MAX;
+    uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
+
+    while (left != 0) { /* from the preferred place on, then from the first */
+        uint32_t set = (left & ~below) != 0 ? left & ~below : left;
+        uint32_t place = (uint32_t)__builtin_ctz(set);
+        const struct session *s = core_session(c, place, shard);
+
+        left &= ~bit(place);
+        if (!s->up) {
+            continue;
+        }
+        if (s->leaving) {
+            last = place;
+            continue;
+        }
+        if (core_has_room(s) || !c->spill || o->op == CLIENT_RMW) {
+            *ret_place = place;
+            return true;
+        }
+        found = found == UINT32_MAX ? place : found;
+    }
+    found = found == UINT32_MAX ? last : found;
+    if (found == UINT32_MAX) {
+        return false;
+    }
+    *ret_place = found;
+    return true;
+}
+
+/* Whether `choose` would find one. */
+static bool has_choice(const struct core *c, const struct op *o, uint32_t avoid)
+{
+    uint32_t left = c->map.at[o->group] & ~avoid;
+
+    while (left != 0 && !core_session(c, (uint32_t)__builtin_ctz(left), o->shard)->up) {
+        left &= left - 1;
+    }
+    return left != 0;
+}
+
+/* CLI-5: what the coordinator may spend. It answers a little before we stop listening, so that a
+ * write's "nothing was done" can still be told from "unknown"; and while another coordinator could
+ * be asked, one that finds no majority must say so in time for that. */
+static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t place)
+{
+    uint64_t left_ms = o->deadline_at_ns > c->now_ns ? (o->deadline_at_ns - c->now_ns) / MS : 0;
+    uint64_t margin_ms = left_ms / 8 < 250 ? left_ms / 8 : 250;
+    uint64_t ms = left_ms - margin_ms;
+
+    if (!op_is_read(o) && has_choice(c, o, o->tried | bit(place))) {
+        ms = left_ms / 2;
+    }
+    return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
+}
+
+/* FULL: no slot now. CLOSED: the session is gone. */
+static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
+{
+    struct client_request m = {
+        .op = o->op,
+        .timeout_ms = timeout_for(c, o, place),
+        .key = {.p = o->block, .n = o->key_len},
+        .value = {.p = o->block + o->key_len, .n = o->value_len},
+        .rmw = o->rmw,
+        .expect_len = o->expect_len,
+        .delta = o->delta,
+        .terms = o->terms,
+        .group = client_op_is_batch(o->op) ? o->group : 0,
+        .knows_intents = c->has_names,
+    };
+    struct rpc_question q = {0};
+    struct op_call *call = NULL;
+    uint32_t i;
+
+    if (s->in_rpc >= RPC_SLOTS_CLIENT) {
+        return ERR_FULL;
+    }
+    for (i = 0; i < CORE_CALLS_MAX && call == NULL; i++) {
+        call = o->calls[i].live ? NULL : &o->calls[i];
+    }
+    if (call == NULL) {
+        return ERR_FULL;
+    }
+    if (o->naming != OP_UNNAMED) {
+        core_name_request(c, o, &m);
+    }
+    q.key = m.key;
+    q.value = m.value;
+    q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
+    q.cookie = cookie_of(c, o, i - 1);
+    TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
+    call->place = (uint8_t)place;
+    call->sent_before = c->sent;
+    call->live = true;
+    o->calls_n++;
+    o->tried |= bit(place);
+    o->state = OP_CALLED;
+    s->in_rpc++;
+    s->called_at = c->sent + 1;
+    return OK;
+}
+
+static void set_alarm(struct core *c, struct op *o, uint64_t at_ns)
+{
+    alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
+}
+
+void core_free_block(struct core *c, struct op *o)
+{
+    if (o->block != o->key_inline) {
+        heap_free(c->config.heap, o->block, (size_t)o->key_len + o->value_len);
+    }
+    o->block = NULL;
+}
+
+void core_cancel_calls(struct core *c, struct op *o)
+{
+    for (uint32_t i = 0; i < CORE_CALLS_MAX && o->calls_n > 0; i++) {
+        if (o->calls[i].live) {
+            rpc_cancel(c->rpc, &o->calls[i].call);
+            core_drop_call(c, o, &o->calls[i]);
+            core_pump(c, &c->sessions[o->calls[i].call.session & ((1U << 20) - 1)]);
+        }
+    }
+}
+
+static struct op_list *done_list(struct core *c, const struct op *o)
+{
+    if (o->inner == NULL) {
+        return client_op_is_batch(o->op) ? &c->done_batches : &c->done;
+    }
+    o->inner->was_repeated = o->cause != OK || (o->tried & (o->tried - 1)) != 0;
+    return o->is_help ? &c->done_helps : &c->done_inner;
+}
+
+static void finish(struct core *c, struct op *o, enum err status, enum err cause)
+{
+    if (o->naming != OP_UNNAMED) {
+        status = core_name_end(c, o, status);
+    }
+    if (o->look != NULL) {
+        core_look_leave(c, o);
+    }
+    CHECK(o->state != OP_GATHERED || o->in == NULL); /* It ends by core_look_scatter. */
+    op_list_remove(o);
+    if (o->alarm != 0) {
+        alarms_clear(&c->alarms, o);
+    }
+    core_free_block(c, o);
+    op_list_push(done_list(c, o), o);
+    o->state = OP_DONE;
+    o->status = status;
+    o->cause = cause;
+    c->counters.completed++;
+    if (status != OK) {
+        c->counters.indeterminate += status == ERR_INDETERMINATE;
+        c->counters.unavailable += status == ERR_UNAVAILABLE;
+    }
+}
+
+static NOINLINE void finish_with_calls(struct core *c, struct op *o, enum err status,
+                                       enum err cause)
+{
+    uint32_t freed[CORE_CALLS_MAX];
+    uint32_t freed_n = 0;
+
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        if (o->calls[i].live) {
+            rpc_cancel(c->rpc, &o->calls[i].call);
+            core_drop_call(c, o, &o->calls[i]);
+            freed[freed_n++] = o->calls[i].call.session & ((1U << 20) - 1);
+        }
+    }
+    finish(c, o, status, cause);
+    for (uint32_t i = 0; i < freed_n; i++) {
+        core_pump(c, &c->sessions[freed[i]]);
+    }
+}
+
+void core_finish(struct core *c, struct op *o, enum err status, enum err cause)
+{
+    (o->calls_n == 0 ? finish : finish_with_calls)(c, o, status, cause);
+}
+
+/* CLI-10: what it is when time is up and nothing of it is under way. */
+static NOINLINE void expire(struct core *c, struct op *o)
+{
+    enum err cause = o->cause == OK ? ERR_TIMEOUT : o->cause;
+
+    for (uint32_t i = 0; i < CORE_CALLS_MAX && !op_is_read(o) && o->naming != OP_ASKS_CLOCK; i++) {
+        if (o->calls[i].live && o->calls[i].sent_before != c->sent) {
+            core_finish(c, o, ERR_INDETERMINATE, ERR_TIMEOUT);
+            return;
+        }
+    }
+    if (op_is_read(o) && c->rpc_counters->no_memory != o->no_memory_before) {
+        core_finish(c, o, ERR_FULL,
+                    cause); /* there were answers, but no room to put them together */
+        return;
+    }
+    core_finish(c, o, o->cause == ERR_INTEGRITY ? ERR_INTEGRITY : ERR_UNAVAILABLE, cause);
+}
+
+/* CLI-8: 1 ms at first, doubling up to 64 ms, half of it drawn. */
+static NOINLINE void pause_op(struct core *c, struct op *o)
+{
+    uint64_t full = MS << (o->attempts < 6 ? o->attempts : 6);
+
+    if (o->attempts < UINT8_MAX) {
+        o->attempts++;
+    }
+    o->state = OP_PAUSED;
+    c->counters.retries++;
+    set_alarm(c, o, c->now_ns + full / 2 + prng_below(&c->prng, full / 2 + 1));
+}
+
+static void wait_in(struct core *c, struct op *o, struct op_list *l, enum op_state state)
+{
+    o->state = state;
+    op_list_push(l, o);
+    set_alarm(c, o, o->deadline_at_ns);
+}
+
+/* A coordinator has half of the time that is left, if another can be asked (CLI-5). */
+static uint64_t overdue_at(const struct core *c, const struct op *o)
+{
+    enum { COARSE_NS = 1 << 24 };
+    uint64_t at_ns;
+
+    if (o->naming == OP_UNNAMED || c->now_ns + MS >= o->deadline_at_ns) {
+        return o->deadline_at_ns;
+    }
+    at_ns = c->now_ns + (o->deadline_at_ns - c->now_ns) / 8 * 5;
+    /* Equal times need no sorting among the alarms. */
+    return at_ns - c->now_ns > UINT64_C(32) * COARSE_NS ? at_ns - at_ns % COARSE_NS : at_ns;
+}
+
+/* What start_call said, other than FULL. */
+static void started(struct core *c, struct op *o, struct session *s, enum err err)
+{
+    if (err == OK) {
+        set_alarm(c, o,
+                  op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + o->share_ns
+                                                              : overdue_at(c, o));
+        return;
+    }
+    if (err == ERR_TOO_BIG) {
+        core_finish(c, o, ERR_TOO_BIG, OK);
+        return;
+    }
+    if (err == ERR_CLOSED) {
+        /* rpc says so in an event that is not drained yet; until then nobody chooses it. */
+        s->up = false;
+        c->lost |= bit((uint32_t)(s - c->sessions) / SHARDS_MAX);
+    }
+    o->cause = err;
+    pause_op(c, o);
+}
+
+/* Tries to hand the operation to the session; it waits in its queue when there is no slot. */
+static void enter(struct core *c, struct op *o, uint32_t place, struct session *s)
+{
+    enum err err = core_has_room(s) ? start_call(c, o, place, s) : ERR_FULL;
+
+    if (err == ERR_FULL) {
+        wait_in(c, o, &s->waiting, OP_WAITING);
+    } else {
+        started(c, o, s, err);
+    }
+}
+
+/* CLI-10: a write that is known to have done nothing so far is not gambled away in an attempt whose
+ * answer could hardly come in time. */
+static bool too_late(const struct core *c, const struct op *o)
+{
+    return !op_is_read(o) && o->cause != OK && o->naming != OP_REPEATS &&
+           o->deadline_at_ns - c->now_ns < o->share_ns * CORE_CALLS_MAX / 16;
+}
+
+static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
+{
+    uint32_t place;
+
+    if (!choose(c, o, o->shard, o->tried, &place)) {
+        o->tried = 0; /* everybody was asked: a new round */
+        if (!choose(c, o, o->shard, 0, &place)) {
+            wait_in(c, o, &c->parked, OP_PARKED);
+            return;
+        }
+    }
+    enter(c, o, place, core_session(c, place, o->shard));
+}
+
+void core_dispatch(struct core *c, struct op *o)
+{
+    struct session *s = core_session(c, o->start, o->shard);
+
+    CHECK(o->in == NULL && o->calls_n == 0);
+    if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
+        expire(c, o);
+    } else if ((c->map.at[o->group] & ~o->tried & bit(o->start)) != 0 && s->up && !s->leaving &&
+               core_has_room(s)) {
+        enter(c, o, o->start, s);
+    } else {
+        dispatch_elsewhere(c, o);
+    }
+}
+
+/* A write has one call at a time, so it leaves the coordinator that does not answer. */
+static void move_write(struct core *c, struct op *o)
+{
+    struct op_call *call = &o->calls[0];
+    struct session *s = core_session(c, call->place, o->shard);
+
+    if (o->naming == OP_REPEATS) {
+        o->tried = bit(call->place);
+    }
+    /* A step has no name, but its transaction can make another attempt (TXN-2). */
+    if ((o->naming == OP_UNNAMED && o->rmw != CLIENT_RMW_TXN) || !core_has_other(c, o)) {
+        set_alarm(c, o, o->deadline_at_ns);
+        return;
+    }
+    rpc_cancel(c->rpc, &call->call);
+    core_drop_call(c, o, call);
+    if (o->naming == OP_ASKS_CLOCK) {
+        core_try_again(c, o, ERR_TIMEOUT, true);
+    } else {
+        core_unknown(c, o, ERR_TIMEOUT);
+    }
+    core_pump(c, s);
+}
+
+void core_hedge(struct core *c, struct op *o)
+{
+    uint32_t shard = o->shard;
+    uint32_t place;
+
+    CHECK(o->state == OP_CALLED);
+    if (!op_is_read(o)) {
+        move_write(c, o);
+        return;
+    }
+    set_alarm(c, o, c->now_ns + o->share_ns);
+    if (!choose(c, o, shard, o->tried | live_places(o), &place) &&
+        !choose(c, o, shard, live_places(o), &place)) {
+        return;
+    }
+    if (core_has_room(core_session(c, place, shard)) &&
+        start_call(c, o, place, core_session(c, place, shard)) == OK) {
+        c->counters.hedges++;
+    }
+}
+
+void core_alarm(struct core *c, struct op *o)
+{
+    if (c->now_ns >= o->deadline_at_ns) {
+        expire(c, o);
+        return;
+    }
+    switch (o->state) {
+    case OP_PAUSED:
+        op_list_remove(o);
+        core_dispatch(c, o);
+        return;
+    case OP_CALLED:
+        core_hedge(c, o);
+        return;
+    case OP_WAITING:
+    case OP_PARKED:
+    case OP_GATHERED:
+    case OP_LOOKED:
+        set_alarm(c, o, o->deadline_at_ns);
+        return;
+    case OP_FREE:
+    case OP_DONE:
+    default:
+        CHECK(o->alarm == 0); /* what has ended has no alarm */
+        return;
+    }
+}
+
+bool core_call(struct core *c, struct op *o, struct session *s)
+{
+    enum err err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);
+
+    if (err == ERR_FULL) {
+        return false;
+    }
+    op_list_remove(o);
+    started(c, o, s, err);
+    return true;
+}
+
+void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once)
+{
+    if (o->cause != ERR_INTEGRITY) {
+        o->cause = cause;
+    }
+    if (o->calls_n > 0) {
+        return;
+    }
+    if (at_once) {
+        c->counters.failed_over++;
+        o->state = OP_WAITING;
+        core_dispatch(c, o);
+        return;
+    }
+    pause_op(c, o);
+}
+
+bool core_has_other(const struct core *c, const struct op *o)
+{
+    return has_choice(c, o, o->tried);
+}

@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * An operation that is answered INTENT asks again for a while (TXN-13). Then it pauses, and a help
+ * sends ABORT to the record and SETTLE to the key (TXN-5, TXN-6).
+ */
+#include "client/core/core_internal.h"
+
+static const uint64_t MS = UINT64_C(1000000);
+static const uint64_t POLL_NS_MIN = 100000, POLL_NS_MAX = 16000000;
+static const uint64_t BIRTH_MAX = UINT64_C(1) << 62; /* the year 2116 */
+
+struct help {
+    struct core_inner inner; /* first, for the operation points to it */
+    struct op *waiter;       /* NULL: it has gone on */
+    uint32_t generation;     /* of the waiter */
+    uint64_t deadline_at_ns;
+    struct txn_step step;
+    bool leads; /* The waiter follows SETTLE at once, before a rival can. */
+    size_t key_len;
+    uint8_t key[];
+};
+
+uint64_t core_birth(struct core *c, uint64_t now_ns)
+{
+    uint64_t birth = now_ns + c->config.day_offset_ns;
+
+    c->last_birth = birth > c->last_birth ? birth : c->last_birth + 1;
+    return c->last_birth;
+}
+
+static void hear_birth(struct core *c, uint64_t birth)
+{
+    if (birth < BIRTH_MAX && birth > c->last_birth &&
+        birth >= c->now_ns + c->config.day_offset_ns) {
+        c->config.day_offset_ns = birth + 1 - c->now_ns;
+    }
+}
+
+/* Outcomes are kept, so that only the first of a dead client's intents is waited for. */
+static struct outcome *outcome_of(struct core *c, const struct txn_notice *n)
+{
+    return &c->outcomes[n->ticket / 2 % CORE_OUTCOMES];
+}
+
+static bool is_known(struct core *c, const struct txn_notice *n)
+{
+    const struct outcome *k = outcome_of(c, n);
+
+    return k->ticket == n->ticket && k->record == n->record && k->number == n->number;
+}
+
+/* ---- helps ---- */
+
+static void free_help(struct core *c, struct help *h)
+{
+    c->helps_n--;
+    heap_free(c->config.heap, h, sizeof(*h) + h->key_len);
+}
+
+static struct op *take_waiter(struct help *h)
+{
+    struct op *o = h->waiter;
+
+    h->waiter = NULL;
+    return o != NULL && o->generation == h->generation && o->state == OP_PAUSED ? o : NULL;
+}
+
+static void end_help(struct core *c, struct help *h, enum err status)
+{
+    struct op *o = take_waiter(h);
+
+    free_help(c, h);
+    if (o != NULL && status == OK) {
+        core_dispatch(c, o);
+    } else if (o != NULL) {
+        core_try_again(c, o, ERR_INTENT, false);
+    }
+}
+
+static void send_step(struct core *c, struct help *h)
+{
+    uint8_t key[TXN_RECORD_KEY_LEN], step[TXN_PLACE_LEN];
+    const struct core_request q = {
+        .op = CLIENT_RMW,
+        .rmw = CLIENT_RMW_TXN,
+        .timeout_ms = core_ms_until(h->deadline_at_ns, c->now_ns),
+        .key = h->step.kind == TXN_ABORT ? txn_record_key(h->step.notice.record, key)
+                                         : (struct bytes){h->key, h->key_len},
+        .value = txn_step_encode(&h->step, step),
+        .inner = &h->inner,
+    };
+    enum err err = core_submit(c, c->now_ns, &q);
+    struct op *o = err == OK && h->leads && h->step.kind == TXN_SETTLE ? take_waiter(h) : NULL;
+
+    if (err != OK) {
+        end_help(c, h, err);
+    } else if (o != NULL) {
+        o->tried = 0;
+        core_dispatch(c, o);
+    }
+}
+
+static void settle(struct core *c, struct help *h, uint64_t proof)
+{
+    h->step.kind = TXN_SETTLE;
+    h->step.proof = proof;
+    h->step.flags = proof == 0 ? TXN_FORCED : 0;
+    send_step(c, h);
+}
+
+void core_help_ended(struct core *c, struct core_inner *inner, const struct core_completion *done)
+{
+    struct help *h = (struct help *)inner;
+    const struct txn_notice *n = &h->step.notice;
+    uint64_t proof = get_u64(&(struct reader){.rest = done->value});
+
+    if (h->step.kind == TXN_ABORT && (proof != 0 || done->status == ERR_NOT_FOUND)) {
+        *outcome_of(c, n) = (struct outcome){n->record, n->ticket, proof, n->number};
+        settle(c, h, proof);
+    } else if (done->status == ERR_NOT_FOUND && h->step.flags == 0) {
+        settle(c, h, 0); /* The intent was not made with the secret of its record. */
+    } else {
+        end_help(c, h, done->status);
+    }
+}
+
+/* Returns false if there is no room for one. */
+static bool begin_help(struct core *c, struct op *o, const struct txn_notice *n, struct bytes key)
+{
+    struct help *h =
+        c->helps_n < core_helps_max(c) ? heap_alloc(c->config.heap, sizeof(*h) + key.n) : NULL;
+
+    if (h == NULL) {
+        return false;
+    }
+    *h = (struct help){.inner = {.is_help = true, .is_repeatable = true},
+                       .waiter = o,
+                       .generation = o->generation,
+                       .deadline_at_ns = o->deadline_at_ns,
+                       .step = {.kind = TXN_ABORT, .notice = *n},
+                       .leads = !o->was_helped && !client_op_is_batch(o->op),
+                       .key_len = key.n};
+    memcpy(h->key, key.p, key.n);
+    c->helps_n++;
+    c->counters.intents_helped++;
+    o->was_helped = true;
+    alarms_set(&c->alarms, o, o->deadline_at_ns);
+    if (is_known(c, n)) {
+        settle(c, h, outcome_of(c, n)->proof);
+    } else if (planted(c->plants, CORE_PLANT_TXN_RECORD_UNASKED)) {
+        settle(c, h, 0);
+    } else {
+        send_step(c, h);
+    }
+    return true;
+}
+
+void core_helps_fini(struct core *c)
+{
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        if (c->ops[i].state != OP_FREE && c->ops[i].is_help) {
+            free_help(c, (struct help *)c->ops[i].inner);
+        }
+    }
+}
+
+/* ---- waiting ---- */
+
+/* TXN-13. No operation spends more than a third of its time on one intent. */
+static bool goes_first(const struct core *c, const struct op *o, const struct txn_notice *n)
+{
+    const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
+    uint64_t waited_ns = planted(c->plants, CORE_PLANT_TXN_WAITS) ? 0 : c->now_ns - o->met_at_ns;
+    uint64_t birth = rank != NULL ? rank->birth : o->blocked_at_ns + c->config.day_offset_ns;
+    bool is_pressing = (rank != NULL && rank->ticket != 0) ||
+                       c->now_ns - o->blocked_at_ns >= TXN_PATIENCE_MS_MIN * MS;
+
+    return waited_ns >= n->patience_ms * MS || waited_ns >= o->share_ns ||
+           (is_pressing && birth < n->birth);
+}
+
+/* Transactions go by age, so the distance between two births tells how long the queue is. One that
+ * asks too early only takes a key from an older one, which then has to abort it. */
+static void poll_later(struct core *c, struct op *o, const struct txn_notice *n)
+{
+    uint64_t birth = o->inner != NULL && o->inner->rank != NULL ? o->inner->rank->birth : 0;
+    uint64_t behind_ns = birth > n->birth ? birth - n->birth : 0;
+    uint64_t pause_ns = POLL_NS_MIN + (c->now_ns - o->met_at_ns) / 2 + behind_ns / 2;
+    uint64_t at_ns = c->now_ns + (pause_ns < POLL_NS_MAX ? pause_ns : POLL_NS_MAX);
+
+    o->tried = 0;
+    alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
+}
+
+void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
+{
+    const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
+    struct reader r = {.rest = answer};
+    struct txn_notice n;
+
+    txn_notice_get(&r, &n);
+    if (rank != NULL && rank->is_given_up) {
+        core_finish(c, o, ERR_CONFLICT, OK);
+        return;
+    }
+    if (rank != NULL && rank->ticket == n.ticket) {
+        core_finish(c, o, ERR_INTENT, OK);
+        return;
+    }
+    hear_birth(c, n.birth);
+    if (o->met_ticket != n.ticket) {
+        o->blocked_at_ns = o->met_ticket == 0 ? c->now_ns : o->blocked_at_ns;
+        o->met_ticket = n.ticket;
+        o->met_at_ns = c->now_ns;
+        o->was_helped = false;
+    }
+    core_cancel_calls(c, o);
+    o->state = OP_PAUSED;
+    o->cause = ERR_INTENT;
+    if (!(is_known(c, &n) || goes_first(c, o, &n)) ||
+        !begin_help(c, o, &n, o->key_len == 0 ? r.rest : (struct bytes){o->block, o->key_len})) {
+        poll_later(c, o, &n);
+    }
+}
+
+/* ---- looks ---- */
+
+/* TXN-3: a replica that an intent has not reached yet shows the version under it, which is as good.
+ * Only a coordinator tells enough about the intents of others. */
+void core_look_at_intent(const struct op *o, struct look_item *m)
+{
+    if (o->inner == NULL || o->inner->rank->ticket != m->tag.ts) {
+        m->state = LOOK_ASK;
+    } else if (!tag_is_zero(o->inner->version)) {
+        *m = (struct look_item){.state = LOOK_LIVE, .tag = o->inner->version};
+    }
+}
+
+enum err core_look_status(const struct look *l, struct op *o)
+{
+    if (o->inner == NULL) {
+        o->tag = (struct tag){0};
+    } else if (o->look_state == LOOK_ABSENT) {
+        o->tag.ts = l->witnesses[0].gc; /* TXN-8 */
+    }
+    return o->look_state == LOOK_INTENT ? ERR_INTENT : ERR_NOT_FOUND;
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_CORE_CORE_INTENT_H
+#define CLIENT_CORE_CORE_INTENT_H
+
+/* What the core does for transactions, its own and those of others:
+ * docs/internals/protocol/txn.md. */
+
+#include "client/core/core.h"
+
+/* How the operations of one transaction deal with intents (TXN-13). */
+struct core_rank {
+    uint64_t birth;
+    uint64_t ticket;  /* of its own intents; 0: it has none, and so aborts nobody at once */
+    bool is_given_up; /* Its operations end CONFLICT instead of waiting. */
+};
+
+/* An operation that is not the application's. This struct is borrowed until it has been taken. */
+struct core_inner {
+    const struct core_rank *rank; /* or NULL */
+    /* GET: an intent of its own counts as this version, or ends it with INTENT. */
+    struct tag version;
+    bool needs_no_value;
+    bool is_repeatable; /* RMW: it moves between coordinators as a read does. */
+    bool is_help;       /* It is the core's own. */
+    bool was_repeated;  /* Set at its end: it may have reached more than one coordinator. */
+};
+
+/* Whether fewer than inner_max such operations are under way. */
+bool core_has_inner_room(const struct core *c);
+uint32_t core_inner_in_flight(const struct core *c);
+bool core_has_inner_done(const struct core *c);
+/* The next that has ended, or NULL. Its value goes with the next call. A GET that ends NOT_FOUND
+ * has the proof of absence as its tag (TXN-8). */
+struct core_inner *core_take_inner(struct core *c, struct core_completion *ret);
+/* Ends them all untold. */
+void core_drop_inner(struct core *c);
+/* Later than all births that this client has given out or met. */
+uint64_t core_birth(struct core *c, uint64_t now_ns);
+unsigned core_plants(const struct core *c);
+
+/* A timeout for core_submit, or 0 if the time is over. */
+static inline uint32_t core_ms_until(uint64_t at_ns, uint64_t now_ns)
+{
+    return at_ns > now_ns ? (uint32_t)((at_ns - now_ns + 999999) / 1000000) : 0;
+}
+
+#endif

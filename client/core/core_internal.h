@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_CORE_CORE_INTERNAL_H
+#define CLIENT_CORE_CORE_INTERNAL_H
+
+/* The state of the core. Only client/core*.c include this. */
+
+#include "client/core/core.h"
+#include "client/core/core_look.h"
+#include "client/core/core_ops.h"
+#include "common/plant.h"
+#include "common/prng.h"
+
+enum { CORE_DEEP = 64 }; /* operations in flight */
+
+struct session {
+    uint32_t index; /* ours */
+    uint32_t in_rpc;
+    uint64_t called_at; /* core.sent + 1 while a call to it has not left */
+    uint32_t crowd;     /* as the replica said last (ABD-26) */
+    bool open;
+    bool up;      /* open and not silent */
+    bool leaving; /* it said so (CLI-7), or we (CLI-17): asked only where nobody else can be */
+    struct op_list waiting;
+};
+
+/* Memory of a value that was handed out and is freed by core_release. */
+struct lent {
+    void *block;
+    size_t n;
+    struct look_values *values; /* instead of block */
+};
+
+/* What the names of writes to one part of the keys are made of. */
+struct part_names {
+    uint64_t clock_ms, read_at_ns, good_until_ns;
+    struct lane *free[2]; /* for single writes, and for multi-puts */
+};
+
+enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 64 };
+
+/* Of another's transaction. The proof is 0 if its record has gone. */
+struct outcome {
+    uint64_t record, ticket, proof;
+    uint32_t number;
+};
+
+struct core {
+    struct core_config config;
+    struct rpc *rpc;
+    const struct rpc_counters *rpc_counters;
+    struct prng prng;
+    uint32_t start; /* place that is asked first */
+    bool spill;     /* that place was not asked for by the user: any other will do */
+    uint32_t lost;  /* places */
+    bool has_map, has_names, has_homes;
+    bool is_deep; /* It fills datagrams by itself, and gains nothing from a home. */
+    struct core_map map;
+    uint8_t homes[PARTS_MAX]; /* places */
+    uint64_t sent;            /* datagrams that left */
+    uint64_t now_ns;          /* the latest time heard of */
+    struct session *sessions; /* nodes_n times SHARDS_MAX */
+    struct op *ops;
+    uint32_t ops_n; /* of these were in use so far */
+    struct alarms alarms;
+    struct op_list free, parked, done, done_batches, done_inner, done_helps;
+    struct op_list turns; /* reads that pause after BUSY */
+    struct looks looks;
+    struct part_names names[PARTS_MAX];
+    uint32_t in_flight, inner_n, helps_n;
+    uint64_t last_birth;
+    struct outcome outcomes[CORE_OUTCOMES];
+    struct lent *lent;
+    uint32_t lent_n;
+    struct lent lent_batch, lent_inner; /* of those that were taken last */
+    struct core_counters counters;
+    unsigned plants; /* enum core_plant; 0 in production */
+};
+
+static inline struct session *core_session(const struct core *c, uint32_t place, uint32_t shard)
+{
+    return &c->sessions[place * SHARDS_MAX + shard];
+}
+
+static inline uint32_t core_helps_max(const struct core *c)
+{
+    uint32_t waiters = c->config.in_flight_max + c->config.inner_max;
+
+    return waiters < CORE_HELPS_MAX ? waiters : CORE_HELPS_MAX;
+}
+
+/* core_attempt.c: how an operation moves. */
+
+/* Gives the operation, which is in no list and has no call, to a session, a queue or a pause. */
+void core_dispatch(struct core *c, struct op *o);
+/* Asks one more coordinator while calls are under way, if there is one that can take it. */
+void core_hedge(struct core *c, struct op *o);
+/* Its key and value are not needed any more. */
+void core_free_block(struct core *c, struct op *o);
+/* Ends the operation; cancels its calls. */
+void core_finish(struct core *c, struct op *o, enum err status, enum err cause);
+void core_cancel_calls(struct core *c, struct op *o);
+/* Its alarm rang. */
+void core_alarm(struct core *c, struct op *o);
+/* Moves the operation from its list to the session. False: there is no slot, and it stays. */
+bool core_call(struct core *c, struct op *o, struct session *s);
+/* A slot of the session may have become free. */
+static inline void core_pump(struct core *c, struct session *s)
+{
+    while (s->up && s->waiting.head != NULL && core_call(c, s->waiting.head, s)) {
+    }
+}
+
+/* The call no longer exists for rpc. */
+static inline void core_drop_call(struct core *c, struct op *o, struct op_call *call)
+{
+    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
+
+    CHECK(call->live && o->calls_n > 0);
+    call->live = false;
+    o->calls_n--;
+    if (s->index == call->call.session && s->in_rpc > 0) {
+        s->in_rpc--;
+    }
+}
+
+/* CLI-7: another attempt, unless one is under way. */
+void core_try_again(struct core *c, struct op *o, enum err cause, bool at_once);
+/* Whether there is a coordinator that was not asked yet. */
+bool core_has_other(const struct core *c, const struct op *o);
+/* The session to place and shard can take one more call. */
+static inline bool core_has_room(const struct session *s)
+{
+    return s->in_rpc < RPC_SLOTS_CLIENT && s->waiting.n == 0;
+}
+
+/* core_route.c */
+
+static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uint32_t group)
+{
+    return c->has_homes && !c->is_deep ? c->homes[shard + group] : (uint8_t)c->start;
+}
+
+/* The map or the number of shards has changed. */
+void core_find_homes(struct core *c);
+/* Finds the part of the operation's key, and the place to ask first. */
+void core_route(const struct core *c, struct op *o);
+/* As many as make a majority of the group, from the preferred one on; those who are much slower
+ * than the fastest come last. Returns how many, 0: there are not enough. */
+uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+                          uint8_t to[static LOOK_CALLS_MAX]);
+/* Whether this replica is to ask the second one in our place. */
+bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
+
+/* core_answer.c */
+
+/* A RESPONSE or FAILED event. */
+void core_ended(struct core *c, const struct rpc_event *e);
+
+/* core_intent.c */
+
+/* `answer` is the value of an INTENT. */
+void core_meet_intent(struct core *c, struct op *o, struct bytes answer);
+void core_help_ended(struct core *c, struct core_inner *inner, const struct core_completion *done);
+void core_helps_fini(struct core *c);
+/* Turns an item LOOK_INTENT into what it means for this get. */
+void core_look_at_intent(const struct op *o, struct look_item *m);
+/* Of a get whose look has found no value; this also sets its tag. */
+enum err core_look_status(const struct look *l, struct op *o);
+
+/* core_take.c */
+
+void core_take_helps(struct core *c);
+
+/* core_name.c */
+
+void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
+/* Turns the request of a named write into what is to be sent now. */
+void core_name_request(struct core *c, struct op *o, struct client_request *m);
+/* Returns false if the answer is final, or means what it does for a write without a name. */
+bool core_name_takes(struct core *c, struct op *o, const struct client_response *m);
+/* The write has no call any more, and may have been done: repeats it, or ends it. */
+void core_unknown(struct core *c, struct op *o, enum err cause);
+/* The write ends. Returns the status that it is to have. */
+enum err core_name_end(struct core *c, struct op *o, enum err status);
+void core_names_fini(struct core *c);
+
+/* core_turns.c */
+
+/* The operation was answered BUSY. */
+void core_turn_await(struct core *c, struct op *o);
+/* A long answer has come, so the replica has room for another. */
+void core_turn_give(struct core *c, struct session *s);
+
+#endif

@@ -1,0 +1,591 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/core/core_internal.h"
+#include "common/check.h"
+
+enum {
+    LOOK_OVERHEAD = 176,    /* of a datagram: headers of all layers, with some to spare */
+    LOOK_TIMEOUT_MS = 1000, /* what the request says; a look keeps nobody waiting */
+    LOOK_ALL = 1 << 16,
+    LOOK_POOR = LOOK_ALL / 5 * 2, /* more fail: only some gets look, to see whether it got better */
+    LOOK_SOME = 16,
+    LOOK_SMOOTH = 64,
+    LOOK_DIRECT = 16,      /* So many are not relayed after a relay has failed or was late. */
+    LOOK_VALUE_GUESS = 64, /* until it is known how long values are */
+    LOOK_VALUE_SMOOTH = 8,
+    LOOK_SPARE_BYTES = 256,
+    LOOK_KEYS_PER_DELAY = 16,
+};
+
+static const uint64_t LOOK_HEDGE_NS = UINT64_C(2000000); /* at first */
+
+_Static_assert((int)CORE_CALLS_MAX <= (int)LOOK_COOKIE, "kept apart");
+_Static_assert((int)MESSAGE_HEAD_MAX >= (int)CLIENT_REQUEST_HEAD_LEN + (int)LOOK_ASK_HEAD_LEN,
+               "fits a head");
+
+/* ---- the pool ---- */
+
+static bool is_under_way(const struct look *l)
+{
+    return (l->generation & 1) != 0;
+}
+
+RESULT core_look_init(struct core *c)
+{
+    struct looks *k = &c->looks;
+
+    k->hedge.delay_ns = LOOK_HEDGE_NS;
+    k->gathered_due_ns = UINT64_MAX;
+    k->value_bytes = LOOK_VALUE_ITEM_LEN + LOOK_VALUE_GUESS;
+    if (!c->config.looks) {
+        return OK;
+    }
+    k->pool_n = c->config.in_flight_max + c->config.inner_max;
+    k->pool_n = k->pool_n < LOOKS_MAX ? k->pool_n : LOOKS_MAX;
+    k->pool = heap_zalloc(c->config.heap, k->pool_n * sizeof(*k->pool));
+    if (k->pool == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    for (uint32_t i = 0; i < k->pool_n; i++) {
+        k->pool[i].next = k->free;
+        k->free = &k->pool[i];
+    }
+    return OK;
+}
+
+static void free_body(struct core *c, struct look *l)
+{
+    if (l->body != l->body_inline) {
+        heap_free(c->config.heap, l->body, l->body_n);
+    }
+    l->body = NULL;
+}
+
+void core_look_fini(struct core *c)
+{
+    struct looks *k = &c->looks;
+
+    for (uint32_t i = 0; k->pool != NULL && i < k->pool_n; i++) {
+        free_body(c, &k->pool[i]);
+    }
+    heap_free(c->config.heap, k->spare, LOOK_SPARE_BYTES);
+    heap_free(c->config.heap, k->pool, k->pool_n * sizeof(*k->pool));
+}
+
+void core_look_values_give(struct core *c, struct look_values *v)
+{
+    if (v == NULL || --v->users != 0) {
+        return;
+    }
+    if (c->looks.spare == NULL && v->n == LOOK_SPARE_BYTES) {
+        c->looks.spare = v;
+    } else {
+        heap_free(c->config.heap, v, v->n);
+    }
+}
+
+static void drop_call(struct core *c, struct look_call *call)
+{
+    struct session *s = &c->sessions[call->call.session & ((1U << 20) - 1)];
+
+    call->live = false;
+    if (s->index == call->call.session && s->in_rpc > 0) {
+        s->in_rpc--;
+    }
+}
+
+/* Takes back the calls under way. */
+static void end(struct core *c, struct look *l)
+{
+    struct looks *k = &c->looks;
+
+    CHECK(is_under_way(l) && l->left_n == 0);
+    for (uint32_t i = 0; i < l->calls_n; i++) {
+        if (l->calls[i].live) {
+            rpc_cancel(c->rpc, &l->calls[i].call);
+            drop_call(c, &l->calls[i]);
+        }
+    }
+    free_body(c, l);
+    looks_remove(k, l);
+    l->generation++;
+    l->next = k->free;
+    k->free = l;
+}
+
+static void detach(struct look *l, struct op *o)
+{
+    l->ops[o->look_at] = NULL;
+    l->left_n--;
+    o->look = NULL;
+}
+
+void core_look_leave(struct core *c, struct op *o)
+{
+    struct look *l = o->look;
+
+    detach(l, o);
+    if (l->left_n == 0) {
+        end(c, l);
+    }
+}
+
+/* ---- asking ---- */
+
+bool core_look_gather(struct core *c, struct op *o)
+{
+    struct looks *k = &c->looks;
+
+    if (k->pool == NULL || o->terms.flags != 0 || !c->has_map) {
+        return false;
+    }
+    if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0) {
+        return false;
+    }
+    o->state = OP_GATHERED;
+    op_list_push(&k->gathered[o->shard + o->group], o);
+    k->gathered_n++;
+    k->gathered_due_ns =
+        o->deadline_at_ns < k->gathered_due_ns ? o->deadline_at_ns : k->gathered_due_ns;
+    return true;
+}
+
+static void scatter(struct core *c, struct op_list *l)
+{
+    struct op *o = op_list_pop(l);
+
+    for (; o != NULL; o = op_list_pop(l)) {
+        c->looks.gathered_n--;
+        core_dispatch(c, o);
+    }
+}
+
+void core_look_scatter(struct core *c)
+{
+    for (uint32_t part = 0; part < PARTS_MAX && c->looks.gathered_n > 0; part++) {
+        scatter(c, &c->looks.gathered[part]);
+    }
+    c->looks.gathered_due_ns = UINT64_MAX;
+}
+
+/* How many of these one look takes: as the question and, by what is known of values, the answer
+ * fit a datagram; but one in any case. */
+static uint32_t count(const struct core *c, const struct op_list *from, size_t *ret_bytes)
+{
+    size_t room = c->config.datagram_bytes - LOOK_OVERHEAD;
+    size_t most = room / (c->looks.value_bytes + LOOK_ITEM_LEN), bytes = 0;
+    const struct op *o = from->head;
+    uint32_t n = 0;
+
+    most = most < LOOK_KEYS_MAX ? most : LOOK_KEYS_MAX;
+    do {
+        bytes += 2 + o->key_len;
+        n++;
+        o = o->next;
+    } while (o != NULL && n < most && bytes + 2 + o->key_len <= room);
+    *ret_bytes = bytes;
+    return n;
+}
+
+static RESULT ask(struct core *c, struct look *l, uint32_t group, uint32_t i)
+{
+    struct session *s = core_session(c, l->calls[i].place, l->shard);
+    const struct client_request m = {.op = CLIENT_LOOK,
+                                     .timeout_ms = LOOK_TIMEOUT_MS,
+                                     .group = (uint8_t)group,
+                                     .knows_intents = c->has_names,
+                                     .value = {.p = l->body, .n = l->body_n}};
+    struct rpc_question q = {.value = m.value};
+
+    q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
+    look_ask_encode_head((i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
+                             (l->is_relayed ? LOOK_FLAG_RELAY : 0U),
+                         l->keys_n, q.head + q.head_len);
+    q.head_len += LOOK_ASK_HEAD_LEN;
+    q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
+               (uint64_t)(l - c->looks.pool);
+    TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &l->calls[i].call));
+    l->calls[i].live = true;
+    s->in_rpc++;
+    return OK;
+}
+
+static void take_keys(struct core *c, struct look *l, struct op_list *from)
+{
+    struct writer w = {.to = {.p = l->body, .n = l->body_n}};
+
+    for (uint32_t i = 0; i < l->keys_n; i++) {
+        struct op *o = op_list_pop(from);
+
+        put_u16(&w, (uint16_t)o->key_len);
+        put_bytes(&w, (struct bytes){.p = o->block, .n = o->key_len});
+        c->looks.gathered_n--;
+        o->state = OP_LOOKED;
+        o->look = l;
+        o->look_at = (uint8_t)i;
+        l->ops[i] = o;
+        l->wants_values = l->wants_values || o->inner == NULL || !o->inner->needs_no_value;
+        l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
+    }
+    CHECK(!w.failed && w.len == l->body_n);
+}
+
+/* What the look was for goes to coordinators. A missing answer counts as one failure, for it says
+ * nothing about the keys. */
+static void give_up(struct core *c, struct look *l)
+{
+    bool is_answered = l->answered_n == l->calls_n;
+
+    if (l->is_relayed && !is_answered) {
+        c->looks.direct_n = LOOK_DIRECT;
+    }
+    for (uint32_t n = is_answered ? l->left_n : 1; n > 0; n--) {
+        c->looks.fails += (LOOK_ALL - c->looks.fails) / LOOK_SMOOTH;
+    }
+    for (uint32_t i = 0; i < l->keys_n && l->left_n > 0; i++) {
+        struct op *o = l->ops[i];
+
+        if (o != NULL) {
+            detach(l, o);
+            core_look_values_give(c, o->values);
+            o->values = NULL;
+            o->value = (struct bytes){0};
+            o->tag = (struct tag){0};
+            core_dispatch(c, o);
+        }
+    }
+    end(c, l);
+}
+
+/* Each key of a look that is given up becomes a request, so a large one is waited for longer. */
+static uint64_t patience_of(const struct looks *k, uint32_t keys_n)
+{
+    uint64_t ns = k->hedge.delay_ns * (1 + keys_n / LOOK_KEYS_PER_DELAY);
+
+    return ns < HEDGE_MAX_NS ? ns : HEDGE_MAX_NS;
+}
+
+/* False: it cannot be asked now. */
+static bool begin(struct core *c, struct op_list *from)
+{
+    struct looks *k = &c->looks;
+    struct look *l = k->free;
+    uint8_t places[LOOK_CALLS_MAX];
+    uint32_t shard = from->head->shard, group = from->head->group, calls_n, generation;
+    size_t body_n;
+    uint8_t *body;
+    uint32_t keys_n = count(c, from, &body_n);
+
+    if (l == NULL) {
+        return false;
+    }
+    calls_n = core_look_choose(c, shard, group, places);
+    if (calls_n == 0) {
+        return false;
+    }
+    body = body_n <= sizeof(l->body_inline) ? l->body_inline : heap_alloc(c->config.heap, body_n);
+    if (body == NULL) {
+        return false;
+    }
+    k->free = l->next;
+    k->begun++;
+    generation = l->generation + 1;
+    l->generation = generation;
+    l->shard = shard;
+    l->keys_n = l->left_n = keys_n;
+    l->calls_n = calls_n;
+    l->answered_n = 0;
+    l->torn = l->wants_values = false;
+    l->is_relayed = calls_n == 2 && core_look_relays(c, core_session(c, places[0], shard), keys_n);
+    l->body = body;
+    l->body_n = body_n;
+    l->began_at_ns = c->now_ns;
+    l->ends_at_ns = c->now_ns + patience_of(k, keys_n);
+    take_keys(c, l, from);
+    l->due_at_ns = c->now_ns + k->hedge.delay_ns;
+    l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
+    c->counters.looked += keys_n;
+    looks_enter(k, l);
+    for (uint32_t i = 0; i < calls_n; i++) {
+        l->calls[i] = (struct look_call){.place = places[i]};
+    }
+    for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
+        if (ask(c, l, group, i) != OK) {
+            give_up(c, l);
+            break;
+        }
+    }
+    return true;
+}
+
+void core_look_flush(struct core *c)
+{
+    struct looks *k = &c->looks;
+    uint32_t parts = core_parts(c);
+
+    for (uint32_t part = 0; part < parts && k->gathered_n > 0; part++) {
+        struct op_list *l = &k->gathered[part];
+
+        while (l->head != NULL && begin(c, l)) {
+        }
+        scatter(c, l);
+    }
+    k->gathered_due_ns = UINT64_MAX;
+}
+
+/* ---- answers ---- */
+
+/* The answer's values, once for all operations. NULL: there are none, or no room. */
+static struct look_values *keep(struct core *c, struct bytes body)
+{
+    size_t n = sizeof(struct look_values) + body.n;
+    struct look_values *v = c->looks.spare;
+
+    n = n < LOOK_SPARE_BYTES ? LOOK_SPARE_BYTES : n;
+    if (v != NULL && n == LOOK_SPARE_BYTES) {
+        c->looks.spare = NULL;
+    } else {
+        v = heap_alloc(c->config.heap, n);
+    }
+    if (v != NULL) {
+        *v = (struct look_values){.users = 1, .n = n};
+        memcpy(v->bytes, body.p, body.n);
+    }
+    return v;
+}
+
+/* One more says what it holds of the operation's key. */
+static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
+{
+    bool one = (planted(c->plants, CORE_PLANT_LOOK_ONE) && l->calls_n > 1) ||
+               (planted(c->plants, CORE_PLANT_RELAY_UNJUDGED) && l->is_relayed);
+
+    if (m->state == LOOK_INTENT) {
+        core_look_at_intent(o, m);
+    }
+    if (m->state == LOOK_ASK) { /* it will say why, and mend what is to be mended */
+        o->look_state = LOOK_ASK;
+        o->start = place;
+    } else if (l->answered_n == 1) {
+        o->look_state = (uint8_t)m->state;
+        o->tag = m->tag;
+        o->start = place;
+    } else if (o->look_state != LOOK_ASK &&
+               (o->look_state != m->state || tag_compare(o->tag, m->tag) != 0)) {
+        o->start = tag_compare(o->tag, m->tag) < 0 ? place : o->start; /* who holds the newest */
+        if (!one) {
+            o->look_state = LOOK_ASK;
+        } else if (l->calls[0].place == place) {
+            o->look_state = (uint8_t)m->state;
+            o->tag = m->tag;
+        }
+    }
+}
+
+/* All have answered. */
+static void conclude(struct core *c, struct look *l)
+{
+    bool torn = l->torn || l->witnesses[0].majority > l->calls_n;
+
+    for (uint32_t i = 0; i < l->keys_n; i++) {
+        struct op *o = l->ops[i];
+
+        if (o != NULL && !torn && o->look_state != LOOK_ASK) {
+            detach(l, o);
+            c->looks.fails -= c->looks.fails / LOOK_SMOOTH;
+            core_finish(c, o, o->look_state == LOOK_LIVE ? OK : core_look_status(l, o), OK);
+        }
+    }
+    c->counters.look_differed += l->left_n;
+    (l->left_n == 0 ? end : give_up)(c, l);
+}
+
+static bool agree(const struct core *c, const struct look_witness *a, const struct look_witness *b)
+{
+    if (planted(c->plants, CORE_PLANT_LOOK_EPOCHS)) {
+        return true;
+    }
+    if (planted(c->plants, CORE_PLANT_LOOK_STRANGERS)) {
+        return a->epoch == b->epoch && a->place != b->place;
+    }
+    if (planted(c->plants, CORE_PLANT_LOOK_LIVES)) {
+        struct look_witness other = *b;
+
+        other.gc = a->gc;
+        return look_witnesses_agree(a, &other);
+    }
+    return look_witnesses_agree(a, b);
+}
+
+static void take_witness(const struct core *c, struct look *l)
+{
+    for (uint32_t i = 0; i < l->answered_n; i++) {
+        l->torn = l->torn || !agree(c, &l->witnesses[l->answered_n], &l->witnesses[i]);
+    }
+    l->answered_n++;
+}
+
+static void note_time(struct core *c, const struct look *l, uint8_t place)
+{
+    if (!l->is_relayed) {
+        hedge_smooth(&c->looks.answer_ns[place], c->now_ns - l->began_at_ns + 1);
+    }
+    hedge_window(&c->looks.hedge, c->now_ns);
+}
+
+/* Values lie in `body`, of which operations get a copy that they share. */
+static void lend_values(struct core *c, struct look *l, struct bytes body)
+{
+    struct look_item *items = c->looks.items;
+    struct look_values *v = keep(c, body);
+    uint32_t mean = (uint32_t)(body.n / l->keys_n), *smooth = &c->looks.value_bytes;
+
+    *smooth = *smooth - *smooth / LOOK_VALUE_SMOOTH + mean / LOOK_VALUE_SMOOTH;
+    *smooth = *smooth < LOOK_VALUE_ITEM_LEN ? LOOK_VALUE_ITEM_LEN : *smooth;
+    for (uint32_t i = 0; i < l->keys_n; i++) {
+        struct op *o = l->ops[i];
+
+        if (v == NULL) {
+            items[i] = (struct look_item){.state = LOOK_ASK};
+        } else if (o != NULL && items[i].state == LOOK_LIVE) {
+            o->value = (struct bytes){
+                .p =
+                    v->bytes + (items[i].value.p == NULL ? 0 : (size_t)(items[i].value.p - body.p)),
+                .n = items[i].value.n};
+            o->values = v;
+            v->users++;
+        }
+    }
+    core_look_values_give(c, v);
+}
+
+/* False: it is none. */
+static bool take_shown(struct core *c, struct look *l, uint32_t call, struct bytes shown)
+{
+    bool values = call == 0 && l->wants_values;
+
+    if (look_witness_decode(&shown, &l->witnesses[l->answered_n]) != OK ||
+        look_items_decode(shown, values, l->keys_n, c->looks.items) != OK) {
+        c->counters.answers_malformed++;
+        return false;
+    }
+    take_witness(c, l);
+    note_time(c, l, l->calls[call].place);
+    if (values) {
+        lend_values(c, l, shown);
+    }
+    for (uint32_t i = 0; i < l->keys_n; i++) {
+        if (l->ops[i] != NULL) {
+            merge(c, l, l->ops[i], &c->looks.items[i], l->calls[call].place);
+        }
+    }
+    return true;
+}
+
+static bool take_relayed(struct core *c, struct look *l, struct bytes body)
+{
+    struct client_response m;
+
+    if (client_response_decode(body, &m) != OK || m.status != OK) {
+        c->counters.answers_malformed++;
+        return false;
+    }
+    return take_shown(c, l, 1, m.value);
+}
+
+static bool take_answer(struct core *c, struct look *l, uint32_t call, struct bytes body)
+{
+    struct session *s = core_session(c, l->calls[call].place, l->shard);
+    struct client_response m;
+
+    if (client_response_decode(body, &m) != OK) {
+        c->counters.answers_malformed++;
+        return false;
+    }
+    if (m.status != OK) {
+        s->leaving = s->leaving || m.status == ERR_CLOSED;
+        c->counters.busy += m.status == ERR_BUSY;
+        return false;
+    }
+    s->crowd = m.tag.rmwc;
+    return (!l->is_relayed || take_relayed(c, l, look_relayed_decode(&m.value))) &&
+           take_shown(c, l, call, m.value);
+}
+
+void core_look_ended(struct core *c, const struct rpc_event *e)
+{
+    uint32_t i = (uint32_t)e->cookie & 0xffffff;
+    uint32_t call = (uint32_t)e->cookie >> 24;
+    struct look *l;
+
+    call &= ~(unsigned)LOOK_COOKIE;
+    CHECK(i < c->looks.pool_n && call < LOOK_CALLS_MAX);
+    l = &c->looks.pool[i];
+    if (l->generation != (uint32_t)(e->cookie >> 32) || !l->calls[call].live) {
+        c->counters.answers_stale++;
+        return;
+    }
+    drop_call(c, &l->calls[call]);
+    if (e->kind == RPC_EVENT_FAILED || !take_answer(c, l, call, e->body)) {
+        give_up(c, l);
+    } else if (l->answered_n == l->calls_n) {
+        conclude(c, l);
+    }
+    core_pump(c, &c->sessions[e->session & ((1U << 20) - 1)]);
+}
+
+/* ---- time ---- */
+
+void core_look_down(struct core *c, uint32_t index)
+{
+    struct look *next;
+
+    for (struct look *l = c->looks.first; l != NULL; l = next) {
+        next = l->next;
+        for (uint32_t i = 0; i < l->calls_n; i++) {
+            if (l->calls[i].live && l->calls[i].call.session == index) {
+                give_up(c, l);
+                break;
+            }
+        }
+    }
+}
+
+/* Who is late is taken to be slower than that. */
+static void note_late(struct core *c, const struct look *l)
+{
+    for (uint32_t i = 0; i < l->calls_n; i++) {
+        if (l->calls[i].live && !l->is_relayed) {
+            hedge_smooth(&c->looks.answer_ns[l->calls[i].place], 2 * (c->now_ns - l->began_at_ns));
+        }
+    }
+    c->looks.hedge.late = true;
+    hedge_window(&c->looks.hedge, c->now_ns);
+}
+
+void core_look_tick(struct core *c)
+{
+    struct look *l;
+
+    while ((l = c->looks.first) != NULL && l->due_at_ns <= c->now_ns) {
+        note_late(c, l);
+        if (l->ends_at_ns <= c->now_ns) {
+            c->counters.look_late += l->left_n;
+            give_up(c, l);
+        } else {
+            looks_remove(&c->looks, l);
+            l->due_at_ns = l->ends_at_ns;
+            looks_enter(&c->looks, l);
+        }
+    }
+    if (c->looks.gathered_due_ns <= c->now_ns) {
+        core_look_scatter(c);
+    }
+}
+
+uint64_t core_look_deadline(const struct core *c)
+{
+    const struct look *l = c->looks.first;
+    uint64_t at = c->looks.gathered_due_ns;
+
+    return l != NULL && l->due_at_ns < at ? l->due_at_ns : at;
+}

@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Gives writes their names, and repeats those whose outcome is unknown.
+ * docs/internals/protocol/once.md */
+#include "client/core/core_internal.h"
+#include "common/check.h"
+#include "trusted/wire/batch_wire.h"
+
+static const uint64_t MS = UINT64_C(1000000);
+static const uint64_t READING_LASTS_NS = UINT64_C(600000000000);
+
+enum { LIST_HEAD = 2 }; /* The items of a list follow their number. */
+
+void core_set_level(struct core *c, uint32_t level)
+{
+    c->has_names = level >= LEVEL_0_2;
+}
+
+static struct part_names *names_of(struct core *c, const struct op *o)
+{
+    return &c->names[o->shard + o->group];
+}
+
+/* ---- lanes (ONCE-1) ---- */
+
+/* The lane that was used last comes first, so that replicas keep few notes. */
+static struct lane *take_lane(struct core *c, const struct op *o)
+{
+    struct lane **free = &names_of(c, o)->free[o->op == CLIENT_MPUT], *lane = *free;
+
+    if (lane == NULL) {
+        return heap_zalloc(c->config.heap, sizeof(*lane));
+    }
+    *free = lane->next;
+    return lane;
+}
+
+static void give_lane(struct core *c, struct op *o)
+{
+    struct lane **free = &names_of(c, o)->free[o->op == CLIENT_MPUT];
+
+    if (o->lane != NULL) {
+        if (o->is_unknown) {
+            o->lane->id = 0;
+        }
+        o->lane->next = *free;
+        *free = o->lane;
+        o->lane = NULL;
+    }
+}
+
+void core_names_fini(struct core *c)
+{
+    for (uint32_t i = 0; i < c->ops_n; i++) {
+        heap_free(c->config.heap, c->ops[i].lane, sizeof(struct lane));
+    }
+    for (size_t i = 0; i < 2 * (size_t)PARTS_MAX; i++) {
+        for (struct lane *lane = c->names[i / 2].free[i % 2], *next; lane != NULL; lane = next) {
+            next = lane->next;
+            heap_free(c->config.heap, lane, sizeof(*lane));
+        }
+    }
+}
+
+/* ---- the items of a multi-put (ONCE-14) ---- */
+
+/* While it repeats, its value is the list of statuses that it will end with. */
+static uint8_t *statuses(const struct op *o)
+{
+    return (uint8_t *)o->value_block + LIST_HEAD;
+}
+
+static struct batch_item item_of(const struct op *o)
+{
+    struct batch_list list = {.fields = BATCH_MPUT,
+                              .rest.rest = {o->block + o->item_at, o->value_len - o->item_at}};
+    struct batch_item item;
+
+    CHECK(batch_list_next(&list, &item));
+    return item;
+}
+
+/* `answer` is empty if there was none. Returns false without memory. */
+static bool keep_statuses(struct core *c, struct op *o, struct bytes answer)
+{
+    struct batch_list list;
+
+    if (batch_list_decode((struct bytes){o->block, o->value_len}, BATCH_MPUT, BATCH_TOMBSTONE + 1,
+                          &list) != OK) {
+        return false;
+    }
+    o->value_block_n = (size_t)LIST_HEAD + list.n;
+    o->value_block = heap_alloc(c->config.heap, o->value_block_n);
+    if (o->value_block == NULL) {
+        return false;
+    }
+    memcpy(o->value_block, o->block, LIST_HEAD);
+    memset(statuses(o), ERR_INDETERMINATE, list.n);
+    if (answer.n > LIST_HEAD && answer.n == o->value_block_n) {
+        memcpy(statuses(o), answer.p + LIST_HEAD, list.n);
+    }
+    o->value = (struct bytes){o->value_block, o->value_block_n};
+    o->item_at = LIST_HEAD;
+    return true;
+}
+
+/* Moves on to the next item whose outcome is unknown. Returns false if there is none. */
+static bool find_unknown(struct op *o)
+{
+    while (o->item_at < o->value_len && statuses(o)[o->item] != ERR_INDETERMINATE) {
+        const struct batch_item item = item_of(o);
+
+        o->item_at += (uint32_t)batch_item_len(BATCH_MPUT, &item);
+        o->item++;
+    }
+    return o->item_at < o->value_len;
+}
+
+static bool has_unknown(struct bytes answer)
+{
+    for (size_t i = LIST_HEAD; i < answer.n; i++) {
+        if (answer.p[i] == ERR_INDETERMINATE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- requests ---- */
+
+void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept)
+{
+    if (kept != NULL) {
+        o->name = *kept;
+        o->naming = OP_REPEATS;
+    } else if (o->op == CLIENT_CLOCK ||
+               (c->has_names && !op_is_read(o) && o->rmw != CLIENT_RMW_TXN)) {
+        o->naming = OP_ASKS_CLOCK;
+    }
+}
+
+static NOINLINE void repetition(const struct op *o, struct client_request *m)
+{
+    m->name = name_of_item(o->name, o->item);
+    m->name.claim = 1;
+    if (o->op == CLIENT_MPUT) {
+        const struct batch_item item = item_of(o);
+
+        m->op = item.state == BATCH_TOMBSTONE ? CLIENT_DELETE : CLIENT_PUT;
+        m->key = item.key;
+        m->value = m->op == CLIENT_PUT ? item.value : (struct bytes){0};
+        m->group = 0;
+    }
+}
+
+void core_name_request(struct core *c, struct op *o, struct client_request *m)
+{
+    const struct part_names *names = names_of(c, o);
+
+    if (o->naming == OP_REPEATS) {
+        repetition(o, m);
+        return;
+    }
+    if (o->op == CLIENT_CLOCK || c->now_ns >= names->good_until_ns) {
+        o->naming = OP_ASKS_CLOCK;
+        *m = (struct client_request){.op = CLIENT_CLOCK, .timeout_ms = 1, .group = o->group};
+        return;
+    }
+    o->lane = o->lane != NULL ? o->lane : take_lane(c, o);
+    o->naming = o->lane != NULL ? OP_FIRST : OP_UNNAMED;
+    if (o->lane == NULL) {
+        return;
+    }
+    if (o->lane->id == 0 || o->lane->number == UINT16_MAX) {
+        *o->lane = (struct lane){.id = prng_u64(&c->prng) | 1};
+    }
+    /* Every first attempt has a name of its own: the one before is known to have done nothing. */
+    m->name.lane = o->name.lane = o->lane->id;
+    m->name.number = o->name.number = ++o->lane->number;
+    m->name.end_ms = o->name.end_ms =
+        names->clock_ms + o->deadline_at_ns / MS - names->read_at_ns / MS + WRITE_GRACE_MS;
+}
+
+/* ---- outcomes ---- */
+
+static NOINLINE void ask_same_again(struct core *c, struct op *o)
+{
+    o->start = o->calls[0].place;
+    o->tried &= ~(UINT32_C(1) << o->start);
+    o->state = OP_WAITING;
+    core_dispatch(c, o);
+}
+
+static void repeat(struct core *c, struct op *o, enum err cause, struct bytes answer)
+{
+    bool was_first = o->naming == OP_FIRST;
+
+    o->is_unknown = true;
+    if (o->naming == OP_UNNAMED ||
+        (was_first && o->op == CLIENT_MPUT && !(keep_statuses(c, o, answer) && find_unknown(o)))) {
+        core_finish(c, o, ERR_INDETERMINATE, cause);
+        return;
+    }
+    c->counters.repeated += was_first;
+    o->naming = OP_REPEATS;
+    core_try_again(c, o, cause, was_first);
+}
+
+void core_unknown(struct core *c, struct op *o, enum err cause)
+{
+    repeat(c, o, cause, (struct bytes){0});
+}
+
+/* These do not depend on which replica is asked, or are said of a repetition only as verdicts. */
+static bool is_final(const struct client_response *m)
+{
+    return m->is_verdict || m->status == OK || m->status == ERR_TOO_BIG;
+}
+
+static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct client_response *m)
+{
+    bool is_denied = m->status == ERR_POLICY || m->status == ERR_USAGE;
+    bool has_ended = m->status == ERR_TIMEOUT && o->lane == NULL && !core_has_other(c, o);
+
+    if (is_final(m) && o->op == CLIENT_MPUT) {
+        statuses(o)[o->item] = (uint8_t)m->status;
+        if (find_unknown(o)) {
+            ask_same_again(c, o);
+        } else {
+            core_finish(c, o, OK, OK);
+        }
+    } else if (is_final(m) || (is_denied && !o->is_unknown)) {
+        o->naming = OP_FIRST; /* The outcome is known. */
+        return false;
+    } else if (is_denied || has_ended) {
+        core_finish(c, o, ERR_INDETERMINATE, has_ended ? ERR_REPLAY : m->status);
+    } else {
+        core_unknown(c, o, m->status);
+    }
+    return true;
+}
+
+/* ONCE-2 */
+static NOINLINE void take_reading(struct core *c, struct op *o, const struct client_response *m)
+{
+    struct part_names *names = names_of(c, o);
+
+    names->clock_ms = m->tag.ts;
+    names->read_at_ns = c->now_ns;
+    names->good_until_ns = c->now_ns + READING_LASTS_NS;
+    if (m->status == OK || o->cause != ERR_TIMEOUT) {
+        o->cause = m->status == OK ? o->cause : ERR_TIMEOUT;
+        ask_same_again(c, o);
+    } else { /* Its readings do not last, so another one is asked. */
+        core_try_again(c, o, ERR_UNAVAILABLE, false);
+    }
+}
+
+bool core_name_takes(struct core *c, struct op *o, const struct client_response *m)
+{
+    if (o->op == CLIENT_CLOCK) {
+        return false;
+    }
+    if (o->naming == OP_REPEATS) {
+        return takes_repeated(c, o, m);
+    }
+    if (m->status == (o->naming == OP_ASKS_CLOCK ? OK : ERR_TIMEOUT)) {
+        take_reading(c, o, m);
+    } else if (m->status == ERR_FULL) { /* ONCE-15 */
+        give_lane(c, o);
+        o->naming = OP_UNNAMED;
+        ask_same_again(c, o);
+    } else if (o->op == CLIENT_MPUT && has_unknown(m->value)) {
+        repeat(c, o, ERR_INDETERMINATE, m->value);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+enum err core_name_end(struct core *c, struct op *o, enum err status)
+{
+    if (o->naming == OP_REPEATS) {
+        status = o->op == CLIENT_MPUT ? OK : ERR_INDETERMINATE;
+    }
+    o->is_unknown = o->is_unknown || status == ERR_INDETERMINATE;
+    give_lane(c, o);
+    return status;
+}

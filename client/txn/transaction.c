@@ -1,0 +1,515 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The calls avo_txn_*: they check their arguments, wait, and explain. The protocol is in txn.h. */
+#include "client/txn/transaction.h"
+
+#include "client/embed.h"
+#include "client/scan/scan.h"
+#include "client/status.h"
+#include "trusted/crypto/entropy.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static const uint64_t MS = UINT64_C(1000000);
+enum { CLOSE_MS = 1000 };
+
+_Static_assert(AVO_TXN_KEYS_MAX == TXN_KEYS_MAX, "one limit");
+
+/* ---- the client's part ---- */
+
+static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8_t lacks)
+{
+    enum avo_status status = status_of(err);
+    const char *more = "";
+
+    if (err == OK || err == ERR_NOT_FOUND) {
+        return status;
+    }
+    if (lacks != 0) {
+        client_refuse_lacking(c, "transaction", lacks);
+        return status;
+    }
+    if (err == ERR_TOO_BIG) {
+        (void)snprintf(c->last_error, sizeof(c->last_error),
+                       "transaction: too large, nothing was done; it may name %d keys of up to %d "
+                       "bytes, and write %zu bytes of values in all (value_max)%s",
+                       TXN_KEYS_MAX, KEY_MAX, avo_value_max(c),
+                       avo_value_max(c) < VALUE_MAX / 2
+                           ? ""
+                           : ", and the old and new value of a key must be below 16 MiB together");
+        return status;
+    }
+    if (err == ERR_INDETERMINATE) {
+        more = "all of it or none; read a key that it wrote before you try again";
+    } else if (err == ERR_UNAVAILABLE && core_sessions_up(c->core) == 0) {
+        more = client_first_why(c);
+    }
+    (void)snprintf(c->last_error, sizeof(c->last_error), "%s%s%s%s",
+                   err == ERR_CONFLICT ? "" : "transaction: ", avo_status_text(status),
+                   more[0] == '\0' ? "" : ": ", more);
+    return status;
+}
+
+static void result_of(struct avo_client *c, const struct txn_event *e, struct avo_result *ret)
+{
+    *ret = (struct avo_result){
+        .user = e->user,
+        .op = e->kind == TXN_GOT ? AVO_GET : AVO_COMMIT,
+        .status = e->status == OK ? AVO_OK : explain_failure(c, e->status, e->lacks),
+        .value = e->value.p,
+        .value_len = e->value.n,
+        .version = {e->version.ts, e->version.writer, e->version.rmwc},
+        .ttl_ms = e->ttl_ms,
+    };
+}
+
+bool client_take_txn_result(struct avo_client *c, struct avo_result *ret)
+{
+    struct txn_event e;
+
+    if (!txns_take(c->txns, &e)) {
+        return false;
+    }
+    result_of(c, &e, ret);
+    return true;
+}
+
+static enum avo_status need_txns(struct avo_client *c)
+{
+    enum avo_status status = client_admit(c, 0);
+    struct txns_config k;
+
+    if (status != AVO_OK || c->txns != NULL) {
+        return status;
+    }
+    if (c->level < LEVEL_0_2) {
+        return client_refuse(c, AVO_USAGE,
+                             "transactions and snapshots need a later release than this cluster "
+                             "works as; nothing was done. Its owner can finish the upgrade");
+    }
+    k = (struct txns_config){.core = c->core, .heap = c->heap};
+    entropy_fill(k.secret, sizeof(k.secret));
+    return explain_failure(c, txns_init(&k, &c->txns), 0);
+}
+
+/* Moves packets until `is_done`, and returns false if `until_ns` came first. */
+static bool run_until(struct avo_client *c, bool (*is_done)(void *), void *arg, uint64_t until_ns)
+{
+    for (;;) {
+        uint64_t now_ns = client_now_ns();
+        bool has_come;
+
+        client_serve(c, now_ns);
+        client_calls_serve(c);
+        has_come = is_done(arg);
+        if (has_come || now_ns >= until_ns) {
+            client_arm(c, now_ns);
+            return has_come;
+        }
+        client_wait(c, now_ns, until_ns);
+    }
+}
+
+static bool is_idle(void *client)
+{
+    const struct avo_client *c = client;
+
+    return txns_are_idle(c->txns) || core_sessions_up(c->core) == 0;
+}
+
+void client_end_txns(struct avo_client *c)
+{
+    if (c->txns != NULL) {
+        txns_abort_all(c->txns);
+        txns_retire(c->txns);
+        (void)run_until(c, is_idle, c, client_now_ns() + CLOSE_MS * MS);
+    }
+}
+
+enum avo_status client_start_sweep(struct avo_client *c)
+{
+    enum avo_status status = need_txns(c);
+
+    return status != AVO_OK ? status
+                            : status_of(txns_sweep(c->txns, true, c->options.timeout_ms, 0));
+}
+
+uint32_t client_records_left(const struct avo_client *c)
+{
+    return c->txns == NULL ? 0 : txns_records_left(c->txns);
+}
+
+/* ---- life ---- */
+
+static bool has_client(const struct avo_txn *t)
+{
+    return t != NULL && t->client != NULL && !client_is_dead(t->client);
+}
+
+static enum avo_status failure_of(const struct avo_txn *t)
+{
+    uint8_t lacks;
+    enum err err = txn_failure(t->life, &lacks);
+
+    return err == OK ? AVO_OK : explain_failure(t->client, err, lacks);
+}
+
+enum avo_status transaction_admit(struct avo_txn *t)
+{
+    if (!has_client(t)) {
+        return AVO_USAGE;
+    }
+    if (t->has_ended) {
+        return client_refuse(t->client, AVO_USAGE,
+                             "this transaction was committed or aborted already; restart it or "
+                             "begin another");
+    }
+    return failure_of(t);
+}
+
+/* The keys that it holds are released now, for the application may not call again soon. */
+enum avo_status transaction_spoil(struct avo_txn *t, enum err why)
+{
+    txn_spoil(t->life, why);
+    if (!t->has_ended && txn_ticket(t->life) != 0 && txns_step_is_due(t->client->txns)) {
+        uint64_t now_ns = client_now_ns();
+
+        txns_step(t->client->txns, now_ns);
+        client_transmit(t->client, now_ns);
+    }
+    return status_of(why);
+}
+
+static enum avo_status misuse(struct avo_txn *t, const char *why)
+{
+    (void)client_refuse(t->client, transaction_spoil(t, ERR_USAGE), why);
+    return AVO_USAGE;
+}
+
+static enum avo_status begin_life(struct avo_txn *t)
+{
+    struct avo_client *c = t->client;
+    struct txn *former = t->life;
+    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former};
+    enum err err = txn_begin(c->txns, client_now_ns(), &o, &t->life);
+
+    if (err != OK) {
+        return explain_failure(c, err, 0);
+    }
+    if (former != NULL) {
+        txn_free(former);
+    }
+    t->has_ended = t->is_committing = false;
+    return AVO_OK;
+}
+
+AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
+                                      struct avo_txn **ret_txn)
+{
+    enum avo_status status = need_txns(c);
+    struct avo_txn *t;
+
+    CLEAR_OUT(ret_txn);
+    if (status != AVO_OK) {
+        return status;
+    }
+    if (ret_txn == NULL || flags > AVO_TXN_READ_ONLY) {
+        return client_refuse(c, AVO_USAGE, "ret_txn is NULL, or a flag is unknown");
+    }
+    t = malloc(sizeof(*t));
+    if (t == NULL) {
+        return explain_failure(c, ERR_FULL, 0);
+    }
+    *t = (struct avo_txn){.client = c, .is_read_only = flags == AVO_TXN_READ_ONLY};
+    status = begin_life(t);
+    if (status != AVO_OK) {
+        free(t);
+        return status;
+    }
+    client_tie(c, &t->tie, &t->client);
+    *ret_txn = t;
+    return AVO_OK;
+}
+
+AVO_API enum avo_status avo_txn_abort(struct avo_txn *t)
+{
+    if (!has_client(t) || t->is_committing) {
+        return transaction_admit(t);
+    }
+    (void)transaction_spoil(t, ERR_USAGE);
+    t->has_ended = true;
+    return AVO_OK;
+}
+
+AVO_API enum avo_status avo_txn_restart(struct avo_txn *t)
+{
+    if (!has_client(t)) {
+        return AVO_USAGE;
+    }
+    scan_views_detach(t);
+    (void)transaction_spoil(t, ERR_FULL); /* That is what it says if no new life can begin. */
+    return begin_life(t);
+}
+
+AVO_API void avo_txn_free(struct avo_txn *t)
+{
+    if (t == NULL) {
+        return;
+    }
+    scan_views_detach(t);
+    if (has_client(t)) {
+        (void)transaction_spoil(t, ERR_USAGE);
+        txn_free(t->life);
+    }
+    if (t->client != NULL) {
+        client_untie(&t->tie);
+    }
+    free(t);
+}
+
+/* ---- reads and writes ---- */
+
+static const char *fault_of(const struct avo_txn *t, const struct avo_request *r)
+{
+    if (r == NULL || (r->key == NULL && r->key_len != 0) ||
+        (r->value == NULL && r->value_len != 0)) {
+        return "the request is NULL, or has a NULL pointer with a length";
+    }
+    if (r->key_len == 0) {
+        return "an empty key; a key has 1 to 1024 bytes";
+    }
+    if (r->op < AVO_GET || r->op > AVO_DELETE || r->when != AVO_ALWAYS || r->id != NULL ||
+        r->delta != 0 || (r->op != AVO_PUT && r->value_len != 0) ||
+        (r->op != AVO_GET && (r->flags & ~(uint32_t)AVO_KEEP_TTL) != 0)) {
+        return "a transaction takes AVO_GET with AVO_RETURN_TTL, AVO_PUT with ttl_ms or "
+               "AVO_KEEP_TTL, and AVO_DELETE, without conditions and ids";
+    }
+    if (r->op != AVO_GET && t->is_read_only) {
+        return "a write in a transaction that was begun with AVO_TXN_READ_ONLY";
+    }
+    return client_request_fault(r);
+}
+
+static enum avo_status admit_request(struct avo_txn *t, const struct avo_request *r)
+{
+    enum avo_status status = transaction_admit(t);
+    const char *fault = status == AVO_OK ? fault_of(t, r) : NULL;
+
+    return fault == NULL ? status : misuse(t, fault);
+}
+
+AVO_API enum avo_status avo_txn_start_get(struct avo_txn *t, const struct avo_request *request,
+                                          uint64_t user)
+{
+    const struct avo_request *r = request;
+    enum avo_status status = admit_request(t, r);
+
+    if (status != AVO_OK) {
+        return status;
+    }
+    if (r->op != AVO_GET) {
+        return misuse(t, "avo_txn_start_get takes AVO_GET; give writes to avo_txn_request");
+    }
+    return txn_get(t->life, (struct bytes){r->key, r->key_len}, r->flags != 0, user) == OK
+               ? AVO_OK
+               : failure_of(t);
+}
+
+/* Its address is the user word of its get. */
+struct awaited {
+    struct txn *life;
+    struct txn_event event;
+};
+
+static bool has_come(void *awaited)
+{
+    struct awaited *a = awaited;
+
+    return txn_take(a->life, (uintptr_t)a, &a->event);
+}
+
+static void get(struct avo_txn *t, const struct avo_request *r, struct avo_result *ret)
+{
+    struct awaited a = {0};
+
+    ret->status = avo_txn_start_get(t, r, (uintptr_t)&a);
+    if (ret->status != AVO_OK) {
+        return;
+    }
+    a.life = t->life;
+    if (!has_come(&a)) {
+        (void)run_until(t->client, has_come, &a, UINT64_MAX);
+    }
+    a.event.user = 0;
+    result_of(t->client, &a.event, ret);
+}
+
+static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r)
+{
+    enum avo_status status = admit_request(t, r);
+    struct txn_write w;
+
+    if (status != AVO_OK) {
+        return status;
+    }
+    w = (struct txn_write){.key = {r->key, r->key_len},
+                           .value = {r->value, r->value_len},
+                           .is_delete = r->op == AVO_DELETE,
+                           .keeps_ttl = r->flags != 0,
+                           .ttl_ms = r->ttl_ms};
+    return txn_write(t->life, &w) == OK ? AVO_OK : failure_of(t);
+}
+
+AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_request *request,
+                                        struct avo_result *ret_result)
+{
+    struct avo_result result = {.op = request == NULL ? AVO_GET : request->op};
+
+    if (result.op == AVO_GET) {
+        get(t, request, &result);
+    } else {
+        result.status = buffer(t, request);
+    }
+    if (ret_result != NULL) {
+        *ret_result = result;
+    }
+    return result.status;
+}
+
+AVO_API enum avo_status avo_txn_get(struct avo_txn *t, const void *key, size_t key_len,
+                                    const void **ret_value, size_t *ret_value_len)
+{
+    struct avo_result result = {0};
+
+    get(t, &(struct avo_request){.op = AVO_GET, .key = key, .key_len = key_len}, &result);
+    if (ret_value != NULL) {
+        *ret_value = result.value;
+    }
+    if (ret_value_len != NULL) {
+        *ret_value_len = result.value_len;
+    }
+    return result.status;
+}
+
+AVO_API enum avo_status avo_txn_expect(struct avo_txn *t, const void *key, size_t key_len,
+                                       struct avo_tag version)
+{
+    bool wants_absence = avo_tag_compare(version, (struct avo_tag){0}) == 0;
+    struct avo_result result = {0};
+
+    get(t, &(struct avo_request){.op = AVO_GET, .key = key, .key_len = key_len}, &result);
+    if (result.status != AVO_OK && result.status != AVO_NOT_FOUND) {
+        return result.status;
+    }
+    if (wants_absence ? result.status == AVO_OK : avo_tag_compare(version, result.version) != 0) {
+        return client_refuse(t->client, AVO_MISMATCH, "the key does not have the expected version");
+    }
+    return AVO_OK;
+}
+
+AVO_API enum avo_status avo_txn_put(struct avo_txn *t, const void *key, size_t key_len,
+                                    const void *value, size_t value_len)
+{
+    const struct avo_request r = {
+        .op = AVO_PUT, .key = key, .key_len = key_len, .value = value, .value_len = value_len};
+
+    return buffer(t, &r);
+}
+
+AVO_API enum avo_status avo_txn_delete(struct avo_txn *t, const void *key, size_t key_len)
+{
+    return buffer(t, &(struct avo_request){.op = AVO_DELETE, .key = key, .key_len = key_len});
+}
+
+AVO_API enum avo_status avo_txn_drop_writes(struct avo_txn *t)
+{
+    enum avo_status status = transaction_admit(t);
+
+    if (status == AVO_OK) {
+        txn_forget_writes(t->life);
+    }
+    return status;
+}
+
+/* ---- the commit ---- */
+
+AVO_API enum avo_status avo_txn_start_commit(struct avo_txn *t, uint64_t user)
+{
+    enum avo_status status = transaction_admit(t);
+
+    if (status != AVO_OK) {
+        return status;
+    }
+    if (txn_commit(t->life, client_now_ns(), user) != OK) {
+        return misuse(t, "a commit while gets of the transaction are in flight; nothing was done");
+    }
+    t->has_ended = t->is_committing = true;
+    return AVO_OK;
+}
+
+static bool has_outcome(void *life)
+{
+    return txn_has_outcome(life);
+}
+
+enum avo_status transaction_commit(struct avo_txn *t, uint64_t until_ns)
+{
+    if (!t->is_committing) {
+        enum avo_status status = avo_txn_start_commit(t, 0);
+
+        if (status != AVO_OK) {
+            return status;
+        }
+        txn_mute(t->life);
+    }
+    if (!run_until(t->client, has_outcome, t->life, until_ns)) {
+        t->client->awaits_txn = true;
+        return AVO_BUSY;
+    }
+    return failure_of(t);
+}
+
+AVO_API enum avo_status avo_txn_commit(struct avo_txn *t)
+{
+    enum avo_status status = transaction_admit(t);
+
+    return status != AVO_OK ? status : transaction_commit(t, UINT64_MAX);
+}
+
+static enum avo_status run_once(struct avo_txn *t, avo_txn_fn *body, void *arg)
+{
+    enum avo_status said = body(t, arg), status;
+    uint8_t lacks;
+
+    if (said != AVO_OK) {
+        if (t->has_ended || said == status_of(txn_failure(t->life, &lacks))) {
+            return said; /* This keeps last_error. */
+        }
+        txn_forget_writes(t->life);
+    }
+    status = avo_txn_commit(t);
+    return status == AVO_OK ? said : status;
+}
+
+AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
+                                    void *arg)
+{
+    enum avo_status status = c == NULL ? AVO_USAGE : client_admit(c, c->options.connect_ms);
+    const uint64_t began_ns = client_now_ns();
+    struct avo_txn *t = NULL;
+
+    if (status != AVO_OK) {
+        return status;
+    }
+    if (body == NULL) {
+        return client_refuse(c, AVO_USAGE, "the body of the transaction is NULL");
+    }
+    for (status = avo_txn_begin(c, flags, &t); status == AVO_OK; status = avo_txn_restart(t)) {
+        status = run_once(t, body, arg);
+        if (status != AVO_CONFLICT || client_now_ns() - began_ns >= c->options.timeout_ms * MS) {
+            break;
+        }
+    }
+    avo_txn_free(t);
+    return status;
+}

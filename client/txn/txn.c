@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A transaction before its commit: its memory, its reads and its buffered writes. */
+#include "client/txn/txn_internal.h"
+
+enum { FIRST_BYTES = 2048, CHUNK_BYTES = 4096 };
+
+struct chunk {
+    struct chunk *next;
+    size_t n;
+};
+
+/* ---- life ---- */
+
+RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret)
+{
+    /* A handle that is used again after each commit must not become the oldest for ever. */
+    const struct txn *after = o->after != NULL && !o->after->is_committed ? o->after : NULL;
+    struct txn *t = heap_alloc(x->config.heap, FIRST_BYTES);
+
+    if (t == NULL) {
+        return ERR_FULL;
+    }
+    *t = (struct txn){
+        .txns = x,
+        .next = x->all,
+        .at = &x->all,
+        .rank.birth = after != NULL && !txns_have_plant(x, CORE_PLANT_TXN_AGELESS)
+                          ? after->rank.birth
+                          : core_birth(x->config.core, now_ns),
+        .born_at_ns = after != NULL ? after->born_at_ns : now_ns,
+        .keys_end = &t->keys,
+        .room = {(uint8_t *)(t + 1), FIRST_BYTES - sizeof(*t)},
+        .timeout_ms = o->timeout_ms,
+        .is_read_only = o->is_read_only,
+        .holds = after != NULL && !o->is_read_only,
+    };
+    if (t->next != NULL) {
+        t->next->at = &t->next;
+    }
+    x->all = *ret = t;
+    return OK;
+}
+
+void txn_destroy(struct txn *t)
+{
+    struct heap *heap = t->txns->config.heap;
+
+    *t->at = t->next;
+    if (t->next != NULL) {
+        t->next->at = t->at;
+    }
+    for (struct chunk *c = t->chunks, *next; c != NULL; c = next) {
+        next = c->next;
+        heap_free(heap, c, c->n);
+    }
+    heap_free(heap, t->record, sizeof(*t->record));
+    heap_free(heap, t, FIRST_BYTES);
+}
+
+void txn_spoil(struct txn *t, enum err why)
+{
+    if (t->state == TXN_RUNNING) {
+        txn_fail(t, why, 0);
+        txn_advance(t);
+    }
+}
+
+void txn_free(struct txn *t)
+{
+    txn_spoil(t, ERR_USAGE);
+    txn_mute(t);
+    t->is_freed = true;
+    txn_advance(t);
+}
+
+bool txn_has_outcome(const struct txn *t)
+{
+    return t->state != TXN_RUNNING && !t->owes_end;
+}
+
+enum err txn_failure(const struct txn *t, uint8_t *ret_lacks)
+{
+    *ret_lacks = t->lacks;
+    return t->failure;
+}
+
+uint64_t txn_ticket(const struct txn *t)
+{
+    return t->rank.ticket;
+}
+
+/* ---- memory ---- */
+
+void *txn_alloc(struct txn *t, size_t n)
+{
+    n = (n + sizeof(uint64_t) - 1) & ~(sizeof(uint64_t) - 1);
+    if (n > t->room.n) {
+        bool is_long = n > CHUNK_BYTES / 4;
+        size_t size = is_long ? sizeof(struct chunk) + n : CHUNK_BYTES;
+        struct chunk *c = heap_alloc(t->txns->config.heap, size);
+
+        if (c == NULL) {
+            return NULL;
+        }
+        *c = (struct chunk){t->chunks, size};
+        t->chunks = c;
+        if (is_long) {
+            return c + 1;
+        }
+        t->room = (struct mbytes){(uint8_t *)(c + 1), size - sizeof(*c)};
+    }
+    t->room.n -= n;
+    return t->room.p + t->room.n;
+}
+
+static struct bytes copy_to(uint8_t *to, struct bytes from)
+{
+    if (from.n != 0) {
+        memcpy(to, from.p, from.n);
+    }
+    to[from.n] = 0;
+    return (struct bytes){to, from.n};
+}
+
+static RESULT keep(struct txn *t, struct bytes from, struct bytes *ret)
+{
+    uint8_t *to = txn_alloc(t, from.n + 1);
+
+    if (to == NULL) {
+        return ERR_FULL;
+    }
+    *ret = copy_to(to, from);
+    return OK;
+}
+
+static RESULT find_key(struct txn *t, struct bytes key, struct txn_key **ret)
+{
+    struct txn_key *k;
+
+    if (t->state != TXN_RUNNING) {
+        return t->failure != OK ? t->failure : ERR_USAGE;
+    }
+    if (key.n == 0 || txn_is_record_key(key)) {
+        return ERR_USAGE;
+    }
+    for (k = t->keys; k != NULL; k = k->next) {
+        if (k->write.key.n == key.n && k->write.key.p[key.n - 1] == key.p[key.n - 1] &&
+            bytes_equal(k->write.key, key)) {
+            *ret = k;
+            return OK;
+        }
+    }
+    if (key.n > KEY_MAX || t->keys_n == TXN_KEYS_MAX) {
+        return ERR_TOO_BIG;
+    }
+    k = txn_alloc(t, sizeof(*k) + key.n + 1);
+    if (k == NULL) {
+        return ERR_FULL;
+    }
+    *k = (struct txn_key){.write.key = copy_to((uint8_t *)(k + 1), key)};
+    *t->keys_end = *ret = k;
+    t->keys_end = &k->next;
+    t->keys_n++;
+    return OK;
+}
+
+static enum err spoil_unless_ok(struct txn *t, enum err err)
+{
+    if (err != OK) {
+        txn_spoil(t, err);
+    }
+    return err;
+}
+
+/* ---- reads ---- */
+
+static RESULT take_value(struct txn *t, struct txn_key *k, const struct core_completion *done)
+{
+    bool is_absent = done->status == ERR_NOT_FOUND || done->value.p == NULL;
+
+    k->ttl_ms = done->ttl_ms;
+    k->knows_ttl = k->asks_ttl || is_absent;
+    if (k->is_read) { /* It was read again for its time to live. */
+        return !is_absent && tag_compare(k->seen, done->tag) == 0 ? OK : ERR_CONFLICT;
+    }
+    k->is_read = true;
+    k->is_absent = is_absent;
+    k->seen = done->tag;
+    return is_absent ? OK : keep(t, done->value, &k->value);
+}
+
+static enum err submit_read(struct txns *x, struct job *j)
+{
+    struct txn_key *k = (struct txn_key *)j;
+    struct core_request q = {.op = CLIENT_GET,
+                             .timeout_ms = txn_time_left(j->txn),
+                             .key = k->write.key,
+                             .terms.flags = k->asks_ttl ? CLIENT_RETURN_TTL : 0};
+
+    return txn_job_submit(x, j, &q);
+}
+
+static void was_read(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = (struct txn_key *)j;
+    enum err err = done->status;
+
+    (void)x;
+    if (err == OK || err == ERR_NOT_FOUND) {
+        err = take_value(j->txn, k, done);
+    }
+    if (err != OK) {
+        txn_fail(j->txn, err, done->lacks);
+    }
+    txn_serve_gets(j->txn, k);
+}
+
+/* TXN-14 */
+static enum err submit_hold(struct txns *x, struct job *j)
+{
+    struct txn_key *k = (struct txn_key *)j;
+    struct core_request q = {.timeout_ms = txn_time_left(j->txn),
+                             .key = k->write.key,
+                             .terms.flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL};
+    struct txn_step step = {.kind = TXN_HOLD};
+
+    k->asks_ttl = true; /* It cannot be asked later, through the intent. */
+    txn_name_intent(j->txn, &step);
+    return txn_job_submit_step(x, j, &q, &step);
+}
+
+static void was_held(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = (struct txn_key *)j;
+
+    txn_note_intent(j->txn, k, done->status);
+    if (done->status == ERR_INDETERMINATE) {
+        txn_fail(j->txn, ERR_CONFLICT, 0);
+    } else if (done->status == OK || done->status == ERR_UNAVAILABLE) {
+        was_read(x, j, done);
+    } else { /* A get needs neither room nor the right to write. */
+        k->is_unholdable = true;
+        txn_serve_gets(j->txn, k);
+    }
+}
+
+/* Returns false if the key has to be read first. */
+static bool answer(const struct txn *t, const struct txn_key *k, struct event *e)
+{
+    if (t->failure != OK) {
+        e->m = (struct txn_event){
+            .kind = TXN_GOT, .user = e->m.user, .status = t->failure, .lacks = t->lacks};
+        return true;
+    }
+    if (e->wants_ttl ? !k->knows_ttl : !e->has_value && !k->is_read) {
+        return false;
+    }
+    if (!e->has_value) {
+        e->m.status = k->is_absent ? ERR_NOT_FOUND : OK;
+        e->m.value = k->value;
+        e->m.version = k->is_absent ? (struct tag){0} : k->seen;
+    }
+    e->m.ttl_ms = e->wants_ttl ? k->ttl_ms : e->m.ttl_ms;
+    return true;
+}
+
+void txn_serve_gets(struct txn *t, struct txn_key *k)
+{
+    static const struct job_kind read = {submit_read, was_read}, hold = {submit_hold, was_held};
+
+    while (k->gets != NULL && answer(t, k, k->gets)) {
+        struct event *e = k->gets;
+
+        k->gets = e->next;
+        t->gets_n--;
+        txn_tell(t->txns, e);
+    }
+    if (k->gets == NULL || k->job.kind != NULL) {
+        return;
+    }
+    k->asks_ttl = k->gets->wants_ttl;
+    if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
+        txn_job_start(t->txns, t, &k->job, &read);
+    } else if (txn_need_record(t)) {
+        txn_job_start(t->txns, t, &k->job, &hold);
+    }
+}
+
+RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+{
+    struct txn_key *k = NULL;
+    struct event *e;
+
+    TRY(spoil_unless_ok(t, find_key(t, key, &k)));
+    e = txn_alloc(t, sizeof(*e));
+    if (e == NULL) {
+        return spoil_unless_ok(t, ERR_FULL);
+    }
+    *e = (struct event){
+        .next = k->gets, .txn = t, .m = {.kind = TXN_GOT, .user = user}, .wants_ttl = wants_ttl};
+    if (k->is_written) {
+        e->has_value = k->is_write_lent = true;
+        e->wants_ttl = wants_ttl && k->write.keeps_ttl;
+        e->m.status = k->write.is_delete ? ERR_NOT_FOUND : OK;
+        e->m.value = k->write.value;
+        e->m.ttl_ms = wants_ttl ? k->write.ttl_ms : 0;
+    }
+    k->gets = e;
+    t->gets_n++;
+    t->events_n++;
+    t->txns->promised_n++;
+    txn_serve_gets(t, k);
+    return OK;
+}
+
+/* ---- writes ---- */
+
+static RESULT buffer_write(struct txn *t, const struct txn_write *w)
+{
+    const size_t value_max = core_value_max(t->txns->config.core);
+    struct txn_key *k = NULL;
+    struct bytes before;
+
+    TRY(find_key(t, w->key, &k));
+    if (t->is_read_only || w->ttl_ms > (w->is_delete || w->keeps_ttl ? 0 : TTL_MS_MAX)) {
+        return ERR_USAGE;
+    }
+    before = k->write.value;
+    t->written_bytes -= before.n;
+    if (w->is_delete) {
+        k->write.value = (struct bytes){0};
+    } else if (w->value.n > value_max - t->written_bytes ||
+               w->value.n > VALUE_MAX - TXN_PLACE_LEN) {
+        return ERR_TOO_BIG;
+    } else if (before.p != NULL && before.n >= w->value.n && !k->is_write_lent) {
+        k->write.value = copy_to((uint8_t *)(uintptr_t)before.p, w->value);
+    } else {
+        TRY(keep(t, w->value, &k->write.value));
+    }
+    if (!k->is_written || !w->keeps_ttl || w->is_delete) {
+        k->write.keeps_ttl = w->keeps_ttl && !w->is_delete;
+        k->write.ttl_ms = w->ttl_ms;
+    }
+    t->written_bytes += k->write.value.n;
+    t->writes_n += !k->is_written;
+    k->write.is_delete = w->is_delete;
+    k->is_written = true;
+    k->is_write_lent = false;
+    return OK;
+}
+
+RESULT txn_write(struct txn *t, const struct txn_write *w)
+{
+    return spoil_unless_ok(t, buffer_write(t, w));
+}
+
+void txn_forget_writes(struct txn *t)
+{
+    for (struct txn_key *k = t->keys; t->state == TXN_RUNNING && k != NULL; k = k->next) {
+        t->writes_n -= k->is_written;
+        t->written_bytes -= k->write.value.n;
+        k->write.value = (struct bytes){0};
+        k->is_written = false;
+    }
+}
+
+uint32_t txn_list_writes(struct txn *t, struct txn_write *to)
+{
+    for (struct txn_key *k = t->keys; to != NULL && k != NULL; k = k->next) {
+        if (k->is_written) {
+            k->is_write_lent = true;
+            *to++ = k->write;
+        }
+    }
+    return t->writes_n;
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_TXN_TXN_H
+#define CLIENT_TXN_TXN_H
+
+/*
+ * The transactions of one client, as a pure machine on top of its core:
+ * docs/internals/protocol/txn.md. It has no timers, and its operations do not show in core_take or
+ * core_in_flight.
+ *
+ *     txn_get, txn_commit ... | core_receive, core_tick --> txns_step --> core_transmit, txns_take
+ *
+ * The core itself deals with the intents of others, for plain operations too (core_intent.c).
+ */
+
+#include "client/core/core.h"
+#include "common/siphash.h"
+#include "trusted/wire/batch_wire.h"
+
+struct txns;
+struct txn;
+struct txn_range;
+
+enum { TXN_KEYS_MAX = 1024 };
+
+struct txns_config {
+    struct core *core; /* with inner_max above 0 */
+    struct heap *heap;
+    uint8_t secret[SIPHASH_KEY_LEN]; /* random, and never used again */
+};
+
+/* FULL means here, as in the core, that the heap has no room. */
+RESULT txns_init(const struct txns_config *k, struct txns **ret);
+/* Frees all transactions and sends nothing, as if the client had died. Call it before core_fini.
+ * NULL is allowed. */
+void txns_fini(struct txns *x);
+/* Takes the answers that have come, and submits what follows from them and from the calls below. */
+void txns_step(struct txns *x, uint64_t now_ns);
+bool txns_step_is_due(const struct txns *x);
+/* From now on records are removed as soon as no transaction uses them (TXN-11). */
+void txns_retire(struct txns *x);
+/* Spoils every transaction whose commit has not begun. */
+void txns_abort_all(struct txns *x);
+/* Nothing is under way, not even in the background. */
+bool txns_are_idle(const struct txns *x);
+
+enum txn_event_kind { TXN_GOT = 1, TXN_ENDED, TXN_SWEPT };
+
+struct txn_event {
+    enum txn_event_kind kind;
+    uint64_t user;
+    /* GOT: OK, NOT_FOUND, or what has spoilt the transaction. ENDED: OK, INDETERMINATE, or why
+     * nothing was done: CONFLICT, UNAVAILABLE, POLICY, HOST_MEMORY and so on. */
+    enum err status;
+    uint8_t lacks;      /* POLICY */
+    struct bytes value; /* until txn_free; a zero byte follows it */
+    struct tag version;
+    uint64_t ttl_ms;
+};
+
+/* The next event of any transaction, or with `of` the one of it that has this user word. */
+bool txns_take(struct txns *x, struct txn_event *ret);
+bool txn_take(struct txn *of, uint64_t user, struct txn_event *ret);
+bool txns_have_event(const struct txns *x);
+/* Events that are promised and not yet taken. */
+uint32_t txns_in_flight(const struct txns *x);
+
+struct txn_options {
+    uint32_t timeout_ms; /* of each get, and of the commit */
+    bool is_read_only;
+    const struct txn *after; /* NULL, or the former life, whose age it keeps (TXN-13) */
+};
+
+RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);
+/* Aborts unless the commit has begun, and drops its events. The rest goes on in the background. */
+void txn_free(struct txn *t);
+
+struct txn_write {
+    struct bytes key, value;
+    bool is_delete, keeps_ttl;
+    uint64_t ttl_ms;
+};
+
+/* These fail with USAGE, TOO_BIG, FULL or what has spoilt the transaction, and that spoils it.
+ * After OK, a get promises one GOT and a commit one ENDED. Gets must end before the commit. */
+RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+RESULT txn_write(struct txn *t, const struct txn_write *w);
+RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
+/* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */
+void txn_mute(struct txn *t);
+bool txn_has_outcome(const struct txn *t);
+/* The commit will only check what was read. */
+void txn_forget_writes(struct txn *t);
+/* Gives it up before its commit, for this reason. */
+void txn_spoil(struct txn *t, enum err why);
+/* OK, or why it has failed; `ret_lacks` as in an event. */
+enum err txn_failure(const struct txn *t, uint8_t *ret_lacks);
+/* Returns the number of writes, and lists them unless `to` is NULL. Bytes stay until txn_free. */
+uint32_t txn_list_writes(struct txn *t, struct txn_write *to);
+
+/*
+ * TXN-9: the caller reads a range by CLIENT_SCAN, with `versions` and own = txn_ticket. It shows
+ * it every page, and every item within the bounds that it finally covers, tombstones included.
+ */
+uint64_t txn_ticket(const struct txn *t);
+RESULT txn_range_open(struct txn *t, struct txn_range **ret);
+void txn_range_page(struct txn_range *r, uint32_t part, const struct scan_page *page);
+void txn_range_item(struct txn_range *r, const struct batch_item *item);
+void txn_range_cover(struct txn_range *r, struct bytes low, struct bytes high);
+
+/* TXN-12: settles every intent of the cluster. With `clears` it also removes the records that have
+ * not changed since the last such sweep. Promises one SWEPT. BUSY: a sweep is under way. */
+RESULT txns_sweep(struct txns *x, bool clears, uint32_t timeout_ms, uint64_t user);
+/* How many records the last sweep that clears has left. */
+uint32_t txns_records_left(const struct txns *x);
+
+#endif

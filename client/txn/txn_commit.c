@@ -1,0 +1,481 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The commit of a transaction; its states are drawn in txn_internal.h. */
+#include "client/txn/txn_internal.h"
+
+static const uint64_t MS = UINT64_C(1000000);
+
+/* More settlements than this do not leave at once, and the application may stop calling when it
+ * has its answer. So a larger transaction is answered when it is settled. */
+enum { SETTLE_LATER_MAX = 32 };
+/* TXN-8: keys that come and go all the time are a conflict in the end. */
+enum { VALIDATIONS_MAX = 8 };
+
+/* 0: nothing more is to be asked. */
+uint32_t txn_time_left(const struct txn *t)
+{
+    if (t->state == TXN_RUNNING) {
+        return t->timeout_ms;
+    }
+    return t->state == TXN_SETTLING ? 0 : core_ms_until(t->deadline_at_ns, t->txns->now_ns);
+}
+
+static struct tag version_of(const struct txn_key *k)
+{
+    return k->is_absent ? (struct tag){0} : k->seen;
+}
+
+static void tell_end(struct txn *t)
+{
+    if (t->owes_end) {
+        t->owes_end = false;
+        t->end.m.status = t->failure;
+        t->end.m.lacks = t->lacks;
+        txn_tell(t->txns, &t->end);
+    }
+}
+
+/* ---- settling (TXN-6) ---- */
+
+static enum err submit_settle(struct txns *x, struct job *j)
+{
+    const struct txn *t = j->txn;
+    struct core_request q = {.key = ((struct txn_key *)j)->write.key, .timeout_ms = t->timeout_ms};
+    struct txn_step step = {.kind = TXN_SETTLE};
+
+    txn_name_intent(t, &step);
+    step.proof = t->is_committed ? t->commit_proof : t->abort_proof;
+    if (t->owes_end && !t->is_committed) {
+        q.timeout_ms = core_ms_until(t->deadline_at_ns, x->now_ns);
+    }
+    return txn_job_submit_step(x, j, &q, &step);
+}
+
+static void was_settled(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    (void)x;
+    j->txn->abandons_record |= done->status != OK && j->txn->is_committed; /* TXN-11 */
+}
+
+static void settle_if_due(struct txn *t, struct txn_key *k)
+{
+    static const struct job_kind settle = {submit_settle, was_settled};
+
+    if (t->state == TXN_SETTLING && k->has_intent && k->job.kind == NULL) {
+        k->has_intent = false;
+        txn_job_start(t->txns, t, &k->job, &settle);
+    }
+}
+
+static void end_attempt(struct txn *t)
+{
+    t->state = TXN_SETTLING;
+    t->rank.is_given_up = true;
+    for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        settle_if_due(t, k);
+    }
+}
+
+static void serve_all_gets(struct txn *t)
+{
+    for (struct txn_key *k = t->keys; k != NULL && t->gets_n != 0; k = k->next) {
+        txn_serve_gets(t, k);
+    }
+}
+
+void txn_fail(struct txn *t, enum err why, uint8_t lacks)
+{
+    bool has_changed = why == ERR_MISMATCH || why == ERR_NOT_FOUND || why == ERR_INTENT;
+
+    if (t->state < TXN_SETTLING) {
+        t->failure = has_changed ? ERR_CONFLICT : why;
+        t->failure = t->is_in_doubt ? ERR_INDETERMINATE : t->failure;
+        t->lacks = lacks;
+        end_attempt(t);
+        serve_all_gets(t);
+        tell_end(t);
+    }
+}
+
+static void succeed(struct txn *t)
+{
+    t->is_committed = true;
+    end_attempt(t);
+    if (t->keys_n <= SETTLE_LATER_MAX) {
+        tell_end(t);
+    }
+}
+
+/* ---- the record (TXN-11) ---- */
+
+static void take_number(struct txn *t)
+{
+    struct record *r = t->record;
+
+    r->number++;
+    t->notice = (struct txn_notice){.record = r->name,
+                                    .number = r->number,
+                                    .ticket = txn_word(r->secret, r->number, TXN_TICKET),
+                                    .birth = t->rank.birth};
+    t->rank.ticket = t->notice.ticket;
+    t->abort_proof = txn_word(r->secret, r->number, TXN_ABORTED);
+    t->commit_proof = txn_word(r->secret, r->number, TXN_COMMITTED);
+}
+
+static void leave_record(struct txn *t)
+{
+    if (t->abandons_record) {
+        heap_free(t->txns->config.heap, t->record, sizeof(*t->record));
+    } else if (t->record != NULL) {
+        txn_record_give(t->txns, t->record);
+    }
+    t->record = NULL;
+    t->abandons_record = false;
+    t->rank.ticket = 0;
+}
+
+static enum err submit_open(struct txns *x, struct job *j)
+{
+    struct txn *t = j->txn;
+
+    t->record = txn_record_new(x);
+    return t->record == NULL ? ERR_FULL
+                             : txn_record_submit(x, j, t->record, TXN_OPEN, txn_time_left(t));
+}
+
+static void was_opened(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn *t = j->txn;
+
+    (void)x;
+    if (done->status == OK) {
+        take_number(t);
+    } else {
+        t->abandons_record = true;
+        t->holds = false;
+        leave_record(t);
+        if (done->status == ERR_UNAVAILABLE ||
+            (t->state == TXN_OPENING && done->status != ERR_INDETERMINATE)) {
+            txn_fail(t, done->status, done->lacks);
+        }
+    }
+    serve_all_gets(t);
+}
+
+bool txn_need_record(struct txn *t)
+{
+    static const struct job_kind open = {submit_open, was_opened};
+    struct txns *x = t->txns;
+
+    if (t->rank.ticket != 0 || t->job.kind != NULL) {
+        return t->rank.ticket != 0;
+    }
+    if (x->idle == NULL || t->lost_record) {
+        txn_job_start(x, t, &t->job, &open);
+        return false;
+    }
+    t->record = x->idle;
+    x->idle = t->record->next;
+    take_number(t);
+    return true;
+}
+
+/* ---- placing (TXN-2) ---- */
+
+void txn_name_intent(const struct txn *t, struct txn_step *step)
+{
+    /* TXN-13. Each key adds a little, for the time that it takes to place. */
+    uint64_t ms = TXN_PATIENCE_MS_MIN + 2 * (t->txns->now_ns - t->born_at_ns) / MS + t->keys_n / 8;
+
+    step->notice = t->notice;
+    step->notice.patience_ms = (uint16_t)(ms < TXN_PATIENCE_MS_MAX ? ms : TXN_PATIENCE_MS_MAX);
+    step->proof = t->abort_proof;
+    step->commit_proof = t->commit_proof;
+}
+
+void txn_note_intent(struct txn *t, struct txn_key *k, enum err status)
+{
+    k->has_intent |= status == OK || status == ERR_INDETERMINATE;
+    settle_if_due(t, k);
+}
+
+static enum err submit_place(struct txns *x, struct job *j)
+{
+    const struct txn_key *k = (struct txn_key *)j;
+    struct core_request q = {.key = k->write.key, .timeout_ms = txn_time_left(j->txn)};
+    struct txn_step step = {
+        .kind = TXN_PLACE,
+        .flags =
+            (uint8_t)((k->is_read ? TXN_IF_VERSION : 0) | (k->write.is_delete ? TXN_DELETES : 0) |
+                      (k->write.keeps_ttl ? TXN_KEEPS_TTL : 0)),
+        .version = version_of(k),
+        .ttl_ms = k->write.ttl_ms,
+        .value = k->write.value,
+    };
+
+    if (txn_has_plant(j->txn, CORE_PLANT_TXN_PLACES_ANYWHERE)) {
+        step.flags &= (uint8_t)~TXN_IF_VERSION;
+    }
+    txn_name_intent(j->txn, &step);
+    return txn_job_submit_step(x, j, &q, &step);
+}
+
+static void was_placed(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = (struct txn_key *)j;
+
+    (void)x;
+    txn_note_intent(j->txn, k, done->status);
+    if (done->status == OK) {
+        k->seen = done->tag;
+        k->is_absent = tag_is_zero(done->tag);
+    } else if (done->status == ERR_INDETERMINATE) {
+        end_attempt(j->txn);
+    } else {
+        txn_fail(j->txn, done->status, done->lacks);
+    }
+}
+
+static void place_all(struct txn *t)
+{
+    static const struct job_kind place = {submit_place, was_placed};
+
+    t->state = TXN_PLACING;
+    for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (k->is_written) {
+            txn_job_start(t->txns, t, &k->job, &place);
+        }
+    }
+}
+
+/* ---- validating (TXN-3) ---- */
+
+static enum err submit_check(struct txns *x, struct job *j)
+{
+    const struct txn_key *k = (struct txn_key *)j;
+    struct core_request q = {
+        .op = CLIENT_GET, .key = k->write.key, .timeout_ms = txn_time_left(j->txn)};
+
+    j->inner.version = version_of(k);
+    j->inner.needs_no_value = true;
+    return txn_job_submit(x, j, &q);
+}
+
+/* A written key that shows its old version again has been aborted, which DECIDE will find. */
+static void was_checked(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = (struct txn_key *)j;
+    struct txn *t = j->txn;
+    bool is_same =
+        tag_compare_fields(done->tag, k->seen) == 0 ||
+        (txn_has_plant(t, CORE_PLANT_TXN_ANY_GC) && (done->tag.writer | k->seen.writer) == 0);
+
+    (void)x;
+    if (done->status == ERR_NOT_FOUND && k->is_absent && !k->has_intent) {
+        t->is_unproven |= !is_same; /* TXN-8 */
+        k->seen = done->tag;
+    } else if (done->status == ERR_INTENT ? !k->has_intent : done->status != OK || !is_same) {
+        txn_fail(t, done->status == OK ? ERR_CONFLICT : done->status, done->lacks);
+    }
+    settle_if_due(t, k);
+}
+
+static void validate(struct txn *t)
+{
+    static const struct job_kind check = {submit_check, was_checked};
+
+    t->state = TXN_VALIDATING;
+    t->is_unproven = false;
+    for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (k->is_written ? !txn_has_plant(t, CORE_PLANT_TXN_WRITES_UNCHECKED)
+                          : k->is_read && !txn_has_plant(t, CORE_PLANT_TXN_NO_VALIDATION)) {
+            txn_job_start(t->txns, t, &k->job, &check);
+        }
+    }
+    txn_ranges_validate(t);
+}
+
+/* ---- deciding (TXN-4) ---- */
+
+static enum err submit_decide(struct txns *x, struct job *j)
+{
+    struct txn *t = j->txn;
+    uint32_t left_ms = txn_time_left(t);
+    /* CLI-10: an answer that could hardly come in time would turn certainty into doubt. */
+    enum err err =
+        txn_record_submit(x, j, t->record, TXN_DECIDE, left_ms < t->timeout_ms / 16 ? 0 : left_ms);
+
+    if (err != OK) {
+        txn_fail(t, err, 0);
+    }
+    return err;
+}
+
+static void was_decided(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn *t = j->txn;
+    uint64_t proof = get_u64(&(struct reader){.rest = done->value});
+
+    (void)x;
+    if (t->state != TXN_DECIDING) {
+        return;
+    }
+    if (proof == t->commit_proof) {
+        succeed(t);
+        if (txn_has_plant(t, CORE_PLANT_TXN_RECORD_EARLY)) {
+            leave_record(t);
+        }
+    } else if (proof == t->abort_proof) {
+        txn_fail(t, ERR_CONFLICT, 0);
+    } else if (done->status == ERR_NOT_FOUND) {
+        t->abandons_record = t->lost_record = true; /* TXN-12 */
+        t->is_in_doubt = j->inner.was_repeated;
+        (t->is_in_doubt ? validate : end_attempt)(t);
+    } else {
+        for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+            k->has_intent = false; /* Whoever meets it will ask the record. */
+        }
+        t->abandons_record = true;
+        txn_fail(t, txn_has_plant(t, CORE_PLANT_TXN_DOUBT_FAILS) ? ERR_CONFLICT : ERR_INDETERMINATE,
+                 0);
+    }
+}
+
+static void conclude_validation(struct txn *t)
+{
+    static const struct job_kind decide = {submit_decide, was_decided};
+
+    if (t->is_in_doubt) { /* TXN-4: a commit is settled before its record goes. */
+        t->is_in_doubt = false;
+        end_attempt(t);
+    } else if (!txn_ranges_hold(t)) {
+        txn_fail(t, ERR_CONFLICT, 0);
+    } else if (t->is_unproven && !txn_has_plant(t, CORE_PLANT_TXN_ABSENCE)) {
+        if (++t->validations_n == VALIDATIONS_MAX) {
+            txn_fail(t, ERR_CONFLICT, 0);
+        } else {
+            validate(t);
+        }
+    } else if (t->writes_n == 0) {
+        succeed(t);
+    } else {
+        t->state = TXN_DECIDING;
+        txn_job_start(t->txns, t, &t->job, &decide);
+    }
+}
+
+/* ---- one key alone (TXN-10) ---- */
+
+static enum err submit_alone(struct txns *x, struct job *j)
+{
+    const struct txn_key *k = (struct txn_key *)j;
+    struct writer w = {.to.n = TAG_WIRE_LEN + k->write.value.n};
+    struct core_request q = {
+        .op = CLIENT_RMW,
+        .rmw = k->write.is_delete ? CLIENT_RMW_DELETE : CLIENT_RMW_SET,
+        .timeout_ms = txn_time_left(j->txn),
+        .key = k->write.key,
+        .value = k->write.value,
+        .terms = {.ttl_ms = k->write.ttl_ms, .flags = k->write.keeps_ttl ? CLIENT_KEEP_TTL : 0},
+    };
+
+    if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
+        w.to.p = txn_alloc(j->txn, w.to.n);
+        if (w.to.p == NULL) {
+            return ERR_FULL;
+        }
+        put_tag(&w, version_of(k));
+        put_bytes(&w, k->write.value);
+        q.value = (struct bytes){w.to.p, w.len};
+        q.expect_len = TAG_WIRE_LEN;
+        q.terms.when = CLIENT_IF_VERSION;
+    }
+    return txn_job_submit(x, j, &q);
+}
+
+static void was_written(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    const struct txn_key *k = (struct txn_key *)j;
+
+    (void)x;
+    if (done->status == OK ||
+        (done->status == ERR_NOT_FOUND && k->write.is_delete && (k->is_absent || !k->is_read))) {
+        succeed(j->txn);
+    } else {
+        txn_fail(j->txn, done->status, done->lacks);
+    }
+}
+
+/* ---- from state to state ---- */
+
+static void after_settling(struct txn *t)
+{
+    leave_record(t);
+    if (t->is_committed || t->failure != OK) {
+        t->state = TXN_OVER;
+        tell_end(t);
+        return;
+    }
+    t->state = TXN_OPENING;
+    t->rank.is_given_up = false;
+    for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (k->is_absent) {
+            k->seen =
+                (struct tag){.ts = UINT64_MAX}; /* An intent is no proof of absence any more. */
+        }
+    }
+}
+
+void txn_advance(struct txn *t)
+{
+    while (t->jobs_n == 0) {
+        switch (t->state) {
+        case TXN_OPENING:
+            if (txn_need_record(t)) {
+                place_all(t);
+            }
+            break;
+        case TXN_PLACING:
+            validate(t);
+            break;
+        case TXN_VALIDATING:
+            conclude_validation(t);
+            break;
+        case TXN_SETTLING:
+            after_settling(t);
+            break;
+        case TXN_RUNNING:
+        case TXN_DECIDING:
+        case TXN_OVER:
+            if (t->is_freed) {
+                txn_destroy(t);
+            }
+            return;
+        }
+    }
+}
+
+RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
+{
+    static const struct job_kind alone = {submit_alone, was_written};
+    bool is_alone = t->keys_n <= 1 && t->ranges == NULL;
+
+    if (t->state != TXN_RUNNING || t->gets_n != 0) {
+        txn_spoil(t, ERR_USAGE);
+        return t->failure != OK ? t->failure : ERR_USAGE;
+    }
+    t->deadline_at_ns = now_ns + t->timeout_ms * MS;
+    t->end = (struct event){.txn = t, .m = {.kind = TXN_ENDED, .user = user}};
+    t->owes_end = true;
+    t->events_n++;
+    t->txns->promised_n++;
+    if (is_alone && t->writes_n == 0) {
+        succeed(t);
+    } else if (is_alone && !t->keys->has_intent) {
+        t->state = TXN_DECIDING;
+        txn_job_start(t->txns, t, &t->keys->job, &alone);
+    } else {
+        t->state = t->writes_n == 0 ? TXN_PLACING : TXN_OPENING;
+    }
+    txn_advance(t);
+    return OK;
+}

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_TXN_TXN_INTERNAL_H
+#define CLIENT_TXN_TXN_INTERNAL_H
+
+/* The state of the machine of txn.h. */
+
+#include "client/core/core_intent.h"
+#include "client/txn/txn.h"
+#include "common/plant.h"
+
+struct job;
+
+struct job_kind {
+    enum err (*submit)(struct txns *x, struct job *j);
+    void (*ended)(struct txns *x, struct job *j, const struct core_completion *done);
+};
+
+/* One operation of the core, which waits until there is room for it. It is the first member of
+ * what it works for. */
+struct job {
+    struct core_inner inner;
+    struct job *next;
+    const struct job_kind *kind; /* NULL: it is not under way */
+    struct txn *txn;
+};
+
+struct event {
+    struct event *next;
+    struct txn *txn;
+    struct txn_event m;
+    bool wants_ttl, has_value; /* of a get that waits */
+};
+
+struct txn_key {
+    struct job job;
+    struct txn_key *next;
+    struct txn_write write; /* Its key is always set. */
+    struct event *gets;     /* that wait for the job */
+    struct bytes value;
+    struct tag seen; /* the version, or the proof of absence */
+    uint64_t ttl_ms;
+    bool is_read, is_absent, knows_ttl, asks_ttl, is_written;
+    bool is_write_lent;
+    bool has_intent; /* or may have one */
+    bool is_unholdable;
+};
+
+struct record {
+    struct job job;
+    struct record *next;
+    uint64_t name;
+    uint32_t number;
+    uint8_t secret[SIPHASH_KEY_LEN];
+};
+
+/*
+ *   RUNNING --> OPENING --> PLACING --> VALIDATING --> DECIDING --> SETTLING --> OVER
+ *                  ^                     ^      |                      |
+ *                  |                     +------+ TXN-8                |
+ *                  +------------------- another attempt ---------------+
+ *
+ * Each state lasts until all its jobs have ended. A failure leads to SETTLING at once.
+ */
+enum txn_state {
+    TXN_RUNNING,
+    TXN_OPENING,
+    TXN_PLACING,
+    TXN_VALIDATING,
+    TXN_DECIDING,
+    TXN_SETTLING,
+    TXN_OVER,
+};
+
+struct txn {
+    struct job job;
+    struct txns *txns;
+    struct txn *next, **at;
+    struct core_rank rank;
+    struct record *record;
+    struct txn_notice notice;
+    uint64_t abort_proof, commit_proof;
+    struct txn_key *keys, **keys_end;
+    struct txn_range *ranges;
+    struct chunk *chunks;
+    struct mbytes room;
+    struct event end;
+    uint64_t born_at_ns, deadline_at_ns;
+    size_t written_bytes;
+    uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n;
+    enum txn_state state;
+    enum err failure;
+    uint8_t lacks;
+    bool is_read_only, holds, is_muted, is_freed;
+    bool owes_end;     /* ENDED is promised */
+    bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
+    bool is_unproven;  /* TXN-8 */
+    bool is_in_doubt;  /* The record is gone, and an earlier DECIDE may have succeeded. */
+    bool abandons_record;
+    bool lost_record; /* A sweep has cleared it, and probably the other idle ones too. */
+};
+
+struct txns {
+    struct txns_config config;
+    struct txn *all;
+    struct record *idle, *clearing;
+    struct sweep *sweep;
+    struct job *queue, **queue_end;
+    struct event *events, **events_end;
+    uint64_t now_ns, draws;
+    uint32_t jobs_n, promised_n;
+    bool retires, owes_sweep;
+    uint8_t digest_key[SIPHASH_KEY_LEN];
+};
+
+static inline bool txns_have_plant(const struct txns *x, enum core_plant plant)
+{
+    return PLANTS_BUILT && planted(core_plants(x->config.core), plant);
+}
+
+static inline bool txn_has_plant(const struct txn *t, enum core_plant plant)
+{
+    return txns_have_plant(t->txns, plant);
+}
+
+/* ---- txn_jobs.c ---- */
+
+/* `t` may be NULL. */
+void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind);
+RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
+/* Submits `q`, which has its key and timeout, as this step. */
+RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
+                           const struct txn_step *step);
+RESULT txn_record_submit(struct txns *x, struct job *j, const struct record *r, enum txn_kind kind,
+                         uint32_t timeout_ms);
+/* One that is not open yet; NULL without memory. */
+struct record *txn_record_new(struct txns *x);
+void txn_record_give(struct txns *x, struct record *r);
+void txn_tell(struct txns *x, struct event *e);
+
+/* ---- txn.c ---- */
+
+/* Memory that lasts as long as the transaction, or NULL. */
+void *txn_alloc(struct txn *t, size_t n);
+void txn_destroy(struct txn *t);
+/* Answers the gets of the key, or starts the job that they need. */
+void txn_serve_gets(struct txn *t, struct txn_key *k);
+
+/* ---- txn_commit.c ---- */
+
+uint32_t txn_time_left(const struct txn *t);
+/* Returns true if the attempt has its ticket. Otherwise a record is being opened. */
+bool txn_need_record(struct txn *t);
+/* Fills in what PLACE and HOLD have in common. */
+void txn_name_intent(const struct txn *t, struct txn_step *step);
+void txn_fail(struct txn *t, enum err why, uint8_t lacks);
+/* A PLACE or HOLD has ended so. */
+void txn_note_intent(struct txn *t, struct txn_key *k, enum err status);
+/* Goes on while it has no jobs. This frees a transaction that is over and that nobody holds. */
+void txn_advance(struct txn *t);
+
+/* ---- txn_range.c ---- */
+
+void txn_ranges_validate(struct txn *t);
+/* After their jobs have ended: whether they have the same living keys. */
+bool txn_ranges_hold(struct txn *t);
+void txns_sweep_fini(struct txns *x);
+
+#endif

@@ -1,0 +1,441 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado-cas: the configuration and attestation service of one cluster. */
+#include "daemons/cas/cas_http.h"
+#include "daemons/enroll/private.h"
+#include "os/begin.h"
+#include "os/log.h"
+#include "trusted/cas/recovery/cas_pack.h"
+#include "trusted/collateral/collateral_keeper.h"
+#include "trusted/config/explain.h"
+#include "trusted/config/file.h"
+#include "trusted/crypto/entropy.h"
+#include "trusted/crypto/kdf.h"
+#include "trusted/https/https.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <limits.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+enum exit_code {
+    EXIT_USAGE = 2,
+    EXIT_UNAVAILABLE = 3,
+    EXIT_REFUSED = 5,
+    EXIT_INTEGRITY = 6,
+};
+
+enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10, PROBE_MS = 300 };
+
+struct options {
+    const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
+    const char *ca_out, *name, *address, *holders, *need;
+    struct collateral_keeper_options collateral;
+    bool found;
+};
+
+static const char help[] =
+    "Usage: avocado-cas --listen ADDRESS:PORT --state FILE --seal-key FILE [options]\n"
+    "\n"
+    "The configuration and attestation service of a cluster: says who may join, and gives\n"
+    "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n"
+    "\n"
+    "  --listen ADDRESS:PORT where to serve\n"
+    "  --address HOST:PORT   where others dial it, if that differs\n"
+    "  --name HOST           the name or address by which curl and browsers check it\n"
+    "  --state FILE          SQLite file with the state; every row is sealed\n"
+    "  --seal-key FILE       key under which it is sealed: under Gramine\n"
+    "                        /dev/attestation/keys/_sgx_mrenclave; else a file that only this\n"
+    "                        TEE can read (made by --found when it is not there)\n"
+    "  --anchor FILE         keeps the highest version that was acknowledged, so that an older\n"
+    "                        state is refused (default: FILE of --state, and .anchor; better\n"
+    "                        another disk)\n"
+    "  --evidence KIND[:DIR] what the CAS proves itself with: sgx, snp, tdx, software:DIR\n"
+    "  --collateral DIR      folder with the vendors' statements (docs/security/collateral.md);\n"
+    "                        it is read at each join, and kept up to date from these:\n"
+    "  --pcs URL, --kds URL  Intel's PCS or a PCCS; AMD's KDS\n"
+    "  --pcs-root-crl URL    revocation list of Intel's root, which only a PCCS serves itself\n"
+    "  --tcb-update WHICH    Intel's standard (default) or early statements\n"
+    "  --vendor-ca FILE      CA of those servers, in the place of the system's\n"
+    "  --found               a new cluster: needs --policy and --owner-key; refuses where one\n"
+    "                        exists\n"
+    "  --policy FILE         its policy (docs/internals/protocol/cas.md)\n"
+    "  --owner-key FILE      public key (PEM) of who may change the policy\n"
+    "  --recovery-keys FILE  public keys (PEM) of those who can recover it,\n"
+    "  --recovery-need M     and how many of them that takes (default 1)\n"
+    "  --ca-out FILE         writes the cluster's CA certificate there\n"
+    "  --help, --version\n"
+    "\n"
+    "Exit: 0 stopped in order, 2 usage, policy or wrong files, 3 cannot serve, 5 refused to\n"
+    "found or to join, or removed, 6 the state was tampered with or rolled back.\n";
+
+static int fail(enum exit_code code, const char *what)
+{
+    return node_log_exit((int)code, what);
+}
+
+static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
+{
+    static const struct option longs[] = {{"listen", required_argument, NULL, 'l'},
+                                          {"state", required_argument, NULL, 's'},
+                                          {"seal-key", required_argument, NULL, 'k'},
+                                          {"anchor", required_argument, NULL, 'a'},
+                                          {"evidence", required_argument, NULL, 'e'},
+                                          {"collateral", required_argument, NULL, 'c'},
+                                          {"found", no_argument, NULL, 'f'},
+                                          {"policy", required_argument, NULL, 'p'},
+                                          {"owner-key", required_argument, NULL, 'o'},
+                                          {"ca-out", required_argument, NULL, 'C'},
+                                          {"name", required_argument, NULL, 'n'},
+                                          {"address", required_argument, NULL, 'A'},
+                                          {"recovery-keys", required_argument, NULL, 'R'},
+                                          {"recovery-need", required_argument, NULL, 'M'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"pcs", required_argument, NULL, 'I'},
+                                          {"pcs-root-crl", required_argument, NULL, 'L'},
+                                          {"kds", required_argument, NULL, 'D'},
+                                          {"tcb-update", required_argument, NULL, 'U'},
+                                          {"vendor-ca", required_argument, NULL, 'T'},
+                                          {"version", no_argument, NULL, 'V'},
+                                          {NULL, 0, NULL, 0}};
+    struct collateral_sources *from = &o->collateral.sources;
+    const char **texts[128] = {
+        ['l'] = &o->listen,        ['s'] = &o->state,           ['k'] = &o->seal_key,
+        ['a'] = &o->anchor,        ['e'] = &o->evidence,        ['c'] = &o->collateral.dir,
+        ['I'] = &from->pcs,        ['L'] = &from->pcs_root_crl, ['D'] = &from->kds,
+        ['U'] = &from->tcb_update, ['T'] = &from->vendor_ca,    ['p'] = &o->policy,
+        ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name,
+        ['A'] = &o->address,       ['R'] = &o->holders,         ['M'] = &o->need};
+    int c;
+
+    while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
+        if (c == 'h' || c == 'V') {
+            (void)fputs(c == 'h' ? help : "avocado-cas " AVOCADO_VERSION "\n", stdout);
+            *ret_code = 0;
+            return false;
+        }
+        if (c == 'f') {
+            o->found = true;
+        } else if (c == '?' || texts[c & 127] == NULL) {
+            *ret_code = fail(EXIT_USAGE, "see `avocado-cas --help`");
+            return false;
+        } else {
+            *texts[c & 127] = optarg;
+        }
+    }
+    if (optind != argc || o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
+        o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
+        (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL)) {
+        *ret_code = fail(
+            EXIT_USAGE, "--listen, --state and --seal-key are needed, and --policy and --owner-key "
+                        "with --found alone; see `avocado-cas --help`");
+        return false;
+    }
+    return true;
+}
+
+/* ---- keys and files ---- */
+
+static bool make_key_file(const char *path)
+{
+    uint8_t key[32];
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    bool good;
+
+    entropy_fill(key, sizeof(key));
+    good = fd >= 0 && write(fd, key, sizeof(key)) == (ssize_t)sizeof(key) && fsync(fd) == 0;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    wipe(key, sizeof(key));
+    return good;
+}
+
+static bool is_of_processor(const char *path)
+{
+    return strncmp(path, "/dev/attestation/", 17) == 0;
+}
+
+static enum err load_seal_key(const struct options *o, bool may_make, struct secret *ret,
+                              struct explain *why)
+{
+    static const char purpose[] = "avocado cas seal";
+    char *text = NULL;
+    size_t n = 0;
+
+    if (may_make && access(o->seal_key, F_OK) != 0 && !make_key_file(o->seal_key)) {
+        explain(why, "%s cannot be made: %s", o->seal_key, strerror(errno));
+        return ERR_IO;
+    }
+    if (access(o->seal_key, F_OK) != 0 && errno == ENOENT) {
+        explain(
+            why,
+            "%s does not exist; give the right --seal-key, or if it is lost see 'avocado recover'",
+            o->seal_key);
+        return ERR_IO;
+    }
+    /* Gramine's key files have the modes that it gives them. */
+    TRY(file_read(o->seal_key, is_of_processor(o->seal_key) ? FILE_PUBLIC : FILE_SECRET,
+                  SEAL_KEY_MAX, &text, &n, why));
+    if (n < SEAL_KEY_MIN) {
+        file_free(text, n);
+        explain(why, "%s has %zu bytes; a key has at least %d", o->seal_key, n, SEAL_KEY_MIN);
+        return ERR_USAGE;
+    }
+    hmac_sha256((struct bytes){(const uint8_t *)text, n},
+                &(struct bytes){(const uint8_t *)purpose, sizeof(purpose)}, 1, ret->b);
+    file_free(text, n);
+    return OK;
+}
+
+/* ---- founding ---- */
+
+/* Does something answer where a member is to live? */
+static bool answers(const struct cluster_member *m)
+{
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(m->control_port)};
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(m->control_port)};
+    bool is_v6 = inet_pton(AF_INET6, m->address, &v6.sin6_addr) == 1;
+    const struct sockaddr *a = is_v6 ? (const struct sockaddr *)&v6 : (const struct sockaddr *)&v4;
+    int fd, error = 1;
+    socklen_t n = sizeof(error);
+    struct pollfd p;
+
+    if (!is_v6 && inet_pton(AF_INET, m->address, &v4.sin_addr) != 1) {
+        return false;
+    }
+    fd = socket(a->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return false;
+    }
+    p = (struct pollfd){.fd = fd, .events = POLLOUT};
+    if (connect(fd, a, is_v6 ? sizeof(v6) : sizeof(v4)) == 0) {
+        error = 0;
+    } else if (errno != EINPROGRESS || poll(&p, 1, PROBE_MS) != 1 ||
+               getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &n) != 0) {
+        error = 1;
+    }
+    (void)close(fd);
+    return error == 0;
+}
+
+/* CAS-4: a second cluster over a living one would be a fork of it. */
+static enum err check_no_cluster(const struct cluster *c, struct explain *why)
+{
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        if (strcmp(c->members[i].address, CLUSTER_VACANT) != 0 && answers(&c->members[i])) {
+            explain(why,
+                    "something answers at %s:%u already, where node %u is to live: a cluster "
+                    "exists; its CAS is to be started without --found",
+                    c->members[i].address, (unsigned)c->members[i].control_port,
+                    c->members[i].node);
+            return ERR_POLICY;
+        }
+    }
+    return OK;
+}
+
+/* A pack is made on trial, so that bad keys leave no state behind. */
+static enum err read_holders(const struct options *o, struct cas_founding *f, char **ret_pem,
+                             struct explain *why)
+{
+    json_t *pack = NULL;
+    size_t n = 0;
+
+    TRY(file_read(o->holders, FILE_PUBLIC, CAS_PACK_MAX, ret_pem, &n, why));
+    f->holders_pem = *ret_pem;
+    f->holders_needed = o->need == NULL        ? 1
+                        : strlen(o->need) == 1 ? (uint32_t)strtoul(o->need, NULL, 10)
+                                               : 0;
+    TRY(cas_pack_make(&(struct secret){{0}}, f->holders_pem, f->holders_needed, &pack, why));
+    json_decref(pack);
+    return OK;
+}
+
+static enum err found(const struct options *o, struct cas_store_options *so, struct cas_store **ret,
+                      struct cas **ret_cas, struct explain *why)
+{
+    struct cas_founding f = {.now_s = (uint64_t)time(NULL), .level = LEVEL_NEWEST};
+    struct cas_policy *policy = NULL;
+    char *text = NULL, *key = NULL, *holders = NULL;
+    struct explain inner = {0};
+    size_t n = 0, key_n = 0;
+    enum err err = file_read(o->policy, FILE_PUBLIC, CAS_POLICY_TEXT_MAX, &text, &n, why);
+
+    if (err == OK) {
+        err = file_read(o->owner_key, FILE_PUBLIC, KEY_FILE_MAX, &key, &key_n, why);
+    }
+    if (err == OK && o->holders != NULL) {
+        err = read_holders(o, &f, &holders, why);
+    }
+    if (err == OK && cas_policy_parse(text, n, &policy, &inner) != OK) {
+        explain(why, "%s: %s", o->policy, inner.text);
+        err = ERR_MALFORMED;
+    }
+    if (err == OK) {
+        err = check_no_cluster(&policy->cluster, why);
+    }
+    if (err == OK) {
+        SECRET_LOCAL root;
+
+        entropy_fill(root.b, sizeof(root.b));
+        err = cas_store_open_any_age(so, &root, ret, why);
+    }
+    if (err == OK) {
+        f.policy = text;
+        f.policy_n = n;
+        f.owner_key_pem = key;
+        err = cas_found(&f, *ret, ret_cas, why);
+    }
+    cas_policy_free(policy);
+    file_free(text, n);
+    file_free(key, key_n);
+    file_free(holders, 0);
+    return err;
+}
+
+static int code_of(enum err err)
+{
+    if (err == ERR_AUTH || err == ERR_REPLAY) {
+        return EXIT_INTEGRITY;
+    }
+    if (err == ERR_POLICY) {
+        return EXIT_REFUSED;
+    }
+    return err == ERR_USAGE || err == ERR_MALFORMED ? EXIT_USAGE : EXIT_UNAVAILABLE;
+}
+
+static enum err serve(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    const struct cas_policy *policy = cas_policy(home->cas);
+    struct cas_http_options ho = {.name = o->name, .ca_out = o->ca_out, .evidence = home->evidence};
+    struct cas_http *http = NULL;
+    struct https_peer at;
+    enum err err;
+
+    TRY(https_peer_parse(o->listen, &at, why));
+    ho.address = at.host;
+    ho.port = at.port;
+    if (home->recovery != NULL || policy == NULL) {
+        node_log("info", "avocado-cas %s: waiting at %s for %s", AVOCADO_VERSION, o->listen,
+                 home->recovery != NULL ? "'avocado recover'" : "the leader's state");
+    }
+    TRY(cas_http_start(&ho, home, &http, why));
+    if (home->recovery == NULL && policy != NULL) {
+        node_log("info", "avocado-cas %s: cluster %s, epoch %llu, serving at %s", AVOCADO_VERSION,
+                 cas_policy(home->cas)->cluster.name, (unsigned long long)cas_epoch(home->cas),
+                 o->listen);
+    }
+    private_warn();
+    if (home->evidence == NULL || home->evidence->kind == ATTEST_SOFTWARE) {
+        node_log("warning",
+                 "SOFTWARE, NOT PROTECTED: whoever administers this machine can read the "
+                 "CAS's keys");
+    }
+    err = cas_http_serve(http, why);
+    cas_http_stop(http);
+    if (err == ERR_POLICY) {
+        cas_home_note_removal(home);
+    }
+    return err;
+}
+
+/* Without it only the policy's role `cas` lets other members in (QRM-10). */
+static void measure_self(struct cas_self *self)
+{
+    int fd = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
+    uint8_t hash[MEASUREMENT_LEN];
+    struct explain why;
+
+    if (fd < 0) {
+        return;
+    }
+    if (measure_fd(fd, hash, &why) == OK) {
+        for (size_t i = 0; i < sizeof(hash); i++) {
+            (void)snprintf(self->software + 2 * i, 3, "%02x", hash[i]);
+        }
+    }
+    (void)close(fd);
+}
+
+static enum err start(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    struct cas_store_options so = {home->state, home->anchor, &home->seal_key, true};
+    const char *address = o->address == NULL ? o->listen : o->address;
+    struct https_peer at;
+
+    TRY(https_peer_parse(address, &at, why));
+    TRY(load_seal_key(o,
+                      o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
+                      &home->seal_key, why));
+    home->is_key_of_processor = is_of_processor(o->seal_key);
+    home->self.seat = cas_seat_of(&home->seal_key);
+    (void)snprintf(home->self.address, sizeof(home->self.address), "%s", address);
+    if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
+        measure_self(&home->self);
+    }
+    collateral_keeper_prepare(home->collateral, home->evidence);
+    if (!o->found) {
+        return cas_home_open(home, why);
+    }
+    TRY(found(o, &so, &home->store, &home->cas, why));
+    cas_home_introduce(home);
+    return OK;
+}
+
+static enum err run(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
+    TRY(start(o, home, why));
+    if (home->recovery != NULL) {
+        TRY(serve(o, home, why));
+        if (!cas_recovery_is_done(home->recovery)) {
+            return OK;
+        }
+        cas_home_end_recovery(home);
+        cas_home_close(home);
+        TRY(cas_home_open(home, why));
+    }
+    return serve(o, home, why);
+}
+
+int main(int argc, char **argv)
+{
+    struct options o = {.collateral.log = node_log};
+    struct evidence_source source;
+    struct cas_home *home; /* in OpenSSL's heap, for it has keys */
+    char anchor[PATH_MAX];
+    struct explain why = {0}, line;
+    enum err err;
+    int code = 0;
+
+    if (!parse_options(argc, argv, &o, &code)) {
+        return code;
+    }
+    daemon_begin();
+    (void)umask(0077);
+    if (!private_start() || (home = OPENSSL_zalloc(sizeof(*home))) == NULL) {
+        return fail(EXIT_UNAVAILABLE, "no memory to be had for keys");
+    }
+    (void)snprintf(anchor, sizeof(anchor), "%s.anchor", o.state);
+    home->state = o.state;
+    home->anchor = o.anchor == NULL ? anchor : o.anchor;
+    home->ca_file = o.ca_out;
+    home->evidence = o.evidence == NULL ? NULL : &source;
+    err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
+    err = err == OK ? run(&o, home, &why) : err;
+    cas_home_close(home);
+    collateral_keeper_stop(home->collateral);
+    OPENSSL_clear_free(home, sizeof(*home));
+    explain(&line, "%s%s", why.text,
+            code_of(err) == EXIT_INTEGRITY ? "; see also 'avocado recover'" : "");
+    return err == OK ? 0 : fail((enum exit_code)code_of(err), line.text);
+}

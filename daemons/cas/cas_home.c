@@ -1,0 +1,309 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "daemons/cas/cas_home.h"
+
+#include "daemons/enroll/prove.h"
+#include "os/log.h"
+#include "trusted/cas/cas_programs.h"
+#include "trusted/cas/group/cas_box.h"
+#include "trusted/config/explain.h"
+#include "trusted/config/file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { ANSWER_MS = 10000, RETRY_US = 500000, CA_MAX = 64 << 10, INVITE_MAX = 1024 };
+
+/* ---- files ---- */
+
+static const char *beside(const struct cas_home *h, const char *suffix, char to[static PATH_MAX])
+{
+    return snprintf(to, PATH_MAX, "%s%s", h->state, suffix) < PATH_MAX ? to : "";
+}
+
+bool cas_home_has(const struct cas_home *h, const char *suffix)
+{
+    char path[PATH_MAX];
+
+    return access(beside(h, suffix, path), F_OK) == 0;
+}
+
+/* Takes `json` over. */
+static enum err write_json(const struct cas_home *h, const char *suffix, json_t *json,
+                           struct explain *why)
+{
+    char path[PATH_MAX], next[PATH_MAX];
+    FILE *f = fopen(beside(h, ".next", next), "we");
+    bool good = f != NULL && json_dumpf(json, f, JSON_COMPACT | JSON_ENCODE_ANY) == 0 &&
+                fflush(f) == 0 && fdatasync(fileno(f)) == 0 &&
+                rename(next, beside(h, suffix, path)) == 0;
+
+    if (!good) {
+        explain(why, "%s%s cannot be written: %s", h->state, suffix, strerror(errno));
+    }
+    if (f != NULL) {
+        (void)fclose(f);
+    }
+    json_decref(json);
+    return good ? OK : ERR_IO;
+}
+
+void cas_home_publish(struct cas_home *h)
+{
+    char addresses[CAS_ADDRESSES_MAX];
+    struct explain why;
+
+    if (h->recovery != NULL || h->published == cas_store_version(h->store)) {
+        return;
+    }
+    h->published = cas_store_version(h->store);
+    if (h->ca_file != NULL) {
+        cas_addresses(h->cas, addresses);
+        https_members_write(addresses, AT_FDCWD, h->ca_file);
+    }
+    if (cas_pack(h->cas) != NULL &&
+        cas_store_note(h->store, "pack", cas_pack(h->cas), &why) != OK) {
+        node_log("warning", "%s", why.text);
+    }
+}
+
+RESULT cas_home_show_code(const struct cas_home *h,
+                          const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN], struct explain *why)
+{
+    char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
+
+    for (size_t i = 0; i < EVIDENCE_KEY_HASH_LEN; i++) {
+        (void)snprintf(hex + 2 * i, 3, "%02x", key_hash[i]);
+    }
+    return write_json(h, ".recover", json_sprintf("%s-%s", hex, h->code.hex), why);
+}
+
+void cas_home_end_recovery(const struct cas_home *h)
+{
+    char path[PATH_MAX];
+
+    (void)unlink(beside(h, ".recover", path));
+    (void)unlink(beside(h, ".removed", path));
+}
+
+/* It is written in place, which needs no room on a full disk. */
+static void write_pass(const struct cas_home *h)
+{
+    const struct cas_id pass = cas_programs_pass(&h->self.seat);
+    char path[PATH_MAX];
+    int fd = open(beside(h, ".pass", path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd < 0 || dprintf(fd, "%s", pass.hex) < 0) {
+        node_log("warning", "%s cannot be written, so no upgrade restarts this CAS: %s", path,
+                 strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
+void cas_home_note_removal(const struct cas_home *h)
+{
+    struct explain why;
+
+    if (write_json(h, ".removed", json_true(), &why) != OK) {
+        node_log("warning", "%s", why.text);
+    }
+}
+
+/* ---- the store ---- */
+
+static enum err open_store(struct cas_home *h, const struct secret *root, bool create,
+                           struct explain *why)
+{
+    const struct cas_store_options o = {h->state, h->anchor, &h->seal_key, create};
+
+    return cas_store_open_any_age(&o, root, &h->store, why);
+}
+
+/* A file that does not open is kept: it may be another cluster's. */
+static enum err set_aside(const struct cas_home *h, const char *suffix, struct explain *why)
+{
+    char path[PATH_MAX], aside[PATH_MAX], name[64];
+
+    (void)snprintf(name, sizeof(name), ".aside-%lld%s", (long long)time(NULL), suffix);
+    if (rename(beside(h, suffix, path), beside(h, name, aside)) == 0) {
+        node_log("warning", "%s is of no use, and is kept as %s", path, aside);
+    } else if (errno != ENOENT) {
+        explain(why, "%s cannot be set aside: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+/* With the true root key: the state that lies here if it opens, else an empty one. */
+static enum err take_root(void *home, const struct secret *root, struct cas_store **ret,
+                          struct explain *why)
+{
+    struct cas_home *h = home;
+    enum err err;
+
+    err = open_store(h, root, false, why);
+    if (err != OK && err != ERR_BUSY) {
+        TRY(set_aside(h, "", why));
+        TRY(set_aside(h, "-journal", why));
+        err = open_store(h, root, true, why);
+    }
+    *ret = h->store;
+    return err;
+}
+
+/* ---- joining, QRM-10 ---- */
+
+/* The last part of an invite's text; NULL: there is none. */
+static json_t *read_invite(const struct cas_home *h)
+{
+    char path[PATH_MAX], *text = NULL;
+    json_t *secret = NULL;
+    struct explain why;
+    size_t n = 0;
+
+    if (file_read(beside(h, ".invite", path), FILE_PUBLIC, INVITE_MAX, &text, &n, &why) == OK) {
+        const char *dash = strrchr(text, '-'), *at = dash == NULL ? text : dash + 1;
+
+        secret = json_stringn(at, strcspn(at, " \r\n"));
+    }
+    file_free(text, n);
+    return secret;
+}
+
+static enum err ask_for_seat(struct cas_home *h, const struct prove_options *o, json_t **ret,
+                             struct explain *why)
+{
+    struct prove_ask ask = {.method = "POST", .path = "/v1/seat"};
+    struct explain said = {{0}};
+    enum err err;
+
+    TRY(https_new_key(&ask.key, &ask.cert, why));
+    do {
+        json_t *invite = read_invite(h);
+
+        ask.body = json_pack("{s:s,s:s,s:o,s:[i,i]}", "seat", h->self.seat.hex, "address",
+                             h->self.address, "invite", invite == NULL ? json_string("") : invite,
+                             "levels", LEVEL_OLDEST, LEVEL_NEWEST);
+        err = prove(o, &ask, ret, why);
+        if (err == ERR_UNAVAILABLE && strcmp(said.text, why->text) != 0) {
+            node_log("warning", "waiting to join the CAS: %s", why->text);
+            said = *why;
+        }
+    } while (err == ERR_UNAVAILABLE && (usleep(RETRY_US) == 0 || errno == EINTR));
+    X509_free(ask.cert);
+    EVP_PKEY_free(ask.key);
+    return err;
+}
+
+/* False: no other member is known. */
+static bool find_others(const struct cas_home *h, struct https_peer *ret)
+{
+    struct explain why;
+
+    if (h->ca_file == NULL || h->evidence == NULL ||
+        https_peer_parse(h->self.address, ret, &why) != OK) {
+        return false;
+    }
+    https_members_read(ret, AT_FDCWD, h->ca_file);
+    return ret->members[0] != '\0' && strcmp(ret->members, h->self.address) != 0;
+}
+
+static enum err join(struct cas_home *h, const struct https_peer *others, struct explain *why)
+{
+    struct prove_options o = {.cas = *others, .evidence = h->evidence, .timeout_ms = ANSWER_MS};
+    char path[PATH_MAX], *ca = NULL;
+    json_t *answer = NULL;
+    SECRET_LOCAL root;
+    size_t ca_n = 0;
+    enum err err;
+
+    TRY(file_read(h->ca_file, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why));
+    o.cas.ca_pem = ca;
+    err = ask_for_seat(h, &o, &answer, why);
+    if (err == OK && !cas_json_array(json_object_get(answer, "root"), root.b, sizeof(root.b))) {
+        explain(why, "the CAS gave us no key");
+        err = ERR_MALFORMED;
+    }
+    json_decref(answer);
+    file_free(ca, ca_n);
+    TRY(err);
+    TRY(take_root(h, &root, &h->store, why));
+    (void)unlink(beside(h, ".invite", path));
+    return OK;
+}
+
+/* ---- starting ---- */
+
+void cas_home_introduce(struct cas_home *h)
+{
+    write_pass(h);
+    h->self.hides_root =
+        h->is_key_of_processor && h->store != NULL &&
+        CRYPTO_memcmp(cas_store_key(h->store), &h->seal_key, sizeof(h->seal_key)) == 0;
+    cas_set_self(h->cas, &h->self);
+    cas_set_collateral(h->cas, h->collateral);
+}
+
+static enum err begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why)
+{
+    explain(why, "out of memory");
+    h->cas = cas_blank(store);
+    if (h->cas == NULL) {
+        return ERR_IO;
+    }
+    cas_home_introduce(h);
+    return OK;
+}
+
+static enum err begin_recovery(struct cas_home *h, struct explain *why)
+{
+    struct cas_recovery_options o = {
+        .store = h->store, .root = &h->seal_key, .open = take_root, .ctx = h};
+
+    TRY(begin_blank(h, NULL, why));
+    o.cas = h->cas;
+    o.code = h->code = cas_id_new();
+    o.pack = h->store == NULL ? cas_store_peek_note(h->state, "pack") : NULL;
+    h->recovery = cas_recovery_open(&o);
+    json_decref(o.pack);
+    return h->recovery == NULL ? ERR_IO : OK;
+}
+
+RESULT cas_home_open(struct cas_home *h, struct explain *why)
+{
+    enum err err = open_store(h, NULL, false, why);
+    struct https_peer others;
+
+    if (err != ERR_BUSY && cas_home_has(h, ".recover")) {
+        return begin_recovery(h, why);
+    }
+    if (err != OK && err != ERR_BUSY && find_others(h, &others)) {
+        if (cas_home_has(h, "")) {
+            node_log("warning", "asking the other members for the state, because: %s", why->text);
+        }
+        err = join(h, &others, why);
+    }
+    TRY(err);
+    if (cas_store_version(h->store) == 0) {
+        return begin_blank(h, h->store, why);
+    }
+    TRY(cas_load(h->store, &h->cas, why));
+    cas_home_introduce(h);
+    return cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
+}
+
+void cas_home_close(struct cas_home *h)
+{
+    cas_recovery_close(h->recovery);
+    cas_free(h->cas);
+    cas_store_close(h->store);
+    h->recovery = NULL;
+    h->cas = NULL;
+    h->store = NULL;
+}

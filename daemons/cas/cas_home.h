@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef DAEMONS_CAS_CAS_HOME_H
+#define DAEMONS_CAS_CAS_HOME_H
+
+/*
+ * How avocado-cas comes by its state: from its disk, from the other members, or by a recovery.
+ * These files lie beside the state (docs/internals/protocol/quorum.md):
+ *
+ *   STATE.invite   lets a machine without a state join
+ *   STATE.recover  asks for a recovery, and then holds its code
+ *   STATE.pass     lets the supervisor of this CAS report to the group, CAS-69
+ *   STATE.removed  the owner has removed this member
+ */
+
+#include "trusted/cas/recovery/cas_recovery.h"
+
+struct cas_home {
+    const char *state, *anchor;
+    const char *ca_file;                    /* may be NULL */
+    const struct evidence_source *evidence; /* may be NULL */
+    struct collateral_keeper *collateral;
+    struct cas_self self;
+    struct secret seal_key;
+    bool is_key_of_processor;
+    struct cas_store *store;
+    struct cas *cas;
+    struct cas_recovery *recovery; /* NULL: none is going on */
+    struct cas_id code;
+    uint64_t published; /* the state version that the files are of */
+};
+
+bool cas_home_has(const struct cas_home *h, const char *suffix);
+/* Sets `store` and `cas`, or begins a recovery. It waits for a group that does not answer. */
+RESULT cas_home_open(struct cas_home *h, struct explain *why);
+/* Tells h->cas who it is. */
+void cas_home_introduce(struct cas_home *h);
+void cas_home_close(struct cas_home *h);
+
+/* Keeps the pack and the addresses of the members up to date. */
+void cas_home_publish(struct cas_home *h);
+/* Whoever can read STATE.recover learns the TLS key of the recovery, and may give it orders. IO */
+RESULT cas_home_show_code(const struct cas_home *h,
+                          const uint8_t key_hash[static EVIDENCE_KEY_HASH_LEN],
+                          struct explain *why);
+void cas_home_end_recovery(const struct cas_home *h);
+void cas_home_note_removal(const struct cas_home *h);
+
+#endif

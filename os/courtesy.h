@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef OS_COURTESY_H
+#define OS_COURTESY_H
+
+/*
+ * Looking for work and giving the core away at each turn: the cheapest way to hand it over, as long
+ * as those who get it give it back soon. Somebody who computes takes it for milliseconds, and
+ * sleeping is better then: who wakes from a sleep is let in. So it is tried, and given up for a
+ * while, longer each time, when turns took long.
+ */
+
+#include "os/clock.h"
+#include "os/trial.h"
+
+#include <sched.h>
+#include <stdbool.h>
+#include <sys/epoll.h>
+
+enum {
+    /* Giving the core away at each turn costs others nothing, and who sends next is not slowed down
+     * by waking us; an answer comes tens of microseconds earlier. */
+    COURTESY_POLL_NS = 400000,
+    COURTESY_GAP_MAX_NS = 1000000,
+    /* Where bursts of work are long, so are the waits between them, and the turns of others. All
+     * bounds then stretch with the thread's own work, up to four times (ADR 180). */
+    COURTESY_STRETCH_WORK_NS = 32768,
+    COURTESY_STRETCH_MAX = 4,
+    /* After a wait this long it takes some twenty short ones until we look again. The few datagrams
+     * with which an idle group keeps its time are not worth it. */
+    COURTESY_REST_NS = 500000000,
+    COURTESY_GAP_RESTED_NS = 6 * COURTESY_GAP_MAX_NS,
+    COURTESY_LONG_NS = 700000, /* the shortest slice that Linux gives to who computes */
+    /* Every machine has a long turn now and then. So many short ones make up for it. */
+    COURTESY_LONG_COSTS = 16,
+    COURTESY_DEBT_MAX = 4 * COURTESY_LONG_COSTS,
+    COURTESY_PAUSE_NS = 10000000,
+    COURTESY_PAUSE_MAX_NS = 640000000,
+};
+
+struct courtesy {
+    struct trial trial;
+    uint32_t debt;    /* short turns */
+    uint64_t gap_ns;  /* smoothed time between having nothing to do and the next thing to do */
+    uint64_t work_ns; /* smoothed time between two waits; 0 if the thread does not tell */
+};
+
+static inline void courtesy_worked(struct courtesy *c, uint64_t ns)
+{
+    c->work_ns = (7 * c->work_ns + (ns < COURTESY_POLL_NS ? ns : COURTESY_POLL_NS)) / 8;
+}
+
+static inline uint64_t courtesy_stretched(const struct courtesy *c, uint64_t bound_ns)
+{
+    if (c->work_ns <= COURTESY_STRETCH_WORK_NS) {
+        return bound_ns;
+    }
+    uint64_t ns = bound_ns * c->work_ns / COURTESY_STRETCH_WORK_NS;
+
+    return ns < COURTESY_STRETCH_MAX * bound_ns ? ns : COURTESY_STRETCH_MAX * bound_ns;
+}
+
+static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
+{
+    return trial_may(&c->trial, now_ns);
+}
+
+/* A wait has ended; say COURTESY_GAP_MAX_NS at the start. */
+static inline void courtesy_waited(struct courtesy *c, uint64_t ns)
+{
+    uint64_t most = courtesy_stretched(c, COURTESY_GAP_MAX_NS), counted = ns < most ? ns : most;
+
+    c->gap_ns = ns < COURTESY_REST_NS ? (7 * c->gap_ns + counted) / 8 : COURTESY_GAP_RESTED_NS;
+}
+
+/* How long to look before a sleep: not at all where nothing has come that soon of late, and where
+ * turns are long. */
+static inline uint64_t courtesy_patience(const struct courtesy *c, uint64_t now_ns)
+{
+    const uint64_t poll_ns = courtesy_stretched(c, COURTESY_POLL_NS);
+
+    return courtesy_pays(c, now_ns) && c->gap_ns < poll_ns ? poll_ns : 0;
+}
+
+/* Gives the core away once. */
+static inline void courtesy_yield(struct courtesy *c)
+{
+    uint64_t began = clock_now_ns(), now;
+
+    (void)sched_yield();
+    now = clock_now_ns();
+    if (now - began <= courtesy_stretched(c, COURTESY_LONG_NS)) {
+        c->debt -= c->debt > 0;
+        trial_well(&c->trial, now);
+    } else if (c->debt + COURTESY_LONG_COSTS <= COURTESY_DEBT_MAX) {
+        c->debt += COURTESY_LONG_COSTS;
+    } else {
+        trial_failed(&c->trial, now, COURTESY_PAUSE_NS, COURTESY_PAUSE_MAX_NS);
+    }
+}
+
+/* Looks for events, giving the core away at each turn, for as long as that pays and at most for
+ * `left_ns`. As epoll_wait. */
+static inline int courtesy_poll(struct courtesy *c, int epoll, struct epoll_event *events, int most,
+                                uint64_t left_ns)
+{
+    uint64_t began = clock_now_ns(), patience = courtesy_patience(c, began);
+    int n = 0;
+
+    patience = patience < left_ns ? patience : left_ns;
+    while (n == 0 && clock_now_ns() - began < patience) {
+        courtesy_yield(c);
+        n = epoll_wait(epoll, events, most, 0);
+    }
+    return n;
+}
+
+#endif

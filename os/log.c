@@ -1,0 +1,347 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "os/log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { STAMP_LEN = 25, TEXT_MAX = 1024 };
+enum { RATE_LINES = 200, RATE_WINDOW_S = 10, RATE_KINDS = 251 };
+enum level { LEVEL_ERROR, LEVEL_WARNING, LEVEL_INFO };
+enum format { FORMAT_TEXT, FORMAT_JSON, FORMAT_JOURNAL };
+
+static const char *const level_names[] = {"error", "warning", "info", NULL};
+static const char *const level_priorities[] = {"<3>", "<4>", "<6>"}; /* sd-daemon(3) */
+static const char *const format_names[] = {"text", "json", "journal", NULL};
+
+static struct {
+    enum level level;
+    enum format format;
+} settings;
+
+/* The index of `name`, or `otherwise`. */
+static int find(const char *const *names, const char *name, int otherwise)
+{
+    for (int i = 0; name != NULL && names[i] != NULL; i++) {
+        if (strcmp(names[i], name) == 0) {
+            return i;
+        }
+    }
+    return otherwise;
+}
+
+/* systemd names the journal's socket by device and inode, because stderr may be redirected. */
+static bool is_journal(void)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    struct stat err;
+    char own[48];
+
+    if (stream == NULL || fstat(STDERR_FILENO, &err) != 0) {
+        return false;
+    }
+    (void)snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)err.st_dev, (uintmax_t)err.st_ino);
+    return strcmp(stream, own) == 0;
+}
+
+/* This runs before main, so that threads and signal handlers only read the settings. */
+__attribute__((constructor)) static void read_settings(void)
+{
+    settings.level = (enum level)find(level_names, getenv("AVOCADO_LOG_LEVEL"), LEVEL_INFO);
+    settings.format = (enum format)find(format_names, getenv("AVOCADO_LOG_FORMAT"),
+                                        is_journal() ? FORMAT_JOURNAL : FORMAT_TEXT);
+}
+
+static void check_setting(const char *variable, const char *const *names)
+{
+    const char *value = getenv(variable);
+
+    if (value != NULL && value[0] != '\0' && find(names, value, -1) < 0) {
+        node_log("warning", "%s=%s is ignored: say %s, %s or %s", variable, value, names[0],
+                 names[1], names[2]);
+    }
+}
+
+/* ---- for signal handlers too: nothing here takes a lock or memory ---- */
+
+static char *put_number(char *to, long n, int digits, char end)
+{
+    for (int i = digits - 1; i >= 0; i--, n /= 10) {
+        to[i] = (char)('0' + n % 10);
+    }
+    to[digits] = end;
+    return to + digits + 1;
+}
+
+/* "2026-12-20T01:02:03.004Z", the Gregorian calendar with years that begin in March. */
+static void stamp(char to[static STAMP_LEN])
+{
+    struct timespec ts;
+    long day, era, of_era, year, of_year, month;
+
+    (void)clock_gettime(CLOCK_REALTIME, &ts);
+    day = ts.tv_sec / 86400 + 719468;
+    era = day / 146097;
+    of_era = day % 146097;
+    year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    of_year = of_era - (365 * year + year / 4 - year / 100);
+    month = (5 * of_year + 2) / 153;
+    to = put_number(to, year + era * 400 + (month >= 10), 4, '-');
+    to = put_number(to, month < 10 ? month + 3 : month - 9, 2, '-');
+    to = put_number(to, of_year - (153 * month + 2) / 5 + 1, 2, 'T');
+    to = put_number(to, ts.tv_sec / 3600 % 24, 2, ':');
+    to = put_number(to, ts.tv_sec / 60 % 60, 2, ':');
+    to = put_number(to, ts.tv_sec % 60, 2, '.');
+    to = put_number(to, ts.tv_nsec / 1000000, 3, 'Z');
+    *to = '\0';
+}
+
+/* A line fits into one atomic write, because several processes may share a pipe. */
+struct line {
+    char text[PIPE_BUF];
+    size_t n;
+};
+
+static void add_bytes(struct line *l, const char *p, size_t n)
+{
+    if (n <= sizeof(l->text) - l->n) {
+        memcpy(l->text + l->n, p, n);
+        l->n += n;
+    }
+}
+
+static void add(struct line *l, const char *text)
+{
+    add_bytes(l, text, strlen(text));
+}
+
+/* The length of the character at p; 0 for a control character, or for what is not UTF-8. */
+static size_t printable(const uint8_t *p)
+{
+    static const uint32_t least[] = {0, 0, 0xa0, 0x800, 0x10000};
+    size_t n = p[0] >= 0xf0 ? 4 : p[0] >= 0xe0 ? 3 : 2;
+    uint32_t c = p[0] & (0xffU >> n);
+
+    if (p[0] < 0xc0) {
+        return p[0] >= ' ' && p[0] < 0x7f;
+    }
+    for (size_t i = 1; i < n; i++) {
+        if ((p[i] & 0xc0) != 0x80) {
+            return 0;
+        }
+        c = c << 6 | (p[i] & 0x3fU);
+    }
+    return c >= least[n] && c <= 0x10ffff && (c < 0xd800 || c > 0xdfff) ? n : 0;
+}
+
+/* Peers choose parts of some texts, and must not forge lines or steer a terminal with them. */
+static void add_escaped(struct line *l, const char *text)
+{
+    static const char hex[] = "0123456789abcdef";
+    enum { RESERVE = 32 }; /* for the last character, and what closes the line */
+
+    while (*text != '\0' && l->n < sizeof(l->text) - RESERVE) {
+        size_t n = printable((const uint8_t *)text);
+        uint8_t c = (uint8_t)*text;
+
+        if (settings.format == FORMAT_JSON && (n == 0 || c == '"' || c == '\\')) {
+            add(l, "\\");
+        }
+        if (n == 0) {
+            add(l, (const char[]){'\\', 'x', hex[c >> 4], hex[c & 15], '\0'});
+        }
+        add_bytes(l, text, n);
+        text += n == 0 ? 1 : n;
+    }
+}
+
+static void emit(enum level level, const char *text)
+{
+    char when[STAMP_LEN], pid[11];
+    struct line l = {.n = 0};
+
+    stamp(when);
+    switch (settings.format) {
+    case FORMAT_TEXT:
+        add(&l, when);
+        add(&l, " ");
+        add(&l, level_names[level]);
+        add(&l, " ");
+        break;
+    case FORMAT_JOURNAL:
+        add(&l, level_priorities[level]);
+        add_escaped(&l, program_invocation_short_name);
+        add(&l, ": ");
+        break;
+    case FORMAT_JSON:
+        (void)put_number(pid, getpid(), sizeof(pid) - 1, '\0');
+        add(&l, "{\"time\":\"");
+        add(&l, when);
+        add(&l, "\",\"level\":\"");
+        add(&l, level_names[level]);
+        add(&l, "\",\"pid\":");
+        add(&l, pid + strspn(pid, "0"));
+        add(&l, ",\"program\":\"");
+        add_escaped(&l, program_invocation_short_name);
+        add(&l, "\",\"message\":\"");
+        break;
+    }
+    add_escaped(&l, text);
+    add(&l, settings.format == FORMAT_JSON ? "\"}\n" : "\n");
+    (void)!write(STDERR_FILENO, l.text, l.n);
+}
+
+void node_log_signal(const char *level, const char *text)
+{
+    enum level which = (enum level)find(level_names, level, LEVEL_INFO);
+
+    if (which <= settings.level) {
+        emit(which, text);
+    }
+}
+
+/* ---- the log file ---- */
+
+static struct {
+    char path[PATH_MAX]; /* empty: it goes somewhere else */
+    const char *name;    /* in `folder`, which may be moved while we run */
+    int folder;
+    mode_t mode;
+    bool has_stdout;
+} file;
+
+static _Atomic unsigned hangups;
+
+bool node_log_hung_up(unsigned *seen)
+{
+    unsigned before = *seen;
+
+    *seen = hangups;
+    return *seen != before;
+}
+
+void node_log_reopen(void)
+{
+    int saved = errno, fd;
+
+    hangups++;
+    if (file.path[0] == '\0') {
+        node_log_signal("info", "SIGHUP is ignored: the log is no file");
+        errno = saved;
+        return;
+    }
+    fd = openat(file.folder, file.name, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, file.mode);
+    if (fd < 0 || dup2(fd, STDERR_FILENO) < 0) {
+        node_log_signal("warning",
+                        "SIGHUP: the log file cannot be opened again and the old one goes "
+                        "on; rotate by copying (copytruncate)");
+    } else {
+        (void)(file.has_stdout && dup2(fd, STDOUT_FILENO));
+        node_log_signal("info", "SIGHUP: the log file is opened again");
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    errno = saved;
+}
+
+static void on_hangup(int number)
+{
+    (void)number;
+    node_log_reopen();
+}
+
+void node_log_reopens(void)
+{
+    struct sigaction on = {.sa_handler = on_hangup, .sa_flags = SA_RESTART};
+    struct stat err, out;
+    ssize_t n = -1;
+
+    if (fstat(STDERR_FILENO, &err) == 0 && S_ISREG(err.st_mode) && err.st_nlink > 0) {
+        n = readlink("/proc/self/fd/2", file.path, sizeof(file.path) - 1);
+        file.mode = err.st_mode & 0777;
+        file.has_stdout =
+            fstat(STDOUT_FILENO, &out) == 0 && out.st_dev == err.st_dev && out.st_ino == err.st_ino;
+    }
+    file.path[n < 0 || file.path[0] != '/' ? 0 : n] = '\0';
+    if (file.path[0] != '\0') {
+        char *slash = strrchr(file.path, '/');
+
+        *slash = '\0';
+        file.folder = open(slash == file.path ? "/" : file.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        *slash = '/';
+        file.name = slash + 1;
+    }
+    (void)sigaction(SIGHUP, &on, NULL);
+    check_setting("AVOCADO_LOG_LEVEL", level_names);
+    check_setting("AVOCADO_LOG_FORMAT", format_names);
+}
+
+/* ---- events ---- */
+
+/* Counts a line, and says whether it may be written. The kind of an event is a hash of its level
+ * and of the address of its format. */
+static bool is_within_rate(enum level level, const char *format)
+{
+    static struct rate {
+        _Atomic uint32_t window, lines;
+    } rates[RATE_KINDS];
+    struct rate *r = &rates[((uintptr_t)format + level) % RATE_KINDS];
+    struct timespec now;
+    uint32_t window, lines;
+    char text[80];
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    window = (uint32_t)(now.tv_sec / RATE_WINDOW_S);
+    lines = atomic_exchange(&r->window, window) == window ? 0 : atomic_exchange(&r->lines, 0);
+    if (lines > RATE_LINES) {
+        (void)snprintf(text, sizeof(text), "%u lines like the next were left out",
+                       lines - RATE_LINES);
+        emit(level, text);
+    }
+    lines = atomic_fetch_add(&r->lines, 1);
+    if (lines == RATE_LINES) {
+        emit(level, "an event repeats too often: its lines are left out for some seconds");
+    }
+    return lines < RATE_LINES;
+}
+
+void node_log(const char *level, const char *format, ...)
+{
+    enum level which = (enum level)find(level_names, level, LEVEL_INFO);
+    char text[TEXT_MAX];
+    va_list args;
+
+    if (which > settings.level || !is_within_rate(which, format)) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    emit(which, text);
+}
+
+int node_log_exit(int code, const char *why)
+{
+    struct line l = {.n = 0};
+
+    if (settings.format != FORMAT_TEXT) {
+        node_log("error", "%s (exit code %d)", why, code);
+        return code;
+    }
+    /* As text it looks like the error of any command, and supervisors quote it. */
+    add_escaped(&l, why);
+    (void)fprintf(stderr, "%s: %.*s\n", program_invocation_short_name, (int)l.n, l.text);
+    return code;
+}

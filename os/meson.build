@@ -1,0 +1,15 @@
+# What every program needs of the operating system. It depends on libc alone.
+os_lib = static_library('os', files(
+    'begin.c',
+    'detach.c',
+    'log.c',
+    'notify.c',
+    'options.c',
+    'quota.c',
+    'slurp.c',
+), build_by_default: server, include_directories: root)
+os_dep = declare_dependency(link_with: os_lib, include_directories: root)
+
+# libavocado links this, too.
+udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', build_by_default: server, include_directories: root)
+udp_batch_dep = declare_dependency(link_with: udp_batch_lib, include_directories: root)

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "os/net/metrics.h"
+
+#include "common/counters.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { LABELS_MAX = 64, FAMILY_NAME_MAX = 96 };
+
+static const struct counter {
+    const char *section, *name, *meaning;
+    enum counter_kind kind;
+} counters[] = {
+#define COUNTER(section, name, kind, meaning, advice) {#section, #name, meaning, COUNTER_##kind},
+#include "common/counters.def"
+    {0},
+};
+
+/* The samples of one name. Its description is written before the first of them. */
+struct family {
+    const struct metrics *m;
+    char name[FAMILY_NAME_MAX];
+    const char *help;
+    enum counter_kind kind;
+    bool is_described;
+};
+
+static struct family family_of(const struct metrics *m, const struct counter *c)
+{
+    struct family f = {.m = m, .help = c->meaning, .kind = c->kind};
+
+    (void)snprintf(f.name, sizeof(f.name), "avocado_%s_%s%s", c->section, c->name,
+                   c->kind == COUNTER_TIMES ? "_seconds" : "");
+    return f;
+}
+
+static void describe(struct family *f, const char *type)
+{
+    const char *suffix = f->kind == COUNTER_SUM && !f->m->is_open_metrics ? "_total" : "";
+
+    if (!f->is_described) {
+        (void)fprintf(f->m->to, "# HELP %s%s %s\n# TYPE %s%s %s\n", f->name, suffix, f->help,
+                      f->name, suffix, type);
+        f->is_described = true;
+    }
+}
+
+static void print_name(const struct family *f, const char *suffix, const char *labels)
+{
+    bool has = labels[0] != '\0';
+
+    (void)fprintf(f->m->to, "%s%s%s%s%s ", f->name, suffix, has ? "{" : "", labels, has ? "}" : "");
+}
+
+static void print_histogram(struct family *f, const char *labels, const json_t *value)
+{
+    const json_t *buckets = json_object_get(value, "buckets");
+    size_t n = json_array_size(buckets);
+    uint64_t count = 0;
+
+    if (n == 0 || n > LATENCY_BUCKETS) {
+        return;
+    }
+    describe(f, "histogram");
+    for (size_t i = 0; i < n; i++) {
+        char bound[24] = "+Inf";
+
+        if (i + 1 < n) {
+            (void)snprintf(bound, sizeof(bound), "%.9g", (double)(UINT64_C(2) << i) / 1e6);
+        }
+        count += (uint64_t)json_integer_value(json_array_get(buckets, i));
+        (void)fprintf(f->m->to, "%s_bucket{%s%sle=\"%s\"} %" PRIu64 "\n", f->name, labels,
+                      labels[0] == '\0' ? "" : ",", bound, count);
+    }
+    print_name(f, "_count", labels);
+    (void)fprintf(f->m->to, "%" PRIu64 "\n", count);
+    print_name(f, "_sum", labels);
+    (void)fprintf(f->m->to, "%.6f\n", json_number_value(json_object_get(value, "sum_us")) / 1e6);
+}
+
+static void print_sample(struct family *f, const char *labels, const json_t *value)
+{
+    if (f->kind == COUNTER_TIMES) {
+        print_histogram(f, labels, value);
+    } else if (json_is_integer(value) || json_is_boolean(value)) {
+        describe(f, f->kind == COUNTER_SUM ? "counter" : "gauge");
+        print_name(f, f->kind == COUNTER_SUM ? "_total" : "", labels);
+        (void)fprintf(f->m->to, "%" PRIu64 "\n",
+                      json_is_true(value) ? 1 : (uint64_t)json_integer_value(value));
+    }
+}
+
+void metrics_section(const struct metrics *m, const char *section, const json_t *values)
+{
+    for (const struct counter *c = counters; c->name != NULL; c++) {
+        if (strcmp(c->section, section) == 0) {
+            struct family f = family_of(m, c);
+
+            print_sample(&f, "", json_object_get(values, c->name));
+        }
+    }
+}
+
+/* The counters of section `own` lie in `report` itself, the others under their section's name. */
+static const json_t *value_of(const struct counter *c, const json_t *report, const char *own)
+{
+    return json_object_get(
+        strcmp(c->section, own) == 0 ? report : json_object_get(report, c->section), c->name);
+}
+
+void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n)
+{
+    for (const struct counter *c = counters; c->name != NULL; c++) {
+        struct family f = family_of(m, c);
+
+        for (size_t i = 0; i < n; i++) {
+            const json_t *shards = json_object_get(nodes[i].report, "shards");
+            char labels[LABELS_MAX];
+
+            (void)snprintf(labels, sizeof(labels), "node=\"%s\"", nodes[i].node);
+            print_sample(&f, labels, value_of(c, nodes[i].report, "node"));
+            for (size_t k = 0; k < json_array_size(shards); k++) {
+                (void)snprintf(labels, sizeof(labels), "node=\"%s\",shard=\"%zu\"", nodes[i].node,
+                               k);
+                print_sample(&f, labels, value_of(c, json_array_get(shards, k), "shard"));
+            }
+        }
+    }
+}
+
+json_t *metrics_latency_json(const uint64_t *buckets, size_t n, uint64_t sum_us)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < n; i++) {
+        (void)json_array_append_new(list, json_integer((json_int_t)buckets[i]));
+    }
+    return json_pack("{s:o,s:I}", "buckets", list, "sum_us", (json_int_t)sum_us);
+}

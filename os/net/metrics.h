@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef OS_NET_METRICS_H
+#define OS_NET_METRICS_H
+
+/*
+ * The counters of common/counters.def as Prometheus or OpenMetrics text. Only numbers under the
+ * names of that list are written, so no key or value of a user can get there.
+ */
+
+#include "common/latency.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+struct metrics {
+    FILE *to;
+    bool is_open_metrics;
+};
+
+struct metrics_node {
+    const char *node;     /* its number */
+    const json_t *report; /* NULL: it did not answer */
+};
+
+/* Writes the counters of a section, such as "cas", that `values` has. True counts as 1. */
+void metrics_section(const struct metrics *m, const char *section, const json_t *values);
+/* Writes all counters and histograms of the reports of nodes. */
+void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n);
+/* The value of a counter of kind TIMES, from `n` buckets as in common/latency.h. */
+json_t *metrics_latency_json(const uint64_t *buckets, size_t n, uint64_t sum_us);
+
+#endif

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "os/net/metrics_port.h"
+
+#include "common/limits.h"
+#include "os/log.h"
+#include "os/net/http_get.h"
+
+#include <event2/util.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+#include <errno.h>
+#include <limits.h>
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <time.h>
+#include <unistd.h>
+
+struct metrics_port {
+    struct http_get *http;
+    SSL_CTX *tls;
+    metrics_collect *collect;
+    void *arg;
+    time_t started_s;
+};
+
+union address {
+    struct sockaddr any;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+
+static void print_process(const struct metrics_port *p, const struct metrics *m)
+{
+    struct rusage use = {0};
+    json_t *values;
+
+    (void)getrusage(RUSAGE_SELF, &use);
+    values = json_pack("{s:I,s:I,s:I}", "started_at", (json_int_t)p->started_s, "cpu_seconds",
+                       (json_int_t)use.ru_utime.tv_sec + use.ru_stime.tv_sec, "resident_peak",
+                       (json_int_t)use.ru_maxrss * 1024);
+    metrics_section(m, "process", values);
+    json_decref(values);
+}
+
+static void on_request(void *arg, struct http_exchange *x)
+{
+    const struct metrics_port *p = arg;
+    const struct metrics m = {x->body, strstr(x->accept, "application/openmetrics-text") != NULL};
+
+    if (strcmp(x->path, "/metrics") == 0) {
+        (void)p->collect(p->arg, &m);
+        print_process(p, &m);
+        (void)fputs(m.is_open_metrics ? "# EOF\n" : "", m.to);
+        x->type = m.is_open_metrics ? "application/openmetrics-text; version=1.0.0; charset=utf-8"
+                                    : "text/plain; version=0.0.4; charset=utf-8";
+    } else if (strcmp(x->path, "/ready") == 0) {
+        x->status = p->collect(p->arg, &m) ? 200 : 503;
+        rewind(x->body); /* A memory stream ends where the last write ended. */
+        (void)fputs(x->status == 200 ? "ready\n" : "not ready\n", x->body);
+    } else {
+        x->status = 404;
+        (void)fputs("Here are /metrics and /ready.\n", x->body);
+    }
+}
+
+/* ---- TLS ---- */
+
+/* Loads the files for each handshake, so that a renewed certificate needs no restart. */
+static int load_certificate(SSL *tls, void *folder)
+{
+    char certificate[PATH_MAX], key[PATH_MAX];
+
+    (void)snprintf(certificate, sizeof(certificate), "%s/tls.crt", (const char *)folder);
+    (void)snprintf(key, sizeof(key), "%s/tls.key", (const char *)folder);
+    if (SSL_use_certificate_chain_file(tls, certificate) != 1 ||
+        SSL_use_PrivateKey_file(tls, key, SSL_FILETYPE_PEM) != 1) {
+        node_log("error",
+                 "no metrics: %s and %s must be a readable certificate and its key, in PEM",
+                 certificate, key);
+        return 0;
+    }
+    return 1;
+}
+
+static bool open_tls(struct metrics_port *p, char *folder)
+{
+    static char no_password[] = ""; /* Without it OpenSSL would ask at the terminal. */
+    char clients[PATH_MAX];
+
+    p->tls = SSL_CTX_new(TLS_server_method());
+    if (p->tls == NULL || SSL_CTX_set_min_proto_version(p->tls, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_num_tickets(p->tls, 0) != 1) {
+        node_log("error", "no metrics: out of memory");
+        return false;
+    }
+    SSL_CTX_set_default_passwd_cb_userdata(p->tls, no_password);
+    SSL_CTX_set_cert_cb(p->tls, load_certificate, folder);
+    SSL_CTX_set_verify(p->tls, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    (void)snprintf(clients, sizeof(clients), "%s/ca.crt", folder);
+    if (SSL_CTX_load_verify_file(p->tls, clients) != 1) {
+        ERR_clear_error();
+        node_log(
+            "error",
+            "no metrics: %s must be readable, and hold the CA of the scrapers' certificates in PEM",
+            clients);
+        return false;
+    }
+    return true;
+}
+
+/* ---- the socket ---- */
+
+/* PORT or ADDRESS:PORT */
+static bool parse_address(const char *text, union address *ret)
+{
+    const char *colon = strrchr(text, ':'), *port = colon == NULL ? text : colon + 1;
+    char whole[96];
+
+    (void)snprintf(whole, sizeof(whole), "%s%s", colon == NULL ? "127.0.0.1:" : "", text);
+    return strlen(port) <= 5 && port[strspn(port, "0123456789")] == '\0' &&
+           evutil_parse_sockaddr_port(whole, &ret->any, &(int){sizeof(*ret)}) == 0 &&
+           ret->v4.sin_port != 0 &&
+           ntohs(ret->v4.sin_port) <= UINT16_MAX - METRICS_NODE - CLUSTER_MAX;
+}
+
+static bool is_loopback(const union address *a)
+{
+    return a->any.sa_family == AF_INET ? ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
+                                       : IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr);
+}
+
+/* Several nodes may share a machine: each takes the first port that is free. */
+static bool open_socket(struct metrics_port *p, struct event_base *base, union address *a,
+                        enum metrics_daemon daemon)
+{
+    const struct http_get_options o = {&a->any, sizeof(*a), p->tls, on_request, p};
+    unsigned first = ntohs(a->v4.sin_port) + (unsigned)daemon;
+
+    for (unsigned i = 0; i < (daemon == METRICS_NODE ? CLUSTER_MAX : 1); i++) {
+        a->v4.sin_port = htons((uint16_t)(first + i)); /* sin6_port has the same place. */
+        p->http = http_get_open(base, &o);
+        if (p->http != NULL) {
+            node_log("info", "metrics are served on TCP port %u", first + i);
+            return true;
+        }
+    }
+    node_log("error", "no metrics: cannot listen on TCP port %u: %s; change AVOCADO_METRICS", first,
+             strerror(errno));
+    return false;
+}
+
+struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_daemon daemon,
+                                       metrics_collect *collect, void *arg)
+{
+    const char *text = getenv("AVOCADO_METRICS");
+    char *folder = getenv("AVOCADO_METRICS_TLS");
+    bool has_tls = folder != NULL && folder[0] != '\0';
+    union address a = {.v6 = {0}};
+    struct metrics_port *p;
+
+    if (text == NULL || text[0] == '\0') {
+        return NULL;
+    }
+    if (!parse_address(text, &a)) {
+        node_log(
+            "error",
+            "no metrics: AVOCADO_METRICS=%s is neither PORT nor IP:PORT, with a port up to 65500",
+            text);
+        return NULL;
+    }
+    if (!has_tls && !is_loopback(&a)) {
+        node_log("error",
+                 "no metrics: %s is not on loopback, and needs AVOCADO_METRICS_TLS, a "
+                 "folder with tls.crt, tls.key and ca.crt",
+                 text);
+        return NULL;
+    }
+    p = calloc(1, sizeof(*p));
+    if (p == NULL) {
+        return NULL;
+    }
+    *p = (struct metrics_port){.collect = collect, .arg = arg, .started_s = time(NULL)};
+    if ((has_tls && !open_tls(p, folder)) || !open_socket(p, base, &a, daemon)) {
+        metrics_port_close(p);
+        return NULL;
+    }
+    return p;
+}
+
+void metrics_port_close(struct metrics_port *p)
+{
+    if (p != NULL) {
+        http_get_close(p->http);
+        SSL_CTX_free(p->tls);
+        free(p);
+    }
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef OS_NET_METRICS_PORT_H
+#define OS_NET_METRICS_PORT_H
+
+/*
+ * A daemon's /metrics and /ready, on its event loop. AVOCADO_METRICS and AVOCADO_METRICS_TLS in the
+ * environment turn them on (docs/operate/monitoring.md).
+ */
+
+#include "os/net/metrics.h"
+
+struct event_base;
+struct metrics_port;
+
+/* How far a daemon's port lies above the one in AVOCADO_METRICS. */
+enum metrics_daemon { METRICS_CAS, METRICS_LAS, METRICS_GATEWAY, METRICS_NODE };
+
+/* Writes the daemon's metrics, and returns whether it is ready to do its work. */
+typedef bool metrics_collect(void *arg, const struct metrics *m);
+
+/* NULL if metrics are off, or cannot be served. The latter is logged, and is no reason to stop: a
+ * mistake in monitoring must not keep a replica down. */
+struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_daemon daemon,
+                                       metrics_collect *collect, void *arg);
+void metrics_port_close(struct metrics_port *p); /* NULL is allowed */
+
+#endif

@@ -1,0 +1,481 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "sim/faults/aims.h"
+
+#include "sim/faults/aims_internal.h"
+#include "sim/faults/releases.h"
+#include "sim/pick.h"
+
+#include <string.h>
+
+static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
+
+/* ---- what aims are made of ---- */
+
+/* Many clients on few keys at three replicas, without the faults that only make a run longer. */
+void aims_crowd(struct swarm *s, struct prng *p)
+{
+    s->crash = s->crashes_max = s->tamper = s->tampered_n = s->jump = s->stop = 0;
+    s->restart = s->change = s->sleep = s->keeper = s->clone = 0;
+    s->flip = s->truncate = s->replay = s->inject = s->misdirect = s->spoof = 0;
+    s->tight = s->diverge = s->dynamic = false;
+    s->old_keys_n = s->batch_chance = 0;
+    s->sync_ns = s->collect_ns = s->key_packets = 0;
+    s->groups_n = 0;
+    s->nodes_n = s->hosts_n = 3;
+    s->value_max = 40;
+    s->keys_n = 1;
+    s->clients_n = (uint32_t)PICK(p, 4, 6, 8);
+    s->get_chance = (uint32_t)PICK(p, 200, 400);
+    s->delete_chance = 50;
+    s->rmw_chance = (uint32_t)PICK(p, 700, 950);
+    for (size_t i = 0; i < KEYS_MAX; i++) {
+        s->flavours[i] = (enum history_flavour)PICK(p, HISTORY_REGISTER, HISTORY_COUNTER);
+    }
+    s->loss = (uint32_t)PICK(p, 0, 20, 100);
+    s->partition = (uint32_t)PICK(p, 0, 2, 4);
+    s->pause = (uint32_t)PICK(p, 0, 0, 1);
+    s->fault_ns = PICK(p, 2 * ms, 5 * ms, 20 * ms);
+    s->delay_min_ns = PICK(p, 100 * us, 300 * us);
+    s->delay_max_ns = PICK(p, 2, 10) * s->delay_min_ns;
+    s->rto_ns = 2 * s->delay_max_ns + PICK(p, 1, 5) * ms;
+    s->timeout_ms_min = (uint32_t)PICK(p, 100, 500);
+    s->timeout_ms_max = s->timeout_ms_min * 4;
+    s->think_ns = PICK(p, 200 * us, 1 * ms, 4 * ms);
+    s->hedge_ns = PICK(p, 0, 1 * ms, 20 * ms);
+}
+
+static void only_registers(struct swarm *s)
+{
+    memset(s->flavours, 0, sizeof(s->flavours));
+}
+
+/* Keys are deleted and collected all the time, and stamps soon begin anew (COL-12). */
+static void short_lives(struct swarm *s, struct prng *p)
+{
+    only_registers(s);
+    s->collect_ns = 1 * ms;
+    s->delete_chance = (uint32_t)PICK(p, 500, 900);
+    s->limits.first_stamp = UINT32_MAX - (uint32_t)prng_below(p, 12);
+    s->limits.collect_keys = (uint32_t)PICK(p, 1, 2, BATCH_KEYS_MAX);
+}
+
+static void members_move(struct swarm *s, struct prng *p)
+{
+    s->dynamic = true;
+    s->restart = (uint32_t)PICK(p, 0, 1);
+    s->change = (uint32_t)PICK(p, 4, 8);
+    s->groups_n = (uint8_t)PICK(p, 0, 1, 2);
+    s->hosts_n = (uint8_t)(s->nodes_n + 2);
+}
+
+/* ---- the aims ---- */
+
+static void aim_votes(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->nodes_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+    members_move(s, p);
+    s->get_chance = 100;
+    s->rmw_chance = 950;
+    s->skew = (uint32_t)PICK(p, 300, 600);
+    s->scattered = true;
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+}
+
+static void aim_offers(struct swarm *s, struct prng *p, enum level level)
+{
+    aims_crowd(s, p);
+    only_registers(s);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 0, 200);
+    s->get_chance = (uint32_t)PICK(p, 600, 750);
+    s->clients_n = 8;
+    s->partition = (uint32_t)PICK(p, 0, 8, 8);
+    s->reset = (uint32_t)PICK(p, 0, 0, 0, 1);
+    s->fault_ns = PICK(p, 10 * ms, 30 * ms);
+    s->loss = s->duplicate = s->skew = s->pause = 0;
+    s->slow = s->partition == 0 ? 300 : 0;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->rto_ns = 20 * ms;
+    s->think_ns = PICK(p, 2 * ms, 10 * ms);
+    s->hedge_ns = PICK(p, 20 * ms, UINT64_MAX, UINT64_MAX);
+    s->hasty_chance = (uint32_t)PICK(p, 700, 1000);
+    s->scattered = true;
+    s->limits.offer_bytes = (uint32_t)PICK(p, 30, 40, 40);
+    s->dynamic = level == LEVEL_REPLICA && prng_chance(p, 1, 4);
+    s->restart = s->dynamic ? 1 : 0;
+}
+
+static void aim_ballots(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 2, 3, 4);
+    s->scattered = true;
+    s->limits.floors = (uint32_t)PICK(p, 1, 2);
+    s->limits.records_soft = (uint32_t)PICK(p, 0, 0, 1);
+    s->limits.records_max = (uint32_t)PICK(p, 2, KEYS_MAX, KEYS_MAX, KEYS_MAX);
+    if (prng_chance(p, 1, 4)) {
+        s->limits.rounds_max = (uint32_t)PICK(p, 30, 100);
+    }
+    s->rmws_may_fail =
+        s->limits.records_max < s->keys_n || s->limits.rounds_max != ABD_LIMITS.rounds_max;
+}
+
+static void aim_collection(struct swarm *s, struct prng *p, enum level level)
+{
+    aims_crowd(s, p);
+    short_lives(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 1, 1, 3);
+    s->clients_n = (uint32_t)PICK(p, 3, 4, 6);
+    s->rmw_chance = (uint32_t)PICK(p, 400, 600);
+    s->hasty_chance = (uint32_t)PICK(p, 0, 300, 600);
+    s->skew = (uint32_t)PICK(p, 0, 0, 300);
+    s->slow = (uint32_t)PICK(p, 0, 10, 50);
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->fault_ns = PICK(p, 20 * ms, 100 * ms);
+    s->spares_first = prng_chance(p, 2, 3);
+    s->squeeze = (uint32_t)PICK(p, 0, 0, 2);
+    s->scattered = true;
+    if (level == LEVEL_REPLICA && prng_chance(p, 1, 3)) {
+        members_move(s, p);
+    }
+}
+
+static void aim_answers(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    only_registers(s);
+    s->ops_n = (s->ops_n + 1) / 2; /* Each of them takes many datagrams. */
+    s->one_client = true;
+    s->clients_n = 8;
+    s->keys_n = (uint32_t)PICK(p, 1, 2);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->datagram_bytes = DATAGRAM_MAX;
+    s->value_max = 36000;
+    s->value_limit = 2 * s->value_max; /* A compare-and-set carries two values. */
+    s->answers_kept = 1;
+    s->duplicate = 0;
+    s->fault_ns = 50 * ms;
+}
+
+static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->dynamic = true;
+    s->leave = 4;
+    s->keys_n = 2;
+    s->rmw_chance = (uint32_t)PICK(p, 300, 700);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->think_ns = PICK(p, 4 * ms, 16 * ms, 40 * ms);
+    s->fault_ns = PICK(p, 20 * ms, 100 * ms);
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+}
+
+static void aim_full(struct swarm *s, struct prng *p, enum level level)
+{
+    aims_crowd(s, p);
+    only_registers(s);
+    s->keys_n = (uint32_t)PICK(p, 2, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->datagram_bytes = DATAGRAM_MAX;
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->fault_ns = PICK(p, 10 * ms, 30 * ms);
+    s->squeeze = (uint32_t)PICK(p, 4, 16);
+    s->tight = s->ballast = prng_chance(p, 1, 2);
+    s->value_max = s->ballast ? 24 : (uint32_t)PICK(p, 40, 3000);
+    if (prng_chance(p, 1, 3)) {
+        short_lives(s, p);
+    }
+    if (level == LEVEL_PROTOCOL) {
+        return;
+    }
+    s->dynamic = true;
+    if (!s->ballast && prng_chance(p, 1, 2)) {
+        /* A host destroys values while they are copied. That is the one loss that three survive. */
+        s->tamper = 16;
+        s->erases = true;
+        s->tampered_n = 1;
+    } else {
+        s->restart = 4;
+    }
+    s->change = s->tamper != 0 ? 4 : (uint32_t)PICK(p, 0, 1);
+    s->hosts_n = 4;
+}
+
+static void aim_evictions(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->evicts = s->dynamic = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 4, 5, 5);
+    s->groups_n = (uint8_t)PICK(p, 1, 1, 2);
+    s->keys_n = 2;
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->restart = (uint32_t)PICK(p, 0, 0, 1);
+    s->keeper = (uint32_t)PICK(p, 0, 0, 1);
+    s->think_ns = PICK(p, 80 * ms, 300 * ms);
+    s->fault_ns = PICK(p, 100 * ms, 500 * ms);
+}
+
+/* The load and the network stay as the seed drew them, and so do groups, sleepers and clones. */
+static void aim_upgrades(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    s->upgrades = s->dynamic = true;
+    s->limits.offer_level = RELEASES_NEXT_LEVEL;
+    s->crash = s->crashes_max = s->tamper = s->tampered_n = 0; /* Restarts are the losses here. */
+    s->tight = s->diverge = false;
+    if (s->groups_n == 0) {
+        s->nodes_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+        s->hosts_n = (uint8_t)(s->nodes_n + 1);
+    }
+    s->restart = (uint32_t)PICK(p, 2, 8);
+    s->change = (uint32_t)PICK(p, 0, 0, 1);
+    /* Not both: a wish can give a vote to a member that leaves, and a crash is a second loss. */
+    s->leave = s->change != 0 ? 0 : (uint32_t)PICK(p, 0, 4);
+    s->keeper = (uint32_t)PICK(p, 0, 0, 1);
+    s->think_ns = PICK(p, 40 * ms, 160 * ms);
+    s->fault_ns = PICK(p, 100 * ms, 300 * ms);
+}
+
+/* Messages are so punctual that it can be told when a key must have gone. */
+static void calm(struct swarm *s)
+{
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->jump = 0;
+    s->stop = s->dynamic ? 0 : 1;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->late_ms = 10;
+}
+
+static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
+{
+    aims_crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+    s->clients_n = (uint32_t)PICK(p, 2, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
+    s->get_chance = (uint32_t)PICK(p, 500, 800);
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->think_ns = PICK(p, 2 * ms, 8 * ms, 30 * ms);
+    s->ttl_ms_max = (uint32_t)PICK(p, 5, 30, 150);
+    s->sync_ns = PICK(p, 0, 0, 50 * ms);
+    s->collect_ns = PICK(p, 0, 0, 20 * ms);
+    s->fault_ns = PICK(p, 20 * ms, 60 * ms);
+    s->loss = (uint32_t)PICK(p, 0, 0, 20);
+    s->jump = (uint32_t)PICK(p, 0, 2, 2);
+    s->stop = (uint32_t)PICK(p, 0, 1);
+    s->scattered = prng_chance(p, 1, 2);
+    s->groups_n = level == LEVEL_REPLICA && s->nodes_n == 3 ? (uint8_t)PICK(p, 1, 2) : 0;
+    s->dynamic = level == LEVEL_REPLICA && s->nodes_n == 3 && prng_chance(p, 1, 2);
+    s->restart = s->dynamic ? 1 : 0;
+    s->true_clocks_n = (uint8_t)(s->nodes_n / 2 + 1);
+    if (prng_chance(p, 1, 3)) {
+        calm(s);
+    } else if (prng_chance(p, 1, 3)) {
+        s->true_clocks_n = 0;
+    } else if (!s->dynamic) {
+        s->tamper = s->tampered_n = (uint32_t)PICK(p, 0, 1);
+        s->squeeze = (uint32_t)PICK(p, 0, 0, 1);
+    }
+}
+
+static void aim_power(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    if (prng_chance(p, 1, 2)) {
+        members_move(s, p);
+    }
+    if (prng_chance(p, 1, 2)) {
+        short_lives(s, p);
+    }
+    s->durable = s->dynamic = s->scattered = true;
+    s->restart = 6;
+    s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 200, 600, 950);
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->fault_ns = PICK(p, 30 * ms, 150 * ms);
+}
+
+static void aim_repeats(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 3, 5);
+    s->keys_n = (uint32_t)PICK(p, 1, 1, 2);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 300, 900);
+    s->get_chance = (uint32_t)PICK(p, 300, 600);
+    s->batch_chance = (uint32_t)PICK(p, 0, 0, 200);
+    s->sync_ns = PICK(p, 0, 0, 20 * ms);
+    s->reset = (uint32_t)PICK(p, 0, 2);
+    s->slow = (uint32_t)PICK(p, 0, 100, 300);
+    s->timeout_ms_min = (uint32_t)PICK(p, 10, 40, 400);
+    s->timeout_ms_max = 4 * s->timeout_ms_min;
+    s->impatience = (uint32_t)PICK(p, 100, 400, 1000);
+    if (s->rmw_chance == 0) {
+        only_registers(s);
+    }
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+    if (prng_chance(p, 1, 3)) {
+        members_move(s, p);
+    }
+}
+
+static void aim_convoys(struct swarm *s, struct prng *p, enum level level)
+{
+    uint64_t world = prng_below(p, 8);
+
+    (world == 0 ? aim_power : world <= 2 ? aim_expiry : aim_repeats)(s, p, level);
+    s->clients_n = 8;
+    s->keys_n = 1;
+    s->scattered = prng_chance(p, 1, 2);
+    s->rmw_chance = (uint32_t)PICK(p, 750, 950);
+    s->get_chance = 150;
+    s->think_ns = 200 * us;
+    s->impatience = (uint32_t)PICK(p, 0, 20, 100);
+    s->hasty_chance = (uint32_t)PICK(p, 0, 0, 200);
+    s->limits.convoy_bytes = (uint32_t)PICK(p, 160, ABD_LIMITS.convoy_bytes);
+}
+
+static void aim_direct(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->scattered = true;
+    s->clients_n = (uint32_t)PICK(p, 3, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 800, 1000);
+    s->think_ns = PICK(p, 4 * ms, 16 * ms);
+    s->hedge_ns = PICK(p, 1 * ms, 20 * ms);
+    s->hasty_chance = (uint32_t)PICK(p, 0, 500);
+    s->slow = (uint32_t)PICK(p, 0, 100);
+    if (prng_chance(p, 1, 4)) {
+        short_lives(s, p);
+    }
+    if (prng_chance(p, 1, 3)) {
+        members_move(s, p);
+    }
+}
+
+static void aim_ends(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    only_registers(s);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    s->ops_n = (s->ops_n + 1) / 2;
+    s->keys_n = 4;
+    s->partition = s->pause = s->reset = s->slow = s->skew = 0;
+    s->away = 1;
+    s->fault_ns = 1000 * ms;
+    s->think_ns = PICK(p, 1000 * ms, 6000 * ms);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->get_chance = 700;
+    s->hasty_chance = (uint32_t)PICK(p, 0, 500, 1000);
+    s->timeout_ms_min = s->timeout_ms_max = 5000;
+}
+
+/* Results stand at one replica when the power fails, and that replica is heard last afterwards. */
+static void aim_blackouts(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->durable = s->dynamic = s->scattered = true;
+    s->restart = s->partition = 6;
+    s->loss = s->pause = s->reset = s->duplicate = s->delete_chance = 0;
+    s->skew = 300;
+    s->clients_n = s->keys_n = 8;
+    s->get_chance = 500;
+    s->rmw_chance = 1000;
+    s->think_ns = 200 * us;
+    s->fault_ns = 30 * ms;
+    s->ops_n *= 3;
+}
+
+/* Seeds draw among the first aims only, so that a new one leaves recorded seeds as they are. */
+enum { AIMS_DRAWN = 14 };
+
+const struct aim aims[] = {
+    {"votes", "votes move under read-modify-writes of one key", true, aim_votes},
+    {"offers", "offered writes end in doubt while others read the key", false, aim_offers},
+    {"ballots", "ballots, records and promise floors meet small limits", false, aim_ballots},
+    {"collection", "keys are collected beside operations in doubt; stamps wrap", false,
+     aim_collection},
+    {"answers", "one client asks for more long answers than it has room for", true, aim_answers},
+    {"leaving", "replicas are told to end, and leave in order", true, aim_leaving},
+    {"full", "memory is full everywhere while members change", false, aim_full},
+    {"evictions", "members that still run are evicted for their silence", true, aim_evictions},
+    {"upgrades", "members are upgraded and set back while the level rises", true, aim_upgrades},
+    {"expiry", "keys expire under conditional writes while clocks jump and stop", false,
+     aim_expiry},
+    {"power", "durable members lose power at once and return from their disks", true, aim_power},
+    {"repeats", "clients repeat writes whose first attempts are still under way", true,
+     aim_repeats},
+    {"ends", "one host at a time is away for minutes, with writes of unknown outcome", true,
+     aim_ends},
+    {"none", "ordinary draws alone", false, NULL},
+    {"convoys", "read-modify-writes of one key share instances, and are repeated", true,
+     aim_convoys},
+    {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
+    {"blackouts", "the power fails while read-modify-writes are half committed", true,
+     aim_blackouts},
+    {"duels", "rivals outbid each other in a slow network", true, aim_duels},
+    {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
+     aim_txns},
+    {"races", "transactions and plain operations on few keys overtake each other", true, aim_races},
+    {"records", "records are used again and swept while commits are unsettled", true, aim_records},
+    {"absence", "keys come, go and are collected between the reads of a snapshot", true,
+     aim_absence},
+    {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
+};
+
+const size_t aims_n = sizeof(aims) / sizeof(aims[0]);
+
+const struct aim *aim_find(const char *name)
+{
+    for (size_t i = 0; i < aims_n; i++) {
+        if (strcmp(aims[i].name, name) == 0) {
+            return &aims[i];
+        }
+    }
+    return NULL;
+}
+
+static bool can_draw(const struct aim *aim, enum level level)
+{
+    return aim != NULL && aim->draw != NULL && (level == LEVEL_REPLICA || !aim->needs_replicas);
+}
+
+void aim_draw(struct swarm *s, const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x61696d6564};
+    const struct aim *aim = spec->aim;
+
+    if (aim == NULL && !spec->collects && spec->groups == 0 && prng_chance(&prng, 1, 10)) {
+        while (!can_draw(aim, spec->level)) {
+            aim = &aims[prng_below(&prng, AIMS_DRAWN)];
+        }
+    }
+    if (can_draw(aim, spec->level)) {
+        aim->draw(s, &prng, spec->level);
+        /* RMW-26: in some runs the first successors of each put carry. */
+        if (aim->needs_replicas && !s->upgrades && s->ttl_ms_max == 0 && spec->seed % 2 == 0) {
+            s->limits.first_rmwc = UINT32_MAX - (uint32_t)(spec->seed % 3);
+        }
+    }
+}

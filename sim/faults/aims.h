@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_FAULTS_AIMS_H
+#define SIM_FAULTS_AIMS_H
+
+/*
+ * An aim draws the options of a run so that one rare thing happens all the time, and makes the
+ * limits small that production meets after years. It overrides part of an ordinary draw; the rest
+ * stays as the seed made it.
+ */
+
+#include "sim/run.h"
+
+struct aim {
+    const char *name;
+    const char *text;
+    bool needs_replicas; /* It cannot be drawn at level protocol. */
+    void (*draw)(struct swarm *s, struct prng *p, enum level level); /* NULL for the aim "none". */
+};
+
+extern const struct aim aims[];
+extern const size_t aims_n;
+
+/* Returns NULL if there is no such aim. */
+const struct aim *aim_find(const char *name);
+/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one. */
+void aim_draw(struct swarm *s, const struct run_spec *spec);
+
+#endif

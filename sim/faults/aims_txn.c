@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The aims whose load is that of txn_load.h. */
+#include "sim/check/serial.h"
+#include "sim/faults/aims_internal.h"
+#include "sim/pick.h"
+
+static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
+
+/* Transactions take the place of nearly all of the ordinary load. */
+static void mostly_txns(struct swarm *s, struct prng *p)
+{
+    txn_load_draw(s, p);
+    s->clients_n = s->keys_n = 1;
+    s->ops_n = (s->ops_n + 9) / 10;
+}
+
+/* The stores have few spans, so they are full for some lengths of values and not for others. */
+static void few_spans(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->tight = true;
+    s->arena_bytes = (size_t)PICK(p, 5, 7, 9) << 16;
+}
+
+/* Plain appends form convoys, and run into intents. */
+static void many_appends(struct txn_swarm *t)
+{
+    t->workers_n = 16;
+    t->keys_n = 2;
+    t->jobs_n *= 2;
+    t->plain_chance = t->write_chance = 800;
+    t->replace_chance = 0;
+}
+
+void aim_txns(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"votes",  "collection", "leaving", "full",   "upgrades",
+                                         "expiry", "power",      "repeats", "direct", NULL};
+    const char *world = worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))];
+
+    (world != NULL ? aim_find(world)->draw : few_spans)(s, p, level);
+    mostly_txns(s, p);
+    if (prng_chance(p, 1, 4)) {
+        many_appends(&s->txn);
+    }
+}
+
+static void txns_without_faults(struct swarm *s, struct prng *p)
+{
+    aims_crowd(s, p);
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
+    s->delay_min_ns = 100 * us;
+    s->delay_max_ns = 2 * s->delay_min_ns;
+    s->groups_n = (uint8_t)PICK(p, 0, 2);
+    mostly_txns(s, p);
+    s->txn.jobs_n *= 3;
+    s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
+    s->txn.has_old_client = false;
+}
+
+/* Clients take the keys of a commit one by one, and whole plain operations fit in between. */
+void aim_races(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->collect_ns = PICK(p, 0, 1 * ms);
+    s->txn.keys_n = (uint32_t)PICK(p, 2, 2, 3);
+    s->txn.plain_chance = (uint32_t)PICK(p, 600, 850);
+    s->txn.replace_chance = (uint32_t)PICK(p, 700, 1000);
+    s->txn.inner_max = 1;
+    s->ttl_ms_max = (uint32_t)PICK(p, 0, 0, 30);
+    s->true_clocks_n = s->hosts_n;
+    s->txn.stall_chance = 200;
+    s->txn.stall_ns = 8 * ms;
+    s->txn.think_ns = 1 * ms;
+    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
+}
+
+/* Commits stay unsettled while their records are wanted for the next attempt, or by a sweep. */
+void aim_records(struct swarm *s, struct prng *p, enum level level)
+{
+    bool sweeps = prng_chance(p, 1, 2);
+
+    (void)level;
+    txns_without_faults(s, p);
+    s->txn.keys_n = SERIAL_SEARCH_KEYS;
+    s->txn.plain_chance = s->txn.snapshot_chance = s->txn.range_chance = s->txn.replace_chance = 0;
+    s->txn.inner_max = sweeps ? 1 : 64;
+    s->txn.cut_chance = sweeps ? 0 : 100;
+    s->txn.sweep_chance = sweeps ? 1000 : 0;
+    s->txn.stall_chance = sweeps ? 30 : 0;
+}
+
+void aim_absence(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->collect_ns = 1 * ms;
+    s->txn.moves_token = true;
+    s->txn.keys_n = 2;
+    s->txn.range_chance = 500;
+    s->txn.replace_chance = s->txn.stall_chance = 1000;
+    s->txn.inner_max = 1;
+    s->txn.think_ns = PICK(p, 4 * ms, 30 * ms);
+    s->txn.stall_ns = 4 * s->txn.think_ns;
+    s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
+}
+
+/* Rounds take far longer than the first pauses of rivals, and many writes are left half done. */
+void aim_duels(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->all_named = s->scattered = true;
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 5, 7);
+    s->loss = s->slow = s->skew = s->partition = s->pause = s->reset = s->duplicate = 0;
+    s->delay_max_ns = PICK(p, 20 * ms, 40 * ms);
+    s->timeout_ms_min = s->timeout_ms_max = 8000;
+    s->ops_n = (s->ops_n + 4) / 5;
+    mostly_txns(s, p);
+    many_appends(&s->txn);
+}
+
+void aim_contention(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    txns_without_faults(s, p);
+    s->txn = (struct txn_swarm){.clients_n = TXN_CLIENTS_MAX,
+                                .workers_n = TXN_WORKERS_MAX,
+                                .keys_n = 10,
+                                .jobs_n = s->txn.jobs_n,
+                                .inner_max = 64,
+                                .think_ns = 10 * us,
+                                .contends = true};
+}

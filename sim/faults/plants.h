@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_FAULTS_PLANTS_H
+#define SIM_FAULTS_PLANTS_H
+
+/* Bugs that can be switched on, to prove that the simulator finds them. */
+
+#include "common/plant.h"
+#include "sim/run.h"
+
+/* Those of the simulator's own parts; the machines' are enum abd_plant and enum replica_plant. */
+enum sim_plant {
+    SIM_PLANT_MEMORYLESS_VOTER = PLANTS_OF_SIM,
+    SIM_PLANT_CLONE_VOTES,
+    SIM_PLANT_NO_EPOCH_FENCE,
+    SIM_PLANT_MESSAGE_EARLY,
+    SIM_PLANT_VOTERS_RAISE,
+    SIM_PLANT_JOINS_BELOW,
+    SIM_PLANT_EVICTS_ANYBODY,
+};
+
+struct plant {
+    const char *name;
+    const char *text;
+    uint64_t machines;      /* enum abd_plant, enum replica_plant, enum sim_plant */
+    unsigned client;        /* enum core_plant */
+    bool protocol, replica; /* levels that it can be seen on */
+};
+
+extern const struct plant plants[];
+extern const size_t plants_n;
+
+/* NULL: no such plant. */
+const struct plant *plant_find(const char *name);
+
+#endif

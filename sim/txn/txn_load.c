@@ -1,0 +1,406 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "sim/txn/txn_load.h"
+
+#include "sim/check/once.h"
+#include "sim/grow.h"
+#include "sim/replicas.h"
+#include "sim/txn/txn_job.h"
+
+static const uint64_t ms = UINT64_C(1000000);
+
+enum {
+    SWEEP_TIMEOUT_MS = 20000,
+    FINAL_TRIES = 3,
+    /* Under contention each other worker may finish so many later jobs while one job waits. */
+    OVERTAKINGS_MAX = 3,
+};
+
+/* The field `a` of EVENT_TXN; `b` is a worker or a client. */
+enum { NEXT_JOB, VANISH, WAKE };
+
+/* The liveness phase, all through the first worker. */
+enum stage {
+    STAGE_JOBS,
+    STAGE_READ,
+    STAGE_EXPIRE,
+    STAGE_WRITE,
+    STAGE_SWEEP,
+    STAGE_REREAD,
+    STAGE_DONE
+};
+
+struct txn_load {
+    struct prng prng;
+    struct txn_log log;
+    struct txn_client clients[TXN_CLIENTS_MAX];
+    struct worker workers[TXN_WORKERS_MAX];
+    uint32_t turn[TXN_WORKERS_MAX], overtaken_n[TXN_WORKERS_MAX]; /* Of each worker's job. */
+    uint32_t started_n, tries_n;
+    enum stage stage;
+};
+
+static void schedule(struct run *r, uint64_t within_ns, uint32_t what, uint64_t whom)
+{
+    world_push(&r->world, r->world.now_ns + 1 + prng_below(&r->txn->prng, within_ns), EVENT_TXN,
+               what, (uint32_t)whom, NULL);
+}
+
+/* ---- clients ---- */
+
+static void open_engine(struct run *r, struct txn_client *client)
+{
+    const struct end *e = &replicas_of(r)->ends[client->end];
+    struct txns_config config = {.core = e->core, .heap = e->heap};
+
+    for (size_t i = 0; i < sizeof(config.secret); i++) {
+        config.secret[i] = (uint8_t)prng_u64(&r->txn->prng);
+    }
+    client->core = e->core;
+    CHECK(txns_init(&config, &client->engine) == OK);
+}
+
+/* Tells a client the level of the configuration in force, which some members may not have yet.
+ * Returns whether it can use transactions. */
+static bool follow_level(struct run *r, const struct txn_client *client)
+{
+    const struct txn_swarm *t = &r->swarm.txn;
+    bool is_old = t->has_old_client && client == &r->txn->clients[t->clients_n - 1];
+    uint32_t level = is_old ? LEVEL_0_1 : replicas_of(r)->keeper.reg.current.level;
+
+    core_set_level(client->core, level);
+    return level >= LEVEL_0_2;
+}
+
+/* The client's process dies without a word, and another one starts. */
+static void vanish(struct run *r, struct txn_client *client)
+{
+    struct txn_load *l = r->txn;
+
+    trace_event(&r->trace, r->world.now_ns, "vanish", client->end, 0, 0);
+    for (struct worker *w = l->workers; w < l->workers + r->swarm.txn.workers_n; w++) {
+        if (w->client == client && w->is_busy) {
+            w->is_busy = false;
+            schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
+        }
+    }
+    txns_fini(client->engine);
+    replicas_replace_client(r, client->end);
+    open_engine(r, client);
+}
+
+static void sweep(const struct txn_client *client, uint32_t timeout_ms)
+{
+    enum err err = txns_sweep(client->engine, true, timeout_ms, 0);
+
+    CHECK(err == OK || err == ERR_BUSY);
+}
+
+/* ---- workers ---- */
+
+/* TXN-13, TXN-14: every transaction commits, and roughly in the order of age. */
+static void judge_progress(struct run *r, const struct worker *w)
+{
+    struct txn_load *l = r->txn;
+    uint32_t n = r->swarm.txn.workers_n;
+
+    if (w->status != OK) {
+        run_fault(r, VERDICT_NOT_LIVE, "T%zu ended %s in a sound network", w->entry,
+                  err_name(w->status));
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        if (l->workers[i].is_busy && l->turn[i] < l->turn[w->user] &&
+            ++l->overtaken_n[i] > OVERTAKINGS_MAX * n) {
+            run_fault(r, VERDICT_NOT_LIVE,
+                      "T%zu starves: %u younger transactions committed during its %u restarts",
+                      l->workers[i].entry, l->overtaken_n[i], l->workers[i].restarts_n);
+        }
+    }
+}
+
+static void after_step(struct run *r, const struct worker *w)
+{
+    if (w->is_busy) {
+        return;
+    }
+    /* These belong to single steps, and an application could make nothing of them. */
+    if (w->status == ERR_INTENT || w->status == ERR_MISMATCH || w->status == ERR_NOT_FOUND ||
+        w->status == ERR_MALFORMED) {
+        run_fault(r, VERDICT_WRONG, "T%zu ended %s", w->entry, err_name(w->status));
+    }
+    if (r->swarm.txn.contends) {
+        judge_progress(r, w);
+    }
+    schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
+}
+
+static void next_job(struct run *r, struct worker *w)
+{
+    const struct txn_swarm *t = &r->swarm.txn;
+    struct txn_load *l = r->txn;
+    bool has_txns = follow_level(r, w->client);
+
+    l->turn[w->user] = l->started_n++;
+    l->overtaken_n[w->user] = 0;
+    if (prng_chance(&l->prng, t->vanish_chance, 1000)) {
+        schedule(r, 20 * r->swarm.delay_max_ns, VANISH, w->user % t->clients_n);
+    }
+    if (has_txns && prng_chance(&l->prng, t->sweep_chance, 1000)) {
+        sweep(w->client, r->swarm.timeout_ms_max);
+    }
+    once_interrupt(r, w->client->end);
+    job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    job_start(w);
+    after_step(r, w);
+    replicas_pump(r, w->client->end);
+}
+
+bool txn_load_has_jobs(const struct run *r)
+{
+    return r->txn != NULL && r->txn->started_n < r->swarm.txn.jobs_n;
+}
+
+void txn_load_event(struct run *r, const struct event *e)
+{
+    if (e->a == NEXT_JOB && txn_load_has_jobs(r)) {
+        next_job(r, &r->txn->workers[e->b]);
+    } else if (e->a == VANISH && !r->healed) {
+        vanish(r, &r->txn->clients[e->b]);
+    } else if (e->a == WAKE) {
+        replicas_pump(r, r->txn->clients[e->b].end);
+    }
+}
+
+/* Stretches the moment between two steps of a commit, often beyond the patience of others. */
+static bool is_stalled(struct run *r, struct txn_client *client)
+{
+    const struct txn_swarm *t = &r->swarm.txn;
+    struct txn_load *l = r->txn;
+    uint64_t now_ns = r->world.now_ns;
+
+    if (now_ns <= client->stalled_until_ns || r->healed ||
+        (t->moves_token && client == l->clients)) {
+        return now_ns < client->stalled_until_ns;
+    }
+    if (client->cut_until_ns < now_ns && prng_chance(&l->prng, t->cut_chance, 1000)) {
+        client->cut_hosts = 1U << prng_below(&l->prng, r->swarm.hosts_n);
+        client->cut_until_ns = now_ns + prng_below(&l->prng, 200 * ms);
+    }
+    if (prng_chance(&l->prng, t->stall_chance, 1000)) {
+        client->stalled_until_ns = now_ns + prng_below(&l->prng, t->stall_ns);
+        world_push(&r->world, client->stalled_until_ns, EVENT_TXN, WAKE,
+                   (uint32_t)(client - l->clients), NULL);
+    }
+    return now_ns < client->stalled_until_ns;
+}
+
+static struct txn_client *client_at(const struct run *r, uint8_t end)
+{
+    uint32_t place = (uint32_t)end - FIRST_CLIENT - r->swarm.clients_n;
+
+    return r->txn != NULL && place < r->swarm.txn.clients_n ? &r->txn->clients[place] : NULL;
+}
+
+bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host)
+{
+    const struct txn_client *client = client_at(r, end);
+
+    return client != NULL && host < NODES_MAX && (client->cut_hosts >> host & 1) != 0 &&
+           r->world.now_ns < client->cut_until_ns;
+}
+
+static struct worker *worker_of(struct run *r, uint64_t user)
+{
+    CHECK(user < TXN_WORKERS_MAX && r->txn->workers[user].is_busy);
+    return &r->txn->workers[user];
+}
+
+bool txn_load_serve(struct run *r, uint8_t end)
+{
+    struct txn_client *client = client_at(r, end);
+    struct core_completion done;
+    struct txn_event event;
+
+    if (client == NULL) {
+        return false;
+    }
+    for (bool served = false;; served = true) {
+        if (core_take(client->core, &done) || core_take_batch(client->core, &done)) {
+            if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
+                client->cut_hosts = UINT32_MAX;
+                client->cut_until_ns =
+                    r->world.now_ns + prng_below(&r->txn->prng, r->swarm.txn.stall_ns);
+            }
+            job_on_completion(worker_of(r, done.user), &done);
+            after_step(r, &r->txn->workers[done.user]);
+        } else if (txns_take(client->engine, &event)) {
+            if (event.kind != TXN_SWEPT) {
+                job_on_event(worker_of(r, event.user), &event);
+                after_step(r, &r->txn->workers[event.user]);
+            }
+        } else if (txns_step_is_due(client->engine) && !is_stalled(r, client)) {
+            txns_step(client->engine, r->world.now_ns);
+        } else {
+            return served;
+        }
+    }
+}
+
+/* ---- the liveness phase ---- */
+
+/* Faults that outlast the healing: destroyed values, used-up ballots, and keys that wait for a
+ * collection with the dead (COL-8). */
+static bool may_stay_broken(const struct run *r)
+{
+    const struct swarm *s = &r->swarm;
+
+    return s->tampered_n != 0 || s->rmws_may_fail || s->limits.records_max <= KEYS_MAX ||
+           (r->crashes_n != 0 && s->collect_ns != 0);
+}
+
+static bool is_quiet(const struct run *r)
+{
+    bool quiet = true;
+
+    for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
+        quiet = quiet && !r->txn->workers[i].is_busy &&
+                txns_are_idle(r->txn->workers[i].client->engine);
+    }
+    return quiet;
+}
+
+static bool has_leases(struct run *r)
+{
+    for (uint32_t i = 0; i < r->swarm.txn.keys_n * r->swarm.hosts_n; i++) {
+        struct sim_key name = job_key(i / r->swarm.hosts_n);
+        struct bytes key = {name.b, SIM_KEY_LEN};
+        struct store *store =
+            r->ops->store(r, (uint8_t)(i % r->swarm.hosts_n), run_group_of(r, key));
+        struct value_head head;
+        struct tag tag;
+
+        if (store != NULL && store_head(store, key, &tag, &head) == OK && head.ttl_ms != 0 &&
+            !head.is_intent) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each of these returns whether its stage is over, and otherwise makes another try. */
+static bool try_all_keys(struct run *r, enum action_kind kind)
+{
+    struct txn_load *l = r->txn;
+    struct worker *w = &l->workers[0];
+    bool may_fail = may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
+
+    if (l->tries_n != 0 && (w->status == OK || may_fail)) {
+        return true;
+    }
+    /* At each key, placing may finish a plain write whose outcome was unknown (RMW-8). */
+    if (l->tries_n >= FINAL_TRIES + (w->status == ERR_CONFLICT ? r->swarm.txn.keys_n : 0)) {
+        run_fault(r, VERDICT_NOT_LIVE, "T%zu ended %s after the network healed", w->entry,
+                  err_name(w->status));
+    }
+    job_for_all_keys(&r->swarm, kind, &w->job);
+    w->job.is_eager = true;
+    job_start(w);
+    return false;
+}
+
+/* TXN-12: one sweep notes the records, and the next removes them. */
+static bool try_to_clear(struct run *r)
+{
+    struct txn_load *l = r->txn;
+
+    if (may_stay_broken(r) || (l->tries_n != 0 && txns_records_left(l->clients[0].engine) == 0)) {
+        return true;
+    }
+    if (l->tries_n > FINAL_TRIES) {
+        run_fault(r, VERDICT_NOT_LIVE, "records stay after %u sweeps", l->tries_n);
+    }
+    txns_retire(l->clients[1].engine);
+    replicas_pump(r, l->clients[1].end);
+    sweep(&l->clients[0], SWEEP_TIMEOUT_MS);
+    return false;
+}
+
+static bool try_stage(struct run *r)
+{
+    switch (r->txn->stage) {
+    case STAGE_READ:
+    case STAGE_REREAD:
+        return try_all_keys(r, ACTION_GET);
+    case STAGE_EXPIRE:
+        if (may_stay_broken(r) || has_leases(r)) {
+            return may_stay_broken(r);
+        }
+        r->txn->log.all_expired_ns = r->world.now_ns - 1;
+        return true;
+    case STAGE_WRITE:
+        return try_all_keys(r, ACTION_APPEND);
+    case STAGE_SWEEP:
+        return try_to_clear(r);
+    case STAGE_JOBS:
+    case STAGE_DONE:
+        break;
+    }
+    return true;
+}
+
+const char *txn_load_wants(struct run *r)
+{
+    struct txn_load *l = r->txn;
+
+    while (l != NULL && l->stage != STAGE_DONE) {
+        if (!is_quiet(r)) {
+            return "a transaction or a sweep is under way";
+        }
+        if (follow_level(r, &l->clients[0]) && !try_stage(r)) {
+            l->tries_n++;
+            replicas_pump(r, l->clients[0].end);
+            return l->stage == STAGE_EXPIRE ? "an expired key stays" : "the last transactions wait";
+        }
+        l->stage++;
+        l->tries_n = 0;
+        r->settle_by_ns += SWEEP_TIMEOUT_MS * ms;
+    }
+    return NULL;
+}
+
+/* ---- life ---- */
+
+void txn_load_open(struct run *r)
+{
+    const struct txn_swarm *t = &r->swarm.txn;
+    struct txn_load *l;
+
+    if (t->clients_n == 0) {
+        return;
+    }
+    r->txn = l = zeroed(1, sizeof(*l));
+    l->prng.state = r->seed ^ 0x6a6f6273;
+    for (uint32_t i = 0; i < t->clients_n; i++) {
+        l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
+        open_engine(r, &l->clients[i]);
+    }
+    for (uint32_t i = 0; i < t->workers_n; i++) {
+        l->workers[i] = (struct worker){
+            .run = r, .log = &l->log, .client = &l->clients[i % t->clients_n], .user = i};
+        /* By then the sessions stand, so no contender has a head start. */
+        world_push(&r->world, t->contends ? 100 * ms + i : 0, EVENT_TXN, NEXT_JOB, i, NULL);
+    }
+}
+
+void txn_load_close(struct run *r)
+{
+    if (r->txn == NULL) {
+        return;
+    }
+    txn_log_judge(r, &r->txn->log);
+    for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
+        txns_fini(r->txn->clients[i].engine);
+    }
+    txn_log_fini(&r->txn->log);
+    free(r->txn);
+    r->txn = NULL;
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_TXN_TXN_LOAD_H
+#define SIM_TXN_TXN_LOAD_H
+
+/*
+ * Transactions at level replica. They have clients, keys and random numbers of their own, so they
+ * can be added to any run. Workers share these clients, and each does one job after another: a
+ * transaction through the real engine (client/txn/txn.h), or a plain operation on the same keys.
+ */
+
+#include "common/prng.h"
+#include "sim/world.h"
+
+enum { TXN_CLIENTS_MAX = 5, TXN_WORKERS_MAX = 32 };
+
+/* Chances are in 1/1000. */
+struct txn_swarm {
+    uint32_t clients_n; /* 0: the run has no transactions. */
+    uint32_t workers_n, keys_n, jobs_n;
+    uint32_t plain_chance, snapshot_chance; /* Of a job. */
+    uint32_t write_chance, range_chance;    /* Of an action; of one that reads. */
+    uint32_t replace_chance, delete_chance; /* Of a write; of one that replaces. */
+    uint32_t vanish_chance, sweep_chance;   /* Beside a job. */
+    uint32_t stall_chance;                  /* A step of a client's engine is put off. */
+    uint32_t cut_chance; /* At such a step the client loses its link to one host for a while. */
+    uint32_t inner_max;  /* As in core.h. With 1 a client takes the keys of a commit one by one. */
+    uint32_t restarts_max;
+    uint64_t think_ns, stall_ns;
+    bool has_old_client; /* The last client is of release 0.1. */
+    bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */
+    bool contends;       /* Jobs are transfers and audits, and must commit in turn. */
+};
+
+struct run;
+struct swarm;
+
+void txn_load_draw(struct swarm *s, struct prng *p);
+
+/* All that follows does nothing in a run without transactions. */
+void txn_load_open(struct run *r);
+/* Judges the history. The clients' cores must still exist. */
+void txn_load_close(struct run *r);
+void txn_load_event(struct run *r, const struct event *e);
+/* Takes the answers at an endpoint of this load. Returns whether there was anything to do. */
+bool txn_load_serve(struct run *r, uint8_t end);
+bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host);
+/* Whether the faults should go on. */
+bool txn_load_has_jobs(const struct run *r);
+/* Drives the liveness phase. Returns what is still to come, or NULL. */
+const char *txn_load_wants(struct run *r);
+
+#endif

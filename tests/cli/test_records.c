@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Files of records as people save them: read right, or refused with the line and the cause before
+ * the first record is handed out. */
+#include "cli/data/records.h"
+
+#include "admin/escape.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static struct explain why;
+static struct records_judgement judged;
+static char path[64];
+
+static void write_file(const void *p, size_t n)
+{
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "/tmp/avocado-records-XXXXXX");
+    fd = mkstemp(path);
+    assert_true(fd >= 0);
+    assert_int_equal(write(fd, p, n), n);
+    assert_int_equal(close(fd), 0);
+}
+
+/* What is read of the file: "key=value;" for each, in escaped form; or the reason of a refusal. */
+static const char *read_as(const void *p, size_t n, bool raw)
+{
+    static char out[4096];
+    struct records r;
+    struct record one;
+    FILE *to;
+
+    write_file(p, n);
+    why.text[0] = '\0';
+    memset(out, 0, sizeof(out));
+    if (records_open(path, raw, &r, &judged, &why) != OK) {
+        (void)unlink(path);
+        assert_memory_equal(why.text, path, strlen(path)); /* the file is named */
+        return why.text + strlen(path);
+    }
+    to = fmemopen(out, sizeof(out), "w");
+    while (records_next(&r, &one, &why) == OK) {
+        escape_write(to, one.key, one.key_len, ESCAPE_FILE);
+        (void)fputc('=', to);
+        escape_write(to, one.value, one.value_len, ESCAPE_FILE);
+        (void)fputc(';', to);
+    }
+    assert_int_equal(fclose(to), 0);
+    records_close(&r);
+    (void)unlink(path);
+    return out;
+}
+
+#define READ(text) read_as(text, sizeof(text) - 1, false)
+
+static void refused(const char *said, const char *line, const char *cause)
+{
+    if (strstr(said, line) == NULL || strstr(said, cause) == NULL) {
+        fail_msg("'%s' and '%s' not found in: %s", line, cause, said);
+    }
+}
+
+static void test_as_people_save_them(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("a\t1\nb\t2\n"), "a=1;b=2;");
+    assert_string_equal(READ("a\t1\nb\t2"), "a=1;b=2;");
+    assert_string_equal(READ("\xef\xbb\xbfname\tAnna\n"), "name=Anna;");
+    assert_string_equal(READ("visits\t5\r\ncity\tBern\r\n"), "visits=5;city=Bern;");
+    assert_string_equal(READ("visits\t5\r\ncity\tBern"), "visits=5;city=Bern;");
+    assert_string_equal(READ("\na\t1\n\n\r\n  \n\t\t\nb\t2\n\n"), "a=1;b=2;");
+    assert_string_equal(READ(" \t\n"), " =;");
+    assert_string_equal(READ("\xff\xfe"
+                             "a\0\t\0\xfc\0\r\0\n\0"),
+                        "a=\xc3\xbc;");
+    assert_string_equal(READ("\xfe\xff"
+                             "\0a\0\t\xd8\x3d\xde\x00\0\n"),
+                        "a=\xf0\x9f\x98\x80;");
+    assert_string_equal(READ("a\t1\tand more\nempty\t\n"), "a=1\\tand more;empty=;");
+    assert_string_equal(READ(""), "");
+}
+
+static void test_refusals_name_line_and_cause(void **state)
+{
+    (void)state;
+    refused(READ("good\t1\nbad\n"), ", line 2: ", "KEY<tab>VALUE");
+    refused(READ("a\t1\rb\t2\r"), ", line 1: ", "CR alone");
+    refused(READ("a\t1\nb\t2\r\n"), ", line 2: ", "line 1 in LF alone");
+    refused(READ("a\t1\n\n\t2\n"), ", line 3: ", "1 to 1024 bytes, this one has 0");
+    refused(READ("a\0\t\0"
+                 "1\0\n\0b"),
+            ", line 2: ", "UTF-16");
+    refused(READ("\xff\xfe"
+                 "a\0\t\0\0\xd8\n\0"),
+            ": ", "save it as UTF-8");
+}
+
+static void test_raw_keeps_every_byte(void **state)
+{
+    static const char text[] = "\xef\xbb\xbf"
+                               "a\tx\r\nb\ty\n{\t\r";
+
+    (void)state;
+    assert_string_equal(read_as(text, sizeof(text) - 1, true), "\xef\xbb\xbf"
+                                                               "a=x\\r;b=y;{=\\r;");
+}
+
+static void test_what_may_not_be_meant_so_is_noted(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("a\t1\nZ\xfcrich\t1\n"), "a=1;Z\\xfcrich=1;");
+    assert_non_null(strstr(judged.notes[0], "line 2: not UTF-8"));
+    assert_string_equal(READ("a\t\xfc\x01\n"), "a=\\xfc\\x01;"); /* binary, so it is meant */
+    assert_string_equal(judged.notes[0], "");
+    (void)READ("a\t\"say \"\"hi\"\"\"\n");
+    assert_non_null(strstr(judged.notes[1], "line 1: in quotes"));
+    (void)READ("a\t1\tx\nb\t2\t\n");
+    assert_non_null(strstr(judged.notes[2], "more than one tab"));
+    (void)READ("a\t1\tx\nb\t2\n");
+    assert_string_equal(judged.notes[2], "");
+    (void)READ("a\t\"\"\nb\t\"hi\"\nc\t\"a\\\"b\"\n"); /* JSON */
+    assert_string_equal(judged.notes[1], "");
+}
+
+static void test_exports(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("#avocado export 1\na\\tb\t\\x00\\n\\\\\n#end 1\n"),
+                        "a\\tb=\\x00\\n\\\\;");
+    assert_string_equal(READ("\xef\xbb\xbf#avocado export 1\r\na\t\\r\r\n#end 1\r\n"), "a=\\r;");
+    assert_string_equal(READ("#avocado export 1\na\t1\n#end 1\n#avocado export 1\n#end 0\n"),
+                        "a=1;");
+    refused(READ("#avocado export 1\na\t1\n"), ": ", "add the line '#end 1'");
+    refused(READ("#avocado export 1\na\t1\n#end 2\n"), ", line 3: ", "1 records stand above");
+    refused(READ("#avocado export 1\na\t\\q\n#end 1\n"), ", line 2: ", "backslash");
+    refused(READ("#avocado export 1\n#end 0\na\t1\n"), ", line 3: ", "behind the last line");
+    refused(READ("#avocado export 2\n"), ", line 1: ", "newer");
+    refused(READ("#avocado export 1\nZ\xfcrich\t1\n#end 1\n"), ", line 2: ", "save it as UTF-8");
+    assert_string_equal(READ("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n"),
+                        "a=\"say \"\"hi\"\"\";");
+    assert_non_null(strstr(judged.notes[1], "line 2: in quotes"));
+}
+
+static void test_json(void **state)
+{
+    (void)state;
+    assert_string_equal(
+        READ("{\"key\":\"a\",\"value\":\"1\\n\\u0000\"}\n{\"key_hex\":\"ff\",\"value_hex\":\"\"}\n"
+             "{\"status\":\"OK\",\"count\":2,\"cursor\":\"x\"}\n"),
+        "a=1\\n\\x00;\\xff=;");
+    refused(
+        READ("{\"key\":\"a\",\"value\":\"1\"}\n{\"status\":\"OK\",\"count\":2,\"cursor\":\"\"}\n"),
+        ", line 2: ", "the scan had 2 keys, and 1 stand above");
+    refused(READ("{\"key\":\"a\"}\n"), ", line 1: ", "--values");
+    refused(READ("{\"status\":\"UNAVAILABLE\",\"error\":\"gone\"}\n"), ", line 1: ", "gone");
+    refused(READ("{\n\"key\":\"a\"}\n"), ", line 1: ", "JSON");
+}
+
+/* Any bytes come back from an export; from plain lines, if records_is_plain says so. */
+static void test_every_byte_comes_back(void **state)
+{
+    static const char *const pieces[] = {"\n",       "\r",           "\t",   "\\",      "\\n", "a",
+                                         "\xc3\xbc", "\xef\xbb\xbf", "\xff", "\xfe",    "#",   "{",
+                                         "\"",       "\x1b",         "\x7f", "\xc2\x9b"};
+    enum { PIECES = sizeof(pieces) / sizeof(pieces[0]) };
+    unsigned seed = 1, plain = 0;
+
+    (void)state;
+    for (int i = 0; i < 3000; i++) {
+        char key[64] = "", value[64] = "", file[512];
+        struct record want = {.key = key, .value = value}, got;
+        bool is_plain;
+        struct records r;
+        FILE *to = fmemopen(file, sizeof(file), "w");
+
+        for (int k = 0; k < 3; k++) {
+            (void)strcat(key, pieces[(unsigned)rand_r(&seed) % PIECES]);
+            (void)strcat(value, k < i % 4 ? pieces[(unsigned)rand_r(&seed) % PIECES] : "");
+        }
+        want.key_len = strlen(key);
+        want.value_len = strlen(value);
+        is_plain = i % 2 == 0 && records_is_plain(&want);
+        plain += is_plain ? 1 : 0;
+        if (is_plain) {
+            (void)fprintf(to, "%s\t%s\n", key, value);
+        } else {
+            records_write_first(to);
+            records_write(to, &want);
+            records_write_last(to, 1);
+        }
+        (void)fflush(to);
+        write_file(file, (size_t)ftell(to));
+        (void)fclose(to);
+        if (records_open(path, false, &r, &judged, &why) != OK ||
+            records_next(&r, &got, &why) != OK) {
+            fail_msg("%s", why.text);
+        }
+        assert_int_equal(got.key_len, want.key_len);
+        assert_memory_equal(got.key, key, want.key_len);
+        assert_int_equal(got.value_len, want.value_len);
+        assert_memory_equal(got.value, value, want.value_len);
+        records_close(&r);
+        (void)unlink(path);
+    }
+    assert_true(plain > 100);
+}
+
+static void test_nothing_for_a_terminal_to_obey(void **state)
+{
+    char out[64] = "";
+    FILE *to = fmemopen(out, sizeof(out), "w");
+    static const char text[] = "\x1b[2J\xc2\x9b"
+                               "a\xe2\x80\xae\n\xc3\xbc\\";
+
+    (void)state;
+    escape_write(to, text, sizeof(text) - 1, ESCAPE_TEXT);
+    (void)fclose(to);
+    assert_string_equal(out, "\\x1b[2J\\xc2\\x9ba\\xe2\\x80\\xae\n\xc3\xbc\\");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_as_people_save_them),
+        cmocka_unit_test(test_refusals_name_line_and_cause),
+        cmocka_unit_test(test_raw_keeps_every_byte),
+        cmocka_unit_test(test_what_may_not_be_meant_so_is_noted),
+        cmocka_unit_test(test_exports),
+        cmocka_unit_test(test_json),
+        cmocka_unit_test(test_every_byte_comes_back),
+        cmocka_unit_test(test_nothing_for_a_terminal_to_obey),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What `avocado top` makes of reports, how hot keys are counted, and the bound on log lines. */
+#include "cli/status/watch.h"
+#include "os/json_field.h"
+#include "os/log.h"
+#include "trusted/replica/hot_keys.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+enum { FAST_US = 100, SLOW_US = 9000, SLOW_NODE = 2, NEW_NODE = 3 };
+
+static json_t *connections(int from)
+{
+    json_t *list = json_array();
+
+    for (int to = 1; to <= 3; to++) {
+        int us = from == SLOW_NODE || to == SLOW_NODE ? SLOW_US : FAST_US;
+
+        if (to != from) {
+            (void)json_array_append_new(list, json_pack("{s:i,s:i}", "node", to, "srtt_us", us));
+        }
+    }
+    return list;
+}
+
+/* All of its puts took from 8 to 16 microseconds. A new node has copied a quarter of the keys. */
+static void add_report(struct watch_look *look, uint64_t at_ms, int puts, bool is_new)
+{
+    int node = (int)++look->nodes_n;
+    struct watch_node *n = &look->nodes[node - 1];
+    json_t *shard = json_pack("{s:{s:i},s:{s:i},s:{s:{s:[i,i,i,i]}},s:o}", "abd", "puts", puts,
+                              "store", "keys", is_new ? 256 : 1024, "latency", "write", "buckets",
+                              0, 0, 0, puts, "connections", connections(node));
+    json_t *report =
+        json_pack("{s:i,s:i,s:b,s:[o]}", "incarnation", is_new ? 4 : node,
+                  is_new ? "slots_joining" : "slots", 1024, "copying", is_new, "shards", shard);
+    char *text = json_dumps(report, 0);
+
+    n->node = (uint32_t)node;
+    n->at_ms = at_ms;
+    assert_true(node_report_parse(text, &n->report));
+    json_decref(report);
+    free(text);
+}
+
+static void test_rates_the_slow_node_and_a_copy(void **state)
+{
+    static struct watch w;
+    json_t *view, *nodes;
+
+    (void)state;
+    for (int node = 1; node <= 3; node++) {
+        add_report(&w.before, 1000, 5000, false);
+        add_report(&w.now, 3000, node == NEW_NODE ? 0 : 5100, node == NEW_NODE);
+    }
+    view = watch_view(&w);
+    nodes = json_object_get(view, "nodes");
+    /* The counters of the restarted node fell, which is no negative load. */
+    assert_int_equal(field_number(json_object_get(view, "load"), "writes_per_s"), 100);
+    assert_int_equal(field_number(json_object_get(view, "load"), "write_p50_us"), 12);
+    assert_int_equal(field_number(view, "keys"), 1024);
+    assert_int_equal(field_number(json_array_get(nodes, NEW_NODE - 1), "copied_percent"), 25);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(field_flag(json_array_get(nodes, i), "slow"), i + 1 == SLOW_NODE);
+        node_report_free(&w.before.nodes[i].report);
+        node_report_free(&w.now.nodes[i].report);
+    }
+    json_decref(view);
+}
+
+/* ACL-6 */
+static void test_a_hot_key_is_found_among_many_and_forgotten(void **state)
+{
+    static struct hot_keys h, taken;
+    const struct bytes hot = {(const uint8_t *)"hot", 3};
+    uint64_t count = 0;
+
+    (void)state;
+    hot_keys_take(&h, 0, &taken);
+    for (uint32_t i = 0; i < 1000000; i++) {
+        hot_keys_count(&h, i % 10 == 0 ? hot : (struct bytes){(const uint8_t *)&i, sizeof(i)});
+    }
+    hot_keys_take(&h, 1, &taken);
+    for (const struct hot_key *k = taken.keys; k < taken.keys + HOT_KEYS_N; k++) {
+        count += bytes_equal((struct bytes){k->key, k->n}, hot) ? k->count - k->inherited : 0;
+    }
+    assert_in_range(count, 80000, 120000);
+    hot_keys_count(&h, hot);
+    hot_keys_take(&h, UINT64_C(76000000000), NULL);
+    assert_false(h.is_on);
+    assert_null(memmem(&h, sizeof(h), hot.p, hot.n));
+}
+
+static void test_a_flood_of_one_event_leaves_room_for_others(void **state)
+{
+    int terminal = dup(STDERR_FILENO), lines = 0;
+    FILE *log = tmpfile();
+    char line[256] = "";
+
+    (void)state;
+    assert_non_null(log);
+    assert_int_equal(dup2(fileno(log), STDERR_FILENO), STDERR_FILENO);
+    for (int i = 0; i <= 100000; i++) {
+        node_log(i < 100000 ? "info" : "error", "event %d", i);
+    }
+    assert_int_equal(dup2(terminal, STDERR_FILENO), STDERR_FILENO);
+    for (rewind(log); fgets(line, sizeof(line), log) != NULL;) {
+        lines++;
+    }
+    assert_in_range(lines, 200, 2000);
+    assert_non_null(strstr(line, "error event 100000"));
+    (void)fclose(log);
+    (void)close(terminal);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rates_the_slow_node_and_a_copy),
+        cmocka_unit_test(test_a_hot_key_is_found_among_many_and_forgotten),
+        cmocka_unit_test(test_a_flood_of_one_event_leaves_room_for_others),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

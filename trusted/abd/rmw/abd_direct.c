@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A read-modify-write in one round trip (RMW-20 to RMW-22). Three voters sit in a ring, and each
+ * has the next one as its partner.
+ *
+ *   accept here, DIRECT  ->  the partner applies it if the instance is untouched there
+ *   apply here, answer   <-  DECIDED
+ *   APPLY                ->  the others
+ *
+ * In any other case the operation is in doubt, and goes on with PREPARE (abd_rmw.c).
+ */
+#include "trusted/abd/once/abd_once.h"
+#include "trusted/abd/rmw/abd_record.h"
+#include "trusted/abd/rmw/abd_txn.h"
+
+/* ---- for which keys (RMW-22) ---- */
+
+static uint8_t partner_of(const struct abd *a, uint8_t place)
+{
+    unsigned later = a->quorum.voters & ~((2U << place) - 1);
+
+    return (uint8_t)__builtin_ctz(later != 0 ? later : a->quorum.voters);
+}
+
+static bool is_in_ring(const struct abd *a, uint8_t place)
+{
+    return abd_set_n(a->quorum.voters) == ABD_RING && (a->quorum.voters & abd_bit(place)) != 0;
+}
+
+static uint64_t direct_ballot(const struct abd *a, uint8_t place)
+{
+    return a->config.epoch << 32 | abd_set_n(a->quorum.voters & (uint8_t)((2U << place) - 1));
+}
+
+void abd_direct_reconfigure(struct abd *a)
+{
+    memset(a->direct.leftovers, 0xff, sizeof(a->direct.leftovers));
+    a->direct.barred = UINT64_MAX;
+}
+
+uint64_t abd_direct_report(struct abd *a)
+{
+    uint64_t *own = &a->direct.leftovers[a->config.self];
+    uint64_t left =
+        *own == 0 || abd_has_plant(a, ABD_PLANT_LEFTOVERS_UNTOLD) ? 0 : *own & abd_leftovers(a);
+
+    if (left != *own && a->on_accepted != NULL) {
+        a->on_accepted(a->on_accepted_ctx, NULL); /* The put that closed an instance must last. */
+    }
+    *own = left;
+    return left;
+}
+
+void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers)
+{
+    if (!is_in_ring(a, a->config.self)) {
+        return;
+    }
+    a->direct.leftovers[peer] &= leftovers;
+    a->direct.barred = abd_direct_report(a);
+    for (uint8_t i = 0; i < a->config.members_n; i++) {
+        a->direct.barred |= is_in_ring(a, i) ? a->direct.leftovers[i] : 0;
+    }
+}
+
+/* ---- the coordinator ---- */
+
+/* A base with a lease needs the promises, which say whether it is due (EXP-4), and so does a
+ * convoy, whose plans travel with them (RMW-24). */
+static bool is_allowed(const struct abd *a, const struct abd_op *op)
+{
+    return (a->direct.barred == 0 || (a->direct.barred & abd_key_class(abd_key(op))) == 0) &&
+           !abd_has_lease(op) && !abd_is_carrier(op) && !abd_gc_is_listed(a, abd_key(op));
+}
+
+/* As with offers (ABD-21), a doubt is not risked where the members are about to change. */
+static bool is_promising(struct abd *a, const struct abd_op *op, uint8_t partner)
+{
+    return op->rmw->ballot == 0 && op->repeat == NULL &&
+           op->rmw->own.len <= a->limits.offer_bytes && a->quorum.voters == a->all &&
+           (a->up | a->self_bit) == a->all && a->config.hedge_ns != 0 &&
+           (abd_pace_preferred(a) & partner) != 0;
+}
+
+static struct peer_ask question(const struct abd_op *op, enum peer_ask_kind kind)
+{
+    const struct abd_proposal *p = &op->rmw->own;
+
+    return (struct peer_ask){.kind = kind,
+                             .gc = op->gc,
+                             .tag = op->vote.tag,
+                             .key = abd_key(op),
+                             .tombstone = p->tombstone,
+                             .headed = p->headed,
+                             .value = {p->value, p->len}};
+}
+
+bool abd_direct_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    uint8_t partner = abd_bit(partner_of(a, a->config.self));
+    struct peer_ask ask = question(op, PEER_DIRECT);
+    struct record *r;
+
+    ask.ballot = direct_ballot(a, a->config.self);
+    ask.op = rmw->own.op;
+    ask.name = rmw->own.name;
+    if (!is_allowed(a, op) || !is_promising(a, op, partner) ||
+        record_open(a, ask.key, rmw->hash, rmw->base, &r) != OK || !record_is_untouched(a, r) ||
+        record_accept(a, r, &ask, out) != OK) {
+        return false;
+    }
+    rmw->ballot = ask.ballot;
+    rmw->in_doubt = true;
+    rmw->deciders = partner;
+    op->phase = ABD_PHASE_DIRECT;
+    op->vote.refused = 0;
+    abd_round_ask_one(a, &op->round, (uint8_t)__builtin_ctz(partner), out)->ask = ask;
+    return true;
+}
+
+void abd_direct_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    if (op->round.wide || (op->round.outstanding & a->up) == 0) {
+        abd_rmw_pause(a, op, out);
+    }
+}
+
+/* Stores the result and closes its note. False: it has been claimed, or there is no room. */
+static bool complete(struct abd *a, struct abd_op *op, struct store_write *w, struct abd_out *out)
+{
+    struct abd_note *n = NULL;
+
+    if (is_named(&op->name)) {
+        n = notes_find(&a->notes, &op->name, abd_key(op));
+        if (n == NULL || n->name.claim != 0 || n->is_unconfirmed) {
+            return false;
+        }
+    }
+    if (abd_keep(a, w, out) != OK) {
+        return false;
+    }
+    if (n != NULL) {
+        n->passed = op->vote.tag;
+        n->is_tended = false;
+        notes_set_open(&a->notes, n, false);
+        op->name.lane = 0;
+    }
+    return true;
+}
+
+static NOINLINE void call_others(struct abd *a, struct abd_op *op, uint8_t partner,
+                                 struct abd_out *out)
+{
+    const struct peer_ask ask = question(op, PEER_APPLY);
+
+    abd_op_enter(a, op, ABD_PHASE_COMMIT, out);
+    for (struct abd_call *c = abd_round_call(a, &op->round, a->all & (uint8_t)~partner, out);
+         c != out->calls + out->calls_n; c++) {
+        c->ask = ask;
+    }
+}
+
+void abd_direct_on_decided(struct abd *a, struct abd_op *op, uint8_t bit,
+                           const struct peer_answer *m, struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    struct store_write w = {abd_successor(rmw->base, rmw->own.op),
+                            abd_key(op),
+                            {rmw->own.value, rmw->own.len},
+                            FORM_OF(&rmw->own),
+                            false};
+    struct record *r;
+
+    (void)m;
+    a->counters.rmw_direct++;
+    op->vote.tag = w.tag;
+    if (!complete(a, op, &w, out)) {
+        rmw->ballot = abd_first_ballot(a); /* COMMIT takes no direct one. */
+        rmw->applied = bit;
+        abd_rmw_commit(a, op, out);
+        return;
+    }
+    r = record_find(a, abd_key(op), rmw->hash);
+    if (r != NULL && tag_compare(r->base, rmw->base) == 0) {
+        record_drop(a, r);
+    }
+    if (!abd_copy_lazily(a, op, &w, bit, out)) {
+        call_others(a, op, bit, out);
+    }
+    abd_finish(a, op, OK, out);
+}
+
+/* ---- the partner ---- */
+
+static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out)
+{
+    struct store_write w = {abd_successor(ask->tag, ask->op), ask->key, ask->value, FORM_OF(ask),
+                            false};
+    struct abd_note *n = NULL;
+    struct store_entry e;
+
+    if (!is_in_ring(a, from) || partner_of(a, from) != a->config.self ||
+        ask->ballot != direct_ballot(a, from) || ask->op.owner != from || ask->name.claim != 0 ||
+        !abd_is_rmw_id(a, ask->op) || !abd_has_successors(a, ask->tag, 1U + ask->op.skipped) ||
+        !value_is_legal(FORM_OF(ask), ask->value, a->config.value_max)) {
+        return ERR_MALFORMED;
+    }
+    TRY(abd_acceptor_need(a));
+    TRY(abd_find(a, ask->key, &e));
+    if (tag_compare(e.tag, ask->tag) != 0 || abd_gc_is_listed(a, ask->key) ||
+        !(abd_instance_is_untouched(a, ask->key, ask->tag) ||
+          abd_has_plant(a, ABD_PLANT_DIRECT_UNCHECKED))) {
+        return ERR_MISMATCH;
+    }
+    TRY(abd_memory_need(a, ask->op));
+    if (is_named(&ask->name)) {
+        TRY(abd_plan_accept_rmw(a, ask, &n));
+    }
+    TRY(abd_keep(a, &w, out));
+    if (n != NULL) { /* ONCE-5 */
+        n->is_hearsay = false;
+        notes_set_passed(&a->notes, n, w.tag, true);
+        notes_set_open(&a->notes, n, false);
+    }
+    abd_remember(a, ask->op, false, true);
+    return OK;
+}
+
+void abd_on_direct(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    enum err err = decide(a, in->peer, in->ask, out);
+
+    out->answer = (struct peer_answer){.kind = err == OK ? PEER_DECIDED : PEER_REFUSED, .err = err};
+}

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a read-modify-write proposes for its base, and what it answers in the end. */
+#include "trusted/abd/rmw/abd_txn.h"
+
+static bool keeps_lease(const struct client_request *r)
+{
+    return (r->terms.flags & (CLIENT_KEEP_TTL | CLIENT_TTL_IF_NEW)) != 0 ||
+           (r->terms.ttl_ms == 0 && rmw_rules[r->rmw].keeps_ttl);
+}
+
+/* EXP-5: the result goes on with the lease of its base, or begins one; ttl_ms 0: it has none. */
+static struct value_head next_head(struct abd_op *op)
+{
+    struct abd_rmw *rmw = op->rmw;
+    struct value_head h = {0};
+
+    if (rmw->was_absent || !keeps_lease(&rmw->request)) {
+        h.since = rmw->base.rmwc + 1;
+        h.ttl_ms = rmw->expiry.reply_ms = rmw->request.terms.ttl_ms;
+    } else if (op->vote.headed) {
+        h = value_head_decode(op->value);
+        h.watch = (struct stopwatch){0};
+        h.undone = 0;
+    }
+    return h;
+}
+
+/* ONCE-4: tells the acceptors what to note as the answer. */
+static struct write_name name_of_proposal(const struct abd_op *op)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    struct write_name name = op->name;
+
+    if (!is_named(&name) || rmw->expiry.reaping) {
+        return (struct write_name){0};
+    }
+    if (rmw->request.rmw == CLIENT_RMW_INCR) {
+        name.use = NAME_NOTE_NEW;
+    } else if (!rmw->was_absent &&
+               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
+        name.use = NAME_NOTE_OLD;
+    }
+    return name;
+}
+
+static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_eval *result,
+                           const struct value_head *h, struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    bool headed = (h->ttl_ms != 0 || h->undone != 0 || h->is_intent) && !result->tombstone;
+    uint8_t head[VALUE_HEAD_LEN];
+    const struct bytes parts[3] = {
+        {head, headed ? sizeof(head) : 0}, result->parts[0], result->parts[1]};
+    size_t len = parts[0].n + parts[1].n + parts[2].n;
+
+    /* A value with a lease leaves one successor for its tombstone. */
+    if (!abd_has_successors(a, rmw->base, headed ? 2 : 1) ||
+        (headed && value_lease_age(tag_after(rmw->base, 1), h) == UINT32_MAX)) {
+        return ERR_OVERFLOW;
+    }
+    if (len > VALUE_MAX) {
+        return ERR_TOO_BIG;
+    }
+    if (headed) {
+        value_head_encode(h, head);
+    }
+    rmw->own.tombstone = result->tombstone;
+    rmw->own.headed = headed;
+    rmw->own.name = name_of_proposal(op);
+    if (!result->is_admitted) {
+        TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
+    }
+    return abd_rmw_set_value(a, &rmw->own, parts, out);
+}
+
+enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    struct abd_rmw *rmw = op->rmw;
+    bool expired = abd_has_expired(op);
+    struct abd_eval_in in = {.request = &rmw->request,
+                             .absent = expired || op->vote.tombstone || tag_is_zero(op->vote.tag),
+                             .tag = abd_version(op),
+                             .value = abd_body(op),
+                             .value_max = a->config.value_max};
+    struct abd_eval result;
+    struct value_head h = {0};
+    bool is_txn = rmw->request.rmw == CLIENT_RMW_TXN || abd_has_intent(op);
+    enum err err = is_txn ? abd_txn_evaluate(a, op, &in, &result, &h) : abd_evaluate(&in, &result);
+
+    if (tag_compare(rmw->base, op->vote.tag) != 0) {
+        rmw->outbid = 0; /* that was another instance */
+        rmw->base = op->vote.tag;
+    }
+    rmw->was_absent = in.absent;
+    rmw->text_len = result.text_len;
+    memcpy(rmw->text, result.text, sizeof(rmw->text));
+    rmw->expiry.reply_ms = abd_has_lease(op) ? rmw->expiry.left_ms : 0;
+    /* EXP-3: nobody is told that the key has gone before its tombstone is decided. */
+    rmw->expiry.reaping =
+        expired && err == ERR_NOT_FOUND && !abd_has_plant(a, ABD_PLANT_GONE_UNWRITTEN);
+    if (rmw->expiry.reaping) {
+        return set_proposal(a, op, &(struct abd_eval){.tombstone = true}, &h, out);
+    }
+    if (err == OK && !is_txn) {
+        h = next_head(op);
+    }
+    return err == OK ? set_proposal(a, op, &result, &h, out) : err;
+}
+
+/* ---- the end ---- */
+
+enum err abd_rmw_outcome(const struct abd_op *op, enum err status)
+{
+    if (op->rmw != NULL && op->rmw->finishes) {
+        return ERR_INDETERMINATE;
+    }
+    return status != OK && op->rmw != NULL && !op->rmw->expiry.reaping &&
+                   (op->rmw->in_doubt || op->rmw->decided)
+               ? ERR_INDETERMINATE
+               : status;
+}
+
+void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    bool answered = rmw != NULL && (ret->status == OK || rmw->was_read);
+
+    if (ret->status == ERR_INTENT) {
+        abd_txn_reply(a, op, ret);
+        return;
+    }
+    if (!answered) {
+        return;
+    }
+    ret->tag = op->vote.tag;
+    if ((rmw->request.terms.flags & CLIENT_RETURN_TTL) != 0 &&
+        (ret->status == OK || ret->status == ERR_MISMATCH)) {
+        ret->ttl_ms = rmw->expiry.reply_ms;
+    }
+    if (ret->status == ERR_MISMATCH) {
+        ret->status = rmw->request.op == CLIENT_GET ? OK : ERR_MISMATCH;
+        ret->value = abd_body(op);
+    } else if (ret->status == OK &&
+               rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
+        ret->absent = rmw->was_absent;
+        ret->value = rmw->was_absent ? (struct bytes){0} : abd_body(op);
+    } else if (ret->status == OK && rmw->text_len != 0) {
+        memcpy(a->text, rmw->text, rmw->text_len);
+        ret->value = (struct bytes){.p = a->text, .n = rmw->text_len};
+    }
+    if (rmw->request.rmw == CLIENT_RMW_TXN || (rmw->was_read && op->vote.headed)) {
+        abd_txn_reply(a, op, ret);
+    }
+}

@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the steps of transactions make of intents and records, and what they answer. A step that has
+ * nothing left to do evaluates to MISMATCH, which makes it a get (RMW-11), and answers OK. */
+#include "trusted/abd/rmw/abd_txn.h"
+
+/* TXN-17: for HOLD, PLACE, SETTLE and the tombstone of expiry. */
+enum { SUCCESSORS_NEEDED = 4 };
+
+/* ---- intents ---- */
+
+static bool has_version(const struct abd_eval_in *in, struct tag version)
+{
+    return tag_compare(in->absent ? (struct tag){0} : in->tag, version) == 0;
+}
+
+/* TXN-2, TXN-14 */
+static enum err place(const struct abd *a, const struct abd_op *op, struct abd_eval_in in,
+                      const struct txn_step *m, struct abd_eval *ret, struct value_head *ret_head)
+{
+    const struct value_head h = abd_head(op);
+    bool is_foreign = false;
+
+    if (h.is_intent) {
+        struct txn_step intent;
+
+        txn_step_decode(in.value, &intent);
+        is_foreign = intent.kind != TXN_HOLD || m->kind != TXN_PLACE ||
+                     intent.commit_proof != m->commit_proof;
+        in.absent = h.was_absent;
+        in.value = intent.before;
+    }
+    /* No outcome of an intent brings a version back, so that is not worth waiting for. */
+    if ((m->flags & TXN_IF_VERSION) != 0 && !has_version(&in, m->version) &&
+        !(is_foreign && tag_is_zero(m->version))) {
+        return in.absent ? ERR_NOT_FOUND : ERR_MISMATCH;
+    }
+    if (is_foreign) {
+        return ERR_INTENT;
+    }
+    if (in.request->old_max != 0 && !in.absent && in.value.n > in.request->old_max) {
+        return ERR_BUSY; /* ABD-10 */
+    }
+    if (!abd_has_successors(a, op->vote.tag, SUCCESSORS_NEEDED) ||
+        h.undone > UINT32_MAX - SUCCESSORS_NEEDED ||
+        value_lease_age(op->vote.tag, &h) > UINT32_MAX - SUCCESSORS_NEEDED) {
+        return ERR_OVERFLOW;
+    }
+    if (!in.absent) {
+        *ret_head =
+            (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms, .undone = h.undone + 1};
+        ret->parts[0] = in.value;
+    }
+    ret_head->is_intent = true;
+    ret_head->was_absent = in.absent;
+    ret->parts[1] = in.request->value;
+    return OK;
+}
+
+/* TXN-6, TXN-7. NOT_FOUND: the proof is not one of this intent. */
+static enum err settle(const struct abd *a, const struct abd_op *op, const struct txn_step *m,
+                       struct abd_eval *ret, struct value_head *ret_head)
+{
+    const struct value_head h = abd_head(op);
+    struct txn_step intent;
+
+    if (!h.is_intent) {
+        return ERR_MISMATCH;
+    }
+    txn_step_decode(abd_body(op), &intent);
+    if (intent.notice.ticket != m->notice.ticket || intent.notice.record != m->notice.record ||
+        intent.notice.number != m->notice.number) {
+        return ERR_MISMATCH;
+    }
+    if (m->proof != intent.commit_proof && m->proof != intent.proof && m->flags != TXN_FORCED) {
+        return ERR_NOT_FOUND;
+    }
+    *ret_head = (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms};
+    if (m->proof != intent.commit_proof || intent.kind == TXN_HOLD) {
+        ret_head->undone = abd_has_plant(a, ABD_PLANT_TXN_NEW_VERSION) ? 0 : h.undone + 1;
+        ret->tombstone = h.was_absent;
+        ret->parts[0] = intent.before;
+        return OK;
+    }
+    if ((intent.flags & TXN_KEEPS_TTL) == 0) {
+        *ret_head = (struct value_head){.since = op->vote.tag.rmwc + 1, .ttl_ms = intent.ttl_ms};
+    }
+    ret->tombstone = (intent.flags & TXN_DELETES) != 0;
+    ret->parts[0] = intent.value;
+    return OK;
+}
+
+/* TXN-1, TXN-9. The check of a scan has the ticket of its transaction as `delta`. */
+static enum err meet(const struct abd *a, const struct abd_op *op, const struct client_request *r)
+{
+    struct txn_step intent;
+
+    txn_step_decode(abd_body(op), &intent);
+    if (r->op == CLIENT_GET && ((uint64_t)r->delta == intent.notice.ticket ||
+                                abd_has_plant(a, ABD_PLANT_TXN_READS_PAST))) {
+        return abd_head(op).was_absent ? ERR_NOT_FOUND : ERR_MISMATCH;
+    }
+    return ERR_INTENT;
+}
+
+/* ---- records ---- */
+
+struct record {
+    const uint8_t *secret;
+    uint32_t number;
+    bool is_committed;
+};
+
+static void write_record(struct abd *a, const struct record *r, struct abd_eval *ret)
+{
+    struct writer w = {.to = {a->txn_text, sizeof(a->txn_text)}};
+
+    put_bytes(&w, (struct bytes){r->secret, SIPHASH_KEY_LEN});
+    put_u32(&w, r->number);
+    put_u8(&w, r->is_committed);
+    ret->parts[0] = (struct bytes){w.to.p, w.len};
+}
+
+/* TXN-15. The ticket shows that the number was used, so nobody moves a record past a commit. */
+static bool is_entitled(const struct record *r, const struct txn_step *m, struct tag version)
+{
+    uint8_t differs = 0;
+
+    if (m->kind == TXN_ABORT) {
+        return m->notice.ticket == txn_word(r->secret, m->notice.number, TXN_TICKET);
+    }
+    if (m->flags == TXN_FORCED) {
+        return m->notice.number == version.rmwc;
+    }
+    for (size_t i = 0; i < SIPHASH_KEY_LEN; i++) {
+        differs |= r->secret[i] ^ m->secret[i];
+    }
+    return differs == 0;
+}
+
+/* TXN-4, TXN-5, TXN-11 */
+static enum err change_record(struct abd *a, const struct abd_eval_in *in, const struct txn_step *m,
+                              struct abd_eval *ret)
+{
+    const uint32_t n = m->notice.number;
+    struct reader from = {.rest = in->value};
+    struct record r;
+    bool writes;
+
+    if (m->kind == TXN_OPEN) {
+        write_record(a, &(struct record){.secret = m->secret}, ret);
+        return in->absent ? OK : ERR_NOT_FOUND;
+    }
+    r.secret = get_bytes(&from, SIPHASH_KEY_LEN).p;
+    r.number = get_u32(&from);
+    r.is_committed = get_u8(&from) != 0;
+    if (in->absent || !reader_done(&from) ||
+        !(is_entitled(&r, m, in->tag) || abd_has_plant(a, ABD_PLANT_TXN_CLEARS_CHANGED))) {
+        return ERR_NOT_FOUND;
+    }
+    if (m->kind == TXN_CLEAR) {
+        ret->tombstone = true;
+        return OK;
+    }
+    writes = r.number < n || (abd_has_plant(a, ABD_PLANT_TXN_ABORT_LOSES) && r.number == n &&
+                              m->kind == TXN_DECIDE);
+    if (writes) {
+        r.number = n;
+        r.is_committed = m->kind == TXN_DECIDE;
+        write_record(a, &r, ret);
+    }
+    ret->text_len = sizeof(uint64_t);
+    put_u64(&(struct writer){.to = {ret->text, ret->text_len}},
+            txn_word(r.secret, n, r.number == n && r.is_committed ? TXN_COMMITTED : TXN_ABORTED));
+    return writes ? OK : ERR_MISMATCH;
+}
+
+enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct abd_eval_in *in,
+                          struct abd_eval *ret, struct value_head *ret_head)
+{
+    struct txn_step m;
+
+    *ret = (struct abd_eval){0};
+    if (in->request->rmw != CLIENT_RMW_TXN) {
+        return meet(a, op, in->request);
+    }
+    txn_step_decode(in->request->value, &m);
+    if (m.kind <= TXN_HOLD) {
+        enum err err = place(a, op, *in, &m, ret, ret_head);
+
+        if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_LEASE)) {
+            ret_head->ttl_ms = 0;
+        }
+        return err;
+    }
+    ret->is_admitted = m.kind != TXN_OPEN;
+    return m.kind == TXN_SETTLE ? settle(a, op, &m, ret, ret_head) : change_record(a, in, &m, ret);
+}
+
+/* ---- replies ---- */
+
+static void reply_to_step(struct abd *a, const struct abd_op *op, struct client_response *ret)
+{
+    const struct abd_rmw *rmw = op->rmw;
+    const struct value_head h = abd_head(op);
+
+    ret->tag = (struct tag){0};
+    if (txn_kind_of(rmw->request.value) > TXN_HOLD) {
+        ret->status = ret->status == ERR_MISMATCH ? OK : ret->status;
+        memcpy(a->txn_text, rmw->text, rmw->text_len);
+        ret->value = (struct bytes){a->txn_text, ret->status == OK ? rmw->text_len : 0};
+    } else if (ret->status != OK) {
+        *ret = (struct client_response){.status = ret->status};
+    } else if (!rmw->was_absent && !h.was_absent) {
+        ret->tag = tag_before(rmw->base, h.undone);
+    }
+}
+
+/* TXN-9: to its owner's scan an intent is what it stands on. */
+static void show_old_value(struct abd *a, const struct abd_op *op, struct client_response *ret)
+{
+    const struct value_head h = abd_head(op);
+    uint64_t left_ms = abd_lease_left(a, abd_key(op), abd_lease_of(op));
+    struct txn_step intent;
+
+    if (h.was_absent) {
+        *ret = (struct client_response){.status = ERR_NOT_FOUND};
+        return;
+    }
+    txn_step_decode(abd_body(op), &intent);
+    ret->value = intent.before;
+    ret->ttl_ms = left_ms < h.ttl_ms ? left_ms + 1 : h.ttl_ms;
+}
+
+void abd_txn_reply(struct abd *a, const struct abd_op *op, struct client_response *ret)
+{
+    if (ret->status == ERR_INTENT) {
+        a->counters.intents_met++;
+        memcpy(a->txn_text, txn_intent_notice((struct bytes){op->value, op->vote.value_len}).p,
+               TXN_NOTICE_LEN);
+        ret->value = (struct bytes){a->txn_text, TXN_NOTICE_LEN};
+    } else if (op->rmw != NULL && op->rmw->request.rmw == CLIENT_RMW_TXN) {
+        uint8_t done = ret->status == OK ? txn_kind_of(op->rmw->request.value) : 0;
+
+        a->counters.txn_commits += done == TXN_DECIDE;
+        a->counters.txn_aborts += done == TXN_ABORT;
+        a->counters.txn_steps++;
+        reply_to_step(a, op, ret);
+    } else {
+        ret->tag = abd_version(op);
+        /* A named write that was claimed meanwhile ends INDETERMINATE, not INTENT. */
+        if (abd_has_intent(op) && (ret->status == OK || ret->status == ERR_NOT_FOUND)) {
+            show_old_value(a, op, ret);
+        }
+    }
+}

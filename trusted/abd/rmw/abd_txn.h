@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_RMW_ABD_TXN_H
+#define TRUSTED_ABD_RMW_ABD_TXN_H
+
+/* What replicas do for transactions: docs/internals/protocol/txn.md. */
+
+#include "trusted/abd/rmw/abd_rmw.h"
+
+/* The head of the value that stands in the operation; all zero if it has none. */
+static inline struct value_head abd_head(const struct abd_op *op)
+{
+    return op->vote.headed ? value_head_decode(op->value) : (struct value_head){0};
+}
+
+static inline bool abd_has_intent(const struct abd_op *op)
+{
+    return op->vote.headed && value_is_intent(op->value);
+}
+
+/* Whether it can expire: under an intent nothing does. */
+static inline bool abd_has_lease(const struct abd_op *op)
+{
+    return op->vote.headed && op->value[VALUE_STOPWATCH_LEN] == VALUE_PART_LEASE;
+}
+
+/* TXN-7 */
+static inline struct tag abd_version(const struct abd_op *op)
+{
+    struct tag version = op->vote.tag;
+
+    version = tag_before(version, abd_head(op).undone);
+    return version;
+}
+
+/* As abd_evaluate, for a step of a transaction or for anything on an intent. *ret_head, which is
+ * all zero, becomes the head of the result. */
+enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct abd_eval_in *in,
+                          struct abd_eval *ret, struct value_head *ret_head);
+/* Completes the reply of such an operation, or of a get of a value with a head. */
+void abd_txn_reply(struct abd *a, const struct abd_op *op, struct client_response *ret);
+
+#endif

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_GROUP_CAS_GROUP_INTERNAL_H
+#define TRUSTED_CAS_GROUP_CAS_GROUP_INTERNAL_H
+
+/*
+ *   cas_group.c         messages, elections, and what a follower does
+ *   cas_group_lead.c    what the leader does: copying the state, changing seats
+ *   cas_group_desk.c    requests: handing them on, and holding answers back
+ */
+
+#include "common/prng.h"
+#include "trusted/cas/cas_internal.h"
+#include "trusted/cas/group/cas_group.h"
+
+enum {
+    GROUP_BEAT_MS = 200,
+    GROUP_SILENT_MS = 700, /* after this a member no longer counts as heard */
+    GROUP_ANSWER_MS = 2000,
+    GROUP_DESERTED_MS = 3000, /* a leader without a quorum gives up */
+};
+
+enum group_role { GROUP_FOLLOWS, GROUP_PROBES, GROUP_CAMPAIGNS, GROUP_LEADS };
+
+/* What a candidate or leader knows of another seat. It is forgotten with every change of role. */
+struct group_peer {
+    struct cas_id seat;
+    bool was_asked;        /* in this role; only then its answer counts */
+    struct cas_id process; /* that granted the vote, or answered the leader last */
+    uint64_t heard_ms, beat_ms, retry_ms;
+    uint64_t version; /* of its state, */
+    uint8_t mark[CAS_MARK_LEN];
+    bool is_known;  /* unless a message was lost since */
+    uint64_t round; /* that `process` has confirmed */
+    /* What is on its way there: */
+    uint64_t sent_round, sent_version;
+    struct mbytes copy;
+    size_t copied;
+    struct cas_id copy_id;
+    struct cas_id ticket; /* for the next request that it hands on, QRM-8 */
+    char moved_to[CAS_SEAT_ADDRESS_MAX];
+};
+
+struct group_job;
+
+struct cas_group {
+    struct cas *c;
+    struct cas_group_io io;
+    struct cas_now now;
+    struct prng random;
+    enum group_role role;
+    uint64_t role_ms;     /* since when */
+    uint64_t campaign_ms; /* when to try */
+    struct cas_id leader; /* its seat */
+    uint64_t led_ms;      /* when a leader was heard, or as one a quorum */
+    /* QRM-4: a round begins with each commit or answer of the leader. */
+    uint64_t round, seats_round, refuted_round;
+    struct group_peer peer[CAS_SEATS_MAX];
+    struct cas_id nonce[CAS_LANES]; /* of the message on its way; none: the lane is free */
+    struct mbytes arriving;         /* the parts of a copy that have come */
+    struct cas_id arriving_id;
+    struct group_job *jobs; /* oldest first */
+    bool is_removed;
+};
+
+/* cas_group.c */
+int group_place(const struct cas_group *g);
+void group_become(struct cas_group *g, enum group_role role);
+/* Lane i is for the seat at place i, lane CAS_SEATS_MAX + i for requests that go there. Takes
+ * `message` over. False: out of memory. */
+bool group_send(struct cas_group *g, unsigned lane, json_t *message, uint32_t timeout_ms);
+/* Answers the message with this nonce. Takes `answer` over. */
+void group_reply(struct cas_group *g, void *request, const struct cas_id *nonce, json_t *answer);
+
+/* cas_group_lead.c */
+void lead_begin(struct cas_group *g);
+void lead_step(struct cas_group *g);
+void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer);
+bool lead_is_confirmed(const struct cas_group *g, uint64_t round);
+bool lead_hears_quorum(const struct cas_group *g);
+/* Lets the handlers of requests know who answers. */
+void lead_tell_attendance(const struct cas_group *g);
+
+/* cas_group_desk.c */
+void desk_add(struct cas_group *g, const struct cas_request *r, void *request);
+void desk_on_knock(struct cas_group *g, const json_t *message, json_t *answer);
+/* False: the request that is handed on is not taken, and the caller replies. */
+bool desk_on_request(struct cas_group *g, const json_t *message, void *request);
+void desk_hear(struct cas_group *g, unsigned lane, const json_t *answer);
+void desk_step(struct cas_group *g);
+/* The answers that are held will never be confirmed. */
+void desk_depose(struct cas_group *g);
+void desk_close(struct cas_group *g);
+
+#endif

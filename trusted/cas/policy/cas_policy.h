@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_POLICY_CAS_POLICY_H
+#define TRUSTED_CAS_POLICY_CAS_POLICY_H
+
+/*
+ * What the owner of a cluster wants: which code may take which role on which platforms, who is a
+ * member, what clients may do. YAML with a strict schema; complaints name lines. CAS-10 and
+ * following, docs/internals/protocol/cas.md.
+ */
+
+#include "trusted/access/access.h"
+#include "trusted/attest/attest.h"
+#include "trusted/config/gateway_users.h"
+#include "trusted/evidence/measure.h"
+
+enum {
+    CAS_POLICY_TEXT_MAX = 256 << 10,
+    CAS_EXECUTABLES_MAX = 16,
+    CAS_CLIENTS_MAX = 64,
+    CAS_CLIENT_ROLES_MAX = 16,
+    CAS_SECRETS_MAX = 16,
+    CAS_SECRET_LEN = 512,
+    CAS_BACKUP_TEXT_LEN = 1024,
+    CAS_FLUSH_MIN_MS = 100,
+    CAS_FLUSH_MAX_MS = 1000,
+    CAS_REASON_LEN = 200,
+    CAS_NEW_EVIDENCE_LEN = 304,
+};
+
+enum cas_role_kind {
+    CAS_ROLE_REPLICA = 0,
+    CAS_ROLE_LAS,
+    CAS_ROLE_CAS,
+    CAS_ROLE_GATEWAY,
+    CAS_ROLES_N
+};
+
+enum cas_las_rule {
+    CAS_LAS_FORBIDDEN = 0, /* every process shows evidence of its own */
+    CAS_LAS_ALLOWED,
+    CAS_LAS_REQUIRED,
+};
+
+struct cas_role {
+    bool given; /* somebody may have this role at all */
+    enum cas_las_rule las;
+    struct attest_policy evidence;
+    uint32_t executables_n; /* SHA-256 of programs that a LAS may vouch for */
+    uint8_t executable[CAS_EXECUTABLES_MAX][MEASUREMENT_LEN];
+};
+
+struct cas_client { /* who may get a client's certificate */
+    char name[NAME_MAX_LEN + 1];
+    struct access access; /* of its role; none: everything */
+};
+
+struct cas_secret {
+    char name[NAME_MAX_LEN + 1];
+    enum cas_role_kind role;
+    char value[CAS_SECRET_LEN + 1];
+};
+
+/* Wider rules for a stated time. CAS-13 */
+struct cas_emergency {
+    uint64_t until_s; /* 0: there is none */
+    char reason[CAS_REASON_LEN + 1];
+    struct attest_policy evidence[CAS_ROLES_N]; /* no section is given if the role has none */
+};
+
+#define CAS_BACKUP_CLIENT "backup"
+
+struct cas_backup_rules {
+    uint32_t every_s; /* 0: none are scheduled */
+    uint32_t keep;
+    char folder[CAS_BACKUP_TEXT_LEN + 1], command[CAS_BACKUP_TEXT_LEN + 1]; /* one may be empty */
+};
+
+struct cas_policy {
+    uint64_t version;       /* of the owner's policy: only grows */
+    uint32_t certificate_s; /* lifetime of certificates */
+    uint32_t level;         /* the lowest at which every CAS can read its text, LVL-8 */
+    struct attest_roots software_roots;
+    struct cluster cluster; /* C(1) at founding; id, name and limits for ever */
+    struct cas_role role[CAS_ROLES_N];
+    struct cas_backup_rules backup;
+    bool is_durable;
+    uint32_t flush_ms; /* 0: synchronous */
+    struct cas_emergency emergency;
+    uint32_t clients_n, secrets_n;
+    struct cas_client client[CAS_CLIENTS_MAX];
+    struct cas_secret secret[CAS_SECRETS_MAX];
+    struct gateway_users gateway; /* GW-16 */
+    char gateway_text[GATEWAY_TEXT_MAX + 1];
+};
+
+/* A policy is large: *ret is a block of OpenSSL's heap that cas_policy_free wipes and frees.
+ * MALFORMED; *why names line, key, what was found and what is permitted. */
+RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why);
+void cas_policy_free(struct cas_policy *p); /* NULL is allowed */
+
+/* CAS-13: the emergency rules that are in force for such evidence at this time, or NULL. */
+const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
+                                                 enum cas_role_kind role, enum attest_kind kind,
+                                                 uint64_t now_s);
+
+/* CAS-38: may this name have a client's certificate? *ret is what it may do. */
+bool cas_policy_client(const struct cas_policy *p, const char *name, struct access *ret);
+
+/* The strictest rules that were ever in force. Their `products` are all that were ever accepted,
+ * so none means that the role never accepted the kind. */
+struct cas_strictest {
+    struct attest_tcb_rules of[CAS_ROLES_N][ATTEST_KINDS_N];
+};
+
+/* This policy is in force from now on. */
+void cas_strictest_take(struct cas_strictest *s, const struct cas_policy *p);
+
+struct cas_succession {
+    const struct cas_policy *now, *next;
+    const struct cas_strictest *strictest;
+    const char *new_evidence; /* kinds that the owner says are new, "snp,tdx"; NULL: none */
+};
+/* CAS-12: may `next` follow? A greater version of the same cluster, no rule about the TCB weaker
+ * than it ever was, and no kind of evidence that was never accepted for the role unless it is
+ * named. POLICY; *why names the rule. `ret_new` lists what is new, "snp for replica": empty:
+ * nothing. */
+RESULT cas_policy_succeeds(const struct cas_succession *s,
+                           char ret_new[static CAS_NEW_EVIDENCE_LEN], struct explain *why);
+
+const char *cas_role_name(enum cas_role_kind role);
+bool cas_role_parse(const char *name, enum cas_role_kind *ret);
+
+#endif

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/cas/policy/cas_policy_backup.h"
+
+#include <stdlib.h>
+
+enum { KEEP_DEFAULT = 7, KEEP_MAX = 10000 };
+
+#define TEXT(key, flags)                                                                           \
+    CYAML_FIELD_STRING_PTR(#key, CYAML_FLAG_POINTER | (flags), struct raw_backup, key, 0,          \
+                           CYAML_UNLIMITED)
+
+const cyaml_schema_field_t cas_backup_fields[] = {
+    TEXT(folder, CYAML_FLAG_OPTIONAL),
+    TEXT(command, CYAML_FLAG_OPTIONAL),
+    TEXT(every, 0),
+    TEXT(keep, CYAML_FLAG_OPTIONAL),
+    CYAML_FIELD_END,
+};
+
+static enum err get_text(const struct schema *s, const char *key, const char *text,
+                         char to[static CAS_BACKUP_TEXT_LEN + 1])
+{
+    if (text == NULL) {
+        return OK;
+    }
+    if (text[0] == '\0' || strlen(text) > CAS_BACKUP_TEXT_LEN) {
+        return schema_refuse(s, key, text, "1 to 1024 bytes");
+    }
+    memcpy(to, text, strlen(text) + 1);
+    return OK;
+}
+
+RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
+                             struct cas_policy *to)
+{
+    struct cas_backup_rules *b = &to->backup;
+
+    if (raw == NULL) {
+        return OK;
+    }
+    if (raw->folder == NULL && raw->command == NULL) {
+        return schema_refuse(s, "backup", "no destination", "folder, command or both");
+    }
+    if (raw->folder == NULL && raw->keep != NULL) {
+        return schema_refuse(s, "keep", raw->keep, "only with a folder");
+    }
+    if (!cas_policy_read_time(raw->every, &b->every_s)) {
+        return schema_refuse(s, "every", raw->every, "10s to 366d: a number and s, m, h or d");
+    }
+    if (!cas_policy_client(to, CAS_BACKUP_CLIENT, &(struct access){0})) {
+        return schema_refuse(s, "clients", "no client " CAS_BACKUP_CLIENT,
+                             "a list that has it: scheduled backups use that name");
+    }
+    TRY(get_text(s, "folder", raw->folder, b->folder));
+    TRY(get_text(s, "command", raw->command, b->command));
+    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    b->keep = raw->folder == NULL ? 0 : KEEP_DEFAULT;
+    return schema_get_u32(s, &(struct schema_number){"keep", raw->keep, 1, KEEP_MAX, false},
+                          &b->keep);
+}
+
+static bool read_interval(const char *text, uint32_t *ret_ms)
+{
+    size_t digits = strspn(text, "0123456789");
+    bool in_seconds = strcmp(text + digits, "s") == 0;
+
+    if (digits == 0 || digits > 4 ||
+        (!in_seconds && strcmp(text + digits, "ms") != 0 && strcmp(text, "0") != 0)) {
+        return false;
+    }
+    *ret_ms = (uint32_t)strtoul(text, NULL, 10) * (in_seconds ? 1000 : 1);
+    return *ret_ms == 0 || (*ret_ms >= CAS_FLUSH_MIN_MS && *ret_ms <= CAS_FLUSH_MAX_MS);
+}
+
+RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                              struct cas_policy *to)
+{
+    to->flush_ms = CAS_FLUSH_MAX_MS;
+    if (durable == NULL) {
+        return interval == NULL
+                   ? OK
+                   : schema_refuse(s, "flush_interval", interval, "only beside `durable`");
+    }
+    to->is_durable = strcmp(durable, "yes") == 0 || strcmp(durable, "true") == 0;
+    if (!to->is_durable && strcmp(durable, "no") != 0 && strcmp(durable, "false") != 0) {
+        return schema_refuse(s, "durable", durable, "yes or no");
+    }
+    if (interval != NULL && !read_interval(interval, &to->flush_ms)) {
+        return schema_refuse(s, "flush_interval", interval, "0, or 100ms to 1s");
+    }
+    to->level = to->level < LEVEL_0_2 ? LEVEL_0_2 : to->level;
+    return OK;
+}

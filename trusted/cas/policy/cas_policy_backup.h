@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_POLICY_CAS_POLICY_BACKUP_H
+#define TRUSTED_CAS_POLICY_CAS_POLICY_BACKUP_H
+
+/* The keys `backup`, `durable` and `flush_interval` of the policy, for cas_policy.c. */
+
+#include "trusted/cas/policy/cas_policy.h"
+#include "trusted/config/schema.h"
+
+struct raw_backup {
+    char *folder, *command, *every, *keep;
+};
+extern const cyaml_schema_field_t cas_backup_fields[];
+
+/* After the clients were read. `raw` may be NULL. MALFORMED */
+RESULT cas_policy_get_backup(const struct schema *s, const struct raw_backup *raw,
+                             struct cas_policy *to);
+/* Either text may be NULL. MALFORMED */
+RESULT cas_policy_get_durable(const struct schema *s, const char *durable, const char *interval,
+                              struct cas_policy *to);
+/* "24h", "30d", "90s": from 10 seconds to 366 days. */
+bool cas_policy_read_time(const char *text, uint32_t *ret_s);
+
+#endif

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the CAS lays by for its own recovery: the pack (QRM-20), and a capsule with each node
+ * (QRM-21). */
+#include "trusted/cas/cas_internal.h"
+
+#include "trusted/cas/recovery/cas_pack.h"
+
+#include <stdlib.h>
+
+const json_t *cas_pack(const struct cas *c)
+{
+    return c->pack;
+}
+
+bool cas_may_share_root(struct cas_turn *t)
+{
+    if (t->c->self.hides_root) {
+        cas_refuse(t, 409, "POLICY",
+                   "this state was founded by release 0.1 under a key of the processor, which "
+                   "must not leave it; restore a backup into a new cluster instead");
+    }
+    return !t->c->self.hides_root;
+}
+
+void cas_on_holders(struct cas_turn *t)
+{
+    uint32_t need = cas_number(t->body, "need");
+    struct explain why;
+    struct cas_batch b;
+    json_t *pack = NULL;
+    const char *pem;
+
+    if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL) {
+        return;
+    }
+    if (cas_pack_make(cas_store_key(t->c->store), pem, need, &pack, &why) != OK) {
+        cas_refuse(t, 400, "USAGE", "%s", why.text);
+        return;
+    }
+    cas_batch_start(t->c, &b);
+    cas_batch_put(&b, "meta", "pack", json_incref(pack));
+    cas_batch_audit(&b, t->r->now_s, "holders", "owner", "%u of %zu recovery keys open the state",
+                    need, json_array_size(json_object_get(pack, "holders")));
+    if (cas_commit(t, &b)) {
+        json_decref(t->c->pack);
+        t->c->pack = json_incref(pack);
+        cas_on_health(t);
+    }
+    json_decref(pack);
+}
+
+RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
+{
+    json_t *core = json_pack("{s:I,s:{}}", "version", (json_int_t)cas_store_version(store), "rows");
+    enum err err;
+
+    explain(why, "out of memory");
+    err = cas_store_read_core(store, cas_annex_enter, json_object_get(core, "rows"), why);
+    if (err != OK) {
+        json_decref(core);
+        return err;
+    }
+    *ret = core;
+    return OK;
+}
+
+void cas_capsule_attach(struct cas_turn *t)
+{
+    const char *at = strstr(t->r->query, "capsule=");
+    struct cas *c = t->c;
+    uint64_t version = cas_store_version(c->store);
+    struct explain why;
+    json_t *core = NULL;
+
+    if (at == NULL || strtoull(at + strlen("capsule="), NULL, 10) == version ||
+        !(t->has_name || t->is_late) || t->name.role != ROLE_REPLICA ||
+        cas_find_claim(c, t->name.incarnation) == NULL || c->cluster.level < LEVEL_0_2) {
+        return;
+    }
+    if (cas_json_u64(c->capsule, "version") != version &&
+        cas_core_read(c->store, &core, &why) == OK) {
+        json_decref(c->capsule);
+        c->capsule = json_pack("{s:I,s:O*,s:o}", "version", (json_int_t)version, "pack", c->pack,
+                               "box", cas_box_seal(cas_store_key(c->store), "capsule", core));
+        json_decref(core);
+    }
+    (void)json_object_set(t->to->body, "capsule", c->capsule);
+}
