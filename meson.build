@@ -91,6 +91,7 @@ programs = {}
 # In the order of dependency: docs/internals/architecture.md draws it, scripts/layers.toml enforces it.
 # First libavocado and what it links; without the server these archives are built only on demand.
 subdir('common')
+subdir('os')
 subdir('trusted/mem')
 subdir('trusted/crypto')
 subdir('trusted/wire')
@@ -103,7 +104,6 @@ subdir('trusted/attest')
 subdir('trusted/evidence')
 subdir('trusted/https')
 subdir('boundary')
-subdir('os')
 subdir('host/shm')
 subdir('client')
 if not server

@@ -66,7 +66,7 @@ fs = import('fs')
 avocado_map = meson.current_source_dir() / 'avocado.map'
 avocado_rooms = [client_lib, client_core_lib, udp_batch_lib, shm_lib, boundary_lib,
     control_lib, config_lib, rpc_lib, access_lib, wire_lib, crypto_lib,
-    https_core_lib, pki_lib, mem_lib, common_lib, check_lib]
+    https_core_lib, pki_lib, mem_lib, os_core_lib, common_lib, check_lib]
 avocado_needs = [openssl, cyaml, yaml, ipsec_mb, threads]
 if login
     avocado_needs += jansson

@@ -1,3 +1,7 @@
+# The part that libavocado links, too.
+os_core_lib = static_library('os_core', 'address.c', 'replace.c', build_by_default: server, include_directories: root)
+os_core_dep = declare_dependency(link_with: os_core_lib, include_directories: root)
+
 # What every program needs of the operating system. It depends on libc alone.
 os_lib = static_library('os', files(
     'begin.c',
@@ -8,7 +12,7 @@ os_lib = static_library('os', files(
     'quota.c',
     'slurp.c',
 ), build_by_default: server, include_directories: root)
-os_dep = declare_dependency(link_with: os_lib, include_directories: root)
+os_dep = declare_dependency(link_with: os_lib, dependencies: os_core_dep)
 
 # libavocado links this, too.
 udp_batch_lib = static_library('udp_batch', 'net/udp_batch.c', build_by_default: server, include_directories: root)

@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/slurp.h"
 
+#include "os/replace.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    FIRST_CHUNK = 4096,
-    PATH_LEN_MAX = 512,
-};
+enum { FIRST_CHUNK = 4096 };
 
 /* Room for at least one more byte beyond n, doubling; false when there is no memory. */
 static bool grow(uint8_t **p, size_t n, size_t *cap)
@@ -91,53 +87,7 @@ enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret,
     return result;
 }
 
-static bool write_all(int fd, const uint8_t *p, size_t n)
-{
-    while (n > 0) {
-        ssize_t done = write(fd, p, n);
-
-        if (done < 0 && errno == EINTR) {
-            continue;
-        }
-        if (done <= 0) {
-            return false;
-        }
-        p += done;
-        n -= (size_t)done;
-    }
-    return true;
-}
-
 bool spit_at(const struct spit *how, const char *path, const void *p, size_t n)
 {
-    char temporary[PATH_LEN_MAX];
-    const char *target = path;
-    bool ok;
-    int fd, saved;
-
-    if (how->may_replace) {
-        if ((size_t)snprintf(temporary, sizeof(temporary), "%s.new", path) >= sizeof(temporary)) {
-            errno = ENAMETOOLONG;
-            return false;
-        }
-        (void)unlinkat(how->dir, temporary, 0); /* of a run that was interrupted */
-        target = temporary;
-    }
-    fd = openat(how->dir, target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, how->mode);
-    if (fd < 0) {
-        return false;
-    }
-    /* The umask may have taken bits of the mode away, never added any. */
-    ok = write_all(fd, p, n) && fsync(fd) == 0;
-    saved = errno;
-    ok = close(fd) == 0 && ok;
-    if (ok && how->may_replace) {
-        ok = renameat(how->dir, temporary, how->dir, path) == 0;
-        saved = errno;
-    }
-    if (!ok) {
-        (void)unlinkat(how->dir, target, 0);
-        errno = saved;
-    }
-    return ok;
+    return replace_file(how->dir, path, how->mode | (how->may_replace ? 0 : REPLACE_NEVER), p, n);
 }

@@ -23,8 +23,7 @@ enum slurp_result slurp_first(int fd, size_t max, uint8_t **ret, size_t *ret_n, 
 /* The same of a file below the folder `dir` (AT_FDCWD: a plain path). */
 enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret, size_t *ret_n);
 
-/* Creates `path` below `dir` with exactly these bytes and this mode, on disk when it returns true.
- * Must not exist unless `may_replace`; then the file is never seen half-written. */
+/* replace_file of os/replace.h, which new code calls. */
 struct spit {
     int dir;
     mode_t mode;

@@ -8,4 +8,4 @@ collateral_lib = static_library('collateral', files(
     'collateral_set.c',
     'vendor_http.c',
 ), include_directories: root, dependencies: [evidence_dep, curl_headers, dl, threads])
-collateral_dep = declare_dependency(link_with: collateral_lib, dependencies: [evidence_dep, dl, threads])
+collateral_dep = declare_dependency(link_with: collateral_lib, dependencies: [evidence_dep, os_core_dep, dl, threads])
