@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The reference pages list exactly the keys and routes that the code has, and their examples parse.
+
+usage: test_reference.py AVOCADO
+"""
+
+import re
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent.parent
+REPORT = ROOT / "tests/attest/data/snp/virtee-milan-v2"
+
+
+def page(name):
+    return (ROOT / "docs/reference" / name).read_text()
+
+
+def schema_keys(*patterns):
+    """The keys in libcyaml's tables of fields, and in the macros that stand for several fields."""
+    keys = set()
+    for path in (path for pattern in patterns for path in ROOT.glob(pattern)):
+        text = path.read_text().replace("\\\n", "")
+        tables = re.findall(r"cyaml_schema_field_t \w+\[\] = \{(.*?)\};", text, re.S)
+        tables += re.findall(r"^#define \w+_(?:FIELDS|MINIMUMS) (.*)", text, re.M)
+        for macro, arguments in re.findall(r"\b([A-Z_]+)\(([^()]*)", "".join(tables)):
+            key = (re.search(r'"(\w+)"', arguments) or re.match(r"\s*(\w+)", arguments))[1]
+            keys.add(key + "_min" if macro == "MINIMUM" else key)
+    return keys
+
+
+def documented_keys(text):
+    """What stands in backticks in the first column of the tables."""
+    return set(re.findall(r"`(\w+)`", "".join(re.findall(r"^\|([^|]*)\|", text, re.M))))
+
+
+def examples(name):
+    return re.findall(r"```yaml\n(.*?)```", page(name), re.S)
+
+
+class Keys(unittest.TestCase):
+    def test_policy(self):
+        # The blocks have parsers of their own, so a key of one does not count for another.
+        rest = page("policy.md")
+        for heading, sources in (("Gateway", "trusted/config/gateway*.c"), ("Evidence", "trusted/attest/*.c")):
+            section = re.search(rf"^## {heading}\n.*?(?=^## )", rest, re.M | re.S)[0]
+            self.assertEqual(schema_keys(sources), documented_keys(section), heading)
+            rest = rest.replace(section, "")
+        self.assertEqual(schema_keys("trusted/cas/policy/*.c"), documented_keys(rest))
+
+    def test_configuration(self):
+        self.assertEqual(schema_keys("trusted/config/cluster*.c"), documented_keys(page("configuration.md")))
+
+
+class Examples(unittest.TestCase):
+    def explain(self, policy):
+        with tempfile.NamedTemporaryFile("w") as file:
+            file.write(policy)
+            file.flush()
+            return subprocess.run([AVOCADO, "policy", "explain", file.name, "--kind", "snp", "--collateral", REPORT,
+                                   "--evidence", REPORT / "report.bin"], capture_output=True, text=True)
+
+    def test_they_parse(self):
+        whole, *others = examples("policy.md")
+        policies = [whole] + [text if text.startswith("version:") else whole + text for text in others]
+        for text in examples("configuration.md"):
+            policies.append(re.sub(r"(?<=^configuration: \|\n)(  .*\n)+", textwrap.indent(text, "  "), whole, flags=re.M))
+        self.assertGreaterEqual(len(set(policies)), 4)
+        for policy in policies:
+            done = self.explain(policy)
+            self.assertEqual(done.returncode, 5, policy + done.stderr)  # read, and the sample report is refused
+
+    def test_a_mistake_would_show(self):
+        self.assertEqual(self.explain(examples("policy.md")[0] + "durabel: yes\n").returncode, 2)
+
+
+if __name__ == "__main__":
+    AVOCADO = sys.argv.pop(1)
+    unittest.main()
