@@ -35,10 +35,13 @@ struct cli {
     bool json, help;
 };
 
+enum cli_group { CLI_DATA, CLI_CLUSTER, CLI_ACCESS, CLI_BACKUP, CLI_ATTESTATION, CLI_GROUPS };
+
 struct cli_command {
+    enum cli_group group;
     const char *name;
     const char *synopsis; /* operands and options of the first line of its help */
-    const char *summary;  /* one line */
+    const char *summary;  /* its first sentence is its line in `avocado --help` */
     int (*run)(struct cli *c, int argc, char **argv);
 };
 

@@ -1,174 +1,176 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The command line of Avocado: founds and stops clusters on this machine, and reads and writes keys
+ * The command line of Avocado: starts and stops clusters on this machine, and reads and writes keys
  * of any cluster that a client.yaml describes. Options of the program may stand before or after the
  * command. docs/reference/man/avocado.1
  */
 #include "admin/cli.h"
+#include "cli/help.h"
 
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
+/* Within a group, the commands that are used most come first. */
 const struct cli_command cli_commands[] = {
-    {"up", "[--dir D] [--nodes N] [OPTION...]",
-     "Starts a cluster of N replicas on this machine, in software mode: NOT PROTECTED.", cmd_up},
-    {"init", "--listen HOST:PORT [--dir D] [OPTION...]",
-     "Begins a cluster of several machines: starts its CAS here. NOT PROTECTED without --accept.",
-     cmd_init},
-    {"join", "HOST:PORT --invite FILE|TEXT [--dir D] [OPTION...]",
-     "Makes this machine a node of the cluster whose CAS is at HOST:PORT.", cmd_join},
-    {"login", "HOST:PORT --invite FILE|TEXT [--out client.yaml] [--client NAME]",
-     "Gets a client its key and a certificate, which then renews itself.", cmd_login},
-    {"invite", "[new | list | revoke ID] [OPTION...]",
-     "Makes, shows or ends the invites with which machines join and clients log in.", cmd_invite},
-    {"quorum", "[remove HOST:PORT | keys FILE [--need M]] [OPTION...]",
-     "Shows the members of the CAS, removes one, or names the keys that recover it.", cmd_quorum},
-    {"recover", "[HOST:PORT --code TEXT] [--key FILE,...] [OPTION...]",
-     "Brings a lost CAS back from the living nodes, with all data and identities.", cmd_recover},
-    {"down", "[--dir D]",
-     "Stops the cluster in D. Its data is in the replicas' memory and ends "
-     "with them, unless it is durable. "
-     "In a folder of 'init' or 'join' it stops this machine's part.",
-     cmd_down},
-    {"restart", "[--dir D]",
-     "Restarts the nodes of the cluster in D one after the other while it serves; nothing is lost.",
-     cmd_restart},
-    {"upgrade", "[--dir D] --to FOLDER [--hold] | --back | --finish",
-     "Exchanges the programs of the cluster in D node by node while it serves; nothing is lost.",
-     cmd_upgrade},
-    {"status", "[--dir D | --cluster FILE]",
+    {CLI_DATA, "put", "[--key-hex] KEY VALUE | KEY - | --value-file FILE KEY",
+     "Writes a value, which expires if --ttl is given. '-' reads the value from standard input.",
+     cmd_put},
+    {CLI_DATA, "get", "[--key-hex] KEY",
+     "Prints a value. It comes byte for byte; a newline is added only on a terminal.", cmd_get},
+    {CLI_DATA, "del", "[--key-hex] KEY... | --prefix P --yes",
+     "Deletes keys, or all that begin with a prefix. Also succeeds when there is none.", cmd_del},
+    {CLI_DATA, "scan",
+     "[START [END]] [--prefix P] [--limit N] [--reverse] [--values] [--cursor C] [--snapshot]",
+     "Lists keys in bytewise order. The range is from START up to, but not, END.", cmd_scan},
+    {CLI_DATA, "stat", "[--key-hex] KEY",
+     "Shows the version, the length and the time to live of a key.", cmd_stat},
+    {CLI_DATA, "expire", "[--key-hex] KEY TIME | KEY never",
+     "Sets or removes the time to live of a key. TIME is like 30s, 10m or 7d.", cmd_expire},
+    {CLI_DATA, "incr", "[--key-hex] KEY [N]",
+     "Adds to a number and prints the sum. N is 1 unless given, and may be negative.", cmd_rmw},
+    {CLI_DATA, "cas", "[--key-hex] KEY OLD NEW",
+     "Writes a value if the key holds the expected one (compare-and-set). Else nothing is done, "
+     "and the exit code is 1.",
+     cmd_rmw},
+    {CLI_DATA, "putnx", "[--key-hex] KEY VALUE",
+     "Writes a value if the key has none. Else the exit code is 1.", cmd_rmw},
+    {CLI_DATA, "append", "[--key-hex] KEY VALUE", "Appends to a value and prints the new length.",
+     cmd_rmw},
+    {CLI_DATA, "getset", "[--key-hex] KEY VALUE",
+     "Writes a value and prints the one before, if any.", cmd_rmw},
+    {CLI_DATA, "delif", "[--key-hex] KEY OLD",
+     "Deletes a key if it holds the expected value. Else the exit code is 1.", cmd_rmw},
+    {CLI_DATA, "mget", "[--key-hex] KEY...",
+     "Reads several keys. Prints KEY<tab>VALUE for every key that there is.", cmd_mget},
+    {CLI_DATA, "mput", "[--key-hex] KEY VALUE [KEY VALUE]...",
+     "Writes several keys, each by itself. All, some or none may succeed; see 'txn'.", cmd_mput},
+    {CLI_DATA, "txn", "[FILE]",
+     "Runs several commands as one transaction. They are the lines of FILE or standard input: "
+     "get KEY, put KEY VALUE, del KEY, incr KEY [N], scan PREFIX, expect KEY VALUE, "
+     "expect-absent KEY. Exit code 1 if an expectation fails: nothing was done.",
+     cmd_txn},
+    {CLI_CLUSTER, "up", "[--dir D] [--nodes N] [OPTION...]",
+     "Starts a cluster on this machine, in software mode: NOT PROTECTED.", cmd_up},
+    {CLI_CLUSTER, "status", "[--dir D | --cluster FILE]",
      "Shows every node. Exit code 0 if a majority is up, else 3.", cmd_status},
-    {"ready", "[--dir D]",
-     "Tells a probe whether this machine's node may vote: exit code 0, else 3.", cmd_ready},
-    {"top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
-     "Shows load, latency, memory and alarms of every node, live in the terminal.", cmd_top},
-    {"console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",
+    {CLI_CLUSTER, "down", "[--dir D]",
+     "Stops the cluster, and ends its data unless it is durable. In a folder of 'init' or 'join' "
+     "it stops this machine's part.",
+     cmd_down},
+    {CLI_CLUSTER, "init", "--listen HOST:PORT [--dir D] [OPTION...]",
+     "Begins a cluster of machines: NOT PROTECTED without --accept. Starts its configuration and "
+     "attestation service (CAS) here.",
+     cmd_init},
+    {CLI_CLUSTER, "join", "HOST:PORT --invite FILE|TEXT [--dir D] [OPTION...]",
+     "Makes this machine a node of a cluster. HOST:PORT is where its CAS is.", cmd_join},
+    {CLI_CLUSTER, "top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
+     "Shows load, latency, memory and alarms, live in the terminal.", cmd_top},
+    {CLI_CLUSTER, "console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",
      "Serves a page on loopback with the live state of the cluster.", cmd_console},
-    {"member",
+    {CLI_CLUSTER, "member",
      "list | add [N] | remove N | replace N [BY] | factor R | lost N | "
      "replace-after SECONDS | accept-loss",
-     "Shows or changes who belongs to the cluster in --dir, while it serves.", cmd_member},
-    {"policy", "new [SW] | show | edit | set FILE | revoke CLIENT | audit | explain FILE",
-     "Shows or replaces the rules of the CAS of the cluster in --dir; revokes; shows what was "
-     "done; explains which rules evidence meets.",
+     "Lists, adds, removes or replaces nodes while the cluster serves.", cmd_member},
+    {CLI_CLUSTER, "quorum", "[remove HOST:PORT | keys FILE [--need M]] [OPTION...]",
+     "Shows or removes members of the CAS, or names its recovery keys.", cmd_quorum},
+    {CLI_CLUSTER, "restart", "[--dir D]",
+     "Restarts the nodes one by one while the cluster serves. Nothing is lost.", cmd_restart},
+    {CLI_CLUSTER, "upgrade", "[--dir D] --to FOLDER [--hold] | --back | --finish",
+     "Exchanges the programs node by node while the cluster serves. Nothing is lost.", cmd_upgrade},
+    {CLI_CLUSTER, "ready", "[--dir D]",
+     "Tells a probe whether this machine's node may vote. Exit code 0 if so, else 3.", cmd_ready},
+    {CLI_CLUSTER, "supervise", "[--dir D] [--restart yes|no]",
+     "Keeps this machine's processes running; 'up' starts it.", cmd_supervise},
+    {CLI_ACCESS, "login", "HOST:PORT --invite FILE|TEXT [--out client.yaml] [--client NAME]",
+     "Gets a client its key and a certificate, which then renews itself.", cmd_login},
+    {CLI_ACCESS, "invite", "[new | list | revoke ID] [OPTION...]",
+     "Makes, lists or revokes invites for machines and clients.", cmd_invite},
+    {CLI_ACCESS, "policy",
+     "new [SW] | show | edit | set FILE | revoke CLIENT | audit | explain FILE",
+     "Shows or changes the policy, revokes clients, prints the audit log. 'explain' tells which "
+     "of its rules some evidence meets.",
      cmd_policy},
-    {"verify", "CAS_ADDRESS --measurement HEX | --policy FILE | --ca FILE [--out client.yaml]",
-     "Is this the CAS of a cluster that runs what we want? Stores its CA and a client's identity.",
-     cmd_verify},
-    {"renew", "[--cluster FILE | --dir D] [--cas HOST:PORT]",
-     "Gets a new key and certificate for the client in client.yaml, before the present one ends.",
+    {CLI_ACCESS, "renew", "[--cluster FILE | --dir D] [--cas HOST:PORT]",
+     "Gets a client a new key and certificate. The present certificate in client.yaml must not "
+     "have ended.",
      cmd_renew},
-    {"supervise", "[--dir D] [--restart yes|no]",
-     "Keeps the members of a cluster on this machine running; 'up' starts it.", cmd_supervise},
-    {"put", "[--key-hex] KEY VALUE | KEY - | --value-file FILE KEY",
-     "Writes a value; '-' reads it from standard input. With --ttl the key expires.", cmd_put},
-    {"get", "[--key-hex] KEY",
-     "Prints the value, byte for byte; a newline is added only on a terminal.", cmd_get},
-    {"del", "[--key-hex] KEY... | --prefix P --yes",
-     "Deletes keys, or all that begin with P; also succeeds when there is none.", cmd_del},
-    {"stat", "[--key-hex] KEY", "Shows the version, the length and the time to live of a key.",
-     cmd_stat},
-    {"expire", "[--key-hex] KEY TIME | KEY never",
-     "Lets a key expire after TIME (30s, 10m, 7d), or makes it last.", cmd_expire},
-    {"cas", "[--key-hex] KEY OLD NEW",
-     "Writes NEW if the key holds OLD. Exit code 1 if it does not: nothing was done.", cmd_rmw},
-    {"putnx", "[--key-hex] KEY VALUE", "Writes the value if there is none; else exit code 1.",
-     cmd_rmw},
-    {"incr", "[--key-hex] KEY [N]", "Adds N (1; may be negative) and prints the sum.", cmd_rmw},
-    {"append", "[--key-hex] KEY VALUE", "Writes behind the value; prints the new length.", cmd_rmw},
-    {"getset", "[--key-hex] KEY VALUE", "Writes the value and prints the one before, if any.",
-     cmd_rmw},
-    {"delif", "[--key-hex] KEY OLD", "Deletes the key if it holds OLD; else exit code 1.", cmd_rmw},
-    {"mget", "[--key-hex] KEY...", "Prints KEY<tab>VALUE for every key that there is.", cmd_mget},
-    {"mput", "[--key-hex] KEY VALUE [KEY VALUE]...",
-     "Writes several keys, each by itself: all, some or none may succeed. See 'txn'.", cmd_mput},
-    {"txn", "[FILE]",
-     "Runs the lines of FILE or standard input as one transaction: get KEY, put KEY VALUE, "
-     "del KEY, incr KEY [N], scan PREFIX, expect KEY VALUE, expect-absent KEY. "
-     "Exit code 1 if an expectation fails: nothing was done.",
-     cmd_txn},
-    {"scan",
-     "[START [END]] [--prefix P] [--limit N] [--reverse] [--values] [--cursor C] [--snapshot]",
-     "Prints the keys from START up to, but not, END in bytewise order.", cmd_scan},
-    {"export", "[START [END]] [--prefix P] [--snapshot]",
-     "Prints the keys and values so that 'import' brings back every byte.", cmd_export},
-    {"import", "[--raw] [--coordinator N] FILE",
-     "Writes what 'export' or 'scan --values --json' printed, or lines KEY<tab>VALUE; '-' is "
-     "standard input.",
-     cmd_import},
-    {"check", "[--raw] [--coordinator N] FILE",
-     "Reads every key of such a FILE and compares; exit code 1 if one is missing or differs.",
-     cmd_check},
-    {"backup", "FILE [--since OLD] [--to KEYS] | --verify FILE [--key KEY] | --scheduled D",
-     "Saves all keys while the store serves, sealed for recovery keys; '-' is standard output.",
+    {CLI_BACKUP, "backup",
+     "FILE [--since OLD] [--to KEYS] | --verify FILE [--key KEY] | --scheduled D",
+     "Saves all keys, encrypted, while the cluster serves. The recovery keys open the file; '-' "
+     "is standard output.",
      cmd_backup},
-    {"restore", "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace]",
-     "Checks all of a backup, then writes it into the cluster; '-' is standard input.",
+    {CLI_BACKUP, "restore", "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace]",
+     "Checks all of a backup, then writes it into the cluster. '-' is standard input.",
      cmd_restore},
-    {"attest",
+    {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot]",
+     "Prints keys and values so that 'import' brings back every byte.", cmd_export},
+    {CLI_BACKUP, "import", "[--raw] [--coordinator N] FILE",
+     "Writes what 'export' or 'scan --values --json' printed. It also takes lines KEY<tab>VALUE; "
+     "'-' is standard input.",
+     cmd_import},
+    {CLI_BACKUP, "check", "[--raw] [--coordinator N] FILE",
+     "Compares the cluster with a file that 'import' takes. Exit code 1 if a key is missing or "
+     "differs.",
+     cmd_check},
+    {CLI_BACKUP, "recover", "[HOST:PORT --code TEXT] [--key FILE,...] [OPTION...]",
+     "Brings a lost CAS back from the living nodes. All data and identities stay.", cmd_recover},
+    {CLI_ATTESTATION, "doctor", "[--for software|sgx|snp|tdx]",
+     "Explains what this machine offers, and what each TEE lacks.", cmd_doctor},
+    {CLI_ATTESTATION, "verify",
+     "CAS_ADDRESS --measurement HEX | --policy FILE | --ca FILE [--out client.yaml]",
+     "Checks that a cluster's CAS runs the expected code. Stores its CA and a client's identity.",
+     cmd_verify},
+    {CLI_ATTESTATION, "measure", "FILE...",
+     "Prints the measurements that a policy must name. FILE is a program, the SIGSTRUCT of an "
+     "SGX enclave, or a guest's firmware.",
+     cmd_measure},
+    {CLI_ATTESTATION, "attest",
      "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] "
      "| fetch [SET] --collateral DIR [OPTION...] | list --collateral DIR | found "
      "DIR",
-     "Explains evidence of a TEE, or verifies it offline (exit code 5 if a rule "
-     "fails); fetches the vendors' collateral; makes a root "
-     "of software evidence.",
+     "Explains or verifies evidence of a TEE, and fetches collateral. 'verify' works offline, "
+     "with exit code 5 if a rule fails; 'found' makes a root of software evidence.",
      cmd_attest},
-    {"measure", "FILE...",
-     "Prints what a policy must name for programs, SGX enclaves (SIGSTRUCT files) and guests.",
-     cmd_measure},
-    {"doctor", "[--for software|sgx|snp|tdx]",
-     "Explains what this machine offers, and what is missing for each TEE.", cmd_doctor},
-    {NULL, NULL, NULL, NULL},
+    {0},
 };
 
-static void print_usage(const struct option_spec *specs)
+static int run(struct cli *c, int argc, char **argv)
 {
-    (void)puts("usage: avocado [OPTION...] COMMAND [OPTION...] [OPERAND...]\n");
-    for (const struct cli_command *c = cli_commands; c->name != NULL; c++) {
-        (void)printf("  %-9s ", c->name);
-        print_wrapped(12, c->summary);
-    }
-    (void)puts("\nOptions, before or after the command ('avocado COMMAND --help' shows more):");
-    options_print(specs);
-    (void)putchar('\n');
-    print_wrapped(
-        0, "Exit codes: 0 done, 1 no such key or compare failed, 2 wrong usage, 3 unavailable, "
-           "4 outcome unknown, 5 refused, 6 integrity.");
-}
-
-int main(int argc, char **argv)
-{
-    struct cli c = {0};
     bool version = false;
     struct option_spec specs[CLI_COMMON_OPTIONS + 2] = {0};
     const struct cli_command *command;
     struct option_error why;
-    int rest, code;
+    int rest;
 
-    (void)signal(SIGPIPE, SIG_IGN);
-    specs[cli_common_options(&c, specs)] = (struct option_spec){
+    specs[cli_common_options(c, specs)] = (struct option_spec){
         "version", NULL, "print the version", OPTION_FLAG, &version, 0, 0, NULL};
     if (!options_parse(argc, argv, specs, true, &rest, &why)) {
-        return cli_fail(&c, CLI_USAGE, "USAGE", "%s; see avocado --help", why.text);
+        return cli_fail(c, CLI_USAGE, "USAGE", "%s; see avocado --help", why.text);
     }
     if (version) {
         (void)printf("avocado %s\n", avo_version());
         return CLI_OK;
     }
-    if (c.help || (rest < argc && strcmp(argv[rest], "help") == 0)) {
-        print_usage(specs);
-        return CLI_OK;
+    if (c->help || rest == argc) {
+        help_overview(specs);
+        return c->help ? CLI_OK : CLI_USAGE;
     }
-    if (rest == argc) {
-        print_usage(specs);
-        return CLI_USAGE;
+    if (strcmp(argv[rest], "help") == 0) {
+        return help_command(c, specs, argc - rest, argv + rest);
     }
     command = cli_command_named(argv[rest]);
-    if (command == NULL) {
-        return cli_fail(&c, CLI_USAGE, "USAGE", "no command '%s'; see avocado --help", argv[rest]);
-    }
-    code = command->run(&c, argc - rest, argv + rest);
+    return command == NULL ? help_unknown(c, argc - rest, argv + rest)
+                           : command->run(c, argc - rest, argv + rest);
+}
+
+int main(int argc, char **argv)
+{
+    struct cli c = {0};
+    int code;
+
+    (void)signal(SIGPIPE, SIG_IGN);
+    code = run(&c, argc, argv);
     /* Output that nobody could read must not look like success. */
     if (fflush(stdout) != 0 || ferror(stdout)) {
         cli_error("standard output could not be written");

@@ -20,6 +20,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_restore.c',
     'cmd_up.c',
     'cmd_upgrade.c',
+    'help.c',
     'attest/attest_explain.c',
     'attest/attest_explain_verdict.c',
     'attest/attest_sheet.c',

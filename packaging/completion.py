@@ -92,7 +92,7 @@ def fish(commands: list[Command]) -> str:
 end"""]
     for c in commands:
         start = f"complete -c avocado -n '__avocado_command_is {c.name}'"
-        lines += [f"{start}{'' if c.name else ' -f'} -a {word} -d {shlex.quote(said)}"
+        lines += [f"{start}{' -f' if c.name in ('', 'help') else ''} -a {word} -d {shlex.quote(said)}"
                   for word, said in c.words.items()]
         lines += [f"{start} -l {option[2:]}{' -r' if option in c.valued else ''} -d {shlex.quote(said)}"
                   for option, said in c.options.items()]
@@ -103,6 +103,8 @@ def main() -> None:
     shell, program = sys.argv[1], Path(sys.argv[2]).resolve()
     top = describe(program, "")
     commands = [top] + [describe(program, name) for name in top.words]
+    commands.append(Command("help", dict(top.words), top.options, top.valued))
+    top.words["help"] = "Shows the operands and options of a command"
     print({"bash": bash, "zsh": zsh, "fish": fish}[shell](commands))
 
 
