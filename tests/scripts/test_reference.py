@@ -55,6 +55,13 @@ class Keys(unittest.TestCase):
     def test_configuration(self):
         self.assertEqual(schema_keys("trusted/config/cluster*.c"), documented_keys(page("configuration.md")))
 
+    def test_routes_of_the_cas(self):
+        code = "".join(path.read_text() for folder in ("trusted/cas", "daemons/cas")
+                       for path in (ROOT / folder).rglob("*.[ch]"))
+        documented = set(re.findall(r"`(GET|POST) (/v1/[\w-]+)`", page("cas-api.md")))
+        self.assertEqual(set(re.findall(r'"(/v1/[\w-]+)"', code)), {path for _, path in documented})
+        self.assertLessEqual(set(re.findall(r'"(GET|POST)", "(/v1/[\w-]+)"', code)), documented)
+
 
 class Examples(unittest.TestCase):
     def explain(self, policy):
