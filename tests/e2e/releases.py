@@ -1,25 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Release 0.1 beside this build. scripts/upgrade builds it and says where it is."""
+"""An earlier release beside this build. scripts/upgrade builds it and says where it is."""
 
 import hashlib
 import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import unittest
 from pathlib import Path
 
 from cluster import BUILD, HANG_S, OK, Case, Cluster, run, total
+from gateway import Connection
 
 OLD_SOURCE = Path(os.environ.get("AVOCADO_RELEASE", "/nonexistent"))
 OLD, NEW = OLD_SOURCE / "build", BUILD
+RELEASE = OLD_SOURCE.name.partition("release-")[2]  # empty, unless scripts/upgrade runs the tests
+OLD_LEVEL = {"0.1": 0, "0.2": 1}.get(RELEASE)
 PROGRAMS = ("avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd")
 
 
-def load_tests(loader, tests, pattern):
-    """A module that imports this hook of unittest has tests only under scripts/upgrade."""
-    return tests if "AVOCADO_RELEASE" in os.environ else unittest.TestSuite()
+def only(*releases):
+    """The test or class does not exist for other releases, so that a skip always means a gap."""
+    return lambda test: test if RELEASE in ("", *releases) else None
 
 
 def version(programs):
@@ -30,8 +34,18 @@ def newest_level():
     return int(run("avocadod", "--levels").stdout.split()[1])
 
 
+def install(programs, folder):
+    """Copies that belong to this user alone, as an upgrade of several machines demands."""
+    folder.mkdir(0o755, exist_ok=True)
+    for program in PROGRAMS:
+        (folder / program).unlink(missing_ok=True)
+        shutil.copyfile(programs / program, folder / program)
+        (folder / program).chmod(0o755)
+    return folder
+
+
 class OldCluster(Cluster):
-    """A cluster that release 0.1 starts."""
+    """A cluster that the release starts."""
 
     def __init__(self, *options, programs=OLD, restart=True, **more):
         # Release 0.1 dies on kernels that map secret memory and then cannot supply its pages.
@@ -53,15 +67,16 @@ class OldCluster(Cluster):
     def versions(self):
         return [report.get("version") for report in self.reports()]
 
+    def redis(self):
+        """A connection to the gateway of `--redis`."""
+        port = int((self.dir / "gateway.port").read_text())
+        return Connection(socket.create_connection(("127.0.0.1", port), HANG_S))
+
     def level(self):
         return self.members().get("level", 0)
 
     def copy_of(self, programs, name):
-        folder = self.base / name
-        folder.mkdir()
-        for program in PROGRAMS:
-            shutil.copy(programs / program, folder)
-        return folder
+        return install(programs, self.base / name)
 
 
 class Load:
@@ -83,6 +98,7 @@ class Load:
             assert self.result["interrupted"], "the load ended before what it was to accompany"
 
 
+@unittest.skipUnless(RELEASE, "it needs an earlier release: scripts/upgrade builds one and runs it")
 class ReleaseCase(Case):
     def fill(self, c, programs=OLD):
         """Writes 3,000 records, a few of them longer than a datagram; returns the file with them."""

@@ -1,31 +1,58 @@
 # SPDX-License-Identifier: Apache-2.0
 """What scripts rely on: commands, flags, exit codes, output, and the keys and types of JSON.
 
-A surface maps a command line to a list of facts. That of release 0.1 is recorded in
-surface-0.1.json (scripts/upgrade --record). A later one may have more facts, never fewer.
+A surface maps a command line to a list of facts. That of each release is recorded in
+surface-RELEASE.json (scripts/upgrade --record). A later one may have more facts, never fewer.
 """
 
 import json
 import re
+import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import ROOT, Cluster, run
+from cluster import HANG_S, ROOT, Cluster, run
+from gateway import Connection
 
-RECORD = Path(__file__).with_name("surface-0.1.json")
-PROGRAMS = ("avocado", "avocado-bench", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd")
+RELEASES = ("0.1", "0.2")
+
+# These tables say what each release has added.
+PROGRAMS = {"0.1": "avocado | avocado-bench | avocadod | avocado-cas | avocado-las | avocado-hostd",
+            "0.2": "avocado-gateway"}
 
 # Each runs twice, with and without --json; K stands for a prefix of keys that differs between them.
-DATA_COMMANDS = """\
+DATA_COMMANDS = {"0.1": """\
 put K1 one | get K1 | get K0 | get | put K1 | get --key-hex zz | cas K1 one two | cas K1 one three
 cas K0 a b | putnx K2 5 | putnx K2 6 | incr K2 | incr K2 -10 | incr K1 | append K1 fold | getset K1 new
 getset K3 first | delif K3 other | delif K3 first | mput K4 a K5 b | mput K4 | mget K4 K5 | mget K4 K0
 scan --prefix K | scan K2 K5 --values | scan --prefix K --reverse --limit 2 | scan --cursor nonsense
 del K1 | del K0 | check - | import - | check --coordinator 1 - | nonsense | get --nonsense K1
-get K9 | mget K9 | scan K9 K: --values"""
+get K9 | mget K9 | scan K9 K: --values""", "0.2": """\
+put Ka 1 --if-absent | put Ka 2 --if-absent | put Kb 1 --if-present | put Ka 3 --if-present --ttl 1h
+put Ka 4 --keep-ttl | put Ka 5 --ttl soon | put Ka 5 --if-version 00000000000000010000000100000000 | stat Ka
+stat K0 | expire Ka 2h | expire Ka never | expire K0 1h | del K0 --if-present | txn | txn /nonexistent
+export --prefix Ka | export --prefix Ka --snapshot | del --prefix Ka | del --prefix Ka --yes | get Ka"""}
+
+# With --json, on a cluster that serves. Words in capitals stand for its files.
+OWNER_COMMANDS = {"0.1": """\
+up --dir D | status --dir D | status --cluster CLIENT | member list --dir D | member remove 1 --dir D
+member add --dir D | member accept-loss --dir D | policy show --dir D | policy set POLICY --dir D
+policy set --dir D POLICY | policy revoke somebody --dir D | policy audit --dir D | verify CAS --ca CA
+measure PROGRAM | doctor | status --dir NEW | attest found NEW | attest show QUOTE
+attest verify --kind sgx --evidence QUOTE --collateral COLLATERAL --at 2040-01-01T00:00:00Z""", "0.2": """\
+up --dir D --redis any | quorum --dir D | invite --dir D | invite list --dir D | login CAS --invite INVITE --out LOGIN
+renew --cluster LOGIN | backup FULL --cluster CLIENT | backup FULL --cluster CLIENT --prefix a
+backup SINCE --since FULL --cluster CLIENT | backup --verify SINCE --key KEY --ca CA
+restore SINCE --cluster CLIENT | restore POLICY --cluster CLIENT | upgrade --dir D | ready --dir NEW"""}
 
 # These are there or not by the machine and the moment, and not by the release.
 VARYING = re.compile(r"json: .*(copy_waits_for|\.checks\[\]\.(remedy|hint))")
+
+
+def up_to(release, table):
+    return [line for since, text in table.items() if RELEASES.index(since) <= RELEASES.index(release)
+            for line in re.split(r" \| |\n", text)]
 
 
 def json_facts(value, path=""):
@@ -47,68 +74,98 @@ def facts_of(done):
     return [f"exit {done.returncode}", *sorted(f for f in facts if not VARYING.match(f))]
 
 
-def of_help(programs):
-    def help_of(line):
-        return run(*line.split(), programs=programs).stdout.decode()
+def of_help(programs, release, commands=()):
+    """`commands` are asked for their help even if `avocado --help` does not list them."""
+    def ask(line):
+        done = run(*line.split(), programs=programs)
+        return done.stdout.decode() if done.returncode == 0 else ""
 
-    commands = re.findall(r"^  ([a-z]+) ", help_of("avocado --help"), re.M)
-    lines = [f"{program} --help" for program in PROGRAMS] + [f"avocado {command} --help" for command in commands]
-    found = {line: sorted(set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", help_of(line)))) for line in lines}
-    for command in commands:  # every command takes these two, though its help may not show them
-        line = f"avocado {command} --help"
-        if run("avocado", command, "--cluster", "x", "--timeout", 1, "--help", programs=programs).returncode == 0:
-            found[line] = sorted({*found[line], "--cluster", "--timeout"})
-    found["avocado --help"] += commands
-    found["avocado-bench --help"] += re.findall(r"^  ([a-z]+) ", help_of("avocado-bench --help"), re.M)
+    def flags(line):
+        return set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", ask(line)))
+
+    def listed(program):
+        return re.findall(r"^  ([a-z]+) ", ask(f"{program} --help"), re.M)
+
+    found = {f"{program} --help": sorted(flags(f"{program} --help")) for program in up_to(release, PROGRAMS)}
+    found["avocado-bench --help"] += listed("avocado-bench")
+    for command in commands or listed("avocado"):
+        shown = flags(f"avocado {command} --help")
+        if ask(f"avocado {command} --cluster x --timeout 1 --help"):  # it takes them, though its help may not say so
+            shown |= {"--cluster", "--timeout"}
+        if shown:
+            found[f"avocado {command} --help"] = sorted(shown)
+            found["avocado --help"].append(command)
     return found
 
 
-def of_data_commands(c, programs):
-    found = {}
-    for line in re.split(r" \| |\n", DATA_COMMANDS):
-        plain, as_json = (c.avocado(*options, *line.replace("K", prefix).split(), programs=programs,
-                                    stdin=f"{prefix}9\tC:\\new\n".encode())
-                          for prefix, options in (("plain/", []), ("json/", ["--json"])))
+def of_data_commands(c, programs, release):
+    def play(line, prefix, *options):
+        stdin = "put K7 seven\nincr K8 8\nget K7\nget K0\nscan K7\n" if line == "txn" else "K9\tC:\\new\n"
+        return c.avocado(*options, *line.replace("K", prefix).split(), programs=programs,
+                         stdin=stdin.replace("K", prefix).encode())
+
+    found, lines = {}, up_to(release, DATA_COMMANDS)
+    with ThreadPoolExecutor(2) as pool:
+        runs = pool.map(lambda how: [play(line, *how) for line in lines], (["plain/"], ["json/", "--json"]))
+    for line, plain, as_json in zip(lines, *runs):
         found[f"avocado --json {line}"] = facts_of(as_json)
-        is_prose = line.startswith(("import", "check"))
+        is_prose = line.startswith(("import", "check", "stat", "del --prefix"))
         found[f"avocado {line}"] = [f"exit {plain.returncode}"] + ([] if is_prose else [f"out: {plain.stdout.decode()}"])
     return found
 
 
-def of_owner_commands(c, programs):
+def of_monitoring_and_redis(c, programs):
+    metrics = c.avocado("status", "--metrics", programs=programs).stdout.decode()
+    port = int((c.dir / "gateway.port").read_text())
+    with Connection(socket.create_connection(("127.0.0.1", port), HANG_S)) as redis:
+        return {"metrics": sorted(re.findall(r"^# TYPE (.*)", metrics, re.M)),
+                "Redis commands": sorted(name.decode() for name in redis("COMMAND", "LIST")),
+                "Redis INFO": sorted(re.findall(r"^(\w+):", redis("INFO").decode(), re.M))}
+
+
+def of_owner_commands(c, programs, release):
     sample = ROOT / "tests/attest/data/sgx/oasis-icelake"
     policy = (c.dir / "policy.yaml").read_text().replace("\npolicy: 1", "\npolicy: 2")
     (c.base / "next.yaml").write_text(policy)
     places = {"D": c.dir, "CLIENT": c.yaml, "POLICY": c.base / "next.yaml", "PROGRAM": programs / "avocadod",
               "CAS": (c.dir / "cas/address").read_text().strip(), "CA": c.dir / "ca/ca.crt", "NEW": c.base / "new",
-              "QUOTE": sample / "quote.bin", "COLLATERAL": sample, "HISTORY": c.base / "history"}
+              "QUOTE": sample / "quote.bin", "COLLATERAL": sample, "HISTORY": c.base / "history",
+              "INVITE": run("avocado", "invite", "--dir", c.dir, programs=programs).stdout.decode().strip(),
+              "LOGIN": c.base / "client.yaml", "FULL": c.base / "full", "SINCE": c.base / "since",
+              "KEY": c.dir / "recovery.key"}
     lines = ["avocado-bench --cluster CLIENT --workload mix --seconds 1 --warmup 0 --history HISTORY --rate 1000 --json -"]
-    lines += [f"avocado --json {line}" for line in (
-        "up --dir D", "status --dir D", "status --cluster CLIENT", "member list --dir D", "member remove 1 --dir D",
-        "member add --dir D", "member accept-loss --dir D", "policy show --dir D", "policy set POLICY --dir D",
-        "policy set --dir D POLICY", "policy revoke somebody --dir D", "policy audit --dir D", "verify CAS --ca CA",
-        "measure PROGRAM", "doctor", "status --dir NEW", "attest found NEW", "attest show QUOTE",
-        "attest verify --kind sgx --evidence QUOTE --collateral COLLATERAL --at 2040-01-01T00:00:00Z",
-        "down --dir D", "get a --cluster CLIENT --timeout 100ms")]
+    lines += [f"avocado --json {line}"
+              for line in (*up_to(release, OWNER_COMMANDS), "down --dir D", "get a --cluster CLIENT --timeout 100ms")]
     found = {line: facts_of(run(*(places.get(w, w) for w in line.split()), programs=programs)) for line in lines}
     found["a history"] = sorted(json_facts(json.loads(places["HISTORY"].read_text().splitlines()[0])))
     return found
 
 
-def of_everything(programs):
-    with Cluster("--memory", "huge", programs=programs, restart=True) as c:
-        return {**of_help(programs), **of_data_commands(c, programs), **of_owner_commands(c, programs)}
+def of_everything(programs, release, commands=()):
+    has_gateway = release != "0.1"
+    with ThreadPoolExecutor(1) as beside:
+        helps = beside.submit(of_help, programs, release, commands)
+        with Cluster("--memory", "huge", *(["--redis", "any"] if has_gateway else []), programs=programs,
+                     restart=True) as c:
+            found = {**of_data_commands(c, programs, release),
+                     **(of_monitoring_and_redis(c, programs) if has_gateway else {}),
+                     **of_owner_commands(c, programs, release)}
+        return {**helps.result(), **found}
 
 
-def recorded():
-    return json.loads(RECORD.read_text())
+def record_of(release):
+    return Path(__file__).with_name(f"surface-{release}.json")
 
 
-def broken(found):
+def recorded(release):
+    return json.loads(record_of(release).read_text())
+
+
+def broken(found, release):
     """What the record has of these command lines and `found` has not."""
-    return [f"{line}: {fact}" for line, facts in recorded().items() if line in found
+    return [f"{line}: {fact}" for line, facts in recorded(release).items() if line in found
             for fact in facts if fact not in found[line]]
 
 
 if __name__ == "__main__":
-    RECORD.write_text(json.dumps(of_everything(Path(sys.argv[1])), indent=1) + "\n")
+    record_of(sys.argv[1]).write_text(json.dumps(of_everything(Path(sys.argv[2]), sys.argv[1]), indent=1) + "\n")

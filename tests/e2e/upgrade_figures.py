@@ -11,7 +11,7 @@ import sys
 import time
 
 from cluster import run
-from releases import NEW, Load, OldCluster
+from releases import NEW, RELEASE, Load, OldCluster, newest_level
 
 RATE, SETTLE_S, QUIET_S = 10000, 2, 15
 
@@ -39,8 +39,8 @@ def main(records):
         run("avocado-bench", "--cluster", c.yaml, "--records", records, "--seconds", 0.1, "--warmup", 0,
             timeout=600).check_returncode()
         measure(c, records, "nothing happens")
-        measure(c, records, "upgrade from 0.1", "upgrade", "--to", NEW, "--hold")
-        measure(c, records, "the level rises", "upgrade", "--finish")
+        measure(c, records, f"upgrade from {RELEASE}", "upgrade", "--to", NEW, "--hold")
+        measure(c, records, "the level rises" if c.level() < newest_level() else "it is finished", "upgrade", "--finish")
         measure(c, records, "restart", "restart")
 
 

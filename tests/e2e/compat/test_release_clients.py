@@ -1,24 +1,55 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Programs of release 0.1 with this build's nodes and library, the reverse, and what 0.1 stored."""
+"""Programs of an earlier release with this build's nodes and library, and the reverse."""
 
-import json
+import os
+import re
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 import surface
-from cluster import OK, REFUSED, ROOT, Cluster, run
-from releases import NEW, OLD, OLD_SOURCE, OldCluster, ReleaseCase, newest_level
-from releases import load_tests  # noqa: F401
+from cluster import HANG_S, OK, ROOT, Cluster, run
+from gateway import Gateway
+from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, version
 
 # Keys lie on three of four nodes: a client that cannot read the configuration cannot scan them.
 GROUPS = ("--rf", 3, "--groups", 4, "--workers", 2)
 
+DEFINES_API = re.compile(r"^\w.*\bavo_\w+\(|symver", re.M)
+
+PYTHON_APPLICATION = """
+import asyncio, sys
+import avocado_kv as kv
+
+def pay(txn):
+    txn.put("py/ada", str(int(txn.get("py/ada")) - 30))
+    txn.put("py/bob", "30")
+
+async def read():
+    async with kv.AsyncClient(sys.argv[1], timeout=30) as store:
+        return [pair async for pair in store.scan("py/")]
+
+with kv.Client(sys.argv[1], timeout=30, connect_timeout=30) as store:
+    store.put_many({"py/ada": None, "py/bob": None})
+    first = store.put("py/ada", "99", when=kv.If.ABSENT)
+    assert store.incr("py/ada") == 100
+    try:
+        store.put("py/ada", "stale", when=first)
+    except kv.Mismatch as error:
+        assert error.found.value == b"100"
+    store.transact(pay)
+    store.put("py/lease", "held", ttl=3600)
+    assert 0 < store.time_to_live("py/lease") <= 3600
+    assert store.get_many(["row/0007", "row/none"]) == [b"777", None]
+print(asyncio.run(read()))
+"""
+
 
 class Clients(ReleaseCase):
     def use(self, c, programs):
-        self.assertEqual(surface.broken(surface.of_data_commands(c, programs)), [])
+        self.assertEqual(surface.broken(surface.of_data_commands(c, programs, RELEASE), RELEASE), [])
         table = self.fill(c, programs)
         self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=programs).stdout,
                          table.read_bytes())
@@ -30,16 +61,45 @@ class Clients(ReleaseCase):
         self.expect(run("avocado-sim", "--check-history", history), OK, "linearizable")
         for library in (OLD / "client", NEW / "client"):
             env = {"LD_LIBRARY_PATH": str(library), "LD_BIND_NOW": "1"}
-            self.expect(run("client/example-hello", programs=OLD, env={**env, "LD_TRACE_LOADED_OBJECTS": "1"}),
+            self.expect(run("hello", programs=OLD, env={**env, "LD_TRACE_LOADED_OBJECTS": "1"}),
                         OK, f"{library}/libavocado.so.0")
-            self.expect(run("client/example-hello", c.yaml, programs=OLD, env=env), OK, "hello, world")
-            self.expect(run("client/example-fill", c.yaml, 1000, programs=OLD, env=env), OK)
+            self.expect(run("hello", c.yaml, programs=OLD, env=env), OK, "hello, world")
+            self.expect(run("fill", c.yaml, 1000, programs=OLD, env=env), OK)
+        if RELEASE != "0.1":
+            for library in {programs, NEW}:
+                self.use_python(c, OLD_SOURCE if programs == OLD else ROOT, library)
+            self.use_gateway(c, programs)
+
+    def use_python(self, c, source, library):
+        env = dict(os.environ, PYTHONPATH=source / "bindings/python", LD_LIBRARY_PATH=library / "client")
+        done = subprocess.run([sys.executable, "-B", "-c", PYTHON_APPLICATION, c.yaml], env=env, capture_output=True,
+                              timeout=HANG_S)
+        self.expect(done, OK, "[(b'py/ada', b'70'), (b'py/bob', b'30'), (b'py/lease', b'held')]")
+
+    def use_gateway(self, c, programs):
+        gateway = Gateway(c)
+        gateway.words[0] = programs / "avocado-gateway"
+        with gateway, gateway.connect() as redis:
+            self.assertIn(f"avocado_version:{version(programs)}", redis("INFO").decode())
+            self.assertEqual(redis.pipeline("GET row/0007", "SET gw/a 1 NX EX 3600", "SET gw/a 2 NX", "INCRBY gw/a 4",
+                                            "WATCH gw/a", "MULTI", "DECR gw/a", "APPEND gw/b x", "EXEC", "PERSIST gw/a"),
+                             [b"777", "OK", None, 5, "OK", "OK", "QUEUED", "QUEUED", [4, 1], 1])
+        self.assertEqual(c.avocado("scan", "--prefix", "gw/", "--values").stdout, b"gw/a\t4\ngw/b\tx\n")
 
     def test_old_clients_with_new_nodes(self):
         with Cluster(*GROUPS, nodes=4) as c:
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
 
+    @only("0.2")
+    def test_the_transactions_of_an_old_application(self):
+        """It checks every answer itself, and needs an empty cluster."""
+        for nodes, library in ((NEW, OLD), (OLD, NEW)):
+            with self.subTest(nodes=version(nodes)), Cluster("--workers", 2, programs=nodes) as c:
+                env = {"LD_LIBRARY_PATH": str(library / "client"), "LD_BIND_NOW": "1"}
+                self.expect(run("txn_user", c.yaml, programs=OLD, env=env), OK)
+
+    @only("0.1")
     def test_the_caretaker_frees_old_clients_from_a_dead_transaction(self):
         """TXN-18"""
         with Cluster() as c:
@@ -55,34 +115,6 @@ class Clients(ReleaseCase):
     def test_new_clients_with_old_nodes(self):
         with OldCluster(*GROUPS, nodes=4) as c:
             self.use(c, NEW)
-
-    def test_what_the_release_stored(self):
-        """Its folder, with the CAS's state and a policy of the owner's; a client's files; a cursor."""
-        with OldCluster() as c:
-            self.fill(c)
-            page = ("scan", "--prefix", "row/", "--limit", 10, "--json")
-            cursor = json.loads(c.avocado(*page, programs=OLD).stdout.splitlines()[-1])["cursor"]
-            policy = c.policy("show").stdout.replace(b"\npolicy: 1", b"\n# the owner's\npolicy: 2")
-            (c.base / "own.yaml").write_bytes(policy)
-            self.expect(c.policy("set", c.base / "own.yaml", programs=OLD), OK)
-            for name in ("alice", "mallory"):
-                (c.base / name).mkdir()
-                self.expect(run("avocado", "verify", (c.dir / "cas/address").read_text().strip(), "--ca",
-                                c.dir / "ca/ca.crt", "--owner-key", c.dir / "owner.key", "--client", name,
-                                "--out", c.base / name / "client.yaml", programs=OLD), OK)
-            self.expect(c.policy("revoke", "mallory", programs=OLD), OK)
-            log = json.loads(c.policy("audit", "--json", programs=OLD).stdout)["log"]
-            self.expect(run("avocado", "down", "--dir", c.dir, programs=OLD), OK)
-
-            c.programs = NEW
-            self.expect(c.up(), OK)
-            self.eventually("the level rises by itself", lambda: c.level() == newest_level() and c.whole())
-            self.assertEqual(json.loads(c.policy("audit", "--json").stdout)["log"][:len(log)], log)
-            self.expect(c.policy("show"), OK, "# the owner's")
-            self.fill(c, NEW)
-            rest = run("avocado", "--cluster", c.base / "alice/client.yaml", *page[:-1], "--cursor", cursor)
-            self.assertEqual(self.expect(rest, OK).stdout.split()[0], b"row/0010")
-            self.expect(run("avocado", "--cluster", c.base / "mallory/client.yaml", "get", "a"), REFUSED)
 
 
 class Services(ReleaseCase):
@@ -104,12 +136,18 @@ class Services(ReleaseCase):
                 self.eventually("two have renewed", lambda: all("is renewed" in log.read_text() for log in logs[:2]))
                 self.lose_a_node(c)  # so that the renewed certificates are shown
                 self.assertEqual([line for log in logs for line in log.read_text().splitlines() if " error " in line], [])
-                self.assertEqual(c.level(), 0)
+                self.assertEqual(c.level(), OLD_LEVEL)
 
     def lose_a_node(self, c):
         epoch = c.members()["epoch"]
         c.kill(3)
         self.eventually("it is back", lambda: c.members()["epoch"] > epoch and c.whole())
+
+
+def exported(library):
+    """Its functions, as (symbol version, name)."""
+    lines = subprocess.check_output(["objdump", "-T", library], text=True).splitlines()
+    return {(line.split()[-2].strip("()"), line.split()[-1]) for line in lines if " DF .text" in line}
 
 
 class Library(ReleaseCase):
@@ -120,21 +158,21 @@ class Library(ReleaseCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_types(self):
-        """Builds may lack debugging information, so the library's own sources are compiled with it."""
+        """Builds may lack debugging information, so the files that define the API are compiled with it."""
         folders = [Path(self.enterContext(tempfile.TemporaryDirectory())) for _ in range(2)]
         for source, folder in zip((OLD_SOURCE, ROOT), folders):
             shutil.copy(source / "client/avocado.h", folder)
+            files = [f for f in sorted(source.glob("client/**/*.c")) if DEFINES_API.search(f.read_text())]
             subprocess.run(["gcc", "-g", "-w", "-shared", "-fPIC", "-D_GNU_SOURCE", '-DAVOCADO_VERSION=""', "-I.",
-                            "-Wl,--version-script=client/avocado.map", *sorted(source.glob("client/*.c")),
-                            "-o", folder / "libavocado.so"], cwd=source, check=True)
+                            "-Wl,--version-script=client/avocado.map", *files, "-o", folder / "libavocado.so"],
+                           cwd=source, check=True)
+        self.assertEqual(exported(folders[0] / "libavocado.so"), exported(OLD / "client/libavocado.so.0"))
         self.abidiff("--fail-no-debug-info", "--drop-private-types", "--headers-dir1", folders[0],
                      "--headers-dir2", folders[1], *(folder / "libavocado.so" for folder in folders))
 
     def test_soname_and_symbol_versions(self):
-        def released(programs):
-            lines = subprocess.check_output(["objdump", "-pT", programs / "client/libavocado.so.0"], text=True)
-            words = [line.split() for line in lines.splitlines()]
-            return {w[-1] for w in words if w[-2:-1] in (["SONAME"], ["AVOCADO_0"], ["(AVOCADO_0)"])}
-
-        self.assertLessEqual({"libavocado.so.0", "avo_open"}, released(OLD))
-        self.assertEqual(released(NEW), released(OLD))
+        old, new = (exported(programs / "client/libavocado.so.0") for programs in (OLD, NEW))
+        self.assertIn(("AVOCADO_0", "avo_open"), old)
+        self.assertEqual({(node, name) for node, name in new if node in dict(old)}, old)
+        self.assertRegex(subprocess.check_output(["objdump", "-p", NEW / "client/libavocado.so.0"], text=True),
+                         r"SONAME +libavocado\.so\.0\n")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""avocado upgrade on clusters that release 0.1 started. LVL-3 to LVL-5, LVL-8"""
+"""avocado upgrade on clusters that an earlier release started. LVL-3 to LVL-5, LVL-8"""
 
 import contextlib
 import json
@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, run, total
-from releases import NEW, OLD, PROGRAMS, Load, OldCluster, ReleaseCase, measurement, newest_level, version
-from releases import load_tests  # noqa: F401
+from releases import (NEW, OLD, OLD_LEVEL, RELEASE, Load, OldCluster, ReleaseCase, install, measurement, newest_level,
+                      only, version)
 
 
 class UnderLoad(ReleaseCase):
@@ -38,24 +38,35 @@ class UnderLoad(ReleaseCase):
                 said += piece
             driver.kill()
 
+    def kill_while_node_leaves(self, c, node):
+        log = c.dir / f"log/node-{node}.log"
+        with c.start_upgrade("--to", NEW) as driver:
+            self.eventually("the node leaves", lambda: "stopping on" in log.read_text(), 60)
+            driver.kill()
+
 
 class Roll(UnderLoad):
     def test_forward_back_and_forward(self):
-        with OldCluster() as c:
+        rises = OLD_LEVEL < newest_level()
+        held = f"level {OLD_LEVEL} is held" if rises else f"the level stays at {OLD_LEVEL}"
+        with OldCluster(*([] if RELEASE == "0.1" else ["--redis", "any"])) as c:
             table = self.fill(c)
             self.expect(c.policy("revoke", "before", programs=OLD), OK)
 
             with self.recorded(c, OLD, "mix"):
-                self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 3 ends ... is back", "level 0 is held")
+                self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 3 ends ... is back", held)
             self.expect_release(c, NEW, OLD)
-            self.expect(c.member("list"), OK, "level 0 is held")
-            self.assertFalse(self.offers(c), "the rise would leave offered writes in doubt")
+            self.expect_gateway(c, NEW)
+            if rises:
+                self.expect(c.member("list"), OK, held)
+                self.assertFalse(self.offers(c), "the rise would leave offered writes in doubt")
             self.expect(c.policy("revoke", "between"), OK)
             self.expect(c.avocado("renew"), OK)  # the CAS stores a kind of row that 0.1 does not know
 
             with self.recorded(c, OLD, "rmw"):
                 self.expect(c.upgrade("--back"), OK)
             self.expect_release(c, OLD, NEW)
+            self.expect_gateway(c, OLD)
             self.expect(c.policy("audit", programs=OLD), OK, "before", "between")
             self.expect(c.avocado("check", table, programs=OLD), OK)
 
@@ -65,9 +76,16 @@ class Roll(UnderLoad):
             self.expect_release(c, NEW, OLD)
             self.assertEqual([report["level"] for report in c.reports()], [newest_level()] * 3)
             self.eventually("puts take one round again", lambda: self.offers(c))
-            self.no_way_back(c)
+            if rises:
+                self.no_way_back(c)
             for programs in (OLD, NEW):
                 self.expect(c.avocado("check", table, programs=programs), OK)
+
+    def expect_gateway(self, c, programs):
+        if RELEASE != "0.1":
+            with c.redis() as redis:
+                self.assertIn(f"avocado_version:{version(programs)}", redis("INFO").decode())
+                self.assertEqual(redis("GET", "row/0007"), b"777")
 
     def offers(self, c):
         self.expect(c.avocado("put", "offered", "x"), OK)
@@ -77,7 +95,7 @@ class Roll(UnderLoad):
         """Neither by the command nor by hand, and the cluster takes no harm from the attempts."""
         pids = [c.pid(node) for node in (1, 2, 3)]
         for words in (["--back"], ["--to", OLD]):
-            self.expect(c.upgrade(*words), REFUSED, "knows levels 0 to 0; a level is never lowered")
+            self.expect(c.upgrade(*words), REFUSED, f"knows levels 0 to {OLD_LEVEL}; a level is never lowered")
         new, old = measurement(NEW / "avocadod"), measurement(OLD / "avocadod")
         policy = c.policy("show").stdout.replace(new, new + b", " + old).replace(b"\npolicy: ", b"\npolicy: 10")
         (c.base / "both.yaml").write_bytes(policy)
@@ -86,7 +104,8 @@ class Roll(UnderLoad):
         self.assertEqual(done.returncode, REFUSED, done.stderr)
         self.assertIn(b"a level is never lowered", done.stderr)
         c.kill_pid(c.service_pid("cas"))
-        self.eventually("the converted state opens", lambda: b"follows level 0" in c.policy("audit").stdout)
+        self.eventually("the converted state opens",
+                        lambda: f"follows level {OLD_LEVEL}".encode() in c.policy("audit").stdout)
         self.assertEqual([c.pid(node) for node in (1, 2, 3)], pids)
 
 
@@ -103,15 +122,9 @@ class Killed(UnderLoad):
             self.expect(c.upgrade("--finish"), REFUSED, "not all programs are exchanged")
             self.live_together(c)
             self.expect(c.upgrade("--to", NEW, "--hold"), OK, "node 2 runs these programs already", "node 3 ends")
-            self.expect(c.upgrade("--finish"), OK, "the level has risen from 0")
+            self.expect(c.upgrade("--finish"), OK, *[f"the level has risen from {OLD_LEVEL}"] * (OLD_LEVEL < newest_level()))
             self.expect_release(c, NEW, OLD)
             self.expect(c.avocado("check", table), OK)
-
-    def kill_while_node_leaves(self, c, node):
-        log = c.dir / f"log/node-{node}.log"
-        with c.start_upgrade("--to", NEW) as driver:
-            self.eventually("the node leaves", lambda: "stopping on" in log.read_text(), 60)
-            driver.kill()
 
     def live_together(self, c):
         """Collection needs every member, and anti-entropy each pair."""
@@ -124,6 +137,8 @@ class Killed(UnderLoad):
             self.assertIn(f'"{counter}"', json.dumps(c.reports()))
             self.assertEqual(total(c.reports(), counter), 0, counter)
 
+
+class Resumed(UnderLoad):
     def test_going_back_at_once_with_groups_and_split_mode(self):
         with OldCluster("--rf", 3, "--groups", 4, "--io", "ring", nodes=4) as c:
             table = self.fill(c)
@@ -191,16 +206,11 @@ class Trouble(ReleaseCase):
             self.expect(c.upgrade("--to", NEW), UNAVAILABLE, "is not running")
 
     def test_programs_that_were_installed_over_the_former(self):
-        def install(programs):
-            for program in PROGRAMS:
-                (folder / program).unlink(missing_ok=True)
-                shutil.copy(programs / program, folder)
-
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        install(OLD)
+        install(OLD, folder)
         with OldCluster(programs=folder) as c:
             table = self.fill(c)
-            install(NEW)
+            install(NEW, folder)
             with c.start_upgrade("--to", folder, "--hold") as driver:
                 driver.stdout.read(1)
                 self.expect(run("avocado", "restart", "--dir", c.dir), UNAVAILABLE, "another avocado command")
@@ -212,6 +222,7 @@ class Trouble(ReleaseCase):
             self.expect(c.avocado("check", table), OK)
 
 
+@only("0.1")
 class Takeover(ReleaseCase):
     def test_a_state_of_0_1_is_recovered_and_grows_to_three(self):
         with OldCluster() as c, contextlib.ExitStack() as members:

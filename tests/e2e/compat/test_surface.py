@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Scripts that were written against release 0.1 keep working. This needs no history of the tree."""
+"""Scripts that were written against any release keep working. This needs no history of the tree."""
 
 import surface
 from cluster import BUILD, Case
@@ -8,7 +8,11 @@ from cluster import BUILD, Case
 class Surface(Case):
     maxDiff = None
 
-    def test_all_of_release_0_1_is_there(self):
-        found = surface.of_everything(BUILD)
-        self.assertEqual(surface.recorded().keys() - found.keys(), set())
-        self.assertEqual(surface.broken(found), [])
+    def test_all_of_every_release_is_there(self):
+        newest = surface.RELEASES[-1]
+        commands = [word for word in surface.recorded(newest)["avocado --help"] if not word.startswith("--")]
+        found = surface.of_everything(BUILD, newest, commands)
+        for release in surface.RELEASES:
+            with self.subTest(release=release):
+                self.assertEqual(surface.recorded(release).keys() - found.keys(), set())
+                self.assertEqual(surface.broken(found, release), [])
