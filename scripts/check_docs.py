@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Documents have short lines and links that work; ADRs have one number each and are in the index.
 
+Pages for users cite no clause numbers, and every docs/ path that a document or the code names exists.
+
 usage: check_docs.py ROOT
 """
 
@@ -10,7 +12,15 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import check_clauses
 import tree
+
+FOR_USERS = ("README.md", "CHANGELOG.md", "docs/start/", "docs/use/", "docs/operate/", "docs/security/",
+             "docs/reference/")
+# Scripts have no suffix. Neither have the fuzzers' inputs, which may name anything.
+MAY_NAME_PAGES = ("", ".md", ".1", ".3", ".8", ".c", ".h", ".def", ".py", ".sh", ".js", ".html", ".pml", ".build",
+                  ".in", ".template", ".toml", ".yaml", ".yml", ".conf", ".txt")
+NOT_TEXT = "fuzz/corpus/"
 
 
 def prose(page: Path) -> str:
@@ -37,6 +47,20 @@ def broken_links(page: Path) -> Iterator[str]:
             yield f"{page}: the link to {link} leads nowhere"
 
 
+def cited_clauses(page: Path, clauses: set[str]) -> Iterator[str]:
+    for n, line in enumerate(page.read_text().splitlines(), 1):
+        for cited in check_clauses.ID.finditer(line.replace("\\-", "-")):  # manual pages escape hyphens
+            if cited[0] in clauses:
+                yield f"{page}:{n}: {cited[0]} means nothing to users; state the rule, or link to its page"
+
+
+def missing_pages(root: Path, file: Path) -> Iterator[str]:
+    for n, line in enumerate(file.read_text(errors="replace").splitlines(), 1):
+        for path in re.findall(r"(?<![\w/.-])docs/[\w./-]*\w", line.replace("\\-", "-")):
+            if not (root / path).exists() and not any(root.glob(path + "-*.md")):  # an ADR by its number alone
+                yield f"{file}:{n}: {path} does not exist"
+
+
 def misfiled_adrs(folder: Path) -> Iterator[str]:
     index = (folder / "README.md").read_text()
     first: dict[int, Path] = {}
@@ -55,8 +79,15 @@ def main() -> int:
     limit = tree.policy(root)["limits"]["line_columns"]
     pages = sorted(root.glob("*.md")) + tree.files(root / "docs", ".md", ".1", ".3", ".8")
     errors = list(misfiled_adrs(root / "docs/internals/adr"))
+    foreign = tree.policy(root)["clauses"]["foreign"]
+    clauses = {c for c in check_clauses.defined_in(root, []) if c.partition("-")[0] not in foreign}
     for page in pages:
         errors += [*long_lines(page, limit), *broken_links(page)]
+        if page.relative_to(root).as_posix().startswith(FOR_USERS):
+            errors += cited_clauses(page, clauses)
+    for file in tree.files(root, *MAY_NAME_PAGES):
+        if not file.relative_to(root).as_posix().startswith(NOT_TEXT):
+            errors += missing_pages(root, file)
     return tree.finish(f"{len(pages)} documents", errors)
 
 
