@@ -42,8 +42,23 @@ def run(*args, stdin=b"", env=None, timeout=HANG_S, user=None, keep=None, progra
         who = pwd.getpwnam(user)
         other = {"user": who.pw_uid, "group": who.pw_gid, "extra_groups": []}
     return subprocess.run(
-        words, input=stdin, capture_output=True, timeout=timeout, env=environment, **other
+        words, input=stdin, capture_output=True, timeout=timeout, env=environment,
+        cwd=None if user is None else "/", **other
     )
+
+
+def public_programs(folder):
+    """Copies the programs into a new folder that every user may read: the clone may lie in one that is closed."""
+    folder.mkdir()
+    folder.chmod(0o755)
+    for name in ("avocado", "avocadod", "avocado-cas", "avocado-las"):
+        Path(shutil.copy(BUILD / name, folder)).chmod(0o755)
+    return folder
+
+
+def preload(module):
+    """The environment that puts a module of tests/e2e before libc. LD_PRELOAD cannot hold a path with blanks."""
+    return {"LD_LIBRARY_PATH": str(BUILD / "tests/e2e"), "LD_PRELOAD": module}
 
 
 def on_terminal(*words):
@@ -89,7 +104,9 @@ class Cluster:
                  restart=False):
         self.base = Path(tempfile.mkdtemp(prefix="avocado-e2e-"))
         self.user, self.keep, self.programs, self.env = user, keep, programs, env
+        self.tools = BUILD  # where `avocado` is, for all commands but `up`
         if user is not None:
+            self.programs = self.tools = public_programs(self.base / "bin")
             shutil.chown(self.base, user)
         self.dir = self.base / "d"
         self.options = ["--nodes", nodes, "--restart", "yes" if restart else "no", *options]
@@ -120,7 +137,7 @@ class Cluster:
                    keep=self.keep, programs=self.programs, env=self.env)
 
     def down(self):
-        return run("avocado", "down", "--dir", self.dir, user=self.user)
+        return run("avocado", "down", "--dir", self.dir, user=self.user, programs=self.tools)
 
     def close(self):
         for pid in self.stopped:
@@ -151,7 +168,7 @@ class Cluster:
         return int((self.dir / "run/supervisor.pid").read_text().split()[0])
 
     def avocado(self, *args, **kw):
-        return run("avocado", "--cluster", self.yaml, *args, user=self.user, **kw)
+        return run("avocado", "--cluster", self.yaml, *args, user=self.user, **{"programs": self.tools, **kw})
 
     def start(self, *args, stdin=b""):
         """The same in the background; its standard input is written at once."""
@@ -164,7 +181,7 @@ class Cluster:
                                     stderr=subprocess.PIPE)
 
     def status(self, *options):
-        done = run("avocado", *options, "status", "--dir", self.dir, "--json", user=self.user)
+        done = run("avocado", *options, "status", "--dir", self.dir, "--json", user=self.user, programs=self.tools)
         return done.returncode, json.loads(done.stdout)
 
     def shards(self, node):

@@ -8,7 +8,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from cluster import BUILD, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, hostile, run
+from cluster import BUILD, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, hostile, preload, run
 
 
 class Bench(ClusterCase):
@@ -38,7 +38,7 @@ class Bench(ClusterCase):
         with tempfile.TemporaryDirectory() as d:
             done = run("avocado-bench", "--cluster", self.cluster.yaml, "--quiet", "--workload", "get", "--records", 10,
                        "--rate", 50, "--seconds", 2, "--warmup", 0, "--clients", 1, env={
-                           "LD_PRELOAD": str(BUILD / "tests/e2e/old_kernel.so"), "OLD_KERNEL": f"{d}/asked"})
+                           **preload("old_kernel.so"), "OLD_KERNEL": f"{d}/asked"})
             self.expect(done, OK)
             self.assertIn(int(Path(f"{d}/asked").read_text()), range(1, 5000))
 

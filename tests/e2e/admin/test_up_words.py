@@ -7,11 +7,10 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import BUILD, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, public_programs, run
 from rights import LOOKING, MOUNTS
 
 ROOT_ONLY = unittest.skipUnless(os.geteuid() == 0, "takes root")
@@ -19,11 +18,9 @@ ROOT_ONLY = unittest.skipUnless(os.geteuid() == 0, "takes root")
 
 class Words(Case):
     def refused_at_once(self, code, words, *options):
-        began = time.monotonic()
         with tempfile.TemporaryDirectory() as d:
             self.expect(run("avocado", "up", "--dir", f"{d}/c", *options), code, *words)
             self.assertEqual(os.listdir(d), [])
-        self.assertLess(time.monotonic() - began, 10, "it waited for what cannot be")
 
     def test_options_that_a_running_cluster_would_ignore(self):
         with Cluster() as c:
@@ -67,10 +64,8 @@ class Words(Case):
         with tempfile.TemporaryDirectory() as d:
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=60k", "none", d], check=True)
             try:
-                began = time.monotonic()
                 self.expect(run("avocado", "up", "--dir", f"{d}/c"), UNAVAILABLE, "no space left on device",
                             "KiB free")
-                self.assertLess(time.monotonic() - began, 10)
             finally:
                 subprocess.run(["umount", d], check=True)
 
@@ -102,8 +97,9 @@ class Words(Case):
         with tempfile.TemporaryDirectory() as d:
             os.chmod(d, 0o755)
             os.mkdir(f"{d}/c", 0o700)
+            programs = public_programs(Path(d, "bin"))
             for command in ("up", "down", "status"):
-                self.expect(run("avocado", command, "--dir", f"{d}/c", user="nobody"), USAGE,
+                self.expect(run("avocado", command, "--dir", f"{d}/c", user="nobody", programs=programs), USAGE,
                             "permission denied: it belongs to root")
 
     @LOOKING

@@ -7,7 +7,7 @@ import shutil
 import signal
 import unittest.mock
 
-from cluster import BUILD, OK, REFUSED, Case, Cluster, run
+from cluster import OK, REFUSED, Case, Cluster, preload, run
 from world import BY_EVIDENCE, WorldCase
 
 
@@ -105,7 +105,7 @@ class Clock(WorldCase):
         w = self.world
         (w.dir / "step").write_bytes(bytes(8))
         stepped = unittest.mock.patch.dict(os.environ, {
-            "LD_PRELOAD": str(BUILD / "tests/e2e/clock_step.so"), "AVOCADO_CLOCK_STEP": str(w.dir / "step")})
+            **preload("clock_step.so"), "AVOCADO_CLOCK_STEP": str(w.dir / "step")})
         stepped.start()
         self.addCleanup(stepped.stop)
         self.serving(*BY_EVIDENCE)

@@ -12,7 +12,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, OK, UNAVAILABLE, USAGE, Case, Cluster, run
+from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, public_programs, run
 from memory_scan import Scan, dump, flags, mappings, stacks
 from rights import LOOKING, SECRET_MEMORY, has_secret_memory, may_look_into_others
 
@@ -20,11 +20,6 @@ KEY = "planted-key/" + "7f3a91c0d4e8" * 2
 VALUE = b"planted-value/" + b"0b6e55a1c9f2" * 4
 PUBLIC = b"--cas-ca"  # a word of its command line, on the stack of its first thread
 SMALL = ("--enclave-memory", "24M", "--host-memory", "32M")
-
-
-def others_may_run_it():
-    """Whether an ordinary user reaches the programs under test."""
-    return may_look_into_others() and all(p.stat().st_mode & 1 for p in [BUILD, *BUILD.parents])
 
 
 def may_lock(n):
@@ -140,7 +135,6 @@ class Ordinary(Planted):
             if shutil.which("gcore"):
                 self.assertIn("key", dump(c.pid(2), self.needles()))
 
-    @unittest.skipUnless(others_may_run_it(), "running as another user takes an open folder")
     @unittest.skipIf(may_lock(64 << 20), "here the right is everybody's")
     def test_without_the_right_to_lock_it_says_plain_and_why(self):
         with Cluster(*SMALL, user="nobody") as c:
@@ -177,7 +171,7 @@ class Dumps(Planted):
             self.expect(c.down(), OK)
 
 
-@unittest.skipUnless(others_may_run_it(), "running as another user takes root and an open folder")
+@LOOKING
 class NotRoot(Planted):
     @unittest.skipUnless(has_secret_memory(may_lift=False), "CAP_IPC_LOCK gives no memfd_secret here")
     @unittest.skipUnless(shutil.which("setpriv"), "keeping a capability takes setpriv")
@@ -195,11 +189,8 @@ class NotRoot(Planted):
     def test_must_hide_is_refused_where_it_cannot_be(self):
         with tempfile.TemporaryDirectory() as d:
             os.chmod(d, 0o777)
-            nobody = pwd.getpwnam("nobody")
-            done = subprocess.run(
-                [BUILD / "avocado", "up", "--dir", f"{d}/c", "--memory", "secret", *SMALL],
-                user=nobody.pw_uid, group=nobody.pw_gid, extra_groups=[], capture_output=True,
-                timeout=60)
+            done = run("avocado", "up", "--dir", f"{d}/c", "--memory", "secret", *SMALL, user="nobody",
+                       programs=public_programs(Path(d, "bin")))
             self.assertEqual(done.returncode, UNAVAILABLE, done.stderr)
 
     def test_usage(self):
