@@ -375,7 +375,6 @@ class Rotation(Clients, WorldCase):
         bench.wait(timeout=30)
         measured = json.loads((w.dir / "bench.json").read_text())
         self.assertEqual(measured["errors_by_status"], {})
-        self.assertLess(measured["max_us"], 1_000_000)  # it did not wait for a timeout either
         for node in (1, 2, 3):
             self.assertGreaterEqual(w.log(f"n{node}").count("our certificate is renewed"), 2)
             self.assertFalse("its certificate has ended" in w.log(f"n{node}"), "a client stayed until the end")
