@@ -139,11 +139,14 @@ if tests
     subdir('sim')
 endif
 # scripts/check_symbols.py reads the link maps.
+executables = []
 foreach name, p : programs
     set_variable(name.underscorify(), executable(name, p['sources'], install: true,
         include_directories: root, link_args: lto_link + ['-Wl,-Map=@0@.map'.format(name)],
         dependencies: p['dependencies'] + [check_dep]))
+    executables += get_variable(name.underscorify())
 endforeach
+alias_target('programs', executables)
 if libdpdk.found()
     # Loaded by who is told --io dpdk; host/dpdk/dpdk_load.c
     shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden', link_args: tests ? [] : lto_link,
