@@ -29,12 +29,16 @@ fuzz_targets = {
     'rpc_session': rpc_dep,
     'shm': shm_dep,
 }
+fuzzers = []
 foreach name, deps : fuzz_targets
     replay = executable('replay_' + name, 'fuzz_@0@.c'.format(name), 'replay_main.c',
         include_directories: root, dependencies: [deps, check_dep])
     test('corpus-' + name, replay, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fuzz')
     if get_option('fuzz')
-        executable('fuzz_' + name, 'fuzz_@0@.c'.format(name), include_directories: root,
+        fuzzers += executable('fuzz_' + name, 'fuzz_@0@.c'.format(name), include_directories: root,
             dependencies: [deps, check_dep], c_args: '-fsanitize=fuzzer', link_args: '-fsanitize=fuzzer')
     endif
 endforeach
+if get_option('fuzz')
+    alias_target('fuzzers', fuzzers)
+endif

@@ -246,7 +246,7 @@ def main():
     p.add_argument("--trace", help="name of a row")
     options = p.parse_args()
     if shutil.which("spin") is None:
-        print("spin is not installed: scripts/packages test")
+        print("spin is not installed: scripts/packages full")
         return 77
     with tempfile.TemporaryDirectory(dir=options.work) as folder:
         pan = build(Path(folder), options.more)

@@ -1,12 +1,11 @@
 # Exhaustive search of the formal model; docs/internals/protocol/model.md. Once is enough: not with sanitizers.
-# In the suite `sim` too, because it takes as long as those.
 if not sanitized
-    test('model', python, suite: ['proof', 'sim'], timeout: 600, args: [files('check.py')])
+    test('model', python, suite: 'proof', timeout: 600, args: [files('check.py')])
     test('model-durable', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'durable.pml'])
     test('model-evictions', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'evictions.pml'])
     test('model-expiry', python, suite: 'proof', timeout: 300, args: [files('check_expiry.py')])
     test('model-levels', python, suite: 'proof', timeout: 120, args: [files('check_levels.py')])
-    test('model-once', python, suite: ['proof', 'sim'], timeout: 300, args: [files('check_once.py')])
+    test('model-once', python, suite: 'proof', timeout: 300, args: [files('check_once.py')])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
     test('model-txn', python, suite: 'proof', timeout: 300, args: [files('check_txn.py')])

@@ -40,7 +40,7 @@ def need_tool(name: str, version: str) -> None:
     try:
         said = subprocess.run([name, "--version"], capture_output=True, text=True).stdout
     except FileNotFoundError:
-        print(f"left out: {name} is not installed (scripts/packages test)")
+        print(f"left out: {name} is not installed (scripts/packages ci)")
         sys.exit(LEFT_OUT)
     if not any(word.startswith(version + ".") for word in said.split()):
         print(f"left out: this is another {name} than {version}, whose findings we know: {said.strip().splitlines()[0]}")

@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the end-to-end tests and leaves a line of JSON for each.
 
-usage: run.py [--build DIR] [--results FILE] [--jobs N] [--campaign MINUTES] [PATTERN...]
+usage: run.py [--build DIR] [--results FILE] [--jobs N] [--campaign MINUTES] [PATTERN...] [--exclude PATTERN...]
 
-A PATTERN is a part of a test's name; without one all tests run. With --campaign the campaigns run
+A PATTERN is a part of a test's name, or @FILE for the patterns in FILE; without one all tests run. With --campaign the campaigns run
 instead, each for so long. Tests mostly wait, so --jobs N runs N classes of tests at a time, each in
 a process of its own.
 """
@@ -38,10 +38,11 @@ class Result(unittest.TestResult):
         print(f"{test.id()} ...", end=" ", flush=True)
 
     def note(self, test, result, detail=""):
-        print(f"{result} {time.monotonic() - self.began:.1f} s", flush=True)
+        duration = time.monotonic() - self.began
+        print(f"{result} {duration:.1f} s", flush=True)
         if detail:
             print(detail, flush=True)
-        self.lines.append({"name": test.id(), "result": result, "stdout": detail})
+        self.lines.append({"name": test.id(), "result": result, "stdout": detail, "duration": duration})
 
     def addSuccess(self, test):
         self.note(test, "OK")
@@ -103,7 +104,7 @@ class Job:
                 return json.load(self.results)
         why = f"the process of its class ended with {self.process.exitcode}"
         print(f"ERROR: {why}", flush=True)
-        return [{"name": t.id(), "result": "ERROR", "stdout": why} for t in self.tests]
+        return [{"name": t.id(), "result": "ERROR", "stdout": why, "duration": 0} for t in self.tests]
 
 
 def run_side_by_side(tests, jobs):
@@ -119,8 +120,10 @@ def run_side_by_side(tests, jobs):
 
 
 def main():
-    p = argparse.ArgumentParser(prog="run.py", description=__doc__.splitlines()[0])
-    p.add_argument("--build", default="build")
+    p = argparse.ArgumentParser(prog="run.py", description=__doc__.splitlines()[0], fromfile_prefix_chars="@")
+    p.convert_arg_line_to_args = lambda line: line.partition("#")[0].split()
+    p.add_argument("--build", default="build-dev" if Path("build-dev").exists() else "build")
+    p.add_argument("--exclude", nargs="+", default=[], metavar="PATTERN")
     p.add_argument("--results")
     p.add_argument("--release", metavar="DIR", help="test what scripts/release left there (tests/packages)")
     p.add_argument("--jobs", type=int, default=1)
@@ -139,7 +142,13 @@ def main():
         os.environ["AVOCADO_RELEASE"] = str(Path(args.release).resolve())
         folders = [str(HERE.parent / "packages")]
     found = flatten(loader.discover(f, pattern="test_*.py", top_level_dir=f) for f in folders)
-    tests = [t for t in found if not args.patterns or any(p in t.id() for p in args.patterns)]
+    tests = list(found)
+    broken = [t for t in tests if t.id().startswith("unittest.loader._FailedTest")]  # modules that did not load
+    for pattern in args.patterns + args.exclude:
+        if not broken and not any(pattern in t.id() for t in tests):
+            p.error(f"no test has '{pattern}' in its name")
+    tests = [t for t in tests if t in broken or (any(pattern in t.id() for pattern in args.patterns or [""]) and
+                                                 not any(pattern in t.id() for pattern in args.exclude))]
     lines = run_here(tests) if args.jobs <= 1 else run_side_by_side(tests, args.jobs)
     if args.results:
         with open(args.results, "w") as f:

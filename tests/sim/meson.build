@@ -71,7 +71,7 @@ endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
 foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
     'direct', 'convoys', 'repeats', 'ends']
-    test('sim-clean-aim-' + aim, avocado_sim, suite: 'sim', timeout: 600,
+    test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
@@ -129,7 +129,7 @@ foreach aimed : [
     ['duels', '10', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
-    test('sim-clean-aim-' + aimed[0], avocado_sim, suite: 'sim', timeout: 600,
+    test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
     foreach plant : aimed[2]
         test('sim-aim-@0@-finds-txn-@1@'.format(aimed[0], plant), python, suite: 'plants', timeout: 600,
@@ -170,5 +170,5 @@ endforeach
 test('sim-campaign', python, suite: 'sim', timeout: 300, args: [files('test_campaign.py'),
     files('../../scripts/campaign'), avocado_sim])
 # Stories are deterministic: one build is enough, and nothing of them depends on seeds.
-test('scenarios', python, suite: ['plants', 'scenario'], timeout: 300,
+test('scenarios', python, suite: 'scenario', timeout: 300,
     args: [files('../scenario/run.py'), avocado_sim])

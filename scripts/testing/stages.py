@@ -1,0 +1,230 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What each size of scripts/test runs. The docstring of a stage is its line in --help."""
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from .builds import ASAN, DEV, FUZZ, O2, TSAN
+from .runner import LOGS, ROOT, Job, Result, Size, Stage, Word
+
+CORES = len(os.sched_getaffinity(0))
+# Tests with processes mostly wait. More than this at once take more memory than small machines have.
+WAITING_JOBS = min(3 * CORES, 8)
+MAIN_FEATURES = "@tests/e2e/quick.txt"
+SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
+FUZZ_SECONDS = 60
+
+
+def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None) -> None:
+    # A timeout is only there to end a test that hangs; in the background a test may get little of a processor.
+    patience = 30 if job.stage.in_background else 5
+    job.tests(build / f"meson-logs/{job.stage.name}.json", "meson", "test", "-C", build, "--no-rebuild",
+              "--num-processes", CORES, "--logbase", job.stage.name, "--timeout-multiplier", patience, *selection,
+              env=SANITIZERS | (env or {}))
+
+
+def processes(job: Job, build: Path, *selection: Word, jobs: int = WAITING_JOBS, python: str = sys.executable,
+              env: dict[str, str] | None = None) -> None:
+    results = LOGS / f"{job.stage.name}.json"
+    job.tests(results, python, "tests/e2e/run.py", "--build", build, "--jobs", jobs, "--results", results, *selection,
+              env=SANITIZERS | (env or {}))
+
+
+def required_in_ci(job: Job) -> None:
+    """Nobody reads what an automatic run leaves out."""
+    if os.environ.get("CI"):
+        for result in job.results:
+            if result.outcome == "left out":
+                result.outcome = "failed"
+
+
+def build(job: Job) -> None:
+    """build-dev/: gcc -O1, without link-time optimization"""
+    DEV.make(job)
+
+
+def unit(job: Job) -> None:
+    """unit tests, the fuzzers' corpora, and what each program links"""
+    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust")
+
+
+def sim(job: Job) -> None:
+    """the simulator with fixed seeds, and its scenarios"""
+    meson(job, DEV.make(job), "--suite=sim", "--suite=scenario")
+
+
+def e2e(job: Job) -> None:
+    """real processes: the main features; from --ci on all tests, also with several machines"""
+    if job.run.size == Size.QUICK:
+        processes(job, DEV.make(job), MAIN_FEATURES)
+    else:
+        # Other stages run the excluded ones.
+        processes(job, DEV.make(job), "--exclude", "test_release_", "test_dpdk", "NewDebian", "test_node_redis",
+                  env={"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else None)
+
+
+def lint(job: Job) -> None:
+    """layers, format, documents, flake8, mypy and shellcheck"""
+    meson(job, DEV.make(job), "--suite=tidy")
+
+
+def bugs(job: Job) -> None:
+    """the simulators must find every injected bug"""
+    meson(job, DEV.make(job), "--suite=plants")
+
+
+def seeds(job: Job) -> None:
+    """the simulator with seeds that follow from the commit"""
+    job.test("new seeds", "scripts/campaign", "--sim", DEV.make(job) / "avocado-sim", "--nice", 0, "--quiet",
+             "--seeds", 2000 if job.run.size == Size.FULL else 1000)
+
+
+def upgrade_from(job: Job, release: str) -> None:
+    results = LOGS / f"{job.stage.name}.json"
+    try:
+        job.tests(results, "scripts/upgrade", "--release", release, "--build", DEV.make(job), "--jobs", 2 * CORES,
+                  "--results", results)
+    finally:
+        if not results.exists():
+            required_in_ci(job)
+
+
+def upgrade(job: Job) -> None:
+    """upgrades from release 0.2, its clients, its files and its ABI"""
+    upgrade_from(job, "0.2")
+
+
+def upgrade_0_1(job: Job) -> None:
+    """the same for release 0.1"""
+    upgrade_from(job, "0.1")
+
+
+def asan_sim(job: Job) -> None:
+    """build-asan/: clang with address and undefined-behaviour sanitizers; the simulator there"""
+    folder = ASAN.make(job)
+    # The same seeds take five times as long here, so CI runs a few of each aim.
+    meson(job, folder, "--suite=sim" if job.run.size == Size.FULL else "--suite=aims")
+    runs = [job.command(b / "avocado-sim", "--seeds", 20, "--twice", 1000, "--json", env=SANITIZERS)
+            for b in (DEV.make(job), folder)]
+    is_same = runs[0] == runs[1] and runs[0][0] == 0
+    job.results.append(Result("gcc and clang give one transcript", "passed" if is_same else "failed",
+                              "".join(output for _, output in runs)))
+
+
+def asan(job: Job) -> None:
+    """unit tests, a hostile host and the Redis protocol under those sanitizers"""
+    meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz")
+    processes(job, ASAN.make(job), "test_tamper", "test_gateway.Protocol")
+
+
+def tidy(job: Job) -> None:
+    """clang-tidy on new code; with --full on all"""
+    folder = ASAN.make(job, "cli/console_files.c")
+    job.test("clang-tidy", "scripts/tidy", "--build", folder, "--jobs", CORES,
+             *([] if job.run.size == Size.FULL else ["--changed"]))
+
+
+def instructions(job: Job) -> None:
+    """no operation takes more instructions than recorded"""
+    meson(job, O2.make(job, "tests/replica/operation_cost"), "--suite=cost")
+
+
+def readme(job: Job) -> None:
+    """the README's commands in a new Debian 13, as an ordinary user"""
+    processes(job, ROOT, "NewDebian.test_13", env={"AVOCADO_FRESH": "1"})
+    required_in_ci(job)
+
+
+def readme_12(job: Job) -> None:
+    """the same in a new Debian 12, from a tarball, with ./scripts/test"""
+    processes(job, ROOT, "NewDebian.test_12", env={"AVOCADO_FRESH": "1"})
+
+
+def models(job: Job) -> None:
+    """exhaustive search of the formal models"""
+    meson(job, DEV.make(job), "--suite=proof")
+
+
+def npm(job: Job) -> None:
+    """Redis clients from npm, which it downloads"""
+    processes(job, DEV.make(job), "test_node_redis")
+
+
+def dpdk(job: Job) -> None:
+    """packet I/O by DPDK, and the build with -O2"""
+    if subprocess.run(["pkg-config", "--exists", "libdpdk"]).returncode != 0:
+        job.leave_out("DPDK is not installed (scripts/packages dpdk)")
+    folder = O2.make(job, "avocado", "avocadod", "avocado-cas", "avocado-las", "avocado-hostd", "avocado-bench",
+                     "avocado-sim", "avocado-dpdk.so", "tests/host/test_dpdk")
+    meson(job, folder, "dpdk")
+    processes(job, folder, "test_dpdk", jobs=1)
+
+
+def tsan(job: Job) -> None:
+    """build-tsan/: the programs with threads under the thread sanitizer"""
+    folder = TSAN.make(job, "programs", "tests/client/test_client_io", "tests/client/test_client_hours")
+    reports = LOGS / "tsan-reports"
+    shutil.rmtree(reports, ignore_errors=True)
+    reports.mkdir()
+    # A daemon's report must not vanish with the folder of its cluster.
+    env = {"TSAN_OPTIONS": f"log_path='{reports}/report'"}
+    meson(job, folder, "client_io", "client_hours", env=env)
+    processes(job, folder, "@tests/e2e/threads.txt", jobs=CORES, env=env)
+    found = "".join(report.read_text() for report in sorted(reports.iterdir()))
+    job.results.append(Result("no process reports a race", "failed" if found else "passed", found))
+
+
+def fuzz(job: Job) -> None:
+    """build-fuzz/: a minute of libFuzzer for each parser"""
+    folder = FUZZ.make(job, "fuzzers")
+    results = folder / "fuzz.json"
+    job.tests(results, "scripts/fuzz", "--build", folder, "--seconds", FUZZ_SECONDS, "--results", results, env=SANITIZERS)
+
+
+def release(job: Job) -> None:
+    """the release of HEAD, made twice: packages, units, image, library and console in use"""
+    if any(job.command("sh", "-c", probe)[0] != 0 for probe in ("git rev-parse HEAD", "dpkg-checkbuilddeps")):
+        job.leave_out("a release takes a git checkout, and 'scripts/packages release'")
+    folder = ROOT / "build-packages"
+    shutil.rmtree(folder, ignore_errors=True)
+    # dpkg pins only the times of files that are newer than this, so it must lie in the past.
+    env = {"SOURCE_DATE_EPOCH": str(int(time.time()) - 60)}
+    options = [] if os.geteuid() == 0 else ["--no-image"]  # buildah may lack a range of user IDs
+    for copy in ("first", "second"):
+        job.prepare("scripts/release", "scripts/release", "--out", folder / copy, *options, env=env)
+    job.test("a second release has the same bytes", "diff", folder / "first/SHA256SUMS", folder / "second/SHA256SUMS")
+    for package in ("avocado_*.deb", "avocado-server_*.deb"):
+        job.prepare(package, "dpkg-deb", "--extract", next((folder / "first").glob(package)), folder / "installed")
+    # Debian's own Python has the modules that were installed.
+    processes(job, folder / "installed/usr/bin", "--release", folder / "first", jobs=3, python="/usr/bin/python3")
+
+
+# Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs later.
+STAGES = [
+    Stage("build", Size.QUICK, build),
+    Stage("unit", Size.QUICK, unit),
+    Stage("e2e", Size.QUICK, e2e),
+    Stage("sim", Size.QUICK, sim, in_background=True),
+    Stage("upgrade", Size.CI, upgrade),
+    Stage("asan", Size.CI, asan),
+    Stage("readme", Size.CI, readme),
+    Stage("asan-sim", Size.CI, asan_sim, in_background=True),
+    Stage("lint", Size.CI, lint, in_background=True),
+    Stage("bugs", Size.CI, bugs, in_background=True),
+    Stage("seeds", Size.CI, seeds, in_background=True),
+    Stage("instructions", Size.CI, instructions, in_background=True),
+    Stage("tidy", Size.CI, tidy, in_background=True),
+    Stage("upgrade-0.1", Size.FULL, upgrade_0_1),
+    Stage("npm", Size.FULL, npm),
+    Stage("dpdk", Size.FULL, dpdk),
+    Stage("tsan", Size.FULL, tsan),
+    Stage("readme-12", Size.FULL, readme_12),
+    Stage("release", Size.FULL, release),
+    # A minute in the background would be a few seconds of a processor.
+    Stage("fuzz", Size.FULL, fuzz),
+    Stage("models", Size.FULL, models, in_background=True),
+]
