@@ -84,6 +84,7 @@ endif
 avocado_shared = shared_library('avocado', 'compat.c', kwargs: shared_parts,
     include_directories: root, c_args: '-fno-lto', link_depends: 'avocado.map',
     link_args: ['-Wl,--version-script=' + avocado_map] + lto_link +
+        (server ? ['-Wl,-Map=libavocado.map'] : []) + # for scripts/check_trust.py
         (login ? [] : cc.get_supported_link_arguments('-Wl,--undefined-version')),
     version: meson.project_version(), soversion: '0', install: true)
 avocado_static = custom_target('libavocado.a', output: 'libavocado.a', input: login_parts + static_parts,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """What a pure archive may need and hold: no system call, clock, heap or stdio; no mutable global.
-What the product may not contain: planted bugs, and in replica and LAS the verifier of evidence.
+What the product may not contain: planted bugs.
 
 usage: check_symbols.py ROOT BUILD ARCHIVE...
 """
@@ -28,21 +28,6 @@ def symbols(archive):
             yield column[0], None if column[2] in ("U", "w") else column[6]
 
 
-def linked(build: str, program: str, rule: dict) -> list[str]:
-    """The rule's objects in a program's link map. Symbols would not do: optimization inlines them away."""
-    found = re.findall(r"(?<!\S)(\S*[/(]([\w.]+)\.c\.o)", Path(build, program + ".map").read_text())
-    return sorted({name for path, name in found if fnmatch.fnmatchcase(path, rule["objects"])} - set(rule["except"]))
-
-
-def wrongly_linked(root: str, build: str) -> Iterator[str]:
-    for rule in tree.policy(root)["unlinked"]:
-        if not linked(build, rule["witness"], rule):
-            yield f"{rule['witness']}.map does not show {rule['what']}: correct [[unlinked]] in scripts/layers.toml"
-        for program in rule["programs"]:
-            if names := linked(build, program, rule):
-                yield f"{program} links {rule['what']} ({', '.join(names)}); {program}.map says who needs it"
-
-
 def plants(root: str, build: str) -> Iterator[str]:
     """Plants that would stay in the product (common/plant.h)."""
     for room in ("trusted", "client"):
@@ -58,7 +43,7 @@ def plants(root: str, build: str) -> Iterator[str]:
 def main():
     root, build, archives = sys.argv[1], sys.argv[2], sys.argv[3:]
     policy = tree.policy(root)["symbols"]
-    errors = [*wrongly_linked(root, build), *plants(root, build)]
+    errors = list(plants(root, build))
     defined, needed = set(), set()
     for archive in archives:
         short = os.path.relpath(archive, build)

@@ -24,5 +24,9 @@ endforeach
 if not sanitized
     test('symbols', python, suite: 'tidy', args: [files('check_symbols.py'),
         meson.project_source_root(), meson.project_build_root()] + pure_archives,
-        depends: [avocado, avocado_bench, avocado_cas, avocado_hostd, avocado_las, avocado_sim, avocadod])
+        depends: [avocado, avocado_bench, avocado_cas, avocado_hostd, avocado_las, avocadod])
+    test('trust', python, suite: 'trust', timeout: 120, args: [files('check_trust.py'),
+        meson.project_source_root(), meson.project_build_root()],
+        depends: [avocado, avocado_bench, avocado_cas, avocado_gateway, avocado_hostd, avocado_las,
+            avocado_shared, avocadod])
 endif

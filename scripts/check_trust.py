@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Each program links exactly what scripts/trust.toml names, and the documents say the same.
+
+usage: check_trust.py ROOT BUILD [--write | --lines]
+
+  --write   first writes the tables of docs/security/threat-model.md anew from trust.toml
+  --lines   instead prints the lines of the source files that each program links
+"""
+
+import fnmatch
+import functools
+import json
+import os
+import re
+import subprocess
+import sys
+import tomllib
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+
+import tree
+
+THREAT_MODEL = "docs/security/threat-model.md"
+ARCHITECTURE = "docs/internals/architecture.md"
+TABLES = re.compile(r"(?<=<!-- scripts/check_trust.py --write -->\n).*?(?=<!-- end -->)", re.S)
+KINDS = {"libraries": "direct", "indirect": "indirect", "dlopen": "dlopen"}
+
+
+@functools.cache
+def text_of(path: Path) -> str:
+    return path.read_text() if path.is_file() else ""
+
+
+def stem(library: str) -> str:
+    """A library's name without its versions, which differ between systems."""
+    return re.sub(r"(-[\d.]+)?\.(so|a)[.\d]*$", "", os.path.basename(library))
+
+
+class Build:
+    def __init__(self, root: Path, folder: Path) -> None:
+        self.root, self.folder = root, folder
+        self.compiled = {entry["output"]: entry for entry in json.loads(text_of(folder / "compile_commands.json"))}
+
+    def link_map(self, program: str) -> str:
+        """Symbols would not do: optimization inlines them away. A map names the objects also under LTO."""
+        return (self.folder / f"{program}.map").read_text()
+
+    def objects(self, program: str) -> list[dict[str, str]]:
+        return [self.compiled[word] for word in self.compiled.keys() & re.split(r"[\s()]", self.link_map(program))]
+
+    def sources(self, program: str) -> set[str]:
+        """The C files that it links, and the headers that they include."""
+        paths = [(self.folder / entry["file"]).resolve() for entry in self.objects(program)]
+        todo = [str(p.relative_to(self.folder if p.is_relative_to(self.folder) else self.root)) for p in paths]
+        found = set(todo)
+        while todo:
+            more = set(re.findall(r'^#include "(.+)"', text_of(self.root / todo.pop()), re.M)) - found
+            found |= more
+            todo += more
+        return found
+
+    def code(self, program: str) -> set[str]:
+        """Of those, the ones with functions. A header of types and constants runs nothing."""
+        return {name for name in self.sources(program)
+                if name.endswith(".c") or re.search(r"^\{$", text_of(self.root / name), re.M)}
+
+    def libraries(self, program: str, file: str) -> dict[str, set[str]]:
+        def found(pattern: str, *command: str) -> set[str]:
+            said = subprocess.check_output([*command, self.folder / file], text=True, env={**os.environ, "LC_ALL": "C"})
+            return set(map(stem, re.findall(pattern, said)))
+
+        needed = found(r"\(NEEDED\).*\[(.*)\]", "readelf", "--dynamic")
+        static = set(map(stem, re.findall(r"(?<!\S)(/\S+\.a)\(", self.link_map(program))))
+        opened = set()
+        for name in self.code(program):
+            if re.search(r"\bdlopen\(", text := text_of(self.root / name)):
+                opened |= set(map(stem, re.findall(r'"/?([\w.-]+\.so[.\d]*)"', text))) or {f"what {name} opens"}
+        return {"libraries": needed | static, "indirect": found(r"(\S+) =>", "ldd") - needed, "dlopen": opened}
+
+
+def folder_of(source: str, trust: dict) -> str:
+    for part, patterns in trust["parts"].items():
+        if any(fnmatch.fnmatchcase(source, pattern) for pattern in patterns):
+            return part
+    named = {folder for program in trust["program"].values() for folder in program["folders"]}
+    return tree.longest(source, named) or os.path.dirname(source)
+
+
+def wrongly_named(build: Build, trust: dict, name: str) -> Iterator[str]:
+    program = trust["program"][name]
+    example = {folder_of(source, trust): source for source in sorted(build.code(name), reverse=True)}
+    found = {"folders": set(example), **build.libraries(name, program.get("file", name))}
+    for kind, linked in found.items():
+        named = set(program.get(kind, []))
+        for what in sorted(linked - named - set(trust["anywhere"].get(kind, []))):
+            yield f"{name} links {example.get(what, what)}, but its '{kind}' in scripts/trust.toml lack \"{what}\""
+        # Optimization of the whole program may remove the last call into a library.
+        if kind in ("folders", "dlopen") or ".ltrans" not in build.link_map(name):
+            for what in sorted(named - linked):
+                yield f"{name} does not link \"{what}\": take it out of its '{kind}' in scripts/trust.toml"
+    if any("-DAVOCADO_PLANTS" in entry["command"] for entry in build.objects(name)):
+        yield f"{name} links objects with injected bugs; {name}.map says what needs them"
+
+
+def tables(programs: dict) -> str:
+    def table(title: str, marks: dict[str, str]) -> str:
+        columns = [{what: mark for kind, mark in marks.items() for what in p.get(kind, [])} for p in programs.values()]
+        rows = [[title, *(p["column"] for p in programs.values())], ["---"] * (1 + len(programs))]
+        rows += [[f"`{what}`", *(c.get(what, "") for c in columns)] for what in sorted(set().union(*columns))]
+        return "\n" + "".join(f"| {' | '.join(row)} |\n" for row in rows)
+
+    return table("folder", {"folders": "x"}) + table("library", KINDS) + "\n"
+
+
+def wrongly_documented(root: Path, programs: dict) -> Iterator[str]:
+    if TABLES.findall((root / THREAT_MODEL).read_text()) != [tables(programs)]:
+        yield f"{THREAT_MODEL} differs from scripts/trust.toml: run this check with --write"
+    marked = set(re.findall(r"^\| `(\S+?)/?` \|.*\| (?:yes|parsers) \|$", text_of(root / ARCHITECTURE), re.M))
+    for folder in sorted(marked ^ {folder.split()[0] for folder in programs["avocadod"]["folders"]}):
+        yield f"{ARCHITECTURE} and scripts/trust.toml disagree on whether {folder} runs in a replica"
+
+
+def print_lines(build: Build, name: str) -> None:
+    lines: Counter[str] = Counter()
+    for source in build.sources(name):
+        lines[source.split("/")[0]] += text_of(build.root / source).count("\n")
+    print(f"{name:16}{lines.total():7}  " + ", ".join(f"{top} {n}" for top, n in lines.most_common()))
+
+
+def main() -> int:
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--write"], ["--lines"]):
+        sys.exit(__doc__)
+    root = Path(sys.argv[1]).resolve()
+    build = Build(root, Path(sys.argv[2]).resolve())
+    trust = tomllib.loads(text_of(root / "scripts/trust.toml"))
+    programs = trust["program"]
+    if missing := [name for name in programs if not (build.folder / f"{name}.map").exists()]:
+        sys.exit(f"there is no link map of {', '.join(missing)}; build everything first: ninja -C {sys.argv[2]}")
+    if "--lines" in sys.argv:
+        for name in programs:
+            print_lines(build, name)
+        return 0
+    if "--write" in sys.argv:
+        page = root / THREAT_MODEL
+        page.write_text(TABLES.sub(tables(programs), page.read_text()))
+    errors = [error for name in programs for error in wrongly_named(build, trust, name)]
+    return tree.finish(f"what {len(programs)} programs link", errors + list(wrongly_documented(root, programs)))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
