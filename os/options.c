@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/options.h"
 
+#include "common/decimal.h"
+#include "os/log.h"
+
 #include <errno.h>
 #include <getopt.h>
 #include <math.h>
@@ -10,45 +13,19 @@
 
 enum { NAME_COLUMN = 26, COLUMNS = 80 };
 
-/* Decimal digits up to the first other character; strtoull alone would take "-1" and "+1". */
-static bool digits(const char *text, uint64_t *ret, const char **ret_end)
-{
-    char *end;
-    unsigned long long v;
-
-    if (text[0] < '0' || text[0] > '9') {
-        return false;
-    }
-    errno = 0;
-    v = strtoull(text, &end, 10);
-    if (errno != 0) {
-        return false;
-    }
-    *ret = v;
-    *ret_end = end;
-    return true;
-}
-
 bool options_number(const char *text, uint64_t *ret)
 {
-    const char *end;
-    uint64_t v;
-
-    if (!digits(text, &v, &end) || *end != '\0') {
-        return false;
-    }
-    *ret = v;
-    return true;
+    return decimal_parse(text, UINT64_MAX, ret);
 }
 
 bool options_bytes(const char *text, uint64_t *ret)
 {
     static const char units[] = "kmg";
-    const char *end, *unit;
+    uint64_t v = 0;
+    const char *end = decimal_prefix(text, UINT64_MAX, &v), *unit;
     unsigned shift = 0;
-    uint64_t v;
 
-    if (!digits(text, &v, &end)) {
+    if (end == NULL) {
         return false;
     }
     if (*end != '\0') {
@@ -113,103 +90,190 @@ bool options_ms(const char *text, uint64_t *ret)
     return true;
 }
 
-static bool within(const struct option_spec *s, double v)
+static bool choose(const char *choices, const char *text, unsigned *ret)
 {
-    return v >= (double)s->min && v <= (double)s->max;
+    for (unsigned i = 0; *choices != '\0'; i++) {
+        size_t n = strcspn(choices, "|");
+
+        if (strlen(text) == n && strncmp(choices, text, n) == 0) {
+            *ret = i;
+            return true;
+        }
+        choices += n + (choices[n] == '|');
+    }
+    return false;
 }
 
-static bool store(const struct option_spec *s, const char *text)
+struct parser {
+    const struct option_spec *specs;
+    const char *letters;
+    bool stop_at_first;
+    /* The rules that the daemons have always had: an ambiguous abbreviation is refused instead of
+     * meaning the first match, and a number may have blanks and a plus sign in front. */
+    bool is_program;
+    struct option_error *why;
+};
+
+static bool refuse(const struct parser *p, const struct option_spec *s, const char *text,
+                   const char *wrong)
+{
+    (void)snprintf(p->why->text, sizeof(p->why->text), "--%s %.100s: %s", s->name, text, wrong);
+    return false;
+}
+
+static bool out_of_range(const struct parser *p, const struct option_spec *s, const char *text)
+{
+    char wrong[128];
+
+    (void)snprintf(wrong, sizeof(wrong), "must be %s from %llu to %llu",
+                   s->kind == OPTION_BYTES ? "bytes, with k, M or G if you like,"
+                   : s->kind == OPTION_MS  ? "seconds, or milliseconds as in 500ms; in milliseconds"
+                                           : "a number",
+                   (unsigned long long)s->min, (unsigned long long)s->max);
+    return refuse(p, s, text, wrong);
+}
+
+static bool store_number(const struct parser *p, const struct option_spec *s, const char *text)
 {
     uint64_t n = 0;
+    bool ok = s->kind == OPTION_BYTES ? options_bytes(text, &n)
+              : s->kind == OPTION_MS  ? options_ms(text, &n)
+              : p->is_program         ? decimal_parse_padded(text, UINT64_MAX, &n)
+                                      : decimal_parse(text, UINT64_MAX, &n);
+
+    if (!ok || n < s->min || n > s->max) {
+        return out_of_range(p, s, text);
+    }
+    if (s->kind == OPTION_U32) {
+        *(uint32_t *)s->to = (uint32_t)n;
+    } else {
+        *(uint64_t *)s->to = n;
+    }
+    return true;
+}
+
+static bool store(const struct parser *p, const struct option_spec *s, const char *text)
+{
+    const char *wrong;
+    char choices[128];
     double real;
-    bool ok = true;
 
     switch (s->kind) {
     case OPTION_FLAG:
+    case OPTION_FINAL:
         *(bool *)s->to = true;
         return true;
     case OPTION_TEXT:
         *(const char **)s->to = text;
         return true;
     case OPTION_REAL:
-        if (!options_real(text, &real) || !within(s, real)) {
-            return false;
+        if (!options_real(text, &real) || real < (double)s->min || real > (double)s->max) {
+            return out_of_range(p, s, text);
         }
         *(double *)s->to = real;
         return true;
+    case OPTION_CHOICE:
+        (void)snprintf(choices, sizeof(choices), "must be one of %s", s->value_name);
+        return choose(s->value_name, text, s->to) || refuse(p, s, text, choices);
+    case OPTION_CALL:
+        wrong = ((struct option_call *)s->to)->take(((struct option_call *)s->to)->ctx, text);
+        return wrong == NULL || refuse(p, s, text, wrong);
     case OPTION_NUMBER:
-        ok = options_number(text, &n);
-        break;
+    case OPTION_U32:
     case OPTION_BYTES:
-        ok = options_bytes(text, &n);
-        break;
     case OPTION_MS:
-        ok = options_ms(text, &n);
         break;
     }
-    if (!ok || n < s->min || n > s->max) {
-        return false;
-    }
-    *(uint64_t *)s->to = n;
-    return true;
+    return store_number(p, s, text);
 }
 
-static const char *form(enum option_kind kind)
+static bool parse(const struct parser *p, int argc, char **argv)
 {
-    switch (kind) {
-    case OPTION_BYTES:
-        return "bytes, with k, M or G if you like,";
-    case OPTION_MS:
-        return "seconds, or milliseconds as in 500ms; in milliseconds";
-    case OPTION_REAL:
-    case OPTION_NUMBER:
-        return "a number";
-    case OPTION_FLAG:
-    case OPTION_TEXT:
-        break;
-    }
-    return "text";
-}
-
-static bool refuse(int c, char **argv, const struct option_spec *s, struct option_error *why)
-{
-    if (c == ':') {
-        (void)snprintf(why->text, sizeof(why->text), "%s needs a value", argv[optind - 1]);
-    } else if (s == NULL) {
-        (void)snprintf(why->text, sizeof(why->text), "unknown option %s", argv[optind - 1]);
-    } else {
-        (void)snprintf(why->text, sizeof(why->text), "--%s %s: must be %s from %llu to %llu",
-                       s->name, optarg, form(s->kind), (unsigned long long)s->min,
-                       (unsigned long long)s->max);
-    }
-    return false;
-}
-
-bool options_parse(int argc, char **argv, const struct option_spec *specs, bool stop_at_first,
-                   int *ret_rest, struct option_error *why)
-{
+    enum { LONG = 256 };
     struct option longs[OPTIONS_MAX + 1] = {0};
+    const struct option_spec *s = NULL;
+    char shorts[16];
     int c, place = 0;
 
-    for (int i = 0; specs[i].name != NULL && i < OPTIONS_MAX; i++) {
-        longs[i].name = specs[i].name;
-        longs[i].has_arg = specs[i].kind == OPTION_FLAG ? no_argument : required_argument;
-        longs[i].val = 'o';
+    for (int i = 0; p->specs[i].name != NULL && i < OPTIONS_MAX; i++) {
+        bool is_flag = p->specs[i].kind == OPTION_FLAG || p->specs[i].kind == OPTION_FINAL;
+
+        longs[i] = (struct option){p->specs[i].name, is_flag ? no_argument : required_argument,
+                                   NULL, LONG + (p->is_program ? i : 0)};
     }
+    (void)snprintf(shorts, sizeof(shorts), "%s:%s", p->stop_at_first ? "+" : "",
+                   p->letters == NULL ? "" : p->letters);
     optind = 0; /* starts getopt anew: there is one command line for the program, one after it */
     opterr = 0;
-    while ((c = getopt_long(argc, argv, stop_at_first ? "+:" : ":", longs, &place)) != -1) {
-        const struct option_spec *s = c == 'o' ? &specs[place] : NULL;
-
-        if (s == NULL || !store(s, optarg)) {
-            return refuse(c, argv, s, why);
+    while ((s == NULL || s->kind != OPTION_FINAL) &&
+           (c = getopt_long(argc, argv, shorts, longs, &place)) != -1) {
+        if (c == ':' || c == '?') {
+            (void)snprintf(p->why->text, sizeof(p->why->text),
+                           c == ':' ? "%s needs a value" : "unknown option %s", argv[optind - 1]);
+            return false;
+        }
+        for (s = p->specs + (c < LONG ? 0 : place); c < LONG && s->name[0] != c;) {
+            s++;
+        }
+        if (!store(p, s, optarg)) {
+            return false;
         }
         if (s->ret_given != NULL) {
             *s->ret_given = true;
         }
     }
+    optind = s != NULL && s->kind == OPTION_FINAL ? argc : optind;
+    return true;
+}
+
+bool options_parse(int argc, char **argv, const struct option_spec *specs, bool stop_at_first,
+                   int *ret_rest, struct option_error *why)
+{
+    if (!parse(&(struct parser){specs, NULL, stop_at_first, false, why}, argc, argv)) {
+        return false;
+    }
     *ret_rest = optind;
     return true;
+}
+
+int options_of_program(const struct program *p, int argc, char **argv)
+{
+    struct option_spec specs[OPTIONS_MAX + 1] = {0};
+    bool wants_help = false, wants_version = false, good;
+    struct option_error why;
+    char line[sizeof(why.text) + 64];
+    size_t n = 0;
+
+    for (; p->specs[n].name != NULL && n < OPTIONS_MAX - 2; n++) {
+        specs[n] = p->specs[n];
+    }
+    specs[n++] = (struct option_spec)FINAL_OPTION("help", &wants_help, "print this text");
+    if (p->version != NULL) {
+        specs[n] = (struct option_spec)FINAL_OPTION("version", &wants_version, "print the version");
+    }
+    good =
+        parse(&(struct parser){specs, p->letters, p->ret_command != NULL, true, &why}, argc, argv);
+    if (wants_help) {
+        (void)printf("%s\n", p->usage);
+        options_print(specs);
+        (void)printf("\n%s", p->notes);
+        return 0;
+    }
+    if (wants_version) {
+        (void)puts(p->version);
+        return 0;
+    }
+    if (good && p->ret_command != NULL) {
+        *p->ret_command = optind;
+    } else if (good && optind < argc) {
+        (void)snprintf(why.text, sizeof(why.text), "'%.100s' is not an option", argv[optind]);
+        good = false;
+    }
+    if (!good) {
+        (void)snprintf(line, sizeof(line), "%s; see `%s --help`", why.text,
+                       program_invocation_short_name);
+    }
+    return good ? OPTIONS_RUN : node_log_exit(p->usage_code, line);
 }
 
 void print_wrapped(int indent, const char *text)
@@ -241,7 +305,11 @@ void options_print(const struct option_spec *specs)
 
         (void)snprintf(left, sizeof(left), "--%s%s%s", s->name, s->value_name == NULL ? "" : " ",
                        s->value_name == NULL ? "" : s->value_name);
-        (void)printf("  %-*s ", NAME_COLUMN, left);
+        if (strlen(left) > NAME_COLUMN) {
+            (void)printf("  %s\n%*s", left, NAME_COLUMN + 3, "");
+        } else {
+            (void)printf("  %-*s ", NAME_COLUMN, left);
+        }
         print_wrapped(NAME_COLUMN + 3, s->help);
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
+#include "os/options.h"
 #include "sim/check/history_file.h"
 #include "sim/faults/aims.h"
 #include "sim/faults/plants.h"
@@ -7,8 +8,6 @@
 #include "sim/shrink.h"
 #include "sim/spec.h"
 
-#include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -22,7 +21,9 @@ struct options {
     bool any_level, json, shrink, table;
     struct run_spec spec;
     const struct plant *plant;
-    const char *scenario;
+    const char *scenario, *history, *plant_name, *aim_name;
+    bool lists_faults;
+    char wrong[80]; /* with --without */
 };
 
 struct totals {
@@ -215,61 +216,19 @@ static int plants_table(const struct options *o)
 
 /* ---- the command line ---- */
 
-static void usage(FILE *to)
-{
-    (void)fputs(
-        "usage: avocado-sim --seed S [--seeds N] [--ops M] [--level protocol|replica]\n"
-        "                   [--plant BUG] [--without FAULTS] [--clients C] [--keys K]\n"
-        "                   [--aim NAME] [--groups G] [--collect] [--shrink] [--twice T]\n"
-        "                   [-v] [--json]\n"
-        "       avocado-sim --plants-table [--seed S] [--seeds N] [--groups G] [--collect]\n"
-        "       avocado-sim --scenario FILE [--plant BUG] [-v]\n"
-        "       avocado-sim --check-history FILE\n"
-        "\n"
-        "  --seed S    first seed (default 1)\n"
-        "  --seeds N   how many seeds (default 1)\n"
-        "  --ops M     operations of each seed (default 150)\n"
-        "  --level L   protocol: abd and store; replica: whole replicas and their datagrams.\n"
-        "              Default: even seeds protocol, odd seeds replica\n"
-        "  --aim NAME  every run aims at one rare thing; 'help' lists the aims.\n"
-        "              Default: a tenth of the seeds draw an aim\n"
-        "  --plant B   switch a bug on; 'help' lists them. Exit 1: found\n"
-        "  --without F faults that stay off though the seed drew them, with commas between;\n"
-        "              'help' lists them\n"
-        "  --clients C, --keys K  at most so many\n"
-        "  --groups G  level replica: so many groups of slots (1 to 4), each at three of up to\n"
-        "              seven nodes. Default: a quarter of the seeds have some\n"
-        "  --collect   every run is about deletes, read-modify-writes and the collection of\n"
-        "              tombstones over links that break\n"
-        "  --shrink    make a failing seed as small as it still fails before it is reported\n"
-        "  --twice T   run every T-th seed twice and compare transcripts (default 1: all)\n"
-        "  -v          print the transcript\n"
-        "  --plants-table  within how many seeds each plant is found; at most N (default 500)\n"
-        "  --scenario FILE  does what the file says, step by step; 'help' lists the steps\n"
-        "  --check-history FILE  judge what avocado-bench --history recorded\n"
-        "  --json      one JSON object instead of text\n"
-        "\n"
-        "exit: 0 every seed held, 1 not linearizable, 2 not live, 3 internal check,\n"
-        "      4 not deterministic, 64 usage\n",
-        to);
-}
+static const char usage[] =
+    "usage: avocado-sim --seed S [--seeds N] [--ops M] [--level protocol|replica]\n"
+    "                   [--plant BUG] [--without FAULTS] [--clients C] [--keys K]\n"
+    "                   [--aim NAME] [--groups G] [--collect] [--shrink] [--twice T]\n"
+    "                   [-v] [--json]\n"
+    "       avocado-sim --plants-table [--seed S] [--seeds N] [--groups G] [--collect]\n"
+    "       avocado-sim --scenario FILE [--plant BUG] [-v]\n"
+    "       avocado-sim --check-history FILE\n";
+static const char notes[] =
+    "exit: 0 every seed held, 1 not linearizable, 2 not live, 3 internal check,\n"
+    "      4 not deterministic, 64 usage\n";
 
 enum { EXIT_USAGE = 64 };
-
-static bool number(const char *text, uint64_t max, uint64_t *ret)
-{
-    char *end;
-    unsigned long long v;
-
-    errno = 0;
-    v = strtoull(text, &end, 10);
-    if (errno != 0 || end == text || *end != 0 || text[0] == '-' || v > max) {
-        (void)fprintf(stderr, "avocado-sim: '%s' is not a number up to %" PRIu64 "\n", text, max);
-        return false;
-    }
-    *ret = v;
-    return true;
-}
 
 static void list_plants(void)
 {
@@ -307,24 +266,24 @@ static int check_history(const char *path)
     return h.verdict == LINEAR_NO ? VERDICT_WRONG : VERDICT_CHECK;
 }
 
-/* 0: go on; otherwise the exit code + 1. */
+/* OPTIONS_RUN, or the exit code. */
 static int set_plant(struct options *o, const char *name)
 {
     if (strcmp(name, "help") == 0) {
         list_plants();
-        return 1;
+        return 0;
     }
     o->plant = plant_find(name);
     if (o->plant == NULL) {
         (void)fprintf(stderr, "avocado-sim: no plant '%s'; --plant help lists them\n", name);
-        return EXIT_USAGE + 1;
+        return EXIT_USAGE;
     }
     o->spec.plants = o->plant->machines;
     o->spec.client_plants = o->plant->client;
-    return 0;
+    return OPTIONS_RUN;
 }
 
-/* 0: go on; otherwise the exit code + 1. */
+/* OPTIONS_RUN, or the exit code. */
 static int set_aim(struct options *o, const char *name)
 {
     if (strcmp(name, "help") == 0) {
@@ -332,14 +291,14 @@ static int set_aim(struct options *o, const char *name)
             (void)printf("%-11s %s%s\n", aims[i].name, aims[i].text,
                          aims[i].needs_replicas ? " (level replica)" : "");
         }
-        return 1;
+        return 0;
     }
     o->spec.aim = aim_find(name);
     if (o->spec.aim == NULL) {
         (void)fprintf(stderr, "avocado-sim: no aim '%s'; --aim help lists them\n", name);
-        return EXIT_USAGE + 1;
+        return EXIT_USAGE;
     }
-    return 0;
+    return OPTIONS_RUN;
 }
 
 /* Returns false, and says why, if other options contradict the aim. */
@@ -367,22 +326,17 @@ static bool follow_aim(struct options *o)
     return true;
 }
 
-/* 0: go on; otherwise the exit code + 1. */
-static int set_without(struct options *o, const char *names)
+static const char *take_without(void *ctx, const char *names)
 {
+    struct options *o = ctx;
     char bad[32];
 
-    if (strcmp(names, "help") == 0) {
-        for (size_t i = 0; i < traits_n; i++) {
-            (void)puts(traits[i].name);
-        }
-        return 1;
+    o->lists_faults = o->lists_faults || strcmp(names, "help") == 0;
+    if (o->lists_faults || spec_without(names, &o->spec.without, bad)) {
+        return NULL;
     }
-    if (!spec_without(names, &o->spec.without, bad)) {
-        (void)fprintf(stderr, "avocado-sim: no fault '%s'; --without help lists them\n", bad);
-        return EXIT_USAGE + 1;
-    }
-    return 0;
+    (void)snprintf(o->wrong, sizeof(o->wrong), "no fault '%s'; --without help lists them", bad);
+    return o->wrong;
 }
 
 /* The exit code. */
@@ -407,141 +361,70 @@ static int tell_scenario(const struct options *o)
     return code;
 }
 
-static bool set_level(struct options *o, const char *name)
-{
-    o->any_level = false;
-    o->spec.level = strcmp(name, "replica") == 0 ? LEVEL_REPLICA : LEVEL_PROTOCOL;
-    if (strcmp(name, level_name(o->spec.level)) != 0) {
-        (void)fprintf(stderr, "avocado-sim: level is protocol or replica, not '%s'\n", name);
-        return false;
-    }
-    return true;
-}
-
-static bool small_number(const char *text, uint32_t max, uint32_t *ret)
-{
-    uint64_t v;
-
-    if (!number(text, max, &v)) {
-        return false;
-    }
-    if (v == 0) {
-        (void)fputs("avocado-sim: 0 is too few\n", stderr);
-        return false;
-    }
-    *ret = (uint32_t)v;
-    return true;
-}
-
-static const struct option longs[] = {
-    {"seed", required_argument, NULL, 's'},     {"seeds", required_argument, NULL, 'n'},
-    {"ops", required_argument, NULL, 'o'},      {"level", required_argument, NULL, 'l'},
-    {"aim", required_argument, NULL, 'a'},      {"plant", required_argument, NULL, 'p'},
-    {"without", required_argument, NULL, 'w'},  {"clients", required_argument, NULL, 'C'},
-    {"keys", required_argument, NULL, 'K'},     {"groups", required_argument, NULL, 'G'},
-    {"twice", required_argument, NULL, 't'},    {"check-history", required_argument, NULL, 'c'},
-    {"scenario", required_argument, NULL, 'F'}, {"collect", no_argument, NULL, 'D'},
-    {"shrink", no_argument, NULL, 'S'},         {"plants-table", no_argument, NULL, 'T'},
-    {"json", no_argument, NULL, 'j'},           {"verbose", no_argument, NULL, 'v'},
-    {"help", no_argument, NULL, 'h'},           {NULL, 0, NULL, 0},
-};
-
-/* False: wrong usage, which has been said. */
-static bool set_number(struct options *o, int c, const char *text)
-{
-    switch (c) {
-    case 's':
-        return number(text, UINT64_MAX / 2, &o->spec.seed);
-    case 'n':
-        return number(text, UINT32_MAX, &o->seeds);
-    case 'o':
-        return small_number(text, 1000000, &o->spec.ops_n);
-    case 'C':
-        return small_number(text, 1000, &o->spec.clients_max);
-    case 'K':
-        return small_number(text, 1000, &o->spec.keys_max);
-    case 'G':
-        return small_number(text, SIM_GROUPS_MAX, &o->spec.groups);
-    case 't':
-        return number(text, UINT32_MAX, &o->twice) && o->twice > 0;
-    default:
-        return false;
-    }
-}
-
-static bool set_flag(struct options *o, int c)
-{
-    switch (c) {
-    case 'j':
-        o->json = true;
-        return true;
-    case 'v':
-        o->spec.verbose = true;
-        return true;
-    case 'D':
-        o->spec.collects = true;
-        return true;
-    case 'S':
-        o->shrink = true;
-        return true;
-    case 'T':
-        o->table = true;
-        return true;
-    default:
-        return false;
-    }
-}
-
-/* 0: run; otherwise the exit code + 1. */
+/* OPTIONS_RUN, or the exit code. */
 static int parse(int argc, char **argv, struct options *o)
 {
-    int done = 0, c;
-    bool ok = true;
+    struct run_spec *s = &o->spec;
+    bool has_level = false;
+    const struct option_spec specs[] = {
+        {"seed", "S", "first seed (default 1)", OPTION_NUMBER, &s->seed, 0, UINT64_MAX / 2, NULL},
+        {"seeds", "N", "how many seeds (default 1)", OPTION_NUMBER, &o->seeds, 0, UINT32_MAX, NULL},
+        U32_OPTION("ops", "M", &s->ops_n, 1, 1000000, "operations of each seed (default 150)"),
+        {"level", "protocol|replica",
+         "abd and store, or whole replicas and their datagrams. Default: even seeds protocol, odd seeds replica",
+         OPTION_CHOICE, &s->level, 0, 0, &has_level},
+        TEXT_OPTION(
+            "aim", "NAME", &o->aim_name,
+            "every run aims at one rare thing; 'help' lists the aims. Default: a tenth of the seeds draw an aim"),
+        TEXT_OPTION("plant", "BUG", &o->plant_name,
+                    "switch a bug on; 'help' lists them. Exit 1: found"),
+        CALL_OPTION(
+            "without", "FAULTS", take_without, o,
+            "faults that stay off though the seed drew them, with commas between; 'help' lists them"),
+        U32_OPTION("clients", "C", &s->clients_max, 1, 1000, "at most so many"),
+        U32_OPTION("keys", "K", &s->keys_max, 1, 1000, "at most so many"),
+        U32_OPTION(
+            "groups", "G", &s->groups, 1, SIM_GROUPS_MAX,
+            "level replica: so many groups of slots (1 to 4), each at three of up to seven nodes. Default: a quarter of the seeds have some"),
+        FLAG_OPTION(
+            "collect", &s->collects,
+            "every run is about deletes, read-modify-writes and the collection of tombstones over links that break"),
+        FLAG_OPTION("shrink", &o->shrink,
+                    "make a failing seed as small as it still fails before it is reported"),
+        {"twice", "T", "run every T-th seed twice and compare transcripts (default 1: all)",
+         OPTION_NUMBER, &o->twice, 1, UINT32_MAX, NULL},
+        FLAG_OPTION("verbose", &s->verbose, "print the transcript; also -v"),
+        FLAG_OPTION("plants-table", &o->table,
+                    "within how many seeds each plant is found; at most N (default 500)"),
+        TEXT_OPTION("scenario", "FILE", &o->scenario,
+                    "does what the file says, step by step; 'help' lists the steps"),
+        TEXT_OPTION("check-history", "FILE", &o->history,
+                    "judge what avocado-bench --history recorded"),
+        FLAG_OPTION("json", &o->json, "one JSON object instead of text"),
+        {0},
+    };
+    const struct program program = {usage, notes, specs, .letters = "vh", .usage_code = EXIT_USAGE};
+    int code = options_of_program(&program, argc, argv);
 
-    while (ok && done == 0 && (c = getopt_long(argc, argv, "vh", longs, NULL)) != -1) {
-        const char *arg = optarg != NULL ? optarg : "";
-
-        switch (c) {
-        case 'l':
-            ok = set_level(o, arg);
-            break;
-        case 'p':
-            done = set_plant(o, arg);
-            break;
-        case 'a':
-            done = set_aim(o, arg);
-            break;
-        case 'w':
-            done = set_without(o, arg);
-            break;
-        case 'F':
-            o->scenario = arg;
-            break;
-        case 'c':
-            return check_history(arg) + 1;
-        case 'h':
-            usage(stdout);
-            return 1;
-        default:
-            ok = optarg != NULL ? set_number(o, c, optarg) : set_flag(o, c);
-            break;
+    o->any_level = !has_level;
+    if (code == OPTIONS_RUN && o->lists_faults) {
+        for (size_t i = 0; i < traits_n; i++) {
+            (void)puts(traits[i].name);
         }
+        return 0;
     }
-    if (done == 0 && (!ok || optind != argc)) {
-        usage(stderr);
-        return EXIT_USAGE + 1;
-    }
-    return done;
+    code = code == OPTIONS_RUN && o->plant_name != NULL ? set_plant(o, o->plant_name) : code;
+    code = code == OPTIONS_RUN && o->aim_name != NULL ? set_aim(o, o->aim_name) : code;
+    return code == OPTIONS_RUN && o->history != NULL ? check_history(o->history) : code;
 }
 
 int main(int argc, char **argv)
 {
-    struct options o = {
-        .twice = 1, .any_level = true, .spec = {.seed = 1, .ops_n = 150, .level = LEVEL_PROTOCOL}};
-    int done = parse(argc, argv, &o);
+    struct options o = {.twice = 1, .spec = {.seed = 1, .ops_n = 150, .level = LEVEL_PROTOCOL}};
+    int code = parse(argc, argv, &o);
 
-    if (done != 0) {
-        return done - 1;
+    if (code != OPTIONS_RUN) {
+        return code;
     }
     if (!follow_aim(&o)) {
         return EXIT_USAGE;

@@ -55,6 +55,6 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,
 programs += {
     'avocado-sim': {
         'sources': files('main.c'),
-        'dependencies': [sim_dep],
+        'dependencies': [sim_dep, os_dep],
     },
 }

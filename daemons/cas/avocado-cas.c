@@ -4,6 +4,7 @@
 #include "daemons/enroll/private.h"
 #include "os/begin.h"
 #include "os/log.h"
+#include "os/options.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
@@ -15,7 +16,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <limits.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -42,38 +42,12 @@ struct options {
     bool found;
 };
 
-static const char help[] =
+static const char usage[] =
     "Usage: avocado-cas --listen ADDRESS:PORT --state FILE --seal-key FILE [options]\n"
     "\n"
     "The configuration and attestation service of a cluster: says who may join, and gives\n"
-    "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n"
-    "\n"
-    "  --listen ADDRESS:PORT where to serve\n"
-    "  --address HOST:PORT   where others dial it, if that differs\n"
-    "  --name HOST           the name or address by which curl and browsers check it\n"
-    "  --state FILE          SQLite file with the state; every row is sealed\n"
-    "  --seal-key FILE       key under which it is sealed: under Gramine\n"
-    "                        /dev/attestation/keys/_sgx_mrenclave; else a file that only this\n"
-    "                        TEE can read (made by --found when it is not there)\n"
-    "  --anchor FILE         keeps the highest version that was acknowledged, so that an older\n"
-    "                        state is refused (default: FILE of --state, and .anchor; better\n"
-    "                        another disk)\n"
-    "  --evidence KIND[:DIR] what the CAS proves itself with: sgx, snp, tdx, software:DIR\n"
-    "  --collateral DIR      folder with the vendors' statements (docs/security/collateral.md);\n"
-    "                        it is read at each join, and kept up to date from these:\n"
-    "  --pcs URL, --kds URL  Intel's PCS or a PCCS; AMD's KDS\n"
-    "  --pcs-root-crl URL    revocation list of Intel's root, which only a PCCS serves itself\n"
-    "  --tcb-update WHICH    Intel's standard (default) or early statements\n"
-    "  --vendor-ca FILE      CA of those servers, in the place of the system's\n"
-    "  --found               a new cluster: needs --policy and --owner-key; refuses where one\n"
-    "                        exists\n"
-    "  --policy FILE         its policy (docs/internals/protocol/cas.md)\n"
-    "  --owner-key FILE      public key (PEM) of who may change the policy\n"
-    "  --recovery-keys FILE  public keys (PEM) of those who can recover it,\n"
-    "  --recovery-need M     and how many of them that takes (default 1)\n"
-    "  --ca-out FILE         writes the cluster's CA certificate there\n"
-    "  --help, --version\n"
-    "\n"
+    "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n";
+static const char notes[] =
     "Exit: 0 stopped in order, 2 usage, policy or wrong files, 3 cannot serve, 5 refused to\n"
     "found or to join, or removed, 6 the state was tampered with or rolled back.\n";
 
@@ -82,64 +56,58 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
-static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
+static int parse_options(int argc, char **argv, struct options *o)
 {
-    static const struct option longs[] = {{"listen", required_argument, NULL, 'l'},
-                                          {"state", required_argument, NULL, 's'},
-                                          {"seal-key", required_argument, NULL, 'k'},
-                                          {"anchor", required_argument, NULL, 'a'},
-                                          {"evidence", required_argument, NULL, 'e'},
-                                          {"collateral", required_argument, NULL, 'c'},
-                                          {"found", no_argument, NULL, 'f'},
-                                          {"policy", required_argument, NULL, 'p'},
-                                          {"owner-key", required_argument, NULL, 'o'},
-                                          {"ca-out", required_argument, NULL, 'C'},
-                                          {"name", required_argument, NULL, 'n'},
-                                          {"address", required_argument, NULL, 'A'},
-                                          {"recovery-keys", required_argument, NULL, 'R'},
-                                          {"recovery-need", required_argument, NULL, 'M'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"pcs", required_argument, NULL, 'I'},
-                                          {"pcs-root-crl", required_argument, NULL, 'L'},
-                                          {"kds", required_argument, NULL, 'D'},
-                                          {"tcb-update", required_argument, NULL, 'U'},
-                                          {"vendor-ca", required_argument, NULL, 'T'},
-                                          {"version", no_argument, NULL, 'V'},
-                                          {NULL, 0, NULL, 0}};
     struct collateral_sources *from = &o->collateral.sources;
-    const char **texts[128] = {
-        ['l'] = &o->listen,        ['s'] = &o->state,           ['k'] = &o->seal_key,
-        ['a'] = &o->anchor,        ['e'] = &o->evidence,        ['c'] = &o->collateral.dir,
-        ['I'] = &from->pcs,        ['L'] = &from->pcs_root_crl, ['D'] = &from->kds,
-        ['U'] = &from->tcb_update, ['T'] = &from->vendor_ca,    ['p'] = &o->policy,
-        ['o'] = &o->owner_key,     ['C'] = &o->ca_out,          ['n'] = &o->name,
-        ['A'] = &o->address,       ['R'] = &o->holders,         ['M'] = &o->need};
-    int c;
+    const struct option_spec specs[] = {
+        TEXT_OPTION("listen", "ADDRESS:PORT", &o->listen, "where to serve"),
+        TEXT_OPTION("address", "HOST:PORT", &o->address, "where others dial it, if that differs"),
+        TEXT_OPTION("name", "HOST", &o->name,
+                    "the name or address by which curl and browsers check it"),
+        TEXT_OPTION("state", "FILE", &o->state, "SQLite file with the state; every row is sealed"),
+        TEXT_OPTION(
+            "seal-key", "FILE", &o->seal_key,
+            "key under which it is sealed: under Gramine /dev/attestation/keys/_sgx_mrenclave; else a file that only this TEE can read (made by --found when it is not there)"),
+        TEXT_OPTION(
+            "anchor", "FILE", &o->anchor,
+            "keeps the highest version that was acknowledged, so that an older state is refused (default: FILE of --state, and .anchor; better another disk)"),
+        TEXT_OPTION("evidence", "KIND[:DIR]", &o->evidence,
+                    "what the CAS proves itself with: sgx, snp, tdx, software:DIR"),
+        TEXT_OPTION(
+            "collateral", "DIR", &o->collateral.dir,
+            "folder with the vendors' statements (docs/security/collateral.md); it is read at each join, and kept up to date from --pcs and --kds"),
+        TEXT_OPTION("pcs", "URL", &from->pcs, "Intel's PCS or a PCCS"),
+        TEXT_OPTION("kds", "URL", &from->kds, "AMD's KDS"),
+        TEXT_OPTION("pcs-root-crl", "URL", &from->pcs_root_crl,
+                    "revocation list of Intel's root, which only a PCCS serves itself"),
+        TEXT_OPTION("tcb-update", "WHICH", &from->tcb_update,
+                    "Intel's standard (default) or early statements"),
+        TEXT_OPTION("vendor-ca", "FILE", &from->vendor_ca,
+                    "CA of those servers, in the place of the system's"),
+        FLAG_OPTION("found", &o->found,
+                    "a new cluster: needs --policy and --owner-key; refuses where one exists"),
+        TEXT_OPTION("policy", "FILE", &o->policy, "its policy (docs/internals/protocol/cas.md)"),
+        TEXT_OPTION("owner-key", "FILE", &o->owner_key,
+                    "public key (PEM) of who may change the policy"),
+        TEXT_OPTION("recovery-keys", "FILE", &o->holders,
+                    "public keys (PEM) of those who can recover it"),
+        TEXT_OPTION("recovery-need", "M", &o->need, "how many of them that takes (default 1)"),
+        TEXT_OPTION("ca-out", "FILE", &o->ca_out, "writes the cluster's CA certificate there"),
+        {0},
+    };
+    const struct program program = {usage, notes, specs, "avocado-cas " AVOCADO_VERSION,
+                                    .usage_code = EXIT_USAGE};
+    int code = options_of_program(&program, argc, argv);
 
-    while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
-        if (c == 'h' || c == 'V') {
-            (void)fputs(c == 'h' ? help : "avocado-cas " AVOCADO_VERSION "\n", stdout);
-            *ret_code = 0;
-            return false;
-        }
-        if (c == 'f') {
-            o->found = true;
-        } else if (c == '?' || texts[c & 127] == NULL) {
-            *ret_code = fail(EXIT_USAGE, "see `avocado-cas --help`");
-            return false;
-        } else {
-            *texts[c & 127] = optarg;
-        }
+    if (code == OPTIONS_RUN &&
+        (o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
+         o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
+         (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL))) {
+        return fail(EXIT_USAGE,
+                    "--listen, --state and --seal-key are needed, and --policy and --owner-key "
+                    "with --found alone; see `avocado-cas --help`");
     }
-    if (optind != argc || o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
-        o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
-        (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL)) {
-        *ret_code = fail(
-            EXIT_USAGE, "--listen, --state and --seal-key are needed, and --policy and --owner-key "
-                        "with --found alone; see `avocado-cas --help`");
-        return false;
-    }
-    return true;
+    return code;
 }
 
 /* ---- keys and files ---- */
@@ -415,9 +383,9 @@ int main(int argc, char **argv)
     char anchor[PATH_MAX];
     struct explain why = {0}, line;
     enum err err;
-    int code = 0;
+    int code = parse_options(argc, argv, &o);
 
-    if (!parse_options(argc, argv, &o, &code)) {
+    if (code != OPTIONS_RUN) {
         return code;
     }
     daemon_begin();

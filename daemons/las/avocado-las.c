@@ -7,6 +7,7 @@
 #include "os/log.h"
 #include "os/net/metrics_port.h"
 #include "os/notify.h"
+#include "os/options.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/port/port.h"
@@ -14,7 +15,6 @@
 #include <event2/event.h>
 
 #include <fcntl.h>
-#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,21 +52,13 @@ struct las {
     struct explain refused;
 };
 
-static const char help[] =
+static const char usage[] =
     "Usage: avocado-las --socket PATH --cas HOST:PORT --cas-ca FILE --evidence KIND[:DIR]\n"
     "                   --name las.NAME [--collateral DIR]\n"
     "\n"
     "The local attestation service of one machine: proves itself to the CAS with the hardware's\n"
-    "evidence, and then says of local processes, in milliseconds, which program they are.\n"
-    "\n"
-    "  --socket PATH         Unix socket at which processes ask; of an SGX LAS ADDRESS:PORT (TCP)\n"
-    "  --cas HOST:PORT       the CAS\n"
-    "  --cas-ca FILE         certificate of the cluster's CA: who answers must be its CAS\n"
-    "  --evidence KIND[:DIR] sgx, snp, tdx, software:DIR\n"
-    "  --collateral DIR      collateral to send along\n"
-    "  --name las.NAME       of this LAS, one for each machine\n"
-    "  --help, --version\n"
-    "\n"
+    "evidence, and then says of local processes, in milliseconds, which program they are.\n";
+static const char notes[] =
     "Needs CAP_SYS_PTRACE to look at processes that hide themselves (root has it).\n"
     "Exit: 0 stopped in order, 2 usage, 3 cannot serve, 5 refused by the CAS.\n";
 
@@ -75,50 +67,39 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
-static bool parse_options(int argc, char **argv, struct las *l, const char **ret_socket,
-                          const char **ret_ca, int *ret_code)
+static int parse_options(int argc, char **argv, struct las *l, const char **ret_socket)
 {
-    static const struct option longs[] = {{"socket", required_argument, NULL, 's'},
-                                          {"cas", required_argument, NULL, 'c'},
-                                          {"cas-ca", required_argument, NULL, 'a'},
-                                          {"evidence", required_argument, NULL, 'e'},
-                                          {"collateral", required_argument, NULL, 'l'},
-                                          {"name", required_argument, NULL, 'n'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"version", no_argument, NULL, 'V'},
-                                          {NULL, 0, NULL, 0}};
     const char *cas = NULL, *evidence = NULL, *collateral = NULL;
-    const char **texts[128] = {['s'] = ret_socket, ['c'] = &cas,        ['a'] = ret_ca,
-                               ['e'] = &evidence,  ['l'] = &collateral, ['n'] = &l->name};
+    const struct option_spec specs[] = {
+        TEXT_OPTION("socket", "PATH", ret_socket,
+                    "Unix socket at which processes ask; of an SGX LAS ADDRESS:PORT (TCP)"),
+        TEXT_OPTION("cas", "HOST:PORT", &cas, "the CAS"),
+        TEXT_OPTION("cas-ca", "FILE", &l->ca_file,
+                    "certificate of the cluster's CA: who answers must be its CAS"),
+        TEXT_OPTION("evidence", "KIND[:DIR]", &evidence, "sgx, snp, tdx, software:DIR"),
+        TEXT_OPTION("collateral", "DIR", &collateral, "collateral to send along"),
+        TEXT_OPTION("name", "las.NAME", &l->name, "of this LAS, one for each machine"),
+        {0},
+    };
+    const struct program program = {usage, notes, specs, "avocado-las " AVOCADO_VERSION,
+                                    .usage_code = EXIT_USAGE};
+    int code = options_of_program(&program, argc, argv);
     struct explain why = {0};
-    int c;
 
-    while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
-        if (c == 'h' || c == 'V') {
-            (void)fputs(c == 'h' ? help : "avocado-las " AVOCADO_VERSION "\n", stdout);
-            *ret_code = 0;
-            return false;
-        }
-        if (c == '?' || texts[c & 127] == NULL) {
-            *ret_code = fail(EXIT_USAGE, "see `avocado-las --help`");
-            return false;
-        }
-        *texts[c & 127] = optarg;
+    if (code != OPTIONS_RUN) {
+        return code;
     }
-    if (optind != argc || *ret_socket == NULL || cas == NULL || *ret_ca == NULL ||
-        evidence == NULL || l->name == NULL) {
-        *ret_code =
-            fail(EXIT_USAGE, "--socket, --cas, --cas-ca, --evidence and --name are needed; see "
-                             "`avocado-las --help`");
-        return false;
+    if (*ret_socket == NULL || cas == NULL || l->ca_file == NULL || evidence == NULL ||
+        l->name == NULL) {
+        return fail(EXIT_USAGE, "--socket, --cas, --cas-ca, --evidence and --name are needed; see "
+                                "`avocado-las --help`");
     }
     if (https_peer_parse(cas, &l->prove.cas, &why) != OK ||
         evidence_source_parse(evidence, &l->evidence, &why) != OK) {
-        *ret_code = fail(EXIT_USAGE, why.text);
-        return false;
+        return fail(EXIT_USAGE, why.text);
     }
     l->evidence.collateral = collateral;
-    return true;
+    return OPTIONS_RUN;
 }
 
 /* The CAS tells which CA follows its own before it changes, CAS-41. */
@@ -262,23 +243,22 @@ static void end(struct las *l)
 int main(int argc, char **argv)
 {
     struct las l = {.retry_s = RETRY_MIN_S, .prove = {.timeout_ms = TIMEOUT_MS}};
-    const char *socket = NULL, *ca = NULL;
+    const char *socket = NULL;
     struct explain why = {0};
     size_t ca_n = 0;
-    int code = 0;
+    int code = parse_options(argc, argv, &l, &socket);
 
-    if (!parse_options(argc, argv, &l, &socket, &ca, &code)) {
+    if (code != OPTIONS_RUN) {
         return code;
     }
     daemon_begin();
     if (!private_start()) {
         return fail(EXIT_UNAVAILABLE, "no memory to be had for keys");
     }
-    if (file_read(ca, FILE_PUBLIC, CA_MAX, &l.ca_pem, &ca_n, &why) != OK) {
+    if (file_read(l.ca_file, FILE_PUBLIC, CA_MAX, &l.ca_pem, &ca_n, &why) != OK) {
         return fail(EXIT_USAGE, why.text);
     }
     l.prove.cas.ca_pem = l.ca_pem;
-    l.ca_file = ca;
     l.prove.evidence = &l.evidence;
     if (start(&l, socket, &why) != OK) {
         code = fail(EXIT_UNAVAILABLE, why.text);
@@ -290,9 +270,7 @@ int main(int argc, char **argv)
             node_log("warning", "SOFTWARE, NOT PROTECTED: no hardware stands behind this LAS");
         }
         (void)event_base_dispatch(l.base);
-        if (l.refused.text[0] != '\0') {
-            code = fail(EXIT_REFUSED, l.refused.text);
-        }
+        code = l.refused.text[0] == '\0' ? 0 : fail(EXIT_REFUSED, l.refused.text);
     }
     end(&l);
     free(l.ca_pem); /* a certificate: nothing to wipe */

@@ -79,15 +79,12 @@ static bool wait_until(struct cas_bridge *b, uint64_t until_ms)
 static bool via_open(void *ctx, const char *host, uint16_t port, uint64_t until_ms)
 {
     struct cas_bridge *b = ctx;
-    struct sockaddr_storage sa;
     struct abi_addr to;
-    socklen_t n;
     bool good;
 
-    if (!addr_parse(host, port, &sa, &n)) {
+    if (!addr_parse(host, port, &to)) {
         return false;
     }
-    addr_from_sockaddr((const struct sockaddr *)&sa, &to);
     (void)pthread_mutex_lock(&b->lock);
     good = true;
     while (b->wants_close && good) { /* the former stream is still to be hung up */

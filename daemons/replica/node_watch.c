@@ -27,7 +27,7 @@ void node_metrics_open(struct node_metrics *m, struct event_base *base, const st
 
 void node_log_control(const struct control_action *a, const struct abi_addr *from)
 {
-    char address[ADDR_TEXT] = "";
+    char address[ADDRESS_TEXT] = "";
 
     if (from != NULL) {
         addr_format(from, address);

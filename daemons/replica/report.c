@@ -60,7 +60,7 @@ static json_t *connection_json(const struct cluster *c, const struct replica_ses
     const struct rpc_session_info *i = &s->info;
     bool is_member = s->kind == REPLICA_PEER_MEMBER && s->member < c->members_n;
     json_t *o = json_object();
-    char address[ADDR_TEXT];
+    char address[ADDRESS_TEXT];
 
     (void)json_object_set_new(o, "peer", json_string(is_member ? "member" : "client"));
     if (is_member) {

@@ -194,13 +194,10 @@ static void dial(struct server *s, uint8_t member)
 {
     const struct cluster_member *m = &s->node->cluster.members[member];
     struct streamio_conn *conn = NULL;
-    struct sockaddr_storage sa;
     struct abi_addr to;
-    socklen_t sa_len;
     struct stream *t;
 
-    if (addr_parse(m->address, m->control_port, &sa, &sa_len)) {
-        addr_from_sockaddr((const struct sockaddr *)&sa, &to);
+    if (addr_parse(m->address, m->control_port, &to)) {
         conn = s->io->ops->dial(s->io, &to);
     }
     t = conn == NULL ? NULL : stream_new(s, conn);

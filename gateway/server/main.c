@@ -6,66 +6,24 @@
 #include "gateway/server/sources.h"
 #include "os/begin.h"
 #include "os/log.h"
+#include "os/options.h"
 
-#include <getopt.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum exit_code { GO_ON = -1, EXIT_USAGE = 2, EXIT_UNAVAILABLE = 3, EXIT_REFUSED = 5 };
+enum exit_code { EXIT_USAGE = 2, EXIT_UNAVAILABLE = 3, EXIT_REFUSED = 5 };
 
 enum { DESCRIPTORS_SPARE = 1024 }; /* for the users' connections to the replicas */
 
-static const char help[] =
+static const char usage[] =
     "Usage: avocado-gateway --cluster client.yaml [--users FILE] [--listen WHERE]...\n"
     "       avocado-gateway --cas HOST:PORT --cas-ca FILE (--las PATH | --evidence KIND[:DIR])\n"
     "                       --host NAME --listen tls:ADDRESS:PORT\n"
     "\n"
     "Lets Redis clients use an Avocado cluster. It keeps no data: run as many as you like.\n"
-    "\n"
-    "  --listen WHERE        127.0.0.1:6379 (the default), unix:PATH or tls:ADDRESS:PORT\n"
-    "  --cluster FILE        serve as this client, to your own Unix user and to its certificate\n"
-    "  --users FILE          users, with their clients and passwords; read again when it changes\n"
-    "  --tls-cert FILE, --tls-key FILE\n"
-    "                        what tls: shows to clients; read again when they change\n"
-    "  --client-certificates required|optional\n"
-    "                        with optional, a password is enough at tls: (default required)\n"
-    "  --connections N       at most so many (default 16384)\n"
-    "  --memory MIB          for requests and unread replies (default 1024)\n"
-    "  --address-file FILE   write there where it listens, once it does; useful with port 0\n"
-    "  --hash-password       read a password, and print its password_hash\n"
-    "  --help, --version\n"
-    "\n"
-    "An attested gateway gets its users and certificates from the cluster's policy:\n"
-    "  --cas HOST:PORT       the CAS\n"
-    "  --cas-ca FILE         certificate of the cluster's CA\n"
-    "  --las PATH            socket of this machine's LAS, or\n"
-    "  --evidence KIND[:DIR] sgx, snp, tdx, software:DIR; with --collateral DIR to send along\n"
-    "  --host NAME           the name or address by which clients know it\n"
-    "\n"
-    "Exit: 0 stopped in order, 2 usage, 3 cannot serve, 5 refused.\n";
-
-static const struct option longs[] = {
-    {"listen", required_argument, NULL, 'l'},
-    {"cluster", required_argument, NULL, 'c'},
-    {"users", required_argument, NULL, 'u'},
-    {"tls-cert", required_argument, NULL, 't'},
-    {"tls-key", required_argument, NULL, 'k'},
-    {"client-certificates", required_argument, NULL, 'r'},
-    {"connections", required_argument, NULL, 'n'},
-    {"memory", required_argument, NULL, 'm'},
-    {"address-file", required_argument, NULL, 'a'},
-    {"cas", required_argument, NULL, 'C'},
-    {"cas-ca", required_argument, NULL, 'A'},
-    {"las", required_argument, NULL, 'L'},
-    {"evidence", required_argument, NULL, 'E'},
-    {"collateral", required_argument, NULL, 'O'},
-    {"host", required_argument, NULL, 'H'},
-    {"hash-password", no_argument, NULL, 'p'},
-    {"help", no_argument, NULL, 'h'},
-    {"version", no_argument, NULL, 'V'},
-    {NULL, 0, NULL, 0},
-};
+    "With --cas it is attested, and gets its users and certificates from the cluster's policy.\n";
+static const char notes[] = "Exit: 0 stopped in order, 2 usage, 3 cannot serve, 5 refused.\n";
 
 static int fail(enum exit_code code, const char *what)
 {
@@ -96,15 +54,6 @@ static int print_hash(void)
                                                   : fail(EXIT_UNAVAILABLE, "cannot print the hash");
 }
 
-/* 0 unless it is a number from 1 to a million. */
-static uint32_t read_count(const char *text)
-{
-    char *end;
-    unsigned long value = strtoul(text, &end, 10);
-
-    return *end == '\0' && value <= 1000000 ? (uint32_t)value : 0;
-}
-
 /* NULL if the options fit together. */
 static const char *misfit(const struct gateway_options *o)
 {
@@ -113,9 +62,6 @@ static const char *misfit(const struct gateway_options *o)
     int proofs = (o->las != NULL) + (o->evidence != NULL);
     int cas_parts = (o->cas != NULL) + (o->cas_ca != NULL) + (o->host != NULL);
 
-    if (o->connections_max == 0 || o->memory_max == 0) {
-        return "--connections and --memory take a number from 1 to 1000000";
-    }
     if (cas_parts + proofs > 0 || o->collateral != NULL) {
         if (has_files || tls_files > 0) {
             return "an attested gateway gets users and certificates from the CAS; leave out "
@@ -133,47 +79,71 @@ static const char *misfit(const struct gateway_options *o)
                : "--listen tls:ADDRESS:PORT, --tls-cert and --tls-key need each other";
 }
 
+static const char *take_listen(void *ctx, const char *text)
+{
+    struct gateway_options *o = ctx;
+
+    if (o->listen_n == GATEWAY_LISTENERS_MAX) {
+        return "at most 8 listeners are possible";
+    }
+    o->listen[o->listen_n++] = text;
+    o->has_tls = o->has_tls || listener_is_tls(text);
+    return NULL;
+}
+
 static int read_options(int argc, char **argv, struct gateway_options *o)
 {
-    const char *certificates = "required", *connections = "16384", *memory = "1024", *wrong;
-    const char **texts[128] = {['c'] = &o->cluster, ['u'] = &o->users,       ['t'] = &o->tls_cert,
-                               ['k'] = &o->tls_key, ['r'] = &certificates,   ['n'] = &connections,
-                               ['m'] = &memory,     ['C'] = &o->cas,         ['A'] = &o->cas_ca,
-                               ['L'] = &o->las,     ['E'] = &o->evidence,    ['O'] = &o->collateral,
-                               ['H'] = &o->host,    ['a'] = &o->address_file};
-    int c;
+    uint32_t memory_mib = 1024;
+    unsigned is_optional = 0;
+    bool wants_hash = false;
+    const struct option_spec specs[] = {
+        CALL_OPTION("listen", "WHERE", take_listen, o,
+                    "127.0.0.1:6379 (the default), unix:PATH or tls:ADDRESS:PORT"),
+        TEXT_OPTION("cluster", "FILE", &o->cluster,
+                    "serve as this client, to your own Unix user and to its certificate"),
+        TEXT_OPTION("users", "FILE", &o->users,
+                    "users, with their clients and passwords; read again when it changes"),
+        TEXT_OPTION("tls-cert", "FILE", &o->tls_cert,
+                    "what tls: shows to clients; read again when it changes"),
+        TEXT_OPTION("tls-key", "FILE", &o->tls_key, "its key"),
+        CHOICE_OPTION("client-certificates", "required|optional", &is_optional,
+                      "with optional, a password is enough at tls: (default required)"),
+        U32_OPTION("connections", "N", &o->connections_max, 1, 1000000,
+                   "at most so many (default 16384)"),
+        U32_OPTION("memory", "MIB", &memory_mib, 1, 1000000,
+                   "for requests and unread replies (default 1024)"),
+        TEXT_OPTION("address-file", "FILE", &o->address_file,
+                    "write there where it listens, once it does; useful with port 0"),
+        TEXT_OPTION("cas", "HOST:PORT", &o->cas, "the CAS"),
+        TEXT_OPTION("cas-ca", "FILE", &o->cas_ca, "certificate of the cluster's CA"),
+        TEXT_OPTION("las", "PATH", &o->las, "socket of this machine's LAS, or"),
+        TEXT_OPTION("evidence", "KIND[:DIR]", &o->evidence, "sgx, snp, tdx, software:DIR"),
+        TEXT_OPTION("collateral", "DIR", &o->collateral, "collateral to send along with it"),
+        TEXT_OPTION("host", "NAME", &o->host,
+                    "with --cas: the name or address by which clients know it"),
+        FINAL_OPTION("hash-password", &wants_hash, "read a password, and print its password_hash"),
+        {0},
+    };
+    const struct program program = {usage, notes, specs, "avocado-gateway " AVOCADO_VERSION,
+                                    .usage_code = EXIT_USAGE};
+    int code = options_of_program(&program, argc, argv);
+    const char *wrong;
 
-    while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
-        if (c == 'h' || c == 'V') {
-            (void)fputs(c == 'h' ? help : "avocado-gateway " AVOCADO_VERSION "\n", stdout);
-            return 0;
-        }
-        if (c == 'p') {
-            return argc == 2
-                       ? print_hash()
-                       : fail(EXIT_USAGE, "--hash-password stands alone, and reads standard input");
-        }
-        if (c == 'l' && o->listen_n < GATEWAY_LISTENERS_MAX) {
-            o->listen[o->listen_n++] = optarg;
-            o->has_tls = o->has_tls || listener_is_tls(optarg);
-        } else if (texts[c & 127] != NULL) {
-            *texts[c & 127] = optarg;
-        } else {
-            return fail(EXIT_USAGE, c == 'l' ? "--listen may be given 8 times"
-                                             : "see `avocado-gateway --help`");
-        }
+    if (code != OPTIONS_RUN) {
+        return code;
+    }
+    if (wants_hash) {
+        return argc == 2
+                   ? print_hash()
+                   : fail(EXIT_USAGE, "--hash-password stands alone, and reads standard input");
     }
     if (o->listen_n == 0) {
         o->listen[o->listen_n++] = "127.0.0.1:6379";
     }
-    o->connections_max = read_count(connections);
-    o->memory_max = (size_t)read_count(memory) << 20;
-    o->certificates_optional = strcmp(certificates, "optional") == 0;
-    if (!o->certificates_optional && strcmp(certificates, "required") != 0) {
-        return fail(EXIT_USAGE, "--client-certificates is required or optional");
-    }
-    wrong = optind != argc ? "it takes options only; see `avocado-gateway --help`" : misfit(o);
-    return wrong == NULL ? GO_ON : fail(EXIT_USAGE, wrong);
+    o->memory_max = (size_t)memory_mib << 20;
+    o->certificates_optional = is_optional != 0;
+    wrong = misfit(o);
+    return wrong == NULL ? OPTIONS_RUN : fail(EXIT_USAGE, wrong);
 }
 
 static uint32_t connections_possible(uint32_t wanted)
@@ -203,13 +173,13 @@ static enum err run(struct gateway *g, struct explain *why)
 
 int main(int argc, char **argv)
 {
-    struct gateway_options options = {0};
+    struct gateway_options options = {.connections_max = 16384};
     int code = read_options(argc, argv, &options);
     struct explain why = {0};
     struct gateway *g;
     enum err err;
 
-    if (code != GO_ON) {
+    if (code != OPTIONS_RUN) {
         return code;
     }
     daemon_begin();

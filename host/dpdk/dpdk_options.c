@@ -1,47 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "host/dpdk/dpdk.h"
 #include "host/net/addr.h"
 
-#include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum { SPEC_MAX = 1024 };
-
-static bool parse_number(const char *text, unsigned long max, unsigned long *ret)
-{
-    char *end;
-
-    errno = 0;
-    *ret = strtoul(text, &end, 10);
-    return errno == 0 && *end == 0 && end != text && text[0] >= '0' && text[0] <= '9' &&
-           *ret <= max;
-}
-
-static bool parse_ip(const char *text, struct abi_addr *ret)
-{
-    struct sockaddr_storage sa;
-    socklen_t n;
-
-    if (!addr_parse(text, 0, &sa, &n)) {
-        return false;
-    }
-    addr_from_sockaddr((const struct sockaddr *)&sa, ret);
-    return true;
-}
 
 /* A/BITS; `text` is cut up. */
 static bool parse_prefix(char *text, struct link_prefix *ret)
 {
     char *bits = strchr(text, '/');
-    unsigned long n;
+    uint64_t n;
 
     if (bits == NULL) {
         return false;
     }
     *bits++ = 0;
-    if (!parse_ip(text, &ret->ip) || !parse_number(bits, ret->ip.family == 4 ? 32 : 128, &n)) {
+    if (!addr_parse(text, 0, &ret->ip) ||
+        !decimal_parse(bits, ret->ip.family == 4 ? 32 : 128, &n)) {
         return false;
     }
     ret->bits = (uint8_t)n;
@@ -52,7 +31,7 @@ static bool parse_prefix(char *text, struct link_prefix *ret)
 static bool parse_route(char *text, struct dpdk_route *ret)
 {
     char *first = strchr(text, '@'), *last = NULL;
-    unsigned long p = 0, q = UINT16_MAX;
+    uint64_t p = 0, q = UINT16_MAX;
 
     if (first != NULL) {
         *first++ = 0;
@@ -61,21 +40,13 @@ static bool parse_route(char *text, struct dpdk_route *ret)
     if (last != NULL) {
         *last++ = 0;
     }
-    if (first != NULL && (last == NULL || !parse_number(first, UINT16_MAX, &p) ||
-                          !parse_number(last, UINT16_MAX, &q) || q < p)) {
+    if (first != NULL && (last == NULL || !decimal_parse(first, UINT16_MAX, &p) ||
+                          !decimal_parse(last, UINT16_MAX, &q) || q < p)) {
         return false;
     }
     ret->port_first = (uint16_t)p;
     ret->port_last = (uint16_t)q;
     return parse_prefix(text, &ret->prefix);
-}
-
-static int hex_digit(char c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
 }
 
 static bool parse_mac(const char *text, struct frame_mac *ret)
@@ -84,12 +55,10 @@ static bool parse_mac(const char *text, struct frame_mac *ret)
         return false;
     }
     for (int i = 0; i < FRAME_MAC_LEN; i++, text += 3) {
-        int high = hex_digit(text[0]), low = hex_digit(text[1]);
-
-        if (high < 0 || low < 0 || text[2] != (i + 1 < FRAME_MAC_LEN ? ':' : 0)) {
+        if (!hex_decode(text, 2, HEX_ANY, &ret->b[i], 1) ||
+            text[2] != (i + 1 < FRAME_MAC_LEN ? ':' : 0)) {
             return false;
         }
-        ret->b[i] = (uint8_t)(high << 4 | low);
     }
     return !frame_mac_is_group(ret);
 }
@@ -98,7 +67,7 @@ static bool parse_gateway(const char *text, struct dpdk_port_options *p)
 {
     struct abi_addr a;
 
-    if (!parse_ip(text, &a)) {
+    if (!addr_parse(text, 0, &a)) {
         return false;
     }
     *(a.family == 4 ? &p->gateway4 : &p->gateway6) = a;
@@ -113,7 +82,7 @@ static bool take_name(const char *text, char to[DPDK_NAME_MAX])
 /* What is wrong with key=value; NULL: nothing. `value` is cut up. */
 static const char *take_word(const char *key, char *value, struct dpdk_port_options *p)
 {
-    unsigned long n;
+    uint64_t n;
 
     if (strcmp(key, "ip") == 0) {
         return p->own_n < LINK_OWN_MAX && parse_prefix(value, &p->own[p->own_n++])
@@ -134,7 +103,7 @@ static const char *take_word(const char *key, char *value, struct dpdk_port_opti
                                           : "the MAC of the only other end, like 02:00:00:00:00:01";
     }
     if (strcmp(key, "mtu") == 0) {
-        p->mtu = parse_number(value, LINK_MTU_MAX, &n) ? (uint32_t)n : 0;
+        p->mtu = decimal_parse(value, LINK_MTU_MAX, &n) ? (uint32_t)n : 0;
         return p->mtu >= 1280 ? NULL : "bytes of an IP packet, 1280 to 16384";
     }
     if (strcmp(key, "kernel") == 0) {
@@ -185,4 +154,11 @@ RESULT dpdk_port_parse(const char *text, struct dpdk_options *o, char why[static
     }
     o->ports_n++;
     return OK;
+}
+
+const char *dpdk_port_option(void *options, const char *text)
+{
+    static char why[DPDK_WHY]; /* Options are read before there are threads. */
+
+    return dpdk_port_parse(text, options, why) == OK ? NULL : why;
 }

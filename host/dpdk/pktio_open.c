@@ -102,17 +102,16 @@ static RESULT hold_port(struct pktio_dpdk *p, uint16_t port, char why[static DPD
 {
     struct sock_filter nothing[] = {{.code = BPF_RET | BPF_K, .k = 0}};
     const struct sock_fprog filter = {.len = 1, .filter = nothing};
-    struct sockaddr_storage sa;
-    socklen_t n;
+    struct address a;
 
-    if (!addr_parse(p->d->node.address, port, &sa, &n)) {
+    if (!address_parse(p->d->node.address, port, &a)) {
         (void)snprintf(why, DPDK_WHY, "'%s' is no address", p->d->node.address);
         return ERR_IO;
     }
-    p->hold = socket(sa.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    p->hold = socket(a.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (p->hold < 0 ||
         setsockopt(p->hold, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)) != 0 ||
-        bind(p->hold, (const struct sockaddr *)&sa, n) != 0) {
+        bind(p->hold, &a.any, a.len) != 0) {
         if (errno == EADDRNOTAVAIL) {
             return OK;
         }

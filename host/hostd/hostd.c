@@ -9,10 +9,10 @@
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/net/metrics_port.h"
+#include "os/options.h"
 
 #include <errno.h>
 #include <event2/event.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -36,35 +36,23 @@ enum {
     IDLE_PACKETS = 16, /* for each shard, between two readings of the clock */
 };
 
-static const char help[] =
+static const char usage[] =
     "Usage: avocado-hostd --address A --data-port P --control-port C [options] -- avocadod ...\n"
     "\n"
     "The untrusted half of a replica in split mode: has the sockets, and hands packets and bytes\n"
     "through shared memory to an avocadod that makes no network call. Becomes the given command,\n"
-    "with '--io ring --ring-fd N' added, and stays behind as its child; ends when that ends.\n"
-    "\n"
-    "  --address A          IPv4 or IPv6 literal, as in the configuration\n"
-    "  --data-port P        UDP port of the first shard\n"
-    "  --control-port C     TCP port\n"
-    "  --shards N           as in the configuration (default 1)\n"
-    "  --poll adaptive|busy how to wait (default adaptive)\n"
-    "  --io udp|dpdk        packets by the kernel (default) or by DPDK, past it\n"
-    "  --io shm             as udp, but through shared memory with others on this machine\n"
-    "  --dpdk-port PORT     with --io dpdk, up to 8 times: DEVICE,ip=ADDRESS/BITS and what else\n"
-    "                       avocadod(8) says, or 'kernel': what no port leads to goes through it\n"
-    "  --dpdk-eal WORDS     for DPDK's EAL, separated by blanks\n"
-    "  --help, --version\n"
-    "\n"
+    "with '--io ring --ring-fd N' added, and stays behind as its child; ends when that ends.\n";
+static const char notes[] =
     "Exit: that of the command; 2 usage, 3 ports or memory not to be had.\n";
+
+enum io { IO_UDP, IO_SHM, IO_DPDK }; /* in the order of --io */
 
 struct options {
     const char *address;
-    uint16_t data_port, control_port;
-    uint32_t shards;
+    uint32_t data_port, control_port, shards;
     enum shard_loop_polling polling;
-    bool is_dpdk, is_shm;
+    enum io io;
     struct dpdk_options dpdk;
-    char bad_port[DPDK_WHY]; /* what is wrong with --dpdk-port */
     char **command;
 };
 
@@ -88,99 +76,42 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
-static bool parse_number(const char *text, unsigned long max, unsigned long *ret)
+static int parse_options(int argc, char **argv, struct options *o)
 {
-    char *end;
-
-    errno = 0;
-    *ret = strtoul(text, &end, 10);
-    return errno == 0 && *end == 0 && end != text && text[0] != '-' && *ret > 0 && *ret <= max;
-}
-
-static bool set_option(int which, struct options *o)
-{
-    unsigned long n;
-
-    switch (which) {
-    case 'a':
-        o->address = optarg;
-        return true;
-    case 'd':
-        o->data_port = parse_number(optarg, UINT16_MAX, &n) ? (uint16_t)n : 0;
-        return o->data_port != 0;
-    case 'c':
-        o->control_port = parse_number(optarg, UINT16_MAX, &n) ? (uint16_t)n : 0;
-        return o->control_port != 0;
-    case 's':
-        o->shards = parse_number(optarg, SHARDS_MAX, &n) ? (uint32_t)n : 0;
-        return o->shards != 0;
-    case 'p':
-        o->polling = strcmp(optarg, "busy") == 0 ? SHARD_LOOP_BUSY : SHARD_LOOP_ADAPTIVE;
-        return strcmp(optarg, "busy") == 0 || strcmp(optarg, "adaptive") == 0;
-    case 'o':
-        o->is_dpdk = strcmp(optarg, "dpdk") == 0;
-        o->is_shm = strcmp(optarg, "shm") == 0;
-        return o->is_dpdk || o->is_shm || strcmp(optarg, "udp") == 0;
-    case 'P':
-        return dpdk_port_parse(optarg, &o->dpdk, o->bad_port) == OK;
-    case 'W':
-        o->dpdk.eal = optarg;
-        return true;
-    default:
-        return false;
-    }
-}
-
-static bool is_complete(const struct options *o, int *ret_code)
-{
+    const struct option_spec specs[] = {
+        TEXT_OPTION("address", "A", &o->address, "IPv4 or IPv6 literal, as in the configuration"),
+        U32_OPTION("data-port", "P", &o->data_port, 1, UINT16_MAX, "UDP port of the first shard"),
+        U32_OPTION("control-port", "C", &o->control_port, 1, UINT16_MAX, "TCP port"),
+        U32_OPTION("shards", "N", &o->shards, 1, SHARDS_MAX, "as in the configuration (default 1)"),
+        CHOICE_OPTION("poll", "adaptive|busy", &o->polling, "how to wait (default adaptive)"),
+        CHOICE_OPTION(
+            "io", "udp|shm|dpdk", &o->io,
+            "udp: through the kernel (default); shm: as udp, but through shared memory with others on this machine; dpdk: past the kernel"),
+        DPDK_OPTIONS(&o->dpdk),
+        {0},
+    };
+    int command = argc;
+    const struct program program = {usage,
+                                    notes,
+                                    specs,
+                                    "avocado-hostd " AVOCADO_VERSION,
+                                    .ret_command = &command,
+                                    .usage_code = EXIT_USAGE};
+    int code = options_of_program(&program, argc, argv);
     bool has_ports = o->dpdk.ports_n > 0 || o->dpdk.has_kernel;
 
-    if (o->address == NULL || o->data_port == 0 || o->control_port == 0 || o->command[0] == NULL) {
-        *ret_code = fail(EXIT_USAGE, "--address, --data-port, --control-port and a command are "
-                                     "needed; see `avocado-hostd --help`");
-        return false;
+    if (code != OPTIONS_RUN) {
+        return code;
     }
-    if (o->is_dpdk != has_ports || (!o->is_dpdk && o->dpdk.eal != NULL)) {
-        *ret_code = fail(EXIT_USAGE, "--io dpdk needs --dpdk-port, which goes with nothing else");
-        return false;
+    if (o->address == NULL || o->data_port == 0 || o->control_port == 0 || command == argc) {
+        return fail(EXIT_USAGE, "--address, --data-port, --control-port and a command are "
+                                "needed; see `avocado-hostd --help`");
     }
-    return true;
-}
-
-static bool parse_options(int argc, char **argv, struct options *o, int *ret_code)
-{
-    static const struct option longs[] = {{"address", required_argument, NULL, 'a'},
-                                          {"data-port", required_argument, NULL, 'd'},
-                                          {"control-port", required_argument, NULL, 'c'},
-                                          {"shards", required_argument, NULL, 's'},
-                                          {"poll", required_argument, NULL, 'p'},
-                                          {"io", required_argument, NULL, 'o'},
-                                          {"dpdk-port", required_argument, NULL, 'P'},
-                                          {"dpdk-eal", required_argument, NULL, 'W'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"version", no_argument, NULL, 'V'},
-                                          {NULL, 0, NULL, 0}};
-    int c;
-
-    while ((c = getopt_long(argc, argv, "+", longs, NULL)) != -1) {
-        if (c == 'h' || c == 'V') {
-            (void)fputs(c == 'h' ? help : "avocado-hostd " AVOCADO_VERSION "\n", stdout);
-            *ret_code = 0;
-            return false;
-        }
-        if (c == '?') {
-            *ret_code = fail(EXIT_USAGE, "see `avocado-hostd --help`");
-            return false;
-        }
-        if (!set_option(c, o)) {
-            (void)fprintf(stderr, "avocado-hostd: bad value '%s'%s%s; see `avocado-hostd --help`\n",
-                          optarg, o->bad_port[0] == 0 ? "" : ": ", o->bad_port);
-            *ret_code = EXIT_USAGE;
-            return false;
-        }
+    if (o->io == IO_DPDK ? !has_ports : has_ports || o->dpdk.eal != NULL) {
+        return fail(EXIT_USAGE, "--io dpdk needs --dpdk-port, which goes with nothing else");
     }
-    o->command = argv + optind;
-    return is_complete(o, ret_code);
+    o->command = argv + command;
+    return OPTIONS_RUN;
 }
 
 /* ---- the host ---- */
@@ -292,12 +223,12 @@ static RESULT refuse_dpdk(const char *why)
 static RESULT start_dpdk(struct hostd *d)
 {
     const struct dpdk_node node = {.address = d->o.address,
-                                   .port = d->o.data_port,
+                                   .port = (uint16_t)d->o.data_port,
                                    .shards = d->o.shards,
                                    .datagram_bytes = DATAGRAM_DEFAULT};
     char why[DPDK_WHY];
 
-    if (!d->o.is_dpdk || dpdk_open(&d->o.dpdk, &node, &d->dpdk, why) == OK) {
+    if (d->o.io != IO_DPDK || dpdk_open(&d->o.dpdk, &node, &d->dpdk, why) == OK) {
         return OK;
     }
     return refuse_dpdk(why);
@@ -322,7 +253,7 @@ static RESULT open_io(struct hostd *d, uint32_t shard)
                  "will cost more",
                  port);
     }
-    if (d->o.is_shm && pktio_shm_wrap(d->o.address, &l->regions, &l->io) != OK) {
+    if (d->o.io == IO_SHM && pktio_shm_wrap(d->o.address, &l->regions, &l->io) != OK) {
         return refuse("--io shm cannot listen on a Unix socket", "; permit that, or use --io udp");
     }
     return OK;
@@ -361,8 +292,9 @@ static RESULT start(struct hostd *d)
         ((struct ring_page *)(void *)d->h.memory)->index_key = d->index_key;
     }
     TRY(start_relays(d));
-    if (hostd_streams_open(d->base, &d->h, d->o.address, d->o.control_port, &d->streams) != OK) {
-        return refuse_port(d, "cannot listen on TCP", d->o.control_port);
+    if (hostd_streams_open(d->base, &d->h, d->o.address, (uint16_t)d->o.control_port,
+                           &d->streams) != OK) {
+        return refuse_port(d, "cannot listen on TCP", (uint16_t)d->o.control_port);
     }
     d->gone = event_new(d->base, SOCKET_FD, EV_READ, on_gone, d);
     d->clock = event_new(d->base, -1, EV_PERSIST, on_clock, d);
@@ -479,14 +411,15 @@ static int become_replica(const struct options *o, int socket)
 int main(int argc, char **argv)
 {
     struct hostd *d = calloc(1, sizeof(*d));
-    int pair[2], code = 0;
+    int pair[2], code;
     pid_t pid;
 
     if (d == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
     d->o.shards = 1;
-    if (!parse_options(argc, argv, &d->o, &code)) {
+    code = parse_options(argc, argv, &d->o);
+    if (code != OPTIONS_RUN) {
         free(d);
         return code;
     }

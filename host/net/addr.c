@@ -1,28 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/net/addr.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-#include <stdio.h>
 #include <string.h>
 
-bool addr_parse(const char *text, uint16_t port, struct sockaddr_storage *ret, socklen_t *ret_len)
+bool addr_parse(const char *text, uint16_t port, struct abi_addr *ret)
 {
-    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+    struct address a;
 
-    memset(ret, 0, sizeof(*ret));
-    if (inet_pton(AF_INET, text, &v4.sin_addr) == 1) {
-        memcpy(ret, &v4, sizeof(v4));
-        *ret_len = sizeof(v4);
-        return true;
+    if (!address_parse(text, port, &a)) {
+        return false;
     }
-    if (inet_pton(AF_INET6, text, &v6.sin6_addr) == 1) {
-        memcpy(ret, &v6, sizeof(v6));
-        *ret_len = sizeof(v6);
-        return true;
-    }
-    return false;
+    addr_from_sockaddr(&a.any, ret);
+    return true;
 }
 
 void addr_from_sockaddr(const struct sockaddr *sa, struct abi_addr *ret)
@@ -68,16 +57,13 @@ socklen_t addr_to_sockaddr(const struct abi_addr *a, struct sockaddr *ret)
     return 0;
 }
 
-void addr_format(const struct abi_addr *a, char to[static ADDR_TEXT])
+void addr_format(const struct abi_addr *a, char to[static ADDRESS_TEXT])
 {
-    char ip[INET6_ADDRSTRLEN] = "";
+    struct address name;
 
     to[0] = 0;
-    if (a->family == 4) {
-        (void)inet_ntop(AF_INET, a->ip, ip, sizeof(ip));
-        (void)snprintf(to, ADDR_TEXT, "%s:%u", ip, a->port);
-    } else if (a->family == 6) {
-        (void)inet_ntop(AF_INET6, a->ip, ip, sizeof(ip));
-        (void)snprintf(to, ADDR_TEXT, "[%s]:%u", ip, a->port);
+    name.len = addr_to_sockaddr(a, &name.any);
+    if (name.len != 0) {
+        (void)address_format(&name, to);
     }
 }

@@ -159,11 +159,10 @@ static const struct pktio_ops shm_ops = {
 
 RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io)
 {
-    struct sockaddr_storage sa;
+    struct abi_addr own;
     struct pktio_shm *p;
 
-    if (regions->rx_bytes < COPIES_OFF + SHM_BURST_BYTES ||
-        !addr_parse(address, 0, &sa, &(socklen_t){0})) {
+    if (regions->rx_bytes < COPIES_OFF + SHM_BURST_BYTES || !addr_parse(address, 0, &own)) {
         errno = EINVAL;
         return ERR_IO;
     }
@@ -177,7 +176,7 @@ RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, st
         free(p);
         return ERR_IO;
     }
-    addr_from_sockaddr((const struct sockaddr *)&sa, &p->own);
+    p->own = own;
     p->base.ops = &shm_ops;
     p->udp = *io;
     p->rx = regions->rx;

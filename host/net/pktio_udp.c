@@ -103,11 +103,9 @@ static void deepen(int sock)
 
 static RESULT bind_udp(const char *address, uint16_t port, int *ret_fd)
 {
-    struct sockaddr_storage sa;
-    socklen_t sa_len;
     int sock;
 
-    if (!addr_parse(address, port, &sa, &sa_len)) {
+    if (!addr_parse(address, port, &(struct abi_addr){0})) {
         errno = EINVAL;
         return ERR_IO;
     }

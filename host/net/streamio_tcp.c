@@ -320,8 +320,6 @@ RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler 
                          const char *address, uint16_t port, struct streamio **ret)
 {
     struct tcp *t = calloc(1, sizeof(*t));
-    struct sockaddr_storage sa;
-    socklen_t sa_len;
     int fd;
 
     if (t == NULL) {
@@ -330,7 +328,7 @@ RESULT streamio_tcp_open(struct event_base *base, const struct streamio_handler 
     t->base.ops = &tcp_ops;
     t->base.handler = *h;
     t->events = base;
-    if (!addr_parse(address, port, &sa, &sa_len)) {
+    if (!addr_parse(address, port, &(struct abi_addr){0})) {
         free(t);
         errno = EINVAL;
         return ERR_IO;

@@ -22,25 +22,25 @@
 
 static void test_addresses(void **state)
 {
-    struct sockaddr_storage sa, again;
+    struct address parsed, again;
     struct abi_addr a;
-    socklen_t n;
+    char text[ADDRESS_TEXT];
 
     (void)state;
-    assert_true(addr_parse("127.0.0.1", 7001, &sa, &n));
-    addr_from_sockaddr((const struct sockaddr *)&sa, &a);
+    assert_true(addr_parse("127.0.0.1", 7001, &a) && address_parse("127.0.0.1", 7001, &parsed));
     assert_int_equal(a.family, 4);
     assert_int_equal(a.port, 7001);
-    assert_int_equal(addr_to_sockaddr(&a, (struct sockaddr *)&again), n);
-    assert_memory_equal(&sa, &again, n);
-    assert_true(addr_parse("::1", 7002, &sa, &n));
-    addr_from_sockaddr((const struct sockaddr *)&sa, &a);
+    assert_int_equal(addr_to_sockaddr(&a, &again.any), parsed.len);
+    assert_memory_equal(&parsed, &again, parsed.len);
+    assert_true(addr_parse("::1", 7002, &a) && address_parse("::1", 7002, &parsed));
     assert_int_equal(a.family, 6);
-    assert_int_equal(addr_to_sockaddr(&a, (struct sockaddr *)&again), n);
-    assert_memory_equal(&sa, &again, n);
-    assert_false(addr_parse("localhost", 1, &sa, &n));
-    assert_false(addr_parse("", 1, &sa, &n));
-    assert_false(addr_parse("1.2.3.4.5", 1, &sa, &n));
+    assert_int_equal(addr_to_sockaddr(&a, &again.any), parsed.len);
+    assert_memory_equal(&parsed, &again, parsed.len);
+    addr_format(&a, text);
+    assert_string_equal(text, "[::1]:7002");
+    assert_false(addr_parse("localhost", 1, &a));
+    assert_false(addr_parse("", 1, &a));
+    assert_false(addr_parse("1.2.3.4.5", 1, &a));
 }
 
 static uint16_t port_of(struct pktio *p)
@@ -108,16 +108,15 @@ static void test_udp_drops_what_cannot_be_a_datagram_of_ours(void **state)
     struct pktio *p;
     struct abi_packet in[BURST_MAX];
     static uint8_t big[DATAGRAM_MAX + 1];
-    struct sockaddr_storage sa;
-    socklen_t n;
+    struct address sa;
     int sock = socket(AF_INET, SOCK_DGRAM, 0);
 
     (void)state;
     assert_int_equal(arena_map(NULL, 0, 1 << 20, &a), OK);
     assert_int_equal(pktio_udp_open("127.0.0.1", 0, &a.regions, &p), OK);
-    assert_true(addr_parse("127.0.0.1", port_of(p), &sa, &n));
-    assert_int_equal(sendto(sock, big, sizeof(big), 0, (struct sockaddr *)&sa, n), sizeof(big));
-    assert_int_equal(sendto(sock, big, 7, 0, (struct sockaddr *)&sa, n), 7);
+    assert_true(address_parse("127.0.0.1", port_of(p), &sa));
+    assert_int_equal(sendto(sock, big, sizeof(big), 0, &sa.any, sa.len), sizeof(big));
+    assert_int_equal(sendto(sock, big, 7, 0, &sa.any, sa.len), 7);
     assert_int_equal(receive(p, in, 1), 1);
     assert_int_equal(in[0].len, 7);
     assert_int_equal(p->counters.rx_oversized, 1);
@@ -126,13 +125,13 @@ static void test_udp_drops_what_cannot_be_a_datagram_of_ours(void **state)
     arena_unmap(&a);
 }
 
-static void send_header(int sock, const struct sockaddr_storage *to, socklen_t n, uint8_t kind,
-                        uint32_t index, size_t bytes)
+static void send_header(int sock, const struct address *to, uint8_t kind, uint32_t index,
+                        size_t bytes)
 {
     uint8_t datagram[64] = {kind};
 
     memcpy(datagram + 4, &index, sizeof(index));
-    assert_int_equal(sendto(sock, datagram, bytes, 0, (const struct sockaddr *)to, n), bytes);
+    assert_int_equal(sendto(sock, datagram, bytes, 0, &to->any, to->len), bytes);
 }
 
 /* CTL-7: what carries no index of ours wakes nobody, is counted, and genuine ones come through. */
@@ -141,11 +140,10 @@ static void test_the_gate_drops_what_no_session_sent(void **state)
     const uint32_t key = 0x9e3779b1, low = 3U << 20 | 77;
     const uint32_t good = index_check(key, low) << INDEX_CHECK_SHIFT | low;
     struct abi_packet in[BURST_MAX];
-    struct sockaddr_storage sa;
+    struct address sa;
     struct pktio *p;
     struct arena a;
     uint32_t passed = 0;
-    socklen_t n;
     int sock = socket(AF_INET, SOCK_DGRAM, 0), fd;
 
     (void)state;
@@ -153,20 +151,20 @@ static void test_the_gate_drops_what_no_session_sent(void **state)
     assert_int_equal(pktio_udp_open("127.0.0.1", 0, &a.regions, &p), OK);
     fd = p->ops->fd(p);
     assert_int_equal(index_gate_attach(fd, key), OK);
-    assert_true(addr_parse("127.0.0.1", port_of(p), &sa, &n));
-    send_header(sock, &sa, n, 0x12, good, 64);     /* another type */
-    send_header(sock, &sa, n, 0x11, good, 7);      /* cut off */
-    send_header(sock, &sa, n, 0x11, good ^ 1, 64); /* another place */
-    send_header(sock, &sa, n, 0x11, good, 0);
+    assert_true(address_parse("127.0.0.1", port_of(p), &sa));
+    send_header(sock, &sa, 0x12, good, 64);     /* another type */
+    send_header(sock, &sa, 0x11, good, 7);      /* cut off */
+    send_header(sock, &sa, 0x11, good ^ 1, 64); /* another place */
+    send_header(sock, &sa, 0x11, good, 0);
     for (uint32_t guess = 0; guess < 255; guess++) { /* all tops of it but the right one */
-        send_header(sock, &sa, n, 0x11, ((good >> 24) + 1 + guess) << 24 | low, 64);
+        send_header(sock, &sa, 0x11, ((good >> 24) + 1 + guess) << 24 | low, 64);
     }
     assert_int_equal(index_gate_dropped(fd), 4 + 255);
     assert_int_equal(p->ops->rx(p, in), 0);
     for (uint32_t slot = 0; slot < BURST_MAX; slot++) {
         uint32_t index = 1U << 20 | slot;
 
-        send_header(sock, &sa, n, 0x11, index_check(key, index) << INDEX_CHECK_SHIFT | index, 64);
+        send_header(sock, &sa, 0x11, index_check(key, index) << INDEX_CHECK_SHIFT | index, 64);
     }
     passed = receive(p, in, BURST_MAX);
     assert_int_equal(passed, BURST_MAX);
