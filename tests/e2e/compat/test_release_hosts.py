@@ -4,6 +4,7 @@
 import functools
 import sys
 
+import surface
 from cluster import OK, ROOT
 from releases import NEW, OLD, ReleaseCase, install, measurement, only
 
@@ -50,9 +51,18 @@ class Remote(OldMachines):
 @only("0.2")
 @HOSTS
 class Folders(OldMachines):
+    def json_of_commands(self):
+        """The recorded surface lacks these, because they need machines."""
+        node = self.hosts[1]
+        lines = ((self.owner, f"init --listen {self.cas}"), (node, f"join {self.cas}"), (node, "ready"),
+                 (self.owner, "member list"), (self.owner, "quorum"))
+        return {(line, fact) for h, line in lines
+                for fact in surface.facts_of(self.expect(h.avocado("--json", *line.split()), OK))}
+
     def test_this_build_starts_in_the_folders_of_the_release(self):
         """With their keys, the CAS's state and the journals, and without an invite."""
         self.found_by_the_release("--flush-interval", 0)
+        promised = self.json_of_commands()
         self.expect(self.owner.avocado("upgrade", "--to", self.new, "--no-wait"), OK)
         self.at_once(lambda h: h.power_off(), self.hosts)
         for h in self.hosts:
@@ -63,3 +73,4 @@ class Folders(OldMachines):
             self.expect(done, OK)
         self.expect_programs(self.new)
         self.expect(self.owner.avocado("upgrade", "--finish"), OK)
+        self.assertEqual(promised - self.json_of_commands(), set())
