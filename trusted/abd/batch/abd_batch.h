@@ -2,7 +2,7 @@
 #ifndef TRUSTED_ABD_BATCH_ABD_BATCH_H
 #define TRUSTED_ABD_BATCH_ABD_BATCH_H
 
-#include "trusted/abd/abd_internal.h"
+#include "trusted/abd/register/abd_register.h"
 #include "trusted/wire/batch_wire.h"
 
 /*
@@ -115,6 +115,13 @@ static inline void close_item(struct abd_item *i, enum err status)
     i->status = (uint8_t)status;
 }
 
+static inline uint64_t abd_batch_due(const struct abd_batch *b)
+{
+    bool rings = b->round.alarm != ABD_ALARM_NONE && b->round.due_at_ns < b->expires_at_ns;
+
+    return rings ? b->round.due_at_ns : b->expires_at_ns;
+}
+
 /* ---- abd_batch.c: places, memory, rounds ---- */
 
 /* BUSY, ENCLAVE_MEMORY. Gives up the oldest tail when there is need. */
@@ -133,27 +140,66 @@ void abd_batch_enter(struct abd *a, struct abd_batch *b, enum abd_batch_phase ph
 void abd_batch_pursue(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* Nobody whom this round may still ask has not answered. */
 bool abd_batch_exhausted(const struct abd *a, const struct abd_batch *b);
-/* Answers the client with a body, or with why not; the batch ends or lingers. */
-void abd_batch_reply(struct abd *a, struct abd_batch *b, struct mbytes body, struct abd_out *out);
-void abd_batch_fail(struct abd *a, struct abd_batch *b, enum err why, struct abd_out *out);
 
 /* Calls that are out go on for a while; nobody waits for their answers. */
 void abd_batch_linger(struct abd *a, struct abd_batch *b);
 /* It ends without an answer to anybody. */
 void abd_batch_drop(struct abd *a, struct abd_batch *b, struct abd_out *out);
+uint64_t abd_batch_deadline(const struct abd *a);
+/* MEM-8: tails end; the others begin again, or end, in the sweep that follows. */
+void abd_batch_reconfigure(struct abd *a);
+void abd_batch_fini(struct abd *a);
 
 /* ---- abd_batch_end.c ---- */
 
+/* Answers the client with a body, or with why not; the batch ends or lingers. */
+void abd_batch_reply(struct abd *a, struct abd_batch *b, struct mbytes body, struct abd_out *out);
+void abd_batch_fail(struct abd *a, struct abd_batch *b, enum err why, struct abd_out *out);
 /* Ends a batch of any kind whose items are closed. */
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* Fails a read with the status of this item. */
 void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out);
+
+/* ---- abd_batch_lease.c ---- */
+
+/* EXP-4: keys whose lease may be over, or whose time is asked for, are read again one by one.
+ * So are intents. Returns true if the batch has to wait for that. */
+bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* The check of an item has ended. The batch with this cookie may have gone meanwhile. */
 void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
                        const struct client_response *answer, struct abd_out *out);
 
-/* ---- abd_sync.c ---- */
+/* ---- abd_sync.c: anti-entropy ---- */
 
+void abd_sync_init(struct abd *a);
+/* Places have other members now. */
+void abd_sync_forget(struct abd *a);
+
+/* SYNC-7. The first pass may have begun before the news, and then there is one for each peer. */
+static inline bool abd_sync_rests(const struct abd *a)
+{
+    enum { REST_AFTER_PAGES = 250 };
+
+    return a->batch.sync.calm_passes >= a->config.members_n &&
+           a->batch.sync.calm_pages >= REST_AFTER_PAGES;
+}
+
+/* The peers are being woken anyway: a page that rests, and is due that soon, goes along. */
+static inline void abd_sync_go_along(struct abd *a, uint64_t within_ns)
+{
+    if (abd_sync_rests(a) && a->batch.sync.at_ns < a->now_ns + within_ns) {
+        a->batch.sync.at_ns = a->now_ns;
+    }
+}
+
+/* When the next page is due, and its beginning. */
+static inline uint64_t abd_sync_deadline(const struct abd *a)
+{
+    return a->config.sync_ns == 0 || a->batch.sync.active || a->up == 0 ? ABD_NEVER
+                                                                        : a->batch.sync.at_ns;
+}
+
+void abd_sync_begin(struct abd *a, struct abd_out *out);
 void abd_sync_finish(struct abd *a, struct abd_batch *b, struct abd_out *out);
 void abd_sync_failed(struct abd *a, struct abd_batch *b, struct abd_out *out);
 /* The member `bit` holds another value under the tag that is held here. */

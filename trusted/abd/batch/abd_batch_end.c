@@ -1,9 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a batch answers when all of its items are closed. */
 #include "common/check.h"
-#include "trusted/abd/gc/abd_collect.h"
-#include "trusted/abd/once/abd_once.h"
-#include "trusted/abd/rmw/abd_rmw.h"
+#include "trusted/abd/batch/abd_batch.h"
+
+/* Calls of PUSH go on for a while, so that slow replicas converge (ABD-14). */
+static void batch_end(struct abd *a, struct abd_batch *b, struct abd_out *out)
+{
+    if (b->phase == BATCH_PUSH_ROUND) {
+        abd_batch_linger(a, b);
+        return;
+    }
+    abd_batch_drop(a, b, out);
+}
+
+void abd_batch_reply(struct abd *a, struct abd_batch *b, struct mbytes body, struct abd_out *out)
+{
+    abd_reply_now(a, b->user, OK, out);
+    out->reply.response.value = (struct bytes){.p = body.p, .n = body.n};
+    batch_end(a, b, out);
+}
+
+void abd_batch_fail(struct abd *a, struct abd_batch *b, enum err why, struct abd_out *out)
+{
+    if (b->kind == BATCH_KIND_SYNC) {
+        abd_sync_failed(a, b, out);
+        return;
+    }
+    if (b->kind == BATCH_KIND_COLLECT) {
+        abd_collect_failed(a, b, out);
+        return;
+    }
+    abd_reply_now(a, b->user, why, out);
+    batch_end(a, b, out);
+}
 
 void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out)
 {
@@ -87,106 +116,11 @@ static void finish_mput(struct abd *a, struct abd_batch *b, struct abd_out *out)
     abd_batch_reply(a, b, (struct mbytes){a->states, w.len}, out);
 }
 
-/* TXN-7: turns the tag into the version. Returns false if the head is not here, or an intent's. */
-static bool take_version(struct abd *a, const struct abd_batch *b, struct abd_item *m)
-{
-    struct value_head h;
-    struct tag tag;
-
-    if (m->vote.value_len != 0) {
-        h = value_head_decode(item_value(b, m).p);
-    } else if (store_head(a->store, item_key(b, m), &tag, &h) != OK ||
-               tag_compare(tag, m->vote.tag) != 0) {
-        return false;
-    }
-    m->vote.tag = tag_before(m->vote.tag, h.is_intent ? 0 : h.undone);
-    return !h.is_intent;
-}
-
-static bool needs_check(struct abd *a, const struct abd_batch *b, struct abd_item *m)
-{
-    return m->status == OK &&
-           (m->vote.due ||
-            (m->vote.headed &&
-             (b->ttls || ((b->versions || m->vote.value_len != 0) && !take_version(a, b, m)))));
-}
-
-/* EXP-4: keys whose lease may be over, or whose time is asked for, are read again one by one.
- * So are intents. Returns true if the batch has to wait for that. */
-static bool check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
-{
-    for (uint32_t i = 0; i < b->items_n; i++) {
-        struct abd_item *m = &b->items[i];
-        struct abd_op *op;
-
-        if (!needs_check(a, b, m)) {
-            continue;
-        }
-        if (b->phase != BATCH_CHECKING) {
-            abd_round_next(a, &b->round, out);
-            b->phase = BATCH_CHECKING;
-        }
-        m->status = ERR_BUSY; /* Unless the check ends in time, the client asks again. */
-        if (abd_expiry_check(a, item_key(b, m), ABD_FOR_BATCH, b->expires_at_ns, out, &op) == OK) {
-            op->user = b->round.cookie;
-            op->rmw->expiry.item = i;
-            op->rmw->request.delta = (int64_t)b->own;
-            b->checks_n++;
-        }
-    }
-    return b->checks_n != 0;
-}
-
-static enum err take_checked(struct abd *a, struct abd_batch *b, struct abd_item *m,
-                             const struct client_response *answer, struct abd_out *out)
-{
-    m->ttl_ms = answer->ttl_ms;
-    if (tag_compare(answer->tag, m->vote.tag) == 0 || (b->kind == BATCH_KIND_SCAN && !b->values)) {
-        return OK;
-    }
-    if (b->bytes.n > 4 * BATCH_BYTES + a->config.value_max ||
-        abd_buffer_room(a, &b->bytes, answer->value.n, out) != OK) {
-        return ERR_BUSY;
-    }
-    m->vote.headed = false;
-    m->vote.value_len = (uint32_t)answer->value.n;
-    m->value_at = b->bytes.n;
-    if (answer->value.n != 0) {
-        memcpy(b->bytes.p + b->bytes.n, answer->value.p, answer->value.n);
-    }
-    b->bytes.n += m->vote.value_len;
-    return OK;
-}
-
-void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
-                       const struct client_response *answer, struct abd_out *out)
-{
-    struct abd_batch *b = a->batches[abd_cookie_op(cookie) - OPS_MAX];
-    struct abd_item *m;
-
-    if (b == NULL || b->round.cookie != cookie) {
-        return;
-    }
-    m = &b->items[item];
-    if (answer->status == OK) {
-        m->status = (uint8_t)take_checked(a, b, m, answer, out);
-    } else if (answer->status == ERR_NOT_FOUND || answer->status == ERR_INTEGRITY) {
-        m->status = (uint8_t)answer->status;
-    } else if (answer->status == ERR_INTENT && (b->intent_at == 0 || item < b->intent_at)) {
-        b->intent_at = item + 1;
-        memcpy(b->notice, answer->value.p, TXN_NOTICE_LEN);
-    }
-    m->vote.tag = answer->tag;
-    if (--b->checks_n == 0) {
-        b->expires_at_ns = a->now_ns; /* It answers in a step of its own. */
-    }
-}
-
 void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     bool is_read = b->kind == BATCH_KIND_SCAN || b->kind == BATCH_KIND_MGET;
 
-    if (is_read && b->phase != BATCH_CHECKING && check_leases(a, b, out)) {
+    if (is_read && b->phase != BATCH_CHECKING && abd_batch_check_leases(a, b, out)) {
         return;
     }
     if (b->kind == BATCH_KIND_SCAN) {

@@ -2,7 +2,6 @@
 #include "common/check.h"
 #include "common/siphash.h"
 #include "trusted/abd/batch/abd_batch.h"
-#include "trusted/abd/once/abd_once.h"
 
 /* The answering side of batches. Nothing is kept between two questions. */
 

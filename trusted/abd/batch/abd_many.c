@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Gets and puts of many keys in one round: each key has a vote of its own (abd_vote.h). */
 #include "common/check.h"
-#include "trusted/abd/gc/abd_collect.h"
+#include "trusted/abd/batch/abd_batch.h"
 
 bool abd_all_closed(const struct abd_batch *b)
 {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Puts of many keys: their tags, and the plans of those that have names (ONCE-14). */
 #include "trusted/abd/batch/abd_batch.h"
-#include "trusted/abd/once/abd_once.h"
 
 /* ABD-4. An item without a name is stored here, and a named one is only planned (ONCE-3). */
 static RESULT mint(struct abd *a, struct abd_batch *b, uint32_t number, struct abd_out *out)

@@ -349,7 +349,7 @@ bool abd_scan_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const stru
         return false;
     }
     /* It may have ended for want of memory. */
-    if (a->batches[place] == b && abd_is_quorum(b->quorum, b->answered | a->self_bit)) {
+    if (a->batch.places[place] == b && abd_is_quorum(b->quorum, b->answered | a->self_bit)) {
         settle(a, b, out);
     }
     return true;

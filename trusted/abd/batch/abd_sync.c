@@ -12,7 +12,6 @@ static const uint64_t PAGE_NS = UINT64_C(2000000000);
 enum {
     CATCH_UP = 8, /* how much sooner the next page comes after one that differed */
     REST = 100,   /* how much later it comes at rest */
-    REST_AFTER_PAGES = 250,
     /* A quarter of a scan's page: what a get that arrives meanwhile has to wait for. */
     PAGE_KEYS = BATCH_KEYS_MAX / 4,
     PAGE_BYTES = BATCH_BYTES / 4,
@@ -35,55 +34,42 @@ static uint8_t after(const struct abd *a, uint8_t peer)
 
 void abd_sync_init(struct abd *a)
 {
-    a->sync.at_ns = a->config.sync_ns;
-    a->sync.keys = PAGE_KEYS;
-    a->sync.peer = a->config.self;
+    a->batch.sync.at_ns = a->config.sync_ns;
+    a->batch.sync.keys = PAGE_KEYS;
+    a->batch.sync.peer = a->config.self;
 }
 
 void abd_sync_forget(struct abd *a)
 {
-    a->sync.peer = a->config.self;
+    a->batch.sync.peer = a->config.self;
     a->counters.diverged_from = 0;
 }
 
 static void next_page_at(struct abd *a, uint64_t after_ns)
 {
-    a->sync.active = false;
-    a->sync.at_ns = a->now_ns + after_ns;
-}
-
-/* SYNC-7. The first pass may have begun before the news, and then there is one for each peer. */
-static bool rests(const struct abd *a)
-{
-    return a->sync.calm_passes >= a->config.members_n && a->sync.calm_pages >= REST_AFTER_PAGES;
-}
-
-void abd_sync_go_along(struct abd *a, uint64_t within_ns)
-{
-    if (rests(a) && a->sync.at_ns < a->now_ns + within_ns) {
-        a->sync.at_ns = a->now_ns;
-    }
+    a->batch.sync.active = false;
+    a->batch.sync.at_ns = a->now_ns + after_ns;
 }
 
 static uint64_t pause_after(struct abd *a, const struct abd_batch *page)
 {
-    struct abd_sync *s = &a->sync;
+    struct abd_sync *s = &a->batch.sync;
 
     s->calm_pages++;
     s->calm_passes += !page->more;
-    if (s->has_news || page->listed) {
+    if (a->reg.has_news || page->listed) {
         s->calm_pages = s->calm_passes = 0;
-        s->has_news = false;
+        a->reg.has_news = false;
     }
     if (page->listed) {
         return a->config.sync_ns / CATCH_UP;
     }
-    return rests(a) ? REST * a->config.sync_ns : a->config.sync_ns;
+    return abd_sync_rests(a) ? REST * a->config.sync_ns : a->config.sync_ns;
 }
 
 void abd_sync_begin(struct abd *a, struct abd_out *out)
 {
-    struct abd_sync *s = &a->sync;
+    struct abd_sync *s = &a->batch.sync;
     struct abd_batch *b;
     enum err err;
 
@@ -121,7 +107,7 @@ void abd_sync_diverged(struct abd *a, uint8_t bit)
 
 void abd_sync_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_sync *s = &a->sync;
+    struct abd_sync *s = &a->batch.sync;
 
     for (uint32_t i = 1; i < b->items_n; i++) {
         if (b->items[i].status == ERR_BUSY) { /* no room for it: with the next page */
@@ -147,7 +133,7 @@ void abd_sync_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* SYNC-6: past the first key of the page. */
 static void skip_one(struct abd *a)
 {
-    struct abd_sync *s = &a->sync;
+    struct abd_sync *s = &a->batch.sync;
     struct store_walk w;
 
     s->fails = 0;
@@ -163,10 +149,10 @@ static void skip_one(struct abd *a)
 
 void abd_sync_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_sync *s = &a->sync;
+    struct abd_sync *s = &a->batch.sync;
 
     next_page_at(a, a->config.sync_ns);
-    s->has_news = true;
+    a->reg.has_news = true;
     s->keys = s->keys > 4 ? s->keys / 4 : 1;
     s->peer = after(a, s->peer);
     if (s->keys == 1 && ++s->fails > a->config.members_n) {

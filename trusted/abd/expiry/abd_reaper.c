@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* EXP-7: walks the keys at a bounded rate, and has those checked whose stopwatch has run out. */
 #include "common/siphash.h"
-#include "trusted/abd/abd_internal.h"
+#include "trusted/abd/expiry/abd_expiry.h"
 
 enum {
     STEP_KEYS = 256,
@@ -11,37 +11,11 @@ enum {
     HURRY = 10,     /* The next step comes so much sooner after keys were deleted. */
     GRACE_MS = 20,  /* The other stopwatches have started a little later. */
     TURN_MS = 1000, /* Each voter leaves so long to the one before it. */
-    REST_MS = 100,  /* between two passes */
-    /* A shard counts at most 10 s between two looks at the host's clock. */
-    SLEEP_MS_MAX = 5000,
 };
 
 void abd_reaper_init(struct abd *a)
 {
-    a->reaper.at_ns = a->reaper.soonest_ms = ABD_NEVER;
-}
-
-static uint64_t next_pass_ns(const struct abd *a)
-{
-    uint64_t now_ms = a->now_ns / ABD_MS, at_ms = a->reaper.soonest_ms;
-
-    if (at_ms == ABD_NEVER || a->config.reap_ns == 0 || abd_has_plant(a, ABD_PLANT_NO_REAPER)) {
-        return ABD_NEVER;
-    }
-    at_ms = at_ms > now_ms + REST_MS ? at_ms : now_ms + REST_MS;
-    return (at_ms < now_ms + SLEEP_MS_MAX ? at_ms : now_ms + SLEEP_MS_MAX) * ABD_MS;
-}
-
-void abd_reaper_note(struct abd *a, uint64_t at_ms)
-{
-    struct abd_reaper *r = &a->reaper;
-
-    if (at_ms < r->soonest_ms) {
-        r->soonest_ms = at_ms;
-        if (!r->walking && next_pass_ns(a) < r->at_ns) {
-            r->at_ns = next_pass_ns(a);
-        }
-    }
+    a->expiry.reaper.at_ns = a->expiry.reaper.soonest_ms = ABD_NEVER;
 }
 
 /* The voters take turns in an order that the key picks, so that they do not outbid each other. */
@@ -70,7 +44,7 @@ static bool is_our_turn(struct abd *a, struct store_walk *w)
 /* Returns false at the end of the keys. */
 static bool walk(struct abd *a, struct abd_out *out)
 {
-    struct abd_reaper *r = &a->reaper;
+    struct abd_reaper *r = &a->expiry.reaper;
     struct store_walk w;
     struct abd_op *op;
     size_t bytes = 0;
@@ -101,7 +75,7 @@ static bool walk(struct abd *a, struct abd_out *out)
 
 void abd_reaper_step(struct abd *a, struct abd_out *out)
 {
-    struct abd_reaper *r = &a->reaper;
+    struct abd_reaper *r = &a->expiry.reaper;
 
     if (!r->walking && r->soonest_ms <= a->now_ns / ABD_MS) {
         r->walking = true;
@@ -109,12 +83,12 @@ void abd_reaper_step(struct abd *a, struct abd_out *out)
         r->low_n = 0;
     }
     r->walking = r->walking && walk(a, out);
-    r->at_ns = r->walking ? a->now_ns + a->config.reap_ns : next_pass_ns(a);
+    r->at_ns = r->walking ? a->now_ns + a->config.reap_ns : abd_reaper_next_ns(a);
 }
 
 void abd_reaper_checked(struct abd *a, enum err status)
 {
-    struct abd_reaper *r = &a->reaper;
+    struct abd_reaper *r = &a->expiry.reaper;
     uint64_t soon_ns = a->now_ns + a->config.reap_ns / HURRY;
 
     r->running--;

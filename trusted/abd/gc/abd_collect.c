@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "trusted/abd/gc/abd_collect.h"
+#include "trusted/abd/gc/abd_gc.h"
 
 #include "common/check.h"
 
@@ -30,26 +30,18 @@ _Static_assert((int)CATCH_UP <= (int)ABD_SYNC_MIN_NS, "time passes between two r
 
 void abd_collect_init(struct abd *a)
 {
-    a->collect.at_ns = a->config.collect_ns;
-    a->collect.keys = (uint16_t)a->limits.collect_keys;
-    a->collect.resolve = true;
-}
-
-void abd_collect_wake(struct abd *a)
-{
-    if (a->collect.rests) {
-        a->collect.rests = false;
-        a->collect.at_ns = a->now_ns + a->config.collect_ns;
-    }
+    a->gc.collect.at_ns = a->config.collect_ns;
+    a->gc.collect.keys = (uint16_t)a->limits.collect_keys;
+    a->gc.collect.resolve = true;
 }
 
 void abd_collect_forget(struct abd *a)
 {
     abd_collect_wake(a);
-    a->collect.low_n = 0;
-    a->collect.resolve = true;
-    a->collect.barren = 0;
-    a->collect.forgotten = true; /* COL-8: there is nobody left to tell */
+    a->gc.collect.low_n = 0;
+    a->gc.collect.resolve = true;
+    a->gc.collect.barren = 0;
+    a->gc.collect.forgotten = true; /* COL-8: there is nobody left to tell */
 }
 
 static uint8_t lowest_voter(const struct abd *a)
@@ -64,24 +56,24 @@ static bool all_up(const struct abd *a)
 
 uint64_t abd_collect_deadline(const struct abd *a)
 {
-    if (a->config.collect_ns == 0 || a->collect.active || a->self_bit != lowest_voter(a) ||
+    if (a->config.collect_ns == 0 || a->gc.collect.active || a->self_bit != lowest_voter(a) ||
         !all_up(a)) {
         return ABD_NEVER;
     }
-    return a->collect.at_ns;
+    return a->gc.collect.at_ns;
 }
 
 static void next_round_at(struct abd *a, uint64_t after_ns)
 {
-    a->collect.active = false;
-    a->collect.at_ns = a->now_ns + after_ns;
+    a->gc.collect.active = false;
+    a->gc.collect.at_ns = a->now_ns + after_ns;
 }
 
 /* ---- the questions ---- */
 
 static RESULT write_body(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     const struct collect_ask m = {.step = c->step, .round = c->round, .gc = c->gc};
     bool lists = collect_step_lists(c->step) || c->step == COLLECT_DROP;
     size_t bytes = COLLECT_ASK_HEAD;
@@ -132,7 +124,7 @@ static void ask_self(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 static void ask_all(struct abd *a, struct abd_batch *b, enum collect_step step, struct abd_out *out)
 {
-    a->collect.step = step;
+    a->gc.collect.step = step;
     b->expires_at_ns = a->now_ns + STEP_NS;
     abd_batch_enter(a, b, BATCH_COLLECT_ROUND, out);
     if (write_body(a, b, out) != OK) {
@@ -155,10 +147,10 @@ static uint32_t next_stamp(const struct abd *a, uint32_t stamp)
 
 static void start_round(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
 
-    if (stamp_is_before(c->gc, a->gc.stamp)) {
-        c->gc = a->gc.stamp;
+    if (stamp_is_before(c->gc, a->flight.stamp)) {
+        c->gc = a->flight.stamp;
     }
     if (a->config.level < LEVEL_0_2 && c->gc > UINT32_MAX - 4) {
         /* Release 0.1 cannot follow stamps that wrap. */
@@ -187,12 +179,12 @@ void abd_collect_established(struct abd *a, struct abd_batch *b, struct abd_out 
         }
     }
     b->items_n = n;
-    if (n == 0 && !a->collect.resolve) {
+    if (n == 0 && !a->gc.collect.resolve) {
         next_round_at(a, a->config.collect_ns / CATCH_UP);
         abd_batch_drop(a, b, out);
         return;
     }
-    a->collect.gc = 0;
+    a->gc.collect.gc = 0;
     start_round(a, b, out);
 }
 
@@ -238,7 +230,7 @@ static RESULT adopt_key(struct abd *a, struct abd_batch *b, const struct batch_i
  * members may differ: after DROP those keys are missing that are to stay. */
 static RESULT adopt(struct abd *a, struct abd_batch *b, struct batch_list list, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     struct batch_item m;
 
     if (list.n == 0) {
@@ -271,7 +263,7 @@ static void count_states(struct abd_batch *b, uint8_t bit, struct batch_list lis
 static bool take(struct abd *a, struct abd_batch *b, uint8_t bit, struct bytes body,
                  struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     struct collect_answer m;
 
     if (collect_answer_decode(body, c->step, &m) != OK ||
@@ -319,7 +311,7 @@ static bool may_drop(const struct abd *a, const struct abd_item *i)
 /* COL-4: what waits for somebody else's read-modify-write will not go because one looks again. */
 static uint64_t next_round_after(struct abd *a, const struct abd_batch *b)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     bool dropped = false;
 
     for (uint32_t i = 0; i < b->items_n; i++) {
@@ -334,7 +326,7 @@ static uint64_t next_round_after(struct abd *a, const struct abd_batch *b)
 
 static void finished(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     uint32_t most = a->limits.collect_keys;
 
     a->counters.collections++;
@@ -351,7 +343,7 @@ static enum collect_step lists(const struct abd_collect *c)
 
 static void next_step(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
 
     switch (c->step) {
     case COLLECT_DRAIN:
@@ -413,7 +405,7 @@ bool abd_collect_is_cut(const struct abd *a, const struct abd_batch *b)
         abd_round_is_tail(&b->round)) { /* of one that went back another may have begun */
         return false;
     }
-    return b->phase != BATCH_COLLECT_ROUND || !is_sealing(&a->collect);
+    return b->phase != BATCH_COLLECT_ROUND || !is_sealing(&a->gc.collect);
 }
 
 /* COL-8: all who hear of it go back at once; the others when they hear of somebody who is down, or
@@ -422,7 +414,7 @@ static void cancel(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct collect_ask m;
 
-    a->collect.step = COLLECT_CANCEL;
+    a->gc.collect.step = COLLECT_CANCEL;
     abd_batch_enter(a, b, BATCH_COLLECT_ROUND, out);
     if (write_body(a, b, out) != OK) {
         abd_batch_drop(a, b, out);
@@ -436,7 +428,7 @@ static void cancel(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     bool in_round = b->phase == BATCH_COLLECT_ROUND;
     bool listed = in_round && (c->step != COLLECT_DRAIN || c->second);
 
@@ -456,7 +448,7 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* COL-4: some tombstones from where the last walk ended. */
 static RESULT gather(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     struct store_walk w;
     struct abd_item *i;
     size_t bytes = 0;
@@ -485,7 +477,7 @@ static RESULT gather(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 void abd_collect_begin(struct abd *a, struct abd_out *out)
 {
-    struct abd_collect *c = &a->collect;
+    struct abd_collect *c = &a->gc.collect;
     struct store_stats stats;
     struct abd_batch *b;
     enum err err;

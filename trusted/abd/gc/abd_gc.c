@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "trusted/abd/gc/abd_gc.h"
 #include "common/check.h"
-#include "trusted/abd/gc/abd_collect.h"
-#include "trusted/abd/once/abd_once.h"
 #include "trusted/abd/rmw/abd_rmw.h"
 
 /*
@@ -10,12 +9,6 @@
  */
 
 /* ---- operations in work (COL-2, COL-3) ---- */
-
-void abd_flight_renew(struct abd *a, uint32_t *stamp)
-{
-    abd_flight_leave(a, *stamp);
-    *stamp = abd_flight_enter(a);
-}
 
 /* COL-3: a read-modify-write that waits and has proposed nothing begins anew in any case. */
 static bool begins_anew(const struct abd_op *op)
@@ -26,9 +19,9 @@ static bool begins_anew(const struct abd_op *op)
 
 static void raise_stamp(struct abd *a, uint32_t stamp)
 {
-    a->gc.stamp = stamp;
-    a->gc.old_n = a->gc.flight_n;
-    for (uint16_t i = 0; i < a->used_n && a->gc.old_n > 0; i++) {
+    a->flight.stamp = stamp;
+    a->flight.old_n = a->flight.n;
+    for (uint16_t i = 0; i < a->used_n && a->flight.old_n > 0; i++) {
         if (begins_anew(&a->ops[i])) {
             abd_flight_renew(a, &a->ops[i].gc);
         }
@@ -80,43 +73,6 @@ static void raise_floor(struct abd *a, uint64_t ts)
 }
 
 /* ---- the list (COL-5) ---- */
-
-static struct bytes listed_key(const struct abd *a, const struct abd_listed *l)
-{
-    return (struct bytes){(const uint8_t *)a->gc.listed + l->key_at, l->key_len};
-}
-
-static const struct abd_listed *find(const struct abd *a, struct bytes key)
-{
-    uint32_t low = 0, high = a->gc.listed_n;
-
-    while (low < high) {
-        uint32_t mid = (low + high) / 2;
-        int c = bytes_compare(listed_key(a, &a->gc.listed[mid]), key);
-
-        if (c == 0) {
-            return &a->gc.listed[mid];
-        }
-        if (c < 0) {
-            low = mid + 1;
-        } else {
-            high = mid;
-        }
-    }
-    return NULL;
-}
-
-bool abd_gc_lists(const struct abd *a, struct bytes key)
-{
-    return find(a, key) != NULL;
-}
-
-bool abd_gc_is_dead(const struct abd *a, struct bytes key, struct tag tag)
-{
-    const struct abd_listed *l = a->gc.listed_n == 0 ? NULL : find(a, key);
-
-    return l != NULL && tag_compare(l->tag, tag) == 0;
-}
 
 static void clear_list(struct abd *a)
 {
@@ -173,18 +129,18 @@ static RESULT set_list(struct abd *a, struct batch_list list)
 
 static enum err drain(struct abd *a, const struct collect_ask *m)
 {
-    struct abd_gc *g = &a->gc;
+    struct abd_gc_state *g = &a->gc;
 
     if (m->round == g->left_round && !abd_has_plant(a, ABD_PLANT_REJOIN_ROUND)) {
         return ERR_EPOCH; /* COL-8: its second barrier must not let us in again */
     }
-    if (stamp_is_before(g->stamp, m->gc)) {
+    if (stamp_is_before(a->flight.stamp, m->gc)) {
         g->round = m->round;
         raise_stamp(a, m->gc);
-    } else if (m->gc != g->stamp || m->round != g->round) {
+    } else if (m->gc != a->flight.stamp || m->round != g->round) {
         return ERR_EPOCH;
     }
-    return g->old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER) ? OK : ERR_BUSY;
+    return a->flight.old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER) ? OK : ERR_BUSY;
 }
 
 static enum collect_state state_of(struct abd *a, struct bytes key, struct tag tag)
@@ -201,7 +157,7 @@ static enum collect_state state_of(struct abd *a, struct bytes key, struct tag t
     if (!e.tombstone || tag_compare(e.tag, tag) != 0) {
         return COLLECT_OTHER;
     }
-    if (find(a, key) != NULL && find(a, key)->has_open_plan) {
+    if (abd_listed_find(a, key) != NULL && abd_listed_find(a, key)->has_open_plan) {
         return COLLECT_OPEN;
     }
     return abd_rmw_accepted(a, key, tag, &item) ? COLLECT_OPEN : COLLECT_HELD;
@@ -210,8 +166,8 @@ static enum collect_state state_of(struct abd *a, struct bytes key, struct tag t
 /* ONCE-13 */
 static void mark_open_plans(struct abd *a)
 {
-    for (const struct abd_note *n = a->notes.open; n != NULL; n = n->next_open) {
-        const struct abd_listed *l = find(a, note_key(n));
+    for (const struct abd_note *n = a->once.notes.open; n != NULL; n = n->next_open) {
+        const struct abd_listed *l = abd_listed_find(a, note_key(n));
 
         if (l != NULL && tag_compare(n->plan.tag, l->tag) <= 0) {
             a->gc.listed[l - a->gc.listed].has_open_plan = true;
@@ -261,10 +217,11 @@ static enum err drop(struct abd *a, struct batch_list list)
     while (batch_list_next(&list, &m)) {
         bool removed = false;
 
-        while (at < a->gc.listed_n && bytes_compare(listed_key(a, &a->gc.listed[at]), m.key) < 0) {
+        while (at < a->gc.listed_n &&
+               bytes_compare(abd_listed_key(a, &a->gc.listed[at]), m.key) < 0) {
             at++;
         }
-        if (at == a->gc.listed_n || !bytes_equal(listed_key(a, &a->gc.listed[at]), m.key) ||
+        if (at == a->gc.listed_n || !bytes_equal(abd_listed_key(a, &a->gc.listed[at]), m.key) ||
             tag_compare(a->gc.listed[at].tag, m.tag) != 0) {
             continue; /* No seed gets here: a correct leader drops only what it has listed. */
         }
@@ -291,7 +248,7 @@ static enum err finish(struct abd *a, const struct collect_ask *m)
  * has never been. Without memory it stays as it is. */
 void abd_gc_restore(struct abd *a, struct abd_out *out)
 {
-    struct abd_gc *g = &a->gc;
+    struct abd_gc_state *g = &a->gc;
 
     if (g->listed_n == 0 || g->sealed) {
         return;
@@ -303,7 +260,7 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
         bool applied;
 
         do {
-            err = store_apply(a->store, listed_key(a, &g->listed[i]), g->listed[i].tag, true,
+            err = store_apply(a->store, abd_listed_key(a, &g->listed[i]), g->listed[i].tag, true,
                               (struct bytes){0}, &applied);
         } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
         if (err != OK && err != ERR_LOST) {
@@ -316,8 +273,8 @@ void abd_gc_restore(struct abd *a, struct abd_out *out)
 
 enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out *out)
 {
-    struct abd_gc *g = &a->gc;
-    bool drained = g->old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER);
+    struct abd_gc_state *g = &a->gc;
+    bool drained = a->flight.old_n == 0 || abd_has_plant(a, ABD_PLANT_NO_BARRIER);
 
     if (m->step == COLLECT_DRAIN) {
         return drain(a, m);
@@ -327,7 +284,7 @@ enum err abd_gc_step(struct abd *a, const struct collect_ask *m, struct abd_out 
         g->round = 0;
         return OK;
     }
-    if (m->round != g->round || m->gc != g->stamp) {
+    if (m->round != g->round || m->gc != a->flight.stamp) {
         return ERR_EPOCH; /* another round, or the next barrier of this one: too late */
     }
     /* A correct leader takes these steps only after all have drained, so no seed is refused. */
@@ -370,7 +327,7 @@ static size_t listed_len(const struct abd *a)
     size_t n = 0;
 
     for (uint16_t i = 0; i < a->gc.listed_n; i++) {
-        struct batch_item m = {.key = listed_key(a, &a->gc.listed[i])};
+        struct batch_item m = {.key = abd_listed_key(a, &a->gc.listed[i])};
 
         n += batch_item_len(BATCH_LOOK, &m);
     }
@@ -380,7 +337,8 @@ static size_t listed_len(const struct abd *a)
 static void put_listed(const struct abd *a, struct writer *w)
 {
     for (uint16_t i = 0; i < a->gc.listed_n; i++) {
-        struct batch_item m = {.tag = a->gc.listed[i].tag, .key = listed_key(a, &a->gc.listed[i])};
+        struct batch_item m = {.tag = a->gc.listed[i].tag,
+                               .key = abd_listed_key(a, &a->gc.listed[i])};
 
         batch_item_put(w, BATCH_LOOK, &m);
     }
@@ -389,7 +347,7 @@ static void put_listed(const struct abd *a, struct writer *w)
 RESULT abd_gc_answer(struct abd *a, const struct collect_ask *m, struct abd_out *out,
                      struct mbytes *ret)
 {
-    struct collect_answer answer = {.status = abd_gc_step(a, m, out), .gc = a->gc.stamp};
+    struct collect_answer answer = {.status = abd_gc_step(a, m, out), .gc = a->flight.stamp};
     bool from_before = m->step == COLLECT_DRAIN && a->gc.listed_round != m->round;
     struct batch_list list = m->list;
     struct writer w = {.to.n = COLLECT_ANSWER_HEAD};
@@ -438,11 +396,6 @@ void abd_gc_on_ask(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 /* ---- copying (COL-9) ---- */
 
-uint32_t abd_gc_epoch(const struct abd *a)
-{
-    return a->gc.gc;
-}
-
 uint32_t abd_copy_asked(struct abd *a)
 {
     return abd_flight_enter(a);
@@ -460,7 +413,7 @@ size_t abd_gc_export_len(const struct abd *a)
 
 void abd_gc_export(const struct abd *a, struct writer *w)
 {
-    const struct collect_copy m = {.gc = a->gc.gc, .stamp = a->gc.stamp, .floor = a->gc.floor};
+    const struct collect_copy m = {.gc = a->gc.gc, .stamp = a->flight.stamp, .floor = a->gc.floor};
 
     collect_copy_put_head(w, &m, a->gc.listed_n);
     put_listed(a, w);
@@ -477,32 +430,11 @@ RESULT abd_gc_import(struct abd *a, struct bytes page)
         TRY(set_list(a, m.list));
         a->gc.sealed = true; /* perhaps it is there */
     }
-    if (stamp_is_before(a->gc.stamp, m.stamp)) {
+    if (stamp_is_before(a->flight.stamp, m.stamp)) {
         a->gc.round = 0;
         raise_stamp(a, m.stamp);
     }
     raise_gc(a, m.gc);
     raise_floor(a, m.floor);
     return OK;
-}
-
-RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied)
-{
-    struct abd_note *note = NULL;
-    enum err err;
-
-    if (abd_gc_is_dead(a, m->key, m->tag)) {
-        *ret_applied = false;
-        return OK;
-    }
-    if (is_named(&m->name)) {
-        TRY(abd_pass_begin(a, &m->name, m->key, m->tag, &note));
-    }
-    abd_note_tag(a, m->tag);
-    err = m->headed ? abd_copy_in_headed(a, m, ret_applied)
-                    : store_apply(a->store, m->key, m->tag, m->tombstone, m->value, ret_applied);
-    if (err == OK && *ret_applied) {
-        err = abd_pass_end(a, note, &m->name, m->tag, true);
-    }
-    return abd_has_plant(a, ABD_PLANT_COPY_SKIPS) ? OK : err;
 }

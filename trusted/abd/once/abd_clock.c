@@ -4,118 +4,27 @@
  * for their marks in rounds. After each round it sweeps over its notes: it settles those that
  * nobody has finished, and forgets those that have ended.
  */
+#include "trusted/abd/batch/abd_batch.h"
 #include "trusted/abd/once/abd_once.h"
-#include "trusted/abd/rmw/abd_rmw.h"
 
 enum {
-    MS = 1000000,
     CONFIRM_AHEAD_MS = 1500, /* Until then the next write of its lane usually replaces a note. */
     SWEEP_STEP = 256,
     SETTLEMENTS_MAX = 16,
     ABANDONED_AFTER_ROUNDS = 2 * CLIENT_TIMEOUT_MS_MAX / 1000, /* No attempt lasts longer. */
     REST_AFTER_ROUNDS = 8,
-    REST = 4,            /* how much longer the pause between rounds is at rest */
-    FOUNDING_SHIFT = 39, /* 17 years for each epoch */
+    REST = 4, /* how much longer the pause between rounds is at rest */
 };
 
 static const uint64_t PATIENCE_NS = UINT64_C(5000000000);
 static const uint64_t SWEEP_PAUSE_NS = UINT64_C(100000);
 
-static uint64_t lesser(uint64_t x, uint64_t y)
-{
-    return x < y ? x : y;
-}
-
-static void raise_to(uint64_t *mark, uint64_t to)
-{
-    *mark = to > *mark ? to : *mark;
-}
-
-bool abd_has_notes(const struct abd *a)
-{
-    return a->config.clock_ns != 0 && a->config.level >= LEVEL_0_2;
-}
-
-static void schedule(struct abd *a)
-{
-    a->clock.due_ns =
-        abd_has_notes(a) ? lesser(a->clock.round_at_ns, a->clock.sweep_at_ns) : ABD_NEVER;
-}
-
 /* ---- time ---- */
-
-void abd_clock_init(struct abd *a)
-{
-    struct abd_clock *c = &a->clock;
-
-    /* Founders have no notes of former writes, so they begin after the end of all of them. */
-    if ((a->quorum.voters & a->self_bit) != 0) {
-        c->agreed = lesser(a->config.epoch, INT64_MAX >> FOUNDING_SHIFT) << FOUNDING_SHIFT;
-    }
-    c->op = ABD_NONE;
-    c->sweep_at_ns = ABD_NEVER;
-    a->notes.heap = a->heap;
-    a->notes.multiplier = prng_u64(&(struct prng){.state = ~a->config.seed}) | 1;
-    schedule(a);
-}
-
-bool abd_clock_is_of_former_founding(const struct abd *a, uint64_t end_ms)
-{
-    return end_ms >> FOUNDING_SHIFT < a->clock.agreed >> FOUNDING_SHIFT;
-}
-
-void abd_clock_forget(struct abd *a)
-{
-    memset(a->clock.heard, 0, sizeof(a->clock.heard));
-    abd_clock_wake(a);
-}
-
-void abd_clock_wake(struct abd *a)
-{
-    a->clock.round_at_ns = a->now_ns;
-    a->clock.calm_rounds = 0;
-    schedule(a);
-}
-
-static uint64_t own_ms(const struct abd *a)
-{
-    return a->clock.runs ? a->clock.own_offset + a->now_ns / MS : a->clock.agreed;
-}
-
-/* A host that is behind the majority catches up. */
-static void agree(struct abd *a, uint64_t ms)
-{
-    struct abd_clock *c = &a->clock;
-
-    raise_to(&c->agreed, ms);
-    if (!c->runs || own_ms(a) < c->agreed) {
-        c->own_offset = c->agreed - a->now_ns / MS;
-    }
-    if (!c->runs || abd_clock_now(a) < c->agreed) {
-        c->offset = c->agreed - a->now_ns / MS;
-    }
-}
-
-struct clock_marks abd_clock_marks(const struct abd *a)
-{
-    const struct abd_clock *c = &a->clock;
-
-    return (struct clock_marks){own_ms(a), c->agreed,      c->ready,  c->barred,
-                                c->ended,  a->greatest_ts, UINT64_MAX};
-}
-
-void abd_clock_import(struct abd *a, const struct clock_marks *m)
-{
-    agree(a, m->agreed);
-    raise_to(&a->clock.barred, m->barred);
-    raise_to(&a->clock.ended, m->ended);
-    abd_note_ts(a, m->ts);
-}
 
 /* Returns the greatest value of this mark that a majority has reached. */
 static uint64_t of_majority(struct abd *a, enum abd_mark mark, uint64_t own)
 {
-    uint64_t *heard = a->clock.heard[mark], best = 0;
+    uint64_t *heard = a->once.clock.heard[mark], best = 0;
 
     heard[a->config.self] = own;
     for (uint8_t i = 0; i < a->config.members_n; i++) {
@@ -132,7 +41,7 @@ static uint64_t of_majority(struct abd *a, enum abd_mark mark, uint64_t own)
 /* ONCE-11 */
 static void advance_end(struct abd *a)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
 
     raise_to(&c->barred, lesser(c->ready, of_majority(a, ABD_MARK_READY, c->ready)));
     raise_to(&c->ended, of_majority(a, ABD_MARK_BARRED, lesser(c->ready, c->barred)));
@@ -143,25 +52,25 @@ static void advance_end(struct abd *a)
 /* ONCE-9: rounds are rare while there are no notes and everybody answers. */
 static void pace_rounds(struct abd *a, uint8_t answered)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
 
-    if (a->notes.n != 0 || (a->quorum.voters & ~answered) != 0) {
+    if (a->once.notes.n != 0 || (a->quorum.voters & ~answered) != 0) {
         c->calm_rounds = 0;
     } else if (++c->calm_rounds >= REST_AFTER_ROUNDS) {
         c->round_at_ns = c->asked_ns + REST * a->config.clock_ns;
-        schedule(a);
+        abd_clock_schedule(a);
     }
 }
 
 /* A member at rest keeps pace with one that is not, and members at rest wake together. */
 static void follow_round(struct abd *a)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
 
     if (a->now_ns >= c->asked_ns + a->config.clock_ns / 2 && c->calm_rounds >= REST_AFTER_ROUNDS) {
         c->round_at_ns = lesser(c->round_at_ns, c->asked_ns + a->config.clock_ns);
         raise_to(&c->round_at_ns, a->now_ns);
-        schedule(a);
+        abd_clock_schedule(a);
     }
 }
 
@@ -170,7 +79,7 @@ void abd_on_clock(struct abd *a, const struct abd_in *in, struct abd_out *out)
     struct writer w = {.to = {a->states, sizeof(a->states)}};
     struct clock_marks marks;
 
-    agree(a, in->ask->tag.ts);
+    abd_clock_agree(a, in->ask->tag.ts);
     follow_round(a);
     marks = abd_clock_marks(a);
     marks.leftovers = abd_direct_report(a);
@@ -180,14 +89,14 @@ void abd_on_clock(struct abd *a, const struct abd_in *in, struct abd_out *out)
 
 static void check_round(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
 
     if (!abd_is_quorum(a->quorum, op->vote.voted)) {
         return;
     }
     /* The answers are no older than the round, however long this replica has slept since. */
-    agree(a, of_majority(a, ABD_MARK_OWN, own_ms(a)));
-    c->offset = c->agreed - (c->runs ? c->asked_ns : a->now_ns) / MS;
+    abd_clock_agree(a, of_majority(a, ABD_MARK_OWN, abd_clock_own_ms(a)));
+    c->offset = c->agreed - (c->runs ? c->asked_ns : a->now_ns) / ABD_MS;
     c->runs = true;
     advance_end(a);
     if (abd_set_n(op->vote.voted & a->quorum.voters) == a->quorum.need) {
@@ -203,7 +112,7 @@ static void check_round(struct abd *a, struct abd_op *op, struct abd_out *out)
 void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
                         struct abd_out *out)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
     struct reader r = {.rest = m->value};
     struct clock_marks marks;
     int peer = __builtin_ctz(bit);
@@ -217,7 +126,7 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
     c->heard[ABD_MARK_READY][peer] = marks.ready;
     c->heard[ABD_MARK_BARRED][peer] = lesser(marks.ready, marks.barred);
     abd_direct_on_report(a, (uint8_t)peer, marks.leftovers);
-    agree(a, marks.agreed);
+    abd_clock_agree(a, marks.agreed);
     raise_to(&c->ended, marks.ended);
     if (marks.ts - a->greatest_ts <= a->limits.ts_jump) {
         abd_note_ts(a, marks.ts);
@@ -229,7 +138,7 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
 static void begin_round(struct abd *a, struct abd_out *out)
 {
     static const uint8_t no_key;
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
     struct abd_op *op = c->op == ABD_NONE ? NULL : &a->ops[c->op];
 
     c->round_at_ns = a->now_ns + a->config.clock_ns;
@@ -265,26 +174,10 @@ static void begin_round(struct abd *a, struct abd_out *out)
 
 /* ---- the sweep ---- */
 
-void abd_clock_hold(struct abd *a, uint64_t end_ms)
-{
-    struct abd_clock *c = &a->clock;
-
-    if (end_ms > c->ended && !abd_has_plant(a, ABD_PLANT_ENDS_UNSETTLED)) {
-        c->ready = lesser(c->ready, end_ms - 1);
-        c->swept_ready = lesser(c->swept_ready, end_ms - 1);
-    }
-}
-
-void abd_clock_sweep_within(struct abd *a, uint64_t ns)
-{
-    a->clock.sweep_at_ns = lesser(a->clock.sweep_at_ns, a->now_ns + ns);
-    schedule(a);
-}
-
 void abd_clock_settlement_ended(struct abd *a)
 {
-    a->clock.settlements_n--;
-    if (a->clock.cursor != 0) {
+    a->once.clock.settlements_n--;
+    if (a->once.clock.cursor != 0) {
         abd_clock_sweep_within(a, SWEEP_PAUSE_NS);
     }
 }
@@ -294,12 +187,12 @@ static bool is_due(const struct abd *a, const struct abd_note *n)
     if (n->is_tended || abd_has_plant(a, ABD_PLANT_ENDS_UNSETTLED)) {
         return false;
     }
-    if (abd_note_needs_claim(n) && n->name.end_ms > a->clock.ended) {
+    if (abd_note_needs_claim(n) && n->name.end_ms > a->once.clock.ended) {
         return (a->quorum.voters & a->self_bit) != 0 &&
                (n->age >= (n->is_urgent ? 1 : ABANDONED_AFTER_ROUNDS) ||
-                n->name.end_ms <= a->clock.agreed);
+                n->name.end_ms <= a->once.clock.agreed);
     }
-    return n->is_unconfirmed && n->name.end_ms <= a->clock.agreed + CONFIRM_AHEAD_MS;
+    return n->is_unconfirmed && n->name.end_ms <= a->once.clock.agreed + CONFIRM_AHEAD_MS;
 }
 
 void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out)
@@ -317,21 +210,21 @@ void abd_clock_settle(struct abd *a, struct abd_note *n, struct abd_out *out)
         return;
     }
     n->is_tended = true;
-    a->clock.settlements_n++;
+    a->once.clock.settlements_n++;
 }
 
 static void sweep_note(struct abd *a, struct abd_note *n, struct abd_out *out)
 {
-    if (n->name.end_ms <= a->clock.ended && !n->is_tended &&
+    if (n->name.end_ms <= a->once.clock.ended && !n->is_tended &&
         (!n->is_unconfirmed || abd_has_plant(a, ABD_PLANT_ENDS_UNSETTLED))) {
-        notes_drop(&a->notes, n);
+        notes_drop(&a->once.notes, n);
     } else if (!abd_note_is_settled(n)) {
         abd_clock_hold(a, n->name.end_ms);
         abd_ride_review(a, n);
         if (is_due(a, n)) {
             abd_clock_settle(a, n, out);
         }
-        if (a->clock.is_aging && n->age < ABANDONED_AFTER_ROUNDS) {
+        if (a->once.clock.is_aging && n->age < ABANDONED_AFTER_ROUNDS) {
             n->age++;
         }
     }
@@ -339,7 +232,7 @@ static void sweep_note(struct abd *a, struct abd_note *n, struct abd_out *out)
 
 static void sweep(struct abd *a, struct abd_out *out)
 {
-    struct abd_clock *c = &a->clock;
+    struct abd_clock *c = &a->once.clock;
     uint64_t most = lesser(SETTLEMENTS_MAX, a->config.ops_max / 4 + 1);
 
     c->sweep_at_ns = ABD_NEVER;
@@ -352,12 +245,12 @@ static void sweep(struct abd *a, struct abd_out *out)
         if (c->settlements_n >= most) {
             return; /* It goes on when one of them ends. */
         }
-        n = notes_next_lane(&a->notes, &c->cursor);
+        n = notes_next_lane(&a->once.notes, &c->cursor);
         if (n == NULL) {
             c->cursor = 0;
             c->is_aging = false;
             c->ready = c->swept_ready;
-            a->counters.notes = a->notes.n;
+            a->counters.notes = a->once.notes.n;
             advance_end(a);
             return;
         }
@@ -371,10 +264,10 @@ static void sweep(struct abd *a, struct abd_out *out)
 
 void abd_clock_serve(struct abd *a, struct abd_out *out)
 {
-    if (a->clock.round_at_ns <= a->now_ns) {
+    if (a->once.clock.round_at_ns <= a->now_ns) {
         begin_round(a, out);
     } else {
         sweep(a, out);
     }
-    schedule(a);
+    abd_clock_schedule(a);
 }

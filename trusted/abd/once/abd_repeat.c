@@ -14,7 +14,6 @@
  */
 #include "common/check.h"
 #include "trusted/abd/once/abd_once.h"
-#include "trusted/abd/rmw/abd_rmw.h"
 
 enum step {
     STEP_CLAIM,
@@ -31,17 +30,6 @@ enum { CLAIMS_MAX = 8 };
 
 static const uint64_t FOLLOW_PAUSE_NS = UINT64_C(1000000);
 
-struct abd_repeat {
-    struct client_request request; /* Its op is 0 in a settlement, and its value lies behind. */
-    struct write_note best;        /* The greatest plan heard of, then the verdict. */
-    struct mbytes encoded;         /* `best` has views into this. */
-    struct tag held[NODES_MAX], passed[NODES_MAX];
-    uint32_t outbid;
-    uint8_t promised, collected; /* sets of members */
-    uint8_t step, claims_n;
-    uint8_t value[];
-};
-
 static bool has_client(const struct abd_op *op)
 {
     return op->repeat->request.op != 0;
@@ -49,32 +37,7 @@ static bool has_client(const struct abd_op *op)
 
 static struct abd_note *own_note(const struct abd *a, const struct abd_op *op)
 {
-    return notes_find(&a->notes, &op->name, abd_key(op));
-}
-
-/* No call may borrow the former one. */
-static RESULT set_best(struct abd *a, struct abd_op *op, const struct write_note *m,
-                       struct abd_out *out)
-{
-    struct abd_repeat *r = op->repeat;
-    struct writer w = {.to = {abd_alloc(a, note_len(m), out), note_len(m)}};
-
-    if (w.to.p == NULL) {
-        return ERR_ENCLAVE_MEMORY;
-    }
-    put_note(&w, m);
-    heap_free(a->heap, r->encoded.p, r->encoded.n);
-    r->encoded = w.to;
-    return note_decode((struct bytes){w.to.p, w.len}, &r->best);
-}
-
-void abd_repeat_free(struct abd *a, struct abd_op *op)
-{
-    struct abd_repeat *r = op->repeat;
-
-    heap_free(a->heap, r->encoded.p, r->encoded.n);
-    heap_free(a->heap, r, sizeof(*r) + r->request.value.n);
-    op->repeat = NULL;
+    return notes_find(&a->once.notes, &op->name, abd_key(op));
 }
 
 /* ---- between the steps ---- */
@@ -129,6 +92,7 @@ static void go_to(struct abd *a, struct abd_op *op, enum step step, struct abd_o
     op->vote = (struct abd_vote){0};
     op->kind = ABD_OP_GET;
     op->stale = op->doubt = false;
+    op->witnesses = step == STEP_LEVEL ? r->promised : 0;
     r->step = (uint8_t)step;
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
                         step == STEP_CLAIM ? pause_before_claim(a, op) : 0);
@@ -143,7 +107,7 @@ static void give_verdict(struct abd *a, struct abd_op *op, struct write_plan ver
 
     m.plan = verdict;
     m.plan.claim = op->name.claim;
-    if (set_best(a, op, &m, out) == OK) {
+    if (abd_repeat_set_best(a, op, &m, out) == OK) {
         go_to(a, op, STEP_VERDICT, out);
     } else {
         end_unknown(a, op, out);
@@ -187,7 +151,7 @@ static struct client_response first_answer(struct abd *a, const struct abd_repea
     }
     m.ttl_ms = (q->terms.flags & CLIENT_RETURN_TTL) != 0 ? ttl_left(a, q->key, p) : 0;
     if (m.status == OK && q->rmw == CLIENT_RMW_APPEND) {
-        m.value = (struct bytes){a->text, abd_format_number(p->length, a->text)};
+        m.value = (struct bytes){a->rmw.text, abd_format_number(p->length, a->rmw.text)};
     } else if (m.status == OK && result == RMW_RESULT_OLD_VALUE && p->was_absent) {
         m.absent = true;
     } else if (m.status == ERR_MISMATCH || result != RMW_RESULT_NOTHING) {
@@ -273,7 +237,7 @@ static RESULT take_promise(struct abd *a, struct abd_op *op, uint8_t bit,
     const struct write_plan *best = &r->best.plan;
 
     if (plan_compare(&m->plan, best) >= (m->plan.has_data && !best->has_data ? 0 : 1)) {
-        TRY(set_best(a, op, m, out));
+        TRY(abd_repeat_set_best(a, op, m, out));
     }
     r->held[__builtin_ctz(bit)] = held;
     r->passed[__builtin_ctz(bit)] = m->passed;
@@ -313,7 +277,7 @@ static RESULT claim(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_repeat *r = op->repeat;
     const struct abd_note *n = own_note(a, op);
-    uint32_t above = op->name.end_ms <= a->clock.agreed ? CLAIM_LATE : 0;
+    uint32_t above = op->name.end_ms <= a->once.clock.agreed ? CLAIM_LATE : 0;
     struct write_note note;
     struct tag held;
 
@@ -342,11 +306,6 @@ struct peer_ask abd_repeat_question(const struct abd_op *op)
         ask.value = (struct bytes){op->repeat->encoded.p, op->repeat->encoded.n};
     }
     return ask;
-}
-
-uint8_t abd_repeat_witnesses(const struct abd_op *op)
-{
-    return op->repeat->step == STEP_LEVEL ? op->repeat->promised : 0;
 }
 
 /* ---- the other steps ---- */
@@ -384,7 +343,7 @@ static RESULT follow(struct abd *a, struct abd_op *op, struct abd_out *out)
     struct abd_note *n = NULL;
     enum err err;
 
-    if (op->name.end_ms <= a->clock.ended) {
+    if (op->name.end_ms <= a->once.clock.ended) {
         return ERR_TIMEOUT;
     }
     err = abd_ride_fate(a, abd_key(op), op->repeat->best.data, &n);
@@ -534,7 +493,7 @@ RESULT abd_repeat_start(struct abd *a, struct abd_op *op, const struct client_re
     struct abd_repeat *repeat = abd_alloc(a, sizeof(*repeat) + value_len, out);
     const struct abd_note *n = own_note(a, op);
     bool claims = r != NULL || ((abd_note_needs_claim(n) || n->fate == FATE_WANTED) &&
-                                op->name.end_ms > a->clock.ended);
+                                op->name.end_ms > a->once.clock.ended);
 
     if (repeat == NULL) {
         return ERR_BUSY;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The acceptor's half of read-modify-write: answers to PREPARE, ACCEPT and COMMIT. */
-#include "trusted/abd/once/abd_once.h"
 #include "trusted/abd/rmw/abd_record.h"
 
 static void closed(struct abd *a, uint8_t from, const struct peer_ask *ask,
@@ -46,11 +45,29 @@ static void on_prepare(struct record *r, const struct peer_ask *ask, bool readab
     }
 }
 
+/* Keeps what the instance of ACCEPT or COMMIT has decided. `value` is NULL if it is closed here. */
+static RESULT keep_decided(struct abd *a, const struct peer_ask *ask, enum value_form form,
+                           const struct bytes *value, struct abd_out *out)
+{
+    const struct tag tag = abd_successor(ask->tag, ask->op);
+    struct store_write w = {.tag = tag, .key = ask->key, .form = form};
+    struct abd_note *n = NULL;
+
+    if (is_named(&ask->name)) {
+        TRY(abd_pass_begin(a, &ask->name, ask->key, tag, &n));
+    }
+    if (value != NULL) {
+        w.value = *value;
+        TRY(abd_keep(a, &w, out));
+    }
+    return abd_pass_end(a, n, &ask->name, tag, w.applied);
+}
+
 /* RMW-18: it was decided here, by this replica's own voice. Without room the asker commits it. */
 static void apply_at_once(struct abd *a, struct record *r, const struct peer_ask *ask,
                           struct abd_out *out, struct peer_answer *ret)
 {
-    if (abd_keep_decided(a, ask, FORM_OF(ask), &ask->value, out) == OK) {
+    if (keep_decided(a, ask, FORM_OF(ask), &ask->value, out) == OK) {
         abd_remember(a, ask->op, false, true);
         record_drop(a, r);
         ret->committed = true;
@@ -85,9 +102,9 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
 
     TRY(abd_memory_need(a, ask->op));
     if (ask->value_given) {
-        TRY(abd_keep_decided(a, ask, FORM_OF(ask), &ask->value, out));
+        TRY(keep_decided(a, ask, FORM_OF(ask), &ask->value, out));
     } else if (is_ours && r->ballot != 0 && rmw_id_equal(r->op, ask->op)) {
-        TRY(abd_keep_decided(a, ask, FORM_OF(r), &(struct bytes){r->value, r->value_len}, out));
+        TRY(keep_decided(a, ask, FORM_OF(r), &(struct bytes){r->value, r->value_len}, out));
     } else {
         TRY(abd_find(a, ask->key, &e));
         if (tag_compare(e.tag, ask->tag) <= 0) {
@@ -95,7 +112,7 @@ static RESULT on_commit(struct abd *a, const struct peer_ask *ask, struct abd_ou
              * stays while the instance is open. A member of release 0.1 may have renamed it. */
             return ERR_MISMATCH;
         }
-        TRY(abd_keep_decided(a, ask, VALUE_PLAIN, NULL, out));
+        TRY(keep_decided(a, ask, VALUE_PLAIN, NULL, out));
     }
     abd_remember(a, ask->op, false, true);
     if (is_ours) {

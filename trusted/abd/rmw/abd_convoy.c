@@ -5,27 +5,9 @@
  * result as an ordinary named read-modify-write. The riders wait and send nothing.
  */
 #include "common/check.h"
-#include "trusted/abd/once/abd_once.h"
 #include "trusted/abd/rmw/abd_rmw.h"
 
-enum { RIDERS_MAX = 128 };
-
 _Static_assert(RIDERS_MAX - 1 <= UINT8_MAX, "an id counts the skipped tags in a byte");
-
-struct abd_convoy {
-    struct abd_op *carrier;
-    struct mbytes plans; /* of the riders that write, as notes */
-    uint32_t n;
-    bool is_spoiled; /* A rider has gone since the evaluation. */
-    bool needs_name; /* One whose plan has the present name would not be carried out. */
-    struct abd_op *riders[RIDERS_MAX];
-};
-
-void abd_convoy_free(struct abd *a, struct abd_convoy *c)
-{
-    heap_free(a->heap, c->plans.p, c->plans.n);
-    heap_free(a->heap, c, sizeof(*c));
-}
 
 /* ---- boarding ---- */
 
@@ -41,7 +23,7 @@ static bool pays(struct abd *a, const struct abd_op *first)
 {
     struct store_entry e;
 
-    return may_ride(abd_rmw_next(a, first)) && a->notes.bytes < a->config.notes_bytes / 2 &&
+    return may_ride(abd_rmw_next(a, first)) && a->once.notes.bytes < a->config.notes_bytes / 2 &&
            abd_find(a, abd_key(first), &e) == OK &&
            e.value_len + first->rmw->request.value.n <= a->limits.convoy_bytes / 4;
 }
@@ -176,8 +158,8 @@ static struct write_name new_name(struct abd *a, const struct abd_convoy *c)
 {
     struct write_name name = {0};
 
-    if (a->lanes_n != 0) {
-        name = a->lanes[--a->lanes_n];
+    if (a->rmw.lanes_n != 0) {
+        name = a->rmw.lanes[--a->rmw.lanes_n];
     } else { /* The generation differs even if an earlier life in this group had the same seed. */
         struct prng p = {.state = prng_u64(&a->prng) + a->generation +
                                   ((uint64_t)a->config.incarnation << 32)};
@@ -324,10 +306,10 @@ static void arrive(struct abd *a, struct abd_op *op, enum err status)
 static void arrive_as_evaluated(struct abd *a, struct abd_op *op)
 {
     enum err status = (enum err)op->rmw->ride.status;
-    struct abd_note *n = status == OK ? notes_find(&a->notes, &op->name, abd_key(op)) : NULL;
+    struct abd_note *n = status == OK ? notes_find(&a->once.notes, &op->name, abd_key(op)) : NULL;
 
     if (n != NULL && n->name.claim == 0) {
-        notes_set_open(&a->notes, n, false);
+        notes_set_open(&a->once.notes, n, false);
     }
     op->rmw->was_read = status != OK && !abd_wants_room(status);
     a->counters.expired += status == ERR_NOT_FOUND && op->rmw->expiry.reaping;
@@ -337,15 +319,15 @@ static void arrive_as_evaluated(struct abd *a, struct abd_op *op)
 
 static void keep_lane(struct abd *a, const struct write_name *name)
 {
-    if (is_named(name) && a->lanes_n < ABD_LANES_KEPT && name->number != UINT16_MAX) {
-        a->lanes[a->lanes_n++] = *name;
+    if (is_named(name) && a->rmw.lanes_n < ABD_LANES_KEPT && name->number != UINT16_MAX) {
+        a->rmw.lanes[a->rmw.lanes_n++] = *name;
     }
 }
 
 void abd_convoy_end(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out)
 {
     struct abd_convoy *c = op->rmw->ride.convoy;
-    struct abd_note *n = status == OK ? notes_find(&a->notes, &op->name, abd_key(op)) : NULL;
+    struct abd_note *n = status == OK ? notes_find(&a->once.notes, &op->name, abd_key(op)) : NULL;
 
     if (n != NULL) {
         abd_note_confirm(a, n, op->vote.tag);

@@ -9,7 +9,6 @@
  *
  * In any other case the operation is in doubt, and goes on with PREPARE (abd_rmw.c).
  */
-#include "trusted/abd/once/abd_once.h"
 #include "trusted/abd/rmw/abd_record.h"
 #include "trusted/abd/rmw/abd_txn.h"
 
@@ -34,18 +33,19 @@ static uint64_t direct_ballot(const struct abd *a, uint8_t place)
 
 void abd_direct_reconfigure(struct abd *a)
 {
-    memset(a->direct.leftovers, 0xff, sizeof(a->direct.leftovers));
-    a->direct.barred = UINT64_MAX;
+    memset(a->rmw.direct.leftovers, 0xff, sizeof(a->rmw.direct.leftovers));
+    a->rmw.direct.barred = UINT64_MAX;
 }
 
 uint64_t abd_direct_report(struct abd *a)
 {
-    uint64_t *own = &a->direct.leftovers[a->config.self];
+    uint64_t *own = &a->rmw.direct.leftovers[a->config.self];
     uint64_t left =
         *own == 0 || abd_has_plant(a, ABD_PLANT_LEFTOVERS_UNTOLD) ? 0 : *own & abd_leftovers(a);
 
-    if (left != *own && a->on_accepted != NULL) {
-        a->on_accepted(a->on_accepted_ctx, NULL); /* The put that closed an instance must last. */
+    if (left != *own && a->rmw.on_accepted != NULL) {
+        a->rmw.on_accepted(a->rmw.on_accepted_ctx,
+                           NULL); /* The put that closed an instance must last. */
     }
     *own = left;
     return left;
@@ -56,10 +56,10 @@ void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers)
     if (!is_in_ring(a, a->config.self)) {
         return;
     }
-    a->direct.leftovers[peer] &= leftovers;
-    a->direct.barred = abd_direct_report(a);
+    a->rmw.direct.leftovers[peer] &= leftovers;
+    a->rmw.direct.barred = abd_direct_report(a);
     for (uint8_t i = 0; i < a->config.members_n; i++) {
-        a->direct.barred |= is_in_ring(a, i) ? a->direct.leftovers[i] : 0;
+        a->rmw.direct.barred |= is_in_ring(a, i) ? a->rmw.direct.leftovers[i] : 0;
     }
 }
 
@@ -69,7 +69,8 @@ void abd_direct_on_report(struct abd *a, uint8_t peer, uint64_t leftovers)
  * convoy, whose plans travel with them (RMW-24). */
 static bool is_allowed(const struct abd *a, const struct abd_op *op)
 {
-    return (a->direct.barred == 0 || (a->direct.barred & abd_key_class(abd_key(op))) == 0) &&
+    return (a->rmw.direct.barred == 0 ||
+            (a->rmw.direct.barred & abd_key_class(abd_key(op))) == 0) &&
            !abd_has_lease(op) && !abd_is_carrier(op) && !abd_gc_is_listed(a, abd_key(op));
 }
 
@@ -132,7 +133,7 @@ static bool complete(struct abd *a, struct abd_op *op, struct store_write *w, st
     struct abd_note *n = NULL;
 
     if (is_named(&op->name)) {
-        n = notes_find(&a->notes, &op->name, abd_key(op));
+        n = notes_find(&a->once.notes, &op->name, abd_key(op));
         if (n == NULL || n->name.claim != 0 || n->is_unconfirmed) {
             return false;
         }
@@ -143,7 +144,7 @@ static bool complete(struct abd *a, struct abd_op *op, struct store_write *w, st
     if (n != NULL) {
         n->passed = op->vote.tag;
         n->is_tended = false;
-        notes_set_open(&a->notes, n, false);
+        notes_set_open(&a->once.notes, n, false);
         op->name.lane = 0;
     }
     return true;
@@ -220,8 +221,8 @@ static RESULT decide(struct abd *a, uint8_t from, const struct peer_ask *ask, st
     TRY(abd_keep(a, &w, out));
     if (n != NULL) { /* ONCE-5 */
         n->is_hearsay = false;
-        notes_set_passed(&a->notes, n, w.tag, true);
-        notes_set_open(&a->notes, n, false);
+        notes_set_passed(&a->once.notes, n, w.tag, true);
+        notes_set_open(&a->once.notes, n, false);
     }
     abd_remember(a, ask->op, false, true);
     return OK;

@@ -18,27 +18,27 @@ struct abd_memory {
 
 RESULT abd_memory_init(struct abd *a)
 {
-    if (a->memory == NULL) {
-        a->memory = heap_zalloc(a->heap, sizeof(*a->memory));
+    if (a->rmw.memory == NULL) {
+        a->rmw.memory = heap_zalloc(a->heap, sizeof(*a->rmw.memory));
     }
-    return a->memory == NULL ? ERR_ENCLAVE_MEMORY : OK;
+    return a->rmw.memory == NULL ? ERR_ENCLAVE_MEMORY : OK;
 }
 
 void abd_memory_fini(struct abd *a)
 {
-    for (size_t i = 0; a->memory != NULL && i < (size_t)NODES_MAX * CHUNKS_N; i++) {
-        heap_free(a->heap, a->memory->chunks[i / CHUNKS_N][i % CHUNKS_N],
+    for (size_t i = 0; a->rmw.memory != NULL && i < (size_t)NODES_MAX * CHUNKS_N; i++) {
+        heap_free(a->heap, a->rmw.memory->chunks[i / CHUNKS_N][i % CHUNKS_N],
                   CHUNK * sizeof(struct memory));
     }
-    if (a->memory != NULL) {
-        heap_free(a->heap, a->memory, sizeof(*a->memory));
+    if (a->rmw.memory != NULL) {
+        heap_free(a->heap, a->rmw.memory, sizeof(*a->rmw.memory));
     }
 }
 
 void abd_memory_clear(struct abd *a)
 {
-    for (size_t i = 0; a->memory != NULL && i < (size_t)NODES_MAX * CHUNKS_N; i++) {
-        struct memory *chunk = a->memory->chunks[i / CHUNKS_N][i % CHUNKS_N];
+    for (size_t i = 0; a->rmw.memory != NULL && i < (size_t)NODES_MAX * CHUNKS_N; i++) {
+        struct memory *chunk = a->rmw.memory->chunks[i / CHUNKS_N][i % CHUNKS_N];
 
         if (chunk != NULL) {
             memset(chunk, 0, CHUNK * sizeof(*chunk));
@@ -67,7 +67,7 @@ bool abd_is_rmw_id(const struct abd *a, struct rmw_id op)
 static struct memory *memory_at(const struct abd *a, struct rmw_id op)
 {
     uint32_t place = (uint32_t)(op.number % OPS_MAX);
-    struct memory *chunk = a->memory->chunks[op.owner][place / CHUNK];
+    struct memory *chunk = a->rmw.memory->chunks[op.owner][place / CHUNK];
 
     return chunk == NULL ? NULL : &chunk[place % CHUNK];
 }
@@ -79,7 +79,7 @@ RESULT abd_memory_need(struct abd *a, struct rmw_id op)
     if (op.owner == RMW_ORPHAN) {
         return OK; /* nobody will ask */
     }
-    chunk = &a->memory->chunks[op.owner][op.number % OPS_MAX / CHUNK];
+    chunk = &a->rmw.memory->chunks[op.owner][op.number % OPS_MAX / CHUNK];
     if (*chunk == NULL) {
         *chunk = heap_zalloc(a->heap, CHUNK * sizeof(struct memory));
     }

@@ -2,7 +2,6 @@
 #include "trusted/abd/rmw/abd_record.h"
 
 #include "common/siphash.h"
-#include "trusted/abd/once/abd_once.h"
 
 struct abd_acceptor {
     struct record *heads[ABD_RECORD_HEADS];
@@ -15,10 +14,10 @@ struct abd_acceptor {
 RESULT abd_acceptor_need(struct abd *a)
 {
     TRY(abd_memory_init(a));
-    if (a->acceptor == NULL) {
-        a->acceptor = heap_zalloc(a->heap, sizeof(*a->acceptor));
+    if (a->rmw.acceptor == NULL) {
+        a->rmw.acceptor = heap_zalloc(a->heap, sizeof(*a->rmw.acceptor));
     }
-    return a->acceptor == NULL ? ERR_ENCLAVE_MEMORY : OK;
+    return a->rmw.acceptor == NULL ? ERR_ENCLAVE_MEMORY : OK;
 }
 
 static void set_value(struct abd *a, struct record *r, uint8_t *value, uint32_t n)
@@ -46,13 +45,13 @@ static void make_newest(struct abd_acceptor *q, struct record *r)
 
 void record_drop(struct abd *a, struct record *r)
 {
-    struct record **at = &a->acceptor->heads[r->hash % ABD_RECORD_HEADS];
+    struct record **at = &a->rmw.acceptor->heads[r->hash % ABD_RECORD_HEADS];
 
     while (*at != r) {
         at = &(*at)->next;
     }
     *at = r->next;
-    unlink_age(a->acceptor, r);
+    unlink_age(a->rmw.acceptor, r);
     set_value(a, r, NULL, 0);
     heap_free(a->heap, r, sizeof(*r) + r->key_len);
     a->counters.rmw_records--;
@@ -60,7 +59,7 @@ void record_drop(struct abd *a, struct record *r)
 
 void abd_acceptor_fini(struct abd *a)
 {
-    struct abd_acceptor *q = a->acceptor;
+    struct abd_acceptor *q = a->rmw.acceptor;
 
     abd_memory_fini(a);
     if (q == NULL) {
@@ -98,7 +97,7 @@ static void review(const struct abd *a, struct record *r)
 
 struct record *record_find(const struct abd *a, struct bytes key, uint32_t hash)
 {
-    struct record *r = a->acceptor->heads[hash % ABD_RECORD_HEADS];
+    struct record *r = a->rmw.acceptor->heads[hash % ABD_RECORD_HEADS];
 
     while (r != NULL &&
            (r->hash != hash || !bytes_equal((struct bytes){r->key, r->key_len}, key))) {
@@ -112,7 +111,7 @@ struct record *record_find(const struct abd *a, struct bytes key, uint32_t hash)
 
 static uint64_t *floor_of(const struct abd *a, uint32_t hash)
 {
-    return &a->acceptor->floors[hash / ABD_RECORD_HEADS % a->limits.floors];
+    return &a->rmw.acceptor->floors[hash / ABD_RECORD_HEADS % a->limits.floors];
 }
 
 /* RMW-5: forgets a promise, which lives on as a floor. */
@@ -121,14 +120,14 @@ static void fold(const struct abd *a, const struct record *r)
     uint64_t *floor = floor_of(a, r->hash);
 
     *floor = r->promised > *floor ? r->promised : *floor;
-    if (*floor > a->acceptor->greatest_floor) {
-        a->acceptor->greatest_floor = *floor;
+    if (*floor > a->rmw.acceptor->greatest_floor) {
+        a->rmw.acceptor->greatest_floor = *floor;
     }
 }
 
 void abd_acceptor_forget(struct abd *a, struct bytes key, struct tag tag)
 {
-    struct record *r = a->acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
+    struct record *r = a->rmw.acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
 
     if (r != NULL && !abd_has_plant(a, ABD_PLANT_RECORD_SURVIVES)) {
         if (tag_compare(r->base, tag) == 0) {
@@ -167,14 +166,14 @@ static void tidy(struct abd *a)
 {
     for (uint32_t i = 0;
          i < a->limits.records_tidied && a->counters.rmw_records > a->limits.records_soft; i++) {
-        struct record *r = a->acceptor->oldest;
+        struct record *r = a->rmw.acceptor->oldest;
 
         review(a, r);
         if (may_drop(a, r)) {
             record_drop(a, r);
         } else {
-            unlink_age(a->acceptor, r);
-            make_newest(a->acceptor, r);
+            unlink_age(a->rmw.acceptor, r);
+            make_newest(a->rmw.acceptor, r);
         }
     }
 }
@@ -197,9 +196,9 @@ static RESULT create(struct abd *a, struct bytes key, uint32_t hash, struct tag 
     r->promised = *floor_of(a, hash);
     r->key_len = (uint16_t)key.n;
     memcpy(r->key, key.p, key.n);
-    r->next = a->acceptor->heads[hash % ABD_RECORD_HEADS];
-    a->acceptor->heads[hash % ABD_RECORD_HEADS] = r;
-    make_newest(a->acceptor, r);
+    r->next = a->rmw.acceptor->heads[hash % ABD_RECORD_HEADS];
+    a->rmw.acceptor->heads[hash % ABD_RECORD_HEADS] = r;
+    make_newest(a->rmw.acceptor, r);
     a->counters.rmw_records++;
     *ret = r;
     return OK;
@@ -217,8 +216,8 @@ RESULT record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag ba
     if (r == NULL) {
         return create(a, key, hash, base, ret);
     }
-    unlink_age(a->acceptor, r);
-    make_newest(a->acceptor, r);
+    unlink_age(a->rmw.acceptor, r);
+    make_newest(a->rmw.acceptor, r);
     *ret = r;
     return OK;
 }
@@ -237,10 +236,10 @@ static struct abd_rmw_item item_of(const struct record *r)
 
 static void tell_disk(const struct abd *a, const struct record *r)
 {
-    if (a->on_accepted != NULL) {
+    if (a->rmw.on_accepted != NULL) {
         const struct abd_rmw_item item = item_of(r);
 
-        a->on_accepted(a->on_accepted_ctx, &item);
+        a->rmw.on_accepted(a->rmw.on_accepted_ctx, &item);
     }
 }
 
@@ -279,8 +278,8 @@ bool abd_instance_is_untouched(const struct abd *a, struct bytes key, struct tag
     const struct record *r;
     uint32_t hash;
 
-    if (a->acceptor->oldest == NULL &&
-        !abd_ballot_is_current(a->acceptor->greatest_floor, a->config.epoch)) {
+    if (a->rmw.acceptor->oldest == NULL &&
+        !abd_ballot_is_current(a->rmw.acceptor->greatest_floor, a->config.epoch)) {
         return true;
     }
     hash = abd_key_hash(a, key);
@@ -312,7 +311,8 @@ uint64_t abd_next_ballot(const struct abd *a, struct bytes key, struct tag base,
 bool abd_accepted_value(struct abd *a, struct bytes key, struct tag *ret_tag, bool *ret_tombstone,
                         struct bytes *ret_value)
 {
-    const struct record *r = a->acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
+    const struct record *r =
+        a->rmw.acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
     struct store_entry e;
 
     if (r == NULL || r->ballot == 0 || abd_find(a, key, &e) != OK ||
@@ -329,7 +329,7 @@ bool abd_accepted_value(struct abd *a, struct bytes key, struct tag *ret_tag, bo
 
 void abd_acceptor_reconfigure(struct abd *a)
 {
-    struct abd_acceptor *q = a->acceptor;
+    struct abd_acceptor *q = a->rmw.acceptor;
 
     if (q == NULL) {
         return;
@@ -351,7 +351,7 @@ uint64_t abd_leftovers(struct abd *a)
 {
     uint64_t classes = 0;
 
-    for (struct record *r = a->acceptor == NULL ? NULL : a->acceptor->oldest; r != NULL;
+    for (struct record *r = a->rmw.acceptor == NULL ? NULL : a->rmw.acceptor->oldest; r != NULL;
          r = r->newer) {
         review(a, r);
         if (r->ballot != 0 && !abd_ballot_is_current(r->ballot, a->config.epoch) &&
@@ -365,7 +365,8 @@ uint64_t abd_leftovers(struct abd *a)
 bool abd_rmw_accepted(const struct abd *a, struct bytes key, struct tag base,
                       struct abd_rmw_item *ret)
 {
-    const struct record *r = a->acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
+    const struct record *r =
+        a->rmw.acceptor == NULL ? NULL : record_find(a, key, abd_key_hash(a, key));
 
     if (r == NULL || r->ballot == 0 || tag_compare(r->base, base) != 0) {
         return false;
@@ -397,11 +398,11 @@ bool abd_rmw_absent(const struct abd *a, struct bytes after, struct abd_rmw_item
     uint32_t hash = after.n == 0 ? 0 : abd_key_hash(a, after);
     const struct record *best = NULL;
 
-    if (a->acceptor == NULL) {
+    if (a->rmw.acceptor == NULL) {
         return false;
     }
     for (uint32_t head = hash % ABD_RECORD_HEADS; head < ABD_RECORD_HEADS && best == NULL; head++) {
-        for (const struct record *r = a->acceptor->heads[head]; r != NULL; r = r->next) {
+        for (const struct record *r = a->rmw.acceptor->heads[head]; r != NULL; r = r->next) {
             struct bytes key = {r->key, r->key_len};
 
             if (is_behind(r, hash, after) &&

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/rmw/abd_rmw.h"
 #include "common/check.h"
-#include "trusted/abd/once/abd_once.h"
 
 /* The coordinator's half of read-modify-write; the picture stands above enum abd_phase. */
 

@@ -6,7 +6,7 @@
  * docs/internals/protocol/rmw.md
  */
 
-#include "trusted/abd/abd_internal.h"
+#include "trusted/abd/register/abd_register.h"
 
 enum {
     ABD_RMW_LINES = 1024, /* of operations that wait for each other; a power of 2 */
@@ -94,6 +94,10 @@ enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret);
 
 /* ---- abd_rmw_result.c: what an operation proposes and answers ---- */
 
+/* The lease of the value that stands in the operation. */
+struct tag abd_lease_of(const struct abd_op *op);
+/* Whether a read-modify-write must ask about that lease before it is evaluated. */
+bool abd_expiry_is_open(const struct abd_op *op);
 /* Evaluates the operation on the value that stands in it, which is that of op->vote.tag. OK:
  * op->rmw->own is to be proposed. */
 enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out);
@@ -161,6 +165,24 @@ struct abd_proposal {
     uint8_t *value;
     uint32_t len;
     uint8_t small[CLIENT_NUMBER_MAX]; /* A value that fits lies here. */
+};
+
+/* Who waits for a read-modify-write. */
+enum abd_asker { ABD_FOR_CLIENT = 0, ABD_FOR_BATCH, ABD_FOR_REAPER };
+
+/* What a read-modify-write knows about the lease of its base. */
+struct abd_expiry {
+    struct tag judged;           /* the lease that left_ms is of; zero: none yet */
+    uint64_t left_ms;            /* by a majority of stopwatches; 0: it has expired */
+    uint64_t reply_ms;           /* what the key has left after the operation */
+    uint64_t said_ms[NODES_MAX]; /* LEASE: the answers so far, in rising order */
+    uint32_t item;               /* FOR_BATCH; the operation's `user` is the cookie of the batch */
+    uint8_t said_n;
+    uint8_t rereads; /* because the lease had been replaced */
+    uint8_t asker;
+    bool suspected;  /* Somebody's stopwatch has run out. */
+    bool after_read; /* LEASE: a majority is known to hold the base. */
+    bool reaping;    /* The proposal is the tombstone of an expired key, and no client's write. */
 };
 
 enum abd_ride_state { ABD_RIDE_NONE = 0, ABD_RIDE_ABOARD, ABD_RIDE_ARRIVED, ABD_RIDE_CARRIES };
@@ -254,6 +276,17 @@ void abd_on_direct(struct abd *a, const struct abd_in *in, struct abd_out *out);
 
 /* ---- abd_convoy.c: one instance for all that wait in a line (RMW-23) ---- */
 
+enum { RIDERS_MAX = 128 };
+
+struct abd_convoy {
+    struct abd_op *carrier;
+    struct mbytes plans; /* of the riders that write, as notes */
+    uint32_t n;
+    bool is_spoiled; /* A rider has gone since the evaluation. */
+    bool needs_name; /* One whose plan has the present name would not be carried out. */
+    struct abd_op *riders[RIDERS_MAX];
+};
+
 /* Its turn has come. Returns true if it is or was a rider, and so needs nothing more. */
 bool abd_convoy_takes(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* abd_rmw_evaluate for a carrier. */
@@ -266,12 +299,20 @@ bool abd_convoy_is_spoiled(const struct abd_op *op);
 void abd_convoy_end(struct abd *a, struct abd_op *op, enum err status, struct abd_out *out);
 /* A rider ends. Returns its status. */
 enum err abd_ride_end(struct abd_op *op, enum err status, struct abd_out *out);
-void abd_convoy_free(struct abd *a, struct abd_convoy *c);
 
 static inline bool abd_is_carrier(const struct abd_op *op)
 {
     return op->rmw != NULL && op->rmw->ride.state == ABD_RIDE_CARRIES;
 }
+
+/* ---- abd_rmw_lease.c: whether the base has expired, by the verdict of a majority ---- */
+
+/* The round LEASE. It ends in abd_rmw_read_done if `after_read`, else in abd_rmw_go. */
+void abd_expiry_ask(struct abd *a, struct abd_op *op, bool after_read, struct abd_out *out);
+void abd_expiry_answer(struct abd *a, struct abd_op *op, uint8_t bit, const struct peer_answer *m,
+                       struct abd_out *out);
+/* An alarm of the round has rung. Returns true if that has ended it. */
+bool abd_expiry_nudge(struct abd *a, struct abd_op *op, struct abd_out *out);
 
 /* ---- abd_rmw_line.c ---- */
 
@@ -290,7 +331,8 @@ RESULT abd_rmw_set_value(struct abd *a, struct abd_proposal *p, const struct byt
 void abd_rmw_drop_value(struct abd *a, struct abd_proposal *p);
 /* Leaves the line; the next one's turn comes. */
 void abd_rmw_leave(struct abd *a, struct abd_op *op);
-/* Frees what the operation has beyond an abd_op; no call may borrow from it. */
-void abd_rmw_free(struct abd *a, struct abd_op *op);
+void abd_convoy_free(struct abd *a, struct abd_convoy *c);
+/* After abd_pool_fini. */
+void abd_rmw_fini(struct abd *a);
 
 #endif

@@ -13,7 +13,7 @@ static bool same_key(const struct abd_op *x, const struct abd_op *y)
 
 bool abd_rmw_is_first(const struct abd *a, const struct abd_op *op)
 {
-    const struct abd_op *other = &a->ops[a->rmw_lines[op->rmw->line].head];
+    const struct abd_op *other = &a->ops[a->rmw.lines[op->rmw->line].head];
 
     while (other != op && !same_key(other, op)) {
         other = &a->ops[other->rmw->line_next];
@@ -25,18 +25,18 @@ static RESULT enter_line(struct abd *a, struct abd_op *op)
 {
     struct abd_list *line;
 
-    if (a->rmw_lines == NULL) {
-        a->rmw_lines = heap_alloc(a->heap, ABD_RMW_LINES * sizeof(*a->rmw_lines));
-        if (a->rmw_lines == NULL) {
+    if (a->rmw.lines == NULL) {
+        a->rmw.lines = heap_alloc(a->heap, ABD_RMW_LINES * sizeof(*a->rmw.lines));
+        if (a->rmw.lines == NULL) {
             return ERR_ENCLAVE_MEMORY;
         }
         for (size_t i = 0; i < ABD_RMW_LINES; i++) {
-            a->rmw_lines[i] = (struct abd_list){.head = ABD_NONE, .tail = ABD_NONE};
+            a->rmw.lines[i] = (struct abd_list){.head = ABD_NONE, .tail = ABD_NONE};
         }
     }
     op->rmw->hash = abd_key_hash(a, abd_key(op));
     op->rmw->line = (uint16_t)(op->rmw->hash % ABD_RMW_LINES);
-    line = &a->rmw_lines[op->rmw->line];
+    line = &a->rmw.lines[op->rmw->line];
     op->rmw->line_prev = line->tail;
     op->rmw->line_next = ABD_NONE;
     *(line->tail == ABD_NONE ? &line->head : &a->ops[line->tail].rmw->line_next) = abd_place(a, op);
@@ -54,7 +54,7 @@ static void unlink_from(struct abd *a, struct abd_list *line, const struct abd_r
 
 void abd_rmw_overtake(struct abd *a, struct abd_op *op)
 {
-    struct abd_list *line = &a->rmw_lines[op->rmw->line];
+    struct abd_list *line = &a->rmw.lines[op->rmw->line];
 
     unlink_from(a, line, op->rmw);
     op->rmw->line_prev = ABD_NONE;
@@ -81,7 +81,7 @@ void abd_rmw_leave(struct abd *a, struct abd_op *op)
     if (rmw == NULL || rmw->line == ABD_NONE) {
         return;
     }
-    line = &a->rmw_lines[rmw->line];
+    line = &a->rmw.lines[rmw->line];
     unlink_from(a, line, rmw);
     rmw->line = ABD_NONE;
     for (uint16_t next = line->head; next != ABD_NONE; next = a->ops[next].rmw->line_next) {
@@ -155,6 +155,12 @@ RESULT abd_rmw_open(struct abd *a, struct abd_op *op, const struct client_reques
     return enter_line(a, op);
 }
 
+void abd_convoy_free(struct abd *a, struct abd_convoy *c)
+{
+    heap_free(a->heap, c->plans.p, c->plans.n);
+    heap_free(a->heap, c, sizeof(*c));
+}
+
 void abd_rmw_free(struct abd *a, struct abd_op *op)
 {
     struct abd_rmw *rmw = op->rmw;
@@ -169,4 +175,10 @@ void abd_rmw_free(struct abd *a, struct abd_op *op)
         heap_free(a->heap, rmw, sizeof(*rmw) + rmw->request.value.n);
         op->rmw = NULL;
     }
+}
+
+void abd_rmw_fini(struct abd *a)
+{
+    heap_free(a->heap, a->rmw.lines, ABD_RMW_LINES * sizeof(*a->rmw.lines));
+    abd_acceptor_fini(a);
 }

@@ -2,6 +2,32 @@
 /* What a read-modify-write proposes for its base, and what it answers in the end. */
 #include "trusted/abd/rmw/abd_txn.h"
 
+struct tag abd_lease_of(const struct abd_op *op)
+{
+    const struct value_head h = value_head_decode(op->value);
+
+    return value_lease(op->vote.tag, &h);
+}
+
+static bool is_judged(const struct abd_op *op)
+{
+    return tag_compare(op->rmw->expiry.judged, abd_lease_of(op)) == 0;
+}
+
+bool abd_expiry_is_open(const struct abd_op *op)
+{
+    const struct abd_rmw *rmw = op->rmw;
+
+    return abd_has_lease(op) && !is_judged(op) &&
+           (op->vote.due || rmw->expiry.suspected ||
+            (rmw->request.terms.flags & CLIENT_RETURN_TTL) != 0);
+}
+
+static bool has_expired(const struct abd_op *op)
+{
+    return abd_has_lease(op) && is_judged(op) && op->rmw->expiry.left_ms == 0;
+}
+
 static bool keeps_lease(const struct client_request *r)
 {
     return (r->terms.flags & (CLIENT_KEEP_TTL | CLIENT_TTL_IF_NEW)) != 0 ||
@@ -76,7 +102,7 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
 enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
-    bool expired = abd_has_expired(op);
+    bool expired = has_expired(op);
     struct abd_eval_in in = {.request = &rmw->request,
                              .absent = expired || op->vote.tombstone || tag_is_zero(op->vote.tag),
                              .tag = abd_version(op),
@@ -145,8 +171,8 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
         ret->absent = rmw->was_absent;
         ret->value = rmw->was_absent ? (struct bytes){0} : abd_body(op);
     } else if (ret->status == OK && rmw->text_len != 0) {
-        memcpy(a->text, rmw->text, rmw->text_len);
-        ret->value = (struct bytes){.p = a->text, .n = rmw->text_len};
+        memcpy(a->rmw.text, rmw->text, rmw->text_len);
+        ret->value = (struct bytes){.p = a->rmw.text, .n = rmw->text_len};
     }
     if (rmw->request.rmw == CLIENT_RMW_TXN || (rmw->was_read && op->vote.headed)) {
         abd_txn_reply(a, op, ret);

@@ -112,7 +112,7 @@ struct record {
 
 static void write_record(struct abd *a, const struct record *r, struct abd_eval *ret)
 {
-    struct writer w = {.to = {a->txn_text, sizeof(a->txn_text)}};
+    struct writer w = {.to = {a->rmw.txn_text, sizeof(a->rmw.txn_text)}};
 
     put_bytes(&w, (struct bytes){r->secret, SIPHASH_KEY_LEN});
     put_u32(&w, r->number);
@@ -206,8 +206,8 @@ static void reply_to_step(struct abd *a, const struct abd_op *op, struct client_
     ret->tag = (struct tag){0};
     if (txn_kind_of(rmw->request.value) > TXN_HOLD) {
         ret->status = ret->status == ERR_MISMATCH ? OK : ret->status;
-        memcpy(a->txn_text, rmw->text, rmw->text_len);
-        ret->value = (struct bytes){a->txn_text, ret->status == OK ? rmw->text_len : 0};
+        memcpy(a->rmw.txn_text, rmw->text, rmw->text_len);
+        ret->value = (struct bytes){a->rmw.txn_text, ret->status == OK ? rmw->text_len : 0};
     } else if (ret->status != OK) {
         *ret = (struct client_response){.status = ret->status};
     } else if (!rmw->was_absent && !h.was_absent) {
@@ -235,9 +235,9 @@ void abd_txn_reply(struct abd *a, const struct abd_op *op, struct client_respons
 {
     if (ret->status == ERR_INTENT) {
         a->counters.intents_met++;
-        memcpy(a->txn_text, txn_intent_notice((struct bytes){op->value, op->vote.value_len}).p,
+        memcpy(a->rmw.txn_text, txn_intent_notice((struct bytes){op->value, op->vote.value_len}).p,
                TXN_NOTICE_LEN);
-        ret->value = (struct bytes){a->txn_text, TXN_NOTICE_LEN};
+        ret->value = (struct bytes){a->rmw.txn_text, TXN_NOTICE_LEN};
     } else if (op->rmw != NULL && op->rmw->request.rmw == CLIENT_RMW_TXN) {
         uint8_t done = ret->status == OK ? txn_kind_of(op->rmw->request.value) : 0;
 

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What all parts need besides operations and rounds. */
+#include "trusted/abd/core/abd_core.h"
+
+void abd_begin_sweep(struct abd *a)
+{
+    a->sweeping = true;
+    a->sweep_at = 0;
+}
+
+void abd_peer_leaves(struct abd *a, uint8_t peer)
+{
+    a->up = (uint8_t)(a->up & ~abd_bit(peer));
+    a->sweep_clear = (uint8_t)(a->sweep_clear & ~abd_bit(peer));
+    abd_begin_sweep(a);
+}
+
+NOINLINE RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret)
+{
+    enum err err;
+
+    *ret = (struct store_entry){0};
+    err = store_find(a->store, key, ret);
+    CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_LOST);
+    return err == ERR_LOST ? ERR_LOST : OK;
+}
+
+void abd_refuse(struct abd_out *out, enum err err)
+{
+    out->answer = (struct peer_answer){.kind = PEER_REFUSED, .err = err};
+}

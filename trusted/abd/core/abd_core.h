@@ -1,0 +1,311 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_CORE_ABD_CORE_H
+#define TRUSTED_ABD_CORE_ABD_CORE_H
+
+/* What all parts of the machine stand on: members, operations, rounds and memory (ADR 211). */
+
+#include "common/check.h"
+#include "common/hedge.h"
+#include "common/plant.h"
+#include "common/prng.h"
+#include "trusted/abd/core/abd_round.h"
+#include "trusted/abd/state/abd_batch_state.h"
+#include "trusted/abd/state/abd_expiry_state.h"
+#include "trusted/abd/state/abd_gc_state.h"
+#include "trusted/abd/state/abd_once_state.h"
+#include "trusted/abd/state/abd_register_state.h"
+#include "trusted/abd/state/abd_rmw_state.h"
+
+/*
+ * An operation and its rounds.
+ *
+ *           put, delete                         get, repair
+ *   FREE --> QUERY --majority--> APPLY          FREE --> READ --majority holds max--> answered
+ *     |                          ^ ^ |                    |
+ *     +----> OFFER --denied------+ | majority             +--else--> APPLY --majority--> answered
+ *              |                   | v
+ *              +-----taken---------+ answered --calls left--> TAIL (a list, phase APPLY) --> FREE
+ *
+ *           read-modify-write (abd_rmw.c)
+ *   FREE --> WAIT --turn--> PREPARE --majority--> ACCEPT --majority--> COMMIT --majority--+
+ *             ^              |    |                  |                    |               v
+ *             +---outbid-----+----|------------------+             helped another      answered
+ *                                 |                                       +--> PREPARE
+ *                                 +--nothing to write--> APPLY (as a get) --> answered
+ */
+enum abd_phase {
+    ABD_PHASE_FREE = 0,
+    ABD_PHASE_QUERY, /* W1 */
+    ABD_PHASE_OFFER, /* the peers get a write before this replica (abd_write.c) */
+    ABD_PHASE_READ,  /* R1 */
+    ABD_PHASE_APPLY, /* W2, R2 */
+    ABD_PHASE_WAIT,  /* asks nobody: a read-modify-write that waits for its turn or after OUTBID */
+    ABD_PHASE_LEASE, /* a read-modify-write asks whether its base has expired (abd_rmw_lease.c) */
+    ABD_PHASE_CLOCK, /* abd_clock.c */
+    ABD_PHASE_CLAIM, /* this and the next: abd_repeat.c */
+    ABD_PHASE_VERDICT,
+    ABD_PHASE_DIRECT,  /* abd_direct.c */
+    ABD_PHASE_PREPARE, /* from here on: questions of read-modify-writes */
+    ABD_PHASE_ACCEPT,
+    ABD_PHASE_COMMIT,
+};
+
+enum abd_op_kind {
+    ABD_OP_GET = 1,
+    ABD_OP_WRITE,  /* put, or delete when `tombstone` */
+    ABD_OP_REPAIR, /* a get without client, to replace a damaged value */
+    ABD_OP_RMW,    /* has `rmw` */
+    ABD_OP_CLOCK,
+};
+
+enum {
+    ABD_NONE = 0xffff, /* no operation */
+    ABD_KEY_INLINE = 64,
+    ABD_READ_ROOM = 512, /* taken for a get before the length is known */
+    ABD_SWEEP_STEP = 64, /* places looked at in one step after a peer changed */
+    ABD_TURN = 16,       /* rounds that fill a datagram with their questions */
+};
+
+static const uint64_t ABD_MS = UINT64_C(1000000);
+static const uint64_t ABD_NEVER = UINT64_MAX;
+static const uint64_t ABD_RETRY_NS = UINT64_C(5000000);
+static const uint64_t ABD_TAIL_NS = UINT64_C(2000000000);
+static const uint64_t ABD_REPAIR_NS = UINT64_C(5000000000);
+
+struct abd_rmw;
+struct abd_repeat;
+
+struct abd_op {
+    struct abd_round round;
+    /* In an OFFER `own` is the greatest tag that a peer has denied it with, and this replica has
+     * voted if nothing greater stood here. */
+    struct abd_vote vote;
+    uint64_t user;
+    uint64_t expires_at_ns;
+    uint8_t *key;
+    uint8_t *value;
+    struct abd_rmw *rmw;       /* NULL unless RMW */
+    struct abd_repeat *repeat; /* NULL unless it repeats or settles a write */
+    struct write_name name;
+    uint32_t value_cap;
+    uint32_t gc; /* stamp (COL-2) */
+    uint16_t key_len;
+    uint16_t timer_at; /* place in the heap of deadlines; ABD_NONE: in none */
+    uint8_t phase, kind;
+    uint8_t witnesses; /* With `repeat`: whom its reads ask first; 0: anybody. */
+    bool stale;        /* Its round belongs to a former configuration, and begins again. */
+    bool doubt;        /* OFFER: a peer may hold the write without having said so. */
+    bool is_sure;      /* OFFER: the tag is known to be above a majority's, and is not denied. */
+    bool has_plan;     /* The note of its name may borrow `value`. */
+    bool wants_ttl;    /* GET */
+    uint8_t key_inline[ABD_KEY_INLINE];
+};
+
+struct abd_list {
+    uint16_t head, tail;
+};
+
+/* abd_pace.c */
+struct abd_pace {
+    struct hedge hedge;            /* the others are asked after so long */
+    uint64_t answer_ns[NODES_MAX]; /* smoothed, from question to answer; 0: unknown */
+    uint32_t rounds;
+    uint8_t judged, swift; /* The swift ones among these, until an answer changes the times. */
+};
+
+/* COL-3: the work that a barrier of collection waits for. */
+struct abd_flight {
+    uint32_t stamp; /* of operations that begin now; never below gc.gc */
+    uint32_t n;     /* operations and batches in work, tails included; */
+    uint32_t old_n; /* those of them that are stamped below `stamp` */
+};
+
+struct abd {
+    struct heap *heap;
+    struct store *store;
+    struct abd_config config;
+    struct abd_limits limits;
+    struct abd_counters counters;
+    uint64_t now_ns;
+    uint64_t generation;
+    uint64_t greatest_ts; /* given out or seen here, of any key (ABD-4, ABD-17) */
+    uint64_t turn_at_ns;
+    uint64_t plants;
+    uint8_t self_bit, all, up; /* sets of members; `up` without self */
+    struct abd_quorum quorum;  /* A majority of the voters; the other members get every write. */
+    uint8_t rotor, rotor_next; /* whom a quorum round asks first, in this turn and in the next */
+    uint8_t turn_n;            /* rounds of this turn */
+    uint8_t sweep_clear;       /* peers that came up: forget their failures */
+    bool sweeping;
+    bool takes_lazy; /* as abd_in says of this step */
+    uint16_t sweep_at;
+    uint16_t used_n;  /* places that were ever in use */
+    uint16_t taken_n; /* `places` has the free ones from here on. */
+    uint16_t timers_n;
+    struct abd_pace pace;
+    struct abd_list alarms[ABD_ALARMS_N];
+    struct abd_op *ops;
+    uint8_t states[2 + BATCH_KEYS_MAX]; /* what the last output of a multi-put or the clock lends */
+    uint16_t *timers;                   /* binary heap of places by expires_at_ns */
+    uint16_t *places; /* This is a stack, so that the next ones can be prefetched. */
+    struct prng prng; /* secrets of digests, lengths of pauses */
+    void *limbo;      /* what the last output lends; freed by the next step */
+    size_t limbo_n;
+    struct abd_flight flight;
+
+    /* Each is for its own part and the parts above that one; scripts/check_abd.py sees to it. */
+    struct abd_register_state reg;
+    struct abd_once_state once;
+    struct abd_gc_state gc;
+    struct abd_rmw_state rmw;
+    struct abd_expiry_state expiry;
+    struct abd_batch_state batch;
+};
+
+static inline struct bytes abd_key(const struct abd_op *op)
+{
+    return (struct bytes){.p = op->key, .n = op->key_len};
+}
+
+static inline struct bytes abd_value(const struct abd_op *op)
+{
+    return (struct bytes){.p = op->vote.value_len == 0 ? NULL : op->value, .n = op->vote.value_len};
+}
+
+/* What a client may see of it. */
+static inline struct bytes abd_body(const struct abd_op *op)
+{
+    return value_body(op->vote.headed, abd_value(op));
+}
+
+/* W2, R2, COMMIT: everybody is asked, and calls may go on as a tail. */
+static inline bool abd_is_last_round(const struct abd_op *op)
+{
+    return op->phase == ABD_PHASE_APPLY || op->phase == ABD_PHASE_COMMIT;
+}
+
+static inline uint16_t abd_place(const struct abd *a, const struct abd_op *op)
+{
+    return (uint16_t)(op - a->ops);
+}
+
+/* Whether one peer's vote besides our own is a majority. */
+static inline bool abd_needs_one_peer(const struct abd *a)
+{
+    return a->quorum.need - ((a->quorum.voters & a->self_bit) != 0) == 1;
+}
+
+static inline void abd_note_ts(struct abd *a, uint64_t ts)
+{
+    if (ts > a->greatest_ts) {
+        a->greatest_ts = ts;
+    }
+}
+
+static inline bool abd_has_plant(const struct abd *a, uint64_t plant)
+{
+    return planted(a->plants, plant);
+}
+
+/* COL-3: an operation or batch begins, with the stamp that is returned; ends; or, having sent
+ * nothing that still matters, begins anew. */
+static inline uint32_t abd_flight_enter(struct abd *a)
+{
+    a->flight.n++;
+    return a->flight.stamp;
+}
+
+static inline void abd_flight_leave(struct abd *a, uint32_t stamp)
+{
+    CHECK(a->flight.n > 0);
+    a->flight.n--;
+    if (stamp != a->flight.stamp) {
+        CHECK(a->flight.old_n > 0);
+        a->flight.old_n--;
+    }
+}
+
+static inline void abd_flight_renew(struct abd *a, uint32_t *stamp)
+{
+    abd_flight_leave(a, *stamp);
+    *stamp = abd_flight_enter(a);
+}
+
+/* Begins the round of this phase. Votes and holders stay; refusals are forgotten. */
+static inline void abd_op_enter(struct abd *a, struct abd_op *op, enum abd_phase phase,
+                                struct abd_out *out)
+{
+    abd_round_next(a, &op->round, out);
+    op->phase = (uint8_t)phase;
+    op->vote.refused = 0;
+}
+
+static inline void abd_reply_now(struct abd *a, uint64_t user, enum err status, struct abd_out *out)
+{
+    CHECK(!out->have_reply);
+    out->have_reply = true;
+    out->reply = (struct abd_reply){.user = user, .response = {.status = status}};
+    a->counters.notes_full += status == ERR_FULL;
+    a->counters.busy += status == ERR_BUSY;
+    a->counters.unavailable += status == ERR_UNAVAILABLE;
+    a->counters.indeterminate += status == ERR_INDETERMINATE;
+}
+
+static inline void abd_op_reply(struct abd *a, const struct abd_op *op, enum err status,
+                                struct abd_out *out)
+{
+    abd_reply_now(a, op->user, status, out);
+    if (status == ERR_INDETERMINATE && is_named(&op->name) && a->now_ns < op->expires_at_ns) {
+        a->counters.indeterminate--; /* Its client has time to repeat it, so nobody is alarmed. */
+    }
+}
+
+/* ---- abd_core.c ---- */
+
+/* ABD-16: every operation looks again whom it should ask; spread over steps by `again`. */
+void abd_begin_sweep(struct abd *a);
+/* MEM-14: the peer is about to end, and is asked nothing any more. */
+void abd_peer_leaves(struct abd *a, uint8_t peer);
+/* The zero tag and `tombstone` false when absent. LOST (ABD-20): what stood here is unknown, so
+ * this replica says nothing about the key. */
+RESULT abd_find(struct abd *a, struct bytes key, struct store_entry *ret);
+void abd_refuse(struct abd_out *out, enum err err);
+
+/* ---- abd_pool.c: places, deadlines, memory ---- */
+
+RESULT abd_pool_init(struct abd *a);
+void abd_pool_fini(struct abd *a);
+
+/* A free place with the key copied and the deadline set. BUSY, ENCLAVE_MEMORY. Gives up the oldest
+ * tail when there is need. */
+RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, struct abd_out *out,
+                   struct abd_op **ret);
+/* CHECKs that no call is outstanding. */
+void abd_op_give(struct abd *a, struct abd_op *op);
+/* The client was answered; the calls left go on for a while. */
+void abd_op_linger(struct abd *a, struct abd_op *op);
+/* Room for n bytes in op->value; the old content is lost when it has to move. */
+RESULT abd_op_reserve(struct abd *a, struct abd_op *op, size_t n, struct abd_out *out);
+
+/* Gives up the oldest tail for its memory. False: there is none, or no room to say so. */
+bool abd_relieve(struct abd *a, struct abd_out *out);
+/* For as long as an operation lasts. NULL: everything that could give way has. */
+void *abd_alloc(struct abd *a, size_t n, struct abd_out *out);
+/* For longer. */
+void *abd_alloc_lasting(struct abd *a, size_t n, struct abd_out *out);
+/* Keeps what the output lends until the next step. */
+void abd_lend(struct abd *a, void *p, size_t n);
+
+/* ---- abd_pace.c: whom to ask first, and when to ask the others (ABD-15) ---- */
+
+void abd_pace_init(struct abd *a);
+/* Places have other members now. */
+void abd_pace_forget(struct abd *a);
+/* A peer that was asked when the round began has answered. */
+void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer);
+/* The chosen ones have not answered in time. */
+void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered);
+/* Members that are up and fast; now and then all that are up. */
+uint8_t abd_pace_preferred(struct abd *a);
+
+#endif

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/abd/abd_disk.h"
+#include "trusted/abd/dispatch/abd_dispatch.h"
+
+/* The floor rises by this part of the jump that peers accept (ABD-17). */
+enum { FLOOR_STEPS = 1024 };
+
+void abd_disk_watch(struct abd *a, void (*accepted)(void *ctx, const struct abd_rmw_item *item),
+                    void *ctx)
+{
+    a->rmw.on_accepted = accepted;
+    a->rmw.on_accepted_ctx = ctx;
+}
+
+struct abd_gc_summary abd_disk_gc_summary(const struct abd *a)
+{
+    return (struct abd_gc_summary){a->gc.floor, a->gc.gc, a->flight.stamp, a->gc.listed_n,
+                                   a->gc.sealed};
+}
+
+static RESULT replay_accepted(struct abd *a, const struct copy_entry *e)
+{
+    struct abd_rmw_item item = {.base = e->tag,
+                                .op = e->op,
+                                .ballot = e->ballot,
+                                .tombstone = e->tombstone,
+                                .headed = e->headed,
+                                .key = e->key,
+                                .value = e->value};
+    enum err err;
+
+    item.op.owner = RMW_ORPHAN; /* RMW-17 */
+    abd_note_ts(a, e->tag.ts);
+    err = abd_rmw_import(a, &item);
+    /* Without its base, the snapshot has not reached the key yet, and will bring both. */
+    return err == ERR_MISMATCH ? OK : err;
+}
+
+RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e)
+{
+    const struct abd_copied m = {.tag = e->tag,
+                                 .tombstone = e->tombstone,
+                                 .headed = e->headed,
+                                 .key = e->key,
+                                 .value = e->value};
+    bool applied = false;
+
+    if (e->accepted) {
+        return replay_accepted(a, e);
+    }
+    TRY(abd_copy_in(a, &m, &applied));
+    if (applied) {
+        abd_acceptor_forget(a, e->key, e->tag); /* RMW-3: its instance is closed */
+    }
+    return OK;
+}
+
+RESULT abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag)
+{
+    abd_acceptor_forget(a, key, tag);
+    return store_remove(a->store, key, tag, &(bool){false});
+}
+
+RESULT abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch)
+{
+    uint64_t step = a->limits.ts_jump / FLOOR_STEPS + 1;
+
+    TRY(gc.n == 0 ? OK : abd_gc_import(a, gc));
+    a->gc.sealed = is_sealed;
+    abd_gc_reconfigure(a, scratch);
+    /* A write that only another disk has kept must not overrule a later one. The floor is rounded
+     * so that members agree on it and take each other's offers. */
+    a->gc.floor = a->counters.floor = (a->greatest_ts / step + 2) * step;
+    abd_note_ts(a, a->gc.floor);
+    return OK;
+}

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The stopwatch that this replica keeps for each lease that it holds. */
+#include "trusted/abd/expiry/local/abd_stopwatch.h"
+
+enum {
+    SHORT_VALUE = 4096,
+    REST_MS = 100, /* between two passes of the reaper */
+    /* A shard counts at most 10 s between two looks at the host's clock. */
+    SLEEP_MS_MAX = 5000,
+};
+
+uint64_t abd_reaper_next_ns(const struct abd *a)
+{
+    uint64_t now_ms = a->now_ns / ABD_MS, at_ms = a->expiry.reaper.soonest_ms;
+
+    if (at_ms == ABD_NEVER || a->config.reap_ns == 0 || abd_has_plant(a, ABD_PLANT_NO_REAPER)) {
+        return ABD_NEVER;
+    }
+    at_ms = at_ms > now_ms + REST_MS ? at_ms : now_ms + REST_MS;
+    return (at_ms < now_ms + SLEEP_MS_MAX ? at_ms : now_ms + SLEEP_MS_MAX) * ABD_MS;
+}
+
+void abd_reaper_note(struct abd *a, uint64_t at_ms)
+{
+    struct abd_reaper *r = &a->expiry.reaper;
+
+    if (at_ms < r->soonest_ms) {
+        r->soonest_ms = at_ms;
+        if (!r->walking && abd_reaper_next_ns(a) < r->at_ns) {
+            r->at_ns = abd_reaper_next_ns(a);
+        }
+    }
+}
+
+/* Rounded up, so that no lease is shorter than it says. */
+static uint64_t end_after(const struct abd *a, uint64_t ms)
+{
+    return (a->now_ns + ABD_MS - 1) / ABD_MS + ms;
+}
+
+static struct stopwatch start(const struct abd *a, const struct value_head *h)
+{
+    return (struct stopwatch){.ends_ms = h->ttl_ms == 0 ? ABD_NEVER : end_after(a, h->ttl_ms)};
+}
+
+uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
+{
+    uint64_t now_ms = a->now_ns / ABD_MS;
+
+    return h->watch.ends_ms > now_ms ? h->watch.ends_ms - now_ms : 0;
+}
+
+bool abd_is_due(struct abd *a, struct bytes key)
+{
+    struct value_head h;
+    struct tag tag;
+
+    return store_head(a->store, key, &tag, &h) == OK && abd_time_left(a, &h) == 0 &&
+           !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD);
+}
+
+bool abd_walk_is_due(struct abd *a, struct store_walk *w)
+{
+    struct value_head h;
+
+    return w->entry.headed &&
+           (store_walk_head(a->store, w, &h) != OK || h.is_intent || abd_time_left(a, &h) == 0);
+}
+
+static bool find_lease(struct abd *a, struct bytes key, struct tag lease, struct value_head *ret)
+{
+    struct tag tag;
+
+    return store_head(a->store, key, &tag, ret) == OK && ret->ttl_ms != 0 &&
+           tag_compare(value_lease(tag, ret), lease) == 0;
+}
+
+uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease)
+{
+    struct value_head h;
+    struct store_entry e;
+
+    if (find_lease(a, key, lease, &h)) {
+        return abd_time_left(a, &h);
+    }
+    return abd_find(a, key, &e) == OK && !e.damaged && tag_compare(e.tag, lease) > 0
+               ? PEER_LEFT_REPLACED
+               : PEER_LEFT_UNKNOWN;
+}
+
+RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
+                       bool *ret_applied)
+{
+    struct value_head h = value_head_decode(value.p), held;
+
+    if (h.ttl_ms != 0 && h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
+        !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS)) {
+        h.watch = held.watch; /* EXP-5 */
+    } else if (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0) {
+        h.watch = start(a, &h); /* EXP-1 */
+    }
+    abd_reaper_note(a, h.watch.ends_ms);
+    return store_apply_headed(a->store, key, tag, &h, value, ret_applied);
+}
+
+/* If the value does not open, the store marks it, and its repair starts the stopwatch anew. */
+static void save(struct abd *a, struct bytes key, const struct value_head *h)
+{
+    if (store_set_head(a->store, key, h) == OK) {
+        abd_reaper_note(a, h->watch.ends_ms);
+    }
+}
+
+void abd_restart_stopwatch(struct abd *a, struct bytes key)
+{
+    struct value_head h;
+    struct tag tag;
+
+    if (store_head(a->store, key, &tag, &h) == OK) {
+        h.watch = start(a, &h);
+        save(a, key, &h);
+    }
+}
+
+/* EXP-4, TXN-1, TXN-7. The ticket stands at the end of an intent, so a short value is read even if
+ * only its tag is wanted, and a long intent is left to a coordinator. */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
+                         struct store_entry e, struct look_item *ret)
+{
+    bool is_read =
+        values || (e.value_len <= SHORT_VALUE && store_read(a->store, key, room, &e) == OK);
+    const struct bytes value = {room.p, e.value_len};
+    struct value_head h;
+
+    *ret = (struct look_item){.state = LOOK_ASK};
+    if (is_read) {
+        h = value_head_decode(value.p);
+    } else if (store_head(a->store, key, &e.tag, &h) != OK || h.is_intent) {
+        return 0;
+    }
+    if (h.is_intent) {
+        struct txn_notice notice;
+
+        txn_notice_get(&(struct reader){.rest = txn_intent_notice(value)}, &notice);
+        *ret = (struct look_item){.state = LOOK_INTENT, .tag.ts = notice.ticket};
+        return 0;
+    }
+    if (abd_time_left(a, &h) == 0 && (values || !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD))) {
+        return 0;
+    }
+    e.tag = tag_before(e.tag, h.undone);
+    *ret = (struct look_item){.state = LOOK_LIVE, .tag = e.tag};
+    if (!values) {
+        return 0;
+    }
+    memmove(room.p, value.p + VALUE_HEAD_LEN, value.n - VALUE_HEAD_LEN);
+    return e.value_len - VALUE_HEAD_LEN;
+}
+
+/* ---- EXP-6: copying ---- */
+
+uint16_t abd_copy_number(struct abd *a)
+{
+    return ++a->expiry.copies;
+}
+
+void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
+{
+    struct value_head h = value_head_decode(head);
+
+    h.watch = (struct stopwatch){.ends_ms = abd_time_left(a, &h)};
+    value_head_encode(&h, head);
+}
+
+RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+{
+    const struct value_head sent = value_head_decode(m->value.p);
+    struct value_head h;
+    struct stopwatch *w = &h.watch;
+    uint64_t ends_ms;
+
+    TRY(abd_keep_headed(a, m->key, m->tag, m->value, ret_applied));
+    if (m->witness == 0 || !find_lease(a, m->key, value_lease(m->tag, &sent), &h) ||
+        sent.watch.ends_ms >= abd_time_left(a, &h) || abd_has_plant(a, ABD_PLANT_COPY_RESTARTS)) {
+        return OK;
+    }
+    if (w->copy != m->copy) {
+        *w = (struct stopwatch){.ends_ms = w->ends_ms, .copy = m->copy};
+    }
+    ends_ms = end_after(a, sent.watch.ends_ms);
+    w->heard_ms = ends_ms > w->heard_ms ? ends_ms : w->heard_ms;
+    w->witnesses |= m->witness;
+    if (abd_set_n(w->witnesses) >= m->witnesses_needed ||
+        abd_has_plant(a, ABD_PLANT_COPY_ONE_WITNESS)) {
+        *w = (struct stopwatch){.ends_ms = w->heard_ms};
+    }
+    save(a, m->key, &h);
+    return OK;
+}

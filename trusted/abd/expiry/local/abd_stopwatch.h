@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_EXPIRY_LOCAL_ABD_STOPWATCH_H
+#define TRUSTED_ABD_EXPIRY_LOCAL_ABD_STOPWATCH_H
+
+/* The half of expiry that lies below the register, and sends nothing: the timers of leases. */
+
+#include "trusted/abd/core/abd_core.h"
+
+uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
+/* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
+bool abd_is_due(struct abd *a, struct bytes key);
+/* Whether a scan must read this key again: it is due, or may be an intent (TXN-1). */
+bool abd_walk_is_due(struct abd *a, struct store_walk *w);
+/* What this replica answers to LEASE. */
+uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
+/* store_apply for a value with a head: its stopwatch starts, or goes on. */
+RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
+                       bool *ret_applied);
+RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
+/* After a repair, which has brought the stopwatch of another replica. */
+void abd_restart_stopwatch(struct abd *a, struct bytes key);
+/* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */
+uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
+                         struct store_entry e, struct look_item *ret);
+/* A stopwatch runs out at this time. */
+void abd_reaper_note(struct abd *a, uint64_t at_ms);
+/* When the next pass of the reaper begins. */
+uint64_t abd_reaper_next_ns(const struct abd *a);
+
+#endif

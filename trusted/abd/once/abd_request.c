@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Admits a request on one key, and begins it: as the first attempt, or as a repetition. */
+#include "trusted/abd/once/abd_once.h"
+
+/* Clients and replicas estimate the group's time, and may differ by so much. */
+enum { ESTIMATES_DIFFER_MS = 3000 };
+
+/* Whether this replica takes a request with that name now. TIMEOUT, FULL, UNAVAILABLE. */
+static RESULT admit(const struct abd *a, const struct client_request *r)
+{
+    bool is_first = r->name.claim == 0;
+    uint64_t now_ms = abd_clock_now(a);
+    /* A coordinator is given at least half of the time that is left (CLI-5). */
+    uint64_t life_ms = is_first ? 2 * (uint64_t)r->timeout_ms + WRITE_GRACE_MS : WRITE_LIFE_MS_MAX;
+    bool is_late = r->name.end_ms <= now_ms + (is_first ? r->timeout_ms : 0);
+
+    if (!abd_clock_is_current(a)) {
+        return abd_has_notes(a) ? ERR_UNAVAILABLE : ERR_FULL;
+    }
+    if (r->op == CLIENT_CLOCK) {
+        return OK;
+    }
+    if ((is_late && !abd_has_plant(a, ABD_PLANT_NO_END)) ||
+        r->name.end_ms > now_ms + life_ms + ESTIMATES_DIFFER_MS) {
+        return ERR_TIMEOUT; /* ONCE-2 */
+    }
+    /* ONCE-15. A replica that is short of memory stores a write before anybody else does, so that
+     * it can still refuse it, and a named write does not allow that. */
+    if (is_first) {
+        return a->once.notes.bytes < a->config.notes_bytes && a->now_ns >= a->reg.tight_until_ns
+                   ? OK
+                   : ERR_FULL;
+    }
+    return a->once.notes.bytes < 2 * a->config.notes_bytes ? OK : ERR_FULL;
+}
+
+static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
+                                         struct abd_out *out)
+{
+    const struct client_request *r = in->request;
+    enum err err = is_named(&r->name) || r->op == CLIENT_CLOCK ? admit(a, r) : OK;
+
+    if (err == OK && r->op != CLIENT_CLOCK) {
+        return false;
+    }
+    abd_reply_now(a, in->user, err, out);
+    out->reply.response.tag.ts = abd_clock_now(a);
+    return true;
+}
+
+bool abd_answer_by_name(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    return answer_by_name(a, in, out);
+}
+
+static enum err request_fault(const struct abd *a, const struct client_request *r)
+{
+    if (r->key.n == 0 || r->key.n > KEY_MAX) {
+        return ERR_USAGE;
+    }
+    if (r->rmw == CLIENT_RMW_TXN ? !txn_request_is_legal(r->key, r->value)
+                                 : txn_is_record_key(r->key)) {
+        return ERR_USAGE; /* TXN-11 */
+    }
+    if (r->op < CLIENT_GET || r->op > CLIENT_RMW) {
+        return ERR_USAGE;
+    }
+    if (r->op == CLIENT_RMW && (!rmw_is_known(r->rmw) || r->expect_len > r->value.n)) {
+        return ERR_USAGE;
+    }
+    if (r->op >= CLIENT_PUT && client_request_size(r) > a->config.value_max) {
+        return ERR_TOO_BIG;
+    }
+    if (a->config.level < LEVEL_NEWEST && a->config.level < client_level_of(r->rmw, &r->terms)) {
+        return ERR_BUSY; /* The client has heard of a rise first, and asks again. */
+    }
+    return OK;
+}
+
+static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
+                                       const struct client_request *r, struct abd_out *out)
+{
+    size_t head_len = r->terms.ttl_ms != 0 ? VALUE_HEAD_LEN : 0;
+
+    if (head_len + r->value.n > VALUE_MAX) {
+        return ERR_TOO_BIG;
+    }
+    TRY(abd_op_reserve(a, op, head_len + r->value.n, out));
+    op->vote.value_len = (uint32_t)(head_len + r->value.n);
+    if (head_len != 0) {
+        op->vote.headed = true;
+        value_head_encode(&(struct value_head){.ttl_ms = r->terms.ttl_ms}, op->value);
+    }
+    if (r->value.n != 0) {
+        memcpy(op->value + head_len, r->value.p, r->value.n);
+    }
+    return OK;
+}
+
+static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct client_request *r,
+                                  struct abd_out *out)
+{
+    switch (r->op) {
+    case CLIENT_GET:
+        a->counters.gets++;
+        op->wants_ttl = (r->terms.flags & CLIENT_RETURN_TTL) != 0;
+        return abd_start_read(a, op, ABD_OP_GET, out);
+    case CLIENT_PUT:
+        a->counters.puts++;
+        TRY(take_value(a, op, r, out));
+        break;
+    case CLIENT_DELETE:
+        a->counters.deletes++;
+        op->vote.tombstone = true;
+        break;
+    case CLIENT_RMW:
+        a->counters.rmws++;
+        return abd_rmw_start(a, op, r, out);
+    case CLIENT_SCAN:
+    case CLIENT_MGET:
+    case CLIENT_MPUT:
+    case CLIENT_LOOK:
+    case CLIENT_CLOCK:
+    default:
+        CHECK(false); /* request_fault */
+    }
+    abd_write_start(a, op, out);
+    return OK;
+}
+
+RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
+                         struct abd_out *out)
+{
+    return start(a, op, r, out);
+}
+
+static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op,
+                                        const struct client_request *r, struct abd_out *out)
+{
+    struct abd_note *note;
+    enum err err;
+
+    TRY(abd_attempt_begin(a, &r->name, r->key, &note));
+    note->is_tended = true;
+    op->name = r->name;
+    if (r->name.claim != 0) {
+        return abd_repeat_start(a, op, r, out);
+    }
+    a->once.blank_note = note->name.claim == 0 && note->plan.kind == PLAN_NONE ? note : NULL;
+    err = start(a, op, r, out);
+    a->once.blank_note = NULL;
+    return err;
+}
+
+/* Among many operations a long time is cut by up to 2 %: equal deadlines need no sorting. */
+static uint64_t expiry_of(const struct abd *a, uint32_t ms)
+{
+    enum { MANY = 16, LONG_MS = 1000, COARSE_NS = 1 << 24 };
+    uint64_t at_ns = a->now_ns + ms * UINT64_C(1000000);
+
+    return a->timers_n >= MANY && ms >= LONG_MS ? at_ns - at_ns % COARSE_NS : at_ns;
+}
+
+void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    const struct client_request *r = in->request;
+    uint32_t ms = r->timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : r->timeout_ms;
+    struct abd_op *op = NULL;
+    enum err err;
+
+    if (answer_by_name(a, in, out)) {
+        return;
+    }
+    err = request_fault(a, r);
+    if (err == OK) {
+        err = abd_op_take(a, r->key, expiry_of(a, ms), out, &op);
+    }
+    if (err != OK) {
+        abd_reply_now(a, in->user, err, out);
+        return;
+    }
+    op->user = in->user;
+    op->kind = ABD_OP_GET;
+    op->phase = ABD_PHASE_QUERY; /* taken, whatever comes */
+    err = is_named(&r->name) ? start_named(a, op, r, out) : abd_start_request(a, op, r, out);
+    if (err != OK) {
+        abd_finish(a, op, err, out);
+    }
+}
+
+static bool is_stuck(const struct abd *a, const struct abd_op *op)
+{
+    uint8_t silent = a->quorum.voters & (uint8_t) ~(a->up | a->self_bit);
+
+    if (silent == 0 || (op->round.outstanding & a->up) != 0 ||
+        !abd_is_quorum(a->quorum, a->up | a->self_bit)) {
+        return false;
+    }
+    if (op->phase == ABD_PHASE_OFFER) {
+        return (op->round.asked & silent) != 0;
+    }
+    return op->rmw != NULL && op->rmw->in_doubt &&
+           (op->phase == ABD_PHASE_PREPARE || op->rmw->clean != 0);
+}
+
+void abd_attempt_leave_if_stuck(struct abd *a, struct abd_op *op, struct abd_out *out)
+{
+    if (op->phase != ABD_PHASE_FREE && !abd_is_last_round(op) && is_named(&op->name) &&
+        is_stuck(a, op)) {
+        abd_finish(a, op, ERR_INDETERMINATE, out);
+    }
+}

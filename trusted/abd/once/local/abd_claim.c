@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Notes as other replicas see them: answers to claims and verdicts, and pages for new members. */
+#include "common/check.h"
+#include "trusted/abd/gc/local/abd_listed.h"
+#include "trusted/abd/once/local/abd_plan.h"
+
+/* LOST (ABD-20). */
+static RESULT describe(struct abd *a, const struct abd_note *n, struct write_note *ret,
+                       struct tag *ret_held)
+{
+    struct store_entry e;
+
+    TRY(abd_find(a, note_key(n), &e));
+    *ret_held = e.tag;
+    ret->name = n->name;
+    ret->plan = n->plan;
+    ret->passed = n->passed;
+    ret->is_collected = !n->is_hearsay && tag_compare(e.tag, n->passed) < 0;
+    ret->key = (struct bytes){0};
+    ret->data = (struct bytes){n->data, n->data_len};
+    return OK;
+}
+
+RESULT abd_promise(struct abd *a, const struct write_name *name, struct bytes key,
+                   struct write_note *ret, struct tag *ret_held)
+{
+    uint32_t promised = name->end_ms <= a->once.clock.agreed ? CLAIM_LATE : 0;
+    struct abd_note *n;
+
+    if (name->end_ms <= a->once.clock.ended) {
+        return ERR_TIMEOUT;
+    }
+    TRY(notes_need(&a->once.notes, name, key, (uint32_t)a->config.epoch, false, &n));
+    promised = n->name.claim > promised ? n->name.claim : promised;
+    if (name->claim <= promised) {
+        ret->name.claim = promised;
+        return ERR_MISMATCH;
+    }
+    n->name.claim = name->claim;
+    n->is_urgent = false;
+    n->age = 0;
+    abd_note_changed(a, n);
+    TRY(describe(a, n, ret, ret_held));
+    if (name->end_ms <= a->once.clock.barred && n->plan.claim < CLAIM_LATE) { /* ONCE-11 */
+        ret->plan = (struct write_plan){.kind = PLAN_NOTHING, .claim = CLAIM_LATE};
+        ret->data.n = 0;
+    }
+    return OK;
+}
+
+void abd_on_claim(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    struct write_note note = {0};
+    struct writer w = {0};
+    struct tag held = {0};
+    enum err err = abd_promise(a, &in->ask->name, in->ask->key, &note, &held);
+
+    if (err == ERR_MISMATCH) {
+        out->answer = (struct peer_answer){
+            .kind = PEER_INSTANCE, .instance = PEER_OUTBID, .ballot = note.name.claim};
+        return;
+    }
+    w.to.n = note_len(&note);
+    w.to.p = err == OK ? abd_alloc(a, w.to.n, out) : NULL;
+    if (w.to.p == NULL) {
+        abd_refuse(out, err == OK ? ERR_ENCLAVE_MEMORY : err);
+        return;
+    }
+    put_note(&w, &note);
+    abd_lend(a, w.to.p, w.to.n);
+    out->answer = (struct peer_answer){.kind = PEER_NOTE, .tag = held, .value = {w.to.p, w.len}};
+}
+
+void abd_on_verdict(struct abd *a, const struct abd_in *in, struct abd_out *out)
+{
+    struct write_note m;
+    enum err err = ERR_MALFORMED;
+
+    if (note_decode(in->ask->value, &m) == OK && m.plan.kind >= PLAN_NOTHING) {
+        err = abd_plan_accept(a, &m.name, in->ask->key, &m.plan, m.data);
+    }
+    out->answer = (struct peer_answer){.kind = err == OK ? PEER_APPLIED : PEER_REFUSED, .err = err};
+}
+
+/* ---- copies (ONCE-12) ---- */
+
+enum { PAGE_HEAD_LEN = CLOCK_MARKS_LEN + 8, PAGE_LANES = 1024 };
+
+/* What began in this configuration is at a majority of this configuration. The note of a
+ * convoy also speaks for the earlier ones of its lane (RMW-25). */
+static bool is_copied(const struct abd *a, const struct abd_note *n)
+{
+    return (n->epoch != a->config.epoch || is_convoy(&n->name)) &&
+           !abd_has_plant(a, ABD_PLANT_NOTES_UNCOPIED);
+}
+
+struct abd_notes_page abd_notes_page(const struct abd *a, uint64_t after, size_t room)
+{
+    struct abd_notes_page page = {.after = after, .end = after, .bytes = PAGE_HEAD_LEN};
+
+    for (int i = 0; i < PAGE_LANES && !page.is_last; i++) {
+        const struct abd_note *n = notes_next_lane(&a->once.notes, &after);
+        size_t bytes = page.bytes;
+
+        page.is_last = n == NULL;
+        for (; n != NULL; n = notes_next_in_lane(n)) {
+            bytes += is_copied(a, n) ? (size_t)NOTE_HEAD_LEN + n->key_len + n->data_len : 0;
+        }
+        if (bytes > room && page.bytes > PAGE_HEAD_LEN) {
+            break;
+        }
+        page.bytes = bytes;
+        page.end = after;
+    }
+    return page;
+}
+
+RESULT abd_notes_export(struct abd *a, const struct abd_notes_page *page, struct writer *w)
+{
+    const struct clock_marks marks = abd_clock_marks(a);
+
+    put_clock_marks(w, &marks);
+    put_u64(w, page->end);
+    for (uint64_t at = page->after; at != page->end;) {
+        for (const struct abd_note *n = notes_next_lane(&a->once.notes, &at); n != NULL;
+             n = notes_next_in_lane(n)) {
+            struct write_note m;
+            struct tag held;
+
+            if (is_copied(a, n)) {
+                TRY(describe(a, n, &m, &held));
+                m.key = note_key(n);
+                put_note(w, &m);
+            }
+        }
+    }
+    CHECK(!w->failed);
+    return OK;
+}
+
+static RESULT import_plan(struct abd *a, struct abd_note *n, const struct write_note *m)
+{
+    struct mbytes copy = {.n = m->data.n};
+
+    if (plan_compare(&m->plan, &n->plan) < (m->plan.has_data && !n->plan.has_data ? 0 : 1)) {
+        return OK;
+    }
+    if (copy.n != 0) {
+        copy.p = heap_alloc(a->heap, copy.n);
+        if (copy.p == NULL) {
+            return ERR_ENCLAVE_MEMORY;
+        }
+        memcpy(copy.p, m->data.p, copy.n);
+    }
+    abd_plan_set(a, n, &m->plan, copy, copy.n);
+    return OK;
+}
+
+/* Of two tags the later attempt's counts. A value that stands here keeps its name until then. */
+static RESULT import_passed(struct abd *a, struct abd_note *n, const struct write_note *m)
+{
+    struct store_entry e;
+
+    if (tag_is_zero(m->passed) || (!n->is_hearsay && plan_leads_to(&n->plan, n->passed)) ||
+        (tag_compare(m->passed, n->passed) <= 0 && !plan_leads_to(&n->plan, m->passed))) {
+        return OK;
+    }
+    TRY(abd_find(a, m->key, &e));
+    if (n->is_unconfirmed && tag_compare(e.tag, n->passed) == 0) {
+        return OK;
+    }
+    n->is_hearsay = !m->is_collected && tag_compare(e.tag, m->passed) < 0 &&
+                    !abd_gc_is_dead(a, m->key, m->passed);
+    notes_set_passed(&a->once.notes, n, m->passed, true);
+    return OK;
+}
+
+static RESULT import_note(struct abd *a, const struct write_note *m)
+{
+    struct abd_note *n;
+    enum err err;
+
+    if (m->name.end_ms <= a->once.clock.ended) {
+        return OK;
+    }
+    err = notes_need(&a->once.notes, &m->name, m->key, 0, false, &n);
+    if (err != OK) {
+        return err == ERR_REPLAY ? OK : err;
+    }
+    n->name.claim = m->name.claim > n->name.claim ? m->name.claim : n->name.claim;
+    TRY(import_plan(a, n, m));
+    TRY(import_passed(a, n, m));
+    abd_note_changed(a, n);
+    return OK;
+}
+
+RESULT abd_notes_import(struct abd *a, struct bytes page, uint64_t *ret_end)
+{
+    struct reader r = {.rest = page};
+    struct clock_marks marks;
+
+    get_clock_marks(&r, &marks);
+    *ret_end = get_u64(&r);
+    if (r.failed) {
+        return ERR_MALFORMED;
+    }
+    abd_clock_import(a, &marks);
+    while (r.rest.n != 0) {
+        struct write_note m;
+
+        get_note(&r, &m);
+        if (r.failed || m.key.n == 0) {
+            return ERR_MALFORMED;
+        }
+        TRY(import_note(a, &m));
+    }
+    return OK;
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_ONCE_LOCAL_ABD_NOTES_H
+#define TRUSTED_ABD_ONCE_LOCAL_ABD_NOTES_H
+
+/*
+ * The table of what a replica remembers of named writes. It finds a note by its name, and by the
+ * tag of a value that may not travel without it. The rules are in abd_plan.c.
+ */
+
+#include "trusted/abd/state/abd_once_state.h"
+#include "trusted/wire/note_wire.h"
+
+/* RMW-25: what is known here of a convoy. */
+enum abd_fate { FATE_UNKNOWN = 0, FATE_WANTED, FATE_DONE, FATE_NOTHING };
+
+struct abd_note {
+    struct abd_note *next_by_lane, *next_by_tag;
+    struct abd_note *next_open, **open_link; /* open_link is NULL unless the plan is open. */
+    struct write_name name;                  /* Its claim is what was promised. */
+    struct write_plan plan;
+    struct tag passed;
+    uint8_t *data;
+    uint32_t data_len;
+    uint32_t data_cap; /* 0: the data is borrowed from an operation, or lies behind the key. */
+    uint32_t epoch;    /* in which it was made here; 0: it was copied */
+    uint16_t key_len, key_cap;
+    bool is_unconfirmed; /* `passed` may stand here alone. */
+    bool is_hearsay;     /* `passed` was copied, and may never have stood here. */
+    bool is_final;       /* It needs no further claim (ONCE-10). */
+    bool is_tended;      /* An operation of this replica works on it. */
+    bool is_urgent;      /* Another write has met its plan, or its operation has failed. */
+    uint8_t age;         /* rounds of the clock since its last plan or promise */
+    uint8_t fate;
+    uint8_t key[];
+};
+
+struct abd_note_heads {
+    struct abd_note *by_lane, *by_tag;
+};
+
+static inline struct bytes note_key(const struct abd_note *n)
+{
+    return (struct bytes){n->key, n->key_len};
+}
+
+/* Different lanes have different hashes, and none has the hash 0. */
+static inline uint64_t notes_hash(const struct abd_notes *t, uint64_t lane)
+{
+    return lane * t->multiplier;
+}
+
+static inline struct abd_note **notes_lane_head(const struct abd_notes *t, uint64_t lane)
+{
+    return &t->heads[notes_hash(t, lane) >> t->shift].by_lane;
+}
+
+void notes_fini(struct abd_notes *t);
+
+/* NULL: there is none. */
+struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,
+                            struct bytes key);
+/* Finds the note or makes a blank one, which replaces that of an earlier write in the lane.
+ * A note that is `optional` takes no memory that is set aside for operations, and fails with USAGE
+ * if the name is in use for another write. REPLAY: the lane has a later write. ENCLAVE_MEMORY. */
+RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
+                  uint32_t epoch, bool optional, struct abd_note **ret);
+void notes_drop(struct abd_notes *t, struct abd_note *n);
+
+/* The note that has this value as its unconfirmed one; NULL: none has. */
+const struct abd_note *notes_of_value(const struct abd_notes *t, struct bytes key, struct tag tag);
+void notes_set_passed(struct abd_notes *t, struct abd_note *n, struct tag tag, bool is_unconfirmed);
+
+static inline void notes_set_open(struct abd_notes *t, struct abd_note *n, bool is_open)
+{
+    if (is_open && n->open_link == NULL) {
+        n->next_open = t->open;
+        n->open_link = &t->open;
+        if (t->open != NULL) {
+            t->open->open_link = &n->next_open;
+        }
+        t->open = n;
+    } else if (!is_open && n->open_link != NULL) {
+        *n->open_link = n->next_open;
+        if (n->next_open != NULL) {
+            n->next_open->open_link = n->open_link;
+        }
+        n->open_link = NULL;
+    }
+}
+
+/* The note owns the block from now on, unless `cap` is 0. */
+static inline void notes_set_data(struct abd_notes *t, struct abd_note *n, uint8_t *p, uint32_t len,
+                                  uint32_t cap)
+{
+    if (n->data_cap != 0) {
+        heap_free(t->heap, n->data, n->data_cap);
+        t->bytes -= n->data_cap;
+    }
+    n->data = p;
+    n->data_len = len;
+    n->data_cap = cap;
+    t->bytes += cap;
+}
+
+/* Walks the table in an order that notes coming and going do not disturb. Begin with a cursor of 0.
+ * Returns the first note of the next lane and moves the cursor past that lane; NULL at the end. */
+struct abd_note *notes_next_lane(const struct abd_notes *t, uint64_t *cursor);
+/* A lane has several notes only if a client has misused a name. */
+struct abd_note *notes_next_in_lane(const struct abd_note *n);
+
+#endif

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/abd/register/abd_register.h"
+
+#include "common/check.h"
+
+RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, struct mbytes room)
+{
+    struct store_entry e = {0};
+    enum err err = store_read(a->store, key, room, &e);
+
+    v->value_len = e.value_len;
+    if (err == ERR_TOO_BIG || err == ERR_LOST) {
+        return err;
+    }
+    CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_INTEGRITY);
+    v->own = v->tag = e.tag;
+    v->origin = abd_origin(a, key, e.tag);
+    v->tombstone = e.tombstone;
+    v->headed = e.headed && err == OK;
+    v->due = false;
+    if (v->headed) {
+        const struct value_head h = value_head_decode(room.p);
+
+        v->due = abd_time_left(a, &h) == 0;
+    }
+    v->damaged = err == ERR_INTEGRITY;
+    v->readable = !v->damaged;
+    v->voted = a->self_bit;
+    v->holders = v->readable ? a->self_bit : 0;
+    v->refused = 0;
+    return OK;
+}
+
+bool abd_vote_makes_sense(struct abd *a, const struct abd_vote *v, struct bytes key,
+                          const struct abd_held *m)
+{
+    int c = tag_compare(m->tag, abd_vote_asks_with(v));
+
+    if (m->holds != PEER_HOLDS_NEWER && (m->tombstone || m->value.n != 0)) {
+        return false;
+    }
+    switch (m->holds) {
+    case PEER_HOLDS_SAME:
+        return c == 0;
+    case PEER_HOLDS_OLDER:
+        return c < 0;
+    case PEER_HOLDS_NEWER:
+        return c > 0 && value_is_legal(FORM_OF(m), m->value, a->config.value_max) &&
+               abd_tag_plausible(a, key, m->tag);
+    case PEER_HOLDS_DAMAGED:
+        return c >= 0 && !tag_is_zero(m->tag) && abd_tag_plausible(a, key, m->tag);
+    }
+    return false;
+}
+
+bool abd_vote_wants_value(const struct abd_vote *v, const struct abd_held *m)
+{
+    return m->holds == PEER_HOLDS_NEWER && tag_compare(m->tag, v->tag) >= (v->readable ? 1 : 0);
+}
+
+int abd_vote_take_tag(struct abd_vote *v, uint8_t bit, struct tag tag, bool opens)
+{
+    int c = tag_compare(tag, v->tag);
+
+    v->voted |= bit;
+    if (c > 0) {
+        v->tag = tag;
+        v->holders = 0;
+    }
+    if (c >= 0 && opens) {
+        v->holders |= bit;
+    }
+    return c;
+}
+
+void abd_vote_take(struct abd_vote *v, uint8_t bit, const struct abd_held *m)
+{
+    if (abd_vote_wants_value(v, m)) {
+        v->tombstone = m->tombstone;
+        v->headed = m->headed;
+        v->origin = m->origin;
+        v->origin.use = NAME_ORIGIN;
+        v->value_len = (uint32_t)m->value.n;
+    }
+    v->due |= m->due;
+    (void)abd_vote_take_tag(v, bit, m->tag, m->holds != PEER_HOLDS_DAMAGED);
+    /* The first holder of a tag is this replica, or a peer that has sent the value along. */
+    v->readable = v->holders != 0;
+}
+
+enum abd_read_state abd_vote_read_state(const struct abd_vote *v, struct abd_quorum q)
+{
+    if (!abd_is_quorum(q, v->voted)) {
+        return ABD_READ_OPEN;
+    }
+    if (v->readable) {
+        return ABD_READ_KNOWN;
+    }
+    /* ABD-12: an older value would be wrong. */
+    return (q.voters & ~(unsigned)v->voted) == 0 ? ABD_READ_DESTROYED : ABD_READ_UNREADABLE;
+}
+
+RESULT abd_vote_hold_here(struct abd *a, struct abd_vote *v, struct bytes key, struct bytes value,
+                          struct abd_out *out)
+{
+    struct store_write w = {v->tag, key, v->tombstone ? (struct bytes){0} : value, FORM_OF(v),
+                            false};
+    struct abd_note *note = NULL;
+
+    if (is_named(&v->origin)) {
+        v->origin.use = NAME_ORIGIN;
+        TRY(abd_pass_begin(a, &v->origin, key, v->tag, &note));
+    }
+    if (v->damaged && tag_compare(v->tag, v->own) == 0) {
+        TRY(abd_mend(a, key, v->tag, value));
+    } else {
+        TRY(abd_keep(a, &w, out));
+    }
+    TRY(abd_pass_end(a, note, &v->origin, v->tag, w.applied));
+    v->holders |= a->self_bit;
+    return OK;
+}

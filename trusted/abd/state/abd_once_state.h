@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_STATE_ABD_ONCE_STATE_H
+#define TRUSTED_ABD_STATE_ABD_ONCE_STATE_H
+
+/* The state of deduplication: the records of named writes, and the time by which they end. */
+
+#include "trusted/abd/abd.h"
+
+enum abd_mark { ABD_MARK_OWN, ABD_MARK_READY, ABD_MARK_BARRED, ABD_MARKS_N };
+
+/* Times without a unit are milliseconds of the group, as in struct clock_marks. */
+struct abd_clock {
+    uint64_t agreed, ready, barred, ended;
+    uint64_t own_offset; /* The host's time plus this is the mark `own`. */
+    uint64_t offset;     /* The host's time plus this is the estimate of the group's. */
+    uint64_t due_ns, round_at_ns, sweep_at_ns, asked_ns;
+    uint64_t calm_rounds;         /* in a row, which all voters answered while we had no notes */
+    uint64_t cursor, swept_ready; /* of the sweep under way */
+    uint64_t heard[ABD_MARKS_N][NODES_MAX];
+    uint16_t op; /* of the round under way, or ABD_NONE */
+    uint16_t settlements_n;
+    uint8_t was_up; /* when that round began */
+    bool runs;      /* A majority has answered once. */
+    bool is_aging;  /* A round has ended since the last sweep. */
+};
+
+/* abd_notes.h */
+struct abd_notes {
+    struct heap *heap;
+    struct abd_note_heads *heads; /* NULL while there are no notes. */
+    struct abd_note *open;
+    uint64_t multiplier; /* Odd and secret, so that no client can aim at one head. */
+    size_t bytes;
+    uint32_t n, unconfirmed_n;
+    bool had_twins; /* Since the table was made, a lane has had several notes. */
+    uint8_t shift;  /* A hash shifted right by this is the number of its head. */
+};
+
+struct abd_once_state {
+    struct abd_notes notes;
+    struct abd_note *blank_note; /* While a request starts: its note, if that has nothing yet. */
+    struct abd_clock clock;
+};
+
+#endif

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_ABD_STATE_ABD_RMW_STATE_H
+#define TRUSTED_ABD_STATE_ABD_RMW_STATE_H
+
+/* The state of read-modify-writes and transactions. */
+
+#include "trusted/abd/abd.h"
+
+enum { ABD_LANES_KEPT = 32 };
+
+/* abd_direct.c. Bits are classes of keys (RMW-22). */
+struct abd_direct {
+    uint64_t leftovers[NODES_MAX]; /* as each member has reported them; all until it has */
+    uint64_t barred;               /* These begin with PREPARE. */
+};
+
+struct abd_rmw_state {
+    struct abd_acceptor *acceptor; /* NULL before the first read-modify-write */
+    struct abd_memory *memory;     /* likewise */
+    struct abd_list *lines;        /* RMW-14: by hash of the key; likewise */
+    void (*on_accepted)(void *ctx, const struct abd_rmw_item *item); /* abd_disk.h; may be NULL */
+    void *on_accepted_ctx;
+    struct abd_direct direct;
+    struct write_name lanes[ABD_LANES_KEPT]; /* of convoys that have succeeded (RMW-25) */
+    uint8_t lanes_n;
+    uint8_t text[CLIENT_NUMBER_MAX];  /* what the last reply lends */
+    uint8_t txn_text[TXN_NOTICE_LEN]; /* or, of a transaction; also a record that is proposed */
+};
+
+#endif
