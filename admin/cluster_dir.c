@@ -2,7 +2,7 @@
 #include "admin/cluster_dir.h"
 
 #include "client/login/client_yaml.h"
-#include "os/slurp.h"
+#include "os/replace.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -88,7 +88,7 @@ static bool settle(int dir)
 
     for (size_t i = 0; i < EPOCH_FILES; i++) {
         (void)snprintf(path, sizeof(path), "commit/%s", epoch_files[i]);
-        if (renameat(dir, path, dir, epoch_files[i]) != 0 && errno != ENOENT) {
+        if (!rename_flushed(dir, path, epoch_files[i]) && errno != ENOENT) {
             return false;
         }
         (void)snprintf(path, sizeof(path), "next/%s", epoch_files[i]);
@@ -195,7 +195,7 @@ static enum err write_files(int dir, const char *folder, const struct file *file
     }
     for (size_t i = 0; i < n; i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", folder, files[i].name);
-        if (!spit_at(&(struct spit){dir, files[i].mode, false}, path, files[i].p, files[i].n)) {
+        if (!replace_file(dir, path, files[i].mode | REPLACE_NEVER, files[i].p, files[i].n)) {
             return fail(why, "cannot write %s: %s", path, strerror(errno));
         }
     }
@@ -230,7 +230,7 @@ static enum err write_next(int dir, const struct cluster_dir_epoch *e, struct ex
 
 static enum err commit(int dir, struct explain *why)
 {
-    if (renameat(dir, "next", dir, "commit") != 0 || !settle(dir)) {
+    if (!rename_flushed(dir, "next", "commit") || !settle(dir)) {
         return fail(why, "cannot move files within the folder: %s", strerror(errno));
     }
     return OK;
@@ -250,9 +250,9 @@ static enum err fill_new(int dir, const struct cluster_dir_file *files, size_t n
         TRY(write_files(dir, folders[i], NULL, 0, why));
     }
     for (size_t i = 0; i < n; i++) {
-        const struct spit how = {dir, files[i].is_secret ? SECRET_MODE : PUBLIC_MODE, false};
+        unsigned how = (files[i].is_secret ? SECRET_MODE : PUBLIC_MODE) | (unsigned)REPLACE_NEVER;
 
-        if (!spit_at(&how, files[i].name, files[i].content.p, files[i].content.n)) {
+        if (!replace_file(dir, files[i].name, how, files[i].content.p, files[i].content.n)) {
             return fail(why, "cannot write %s: %s", files[i].name, strerror(errno));
         }
     }
@@ -322,7 +322,8 @@ RESULT cluster_dir_create(const char *path, const struct cluster_dir_file *files
     if (err == OK) {
         err = fill_new(d.fd, files, files_n, why);
     }
-    if (err == OK && (rename(temporary, path) != 0 || realpath(path, d.path) == NULL)) {
+    if (err == OK &&
+        (!rename_flushed(AT_FDCWD, temporary, path) || realpath(path, d.path) == NULL)) {
         err = fail(why, "cannot create %s: %s", path,
                    errno == ENOTEMPTY || errno == EEXIST ? "somebody else just did"
                                                          : strerror(errno));

@@ -4,6 +4,7 @@
 #include "admin/cas_link.h"
 #include "admin/cli.h"
 #include "client/login/client_yaml.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
@@ -42,9 +43,8 @@ static void place(const struct verify_wishes *w, const char *name, char to[stati
 static enum err write_text(const char *path, mode_t mode, const char *text, struct explain *why)
 {
     /* A key that is there must not be lost for a mistake. */
-    const struct spit how = {AT_FDCWD, mode, mode != 0600};
-
-    if (!spit_at(&how, path, text, strlen(text))) {
+    if (!replace_file(AT_FDCWD, path, mode | (mode == 0600 ? REPLACE_NEVER : 0U), text,
+                      strlen(text))) {
         if (errno == EEXIST) {
             explain(
                 why,

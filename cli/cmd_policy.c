@@ -7,6 +7,7 @@
 #include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/utf.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 
 #include <errno.h>
@@ -76,7 +77,7 @@ static void keep_copy(const struct policy *p, const uint8_t *text, size_t n)
 
     if (dir != NULL) {
         (void)snprintf(path, sizeof(path), "%s/policy.yaml", dir);
-        if (!spit_at(&(struct spit){AT_FDCWD, 0600, true}, path, text, n)) {
+        if (!replace_file(AT_FDCWD, path, 0600, text, n)) {
             cli_error("%s cannot be written: %s", path, strerror(errno));
         }
     }
@@ -149,7 +150,7 @@ static int edit_draft(const struct policy *p, const char *draft)
 
     (void)snprintf(path, sizeof(path), dir != NULL ? "%s/policy-%d.yaml" : "%s.policy-%d.yaml",
                    dir != NULL ? dir : p->owner.files.key, (int)getpid());
-    if (!spit_at(&(struct spit){AT_FDCWD, 0600, false}, path, draft, strlen(draft))) {
+    if (!replace_file(AT_FDCWD, path, 0600 | REPLACE_NEVER, draft, strlen(draft))) {
         return cli_fail(p->cli, CLI_USAGE, "IO", "%s cannot be written: %s", path, strerror(errno));
     }
     if (!run_editor(path)) {

@@ -7,6 +7,7 @@
 #include "admin/cli.h"
 #include "admin/utf.h"
 #include "client/renew.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/attest/attest.h"
 
@@ -90,8 +91,8 @@ static enum err name_cas(const struct renew *r, struct explain *why)
             asprintf(&next, "%.*s%s%s%s", former == NULL ? (int)n : (int)(former - text), text, key,
                      r->profile.cas, former == NULL ? "\n" : strchrnul(former + 1, '\n'));
 
-        good = next_n > 0 && spit_at(&(struct spit){AT_FDCWD, st.st_mode & 0777, true}, path, next,
-                                     (size_t)next_n);
+        good = next_n > 0 && replace_file(AT_FDCWD, path, (st.st_mode & 0777) | REPLACE_EXACT_MODE,
+                                          next, (size_t)next_n);
     }
     explain(why, "the certificate is renewed, but %s cannot be written: %s", r->yaml,
             strerror(errno));

@@ -2,6 +2,7 @@
 #include "client/renew.h"
 
 #include "client/cas_ask.h"
+#include "os/replace.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
@@ -65,23 +66,11 @@ struct renew_dates renew_dates_of(const struct profile *p)
 
 RESULT renew_replace(const char *path, mode_t mode, const char *text, struct explain *why)
 {
-    char temporary[BESIDE_MAX + 8];
-    bool good;
-    int fd;
-
-    (void)snprintf(temporary, sizeof(temporary), "%s.new", path);
-    (void)unlink(temporary);
-    fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    good = fd >= 0 && dprintf(fd, "%s", text) == (int)strlen(text) && fsync(fd) == 0 &&
-           rename(temporary, path) == 0;
-    if (!good) {
+    if (!replace_file(AT_FDCWD, path, mode, text, strlen(text))) {
         explain(why, "%s cannot be written: %s", path, strerror(errno));
-        (void)unlink(temporary);
+        return ERR_IO;
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return good ? OK : ERR_IO;
+    return OK;
 }
 
 static enum err order(const struct renew *r, const struct renew_order *o, struct cas_reply **ret,
@@ -168,7 +157,7 @@ static enum err renew_locked(struct renew *r, const struct renew_order *o, struc
         }
         TRY(certify_next(r, o, why));
     }
-    if (rename(r->next_file, p->key_file) != 0) {
+    if (!rename_flushed(AT_FDCWD, r->next_file, p->key_file)) {
         explain(why, "%s cannot be renamed to %s: %s; try again", r->next_file, p->key_file,
                 strerror(errno));
         return ERR_IO;

@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -106,7 +105,7 @@ bool replace_begin(struct replacement *r, int dir, const char *path, unsigned ho
     const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
     const mode_t mode = how & ACCESSPERMS;
 
-    *r = (struct replacement){.fd = -1, .dir = dir, .path = path};
+    *r = (struct replacement){.fd = -1, .dir = dir, .how = how, .path = path};
     if (!name_temporary(r, how)) {
         return false;
     }
@@ -131,11 +130,11 @@ bool replace_begin(struct replacement *r, int dir, const char *path, unsigned ho
 
 bool replace_commit(struct replacement *r)
 {
-    bool is_in_place = strcmp(r->temporary, r->path) == 0;
+    bool is_in_place = (r->how & REPLACE_NEVER) != 0, flushes = (r->how & REPLACE_NO_FLUSH) == 0;
 
-    r->is_committed = TEMP_FAILURE_RETRY(fsync(r->fd)) == 0 && is_named(r, r->fd) &&
+    r->is_committed = (!flushes || TEMP_FAILURE_RETRY(fsync(r->fd)) == 0) && is_named(r, r->fd) &&
                       (is_in_place || renameat(r->dir, r->temporary, r->dir, r->path) == 0);
-    return r->is_committed && flush_folder_of(r->dir, r->path);
+    return r->is_committed && (!flushes || flush_folder_of(r->dir, r->path));
 }
 
 void replace_end(struct replacement *r)

@@ -27,6 +27,8 @@ enum {
     REPLACE_PARTIAL = 1 << 18,
     /* EEXIST if the file exists. It is written in place, so a reader may see a part of it. */
     REPLACE_NEVER = 1 << 19,
+    /* Nothing is flushed: for a file that a power cut may lose or leave empty. */
+    REPLACE_NO_FLUSH = 1 << 20,
 };
 
 bool replace_file(int dir, const char *path, unsigned how, const void *p, size_t n);
@@ -35,6 +37,7 @@ bool replace_file(int dir, const char *path, unsigned how, const void *p, size_t
 struct replacement {
     int fd; /* locked with flock; a caller may keep it after the commit, and put -1 here */
     int dir;
+    unsigned how;
     const char *path; /* borrowed */
     bool is_committed;
     char temporary[PATH_MAX];

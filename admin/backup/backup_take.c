@@ -3,14 +3,13 @@
 
 #include "admin/backup/backup_scan.h"
 #include "client/profile.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdlib.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -154,42 +153,6 @@ static enum err fail_file(const char *path, struct explain *why)
     return ERR_IO;
 }
 
-static bool sync_folder_of(const char *path)
-{
-    char copy[PATH_MAX];
-    bool good;
-    int fd;
-
-    (void)snprintf(copy, sizeof(copy), "%s", path);
-    fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno == EACCES; /* a drop folder that may be written, but not read */
-    }
-    good = fsync(fd) == 0 || errno == EINVAL;
-    (void)close(fd);
-    return good;
-}
-
-/* Takes over what a killed backup left, but not the file of one that runs or has just ended. */
-static FILE *open_partial(const char *path)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    struct stat opened, named;
-    FILE *file = NULL;
-
-    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &opened) == 0) {
-        if (stat(path, &named) != 0 || named.st_ino != opened.st_ino) {
-            errno = EWOULDBLOCK;
-        } else if (ftruncate(fd, 0) == 0) {
-            file = fdopen(fd, "w");
-        }
-    }
-    if (fd >= 0 && file == NULL) {
-        (void)close(fd);
-    }
-    return file;
-}
-
 static bool is_base(const struct backup_job *j, const struct stat *file)
 {
     for (size_t i = 0; j->base != NULL && i < j->base->n; i++) {
@@ -205,12 +168,12 @@ static bool is_base(const struct backup_job *j, const struct stat *file)
 
 RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, struct explain *why)
 {
-    char partial[PATH_MAX + 16];
+    struct replacement r = {.fd = -1};
     struct stat st;
     bool exists = stat(path, &st) == 0;
     bool is_stream = exists && (S_ISFIFO(st.st_mode) || S_ISCHR(st.st_mode));
+    FILE *file = NULL;
     enum err err;
-    FILE *file;
 
     if (exists && !is_stream && (!S_ISREG(st.st_mode) || is_base(j, &st))) {
         explain(why, "%s is %s; choose another name", path,
@@ -221,19 +184,18 @@ RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, 
         explain(why, "%s exists; choose another name, or replace it with --force", path);
         return ERR_USAGE;
     }
-    (void)snprintf(partial, sizeof(partial), "%s.partial", path);
-    file = is_stream ? fopen(path, "we") : open_partial(partial);
-    if (file == NULL) {
-        return fail_file(path, why);
+    if (is_stream) {
+        file = fopen(path, "we");
+    } else if (replace_begin(&r, AT_FDCWD, path, 0600 | REPLACE_PARTIAL)) {
+        file = fdopen(fcntl(r.fd, F_DUPFD_CLOEXEC, 0), "w");
     }
-    err = backup_to_stream(j, file, path, why);
-    if (!is_stream && err == OK &&
-        (fsync(fileno(file)) != 0 || rename(partial, path) != 0 || !sync_folder_of(path))) {
+    err = file == NULL ? fail_file(path, why) : backup_to_stream(j, file, path, why);
+    if (!is_stream && err == OK && !replace_commit(&r)) {
         err = fail_file(path, why);
     }
-    if (!is_stream && err != OK) {
-        (void)unlink(partial);
+    if (file != NULL) {
+        (void)fclose(file);
     }
-    (void)fclose(file);
+    replace_end(&r);
     return err;
 }

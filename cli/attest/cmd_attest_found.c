@@ -2,7 +2,7 @@
 /* avocado attest found DIR: a deployment's own root of software evidence, and one platform. */
 #include "cli/attest/cmd_attest.h"
 
-#include "os/slurp.h"
+#include "os/replace.h"
 #include "trusted/config/file.h"
 #include "trusted/evidence/software.h"
 
@@ -30,13 +30,12 @@ static const char *place_of(const char *name)
 static enum err write_one(int dir, const char *path, const struct software_file *f,
                           struct explain *why)
 {
-    struct spit how = {.dir = dir, .mode = f->is_secret ? 0600 : 0644, .may_replace = true};
     const char *place = place_of(f->name);
     char name[64];
 
     (void)snprintf(name, sizeof(name), "%s%s%s", place == NULL ? "" : place,
                    place == NULL ? "" : "/", f->name);
-    if (!spit_at(&how, name, f->p, f->n)) {
+    if (!replace_file(dir, name, f->is_secret ? 0600 : 0644, f->p, f->n)) {
         explain(why, "%s/%s cannot be written: %s", path, name, strerror(errno));
         return ERR_IO;
     }

@@ -5,6 +5,7 @@
 #include "os/begin.h"
 #include "os/log.h"
 #include "os/options.h"
+#include "os/replace.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/config/explain.h"
@@ -115,14 +116,10 @@ static int parse_options(int argc, char **argv, struct options *o)
 static bool make_key_file(const char *path)
 {
     uint8_t key[32];
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool good;
 
     entropy_fill(key, sizeof(key));
-    good = fd >= 0 && write(fd, key, sizeof(key)) == (ssize_t)sizeof(key) && fsync(fd) == 0;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    good = replace_file(AT_FDCWD, path, 0600 | REPLACE_NEVER, key, sizeof(key));
     wipe(key, sizeof(key));
     return good;
 }

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas/ca_file.h"
 
+#include "os/replace.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 /* These two return 0 or an errno. */
 static int write_in_place(const char *path, const char *pem)
@@ -26,25 +25,20 @@ static int write_in_place(const char *path, const char *pem)
 /* Whoever could read the former file can read the new one. */
 static int exchange(const char *path, const struct stat *former, const char *pem)
 {
-    char next[PATH_MAX + sizeof(".XXXXXX")];
+    unsigned how = (former->st_mode & ACCESSPERMS) | REPLACE_EXACT_MODE | REPLACE_CONCURRENT;
+    struct replacement r;
     struct stat made;
-    int fd, failure = 0;
+    int failure = 0;
 
-    (void)snprintf(next, sizeof(next), "%s.XXXXXX", path);
-    fd = mkostemp(next, O_CLOEXEC);
-    if (fd < 0) {
+    if (!replace_begin(&r, AT_FDCWD, path, how)) {
         return errno;
     }
-    if (fstat(fd, &made) != 0 || made.st_uid != former->st_uid || made.st_gid != former->st_gid) {
+    if (fstat(r.fd, &made) != 0 || made.st_uid != former->st_uid || made.st_gid != former->st_gid) {
         failure = EPERM; /* The unit's filter of system calls ends a CAS that calls chown. */
-    } else if (fchmod(fd, former->st_mode & ACCESSPERMS) != 0 || dprintf(fd, "%s", pem) < 0 ||
-               fsync(fd) != 0 || rename(next, path) != 0) {
+    } else if (!write_fully(r.fd, pem, strlen(pem)) || !replace_commit(&r)) {
         failure = errno;
     }
-    if (failure != 0) {
-        (void)unlink(next);
-    }
-    (void)close(fd);
+    replace_end(&r);
     return failure;
 }
 

@@ -3,6 +3,7 @@
 
 #include "daemons/enroll/prove.h"
 #include "os/log.h"
+#include "os/replace.h"
 #include "trusted/cas/cas_programs.h"
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/config/explain.h"
@@ -36,18 +37,17 @@ bool cas_home_has(const struct cas_home *h, const char *suffix)
 static enum err write_json(const struct cas_home *h, const char *suffix, json_t *json,
                            struct explain *why)
 {
-    char path[PATH_MAX], next[PATH_MAX];
-    FILE *f = fopen(beside(h, ".next", next), "we");
-    bool good = f != NULL && json_dumpf(json, f, JSON_COMPACT | JSON_ENCODE_ANY) == 0 &&
-                fflush(f) == 0 && fdatasync(fileno(f)) == 0 &&
-                rename(next, beside(h, suffix, path)) == 0;
+    char path[PATH_MAX], *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
+    bool good =
+        text != NULL && replace_file(AT_FDCWD, beside(h, suffix, path), 0600, text, strlen(text));
 
     if (!good) {
         explain(why, "%s%s cannot be written: %s", h->state, suffix, strerror(errno));
     }
-    if (f != NULL) {
-        (void)fclose(f);
+    if (text != NULL) {
+        wipe(text, strlen(text)); /* It may be the code of a recovery. */
     }
+    free(text);
     json_decref(json);
     return good ? OK : ERR_IO;
 }
@@ -131,7 +131,7 @@ static enum err set_aside(const struct cas_home *h, const char *suffix, struct e
     char path[PATH_MAX], aside[PATH_MAX], name[64];
 
     (void)snprintf(name, sizeof(name), ".aside-%lld%s", (long long)time(NULL), suffix);
-    if (rename(beside(h, suffix, path), beside(h, name, aside)) == 0) {
+    if (rename_flushed(AT_FDCWD, beside(h, suffix, path), beside(h, name, aside))) {
         node_log("warning", "%s is of no use, and is kept as %s", path, aside);
     } else if (errno != ENOENT) {
         explain(why, "%s cannot be set aside: %s", path, strerror(errno));

@@ -2,6 +2,7 @@
 #include "daemons/replica/disk_files.h"
 
 #include "os/log.h"
+#include "os/replace.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -110,16 +111,6 @@ void disk_files_remove(const char *folder)
     (void)close(fd);
 }
 
-static void write_all(const char *folder, int fd, struct bytes b)
-{
-    for (size_t done = 0; done < b.n;) {
-        ssize_t n = TEMP_FAILURE_RETRY(write(fd, b.p + done, b.n - done));
-
-        require(n > 0, folder);
-        done += (size_t)n;
-    }
-}
-
 /* An error must not pass for the end of the file, which would then be cut there. */
 static bool read_at(void *files, unsigned file, uint64_t at, struct mbytes to)
 {
@@ -137,7 +128,7 @@ static void append(void *files, unsigned file, struct bytes block)
 {
     const struct disk_files *f = files;
 
-    write_all(f->folder, f->fd[file], block);
+    require(write_fully(f->fd[file], block.p, block.n), f->folder);
 }
 
 static void cut(void *files, unsigned file, uint64_t size)
@@ -180,6 +171,6 @@ void disk_files_read_marks(const char *folder, char to[static DISK_MARKS_MAX])
 void disk_files_write_marks(const char *folder, int fd, const char *marks)
 {
     require(lseek(fd, 0, SEEK_SET) == 0, folder);
-    write_all(folder, fd, (struct bytes){(const uint8_t *)marks, strlen(marks)});
+    require(write_fully(fd, marks, strlen(marks)), folder);
     require(TEMP_FAILURE_RETRY(fdatasync(fd)) == 0, folder);
 }

@@ -3,6 +3,7 @@
 
 #include "gateway/server/connection.h"
 #include "os/log.h"
+#include "os/replace.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -247,30 +248,10 @@ RESULT listener_open(struct gateway *g, const char *text, struct explain *why)
     return OK;
 }
 
-/* The file appears whole. */
-static enum err write_addresses(const char *path, const char *lines, struct explain *why)
-{
-    char temporary[PATH_MAX];
-    bool good;
-    int fd;
-
-    (void)snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
-    fd = mkostemp(temporary, O_CLOEXEC);
-    good = fd >= 0 && dprintf(fd, "%s", lines) > 0 && fchmod(fd, 0644) == 0 &&
-           rename(temporary, path) == 0;
-    if (!good) {
-        explain(why, "--address-file %s cannot be written: %s", path, strerror(errno));
-    }
-    if (fd >= 0) {
-        (void)unlink(temporary);
-        (void)close(fd);
-    }
-    return good ? OK : ERR_IO;
-}
-
 RESULT listeners_announce(struct gateway *g, struct explain *why)
 {
     char lines[GATEWAY_LISTENERS_MAX * (TEXT_MAX + 8)] = "", room[TEXT_MAX];
+    const char *path = g->options.address_file;
     const struct listener *l;
 
     listeners_resume(g);
@@ -281,8 +262,13 @@ RESULT listeners_announce(struct gateway *g, struct explain *why)
         node_log("info", "listening at %s%s", scheme, address_text(&l->address, room));
         (void)snprintf(lines + n, sizeof(lines) - n, "%s%s\n", scheme, room);
     }
-    return g->options.address_file == NULL ? OK
-                                           : write_addresses(g->options.address_file, lines, why);
+    if (path != NULL &&
+        !replace_file(AT_FDCWD, path, 0644 | REPLACE_EXACT_MODE | REPLACE_CONCURRENT, lines,
+                      strlen(lines))) {
+        explain(why, "--address-file %s cannot be written: %s", path, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
 }
 
 void listeners_resume(struct gateway *g)

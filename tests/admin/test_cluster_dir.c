@@ -3,7 +3,7 @@
  * in it says of the programs. */
 #include "admin/cluster_dir.h"
 #include "admin/supervisor/found.h"
-#include "os/slurp.h"
+#include "os/replace.h"
 
 #include <ctype.h>
 #include <fcntl.h>
@@ -27,7 +27,7 @@ static struct explain why;
 
 static void write_text(const char *name, const char *text)
 {
-    assert_true(spit_at(&(struct spit){dir.fd, 0644, true}, name, text, strlen(text)));
+    assert_true(replace_file(dir.fd, name, 0644, text, strlen(text)));
 }
 
 /* What the supervisor does with what the CAS hands out. */
@@ -254,7 +254,7 @@ static void test_interrupted_writing_is_forgotten(void **state)
     (void)state;
     assert_int_equal(mkdirat(dir.fd, "next", 0700), 0);
     assert_true(
-        spit_at(&(struct spit){dir.fd, 0600, false}, "next/cluster.yaml", "version: 1\n", 11));
+        replace_file(dir.fd, "next/cluster.yaml", 0600 | REPLACE_NEVER, "version: 1\n", 11));
     cluster_dir_close(&dir);
     assert_int_equal(cluster_dir_open(path, &dir, &why), OK);
     assert_int_equal(dir.cluster.epoch, 1);

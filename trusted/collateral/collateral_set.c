@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/collateral/collateral_set.h"
 
+#include "os/replace.h"
 #include "trusted/evidence/evidence_internal.h"
 
 #include <dirent.h>
@@ -189,22 +190,10 @@ static enum err make_set(const char *dir, const struct collateral_set *set, stru
 
 static enum err replace(const char *path, struct bytes content, bool syncs, struct explain *why)
 {
-    char draft[PATH_MAX + 8];
-    bool good;
-    int fd;
+    unsigned how = 0644 | REPLACE_EXACT_MODE | REPLACE_CONCURRENT | (syncs ? 0 : REPLACE_NO_FLUSH);
 
-    (void)snprintf(draft, sizeof(draft), "%s.XXXXXX", path);
-    fd = mkostemp(draft, O_CLOEXEC);
-    if (fd < 0) {
+    if (!replace_file(AT_FDCWD, path, how, content.p, content.n)) {
         explain(why, "%s cannot be written: %s", path, strerror(errno));
-        return ERR_IO;
-    }
-    (void)fchmod(fd, 0644);
-    errno = ENOSPC; /* a short write sets none */
-    good = write(fd, content.p, content.n) == (ssize_t)content.n && (!syncs || fsync(fd) == 0);
-    if (close(fd) != 0 || !good || rename(draft, path) != 0) {
-        explain(why, "%s cannot be written: %s", path, strerror(errno));
-        (void)unlink(draft);
         return ERR_IO;
     }
     return OK;

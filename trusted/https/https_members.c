@@ -2,6 +2,8 @@
 /* QRM-13: a CAS of several members is asked at one address after the other. */
 #include "trusted/https/https_internal.h"
 
+#include "os/replace.h"
+
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -160,25 +162,15 @@ void https_members_read(struct https_peer *p, int dir, const char *ca_file)
 
 void https_members_write(const char *members, int dir, const char *ca_file)
 {
-    char path[PATH_MAX], next[PATH_MAX];
+    char path[PATH_MAX];
     struct https_peer known = {0};
-    int fd;
 
     if (members == NULL || members[0] == '\0' ||
-        snprintf(next, sizeof(next), "%s.cas.%d", ca_file, (int)gettid()) >= PATH_MAX ||
         snprintf(path, sizeof(path), "%s.cas", ca_file) >= PATH_MAX) {
         return;
     }
     https_members_read(&known, dir, ca_file);
-    fd = strcmp(known.members, members) == 0
-             ? -1
-             : openat(dir, next, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-    if (fd < 0) {
-        return;
+    if (strcmp(known.members, members) != 0) {
+        (void)replace_file(dir, path, 0644 | REPLACE_CONCURRENT, members, strlen(members));
     }
-    if (write(fd, members, strlen(members)) != (ssize_t)strlen(members) || fdatasync(fd) != 0 ||
-        renameat(dir, next, dir, path) != 0) {
-        (void)unlinkat(dir, next, 0);
-    }
-    (void)close(fd);
 }

@@ -2,14 +2,12 @@
 #include "trusted/cas/store/cas_store_internal.h"
 
 #include "common/codec.h"
+#include "os/replace.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
-#include <limits.h>
-#include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -48,52 +46,24 @@ RESULT cas_anchor_lock(struct cas_store *s, struct explain *why)
     return ERR_BUSY;
 }
 
-/* A name is on disk once its folder is. Where folders cannot be flushed there is no more to be had;
- * only a disk that fails is an error. */
-static bool sync_folder_of(const char *path)
-{
-    char copy[PATH_MAX];
-    bool good;
-    int fd;
-
-    (void)snprintf(copy, sizeof(copy), "%s", path);
-    fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    good = fd < 0 || fsync(fd) == 0 || errno != EIO;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return good;
-}
-
-/* Beside it first, then in its place: at every moment there is a whole one. */
+/* The new file is locked before it has the anchor's name, and we keep that lock. */
 RESULT cas_anchor_write(struct cas_store *s, struct explain *why)
 {
     uint8_t anchor[ANCHOR_LEN];
-    char path[PATH_MAX];
-    int fd;
+    struct replacement r;
 
-    if (snprintf(path, sizeof(path), "%s.new", s->anchor) >= (int)sizeof(path)) {
-        explain(why, "%.200s...: the name of the anchor is too long", s->anchor);
-        return ERR_IO;
-    }
     memcpy(anchor, &s->version, 8);
     cas_history_mark(s, "anchor", anchor + 8);
-    fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0 ||
-        (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
-         !CAS_PLANTED(CAS_PLANT_NO_LOCK)) ||
-        write(fd, anchor, sizeof(anchor)) != (ssize_t)sizeof(anchor) || fdatasync(fd) != 0 ||
-        rename(path, s->anchor) != 0 || !sync_folder_of(s->anchor)) {
-        explain(why, "%s cannot be written: %s", path, strerror(errno));
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+    if (!replace_begin(&r, AT_FDCWD, s->anchor, 0600) ||
+        !write_fully(r.fd, anchor, sizeof(anchor)) || !replace_commit(&r)) {
+        explain(why, "%.200s.new cannot be written: %s", s->anchor, strerror(errno));
+        replace_end(&r);
         return ERR_IO;
     }
     if (s->anchor_fd >= 0) {
         (void)close(s->anchor_fd);
     }
-    s->anchor_fd = fd;
+    s->anchor_fd = r.fd;
     return OK;
 }
 
