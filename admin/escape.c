@@ -2,6 +2,7 @@
 #include "admin/escape.h"
 
 #include "admin/utf.h"
+#include "common/hex.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -64,19 +65,9 @@ void escape_write(FILE *to, const void *bytes, size_t n, enum escape_for what)
     }
 }
 
-static int digit(uint8_t c)
-{
-    static const char digits[] = "0123456789abcdef0123456789ABCDEF";
-    const char *at = c == '\0' ? NULL : strchr(digits, c);
-
-    return at == NULL ? -1 : (int)((at - digits) % 16);
-}
-
 /* What stands behind a backslash; returns its length, 0 if it is none of ours. */
 static size_t unescape_one(const uint8_t *p, size_t n, uint8_t *ret)
 {
-    int high, low;
-
     if (n == 0) {
         return 0;
     }
@@ -94,13 +85,7 @@ static size_t unescape_one(const uint8_t *p, size_t n, uint8_t *ret)
         *ret = '\\';
         return 1;
     case 'x':
-        high = n < 3 ? -1 : digit(p[1]);
-        low = n < 3 ? -1 : digit(p[2]);
-        if (high < 0 || low < 0) {
-            return 0;
-        }
-        *ret = (uint8_t)(high << 4 | low);
-        return 3;
+        return n >= 3 && hex_decode((const char *)p + 1, 2, HEX_ANY, ret, 1) ? 3 : 0;
     default:
         return 0;
     }
@@ -130,16 +115,11 @@ bool unescape(uint8_t *p, size_t *n)
 uint8_t *from_hex(const char *text, size_t *ret_n)
 {
     size_t n = strlen(text);
-    uint8_t *out = n % 2 != 0 ? NULL : malloc(n / 2 + 1);
+    uint8_t *out = malloc(n / 2 + 1);
 
-    for (size_t i = 0; out != NULL && i < n; i += 2) {
-        int high = digit((uint8_t)text[i]), low = digit((uint8_t)text[i + 1]);
-
-        if (high < 0 || low < 0) {
-            free(out);
-            return NULL;
-        }
-        out[i / 2] = (uint8_t)(high << 4 | low);
+    if (out != NULL && !hex_decode(text, n, HEX_ANY, out, n / 2)) {
+        free(out);
+        out = NULL;
     }
     *ret_n = n / 2;
     return out;

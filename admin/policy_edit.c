@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/policy_edit.h"
 
+#include "common/decimal.h"
+
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,15 +29,12 @@ static const char *find_version(const char *policy)
 char *policy_edit_next(const char *policy)
 {
     const char *at = find_version(policy);
-    char *end = NULL, *text = NULL;
-    unsigned long version;
+    uint64_t version = 0;
+    const char *end = at == NULL ? NULL : decimal_prefix(at, UINT64_MAX - 1, &version);
+    char *text = NULL;
 
-    if (at == NULL) {
-        return NULL;
-    }
-    version = strtoul(at, &end, 10);
-    if (end == at ||
-        asprintf(&text, "%.*s%lu%s", (int)(at - policy), policy, version + 1, end) < 0) {
+    if (end == NULL ||
+        asprintf(&text, "%.*s%" PRIu64 "%s", (int)(at - policy), policy, version + 1, end) < 0) {
         return NULL;
     }
     return text;

@@ -10,6 +10,7 @@
 #include "bench/bench_team.h"
 #include "client/avocado.h"
 #include "common/limits.h"
+#include "os/clock.h"
 #include "os/options.h"
 
 #include <errno.h>
@@ -75,7 +76,7 @@ static void pause_ms(unsigned ms)
 static bool load(struct app *a)
 {
     struct bench *b = &a->team->bench;
-    uint64_t began_ns = bench_now_ns(), n = b->workload.records;
+    uint64_t began_ns = clock_now_ns(), n = b->workload.records;
 
     progress_start(&a->progress, a->team, NULL);
     atomic_store_explicit(&b->phase, PHASE_LOAD, memory_order_release);
@@ -90,7 +91,7 @@ static bool load(struct app *a)
         pause_ms(n < 100000 ? 1 : TICK_MS);
     }
     a->result.loaded = atomic_load(&b->loaded);
-    a->result.load_seconds = (double)(bench_now_ns() - began_ns) / 1e9;
+    a->result.load_seconds = (double)(clock_now_ns() - began_ns) / 1e9;
     progress_end(&a->progress, a->team);
     return true;
 }
@@ -98,7 +99,7 @@ static bool load(struct app *a)
 /* False: a process of ours has died. */
 static bool spend(struct app *a, const char *what, uint64_t ms)
 {
-    uint64_t began_ns = bench_now_ns(), until_ns = began_ns + ms * 1000000, now_ns = began_ns;
+    uint64_t began_ns = clock_now_ns(), until_ns = began_ns + ms * 1000000, now_ns = began_ns;
 
     while (now_ns < until_ns && interrupted == 0) {
         if (team_lost(a->team)) {
@@ -110,17 +111,14 @@ static bool spend(struct app *a, const char *what, uint64_t ms)
                          a->interval_ms < (uint64_t)4 * TICK_MS
                      ? 1
                      : TICK_MS);
-        now_ns = bench_now_ns();
+        now_ns = clock_now_ns();
     }
     return true;
 }
 
 static double wall_clock_s(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+    return (double)clock_wall_ns() / 1e9;
 }
 
 /* Until the time that several benchmarks have agreed on. */
@@ -141,12 +139,12 @@ static bool measure(struct app *a)
     progress_start(&a->progress, a->team, NULL);
     atomic_store_explicit(&b->phase, PHASE_RUN, memory_order_release);
     good = spend(a, "warm-up", a->warmup_ms);
-    began_ns = bench_now_ns();
+    began_ns = clock_now_ns();
     atomic_store(&b->measuring, true);
     progress_start(&a->progress, a->team, &a->timeline);
     good = good && spend(a, "run", a->seconds_ms);
     atomic_store(&b->measuring, false);
-    a->result.seconds = (double)(bench_now_ns() - began_ns) / 1e9;
+    a->result.seconds = (double)(clock_now_ns() - began_ns) / 1e9;
     a->result.interrupted = interrupted != 0;
     progress_end(&a->progress, a->team);
     (void)team_interval(a->team, &a->progress.interval, &a->result.behind);

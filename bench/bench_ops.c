@@ -4,6 +4,7 @@
 
 #include "common/limits.h"
 #include "common/prefetch.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -106,7 +107,7 @@ static bool submit(struct state *t, struct client *c, uint32_t place)
         prefetch(t->noise + t->noise_at, NOISE_AHEAD);
     }
     if (t->b->history != NULL) {
-        s->invoke_ns = bench_now_ns();
+        s->invoke_ns = clock_now_ns();
     }
     status = s->step.op == BENCH_SCAN && !s->is_load ? submit_scan(c, s, &rmw)
                                                      : submit_op(t, c, s, &rmw, place);
@@ -363,7 +364,7 @@ void slots_scan(struct state *t, struct client *c)
         /* The end of the range is where every scan ends, not a key that is missing. */
         end.status = end.status == AVO_NOT_FOUND ? AVO_OK : end.status;
         end.value_len = s->scanned_bytes;
-        slot_complete(t, c, &end, bench_now_ns());
+        slot_complete(t, c, &end, clock_now_ns());
     }
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "bench/bench_progress.h"
 
+#include "os/clock.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,7 +91,7 @@ static struct timeline_point take(struct progress *p, struct team *t, uint64_t n
 void progress_start(struct progress *p, struct team *t, struct timeline *timeline)
 {
     p->errors_before = team_interval(t, &p->interval, NULL);
-    p->began_ns = p->last_ns = bench_now_ns();
+    p->began_ns = p->last_ns = clock_now_ns();
     p->next_ns = p->began_ns + p->interval_ns;
     p->shown_ns = p->began_ns;
     p->timeline = timeline;
@@ -98,7 +100,7 @@ void progress_start(struct progress *p, struct team *t, struct timeline *timelin
 
 void progress_show(struct progress *p, struct team *t, const char *what, double part)
 {
-    uint64_t now_ns = bench_now_ns();
+    uint64_t now_ns = clock_now_ns();
     struct timeline_point now;
 
     if (now_ns < p->next_ns) {
@@ -114,7 +116,7 @@ void progress_show(struct progress *p, struct team *t, const char *what, double 
 
 void progress_end(struct progress *p, struct team *t)
 {
-    uint64_t now_ns = bench_now_ns();
+    uint64_t now_ns = clock_now_ns();
 
     if (p->timeline != NULL && now_ns - p->last_ns >= p->interval_ns / 10 /* less says nothing */) {
         (void)take(p, t, now_ns);

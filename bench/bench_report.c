@@ -15,16 +15,6 @@ static struct histogram *merge_all(const struct bench_result *r)
     return all;
 }
 
-uint64_t bench_result_ops(const struct bench_result *r)
-{
-    uint64_t n = 0;
-
-    for (int op = 0; op < BENCH_OPS; op++) {
-        n += r->tally.by_op[op].n;
-    }
-    return n;
-}
-
 uint64_t bench_result_errors(const struct bench_result *r)
 {
     uint64_t n = 0;

@@ -19,8 +19,7 @@ struct bench_result {
     uint64_t behind; /* open loop: operations that were due and not begun at the end */
 };
 
-/* Completed operations of every kind, and those that failed. */
-uint64_t bench_result_ops(const struct bench_result *r);
+/* Failed operations of every kind. */
 uint64_t bench_result_errors(const struct bench_result *r);
 
 /* `title`: what ran. */

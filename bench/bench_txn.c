@@ -2,6 +2,8 @@
 /* The course of a transaction of the benchmark: its attempts, and their lines in the history. */
 #include "bench/bench_worker.h"
 
+#include "os/clock.h"
+
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,7 +70,7 @@ enum avo_status bench_txn_store(struct bench_txn_key *key, size_t at, struct byt
 
 static void begin_attempt(struct bench_txn *t)
 {
-    t->invoke_ns = bench_now_ns();
+    t->invoke_ns = clock_now_ns();
     t->is_committing = false;
     t->status = t->bench->target->txn->read(t);
 }
@@ -97,7 +99,7 @@ static void record_attempt(struct bench_txn *t)
             json_pack("{s:I s:o s:s s:I s:o}", "client", (json_int_t)t->client, "txn",
                       t->steps_done, "status", outcome, "invoke_ns", (json_int_t)t->invoke_ns,
                       "return_ns",
-                      is_unknown ? json_null() : json_integer((json_int_t)bench_now_ns())));
+                      is_unknown ? json_null() : json_integer((json_int_t)clock_now_ns())));
         t->steps_done = NULL;
     }
 }
@@ -112,7 +114,7 @@ static bool go_on(struct bench_txn *t)
             continue;
         }
         record_attempt(t);
-        if (t->status != AVO_CONFLICT || bench_now_ns() > t->deadline_ns) {
+        if (t->status != AVO_CONFLICT || clock_now_ns() > t->deadline_ns) {
             end(t);
             return true;
         }
@@ -152,7 +154,7 @@ static enum avo_status run_to_end(struct bench_txn *t)
     if (bench_txn_start(t) != AVO_OK) {
         return t->status;
     }
-    while (bench_now_ns() < t->deadline_ns + t->bench->timeout_ms * 1000000) {
+    while (clock_now_ns() < t->deadline_ns + t->bench->timeout_ms * 1000000) {
         struct avo_completion got;
 
         if (target->poll(t->handle, &got, 1) == 0) {

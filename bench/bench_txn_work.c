@@ -2,6 +2,9 @@
 /* What the transactions of the benchmark read and write: lists, accounts, or plain records. */
 #include "bench/bench_worker.h"
 
+#include "common/decimal.h"
+#include "os/clock.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,7 +31,6 @@ size_t bench_txn_keys_max(const struct workload *w)
 const char *bench_txn_settle(struct bench *b, bool has_history)
 {
     struct workload *w = &b->workload;
-    struct timespec now;
 
     if (b->target->txn == NULL) {
         return "--workload: this target has no transactions";
@@ -38,9 +40,7 @@ const char *bench_txn_settle(struct bench *b, bool has_history)
     }
     if (workload_has(w, BENCH_LISTS)) {
         /* A history takes all lists for empty at first, so each run has its own. */
-        (void)clock_gettime(CLOCK_REALTIME, &now);
-        (void)snprintf(w->prefix, sizeof(w->prefix), "list:%" PRIx64 ":",
-                       (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec);
+        (void)snprintf(w->prefix, sizeof(w->prefix), "list:%" PRIx64 ":", clock_wall_ns());
     } else if (has_history) {
         return "--history records transactions only with --workload txn";
     } else if (workload_has(w, BENCH_TRANSFER)) {
@@ -140,8 +140,11 @@ static json_t *read_list(const struct bench_txn_key *key)
 {
     json_t *list = json_array();
 
-    for (char *at = key->value, *end; at < key->value + key->value_len; at = end) {
-        if (json_array_append_new(list, json_integer(strtoll(at, &end, 10))) != 0 || end == at) {
+    for (const char *at = key->value; at < key->value + key->value_len;) {
+        uint64_t n = 0;
+
+        at = decimal_prefix(at + strspn(at, " "), INT64_MAX, &n);
+        if (at == NULL || json_array_append_new(list, json_integer((json_int_t)n)) != 0) {
             json_decref(list);
             return NULL;
         }
@@ -170,10 +173,11 @@ static enum avo_status evaluate_step(struct bench_txn *t, const struct bench_txn
 static enum avo_status evaluate_account(struct bench_txn *t, size_t i)
 {
     struct bench_txn_key *key = &t->keys[i];
-    char *end;
-    int64_t balance = strtoll(key->value, &end, 10);
+    int64_t balance = 0;
 
-    if (end == key->value || *end != '\0' || balance < -BALANCE_MAX || balance > BALANCE_MAX) {
+    if (!decimal_parse_signed((struct bytes){(const uint8_t *)key->value, key->value_len},
+                              &balance) ||
+        balance < -BALANCE_MAX || balance > BALANCE_MAX) {
         return AVO_NOT_NUMBER;
     }
     if (t->op == BENCH_TRANSFER) {
@@ -201,7 +205,7 @@ void bench_txn_judge_sum(struct bench *b, int64_t sum)
 {
     atomic_store(&b->books.sum, sum);
     atomic_fetch_add(&b->books.audits, 1);
-    if (sum != (int64_t)b->workload.records * strtoll(BENCH_OPENING_BALANCE, NULL, 10)) {
+    if (sum != (int64_t)b->workload.records * (int64_t)decimal_after(BENCH_OPENING_BALANCE, "")) {
         atomic_fetch_add(&b->books.wrong_sums, 1);
     }
 }

@@ -2,6 +2,7 @@
 #include "bench/bench_slots.h"
 
 #include "common/prefetch.h"
+#include "os/clock.h"
 #include "os/patience.h"
 
 #include <stdio.h>
@@ -18,14 +19,6 @@ enum {
     WAIT_MAX_MS = 100,
     DRAIN_MS = 5000,
 };
-
-uint64_t bench_now_ns(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec;
-}
 
 /* Closed loop: as many in flight as are wanted. Each is due since its predecessor has ended. */
 static uint32_t refill(struct state *t, struct client *c, uint64_t now_ns)
@@ -72,7 +65,7 @@ static struct client *next_with_room(struct state *t)
 /* Open loop: starts what is due. What finds no room stays due since then. */
 static void dispatch(struct state *t)
 {
-    uint64_t now_ns = bench_now_ns(), due_ns;
+    uint64_t now_ns = clock_now_ns(), due_ns;
     struct client *c;
 
     (void)pthread_mutex_lock(&t->w->lock);
@@ -91,7 +84,7 @@ static bool turn(struct state *t, struct client *c)
 {
     for (int round = 0; round < ROUNDS_MAX; round++) {
         size_t n = t->b->target->poll(c->handle, t->got, COMPLETIONS_MAX);
-        uint64_t now_ns = bench_now_ns();
+        uint64_t now_ns = clock_now_ns();
         uint32_t started;
         int wait_ms;
 
@@ -119,7 +112,7 @@ static bool turn(struct state *t, struct client *c)
 /* Waits until a client has something to do, and marks those. */
 static void wait_ready(struct state *t, uint64_t timeout_ns)
 {
-    uint64_t began = bench_now_ns();
+    uint64_t began = clock_now_ns();
     struct epoll_event events[EVENTS_MAX];
     int n = courtesy_poll(&t->courtesy, t->epoll, events, EVENTS_MAX, timeout_ns);
     uint64_t now_ns, now_ms;
@@ -127,7 +120,7 @@ static void wait_ready(struct state *t, uint64_t timeout_ns)
     if (n == 0) {
         n = patience_wait(t->epoll, events, EVENTS_MAX, timeout_ns);
     }
-    now_ns = bench_now_ns();
+    now_ns = clock_now_ns();
     now_ms = now_ns / 1000000;
     if (timeout_ns > 0) {
         courtesy_worked(&t->courtesy, began - t->woke_ns);
@@ -149,7 +142,7 @@ static bool is_open_loop(const struct state *t, int phase)
 
 static uint64_t until_due_ns(const struct state *t, int phase)
 {
-    uint64_t now_ns = bench_now_ns(), most_ns = (uint64_t)WAIT_MAX_MS * 1000000;
+    uint64_t now_ns = clock_now_ns(), most_ns = (uint64_t)WAIT_MAX_MS * 1000000;
     uint64_t due_ns = now_ns + most_ns, arrival_ns;
 
     for (uint64_t i = 0; i < t->w->clients_n; i++) {
@@ -172,7 +165,7 @@ static void enter_phase(struct state *t, int phase)
     }
     if (is_open_loop(t, phase)) {
         pace_init(&t->pace, (double)t->b->rate * (double)t->w->clients_n / (double)t->b->clients,
-                  prng_u64(&t->prng), bench_now_ns());
+                  prng_u64(&t->prng), clock_now_ns());
     }
 }
 
@@ -197,9 +190,9 @@ static void drive(struct state *t)
         }
         if (phase == PHASE_DRAIN) {
             drain_until_ns = drain_until_ns == UINT64_MAX
-                                 ? bench_now_ns() + (uint64_t)DRAIN_MS * 1000000
+                                 ? clock_now_ns() + (uint64_t)DRAIN_MS * 1000000
                                  : drain_until_ns;
-            if (t->in_flight == 0 || bench_now_ns() > drain_until_ns) {
+            if (t->in_flight == 0 || clock_now_ns() > drain_until_ns) {
                 return;
             }
         }

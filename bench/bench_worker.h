@@ -88,6 +88,4 @@ bool bench_worker_start(struct bench_worker *w);
 /* After PHASE_DRAIN. The counts stay readable. */
 void bench_worker_join(struct bench_worker *w);
 
-uint64_t bench_now_ns(void);
-
 #endif

@@ -3,6 +3,7 @@
 #include "admin/backup/backup_scan.h"
 #include "admin/backup/backup_take.h"
 #include "admin/supervisor/backup_schedule.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
@@ -103,7 +104,7 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
         .base_ca = l->ca,
         .is_snapshot = l->is_snapshot,
         .rate = l->is_snapshot ? 0 : l->rate};
-    uint64_t began_ms = cli_now_ms();
+    uint64_t began_ms = clock_now_ms();
     struct explain why;
     enum err err = backup_read_prefix(l->prefix, l->key_hex, &j.head, &why);
     int code;
@@ -121,7 +122,7 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
     if (err != OK) {
         return backup_fail(c, err, &why, "; no backup was made");
     }
-    report(&j, (double)(cli_now_ms() - began_ms) / 1000);
+    report(&j, (double)(clock_now_ms() - began_ms) / 1000);
     return CLI_OK;
 }
 

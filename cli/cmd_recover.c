@@ -2,6 +2,8 @@
 /* avocado recover: brings a lost CAS back, in a folder here or as a holder of a key elsewhere. */
 #include "admin/supervisor/machine/recover.h"
 #include "cli/attest/cas_trust.h"
+#include "common/hex.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -41,8 +43,7 @@ struct recover {
 static bool parse_code(struct recover *r, const char *text)
 {
     return sscanf(text + (text[0] == '"'), "%64[0-9a-f]-%32[0-9a-f]", r->pin, r->secret) == 2 &&
-           strlen(r->pin) == HASH_HEX &&
-           OPENSSL_hexstr2buf_ex(r->key_hash, sizeof(r->key_hash), NULL, r->pin, '\0') == 1;
+           hex_decode(r->pin, strlen(r->pin), HEX_LOWER, r->key_hash, sizeof(r->key_hash));
 }
 
 static enum err show_key(struct recover *r, const char *path, struct explain *why)
@@ -60,9 +61,7 @@ static enum err make_heir(struct recover *r, const char *path, struct explain *w
     TRY(machine_has(&r->m, RECOVER_HEIR) ? OK : machine_make_key(&r->m, RECOVER_HEIR, why));
     TRY(show_key(r, path, why));
     TRY(https_key_hash(r->cas.cert, hash));
-    for (size_t i = 0; i < sizeof(hash); i++) {
-        (void)snprintf(r->heir + 2 * i, 3, "%02x", hash[i]);
-    }
+    (void)hex_encode(hash, sizeof(hash), r->heir);
     r->new_owner = r->heir;
     r->owner_key = NULL;
     return OK;
@@ -242,7 +241,7 @@ static enum err converse(struct recover *r, struct explain *why)
 
     /* A CAS here that was started again has another key, and soon writes its new code. */
     while (((err = step(r, why)) == ERR_UNAVAILABLE || (err == ERR_AUTH && r->remote == NULL)) &&
-           cli_now_ms() < r->until_ms && !has_done_its_part(r)) {
+           clock_now_ms() < r->until_ms && !has_done_its_part(r)) {
         if (!r->cli->json && err != ERR_AUTH && strcmp(said.text, why->text) != 0) {
             cli_print("%s\n", why->text);
             (void)fflush(stdout);
@@ -260,11 +259,11 @@ static enum err converse(struct recover *r, struct explain *why)
 
 static enum err finish_here(struct recover *r, struct explain *why)
 {
-    uint64_t until_ms = cli_now_ms() + PATIENCE_MS;
+    uint64_t until_ms = clock_now_ms() + PATIENCE_MS;
     enum err err;
 
     while ((err = recover_folder_finish(&r->m, r->owner_key, why)) == ERR_UNAVAILABLE &&
-           cli_now_ms() < until_ms) {
+           clock_now_ms() < until_ms) {
         (void)usleep(PAUSE_US);
     }
     return err;
@@ -315,7 +314,7 @@ static int run(struct recover *r)
     if (code != CLI_OK) {
         return code;
     }
-    r->until_ms = cli_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
+    r->until_ms = clock_now_ms() + (r->cli->timeout_ms == 0 ? PATIENCE_MS : r->cli->timeout_ms);
     err = converse(r, &why);
     if (err == ERR_UNAVAILABLE) {
         return cli_fail(r->cli, CLI_UNAVAILABLE, "WAITING", "%s%s",

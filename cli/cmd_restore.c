@@ -3,6 +3,7 @@
 #include "admin/backup/backup_chain.h"
 #include "admin/backup/backup_scan.h"
 #include "cli/data/transfer.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
@@ -37,7 +38,7 @@ static enum err next_wanted(struct restore *r, struct backup_record *ret, uint64
             memcmp(ret->key.p, r->wanted.prefix, r->wanted.prefix_len) != 0) {
             continue;
         }
-        now_ms = ret->expires_ms == 0 ? 0 : backup_unix_ms();
+        now_ms = ret->expires_ms == 0 ? 0 : clock_wall_ms();
         if (ret->expires_ms == 0 || ret->expires_ms > now_ms) {
             *ret_ttl_ms = ret->expires_ms - now_ms;
             return OK;
@@ -168,7 +169,7 @@ static void write_all(struct restore *r)
 
 static int run(struct restore *r, const char *path)
 {
-    uint64_t began_ms = cli_now_ms();
+    uint64_t began_ms = clock_now_ms();
     struct explain why;
     enum err err = backup_chain_open(r->cli, path, r->key, &r->chain, &why);
     int code;
@@ -185,7 +186,7 @@ static int run(struct restore *r, const char *path)
         return backup_fail(r->cli, err, &why, "; nothing was written");
     }
     write_all(r);
-    return report(r, (double)(cli_now_ms() - began_ms) / 1000);
+    return report(r, (double)(clock_now_ms() - began_ms) / 1000);
 }
 
 int cmd_restore(struct cli *c, int argc, char **argv)

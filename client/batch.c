@@ -2,6 +2,7 @@
 #include "client/calls.h"
 #include "client/status.h"
 #include "common/check.h"
+#include "os/clock.h"
 #include "trusted/wire/batch_wire.h"
 
 #include <stdio.h>
@@ -119,7 +120,7 @@ static void on_answer(void *owner, uint32_t which, const struct core_completion 
 static enum avo_status send_chunk(struct avo_batch *b, uint32_t which, size_t bytes, uint32_t part)
 {
     const struct chunk *k = &b->chunks[which];
-    uint64_t now_ns = client_now_ns();
+    uint64_t now_ns = clock_now_ns();
     /* Rounded up: a call that expired just before the deadline would make room for another. */
     uint64_t left_ms = now_ns < b->until_ns ? (b->until_ns - now_ns + 999999) / 1000000 : 0;
     struct writer w = {.to = {malloc(bytes), bytes}};
@@ -162,7 +163,7 @@ static void end_rest(struct avo_batch *b)
 /* Sends what may be under way; `ready` when nothing is left. */
 static void pump(struct avo_batch *b)
 {
-    if (client_now_ns() >= b->until_ns) {
+    if (clock_now_ns() >= b->until_ns) {
         end_rest(b);
     }
     for (uint32_t which = 0; which < UNDER_WAY_MAX && b->next < b->queue_n; which++) {
@@ -211,7 +212,7 @@ static void take_item(struct avo_batch *b, uint32_t number, const struct batch_i
 {
     struct avo_item *i = &b->items[number];
 
-    if (m->state == ERR_BUSY && client_now_ns() < b->until_ns && queue_again(b, number)) {
+    if (m->state == ERR_BUSY && clock_now_ns() < b->until_ns && queue_again(b, number)) {
         return;
     }
     i->status = m->state == ERR_BUSY ? AVO_UNAVAILABLE : status_of((enum err)m->state);
@@ -335,7 +336,7 @@ static enum avo_status start(struct avo_client *c, struct avo_item *items, size_
     client_tie(c, &b->tie, &b->client);
     b->items = items;
     b->is_put = is_put;
-    b->until_ns = client_now_ns() + c->options.timeout_ms * UINT64_C(1000000);
+    b->until_ns = clock_now_ns() + c->options.timeout_ms * UINT64_C(1000000);
     if (prepare(b, (uint32_t)n) != AVO_OK) {
         avo_batch_free(b);
         return AVO_NO_MEMORY;
@@ -365,7 +366,7 @@ AVO_API enum avo_status avo_batch_wait(struct avo_batch *b, int timeout_ms)
     if (!b->ready) {
         client_run(b->client, &b->ready,
                    timeout_ms < 0 ? UINT64_MAX
-                                  : client_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000));
+                                  : clock_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000));
     }
     return b->ready ? AVO_OK : AVO_BUSY;
 }

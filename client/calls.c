@@ -2,6 +2,7 @@
 #include "client/calls.h"
 
 #include "client/status.h"
+#include "os/clock.h"
 
 #include <stdlib.h>
 
@@ -27,7 +28,7 @@ enum avo_status client_call(struct avo_client *c, const struct core_request *q, 
         return AVO_NO_MEMORY;
     }
     copy.user = (uint64_t)(uintptr_t)k;
-    err = core_submit(c->core, client_now_ns(), &copy);
+    err = core_submit(c->core, clock_now_ns(), &copy);
     if (err != OK) {
         free(k);
         return status_of(err);
@@ -108,7 +109,7 @@ void client_untie_all(struct avo_client *c)
 
 void client_run(struct avo_client *c, const bool *ready, uint64_t until_ns)
 {
-    uint64_t now_ns = client_now_ns();
+    uint64_t now_ns = clock_now_ns();
 
     for (;;) {
         client_serve(c, now_ns);
@@ -117,7 +118,7 @@ void client_run(struct avo_client *c, const bool *ready, uint64_t until_ns)
             break;
         }
         client_wait(c, now_ns, until_ns);
-        now_ns = client_now_ns();
+        now_ns = clock_now_ns();
     }
     c->passed_over += !*ready && c->core != NULL && client_has_results(c);
     client_arm(c, now_ns);

@@ -91,7 +91,7 @@ enum avo_status client_submit(struct avo_client *c, const struct core_request *q
      * back, so an older one only lets the timeout begin up to a tick early. */
     uint64_t now_ns = status == AVO_OK && c->unsent > 0 && q->timeout_ms >= LONG_TIMEOUT_MS
                           ? clock_tick_ns()
-                          : client_now_ns();
+                          : clock_now_ns();
     enum err err;
 
     if (status != AVO_OK) {
@@ -101,7 +101,7 @@ enum avo_status client_submit(struct avo_client *c, const struct core_request *q
     if (err == OK) {
         c->unsent++;
         if (c->unsent >= FLUSH_AT) {
-            client_transmit(c, client_now_ns());
+            client_transmit(c, clock_now_ns());
         }
         return AVO_OK;
     }
@@ -222,7 +222,7 @@ static size_t collect(struct avo_client *c, size_t (*take)(struct avo_client *, 
     if (c == NULL || (to == NULL && max > 0) || client_is_dead(c)) {
         return 0;
     }
-    now_ns = client_now_ns();
+    now_ns = clock_now_ns();
     until_ns = timeout_ms < 0 ? UINT64_MAX : now_ns + (uint64_t)timeout_ms * MS;
     if (c->core == NULL) { /* no_wait: nothing can be in flight yet. */
         client_run(c, &(bool){false}, timeout_ms < 0 ? now_ns : until_ns);
@@ -239,7 +239,7 @@ static size_t collect(struct avo_client *c, size_t (*take)(struct avo_client *, 
             break;
         }
         client_wait(c, now_ns, until_ns);
-        now_ns = client_now_ns();
+        now_ns = clock_now_ns();
     }
     client_arm(c, now_ns);
     return n;
@@ -275,7 +275,7 @@ AVO_API int avo_next_ms(const struct avo_client *c)
         c->watch->has_news = false;
         return 0;
     }
-    now_ns = client_now_ns();
+    now_ns = clock_now_ns();
     at_ns = client_due(c, now_ns);
     if (at_ns == UINT64_MAX) {
         return -1;

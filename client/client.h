@@ -96,9 +96,6 @@ struct avo_client {
     char last_error[640];
 };
 
-/* Monotonic time. */
-uint64_t client_now_ns(void);
-
 /* Takes the configuration that the node of a link has sent, if it is signed and newer than ours.
  * Places of nodes that stay do not change; a place without a node has number 0.
  * False: the node has sent none. */

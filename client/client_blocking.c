@@ -4,6 +4,7 @@
 #include "client/client.h"
 #include "client/life.h"
 #include "client/status.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -118,7 +119,7 @@ static enum avo_status report_of(struct avo_client *c, struct link *l, uint64_t 
     bool asked = false;
 
     for (;;) {
-        uint64_t now_ns = client_now_ns();
+        uint64_t now_ns = clock_now_ns();
         const char *text;
         size_t n = 0;
 
@@ -161,8 +162,8 @@ AVO_API enum avo_status avo_node_report(struct avo_client *c, size_t place, int 
     } else {
         uint64_t ms = timeout_ms < 0 ? c->options.timeout_ms : (uint64_t)timeout_ms;
 
-        status = report_of(c, &c->links[place], client_now_ns() + ms * MS, ret_json, &line);
-        client_arm(c, client_now_ns());
+        status = report_of(c, &c->links[place], clock_now_ns() + ms * MS, ret_json, &line);
+        client_arm(c, clock_now_ns());
     }
     if (why != NULL && why_size > 0) {
         (void)snprintf(why, why_size, "%s", line.text);

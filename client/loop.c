@@ -2,6 +2,7 @@
 #include "client/client.h"
 #include "client/core/core_intent.h"
 #include "common/check.h"
+#include "os/clock.h"
 #include "os/patience.h"
 
 #include <sched.h>
@@ -29,20 +30,9 @@ enum {
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
 };
 
-uint64_t client_now_ns(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * SECOND + (uint64_t)t.tv_nsec;
-}
-
 static uint64_t day_offset_ns(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * SECOND + (uint64_t)t.tv_nsec - client_now_ns();
+    return clock_wall_ns() - clock_now_ns();
 }
 
 static uint32_t processors(void)
@@ -382,14 +372,14 @@ void client_wait(struct avo_client *c, uint64_t now_ns, uint64_t until_ns)
     left = at > now_ns ? at - now_ns : 0;
     left = left > 3600 * SECOND ? 3600 * SECOND : left;
     if (net_poll_links(c->net, &c->courtesy, left)) {
-        courtesy_waited(&c->courtesy, client_now_ns() - now_ns);
+        courtesy_waited(&c->courtesy, clock_now_ns() - now_ns);
         return;
     }
     n = courtesy_poll(&c->courtesy, c->epoll, events, CLIENT_EVENTS_MAX, left);
     if (n == 0) {
         n = patience_wait_noting(&is_coarse, c->epoll, events, CLIENT_EVENTS_MAX, left);
     }
-    courtesy_waited(&c->courtesy, client_now_ns() - now_ns);
+    courtesy_waited(&c->courtesy, clock_now_ns() - now_ns);
     if (sort_events(c, events, n) != 0) {
         c->links_at_ns = 0; /* look at them in the next round */
     }

@@ -3,10 +3,10 @@
  */
 #include "client/client.h"
 #include "client/embed.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -27,8 +27,8 @@ static bool fill(struct profile_member *to, const struct cluster_member *m)
 {
     struct profile_member p = {.node = m->node, .control_port = m->control_port};
 
-    p.host.family = strchr(m->address, ':') == NULL ? 4 : 6;
-    if (inet_pton(p.host.family == 4 ? AF_INET : AF_INET6, m->address, p.host.ip) != 1) {
+    p.host.family = cluster_ip(m->address, p.host.ip);
+    if (p.host.family == 0) {
         return false;
     }
     (void)snprintf(p.address, sizeof(p.address), "%s", m->address);
@@ -219,7 +219,7 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
     memcpy(c->profile.cluster, k->id, sizeof(k->id));
     memcpy(c->profile.name, k->name, sizeof(k->name));
     for (uint32_t i = 0; k->epoch > c->map_epoch && i < k->members_n; i++) {
-        (void)enter(c, &k->members[i], client_now_ns());
+        (void)enter(c, &k->members[i], clock_now_ns());
     }
     return true;
 }

@@ -4,6 +4,7 @@
 #include "client/embed.h"
 #include "client/life.h"
 #include "client/status.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
@@ -139,9 +140,9 @@ static enum avo_status start(struct avo_client *c, enum avo_status status, struc
     if (status != AVO_OK) {
         return client_lacks_descriptors(why) ? AVO_NO_MEMORY : status;
     }
-    client_plan_finding(c, client_now_ns());
+    client_plan_finding(c, clock_now_ns());
     if (c->options.no_wait != 0) {
-        client_serve(c, client_now_ns());
+        client_serve(c, clock_now_ns());
         return AVO_OK;
     }
     return client_connect(c, c->options.connect_ms, why);
@@ -224,8 +225,8 @@ out:
 static void say_goodbye(struct avo_client *c)
 {
     for (uint32_t i = 0; c->core != NULL && i < c->profile.members_n; i++) {
-        core_node_down(c->core, client_now_ns(), i, true);
-        client_transmit(c, client_now_ns());
+        core_node_down(c->core, clock_now_ns(), i, true);
+        client_transmit(c, clock_now_ns());
     }
     for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
         link_leave(&c->links[i], &c->env, OK, "the client closes");

@@ -6,7 +6,6 @@
 #include "trusted/config/schema.h"
 #include "trusted/https/https.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -72,14 +71,9 @@ static enum err get_path(const struct schema *s, const char *file, const struct 
 
 static bool read_address(const char *text, struct abi_addr *ret)
 {
-    struct abi_addr a = {.family = strchr(text, ':') == NULL ? 4 : 6};
-
-    if (strlen(text) > HOST_MAX_LEN ||
-        inet_pton(a.family == 4 ? AF_INET : AF_INET6, text, a.ip) != 1) {
-        return false;
-    }
-    *ret = a;
-    return true;
+    *ret = (struct abi_addr){0};
+    ret->family = cluster_ip(text, ret->ip);
+    return ret->family != 0;
 }
 
 static enum err get_member(const struct schema *s, const struct raw_member *r, struct profile *p)

@@ -3,6 +3,7 @@
 #include "client/client.h"
 #include "client/embed.h"
 #include "client/life.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -136,10 +137,10 @@ static enum avo_status obstacle(const struct avo_client *c, bool is_late, struct
 
 enum avo_status client_connect(struct avo_client *c, uint32_t timeout_ms, struct explain *why)
 {
-    uint64_t until_ns = client_now_ns() + timeout_ms * MS;
+    uint64_t until_ns = clock_now_ns() + timeout_ms * MS;
 
     for (;;) {
-        uint64_t now_ns = client_now_ns();
+        uint64_t now_ns = clock_now_ns();
         enum avo_status status;
 
         client_serve(c, now_ns);
@@ -233,10 +234,10 @@ AVO_API enum avo_status avo_ready(struct avo_client *c, int timeout_ms)
         return AVO_USAGE;
     }
     wait_ms = timeout_ms < 0 ? c->options.connect_ms : (uint32_t)timeout_ms;
-    until_ns = client_now_ns() + wait_ms * MS;
+    until_ns = clock_now_ns() + wait_ms * MS;
     status = client_admit(c, wait_ms);
     while (status == AVO_OK) {
-        uint64_t now_ns = client_now_ns();
+        uint64_t now_ns = clock_now_ns();
 
         /* A busy client is up to date, and its requests should go on sharing datagrams. */
         if (wait_ms > 0 || now_ns - c->links_at_ns >= CLIENT_LINKS_EVERY_MS * MS) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
 
+#include "common/decimal.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -108,12 +110,10 @@ AVO_API enum avo_status avo_incr(struct avo_client *c, const void *key, size_t k
     const struct avo_rmw rmw = {.op = AVO_INCR, .key = key, .key_len = key_len, .delta = delta};
     struct avo_completion done = {0};
     enum avo_status status = ask_rmw(c, &rmw, &done);
-    char text[CLIENT_NUMBER_MAX + 1] = "";
 
     CLEAR_OUT(ret_sum);
-    if (status == AVO_OK && ret_sum != NULL && done.value_len <= CLIENT_NUMBER_MAX) {
-        memcpy(text, done.value, done.value_len);
-        *ret_sum = strtoll(text, NULL, 10);
+    if (status == AVO_OK && ret_sum != NULL) {
+        (void)decimal_parse_signed((struct bytes){done.value, done.value_len}, ret_sum);
     }
     return status;
 }

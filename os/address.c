@@ -38,7 +38,7 @@ bool address_split(const char *text, char *host, size_t host_size, uint16_t *ret
         text++;
         n -= 2;
     }
-    if (n == 0 || n >= host_size || !decimal_parse(colon + 1, UINT16_MAX, &port)) {
+    if (n == 0 || n >= host_size || !decimal_parse_padded(colon + 1, UINT16_MAX, &port)) {
         return false;
     }
     memcpy(host, text, n);

@@ -7,11 +7,11 @@
  * are. The order counts, and one may stand there twice.
  */
 
-#include <ctype.h>
+#include "common/decimal.h"
+
 #include <sched.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <stdlib.h>
 
 enum { CPUS_MAX = 256 };
 
@@ -21,22 +21,16 @@ struct cpus {
 };
 
 /* Goes past a number below CPU_SETSIZE. */
-static inline bool cpus_number(const char **at, unsigned long *ret)
+static inline bool cpus_number(const char **at, uint64_t *ret)
 {
-    char *end;
-
-    if (!isdigit((unsigned char)**at)) {
-        return false;
-    }
-    *ret = strtoul(*at, &end, 10);
-    *at = end;
-    return *ret < CPU_SETSIZE;
+    *at = decimal_prefix(*at, CPU_SETSIZE - 1, ret);
+    return *at != NULL;
 }
 
 /* False: not such a list, or more than CPUS_MAX; *ret is undefined then. */
 static inline bool cpus_parse(const char *text, struct cpus *ret)
 {
-    unsigned long first, last;
+    uint64_t first = 0, last;
 
     ret->n = 0;
     do {

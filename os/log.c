@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/log.h"
 
+#include "os/clock.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -87,10 +89,9 @@ static char *put_number(char *to, long n, int digits, char end)
 /* "2026-12-20T01:02:03.004Z", the Gregorian calendar with years that begin in March. */
 static void stamp(char to[static STAMP_LEN])
 {
-    struct timespec ts;
+    const struct timespec ts = clock_timespec(clock_wall_ns());
     long day, era, of_era, year, of_year, month;
 
-    (void)clock_gettime(CLOCK_REALTIME, &ts);
     day = ts.tv_sec / 86400 + 719468;
     era = day / 146097;
     of_era = day % 146097;
@@ -298,12 +299,10 @@ static bool is_within_rate(enum level level, const char *format)
         _Atomic uint32_t window, lines;
     } rates[RATE_KINDS];
     struct rate *r = &rates[((uintptr_t)format + level) % RATE_KINDS];
-    struct timespec now;
     uint32_t window, lines;
     char text[80];
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    window = (uint32_t)(now.tv_sec / RATE_WINDOW_S);
+    window = (uint32_t)(clock_now_ms() / 1000 / RATE_WINDOW_S);
     lines = atomic_exchange(&r->window, window) == window ? 0 : atomic_exchange(&r->lines, 0);
     if (lines > RATE_LINES) {
         (void)snprintf(text, sizeof(text), "%u lines like the next were left out",

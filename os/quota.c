@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/quota.h"
 
+#include "common/decimal.h"
+
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -38,7 +40,7 @@ static uint64_t field(const char *text, const char *name)
     for (const char *p = text; p != NULL; p = strchr(p, '\n')) {
         p += *p == '\n';
         if (strncmp(p, name, n) == 0) {
-            return strtoull(p + n, NULL, 10);
+            return decimal_after(p, name);
         }
     }
     return 0;
@@ -62,11 +64,7 @@ static bool read_number(int root, const char *group, const char *name, uint64_t 
     char path[PATH_MAX + 64], text[TEXT_MAX];
 
     (void)snprintf(path, sizeof(path), "%s/%s", group, name);
-    if (!read_text(root, path, text) || text[0] < '0' || text[0] > '9') {
-        return false;
-    }
-    *ret = strtoull(text, NULL, 10);
-    return true;
+    return read_text(root, path, text) && decimal_prefix(text, UINT64_MAX, ret) != NULL;
 }
 
 static void look_at_memory(int root, const char *group, const struct files *f, struct quota *q)
@@ -104,7 +102,7 @@ static void look_at_cpu(int root, const char *group, const struct files *f, stru
     } else {
         (void)snprintf(path, sizeof(path), "%s/%s", group, f->cpu);
         if (read_text(root, path, text) && strchr(text, ' ') != NULL) {
-            period = strtoull(strchr(text, ' '), NULL, 10);
+            period = decimal_after(text, " ");
         }
     }
     milli = period == 0 ? 0 : quota * 1000 / period;

@@ -2,6 +2,7 @@
 #include "admin/backup/backup_chain.h"
 
 #include "client/profile.h"
+#include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
@@ -275,9 +276,7 @@ void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bo
     char when[32] = "", cluster[2 * CLUSTER_ID_LEN + 1];
 
     (void)attest_time_format(r->head.at_ms / 1000, when);
-    for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
-        (void)snprintf(cluster + 2 * i, 3, "%02x", r->name.cluster[i]);
-    }
+    (void)hex_encode(r->name.cluster, CLUSTER_ID_LEN, cluster);
     if (c->json) {
         (void)json_object_update_new(
             object, json_pack("{s:s,s:s,s:s,s:b,s:i}", "taken", when, "cluster", cluster, "client",

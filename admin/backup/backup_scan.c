@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_scan.h"
 
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
@@ -9,14 +10,6 @@
 #include <unistd.h>
 
 enum { PAGE_TRIES = 3, PROGRESS_MS = 500 };
-
-uint64_t backup_unix_ms(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 static enum err err_of(enum avo_status status)
 {
@@ -75,7 +68,7 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
     s->record.key = (struct bytes){e.key, e.key_len};
     s->record.value = (struct bytes){e.value, e.value_len};
     if (avo_scan_ttl_ms(s->scan) != 0) {
-        s->record.expires_ms = backup_unix_ms() + avo_scan_ttl_ms(s->scan);
+        s->record.expires_ms = clock_wall_ms() + avo_scan_ttl_ms(s->scan);
     }
     return OK;
 }
@@ -101,7 +94,7 @@ RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
 
     *ret = (struct backup_scan){.client = client, .generation = avo_generation(client)};
     status = snapshot_take(&ret->snapshot, client, &o, timeout_ms, why);
-    ret->taken_ms = backup_unix_ms();
+    ret->taken_ms = clock_wall_ms();
     TRY(status == AVO_OK ? check_generation(ret, why) : err_of(status));
     return backup_scan_next(ret, why);
 }
@@ -135,10 +128,10 @@ void backup_progress_show(void *progress, uint64_t done_n)
 {
     struct backup_progress *p = progress;
 
-    if (cli_now_ms() - p->shown_ms < PROGRESS_MS) {
+    if (clock_now_ms() - p->shown_ms < PROGRESS_MS) {
         return;
     }
-    p->shown_ms = cli_now_ms();
+    p->shown_ms = clock_now_ms();
     if (isatty(STDERR_FILENO)) {
         (void)fprintf(stderr, "\r\033[K%s: %" PRIu64 " records", p->what, done_n);
         if (p->total != 0) {

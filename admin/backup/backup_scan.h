@@ -28,7 +28,6 @@ RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
 void backup_scan_close(struct backup_scan *s);
 
-uint64_t backup_unix_ms(void);
 /* The word of --prefix, which may be NULL, into a head. USAGE */
 RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,
                           struct explain *why);

@@ -3,6 +3,7 @@
 
 #include "admin/backup/backup_scan.h"
 #include "client/profile.h"
+#include "os/clock.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -52,7 +53,7 @@ static bool is_same(const struct backup_record *a, const struct backup_record *b
 static void pace(const struct backup_job *j, uint64_t began_ms)
 {
     uint64_t due_ms = began_ms + (j->rate == 0 ? 0 : j->records * 1000 / j->rate);
-    uint64_t now_ms = cli_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     if (due_ms > now_ms) {
         (void)usleep((useconds_t)(due_ms - now_ms) * 1000);
@@ -65,7 +66,7 @@ static enum err write_records(struct backup_job *j, struct backup_scan *scan, st
 {
     struct backup_progress progress = {.what = "backup"};
     const struct backup_record *now = &scan->record;
-    uint64_t began_ms = cli_now_ms();
+    uint64_t began_ms = clock_now_ms();
     struct backup_record old = {0};
 
     TRY(j->base == NULL ? OK : backup_chain_next(j->base, &old, why));
@@ -95,7 +96,7 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
     struct profile p;
 
     TRY(profile_load(cli_cluster_path(j->cli), &p, why));
-    TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, backup_unix_ms() / 1000, &signer,
+    TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &signer,
                             why));
     backup_write_end(s, signer);
     identity_free(signer);
@@ -108,7 +109,7 @@ static enum err write_content(struct backup_job *j, struct sealed_file *s, struc
     struct backup_scan scan;
     enum err err;
 
-    j->head.at_ms = backup_unix_ms();
+    j->head.at_ms = clock_wall_ms();
     backup_write_head(s, &j->head);
     err = j->is_snapshot
               ? backup_scan_open_snapshot(j->client, prefix, j->cli->timeout_ms, &scan, why)

@@ -2,6 +2,7 @@
 #include "admin/backup/snapshot.h"
 
 #include "admin/backup/backup_scan.h"
+#include "os/clock.h"
 
 #include <stdlib.h>
 
@@ -36,7 +37,7 @@ enum avo_status snapshot_add(struct snapshot *s, struct snapshot_entry entry)
 
 enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan)
 {
-    struct backup_progress progress = {.what = "snapshot", .shown_ms = cli_now_ms()};
+    struct backup_progress progress = {.what = "snapshot", .shown_ms = clock_now_ms()};
     enum avo_status status = AVO_OK;
     struct avo_entry e;
 
@@ -122,13 +123,13 @@ enum avo_status snapshot_take(struct snapshot *s, struct avo_client *client,
                               const struct avo_scan_options *options, uint64_t timeout_ms,
                               struct explain *why)
 {
-    uint64_t deadline_ms = cli_now_ms() + (timeout_ms == 0 ? TIMEOUT_DEFAULT_MS : timeout_ms);
+    uint64_t deadline_ms = clock_now_ms() + (timeout_ms == 0 ? TIMEOUT_DEFAULT_MS : timeout_ms);
     struct avo_txn *txn;
     enum avo_status status = avo_txn_begin(client, 0, &txn);
     unsigned attempts = 0;
 
     while (attempts == 0 ? status == AVO_OK
-                         : status == AVO_CONFLICT && cli_now_ms() < deadline_ms) {
+                         : status == AVO_CONFLICT && clock_now_ms() < deadline_ms) {
         bool holds = ++attempts % (PLAIN_ATTEMPTS + 1) == 0 && s->n <= AVO_TXN_KEYS_MAX;
 
         status = holds ? scan_holding(s, client, txn, options) : scan_twice(s, client, options);

@@ -2,6 +2,8 @@
 /* Requests and replies of the other stores, as far as gets and puts need them. */
 #include "bench/peers/peer.h"
 
+#include "common/decimal.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,14 +22,7 @@ static ptrdiff_t line(const uint8_t *p, size_t n)
 /* The decimal number in p[0..n). */
 static bool number(const uint8_t *p, size_t n, uint64_t *ret)
 {
-    *ret = 0;
-    for (size_t i = 0; i < n; i++) {
-        if (p[i] < '0' || p[i] > '9' || *ret > UINT64_MAX / 100) {
-            return false;
-        }
-        *ret = *ret * 10 + p[i] - '0';
-    }
-    return n > 0;
+    return decimal_parse_bytes((struct bytes){p, n}, UINT64_MAX / 10, ret);
 }
 
 /* ---- redis: RESP2, https://redis.io/docs/latest/develop/reference/protocol-spec/ ---- */

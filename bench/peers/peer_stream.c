@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "bench/peers/peer.h"
 
+#include "common/decimal.h"
+#include "os/address.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
@@ -89,29 +91,32 @@ void peer_buffer_free(struct peer_buffer *b)
 static int connect_to(const char *host, const char *port, uint64_t timeout_ms, char *why,
                       size_t why_size)
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    struct address_list list = {0};
+    uint64_t number = 0;
+    const char *wrong = decimal_parse(port, UINT16_MAX, &number)
+                            ? address_resolve(host, (uint16_t)number, &list)
+                            : "the port is no number";
     struct timeval wait = {.tv_sec = (time_t)(timeout_ms / 1000),
                            .tv_usec = (suseconds_t)(timeout_ms % 1000 * 1000)};
-    int on = 1, fd = -1, code = getaddrinfo(host, port, &hints, &list);
+    int on = 1, fd = -1;
 
-    if (code != 0) {
-        (void)snprintf(why, why_size, "%s: %s", host, gai_strerror(code));
+    if (wrong != NULL) {
+        (void)snprintf(why, why_size, "%s: %s", host, wrong);
         return -1;
     }
-    for (const struct addrinfo *a = list; a != NULL && fd < 0; a = a->ai_next) {
-        fd = socket(a->ai_family, a->ai_socktype | SOCK_CLOEXEC, a->ai_protocol);
+    for (const struct address *a = list.at; a < list.at + list.n && fd < 0; a++) {
+        fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
         if (fd >= 0) {
             (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof(wait));
             (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof(wait));
             (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
         }
-        if (fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) != 0) {
+        if (fd >= 0 && connect(fd, &a->any, a->len) != 0) {
             (void)snprintf(why, why_size, "%s:%s: %s", host, port, strerror(errno));
             (void)close(fd);
             fd = -1;
         }
     }
-    freeaddrinfo(list);
     return fd;
 }
 

@@ -2,6 +2,7 @@
 #include "cli/attest/cas_trust.h"
 
 #include "cli/attest/cmd_attest.h"
+#include "common/hex.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -12,7 +13,7 @@ enum { POLICY_MAX = 1024, HEX_MAX = 96 };
  * many there are, 0 if there is anything else. */
 static size_t take_hex(const char *text, char to[static HEX_MAX + 1])
 {
-    size_t n = strspn(text, "0123456789abcdefABCDEF");
+    size_t n = hex_span(text, HEX_ANY);
 
     if (n > HEX_MAX || (text[n] != '\0' && !isspace((unsigned char)text[n]))) {
         return 0;

@@ -4,6 +4,7 @@
 #include "admin/cli.h"
 #include "cli/attest/measure_guest.h"
 #include "cli/attest/sigstruct.h"
+#include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/evidence/measure.h"
 
@@ -23,14 +24,6 @@ struct measured {
     uint8_t sha256[MEASUREMENT_LEN]; /* of a program */
     struct sigstruct enclave;
 };
-
-static const char *hex(const uint8_t *p, size_t n, char *to)
-{
-    for (size_t i = 0; i < n; i++) {
-        (void)snprintf(to + 2 * i, 3, "%02x", p[i]);
-    }
-    return to;
-}
 
 /* What the file is, by its first bytes; a SIGSTRUCT has exactly one size, but a broken one must not
  * be taken for a program. */
@@ -86,9 +79,9 @@ static void print_enclave(const struct measured *m)
     char text[2 * 32 + 1];
 
     (void)printf("%s: SGX enclave, signed %08x\n", m->path, s->date);
-    (void)printf("  mrenclave  %s\n", hex(s->mrenclave, 32, text));
+    (void)printf("  mrenclave  %s\n", hex_encode(s->mrenclave, 32, text));
     (void)printf("  in a policy of evidence    sgx: mrenclave: [%s]\n", text);
-    (void)printf("  mrsigner   %s\n", hex(s->mrsigner, 32, text));
+    (void)printf("  mrsigner   %s\n", hex_encode(s->mrsigner, 32, text));
     (void)printf("  isvprodid  %u\n  isvsvn     %u\n", s->isvprodid, s->isvsvn);
     (void)printf("  debug      %s%s\n", debug_text(s->debug),
                  s->debug == SIGSTRUCT_DEBUG_ALWAYS   ? ": THE HOST CAN READ ITS MEMORY"
@@ -105,7 +98,7 @@ static void print_text(const struct measured *m)
         return;
     }
     (void)printf("%s: program\n", m->path);
-    (void)printf("  sha256     %s\n", hex(m->sha256, sizeof(m->sha256), text));
+    (void)printf("  sha256     %s\n", hex_encode(m->sha256, sizeof(m->sha256), text));
     (void)printf("  in a policy of evidence    software: mrenclave: [%s]\n", text);
 }
 
@@ -117,15 +110,17 @@ static json_t *to_json(const struct measured *m)
     cli_json_bytes(row, "file", m->path, strlen(m->path));
     (void)json_object_set_new(row, "kind", json_string(m->is_enclave ? "sgx" : "program"));
     if (!m->is_enclave) {
-        (void)json_object_set_new(row, "sha256", json_string(hex(m->sha256, 32, text)));
+        (void)json_object_set_new(row, "sha256", json_string(hex_encode(m->sha256, 32, text)));
         return row;
     }
-    (void)json_object_set_new(row, "mrenclave", json_string(hex(m->enclave.mrenclave, 32, text)));
-    (void)json_object_set_new(row, "mrsigner", json_string(hex(m->enclave.mrsigner, 32, text)));
+    (void)json_object_set_new(row, "mrenclave",
+                              json_string(hex_encode(m->enclave.mrenclave, 32, text)));
+    (void)json_object_set_new(row, "mrsigner",
+                              json_string(hex_encode(m->enclave.mrsigner, 32, text)));
     (void)json_object_set_new(row, "isvextprodid",
-                              json_string(hex(m->enclave.isvextprodid, 16, text)));
+                              json_string(hex_encode(m->enclave.isvextprodid, 16, text)));
     (void)json_object_set_new(row, "isvfamilyid",
-                              json_string(hex(m->enclave.isvfamilyid, 16, text)));
+                              json_string(hex_encode(m->enclave.isvfamilyid, 16, text)));
     (void)json_object_set_new(row, "isvprodid", json_integer(m->enclave.isvprodid));
     (void)json_object_set_new(row, "isvsvn", json_integer(m->enclave.isvsvn));
     (void)json_object_set_new(row, "debug", json_string(debug_text(m->enclave.debug)));

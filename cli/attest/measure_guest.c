@@ -2,6 +2,7 @@
 #include "cli/attest/measure_guest.h"
 
 #include "cli/attest/launch.h"
+#include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/attest/attest_internal.h"
 
@@ -27,9 +28,10 @@ bool measure_guest_is_asked(const struct measure_guest *o)
 /* 0 unless the text is "0x" and at most so many hex digits. */
 static uint64_t read_hex(const char *text, size_t digits_max)
 {
-    size_t n = strncmp(text, "0x", 2) == 0 ? strspn(text + 2, "0123456789abcdefABCDEF") : 0;
+    size_t n = strncmp(text, "0x", 2) == 0 ? strlen(text + 2) : 0;
+    uint64_t v = 0;
 
-    return n > 0 && n <= digits_max && text[n + 2] == '\0' ? strtoull(text, NULL, 16) : 0;
+    return n > 0 && n <= digits_max && hex_number(text + 2, n, &v) ? v : 0;
 }
 
 /* The versions of one of QEMU's models ("EPYC-v4") share its signature. 0: not known. */

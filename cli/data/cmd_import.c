@@ -7,6 +7,7 @@
 #include "cli/data/transfer.h"
 
 #include "common/limits.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,7 +31,7 @@ struct import {
 static void show_progress(void *arg, uint64_t done_n)
 {
     const struct import *i = arg;
-    uint64_t spent = cli_now_ms() - i->began_ms;
+    uint64_t spent = clock_now_ms() - i->began_ms;
 
     (void)fprintf(stderr, "\r%" PRIu64 " of %" PRIu64 " records, %" PRIu64 "/s ", done_n,
                   i->judgement.n, done_n * 1000 / (spent == 0 ? 1 : spent));
@@ -96,7 +97,7 @@ static int report_json(const struct import *i, double seconds, const char *why)
 static int report(const struct import *i)
 {
     const struct transfer_result *r = &i->result;
-    uint64_t spent = i->began_ms == 0 ? 0 : cli_now_ms() - i->began_ms;
+    uint64_t spent = i->began_ms == 0 ? 0 : clock_now_ms() - i->began_ms;
     double seconds = (double)(spent == 0 ? 1 : spent) / 1000;
     const char *why = i->fault[0] != '\0' ? i->fault : r->why;
     int code = verdict(i);
@@ -164,7 +165,7 @@ static int run(struct import *i, uint64_t coordinator)
     if (client == NULL) {
         return code;
     }
-    i->began_ms = cli_now_ms();
+    i->began_ms = clock_now_ms();
     if (!i->is_check && i->judgement.longest > avo_value_max(client)) {
         (void)snprintf(i->fault, sizeof(i->fault),
                        "%s, line %" PRIu64 ": the value has %zu bytes, and this cluster takes at "

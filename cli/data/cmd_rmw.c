@@ -2,6 +2,8 @@
 /* avocado cas, putnx, incr, append, getset, delif: one read-modify-write each. */
 #include "cli/data/terms.h"
 
+#include "common/decimal.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,11 +49,10 @@ static bool take(const struct cli *c, const char *word, bool *stdin_used, struct
 
 static bool take_number(const struct cli *c, const char *word, int64_t *ret, int *ret_exit)
 {
-    char *end;
+    const char *at = word + strspn(word, " \t\n\v\f\r");
 
-    errno = 0;
-    *ret = strtoll(word, &end, 10);
-    if (errno != 0 || end == word || *end != '\0') {
+    at += at[0] == '+' && at[1] != '-';
+    if (!decimal_parse_signed((struct bytes){(const uint8_t *)at, strlen(at)}, ret)) {
         *ret_exit = cli_fail(c, CLI_USAGE, "USAGE", "'%s' is not a number of 64 bits", word);
         return false;
     }

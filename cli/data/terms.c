@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/data/terms.h"
 
+#include "common/hex.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,15 +19,13 @@ struct version_text terms_version(struct avo_tag version)
 
 static bool parse_version(const char *text, struct avo_tag *ret)
 {
-    char first[17] = "";
-    uint64_t second;
+    uint64_t first = 0, second = 0;
 
-    if (strspn(text, "0123456789abcdefABCDEF") != 32 || text[32] != '\0') {
+    if (strlen(text) != 32 || !hex_number(text, 16, &first) ||
+        !hex_number(text + 16, 16, &second)) {
         return false;
     }
-    memcpy(first, text, 16);
-    second = strtoull(text + 16, NULL, 16);
-    *ret = (struct avo_tag){strtoull(first, NULL, 16), (uint32_t)(second >> 32), (uint32_t)second};
+    *ret = (struct avo_tag){first, (uint32_t)(second >> 32), (uint32_t)second};
     return true;
 }
 

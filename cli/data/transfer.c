@@ -3,6 +3,7 @@
 
 #include "admin/cli.h"
 #include "cli/data/odd_keys.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -201,7 +202,7 @@ static void fill(struct transfer *t)
         if (!is_alone && (is_key_busy(t, s) || t->bytes + s->key_len + s->value_len > BYTES_MAX)) {
             return;
         }
-        s->began_ms = cli_now_ms();
+        s->began_ms = clock_now_ms();
         status = submit(t, place);
         if (!is_alone && (status == AVO_BUSY || status == AVO_NO_MEMORY)) {
             return; /* when another one has ended */
@@ -221,7 +222,7 @@ static bool may_repeat(const struct transfer *t, const struct slot *s, enum avo_
     uint64_t timeout_ms = t->order->timeout_ms == 0 ? TIMEOUT_MS : t->order->timeout_ms;
 
     return !t->order->is_check && (status == AVO_INDETERMINATE || status == AVO_UNAVAILABLE) &&
-           cli_now_ms() - s->began_ms < PATIENCE * timeout_ms;
+           clock_now_ms() - s->began_ms < PATIENCE * timeout_ms;
 }
 
 /* `why`: what the client said last, which is of a completion with the same status, or "". */
@@ -262,7 +263,7 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
 {
     struct avo_completion got[COMPLETIONS];
     struct transfer *t = calloc(1, sizeof(*t));
-    uint64_t shown_ms = cli_now_ms();
+    uint64_t shown_ms = clock_now_ms();
 
     *ret = (struct transfer_result){0};
     if (t == NULL) {
@@ -282,8 +283,8 @@ void transfer_run(const struct transfer_order *o, struct transfer_result *ret)
         size_t n = avo_poll(o->client, got, COMPLETIONS, PROGRESS_MS);
 
         collect_all(t, got, n);
-        if (o->progress != NULL && cli_now_ms() - shown_ms >= PROGRESS_MS) {
-            shown_ms = cli_now_ms();
+        if (o->progress != NULL && clock_now_ms() - shown_ms >= PROGRESS_MS) {
+            shown_ms = clock_now_ms();
             o->progress(o->arg, ret->done_n);
         }
     }

@@ -3,6 +3,7 @@
 
 #include "admin/utf.h"
 #include "cli/data/terms.h"
+#include "common/decimal.h"
 #include "common/limits.h"
 #include "os/slurp.h"
 
@@ -49,10 +50,9 @@ bool txn_script_number(struct bytes text, int64_t *ret)
 {
     char digits[24] = "";
 
-    if (text.n == 0 || text.n >= sizeof(digits)) {
+    if (!decimal_parse_signed(text, ret)) {
         return false;
     }
-    *ret = strtoll(memcpy(digits, text.p, text.n), NULL, 10);
     (void)snprintf(digits, sizeof(digits), "%" PRId64, *ret);
     return is_word(text, digits);
 }

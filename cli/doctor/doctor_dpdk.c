@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What --io dpdk needs: its module, memory for it, and NICs that may be taken from the kernel. */
 #include "cli/doctor/doctor.h"
+#include "common/decimal.h"
 #include "os/slurp.h"
 
 #include <dirent.h>
@@ -14,14 +15,6 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-/* The number after `name` in a text of lines "name:   number ..."; 0: there is none. */
-static unsigned long long number_of(const char *text, const char *name)
-{
-    const char *p = text == NULL ? NULL : strstr(text, name);
-
-    return p == NULL ? 0 : strtoull(p + strlen(name), NULL, 10);
-}
-
 static void examine_pages(int root, struct doctor_sheet *to)
 {
     struct doctor_check *c = doctor_add(to, "dpdk-memory", 0);
@@ -32,9 +25,9 @@ static void examine_pages(int root, struct doctor_sheet *to)
     if (slurp_at(root, "proc/meminfo", TEXT_MAX, &text, &n) != SLURP_OK) {
         text = NULL;
     }
-    total = number_of((const char *)text, "HugePages_Total:");
-    left = number_of((const char *)text, "HugePages_Free:");
-    kib = number_of((const char *)text, "Hugepagesize:");
+    total = decimal_after((const char *)text, "HugePages_Total:");
+    left = decimal_after((const char *)text, "HugePages_Free:");
+    kib = decimal_after((const char *)text, "Hugepagesize:");
     free(text);
     doctor_text(c->found, sizeof(c->found), "%llu of %llu huge pages of %llu KiB free", left, total,
                 kib);

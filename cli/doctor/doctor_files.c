@@ -2,6 +2,7 @@
 /* What the files of /proc, /sys and /dev say about this machine. Paths are below a folder, so that
  * tests can imitate machines that nobody has at hand. */
 #include "cli/doctor/doctor.h"
+#include "common/decimal.h"
 #include "os/quota.h"
 #include "os/slurp.h"
 
@@ -109,13 +110,11 @@ static void examine_kernel(const struct machine *m, struct doctor_sheet *to)
 static void examine_version(const struct machine *m, struct doctor_sheet *to)
 {
     struct doctor_check *c;
-    char *end = NULL;
-    unsigned long major = strtoul(to->kernel + strcspn(to->kernel, " "), &end, 10), minor;
+    uint64_t major = decimal_after(to->kernel, " "), minor = decimal_after(to->kernel, ".");
 
-    if (m->in_gramine || *end != '.') {
+    if (m->in_gramine || major == 0 || strchr(to->kernel, '.') == NULL) {
         return;
     }
-    minor = strtoul(end + 1, NULL, 10);
     c = doctor_add(to, "kernel", FOR_ALL);
     doctor_text(c->found, sizeof(c->found), "%s", to->kernel);
     if (major * 1000 + minor < 5003) {
@@ -156,7 +155,7 @@ static uint64_t epc_mib(const struct machine *m)
         (void)snprintf(path, sizeof(path), "sys/devices/system/node/node%u/x86/sgx_total_bytes",
                        node);
         text = read_text(m->root, path);
-        sum += text == NULL ? 0 : strtoull(text, NULL, 10);
+        sum += decimal_after(text, "");
         free(text);
     }
     return sum >> 20;

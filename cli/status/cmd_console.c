@@ -3,6 +3,8 @@
 #include "admin/cas_link.h"
 #include "cli/status/console/files.h"
 #include "cli/status/watch.h"
+#include "common/hex.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/net/http_get.h"
 #include "trusted/crypto/entropy.h"
@@ -67,7 +69,7 @@ static void refresh_audit(struct console *k)
         json_decref(k->audit);
         k->audit = json_pack("{s:s}", "error", why.text);
     }
-    k->audit_due_ms = cli_now_ms() + AUDIT_EVERY_MS;
+    k->audit_due_ms = clock_now_ms() + AUDIT_EVERY_MS;
 }
 
 static void take_view(struct console *k)
@@ -109,7 +111,7 @@ static void send_state(struct console *k, struct http_exchange *x)
         (void)fputs("Open the whole address that 'avocado console' printed.\n", x->body);
         return;
     }
-    if (cli_now_ms() >= k->audit_due_ms) {
+    if (clock_now_ms() >= k->audit_due_ms) {
         refresh_audit(k);
     }
     (void)json_object_set(k->view, "history", k->history);
@@ -142,9 +144,7 @@ static void announce(const struct cli *c, struct console *k, uint16_t port)
     char url[96];
 
     entropy_fill(secret, sizeof(secret));
-    for (size_t i = 0; i < TOKEN_BYTES; i++) {
-        (void)snprintf(k->token + 2 * i, 3, "%02x", secret[i]);
-    }
+    (void)hex_encode(secret, sizeof(secret), k->token);
     (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u/#%s", port, k->token);
     if (c->json) {
         cli_json_print(json_pack("{s:s,s:s}", "status", "OK", "url", url));

@@ -14,6 +14,8 @@
 #include "cli/status/status_connections.h"
 #include "cli/status/status_memory.h"
 #include "client/profile.h"
+#include "common/decimal.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/net/metrics.h"
 #include "trusted/config/condition.h"
@@ -120,7 +122,7 @@ static void ask_all(struct status *s, struct avo_client *client, uint64_t until_
     for (size_t i = 0; i < avo_nodes(client); i++) {
         uint32_t node = client_node_at(client, i);
         struct row *r = node == 0 ? NULL : row_of(s, node);
-        uint64_t now = cli_now_ms(), left = now < until_ms ? until_ms - now : 1;
+        uint64_t now = clock_now_ms(), left = now < until_ms ? until_ms - now : 1;
 
         set_address(r, client_member_at(client, i));
         if (r != NULL && !r->report.is_up) {
@@ -329,7 +331,8 @@ static void print_json(const struct status *s)
         const struct row *r = &s->rows[i];
         json_t *node = json_object();
 
-        (void)json_object_set_new(node, "node", json_integer(strtoll(r->node, NULL, 10)));
+        (void)json_object_set_new(node, "node",
+                                  json_integer((json_int_t)decimal_after(r->node, "")));
         if (r->address[0] != '\0') {
             (void)json_object_set_new(node, "address", json_string(r->address));
         }
@@ -387,7 +390,7 @@ static int show(struct cli *c, const char *path, const struct cluster_dir *d, st
     struct status s = {.cli = c, .connections = view.connections, .now_s = (uint64_t)time(NULL)};
     struct avo_client *client = NULL;
     uint32_t timeout_ms = c->timeout_ms == 0 ? TIMEOUT_MS : (uint32_t)c->timeout_ms;
-    uint64_t until_ms = cli_now_ms() + timeout_ms;
+    uint64_t until_ms = clock_now_ms() + timeout_ms;
     struct avo_options options = {.connect_ms = timeout_ms > ASK_MS_MAX ? ASK_MS_MAX : timeout_ms,
                                   .reports_only = 1};
     enum avo_status status;

@@ -4,6 +4,7 @@
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "common/level.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 
 /* A node that was silent gets less time, so that it does not hold up every look. */
@@ -50,7 +51,7 @@ static void ask(struct watch *w, const struct profile_member *m, size_t place)
                         before == NULL || before->report.is_up ? ASK_MS : ASK_SILENT_MS,
                         &n->report);
     }
-    n->at_ms = cli_now_ms();
+    n->at_ms = clock_now_ms();
     if (w->profile.cas[0] == '\0') { /* Not every client.yaml names the CAS. */
         (void)snprintf(w->profile.cas, sizeof(w->profile.cas), "%s",
                        field_text(n->report.json, "cas"));

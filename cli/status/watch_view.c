@@ -3,6 +3,7 @@
 
 #include "common/latency.h"
 #include "common/slots.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/condition.h"
 
@@ -319,7 +320,6 @@ json_t *watch_view(const struct watch *w)
 {
     const json_t *newest = NULL;
     struct load load = {0};
-    struct timespec now;
     enum condition k;
     json_t *o;
 
@@ -330,10 +330,8 @@ json_t *watch_view(const struct watch *w)
         newest = field_number(report, "epoch") > field_number(newest, "epoch") ? report : newest;
     }
     k = condition(w, newest);
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    o = json_pack("{s:I,s:s,s:s,s:s,s:O?,s:o,s:o,s:O?,s:o}", "time_ms",
-                  (json_int_t)now.tv_sec * 1000 + now.tv_nsec / 1000000, "cluster", w->profile.name,
-                  "state", condition_name(k), "advice",
+    o = json_pack("{s:I,s:s,s:s,s:s,s:O?,s:o,s:o,s:O?,s:o}", "time_ms", (json_int_t)clock_wall_ms(),
+                  "cluster", w->profile.name, "state", condition_name(k), "advice",
                   field_is(w->health, "state", condition_name(k)) ? field_text(w->health, "advice")
                                                                   : condition_advice(k),
                   "epoch", json_object_get(newest, "epoch"), "load", load_json(&load), "nodes",

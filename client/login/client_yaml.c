@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/login/client_yaml.h"
 
+#include "common/hex.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,19 +11,16 @@ char *client_yaml_format(const struct cluster *c, const char *ca_file, const cha
     char *text = NULL;
     size_t n = 0;
     FILE *f = open_memstream(&text, &n);
+    char id[2 * CLUSTER_ID_LEN + 1];
     bool failed = false;
 
     if (f == NULL) {
         return NULL;
     }
-    failed |= fprintf(f, "cluster: \"") < 0;
-    for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
-        failed |= fprintf(f, "%02x", c->id[i]) < 0;
-    }
     failed |= fprintf(f,
-                      "\"\nname: \"%s\"\nca_file: %s\ncert_file: client.crt\n"
+                      "cluster: \"%s\"\nname: \"%s\"\nca_file: %s\ncert_file: client.crt\n"
                       "key_file: client.key\nmembers:\n",
-                      c->name, ca_file) < 0;
+                      hex_encode(c->id, CLUSTER_ID_LEN, id), c->name, ca_file) < 0;
     for (uint32_t i = 0; i < c->members_n; i++) {
         failed |= fprintf(f, "  - node: %u\n    address: \"%s\"\n    control_port: %u\n",
                           c->members[i].node, c->members[i].address,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/login/invite.h"
 
+#include "common/hex.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/https/cas_call.h"
 
@@ -23,10 +24,7 @@ const char *invite_pin_of(const char *pem, char to[static INVITE_PIN_LEN + 1])
     uint8_t hash[SHA256_LEN];
 
     sha256(&(struct bytes){(const uint8_t *)pem, strlen(pem)}, 1, hash);
-    for (size_t i = 0; i < INVITE_PIN_LEN / 2; i++) {
-        (void)snprintf(to + 2 * i, 3, "%02x", hash[i]);
-    }
-    return to;
+    return hex_encode(hash, INVITE_PIN_LEN / 2, to);
 }
 
 RESULT invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,

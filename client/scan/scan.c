@@ -4,6 +4,7 @@
 #include "client/scan/cursor.h"
 #include "client/status.h"
 #include "common/check.h"
+#include "os/clock.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -472,7 +473,7 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret,
         return AVO_USAGE;
     }
     until_ns =
-        timeout_ms < 0 ? UINT64_MAX : client_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000);
+        timeout_ms < 0 ? UINT64_MAX : clock_now_ns() + (uint64_t)timeout_ms * UINT64_C(1000000);
     if (s->view != NULL) {
         return scan_view_next(s, ret, until_ns);
     }

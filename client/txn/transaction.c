@@ -5,6 +5,7 @@
 #include "client/embed.h"
 #include "client/scan/scan.h"
 #include "client/status.h"
+#include "os/clock.h"
 #include "trusted/crypto/entropy.h"
 
 #include <stdio.h>
@@ -96,7 +97,7 @@ static enum avo_status need_txns(struct avo_client *c)
 static bool run_until(struct avo_client *c, bool (*is_done)(void *), void *arg, uint64_t until_ns)
 {
     for (;;) {
-        uint64_t now_ns = client_now_ns();
+        uint64_t now_ns = clock_now_ns();
         bool has_come;
 
         client_serve(c, now_ns);
@@ -122,7 +123,7 @@ void client_end_txns(struct avo_client *c)
     if (c->txns != NULL) {
         txns_abort_all(c->txns);
         txns_retire(c->txns);
-        (void)run_until(c, is_idle, c, client_now_ns() + CLOSE_MS * MS);
+        (void)run_until(c, is_idle, c, clock_now_ns() + CLOSE_MS * MS);
     }
 }
 
@@ -172,7 +173,7 @@ enum avo_status transaction_spoil(struct avo_txn *t, enum err why)
 {
     txn_spoil(t->life, why);
     if (!t->has_ended && txn_ticket(t->life) != 0 && txns_step_is_due(t->client->txns)) {
-        uint64_t now_ns = client_now_ns();
+        uint64_t now_ns = clock_now_ns();
 
         txns_step(t->client->txns, now_ns);
         client_transmit(t->client, now_ns);
@@ -191,7 +192,7 @@ static enum avo_status begin_life(struct avo_txn *t)
     struct avo_client *c = t->client;
     struct txn *former = t->life;
     const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former};
-    enum err err = txn_begin(c->txns, client_now_ns(), &o, &t->life);
+    enum err err = txn_begin(c->txns, clock_now_ns(), &o, &t->life);
 
     if (err != OK) {
         return explain_failure(c, err, 0);
@@ -440,7 +441,7 @@ AVO_API enum avo_status avo_txn_start_commit(struct avo_txn *t, uint64_t user)
     if (status != AVO_OK) {
         return status;
     }
-    if (txn_commit(t->life, client_now_ns(), user) != OK) {
+    if (txn_commit(t->life, clock_now_ns(), user) != OK) {
         return misuse(t, "a commit while gets of the transaction are in flight; nothing was done");
     }
     t->has_ended = t->is_committing = true;
@@ -495,7 +496,7 @@ AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_tx
                                     void *arg)
 {
     enum avo_status status = c == NULL ? AVO_USAGE : client_admit(c, c->options.connect_ms);
-    const uint64_t began_ns = client_now_ns();
+    const uint64_t began_ns = clock_now_ns();
     struct avo_txn *t = NULL;
 
     if (status != AVO_OK) {
@@ -506,7 +507,7 @@ AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_tx
     }
     for (status = avo_txn_begin(c, flags, &t); status == AVO_OK; status = avo_txn_restart(t)) {
         status = run_once(t, body, arg);
-        if (status != AVO_CONFLICT || client_now_ns() - began_ns >= c->options.timeout_ms * MS) {
+        if (status != AVO_CONFLICT || clock_now_ns() - began_ns >= c->options.timeout_ms * MS) {
             break;
         }
     }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-cas: the configuration and attestation service of one cluster. */
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "daemons/cas/cas_http.h"
 #include "daemons/enroll/private.h"
+#include "os/address.h"
 #include "os/begin.h"
 #include "os/log.h"
 #include "os/options.h"
@@ -14,11 +17,9 @@
 #include "trusted/crypto/kdf.h"
 #include "trusted/https/https.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -166,23 +167,20 @@ static enum err load_seal_key(const struct options *o, bool may_make, struct sec
 /* Does something answer where a member is to live? */
 static bool answers(const struct cluster_member *m)
 {
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(m->control_port)};
-    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(m->control_port)};
-    bool is_v6 = inet_pton(AF_INET6, m->address, &v6.sin6_addr) == 1;
-    const struct sockaddr *a = is_v6 ? (const struct sockaddr *)&v6 : (const struct sockaddr *)&v4;
+    struct address a;
     int fd, error = 1;
     socklen_t n = sizeof(error);
     struct pollfd p;
 
-    if (!is_v6 && inet_pton(AF_INET, m->address, &v4.sin_addr) != 1) {
+    if (!address_parse(m->address, m->control_port, &a)) {
         return false;
     }
-    fd = socket(a->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    fd = socket(a.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return false;
     }
     p = (struct pollfd){.fd = fd, .events = POLLOUT};
-    if (connect(fd, a, is_v6 ? sizeof(v6) : sizeof(v4)) == 0) {
+    if (connect(fd, &a.any, a.len) == 0) {
         error = 0;
     } else if (errno != EINPROGRESS || poll(&p, 1, PROBE_MS) != 1 ||
                getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &n) != 0) {
@@ -218,7 +216,7 @@ static enum err read_holders(const struct options *o, struct cas_founding *f, ch
     TRY(file_read(o->holders, FILE_PUBLIC, CAS_PACK_MAX, ret_pem, &n, why));
     f->holders_pem = *ret_pem;
     f->holders_needed = o->need == NULL        ? 1
-                        : strlen(o->need) == 1 ? (uint32_t)strtoul(o->need, NULL, 10)
+                        : strlen(o->need) == 1 ? (uint32_t)decimal_after(o->need, "")
                                                : 0;
     TRY(cas_pack_make(&(struct secret){{0}}, f->holders_pem, f->holders_needed, &pack, why));
     json_decref(pack);
@@ -324,9 +322,7 @@ static void measure_self(struct cas_self *self)
         return;
     }
     if (measure_fd(fd, hash, &why) == OK) {
-        for (size_t i = 0; i < sizeof(hash); i++) {
-            (void)snprintf(self->software + 2 * i, 3, "%02x", hash[i]);
-        }
+        (void)hex_encode(hash, sizeof(hash), self->software);
     }
     (void)close(fd);
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas/cas_conns.h"
 
+#include "os/address.h"
 #include "trusted/config/explain.h"
 
 #include <event2/bufferevent_ssl.h>
@@ -8,7 +9,6 @@
 #include <event2/listener.h>
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -146,28 +146,23 @@ void cas_conns_prolong(const SSL *tls)
 
 static struct evconnlistener *listen_at(struct event_base *base, const char *address, uint16_t port)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                                   .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
     struct evconnlistener *listener = NULL;
-    struct addrinfo *list = NULL;
+    struct address_list list;
     int on = 1;
-    char text[8];
 
-    (void)snprintf(text, sizeof(text), "%u", (unsigned)port);
-    if (getaddrinfo(address, text, &hints, &list) != 0) {
+    if (address_resolve(address, port, &list) != NULL) {
         errno = EADDRNOTAVAIL;
         return NULL;
     }
     /* The callback is NULL because evhttp installs its own. */
     listener = evconnlistener_new_bind(
         base, NULL, NULL, LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
-        BACKLOG, list->ai_addr, (int)list->ai_addrlen);
+        BACKLOG, &list.at[0].any, (int)list.at[0].len);
     if (listener !=
         NULL) { /* what is accepted inherits it: an answer follows the session tickets */
         (void)setsockopt(evconnlistener_get_fd(listener), IPPROTO_TCP, TCP_NODELAY, &on,
                          sizeof(on));
     }
-    freeaddrinfo(list);
     return listener;
 }
 

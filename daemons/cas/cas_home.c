@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas/cas_home.h"
 
+#include "common/hex.h"
 #include "daemons/enroll/prove.h"
 #include "os/log.h"
 #include "os/replace.h"
@@ -38,7 +39,10 @@ static enum err write_json(const struct cas_home *h, const char *suffix, json_t 
                            struct explain *why)
 {
     char path[PATH_MAX], *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
-    bool good =
+    bool good;
+
+    json_decref(json);
+    good =
         text != NULL && replace_file(AT_FDCWD, beside(h, suffix, path), 0600, text, strlen(text));
 
     if (!good) {
@@ -48,7 +52,6 @@ static enum err write_json(const struct cas_home *h, const char *suffix, json_t 
         wipe(text, strlen(text)); /* It may be the code of a recovery. */
     }
     free(text);
-    json_decref(json);
     return good ? OK : ERR_IO;
 }
 
@@ -76,9 +79,7 @@ RESULT cas_home_show_code(const struct cas_home *h,
 {
     char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
 
-    for (size_t i = 0; i < EVIDENCE_KEY_HASH_LEN; i++) {
-        (void)snprintf(hex + 2 * i, 3, "%02x", key_hash[i]);
-    }
+    (void)hex_encode(key_hash, EVIDENCE_KEY_HASH_LEN, hex);
     return write_json(h, ".recover", json_sprintf("%s-%s", hex, h->code.hex), why);
 }
 

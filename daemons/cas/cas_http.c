@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas/cas_http.h"
 
+#include "common/hex.h"
 #include "daemons/cas/ca_file.h"
 #include "daemons/cas/caretaker.h"
 #include "daemons/cas/cas_conns.h"
@@ -56,14 +57,6 @@ struct cas_http {
 static uint64_t now_s(void)
 {
     return (uint64_t)time(NULL);
-}
-
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
 /* ---- TLS ---- */
@@ -155,22 +148,10 @@ static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVID
 
 static bool read_nonce(const char *query, uint8_t ret[static EVIDENCE_NONCE_LEN])
 {
-    static const char digits[] = "0123456789abcdef", name[] = "nonce=";
+    const size_t n = strlen("nonce=");
 
-    if (strncmp(query, name, sizeof(name) - 1) != 0 ||
-        strlen(query) != sizeof(name) - 1 + (size_t)2 * EVIDENCE_NONCE_LEN) {
-        return false;
-    }
-    query += sizeof(name) - 1;
-    for (size_t i = 0; i < (size_t)2 * EVIDENCE_NONCE_LEN; i++) {
-        const char *at = strchr(digits, query[i]);
-
-        if (at == NULL) {
-            return false;
-        }
-        ret[i / 2] = (uint8_t)(ret[i / 2] << 4 | (at - digits));
-    }
-    return true;
+    return strncmp(query, "nonce=", n) == 0 &&
+           hex_decode(query + n, strlen(query + n), HEX_LOWER, ret, EVIDENCE_NONCE_LEN);
 }
 
 /* CAS-2: evidence of ourselves at one URL; fresh for whoever sends a nonce. */
@@ -196,11 +177,11 @@ static void on_evidence(struct cas_http *h, struct evhttp_request *r, const char
     } else if (!read_nonce(query, nonce)) {
         reply_error(r, 400, "MALFORMED", "permitted is nonce=, with 64 lower-case hex digits");
         return;
-    } else if (now_ms() < h->asked_at_ms + EVIDENCE_PAUSE_MS) {
+    } else if (clock_now_ms() < h->asked_at_ms + EVIDENCE_PAUSE_MS) {
         reply_error(r, 429, "BUSY", "evidence was asked for a moment ago; try again");
         return;
     } else {
-        h->asked_at_ms = now_ms();
+        h->asked_at_ms = clock_now_ms();
         body = make_evidence(h, nonce, &why);
     }
     if (body == NULL) {
@@ -303,7 +284,7 @@ static void on_answer(void *arg, void *pending, const struct cas_response *answe
 
 static struct cas_now now(void)
 {
-    return (struct cas_now){now_ms(), now_s()};
+    return (struct cas_now){clock_now_ms(), now_s()};
 }
 
 static void on_send(void *arg, unsigned lane, const char *address, char *body, uint32_t timeout_ms)
@@ -348,7 +329,7 @@ static void on_request(struct evhttp_request *r, void *arg)
         .body = {evbuffer_pullup(in, -1), n},
         .peer = tls == NULL ? NULL : SSL_get0_peer_certificate(tls),
         .now_s = now_s(),
-        .up_s = now_ms() / 1000 + 1,
+        .up_s = clock_now_ms() / 1000 + 1,
     };
     struct pending *p;
 
@@ -383,7 +364,7 @@ static bool on_metrics(void *arg, const struct metrics *m)
                                     .path = "/v1/health",
                                     .query = "",
                                     .now_s = now_s(),
-                                    .up_s = now_ms() / 1000 + 1};
+                                    .up_s = clock_now_ms() / 1000 + 1};
     struct cas_response answer = {0};
     bool is_led = h->group != NULL && cas_group_is_led(h->group);
 

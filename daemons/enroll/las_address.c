@@ -4,19 +4,15 @@
 #include "trusted/config/explain.h"
 #include "trusted/https/https.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 static enum err parse_path(const char *text, struct las_address *ret, struct explain *why)
 {
-    if (strlen(text) >= sizeof(ret->name.un.sun_path)) {
+    if (!address_of_path(text, &ret->name)) {
         explain(why, "%s: the path of a socket has at most %zu bytes", text,
-                sizeof(ret->name.un.sun_path) - 1);
+                sizeof(ret->name.local.sun_path) - 1);
         return ERR_USAGE;
     }
-    ret->name.un.sun_family = AF_UNIX;
-    memcpy(ret->name.un.sun_path, text, strlen(text) + 1);
-    ret->len = sizeof(ret->name.un);
     return OK;
 }
 
@@ -39,15 +35,7 @@ RESULT las_address_parse(const char *text, bool in_enclave, struct las_address *
                 text);
         return ERR_USAGE;
     }
-    if (inet_pton(AF_INET, at.host, &a.name.v4.sin_addr) == 1) {
-        a.name.v4.sin_family = AF_INET;
-        a.name.v4.sin_port = htons(at.port);
-        a.len = sizeof(a.name.v4);
-    } else if (inet_pton(AF_INET6, at.host, &a.name.v6.sin6_addr) == 1) {
-        a.name.v6.sin6_family = AF_INET6;
-        a.name.v6.sin6_port = htons(at.port);
-        a.len = sizeof(a.name.v6);
-    } else {
+    if (!address_parse(at.host, at.port, &a.name)) {
         explain(why, "%s: permitted is an IPv4 or IPv6 address with a port", text);
         return ERR_USAGE;
     }
@@ -57,6 +45,6 @@ RESULT las_address_parse(const char *text, bool in_enclave, struct las_address *
 
 int las_address_socket(const struct las_address *a, int flags)
 {
-    return socket(a->name.sa.sa_family,
+    return socket(a->name.any.sa_family,
                   (a->is_tcp ? SOCK_STREAM : SOCK_SEQPACKET) | SOCK_CLOEXEC | flags, 0);
 }

@@ -8,20 +8,11 @@
  * enclave only, and a local report needs nobody to say who sent it (LAS-5).
  */
 
+#include "os/address.h"
 #include "trusted/las/las_wire.h"
 
-#include <netinet/in.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-
 struct las_address {
-    union {
-        struct sockaddr sa;
-        struct sockaddr_un un;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } name;
-    socklen_t len;
+    struct address name;
     bool is_tcp;
 };
 

@@ -28,7 +28,7 @@ static enum err connect_to(const char *where, struct line *ret, struct explain *
     fd = las_address_socket(&a, 0);
     if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) == 0 &&
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) == 0 &&
-        connect(fd, &a.name.sa, a.len) == 0) {
+        connect(fd, &a.name.any, a.name.len) == 0) {
         *ret = (struct line){.fd = fd};
         return OK;
     }

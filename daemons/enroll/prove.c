@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/enroll/prove.h"
 
+#include "common/hex.h"
 #include "daemons/enroll/las_ask.h"
 #include "trusted/config/explain.h"
 
@@ -32,13 +33,7 @@ static enum err get_nonce(const struct prove_options *o, EVP_PKEY *key, X509 *ce
 
     TRY(prove_call(o, &ask, &answer, why));
     hex = json_string_value(json_object_get(answer, "nonce"));
-    good = hex != NULL && strlen(hex) == (size_t)2 * EVIDENCE_NONCE_LEN;
-    for (size_t i = 0; good && i < (size_t)2 * EVIDENCE_NONCE_LEN; i++) {
-        const char *at = strchr("0123456789abcdef", hex[i]);
-
-        good = at != NULL;
-        ret[i / 2] = (uint8_t)(ret[i / 2] << 4 | (good ? at - "0123456789abcdef" : 0));
-    }
+    good = hex != NULL && hex_decode(hex, strlen(hex), HEX_LOWER, ret, EVIDENCE_NONCE_LEN);
     json_decref(answer);
     if (!good) {
         explain(why, "the CAS gives no nonce");

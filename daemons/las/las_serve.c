@@ -342,7 +342,7 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
     TRY(las_address_parse(where, s->o.kind == ATTEST_SGX, &s->at, why));
     s->fd = las_address_socket(a, SOCK_NONBLOCK);
     if (s->fd >= 0 && !a->is_tcp) {
-        if (connect(s->fd, &a->name.sa, a->len) == 0) {
+        if (connect(s->fd, &a->name.any, a->name.len) == 0) {
             explain(why, "another LAS serves at %s", where);
             (void)close(s->fd);
             s->fd = -1;
@@ -354,7 +354,7 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
     if (s->fd < 0 ||
         setsockopt(s->fd, SOL_SOCKET, a->is_tcp ? SO_REUSEADDR : SO_PASSCRED, &one, sizeof(one)) !=
             0 ||
-        bind(s->fd, &a->name.sa, a->len) != 0 || listen(s->fd, BACKLOG) != 0) {
+        bind(s->fd, &a->name.any, a->name.len) != 0 || listen(s->fd, BACKLOG) != 0) {
         explain(why, "cannot listen at %s: %s", where, strerror(errno));
         return ERR_UNAVAILABLE;
     }

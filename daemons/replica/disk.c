@@ -2,6 +2,7 @@
 #include "daemons/replica/disk.h"
 
 #include "daemons/replica/disk_files.h"
+#include "os/clock.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
@@ -105,10 +106,7 @@ static void *keep_flushing(void *disk)
         struct timespec until;
 
         flush_all(d);
-        (void)clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_nsec += (long)d->flush_ms * 1000000;
-        until.tv_sec += until.tv_nsec / 1000000000;
-        until.tv_nsec %= 1000000000;
+        until = clock_timespec(clock_now_ns() + (uint64_t)d->flush_ms * 1000000);
         (void)pthread_cond_clockwait(&d->stopped, &d->lock, CLOCK_MONOTONIC, &until);
     }
     (void)pthread_mutex_unlock(&d->lock);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/join.h"
 
+#include "common/hex.h"
 #include "os/log.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
@@ -49,7 +50,7 @@ void join_read_state(const json_t *answer, uint64_t *ret_version,
     const char *mark = text_of(answer, "state_mark");
 
     *ret_version = (uint64_t)json_integer_value(json_object_get(answer, "state_version"));
-    if (strlen(mark) == JOIN_MARK_LEN && strspn(mark, "0123456789abcdef") == JOIN_MARK_LEN) {
+    if (strlen(mark) == JOIN_MARK_LEN && hex_span(mark, HEX_LOWER) == JOIN_MARK_LEN) {
         memcpy(ret_mark, mark, JOIN_MARK_LEN + 1);
     }
 }

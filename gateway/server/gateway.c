@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/gateway.h"
 
+#include "common/hex.h"
 #include "gateway/server/account.h"
 #include "gateway/server/connection.h"
 #include "gateway/server/listener.h"
@@ -31,22 +32,15 @@ static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
     uint8_t digest[SHA_DIGEST_LENGTH] = {0};
 
     (void)SHA1(text.p, text.n, digest);
-    for (size_t i = 0; i < sizeof(digest); i++) {
-        ret[2 * i] = "0123456789abcdef"[digest[i] >> 4];
-        ret[2 * i + 1] = "0123456789abcdef"[digest[i] & 15];
-    }
-    ret[2 * sizeof(digest)] = '\0';
+    (void)hex_encode(digest, sizeof(digest), ret);
 }
 
 void gateway_awake(struct gateway *g)
 {
-    struct timespec wall;
-
     if (!g->has_news) {
         g->has_news = true;
-        (void)clock_gettime(CLOCK_REALTIME, &wall);
-        g->engine.unix_us = wall.tv_sec * 1000000 + wall.tv_nsec / 1000;
-        g->engine.now_ms = clock_now_ns() / 1000000;
+        g->engine.unix_us = (int64_t)(clock_wall_ns() / 1000);
+        g->engine.now_ms = clock_now_ms();
     }
 }
 

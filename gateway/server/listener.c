@@ -1,27 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/listener.h"
 
+#include "common/decimal.h"
 #include "gateway/server/connection.h"
+#include "os/address.h"
 #include "os/log.h"
 #include "os/replace.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-enum { ACCEPTS_MAX = 32, KEEPALIVE_S = 120, TEXT_MAX = 128 };
-
-union address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-    struct sockaddr_un local;
-};
+enum { ACCEPTS_MAX = 32, KEEPALIVE_S = 120 };
 
 struct listener {
     LIST_ENTRY(listener) link;
@@ -29,7 +22,7 @@ struct listener {
     struct event *event;
     int fd;
     bool is_tls, owns_path;
-    union address address;
+    struct address address;
 };
 
 static const char *behind(const char *text, const char *prefix)
@@ -44,63 +37,29 @@ bool listener_is_tls(const char *text)
 
 /* ---- addresses ---- */
 
-static bool read_u16(const char *text, uint16_t *ret)
-{
-    char *end;
-    unsigned long value = strtoul(text, &end, 10);
-
-    *ret = (uint16_t)value;
-    return text[0] >= '0' && text[0] <= '9' && *end == '\0' && value <= UINT16_MAX;
-}
-
-static bool read_address(const char *text, union address *ret)
+static bool read_address(const char *text, struct address *ret)
 {
     const char *path = behind(text, "unix:"), *colon = strrchr(text, ':');
-    int n = colon == NULL ? 0 : (int)(colon - text);
-    char host[TEXT_MAX];
-    uint16_t port;
+    char host[ADDRESS_IP_TEXT];
+    uint64_t port = 0;
 
     if (path != NULL) {
-        ret->local.sun_family = AF_UNIX;
-        n = snprintf(ret->local.sun_path, sizeof(ret->local.sun_path), "%s", path);
-        return n > 0 && (size_t)n < sizeof(ret->local.sun_path);
+        return path[0] != '\0' && address_of_path(path, ret);
     }
-    if (!read_u16(colon == NULL ? text : colon + 1, &port)) {
+    if (!decimal_parse(colon == NULL ? text : colon + 1, UINT16_MAX, &port)) {
         return false;
     }
-    if (n > 2 && text[0] == '[' && text[n - 1] == ']') {
-        (void)snprintf(host, sizeof(host), "%.*s", n - 2, text + 1);
-        ret->v6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(port)};
-        return inet_pton(AF_INET6, host, &ret->v6.sin6_addr) == 1;
+    if (colon == NULL || behind(text, "localhost") == colon) {
+        return address_parse("127.0.0.1", (uint16_t)port, ret);
     }
-    (void)snprintf(host, sizeof(host), "%.*s", n, text);
-    ret->v4 = (struct sockaddr_in){
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    return colon == NULL || strcmp(host, "localhost") == 0 ||
-           inet_pton(AF_INET, host, &ret->v4.sin_addr) == 1;
+    return address_split(text, host, sizeof(host), &(uint16_t){0}) &&
+           address_parse(host, (uint16_t)port, ret) &&
+           (ret->any.sa_family == AF_INET6) == (text[0] == '[');
 }
 
-static const char *address_text(const union address *a, char to[static TEXT_MAX])
+static bool is_local(const struct address *a)
 {
-    char host[INET6_ADDRSTRLEN] = "";
-
-    if (a->any.sa_family == AF_INET) {
-        (void)inet_ntop(AF_INET, &a->v4.sin_addr, host, sizeof(host));
-        (void)snprintf(to, TEXT_MAX, "%s:%u", host, ntohs(a->v4.sin_port));
-    } else if (a->any.sa_family == AF_INET6) {
-        (void)inet_ntop(AF_INET6, &a->v6.sin6_addr, host, sizeof(host));
-        (void)snprintf(to, TEXT_MAX, "[%s]:%u", host, ntohs(a->v6.sin6_port));
-    } else {
-        (void)snprintf(to, TEXT_MAX, "unix:%.107s", a->local.sun_path);
-    }
-    return to;
-}
-
-static bool is_local(const union address *a)
-{
-    return a->any.sa_family == AF_UNIX ||
-           (a->any.sa_family == AF_INET && ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET) ||
-           (a->any.sa_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr));
+    return a->any.sa_family == AF_UNIX || address_is_loopback(a);
 }
 
 /* ---- accepting ---- */
@@ -110,13 +69,13 @@ static void set_option(int fd, int level, int name, int value)
     (void)setsockopt(fd, level, name, &value, sizeof(value));
 }
 
-static void admit(struct listener *l, int fd, const union address *from)
+static void admit(struct listener *l, int fd, const struct address *from)
 {
     static const char full[] = "-ERR max number of clients reached\r\n";
     struct gateway *g = l->gateway;
-    char room[TEXT_MAX];
+    char room[ADDRESS_TEXT];
     /* The peer of a Unix socket chooses its own name, which therefore stays out of logs. */
-    const char *peer = from->any.sa_family == AF_UNIX ? "unix:0" : address_text(from, room);
+    const char *peer = from->any.sa_family == AF_UNIX ? "unix:0" : address_format(from, room);
 
     if (g->engine.counters.connections < g->options.connections_max) {
         set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -140,9 +99,9 @@ static void on_connect(evutil_socket_t listening, short what, void *arg)
     (void)what;
     gateway_awake(l->gateway);
     for (int i = 0; i < ACCEPTS_MAX; i++) {
-        union address from = {0};
-        int fd =
-            accept4(listening, &from.any, &(socklen_t){sizeof(from)}, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        struct address from = {0};
+        int fd = accept4(listening, &from.any, &(socklen_t){sizeof(from.local)},
+                         SOCK_NONBLOCK | SOCK_CLOEXEC);
 
         if (fd < 0) {
             if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS) {
@@ -157,7 +116,7 @@ static void on_connect(evutil_socket_t listening, short what, void *arg)
 /* ---- opening and closing ---- */
 
 /* A gateway that was killed leaves its socket file behind. */
-static void remove_if_stale(const union address *a)
+static void remove_if_stale(const struct address *a)
 {
     int probe = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     struct stat st;
@@ -185,8 +144,7 @@ static bool bind_address(struct listener *l)
     }
     set_option(l->fd, SOL_SOCKET, SO_REUSEADDR, 1);
     set_option(l->fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
-    if (bind(l->fd, &l->address.any, is_path ? sizeof(l->address.local) : sizeof(l->address.v6)) !=
-        0) {
+    if (bind(l->fd, &l->address.any, l->address.len) != 0) {
         return false;
     }
     l->owns_path = is_path;
@@ -194,21 +152,16 @@ static bool bind_address(struct listener *l)
     return !is_path || chmod(l->address.local.sun_path, 0666) == 0;
 }
 
-static bool learn_address(struct listener *l)
-{
-    return getsockname(l->fd, &l->address.any, &(socklen_t){sizeof(l->address)}) == 0;
-}
-
 static bool read_place(struct listener *l, const char *place)
 {
     const char *inherited = behind(place, "fd:");
-    uint16_t fd;
+    uint64_t fd = 0;
 
     if (inherited == NULL) {
         return read_address(place, &l->address);
     }
-    l->fd = read_u16(inherited, &fd) ? fd : -1;
-    l->fd = learn_address(l) ? l->fd : -1;
+    l->fd = decimal_parse(inherited, UINT16_MAX, &fd) ? (int)fd : -1;
+    l->fd = address_of_socket(l->fd, &l->address) ? l->fd : -1;
     return l->fd >= 0;
 }
 
@@ -238,8 +191,8 @@ RESULT listener_open(struct gateway *g, const char *text, struct explain *why)
                 text);
         return ERR_USAGE;
     }
-    if ((l->fd < 0 && !bind_address(l)) || listen(l->fd, SOMAXCONN) != 0 || !learn_address(l) ||
-        evutil_make_socket_nonblocking(l->fd) != 0 ||
+    if ((l->fd < 0 && !bind_address(l)) || listen(l->fd, SOMAXCONN) != 0 ||
+        !address_of_socket(l->fd, &l->address) || evutil_make_socket_nonblocking(l->fd) != 0 ||
         (l->event = event_new(g->base, l->fd, EV_READ | EV_PERSIST, on_connect, l)) == NULL) {
         explain(why, "cannot listen at %s: %s; choose another with --listen", text,
                 strerror(errno));
@@ -250,7 +203,7 @@ RESULT listener_open(struct gateway *g, const char *text, struct explain *why)
 
 RESULT listeners_announce(struct gateway *g, struct explain *why)
 {
-    char lines[GATEWAY_LISTENERS_MAX * (TEXT_MAX + 8)] = "", room[TEXT_MAX];
+    char lines[GATEWAY_LISTENERS_MAX * (ADDRESS_TEXT + 8)] = "", room[ADDRESS_TEXT];
     const char *path = g->options.address_file;
     const struct listener *l;
 
@@ -259,7 +212,7 @@ RESULT listeners_announce(struct gateway *g, struct explain *why)
         const char *scheme = l->is_tls ? "tls:" : "";
         size_t n = strlen(lines);
 
-        node_log("info", "listening at %s%s", scheme, address_text(&l->address, room));
+        node_log("info", "listening at %s%s", scheme, address_format(&l->address, room));
         (void)snprintf(lines + n, sizeof(lines) - n, "%s%s\n", scheme, room);
     }
     if (path != NULL &&

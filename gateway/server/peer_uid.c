@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/peer_uid.h"
 
+#include "os/address.h"
+
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
@@ -9,13 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-union address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-};
-
-static void describe(const union address *a, uint32_t ret_address[static 4], uint16_t *ret_port)
+static void describe(const struct address *a, uint32_t ret_address[static 4], uint16_t *ret_port)
 {
     if (a->any.sa_family == AF_INET) {
         memcpy(ret_address, &a->v4.sin_addr, sizeof(a->v4.sin_addr));
@@ -27,7 +23,7 @@ static void describe(const union address *a, uint32_t ret_address[static 4], uin
 }
 
 /* Asks sock_diag(7) for the socket whose two ends are ours, exchanged. */
-static bool tcp_peer_uid(const union address *here, const union address *there, uint32_t *ret)
+static bool tcp_peer_uid(const struct address *here, const struct address *there, uint32_t *ret)
 {
     struct {
         struct nlmsghdr head;
@@ -65,10 +61,10 @@ static bool tcp_peer_uid(const union address *here, const union address *there, 
 
 bool peer_uid(int fd, uint32_t *ret)
 {
-    union address here = {0}, there = {0};
+    struct address here = {0}, there = {0};
     struct ucred peer;
 
-    if (getsockname(fd, &here.any, &(socklen_t){sizeof(here)}) != 0) {
+    if (!address_of_socket(fd, &here)) {
         return false;
     }
     if (here.any.sa_family == AF_UNIX) {

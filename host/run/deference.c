@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/deference.h"
 
+#include "common/decimal.h"
+
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
@@ -10,14 +12,8 @@
 /* Goes past blanks and a number. */
 static bool take(const char **at, uint64_t *ret)
 {
-    char *end;
-
-    *ret = strtoull(*at, &end, 10);
-    if (end == *at) {
-        return false;
-    }
-    *at = end;
-    return true;
+    *at = decimal_prefix(*at + strspn(*at, " "), UINT64_MAX, ret);
+    return *at != NULL;
 }
 
 /* proc(5): time on a core, time spent waiting for one, and turns taken. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/net/http_get.h"
 
+#include "os/address.h"
+
 #include <event2/event.h>
 #include <event2/listener.h>
 #include <openssl/err.h>
@@ -40,13 +42,12 @@ struct http_get {
 /* A web page can point its own DNS name at loopback, but the browser then sends that name. */
 static bool names_loopback(const char *host)
 {
-    struct in_addr address;
+    struct address a;
     char name[INET_ADDRSTRLEN + 1];
 
     (void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(host, ":"), host);
     return strncmp(host, "[::1]", 5) == 0 || strcasecmp(name, "localhost") == 0 ||
-           (inet_pton(AF_INET, name, &address) == 1 &&
-            ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET);
+           (address_parse(name, 0, &a) && address_is_loopback(&a));
 }
 
 static void take_header(const char *line, const char *name, const char **ret)

@@ -2,6 +2,7 @@
 #include "os/net/metrics_port.h"
 
 #include "common/limits.h"
+#include "os/address.h"
 #include "os/log.h"
 #include "os/net/http_get.h"
 
@@ -24,12 +25,6 @@ struct metrics_port {
     metrics_collect *collect;
     void *arg;
     time_t started_s;
-};
-
-union address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
 };
 
 static void print_process(const struct metrics_port *p, const struct metrics *m)
@@ -114,29 +109,23 @@ static bool open_tls(struct metrics_port *p, char *folder)
 /* ---- the socket ---- */
 
 /* PORT or ADDRESS:PORT */
-static bool parse_address(const char *text, union address *ret)
+static bool parse_address(const char *text, struct address *ret)
 {
     const char *colon = strrchr(text, ':'), *port = colon == NULL ? text : colon + 1;
     char whole[96];
 
     (void)snprintf(whole, sizeof(whole), "%s%s", colon == NULL ? "127.0.0.1:" : "", text);
     return strlen(port) <= 5 && port[strspn(port, "0123456789")] == '\0' &&
-           evutil_parse_sockaddr_port(whole, &ret->any, &(int){sizeof(*ret)}) == 0 &&
+           evutil_parse_sockaddr_port(whole, &ret->any, &(int){sizeof(ret->v6)}) == 0 &&
            ret->v4.sin_port != 0 &&
            ntohs(ret->v4.sin_port) <= UINT16_MAX - METRICS_NODE - CLUSTER_MAX;
 }
 
-static bool is_loopback(const union address *a)
-{
-    return a->any.sa_family == AF_INET ? ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
-                                       : IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr);
-}
-
 /* Several nodes may share a machine: each takes the first port that is free. */
-static bool open_socket(struct metrics_port *p, struct event_base *base, union address *a,
+static bool open_socket(struct metrics_port *p, struct event_base *base, struct address *a,
                         enum metrics_daemon daemon)
 {
-    const struct http_get_options o = {&a->any, sizeof(*a), p->tls, on_request, p};
+    const struct http_get_options o = {&a->any, sizeof(a->v6), p->tls, on_request, p};
     unsigned first = ntohs(a->v4.sin_port) + (unsigned)daemon;
 
     for (unsigned i = 0; i < (daemon == METRICS_NODE ? CLUSTER_MAX : 1); i++) {
@@ -158,7 +147,7 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
     const char *text = getenv("AVOCADO_METRICS");
     char *folder = getenv("AVOCADO_METRICS_TLS");
     bool has_tls = folder != NULL && folder[0] != '\0';
-    union address a = {.v6 = {0}};
+    struct address a = {.v6 = {0}};
     struct metrics_port *p;
 
     if (text == NULL || text[0] == '\0') {
@@ -171,7 +160,7 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
             text);
         return NULL;
     }
-    if (!has_tls && !is_loopback(&a)) {
+    if (!has_tls && !address_is_loopback(&a)) {
         node_log("error",
                  "no metrics: %s is not on loopback, and needs AVOCADO_METRICS_TLS, a "
                  "folder with tls.crt, tls.key and ca.crt",

@@ -2,6 +2,7 @@
 #include "os/net/probe.h"
 
 #include "common/limits.h"
+#include "os/address.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -25,31 +26,28 @@ static struct {
 
 static int open_bound(const char *address, uint16_t port, int type)
 {
-    const struct addrinfo hints = {.ai_socktype = type, .ai_flags = AI_NUMERICSERV};
     const int on = 1;
-    struct addrinfo *a = NULL;
-    char service[16];
+    struct address_list list;
+    const struct address *a = &list.at[0];
     int fd, error = 0;
 
-    (void)snprintf(service, sizeof(service), "%u", port);
-    if (getaddrinfo(address, service, &hints, &a) != 0) {
+    if (address_resolve(address, port, &list) != NULL) {
         errno = EADDRNOTAVAIL;
         return -1;
     }
-    fd = socket(a->ai_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    fd = socket(a->any.sa_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd >= 0 && type == SOCK_STREAM) {
         /* Connections of a former process may linger; accepted ones inherit the keep-alive. */
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
         (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
     }
-    if (fd < 0 || bind(fd, a->ai_addr, a->ai_addrlen) != 0 ||
+    if (fd < 0 || bind(fd, &a->any, a->len) != 0 ||
         (type == SOCK_STREAM && listen(fd, BACKLOG) != 0)) {
         error = errno;
     }
     if (fd >= 0 && error != 0) {
         (void)close(fd);
     }
-    freeaddrinfo(a);
     errno = error;
     return error == 0 ? fd : -1;
 }

@@ -2,6 +2,7 @@
 #include "trusted/access/access.h"
 
 #include "common/check.h"
+#include "common/hex.h"
 
 _Static_assert((int)ACCESS_PREFIXES_MAX <= (int)UINT8_MAX, "the length of a prefix is a byte");
 
@@ -39,14 +40,6 @@ static bool is_plain(char c)
            (c != '\0' && strchr("._~-/", c) != NULL);
 }
 
-static int digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 /* The next byte of a prefix; -1: none that is spelled as it must be. */
 static int take_byte(const char **text)
 {
@@ -57,8 +50,8 @@ static int take_byte(const char **text)
         *text = p + 1;
         return (uint8_t)*p;
     }
-    high = *p == '%' ? digit(p[1]) : -1;
-    low = high < 0 ? -1 : digit(p[2]);
+    high = *p == '%' ? hex_digit(p[1], HEX_UPPER) : -1;
+    low = high < 0 ? -1 : hex_digit(p[2], HEX_UPPER);
     if (low < 0 || is_plain((char)(high << 4 | low))) {
         return -1;
     }

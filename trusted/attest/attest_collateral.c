@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_collateral.h"
 
+#include "common/hex.h"
+
 #include <stdio.h>
 
 enum { SIGNATURE_LEN = 64, SIGNATURE_HEX_LEN = 2 * SIGNATURE_LEN, TCB_INFO_TDX_VERSION_MIN = 3 };
@@ -27,7 +29,8 @@ bool attest_json_hex(const json_t *object, const char *key, struct mbytes to)
 {
     const json_t *j = json_object_get(object, key);
 
-    return json_is_string(j) && attest_unhex(json_string_value(j), json_string_length(j), to) == OK;
+    return json_is_string(j) &&
+           hex_decode(json_string_value(j), json_string_length(j), HEX_ANY, to.p, to.n);
 }
 
 static bool take(struct bytes *rest, const char *text)
@@ -73,8 +76,7 @@ static bool cut(const struct ask *a, struct bytes *ret_object, uint8_t sig[stati
     *ret_object = (struct bytes){rest.p, rest.n - tail_n};
     tail = (struct bytes){rest.p + ret_object->n, tail_n};
     if (!take(&tail, tail_head) || !is_one_case(tail.p, SIGNATURE_HEX_LEN) ||
-        attest_unhex((const char *)tail.p, SIGNATURE_HEX_LEN,
-                     (struct mbytes){sig, SIGNATURE_LEN}) != OK) {
+        !hex_decode((const char *)tail.p, SIGNATURE_HEX_LEN, HEX_ANY, sig, SIGNATURE_LEN)) {
         return false;
     }
     tail = (struct bytes){tail.p + SIGNATURE_HEX_LEN, tail.n - SIGNATURE_HEX_LEN};

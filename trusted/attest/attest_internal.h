@@ -26,7 +26,5 @@ struct bytes attest_field_get(const struct attest_verdict *v, const char *name);
 
 /* Lower-case hex, cut off with ".." where `to` ends. */
 const char *attest_hex(struct bytes b, char *to, size_t room);
-/* Exactly `to.n` bytes of hex, any case. MALFORMED */
-RESULT attest_unhex(const char *text, size_t n, struct mbytes to);
 
 #endif

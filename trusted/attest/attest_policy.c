@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_policy.h"
 
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "trusted/attest/attest_internal.h"
 #include "trusted/attest/attest_policy_schema.h"
 
@@ -64,9 +66,7 @@ static bool read_age(const char *text, uint64_t *ret)
     if (n == 0 || n > 6 || text[n] == '\0' || text[n + 1] != '\0') {
         return false;
     }
-    for (size_t i = 0; i < n; i++) {
-        v = v * 10 + (uint64_t)(text[i] - '0');
-    }
+    (void)decimal_prefix(text, UINT64_MAX, &v);
     switch (text[n]) {
     case 'd':
         v *= 86400;
@@ -86,16 +86,13 @@ static bool read_age(const char *text, uint64_t *ret)
 static enum err get_mask(const struct judge *j, const char *key, const char *text, uint64_t *ret)
 {
     size_t n = text == NULL ? 0 : strlen(text);
-    char *end = NULL;
 
     if (text == NULL) {
         return OK;
     }
-    if (n < 3 || n > 18 || strncmp(text, "0x", 2) != 0 ||
-        strspn(text + 2, "0123456789abcdefABCDEF") != n - 2) {
+    if (strncmp(text, "0x", 2) != 0 || !hex_number(text + 2, n - 2, ret)) {
         return refuse(j, key, text, "a mask in hex, as 0x40000");
     }
-    *ret = strtoull(text, &end, 16);
     return OK;
 }
 
@@ -258,8 +255,7 @@ static enum err get_register(const struct judge *j, size_t at, const struct atte
         if (r->is_text && n > 0 && n <= ATTEST_DIGEST_MAX) {
             memcpy(r->allowed[i].b, list->v[i], n);
             r->allowed[i].n = (uint8_t)n;
-        } else if (!r->is_text &&
-                   attest_unhex(list->v[i], n, (struct mbytes){r->allowed[i].b, key.n}) == OK) {
+        } else if (!r->is_text && hex_decode(list->v[i], n, HEX_ANY, r->allowed[i].b, key.n)) {
             r->allowed[i].n = key.n;
         } else {
             return refuse(j, key.name, list->v[i], permitted);
@@ -370,8 +366,8 @@ static enum err get_section(const struct judge *j, const struct attest_raw_secti
     TRY(get_tcb_rules(j, raw, &to->tcb));
     if (raw->report_data != NULL) {
         to->has_report_data = true;
-        if (attest_unhex(raw->report_data, strlen(raw->report_data),
-                         (struct mbytes){to->report_data, sizeof(to->report_data)}) != OK) {
+        if (!hex_decode(raw->report_data, strlen(raw->report_data), HEX_ANY, to->report_data,
+                        sizeof(to->report_data))) {
             return refuse(j, "report_data", raw->report_data, "128 hex digits");
         }
     }

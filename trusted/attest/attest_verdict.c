@@ -2,6 +2,7 @@
 #include "trusted/attest/attest_internal.h"
 
 #include "common/check.h"
+#include "common/hex.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -194,7 +195,6 @@ const char *attest_time_format(uint64_t s, char to[static 32])
 
 const char *attest_hex(struct bytes b, char *to, size_t room)
 {
-    static const char digit[] = "0123456789abcdef";
     size_t at = 0;
 
     CHECK(room >= 3);
@@ -206,36 +206,9 @@ const char *attest_hex(struct bytes b, char *to, size_t room)
             to[at++] = '.';
             break;
         }
-        to[at++] = digit[b.p[i] >> 4];
-        to[at++] = digit[b.p[i] & 15];
+        (void)hex_encode(&b.p[i], 1, to + at);
+        at += 2;
     }
     to[at] = '\0';
     return to;
-}
-
-static int nibble(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    if (c >= 'a' && c <= 'f') {
-        return c - 'a' + 10;
-    }
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
-RESULT attest_unhex(const char *text, size_t n, struct mbytes to)
-{
-    if (n != 2 * to.n) {
-        return ERR_MALFORMED;
-    }
-    for (size_t i = 0; i < n; i++) {
-        if (nibble(text[i]) < 0) {
-            return ERR_MALFORMED;
-        }
-    }
-    for (size_t i = 0; i < to.n; i++) {
-        to.p[i] = (uint8_t)((unsigned)nibble(text[2 * i]) << 4 | (unsigned)nibble(text[2 * i + 1]));
-    }
-    return OK;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/collateral/collateral_fetch.h"
 
+#include "common/hex.h"
 #include "trusted/attest/attest_snp_certs.h"
 #include "trusted/evidence/evidence_internal.h"
 
@@ -173,8 +174,7 @@ static enum err keep_list(struct download *d, const char *name)
     while (digits > 0 && isspace(list.p[digits - 1])) {
         digits--;
     }
-    if (plain != NULL &&
-        attest_unhex((const char *)list.p, digits, (struct mbytes){plain, digits / 2}) == OK) {
+    if (plain != NULL && hex_decode((const char *)list.p, digits, HEX_ANY, plain, digits / 2)) {
         list = (struct bytes){plain, digits / 2};
     }
     err = keep_der_or_pem(d, name, list);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/collateral/collateral_keeper.h"
 
+#include "os/clock.h"
+
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
@@ -199,7 +201,7 @@ static void *run(void *arg)
 
     while (!atomic_load(&k->stop)) {
         make_round(k);
-        (void)clock_gettime(CLOCK_MONOTONIC, &until);
+        until = clock_timespec(clock_now_ns());
         until.tv_sec += ROUND_S;
         (void)pthread_mutex_lock(&k->lock);
         if (!k->is_woken) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/collateral/collateral_set.h"
 
+#include "common/hex.h"
 #include "os/replace.h"
 #include "trusted/evidence/evidence_internal.h"
 
@@ -14,8 +15,6 @@
 #include <unistd.h>
 
 enum { FMSPC_DIGITS = 12, CHIP_DIGITS = 128, TCB_DIGITS = 16, CHIP_REQUESTS_MAX = 64 };
-
-static const char hex_digits[] = "0123456789abcdef";
 
 struct collateral_set collateral_set_of_product(enum attest_product product, bool is_vlek)
 {
@@ -31,8 +30,8 @@ struct collateral_set collateral_set_of_product(enum attest_product product, boo
 
 static void parse_amd(const char *id, struct collateral_set *s)
 {
-    if (strspn(id, hex_digits) == CHIP_DIGITS && id[CHIP_DIGITS] == '-' &&
-        strspn(id + CHIP_DIGITS + 1, hex_digits) == TCB_DIGITS &&
+    if (hex_span(id, HEX_LOWER) == CHIP_DIGITS && id[CHIP_DIGITS] == '-' &&
+        hex_span(id + CHIP_DIGITS + 1, HEX_LOWER) == TCB_DIGITS &&
         id[CHIP_DIGITS + 1 + TCB_DIGITS] == '\0') {
         s->scope = COLLATERAL_CHIP;
     }
@@ -48,7 +47,7 @@ static void parse_amd(const char *id, struct collateral_set *s)
 
 static void parse_intel(const char *id, struct collateral_set *s)
 {
-    if (strspn(id, hex_digits) != FMSPC_DIGITS) {
+    if (hex_span(id, HEX_LOWER) != FMSPC_DIGITS) {
         return;
     }
     memcpy(s->fmspc, id, FMSPC_DIGITS);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/config/cluster.h"
 
+#include "common/hex.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
@@ -214,9 +215,7 @@ char *cluster_format(const struct cluster *c)
     if (f == NULL) {
         return NULL;
     }
-    for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
-        (void)snprintf(hex + 2 * i, 3, "%02x", c->id[i]);
-    }
+    (void)hex_encode(c->id, CLUSTER_ID_LEN, hex);
     failed |=
         fprintf(f,
                 "version: 1\ncluster: \"%s\"\nname: \"%s\"\nepoch: %llu\n"

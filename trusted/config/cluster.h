@@ -88,6 +88,8 @@ char *cluster_format(const struct cluster *c);
 RESULT cluster_check(struct bytes text, struct bytes sig, struct bytes ca_pem, struct cluster *ret,
                      struct explain *why);
 
+/* The bytes of an IP literal, as in struct abi_addr. Returns its family, 4 or 6; 0: it is none. */
+uint8_t cluster_ip(const char *text, uint8_t ret[static 16]);
 /* An IPv4 or IPv6 literal of one host in its one spelling. MALFORMED */
 RESULT cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1]);
 

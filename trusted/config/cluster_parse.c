@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/decimal.h"
 #include "trusted/config/cluster.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
@@ -73,29 +74,24 @@ static const cyaml_schema_value_t cluster_schema = {
     CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct raw, cluster_fields),
 };
 
-struct place {
-    int family;
-    uint8_t ip[16];
-};
-
-static bool read_address(const char *text, struct place *ret)
+uint8_t cluster_ip(const char *text, uint8_t ret[static 16])
 {
-    static const uint8_t zero[16];
-    struct place a = {.family = strchr(text, ':') == NULL ? AF_INET : AF_INET6};
+    bool is_v6 = strchr(text, ':') != NULL;
 
-    if (strlen(text) > HOST_MAX_LEN || inet_pton(a.family, text, a.ip) != 1 ||
-        memcmp(a.ip, zero, sizeof(zero)) == 0) {
-        return false;
+    memset(ret, 0, 16);
+    if (strlen(text) > HOST_MAX_LEN || inet_pton(is_v6 ? AF_INET6 : AF_INET, text, ret) != 1) {
+        return 0;
     }
-    *ret = a;
-    return true;
+    return is_v6 ? 6 : 4;
 }
 
 RESULT cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1])
 {
-    struct place a = {0};
+    static const uint8_t zero[16];
+    uint8_t ip[16], family = cluster_ip(text, ip);
 
-    return read_address(text, &a) && inet_ntop(a.family, a.ip, ret, HOST_MAX_LEN + 1) != NULL
+    return family != 0 && memcmp(ip, zero, sizeof(zero)) != 0 &&
+                   inet_ntop(family == 4 ? AF_INET : AF_INET6, ip, ret, HOST_MAX_LEN + 1) != NULL
                ? OK
                : ERR_MALFORMED;
 }
@@ -206,15 +202,15 @@ static enum err get_nodes(const struct schema *s, const struct cluster *c, const
                           const char *text, uint32_t *ret)
 {
     const char *at = text == NULL ? "" : text;
-    unsigned long before = 0;
+    uint64_t before = 0;
     uint32_t set = 0;
 
     while (*at != 0) {
-        char *end = NULL;
-        unsigned long node = *at >= '1' && *at <= '9' ? strtoul(at, &end, 10) : 0;
+        uint64_t node = 0;
+        const char *end = *at == '0' ? NULL : decimal_prefix(at, UINT32_MAX, &node);
         uint32_t place = place_of(c, node);
 
-        if (node <= before || place == c->members_n ||
+        if (end == NULL || node <= before || place == c->members_n ||
             (*end != 0 && (*end != ' ' || end[1] == 0))) {
             return schema_refuse(s, key, text,
                                  "numbers of members' nodes, ascending, with one space between");

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/config/schema.h"
 
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
@@ -35,10 +37,9 @@ __attribute__((format(printf, 3, 0))) static void on_log(cyaml_log_t level, void
         return;
     }
     if (c->line == 0) {
-        const char *at = strstr(text, "(line: ");
         const char *field = strchr(text, '\'');
 
-        c->line = at == NULL ? 0 : (unsigned)strtoul(at + strlen("(line: "), NULL, 10);
+        c->line = (unsigned)decimal_after(text, "(line: ");
         if (field != NULL) {
             (void)snprintf(c->field, sizeof(c->field), "%.*s", (int)strcspn(field + 1, "'"),
                            field + 1);
@@ -144,17 +145,11 @@ RESULT schema_refuse(const struct schema *s, const char *key, const char *found,
 static bool read_number(const char *text, bool is_size, uint64_t *ret)
 {
     static const char *const units[] = {"KiB", "MiB", "GiB"};
-    const char *p = text;
     uint64_t v = 0;
+    const char *p = decimal_prefix(text, UINT64_MAX, &v);
 
-    if (*p < '0' || *p > '9' || (*p == '0' && p[1] >= '0' && p[1] <= '9')) {
+    if (p == NULL || (text[0] == '0' && p != text + 1)) {
         return false;
-    }
-    for (; *p >= '0' && *p <= '9'; p++) {
-        if (__builtin_mul_overflow(v, UINT64_C(10), &v) ||
-            __builtin_add_overflow(v, (uint64_t)(*p - '0'), &v)) {
-            return false;
-        }
     }
     for (unsigned i = 0; is_size && i < sizeof(units) / sizeof(units[0]); i++) {
         if (strcmp(p, units[i]) == 0) {
@@ -193,27 +188,13 @@ RESULT schema_get_u32(const struct schema *s, const struct schema_number *n, uin
     return OK;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 RESULT schema_get_id(const struct schema *s, const char *text, uint8_t ret[CLUSTER_ID_LEN])
 {
     static const uint8_t zero[CLUSTER_ID_LEN];
     uint8_t id[CLUSTER_ID_LEN] = {0};
-    bool good = strlen(text) == (size_t)2 * CLUSTER_ID_LEN;
 
-    for (size_t i = 0; good && i < CLUSTER_ID_LEN; i++) {
-        int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
-
-        good = high >= 0 && low >= 0;
-        id[i] = (uint8_t)((unsigned)high << 4 | (unsigned)low);
-    }
-    if (!good || memcmp(id, zero, sizeof(zero)) == 0) {
+    if (!hex_decode(text, strlen(text), HEX_LOWER, id, sizeof(id)) ||
+        memcmp(id, zero, sizeof(zero)) == 0) {
         return schema_refuse(s, "cluster", text, "32 lower-case hex digits, not all zero");
     }
     memcpy(ret, id, sizeof(id));

@@ -4,7 +4,6 @@
 #include "common/check.h"
 #include "trusted/config/explain.h"
 
-#include <arpa/inet.h>
 #include <stdlib.h>
 
 /* After a change members look for each other at once: they arrive within milliseconds. */
@@ -12,13 +11,9 @@ static const uint64_t CHANGE_REDIAL_NS = UINT64_C(2000000);
 
 static bool read_address(const char *text, struct abi_addr *ret)
 {
-    struct abi_addr a = {.family = strchr(text, ':') == NULL ? 4 : 6};
-
-    if (inet_pton(a.family == 4 ? AF_INET : AF_INET6, text, a.ip) != 1) {
-        return false;
-    }
-    *ret = a;
-    return true;
+    *ret = (struct abi_addr){0};
+    ret->family = cluster_ip(text, ret->ip);
+    return ret->family != 0;
 }
 
 void control_keep_config(struct control *c, struct bytes text, struct bytes sig)

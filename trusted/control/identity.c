@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/control/identity.h"
 
+#include "common/decimal.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/control/alpn.h"
@@ -374,7 +375,7 @@ bool identity_dates_of(X509 *cert, struct identity_dates *ret)
     /* Release 0.1 had no such attribute, and a notBefore of its own in each certificate. */
     ret->issued_s = X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_dnQualifier, issued,
                                               sizeof(issued)) > 0
-                        ? strtoull(issued, NULL, 10)
+                        ? decimal_after(issued, "")
                         : from_s + IDENTITY_BEFORE_S;
     return true;
 }

@@ -2,6 +2,8 @@
 #include "trusted/control/identity.h"
 
 #include "common/check.h"
+#include "common/decimal.h"
+#include "common/hex.h"
 
 #include <openssl/x509v3.h>
 
@@ -16,44 +18,17 @@ static const char *skip(const char *p, const char *word)
     return p != NULL && strncmp(p, word, n) == 0 ? p + n : NULL;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static const char *read_id(const char *p, uint8_t ret[CLUSTER_ID_LEN])
 {
-    for (size_t i = 0; p != NULL && i < CLUSTER_ID_LEN; i++, p += 2) {
-        int high = hex_digit(p[0]);
-        int low = high < 0 ? -1 : hex_digit(p[1]);
+    const size_t n = (size_t)2 * CLUSTER_ID_LEN;
 
-        if (low < 0) {
-            return NULL;
-        }
-        ret[i] = (uint8_t)((unsigned)high << 4 | (unsigned)low);
-    }
-    return p;
+    return p != NULL && hex_decode(p, n, HEX_LOWER, ret, CLUSTER_ID_LEN) ? p + n : NULL;
 }
 
 /* From 1 to max, one spelling each: no sign, no leading zero. */
 static const char *read_number(const char *p, uint64_t max, uint64_t *ret)
 {
-    uint64_t v = 0;
-
-    if (p == NULL || *p < '1' || *p > '9') {
-        return NULL;
-    }
-    for (; *p >= '0' && *p <= '9'; p++) {
-        if (__builtin_mul_overflow(v, UINT64_C(10), &v) ||
-            __builtin_add_overflow(v, (uint64_t)(*p - '0'), &v)) {
-            return NULL;
-        }
-    }
-    *ret = v;
-    return v <= max ? p : NULL;
+    return p == NULL || *p == '0' ? NULL : decimal_prefix(p, max, ret);
 }
 
 static bool is_client_name(const char *p)
@@ -76,9 +51,7 @@ void identity_name_format(const struct identity_name *n, char to[static 160])
     char hex[2 * CLUSTER_ID_LEN + 1];
     int len = 0;
 
-    for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
-        (void)snprintf(hex + 2 * i, 3, "%02x", n->cluster[i]);
-    }
+    (void)hex_encode(n->cluster, CLUSTER_ID_LEN, hex);
     if (n->role == ROLE_REPLICA) {
         len = snprintf(to, 160, "avocado:%s:replica:%u:%u:%llu", hex, n->node, n->incarnation,
                        (unsigned long long)n->epoch);

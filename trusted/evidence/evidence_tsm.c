@@ -6,6 +6,7 @@
  */
 #include "trusted/evidence/evidence_internal.h"
 
+#include "common/decimal.h"
 #include "trusted/crypto/entropy.h"
 
 #include <errno.h>
@@ -73,20 +74,20 @@ static void entry_close(struct entry *e)
     }
 }
 
-static enum err read_number(const struct entry *e, const char *name, unsigned long *ret,
+static enum err read_number(const struct entry *e, const char *name, uint64_t *ret,
                             struct explain *why)
 {
     const struct evidence_place at = {e->fd, e->path, name};
     uint8_t *p = NULL;
     size_t n = 0;
-    char text[NUMBER_MAX + 1] = "", *end = NULL;
+    char text[NUMBER_MAX + 1] = "";
+    const char *end;
 
     TRY(evidence_read(&at, NUMBER_MAX, &p, &n, why));
     memcpy(text, p, n);
     free(p);
-    errno = 0;
-    *ret = strtoul(text, &end, 10);
-    if (end == text || errno != 0 || (*end != '\0' && *end != '\n')) {
+    end = decimal_prefix(text, UINT64_MAX, ret);
+    if (end == NULL || (*end != '\0' && *end != '\n')) {
         explain(why, "%s/%s is no number", e->path, name);
         return ERR_MALFORMED;
     }
@@ -121,7 +122,7 @@ static enum err check_provider(const struct evidence_source *s, const struct ent
 static enum err set_privlevel(const struct entry *e, struct explain *why)
 {
     const struct evidence_place at = {e->fd, e->path, "privlevel"};
-    unsigned long least = 0;
+    uint64_t least = 0;
     char text[NUMBER_MAX];
 
     if (faccessat(e->fd, "privlevel_floor", F_OK, 0) != 0) {
@@ -164,7 +165,7 @@ static enum err attempt(const struct entry *e, struct bytes report_data, struct 
                         struct explain *why)
 {
     const struct evidence_place in = {e->fd, e->path, "inblob"};
-    unsigned long before = 0, after = 0;
+    uint64_t before = 0, after = 0;
 
     TRY(read_number(e, "generation", &before, why));
     TRY(evidence_write(&in, report_data, why));

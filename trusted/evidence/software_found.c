@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/evidence/software_internal.h"
 
+#include "common/hex.h"
 #include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 #include "trusted/pki/pki_cert.h"
@@ -247,9 +248,7 @@ static bool make_statement(struct maker *m, size_t at, const char *key, const ch
     if (text != NULL &&
         software_sign(m->signer.key, (struct bytes){(const uint8_t *)object, strlen(object)},
                       sig)) {
-        for (size_t i = 0; i < sizeof(sig); i++) {
-            (void)snprintf(hex + 2 * i, 3, "%02x", (unsigned)sig[i]);
-        }
+        (void)hex_encode(sig, sizeof(sig), hex);
         n = snprintf(text, STATEMENT_MAX + 256, "{\"%s\":%s,\"signature\":\"%s\"}", key, object,
                      hex);
     }

@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/https/http_answer.h"
 
-enum { LENGTH_DIGITS_MAX = 9, STATUS_LINE_MIN = 12 /* "HTTP/1.1 200" */ };
+#include "common/decimal.h"
 
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
+enum { LENGTH_DIGITS_MAX = 9, STATUS_LINE_MIN = 12 /* "HTTP/1.1 200" */ };
 
 /* RFC 9110 §5.6.2 */
 static bool is_token(uint8_t c)
 {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+    return decimal_is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
            (c != '\0' && strchr("!#$%&'*+-.^_`|~", c) != NULL);
 }
 
@@ -53,7 +50,7 @@ static RESULT read_status(struct bytes line, unsigned *ret)
 {
     if (line.n < STATUS_LINE_MIN || memcmp(line.p, "HTTP/1.", 7) != 0 ||
         (line.p[7] != '0' && line.p[7] != '1') || line.p[8] != ' ' || line.p[9] < '2' ||
-        line.p[9] > '5' || !is_digit(line.p[10]) || !is_digit(line.p[11]) ||
+        line.p[9] > '5' || !decimal_is_digit(line.p[10]) || !decimal_is_digit(line.p[11]) ||
         (line.n > STATUS_LINE_MIN && line.p[12] != ' ')) {
         return ERR_MALFORMED;
     }
@@ -68,7 +65,7 @@ static bool is_blank(uint8_t c)
 
 static RESULT read_length(struct bytes value, size_t *ret)
 {
-    size_t n = 0;
+    uint64_t n = 0;
 
     while (value.n > 0 && is_blank(value.p[0])) {
         value = (struct bytes){.p = value.p + 1, .n = value.n - 1};
@@ -76,14 +73,8 @@ static RESULT read_length(struct bytes value, size_t *ret)
     while (value.n > 0 && is_blank(value.p[value.n - 1])) {
         value.n--;
     }
-    if (value.n < 1 || value.n > LENGTH_DIGITS_MAX) {
+    if (value.n > LENGTH_DIGITS_MAX || !decimal_parse_bytes(value, SIZE_MAX, &n)) {
         return ERR_MALFORMED;
-    }
-    for (size_t i = 0; i < value.n; i++) {
-        if (!is_digit(value.p[i])) {
-            return ERR_MALFORMED;
-        }
-        n = n * 10 + (value.p[i] - '0');
     }
     *ret = n;
     return OK;

@@ -2,6 +2,8 @@
 #include "trusted/https/https_internal.h"
 
 #include "common/check.h"
+#include "os/address.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
 #include "trusted/https/http_answer.h"
@@ -13,7 +15,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -49,19 +50,11 @@ struct https_line {
 /* The other end closes a line 30 s after its last good answer, CAS-3. */
 enum { LINE_IDLE_MS = 25000, LINE_LIFE_MS = 600000 };
 
-uint64_t https_now_ms(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 /* Waits until the socket can do this; false when time is over. */
 static bool wait_for(const struct call *c, short what)
 {
     struct pollfd p = {.fd = c->fd, .events = what};
-    uint64_t now = https_now_ms();
+    uint64_t now = clock_now_ms();
 
     return now < c->until_ms && poll(&p, 1, (int)(c->until_ms - now)) == 1;
 }
@@ -73,19 +66,19 @@ static enum err unreachable(const struct call *c, const char *what, const char *
     return ERR_UNAVAILABLE;
 }
 
-static bool connect_one(struct call *c, const struct addrinfo *a, int *ret_errno)
+static bool connect_one(struct call *c, const struct address *a, int *ret_errno)
 {
     int error = 0, on = 1;
     socklen_t n = sizeof(error);
 
-    c->fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    c->fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (c->fd < 0) {
         *ret_errno = errno;
         return false;
     }
     /* A question is two writes; the second must not wait for the other end's delayed ACK. */
     (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-    if (connect(c->fd, a->ai_addr, a->ai_addrlen) == 0) {
+    if (connect(c->fd, &a->any, a->len) == 0) {
         return true;
     }
     error = errno;
@@ -102,21 +95,17 @@ static bool connect_one(struct call *c, const struct addrinfo *a, int *ret_errno
     return false;
 }
 
-static enum err look_up(const struct call *c, struct addrinfo **ret)
+static enum err look_up(const struct call *c, struct address_list *ret)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    char port[8];
-    int code;
+    const char *wrong = address_resolve(c->peer->host, c->peer->port, ret);
 
-    (void)snprintf(port, sizeof(port), "%u", (unsigned)c->peer->port);
-    code = getaddrinfo(c->peer->host, port, &hints, ret);
-    return code == 0 ? OK : unreachable(c, "has no address", gai_strerror(code));
+    return wrong == NULL ? OK : unreachable(c, "has no address", wrong);
 }
 
 static enum err connect_any(struct call *c)
 {
     const struct https_via *via = c->peer->via;
-    struct addrinfo *list = NULL;
+    struct address_list list;
     int error = ENOENT;
 
     if (via != NULL) {
@@ -125,12 +114,11 @@ static enum err connect_any(struct call *c)
                    : unreachable(c, "does not answer", "no stream through the host");
     }
     TRY(look_up(c, &list));
-    for (const struct addrinfo *a = list; a != NULL && c->fd < 0; a = a->ai_next) {
-        if (connect_one(c, a, &error)) {
+    for (size_t i = 0; i < list.n && c->fd < 0; i++) {
+        if (connect_one(c, &list.at[i], &error)) {
             break;
         }
     }
-    freeaddrinfo(list);
     return c->fd >= 0 ? OK : unreachable(c, "does not answer", strerror(error));
 }
 
@@ -316,7 +304,7 @@ static enum err receive(const struct call *c, char **ret, size_t *ret_n)
         }
         if (got <= 0) {
             bool in_order = SSL_get_error(c->ssl, got) == SSL_ERROR_ZERO_RETURN ||
-                            https_now_ms() < c->until_ms; /* Content-Length tells a cut answer */
+                            clock_now_ms() < c->until_ms; /* Content-Length tells a cut answer */
 
             ERR_clear_error();
             if (!in_order) {
@@ -437,7 +425,7 @@ bool https_line_fits(const struct https_line *l, const struct https_peer *peer,
 {
     const EVP_PKEY *key;
 
-    if (l == NULL || https_now_ms() + ask->timeout_ms >= l->ends_ms) {
+    if (l == NULL || clock_now_ms() + ask->timeout_ms >= l->ends_ms) {
         return false;
     }
     key = SSL_get_privatekey(l->call.ssl);
@@ -455,7 +443,7 @@ static struct https_line *line_new(const struct https_peer *peer)
 
     if (l != NULL) {
         l->peer = *peer;
-        l->began_ms = https_now_ms();
+        l->began_ms = clock_now_ms();
         l->call = (struct call){.peer = &l->peer, .fd = -1, .stays = true};
         memcpy(l->ca_pem, ca_of(peer), ca_bytes);
     }
@@ -481,7 +469,7 @@ RESULT https_line_try(const struct https_peer *peer, const struct https_ask *ask
     l->call.try = try;
     err = converse(&l->call, ret);
     l->call.try = NULL;
-    l->ends_ms = https_now_ms() + LINE_IDLE_MS;
+    l->ends_ms = clock_now_ms() + LINE_IDLE_MS;
     if (err != OK || ret->status != 200 || l->ends_ms - l->began_ms > LINE_LIFE_MS) {
         https_line_close(peer->line);
     }
@@ -518,22 +506,12 @@ void https_answer_free(struct https_answer *a)
 
 RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain *why)
 {
-    const char *colon = strrchr(text, ':');
-    size_t n = colon == NULL ? 0 : (size_t)(colon - text);
-    char *end = NULL;
-    unsigned long port = colon == NULL ? 0 : strtoul(colon + 1, &end, 10);
     struct https_peer p = {0};
 
-    if (n >= 2 && text[0] == '[' && text[n - 1] == ']') {
-        text++;
-        n -= 2;
-    }
-    if (n == 0 || n > HTTPS_HOST_MAX || port == 0 || port > UINT16_MAX || *end != '\0') {
+    if (!address_split(text, p.host, HTTPS_HOST_MAX + 1, &p.port) || p.port == 0) {
         explain(why, "'%s' is no address: permitted is HOST:PORT, as 192.0.2.1:7100", text);
         return ERR_USAGE;
     }
-    memcpy(p.host, text, n);
-    p.port = (uint16_t)port;
     *ret = p;
     return OK;
 }
@@ -541,15 +519,12 @@ RESULT https_peer_parse(const char *text, struct https_peer *ret, struct explain
 RESULT https_resolve_host(struct https_peer *p, struct explain *why)
 {
     const struct call c = {.peer = p, .why = why};
-    struct addrinfo *list = NULL;
-    char host[NI_MAXHOST];
+    struct address_list list;
+    char host[ADDRESS_IP_TEXT];
 
     TRY(look_up(&c, &list));
-    if (getnameinfo(list->ai_addr, list->ai_addrlen, host, sizeof(host), NULL, 0, NI_NUMERICHOST) ==
-            0 &&
-        strlen(host) <= HTTPS_HOST_MAX) {
+    if (address_ip_text(&list.at[0], host, sizeof(host)) && strlen(host) <= HTTPS_HOST_MAX) {
         memcpy(p->host, host, strlen(host) + 1);
     }
-    freeaddrinfo(list);
     return OK;
 }

@@ -4,8 +4,6 @@
 
 #include "trusted/https/https.h"
 
-uint64_t https_now_ms(void);
-
 struct https_try {
     uint64_t greeted_ms, until_ms; /* deadlines of the handshake and of the answer */
     bool was_sent;                 /* the other end may have got the request */

@@ -2,6 +2,7 @@
 /* QRM-13: a CAS of several members is asked at one address after the other. */
 #include "trusted/https/https_internal.h"
 
+#include "os/clock.h"
 #include "os/replace.h"
 
 #include <fcntl.h>
@@ -47,7 +48,7 @@ static size_t list(const struct https_peer *p, struct address ret[static ADDRESS
 RESULT https_line_call(const struct https_peer *peer, const struct https_ask *ask,
                        struct https_answer *ret, struct explain *why)
 {
-    uint64_t until_ms = https_now_ms() + ask->timeout_ms;
+    uint64_t until_ms = clock_now_ms() + ask->timeout_ms;
     struct https_try try = {.greeted_ms = until_ms, .until_ms = until_ms};
 
     return https_line_try(peer, ask, &try, ret, why);
@@ -82,7 +83,7 @@ static bool ask_over_line(const struct https_peer *peer, const struct https_ask 
 RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
                   struct https_answer *ret, struct explain *why)
 {
-    struct https_try try = {.until_ms = https_now_ms() + ask->timeout_ms};
+    struct https_try try = {.until_ms = clock_now_ms() + ask->timeout_ms};
     struct https_answer answer, refusal = {0};
     struct address all[ADDRESSES_MAX];
     struct https_peer one = *peer;
@@ -92,9 +93,9 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
     if (peer->line != NULL && ask_over_line(peer, ask, all, n, ret)) {
         return OK;
     }
-    for (size_t k = 0; k < 2 * n && left > 0 && (k == 0 || https_now_ms() < try.until_ms); k++) {
+    for (size_t k = 0; k < 2 * n && left > 0 && (k == 0 || clock_now_ms() < try.until_ms); k++) {
         struct address *a = &all[k % n];
-        uint64_t now_ms = https_now_ms();
+        uint64_t now_ms = clock_now_ms();
         uint64_t share_ms = now_ms < try.until_ms ? (try.until_ms - now_ms) / left : 0;
 
         if (a->is_spent || (k >= n && refusal.body != NULL)) {
@@ -115,7 +116,7 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
             return err;
         }
         forged += err == ERR_AUTH;
-        a->is_spent = k >= n || try.was_sent || err == ERR_AUTH || https_now_ms() < try.greeted_ms;
+        a->is_spent = k >= n || try.was_sent || err == ERR_AUTH || clock_now_ms() < try.greeted_ms;
         left -= a->is_spent;
     }
     if (peer->ret_is_occupied != NULL) {

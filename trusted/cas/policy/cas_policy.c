@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/policy/cas_policy.h"
 
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "trusted/cas/policy/cas_policy_backup.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
@@ -161,13 +163,13 @@ static enum err inner(const struct schema *s, const char *key, const struct expl
 {
     uint32_t base = yaml_scan_line(&s->scan, key, s->nth);
     const char *at = strstr(from->text, "line ");
-    char *rest = NULL;
+    uint64_t line = 0;
+    const char *rest =
+        at == NULL || at - from->text > 5 ? NULL : decimal_prefix(at + 5, UINT32_MAX, &line);
 
-    if (at != NULL && at - from->text <= 5 && at[5] >= '0' && at[5] <= '9') {
-        unsigned long line = strtoul(at + 5, &rest, 10);
-
-        explain(s->why, "%.*sline %lu%s (in %s)", (int)(at - from->text), from->text, base + line,
-                rest, key);
+    if (rest != NULL) {
+        explain(s->why, "%.*sline %lu%s (in %s)", (int)(at - from->text), from->text,
+                (unsigned long)(base + line), rest, key);
     } else {
         explain(s->why, "line %u: %s: %s", base, key, from->text);
     }
@@ -176,19 +178,7 @@ static enum err inner(const struct schema *s, const char *key, const struct expl
 
 static bool unhex(const char *text, uint8_t *to, size_t n)
 {
-    if (strlen(text) != 2 * n) {
-        return false;
-    }
-    for (size_t i = 0; i < 2 * n; i++) {
-        const char *digits = "0123456789abcdef0123456789ABCDEF";
-        const char *at = strchr(digits, text[i]);
-
-        if (at == NULL) {
-            return false;
-        }
-        to[i / 2] = (uint8_t)(to[i / 2] << 4 | (at - digits) % 16);
-    }
-    return true;
+    return hex_decode(text, strlen(text), HEX_ANY, to, n);
 }
 
 bool cas_policy_read_time(const char *text, uint32_t *ret_s)
@@ -197,13 +187,12 @@ bool cas_policy_read_time(const char *text, uint32_t *ret_s)
         char unit;
         uint32_t s;
     } units[] = {{'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}};
-    char *rest = NULL;
     uint64_t s = 0;
+    const char *rest = decimal_prefix(text, UINT32_MAX, &s);
 
-    if (text[0] < '1' || text[0] > '9' || strlen(text) > 9) {
+    if (rest == NULL || text[0] == '0' || strlen(text) > 9) {
         return false;
     }
-    s = strtoul(text, &rest, 10);
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (rest[0] == units[i].unit && rest[1] == '\0') {
             s *= units[i].s;

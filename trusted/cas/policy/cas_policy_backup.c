@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/policy/cas_policy_backup.h"
 
+#include "common/decimal.h"
+
 #include <stdlib.h>
 
 enum { KEEP_DEFAULT = 7, KEEP_MAX = 10000 };
@@ -68,7 +70,7 @@ static bool read_interval(const char *text, uint32_t *ret_ms)
         (!in_seconds && strcmp(text + digits, "ms") != 0 && strcmp(text, "0") != 0)) {
         return false;
     }
-    *ret_ms = (uint32_t)strtoul(text, NULL, 10) * (in_seconds ? 1000 : 1);
+    *ret_ms = (uint32_t)decimal_after(text, "") * (in_seconds ? 1000 : 1);
     return *ret_ms == 0 || (*ret_ms >= CAS_FLUSH_MIN_MS && *ret_ms <= CAS_FLUSH_MAX_MS);
 }
 

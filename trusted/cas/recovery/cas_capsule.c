@@ -3,6 +3,7 @@
  * (QRM-21). */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/decimal.h"
 #include "trusted/cas/recovery/cas_pack.h"
 
 #include <stdlib.h>
@@ -72,9 +73,9 @@ void cas_capsule_attach(struct cas_turn *t)
     struct explain why;
     json_t *core = NULL;
 
-    if (at == NULL || strtoull(at + strlen("capsule="), NULL, 10) == version ||
-        !(t->has_name || t->is_late) || t->name.role != ROLE_REPLICA ||
-        cas_find_claim(c, t->name.incarnation) == NULL || c->cluster.level < LEVEL_0_2) {
+    if (at == NULL || decimal_after(at, "capsule=") == version || !(t->has_name || t->is_late) ||
+        t->name.role != ROLE_REPLICA || cas_find_claim(c, t->name.incarnation) == NULL ||
+        c->cluster.level < LEVEL_0_2) {
         return;
     }
     if (cas_json_u64(c->capsule, "version") != version &&

@@ -3,6 +3,7 @@
 #include "trusted/cas/store/cas_store_internal.h"
 
 #include "common/codec.h"
+#include "common/decimal.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/ct.h"
 
@@ -77,7 +78,7 @@ static enum err check_place(struct cas_check *c, const struct cas_row *row, stru
 static enum err take_name(struct cas_check *c, const struct cas_row *row, struct explain *why)
 {
     struct cas_history *h = &c->history;
-    uint64_t version = strtoull(row->id, NULL, 10);
+    uint64_t version = decimal_after(row->id, "");
 
     if (row->value.n != SHA256_LEN || (h->n != 0 && version != h->first + h->n)) {
         explain(why, "%s: its history has a gap; restore a copy of the file", c->s->path);
