@@ -371,24 +371,25 @@ static int parse(int argc, char **argv, struct options *o)
         {"seeds", "N", "how many seeds (default 1)", OPTION_NUMBER, &o->seeds, 0, UINT32_MAX, NULL},
         U32_OPTION("ops", "M", &s->ops_n, 1, 1000000, "operations of each seed (default 150)"),
         {"level", "protocol|replica",
-         "abd and store, or whole replicas and their datagrams. Default: even seeds protocol, odd seeds replica",
+         "abd and store, or whole replicas and their datagrams. Default: even seeds protocol, odd "
+         "seeds replica",
          OPTION_CHOICE, &s->level, 0, 0, &has_level},
-        TEXT_OPTION(
-            "aim", "NAME", &o->aim_name,
-            "every run aims at one rare thing; 'help' lists the aims. Default: a tenth of the seeds draw an aim"),
+        TEXT_OPTION("aim", "NAME", &o->aim_name,
+                    "every run aims at one rare thing; 'help' lists the aims. Default: a tenth "
+                    "of the seeds draw an aim"),
         TEXT_OPTION("plant", "BUG", &o->plant_name,
                     "switch a bug on; 'help' lists them. Exit 1: found"),
-        CALL_OPTION(
-            "without", "FAULTS", take_without, o,
-            "faults that stay off though the seed drew them, with commas between; 'help' lists them"),
+        CALL_OPTION("without", "FAULTS", take_without, o,
+                    "faults that stay off though the seed drew them, with commas between; 'help' "
+                    "lists them"),
         U32_OPTION("clients", "C", &s->clients_max, 1, 1000, "at most so many"),
         U32_OPTION("keys", "K", &s->keys_max, 1, 1000, "at most so many"),
-        U32_OPTION(
-            "groups", "G", &s->groups, 1, SIM_GROUPS_MAX,
-            "level replica: so many groups of slots (1 to 4), each at three of up to seven nodes. Default: a quarter of the seeds have some"),
-        FLAG_OPTION(
-            "collect", &s->collects,
-            "every run is about deletes, read-modify-writes and the collection of tombstones over links that break"),
+        U32_OPTION("groups", "G", &s->groups, 1, SIM_GROUPS_MAX,
+                   "level replica: so many groups of slots (1 to 4), each at three of up to "
+                   "seven nodes. Default: a quarter of the seeds have some"),
+        FLAG_OPTION("collect", &s->collects,
+                    "every run is about deletes, read-modify-writes and the collection of "
+                    "tombstones over links that break"),
         FLAG_OPTION("shrink", &o->shrink,
                     "make a failing seed as small as it still fails before it is reported"),
         {"twice", "T", "run every T-th seed twice and compare transcripts (default 1: all)",

@@ -67,17 +67,18 @@ static int parse_options(int argc, char **argv, struct options *o)
         TEXT_OPTION("name", "HOST", &o->name,
                     "the name or address by which curl and browsers check it"),
         TEXT_OPTION("state", "FILE", &o->state, "SQLite file with the state; every row is sealed"),
-        TEXT_OPTION(
-            "seal-key", "FILE", &o->seal_key,
-            "key under which it is sealed: under Gramine /dev/attestation/keys/_sgx_mrenclave; else a file that only this TEE can read (made by --found when it is not there)"),
-        TEXT_OPTION(
-            "anchor", "FILE", &o->anchor,
-            "keeps the highest version that was acknowledged, so that an older state is refused (default: FILE of --state, and .anchor; better another disk)"),
+        TEXT_OPTION("seal-key", "FILE", &o->seal_key,
+                    "key under which it is sealed: under Gramine "
+                    "/dev/attestation/keys/_sgx_mrenclave; else a file that only this TEE can "
+                    "read (made by --found when it is not there)"),
+        TEXT_OPTION("anchor", "FILE", &o->anchor,
+                    "keeps the highest version that was acknowledged, so that an older state is "
+                    "refused (default: FILE of --state, and .anchor; better another disk)"),
         TEXT_OPTION("evidence", "KIND[:DIR]", &o->evidence,
                     "what the CAS proves itself with: sgx, snp, tdx, software:DIR"),
-        TEXT_OPTION(
-            "collateral", "DIR", &o->collateral.dir,
-            "folder with the vendors' statements (docs/security/collateral.md); it is read at each join, and kept up to date from --pcs and --kds"),
+        TEXT_OPTION("collateral", "DIR", &o->collateral.dir,
+                    "folder with the vendors' statements (docs/security/collateral.md); it is "
+                    "read at each join, and kept up to date from --pcs and --kds"),
         TEXT_OPTION("pcs", "URL", &from->pcs, "Intel's PCS or a PCCS"),
         TEXT_OPTION("kds", "URL", &from->kds, "AMD's KDS"),
         TEXT_OPTION("pcs-root-crl", "URL", &from->pcs_root_crl,

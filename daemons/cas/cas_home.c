@@ -44,7 +44,6 @@ static enum err write_json(const struct cas_home *h, const char *suffix, json_t 
     json_decref(json);
     good =
         text != NULL && replace_file(AT_FDCWD, beside(h, suffix, path), 0600, text, strlen(text));
-
     if (!good) {
         explain(why, "%s%s cannot be written: %s", h->state, suffix, strerror(errno));
     }

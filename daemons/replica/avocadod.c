@@ -90,53 +90,54 @@ static int read_options(int argc, char **argv, struct options *o)
     struct join_options *j = &o->join;
     const struct option_spec specs[] = {
         U32_OPTION("node", "N", &j->node, 1, UINT32_MAX, "which node this is"),
-        TEXT_OPTION(
-            "cas", "HOST:PORT", &j->cas,
-            "join through this CAS, which gives certificate and configuration to a replica that its policy accepts"),
+        TEXT_OPTION("cas", "HOST:PORT", &j->cas,
+                    "join through this CAS, which gives certificate and configuration to a "
+                    "replica that its policy accepts"),
         TEXT_OPTION("cas-ca", "FILE", &j->cas_ca,
                     "certificate of the CA of the cluster that the CAS must belong to"),
-        TEXT_OPTION(
-            "las", "PATH", &j->las,
-            "socket of the machine's LAS (in an SGX enclave ADDRESS:PORT), which vouches for us in milliseconds, or"),
+        TEXT_OPTION("las", "PATH", &j->las,
+                    "socket of the machine's LAS (in an SGX enclave ADDRESS:PORT), which vouches "
+                    "for us in milliseconds, or"),
         TEXT_OPTION("evidence", "KIND[:DIR]", &j->evidence,
                     "evidence of our own: sgx, snp, tdx, software:DIR"),
         TEXT_OPTION("collateral", "DIR", &j->collateral, "collateral to send along with it"),
-        CALL_OPTION(
-            "listen", "ADDRESS", take_listen, &j->listen,
-            "bind this address, such as 0.0.0.0, instead of the one at which the others reach this node (NAT, containers); with --io udp or shm"),
+        CALL_OPTION("listen", "ADDRESS", take_listen, &j->listen,
+                    "bind this address, such as 0.0.0.0, instead of the one at which the others "
+                    "reach this node (NAT, containers); with --io udp or shm"),
         U32_OPTION("listen-port", "P", &o->listen_port, 1, UINT16_MAX,
                    "likewise bind TCP port P, and UDP ports from P on"),
-        CHOICE_OPTION(
-            "io", "udp|shm|ring|dpdk", &o->io,
-            "udp: through the kernel (default); shm: as udp, but through shared memory with clients and members on this machine; ring: through avocado-hostd, and this process makes no network call; dpdk: past the kernel"),
+        CHOICE_OPTION("io", "udp|shm|ring|dpdk", &o->io,
+                      "udp: through the kernel (default); shm: as udp, but through shared memory "
+                      "with clients and members on this machine; ring: through avocado-hostd, "
+                      "and this process makes no network call; dpdk: past the kernel"),
         DPDK_OPTIONS(&o->dpdk),
-        TEXT_OPTION(
-            "dpdk-mesh", "DIR", &o->mesh_dir,
-            "instead of ports: shared memory with the other members, all of them on this machine, sockets in DIR; clients through the kernel"),
+        TEXT_OPTION("dpdk-mesh", "DIR", &o->mesh_dir,
+                    "instead of ports: shared memory with the other members, all of them on this "
+                    "machine, sockets in DIR; clients through the kernel"),
         U32_OPTION("ring-fd", "FD", &o->ring_fd, 0, 1 << 20,
                    "with --io ring: socket to avocado-hostd, which gives both options"),
         CHOICE_OPTION("poll", "adaptive|busy", &o->polling,
                       "how to wait for packets (default adaptive)"),
-        CALL_OPTION(
-            "cpus", "LIST", take_cpus, o,
-            "bind shards to processors, such as 0-3,8: those of node 1 to its first entries, those of node 2 to the next, and so on round the list"),
+        CALL_OPTION("cpus", "LIST", take_cpus, o,
+                    "bind shards to processors, such as 0-3,8: those of node 1 to its first "
+                    "entries, those of node 2 to the next, and so on round the list"),
         CALL_OPTION("homes", "LIST", take_homes, o,
                     "the same, but only while no other process computes there"),
-        U32_OPTION(
-            "sync", "N", &o->sync_pages, 0, SYNC_PAGES_MAX,
-            "compare so many pages (64 keys, 16 KiB) per second and shard with other replicas, and copy what one of the two lacks (default 50; 0: never)"),
-        U32_OPTION(
-            "collect", "N", &o->collect_rounds, 0, COLLECT_ROUNDS_MAX,
-            "forget what was deleted in so many rounds (256 keys) per second and shard while all members are up (default 50; 0: never)"),
-        U32_OPTION(
-            "leave", "SECONDS", &o->leave_s, 0, LEAVE_MAX_S,
-            "how long SIGTERM waits until the other members can do without this one (default 60; 0: not at all); a second SIGTERM ends it at once"),
-        CHOICE_OPTION(
-            "memory", "auto|huge|secret", &o->memory,
-            "what enclave memory is made of: the best kind to be had (default), ordinary memory with huge pages, or memfd_secret or nothing"),
-        TEXT_OPTION(
-            "arena-dir", "DIR", &o->arena_dir,
-            "put the host memory arena in a file there (hugetlbfs, tmpfs); default: anonymous memory; needed under Gramine"),
+        U32_OPTION("sync", "N", &o->sync_pages, 0, SYNC_PAGES_MAX,
+                   "compare so many pages (64 keys, 16 KiB) per second and shard with other "
+                   "replicas, and copy what one of the two lacks (default 50; 0: never)"),
+        U32_OPTION("collect", "N", &o->collect_rounds, 0, COLLECT_ROUNDS_MAX,
+                   "forget what was deleted in so many rounds (256 keys) per second and shard "
+                   "while all members are up (default 50; 0: never)"),
+        U32_OPTION("leave", "SECONDS", &o->leave_s, 0, LEAVE_MAX_S,
+                   "how long SIGTERM waits until the other members can do without this one "
+                   "(default 60; 0: not at all); a second SIGTERM ends it at once"),
+        CHOICE_OPTION("memory", "auto|huge|secret", &o->memory,
+                      "what enclave memory is made of: the best kind to be had (default), "
+                      "ordinary memory with huge pages, or memfd_secret or nothing"),
+        TEXT_OPTION("arena-dir", "DIR", &o->arena_dir,
+                    "put the host memory arena in a file there (hugetlbfs, tmpfs); default: "
+                    "anonymous memory; needed under Gramine"),
         CALL_OPTION("disk", "DIR", take_disk, &o->disk_dir,
                     "for the sealed log, if the policy says `durable: yes` (default disk/node-N)"),
         FINAL_OPTION("levels", &o->wants_levels,
@@ -157,20 +158,24 @@ static const char *misfit(const struct options *o)
 
     if (j->node == 0 || j->cas == NULL || j->cas_ca == NULL ||
         (j->las != NULL) == (j->evidence != NULL)) {
-        return "--cas, --cas-ca, --node and one of --las and --evidence are needed; see `avocadod --help`";
+        return "--cas, --cas-ca, --node and one of --las and --evidence are needed; see "
+               "`avocadod --help`";
     }
     if (o->arena_dir == NULL && las_in_gramine()) {
-        return "under Gramine anonymous memory is the enclave's: --arena-dir is needed, a mount of untrusted_shm for host memory";
+        return "under Gramine anonymous memory is the enclave's: --arena-dir is needed, a mount "
+               "of untrusted_shm for host memory";
     }
     if ((j->listen != NULL || j->listen_port != 0) && !j->binds) {
         return "--listen and --listen-port go with --io udp or shm only";
     }
     if (o->io == IO_DPDK ? has_ports == (o->mesh_dir != NULL)
                          : has_ports || o->mesh_dir != NULL || o->dpdk.eal != NULL) {
-        return "--io dpdk needs --dpdk-port or --dpdk-mesh, one of the two, and neither goes with anything else";
+        return "--io dpdk needs --dpdk-port or --dpdk-mesh, one of the two, and neither goes with "
+               "anything else";
     }
     if ((o->io == IO_RING) != (o->ring_fd != UINT32_MAX)) {
-        return "--io ring and --ring-fd go together: start avocadod through avocado-hostd, which gives both";
+        return "--io ring and --ring-fd go together: start avocadod through avocado-hostd, which "
+               "gives both";
     }
     return NULL;
 }
@@ -193,10 +198,10 @@ static int parse_options(int argc, char **argv, struct options *o)
     o->join.binds = o->io == IO_UDP || o->io == IO_SHM;
     wrong = misfit(o);
     if (wrong == NULL && !cpus_allowed(&o->cpus, &bad)) {
-        explain(
-            &why,
-            "--cpus, --homes: this process may not run on processor %u; `taskset -pc $$` shows where it may",
-            bad);
+        explain(&why,
+                "--cpus, --homes: this process may not run on processor %u; `taskset -pc $$` shows "
+                "where it may",
+                bad);
         wrong = why.text;
     }
     return wrong == NULL ? OPTIONS_RUN : fail(EXIT_USAGE, wrong);

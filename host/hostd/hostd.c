@@ -84,9 +84,9 @@ static int parse_options(int argc, char **argv, struct options *o)
         U32_OPTION("control-port", "C", &o->control_port, 1, UINT16_MAX, "TCP port"),
         U32_OPTION("shards", "N", &o->shards, 1, SHARDS_MAX, "as in the configuration (default 1)"),
         CHOICE_OPTION("poll", "adaptive|busy", &o->polling, "how to wait (default adaptive)"),
-        CHOICE_OPTION(
-            "io", "udp|shm|dpdk", &o->io,
-            "udp: through the kernel (default); shm: as udp, but through shared memory with others on this machine; dpdk: past the kernel"),
+        CHOICE_OPTION("io", "udp|shm|dpdk", &o->io,
+                      "udp: through the kernel (default); shm: as udp, but through shared memory "
+                      "with others on this machine; dpdk: past the kernel"),
         DPDK_OPTIONS(&o->dpdk),
         {0},
     };
