@@ -28,6 +28,7 @@ fuzz_targets = {
     'rpc_frames': wire_dep,
     'rpc_session': rpc_dep,
     'shm': shm_dep,
+    'text': os_core_dep,
 }
 fuzzers = []
 foreach name, deps : fuzz_targets

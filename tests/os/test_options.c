@@ -32,7 +32,7 @@ static char *args[ARGS_MAX];
 static int rest;
 
 /* Words separated by single spaces; getopt moves pointers, so that they are copied. */
-static bool parse(const char *line, bool stop_at_first)
+static int split(const char *line)
 {
     static char copy[256];
     int n = 0;
@@ -45,7 +45,12 @@ static bool parse(const char *line, bool stop_at_first)
         args[n++] = w;
     }
     args[n] = NULL;
-    return options_parse(n, args, specs, stop_at_first, &rest, &why);
+    return n;
+}
+
+static bool parse(const char *line, bool stop_at_first)
+{
+    return options_parse(split(line), args, specs, stop_at_first, &rest, &why);
 }
 
 static void test_all_kinds(void **state)
@@ -136,6 +141,60 @@ static void test_times(void **state)
     assert_false(options_ms("inf", &v));
 }
 
+static struct {
+    uint32_t count, taken;
+    unsigned mode;
+    bool loud;
+} program_got;
+
+static const char *take(void *ctx, const char *text)
+{
+    *(uint32_t *)ctx += 1;
+    return text[0] == 'x' ? "must not begin with x" : NULL;
+}
+
+static int run_program(const char *line, int *ret_command)
+{
+    const struct option_spec rows[] = {
+        U32_OPTION("count", "N", &program_got.count, 1, UINT32_MAX, ""),
+        CHOICE_OPTION("mode", "one|two|three", &program_got.mode, ""),
+        CALL_OPTION("collect", "WORD", take, &program_got.taken, ""),
+        FLAG_OPTION("loud", &program_got.loud, ""),
+        {0},
+    };
+    struct program program = {"usage\n", "notes\n", rows, "x 1.0", "l", NULL, 64};
+
+    program.ret_command = ret_command;
+    memset(&program_got, 0, sizeof(program_got));
+    return options_of_program(&program, split(line), args);
+}
+
+static void test_program(void **state)
+{
+    static const char *const bad[] = {"x --count 0",     "x --count 4294967296",
+                                      "x --count -1",    "x --count",
+                                      "x --mode tw",     "x --mode one|two",
+                                      "x --mode=",       "x --collect a --collect xa",
+                                      "x --co 1",        "x -m",
+                                      "x --loud=1",      "x word",
+                                      "x --bogus --help"};
+    int command = 0;
+
+    (void)state;
+    assert_int_equal(run_program("x --cou +7 --mode three --collect a --collect=b -l", NULL),
+                     OPTIONS_RUN);
+    assert_true(program_got.count == 7 && program_got.mode == 2 && program_got.loud);
+    assert_int_equal(program_got.taken, 2);
+    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+        assert_int_equal(run_program(bad[i], NULL), 64);
+    }
+    assert_int_equal(run_program("x --help --bogus", NULL), 0);
+    assert_int_equal(run_program("x word --version", NULL), 0);
+    assert_int_equal(run_program("x --count 2 other --count 3 --help", &command), OPTIONS_RUN);
+    assert_string_equal(args[command], "other");
+    assert_int_equal(program_got.count, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -145,6 +204,7 @@ int main(void)
         cmocka_unit_test(test_numbers),
         cmocka_unit_test(test_sizes),
         cmocka_unit_test(test_times),
+        cmocka_unit_test(test_program),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
