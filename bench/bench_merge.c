@@ -123,13 +123,15 @@ bool bench_report_merge(struct bench_result *to, char *const *paths, size_t n, c
 
     for (size_t i = 0; i < n; i++) {
         json_t *o = read_result(paths[i], why);
-        bool good = o != NULL && add(to, o, &room);
+        bool good;
 
-        if (o != NULL && !good) {
-            (void)snprintf(why, 256, "%s: this is no complete result of avocado-bench", paths[i]);
+        if (o == NULL) {
+            return false;
         }
+        good = add(to, o, &room);
         json_decref(o);
         if (!good) {
+            (void)snprintf(why, 256, "%s: this is no complete result of avocado-bench", paths[i]);
             return false;
         }
     }
