@@ -2,6 +2,8 @@
 #include "admin/cli.h"
 
 #include "admin/cluster_dir.h"
+#include "common/hex.h"
+#include "os/clock.h"
 
 #include <errno.h>
 #include <pwd.h>
@@ -10,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 static const char default_cluster[] = "avocado-data/client.yaml";
@@ -28,12 +29,12 @@ const struct cli_command *cli_command_named(const char *name)
 int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OPTIONS])
 {
     const struct option_spec specs[CLI_COMMON_OPTIONS] = {
-        {"cluster", "FILE", "client.yaml (else $AVOCADO_CLUSTER, else ./avocado-data/client.yaml)",
-         OPTION_TEXT, &c->cluster, 0, 0, NULL},
+        TEXT_OPTION("cluster", "FILE", &c->cluster,
+                    "client.yaml (else $AVOCADO_CLUSTER, else ./avocado-data/client.yaml)"),
         {"timeout", "TIME", "give up after so many seconds, or e.g. 500ms", OPTION_MS,
          &c->timeout_ms, 1, 600000, NULL},
-        {"json", NULL, "print one JSON object", OPTION_FLAG, &c->json, 0, 0, NULL},
-        {"help", NULL, "show this", OPTION_FLAG, &c->help, 0, 0, NULL},
+        FLAG_OPTION("json", &c->json, "print one JSON object"),
+        FLAG_OPTION("help", &c->help, "show this"),
     };
 
     memcpy(to, specs, sizeof(specs));
@@ -266,26 +267,7 @@ const char *cli_quote(const char *path, char to[static CLI_QUOTED_MAX])
 
 uint64_t cli_now_ms(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-static char *to_hex(const uint8_t *p, size_t n)
-{
-    static const char digits[] = "0123456789abcdef";
-    char *text = malloc(2 * n + 1);
-
-    if (text == NULL) {
-        return NULL;
-    }
-    for (size_t i = 0; i < n; i++) {
-        text[2 * i] = digits[p[i] >> 4];
-        text[2 * i + 1] = digits[p[i] & 15];
-    }
-    text[2 * n] = '\0';
-    return text;
+    return clock_now_ms();
 }
 
 void cli_json_bytes(json_t *object, const char *name, const void *p, size_t n)
@@ -298,9 +280,10 @@ void cli_json_bytes(json_t *object, const char *name, const void *p, size_t n)
         (void)json_object_set_new(object, name, text);
         return;
     }
-    hex = to_hex(p, n);
+    hex = malloc(2 * n + 1);
     (void)snprintf(hex_name, sizeof(hex_name), "%s_hex", name);
-    (void)json_object_set_new(object, hex_name, json_string(hex == NULL ? "" : hex));
+    (void)json_object_set_new(object, hex_name,
+                              json_string(hex == NULL ? "" : hex_encode(p, n, hex)));
     free(hex);
 }
 
