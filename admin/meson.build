@@ -37,7 +37,6 @@ admin_lib = static_library('admin', files(
     'supervisor/supervisor_call.c',
     'supervisor/supervisor_cas.c',
     'supervisor/supervisor_link.c',
-    'supervisor/supervisor_renew.c',
     'supervisor/supervisor_service.c',
     'supervisor/local/up_gateway.c',
     'supervisor/local/up_processes.c',

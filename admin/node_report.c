@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/node_report.h"
 
+#include "trusted/register/healing.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -136,10 +138,7 @@ unsigned node_report_percent(uint64_t used, uint64_t limit)
 
 bool node_report_is_held_up(const struct node_report *r)
 {
-    enum { MUCH = 4 }; /* a quarter */
-
-    return node_report_percent(r->host_used, r->host_limit) >= NODE_REPORT_SHORT &&
-           r->tombstones > (r->keys + r->tombstones) / MUCH;
+    return healing_is_held_up(r->keys, r->tombstones, r->host_used, r->host_limit);
 }
 
 bool node_report_is_swappable(const struct node_report *r)

@@ -2,13 +2,15 @@
 #include "admin/supervisor/service.h"
 
 #include "admin/cli.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
+#include <signal.h>
 #include <sys/pidfd.h>
 
-enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7 };
+enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7, RETIRE_MS = 5000 };
 
 RESULT service_open(struct service *v, int dir, uint32_t number, struct explain *why)
 {
@@ -75,6 +77,7 @@ void service_start(struct service *v, const struct node_words *w)
 
     v->started_at_ms = cli_now_ms();
     v->is_leaving = false;
+    v->kill_at_ms = 0;
     if (node_process_start(&w->start, &v->process, &why) != OK) {
         node_log("error", "%s", why.text);
         pause_after_end(v);
@@ -87,5 +90,27 @@ void service_signal(const struct service *v, int number)
 {
     if (service_runs(v)) {
         (void)pidfd_send_signal(v->process.pidfd, number, NULL, 0);
+    }
+}
+
+void service_retire(struct service *v, const json_t *member)
+{
+    if (!service_runs(v) || (member != NULL && !field_flag(member, "replace"))) {
+        return;
+    }
+    if (v->kill_at_ms != 0) {
+        if (cli_now_ms() >= v->kill_at_ms) {
+            service_signal(v, SIGKILL);
+        }
+        return;
+    }
+    v->kill_at_ms = cli_now_ms() + RETIRE_MS;
+    v->is_leaving = true;
+    if (member != NULL) { /* A former member hears that from the CAS, and ends by itself. */
+        node_log("warning", "node %u %s: it is ended, and comes back as a new member", v->number,
+                 field_number(member, "keys_lost") > 0
+                     ? "has lost keys to its host (check the integrity of this machine)"
+                     : "is silent, and the others are nearly full of deleted keys kept for it");
+        service_signal(v, SIGTERM);
     }
 }

@@ -6,6 +6,7 @@
 
 #include "admin/supervisor/node_words.h"
 
+#include <jansson.h>
 #include <limits.h>
 
 struct service {
@@ -15,6 +16,7 @@ struct service {
     struct node_process process;
     char program[PATH_MAX];
     uint64_t started_at_ms, start_at_ms;
+    uint64_t kill_at_ms;    /* 0: it was not asked to end */
     uint32_t ended_at_once; /* in a row */
 };
 
@@ -31,5 +33,9 @@ bool service_is_due(const struct service *v);
 void service_start(struct service *v, const struct node_words *w);
 /* Does nothing unless it runs. */
 void service_signal(const struct service *v, int number);
+/* Ends a replica on the CAS's word. `member` is its entry in an answer that has just come, which may
+ * ask for its replacement (CAS-70), or NULL if it is no member any more (MEM-10). One that has not
+ * ended after 5 s is killed by a later call, so only while that word still holds. */
+void service_retire(struct service *v, const json_t *member);
 
 #endif

@@ -25,7 +25,6 @@
 enum {
     TICK_MS = 15, /* while something changes */
     TAKE_BACK_MS = 1000,
-    LEAVE_MS = 5000, /* who is no member any more stops by itself, or is stopped */
 };
 
 int supervisor_place(const struct supervisor *s, const struct supervised *m)
@@ -42,16 +41,6 @@ static uint32_t processes(const struct supervisor *s, struct keeping_process ret
         ret[i] = (struct keeping_process){m->node, m->incarnation, m->runs};
     }
     return s->n;
-}
-
-static struct supervised *find(struct supervisor *s, uint32_t incarnation)
-{
-    for (uint32_t i = 0; i < s->n; i++) {
-        if (s->members[i].incarnation == incarnation) {
-            return &s->members[i];
-        }
-    }
-    return NULL;
 }
 
 /* It has a place in the configuration, or a member that we still keep. */
@@ -130,18 +119,32 @@ static void note_ends(struct supervisor *s)
     }
 }
 
+/* What the CAS said last of a member that runs; NULL: nothing, or it does not run. */
+static const json_t *entry_of(const struct supervisor *s, const struct supervised *m)
+{
+    const json_t *members = json_object_get(s->cas.standing, "members");
+    int place = supervisor_place(s, m);
+    const json_t *entry = place < 0 ? NULL : json_array_get(members, (size_t)place);
+
+    return m->runs && field_number(entry, "incarnation") == m->incarnation ? entry : NULL;
+}
+
 void supervisor_kill_lost(struct supervisor *s)
 {
-    const json_t *m;
-    size_t i;
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (field_flag(entry_of(s, &s->members[i]), "lost")) {
+            service_signal(s->members[i].service, SIGKILL);
+        }
+    }
+}
 
-    json_array_foreach(json_object_get(s->cas.standing, "members"), i, m)
-    {
-        struct supervised *v =
-            find(s, (uint32_t)json_integer_value(json_object_get(m, "incarnation")));
+void supervisor_heal(struct supervisor *s)
+{
+    for (uint32_t i = 0; s->restarts && i < s->n; i++) {
+        const json_t *entry = entry_of(s, &s->members[i]);
 
-        if (json_is_true(json_object_get(m, "lost")) && v != NULL && v->runs) {
-            service_signal(v->service, SIGKILL);
+        if (entry != NULL) {
+            service_retire(s->members[i].service, entry);
         }
     }
 }
@@ -164,44 +167,42 @@ void supervisor_tell_lost(struct supervisor *s, bool all)
     }
 }
 
-/* Who is no member any more has a moment to find out and stop; the dead go at once. */
+/* Ends former members, and forgets them once the CAS knows of their end. */
 static void dismiss(struct supervisor *s)
 {
-    for (uint32_t i = 0; i < s->n; i++) {
+    for (uint32_t i = s->n; i-- > 0;) {
         struct supervised *m = &s->members[i];
 
-        if (supervisor_place(s, m) >= 0) {
-            continue;
-        }
-        if (!m->runs) {
-            if (m->is_told) {
-                forget(s, m);
-                i--;
-            }
-        } else if (m->gone_at_ms == 0) {
-            m->gone_at_ms = s->now_ms + LEAVE_MS;
-            m->service->is_leaving = true;
-        } else if (s->now_ms >= m->gone_at_ms) {
-            service_signal(m->service, SIGKILL);
+        if (supervisor_place(s, m) < 0 && m->runs) {
+            service_retire(m->service, NULL);
+        } else if (supervisor_place(s, m) < 0 && m->is_told) {
+            forget(s, m);
         }
     }
 }
 
-/* Takes over the members that run. One that has joined and has no process has lost its memory; one
- * that has not begins now. */
+/* Takes over the members that run. keeping_adopt judges those that have joined: the CAS is told of
+ * the ones that it finds lost. The others hold nothing yet, and start_new starts them. */
 static enum err adopt(struct supervisor *s, struct explain *why)
 {
-    const json_t *o;
-    size_t i;
+    struct config_register joined = {.phase = REGISTER_ACTIVE};
+    struct keeping_process known[SUPERVISED_MAX];
+    const struct cluster *c = &s->cas.cluster;
+    struct service *services[CLUSTER_MAX];
 
-    json_array_foreach(json_object_get(s->cas.standing, "members"), i, o)
-    {
-        uint32_t incarnation = (uint32_t)field_number(o, "incarnation");
-        struct service *service;
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        const struct cluster_member *m = &c->members[i];
 
-        TRY(supervision_service(s->supervision, (uint32_t)field_number(o, "node"), &service, why));
-        if (find(s, incarnation) == NULL && (service_runs(service) || field_flag(o, "joined"))) {
-            keep(s, service, incarnation);
+        TRY(supervision_service(s->supervision, m->node, &services[i], why));
+        known[i] = (struct keeping_process){m->node, m->incarnation, service_runs(services[i])};
+        if (field_flag(json_array_get(json_object_get(s->cas.standing, "members"), i), "joined")) {
+            joined.current.members[joined.current.members_n++] = *m;
+        }
+    }
+    keeping_adopt(&joined, known, c->members_n);
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        if (known[i].runs || register_is_lost(&joined, known[i].incarnation)) {
+            keep(s, services[i], known[i].incarnation);
         }
     }
     s->adopted = true;
@@ -264,7 +265,6 @@ static enum err step(struct supervision *v, void *supervisor, struct explain *wh
     }
     supervisor_service_step(s);
     supervisor_cas_step(s);
-    supervisor_renew(s);
     err = supervisor_progress(s, why);
     if (supervision_woke_on(v, s->socket)) {
         supervisor_answer(s);

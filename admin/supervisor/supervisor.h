@@ -13,7 +13,6 @@
  *   supervisor_cas.c    what the CAS says and is told; the files that follow from it
  *   supervisor_service.c  the processes of CAS and LAS, and the measurements in the policy
  *   supervisor_link.c   control connections with the members: hand out, ask
- *   supervisor_renew.c  members that lost keys to their host become new ones
  *   supervisor_ask.c    the owner's questions and orders, through run/supervisor.sock
  */
 
@@ -45,9 +44,6 @@ struct supervised {
     struct supervisor_link link;
     struct node_report report; /* the last; is_up false: none yet */
     uint64_t heard_at_ms;      /* when it came; before that, when we began to keep it */
-    uint64_t renewed_at_ms;    /* it was told to end, to be made anew; 0: was not */
-    bool refused;              /* to be made anew, and that was said */
-    uint64_t gone_at_ms;       /* no member any more: ended by force then */
     bool is_told;              /* the CAS knows that it has ended */
 };
 
@@ -82,9 +78,6 @@ struct supervisor {
     uint8_t boot[BOOT_ID_LEN];
     uint64_t began_at_ms;
     uint64_t take_back_at_ms; /* evicted nodes are not asked back before */
-    uint64_t renew_after_ms;  /* no member is made anew before */
-    uint64_t spare_at_ms;     /* the CAS is not asked before whether one may be */
-    uint32_t renewals;        /* in a row */
     uint32_t n;
     struct supervised members[SUPERVISED_MAX];
     uint64_t now_ms;
@@ -123,9 +116,8 @@ int supervisor_place(const struct supervisor *s, const struct supervised *m);
 RESULT supervisor_progress(struct supervisor *s, struct explain *why);
 /* Tells the CAS which members have ended; `all`: also those that are not to be started again. */
 void supervisor_tell_lost(struct supervisor *s, bool all);
-/* MEM-13: at most one member that has lost keys to its host is ended, to come back as a new one
- * that copies from the others; seldom, and never when the others would not suffice. */
-void supervisor_renew(struct supervisor *s);
+/* Ends the member that the CAS has just chosen for replacement, if any. */
+void supervisor_heal(struct supervisor *s);
 /* Makes sure that no lost member's process runs (MEM-11). */
 void supervisor_kill_lost(struct supervisor *s);
 

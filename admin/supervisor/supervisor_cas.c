@@ -380,6 +380,7 @@ void supervisor_cas_step(struct supervisor *s)
         node_log("error", "%s", why.text);
     }
     if (err == OK) {
+        supervisor_heal(s);
         renew_owner(s);
     }
     s->cas.ask_at_ms = s->now_ms + (supervisor_cas_is_quiet(s)                ? QUIET_MS

@@ -62,8 +62,8 @@ void alarms_check(struct alarms *a, const struct node *n)
                 "error",
                 "INTEGRITY: shard %u: this host has changed %" PRIu64
                 " pages of the index; %" PRIu64
-                " keys are lost here by now; the other members serve them until this one is made "
-                "anew: by the supervisor of 'avocado up', or 'avocado member replace'",
+                " keys are lost here; the other members serve them until this one is replaced: by "
+                "its supervisor, or else by a restart of this replica alone",
                 i, lost, r->store.keys_lost);
         }
     }

@@ -3,6 +3,7 @@
 
 #include "daemons/replica/renewal_time.h"
 #include "daemons/replica/witness.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 #include "trusted/port/port.h"
@@ -73,18 +74,11 @@ void renewal_trust_free(struct renewal_trust *t)
     *t = (struct renewal_trust){0};
 }
 
-static const char *text_of(const json_t *j, const char *key)
-{
-    const char *text = json_string_value(json_object_get(j, key));
-
-    return text == NULL ? "" : text;
-}
-
 static struct renewal_trust read_trust(const json_t *answer)
 {
-    const char *sig = text_of(answer, "signature");
-    struct renewal_trust t = {.ca_pem = strdup(text_of(answer, "ca")),
-                              .config = strdup(text_of(answer, "cluster"))};
+    const char *sig = field_text(answer, "signature");
+    struct renewal_trust t = {.ca_pem = strdup(field_text(answer, "ca")),
+                              .config = strdup(field_text(answer, "cluster"))};
 
     t.sig = evidence_unbase64(sig, strlen(sig), &t.sig_n);
     return t;
@@ -204,6 +198,14 @@ static json_t *group_list(uint64_t groups)
     return list;
 }
 
+static json_t *store_json(const struct renewal_standing *s)
+{
+    return json_pack("{s:I,s:I,s:I,s:I,s:I,s:I}", "keys", (json_int_t)s->keys, "keys_lost",
+                     (json_int_t)s->keys_lost, "copied_keys", (json_int_t)s->copied_keys,
+                     "tombstones", (json_int_t)s->tombstones, "host_used", (json_int_t)s->host_used,
+                     "host_limit", (json_int_t)s->host_limit);
+}
+
 /* The answer to a member that wants to end: CAS-55. */
 static void take_leave(struct renewal *k, const json_t *answer)
 {
@@ -242,6 +244,7 @@ static struct polled poll_cas(struct renewal *k)
             (void)json_object_set_new(with.body, "has_records", json_boolean(k->tried.has_records));
             (void)json_object_set_new(with.body, "is_blocked", json_boolean(k->tried.is_blocked));
         }
+        (void)json_object_set_new(with.body, "store", store_json(&k->tried));
         disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());
@@ -268,7 +271,7 @@ static struct polled poll_cas(struct renewal *k)
 /* Who answers as the CAS must be of a CA that it has told us of itself. */
 static void trust_for_calls(struct renewal *k, const json_t *answer)
 {
-    char *pem = strdup(text_of(answer, "ca"));
+    char *pem = strdup(field_text(answer, "ca"));
 
     if (pem != NULL) {
         free(k->from.ca_pem);
@@ -318,7 +321,8 @@ static bool is_tried(const struct renewal *k)
 {
     return k->standing.installed == k->tried.installed && k->standing.copied == k->tried.copied &&
            k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses &&
-           k->standing.is_blocked == k->tried.is_blocked;
+           k->standing.is_blocked == k->tried.is_blocked &&
+           k->standing.keys_lost == k->tried.keys_lost;
 }
 
 /* For so long, or until there is something new to report. True: stop. */
@@ -482,7 +486,9 @@ void renewal_report(struct renewal *k, const struct renewal_standing *now,
     (void)pthread_mutex_lock(&k->lock);
     k->standing = *now;
     k->cluster = *cluster;
-    (void)pthread_cond_signal(&k->changed);
+    if (!is_tried(k)) {
+        (void)pthread_cond_signal(&k->changed);
+    }
     (void)pthread_mutex_unlock(&k->lock);
 }
 

@@ -22,6 +22,7 @@ struct renewal_standing {
     bool leaves;                  /* it wants to end, MEM-14 */
     uint32_t misses;              /* places of the members that it cannot reach */
     bool has_records, is_blocked; /* TXN-18 */
+    uint64_t keys, keys_lost, copied_keys, tombstones, host_used, host_limit; /* CAS-70 */
 };
 
 /* What the CAS says to a member that wants to end. */

@@ -28,14 +28,24 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
 {
     const struct cluster *c = &n->cluster;
     struct node_standing t = node_standing(n);
+    struct renewal_standing now = {.installed = t.installed,
+                                   .copied = t.groups_copied,
+                                   .leaves = leaves,
+                                   .copied_keys = t.keys};
     uint64_t copies = 0, blocking = 0;
-    bool has_records = false, is_blocked;
 
     for (uint32_t i = 0; i < n->shards_n; i++) {
-        has_records |= n->shards[i].report.store.txn_records != 0;
+        const struct store_stats *store = &n->shards[i].report.store;
+
+        now.has_records |= store->txn_records != 0;
+        now.keys += store->keys;
+        now.keys_lost += store->keys_lost;
+        now.tombstones += store->tombstones;
+        now.host_used += store->arena_used;
+        now.host_limit += store->arena_limit;
         blocking += n->shards[i].report.intents_blocking;
     }
-    is_blocked = blocking != s->intents_blocking;
+    now.is_blocked = blocking != s->intents_blocking;
     s->intents_blocking = blocking;
     sample(s, n, up);
     for (uint32_t g = 0; g < c->groups_n; g++) {
@@ -44,12 +54,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
 
         copies |= (uint64_t)(who >> n->self & 1) << g;
     }
-    if (t.installed != s->told.installed || t.groups_copied != s->told.copied ||
-        leaves != s->told.leaves || s->misses != s->told.misses ||
-        has_records != s->told.has_records || is_blocked != s->told.is_blocked) {
-        s->told = (struct renewal_standing){t.installed, t.groups_copied, leaves,
-                                            s->misses,   has_records,     is_blocked};
-        renewal_report(n->options.renewal, &s->told, c);
-    }
+    now.misses = s->misses;
+    renewal_report(n->options.renewal, &now, c);
     return t.installed != c->epoch || (copies & ~t.groups_copied) != 0;
 }

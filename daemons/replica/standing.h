@@ -2,12 +2,11 @@
 #ifndef DAEMONS_REPLICA_STANDING_H
 #define DAEMONS_REPLICA_STANDING_H
 
-/* What a replica tells the CAS of itself (CAS-51, CAS-64). */
+/* What a replica tells the CAS of itself (CAS-51, CAS-64, CAS-70). */
 
 #include "daemons/replica/node.h"
 
 struct standing {
-    struct renewal_standing told;
     uint64_t epoch, sampled_ns;
     uint64_t intents_blocking; /* at the last round */
     uint32_t down;             /* places that were not up at the last sample, */

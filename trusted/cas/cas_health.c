@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Who is heard, what that means for clients (CAS-64), and who is replaced (CAS-65). */
+/* Who is heard, what that means for clients (CAS-64), and who is replaced (CAS-65, CAS-70). */
 #include "trusted/cas/cas_internal.h"
 
 #include "trusted/collateral/collateral_keeper.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { AWAY_S = 10 }; /* MEM-13 */
 
 static uint64_t later(uint64_t a, uint64_t b)
 {
@@ -41,12 +43,52 @@ static enum condition condition(const struct cas *c, const struct reach *r)
 
 /* ---- healing ---- */
 
+void cas_hear_keys(struct cas_claim *claim, const json_t *report)
+{
+    const json_t *store = json_object_get(report, "store");
+
+    claim->reports_keys = json_is_integer(json_object_get(store, "keys_lost"));
+    claim->keys_lost = cas_json_u64(store, "keys_lost");
+    claim->copied_keys = cas_json_u64(store, "copied_keys");
+    claim->is_held_up =
+        healing_is_held_up(cas_json_u64(store, "keys"), cas_json_u64(store, "tombstones"),
+                           cas_json_u64(store, "host_used"), cas_json_u64(store, "host_limit"));
+}
+
+static struct healing_reports gather(struct cas *c, uint32_t live)
+{
+    struct healing_reports h = {0};
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+        uint32_t bit = UINT32_C(1) << i;
+
+        if (claim == NULL) {
+            continue;
+        }
+        h.is_leaving |= claim->leaves;
+        h.silent |= c->clock.steady_s > later(claim->seen_s, c->clock.first_s) + AWAY_S ? bit : 0;
+        if ((live & bit) != 0 && claim->reports_keys) {
+            *(claim->keys_lost == 0 ? &h.sound : &h.damaged) |= bit;
+            h.is_held_up |= claim->is_held_up;
+        }
+    }
+    return h;
+}
+
+uint32_t cas_damaged(struct cas *c)
+{
+    return gather(c, cas_reach(c).live).damaged;
+}
+
 void cas_watch(struct cas *c)
 {
     const struct reach r = cas_reach(c);
     bool serves = condition_of(&c->cluster, &r) <= CONDITION_DEGRADED;
+    const struct healing_reports reports = gather(c, r.live);
     struct cas_watch next[CLUSTER_MAX] = {{0}};
 
+    c->to_replace = healing_choose(&c->healing, &c->reg, &reports, c->clock.steady_s);
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         next[i] = (struct cas_watch){c->cluster.members[i].incarnation, c->clock.steady_s};
         for (uint32_t k = 0; serves && k < CLUSTER_MAX; k++) {
@@ -101,22 +143,36 @@ bool cas_heal(struct cas_turn *t)
 
 /* ---- telling ---- */
 
-void cas_describe_member(const struct cas *c, const struct reach *r, uint32_t place, json_t *to)
+void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, json_t *to)
 {
     uint32_t ready = condition_all_ready(&c->cluster, r);
+    uint32_t incarnation = c->cluster.members[place].incarnation;
+    const struct cas_claim *claim = cas_find_claim(c, incarnation);
 
+    if (claim != NULL && claim->reports_keys) {
+        (void)json_object_set_new(to, "keys_lost", json_integer((json_int_t)claim->keys_lost));
+        (void)json_object_set_new(to, "copied_keys", json_integer((json_int_t)claim->copied_keys));
+    }
+    (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
+    (void)json_object_set_new(to, "joined", json_boolean(claim != NULL));
+    (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
 }
 
-static void advise(const struct cas *c, const struct reach *r, struct explain *to)
+static void advise(struct cas *c, const struct reach *r, struct explain *to)
 {
-    uint32_t silent = cluster_voters(&c->cluster) & ~r->live;
+    uint32_t silent = cluster_voters(&c->cluster) & ~r->live, damaged = cas_damaged(c);
     enum condition state = condition(c, r);
 
     if (cas_vacancies(c) > 0) {
         explain(to, "%u of the %u machines that found the cluster have still to run 'avocado join'",
                 cas_vacancies(c), c->cluster.members_n);
+    } else if (state == CONDITION_WHOLE && damaged != 0) {
+        explain(to,
+                "node %u has lost keys to its host: stop no other node until it is replaced, which "
+                "its supervisor does once enough others report that they hold everything",
+                c->cluster.members[__builtin_ctz(damaged)].node);
     } else if (state != CONDITION_DEGRADED || silent == 0) {
         explain(to, "%s", condition_advice(state));
     } else if ((uint32_t)__builtin_popcount(r->live) < c->reg.replication_factor) {
@@ -128,7 +184,7 @@ static void advise(const struct cas *c, const struct reach *r, struct explain *t
     }
 }
 
-void cas_describe_state(const struct cas *c, const struct reach *r, json_t *to)
+void cas_describe_state(struct cas *c, const struct reach *r, json_t *to)
 {
     json_t *absent = json_array();
     struct explain advice;
@@ -150,8 +206,8 @@ void cas_describe_state(const struct cas *c, const struct reach *r, json_t *to)
 
 void cas_on_health(struct cas_turn *t)
 {
-    const struct cas *c = t->c;
-    const struct reach r = cas_reach(t->c);
+    struct cas *c = t->c;
+    const struct reach r = cas_reach(c);
     enum condition state = condition(c, &r);
     bool serves = state <= CONDITION_DEGRADED;
     json_t *nodes = json_array(), *o;

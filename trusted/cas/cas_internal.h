@@ -12,7 +12,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
 #include "trusted/crypto/kdf.h"
-#include "trusted/register/register.h"
+#include "trusted/register/healing.h"
 
 /* An incarnation that was given to a process, CAS-33. */
 struct cas_claim {
@@ -24,9 +24,11 @@ struct cas_claim {
     /* Not stored: when it last showed its certificate (clock.steady_s), and how far it said it was.
      */
     uint64_t seen_s, installed;
-    uint64_t copied;                     /* groups, bits */
-    uint32_t misses;                     /* places in epoch `installed` that it cannot reach */
-    struct levels levels;                /* that its program knows, as it reported them */
+    uint64_t copied;               /* groups, bits */
+    uint32_t misses;               /* places in epoch `installed` that it cannot reach */
+    struct levels levels;          /* that its program knows, as it reported them */
+    bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
+    uint64_t keys_lost, copied_keys;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
@@ -87,6 +89,8 @@ struct cas {
     uint32_t claims_n;
     struct cas_claim claim[CLUSTER_MAX]; /* of members of `cluster` */
     struct cas_watch watch[CLUSTER_MAX]; /* by place; not stored */
+    struct healing healing;              /* not stored */
+    uint32_t to_replace;                 /* what it chose at this request */
     struct cas_fleet fleet;
     struct cas_programs programs;
     struct cas_disks disks;
@@ -255,10 +259,14 @@ bool cas_is_quiet(const struct cas *c, const struct cas_claim *claim);
 /* Before a request counts as a sign of life. While no majority is heard, nobody's silence counts:
  * it may be the CAS that is cut off. */
 void cas_watch(struct cas *c);
+/* CAS-70: notes what a member reports of its keys. */
+void cas_hear_keys(struct cas_claim *claim, const json_t *report);
+/* The places of the live members that have lost keys. */
+uint32_t cas_damaged(struct cas *c);
 /* Evicts at most one member. False: the answer is given. */
 bool cas_heal(struct cas_turn *t);
-void cas_describe_state(const struct cas *c, const struct reach *r, json_t *to);
-void cas_describe_member(const struct cas *c, const struct reach *r, uint32_t place, json_t *to);
+void cas_describe_state(struct cas *c, const struct reach *r, json_t *to);
+void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, json_t *to);
 void cas_on_health(struct cas_turn *t);
 
 /* cas_invite.c, cas_enroll.c. Where these return false, the answer is given. */

@@ -54,12 +54,7 @@ bool cas_is_silent(const struct cas_turn *t, const struct cas_claim *claim)
 
 static bool is_member(const struct cluster *c, uint32_t incarnation)
 {
-    for (uint32_t i = 0; i < c->members_n; i++) {
-        if (c->members[i].incarnation == incarnation) {
-            return true;
-        }
-    }
-    return false;
+    return keeping_place(c, incarnation) >= 0;
 }
 
 /* Claims of incarnations that are over: their rows go, and then they themselves. */
@@ -171,8 +166,9 @@ static uint64_t groups_of(const json_t *list)
 }
 
 /* CAS-55: a member wants to end. It may if a majority of every group is left without it and without
- * those who were told so before and still run. */
-static bool may_leave(const struct cas *c, const struct cas_claim *claim)
+ * those who were told so before and still run. A member that has lost keys goes first, because its
+ * successor needs the others to copy from. */
+static bool may_leave(struct cas *c, const struct cas_claim *claim)
 {
     uint32_t gone[CLUSTER_MAX], n = 0;
 
@@ -181,7 +177,8 @@ static bool may_leave(const struct cas *c, const struct cas_claim *claim)
             gone[n++] = c->claim[i].incarnation;
         }
     }
-    return register_survives(&c->reg, gone, n);
+    return register_survives(&c->reg, gone, n) &&
+           (claim->leaves || claim->keys_lost != 0 || cas_damaged(c) == 0);
 }
 
 /* CAS-67: a former member is shown the configuration without it, on which it ends (MEM-10). Its
@@ -228,6 +225,7 @@ void cas_on_report(struct cas_turn *t)
     claim->copied = groups_of(json_object_get(t->body, "copied"));
     claim->misses = cas_number(t->body, "misses");
     claim->outlives_losses = true;
+    cas_hear_keys(claim, t->body);
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
     cas_disks_hear(t, &next, &b);
@@ -262,11 +260,10 @@ static json_t *member_json(struct cas *c, uint32_t place)
                          : json_pack("[i,i]", (int)claim->levels.oldest, (int)claim->levels.newest);
 
     register_slots(&c->reg, place, &slots, &joining);
-    return json_pack("{s:I,s:I,s:s,s:s,s:i,s:i,s:b,s:b,s:I,s:I,s:o,s:s}", "node",
-                     (json_int_t)m->node, "incarnation", (json_int_t)m->incarnation, "role",
-                     cluster_role(&c->cluster, place), "address", m->address, "control_port",
-                     (int)m->control_port, "port", (int)m->data_port, "joined", claim != NULL,
-                     "lost", register_is_lost(&c->reg, m->incarnation), "slots", (json_int_t)slots,
+    return json_pack("{s:I,s:s,s:s,s:i,s:i,s:b,s:I,s:I,s:o,s:s}", "node", (json_int_t)m->node,
+                     "role", cluster_role(&c->cluster, place), "address", m->address,
+                     "control_port", (int)m->control_port, "port", (int)m->data_port, "lost",
+                     register_is_lost(&c->reg, m->incarnation), "slots", (json_int_t)slots,
                      "slots_joining", (json_int_t)joining, "levels", levels, "program",
                      claim == NULL ? "" : claim->program);
 }
@@ -428,7 +425,7 @@ static enum err order_replace_after(struct config_register *r, struct order *o, 
     return OK;
 }
 
-/* MEM-13: may this voter be ended, though it runs? Changes nothing. */
+/* MEM-13, for supervisors of releases before 0.3, which choose by themselves. Changes nothing. */
 static enum err order_spare(struct config_register *r, struct order *o, struct explain *why)
 {
     int place = keeping_place(register_latest(r), cas_number(o->body, "incarnation"));

@@ -143,7 +143,7 @@ uint64_t register_line_of(uint64_t epoch);
 RESULT register_resume(struct config_register *r, const struct cluster *base, uint64_t line,
                        struct explain *why);
 
-/* MEM-13: whether the voter at `place` of the current configuration may be ended, though it runs,
+/* MEM-13: whether the member at `place` of the current configuration may be ended, though it runs,
  * to come back as a new member. `sound`: bits of the members that answer and still hold everything
  * that they acknowledged; that of `place` is not looked at. No when something else is changing,
  * when what is left of some group would be no majority, or when what is left and sound is none to

@@ -52,8 +52,6 @@ enum register_health register_health(const struct config_register *r)
 
 bool register_can_spare(const struct config_register *r, uint32_t place, uint32_t sound)
 {
-    bool votes = false;
-
     if (register_health(r) != REGISTER_HEALTH_WHOLE || place >= r->current.members_n) {
         return false;
     }
@@ -61,16 +59,15 @@ bool register_can_spare(const struct config_register *r, uint32_t place, uint32_
         uint32_t voters = r->current.groups[g].voters;
         uint32_t rest = voters & ~register_bit(place);
 
-        if (rest == voters) {
+        if (((voters | r->current.groups[g].learners) & register_bit(place)) == 0) {
             continue;
         }
-        votes = true;
         if (register_count(rest) < register_majority(voters) ||
             register_count(rest & sound) < register_majority(rest)) {
             return false;
         }
     }
-    return votes;
+    return true;
 }
 
 bool register_survives(const struct config_register *r, const uint32_t *incarnations, uint32_t n)

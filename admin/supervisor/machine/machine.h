@@ -52,6 +52,7 @@ struct machine {
     /* Of the supervisor: */
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
+    int64_t incarnation;            /* of the replica that runs; 0: it has not joined yet */
     uint64_t asked_at_ms;
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/status_health.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
@@ -223,7 +224,26 @@ static void start_las(const struct machine *m, struct service *las)
     service_start(las, &w);
 }
 
-/* A replica that was moved, evicted or removed hears that from the CAS and ends (CAS-67). */
+/* Only a CAS that hears a majority is believed: one with an outdated state hears none. */
+static void follow_cas(struct machine *m, struct service *replica)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, MACHINE_ANSWER_MS};
+    struct explain unused; /* the enrolment reports a CAS that is away */
+    struct cas_link cas = {0};
+    json_t *health = NULL;
+
+    if (machine_link_kept(m, &cas, &unused) == OK &&
+        cas_link_call(&cas, &ask, &health, &unused) == OK && status_health_serves(health)) {
+        const json_t *node = machine_in_health(m, health);
+        int64_t now = field_number(node, "incarnation");
+
+        m->incarnation = m->incarnation == 0 && field_flag(node, "joined") ? now : m->incarnation;
+        service_retire(replica, m->incarnation != 0 && now > m->incarnation ? NULL : node);
+    }
+    json_decref(health);
+    cas_link_close(&cas);
+}
+
 RESULT machine_node_step(struct supervision *v, void *machine, struct explain *why)
 {
     struct machine *m = machine;
@@ -234,6 +254,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     TRY(supervision_service(v, machine_number(m), &replica, why));
     TRY(supervision_service(v, NODE_LAS, &las, why));
     m->replica_runs = service_runs(replica);
+    m->incarnation = m->replica_runs ? m->incarnation : 0;
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
@@ -244,6 +265,9 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     err = machine_enroll(m, NULL, &may_start, why);
     m->asked_at_ms = cli_now_ms();
     TRY(err);
+    if (m->replica_runs) {
+        follow_cas(m, replica);
+    }
     if (m->is_removed) {
         m->is_removed = !m->replica_runs; /* others may still copy from it */
         v->is_over = m->is_removed;

@@ -31,25 +31,45 @@ int machine_status(struct machine *m, const void *unused)
     return code;
 }
 
+/* Why the cluster cannot do without this node now; NULL if it can. */
+static const char *obstacle(const struct machine *m, const json_t *health)
+{
+    const json_t *own = machine_in_health(m, health), *node;
+    size_t i;
+
+    if (!field_is(own, "role", "voter")) {
+        return NULL;
+    }
+    json_array_foreach(json_object_get(health, "nodes"), i, node)
+    {
+        if (node != own && field_number(node, "keys_lost") > 0) {
+            return "another node has lost keys to its host, and has to be replaced first";
+        }
+    }
+    return field_is(health, "state", "whole") && field_number(health, "replication_factor") > 1
+               ? NULL
+               : "the cluster cannot spare a replica now";
+}
+
 RESULT machine_check_spare(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
-    struct explain silent;
-    bool can;
+    const char *reason;
 
     if (m->is_cas || node_process_peek(m->fd, machine_number(m)).state != NODE_ALIVE) {
         return OK;
     }
-    can = machine_health(m, &health, &silent) == OK &&
-          (!field_is(machine_in_health(m, health), "role", "voter") ||
-           (field_is(health, "state", "whole") && field_number(health, "replication_factor") > 1));
+    reason =
+        machine_health(m, &health, why) == OK ? obstacle(m, health) : "the CAS does not answer";
+    json_decref(health);
+    if (reason == NULL) {
+        return OK;
+    }
     explain(why,
             "node %u keeps running, because data could end with it: %s; see 'avocado "
             "status', and 'avocado down --help'",
-            machine_number(m),
-            health == NULL ? "the CAS does not answer" : "the cluster cannot spare a replica now");
-    json_decref(health);
-    return can ? OK : ERR_POLICY;
+            machine_number(m), reason);
+    return ERR_POLICY;
 }
 
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
