@@ -9,30 +9,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { GRACE_MS = 10000, SUPERVISOR_MS = 3000 };
-
-enum { NODES_SEEN = 64 }; /* members that have just left may still run */
+enum { GRACE_MS = 10000 };
 
 static int stop(const struct cli *c, struct cluster_dir *d)
 {
-    const uint32_t supervisor = NODE_SUPERVISOR;
-    struct node_process own = node_process_find(d->fd, supervisor);
-    struct node_process nodes[NODES_SEEN];
-    uint32_t numbers[NODES_SEEN];
-    unsigned alive = 0, dead = 0, n = 0, killed;
+    const struct node_stopped s =
+        node_process_stop_all(d->fd, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
+    const unsigned alive = s.alive, dead = s.dead, killed = s.killed;
 
-    (void)node_process_stop(d->fd, &own, &supervisor, 1, SUPERVISOR_MS);
-    for (uint32_t node = 1; node <= NODES_SEEN; node++) {
-        nodes[n] = node_process_find(d->fd, node);
-        if (nodes[n].state != NODE_NONE) {
-            alive += nodes[n].state == NODE_ALIVE;
-            dead += nodes[n].state == NODE_DEAD;
-            numbers[n++] = node;
-        }
-    }
-    killed =
-        node_process_stop(d->fd, nodes, numbers, n, c->timeout_ms == 0 ? GRACE_MS : c->timeout_ms);
-    node_process_stop_services(d->fd, SUPERVISOR_MS);
     (void)unlinkat(d->fd, "run/supervisor.sock", 0);
     (void)unlinkat(d->fd, "run/las.sock", 0);
     (void)unlinkat(d->fd, "run/gateway.lock", 0);

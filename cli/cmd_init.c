@@ -4,6 +4,7 @@
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "os/slurp.h"
@@ -105,7 +106,7 @@ static enum err read_accepted(struct init *o, struct explain *why)
     enum err err = ERR_USAGE;
     char text[160];
 
-    if ((n == 64 || n == 96) && strspn(o->accept, "0123456789abcdefABCDEF") == n) {
+    if ((n == 64 || n == 96) && hex_span(o->accept, HEX_ANY) == n) {
         (void)snprintf(text, sizeof(text), "version: 2\n%s: [%s]\n",
                        n == 64 ? "sgx:\n  mrenclave" : "snp:\n  measurement", o->accept);
         o->accepted = strdup(text);

@@ -6,6 +6,7 @@
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "common/decimal.h"
 #include "os/json_field.h"
 
 #include <inttypes.h>
@@ -77,7 +78,7 @@ static const char *yes_or_no(const json_t *member, const char *name)
     return json_object_get(member, name) == NULL ? "?" : field_flag(member, name) ? "yes" : "no";
 }
 
-/* The CAS knows who is heard, but nothing of keys. */
+/* As the CAS sees them. Its advice names a node that has lost keys. */
 static void print_members(const json_t *a)
 {
     const json_t *m;
@@ -233,10 +234,9 @@ static void note_survivors(struct member *m)
 /* A whole number from 1 to 2^31-1; 0: it is none. */
 static int node_of(const char *word)
 {
-    char *end;
-    long n = strtol(word, &end, 10);
+    uint64_t n = 0;
 
-    return *word >= '1' && *word <= '9' && *end == '\0' && n <= INT32_MAX ? (int)n : 0;
+    return *word != '0' && decimal_parse(word, INT32_MAX, &n) ? (int)n : 0;
 }
 
 /* What an order needs where no supervisor of `avocado up` chooses ports and starts processes. */

@@ -1,34 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * avocado restart: every node of a cluster on this machine ends and comes back, one after the
- * other, while it serves: for whatever a process learns only when it starts.
+ * avocado restart: every node of a cluster ends and comes back, one after the other, while it
+ * serves: for whatever a process learns only when it starts.
  */
 #include "admin/supervisor/machine/machine.h"
-#include "admin/upgrade/remote.h"
+#include "admin/supervisor/supervisor_call.h"
+#include "admin/upgrade/roll.h"
+#include "os/json_field.h"
 
 static int restart_all(struct roll *r)
 {
-    uint32_t nodes[CLUSTER_MAX];
-    size_t n;
-    bool good;
+    json_t *result;
 
-    /* Programs that were built anew are those to run: "measure" lets them into the policy. */
-    if (!roll_check(r, "measure")) {
-        return cli_fail(r->cli, r->trouble.code, r->trouble.name, "%s", r->trouble.text);
+    if (!roll_check(r)) {
+        return roll_report(r);
     }
-    good = roll_wait_whole(r);
-    n = roll_nodes(r, nodes);
-    for (size_t i = 0; good && i < n; i++) {
-        good = roll_node(r, nodes[i]);
+    if (r->is_local) { /* Programs that were built anew are those to run: this admits them. */
+        json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
     }
-    if (!good) {
+    if (!(r->is_local ? roll_each(r, NULL, roll_signal, NULL) : roll_machines(r))) {
         return cli_fail(r->cli, r->trouble.code, r->trouble.name,
                         "%s; %d nodes are restarted, and no other is touched. See 'avocado member "
                         "list', then say 'avocado restart' again",
                         r->trouble.text, r->restarted);
     }
     if (r->cli->json) {
-        cli_json_print(json_pack("{s:s,s:i}", "status", "OK", "restarted", r->restarted));
+        result = json_pack("{s:s,s:i}", "status", "OK", "restarted", r->restarted);
+        if (!r->is_local) {
+            (void)json_object_set_new(result, "level",
+                                      json_integer(field_number(r->status, "level")));
+        }
+        cli_json_print(result);
     }
     roll_tell(r, "all %d nodes are restarted; nothing was lost\n", r->restarted);
     return CLI_OK;
@@ -36,7 +38,7 @@ static int restart_all(struct roll *r)
 
 int cmd_restart(struct cli *c, int argc, char **argv)
 {
-    struct roll r = {.cli = c};
+    struct roll r = {.cli = c, .folder = {.fd = -1}};
     struct owner owner = {0};
     struct option_spec specs[OWNER_OPTIONS + 1] = {0};
     int rest, code;
@@ -46,16 +48,11 @@ int cmd_restart(struct cli *c, int argc, char **argv)
         return code;
     }
     r.dir = owner_folder(&owner);
-    if (r.dir == NULL) {
-        return remote_restart(c, &owner);
-    }
-    if (c->cluster == NULL && machine_is_folder(r.dir)) {
+    if (r.dir != NULL && c->cluster == NULL && machine_is_folder(r.dir)) {
         return machine_command(c, r.dir, machine_restart, NULL);
     }
-    code = roll_open(&r, "restart");
-    if (code == CLI_OK) {
-        code = restart_all(&r);
-        roll_close(&r);
-    }
+    code = r.dir == NULL ? roll_open_remote(&r, &owner) : roll_open_local(&r, "restart");
+    code = code == CLI_OK ? restart_all(&r) : code;
+    roll_close(&r);
     return code;
 }

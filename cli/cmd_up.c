@@ -21,7 +21,7 @@
 #include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/upgrade.h"
 #include "os/net/ports.h"
-#include "os/slurp.h"
+#include "os/replace.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -34,8 +34,14 @@
 enum {
     READY_TIMEOUT_MS = 30000,
     PAUSE_MS = 20,
+    STOP_MS = 5000,
     DISK_LEAST = 1 << 20,
 };
+
+static struct node_process process_of(const struct up *u, uint32_t place)
+{
+    return node_process_peek(u->folder.fd, u->folder.cluster.members[place].node);
+}
 
 static int report(const struct up *u, const char *what)
 {
@@ -51,7 +57,7 @@ static int report(const struct up *u, const char *what)
 
             (void)json_array_append_new(
                 nodes, json_pack("{s:i,s:i,s:s,s:i,s:I}", "node", (int)m->node, "pid",
-                                 (int)u->nodes[i].pid, "address", m->address, "port",
+                                 (int)process_of(u, i).pid, "address", m->address, "port",
                                  (int)m->data_port, "incarnation", (json_int_t)m->incarnation));
         }
         (void)json_object_set_new(object, "status", json_string("OK"));
@@ -74,7 +80,7 @@ static int report(const struct up *u, const char *what)
                  (unsigned long long)c->epoch, u->folder.path);
     for (uint32_t i = 0; i < c->members_n; i++) {
         (void)printf("  node %u  %s:%u  pid %d\n", c->members[i].node, c->members[i].address,
-                     (unsigned)c->members[i].data_port, (int)u->nodes[i].pid);
+                     (unsigned)c->members[i].data_port, (int)process_of(u, i).pid);
     }
     (void)puts("SOFTWARE, NOT PROTECTED: no hardware keeps this machine from looking inside.");
     if (u->is_swappable) {
@@ -118,7 +124,6 @@ static void look_again(struct up *u)
         u->folder.cluster = now.cluster;
         cluster_dir_close(&now);
     }
-    up_find_nodes(u);
 }
 
 /* From a folder to a cluster that serves. A folder that is new goes away again if that fails; one
@@ -137,7 +142,7 @@ static int bring_up(struct up *u, const struct cluster *wanted, bool is_new)
         look_again(u);
         return conclude(u, "are up");
     }
-    up_stop_nodes(u);
+    (void)node_process_stop_all(u->folder.fd, STOP_MS);
     (void)unlinkat(u->folder.fd, "wanted.yaml", 0);
     if (is_new) {
         cluster_dir_remove(&u->folder);
@@ -155,11 +160,12 @@ static enum err place_cas(struct up *u, struct explain *why)
     int n;
 
     TRY(cas_link_peer(u->folder.fd, address, &at, why));
-    if (u->services[0].state == NODE_ALIVE || ports_are_free(at.port, 1, 1, &busy)) {
+    if (node_process_peek(u->folder.fd, NODE_CAS).state == NODE_ALIVE ||
+        ports_are_free(at.port, 1, 1, &busy)) {
         return OK;
     }
     n = snprintf(address, sizeof(address), "127.0.0.1:%u\n", (unsigned)ports_find(1, 1));
-    if (!spit_at(&(struct spit){u->folder.fd, 0644, true}, "cas/address", address, (size_t)n)) {
+    if (!replace_file(u->folder.fd, "cas/address", 0644, address, (size_t)n)) {
         (void)snprintf(why->text, sizeof(why->text), "cas/address: %s", strerror(errno));
         return ERR_IO;
     }
@@ -180,7 +186,6 @@ static enum err check_room(struct up *u, bool is_new, struct cluster *c, struct 
 /* The next epoch, empty: what is wanted goes into a file, which the supervisor hands to the CAS. */
 static enum err want(struct up *u, struct cluster *ret, struct explain *why)
 {
-    const struct spit how = {u->folder.fd, 0644, true};
     uint16_t unused;
     char *text;
     bool good;
@@ -189,7 +194,7 @@ static enum err want(struct up *u, struct cluster *ret, struct explain *why)
     TRY(check_room(u, false, ret, why));
     TRY(place_cas(u, why));
     text = cluster_format(ret);
-    good = text != NULL && spit_at(&how, "wanted.yaml", text, strlen(text));
+    good = text != NULL && replace_file(u->folder.fd, "wanted.yaml", 0644, text, strlen(text));
     if (!good) {
         (void)snprintf(why->text, sizeof(why->text), "wanted.yaml: %s", strerror(errno));
     }
@@ -205,7 +210,8 @@ static int found_anew(struct up *u)
     struct explain why = {{0}};
     enum err err;
 
-    up_stop_nodes(u); /* records of processes that are gone, and perhaps the supervisor */
+    (void)node_process_stop_all(
+        u->folder.fd, STOP_MS); /* records of processes that are gone, and perhaps the supervisor */
     (void)unlinkat(u->folder.fd, UPGRADE_JOURNAL, 0); /* it speaks of those processes */
     err = want(u, &wanted, &why);
     if (err != OK) {
@@ -224,7 +230,7 @@ static void list_missing(const struct up *u, char *to, size_t size)
     size_t len = 0;
 
     for (uint32_t i = 0; i < c->members_n && len < size; i++) {
-        if (u->nodes[i].state != NODE_ALIVE) {
+        if (process_of(u, i).state != NODE_ALIVE) {
             len += (size_t)snprintf(to + len, size - len, "%s%u", len == 0 ? "" : ", ",
                                     c->members[i].node);
         }
@@ -303,7 +309,7 @@ static int return_from_disks(struct up *u)
             "or found a new, empty cluster with --accept-data-loss",
             u->folder.path);
     }
-    up_stop_nodes(u);
+    (void)node_process_stop_all(u->folder.fd, STOP_MS);
     code = up_check_running(u);
     if (code != CLI_OK) {
         return code;
@@ -337,13 +343,12 @@ static int up_present(struct up *u)
     if (durable_check_policy(&u->wishes.durable, u->folder.fd, &why) != OK) {
         return cli_fail_err(u->cli, ERR_USAGE, why.text);
     }
-    up_find_nodes(u);
-    alive = up_count_nodes(u, NODE_ALIVE);
+    alive = node_process_count(u->folder.fd, c, NODE_ALIVE);
     list_missing(u, missing, sizeof(missing));
     if (alive == 0 && needs_disks(u)) {
         return return_from_disks(u);
     }
-    if (alive == 0 && up_count_nodes(u, NODE_DEAD) > 0 && !u->accept_data_loss) {
+    if (alive == 0 && node_process_count(u->folder.fd, c, NODE_DEAD) > 0 && !u->accept_data_loss) {
         return cli_fail(u->cli, CLI_REFUSED, "DATA_AT_RISK",
                         "data at risk: all replicas lost their memory (they ended without 'avocado "
                         "down'); to found a new, empty cluster give --accept-data-loss");
@@ -355,7 +360,7 @@ static int up_present(struct up *u)
     if (code != CLI_OK) {
         return code;
     }
-    if (u->supervisor.state == NODE_ALIVE) {
+    if (node_process_peek(u->folder.fd, NODE_SUPERVISOR).state == NODE_ALIVE) {
         json_decref(ask_supervisor(u, "measure"));
     } else if (up_start_supervisor(u, false, &why) != OK) {
         return cli_fail(u->cli, CLI_UNAVAILABLE, "IO", "%s", why.text);
@@ -481,12 +486,8 @@ int cmd_up(struct cli *c, int argc, char **argv)
     }
     u->cli = c;
     u->dir = cli_default_dir;
-    u->supervisor.pidfd = u->services[0].pidfd = u->services[1].pidfd = -1;
     u->folder.fd = -1;
     w = &u->wishes;
-    for (size_t i = 0; i < CLUSTER_MAX; i++) {
-        u->nodes[i].pidfd = -1;
-    }
     const struct option_spec specs[] = {
         {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &u->dir, 0, 0,
          NULL},
@@ -536,7 +537,6 @@ int cmd_up(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"up", specs, 0, 0}, argc, argv, &rest, &code)) {
         code = go(u);
     }
-    up_close_nodes(u);
     cluster_dir_close(&u->folder);
     free(u);
     return code;

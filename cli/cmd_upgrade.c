@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado upgrade: the options, and the order of the steps. upgrade.h has the overview. */
 #include "admin/supervisor/machine/machine.h"
-#include "admin/upgrade/remote.h"
+#include "admin/upgrade/upgrade.h"
 #include "os/json_field.h"
 
 struct wishes {
@@ -9,20 +9,13 @@ struct wishes {
     bool hold, finish, no_wait;
 };
 
-static int fail(const struct upgrade *u)
-{
-    const struct roll *r = &u->roll;
-
-    return cli_fail(r->cli, r->trouble.code, r->trouble.name, "%s", r->trouble.text);
-}
-
-/* The same in the middle of the work, with the ways out. */
+/* Reports trouble in the middle of the work, with the ways out. */
 static int fail_midway(const struct upgrade *u)
 {
     const struct roll *r = &u->roll;
     char dir[CLI_QUOTED_MAX];
 
-    if (u->goes_back) {
+    if (u->goes_back || !r->is_local) {
         return cli_fail(r->cli, r->trouble.code, r->trouble.name,
                         "%s. No other node is touched; the same command goes on", r->trouble.text);
     }
@@ -37,7 +30,7 @@ static bool inspect_target(struct upgrade *u, const char *folder)
 {
     struct explain why = {{0}};
 
-    return release_inspect(folder, upgrade_needs_hostd(u), &u->target, &why) == OK ||
+    return release_inspect(folder, upgrade_needs_hostd(u), &u->roll.target, &why) == OK ||
            roll_fail(&u->roll, CLI_USAGE, "USAGE", "%s", why.text);
 }
 
@@ -54,7 +47,7 @@ static bool plan_back(struct upgrade *u, const char *to)
     if (to != NULL) {
         return inspect_target(u, to);
     }
-    return (inspect_target(u, from) && field_is(u->journal, "from_id", u->target.id)) ||
+    return (inspect_target(u, from) && field_is(u->journal, "from_id", u->roll.target.id)) ||
            roll_fail(&u->roll, CLI_USAGE, "USAGE",
                      "the former programs are no longer in %s; say where they are with --back --to "
                      "FOLDER",
@@ -69,7 +62,7 @@ static bool plan_forward(struct upgrade *u, const char *to)
         return false;
     }
     if (u->journal != NULL &&
-        (!field_flag(u->journal, "done") || field_is(u->journal, "to_id", u->target.id))) {
+        (!field_flag(u->journal, "done") || field_is(u->journal, "to_id", u->roll.target.id))) {
         return true;
     }
     return upgrade_journal_begin(u) && upgrade_ask_level(u) &&
@@ -79,12 +72,19 @@ static bool plan_forward(struct upgrade *u, const char *to)
 
 /* The CAS may be away because an earlier run was killed, or because it is the program that fails.
  * So it is told both before its exchange, if it answers, and after. */
-static bool exchange(struct upgrade *u, bool cas_answers)
+static bool exchange_local(struct upgrade *u, bool cas_answers)
 {
     return upgrade_journal_aim(u) &&
            (!cas_answers || (upgrade_hold_level(u) && upgrade_admit(u))) && upgrade_services(u) &&
            upgrade_hold_level(u) && upgrade_admit(u) && upgrade_nodes(u) && upgrade_dismiss(u) &&
            upgrade_journal_set(u, "done", json_true());
+}
+
+/* A CAS of release 0.1 holds no level, so its successor is told again. */
+static bool exchange_remote(struct upgrade *u)
+{
+    return roll_wait_machines(&u->roll) && upgrade_hold_level(u) && roll_machines(&u->roll) &&
+           upgrade_dismiss(u);
 }
 
 static int conclude(struct upgrade *u, bool holds)
@@ -93,14 +93,17 @@ static int conclude(struct upgrade *u, bool holds)
     uint32_t before = u->level;
 
     if (!holds && !upgrade_release_level(u)) {
-        return fail(u);
+        return roll_report(r);
     }
     if (r->cli->json) {
         cli_json_print(json_pack("{s:s,s:i,s:i}", "status", "OK", "restarted", r->restarted,
                                  "level", (int)u->level));
+    } else if (!r->is_local) {
+        roll_tell(r, "the cluster is at level %u%s\n", u->level,
+                  holds ? ", which is held until --finish" : "");
     } else if (u->level > before) {
         roll_tell(r, "the level has risen from %u to %u\n", before, u->level);
-    } else if (holds && u->target.levels.newest > u->level) {
+    } else if (holds && u->roll.target.levels.newest > u->level) {
         roll_tell(r, "level %u is held: --finish lets it rise%s\n", u->level,
                   u->goes_back ? "" : ", --back goes back");
     } else {
@@ -109,85 +112,121 @@ static int conclude(struct upgrade *u, bool holds)
     return CLI_OK;
 }
 
-static int finish(struct upgrade *u)
-{
-    if (u->journal != NULL && !field_flag(u->journal, "done")) {
-        return cli_fail(u->roll.cli, CLI_REFUSED, "UNFINISHED",
-                        "not all programs are exchanged yet; go on with --to FOLDER, or --back");
-    }
-    return upgrade_ask_level(u) ? conclude(u, false) : fail(u);
-}
-
-static bool some_node_runs(struct roll *r)
-{
-    for (uint32_t i = 0; i < r->folder.cluster.members_n; i++) {
-        if (node_process_peek(r->folder.fd, r->folder.cluster.members[i].node).state ==
-            NODE_ALIVE) {
-            return true;
-        }
-    }
-    return roll_fail(r, CLI_UNAVAILABLE, "UNAVAILABLE",
-                     "the cluster in %s is not running, so there is no data to keep; start it with "
-                     "'avocado up' of the release that you want",
-                     r->dir);
-}
-
-static int run(struct upgrade *u, const struct wishes *w)
+static int run_local(struct upgrade *u, const struct wishes *w)
 {
     struct roll *r = &u->roll;
-    struct explain why = {{0}};
     bool cas_answers;
 
-    if (!some_node_runs(r) || !upgrade_journal_load(u)) {
-        return fail(u);
+    if (node_process_count(r->folder.fd, &r->folder.cluster, NODE_ALIVE) == 0) {
+        return cli_fail(r->cli, CLI_UNAVAILABLE, "UNAVAILABLE",
+                        "the cluster in %s is not running, so there is no data to keep; start it "
+                        "with 'avocado up' of the release that you want",
+                        r->dir);
     }
-    if (cas_link_open(r->folder.fd, &u->cas, &why) != OK) {
-        return cli_fail(r->cli, CLI_UNAVAILABLE, "UNAVAILABLE", "%s", why.text);
+    if (!upgrade_journal_load(u)) {
+        return roll_report(r);
     }
     u->level = r->folder.cluster.level;
+    if (w->finish && u->journal != NULL && !field_flag(u->journal, "done")) {
+        return cli_fail(r->cli, CLI_REFUSED, "UNFINISHED",
+                        "not all programs are exchanged yet; go on with --to FOLDER, or --back");
+    }
     if (w->finish) {
-        return finish(u);
+        return upgrade_ask_level(u) ? conclude(u, false) : roll_report(r);
     }
     if (!(u->goes_back ? plan_back(u, w->to) : plan_forward(u, w->to))) {
-        return fail(u);
+        return roll_report(r);
     }
     cas_answers = upgrade_ask_level(u);
     if (!upgrade_check_level(u)) {
-        return fail(u);
+        return roll_report(r);
     }
     roll_tell(r, "%s to release %s in %s\n", u->goes_back ? "going back" : "upgrading",
-              u->target.version, u->target.folder);
-    if (!exchange(u, cas_answers)) {
+              u->roll.target.version, u->roll.target.folder);
+    if (!exchange_local(u, cas_answers)) {
         return fail_midway(u);
     }
-    roll_tell(r, "all processes run release %s; nothing was lost\n", u->target.version);
+    roll_tell(r, "all processes run release %s; nothing was lost\n", u->roll.target.version);
+    return conclude(u, w->hold || u->goes_back);
+}
+
+/* If the nodes run the programs beside this one, we know which the policy has to keep. */
+static bool finish_remote(struct upgrade *u)
+{
+    const json_t *members, *m;
+    struct explain why;
+    const char *program;
+    size_t i;
+
+    if (!upgrade_ask_level(u) || !roll_wait_whole(&u->roll)) {
+        return false;
+    }
+    members = json_object_get(u->roll.status, "members");
+    program = field_text(json_array_get(members, 0), "program");
+    json_array_foreach(members, i, m)
+    {
+        if (!field_is(m, "program", program)) {
+            return roll_fail(&u->roll, CLI_REFUSED, "UNFINISHED",
+                             "the nodes run different programs; go on with --to FOLDER");
+        }
+    }
+    if (found_measure(&u->roll.target.measured, &why) == OK &&
+        strcmp(program, u->roll.target.measured.avocadod) == 0 && upgrade_list_programs(u)) {
+        return upgrade_dismiss(u);
+    }
+    roll_tell(&u->roll, "the policy stays as it is\n");
+    return true;
+}
+
+static int run_remote(struct upgrade *u, const struct wishes *w)
+{
+    struct roll *r = &u->roll;
+
+    if (w->to == NULL) {
+        return (w->hold ? upgrade_set_hold(u, true) : finish_remote(u)) ? conclude(u, w->hold)
+                                                                        : roll_report(r);
+    }
+    if (!inspect_target(u, w->to) || !roll_check(r) || !upgrade_ask_level(u) ||
+        !upgrade_check_level(u) || !upgrade_list_programs(u) || !upgrade_hold_level(u) ||
+        !upgrade_admit(u)) {
+        return roll_report(r);
+    }
+    if (w->no_wait) {
+        roll_tell(r, "now restart one machine at a time, each while 'avocado status' says whole\n");
+        return conclude(u, true);
+    }
+    if (!exchange_remote(u)) {
+        return fail_midway(u);
+    }
+    roll_tell(r, "all nodes run release %s; see that machines start %s after a reboot, too\n",
+              u->roll.target.version, u->roll.target.folder);
     return conclude(u, w->hold || u->goes_back);
 }
 
 /* Without the owner's key, a machine's folder stands for that machine alone. */
-static int run_elsewhere(struct cli *c, const struct owner *o, const struct wishes *w,
-                         bool goes_back)
+static int run_elsewhere(struct upgrade *u, const struct owner *o, const struct wishes *w)
 {
-    const char *dir = owner_folder(o);
+    struct roll *r = &u->roll;
 
-    if (goes_back && w->to == NULL) {
-        return cli_fail(c, CLI_USAGE, "USAGE",
+    if (u->goes_back && w->to == NULL) {
+        return cli_fail(r->cli, CLI_USAGE, "USAGE",
                         "on several machines, name the former programs with --back --to FOLDER");
     }
-    if (dir == NULL || cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT) {
-        return remote_upgrade(c, o,
-                              &(struct remote_wishes){w->to, w->hold || goes_back, w->no_wait});
+    if (r->dir == NULL || cluster_dir_probe(r->dir) == CLUSTER_DIR_PRESENT) {
+        int code = roll_open_remote(r, o);
+
+        return code == CLI_OK ? run_remote(u, w) : code;
     }
     return w->finish || w->hold || w->no_wait
-               ? cli_fail(c, CLI_USAGE, "USAGE",
+               ? cli_fail(r->cli, CLI_USAGE, "USAGE",
                           "--hold, --finish and --no-wait take the folder of 'avocado init', or "
                           "--owner-key")
-               : machine_command(c, dir, machine_upgrade, w->to);
+               : machine_command(r->cli, r->dir, machine_upgrade, w->to);
 }
 
 int cmd_upgrade(struct cli *c, int argc, char **argv)
 {
-    struct upgrade u = {.roll = {.cli = c}};
+    struct upgrade u = {.roll = {.cli = c, .folder = {.fd = -1}}};
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {
@@ -219,17 +258,13 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
                         "say --to FOLDER, --back or --finish; see avocado upgrade --help");
     }
     if (is_elsewhere) {
-        return run_elsewhere(c, &owner, &w, u.goes_back);
+        code = run_elsewhere(&u, &owner, &w);
+    } else if (w.no_wait) {
+        code = cli_fail(c, CLI_USAGE, "USAGE", "--no-wait is for clusters of several machines");
+    } else if ((code = roll_open_local(&u.roll, "upgrade")) == CLI_OK) {
+        code = run_local(&u, &w);
     }
-    if (w.no_wait) {
-        return cli_fail(c, CLI_USAGE, "USAGE", "--no-wait is for clusters of several machines");
-    }
-    code = roll_open(&u.roll, "upgrade");
-    if (code == CLI_OK) {
-        code = run(&u, &w);
-        json_decref(u.journal);
-        cas_link_close(&u.cas);
-        roll_close(&u.roll);
-    }
+    json_decref(u.journal);
+    roll_close(&u.roll);
     return code;
 }

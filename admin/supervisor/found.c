@@ -2,6 +2,7 @@
 #include "admin/supervisor/found.h"
 
 #include "admin/policy_edit.h"
+#include "common/hex.h"
 #include "os/net/ports.h"
 #include "trusted/attest/attest.h"
 #include "trusted/pki/wrap.h"
@@ -168,9 +169,8 @@ bool found_measured_parse(const char *text, struct found_measured *ret)
 {
     enum { N = 2 * MEASUREMENT_LEN };
     const char *second = strchr(text, '\n');
-    static const char hex[] = "0123456789abcdef";
 
-    if (second == NULL || strspn(text, hex) != N || strspn(second + 1, hex) != N) {
+    if (second == NULL || hex_span(text, HEX_LOWER) != N || hex_span(second + 1, HEX_LOWER) != N) {
         return false;
     }
     (void)snprintf(ret->avocadod, sizeof(ret->avocadod), "%.*s", (int)N, text);
@@ -276,9 +276,7 @@ char *found_policy(const struct cluster *c, const struct found_measured *m, stru
     bool in_days = life_s % DAY_S == 0;
 
     if (block != NULL && roles != NULL && attest_roots_add(&roots, root_pem) == OK) {
-        for (size_t i = 0; i < ATTEST_PIN_LEN; i++) {
-            (void)snprintf(pin + 2 * i, 3, "%02x", roots.pin[0][i]);
-        }
+        (void)hex_encode(roots.pin[0], ATTEST_PIN_LEN, pin);
         if (asprintf(&policy, policy_text, in_days ? life_s / DAY_S : life_s, in_days ? 'd' : 's',
                      pin, block, roles) < 0) {
             policy = NULL;

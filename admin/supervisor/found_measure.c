@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cli.h"
 #include "admin/supervisor/found.h"
+#include "common/hex.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -23,9 +24,7 @@ RESULT found_measure_file(const char *path, char to[static 2 * MEASUREMENT_LEN +
     }
     err = measure_fd(fd, hash, why);
     (void)close(fd);
-    for (size_t i = 0; i < MEASUREMENT_LEN; i++) {
-        (void)snprintf(to + 2 * i, 3, "%02x", hash[i]);
-    }
+    (void)hex_encode(hash, MEASUREMENT_LEN, to);
     return err;
 }
 

@@ -2,11 +2,16 @@
 #include "admin/supervisor/node_process.h"
 
 #include "admin/cli.h"
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "os/detach.h"
+#include "os/replace.h"
 #include "os/slurp.h"
+#include "trusted/config/explain.h"
 
+#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -71,11 +76,12 @@ enum {
     LINE_MAX_READ = 2048,
     VMSTAT_MAX = 64 << 10,
     KILL_WAIT_MS = 5000,
+    SERVICE_GRACE_MS = 5000,
+    RECORDS_MAX = 1024,
 };
 
 struct record {
-    int64_t pid;
-    uint64_t start;
+    uint64_t pid, start;
     char boot[40];
     bool is_launcher;
 };
@@ -102,31 +108,36 @@ static void log_path(uint32_t node, char to[static 32])
     path_of(node, "log", "log", to);
 }
 
+/* A small file of /proc/PID; "" if there is none. */
+static const char *read_proc(pid_t pid, const char *name, char to[static SMALL_FILE_MAX])
+{
+    char path[64];
+    ssize_t n = -1;
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        n = read(fd, to, SMALL_FILE_MAX - 1);
+        (void)close(fd);
+    }
+    to[n < 0 ? 0 : n] = '\0';
+    return to;
+}
+
 enum stat_field { STAT_PARENT = 4, STAT_START = 22 /* in clock ticks since boot */ };
 
 /* A field of /proc/PID/stat, counted behind the name, which may hold spaces and parentheses; 0 when
  * there is no such process. */
 static uint64_t stat_of(pid_t pid, enum stat_field which)
 {
-    char path[64];
-    uint8_t *text;
-    uint64_t value = 0;
-    const char *p;
-    size_t n;
+    char text[SMALL_FILE_MAX];
+    const char *p = strrchr(read_proc(pid, "stat", text), ')');
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    if (slurp_at(AT_FDCWD, path, SMALL_FILE_MAX, &text, &n) != SLURP_OK) {
-        return 0;
-    }
-    p = strrchr((const char *)text, ')');
     for (int field = 2; p != NULL && field < (int)which; field++) {
         p = strchr(p + 1, ' ');
     }
-    if (p != NULL) {
-        value = strtoull(p + 1, NULL, 10);
-    }
-    free(text);
-    return value;
+    return decimal_after(p, "");
 }
 
 static void boot_now(char to[static 40])
@@ -146,7 +157,8 @@ static void boot_now(char to[static 40])
 static bool record_read(int dir, uint32_t node, struct record *ret)
 {
     struct record r = {0};
-    char path[32], *end;
+    const char *rest;
+    char path[32];
     uint8_t *text;
     size_t n;
 
@@ -154,33 +166,25 @@ static bool record_read(int dir, uint32_t node, struct record *ret)
     if (slurp_at(dir, path, SMALL_FILE_MAX, &text, &n) != SLURP_OK) {
         return false;
     }
-    r.pid = strtoll((const char *)text, &end, 10);
-    r.start = strtoull(end, &end, 10);
-    (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(end + (*end == ' '), "\n"),
-                   end + (*end == ' '));
-    r.is_launcher = strstr(end, "\nlauncher") != NULL;
+    rest = decimal_prefix((const char *)text, INT32_MAX, &r.pid);
+    rest = rest == NULL || *rest != ' ' ? NULL : decimal_prefix(rest + 1, UINT64_MAX, &r.start);
+    if (rest != NULL && *rest++ == ' ') {
+        (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(rest, "\n"), rest);
+        r.is_launcher = strstr(rest, "\nlauncher") != NULL;
+    }
     free(text);
-    *ret = r.pid > 0 && r.pid <= INT32_MAX ? r : (struct record){0};
+    *ret = r;
     return true;
 }
 
 /* A process that keeps others from looking into it still shows its name. */
 static bool is_named_daemon(pid_t pid, const char *name)
 {
-    char path[64];
-    uint8_t *text;
-    bool is;
-    size_t n;
+    char text[SMALL_FILE_MAX];
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
-    if (slurp_at(AT_FDCWD, path, SMALL_FILE_MAX, &text, &n) != SLURP_OK) {
-        return false;
-    }
-    is = strncmp((const char *)text, name, strlen(name)) == 0 ||
-         strncmp((const char *)text, host_name, strlen(host_name)) == 0 ||
-         (n == sizeof(starter_name) && memcmp(text, starter_name, n - 1) == 0);
-    free(text);
-    return is;
+    text[strcspn(read_proc(pid, "comm", text), "\n")] = '\0';
+    return strncmp(text, name, strlen(name)) == 0 || strcmp(text, host_name) == 0 ||
+           strcmp(text, starter_name) == 0;
 }
 
 /* The program of a process has this name, even if the file has been replaced since. */
@@ -244,6 +248,29 @@ struct node_process node_process_peek(int dir, uint32_t node)
     return p;
 }
 
+uint32_t node_process_count(int dir, const struct cluster *c, enum node_state state)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < c->members_n; i++) {
+        n += node_process_peek(dir, c->members[i].node).state == state;
+    }
+    return n;
+}
+
+bool node_process_has_failed(int dir, uint32_t node, struct explain *why)
+{
+    char last[400], title[24];
+
+    if (node_process_peek(dir, node).state != NODE_DEAD) {
+        return false;
+    }
+    node_process_last_words(dir, node, last, sizeof(last));
+    explain(why, "%s was started and has ended (%s)", node_process_title(node, title),
+            last[0] == '\0' ? "it said nothing" : last);
+    return true;
+}
+
 pid_t node_process_parent(const struct node_process *p)
 {
     return p->state == NODE_ALIVE ? (pid_t)stat_of(p->pid, STAT_PARENT) : 0;
@@ -266,7 +293,7 @@ static bool record_write(int dir, uint32_t node, bool is_launcher)
     boot_now(boot);
     n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s", (int)getpid(),
                  stat_of(getpid(), STAT_START), boot, is_launcher ? "launcher\n" : "");
-    return spit_at(&(struct spit){dir, 0600, true}, path, text, (size_t)n);
+    return replace_file(dir, path, 0600, text, (size_t)n);
 }
 
 bool node_process_record(int dir, uint32_t node)
@@ -339,7 +366,7 @@ static bool was_out_of_memory(bool *ret_known)
 
     if (slurp_at(AT_FDCWD, "/proc/vmstat", VMSTAT_MAX, &text, &n) == SLURP_OK) {
         line = strstr((const char *)text, "\noom_kill ");
-        now = line == NULL ? before : strtoull(line + strlen("\noom_kill "), NULL, 10);
+        now = line == NULL ? before : decimal_after(line, "oom_kill");
     }
     *ret_known = line != NULL;
     free(text);
@@ -391,26 +418,19 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret, 
 static bool has_first(const char *status, const char *set)
 {
     const char *line = strstr(status, set);
+    uint64_t signals = 0;
 
-    return line != NULL && (strtoull(line + strlen(set), NULL, 16) & 1) != 0;
+    return line != NULL && hex_number(line + strlen(set), 16, &signals) && (signals & 1) != 0;
 }
 
 void node_process_rotate(const struct node_process *p)
 {
-    char path[64];
-    uint8_t *status;
-    size_t n;
+    char status[SMALL_FILE_MAX];
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/status", (int)p->pid);
-    if (p->state != NODE_ALIVE ||
-        slurp_at(AT_FDCWD, path, SMALL_FILE_MAX, &status, &n) != SLURP_OK) {
-        return;
-    }
-    if (has_first((const char *)status, "\nSigCgt:") ||
-        has_first((const char *)status, "\nSigIgn:")) {
+    if (p->state == NODE_ALIVE && (has_first(read_proc(p->pid, "status", status), "\nSigCgt:\t") ||
+                                   has_first(status, "\nSigIgn:\t"))) {
         (void)pidfd_send_signal(p->pidfd, SIGHUP, NULL, 0);
     }
-    free(status);
 }
 
 void node_process_reaped(int dir, uint32_t node, struct node_process *p,
@@ -475,8 +495,8 @@ static unsigned signal_all(struct node_process *processes, unsigned n, int numbe
     return sent;
 }
 
-unsigned node_process_stop(int dir, struct node_process *processes, const uint32_t *nodes,
-                           unsigned n, uint64_t grace_ms)
+static unsigned stop_together(int dir, struct node_process *processes, const uint32_t *nodes,
+                              unsigned n, uint64_t grace_ms)
 {
     unsigned killed;
 
@@ -501,14 +521,46 @@ unsigned node_process_stop(int dir, struct node_process *processes, const uint32
     return killed;
 }
 
-void node_process_stop_services(int dir, uint64_t grace_ms)
+void node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms)
 {
+    (void)stop_together(dir, p, &node, 1, grace_ms);
+}
+
+void node_process_stop(int dir, uint32_t node, uint64_t grace_ms)
+{
+    struct node_process p = node_process_find(dir, node);
+
+    node_process_end(dir, node, &p, grace_ms);
+}
+
+/* Goes by the records, because former members may still run. */
+struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms)
+{
+    struct node_process replicas[RECORDS_MAX];
+    uint32_t nodes[RECORDS_MAX];
+    struct node_stopped ret = {0};
+    struct dirent **names = NULL;
+    unsigned n = 0;
+
+    node_process_stop(dir, NODE_SUPERVISOR, SERVICE_GRACE_MS);
+    for (int i = scandirat(dir, "run", &names, NULL, NULL); i-- > 0; free(names[i])) {
+        const char *name = names[i]->d_name;
+        uint32_t node = (uint32_t)decimal_after(name, "node-");
+
+        if (node != 0 && fnmatch("node-*.pid", name, 0) == 0 && n < RECORDS_MAX) {
+            replicas[n] = node_process_find(dir, node);
+            ret.alive += replicas[n].state == NODE_ALIVE;
+            ret.dead += replicas[n].state == NODE_DEAD;
+            nodes[n++] = node;
+        }
+    }
+    free(names);
+    ret.killed = stop_together(dir, replicas, nodes, n, grace_ms);
     /* Row 0 is the supervisor, and later rows depend on earlier ones. */
     for (size_t i = sizeof(specials) / sizeof(specials[0]) - 1; i > 0; i--) {
-        struct node_process p = node_process_find(dir, specials[i].number);
-
-        (void)node_process_stop(dir, &p, &specials[i].number, 1, grace_ms);
+        node_process_stop(dir, specials[i].number, SERVICE_GRACE_MS);
     }
+    return ret;
 }
 
 /* The process has begun its record and has written nothing since: what stands in the log is of the

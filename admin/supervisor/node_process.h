@@ -41,6 +41,10 @@ void node_process_close(struct node_process *p);
 void node_process_choose_log(void);
 /* The same without a handle: state and pid alone. */
 struct node_process node_process_peek(int dir, uint32_t node);
+/* How many of the members' processes are in this state. */
+uint32_t node_process_count(int dir, const struct cluster *c, enum node_state state);
+/* True if it has ended unexpectedly; *why then has the last line of its log. */
+bool node_process_has_failed(int dir, uint32_t node, struct explain *why);
 /* 0 unless it runs. */
 pid_t node_process_parent(const struct node_process *p);
 
@@ -69,12 +73,16 @@ const char *node_process_program(uint32_t node);
 /* "node 3", "CAS". */
 const char *node_process_title(uint32_t node, char to[static 24]);
 
-/* Asks all to end, waits up to grace_ms together, then kills what still runs. Records of processes
- * that ended go away. Returns how many had to be killed. */
-unsigned node_process_stop(int dir, struct node_process *processes, const uint32_t *nodes,
-                           unsigned n, uint64_t grace_ms);
-/* The same for all in the folder that are neither replica nor supervisor. */
-void node_process_stop_services(int dir, uint64_t grace_ms);
+/* Asks it to end, waits up to grace_ms, then kills it. Its record goes away once it has ended. */
+void node_process_stop(int dir, uint32_t node, uint64_t grace_ms);
+/* The same by a handle, which is closed. */
+void node_process_end(int dir, uint32_t node, struct node_process *p, uint64_t grace_ms);
+/* The same for all in the folder: the supervisor first, or it would start the others again, then
+ * the replicas together, then the rest. The result counts the replicas. */
+struct node_stopped {
+    unsigned alive, dead, killed;
+};
+struct node_stopped node_process_stop_all(int dir, uint64_t grace_ms);
 
 /* SIGHUP, for a running process that does not end of it: programs of release 0.1 do. */
 void node_process_rotate(const struct node_process *p);

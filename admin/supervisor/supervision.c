@@ -252,10 +252,8 @@ bool supervision_stop(struct supervision *v, bool in_order)
         }
     }
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
-        struct service *child = &v->services[i];
-
-        if (child->number != 0) {
-            (void)node_process_stop(v->dir, &child->process, &child->number, 1, STOP_MS);
+        if (v->services[i].number != 0) {
+            node_process_end(v->dir, v->services[i].number, &v->services[i].process, STOP_MS);
         }
     }
     return in_order;

@@ -7,6 +7,7 @@
 #include "admin/supervisor/io_kind.h"
 #include "admin/supervisor/local/up_gateway.h"
 #include "admin/supervisor/machine/machine.h"
+#include "admin/supervisor/supervisor_call.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/register/keeping.h"
@@ -17,9 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 enum {
@@ -61,7 +59,7 @@ static void forget(struct supervisor *s, struct supervised *m)
 {
     struct service *service = m->service;
 
-    supervisor_link_close(m);
+    node_link_close(&m->link);
     node_report_free(&m->report);
     *m = s->members[--s->n];
     s->members[s->n] = (struct supervised){0};
@@ -114,7 +112,7 @@ static void note_ends(struct supervisor *s)
 
         if (m->runs && !service_runs(m->service)) {
             m->runs = false;
-            supervisor_link_close(m);
+            node_link_close(&m->link);
         }
     }
 }
@@ -271,7 +269,7 @@ static enum err step(struct supervision *v, void *supervisor, struct explain *wh
     }
     for (uint32_t i = 0; i < s->n; i++) { /* hand out at once what was just decided */
         supervisor_link_step(s, &s->members[i], false, urgent);
-        supervision_wake_on(v, s->members[i].link.fd, supervisor_link_events(&s->members[i]));
+        supervision_wake_on(v, s->members[i].link.fd, node_link_events(&s->members[i].link));
     }
     supervision_wake_on(v, s->socket, POLLIN);
     if (!is_quiet(s)) {
@@ -282,27 +280,13 @@ static enum err step(struct supervision *v, void *supervisor, struct explain *wh
 
 /* ---- life ---- */
 
-static bool open_socket(struct supervisor *s)
-{
-    struct sockaddr_un a = {.sun_family = AF_UNIX};
-    int at;
-
-    /* A name in the folder may be longer than an address can be: go there by descriptor. */
-    at = snprintf(a.sun_path, sizeof(a.sun_path), "/proc/self/fd/%d/run/supervisor.sock",
-                  s->folder.fd);
-    (void)unlinkat(s->folder.fd, "run/supervisor.sock", 0);
-    s->socket = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    return at < (int)sizeof(a.sun_path) && s->socket >= 0 &&
-           bind(s->socket, (const struct sockaddr *)&a, sizeof(a)) == 0 &&
-           listen(s->socket, 16) == 0;
-}
-
 static enum err open_all(struct supervisor *s, const char *dir, struct explain *why)
 {
     TRY(cluster_dir_look(dir, &s->folder, why));
     TRY(supervision_open(s->folder.fd, &s->supervision, why));
     TRY(supervisor_service_open(s, why));
-    if (getrandom(s->boot, sizeof(s->boot), 0) != (ssize_t)sizeof(s->boot) || !open_socket(s)) {
+    s->socket = supervisor_listen(s->folder.fd);
+    if (s->socket < 0) {
         (void)snprintf(why->text, sizeof(why->text), "cannot open sockets: %s", strerror(errno));
         return ERR_IO;
     }

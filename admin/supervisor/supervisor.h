@@ -18,22 +18,11 @@
 
 #include "admin/cas_link.h"
 #include "admin/cluster_dir.h"
-#include "admin/node_report.h"
+#include "admin/node_link.h"
 #include "admin/supervisor/node_words.h"
 #include "admin/supervisor/supervision.h"
-#include "trusted/control/dialer.h"
 
 #include <jansson.h>
-
-struct supervisor_link {
-    int fd; /* -1: none */
-    struct dialer *dialer;
-    bool connecting, asked;
-    uint64_t retry_at_ms, ask_at_ms;
-    uint64_t told; /* the epoch that was sent last */
-    uint8_t out[4096];
-    size_t out_n, out_at;
-};
 
 /* A member and its process, from its start until both are gone. */
 struct supervised {
@@ -41,7 +30,9 @@ struct supervised {
     struct service *service; /* of its node, which the next incarnation takes over */
     bool runs;
     pid_t pid;
-    struct supervisor_link link;
+    struct node_link link;
+    uint64_t retry_at_ms, ask_at_ms;
+    uint64_t told;             /* the epoch that was sent last */
     struct node_report report; /* the last; is_up false: none yet */
     uint64_t heard_at_ms;      /* when it came; before that, when we began to keep it */
     bool is_told;              /* the CAS knows that it has ended */
@@ -75,7 +66,6 @@ struct supervisor {
     bool restarts; /* members that end are started again */
     bool adopted;  /* members that ran before us */
     int socket;
-    uint8_t boot[BOOT_ID_LEN];
     uint64_t began_at_ms;
     uint64_t take_back_at_ms; /* evicted nodes are not asked back before */
     uint32_t n;
@@ -85,9 +75,6 @@ struct supervisor {
 
 /* Opens, feeds and closes the connection with a member. `ready`: poll said so. */
 void supervisor_link_step(struct supervisor *s, struct supervised *m, bool ready, bool urgent);
-void supervisor_link_close(struct supervised *m);
-/* What poll has to wait for. */
-short supervisor_link_events(const struct supervised *m);
 
 /* Answers whoever connected to the socket. */
 void supervisor_answer(struct supervisor *s);

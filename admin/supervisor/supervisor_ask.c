@@ -106,7 +106,8 @@ static json_t *status_json(struct supervisor *s)
                                        "what",        "epoch",           "replication_factor",
                                        "groups",      "groups_moving",   "copies_under_way",
                                        "groups_lost", "losses_accepted", "level",
-                                       "level_held",  "absent",          "replace_after_s"};
+                                       "level_held",  "absent",          "replace_after_s",
+                                       "cas_voters",  "cas_voters_live"};
     const json_t *standing = s->cas.standing, *m;
     json_t *o = json_object(), *members = json_array();
     uint32_t ended = 0;

@@ -4,13 +4,12 @@
 
 #include "admin/certificates.h"
 #include "admin/cli.h"
+#include "admin/owner_identity.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
-#include "trusted/pki/pki_cert.h"
-
-#include <openssl/evp.h>
-#include <openssl/pem.h>
+#include "trusted/evidence/evidence.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,55 +26,25 @@ enum {
     OWNER_RETRY_MS = 1000,
     OWNER_STEP_MS = 60000, /* a clock that steps renews our certificate no sooner again */
     CONFIG_MAX = 1 << 16,
-    SIGNATURE_MAX = 80,
 };
 
 /* ---- what it says ---- */
 
-static const char *text_of(const json_t *j, const char *key)
-{
-    const char *text = json_string_value(json_object_get(j, key));
-
-    return text == NULL ? "" : text;
-}
-
 bool supervisor_cas_is_quiet(const struct supervisor *s)
 {
-    return s->cas.is_up && strcmp(text_of(s->cas.standing, "health"), "changing") != 0;
-}
-
-/* Base64 on one line, as the CAS writes it. */
-static bool unbase64(const char *text, uint8_t *to, size_t room, size_t *ret_n)
-{
-    size_t n = strlen(text);
-    uint8_t buffer[4 * (SIGNATURE_MAX / 3 + 2)];
-    int got;
-
-    if (n == 0 || n % 4 != 0 || n / 4 * 3 > sizeof(buffer) ||
-        (got = EVP_DecodeBlock(buffer, (const unsigned char *)text, (int)n)) < 0) {
-        return false;
-    }
-    *ret_n = (size_t)got - (text[n - 1] == '=') - (text[n - 2] == '=');
-    if (*ret_n > room) {
-        return false;
-    }
-    memcpy(to, buffer, *ret_n);
-    return true;
+    return s->cas.is_up && !field_is(s->cas.standing, "health", "changing");
 }
 
 static enum err read_config(const struct supervisor *s, const json_t *a, struct cluster *ret,
                             struct cluster_signed *ret_config, struct explain *why)
 {
-    const char *yaml = text_of(a, "cluster");
+    const char *yaml = field_text(a, "cluster"), *sig = field_text(a, "signature");
     struct bytes ca = {(const uint8_t *)s->cas.link.ca_pem, strlen(s->cas.link.ca_pem)};
-    struct cluster_signed c = {0};
-    uint8_t *sig = malloc(SIGNATURE_MAX);
+    struct cluster_signed c = {.text = {(const uint8_t *)strdup(yaml), strlen(yaml)}};
     enum err err = ERR_MALFORMED;
 
-    c.text = (struct bytes){(const uint8_t *)strdup(yaml), strlen(yaml)};
-    c.sig.p = sig;
-    if (sig != NULL && c.text.p != NULL &&
-        unbase64(text_of(a, "signature"), sig, SIGNATURE_MAX, &c.sig.n)) {
+    c.sig.p = evidence_unbase64(sig, strlen(sig), &c.sig.n);
+    if (c.sig.p != NULL && c.text.p != NULL) {
         err = cluster_check(c.text, c.sig, ca, ret, why);
     } else {
         explain(why, "the CAS's configuration has no signature");
@@ -89,48 +58,6 @@ static enum err read_config(const struct supervisor *s, const json_t *a, struct 
 }
 
 /* ---- a client's identity for the owner of the folder ---- */
-
-static json_t *client_body(EVP_PKEY *key)
-{
-    unsigned char *der = NULL;
-    int n = i2d_PUBKEY(key, &der);
-    unsigned char *text = n <= 0 ? NULL : calloc(1, (size_t)n * 4 / 3 + 8);
-    json_t *body = NULL;
-
-    if (text != NULL) {
-        (void)EVP_EncodeBlock(text, der, n);
-        body = json_pack("{s:s,s:s}", "name", "owner", "key", (const char *)text);
-    }
-    free(text);
-    OPENSSL_free(der);
-    return body;
-}
-
-static enum err new_client(struct supervisor *s, struct pki_pair *ret, struct identity **ret_owner,
-                           struct explain *why)
-{
-    EVP_PKEY *key = EVP_EC_gen("P-256");
-    json_t *body = key == NULL ? NULL : client_body(key), *answer = NULL;
-    enum err err = ERR_IO;
-
-    if (body == NULL) {
-        explain(why, "out of memory");
-    } else {
-        err = supervisor_cas_call(s, "/v1/client", body, &answer, why);
-    }
-    if (err == OK) {
-        ret->key_pem = pki_key_text(key);
-        ret->cert_pem = strdup(text_of(answer, "certificate"));
-        err = ret->key_pem == NULL || ret->cert_pem == NULL ? ERR_IO : OK;
-        json_decref(answer);
-    }
-    if (err == OK) {
-        err = identity_from_pem(s->cas.link.ca_pem, ret->cert_pem, ret->key_pem,
-                                (uint64_t)time(NULL), ret_owner, why);
-    }
-    EVP_PKEY_free(key);
-    return err;
-}
 
 /* It is renewed at half of its life, whatever the clock does. */
 static void take_owner(struct supervisor *s, struct identity *owner)
@@ -155,8 +82,12 @@ static enum err publish(struct supervisor *s, const struct cluster *c,
                                             .text = config->text,
                                             .sig = config->sig,
                                             .client = has_client ? &client : NULL};
-    enum err err = has_client ? new_client(s, &client, &owner, why) : OK;
+    enum err err = OK;
 
+    if (has_client) {
+        https_line_close(&s->cas.line); /* Over a kept line the request could arrive twice. */
+        err = owner_identity(&s->cas.link, &client, &owner, why);
+    }
     if (err == OK) {
         err = cluster_dir_renew(&s->folder, &epoch, why);
     }
@@ -192,8 +123,8 @@ static enum err take(struct supervisor *s, const json_t *a, struct explain *why)
     struct cluster next = {0};
     bool follows_ca = false;
 
-    if (strcmp(text_of(a, "what"), text_of(s->cas.standing, "what")) != 0) {
-        node_log("info", "%s", text_of(a, "what"));
+    if (strcmp(field_text(a, "what"), field_text(s->cas.standing, "what")) != 0) {
+        node_log("info", "%s", field_text(a, "what"));
     }
     if (!json_equal(json_object_get(a, "ca"), json_object_get(s->cas.standing, "ca"))) {
         s->owner_due_ms = 0; /* CAS-41: client.crt and the signature must follow the CA */
@@ -201,8 +132,7 @@ static enum err take(struct supervisor *s, const json_t *a, struct explain *why)
     }
     json_decref(s->cas.standing);
     s->cas.standing = json_incref((json_t *)(uintptr_t)a);
-    if (!follows_ca &&
-        (uint64_t)json_integer_value(json_object_get(a, "epoch")) == s->cas.cluster.epoch) {
+    if (!follows_ca && (uint64_t)field_number(a, "epoch") == s->cas.cluster.epoch) {
         return OK;
     }
     TRY(read_config(s, a, &next, &config, why));
@@ -293,19 +223,6 @@ RESULT supervisor_cas_order(struct supervisor *s, json_t *order, json_t **ret, s
     return OK;
 }
 
-static bool somebody_runs(const struct supervisor *s)
-{
-    bool runs = false;
-
-    for (uint32_t i = 0; i < s->folder.cluster.members_n; i++) {
-        struct node_process p = node_process_find(s->folder.fd, s->folder.cluster.members[i].node);
-
-        runs = runs || p.state == NODE_ALIVE;
-        node_process_close(&p);
-    }
-    return runs;
-}
-
 /* Nodes that were evicted before an empty beginning have no part in it. */
 static void forget_absent(struct supervisor *s, const json_t *standing)
 {
@@ -335,7 +252,8 @@ static bool begin_again(struct supervisor *s)
     if (slurp_at(s->folder.fd, "wanted.yaml", CONFIG_MAX, &text, &n) != SLURP_OK) {
         return true;
     }
-    if (somebody_runs(s)) { /* of an order that was never carried out */
+    if (node_process_count(s->folder.fd, &s->folder.cluster, NODE_ALIVE) >
+        0) { /* of an order that was never carried out */
         (void)unlinkat(s->folder.fd, "wanted.yaml", 0);
         free(text);
         return true;

@@ -6,6 +6,7 @@
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/recover.h"
 #include "os/log.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 
 #include <stdio.h>
@@ -49,7 +50,6 @@ void supervisor_service_step(struct supervisor *s)
 static enum err renew_policy(struct supervisor *s, const struct found_measured *now,
                              const char *former_text, struct explain *why)
 {
-    const struct spit how = {s->folder.fd, 0644, true}, private = {s->folder.fd, 0600, true};
     struct found_measured former;
     uint8_t *policy = NULL;
     size_t n = 0;
@@ -71,8 +71,8 @@ static enum err renew_policy(struct supervisor *s, const struct found_measured *
     if (err == OK) {
         node_log("info", "the programs were built anew: the policy names the new ones");
         json_decref(answer);
-        err = spit_at(&private, "policy.yaml", next, strlen(next)) &&
-                      spit_at(&how, "measured", measured, strlen(measured))
+        err = replace_file(s->folder.fd, "policy.yaml", 0600, next, strlen(next)) &&
+                      replace_file(s->folder.fd, "measured", 0644, measured, strlen(measured))
                   ? OK
                   : ERR_IO;
     }

@@ -2,6 +2,7 @@
 #include "admin/upgrade/release.h"
 
 #include "admin/cli.h"
+#include "common/decimal.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -86,12 +87,12 @@ static enum err inspect_program(struct release *r, const char *name,
 /* Release 0.1 answers with a complaint about the option, which reads as its levels: 0 to 0. */
 static enum err ask_levels(struct release *r, struct explain *why)
 {
-    char path[PROGRAM_PATH], line[LINE_LEN], *rest = NULL;
+    char path[PROGRAM_PATH], line[LINE_LEN];
 
     (void)snprintf(path, sizeof(path), "%s/avocadod", r->folder);
     TRY(first_line(path, "--levels", line, why));
-    r->levels.oldest = (uint32_t)strtoul(line, &rest, 10);
-    r->levels.newest = (uint32_t)strtoul(rest, NULL, 10);
+    r->levels.oldest = (uint32_t)decimal_after(line, "");
+    r->levels.newest = decimal_is_digit(line[0]) ? (uint32_t)decimal_after(line, " ") : 0;
     return OK;
 }
 

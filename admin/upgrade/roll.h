@@ -3,21 +3,37 @@
 #define ADMIN_UPGRADE_ROLL_H
 
 /*
- * What `avocado restart` and `avocado upgrade` share: ending the nodes of a cluster on this machine
- * one at a time, each only while all others hold everything. The supervisor, which may be of any
- * release, starts them again. A function that returns false has described the trouble in the roll.
+ * The rolling restart of `avocado restart` and `avocado upgrade` (MEM-20): one node at a time, each
+ * only while all others hold everything. The cluster may run any release.
+ *
+ *   roll.c         the rules, for every cluster
+ *   roll_local.c   under `avocado up`: the supervisor is asked, and a node gets a signal
+ *   roll_remote.c  any other: the CAS is asked, and passes an order on to a machine (CAS-69)
+ *
+ * A function that returns false has described the trouble in the roll.
  */
 
-#include "admin/cli.h"
 #include "admin/cluster_dir.h"
+#include "admin/owner.h"
 #include "admin/supervisor/node_process.h"
+#include "admin/upgrade/release.h"
+#include "trusted/control/identity.h"
 
 struct roll {
     struct cli *cli;
-    const char *dir;
-    struct cluster_dir folder; /* locked: two rolls at once could end a majority */
-    json_t *status;            /* the supervisor's last answer; NULL: it gave none */
-    int restarted;             /* nodes */
+    const char *dir;           /* NULL: the owner has only a key */
+    struct cluster_dir folder; /* local: locked, because two rolls at once could end a majority */
+    struct cas_link cas;
+    struct identity *owner; /* for asking the nodes; NULL: not needed yet */
+    /* Refreshes `status`; if there is no answer, *why says so. `is_first` in this wait. */
+    bool (*poll)(struct roll *r, bool is_first, struct explain *why);
+    json_t *status;        /* as /v1/members; NULL: there was no answer */
+    struct release target; /* of an upgrade; without a folder: a restart */
+    int restarted;         /* nodes */
+    bool is_local;
+    pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
+    char run[128];               /* remote: the supervisor that is ordered to restart */
+    json_t *heard;               /* remote: the answer of /v1/restart; NULL from release 0.1 */
     struct {
         int code;         /* to exit with */
         const char *name; /* for --json */
@@ -25,8 +41,9 @@ struct roll {
     } trouble;
 };
 
-/* Opens and locks r->dir. CLI_OK, or the exit code after a report. */
-int roll_open(struct roll *r, const char *command);
+/* These return CLI_OK, or the exit code after a report. roll_close in any case. */
+int roll_open_local(struct roll *r, const char *command);
+int roll_open_remote(struct roll *r, const struct owner *o);
 void roll_close(struct roll *r);
 
 /* Shows progress, unless the output is JSON. */
@@ -34,22 +51,34 @@ __attribute__((format(printf, 2, 3))) void roll_tell(const struct roll *r, const
 /* Describes the trouble; returns false. */
 __attribute__((format(printf, 4, 5))) bool roll_fail(struct roll *r, int code, const char *name,
                                                      const char *format, ...);
+/* Reports the trouble; returns the exit code. */
+int roll_report(const struct roll *r);
 
-/* Gives the supervisor an order ("status", "measure"), and checks by its answer that nodes can be
- * restarted without loss. */
-bool roll_check(struct roll *r, const char *order);
+/* The entry of a node in r->status; NULL: there is none. */
+json_t *roll_member(const struct roll *r, int64_t node);
+/* Refuses at once a cluster in which a restart would lose data however long one waited. */
+bool roll_check(struct roll *r);
 
 /* Returns true once something is so; until then *why says what is missing. */
 typedef bool (*roll_goal)(struct roll *r, void *ctx, struct explain *why);
-/* Waits for the goal, with r->status kept fresh. Gives up when a majority is lost, when a process
- * that was started meanwhile ends, or when nothing has been copied for --timeout. */
+/* Waits for the goal, with r->status kept fresh. Gives up when a majority is lost, when a node has
+ * lost keys, or when nothing has been copied for --timeout. */
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx);
-/* Waits until the CAS calls the cluster whole and every node says that it reaches all others. */
+/* The goal that every member is up, has copied, and reaches all others. */
+bool roll_is_whole(struct roll *r, void *unused, struct explain *why);
 bool roll_wait_whole(struct roll *r);
 
-/* The nodes in r->status; returns how many. */
-size_t roll_nodes(const struct roll *r, uint32_t ret[static CLUSTER_MAX]);
-/* Ends a node of a whole cluster, and waits until the cluster is whole again. */
-bool roll_node(struct roll *r, uint32_t node);
+/* Restarts the machine of this entry, if need be, and waits until it is back. */
+typedef bool (*roll_restart)(struct roll *r, json_t *machine, void *ctx);
+/* Calls `restart` for each of `first` (may be NULL) and then for each member, with the cluster
+ * whole before and after each. */
+bool roll_each(struct roll *r, const json_t *first, roll_restart restart, void *ctx);
+
+/* The roll_restart of a local cluster. */
+bool roll_signal(struct roll *r, json_t *member, void *unused);
+/* Makes every machine of a remote cluster run r->target, or restarts it as it is. */
+bool roll_machines(struct roll *r);
+/* Waits until the CAS knows the machines' supervisors, which one of release 0.1 never does. */
+bool roll_wait_machines(struct roll *r);
 
 #endif

@@ -3,20 +3,18 @@
 #define ADMIN_UPGRADE_UPGRADE_H
 
 /*
- * `avocado upgrade` makes every process of a cluster on this machine run the programs of one
+ * `avocado upgrade` makes every process of a cluster run the programs of one
  * folder. Going back is the same with the former folder. Every step looks at what is there before
  * it acts, so the command may be killed anywhere and given again. docs/operate/compatibility.md
  *
  *   cmd_upgrade.c        the options, and the order of the steps
- *   upgrade_journal.c    what must outlive the command
  *   upgrade_cas.c        the level, and the measurements in the policy
- *   upgrade_processes.c  supervisor, CAS, LAS and nodes are exchanged
+ *   upgrade_journal.c    under `avocado up`: what must outlive the command
+ *   upgrade_processes.c  under `avocado up`: supervisor, CAS, LAS and nodes are exchanged
  *
  * A function that returns false has described the trouble in the roll.
  */
 
-#include "admin/cas_link.h"
-#include "admin/upgrade/release.h"
 #include "admin/upgrade/roll.h"
 
 /*
@@ -35,8 +33,6 @@ static const char UPGRADE_JOURNAL[] = "upgrade.json";
 
 struct upgrade {
     struct roll roll;
-    struct cas_link cas;
-    struct release target;
     bool goes_back;
     bool has_no_las; /* the policy names none */
     json_t *journal; /* NULL: there is none */
@@ -48,7 +44,7 @@ struct upgrade {
 bool upgrade_journal_load(struct upgrade *u);
 /* Replaces the journal, in memory only, by one that describes the cluster as it runs now. */
 bool upgrade_journal_begin(struct upgrade *u);
-/* Stores the journal with u->target as its goal. */
+/* Stores the journal with the target as its goal. */
 bool upgrade_journal_aim(struct upgrade *u);
 /* Stores it with this member, which is taken over. */
 bool upgrade_journal_set(struct upgrade *u, const char *name, json_t *value);
@@ -69,6 +65,8 @@ bool upgrade_check_level(struct upgrade *u);
 bool upgrade_hold_level(struct upgrade *u);
 /* Lets it rise as far as the members allow, and waits until all work under it. */
 bool upgrade_release_level(struct upgrade *u);
+/* For a remote cluster: makes the journal's list of programs from the policy in force. */
+bool upgrade_list_programs(struct upgrade *u);
 /* The policy names the target's programs beside the former ones; then without those. */
 bool upgrade_admit(struct upgrade *u);
 bool upgrade_dismiss(struct upgrade *u);

@@ -2,7 +2,9 @@
 /* What an upgrade asks of the CAS, which may be of any release: the level, and the policy. */
 #include "admin/policy_edit.h"
 #include "admin/upgrade/upgrade.h"
+#include "common/hex.h"
 #include "os/json_field.h"
+#include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
 
 #include <stdlib.h>
@@ -14,7 +16,7 @@ json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body)
     const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
     struct explain why = {{0}};
     json_t *answer = NULL;
-    enum err err = cas_link_call(&u->cas, &q, &answer, &why);
+    enum err err = cas_link_call(&u->roll.cas, &q, &answer, &why);
 
     if (err != OK) {
         (void)roll_fail(&u->roll, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err),
@@ -46,7 +48,7 @@ bool upgrade_ask_level(struct upgrade *u)
 
 bool upgrade_check_level(struct upgrade *u)
 {
-    const struct release *t = &u->target;
+    const struct release *t = &u->roll.target;
 
     return levels_include(t->levels, u->level) ||
            roll_fail(&u->roll, CLI_REFUSED, "LEVEL",
@@ -90,16 +92,67 @@ static bool is_level_settled(struct roll *r, void *upgrade, struct explain *why)
     }
     explain(why, "%s", standing == NULL ? r->trouble.text : "not all members have reported yet");
     json_decref(standing);
-    return settled;
+    return settled && roll_is_whole(r, NULL, why);
 }
 
 bool upgrade_release_level(struct upgrade *u)
 {
-    return upgrade_set_hold(u, false) && roll_wait(&u->roll, is_level_settled, u) &&
-           roll_wait_whole(&u->roll);
+    return upgrade_set_hold(u, false) && roll_wait(&u->roll, is_level_settled, u);
 }
 
 /* ---- the policy ---- */
+
+/* The n-th program that a role may run in software mode. If there is none, `to` stays. */
+static bool nth_program(const struct cas_role *role, uint32_t n,
+                        char to[static 2 * MEASUREMENT_LEN + 1])
+{
+    const struct attest_section *s = &role->evidence.section[ATTEST_SOFTWARE];
+
+    for (uint32_t i = 0; i < s->registers_n; i++) {
+        if (strcmp(s->reg[i].name, "mrenclave") == 0 && n < s->reg[i].n) {
+            (void)hex_encode(s->reg[i].allowed[n].b, MEASUREMENT_LEN, to);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool upgrade_list_programs(struct upgrade *u)
+{
+    json_t *in_force = upgrade_ask(u, "/v1/policy", NULL), *list;
+    const char *text = field_text(in_force, "text");
+    struct found_measured m = u->roll.target.measured;
+    struct cas_policy *p = NULL;
+    struct explain why = {{0}};
+    bool has_replica = true, has_las = true;
+
+    if (in_force != NULL && cas_policy_parse(text, strlen(text), &p, &why) != OK) {
+        (void)roll_fail(&u->roll, CLI_REFUSED, "POLICY", "this release cannot read the policy: %s",
+                        why.text);
+    }
+    json_decref(in_force);
+    if (p == NULL) {
+        return false;
+    }
+    list = json_array();
+    for (uint32_t n = 0; has_replica || has_las; n++) {
+        char *pair;
+
+        has_replica = nth_program(&p->role[CAS_ROLE_REPLICA], n, m.avocadod);
+        has_las = nth_program(&p->role[CAS_ROLE_LAS], n, m.las);
+        pair = found_measured_format(&m);
+        (void)json_array_append_new(list, json_string(pair));
+        free(pair);
+    }
+    u->journal = json_pack("{s:o}", "measured", list);
+    u->has_no_las = !nth_program(&p->role[CAS_ROLE_LAS], 0, m.las);
+    has_replica = nth_program(&p->role[CAS_ROLE_REPLICA], 0, m.avocadod);
+    cas_policy_free(p);
+    return has_replica ||
+           roll_fail(&u->roll, CLI_REFUSED, "POLICY",
+                     "this cluster runs in TEEs, whose measurements no folder of programs "
+                     "tells; see \"Upgrading in TEEs\" in docs/operate/compatibility.md");
+}
 
 /* Changes the heap text *policy for one program, which had the measurement `former` and is to have
  * `wanted`. Leaves NULL there when memory runs out. */
@@ -134,8 +187,8 @@ static char *changed(const struct upgrade *u, const char *in_force, policy_chang
         struct found_measured former;
 
         if (found_measured_parse(json_string_value(text), &former)) {
-            change(&policy, former.avocadod, u->target.measured.avocadod);
-            change(&policy, former.las, u->target.measured.las);
+            change(&policy, former.avocadod, u->roll.target.measured.avocadod);
+            change(&policy, former.las, u->roll.target.measured.las);
         }
     }
     return policy;
@@ -149,7 +202,7 @@ static bool keep_copy(struct upgrade *u, const char *policy)
 static bool bring_policy(struct upgrade *u, const char *in_force, const char *policy,
                          const char *progress)
 {
-    const struct found_measured *wanted = &u->target.measured;
+    const struct found_measured *wanted = &u->roll.target.measured;
     char *next = policy == NULL ? NULL : policy_edit_next(policy);
     bool good;
 

@@ -3,6 +3,7 @@
 #include "admin/supervisor/io_kind.h"
 #include "admin/upgrade/upgrade.h"
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 
 #include <errno.h>
@@ -16,9 +17,7 @@ enum { FILE_MAX = 1 << 20 };
 
 bool upgrade_write(struct upgrade *u, const char *name, mode_t mode, const char *text)
 {
-    const struct spit how = {.dir = u->roll.folder.fd, .mode = mode, .may_replace = true};
-
-    return (text != NULL && spit_at(&how, name, text, strlen(text))) ||
+    return (text != NULL && replace_file(u->roll.folder.fd, name, mode, text, strlen(text))) ||
            roll_fail(&u->roll, CLI_UNAVAILABLE, "IO", "%s/%s cannot be written: %s", u->roll.dir,
                      name, strerror(errno));
 }
@@ -147,7 +146,7 @@ bool upgrade_journal_begin(struct upgrade *u)
     bool is_there;
     size_t n = 0;
 
-    if (!roll_check(&u->roll, "status")) {
+    if (!roll_check(&u->roll)) {
         return false;
     }
     if (slurp_at(u->roll.folder.fd, "measured", FILE_MAX, &measured, &n) != SLURP_OK) {
@@ -176,11 +175,11 @@ bool upgrade_journal_begin(struct upgrade *u)
 
 bool upgrade_journal_aim(struct upgrade *u)
 {
-    if (!field_is(u->journal, "to_id", u->target.id)) {
-        char *measured = found_measured_format(&u->target.measured);
+    if (!field_is(u->journal, "to_id", u->roll.target.id)) {
+        char *measured = found_measured_format(&u->roll.target.measured);
 
         (void)json_array_append_new(json_object_get(u->journal, "measured"), json_string(measured));
-        (void)json_object_set_new(u->journal, "to_id", json_string(u->target.id));
+        (void)json_object_set_new(u->journal, "to_id", json_string(u->roll.target.id));
         (void)json_object_del(u->journal, "supervisor");
         free(measured);
     }

@@ -42,14 +42,8 @@ static bool runs_target(const struct upgrade *u, uint32_t node)
         return false;
     }
     return p.pid == supervisor || (supervisor != 0 && node_process_parent(&p) == supervisor) ||
-           (u->goes_back && field_is(u->journal, "from_id", u->target.id) && is_original(u, p.pid));
-}
-
-static void stop(const struct upgrade *u, uint32_t node)
-{
-    struct node_process p = node_process_find(u->roll.folder.fd, node);
-
-    (void)node_process_stop(u->roll.folder.fd, &p, &node, 1, STOP_MS);
+           (u->goes_back && field_is(u->journal, "from_id", u->roll.target.id) &&
+            is_original(u, p.pid));
 }
 
 /* The node that an earlier run was at may hang in a program that is now given up, and would keep
@@ -66,7 +60,7 @@ static void stop_unfinished_node(const struct upgrade *u)
     for (uint32_t i = 0; i < now.cluster.members_n; i++) {
         if (now.cluster.members[i].node == field_number(ending, "node") &&
             (cluster_voters(&now.cluster) >> i & 1) == 0) {
-            stop(u, now.cluster.members[i].node);
+            node_process_stop(u->roll.folder.fd, now.cluster.members[i].node, STOP_MS);
         }
     }
     cluster_dir_close(&now);
@@ -81,15 +75,15 @@ static bool exchange_supervisor(struct upgrade *u)
     struct explain why = {{0}};
     struct node_process p;
 
-    (void)snprintf(program, sizeof(program), "%s/avocado", u->target.folder);
+    (void)snprintf(program, sizeof(program), "%s/avocado", u->roll.target.folder);
     for (size_t i = 0; i < json_array_size(words); i++) {
         start.argv[i] = json_string_value(json_array_get(words, i));
     }
-    stop(u, NODE_SUPERVISOR);
-    stop(u, NODE_LAS);
+    node_process_stop(u->roll.folder.fd, NODE_SUPERVISOR, STOP_MS);
+    node_process_stop(u->roll.folder.fd, NODE_LAS, STOP_MS);
     gateway_exchange(u->roll.folder.fd);
     (void)unlinkat(u->roll.folder.fd, LAS_SOCKET, 0);
-    stop(u, NODE_CAS);
+    node_process_stop(u->roll.folder.fd, NODE_CAS, STOP_MS);
     stop_unfinished_node(u);
     if (node_process_start(&start, &p, &why) != OK) {
         return roll_fail(&u->roll, CLI_UNAVAILABLE, "IO", "%s", why.text);
@@ -102,7 +96,7 @@ static bool exchange_supervisor(struct upgrade *u)
 static bool exchange_undisturbed(struct upgrade *u)
 {
     /* A supervisor that finds other programs in this file takes them out of the policy at once. */
-    char *measured = found_measured_format(&u->target.measured);
+    char *measured = found_measured_format(&u->roll.target.measured);
     sigset_t all, before;
     bool good;
 
@@ -117,7 +111,7 @@ static bool exchange_undisturbed(struct upgrade *u)
 static bool is_cas_serving(struct roll *r, void *unused, struct explain *why)
 {
     (void)unused;
-    explain(why, "the supervisor or its CAS does not answer");
+    explain(why, "the CAS does not answer");
     return field_flag(r->status, "cas");
 }
 
@@ -149,7 +143,18 @@ static bool exchange_node(struct upgrade *u, uint32_t node)
 
     return upgrade_journal_set(u, "ending",
                                json_pack("{s:I,s:i}", "node", (json_int_t)node, "pid", (int)pid)) &&
-           roll_node(&u->roll, node);
+           roll_signal(&u->roll, roll_member(&u->roll, node), NULL);
+}
+
+static bool upgrade_node(struct roll *r, json_t *member, void *upgrade)
+{
+    uint32_t node = (uint32_t)field_number(member, "node");
+
+    if (runs_target(upgrade, node)) {
+        roll_tell(r, "node %u runs these programs already\n", node);
+        return true;
+    }
+    return exchange_node(upgrade, node);
 }
 
 /* A run that was killed may have told a node to end, and the cluster looks whole while that node
@@ -163,21 +168,12 @@ static bool finish_ending(struct upgrade *u)
                  poll(&(struct pollfd){.fd = p.pidfd, .events = POLLIN}, 1, LEAVE_MS) != 1;
 
     node_process_close(&p);
-    return roll_wait_whole(&u->roll) && (!stays || exchange_node(u, node));
+    return !stays || (roll_wait_whole(&u->roll) && roll_check(&u->roll) && exchange_node(u, node));
 }
 
 bool upgrade_nodes(struct upgrade *u)
 {
-    uint32_t nodes[CLUSTER_MAX];
-    bool good = roll_wait(&u->roll, is_las_serving, NULL) && finish_ending(u);
-    size_t n = roll_nodes(&u->roll, nodes);
-
-    for (size_t i = 0; good && i < n; i++) {
-        if (runs_target(u, nodes[i])) {
-            roll_tell(&u->roll, "node %u runs these programs already\n", nodes[i]);
-        } else {
-            good = exchange_node(u, nodes[i]);
-        }
-    }
-    return good && upgrade_journal_set(u, "ending", json_null());
+    return roll_wait(&u->roll, is_las_serving, NULL) && finish_ending(u) &&
+           roll_each(&u->roll, NULL, upgrade_node, u) &&
+           upgrade_journal_set(u, "ending", json_null());
 }

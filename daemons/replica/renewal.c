@@ -3,6 +3,7 @@
 
 #include "daemons/replica/renewal_time.h"
 #include "daemons/replica/witness.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
@@ -48,10 +49,7 @@ struct renewal {
 
 static uint64_t now_s(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec;
+    return clock_now_ms() / 1000;
 }
 
 static void read_revoked(const json_t *list, struct control_revoked *ret)
@@ -328,13 +326,9 @@ static bool is_tried(const struct renewal *k)
 /* For so long, or until there is something new to report. True: stop. */
 static bool wait_for_stop(struct renewal *k, uint64_t ms)
 {
-    struct timespec until;
+    const struct timespec until = clock_timespec(clock_now_ns() + ms * 1000000);
     bool stop;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += (long)(ms % 1000) * 1000000;
-    until.tv_sec += (time_t)(ms / 1000) + until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
     (void)pthread_mutex_lock(&k->lock);
     while (!k->stop && is_tried(k) &&
            pthread_cond_timedwait(&k->changed, &k->lock, &until) != ETIMEDOUT) {

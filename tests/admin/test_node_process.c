@@ -33,7 +33,7 @@ static void test_a_process_is_found_as_soon_as_it_is_started(void **state)
 
         assert_int_equal(node_process_start(&start, &started, &why), OK);
         found = node_process_peek(start.dir, start.node);
-        (void)node_process_stop(start.dir, &started, &start.node, 1, 10000);
+        node_process_end(start.dir, start.node, &started, 10000);
         assert_int_equal(found.state, NODE_ALIVE);
         assert_int_equal(found.pid, started.pid);
     }

@@ -360,6 +360,44 @@ static void test_nobody_is_replaced_in_vain(void **state)
     expect_state(f, "whole", 0);
 }
 
+/* ---- lost keys: CAS-70 ---- */
+
+/* Returns may_leave. */
+static bool report_keys(struct fixture *f, uint32_t node, int keys_lost, bool leaves)
+{
+    world_ask(&f->w, &f->member[node], "POST", "/v1/report",
+              json_pack("{s:i,s:b,s:{s:i}}", "installed", 1, "leaves", leaves, "store", "keys_lost",
+                        keys_lost));
+    return json_is_true(json_object_get(f->w.answer, "may_leave"));
+}
+
+static const json_t *in_health(struct fixture *f, uint32_t node, const char *key)
+{
+    world_ask(&f->w, NULL, "GET", "/v1/health", NULL);
+    return json_object_get(json_array_get(json_object_get(f->w.answer, "nodes"), node - 1), key);
+}
+
+static void test_a_damaged_member_is_replaced_first(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)report_keys(f, 1, 0, false);
+    (void)report_keys(f, 2, 17, false);
+    report(f, 3, 1, false); /* as release 0.2 does: it may have lost the same keys */
+    assert_null(in_health(f, 3, "keys_lost"));
+    assert_int_equal(json_integer_value(in_health(f, 2, "keys_lost")), 17);
+    assert_true(json_is_false(in_health(f, 2, "replace")));
+    (void)report_keys(f, 3, 0, false);
+    assert_true(json_is_true(in_health(f, 2, "replace")));
+    assert_true(json_is_false(in_health(f, 1, "replace")));
+    assert_false(report_keys(f, 1, 0, true));
+    f->w.now_s += (uint64_t)CAS_LIVE_POLLS * CAS_POLL_S + 1; /* an old report says nothing */
+    (void)report_keys(f, 1, 0, false);
+    (void)report_keys(f, 2, 17, false);
+    assert_true(json_is_false(in_health(f, 2, "replace")));
+    assert_true(report_keys(f, 2, 17, true));
+}
+
 static void test_invites_end(void **state)
 {
     struct fixture *f = *state;
@@ -395,6 +433,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_one_leaves_at_a_time, start, end),
         cmocka_unit_test_setup_teardown(test_silent_one_is_replaced, start, end),
         cmocka_unit_test_setup_teardown(test_nobody_is_replaced_in_vain, start, end),
+        cmocka_unit_test_setup_teardown(test_a_damaged_member_is_replaced_first, start, end),
         cmocka_unit_test_setup_teardown(test_invites_end, start, end),
     };
 

@@ -225,7 +225,7 @@ static void test_a_voter_is_spared_only_if_the_others_suffice(void **state)
     assert_false(register_can_spare(&r, 0, 7));
     install(&r);
     assert_false(register_can_spare(&r, 0, 7));
-    assert_false(register_can_spare(&r, 1, 7)); /* a learner has no vote to give up */
+    assert_false(register_can_spare(&r, 1, 7)); /* a learner still copies */
     settle_down(&r);
     assert_true(register_can_spare(&r, 0, 7));
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_internal.h"
 
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/crypto/entropy.h"
 
@@ -105,7 +107,7 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     c->cluster = *register_latest(&c->reg);
     c->policy_text = OPENSSL_strndup(f->policy, f->policy_n);
     TRY(cas_sign_cluster(&c->ca, &c->cluster, &c->cluster_text, &c->cluster_signature, why));
-    cas_to_hex((struct bytes){c->owner_hash, sizeof(c->owner_hash)}, hex);
+    (void)hex_encode(c->owner_hash, sizeof(c->owner_hash), hex);
     cas_batch_start(c, &b);
     cas_ca_put(&b, &c->ca, &c->ca_other, c->ca_step);
     cas_clock_put(&b, &c->clock);
@@ -305,7 +307,7 @@ static void hear_time(struct cas_turn *t)
 
     if (at != NULL && (t->has_name || t->is_late) && t->name.role == ROLE_REPLICA &&
         cas_find_claim(t->c, t->name.incarnation) != NULL) {
-        cas_clock_witness(&t->c->clock, strtoull(at + strlen("time="), NULL, 10));
+        cas_clock_witness(&t->c->clock, decimal_after(at, "time="));
     }
 }
 

@@ -2,6 +2,8 @@
 /* What members and the owner may ask of a cluster that exists: CAS-36 to CAS-39. */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/decimal.h"
+#include "common/hex.h"
 #include "trusted/crypto/ct.h"
 
 #include <openssl/err.h>
@@ -114,7 +116,7 @@ void cas_on_renew(struct cas_turn *t)
 bool cas_check_seen(struct cas_turn *t)
 {
     const char *at = strstr(t->r->query, "seen="), *mark = strstr(t->r->query, "mark=");
-    unsigned long long version = at == NULL ? 0 : strtoull(at + 5, NULL, 10);
+    unsigned long long version = decimal_after(at, "seen=");
     unsigned long long ours = cas_store_version(t->c->store);
     struct explain *why = &t->c->broken_why;
     enum cas_seen seen = CAS_SEEN_FOREIGN;
@@ -124,7 +126,7 @@ bool cas_check_seen(struct cas_turn *t)
     if (at == NULL) {
         return true;
     }
-    if (mark != NULL && cas_hex(mark + 5, strlen(mark + 5), given, sizeof(given))) {
+    if (mark != NULL && hex_decode(mark + 5, strlen(mark + 5), HEX_LOWER, given, sizeof(given))) {
         seen = cas_store_seen(t->c->store, version, given);
     }
     if (seen == CAS_SEEN_FOREIGN) {
@@ -337,7 +339,7 @@ static enum err add_entry(void *ctx, const struct cas_row *row)
 void cas_on_audit(struct cas_turn *t)
 {
     const char *at = strstr(t->r->query, "from=");
-    struct audit a = {.list = json_array(), .from = at == NULL ? 1 : strtoull(at + 5, NULL, 10)};
+    struct audit a = {.list = json_array(), .from = at == NULL ? 1 : decimal_after(at, "from=")};
     char hex[2 * SHA256_LEN + 1];
     struct explain why = {0};
 
@@ -350,7 +352,7 @@ void cas_on_audit(struct cas_turn *t)
         cas_refuse(t, 503, "STORE", "%s", why.text);
         return;
     }
-    cas_to_hex((struct bytes){t->c->audit_head, SHA256_LEN}, hex);
+    (void)hex_encode(t->c->audit_head, SHA256_LEN, hex);
     cas_answer(t, 200,
                json_pack("{s:I,s:s,s:o}", "entries", (json_int_t)t->c->audit_n, "head", hex, "log",
                          a.list));

@@ -77,31 +77,3 @@ uint32_t cas_number(const json_t *object, const char *key)
 
     return n < 0 || n > UINT32_MAX ? 0 : (uint32_t)n;
 }
-
-bool cas_hex(const char *text, size_t n, uint8_t *to, size_t to_n)
-{
-    static const char digits[16] = {'0', '1', '2', '3', '4', '5', '6', '7',
-                                    '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'};
-
-    if (n != 2 * to_n) {
-        return false;
-    }
-    memset(to, 0, to_n);
-    for (size_t i = 0; i < n; i++) {
-        const char *at = memchr(digits, text[i], sizeof(digits));
-
-        if (at == NULL) {
-            return false;
-        }
-        to[i / 2] = (uint8_t)(to[i / 2] << 4 | (at - digits));
-    }
-    return true;
-}
-
-void cas_to_hex(struct bytes b, char *to)
-{
-    for (size_t i = 0; i < b.n; i++) {
-        (void)snprintf(to + 2 * i, 3, "%02x", (unsigned)b.p[i]);
-    }
-    to[2 * b.n] = '\0';
-}

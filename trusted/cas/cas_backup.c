@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* When a scheduled backup is due, and when the last good one was taken. BAK-7 */
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <inttypes.h>
@@ -11,7 +12,7 @@ static void answer_order(struct cas_turn *t)
     const struct cas_backup_rules *b = &t->c->policy->backup;
     char id[9];
 
-    cas_to_hex((struct bytes){t->c->cluster.id, 4}, id);
+    (void)hex_encode(t->c->cluster.id, 4, id);
     cas_answer(t, 200,
                json_pack("{s:s,s:s,s:I,s:I,s:I,s:o}", "folder", b->folder, "command", b->command,
                          "every_s", (json_int_t)b->every_s, "keep", (json_int_t)b->keep, "at",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The cluster's CA and the one that follows it: CAS-41. */
+#include "common/decimal.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <openssl/err.h>
@@ -76,7 +77,7 @@ void cas_ca_put(struct cas_batch *b, const struct pki_pair *ca, const struct pki
 void cas_ca_heard(struct cas_turn *t)
 {
     const char *at = strstr(t->r->query, "ca=");
-    uint64_t step = at == NULL ? 0 : strtoull(at + 3, NULL, 10);
+    uint64_t step = decimal_after(at, "ca=");
     struct cas *c = t->c;
 
     struct cas_claim *claim =

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_disks.h"
 
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/ct.h"
 #include "trusted/crypto/entropy.h"
@@ -45,7 +46,7 @@ static json_t *secret_json(const struct secret *s)
     char hex[2 * sizeof(s->b) + 1];
     json_t *text;
 
-    cas_to_hex((struct bytes){s->b, sizeof(s->b)}, hex);
+    (void)hex_encode(s->b, sizeof(s->b), hex);
     text = json_string(hex);
     wipe(hex, sizeof(hex));
     return text;
@@ -56,7 +57,7 @@ static bool read_hex(const json_t *object, const char *name, void *to, size_t n)
     const json_t *text = json_object_get(object, name);
 
     return json_is_string(text) &&
-           cas_hex(json_string_value(text), json_string_length(text), to, n);
+           hex_decode(json_string_value(text), json_string_length(text), HEX_LOWER, to, n);
 }
 
 bool cas_disks_read(struct cas_disks *d, const json_t *row)
@@ -145,7 +146,7 @@ void cas_disks_add_marks(const struct cas *c, json_t *to)
         m.mark[i] = c->disks.disk[i].mark;
     }
     mac_of(&c->disks, &m, m.mac);
-    cas_to_hex((struct bytes){(const uint8_t *)&m, sizeof(m)}, hex);
+    (void)hex_encode(&m, sizeof(m), hex);
     (void)json_object_set_new(to, "disk_marks", json_string(hex));
 }
 

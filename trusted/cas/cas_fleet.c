@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -68,14 +69,14 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
     for (uint32_t i = 0; i < f->machines_n; i++) {
         json_t *m = cas_place_json(&f->machine[i].place);
 
-        cas_to_hex((struct bytes){f->machine[i].key_hash, EVIDENCE_KEY_HASH_LEN}, hex);
+        (void)hex_encode(f->machine[i].key_hash, EVIDENCE_KEY_HASH_LEN, hex);
         b->failed |= json_object_set_new(m, "key", json_string(hex)) != 0;
         b->failed |= json_array_append_new(machines, m) != 0;
     }
     for (uint32_t i = 0; i < f->invites_n; i++) {
         const struct cas_invite *v = &f->invite[i];
 
-        cas_to_hex((struct bytes){v->hash, sizeof(v->hash)}, hex);
+        (void)hex_encode(v->hash, sizeof(v->hash), hex);
         row =
             json_pack("{s:s,s:I,s:I,s:b,s:b,s:s,s:b}", "hash", hex, "until", (json_int_t)v->until_s,
                       "uses", (json_int_t)v->uses, "machines", v->for_machines, "clients",
@@ -90,7 +91,7 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
 
 static bool read_hash(const json_t *hex, uint8_t to[static SHA256_LEN])
 {
-    return cas_hex(json_string_value(hex), json_string_length(hex), to, SHA256_LEN);
+    return hex_decode(json_string_value(hex), json_string_length(hex), HEX_LOWER, to, SHA256_LEN);
 }
 
 bool cas_fleet_read(struct cas_fleet *f, const json_t *row)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Keys of clients that were followed by another one: CAS-42. */
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -33,8 +34,8 @@ static void put(struct cas_batch *b, const struct cas_former *f, bool stays)
 {
     char id[ID_LEN + 1], next[ID_LEN + 1];
 
-    cas_to_hex((struct bytes){f->key_hash, sizeof(f->key_hash)}, id);
-    cas_to_hex((struct bytes){f->next, sizeof(f->next)}, next);
+    (void)hex_encode(f->key_hash, sizeof(f->key_hash), id);
+    (void)hex_encode(f->next, sizeof(f->next), next);
     cas_batch_put(b, "former", id,
                   !stays ? NULL
                          : json_pack("{s:s,s:I,s:I}", "next", next, "at", (json_int_t)f->at_s,
@@ -47,8 +48,8 @@ bool cas_former_take(struct cas *c, const char *id, const json_t *row)
     struct cas_former *f = &c->former[c->former_n];
 
     if (c->former_n == CAS_FORMER_MAX || next == NULL ||
-        !cas_hex(id, strlen(id), f->key_hash, sizeof(f->key_hash)) ||
-        !cas_hex(next, strlen(next), f->next, sizeof(f->next))) {
+        !hex_decode(id, strlen(id), HEX_LOWER, f->key_hash, sizeof(f->key_hash)) ||
+        !hex_decode(next, strlen(next), HEX_LOWER, f->next, sizeof(f->next))) {
         return false;
     }
     f->at_s = (uint64_t)json_integer_value(json_object_get(row, "at"));
@@ -103,8 +104,8 @@ static void audit(const struct cas_turn *t, struct cas_batch *b, const struct ca
 {
     char was[ID_LEN + 1], next[ID_LEN + 1], who[96];
 
-    cas_to_hex((struct bytes){f->key_hash, sizeof(f->key_hash)}, was);
-    cas_to_hex((struct bytes){f->next, sizeof(f->next)}, next);
+    (void)hex_encode(f->key_hash, sizeof(f->key_hash), was);
+    (void)hex_encode(f->next, sizeof(f->next), next);
     cas_batch_audit(b, t->r->now_s, "renew", cas_who(t, who), "key %.*s follows %.*s%s", SHOWN,
                     next, SHOWN, was, how);
 }
@@ -185,7 +186,7 @@ void cas_former_log_members(struct cas_turn *t, struct cas_batch *b)
         char key[ID_LEN + 1];
 
         if (m->renewals != 0) {
-            cas_to_hex((struct bytes){m->newest, sizeof(m->newest)}, key);
+            (void)hex_encode(m->newest, sizeof(m->newest), key);
             cas_batch_audit(b, t->r->now_s, "renew", "replica",
                             "incarnation %u has key %.*s, its new one number %u since the last "
                             "entry",

@@ -2,6 +2,7 @@
 /* Invites: the owner's permission for machines and clients that he does not know yet. CAS-60 */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
 #include "trusted/crypto/entropy.h"
 
 #include <stdio.h>
@@ -15,7 +16,7 @@ static void hash_secret(const char *text, uint8_t ret[static SHA256_LEN])
 
 static const char *id_of(const struct cas_invite *v, char to[static 2 * ID_BYTES + 1])
 {
-    cas_to_hex((struct bytes){v->hash, ID_BYTES}, to);
+    (void)hex_encode(v->hash, ID_BYTES, to);
     return to;
 }
 
@@ -188,7 +189,7 @@ static void make_invite(struct cas_turn *t, struct cas_invite *v)
         return;
     }
     entropy_fill(bytes, sizeof(bytes));
-    cas_to_hex((struct bytes){bytes, sizeof(bytes)}, secret);
+    (void)hex_encode(bytes, sizeof(bytes), secret);
     hash_secret(secret, v->hash);
     next.fleet.invite[next.fleet.invites_n++] = *v;
     cas_batch_start(t->c, &b);

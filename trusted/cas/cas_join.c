@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* From a proof to a certificate: CAS-33 to CAS-35. */
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <openssl/x509.h>
@@ -13,7 +14,7 @@ void cas_on_challenge(struct cas_turn *t)
     char hex[2 * EVIDENCE_NONCE_LEN + 1];
 
     cas_nonce_make(t->c, t->c->clock.steady_s, nonce);
-    cas_to_hex((struct bytes){nonce, sizeof(nonce)}, hex);
+    (void)hex_encode(nonce, sizeof(nonce), hex);
     cas_answer(t, 200, json_pack("{s:s,s:i}", "nonce", hex, "expires_in_s", CAS_NONCE_LIFE_S));
 }
 
@@ -41,7 +42,7 @@ json_t *cas_public(const struct cas *c)
     char hex[2 * CAS_MARK_LEN + 1];
 
     cas_store_mark(c->store, mark);
-    cas_to_hex((struct bytes){mark, sizeof(mark)}, hex);
+    (void)hex_encode(mark, sizeof(mark), hex);
     for (uint32_t i = 0; i < c->revoked_n; i++) {
         (void)json_array_append_new(revoked, json_string(c->revoked[i].name));
     }

@@ -2,6 +2,7 @@
 /* Who may have a role: evidence of its own, or the word of a LAS. CAS-31, CAS-32 */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
 #include "trusted/collateral/collateral_keeper.h"
 #include "trusted/las/las_token.h"
 
@@ -145,7 +146,7 @@ static void note_program(struct cas_turn *t, const struct attest_verdict *v)
 {
     for (uint32_t i = 0; i < v->fields_n; i++) {
         if (strcmp(v->field[i].name, "mrenclave") == 0 && v->field[i].value.n == MEASUREMENT_LEN) {
-            cas_to_hex(v->field[i].value, t->program);
+            (void)hex_encode(v->field[i].value.p, v->field[i].value.n, t->program);
         }
     }
 }
@@ -236,7 +237,7 @@ static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const c
                    who);
         return false;
     }
-    cas_to_hex((struct bytes){claim->measurement, MEASUREMENT_LEN}, t->program);
+    (void)hex_encode(claim->measurement, MEASUREMENT_LEN, t->program);
     if (!is_wanted(role, claim)) {
         cas_refuse(t, 403, "measurement",
                    "%s is refused by rule measurement: LAS '%s' measured %s, "

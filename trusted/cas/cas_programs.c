@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -27,7 +28,7 @@ struct cas_id cas_programs_pass(const struct cas_id *seat)
     struct cas_id pass;
 
     sha256(parts, 2, hash);
-    cas_to_hex((struct bytes){hash, sizeof(pass.hex) / 2}, pass.hex);
+    (void)hex_encode(hash, sizeof(pass.hex) / 2, pass.hex);
     return pass;
 }
 

@@ -22,21 +22,14 @@ struct up {
     struct explain note; /* about memory; empty: nothing */
     struct cluster_dir folder;
     struct up_gateway gateway;
-    struct node_process supervisor, services[2], nodes[CLUSTER_MAX];
     uint64_t until_ms;
 };
 
 /* What a number's range alone cannot say. 0, or the exit code after a report. */
 int up_check_wishes(struct up *u);
-/* Who runs, as the records say. */
-void up_find_nodes(struct up *u);
-void up_close_nodes(struct up *u);
-uint32_t up_count_nodes(const struct up *u, enum node_state state);
-/* The supervisor first, or it would start the others again. */
-void up_stop_nodes(struct up *u);
-/* `founds`: the folder is new. IO */
 /* --cpus is a list, neither auto nor any. */
 bool up_has_cpus(const struct up *u);
+/* `founds`: the folder is new. IO */
 RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why);
 /* Until every node reports that all are up. UNAVAILABLE: one has ended, or time is over. */
 RESULT up_wait_ready(struct up *u, struct explain *why);

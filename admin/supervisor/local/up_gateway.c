@@ -2,7 +2,9 @@
 #include "admin/supervisor/local/up_gateway.h"
 
 #include "admin/cli.h"
+#include "common/decimal.h"
 #include "os/net/ports.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
@@ -32,10 +34,9 @@ static const char users_text[] =
 /* 0: it is none. */
 static uint16_t port_of(const char *text)
 {
-    char *end;
-    unsigned long port = strtoul(text, &end, 10);
+    uint64_t port = 0;
 
-    return *end == '\0' && port >= 1024 && port <= UINT16_MAX ? (uint16_t)port : 0;
+    return decimal_parse(text, UINT16_MAX, &port) && port >= 1024 ? (uint16_t)port : 0;
 }
 
 static const char *recall(int dir, char to[static PORT_TEXT])
@@ -56,7 +57,7 @@ static void remember(int dir, const char *text)
     char line[PORT_TEXT + 1];
 
     (void)snprintf(line, sizeof(line), "%s\n", text);
-    (void)spit_at(&(struct spit){dir, 0644, true}, port_file, line, strlen(line));
+    (void)replace_file(dir, port_file, 0644, line, strlen(line));
 }
 
 static uint16_t running_port(int dir)
@@ -93,13 +94,6 @@ static struct node_start words(int dir, const char *program, const char *port)
                                         "--address-file", address_file}};
 }
 
-static void stop(int dir)
-{
-    struct node_process p = node_process_find(dir, NODE_GATEWAY);
-
-    (void)node_process_stop(dir, &p, &NODE_GATEWAY, 1, PATIENCE_MS);
-}
-
 /* The gateway's own file says that it listens: whoever answers at the port could be another. */
 static bool start(int dir, const char *program, uint16_t port, struct explain *why)
 {
@@ -125,7 +119,7 @@ static bool start(int dir, const char *program, uint16_t port, struct explain *w
     if (listens) {
         remember(dir, text);
     } else {
-        stop(dir);
+        node_process_stop(dir, NODE_GATEWAY, PATIENCE_MS);
         explain(why, "%s", end);
     }
     return listens;
@@ -149,7 +143,7 @@ static void arrange(struct up_gateway *g, int dir)
 
     (void)recall(dir, former);
     if (strcmp(g->wish == NULL ? former : wish, "no") == 0) {
-        stop(dir);
+        node_process_stop(dir, NODE_GATEWAY, PATIENCE_MS);
         remember(dir, "no");
         return;
     }
@@ -161,10 +155,10 @@ static void arrange(struct up_gateway *g, int dir)
         explain(&g->note, "avocado-gateway is neither beside this program nor in PATH");
         return;
     }
-    stop(dir);
+    node_process_stop(dir, NODE_GATEWAY, PATIENCE_MS);
     g->port = 0;
     if (faccessat(dir, users_file, F_OK, 0) != 0) {
-        (void)spit_at(&(struct spit){dir, 0600, true}, users_file, users_text, strlen(users_text));
+        (void)replace_file(dir, users_file, 0600, users_text, strlen(users_text));
     }
     /* Another cluster that starts at the same moment may take the port first. */
     for (int i = 0; g->port == 0 && i < ATTEMPTS; i++) {

@@ -4,7 +4,6 @@
 #include "admin/node_report.h"
 #include "admin/supervisor/node_words.h"
 
-#include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -12,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ASK_MS = 1000, PAUSE_MS = 20, STOP_MS = 5000, HOMES_TEXT = 512 };
+enum { ASK_MS = 1000, PAUSE_MS = 20, HOMES_TEXT = 512 };
 
 static volatile sig_atomic_t interrupted;
 
@@ -32,53 +31,6 @@ void up_catch_signals(void)
 bool up_is_interrupted(void)
 {
     return interrupted != 0;
-}
-
-void up_close_nodes(struct up *u)
-{
-    node_process_close(&u->supervisor);
-    node_process_close(&u->services[0]);
-    node_process_close(&u->services[1]);
-    for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
-        node_process_close(&u->nodes[i]);
-    }
-}
-
-void up_find_nodes(struct up *u)
-{
-    up_close_nodes(u);
-    u->supervisor = node_process_find(u->folder.fd, NODE_SUPERVISOR);
-    u->services[0] = node_process_find(u->folder.fd, NODE_CAS);
-    u->services[1] = node_process_find(u->folder.fd, NODE_LAS);
-    for (uint32_t i = 0; i < u->folder.cluster.members_n; i++) {
-        u->nodes[i] = node_process_find(u->folder.fd, u->folder.cluster.members[i].node);
-    }
-}
-
-uint32_t up_count_nodes(const struct up *u, enum node_state state)
-{
-    uint32_t n = 0;
-
-    for (uint32_t i = 0; i < u->folder.cluster.members_n; i++) {
-        n += u->nodes[i].state == state;
-    }
-    return n;
-}
-
-void up_stop_nodes(struct up *u)
-{
-    const uint32_t supervisor = NODE_SUPERVISOR;
-    uint32_t numbers[CLUSTER_MAX];
-
-    up_find_nodes(u);
-    (void)node_process_stop(u->folder.fd, &u->supervisor, &supervisor, 1, STOP_MS);
-    up_find_nodes(u);
-    for (uint32_t i = 0; i < u->folder.cluster.members_n; i++) {
-        numbers[i] = u->folder.cluster.members[i].node;
-    }
-    (void)node_process_stop(u->folder.fd, u->nodes, numbers, u->folder.cluster.members_n, STOP_MS);
-    node_process_stop_services(u->folder.fd, STOP_MS);
-    up_find_nodes(u);
 }
 
 bool up_has_cpus(const struct up *u)
@@ -115,6 +67,7 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
                                      .program = u->program,
                                      .node = NODE_SUPERVISOR,
                                      .argv = {"avocado", "supervise"}}};
+    struct node_process p;
     char homes[HOMES_TEXT];
 
     node_words_add(&w, "--dir", u->folder.path);
@@ -131,51 +84,26 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
     /* Copying a folder may leave empty ones out. */
     (void)mkdirat(u->folder.fd, "log", 0700);
     (void)mkdirat(u->folder.fd, "run", 0700);
-    node_process_close(&u->supervisor);
-    return node_process_start(&w.start, &u->supervisor, why);
-}
-
-/* One that has ended, or 0 of no number: *ret_node. */
-static bool has_ended(struct up *u, uint32_t *ret_node)
-{
-    const uint32_t services[] = {NODE_CAS, NODE_LAS};
-    const struct cluster *c = &u->folder.cluster;
-    struct pollfd p = {.fd = u->supervisor.pidfd, .events = POLLIN};
-
-    *ret_node = NODE_SUPERVISOR;
-    if (poll(&p, 1, PAUSE_MS) == 1) {
-        return true;
-    }
-    for (uint32_t i = 0; i < 2 + c->members_n; i++) {
-        struct node_process *process = i < 2 ? &u->services[i] : &u->nodes[i - 2];
-
-        *ret_node = i < 2 ? services[i] : c->members[i - 2].node;
-        node_process_close(process);
-        *process = node_process_find(u->folder.fd, *ret_node);
-        if (process->state == NODE_DEAD) {
-            return true;
-        }
-    }
-    return false;
+    TRY(node_process_start(&w.start, &p, why));
+    node_process_close(&p);
+    return OK;
 }
 
 /* Waits a moment. False when a process has ended or we are to stop; *why says which. */
-static bool all_alive(struct up *u, struct explain *why)
+static bool all_alive(const struct up *u, struct explain *why)
 {
-    char last[256], title[24];
-    uint32_t node;
+    const uint32_t services[] = {NODE_SUPERVISOR, NODE_CAS, NODE_LAS};
+    const struct cluster *c = &u->folder.cluster;
 
-    if (has_ended(u, &node)) {
-        node_process_last_words(u->folder.fd, node, last, sizeof(last));
-        (void)snprintf(why->text, sizeof(why->text), "%s ended at once: %s",
-                       node_process_title(node, title), last[0] == '\0' ? "it said nothing" : last);
-        return false;
+    (void)usleep(PAUSE_MS * 1000);
+    for (uint32_t i = 0; i < 3 + c->members_n; i++) {
+        if (node_process_has_failed(u->folder.fd, i < 3 ? services[i] : c->members[i - 3].node,
+                                    why)) {
+            return false;
+        }
     }
-    if (interrupted != 0) {
-        (void)snprintf(why->text, sizeof(why->text), "interrupted");
-        return false;
-    }
-    return true;
+    (void)snprintf(why->text, sizeof(why->text), "interrupted");
+    return interrupted == 0;
 }
 
 static bool all_vote(struct up *u, struct avo_client *client, struct explain *why)

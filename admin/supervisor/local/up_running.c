@@ -80,13 +80,14 @@ static int check_supervisor(const struct up *u)
     } settings[] = {{"--io", u->io, "udp"},          {"--poll", u->poll, "adaptive"},
                     {"--cpus", u->cpus, "auto"},     {"--arena-dir", u->arena_dir, "none"},
                     {"--memory", u->memory, "auto"}, {"--restart", u->restart, "yes"}};
+    const struct node_process supervisor = node_process_peek(u->folder.fd, NODE_SUPERVISOR);
     char path[64];
     uint8_t *words = NULL;
     size_t n = 0;
     int code = CLI_OK;
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)u->supervisor.pid);
-    if (u->supervisor.state != NODE_ALIVE ||
+    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)supervisor.pid);
+    if (supervisor.state != NODE_ALIVE ||
         slurp_at(AT_FDCWD, path, COMMAND_LINE_MAX, &words, &n) != SLURP_OK) {
         return CLI_OK;
     }

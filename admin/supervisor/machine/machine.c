@@ -2,6 +2,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/pki/pki_cert.h"
@@ -49,7 +50,7 @@ RESULT machine_write(const struct machine *m, const char *name, const void *p, s
                 memcmp(former, p, n) == 0;
 
     free(former);
-    if (!same && !spit_at(&(struct spit){m->fd, 0600, true}, name, p, n)) {
+    if (!same && !replace_file(m->fd, name, 0600, p, n)) {
         explain(why, "cannot write %s/%s: %s", m->path, name, strerror(errno));
         return ERR_IO;
     }

@@ -2,52 +2,37 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/status_health.h"
+#include "os/address.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
 
-#include <netdb.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 enum { RETRY_MS = 400, CHECK_MS = 5000 };
 
 /* ---- the address ---- */
 
-static bool to_literal(const struct sockaddr *a, socklen_t n, char to[static HOST_MAX_LEN + 1])
-{
-    return getnameinfo(a, n, to, HOST_MAX_LEN + 1, NULL, 0, NI_NUMERICHOST) == 0;
-}
-
 /* Ours on the way to the CAS. Connecting a datagram socket sends nothing. */
 static bool find_route(const char *cas, char to[static HOST_MAX_LEN + 1])
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
-    struct addrinfo *a = NULL;
-    struct sockaddr_storage own;
-    socklen_t n = sizeof(own);
+    struct address_list list;
+    struct address own;
     bool found;
     int fd;
 
-    if (getaddrinfo(cas, "9", &hints, &a) != 0) {
+    if (address_resolve(cas, 9, &list) != NULL) {
         return false;
     }
-    fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    found = fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) == 0 &&
-            getsockname(fd, (struct sockaddr *)&own, &n) == 0 &&
-            to_literal((struct sockaddr *)&own, n, to);
+    fd = socket(list.at[0].any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    found = fd >= 0 && connect(fd, &list.at[0].any, list.at[0].len) == 0 &&
+            address_of_socket(fd, &own) && address_ip_text(&own, to, HOST_MAX_LEN + 1);
     if (fd >= 0) {
         (void)close(fd);
     }
-    freeaddrinfo(a);
     return found;
-}
-
-static bool is_loopback(const char *literal)
-{
-    return strncmp(literal, "127.", 4) == 0 || strcmp(literal, "::1") == 0;
 }
 
 /* Of several addresses of a name the present one stays: a move costs a copy of all data. Loopback
@@ -55,26 +40,26 @@ static bool is_loopback(const char *literal)
 static enum err resolve(const struct machine *m, const char *route,
                         char to[static HOST_MAX_LEN + 1], struct explain *why)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
     const char *name = machine_text(m, "address");
-    struct addrinfo *list = NULL;
-    int code = getaddrinfo(name, NULL, &hints, &list);
+    struct address_list list;
+    const char *failure = address_resolve(name, 0, &list);
+    struct address own;
+    bool is_local = address_parse(route, 0, &own) && address_is_loopback(&own);
 
-    if (code != 0) {
-        explain(why, "--address %s: %s", name, gai_strerror(code));
+    if (failure != NULL) {
+        explain(why, "--address %s: %s", name, failure);
         return ERR_UNAVAILABLE;
     }
     to[0] = '\0';
-    for (const struct addrinfo *a = list; a != NULL; a = a->ai_next) {
+    for (size_t i = 0; i < list.n; i++) {
         char one[HOST_MAX_LEN + 1];
 
-        if (to_literal(a->ai_addr, a->ai_addrlen, one) &&
-            (!is_loopback(one) || is_loopback(route)) &&
+        if (address_ip_text(&list.at[i], one, sizeof(one)) &&
+            (is_local || !address_is_loopback(&list.at[i])) &&
             (to[0] == '\0' || strcmp(one, m->address) == 0)) {
             memcpy(to, one, sizeof(one));
         }
     }
-    freeaddrinfo(list);
     explain(why, "--address %s is loopback here, where no other machine reaches this one", name);
     return to[0] == '\0' ? ERR_USAGE : OK;
 }

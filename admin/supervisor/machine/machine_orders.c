@@ -74,7 +74,6 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
 
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
 {
-    const uint32_t number = machine_number(m);
     struct node_process p;
 
     TRY(at_once ? OK : machine_check_spare(m, why));
@@ -90,9 +89,7 @@ static enum err stop(const struct machine *m, bool at_once, struct explain *why)
         return ERR_BUSY;
     }
     /* A supervisor that was killed has left its children running. */
-    p = node_process_find(m->fd, number);
-    (void)node_process_stop(m->fd, &p, &number, 1, STOP_MS);
-    node_process_stop_services(m->fd, STOP_MS);
+    (void)node_process_stop_all(m->fd, STOP_MS);
     return OK;
 }
 

@@ -3,13 +3,14 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/supervisor/io_kind.h"
+#include "os/address.h"
 #include "os/cpus.h"
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -137,7 +138,7 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
 {
     const char *listen_at = setting(settings, "listen"), *list = setting(settings, "cpus");
     char program[PATH_MAX];
-    struct in6_addr ip;
+    struct address ip;
     struct cpus cpus;
 
     TRY(check_choice(settings, "poll", (const char *const[]){"adaptive", "busy", NULL}, why));
@@ -148,8 +149,7 @@ RESULT machine_check_replica(const json_t *settings, struct explain *why)
     TRY(check_folder(settings, "arena-dir", W_OK, why));
     TRY(check_dpdk(settings, why));
     TRY(io_is_split(field_text(settings, "io")) ? find_program("avocado-hostd", program, why) : OK);
-    if (listen_at != NULL &&
-        inet_pton(strchr(listen_at, ':') == NULL ? AF_INET : AF_INET6, listen_at, &ip) != 1) {
+    if (listen_at != NULL && !address_parse(listen_at, 0, &ip)) {
         explain(why, "--listen %s: must be an IP address without a port; see --listen-port",
                 listen_at);
     } else if (list != NULL && !cpus_parse(list, &cpus)) {
@@ -181,7 +181,7 @@ static enum err prepare_enclave(const struct machine *m, struct explain *why)
     size_t n = 0;
     bool good = (mkdir(enclave_arena, 0700) == 0 || errno == EEXIST) &&
                 slurp_at(m->fd, "ca/ca.crt", CA_MAX, &ca, &n) == SLURP_OK &&
-                spit_at(&(struct spit){AT_FDCWD, 0644, true}, enclave_ca_outside, ca, n);
+                replace_file(AT_FDCWD, enclave_ca_outside, 0644, ca, n);
 
     explain(why, "cannot make %s or %s for the enclave: %s", enclave_arena, enclave_ca_outside,
             strerror(errno));

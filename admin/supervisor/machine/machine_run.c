@@ -97,26 +97,12 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
         return ERR_IO;
     }
     for (size_t i = 0; i < 2; i++) { /* records from before a reboot are no failures of now */
-        struct node_process p = node_process_peek(m->fd, parts[i]);
-
-        if (p.state == NODE_DEAD) {
-            (void)node_process_stop(m->fd, &p, &parts[i], 1, 0);
+        if (node_process_peek(m->fd, parts[i]).state == NODE_DEAD) {
+            node_process_stop(m->fd, parts[i], 0);
         }
     }
     (void)unlinkat(m->fd, "run/foreground", 0);
     return node_process_start(&s, ret, why);
-}
-
-static bool has_failed(const struct machine *m, uint32_t number, struct explain *why)
-{
-    char last[400], title[24];
-
-    if (node_process_peek(m->fd, number).state != NODE_DEAD) {
-        return false;
-    }
-    node_process_last_words(m->fd, number, last, sizeof(last));
-    explain(why, "%s ended: %s", node_process_title(number, title), last);
-    return last[0] != '\0';
 }
 
 static int await(const struct machine *m, const struct node_process *supervisor)
@@ -137,8 +123,8 @@ static int await(const struct machine *m, const struct node_process *supervisor)
                 why.text[0] == '\0' ? "it could not write its log; is the disk full?" : why.text);
         }
         err = announce(m, &why);
-        if (err != OK &&
-            (has_failed(m, NODE_LAS, &why) || has_failed(m, machine_number(m), &why))) {
+        if (err != OK && (node_process_has_failed(m->fd, NODE_LAS, &why) ||
+                          node_process_has_failed(m->fd, machine_number(m), &why))) {
             break;
         }
     }

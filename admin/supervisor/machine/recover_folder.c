@@ -4,6 +4,7 @@
 #include "admin/cluster_dir.h"
 #include "admin/status_health.h"
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
@@ -123,7 +124,7 @@ RESULT recover_folder_start(struct machine *m, bool cancels, struct explain *why
         TRY(cancels ? OK : machine_write(m, RECOVER_FILE, "", 0, why));
         p = node_process_find(m->fd, NODE_CAS);
         if (!machine_is_supervised(m)) {
-            (void)node_process_stop(m->fd, &p, &NODE_CAS, 1, STOP_MS);
+            node_process_end(m->fd, NODE_CAS, &p, STOP_MS);
         } else if (p.state == NODE_ALIVE) {
             (void)pidfd_send_signal(p.pidfd, SIGTERM, NULL, 0);
             node_process_close(&p);
@@ -166,7 +167,7 @@ RESULT recover_inherit(struct machine *m, struct explain *why)
     }
     err = machine_fetch_cas_files(m, RECOVER_HEIR, NULL, json_object(), why);
     m->is_heir_refused = err == ERR_POLICY;
-    if (err == OK && renameat(m->fd, RECOVER_HEIR, m->fd, "owner.key") != 0) {
+    if (err == OK && !rename_flushed(m->fd, RECOVER_HEIR, "owner.key")) {
         explain(why, "cannot rename %s to owner.key: %s", RECOVER_HEIR, strerror(errno));
         return ERR_IO;
     }

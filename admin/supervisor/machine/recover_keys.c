@@ -3,6 +3,7 @@
 
 #include "admin/utf.h"
 #include "os/json_field.h"
+#include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
@@ -158,8 +159,7 @@ RESULT recover_keys_export(const json_t *packs, const char *dir, struct explain 
 
             (void)snprintf(path, sizeof(path), "%s/key-%zu%c.der", dir, h + 1,
                            (char)('a' + p % 26));
-            good = good &&
-                   (der == NULL || spit_at(&(struct spit){AT_FDCWD, 0644, true}, path, der, n));
+            good = good && (der == NULL || replace_file(AT_FDCWD, path, 0644, der, n));
             free(der);
         }
     }

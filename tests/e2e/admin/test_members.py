@@ -149,12 +149,41 @@ class Members(Case):
     def node_lost_keys(self, c, node):
         return next(m.get("keys_lost", 0) for m in c.members()["members"] if m["node"] == node)
 
+    def many_keys(self):
+        """More than 8 MiB of enclave memory can index, and some of them that touch nearly all pages."""
+        draw = random.Random(3)
+        lines = [f"{draw.getrandbits(640):0160x}\tvalue{i}\n".encode() for i in range(36000)]
+        return b"".join(lines), b"".join(lines[:8000])
+
+    def test_no_restart_goes_past_lost_keys(self):
+        """MEM-13, MEM-20: with two damaged replicas, ending any of the three would lose keys."""
+        lines, _ = self.many_keys()
+        few = b"".join(lines.splitlines(True)[:20])
+        with Cluster("--enclave-memory", "8M", restart=True) as c:
+            def damaged_by_the_cas():
+                listed = run("avocado", "member", "list", "--json", "--owner-key", c.dir / "owner.key",
+                             "--cas", (c.dir / "cas/address").read_text().strip(), "--ca", c.dir / "ca/ca.crt")
+                return [m["node"] for m in json.loads(listed.stdout)["members"] if m.get("keys_lost")]
+
+            self.expect(c.avocado("import", "-", stdin=lines), OK)
+            pids = [c.pid(node) for node in (1, 2, 3)]
+            c.stopped.append(c.supervisor_pid())
+            os.kill(c.supervisor_pid(), signal.SIGSTOP)  # or it would replace the first in time
+            for node in (2, 3):
+                hostile("memory", c.pid(node))
+                c.avocado("--timeout", 1, "check", "--coordinator", node, "-", stdin=few)
+            self.eventually("the CAS hears of both", lambda: damaged_by_the_cas() == [2, 3])
+            os.kill(c.supervisor_pid(), signal.SIGCONT)
+            for words in (("restart",), ("upgrade", "--to", BUILD)):
+                self.expect(run("avocado", *words, "--dir", c.dir, "--timeout", 10), REFUSED, "keys to its host",
+                            "avocado member list")
+            self.assertEqual([c.pid(node) for node in (1, 2, 3)], pids)
+            self.assertEqual([m["live"] for m in c.members()["members"]], [True] * 3)
+
     def test_a_host_that_destroys_pages(self):
         """MEM-13: a replica whose pages the host destroyed says so and is made anew, under load; one
         at a time, and seldom."""
-        draw = random.Random(3)
-        lines = "".join(f"{draw.getrandbits(640):0160x}\tvalue{i}\n" for i in range(36000)).encode()
-        some = b"".join(lines.splitlines(True)[:8000])  # touches nearly all pages
+        lines, some = self.many_keys()
         with Cluster("--enclave-memory", "8M", restart=True) as c, tempfile.TemporaryDirectory() as d:
             self.expect(c.avocado("import", "-", stdin=lines), OK)
             self.assertGreater(c.shards(2)[0]["store"]["pages_cold"], 100)

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+/* How a rolling restart sees and restarts machines through their CAS (CAS-69). What is done already
+ * is read from there, so the command may be killed and given again, also on another machine. */
+#include "admin/upgrade/roll.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+#include <fcntl.h>
+
+enum { ANSWER_MS = 5000 };
+
+/* Repeats the order, if there is one: it lapses otherwise. Release 0.1 refuses that request. */
+static bool poll_cas(struct roll *r, bool is_first, struct explain *why)
+{
+    const struct cas_link_ask members = {"GET", "/v1/members", NULL, ANSWER_MS};
+    const struct cas_link_ask order = {"POST", "/v1/restart",
+                                       json_pack("{s:s,s:s,s:s}", "run", r->run, "folder",
+                                                 r->target.folder, "release", r->target.id),
+                                       ANSWER_MS};
+    enum err err;
+
+    (void)is_first;
+    json_decref(r->heard);
+    json_decref(r->status);
+    r->heard = r->status = NULL;
+    err = cas_link_call(&r->cas, &order, &r->heard, why);
+    if (err == OK || err == ERR_POLICY) {
+        err = cas_link_call(&r->cas, &members, &r->status, why);
+    }
+    return err == OK || err == ERR_UNAVAILABLE ||
+           roll_fail(r, err == ERR_POLICY ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
+                     why->text);
+}
+
+int roll_open_remote(struct roll *r, const struct owner *o)
+{
+    r->poll = poll_cas;
+    if (r->dir != NULL) { /* it has a copy of the policy */
+        r->folder.fd = open(r->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    }
+    return owner_open(r->cli, o, &r->cas);
+}
+
+/* A machine is a node, or with node 0 the CAS at its address. NULL: none has reported. */
+static const json_t *supervisor_of(const struct roll *r, const json_t *machine)
+{
+    int64_t node = field_number(machine, "node");
+    const json_t *entry;
+    size_t i;
+
+    json_array_foreach(json_object_get(r->heard, "supervisors"), i, entry)
+    {
+        if (field_number(entry, "node") == node &&
+            (node != 0 || field_is(entry, "address", field_text(machine, "address")))) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+static bool has_heard_all(struct roll *r, void *unused, struct explain *why)
+{
+    (void)unused;
+    explain(
+        why, "%s",
+        r->heard == NULL
+            ? "the CAS is of release 0.1: restart it now with the new programs, on the same state"
+            : "the CAS has just started, and has not heard every machine yet");
+    return field_flag(r->heard, "has_heard_all");
+}
+
+bool roll_wait_machines(struct roll *r)
+{
+    return roll_wait(r, has_heard_all, NULL);
+}
+
+static bool is_known(struct roll *r, void *machine, struct explain *why)
+{
+    return (supervisor_of(r, machine) != NULL || has_heard_all(r, NULL, why)) &&
+           roll_is_whole(r, NULL, why);
+}
+
+static bool runs_target(const struct roll *r, const json_t *machine)
+{
+    const json_t *supervisor = supervisor_of(r, machine);
+    int64_t node = field_number(machine, "node");
+
+    return r->target.folder[0] != '\0' &&
+           (supervisor == NULL ? node != 0 : field_is(supervisor, "release", r->target.id)) &&
+           (node == 0 || field_is(roll_member(r, node), "program", r->target.measured.avocadod));
+}
+
+static bool is_restarted(struct roll *r, void *former, struct explain *why)
+{
+    const json_t *supervisor = supervisor_of(r, former);
+    const json_t *member = roll_member(r, field_number(former, "node"));
+    bool is_new = field_number(former, "node") == 0
+                      ? supervisor != NULL && !field_is(supervisor, "run", r->run)
+                      : field_flag(member, "joined") && field_number(member, "incarnation") !=
+                                                            field_number(former, "incarnation");
+
+    if (!field_is(supervisor, "trouble", "")) {
+        explain(why, "its machine says: %s", field_text(supervisor, "trouble"));
+    } else if (is_new) {
+        explain(why, "it has come back with other programs than those in %s", r->target.folder);
+    } else {
+        explain(why, "no new process has taken its place yet");
+    }
+    return r->target.folder[0] != '\0' ? runs_target(r, former) : is_new;
+}
+
+static bool order_restart(struct roll *r, json_t *machine, void *unused)
+{
+    int64_t node = field_number(machine, "node");
+    char name[CAS_ADDRESS_MAX + 32] = "the CAS";
+    struct explain why;
+    json_t *former;
+    bool good;
+
+    (void)unused;
+    if (node != 0) {
+        (void)snprintf(name, sizeof(name), "node %lld", (long long)node);
+    }
+    (void)snprintf(name + strlen(name), sizeof(name) - strlen(name), " at %s",
+                   field_text(machine, "address"));
+    if (!roll_wait(r, is_known, machine)) {
+        return false;
+    }
+    if (runs_target(r, machine)) {
+        roll_tell(r, "%s runs these programs already\n", name);
+        return true;
+    }
+    (void)snprintf(r->run, sizeof(r->run), "%s", field_text(supervisor_of(r, machine), "run"));
+    if (r->run[0] == '\0') {
+        roll_tell(r, "%s has no supervisor of ours: send it SIGTERM now, and start it%s\n", name,
+                  r->target.folder[0] != '\0' ? " and its LAS with the new programs" : " again");
+    } else {
+        roll_tell(r, "%s restarts\n", name);
+    }
+    former = json_deep_copy(roll_member(r, node) == NULL ? machine : roll_member(r, node));
+    good = roll_wait(r, is_restarted, former);
+    json_decref(former);
+    r->run[0] = '\0';
+    r->restarted += good && node != 0;
+    if (good) {
+        return true;
+    }
+    (void)poll_cas(r, false, &why); /* takes the order back */
+    explain(&why, "%s", r->trouble.text);
+    return roll_fail(r, r->trouble.code, r->trouble.name, "%s: %s", name, why.text);
+}
+
+bool roll_machines(struct roll *r)
+{
+    json_t *cas_machines = json_array(), *one;
+    bool good = roll_wait_machines(r);
+    size_t i;
+
+    json_array_foreach(json_object_get(r->heard, "supervisors"), i, one)
+    {
+        if (field_number(one, "node") == 0) {
+            (void)json_array_append(cas_machines, one);
+        }
+    }
+    if (good && (json_array_size(cas_machines) == 0 ||
+                 json_array_size(cas_machines) <
+                     json_array_size(json_object_get(r->status, "cas_members")))) {
+        roll_tell(r,
+                  "a CAS that is not named below has no supervisor of ours: restart it yourself\n");
+    }
+    good = good && roll_each(r, cas_machines, order_restart, NULL);
+    json_decref(cas_machines);
+    return good;
+}
