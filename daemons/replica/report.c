@@ -151,7 +151,7 @@ static json_t *latency_json(const struct replica_report *r)
 static json_t *shard_json(const struct node *n, uint32_t i)
 {
     const struct node_shard *s = &n->shards[i];
-    const struct pktio_counters *io = &s->io->counters; /* racy reads of statistics: harmless */
+    const struct pktio_counters *io = &s->io->counters;
     json_t *o = json_object();
     json_t *host = json_object();
 

@@ -47,10 +47,10 @@ static void flush(struct pktio_dpdk *p, uint32_t port)
     uint16_t sent = burst_out(p, &p->d->ports[port].device, o->m, o->n);
 
     if (sent < o->n) {
-        p->base.counters.tx_dropped += o->n - sent;
+        pktio_count(&p->base.counters.tx_dropped, o->n - sent);
         rte_pktmbuf_free_bulk(o->m + sent, o->n - sent);
     }
-    p->base.counters.tx_calls++;
+    pktio_count(&p->base.counters.tx_calls, 1);
     o->n = 0;
     expect_frames(p);
 }
@@ -64,7 +64,7 @@ static uint8_t *frame_new(struct pktio_dpdk *p, uint32_t port, uint32_t n)
 
     if (to == NULL) {
         rte_pktmbuf_free(m);
-        p->base.counters.tx_dropped++;
+        pktio_count(&p->base.counters.tx_dropped, 1);
         return NULL;
     }
     o->m[o->n++] = m;
@@ -109,7 +109,7 @@ static void send_datagram(struct pktio_dpdk *p, uint32_t port, const struct abi_
         send_frame(p, port, dep.question, dep.question_len);
     }
     if (dep.head_len == 0) {
-        p->base.counters.tx_dropped++;
+        pktio_count(&p->base.counters.tx_dropped, 1);
         return;
     }
     to = frame_new(p, port, dep.head_len + packet->len);
@@ -120,7 +120,7 @@ static void send_datagram(struct pktio_dpdk *p, uint32_t port, const struct abi_
             leave_sums(p->out[port].m[p->out[port].n - 1], dp->device.left,
                        packet->addr.family == 6);
         }
-        p->base.counters.tx_packets++;
+        pktio_count(&p->base.counters.tx_packets, 1);
     }
 }
 
@@ -171,7 +171,7 @@ void dpdk_tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
         } else if (p->door != NULL) {
             rest[rest_n++] = packets[i];
         } else {
-            base->counters.tx_dropped++;
+            pktio_count(&base->counters.tx_dropped, 1);
         }
     }
     for (uint32_t i = 0; i < p->d->ports_n; i++) {
@@ -184,8 +184,8 @@ void dpdk_tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
 
         p->door->ops->tx(p->door, rest, rest_n);
         lost = p->door->counters.tx_dropped - lost;
-        base->counters.tx_dropped += lost;
-        base->counters.tx_kernel += rest_n - lost;
+        pktio_count(&base->counters.tx_dropped, lost);
+        pktio_count(&base->counters.tx_kernel, rest_n - lost);
     }
 }
 
@@ -207,11 +207,11 @@ static void hand_over(struct pktio_dpdk *p, uint32_t shard, struct rte_mbuf *m)
     static const uint64_t one = 1;
 
     if (rte_ring_enqueue(p->d->inbox[shard], m) != 0) {
-        p->base.counters.rx_dropped++;
+        pktio_count(&p->base.counters.rx_dropped, 1);
         rte_pktmbuf_free(m);
         return;
     }
-    p->base.counters.rx_handed++;
+    pktio_count(&p->base.counters.rx_handed, 1);
     if (atomic_exchange(&p->d->is_asleep[shard], false)) {
         (void)!write(p->d->bell[shard], &one, sizeof(one));
     }
@@ -256,7 +256,7 @@ static uint32_t take(struct pktio_dpdk *p, const uint8_t *frame, const struct li
     uint32_t off = DPDK_COPIES_OFF + n * ABI_PACKET_STRIDE;
 
     if (in->len > DATAGRAM_MAX) {
-        p->base.counters.rx_oversized++;
+        pktio_count(&p->base.counters.rx_oversized, 1);
         return n;
     }
     memcpy(p->region + off, frame + in->off, in->len);
@@ -274,7 +274,7 @@ static uint32_t on_frame(struct pktio_dpdk *p, struct rte_mbuf *m, bool is_hande
     const uint8_t *frame;
 
     if (m->nb_segs > 1 && rte_pktmbuf_linearize(m) != 0) {
-        p->base.counters.rx_oversized++;
+        pktio_count(&p->base.counters.rx_oversized, 1);
         rte_pktmbuf_free(m);
         return n;
     }
@@ -392,18 +392,22 @@ static void get_ready(struct pktio_dpdk *p)
 static void note_links(struct pktio_dpdk *p)
 {
     struct pktio_counters *c = &p->base.counters;
+    uint64_t bad = 0, others = 0, asked = 0, unrouted = 0;
 
-    c->rx_bad = c->rx_others = c->neighbours_asked = c->no_neighbour = 0;
     for (uint32_t i = 0; i < p->d->ports_n; i++) {
         const struct link_counters *l = &p->links[i].counters;
 
         for (int k = 0; k < FRAME_BAD_N; k++) {
-            c->rx_bad += l->bad[k];
+            bad += l->bad[k];
         }
-        c->rx_others += l->not_ours;
-        c->neighbours_asked += l->questions;
-        c->no_neighbour += l->no_neighbour + l->no_route + l->too_long;
+        others += l->not_ours;
+        asked += l->questions;
+        unrouted += l->no_neighbour + l->no_route + l->too_long;
     }
+    pktio_set_count(&c->rx_bad, bad);
+    pktio_set_count(&c->rx_others, others);
+    pktio_set_count(&c->neighbours_asked, asked);
+    pktio_set_count(&c->no_neighbour, unrouted);
 }
 
 static void wake_up(struct pktio_dpdk *p)
@@ -420,7 +424,7 @@ static uint32_t rx_door(struct pktio_dpdk *p, struct abi_packet *to)
 {
     uint32_t n = p->door == NULL ? 0 : p->door->ops->rx(p->door, to);
 
-    p->base.counters.rx_kernel += n;
+    pktio_count(&p->base.counters.rx_kernel, n);
     return n;
 }
 
@@ -445,7 +449,7 @@ uint32_t dpdk_rx(struct pktio *base, struct abi_packet *to)
     if (n == 0) {
         n = p->is_door_turn ? rx_ports(p, to) : rx_door(p, to);
     }
-    base->counters.rx_packets += n;
-    base->counters.rx_calls++;
+    pktio_count(&base->counters.rx_packets, n);
+    pktio_count(&base->counters.rx_calls, 1);
     return n;
 }

@@ -12,13 +12,27 @@
 
 #include <stdbool.h>
 
+#include <stdatomic.h>
+
 struct pktio;
 
+/* Any thread may read them. Only the thread that does the I/O writes, so an increment needs no
+ * locked instruction. */
 struct pktio_counters {
-#define IO_COUNTER(name, ...) uint64_t name;
-#define DPDK_COUNTER(name, ...) uint64_t name;
+#define IO_COUNTER(name, ...) _Atomic uint64_t name;
+#define DPDK_COUNTER(name, ...) _Atomic uint64_t name;
 #include "common/counters.def"
 };
+
+static inline void pktio_set_count(_Atomic uint64_t *counter, uint64_t n)
+{
+    atomic_store_explicit(counter, n, memory_order_relaxed);
+}
+
+static inline void pktio_count(_Atomic uint64_t *counter, uint64_t n)
+{
+    pktio_set_count(counter, atomic_load_explicit(counter, memory_order_relaxed) + n);
+}
 
 struct pktio_ops {
     /* Fills up to BURST_MAX descriptors and the rx region; returns how many. Never blocks. */

@@ -35,7 +35,7 @@ static void wake_host(struct pktio_ring *p)
     uint64_t one = 1;
 
     if (p->owes_wake && ring_must_wake(&p->out)) {
-        p->base.counters.wakes++;
+        pktio_count(&p->base.counters.wakes, 1);
         (void)!write(p->bell, &one, sizeof(one));
     }
     p->owes_wake = false;
@@ -58,9 +58,9 @@ static uint32_t rx(struct pktio *base, struct abi_packet *to)
     if (n == 0) {
         wake_host(p);
     }
-    base->counters.rx_calls++;
-    base->counters.rx_packets += n;
-    base->counters.ring_bad = p->in.bad + p->out.bad;
+    pktio_count(&base->counters.rx_calls, 1);
+    pktio_count(&base->counters.rx_packets, n);
+    pktio_set_count(&base->counters.ring_bad, p->in.bad + p->out.bad);
     return n;
 }
 
@@ -74,7 +74,7 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
         uint8_t *to = ring_reserve(&p->out, r.len);
 
         if (to == NULL) {
-            base->counters.tx_dropped += n - i; /* the RPC layer repeats them */
+            pktio_count(&base->counters.tx_dropped, n - i); /* the RPC layer repeats them */
             n = i;
             break;
         }
@@ -83,8 +83,8 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
     }
     ring_publish(&p->out);
     p->owes_wake = true;
-    base->counters.tx_calls++;
-    base->counters.tx_packets += n;
+    pktio_count(&base->counters.tx_calls, 1);
+    pktio_count(&base->counters.tx_packets, n);
 }
 
 static void wait_for_packets(struct pktio *base, uint64_t timeout_ns)
@@ -96,7 +96,7 @@ static void wait_for_packets(struct pktio *base, uint64_t timeout_ns)
         return;
     }
     if (!atomic_exchange(&p->is_due, false)) {
-        base->counters.waits++;
+        pktio_count(&base->counters.waits, 1);
         futex_wait(&p->in.shared->asleep, 1, timeout_ns < WAIT_MAX_NS ? timeout_ns : WAIT_MAX_NS);
         atomic_store(&p->is_due, false);
     }

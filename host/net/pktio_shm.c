@@ -28,16 +28,22 @@ struct pktio_shm {
 static void count(struct pktio_shm *p)
 {
     const struct shm_counters *links = shm_counters(p->shm);
-    struct pktio_counters c = p->udp->counters;
+    const struct pktio_counters *udp = &p->udp->counters;
+    struct pktio_counters *c = &p->base.counters;
 
-    c.rx_packets += links->received;
-    c.tx_packets += links->sent;
-    c.shm_links = links->links;
-    c.shm_received = links->received;
-    c.shm_sent = links->sent;
-    c.shm_bells = links->bells;
-    c.shm_broken = links->broken;
-    p->base.counters = c;
+    pktio_set_count(&c->rx_packets, udp->rx_packets + links->received);
+    pktio_set_count(&c->tx_packets, udp->tx_packets + links->sent);
+    pktio_set_count(&c->rx_calls, udp->rx_calls);
+    pktio_set_count(&c->tx_calls, udp->tx_calls);
+    pktio_set_count(&c->rx_trains, udp->rx_trains);
+    pktio_set_count(&c->tx_trains, udp->tx_trains);
+    pktio_set_count(&c->rx_oversized, udp->rx_oversized);
+    pktio_set_count(&c->tx_dropped, udp->tx_dropped);
+    pktio_set_count(&c->shm_links, links->links);
+    pktio_set_count(&c->shm_received, links->received);
+    pktio_set_count(&c->shm_sent, links->sent);
+    pktio_set_count(&c->shm_bells, links->bells);
+    pktio_set_count(&c->shm_broken, links->broken);
 }
 
 static uint32_t rx_socket(struct pktio_shm *p, struct abi_packet *to)

@@ -30,7 +30,7 @@ static uint32_t rx(struct pktio *p, struct abi_packet *to)
 
     for (uint32_t i = 0; i < got; i++) {
         if (arrived[i].len > DATAGRAM_MAX) {
-            p->counters.rx_oversized++;
+            pktio_count(&p->counters.rx_oversized, 1);
             continue;
         }
         to[n].off = arrived[i].off;
@@ -38,9 +38,9 @@ static uint32_t rx(struct pktio *p, struct abi_packet *to)
         addr_from_sockaddr(&arrived[i].from->sa, &to[n].addr);
         n++;
     }
-    p->counters.rx_calls = u->calls.rx_calls;
-    p->counters.rx_trains = u->calls.rx_trains;
-    p->counters.rx_packets += n;
+    pktio_set_count(&p->counters.rx_calls, u->calls.rx_calls);
+    pktio_set_count(&p->counters.rx_trains, u->calls.rx_trains);
+    pktio_count(&p->counters.rx_packets, n);
     return n;
 }
 
@@ -60,10 +60,10 @@ static void tx(struct pktio *p, const struct abi_packet *packets, uint32_t n)
          * repeats what was lost, at a lower rate. */
         udp_drop(s);
     }
-    p->counters.tx_calls = u->calls.tx_calls;
-    p->counters.tx_trains = u->calls.tx_trains;
-    p->counters.tx_packets = s->sent;
-    p->counters.tx_dropped = s->dropped;
+    pktio_set_count(&p->counters.tx_calls, u->calls.tx_calls);
+    pktio_set_count(&p->counters.tx_trains, u->calls.tx_trains);
+    pktio_set_count(&p->counters.tx_packets, s->sent);
+    pktio_set_count(&p->counters.tx_dropped, s->dropped);
 }
 
 static int fd(const struct pktio *p)
