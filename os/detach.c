@@ -24,6 +24,7 @@ char **detach_environment(char *to[static DETACH_ENVIRONMENT_MAX + 1])
                                         "LD_LIBRARY_PATH=",
                                         "ASAN_OPTIONS=",
                                         "LSAN_OPTIONS=",
+                                        "TSAN_OPTIONS=",
                                         "UBSAN_OPTIONS=",
                                         "JOURNAL_STREAM="};
     size_t n = 0;

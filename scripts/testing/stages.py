@@ -166,7 +166,8 @@ def dpdk(job: Job) -> None:
 
 def tsan(job: Job) -> None:
     """build-tsan/: the programs with threads under the thread sanitizer"""
-    folder = TSAN.make(job, "programs", "tests/client/test_client_io", "tests/client/test_client_hours")
+    examples = [f"client/example-{name}{form}" for name in ("hello", "fill") for form in ("", "-static")]
+    folder = TSAN.make(job, "programs", "tests/client/test_client_io", "tests/client/test_client_hours", *examples)
     reports = LOGS / "tsan-reports"
     shutil.rmtree(reports, ignore_errors=True)
     reports.mkdir()
