@@ -311,6 +311,34 @@ static void misused_names_harm_no_replica(void **state)
     }
 }
 
+/* RMW-14. A long key has a block of its own, which is freed with the operation. */
+static void a_repetition_that_times_out_wakes_the_next_on_its_key(void **state)
+{
+    static const size_t lengths[] = {1, 200};
+
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        struct world *w = open_three(0);
+        struct client_request r = named(CLIENT_RMW_INCR, 1);
+        uint8_t key[200];
+        uint32_t first, next;
+
+        r.key = (struct bytes){memset(key, 'k', sizeof(key)), lengths[i]};
+        first = world_request(w, 0, &r);
+        world_tick(w, 0, 1);
+        world_settle(w);
+        world_tick(w, 0, 1); /* The new attempt begins, and gets no answer. */
+        r.name = (struct write_name){0};
+        r.timeout_ms = 4000;
+        next = world_request(w, 0, &r);
+        world_tick(w, 0, UINT64_C(1100000000));
+        assert_true(world_is(w, first, ERR_INDETERMINATE, NULL));
+        run_without(w, NOBODY);
+        assert_true(w->replies[next].have && w->replies[next].status == OK);
+        world_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +354,7 @@ int main(void)
         cmocka_unit_test(a_repetition_does_not_bring_a_collected_key_back),
         cmocka_unit_test(versions_rise_across_the_lives_of_a_key),
         cmocka_unit_test(a_lane_has_one_note_and_lanes_are_bounded),
+        cmocka_unit_test(a_repetition_that_times_out_wakes_the_next_on_its_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -235,10 +235,10 @@ void abd_op_give(struct abd *a, struct abd_op *op)
     abd_flight_leave(a, op->gc);
     timer_leave(a, op);
     abd_round_clear_alarm(a, &op->round);
-    key_free(a, op);
     if (op->rmw != NULL) {
-        abd_rmw_free(a, op);
+        abd_rmw_free(a, op); /* It needs the key to find the operation that waits behind it. */
     }
+    key_free(a, op);
     heap_free(a->heap, op->value, op->value_cap);
     op->phase = ABD_PHASE_FREE;
     a->places[--a->taken_n] = abd_place(a, op);
@@ -280,8 +280,8 @@ void abd_pool_fini(struct abd *a)
             if (op->repeat != NULL) {
                 abd_repeat_free(a, op);
             }
-            key_free(a, op);
             abd_rmw_free(a, op);
+            key_free(a, op);
             heap_free(a->heap, op->value, op->value_cap);
         }
     }
