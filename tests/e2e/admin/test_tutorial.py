@@ -44,7 +44,8 @@ class Tutorial(Case):
         script = "".join(f"{checked(commands)}echo '{END_OF_STEP}'\n" for commands, _ in page)
 
         # The gateway takes a free port: 6379 may be somebody else's.
-        env = {"PATH": "/usr/bin:/bin", "TMPDIR": str(checkout), "AVOCADO_REDIS": "any"}
+        env = {"PATH": "/usr/bin:/bin", "TMPDIR": str(checkout), "AVOCADO_REDIS": "any",
+               "AVOCADO_CLUSTER": str(checkout / "of-the-quickstart.yaml")}
         done = subprocess.run(["bash", "-ec", script], cwd=checkout, env=env, text=True, timeout=2 * HANG_S,
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
