@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/options.h"
 
+#include "common/check.h"
 #include "common/decimal.h"
 #include "os/log.h"
 
@@ -187,6 +188,15 @@ static bool store(const struct parser *p, const struct option_spec *s, const cha
     return store_number(p, s, text);
 }
 
+static const struct option_spec *of_letter(const struct option_spec *s, int letter)
+{
+    while (s->name != NULL && s->name[0] != letter) {
+        s++;
+    }
+    CHECK(s->name != NULL);
+    return s;
+}
+
 static bool parse(const struct parser *p, int argc, char **argv)
 {
     enum { LONG = 256 };
@@ -212,9 +222,7 @@ static bool parse(const struct parser *p, int argc, char **argv)
                            c == ':' ? "%s needs a value" : "unknown option %s", argv[optind - 1]);
             return false;
         }
-        for (s = p->specs + (c < LONG ? 0 : place); c < LONG && s->name[0] != c;) {
-            s++;
-        }
+        s = c < LONG ? of_letter(p->specs, c) : &p->specs[place];
         if (!store(p, s, optarg)) {
             return false;
         }
