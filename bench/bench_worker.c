@@ -219,19 +219,28 @@ static void give_up(struct state *t)
     }
 }
 
+static bool cannot_open(struct bench_worker *w, enum avo_status status, const char *why)
+{
+    (void)pthread_mutex_lock(&w->lock);
+    w->first_error = status;
+    (void)snprintf(w->why, sizeof(w->why), "%s", why);
+    (void)pthread_mutex_unlock(&w->lock);
+    return false;
+}
+
 static bool open_client(struct state *t, uint64_t i)
 {
     struct bench *b = t->b;
     struct client *c = &t->clients[i];
     uint64_t number = t->w->first + i;
     struct epoll_event event = {.events = EPOLLIN, .data.u32 = (uint32_t)i};
+    char why[sizeof(t->w->why)] = "";
     enum avo_status status;
 
     c->slots = calloc(t->slots_n, sizeof(c->slots[0]));
     c->free = calloc(t->slots_n, sizeof(c->free[0]));
     if (c->slots == NULL || c->free == NULL) {
-        t->w->first_error = AVO_NO_MEMORY;
-        return false;
+        return cannot_open(t->w, AVO_NO_MEMORY, "");
     }
     for (uint32_t k = 0; k < t->slots_n; k++) {
         c->free[k] = t->slots_n - 1 - k;
@@ -239,11 +248,10 @@ static bool open_client(struct state *t, uint64_t i)
     }
     c->free_n = t->slots_n;
     c->is_ready = true;
-    status = b->target->open(b, number, t->slots_n, &c->handle, t->w->why, sizeof(t->w->why));
+    status = b->target->open(b, number, t->slots_n, &c->handle, why, sizeof(why));
     if (status != AVO_OK ||
         epoll_ctl(t->epoll, EPOLL_CTL_ADD, b->target->fd(c->handle), &event) != 0) {
-        t->w->first_error = status == AVO_OK ? AVO_NO_MEMORY : status;
-        return false;
+        return cannot_open(t->w, status == AVO_OK ? AVO_NO_MEMORY : status, why);
     }
     return true;
 }
@@ -260,8 +268,7 @@ static bool prepare(struct state *t)
     t->text = malloc(b->value_size + 64);
     t->epoll = epoll_create1(EPOLL_CLOEXEC);
     if (t->clients == NULL || t->noise == NULL || t->text == NULL || t->epoll < 0) {
-        t->w->first_error = AVO_NO_MEMORY;
-        return false;
+        return cannot_open(t->w, AVO_NO_MEMORY, "");
     }
     for (size_t i = 0; i < NOISE_BYTES + b->value_size; i++) {
         t->noise[i] = (uint8_t)prng_u64(&t->prng);

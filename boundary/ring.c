@@ -150,12 +150,19 @@ void ring_release(struct ring *r)
     }
 }
 
+/* Atomic, because another thread of this process may clear it to end a wait. */
+static void set_asleep(struct ring *r, uint32_t value)
+{
+    atomic_store_explicit((volatile _Atomic uint32_t *)&r->shared->asleep, value,
+                          memory_order_relaxed);
+}
+
 bool ring_doze(struct ring *r)
 {
     /* Said again, should somebody have written over it: a producer that believes in a full ring
      * would never give us a reason to. */
     *(volatile uint64_t *)&r->shared->consumed = r->other;
-    *(volatile uint32_t *)&r->shared->asleep = 1;
+    set_asleep(r, 1);
     atomic_thread_fence(memory_order_seq_cst);
     if (is_empty(r, RING_LOAD64(&r->shared->produced))) {
         return true;
@@ -166,7 +173,7 @@ bool ring_doze(struct ring *r)
 
 void ring_awake(struct ring *r)
 {
-    *(volatile uint32_t *)&r->shared->asleep = 0;
+    set_asleep(r, 0);
 }
 
 /* ---- the producer ---- */
