@@ -138,7 +138,7 @@ if tests
     subdir('bench/peers')
     subdir('sim')
 endif
-# scripts/check_symbols.py reads the link maps.
+# scripts/check_trust.py reads the link maps.
 executables = []
 foreach name, p : programs
     set_variable(name.underscorify(), executable(name, p['sources'], install: true,

@@ -7,6 +7,8 @@ checks = {
     'promises': [],
     'docs': [],
     'python': [],
+    'shell': [],
+    'abd': [],
 }
 foreach name, extra : checks
     test(name, python, suite: 'tidy', timeout: 120,
