@@ -9,6 +9,7 @@
 #include "bench/bench_report.h"
 #include "bench/bench_team.h"
 #include "client/avocado.h"
+#include "common/decimal.h"
 #include "common/limits.h"
 #include "os/clock.h"
 #include "os/options.h"
@@ -183,7 +184,8 @@ static int look(struct app *a)
     }
     b->is_spread = strcmp(a->coordinator, "spread") == 0;
     if (!b->is_spread && strcmp(a->coordinator, "auto") != 0) {
-        if (!options_number(a->coordinator, &place) || place == 0 || place > b->nodes_n) {
+        if (!decimal_parse(a->coordinator, UINT64_MAX, &place) || place == 0 ||
+            place > b->nodes_n) {
             return complain(EXIT_USAGE,
                             "--coordinator: must be 'spread', 'auto' or the number of a "
                             "replica in client.yaml");

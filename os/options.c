@@ -14,11 +14,6 @@
 
 enum { NAME_COLUMN = 26, COLUMNS = 80 };
 
-bool options_number(const char *text, uint64_t *ret)
-{
-    return decimal_parse(text, UINT64_MAX, ret);
-}
-
 bool options_bytes(const char *text, uint64_t *ret)
 {
     static const char units[] = "kmg";

@@ -92,7 +92,6 @@ void options_print(const struct option_spec *specs);
 void print_wrapped(int indent, const char *text);
 
 /* The conversions alone. False: not of that form, or out of range. */
-bool options_number(const char *text, uint64_t *ret);
 bool options_bytes(const char *text, uint64_t *ret);
 bool options_ms(const char *text, uint64_t *ret);
 bool options_real(const char *text, double *ret);

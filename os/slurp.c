@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/slurp.h"
 
-#include "os/replace.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -85,9 +83,4 @@ enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret,
     (void)close(fd);
     errno = saved;
     return result;
-}
-
-bool spit_at(const struct spit *how, const char *path, const void *p, size_t n)
-{
-    return replace_file(how->dir, path, how->mode | (how->may_replace ? 0 : REPLACE_NEVER), p, n);
 }

@@ -23,12 +23,4 @@ enum slurp_result slurp_first(int fd, size_t max, uint8_t **ret, size_t *ret_n, 
 /* The same of a file below the folder `dir` (AT_FDCWD: a plain path). */
 enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret, size_t *ret_n);
 
-/* replace_file of os/replace.h, which new code calls. */
-struct spit {
-    int dir;
-    mode_t mode;
-    bool may_replace;
-};
-bool spit_at(const struct spit *how, const char *path, const void *p, size_t n);
-
 #endif

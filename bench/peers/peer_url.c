@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "bench/peers/peer.h"
 
-#include "os/options.h"
+#include "common/decimal.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,9 +29,10 @@ static bool set(struct peer_url *u, char *pair)
         return true;
     }
     if (strcmp(pair, "wait") == 0) {
-        return options_number(value, &u->wait);
+        return decimal_parse(value, UINT64_MAX, &u->wait);
     }
-    return strcmp(pair, "every") == 0 && options_number(value, &u->every) && u->every > 0;
+    return strcmp(pair, "every") == 0 && decimal_parse(value, UINT64_MAX, &u->every) &&
+           u->every > 0;
 }
 
 bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why_size)

@@ -2,6 +2,7 @@
 #include "cli/attest/measure_guest.h"
 
 #include "cli/attest/launch.h"
+#include "common/decimal.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/attest/attest_internal.h"
@@ -47,8 +48,9 @@ static uint32_t signature_of(const char *type)
                   {"EPYC-Turin", 0xb00f00}};
     const char *suffix = strstr(type, "-v");
     uint64_t version;
-    size_t n = suffix != NULL && options_number(suffix + 2, &version) ? (size_t)(suffix - type)
-                                                                      : strlen(type);
+    size_t n = suffix != NULL && decimal_parse(suffix + 2, UINT64_MAX, &version)
+                   ? (size_t)(suffix - type)
+                   : strlen(type);
 
     for (size_t i = 0; i < sizeof(models) / sizeof(models[0]); i++) {
         if (bytes_equal((struct bytes){(const uint8_t *)type, n},

@@ -3,8 +3,8 @@
 
 #include "admin/escape.h"
 #include "admin/utf.h"
+#include "common/decimal.h"
 #include "common/limits.h"
-#include "os/options.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -104,7 +104,8 @@ static bool take_ttl(struct record *r)
     memcpy(column, tab, n);
     r->value_len -= n;
     return strncmp(column, export_ttl, strlen(export_ttl)) == 0 &&
-           options_number(column + strlen(export_ttl), &r->ttl_ms) && r->ttl_ms <= INT64_MAX;
+           decimal_parse(column + strlen(export_ttl), UINT64_MAX, &r->ttl_ms) &&
+           r->ttl_ms <= INT64_MAX;
 }
 
 static enum taken take_export(struct records *r, const struct line *l, struct record *ret,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "os/options.h"
 
+#include "common/decimal.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -102,10 +104,10 @@ static void test_numbers(void **state)
     uint64_t v = 0;
 
     (void)state;
-    assert_true(options_number("18446744073709551615", &v));
+    assert_true(decimal_parse("18446744073709551615", UINT64_MAX, &v));
     assert_true(v == UINT64_MAX);
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
-        assert_false(options_number(wrong[i], &v));
+        assert_false(decimal_parse(wrong[i], UINT64_MAX, &v));
         assert_false(options_bytes(wrong[i], &v));
     }
     assert_true(v == UINT64_MAX);

@@ -3,6 +3,8 @@
  * Nothing here changes a quorum; the leader does that by the steps of cas_seats.h. */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -39,7 +41,7 @@ struct cas_id cas_seat_of(const struct secret *seal_key)
     uint8_t bytes[sizeof(id.hex) / 2];
 
     kdf_expand(seal_key, "avocado cas seat", (struct mbytes){bytes, sizeof(bytes)});
-    cas_to_hex((struct bytes){bytes, sizeof(bytes)}, id.hex);
+    (void)hex_encode(bytes, sizeof(bytes), id.hex);
     return id;
 }
 

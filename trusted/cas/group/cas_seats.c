@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/group/cas_seats.h"
 
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/entropy.h"
 
@@ -12,7 +13,7 @@ struct cas_id cas_id_new(void)
     uint8_t bytes[sizeof(id.hex) / 2];
 
     entropy_fill(bytes, sizeof(bytes));
-    cas_to_hex((struct bytes){bytes, sizeof(bytes)}, id.hex);
+    (void)hex_encode(bytes, sizeof(bytes), id.hex);
     return id;
 }
 

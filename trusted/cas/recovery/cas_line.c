@@ -2,6 +2,8 @@
 /* QRM-24 to QRM-26: the first state of a new line, made of the newest that a recovery has found. */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +14,7 @@ void cas_line_mark(const struct cas *c, const struct cas_line *l,
     uint8_t mark[CAS_MARK_LEN];
 
     cas_store_line_mark(c->store, l->number, l->name, mark);
-    cas_to_hex((struct bytes){mark, sizeof(mark)}, ret);
+    (void)hex_encode(mark, sizeof(mark), ret);
 }
 
 bool cas_line_has_missed(const struct cas *c, uint64_t ours, uint64_t seen)
@@ -68,7 +70,7 @@ static enum err put_changes(struct cas *c, const struct cas_line *l, uint64_t no
     free(signature);
     put_claims(c, &l->base, b);
     put_seats(c, b);
-    cas_to_hex((struct bytes){has_heir ? l->owner : c->owner_hash, sizeof(nobody)}, owner);
+    (void)hex_encode(has_heir ? l->owner : c->owner_hash, sizeof(nobody), owner);
     cas_batch_put(b, "meta", "owner", json_pack("{s:s}", "key", owner));
     cas_batch_put(b, "meta", "line",
                   json_pack("{s:I}", "alone_from", (json_int_t)(l->is_alone ? from : 0)));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/recovery/cas_recovery.h"
 
+#include "common/hex.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/cas/recovery/cas_pack.h"
 #include "trusted/crypto/entropy.h"
@@ -352,7 +353,8 @@ static void on_order(struct cas_recovery *r, struct cas_turn *t)
         cas_refuse(t, 403, "CODE", "this is not the code that 'avocado recover' printed here");
         return;
     }
-    if (owner[0] != '\0' && !cas_hex(owner, strlen(owner), order.owner, sizeof(order.owner))) {
+    if (owner[0] != '\0' &&
+        !hex_decode(owner, strlen(owner), HEX_LOWER, order.owner, sizeof(order.owner))) {
         cas_refuse(t, 400, "USAGE", "the new owner's fingerprint has 64 lower-case hex digits");
         return;
     }

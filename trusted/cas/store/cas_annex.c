@@ -7,6 +7,8 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -95,7 +97,7 @@ static enum err append_owner(struct commit *k, const struct cas *c, json_t *anne
     char hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
     json_t *owner;
 
-    cas_to_hex((struct bytes){c->owner_hash, sizeof(c->owner_hash)}, hex);
+    (void)hex_encode(c->owner_hash, sizeof(c->owner_hash), hex);
     owner = json_pack("{s:s,s:O*}", "key", hex, "annex", annex);
     k->owner = json_dumps(owner, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(owner);

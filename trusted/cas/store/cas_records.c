@@ -2,6 +2,8 @@
 /* What the CAS keeps, as JSON in sealed rows: CAS-24. */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
+
 #include <openssl/crypto.h>
 
 #include <inttypes.h>
@@ -65,7 +67,7 @@ void cas_batch_audit(struct cas_batch *b, uint64_t now_s, const char *what, cons
         return;
     }
     chain(b->next_head, entry, b->next_head);
-    cas_to_hex((struct bytes){b->next_head, SHA256_LEN}, hex);
+    (void)hex_encode(b->next_head, SHA256_LEN, hex);
     (void)json_object_set_new(entry, "hash", json_string(hex));
     cas_batch_put(b, "audit", id, entry);
 }
@@ -157,7 +159,7 @@ void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim)
     char id[16], hex[2 * EVIDENCE_KEY_HASH_LEN + 1];
 
     (void)snprintf(id, sizeof(id), "%u", claim->incarnation);
-    cas_to_hex((struct bytes){claim->key_hash, sizeof(claim->key_hash)}, hex);
+    (void)hex_encode(claim->key_hash, sizeof(claim->key_hash), hex);
     cas_batch_put(b, "claim", id,
                   json_pack("{s:s,s:I,s:s,s:I,s:I}", "program", claim->program, "incarnation",
                             (json_int_t)claim->incarnation, "key", hex, "at",
@@ -254,7 +256,7 @@ static enum err read_meta(struct load *l, const char *id, const json_t *j)
         const char *hex = text_of(j, "key");
 
         l->c->annex = json_incref(json_object_get(j, "annex"));
-        return cas_hex(hex, strlen(hex), l->c->owner_hash, sizeof(l->c->owner_hash))
+        return hex_decode(hex, strlen(hex), HEX_LOWER, l->c->owner_hash, sizeof(l->c->owner_hash))
                    ? OK
                    : ERR_MALFORMED;
     }
@@ -332,12 +334,14 @@ static enum err read_audit(struct load *l, json_t *j)
 
     if (l->is_core || json_object_get(j, "after_gap") != NULL) { /* QRM-24 */
         l->c->audit_n = cas_json_u64(j, "seq");
-        return cas_hex(hash, strlen(hash), l->c->audit_head, SHA256_LEN) ? OK : ERR_MALFORMED;
+        return hex_decode(hash, strlen(hash), HEX_LOWER, l->c->audit_head, SHA256_LEN)
+                   ? OK
+                   : ERR_MALFORMED;
     }
     entry = json_copy(j);
     (void)json_object_del(entry, "hash");
     chain(l->c->audit_head, entry, l->c->audit_head);
-    cas_to_hex((struct bytes){l->c->audit_head, SHA256_LEN}, hex);
+    (void)hex_encode(l->c->audit_head, SHA256_LEN, hex);
     good = good && strcmp(hex, hash) == 0;
     json_decref(entry);
     l->c->audit_n++;
@@ -361,7 +365,9 @@ static enum err read_claim(struct load *l, const json_t *j)
     (void)snprintf(claim->program, sizeof(claim->program), "%s", text_of(j, "program"));
     claim->at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
     claim->ca_step = (uint64_t)json_integer_value(json_object_get(j, "ca_step"));
-    return cas_hex(hex, strlen(hex), claim->key_hash, sizeof(claim->key_hash)) ? OK : ERR_MALFORMED;
+    return hex_decode(hex, strlen(hex), HEX_LOWER, claim->key_hash, sizeof(claim->key_hash))
+               ? OK
+               : ERR_MALFORMED;
 }
 
 static enum err read_register(struct load *l, const json_t *j)
