@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The files of scripts/release that are under test. `scripts/test --packages` makes them."""
+"""The files of scripts/release that are under test. `scripts/test --only release` makes them."""
 
 import os
 import shutil
