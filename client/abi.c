@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The numbers that programs were compiled with. A line here is never changed or removed: if one
- * fails, the change to avocado.h breaks programs that exist. docs/operate/compatibility.md says how
+ * fails, the change to avocado.h breaks programs that exist. docs/internals/releases.md says how
  * the interface grows instead.
  */
 #include "client/avocado.h"

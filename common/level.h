@@ -5,7 +5,7 @@
 /*
  * The level of a cluster says which messages and formats its members may use. It is part of the
  * configuration and rises only when every member knows the next one. Rules:
- * docs/internals/protocol/levels.md. How to add to a level: docs/operate/compatibility.md.
+ * docs/internals/protocol/levels.md. How to add to a level: docs/internals/releases.md.
  */
 
 #include <stdbool.h>

@@ -3,7 +3,7 @@
 #define COMMON_LIMITS_H
 
 /*
- * Every size and count of the system in one place, with the relations that must hold between them.
+ * The sizes and counts that several modules share, with the relations that must hold between them.
  * docs/reference/limits.md gives the reasons. Sizes are in bytes unless the name says otherwise.
  */
 

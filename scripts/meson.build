@@ -9,6 +9,7 @@ checks = {
     'python': [],
     'shell': [],
     'abd': [],
+    'once': [],
 }
 foreach name, extra : checks
     test(name, python, suite: 'tidy', timeout: 120,

@@ -213,8 +213,7 @@ int cmd_verify(struct cli *c, int argc, char **argv)
     const struct option_spec specs[] = {
         {"measurement", "HEX", "what the CAS must be measured as (avocado measure avocado-cas)",
          OPTION_TEXT, &v->trust.measurement, 0, 0, NULL},
-        {"policy", "FILE",
-         "or a policy of evidence that it must meet (docs/internals/protocol/attestation.md)",
+        {"policy", "FILE", "or a policy of evidence that it must meet (docs/reference/policy.md)",
          OPTION_TEXT, &v->trust.policy, 0, 0, NULL},
         {"software", "FILE", "accept software evidence under this root: not protected", OPTION_TEXT,
          &v->trust.software, 0, 0, NULL},

@@ -89,7 +89,7 @@ static int parse_options(int argc, char **argv, struct options *o)
                     "CA of those servers, in the place of the system's"),
         FLAG_OPTION("found", &o->found,
                     "a new cluster: needs --policy and --owner-key; refuses where one exists"),
-        TEXT_OPTION("policy", "FILE", &o->policy, "its policy (docs/internals/protocol/cas.md)"),
+        TEXT_OPTION("policy", "FILE", &o->policy, "its policy (docs/reference/policy.md)"),
         TEXT_OPTION("owner-key", "FILE", &o->owner_key,
                     "public key (PEM) of who may change the policy"),
         TEXT_OPTION("recovery-keys", "FILE", &o->holders,

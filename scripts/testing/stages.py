@@ -135,13 +135,13 @@ def instructions(job: Job) -> None:
 
 def readme(job: Job) -> None:
     """the README's commands in a new Debian 13, as an ordinary user"""
-    processes(job, ROOT, "NewDebian.test_13", env={"AVOCADO_FRESH": "1"})
+    processes(job, DEV.make(job), "NewDebian.test_13", env={"AVOCADO_FRESH": "1"})
     required_in_ci(job)
 
 
 def readme_12(job: Job) -> None:
     """the same in a new Debian 12, from a tarball, with ./scripts/test"""
-    processes(job, ROOT, "NewDebian.test_12", env={"AVOCADO_FRESH": "1"})
+    processes(job, DEV.make(job), "NewDebian.test_12", env={"AVOCADO_FRESH": "1"})
 
 
 def models(job: Job) -> None:

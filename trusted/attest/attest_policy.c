@@ -130,7 +130,7 @@ static enum err get_statuses(const struct judge *j, const struct attest_raw_list
         if (!attest_tcb_parse(list->v[i], &tcb) || tcb == ATTEST_TCB_REVOKED ||
             tcb == ATTEST_TCB_NOT_SUPPORTED) {
             return refuse(j, "tcb_statuses", list->v[i],
-                          "UpToDate, SWHardeningNeeded, ConfigurationNeeded, ... as ATT-20 lists "
+                          "UpToDate, SWHardeningNeeded, ConfigurationNeeded, ... as Intel names "
                           "them, but not Revoked and not NotSupported");
         }
         accept |= 1U << tcb;
@@ -413,7 +413,7 @@ static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw
 static enum err parse(const struct attest_policy *base, const char *yaml, size_t n,
                       struct attest_policy *ret, struct explain *why)
 {
-    struct schema s = {.manual = "docs/internals/protocol/attestation.md", .why = why};
+    struct schema s = {.manual = "docs/reference/policy.md", .why = why};
     struct attest_policy *policy = NULL;
     void *raw = NULL;
     enum err err = OK;

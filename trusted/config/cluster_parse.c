@@ -345,7 +345,7 @@ static size_t strip_markers(const char *text, size_t n, char *to)
 
 RESULT cluster_parse(const char *yaml, size_t n, struct cluster *ret, struct explain *why)
 {
-    struct schema s = {.manual = "docs/internals/protocol/config.md", .why = why};
+    struct schema s = {.manual = "docs/reference/configuration.md", .why = why};
     char *text = calloc(1, n + 1);
     void *raw = NULL;
     enum err err;

@@ -298,7 +298,7 @@ static enum err get_client_role(struct schema *s, const struct raw_client_role *
             return schema_refuse(
                 s, "may", raw->may.v[i],
                 "up to 8 rules RIGHTS:PREFIX, as read,scan:orders/, with 200 bytes "
-                "of prefixes in all (docs/internals/protocol/access.md)");
+                "of prefixes in all (docs/reference/policy.md)");
         }
     }
     *ret = r;
@@ -468,7 +468,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
 
 RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why)
 {
-    struct schema s = {.manual = "docs/internals/protocol/cas.md", .why = why};
+    struct schema s = {.manual = "docs/reference/policy.md", .why = why};
     struct cas_policy *p = NULL;
     void *raw = NULL;
     enum err err = OK;
