@@ -459,24 +459,15 @@ void node_process_reaped(int dir, uint32_t node, struct node_process *p,
     }
 }
 
-static bool has_ended(struct node_process *p, int timeout_ms)
-{
-    struct pollfd f = {.fd = p->pidfd, .events = POLLIN};
-
-    if (poll(&f, 1, timeout_ms) != 1) {
-        return false;
-    }
-    (void)waitpid(p->pid, NULL, WNOHANG); /* if it is our child; else init does it */
-    return true;
-}
-
 static void wait_all(struct node_process *processes, unsigned n, uint64_t until_ms)
 {
     for (unsigned i = 0; i < n; i++) {
         uint64_t now = cli_now_ms();
+        struct pollfd f = {.fd = processes[i].pidfd, .events = POLLIN};
 
         if (processes[i].state == NODE_ALIVE &&
-            has_ended(&processes[i], now < until_ms ? (int)(until_ms - now) : 0)) {
+            poll(&f, 1, now < until_ms ? (int)(until_ms - now) : 0) == 1) {
+            (void)waitpid(processes[i].pid, NULL, WNOHANG); /* if it is our child; else init does */
             processes[i].state = NODE_NONE;
         }
     }

@@ -10,15 +10,18 @@ from hosts import HOSTS
 from test_hosts_upgrade import UpgradeCase
 
 
-@HOSTS
-class Healing(UpgradeCase):
+class DamageCase(UpgradeCase):
     def incarnations(self):
         return [m["incarnation"] for m in self.members()["members"]]
 
     def with_a_destroyed_index(self):
-        """Node 2 has lost keys, and its supervisor is paused."""
-        owner, _, b, _ = self.machines(3)
+        self.machines(3)
         self.found("--enclave-memory", "8M")
+        return self.destroy_an_index()
+
+    def destroy_an_index(self):
+        """Node 2 loses keys, and its supervisor is paused."""
+        owner, _, b, _ = self.hosts
         draw = random.Random(3)
         lines = [f"{draw.getrandbits(640):0160x}\tvalue{i}\n" for i in range(36000)]
         (owner.dir / "many").write_text("".join(lines))
@@ -32,6 +35,9 @@ class Healing(UpgradeCase):
     def keys_lost(self):
         return total(json.loads(self.client("status", "--json").stdout)["nodes"], "keys_lost")
 
+
+@HOSTS
+class Healing(DamageCase):
     def test_a_destroyed_index_is_replaced(self):
         b = self.with_a_destroyed_index()
         before = self.incarnations()
