@@ -2,6 +2,7 @@
 /* avocado join: this machine becomes a node, or comes back as the one that it was. */
 #include "admin/invite.h"
 #include "admin/supervisor/machine/machine.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/net/ports.h"
@@ -67,7 +68,7 @@ static void on_end(int number)
 /* Units and containers start in any order, so in the foreground this waits as long as it takes. */
 static enum err enroll(struct machine *m, const struct join *o, struct explain *why)
 {
-    uint64_t until_ms = cli_now_ms() + (m->cli->timeout_ms == 0 ? ENROLL_MS : m->cli->timeout_ms);
+    uint64_t until_ms = clock_now_ms() + (m->cli->timeout_ms == 0 ? ENROLL_MS : m->cli->timeout_ms);
     struct explain said = {{0}};
     struct invite invite;
     enum err err;
@@ -80,7 +81,7 @@ static enum err enroll(struct machine *m, const struct join *o, struct explain *
         node_log_reopens();
     }
     while ((err = try_enroll(m, o, &invite, why)) == ERR_UNAVAILABLE &&
-           (m->is_foreground || cli_now_ms() < until_ms)) {
+           (m->is_foreground || clock_now_ms() < until_ms)) {
         if (m->is_foreground && strcmp(said.text, why->text) != 0) {
             node_log("warning", "waiting to join: %s", why->text);
             said = *why;

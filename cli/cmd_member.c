@@ -7,6 +7,7 @@
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
 #include "common/decimal.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 
 #include <inttypes.h>
@@ -176,7 +177,7 @@ static bool is_under_way(struct member *m, const json_t *a)
 /* Shows how far it is until nothing changes any more. */
 static int follow(struct member *m, json_t *a)
 {
-    uint64_t until = cli_now_ms() + (m->cli->timeout_ms == 0 ? WAIT_MS : m->cli->timeout_ms);
+    uint64_t until = clock_now_ms() + (m->cli->timeout_ms == 0 ? WAIT_MS : m->cli->timeout_ms);
     char last[512] = "";
     int code = CLI_OK;
 
@@ -186,7 +187,7 @@ static int follow(struct member *m, json_t *a)
             (void)printf("%s\n", last);
             (void)fflush(stdout);
         }
-        if (cli_now_ms() > until) {
+        if (clock_now_ms() > until) {
             json_decref(a);
             return cli_fail(m->cli, CLI_UNAVAILABLE, "TIMEOUT",
                             "timed out; the change continues, see 'avocado member list'");

@@ -20,6 +20,7 @@
 #include "admin/supervisor/room.h"
 #include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/upgrade.h"
+#include "os/clock.h"
 #include "os/net/ports.h"
 #include "os/replace.h"
 
@@ -242,7 +243,7 @@ static json_t *ask_supervisor(struct up *u, const char *what)
 {
     json_t *a = NULL;
 
-    while (a == NULL && cli_now_ms() < u->until_ms && !up_is_interrupted()) {
+    while (a == NULL && clock_now_ms() < u->until_ms && !up_is_interrupted()) {
         a = supervisor_call(u->folder.fd, json_pack("{s:s}", "do", what));
         if (a == NULL) {
             (void)usleep(PAUSE_MS * 1000);
@@ -459,7 +460,8 @@ static int go(struct up *u)
                         why.text);
     }
     up_catch_signals();
-    u->until_ms = cli_now_ms() + (u->cli->timeout_ms == 0 ? READY_TIMEOUT_MS : u->cli->timeout_ms);
+    u->until_ms =
+        clock_now_ms() + (u->cli->timeout_ms == 0 ? READY_TIMEOUT_MS : u->cli->timeout_ms);
     switch (cluster_dir_probe(u->dir)) {
     case CLUSTER_DIR_ABSENT:
         return up_absent(u);

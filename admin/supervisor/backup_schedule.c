@@ -4,6 +4,7 @@
 #include "admin/backup/backup_take.h"
 #include "admin/cas_link.h"
 #include "admin/verify_files.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/cas/policy/cas_policy.h"
@@ -36,10 +37,10 @@ RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why)
     json_t *health = NULL;
     bool is_due;
 
-    if (cli_now_ms() - *asked < LOOK_MS) {
+    if (clock_now_ms() - *asked < LOOK_MS) {
         return OK;
     }
-    *asked = cli_now_ms();
+    *asked = clock_now_ms();
     is_due = cas_link_open(v->dir, &cas, why) == OK &&
              cas_link_call(&cas, &ask, &health, why) == OK && field_flag(health, "backup_due");
     json_decref(health);

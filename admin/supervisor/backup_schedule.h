@@ -8,7 +8,7 @@
 #include "admin/supervisor/supervision.h"
 
 /* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due.
- * `asked_ms` points to a uint64_t of cli_now_ms. */
+ * `asked_ms` points to a uint64_t of clock_now_ms. */
 RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why);
 
 /* Takes one such backup now. Changes the working directory. Returns the exit code. */

@@ -4,6 +4,7 @@
 #include "admin/cli.h"
 #include "common/decimal.h"
 #include "common/hex.h"
+#include "os/clock.h"
 #include "os/detach.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -462,7 +463,7 @@ void node_process_reaped(int dir, uint32_t node, struct node_process *p,
 static void wait_all(struct node_process *processes, unsigned n, uint64_t until_ms)
 {
     for (unsigned i = 0; i < n; i++) {
-        uint64_t now = cli_now_ms();
+        uint64_t now = clock_now_ms();
         struct pollfd f = {.fd = processes[i].pidfd, .events = POLLIN};
 
         if (processes[i].state == NODE_ALIVE &&
@@ -496,9 +497,9 @@ static unsigned stop_together(int dir, struct node_process *processes, const uin
     (void)signal_all(processes, n, SIGINT);
     /* One that was stopped by a signal would never see the first. */
     (void)signal_all(processes, n, SIGCONT);
-    wait_all(processes, n, cli_now_ms() + grace_ms);
+    wait_all(processes, n, clock_now_ms() + grace_ms);
     killed = signal_all(processes, n, SIGKILL);
-    wait_all(processes, n, cli_now_ms() + KILL_WAIT_MS);
+    wait_all(processes, n, clock_now_ms() + KILL_WAIT_MS);
     for (unsigned i = 0; i < n; i++) {
         char path[32];
 

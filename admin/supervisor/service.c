@@ -2,6 +2,7 @@
 #include "admin/supervisor/service.h"
 
 #include "admin/cli.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
@@ -36,7 +37,7 @@ void service_close(struct service *v)
 
 static void pause_after_end(struct service *v)
 {
-    v->start_at_ms = cli_now_ms();
+    v->start_at_ms = clock_now_ms();
     if (v->is_leaving || v->start_at_ms - v->started_at_ms >= AT_ONCE_MS) {
         v->ended_at_once = 0;
         return;
@@ -67,7 +68,7 @@ bool service_runs(const struct service *v)
 
 bool service_is_due(const struct service *v)
 {
-    return !service_runs(v) && cli_now_ms() >= v->start_at_ms;
+    return !service_runs(v) && clock_now_ms() >= v->start_at_ms;
 }
 
 void service_start(struct service *v, const struct node_words *w)
@@ -75,7 +76,7 @@ void service_start(struct service *v, const struct node_words *w)
     struct explain why = {{0}};
     char title[24];
 
-    v->started_at_ms = cli_now_ms();
+    v->started_at_ms = clock_now_ms();
     v->is_leaving = false;
     v->kill_at_ms = 0;
     if (node_process_start(&w->start, &v->process, &why) != OK) {
@@ -99,12 +100,12 @@ void service_retire(struct service *v, const json_t *member)
         return;
     }
     if (v->kill_at_ms != 0) {
-        if (cli_now_ms() >= v->kill_at_ms) {
+        if (clock_now_ms() >= v->kill_at_ms) {
             service_signal(v, SIGKILL);
         }
         return;
     }
-    v->kill_at_ms = cli_now_ms() + RETIRE_MS;
+    v->kill_at_ms = clock_now_ms() + RETIRE_MS;
     v->is_leaving = true;
     if (member != NULL) { /* A former member hears that from the CAS, and ends by itself. */
         node_log("warning", "node %u %s: it is ended, and comes back as a new member", v->number,

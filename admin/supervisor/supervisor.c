@@ -8,6 +8,7 @@
 #include "admin/supervisor/local/up_gateway.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/register/keeping.h"
@@ -255,7 +256,7 @@ static enum err step(struct supervision *v, void *supervisor, struct explain *wh
     bool urgent = !is_quiet(s);
     enum err err;
 
-    s->now_ms = cli_now_ms();
+    s->now_ms = clock_now_ms();
     note_ends(s);
     for (uint32_t i = 0; i < s->n; i++) {
         supervisor_link_step(s, &s->members[i], supervision_woke_on(v, s->members[i].link.fd),
@@ -307,9 +308,9 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     s->wishes.cas = address;
     s->wishes.program = s->program;
     s->wishes.hostd = is_split ? s->hostd : NULL;
-    s->now_ms = s->began_at_ms = cli_now_ms();
+    s->now_ms = s->began_at_ms = clock_now_ms();
     supervision_add(s->supervision, step, s);
-    supervision_add(s->supervision, backup_duty, &(uint64_t){cli_now_ms()});
+    supervision_add(s->supervision, backup_duty, &(uint64_t){clock_now_ms()});
     supervision_add(s->supervision, gateway_duty, NULL);
     (void)supervision_run(s->supervision);
     node_log("info", "stopping; the members serve on");

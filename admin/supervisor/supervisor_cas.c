@@ -5,6 +5,7 @@
 #include "admin/certificates.h"
 #include "admin/cli.h"
 #include "admin/owner_identity.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/slurp.h"
@@ -193,7 +194,7 @@ static enum err call(struct supervisor *s, const struct cas_link_ask *ask, json_
         return ERR_UNAVAILABLE;
     }
     err = cas_link_call(&s->cas.link, ask, ret, why);
-    s->now_ms = cli_now_ms();
+    s->now_ms = clock_now_ms();
     note(s, err, why);
     return err;
 }

@@ -5,6 +5,7 @@
 #include "admin/node_link.h"
 #include "admin/owner_identity.h"
 #include "admin/supervisor/supervision.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
@@ -225,7 +226,7 @@ static int64_t keys_copied(const struct roll *r)
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
 {
     const uint64_t patience_ms = r->cli->timeout_ms == 0 ? STILL_MS : r->cli->timeout_ms;
-    uint64_t moved_ms = cli_now_ms(), told_ms = moved_ms;
+    uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms;
     struct explain why = {{0}}, told = {{0}};
     int64_t copied = 0;
 
@@ -240,19 +241,19 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
         }
         if (keys_copied(r) != copied) {
             copied = keys_copied(r);
-            moved_ms = cli_now_ms();
+            moved_ms = clock_now_ms();
             explain(&why, "%" PRId64 " keys are copied", copied);
         }
-        if (cli_now_ms() - moved_ms > patience_ms) {
+        if (clock_now_ms() - moved_ms > patience_ms) {
             return roll_fail(r, CLI_UNAVAILABLE, "TIMEOUT",
                              "the cluster was not whole in time (%s)", why.text);
         }
         /* A local roll is in the middle of a line, which only a terminal may see broken. */
-        if (cli_now_ms() - told_ms >= MENTION_MS && strcmp(told.text, why.text) != 0 &&
+        if (clock_now_ms() - told_ms >= MENTION_MS && strcmp(told.text, why.text) != 0 &&
             !r->cli->json && (!r->is_local || isatty(STDOUT_FILENO))) {
             cli_print(r->is_local ? "\n  %s ..." : "  waiting: %s\n", why.text);
             (void)fflush(stdout);
-            told_ms = cli_now_ms();
+            told_ms = clock_now_ms();
             told = why;
         }
         (void)usleep((r->is_local ? LOCAL_MS : REMOTE_MS) * 1000);

@@ -2,6 +2,7 @@
 /* How a rolling restart sees and restarts the nodes of `avocado up`. */
 #include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/roll.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
@@ -90,7 +91,7 @@ bool roll_signal(struct roll *r, json_t *member, void *unused)
     uint32_t node = (uint32_t)field_number(member, "node");
     struct node_process p = node_process_find(r->folder.fd, node);
     json_t *former = json_deep_copy(roll_member(r, node));
-    uint64_t began_ms = cli_now_ms();
+    uint64_t began_ms = clock_now_ms();
     bool is_back;
 
     (void)unused;
@@ -107,6 +108,7 @@ bool roll_signal(struct roll *r, json_t *member, void *unused)
     }
     r->restarted++;
     roll_tell(r, " is back after %.1f s, with %" PRId64 " keys\n",
-              (double)(cli_now_ms() - began_ms) / 1000, field_number(roll_member(r, node), "keys"));
+              (double)(clock_now_ms() - began_ms) / 1000,
+              field_number(roll_member(r, node), "keys"));
     return true;
 }

@@ -3,6 +3,7 @@
 
 #include "admin/cli.h"
 #include "common/decimal.h"
+#include "os/clock.h"
 #include "os/net/ports.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -99,7 +100,7 @@ static bool start(int dir, const char *program, uint16_t port, struct explain *w
 {
     char text[PORT_TEXT], end[NODE_END_TEXT] = "it did not start in time";
     const struct node_start how = words(dir, program, text);
-    uint64_t until_ms = cli_now_ms() + PATIENCE_MS;
+    uint64_t until_ms = clock_now_ms() + PATIENCE_MS;
     struct node_process p;
     bool listens = false;
 
@@ -108,7 +109,7 @@ static bool start(int dir, const char *program, uint16_t port, struct explain *w
     if (node_process_start(&how, &p, why) != OK) {
         return false;
     }
-    while (!listens && p.state == NODE_ALIVE && cli_now_ms() < until_ms) {
+    while (!listens && p.state == NODE_ALIVE && clock_now_ms() < until_ms) {
         if (poll(&(struct pollfd){.fd = p.pidfd, .events = POLLIN}, 1, LOOK_MS) == 1) {
             node_process_reaped(dir, NODE_GATEWAY, &p, end);
         } else {

@@ -3,6 +3,7 @@
 
 #include "admin/node_report.h"
 #include "admin/supervisor/node_words.h"
+#include "os/clock.h"
 
 #include <sched.h>
 #include <signal.h>
@@ -157,7 +158,7 @@ RESULT up_wait_ready(struct up *u, struct explain *why)
                            sizeof(last.text));
         }
         ready = client != NULL && all_vote(u, client, &last);
-        if (!ready && cli_now_ms() > u->until_ms) {
+        if (!ready && clock_now_ms() > u->until_ms) {
             (void)snprintf(why->text, sizeof(why->text), "not ready in time: %.400s", last.text);
             break;
         }

@@ -3,6 +3,7 @@
 
 #include "admin/status_health.h"
 #include "os/address.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
@@ -244,11 +245,11 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
                  service_is_due(las);
-    if (cli_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
+    if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
     err = machine_enroll(m, NULL, &may_start, why);
-    m->asked_at_ms = cli_now_ms();
+    m->asked_at_ms = clock_now_ms();
     TRY(err);
     if (m->replica_runs) {
         follow_cas(m, replica);

@@ -3,6 +3,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/supervisor/io_kind.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/slurp.h"
@@ -94,12 +95,12 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
     if (p->run[0] == '\0') {
         begin(p);
     }
-    if (cli_now_ms() < p->ask_at_ms) {
+    if (clock_now_ms() < p->ask_at_ms) {
         return OK;
     }
     err = report(m, &answer, why); /* other duties say so if the CAS is away */
     p->is_awaited = err == OK ? field_flag(answer, "ask_soon") : p->is_awaited || p->ask_at_ms == 0;
-    p->ask_at_ms = cli_now_ms() + (p->is_awaited ? SOON_MS : CALM_MS);
+    p->ask_at_ms = clock_now_ms() + (p->is_awaited ? SOON_MS : CALM_MS);
     p->trouble.text[0] = '\0';
     err = OK;
     if (json_object_get(answer, "order") != NULL) {

@@ -3,6 +3,7 @@
 
 #include "admin/supervisor/backup_schedule.h"
 #include "admin/supervisor/machine/recover.h"
+#include "os/clock.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -32,7 +33,7 @@ static enum err announce_once(struct supervision *v, void *machine, struct expla
 
 static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
-    uint64_t backup_asked_ms = cli_now_ms();
+    uint64_t backup_asked_ms = clock_now_ms();
     struct service *unused;
     int heard;
 
@@ -107,13 +108,13 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
 
 static int await(const struct machine *m, const struct node_process *supervisor)
 {
-    uint64_t until_ms = cli_now_ms() + (m->cli->timeout_ms == 0 ? READY_MS : m->cli->timeout_ms);
+    uint64_t until_ms = clock_now_ms() + (m->cli->timeout_ms == 0 ? READY_MS : m->cli->timeout_ms);
     struct pollfd ended = {.fd = supervisor->pidfd, .events = POLLIN};
     struct explain why = {{0}};
     enum err err = ERR_UNAVAILABLE;
     int status = 0;
 
-    while (err == ERR_UNAVAILABLE && cli_now_ms() < until_ms) {
+    while (err == ERR_UNAVAILABLE && clock_now_ms() < until_ms) {
         if (poll(&ended, 1, LOOK_MS) == 1) {
             (void)waitpid(supervisor->pid, &status, 0);
             node_process_last_words(m->fd, NODE_SUPERVISOR, why.text, sizeof(why.text));
