@@ -5,6 +5,7 @@
 #include "admin/node_link.h"
 #include "admin/owner_identity.h"
 #include "admin/supervisor/supervision.h"
+#include "client/profile.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -70,18 +71,27 @@ json_t *roll_member(const struct roll *r, int64_t node)
 
 /* ---- asking the nodes ---- */
 
+/* A local cluster's folder has a client certificate, which its supervisor keeps renewed. */
 static enum err certify_owner(struct roll *r, struct explain *why)
 {
-    struct identity_dates d;
+    uint64_t now_s = (uint64_t)time(NULL);
     struct pki_pair pair = {0};
+    char path[PATH_MAX + 32];
+    struct identity_dates d;
+    struct profile p;
     enum err err;
 
-    if (r->owner != NULL && identity_dates_of(identity_certificate(r->owner), &d) &&
-        !certificate_ends_soon(&d, (uint64_t)time(NULL))) {
+    if (!r->is_local && r->owner != NULL && identity_dates_of(identity_certificate(r->owner), &d) &&
+        !certificate_ends_soon(&d, now_s)) {
         return OK;
     }
     identity_free(r->owner);
     r->owner = NULL;
+    if (r->is_local) {
+        (void)snprintf(path, sizeof(path), "%s/client.yaml", r->folder.path);
+        TRY(profile_load(path, &p, why));
+        return identity_from_files(p.ca_file, p.cert_file, p.key_file, now_s, &r->owner, why);
+    }
     err = owner_identity(&r->cas, &pair, &r->owner, why);
     pki_pair_free(&pair);
     return err;
@@ -102,8 +112,9 @@ static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
         node_report_free(&n);
     }
     if (!n.is_up) {
-        explain(why, "node %u at %s cannot be asked whether it has lost keys: %s", m.node,
-                m.address, cause.text);
+        explain(why, "node %u at %s cannot be asked whether it has lost keys: %s%s", m.node,
+                m.address, cause.text,
+                r->is_local ? "" : "; change that, or restart the machines yourself");
         return false;
     }
     (void)json_object_set_new(entry, "keys_lost", json_integer((json_int_t)n.keys_lost));

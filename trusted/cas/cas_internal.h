@@ -86,12 +86,12 @@ struct cas {
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
     bool level_held;                        /* the owner has asked that the level wait, LVL-3 */
-    json_t *annex; /* at level 0: rows that release 0.1 does not know; may be NULL */
+    uint32_t to_replace; /* the incarnation that `healing` chose at this request */
+    json_t *annex;       /* at level 0: rows that release 0.1 does not know; may be NULL */
     uint32_t claims_n;
     struct cas_claim claim[CLUSTER_MAX]; /* of members of `cluster` */
     struct cas_watch watch[CLUSTER_MAX]; /* by place; not stored */
     struct healing healing;              /* not stored */
-    uint32_t to_replace;                 /* what it chose at this request */
     struct cas_fleet fleet;
     struct cas_programs programs;
     struct cas_disks disks;
