@@ -154,16 +154,6 @@ const char *cas_text(struct cas_turn *t, const char *key);
 /* A member of an object; 0 unless it is a number that fits. */
 uint32_t cas_number(const json_t *object, const char *key);
 
-static inline bool cas_hex(const char *text, size_t n, uint8_t *to, size_t to_n)
-{
-    return hex_decode(text, n, HEX_LOWER, to, to_n);
-}
-
-static inline void cas_to_hex(struct bytes b, char *to)
-{
-    (void)hex_encode(b.p, b.n, to);
-}
-
 /* ---- records, cas_records.c ---- */
 
 enum { CAS_BATCH_MAX = 2 * CLUSTER_MAX + 8 };
