@@ -209,7 +209,7 @@ char *found_policy_renew(const char *policy, const struct found_measured *former
 /* ---- the files of a first founding ---- */
 
 static const char policy_text[] =
-    "# Who may be what in this cluster: docs/internals/protocol/cas.md\n"
+    "# Who may be what in this cluster: docs/reference/policy.md\n"
     "version: 1\n"
     "policy: 1\n"
     "certificate_lifetime: %llu%c\n"

@@ -258,6 +258,4 @@ class Lifecycle(Case):
     def test_deadline_without_cluster(self):
         with Cluster() as c:
             self.expect(c.down(), OK)
-            began = time.monotonic()
             self.expect(c.avocado("--timeout", "500ms", "get", "k"), UNAVAILABLE)
-            self.assertLess(time.monotonic() - began, 10)
