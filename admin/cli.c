@@ -5,7 +5,6 @@
 #include "common/hex.h"
 #include "os/clock.h"
 
-#include <errno.h>
 #include <pwd.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -7,8 +7,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
 
 enum {
     /* The lists in use are a window that moves on after so many appends, so lists stay short. */

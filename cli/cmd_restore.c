@@ -7,7 +7,6 @@
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum existing { REFUSE, KEEP, REPLACE, RULES };
 

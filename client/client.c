@@ -8,7 +8,6 @@
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 static const uint64_t MS = UINT64_C(1000000);
 

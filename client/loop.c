@@ -6,7 +6,6 @@
 #include "os/patience.h"
 
 #include <sched.h>
-#include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/timerfd.h>

@@ -12,7 +12,6 @@
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

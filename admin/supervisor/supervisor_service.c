@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum { POLICY_MAX = 256 << 10, MEASURED_MAX = 4096 };
 

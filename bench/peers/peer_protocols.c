@@ -4,8 +4,6 @@
 
 #include "common/decimal.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* Length of the line at p without its end, or -1 when it is not complete. */

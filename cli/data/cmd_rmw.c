@@ -4,9 +4,6 @@
 
 #include "common/decimal.h"
 
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 struct kind {

@@ -17,7 +17,6 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 enum { DEFAULT_PORT = 7080, TOKEN_BYTES = 16, HISTORY_N = 300 };

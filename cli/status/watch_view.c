@@ -9,7 +9,6 @@
 
 #include <math.h>
 #include <stdlib.h>
-#include <time.h>
 
 enum { SLOW_US = 2000, SLOW_FACTOR = 4, HOT_KEYS_SHOWN = 10 };
 

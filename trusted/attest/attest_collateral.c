@@ -3,8 +3,6 @@
 
 #include "common/hex.h"
 
-#include <stdio.h>
-
 enum { SIGNATURE_LEN = 64, SIGNATURE_HEX_LEN = 2 * SIGNATURE_LEN, TCB_INFO_TDX_VERSION_MIN = 3 };
 
 struct ask {

@@ -11,7 +11,6 @@
 #include <openssl/x509v3.h>
 
 #include <malloc.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { SELF_DAYS = 30, SIGNATURE_MAX = 80 };

@@ -5,7 +5,6 @@
 #include "trusted/collateral/collateral_keeper.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { AWAY_S = 10 }; /* MEM-13 */
 

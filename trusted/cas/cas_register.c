@@ -8,7 +8,6 @@
 
 #include "trusted/register/keeping.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { STEPS_MAX = 4 * CLUSTER_MAX };

@@ -6,7 +6,6 @@
 #include "trusted/config/explain.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* What libcyaml says before it gives up: the first line and the innermost place. */

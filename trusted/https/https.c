@@ -22,7 +22,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { CHUNK = 16 << 10, ANSWER_MAX = HTTP_HEAD_MAX + HTTP_BODY_MAX };

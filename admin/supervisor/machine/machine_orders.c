@@ -8,7 +8,6 @@
 
 #include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };

@@ -6,7 +6,6 @@
 #include "common/hex.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 void cas_seats_put(struct cas_batch *b, const struct cas_seats *s)
 {

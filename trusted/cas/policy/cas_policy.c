@@ -9,9 +9,6 @@
 
 #include <openssl/crypto.h>
 
-#include <stdio.h>
-#include <stdlib.h>
-
 enum {
     CERTIFICATE_MIN_S = 10,
     CERTIFICATE_MAX_S = 366 * 86400,

@@ -3,8 +3,6 @@
 
 #include "common/decimal.h"
 
-#include <stdlib.h>
-
 enum { KEEP_DEFAULT = 7, KEEP_MAX = 10000 };
 
 #define TEXT(key, flags)                                                                           \

@@ -6,8 +6,6 @@
 #include "common/decimal.h"
 #include "trusted/cas/recovery/cas_pack.h"
 
-#include <stdlib.h>
-
 const json_t *cas_pack(const struct cas *c)
 {
     return c->pack;
