@@ -3,7 +3,7 @@
 
 #include "admin/cluster_dir.h"
 #include "common/hex.h"
-#include "os/clock.h"
+#include "os/slurp.h"
 
 #include <pwd.h>
 #include <stdarg.h>
@@ -264,11 +264,6 @@ const char *cli_quote(const char *path, char to[static CLI_QUOTED_MAX])
     return to;
 }
 
-uint64_t cli_now_ms(void)
-{
-    return clock_now_ms();
-}
-
 void cli_json_bytes(json_t *object, const char *name, const void *p, size_t n)
 {
     json_t *text = json_stringn(n == 0 ? "" : p, n); /* NULL unless UTF-8 */
@@ -334,16 +329,10 @@ void cli_json_print(json_t *object)
 
 bool cli_find_program(const char *name, char to[static PATH_MAX])
 {
-    char own[PATH_MAX];
-    ssize_t n = readlink("/proc/self/exe", own, sizeof(own) - 1);
     const char *path = getenv("PATH");
 
-    if (n > 0) {
-        own[n] = '\0';
-        *strrchr(own, '/') = '\0';
-        if (snprintf(to, PATH_MAX, "%s/%s", own, name) < PATH_MAX && access(to, X_OK) == 0) {
-            return true;
-        }
+    if (path_beside_program(name, X_OK, to)) {
+        return true;
     }
     while (path != NULL && *path != '\0') {
         size_t len = strcspn(path, ":");

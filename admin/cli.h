@@ -94,9 +94,6 @@ const char *cli_cluster_path(const struct cli *c);
 /* There is no such client.yaml; *why says what to do. */
 bool cli_is_missing(const char *cluster, char *why, size_t why_size);
 
-/* Milliseconds of a clock that only goes forward. */
-uint64_t cli_now_ms(void);
-
 /* A user's bytes to standard output: as they are, and to a terminal as `what` says. */
 void cli_write(const void *p, size_t n, enum escape_for what);
 

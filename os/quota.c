@@ -2,6 +2,7 @@
 #include "os/quota.h"
 
 #include "common/decimal.h"
+#include "os/slurp.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -17,19 +18,7 @@ static const uint64_t NO_LIMIT = UINT64_C(1) << 60;
 
 static bool read_text(int root, const char *path, char to[static TEXT_MAX])
 {
-    int fd = openat(root, path, O_RDONLY | O_CLOEXEC);
-    size_t n = 0;
-    ssize_t got = fd < 0 ? -1 : 1;
-
-    while (got > 0 && n < TEXT_MAX - 1) {
-        got = read(fd, to + n, TEXT_MAX - 1 - n);
-        n += got > 0 ? (size_t)got : 0;
-    }
-    to[n] = '\0';
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return got >= 0;
+    return slurp_into(root, path, to, TEXT_MAX) >= 0;
 }
 
 /* The number behind `name` at the beginning of a line; 0: none. */

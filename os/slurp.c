@@ -3,7 +3,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { FIRST_CHUNK = 4096 };
@@ -72,7 +74,7 @@ enum slurp_result slurp(int fd, size_t max, uint8_t **ret, size_t *ret_n)
 
 enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret, size_t *ret_n)
 {
-    int fd = openat(dir, path, O_RDONLY | O_CLOEXEC), saved;
+    int fd = openat(dir, path, O_RDONLY | O_CLOEXEC | O_NOCTTY), saved;
     enum slurp_result result;
 
     if (fd < 0) {
@@ -83,4 +85,32 @@ enum slurp_result slurp_at(int dir, const char *path, size_t max, uint8_t **ret,
     (void)close(fd);
     errno = saved;
     return result;
+}
+
+ssize_t slurp_into(int dir, const char *path, char *to, size_t size)
+{
+    int fd = openat(dir, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    ssize_t got = fd < 0 ? -1 : 1;
+    size_t n = 0;
+
+    while (got > 0 && n < size - 1) {
+        got = TEMP_FAILURE_RETRY(read(fd, to + n, size - 1 - n));
+        n = got < 0 ? 0 : n + (size_t)got;
+    }
+    to[n] = '\0';
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return got < 0 ? -1 : (ssize_t)n;
+}
+
+bool path_beside_program(const char *name, int mode, char to[static PATH_MAX])
+{
+    char own[PATH_MAX];
+    ssize_t n = readlink("/proc/self/exe", own, sizeof(own));
+    const char *slash = n > 0 ? memrchr(own, '/', (size_t)n) : NULL;
+
+    return slash != NULL &&
+           snprintf(to, PATH_MAX, "%.*s/%s", (int)(slash - own), own, name) < PATH_MAX &&
+           access(to, mode) == 0;
 }

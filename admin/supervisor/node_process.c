@@ -113,16 +113,9 @@ static void log_path(uint32_t node, char to[static 32])
 static const char *read_proc(pid_t pid, const char *name, char to[static SMALL_FILE_MAX])
 {
     char path[64];
-    ssize_t n = -1;
-    int fd;
 
     (void)snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        n = read(fd, to, SMALL_FILE_MAX - 1);
-        (void)close(fd);
-    }
-    to[n < 0 ? 0 : n] = '\0';
+    (void)slurp_into(AT_FDCWD, path, to, SMALL_FILE_MAX);
     return to;
 }
 

@@ -88,16 +88,9 @@ void doctor_examine_module(struct doctor_sheet *to)
     static const char name[] = "avocado-dpdk.so";
     struct doctor_check *c = doctor_add(to, "dpdk", 0);
     char path[PATH_MAX];
-    ssize_t n = readlink("/proc/self/exe", path, sizeof(path) - sizeof(name) - 1);
-    char *slash;
     void *so;
 
-    path[n < 0 ? 0 : n] = '\0';
-    slash = strrchr(path, '/');
-    if (slash != NULL) {
-        memcpy(slash + 1, name, sizeof(name));
-    }
-    if (slash == NULL || access(path, F_OK) != 0) {
+    if (!path_beside_program(name, F_OK, path)) {
         (void)snprintf(path, sizeof(path), "%s/%s", AVOCADO_LIBDIR, name);
     }
     if (access(path, F_OK) != 0) {

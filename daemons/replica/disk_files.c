@@ -3,6 +3,7 @@
 
 #include "os/log.h"
 #include "os/replace.h"
+#include "os/slurp.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -159,13 +160,10 @@ void disk_files_flush(struct disk_files *f)
 
 void disk_files_read_marks(const char *folder, char to[static DISK_MARKS_MAX])
 {
-    int fd = open_in(folder, "marks", O_RDONLY);
-    ssize_t n = fd < 0 ? 0 : read(fd, to, DISK_MARKS_MAX - 1);
+    char path[PATH_MAX + 32];
 
-    to[n < 0 ? 0 : n] = '\0';
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    (void)snprintf(path, sizeof(path), "%s/marks", folder);
+    (void)slurp_into(AT_FDCWD, path, to, DISK_MARKS_MAX);
 }
 
 void disk_files_write_marks(const char *folder, int fd, const char *marks)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* DPDK and its dozen of libraries come into a process only when they are asked for. */
 #include "host/dpdk/dpdk.h"
+#include "os/slurp.h"
 
 #include <dlfcn.h>
 #include <errno.h>
@@ -12,30 +13,12 @@
 static const char file_name[] = "avocado-dpdk.so";
 static const struct dpdk_module *module;
 
-/* Beside this program, where a build leaves it. */
-static bool path_beside(char to[static PATH_MAX])
-{
-    ssize_t n = readlink("/proc/self/exe", to, PATH_MAX - sizeof(file_name));
-    char *slash;
-
-    if (n <= 0) {
-        return false;
-    }
-    to[n] = 0;
-    slash = strrchr(to, '/');
-    if (slash == NULL) {
-        return false;
-    }
-    memcpy(slash + 1, file_name, sizeof(file_name));
-    return access(to, F_OK) == 0;
-}
-
 static RESULT load(char why[static DPDK_WHY])
 {
     char path[PATH_MAX];
     void *so;
 
-    if (!path_beside(path)) {
+    if (!path_beside_program(file_name, F_OK, path)) { /* where a build leaves it */
         (void)snprintf(path, sizeof(path), "%s/%s", AVOCADO_LIBDIR, file_name);
     }
     if (access(path, F_OK) != 0) {
