@@ -1,23 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/node_report.h"
 
+#include "os/json_field.h"
 #include "trusted/register/healing.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-static uint64_t number(const json_t *object, const char *name)
-{
-    json_int_t v = json_integer_value(json_object_get(object, name));
-
-    return v < 0 ? 0 : (uint64_t)v;
-}
-
 /* A counter of a shard: its parts (store, abd, rpc, ...) keep theirs in objects of their own. */
 static uint64_t counter(const json_t *shard, const char *part, const char *name)
 {
-    return number(shard, name) + number(json_object_get(shard, part), name);
+    return field_unsigned(shard, name) + field_unsigned(json_object_get(shard, part), name);
 }
 
 static void text(const json_t *object, const char *name, char *to, size_t size)
@@ -74,30 +68,30 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
     text(o, "state", r.state, sizeof(r.state));
     text(o, "tee", r.tee, sizeof(r.tee));
     r.may_vote = strcmp(r.state, "voting") == 0;
-    r.is_protected = json_is_true(json_object_get(o, "protected"));
-    r.node = number(o, "node");
-    r.incarnation = number(o, "incarnation");
-    r.epoch = number(o, "epoch");
-    r.installed = number(o, "installed");
-    r.groups_copied = (uint64_t)json_integer_value(json_object_get(o, "groups_copied"));
-    r.slots = number(o, "slots");
-    r.slots_joining = number(o, "slots_joining");
-    r.shedding = number(o, "shedding");
-    r.slots_unserved = number(o, "slots_unserved");
-    r.copied_keys = number(o, "copied_keys");
-    r.members = number(o, "members");
-    r.members_up = number(o, "members_up");
-    r.uptime_s = number(o, "uptime_s");
-    r.certificate_issued = number(o, "certificate_issued");
-    r.certificate_until = number(o, "certificate_until");
+    r.is_protected = field_flag(o, "protected");
+    r.node = field_unsigned(o, "node");
+    r.incarnation = field_unsigned(o, "incarnation");
+    r.epoch = field_unsigned(o, "epoch");
+    r.installed = field_unsigned(o, "installed");
+    r.groups_copied = (uint64_t)field_number(o, "groups_copied");
+    r.slots = field_unsigned(o, "slots");
+    r.slots_joining = field_unsigned(o, "slots_joining");
+    r.shedding = field_unsigned(o, "shedding");
+    r.slots_unserved = field_unsigned(o, "slots_unserved");
+    r.copied_keys = field_unsigned(o, "copied_keys");
+    r.members = field_unsigned(o, "members");
+    r.members_up = field_unsigned(o, "members_up");
+    r.uptime_s = field_unsigned(o, "uptime_s");
+    r.certificate_issued = field_unsigned(o, "certificate_issued");
+    r.certificate_until = field_unsigned(o, "certificate_until");
     json_array_foreach(json_object_get(o, "shards"), i, shard)
     {
         r.keys += counter(shard, "store", "keys");
         r.tombstones += counter(shard, "store", "tombstones");
         r.keys_lost += counter(shard, "store", "keys_lost");
         r.value_bytes += counter(shard, "store", "value_bytes");
-        r.enclave_used += number(shard, "enclave_used");
-        r.enclave_limit += number(shard, "enclave_limit");
+        r.enclave_used += field_unsigned(shard, "enclave_used");
+        r.enclave_limit += field_unsigned(shard, "enclave_limit");
         r.host_used += counter(shard, "store", "host_used");
         r.divergences += counter(shard, "abd", "divergences");
         add_nodes(json_object_get(shard, "diverged_from"), r.diverged_from,
@@ -150,7 +144,7 @@ bool node_report_is_swappable(const struct node_report *r)
 
 bool node_report_stands_by(const struct node_report *r)
 {
-    return strcmp(r->state, "joining") == 0 && number(r->json, "groups") == 1 &&
+    return strcmp(r->state, "joining") == 0 && field_unsigned(r->json, "groups") == 1 &&
            r->groups_copied != 0;
 }
 

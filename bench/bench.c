@@ -12,6 +12,7 @@
 #include "common/decimal.h"
 #include "common/limits.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 #include "os/options.h"
 
 #include <errno.h>
@@ -204,26 +205,26 @@ static json_t *config_json(const struct app *a)
     (void)json_object_set_new(o, "target", json_string(b->target->name));
     (void)json_object_set_new(o, "workload", json_string(a->workload));
     (void)json_object_set_new(o, "cluster", json_string(b->cluster));
-    (void)json_object_set_new(o, "records", json_integer((json_int_t)b->workload.records));
-    (void)json_object_set_new(o, "key_size", json_integer((json_int_t)a->key_size));
-    (void)json_object_set_new(o, "value_size", json_integer((json_int_t)b->value_size));
+    field_set_unsigned(o, "records", b->workload.records);
+    field_set_unsigned(o, "key_size", a->key_size);
+    field_set_unsigned(o, "value_size", b->value_size);
     (void)json_object_set_new(o, "seconds", json_real((double)a->seconds_ms / 1000));
     (void)json_object_set_new(o, "warmup", json_real((double)a->warmup_ms / 1000));
-    (void)json_object_set_new(o, "clients", json_integer((json_int_t)b->clients));
-    (void)json_object_set_new(o, "depth", json_integer((json_int_t)b->depth));
-    (void)json_object_set_new(o, "threads", json_integer((json_int_t)b->threads));
+    field_set_unsigned(o, "clients", b->clients);
+    field_set_unsigned(o, "depth", b->depth);
+    field_set_unsigned(o, "threads", b->threads);
     (void)json_object_set_new(o, "distribution", json_string(a->uniform ? "uniform" : "zipf"));
     if (!a->uniform) {
         (void)json_object_set_new(o, "zipf", json_real(a->theta));
     }
     (void)json_object_set_new(o, "coordinator", json_string(a->coordinator));
-    (void)json_object_set_new(o, "timeout_ms", json_integer((json_int_t)b->timeout_ms));
-    (void)json_object_set_new(o, "seed", json_integer((json_int_t)b->seed));
-    (void)json_object_set_new(o, "nodes", json_integer((json_int_t)b->nodes_n));
+    field_set_unsigned(o, "timeout_ms", b->timeout_ms);
+    field_set_unsigned(o, "seed", b->seed);
+    field_set_unsigned(o, "nodes", b->nodes_n);
     (void)json_object_set_new(o, "version", json_string(avo_version()));
-    (void)json_object_set_new(o, "processes", json_integer((json_int_t)a->team->processes));
+    field_set_unsigned(o, "processes", a->team->processes);
     (void)json_object_set_new(o, "loop", json_string(b->rate > 0 ? "open" : "closed"));
-    (void)json_object_set_new(o, "rate", json_integer((json_int_t)b->rate));
+    field_set_unsigned(o, "rate", b->rate);
     return o;
 }
 

@@ -2,6 +2,7 @@
 #include "bench/bench_report.h"
 
 #include "admin/utf.h"
+#include "os/json_field.h"
 #include "os/slurp.h"
 
 #include <errno.h>
@@ -11,13 +12,6 @@
 #include <string.h>
 
 enum { RESULT_MAX = 64 << 20 };
-
-static uint64_t integer(const json_t *o, const char *name)
-{
-    json_int_t v = json_integer_value(json_object_get(o, name));
-
-    return v < 0 ? 0 : (uint64_t)v;
-}
 
 static uint64_t nanoseconds(const json_t *o, const char *name)
 {
@@ -46,7 +40,7 @@ static bool read_histogram(const json_t *o, struct histogram *h)
         }
         histogram_put(h, (uint64_t)top, (uint64_t)n);
     }
-    if (h->n != integer(o, "ops")) {
+    if (h->n != field_unsigned(o, "ops")) {
         return false;
     }
     if (h->n > 0) {
@@ -77,17 +71,17 @@ static bool add(struct bench_result *to, const json_t *o, struct histogram *room
         }
     }
     for (int s = 0; s < STATUSES_N; s++) {
-        to->tally.errors[s] += integer(errors, avo_status_name((enum avo_status)s));
+        to->tally.errors[s] += field_unsigned(errors, avo_status_name((enum avo_status)s));
     }
-    to->tally.not_found += integer(o, "not_found");
-    to->tally.lost_races += integer(o, "lost_races");
-    to->tally.value_bytes += integer(o, "value_bytes");
-    to->tally.scanned += integer(o, "scanned");
-    to->loaded += integer(o, "loaded");
-    to->behind += integer(o, "behind");
-    to->rate += integer(json_object_get(o, "config"), "rate");
+    to->tally.not_found += field_unsigned(o, "not_found");
+    to->tally.lost_races += field_unsigned(o, "lost_races");
+    to->tally.value_bytes += field_unsigned(o, "value_bytes");
+    to->tally.scanned += field_unsigned(o, "scanned");
+    to->loaded += field_unsigned(o, "loaded");
+    to->behind += field_unsigned(o, "behind");
+    to->rate += field_unsigned(json_object_get(o, "config"), "rate");
     to->seconds = seconds > to->seconds ? seconds : to->seconds;
-    to->interrupted |= json_is_true(json_object_get(o, "interrupted"));
+    to->interrupted |= field_flag(o, "interrupted");
     return true;
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "bench/bench_report.h"
 
+#include "os/json_field.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -136,7 +138,7 @@ static json_t *histogram_json(const struct histogram *h)
 
 static void add_summary(json_t *o, const struct histogram *h, double seconds)
 {
-    (void)json_object_set_new(o, "ops", json_integer((json_int_t)h->n));
+    field_set_unsigned(o, "ops", h->n);
     (void)json_object_set_new(o, "ops_per_s", json_real(seconds > 0 ? (double)h->n / seconds : 0));
     (void)json_object_set_new(o, "mean_us", json_real(us(histogram_mean(h))));
     (void)json_object_set_new(o, "min_us", json_real(us((double)h->min)));
@@ -170,16 +172,16 @@ json_t *bench_report_json(const struct bench_result *r, json_t *config)
                                       json_integer((json_int_t)r->tally.errors[s]));
         }
     }
-    (void)json_object_set_new(o, "errors", json_integer((json_int_t)bench_result_errors(r)));
+    field_set_unsigned(o, "errors", bench_result_errors(r));
     (void)json_object_set_new(o, "errors_by_status", by_status);
-    (void)json_object_set_new(o, "not_found", json_integer((json_int_t)r->tally.not_found));
-    (void)json_object_set_new(o, "lost_races", json_integer((json_int_t)r->tally.lost_races));
-    (void)json_object_set_new(o, "value_bytes", json_integer((json_int_t)r->tally.value_bytes));
-    (void)json_object_set_new(o, "scanned", json_integer((json_int_t)r->tally.scanned));
-    (void)json_object_set_new(o, "behind", json_integer((json_int_t)r->behind));
+    field_set_unsigned(o, "not_found", r->tally.not_found);
+    field_set_unsigned(o, "lost_races", r->tally.lost_races);
+    field_set_unsigned(o, "value_bytes", r->tally.value_bytes);
+    field_set_unsigned(o, "scanned", r->tally.scanned);
+    field_set_unsigned(o, "behind", r->behind);
     (void)json_object_set_new(o, "seconds", json_real(r->seconds));
     (void)json_object_set_new(o, "interrupted", json_boolean(r->interrupted));
-    (void)json_object_set_new(o, "loaded", json_integer((json_int_t)r->loaded));
+    field_set_unsigned(o, "loaded", r->loaded);
     (void)json_object_set_new(o, "load_seconds", json_real(r->load_seconds));
     (void)json_object_set_new(o, "by_op", by_op);
     if (r->txns != NULL) {

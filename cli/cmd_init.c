@@ -54,7 +54,7 @@ static json_t *wishes_of(const struct init *o)
 
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         if (numbers[i] != 0) {
-            (void)json_object_set_new(wishes, fixed[i], json_integer((json_int_t)numbers[i]));
+            field_set_unsigned(wishes, fixed[i], numbers[i]);
         }
     }
     machine_cas_wishes(o->for_cas, wishes);

@@ -38,7 +38,7 @@ static void print_table(const json_t *a)
                  "EPOCH", "SLOTS", "KEYS");
     json_array_foreach(json_object_get(a, "members"), i, m)
     {
-        bool lost = json_is_true(json_object_get(m, "lost"));
+        bool lost = field_flag(m, "lost");
         char address[80], now[80] = "";
 
         (void)snprintf(address, sizeof(address), "%s:%" PRId64, field_text(m, "address"),
@@ -64,7 +64,7 @@ static void print_table(const json_t *a)
         (void)printf("\n");
     }
     (void)printf("epoch %" PRId64 ", %s\n", field_number(a, "epoch"), field_text(a, "what"));
-    if (json_is_true(json_object_get(a, "level_held"))) {
+    if (field_flag(a, "level_held")) {
         (void)printf("level %" PRId64 " is held; see 'avocado upgrade --help'\n",
                      field_number(a, "level"));
     }
@@ -219,8 +219,8 @@ static void note_survivors(struct member *m)
 
     json_array_foreach(json_object_get(a, "members"), i, member)
     {
-        if (!json_is_true(json_object_get(member, "lost")) &&
-            strcmp(field_text(member, "role"), "voter") == 0 && at < sizeof(m->held_by)) {
+        if (!field_flag(member, "lost") && strcmp(field_text(member, "role"), "voter") == 0 &&
+            at < sizeof(m->held_by)) {
             at += (size_t)snprintf(m->held_by + at, sizeof(m->held_by) - at, "%s%" PRId64,
                                    at == 0 ? "node " : ", ", field_number(member, "node"));
         }

@@ -7,6 +7,7 @@
 #include "admin/policy_edit.h"
 #include "admin/supervisor/found.h"
 #include "admin/utf.h"
+#include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 
@@ -47,13 +48,6 @@ static json_t *ask(const struct policy *p, const char *method, const char *path,
     return answer;
 }
 
-static const char *text_of(const json_t *o, const char *name)
-{
-    const char *text = json_string_value(json_object_get(o, name));
-
-    return text == NULL ? "" : text;
-}
-
 static int show(const struct policy *p, const char *word)
 {
     int code;
@@ -63,7 +57,7 @@ static int show(const struct policy *p, const char *word)
     if (a != NULL && p->cli->json) {
         cli_json_print(a);
     } else if (a != NULL) {
-        cli_print("%s", text_of(a, "text"));
+        cli_print("%s", field_text(a, "text"));
         json_decref(a);
     }
     return code;
@@ -121,8 +115,7 @@ static int set(const struct policy *p, const char *path)
         cli_json_print(a);
         return CLI_OK;
     }
-    (void)printf("policy %" JSON_INTEGER_FORMAT " is in force\n",
-                 json_integer_value(json_object_get(a, "policy")));
+    (void)printf("policy %" JSON_INTEGER_FORMAT " is in force\n", field_number(a, "policy"));
     json_decref(a);
     return CLI_OK;
 }
@@ -174,11 +167,11 @@ static int edit(const struct policy *p, const char *word)
 {
     int code;
     json_t *a = ask(p, "GET", "/v1/policy", NULL, &code);
-    char *draft = a == NULL ? NULL : policy_edit_next(text_of(a, "text"));
+    char *draft = a == NULL ? NULL : policy_edit_next(field_text(a, "text"));
 
     (void)word;
     if (a != NULL) {
-        code = edit_draft(p, draft == NULL ? text_of(a, "text") : draft);
+        code = edit_draft(p, draft == NULL ? field_text(a, "text") : draft);
     }
     free(draft);
     json_decref(a);
@@ -255,8 +248,8 @@ static json_t *whole_log(const struct policy *p, int *ret_code)
         json_int_t last;
 
         n = json_array_size(log);
-        last = json_integer_value(json_object_get(json_array_get(log, n - 1), "seq"));
-        if (last >= json_integer_value(json_object_get(all, "entries"))) {
+        last = field_number(json_array_get(log, n - 1), "seq");
+        if (last >= field_number(all, "entries")) {
             break;
         }
         (void)snprintf(path, sizeof(path), "/v1/audit?from=%lld", (long long)last + 1);
@@ -275,8 +268,8 @@ static json_t *whole_log(const struct policy *p, int *ret_code)
 static void print_entry(const json_t *e)
 {
     char *line = NULL;
-    int n = asprintf(&line, "%-21s %-10s %-24s %s", text_of(e, "at"), text_of(e, "what"),
-                     text_of(e, "who"), text_of(e, "detail"));
+    int n = asprintf(&line, "%-21s %-10s %-24s %s", field_text(e, "at"), field_text(e, "what"),
+                     field_text(e, "who"), field_text(e, "detail"));
 
     if (json_object_get(e, "after_gap") != NULL) {
         (void)puts("(entries before the next one may have been lost with the CAS)");
@@ -308,7 +301,7 @@ static int audit(const struct policy *p, const char *word)
         print_entry(e);
     }
     (void)printf("%" JSON_INTEGER_FORMAT " entries; the head of their chain is %s\n",
-                 json_integer_value(json_object_get(a, "entries")), text_of(a, "head"));
+                 field_number(a, "entries"), field_text(a, "head"));
     json_decref(a);
     return CLI_OK;
 }

@@ -77,7 +77,7 @@ static void describe_member(const struct supervisor *s, int place, json_t *to)
 static json_t *member_json(struct supervisor *s, const json_t *from)
 {
     json_t *o = json_deep_copy(from);
-    uint32_t incarnation = (uint32_t)json_integer_value(json_object_get(from, "incarnation"));
+    uint32_t incarnation = (uint32_t)field_number(from, "incarnation");
 
     for (uint32_t i = 0; i < s->n; i++) {
         const struct supervised *v = &s->members[i];
@@ -86,12 +86,11 @@ static json_t *member_json(struct supervisor *s, const json_t *from)
             continue;
         }
         (void)json_object_set_new(o, "pid", json_integer(v->pid));
-        (void)json_object_set_new(o, "epoch", json_integer((json_int_t)v->report.installed));
-        (void)json_object_set_new(o, "keys", json_integer((json_int_t)v->report.keys));
-        (void)json_object_set_new(o, "keys_lost", json_integer((json_int_t)v->report.keys_lost));
-        (void)json_object_set_new(o, "copied_keys",
-                                  json_integer((json_int_t)v->report.copied_keys));
-        (void)json_object_set_new(o, "shedding", json_integer((json_int_t)v->report.shedding));
+        field_set_unsigned(o, "epoch", v->report.installed);
+        field_set_unsigned(o, "keys", v->report.keys);
+        field_set_unsigned(o, "keys_lost", v->report.keys_lost);
+        field_set_unsigned(o, "copied_keys", v->report.copied_keys);
+        field_set_unsigned(o, "shedding", v->report.shedding);
         describe_member(s, supervisor_place(s, v), o);
         if (!v->runs) {
             (void)json_object_set_new(o, "lost", json_true());
@@ -201,8 +200,7 @@ static json_t *obey(struct supervisor *s, json_t *q)
     if (err != OK) {
         return json_pack("{s:s,s:s}", "status", err_name(err), "why", why.text);
     }
-    node_log("info", "order: %s %lld", what,
-             (long long)json_integer_value(json_object_get(answer, "node")));
+    node_log("info", "order: %s %lld", what, (long long)field_number(answer, "node"));
     (void)!supervisor_progress(s, &why); /* the next turn tries again, and logs the reason */
     o = status_json(s);
     (void)json_object_set(o, "node", json_object_get(answer, "node"));

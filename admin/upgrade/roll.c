@@ -117,7 +117,7 @@ static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
                 r->is_local ? "" : "; change that, or restart the machines yourself");
         return false;
     }
-    (void)json_object_set_new(entry, "keys_lost", json_integer((json_int_t)n.keys_lost));
+    field_set_unsigned(entry, "keys_lost", n.keys_lost);
     explain(why, "node %u does not reach all others", m.node);
     return n.installed == (uint64_t)field_number(r->status, "epoch") && n.members_up == n.members;
 }

@@ -8,6 +8,7 @@
 
 #include "common/limits.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -74,11 +75,11 @@ static int report_json(const struct import *i, double seconds, const char *why)
     int code = verdict(i);
 
     (void)json_object_set_new(object, "status", json_string(code == CLI_OK ? "OK" : "FAILED"));
-    (void)json_object_set_new(object, "records", json_integer((json_int_t)r->done_n));
+    field_set_unsigned(object, "records", r->done_n);
     (void)json_object_set_new(object, "seconds", json_real(seconds));
     (void)json_object_set_new(object, "ops_per_s", json_real((double)r->done_n / seconds));
-    (void)json_object_set_new(object, "missing", json_integer((json_int_t)r->missing_n));
-    (void)json_object_set_new(object, "different", json_integer((json_int_t)r->differ_n));
+    field_set_unsigned(object, "missing", r->missing_n);
+    field_set_unsigned(object, "different", r->differ_n);
     for (int s = 0; s < TRANSFER_STATUSES; s++) {
         if (r->by_status[s] != 0) {
             (void)json_object_set_new(failures, avo_status_name((enum avo_status)s),

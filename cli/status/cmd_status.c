@@ -331,8 +331,7 @@ static void print_json(const struct status *s)
         const struct row *r = &s->rows[i];
         json_t *node = json_object();
 
-        (void)json_object_set_new(node, "node",
-                                  json_integer((json_int_t)decimal_after(r->node, "")));
+        field_set_unsigned(node, "node", decimal_after(r->node, ""));
         if (r->address[0] != '\0') {
             (void)json_object_set_new(node, "address", json_string(r->address));
         }
@@ -355,10 +354,10 @@ static void print_json(const struct status *s)
     (void)json_object_set_new(object, "status", json_string(majority ? "OK" : "UNAVAILABLE"));
     (void)json_object_set_new(object, "state", json_string(condition_name(condition(s))));
     (void)json_object_set_new(object, "advice", json_string(advice(s)));
-    (void)json_object_set_new(object, "members", json_integer((json_int_t)s->n));
-    (void)json_object_set_new(object, "voting", json_integer((json_int_t)voting(s)));
+    field_set_unsigned(object, "members", s->n);
+    field_set_unsigned(object, "voting", voting(s));
     (void)json_object_set_new(object, "majority", json_boolean(majority));
-    (void)json_object_set_new(object, "slots_unserved", json_integer((json_int_t)unserved(s)));
+    field_set_unsigned(object, "slots_unserved", unserved(s));
     (void)json_object_set_new(object, "diverged", json_boolean(is_diverged));
     (void)json_object_set_new(object, "protected", json_boolean(is_protected));
     (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));

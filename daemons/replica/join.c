@@ -2,6 +2,7 @@
 #include "daemons/replica/join.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
@@ -25,13 +26,6 @@ enum {
     PAUSE_MAX_MS = 5000
 };
 
-static const char *text_of(const json_t *j, const char *key)
-{
-    const char *text = json_string_value(json_object_get(j, key));
-
-    return text == NULL ? "" : text;
-}
-
 json_t *join_key_json(EVP_PKEY *key)
 {
     unsigned char *der = NULL;
@@ -47,9 +41,9 @@ json_t *join_key_json(EVP_PKEY *key)
 void join_read_state(const json_t *answer, uint64_t *ret_version,
                      char ret_mark[static JOIN_MARK_LEN + 1])
 {
-    const char *mark = text_of(answer, "state_mark");
+    const char *mark = field_text(answer, "state_mark");
 
-    *ret_version = (uint64_t)json_integer_value(json_object_get(answer, "state_version"));
+    *ret_version = (uint64_t)field_number(answer, "state_version");
     if (strlen(mark) == JOIN_MARK_LEN && hex_span(mark, HEX_LOWER) == JOIN_MARK_LEN) {
         memcpy(ret_mark, mark, JOIN_MARK_LEN + 1);
     }
@@ -57,7 +51,7 @@ void join_read_state(const json_t *answer, uint64_t *ret_version,
 
 RESULT join_read_config(const json_t *answer, struct cluster_signed *ret, struct explain *why)
 {
-    const char *yaml = text_of(answer, "cluster"), *sig = text_of(answer, "signature");
+    const char *yaml = field_text(answer, "cluster"), *sig = field_text(answer, "signature");
     struct cluster_signed s = {0};
     size_t n = 0;
 
@@ -85,8 +79,8 @@ static X509 *read_cert(const char *pem)
 
 RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct explain *why)
 {
-    const json_int_t renew_s = json_integer_value(json_object_get(answer, "renew_after_s"));
-    const json_int_t cas_s = json_integer_value(json_object_get(answer, "time")); /* CTL-15 */
+    const json_int_t renew_s = field_number(answer, "renew_after_s");
+    const json_int_t cas_s = field_number(answer, "time"); /* CTL-15 */
     struct explain inner = {0};
     char *pem = pki_key_text(key);
     enum err err = ERR_IO;
@@ -95,11 +89,11 @@ RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct
         explain(why, "out of memory");
         return err;
     }
-    err = identity_from_pem(text_of(answer, "ca"), text_of(answer, "certificate"), pem,
+    err = identity_from_pem(field_text(answer, "ca"), field_text(answer, "certificate"), pem,
                             cas_s > 0 ? (uint64_t)cas_s : (uint64_t)time(NULL), &ret->identity,
                             &inner);
     OPENSSL_clear_free(pem, strlen(pem));
-    ret->cert = err == OK ? read_cert(text_of(answer, "certificate")) : NULL;
+    ret->cert = err == OK ? read_cert(field_text(answer, "certificate")) : NULL;
     if (err == OK && (renew_s < 1 || renew_s > UINT32_MAX || ret->cert == NULL)) {
         explain(&inner, "it does not say for how long");
         identity_free(ret->identity);
@@ -113,7 +107,7 @@ RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct
         return err;
     }
     ret->renew_after_s = (uint32_t)renew_s;
-    ret->ca_step = (uint64_t)json_integer_value(json_object_get(answer, "ca_step"));
+    ret->ca_step = (uint64_t)field_number(answer, "ca_step");
     return OK;
 }
 
@@ -121,7 +115,7 @@ RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct
 static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret,
                            struct explain *why)
 {
-    const char *ca = text_of(answer, "ca");
+    const char *ca = field_text(answer, "ca");
     struct cluster_signed config = {0};
     struct explain inner = {0};
     enum err err;
@@ -135,7 +129,7 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
         explain(why, "the configuration that the CAS gave us is of no use: %s", inner.text);
     } else {
         join_read_state(answer, &ret->state_version, ret->state_mark);
-        ret->look_s = (uint32_t)json_integer_value(json_object_get(answer, "look_s"));
+        ret->look_s = (uint32_t)field_number(answer, "look_s");
         err = join_accept(answer, key, ret, why);
     }
     if (err != OK) {
@@ -271,7 +265,7 @@ bool join_may_return(const struct join_options *o)
     ask.body = json_pack("{s:I}", "node", (json_int_t)o->node);
     err = prove_call(&p, &ask, &place, &why);
     /* Not reaching the CAS is the usual reason for an eviction. The next join finds out. */
-    may = err == ERR_UNAVAILABLE || json_is_true(json_object_get(place, "absent"));
+    may = err == ERR_UNAVAILABLE || field_flag(place, "absent");
     json_decref(place);
     file_free(ca, ca_n);
     return may;

@@ -154,7 +154,7 @@ static enum err ask(struct renewal *k, const struct prove_ask *with, json_t **re
 /* What is in every answer: who is revoked, and the configuration. */
 static void take(struct renewal *k, const json_t *answer)
 {
-    uint64_t version = 0, epoch = (uint64_t)json_integer_value(json_object_get(answer, "epoch"));
+    uint64_t version = 0, epoch = (uint64_t)field_number(answer, "epoch");
     struct cluster_signed config = {0}, former;
     struct explain why = {{0}};
 
@@ -258,9 +258,8 @@ static struct polled poll_cas(struct renewal *k)
     if (err == OK) {
         take(k, answer);
         disk_take_answer(k->from.disk, answer);
-        found.other_cas =
-            (uint64_t)json_integer_value(json_object_get(answer, "ca_step")) != k->from.ca_step;
-        found.changes = json_is_true(json_object_get(answer, "ca_changes"));
+        found.other_cas = (uint64_t)field_number(answer, "ca_step") != k->from.ca_step;
+        found.changes = field_flag(answer, "ca_changes");
         json_decref(answer);
     }
     return found;

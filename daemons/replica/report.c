@@ -4,6 +4,7 @@
 #include "daemons/replica/node.h"
 #include "host/net/addr.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 #include "os/net/metrics.h"
 #include "trusted/config/condition.h"
 #include "trusted/port/port.h"
@@ -15,15 +16,10 @@ struct field {
     uint64_t value;
 };
 
-static void add_number(json_t *to, const char *name, uint64_t value)
-{
-    (void)json_object_set_new(to, name, json_integer((json_int_t)value));
-}
-
 static void add_fields(json_t *to, const struct field *fields, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        add_number(to, fields[i].name, fields[i].value);
+        field_set_unsigned(to, fields[i].name, fields[i].value);
     }
 }
 
@@ -39,7 +35,7 @@ static json_t *rpc_json(const struct rpc_counters *c)
 {
     json_t *o = json_object();
 
-#define RPC_COUNTER(name, ...) add_number(o, #name, c->name);
+#define RPC_COUNTER(name, ...) field_set_unsigned(o, #name, c->name);
 #include "common/counters.def"
     return o;
 }
@@ -125,7 +121,7 @@ static json_t *abd_json(const struct abd_counters *c)
 {
     json_t *o = json_object();
 
-#define ABD_COUNTER(name, ...) add_number(o, #name, c->name);
+#define ABD_COUNTER(name, ...) field_set_unsigned(o, #name, c->name);
 #include "common/counters.def"
     return o;
 }
@@ -134,7 +130,7 @@ static json_t *store_json(const struct store_stats *s)
 {
     json_t *o = json_object();
 
-#define STORE_COUNTER(name, field, ...) add_number(o, #name, s->field);
+#define STORE_COUNTER(name, field, ...) field_set_unsigned(o, #name, s->field);
 #include "common/counters.def"
     return o;
 }
@@ -155,9 +151,9 @@ static json_t *shard_json(const struct node *n, uint32_t i)
     json_t *o = json_object();
     json_t *host = json_object();
 
-    add_number(o, "shard", i);
-#define SHARD_COUNTER(name, field, ...) add_number(o, #name, s->report.field);
-#define IO_COUNTER(name, ...) add_number(host, #name, io->name);
+    field_set_unsigned(o, "shard", i);
+#define SHARD_COUNTER(name, field, ...) field_set_unsigned(o, #name, s->report.field);
+#define IO_COUNTER(name, ...) field_set_unsigned(host, #name, io->name);
 #include "common/counters.def"
     ADD_FIELDS(
         host, {"bad_descriptors", s->host.bad_descriptors}, {"clock_lies", s->host.clock_lies},
@@ -171,7 +167,7 @@ static json_t *shard_json(const struct node *n, uint32_t i)
         ADD_FIELDS(host, {"kernel_dropped", s->io->ops->dropped(s->io)});
     }
     if (n->dpdk != NULL) {
-#define DPDK_COUNTER(name, ...) add_number(host, #name, io->name);
+#define DPDK_COUNTER(name, ...) field_set_unsigned(host, #name, io->name);
 #include "common/counters.def"
     }
     (void)json_object_set_new(o, "aead", json_string(shard_aead_name(s->shard)));
@@ -191,7 +187,7 @@ static json_t *control_json(const struct control_counters *c)
 {
     json_t *o = json_object();
 
-#define CONTROL_COUNTER(name, ...) add_number(o, #name, c->name);
+#define CONTROL_COUNTER(name, ...) field_set_unsigned(o, #name, c->name);
 #include "common/counters.def"
     return o;
 }
@@ -311,7 +307,7 @@ json_t *node_report(const struct node *n, const struct control *control)
     (void)json_object_set_new(o, "tee", json_string(port_tee()));
     (void)json_object_set_new(o, "protected", json_boolean(port_is_protected()));
     (void)json_object_set_new(o, "memory", json_string(port_memory_name()));
-    (void)json_object_set_new(o, "memory_spilled", json_integer((json_int_t)port_memory_spilled()));
+    field_set_unsigned(o, "memory_spilled", port_memory_spilled());
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
     return o;

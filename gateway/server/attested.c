@@ -9,6 +9,7 @@
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
 #include "gateway/server/worker.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
@@ -75,18 +76,11 @@ static void ask_cas(void *job)
     json_decref(news);
 }
 
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text == NULL ? "" : text;
-}
-
 /* The answer has no certificate for a client that is revoked. */
 static enum err grant_user(struct attested *a, const struct gateway_user *user)
 {
-    const char *pem = text_of(json_object_get(a->answer, "clients"), user->client);
-    uint64_t now_s = (uint64_t)json_integer_value(json_object_get(a->answer, "time"));
+    const char *pem = field_text(json_object_get(a->answer, "clients"), user->client);
+    uint64_t now_s = (uint64_t)field_number(a->answer, "time");
     struct grant grant = {.description = user,
                           .papers = {.cluster = &a->cluster, .ca_pem = a->ca_pem}};
 
@@ -112,11 +106,12 @@ static void trust(struct attested *a, const char *ca_pem)
 static enum err take_answer(struct attested *a)
 {
     struct gateway *g = a->gateway;
-    const char *users = text_of(a->answer, "gateway"), *cluster = text_of(a->answer, "cluster");
-    const struct stream_credentials credentials = {text_of(a->answer, "ca"),
-                                                   text_of(a->answer, "certificate"), a->key_pem,
+    const char *users = field_text(a->answer, "gateway"),
+               *cluster = field_text(a->answer, "cluster");
+    const struct stream_credentials credentials = {field_text(a->answer, "ca"),
+                                                   field_text(a->answer, "certificate"), a->key_pem,
                                                    g->options.certificates_optional};
-    uint64_t renew_s = (uint64_t)json_integer_value(json_object_get(a->answer, "renew_after_s"));
+    uint64_t renew_s = (uint64_t)field_number(a->answer, "renew_after_s");
     enum err err = OK;
 
     TRY(gateway_users_parse(users, strlen(users), GATEWAY_FROM_POLICY, &a->users, &a->why));
@@ -136,8 +131,7 @@ static enum err take_answer(struct attested *a)
     a->edition = json_incref(json_object_get(a->answer, "edition"));
     a->renew_at_ms = g->engine.now_ms + renew_s * 1000;
     node_log("info", "attested as %s%s; again within %llu s", g->options.host,
-             json_is_true(json_object_get(a->answer, "protected")) ? ""
-                                                                   : " (SOFTWARE, NOT PROTECTED)",
+             field_flag(a->answer, "protected") ? "" : " (SOFTWARE, NOT PROTECTED)",
              (unsigned long long)renew_s);
     return OK;
 }

@@ -224,7 +224,7 @@ void net_open(struct net *n, uint64_t seed, uint32_t level)
     n->owner = (struct process){.key = n->w.owner, .cert = n->w.owner_cert};
     world_ask(&n->w, &n->owner, "POST", "/v1/invite",
               json_pack("{s:b,s:i,s:i}", "cas", true, "uses", 99, "valid_s", 9999));
-    (void)snprintf(n->invite, sizeof(n->invite), "%s", cas_json_text(n->w.answer, "secret"));
+    (void)snprintf(n->invite, sizeof(n->invite), "%s", field_text(n->w.answer, "secret"));
     cas_free(n->w.cas);
     cas_store_close(n->w.store);
     n->w.cas = NULL;

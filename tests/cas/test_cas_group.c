@@ -27,7 +27,7 @@ static bool order(const char *path, json_t *body)
 
 static uint64_t told(const char *key)
 {
-    return cas_json_u64(net.w.answer, key);
+    return field_unsigned(net.w.answer, key);
 }
 
 static bool revoke_client(unsigned number)
@@ -113,7 +113,7 @@ static void join_replica(void)
 
     if (order("/v1/challenge", json_object())) {
         assert_true(OPENSSL_hexstr2buf_ex(nonce, sizeof(nonce), NULL,
-                                          cas_json_text(net.w.answer, "nonce"), 0));
+                                          field_text(net.w.answer, "nonce"), 0));
         body = world_body(&p, nonce);
         world_join(&net.w, &p, 1 + draw(WORLD_NODES), &body);
     }
@@ -166,7 +166,7 @@ static void judge_answer(void)
     run.version = told("state_version");
     json_array_append_new(run.states,
                           json_sprintf("seen=%llu&mark=%s", (unsigned long long)run.version,
-                                       cas_json_text(net.w.answer, "state_mark")));
+                                       field_text(net.w.answer, "state_mark")));
     json_array_foreach(run.revoked, i, fate)
     {
         bool is_there = false;
@@ -353,7 +353,7 @@ static void test_the_leader_is_removed_and_a_member_moves(void **state)
     net_start(&net.member[2]);
     net_run(&net, 4000);
     expect_group(3, 3, 3);
-    assert_non_null(strstr(cas_json_text(net.w.answer, "cas_addresses"), "n:2"));
+    assert_non_null(strstr(field_text(net.w.answer, "cas_addresses"), "n:2"));
 }
 
 /* QRM-9: alone it can give itself any term. */
@@ -386,7 +386,7 @@ static void test_a_seat_takes_the_program_an_invite_and_the_level(void **state)
     world_expect(&net.w, "measurement", "");
     assert_true(order("/v1/invite",
                       json_pack("{s:b,s:i,s:i}", "machines", true, "uses", 1, "valid_s", 99)));
-    (void)snprintf(net.invite, sizeof(net.invite), "%s", cas_json_text(net.w.answer, "secret"));
+    (void)snprintf(net.invite, sizeof(net.invite), "%s", field_text(net.w.answer, "secret"));
     net_apply(&net, &net.member[1], 0xcc);
     world_expect(&net.w, "INVITE", "--for cas");
     order(CAS_PEER_PATH, json_pack("{s:s}", "box", "AAAA"));

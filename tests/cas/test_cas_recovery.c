@@ -57,8 +57,8 @@ static void report(struct node *n)
     char query[160];
 
     (void)snprintf(query, sizeof(query), "capsule=0&seen=%llu&mark=%s",
-                   (unsigned long long)cas_json_u64(n->knows, "state_version"),
-                   cas_json_text(n->knows, "state_mark"));
+                   (unsigned long long)field_unsigned(n->knows, "state_version"),
+                   field_text(n->knows, "state_mark"));
     w.query = query;
     world_ask(&w, &n->p, "POST", "/v1/report",
               json_pack("{s:O}", "installed", json_object_get(n->knows, "epoch")));
@@ -79,7 +79,7 @@ static void testify(struct node *n)
 {
     for (int i = 0; i < 2; i++) {
         world_ask(&w, &n->p, "POST", "/v1/witness", json_incref(n->knows));
-        if (cas_json_u64(w.answer, "state_version") > cas_json_u64(n->knows, "state_version")) {
+        if (field_unsigned(w.answer, "state_version") > field_unsigned(n->knows, "state_version")) {
             json_object_update(n->knows, w.answer);
         }
     }
@@ -130,7 +130,7 @@ static void expect_wait(const struct process *by, json_t *body, const char *what
         world_expect(&w, "OK", "");
     }
     json_decref(body);
-    assert_string_equal(cas_json_text(w.answer, "waits_for"), what);
+    assert_string_equal(field_text(w.answer, "waits_for"), what);
 }
 
 static void serve(const struct secret *seal_key)
@@ -220,7 +220,7 @@ static void expect_whole_with_web_revoked(void)
 {
     all_report();
     order("/v1/members", NULL);
-    assert_string_equal(cas_json_text(w.answer, "health"), "whole");
+    assert_string_equal(field_text(w.answer, "health"), "whole");
     assert_int_equal(json_array_size(json_object_get(w.answer, "revoked")), 1);
 }
 
@@ -233,14 +233,14 @@ static void test_copies_of_any_age(void **state)
 
         start(state);
         order("/v1/audit", NULL);
-        entries = cas_json_u64(w.answer, "entries");
+        entries = field_unsigned(w.answer, "entries");
         for (unsigned i = 1; i < ages[k]; i++) {
             order("/v1/level", json_pack("{s:b}", "hold", i % 2 == 1));
         }
         revoke_web();
         recover_by_two_nodes(&sites[0]);
         order("/v1/audit", NULL);
-        assert_int_equal(cas_json_u64(w.answer, "entries"), entries + ages[k] + 1);
+        assert_int_equal(field_unsigned(w.answer, "entries"), entries + ages[k] + 1);
         assert_int_equal(json_array_size(json_object_get(w.answer, "log")), entries + 2);
         expect_whole_with_web_revoked();
         asked = NULL;
@@ -314,10 +314,10 @@ static void test_of_two_recoveries_the_later_fences_the_earlier(void **state)
     revoke_web();
     recover_by_two_nodes(&sites[0]);
     order("/v1/members", NULL);
-    epoch = cas_json_u64(w.answer, "epoch");
+    epoch = field_unsigned(w.answer, "epoch");
     recover_by_two_nodes(&sites[1]);
     expect_whole_with_web_revoked();
-    assert_true(cas_json_u64(w.answer, "epoch") > epoch + 1);
+    assert_true(field_unsigned(w.answer, "epoch") > epoch + 1);
     asked = &sites[0];
     report(&nodes[1]);
     world_expect(&w, "ROLLED_BACK", "fenced");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The time and what vendors have said in the state, so that no restart forgets them: CAS-28,
  * CAS-29. */
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
 void cas_clock_put(struct cas_batch *b, const struct cas_clock *c)
@@ -22,10 +23,10 @@ void cas_clock_put(struct cas_batch *b, const struct cas_clock *c)
 void cas_clock_take(struct cas_clock *c, const json_t *row)
 {
     *c = (struct cas_clock){
-        .time_s = (uint64_t)json_integer_value(json_object_get(row, "time")),
-        .lead_s = (uint64_t)json_integer_value(json_object_get(row, "lead")),
-        .ahead_s = (uint64_t)json_integer_value(json_object_get(row, "ahead")),
-        .born_s = (uint64_t)json_integer_value(json_object_get(row, "born")),
+        .time_s = (uint64_t)field_number(row, "time"),
+        .lead_s = (uint64_t)field_number(row, "lead"),
+        .ahead_s = (uint64_t)field_number(row, "ahead"),
+        .born_s = (uint64_t)field_number(row, "born"),
     };
     c->kept_s = c->time_s;
     for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
@@ -33,8 +34,8 @@ void cas_clock_take(struct cas_clock *c, const json_t *row)
             json_object_get(json_object_get(row, "vendors"), attest_kind_name((enum attest_kind)k));
 
         c->vendor[k] = (struct cas_vendor){
-            .signed_s = (uint64_t)json_integer_value(json_object_get(v, "signed")),
-            .evaluation = (uint32_t)json_integer_value(json_object_get(v, "evaluation")),
+            .signed_s = (uint64_t)field_number(v, "signed"),
+            .evaluation = (uint32_t)field_number(v, "evaluation"),
         };
     }
 }

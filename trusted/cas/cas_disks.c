@@ -2,6 +2,7 @@
 #include "trusted/cas/cas_disks.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/ct.h"
 #include "trusted/crypto/entropy.h"
@@ -69,12 +70,11 @@ bool cas_disks_read(struct cas_disks *d, const json_t *row)
     for (d->n = 0; good && d->n < json_array_size(list); d->n++) {
         const json_t *o = json_array_get(list, d->n);
 
-        d->disk[d->n] =
-            (struct cas_disk){.node = cas_number(o, "node"),
-                              .incarnation = cas_number(o, "incarnation"),
-                              .flush_ms = cas_number(o, "flush_ms"),
-                              .mark = (uint64_t)json_integer_value(json_object_get(o, "mark")),
-                              .is_inherited = json_is_true(json_object_get(o, "inherited"))};
+        d->disk[d->n] = (struct cas_disk){.node = cas_number(o, "node"),
+                                          .incarnation = cas_number(o, "incarnation"),
+                                          .flush_ms = cas_number(o, "flush_ms"),
+                                          .mark = (uint64_t)field_number(o, "mark"),
+                                          .is_inherited = field_flag(o, "inherited")};
         good = read_hex(o, "key", &d->disk[d->n].key, sizeof(struct secret));
     }
     return good;
@@ -233,8 +233,7 @@ void cas_disks_hear(struct cas_turn *t, struct config_register *next, struct cas
     if (d == NULL || d->is_refused) {
         return;
     }
-    raise_mark(&t->c->disks, d,
-               (uint64_t)json_integer_value(json_object_get(t->body, "disk_mark")));
+    raise_mark(&t->c->disks, d, (uint64_t)field_number(t->body, "disk_mark"));
     if (refusal != NULL) {
         d->is_refused = true;
         register_on_lost(next, d->incarnation);

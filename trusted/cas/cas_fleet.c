@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -113,11 +114,11 @@ bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
         const char *client = json_string_value(json_object_get(j, "client"));
         struct cas_invite *v = &f->invite[f->invites_n++];
 
-        v->until_s = (uint64_t)json_integer_value(json_object_get(j, "until"));
+        v->until_s = (uint64_t)field_number(j, "until");
         v->uses = cas_number(j, "uses");
-        v->for_machines = json_is_true(json_object_get(j, "machines"));
-        v->for_cas = json_is_true(json_object_get(j, "cas"));
-        v->for_clients = json_is_true(json_object_get(j, "clients"));
+        v->for_machines = field_flag(j, "machines");
+        v->for_cas = field_flag(j, "cas");
+        v->for_clients = field_flag(j, "clients");
         (void)snprintf(v->client, sizeof(v->client), "%s", client == NULL ? "" : client);
         good = read_hash(json_object_get(j, "hash"), v->hash);
     }

@@ -47,11 +47,11 @@ void cas_hear_keys(struct cas_claim *claim, const json_t *report)
     const json_t *store = json_object_get(report, "store");
 
     claim->reports_keys = json_is_integer(json_object_get(store, "keys_lost"));
-    claim->keys_lost = cas_json_u64(store, "keys_lost");
-    claim->copied_keys = cas_json_u64(store, "copied_keys");
+    claim->keys_lost = field_unsigned(store, "keys_lost");
+    claim->copied_keys = field_unsigned(store, "copied_keys");
     claim->is_held_up =
-        healing_is_held_up(cas_json_u64(store, "keys"), cas_json_u64(store, "tombstones"),
-                           cas_json_u64(store, "host_used"), cas_json_u64(store, "host_limit"));
+        healing_is_held_up(field_unsigned(store, "keys"), field_unsigned(store, "tombstones"),
+                           field_unsigned(store, "host_used"), field_unsigned(store, "host_limit"));
 }
 
 static struct healing_reports gather(struct cas *c, uint32_t live)

@@ -3,6 +3,7 @@
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/crypto/entropy.h"
 
 #include <stdio.h>
@@ -160,9 +161,9 @@ static bool read_invite(struct cas_turn *t, struct cas_invite *v)
     *v = (struct cas_invite){.until_s =
                                  cas_clock_dated(&t->c->clock) + cas_number(t->body, "valid_s"),
                              .uses = cas_number(t->body, "uses"),
-                             .for_machines = json_is_true(json_object_get(t->body, "machines")),
-                             .for_cas = json_is_true(json_object_get(t->body, "cas")),
-                             .for_clients = json_is_true(json_object_get(t->body, "clients"))};
+                             .for_machines = field_flag(t->body, "machines"),
+                             .for_cas = field_flag(t->body, "cas"),
+                             .for_clients = field_flag(t->body, "clients")};
     if (!is_good(t->c, v) || !(v->for_machines || v->for_clients || v->for_cas) ||
         snprintf(v->client, sizeof(v->client), "%s", client == NULL ? "" : client) > NAME_MAX_LEN ||
         json_dumpb(t->body, NULL, 0, JSON_COMPACT) > PLATFORM_MAX) {

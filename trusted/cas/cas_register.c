@@ -6,6 +6,7 @@
  */
 #include "trusted/cas/cas_internal.h"
 
+#include "os/json_field.h"
 #include "trusted/register/keeping.h"
 
 #include <stdlib.h>
@@ -201,7 +202,7 @@ static bool dismiss(struct cas_turn *t)
  * The member says so itself, and its program was measured. */
 void cas_on_report(struct cas_turn *t)
 {
-    json_int_t installed = json_integer_value(json_object_get(t->body, "installed"));
+    json_int_t installed = field_number(t->body, "installed");
     struct config_register next = t->c->reg;
     struct cas_claim *claim = NULL;
     struct cas_batch b;
@@ -235,7 +236,7 @@ void cas_on_report(struct cas_turn *t)
     cas_disks_add_marks(t->c, answer);
     claim = cas_find_claim(t->c, t->name.incarnation); /* they may have moved */
     if (claim != NULL) {
-        claim->leaves = json_is_true(json_object_get(t->body, "leaves")) && may_leave(t->c, claim);
+        claim->leaves = field_flag(t->body, "leaves") && may_leave(t->c, claim);
     }
     if (json_object_get(t->body, "leaves") != NULL) {
         (void)json_object_set_new(answer, "may_leave",
@@ -541,7 +542,7 @@ void cas_on_epoch(struct cas_turn *t)
     if (!cas_is_owner(t)) {
         return;
     }
-    if (!json_is_true(json_object_get(t->body, "accept_data_loss"))) {
+    if (!field_flag(t->body, "accept_data_loss")) {
         cas_refuse(t, 403, "DATA_AT_RISK",
                    "a new epoch of new members starts empty: say \"accept_data_loss\": true if no "
                    "replica runs any more");

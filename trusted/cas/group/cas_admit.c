@@ -99,7 +99,7 @@ void cas_seats_describe(const struct cas *c, json_t *to)
                       voters == 0 ? 1 : voters, "cas_voters_live", voters == 0 ? 1 : live, "line",
                       (json_int_t)(cas_store_version(c->store) / CAS_LINE), "recovery_keys",
                       (json_int_t)json_array_size(json_object_get(c->pack, "holders")),
-                      "recovery_keys_needed", (json_int_t)cas_json_u64(c->pack, "need")));
+                      "recovery_keys_needed", (json_int_t)field_unsigned(c->pack, "need")));
 }
 
 /* ---- coming ---- */
@@ -141,7 +141,7 @@ static bool may_grow(struct cas_turn *t)
         cas_refuse(t, 409, "LEVEL",
                    "the cluster may still go back to a release with a single CAS; finish the "
                    "upgrade first");
-    } else if (!is_address(cas_json_text(t->body, "address")) || !is_address(t->c->self.address)) {
+    } else if (!is_address(field_text(t->body, "address")) || !is_address(t->c->self.address)) {
         cas_refuse(t, 400, "USAGE",
                    "each member of the CAS needs a HOST:PORT that the others can dial: see "
                    "--address, there and here");
@@ -176,7 +176,7 @@ static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *
 
 static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
 {
-    const char *address = cas_json_text(t->body, "address");
+    const char *address = field_text(t->body, "address");
     struct cas *c = t->c;
     struct cas_fleet fleet = c->fleet;
     struct cas_seats next = c->seats;

@@ -49,20 +49,6 @@ bool cas_json_array(const json_t *text, uint8_t *to, size_t n)
     return good;
 }
 
-const char *cas_json_text(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-
-    return text == NULL ? "" : text;
-}
-
-uint64_t cas_json_u64(const json_t *object, const char *key)
-{
-    json_int_t n = json_integer_value(json_object_get(object, key));
-
-    return n < 0 ? 0 : (uint64_t)n;
-}
-
 /* In place. Boxes may be longer than the messages that trusted/crypto seals. */
 static bool cipher(const struct secret *key, const char *purpose, struct mbytes box, bool seals)
 {

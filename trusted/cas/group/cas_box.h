@@ -6,6 +6,7 @@
  * its own, derived from the salt and a `purpose`, so there is no limit to their number. */
 
 #include "common/bytes.h"
+#include "os/json_field.h"
 #include "trusted/crypto/key.h"
 
 #include <jansson.h>
@@ -25,8 +26,5 @@ json_t *cas_json_bytes(struct bytes b);
 uint8_t *cas_json_unbytes(const json_t *text, size_t *ret_n);
 /* False unless the string has exactly so many bytes. */
 bool cas_json_array(const json_t *text, uint8_t *to, size_t n);
-/* Members of an object; "" or 0 if they are missing or of another type. */
-const char *cas_json_text(const json_t *object, const char *key);
-uint64_t cas_json_u64(const json_t *object, const char *key);
 
 #endif

@@ -140,10 +140,10 @@ void group_reply(struct cas_group *g, void *request, const struct cas_id *nonce,
 /* Above 0: the state that the message speaks of is newer than ours. */
 static int compare(const struct cas_group *g, const json_t *message)
 {
-    uint64_t theirs = cas_json_u64(message, "state_term"), ours = cas_term(g->c);
+    uint64_t theirs = field_unsigned(message, "state_term"), ours = cas_term(g->c);
 
     if (theirs == ours) {
-        theirs = cas_json_u64(message, "version");
+        theirs = field_unsigned(message, "version");
         ours = cas_store_version(g->c->store);
     }
     return (theirs > ours) - (theirs < ours);
@@ -168,7 +168,7 @@ static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
                                   json_boolean(!cas_group_is_led(g) && is_fit(g, message)));
     } else if (place != CAS_NO_SEAT) {
         (void)snprintf(g->peer[place].moved_to, CAS_SEAT_ADDRESS_MAX, "%s",
-                       cas_json_text(message, "address"));
+                       field_text(message, "address"));
     } else if (lead_is_confirmed(g, g->seats_round) && compare(g, message) < 0 &&
                (g->c->seats.is_bound || cas_id_read(message, "pact").hex[0] == '\0')) {
         (void)json_object_set_new(answer, "removed", json_true());
@@ -177,7 +177,7 @@ static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
 
 static void on_vote(struct cas_group *g, const json_t *message, json_t *answer)
 {
-    uint64_t term = cas_json_u64(message, "term");
+    uint64_t term = field_unsigned(message, "term");
 
     if (term > promised(g) && is_fit(g, message) && promise(g, term)) {
         (void)json_object_set_new(answer, "granted", json_true());
@@ -241,7 +241,7 @@ static bool add_part(struct cas_group *g, const json_t *message)
         drop_arriving(g);
         g->arriving_id = id;
     }
-    if (part != NULL && n > 0 && cas_json_u64(message, "at") == g->arriving.n) {
+    if (part != NULL && n > 0 && field_unsigned(message, "at") == g->arriving.n) {
         all = realloc(g->arriving.p, g->arriving.n + n);
     }
     if (all != NULL) {
@@ -249,7 +249,7 @@ static bool add_part(struct cas_group *g, const json_t *message)
         g->arriving = (struct mbytes){all, g->arriving.n + n};
     }
     free(part);
-    return all != NULL && g->arriving.n == cas_json_u64(message, "total");
+    return all != NULL && g->arriving.n == field_unsigned(message, "total");
 }
 
 /* A copy is made for one state, and is taken in that state only. */
@@ -272,7 +272,7 @@ static void take_copy(struct cas_group *g, const json_t *message)
 
 static void on_push(struct cas_group *g, const json_t *message, json_t *answer)
 {
-    uint64_t term = cas_json_u64(message, "term");
+    uint64_t term = field_unsigned(message, "term");
 
     if (term == promised(g) && g->role == GROUP_LEADS) {
         /* We run from a state in which we were alone (QRM-9). The sender will take a new term. */
@@ -301,8 +301,8 @@ static bool has_ended(const struct cas_group *g)
 static bool is_for_us(const struct cas_group *g, const json_t *message)
 {
     const struct cas_id to = cas_id_read(message, "to"), pact = cas_id_read(message, "pact");
-    bool is_same_line = cas_json_u64(message, "term") / CAS_LINE == cas_term(g->c) / CAS_LINE;
-    bool is_probe = strcmp(cas_json_text(message, "kind"), "probe") == 0;
+    bool is_same_line = field_unsigned(message, "term") / CAS_LINE == cas_term(g->c) / CAS_LINE;
+    bool is_probe = strcmp(field_text(message, "kind"), "probe") == 0;
 
     return cas_id_is(&to, &g->c->self.seat) &&
            (!g->c->seats.is_bound || !is_same_line || is_probe ||
@@ -318,7 +318,7 @@ static bool on_message(struct cas_group *g, const json_t *message, void *request
     } kinds[] = {
         {"probe", on_probe}, {"vote", on_vote}, {"push", on_push}, {"knock", desk_on_knock}};
     const struct cas_id nonce = cas_id_read(message, "nonce");
-    const char *kind = cas_json_text(message, "kind");
+    const char *kind = field_text(message, "kind");
     json_t *answer;
 
     if (has_ended(g) || !is_for_us(g, message)) {
@@ -377,8 +377,8 @@ void cas_group_request(struct cas_group *g, const struct cas_request *r, void *r
 static void hear_peer(struct cas_group *g, struct group_peer *p, const json_t *answer)
 {
     g->is_removed |= json_is_true(json_object_get(answer, "removed"));
-    if (cas_json_u64(answer, "term") > promised(g)) {
-        (void)promise(g, cas_json_u64(answer, "term"));
+    if (field_unsigned(answer, "term") > promised(g)) {
+        (void)promise(g, field_unsigned(answer, "term"));
     } else if (g->role == GROUP_LEADS) {
         lead_hear(g, p, answer);
     } else if (json_is_true(json_object_get(answer, "granted"))) {

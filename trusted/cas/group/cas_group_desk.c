@@ -163,9 +163,9 @@ static void execute(struct cas_group *g, struct group_job *j)
     uint64_t version = cas_store_version(g->c->store);
     size_t n = 0;
     uint8_t *body = cas_json_unbytes(json_object_get(j->asked, "body"), &n);
-    const struct cas_request r = {.method = cas_json_text(j->asked, "method"),
-                                  .path = cas_json_text(j->asked, "path"),
-                                  .query = cas_json_text(j->asked, "query"),
+    const struct cas_request r = {.method = field_text(j->asked, "method"),
+                                  .path = field_text(j->asked, "path"),
+                                  .query = field_text(j->asked, "query"),
                                   .body = {body, n},
                                   .peer = j->peer,
                                   .now_s = g->now.unix_s,
@@ -249,10 +249,10 @@ void desk_hear(struct cas_group *g, unsigned lane, const json_t *answer)
     } else if (status != 0 && status != NOTHING_DONE) {
         j->answer.status = status;
         j->answer.body = json_incref(json_object_get(answer, "body"));
-        (void)snprintf(j->answer.log, sizeof(j->answer.log), "%s", cas_json_text(answer, "log"));
+        (void)snprintf(j->answer.log, sizeof(j->answer.log), "%s", field_text(answer, "log"));
         finish(g, j, j->answer);
     } else if (status == 0 && j->state == JOB_HANDED_ON &&
-               strcmp(cas_json_text(j->asked, "method"), "GET") != 0) {
+               strcmp(field_text(j->asked, "method"), "GET") != 0) {
         /* Also if the ticket was refused: the network may have delivered the request twice. */
         doubt(g, j);
     } else {

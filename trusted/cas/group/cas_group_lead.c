@@ -136,11 +136,11 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
     p->process = process;
     p->heard_ms = g->now.ms;
     p->copied += part_len(p);
-    if (p->copied < p->copy.n && cas_json_u64(answer, "have") == p->copied) {
+    if (p->copied < p->copy.n && field_unsigned(answer, "have") == p->copied) {
         return;
     }
     drop_copy(p);
-    p->version = cas_json_u64(answer, "version");
+    p->version = field_unsigned(answer, "version");
     memcpy(p->mark, mark, sizeof(mark));
     if (holds(g, p, p->sent_version)) {
         p->round = p->sent_round;

@@ -2,6 +2,7 @@
 #include "trusted/cas/group/cas_seats.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/entropy.h"
 
@@ -19,7 +20,7 @@ struct cas_id cas_id_new(void)
 
 struct cas_id cas_id_read(const json_t *object, const char *key)
 {
-    const char *text = cas_json_text(object, key);
+    const char *text = field_text(object, key);
     struct cas_id id = {{0}};
 
     if (strlen(text) == sizeof(id.hex) - 1) {
@@ -236,18 +237,18 @@ bool cas_seats_read(struct cas_seats *s, const json_t *row)
 {
     const json_t *list = json_object_get(row, "seats");
 
-    s->term = cas_json_u64(row, "term");
+    s->term = field_unsigned(row, "term");
     s->pact = cas_id_read(row, "pact");
-    s->is_bound = json_is_true(json_object_get(row, "bound"));
+    s->is_bound = field_flag(row, "bound");
     for (size_t i = 0; i < CAS_SEATS_MAX; i++) {
         const json_t *j = json_array_get(list, i);
         struct cas_seat *k = &s->at[i];
 
         k->id = cas_id_read(j, "id");
         k->voter = cas_id_read(j, "voter");
-        (void)snprintf(k->address, sizeof(k->address), "%s", cas_json_text(j, "address"));
-        k->counts = json_is_true(json_object_get(j, "counts"));
-        k->leaves = json_is_true(json_object_get(j, "leaves"));
+        (void)snprintf(k->address, sizeof(k->address), "%s", field_text(j, "address"));
+        k->counts = field_flag(j, "counts");
+        k->leaves = field_flag(j, "leaves");
     }
     return json_array_size(list) == CAS_SEATS_MAX && cas_seats_counted(s) != 0;
 }

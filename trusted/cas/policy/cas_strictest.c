@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The strictest rules that were ever in force, so that no detour over a policy without them makes
  * them weaker: CAS-12. */
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <stdio.h>
@@ -59,11 +60,6 @@ static json_t *pack_advisories(const struct attest_advisories *a)
     return list;
 }
 
-static void set_number(json_t *o, const char *key, uint64_t value)
-{
-    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
-}
-
 static json_t *pack_one(const struct attest_tcb_rules *r)
 {
     json_t *products = json_object(), *accepts = json_array(), *o;
@@ -83,14 +79,14 @@ static json_t *pack_one(const struct attest_tcb_rules *r)
                   accepts);
     (void)json_object_set_new(o, "advisories_allowed", pack_advisories(&r->advisories_allowed));
     (void)json_object_set_new(o, "advisories_forbidden", pack_advisories(&r->advisories_forbidden));
-    set_number(o, "max_age", r->max_age_s);
-    set_number(o, "bits_set", r->bits_set);
-    set_number(o, "bits_clear", r->bits_clear);
-    set_number(o, "mitigations", r->mitigations);
-    set_number(o, "flags_required", r->flags_required);
-    set_number(o, "flags_forbidden", r->flags_forbidden);
+    field_set_unsigned(o, "max_age", r->max_age_s);
+    field_set_unsigned(o, "bits_set", r->bits_set);
+    field_set_unsigned(o, "bits_clear", r->bits_clear);
+    field_set_unsigned(o, "mitigations", r->mitigations);
+    field_set_unsigned(o, "flags_required", r->flags_required);
+    field_set_unsigned(o, "flags_forbidden", r->flags_forbidden);
     if (r->has_vmpl_max) {
-        set_number(o, "vmpl_max", r->vmpl_max);
+        field_set_unsigned(o, "vmpl_max", r->vmpl_max);
     }
     return o;
 }
@@ -115,7 +111,7 @@ void cas_strictest_put(struct cas_batch *b, const struct cas_strictest *s)
 
 static uint64_t get_number(const json_t *o, const char *key)
 {
-    return (uint64_t)json_integer_value(json_object_get(o, key));
+    return (uint64_t)field_number(o, key);
 }
 
 static void unpack_minimums(const json_t *o, struct attest_minimums *m)
@@ -150,9 +146,9 @@ static bool unpack_one(const json_t *j, struct attest_tcb_rules *r)
     size_t i;
 
     *r = (struct attest_tcb_rules){
-        .debug_allowed = json_is_true(json_object_get(j, "debug")),
-        .migration_allowed = json_is_true(json_object_get(j, "migration")),
-        .crl_required = json_is_true(json_object_get(j, "crl")),
+        .debug_allowed = field_flag(j, "debug"),
+        .migration_allowed = field_flag(j, "migration"),
+        .crl_required = field_flag(j, "crl"),
         .has_vmpl_max = json_object_get(j, "vmpl_max") != NULL,
         .vmpl_max = (uint32_t)get_number(j, "vmpl_max"),
         .flags_required = (uint32_t)get_number(j, "flags_required"),

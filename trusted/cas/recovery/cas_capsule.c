@@ -76,7 +76,7 @@ void cas_capsule_attach(struct cas_turn *t)
         c->cluster.level < LEVEL_0_2) {
         return;
     }
-    if (cas_json_u64(c->capsule, "version") != version &&
+    if (field_unsigned(c->capsule, "version") != version &&
         cas_core_read(c->store, &core, &why) == OK) {
         json_decref(c->capsule);
         c->capsule = json_pack("{s:I,s:O*,s:o}", "version", (json_int_t)version, "pack", c->pack,

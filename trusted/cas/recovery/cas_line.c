@@ -58,7 +58,7 @@ static enum err put_changes(struct cas *c, const struct cas_line *l, uint64_t no
 {
     static const uint8_t nobody[EVIDENCE_KEY_HASH_LEN];
     bool has_heir = memcmp(l->owner, nobody, sizeof(nobody)) != 0;
-    uint64_t from = cas_json_u64(l->core, "version");
+    uint64_t from = field_unsigned(l->core, "version");
     char *yaml = NULL, *signature = NULL, owner[2 * EVIDENCE_KEY_HASH_LEN + 1];
     struct config_register next = c->reg;
 
@@ -95,7 +95,7 @@ struct log {
 static enum err keep_entry(void *ctx, const struct cas_row *row)
 {
     struct log *log = ctx;
-    const char *last = cas_json_text(json_object_get(log->rows, "audit"), log->last);
+    const char *last = field_text(json_object_get(log->rows, "audit"), log->last);
 
     if (strcmp(row->table, "audit") != 0) {
         return OK;
@@ -114,7 +114,7 @@ static enum err keep_log(const struct cas *c, json_t *rows, struct cas_batch *b,
     (void)snprintf(log.last, sizeof(log.last), "%020" PRIu64, c->audit_n);
     TRY(cas_store_version(c->store) == 0 ? OK : cas_store_read(c->store, keep_entry, &log, why));
     if (!log.is_whole) {
-        entry = json_loads(cas_json_text(json_object_get(rows, "audit"), log.last), 0, NULL);
+        entry = json_loads(field_text(json_object_get(rows, "audit"), log.last), 0, NULL);
         b->failed |= json_object_set_new(entry, "after_gap", json_true()) != 0;
         cas_batch_put(b, "audit", log.last, entry);
     }

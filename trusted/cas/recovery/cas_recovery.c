@@ -55,9 +55,9 @@ static void outbid(struct cas_recovery *r, uint64_t version)
 static uint64_t term_of(const json_t *core)
 {
     const json_t *meta = json_object_get(json_object_get(core, "rows"), "meta");
-    json_t *seats = json_loads(cas_json_text(meta, "seats"), 0, NULL);
-    uint64_t term = cas_json_u64(seats, "term");
-    uint64_t first = cas_json_u64(core, "version") / CAS_LINE * CAS_LINE;
+    json_t *seats = json_loads(field_text(meta, "seats"), 0, NULL);
+    uint64_t term = field_unsigned(seats, "term");
+    uint64_t first = field_unsigned(core, "version") / CAS_LINE * CAS_LINE;
 
     json_decref(seats);
     return term > first ? term : first;
@@ -84,7 +84,8 @@ static void take_pack(struct cas_recovery *r, json_t *pack)
 /* Takes `core` over. */
 static void take_core(struct cas_recovery *r, json_t *core)
 {
-    uint64_t version = cas_json_u64(core, "version"), ours = cas_json_u64(r->line.core, "version");
+    uint64_t version = field_unsigned(core, "version"),
+             ours = field_unsigned(r->line.core, "version");
     struct cas *c = r->o.cas;
     /* QRM-26: a line that began without witnesses gives way to what they knew. */
     bool was_missed = cas_line_has_missed(c, ours, version);
@@ -162,7 +163,7 @@ static bool is_witness(const struct cas_recovery *r, uint32_t incarnation)
 /* QRM-23: the configuration counts that a node names while it holds our mark. */
 static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
 {
-    const char *yaml = cas_json_text(t->body, "cluster");
+    const char *yaml = field_text(t->body, "cluster");
     char hex[2 * CAS_MARK_LEN + 1];
     struct cluster theirs;
     struct explain why;
@@ -177,8 +178,8 @@ static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
     }
     outbid(r, register_line_of(theirs.epoch) * CAS_LINE); /* peers may have told it of a rival */
     cas_line_mark(t->c, &r->line, hex);
-    if (strcmp(hex, cas_json_text(t->body, "state_mark")) != 0) {
-        outbid(r, cas_json_u64(t->body, "state_version"));
+    if (strcmp(hex, field_text(t->body, "state_mark")) != 0) {
+        outbid(r, field_unsigned(t->body, "state_version"));
         cas_line_mark(t->c, &r->line, hex);
     } else if (!is_witness(r, t->name.incarnation) && r->witnesses_n < WITNESSES_MAX) {
         r->witness[r->witnesses_n++] = t->name.incarnation;
@@ -240,7 +241,7 @@ static uint32_t agreeing(const struct candidate *k, const struct order *order)
     for (unsigned i = 0; i < CAS_HOLDERS_MAX; i++) {
         if ((k->given >> i & 1) != 0 && k->order[i].is_alone == order->is_alone &&
             memcmp(k->order[i].owner, order->owner, sizeof(order->owner)) == 0 &&
-            (uint64_t)__builtin_popcount(set) < cas_json_u64(k->pack, "need")) {
+            (uint64_t)__builtin_popcount(set) < field_unsigned(k->pack, "need")) {
             set |= 1U << i;
         }
     }
@@ -338,7 +339,7 @@ static json_t *progress(const struct cas_recovery *r, const struct order *order)
     return json_pack("{s:s,s:o,s:o,s:i,s:I,s:I,s:b}", "waits_for", r->is_done ? "nothing" : waits,
                      "packs", packs, "silent", silent, "witnesses",
                      __builtin_popcount(witnesses(r)), "line", (json_int_t)r->line.number,
-                     "state_version", (json_int_t)cas_json_u64(r->line.core, "version"), "alone",
+                     "state_version", (json_int_t)field_unsigned(r->line.core, "version"), "alone",
                      r->line.is_alone);
 }
 
@@ -347,7 +348,7 @@ static void on_order(struct cas_recovery *r, struct cas_turn *t)
     struct order order = {.is_alone = json_is_true(json_object_get(t->body, "alone"))};
     const struct cas_id code = cas_id_read(t->body, "code");
     const json_t *shares = json_object_get(t->body, "shares");
-    const char *owner = cas_json_text(t->body, "owner");
+    const char *owner = field_text(t->body, "owner");
 
     if (!cas_id_is(&code, &r->o.code)) {
         cas_refuse(t, 403, "CODE", "this is not the code that 'avocado recover' printed here");

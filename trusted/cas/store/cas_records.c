@@ -3,6 +3,7 @@
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 
 #include <openssl/crypto.h>
 
@@ -198,13 +199,6 @@ struct load {
     bool is_core;
 };
 
-static const char *text_of(const json_t *j, const char *key)
-{
-    const char *text = json_string_value(json_object_get(j, key));
-
-    return text == NULL ? "" : text;
-}
-
 static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
 {
     if (strcmp(id, "seats") == 0) {
@@ -215,7 +209,7 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
         return c->pack == NULL ? ERR_IO : OK;
     }
     if (strcmp(id, "line") == 0) {
-        c->alone_from = cas_json_u64(j, "alone_from");
+        c->alone_from = field_unsigned(j, "alone_from");
         return OK;
     }
     return ROW_OF_A_LATER_RELEASE;
@@ -224,16 +218,16 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
 static enum err read_meta(struct load *l, const char *id, const json_t *j)
 {
     if (strcmp(id, "ca") == 0) {
-        l->c->ca.cert_pem = strdup(text_of(j, "cert"));
-        l->c->ca.key_pem = OPENSSL_strdup(text_of(j, "key"));
-        l->c->ca_step.n = (uint64_t)json_integer_value(json_object_get(j, "step"));
-        l->c->ca_step.at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
+        l->c->ca.cert_pem = strdup(field_text(j, "cert"));
+        l->c->ca.key_pem = OPENSSL_strdup(field_text(j, "key"));
+        l->c->ca_step.n = (uint64_t)field_number(j, "step");
+        l->c->ca_step.at_s = (uint64_t)field_number(j, "at");
         return l->c->ca.cert_pem == NULL || l->c->ca.key_pem == NULL ? ERR_IO : OK;
     }
     if (strcmp(id, "ca-other") == 0) {
-        const char *key = text_of(j, "key");
+        const char *key = field_text(j, "key");
 
-        l->c->ca_other.cert_pem = strdup(text_of(j, "cert"));
+        l->c->ca_other.cert_pem = strdup(field_text(j, "cert"));
         l->c->ca_other.key_pem = key[0] == '\0' ? NULL : OPENSSL_strdup(key);
         return l->c->ca_other.cert_pem == NULL ? ERR_IO : OK;
     }
@@ -249,11 +243,11 @@ static enum err read_meta(struct load *l, const char *id, const json_t *j)
         return l->c->platform == NULL ? ERR_IO : OK;
     }
     if (strcmp(id, "level") == 0) {
-        l->c->level_held = json_is_true(json_object_get(j, "held"));
+        l->c->level_held = field_flag(j, "held");
         return OK;
     }
     if (strcmp(id, "owner") == 0) {
-        const char *hex = text_of(j, "key");
+        const char *hex = field_text(j, "key");
 
         l->c->annex = json_incref(json_object_get(j, "annex"));
         return hex_decode(hex, strlen(hex), HEX_LOWER, l->c->owner_hash, sizeof(l->c->owner_hash))
@@ -271,7 +265,7 @@ static enum err read_policy(struct load *l, const char *id, const json_t *j)
     if (strcmp(id, "now") != 0) {
         return ROW_OF_A_LATER_RELEASE;
     }
-    l->c->policy_text = OPENSSL_strdup(text_of(j, "text"));
+    l->c->policy_text = OPENSSL_strdup(field_text(j, "text"));
     if (l->c->policy_text == NULL) {
         return ERR_IO;
     }
@@ -280,7 +274,7 @@ static enum err read_policy(struct load *l, const char *id, const json_t *j)
 
 static enum err read_epoch(struct load *l, const json_t *j)
 {
-    const char *yaml = text_of(j, "yaml");
+    const char *yaml = field_text(j, "yaml");
     struct cluster cluster;
 
     TRY(cluster_parse(yaml, strlen(yaml), &cluster, l->why));
@@ -292,21 +286,21 @@ static enum err read_epoch(struct load *l, const json_t *j)
         return ERR_POLICY;
     }
     l->c->cluster_text = strdup(yaml);
-    l->c->cluster_signature = strdup(text_of(j, "signature"));
+    l->c->cluster_signature = strdup(field_text(j, "signature"));
     return l->c->cluster_text == NULL || l->c->cluster_signature == NULL ? ERR_IO : OK;
 }
 
 static enum err read_las(struct load *l, const char *name, const json_t *j)
 {
     struct cas_las *las = &l->c->las[l->c->las_n];
-    const char *key = text_of(j, "key");
+    const char *key = field_text(j, "key");
 
-    if (l->c->las_n == CAS_LAS_MAX || !attest_kind_parse(text_of(j, "kind"), &las->kind)) {
+    if (l->c->las_n == CAS_LAS_MAX || !attest_kind_parse(field_text(j, "kind"), &las->kind)) {
         return ERR_MALFORMED;
     }
     (void)snprintf(las->name, sizeof(las->name), "%.63s", name);
     las->spki = evidence_unbase64(key, strlen(key), &las->spki_n);
-    las->until_s = (uint64_t)json_integer_value(json_object_get(j, "until"));
+    las->until_s = (uint64_t)field_number(j, "until");
     l->c->las_n++;
     return las->spki == NULL ? ERR_MALFORMED : OK;
 }
@@ -319,7 +313,7 @@ static enum err read_revoked(struct load *l, const char *name, const json_t *j)
         return ERR_FULL;
     }
     (void)snprintf(r->name, sizeof(r->name), "%.63s", name);
-    r->at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
+    r->at_s = (uint64_t)field_number(j, "at");
     l->c->revoked_n++;
     return OK;
 }
@@ -328,12 +322,12 @@ static enum err read_revoked(struct load *l, const char *name, const json_t *j)
 static enum err read_audit(struct load *l, json_t *j)
 {
     char hex[2 * SHA256_LEN + 1];
-    const char *hash = text_of(j, "hash");
-    bool good = (uint64_t)json_integer_value(json_object_get(j, "seq")) == l->c->audit_n + 1;
+    const char *hash = field_text(j, "hash");
+    bool good = (uint64_t)field_number(j, "seq") == l->c->audit_n + 1;
     json_t *entry;
 
     if (l->is_core || json_object_get(j, "after_gap") != NULL) { /* QRM-24 */
-        l->c->audit_n = cas_json_u64(j, "seq");
+        l->c->audit_n = field_unsigned(j, "seq");
         return hex_decode(hash, strlen(hash), HEX_LOWER, l->c->audit_head, SHA256_LEN)
                    ? OK
                    : ERR_MALFORMED;
@@ -355,16 +349,16 @@ static enum err read_audit(struct load *l, json_t *j)
 static enum err read_claim(struct load *l, const json_t *j)
 {
     struct cas_claim *claim = &l->c->claim[l->c->claims_n];
-    const char *hex = text_of(j, "key");
+    const char *hex = field_text(j, "key");
 
     if (l->c->claims_n == CLUSTER_MAX) {
         return ERR_MALFORMED;
     }
     l->c->claims_n++;
-    claim->incarnation = (uint32_t)json_integer_value(json_object_get(j, "incarnation"));
-    (void)snprintf(claim->program, sizeof(claim->program), "%s", text_of(j, "program"));
-    claim->at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
-    claim->ca_step = (uint64_t)json_integer_value(json_object_get(j, "ca_step"));
+    claim->incarnation = (uint32_t)field_number(j, "incarnation");
+    (void)snprintf(claim->program, sizeof(claim->program), "%s", field_text(j, "program"));
+    claim->at_s = (uint64_t)field_number(j, "at");
+    claim->ca_step = (uint64_t)field_number(j, "ca_step");
     return hex_decode(hex, strlen(hex), HEX_LOWER, claim->key_hash, sizeof(claim->key_hash))
                ? OK
                : ERR_MALFORMED;
@@ -372,7 +366,7 @@ static enum err read_claim(struct load *l, const json_t *j)
 
 static enum err read_register(struct load *l, const json_t *j)
 {
-    const char *text = text_of(j, "register");
+    const char *text = field_text(j, "register");
     size_t n = 0;
     uint8_t *bytes = evidence_unbase64(text, strlen(text), &n);
     enum err err =
@@ -397,7 +391,7 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
         return read_revoked(l, row->id, j);
     }
     if (strcmp(row->table, "backup") == 0) {
-        l->c->backup_at_s = (uint64_t)json_integer_value(json_object_get(j, "at"));
+        l->c->backup_at_s = (uint64_t)field_number(j, "at");
         return OK;
     }
     if (strcmp(row->table, "disks") == 0) {
