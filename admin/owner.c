@@ -15,14 +15,11 @@ enum { CA_MAX = 64 << 10 };
 void owner_options(struct owner *o, struct option_spec to[static OWNER_OPTIONS])
 {
     const struct option_spec specs[OWNER_OPTIONS] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &o->dir, 0, 0,
-         NULL},
-        {"owner-key", "FILE",
-         "or the owner's key, on any machine: with --cluster, or --cas and --ca", OPTION_TEXT,
-         &o->files.key, 0, 0, NULL},
-        {"cas", "HOST:PORT", "the cluster's CAS", OPTION_TEXT, &o->files.address, 0, 0, NULL},
-        {"ca", "FILE", "the certificate of the cluster's CA", OPTION_TEXT, &o->files.ca, 0, 0,
-         NULL},
+        TEXT_OPTION("dir", "D", &o->dir, "folder of the cluster (default ./avocado-data)"),
+        TEXT_OPTION("owner-key", "FILE", &o->files.key,
+                    "or the owner's key, on any machine: with --cluster, or --cas and --ca"),
+        TEXT_OPTION("cas", "HOST:PORT", &o->files.address, "the cluster's CAS"),
+        TEXT_OPTION("ca", "FILE", &o->files.ca, "the certificate of the cluster's CA"),
     };
 
     memcpy(to, specs, sizeof(specs));

@@ -458,9 +458,9 @@ static size_t load_options(struct app *a, struct option_spec *to)
 {
     struct bench *b = &a->team->bench;
     const struct option_spec specs[] = {
-        {"cluster", "FILE", "client.yaml (else $AVOCADO_CLUSTER, else ./avocado-data/client.yaml)",
-         OPTION_TEXT, &b->cluster, 0, 0, NULL},
-        {"workload", "NAME", "one of the above (default a)", OPTION_TEXT, &a->workload, 0, 0, NULL},
+        TEXT_OPTION("cluster", "FILE", &b->cluster,
+                    "client.yaml (else $AVOCADO_CLUSTER, else ./avocado-data/client.yaml)"),
+        TEXT_OPTION("workload", "NAME", &a->workload, "one of the above (default a)"),
         {"records", "N", "records to load and use (default 10000)", OPTION_NUMBER, &a->records, 1,
          1000000000, &a->records_given},
         {"key-size", "BYTES", "default 16", OPTION_BYTES, &a->key_size, WORKLOAD_KEY_MIN, KEY_MAX,
@@ -487,7 +487,7 @@ static size_t load_options(struct app *a, struct option_spec *to)
          OPTION_REAL, &a->start_at_s, 0, UINT32_MAX, NULL},
         {"zipf", "THETA", "skew of the choice of records (default 0.99)", OPTION_REAL, &a->theta, 0,
          1, &a->theta_given},
-        {"uniform", NULL, "choose all records equally often", OPTION_FLAG, &a->uniform, 0, 0, NULL},
+        FLAG_OPTION("uniform", &a->uniform, "choose all records equally often"),
     };
 
     memcpy(to, specs, sizeof(specs));
@@ -499,29 +499,27 @@ static size_t other_options(struct app *a, struct option_spec *to)
 {
     struct bench *b = &a->team->bench;
     const struct option_spec specs[] = {
-        {"coordinator", "WHICH", "'auto' (default), 'spread' over replicas, or one's number",
-         OPTION_TEXT, &a->coordinator, 0, 0, NULL},
-        {"no-load", NULL, "the records are there from an earlier run", OPTION_FLAG, &a->no_load, 0,
-         0, NULL},
+        TEXT_OPTION("coordinator", "WHICH", &a->coordinator,
+                    "'auto' (default), 'spread' over replicas, or one's number"),
+        FLAG_OPTION("no-load", &a->no_load, "the records are there from an earlier run"),
         {"timeout", "TIME", "of one operation (default 5)", OPTION_MS, &b->timeout_ms, 1, 60000,
          NULL},
         {"seed", "N", "of all random choices (default 1)", OPTION_NUMBER, &b->seed, 0, UINT64_MAX,
          NULL},
-        {"json", "FILE", "write the results as JSON; '-' prints only that", OPTION_TEXT,
-         &a->json_path, 0, 0, NULL},
+        TEXT_OPTION("json", "FILE", &a->json_path,
+                    "write the results as JSON; '-' prints only that"),
         {"interval", "TIME", "of --csv and of the plot over time (default 1)", OPTION_MS,
          &a->interval_ms, 10, 60000, NULL},
-        {"csv", "FILE", "write throughput and latency of every interval", OPTION_TEXT, &a->csv_path,
-         0, 0, NULL},
-        {"report", "DIR", "write a page with plots, and its figures, into DIR", OPTION_TEXT,
-         &a->report_path, 0, 0, NULL},
-        {"merge", NULL, "add up results of --json, of runs at the same time: --merge FILE...",
-         OPTION_FLAG, &a->merge, 0, 0, NULL},
-        {"history", "FILE", "record every operation for a checker; few keys, unique values",
-         OPTION_TEXT, &a->history_path, 0, 0, NULL},
-        {"quiet", NULL, "no progress", OPTION_FLAG, &a->quiet, 0, 0, NULL},
-        {"version", NULL, "print the version", OPTION_FLAG, &a->version, 0, 0, NULL},
-        {"help", NULL, "show this", OPTION_FLAG, &a->help, 0, 0, NULL},
+        TEXT_OPTION("csv", "FILE", &a->csv_path, "write throughput and latency of every interval"),
+        TEXT_OPTION("report", "DIR", &a->report_path,
+                    "write a page with plots, and its figures, into DIR"),
+        FLAG_OPTION("merge", &a->merge,
+                    "add up results of --json, of runs at the same time: --merge FILE..."),
+        TEXT_OPTION("history", "FILE", &a->history_path,
+                    "record every operation for a checker; few keys, unique values"),
+        FLAG_OPTION("quiet", &a->quiet, "no progress"),
+        FLAG_OPTION("version", &a->version, "print the version"),
+        FLAG_OPTION("help", &a->help, "show this"),
     };
 
     memcpy(to, specs, sizeof(specs));

@@ -167,29 +167,25 @@ int cmd_backup(struct cli *c, int argc, char **argv)
 {
     struct backup_line l = {.rate = BACKUP_RATE_DEFAULT};
     const struct option_spec specs[] = {
-        {"to", "FILE", "public keys in PEM to seal for (default: recovery.pub beside client.yaml)",
-         OPTION_TEXT, &l.to, 0, 0, NULL},
-        {"since", "OLD", "only what has changed since this backup; keep both in one folder",
-         OPTION_TEXT, &l.since, 0, 0, NULL},
-        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &l.prefix, 0, 0, NULL},
-        {"key-hex", NULL, "P is hexadecimal", OPTION_FLAG, &l.key_hex, 0, 0, NULL},
-        {"snapshot", NULL, "all of one instant; reads again while the range is written",
-         OPTION_FLAG, &l.is_snapshot, 0, 0, NULL},
+        TEXT_OPTION("to", "FILE", &l.to,
+                    "public keys in PEM to seal for (default: recovery.pub beside client.yaml)"),
+        TEXT_OPTION("since", "OLD", &l.since,
+                    "only what has changed since this backup; keep both in one folder"),
+        TEXT_OPTION("prefix", "P", &l.prefix, "only keys that begin with P"),
+        FLAG_OPTION("key-hex", &l.key_hex, "P is hexadecimal"),
+        FLAG_OPTION("snapshot", &l.is_snapshot,
+                    "all of one instant; reads again while the range is written"),
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
          OPTION_NUMBER, &l.rate, 0, UINT32_MAX, NULL},
-        {"force", NULL, "replace FILE, once the new backup is whole", OPTION_FLAG, &l.forces, 0, 0,
-         NULL},
-        {"verify", NULL, "open FILE and check every record; needs no cluster", OPTION_FLAG,
-         &l.verifies, 0, 0, NULL},
-        {"key", "FILE",
-         "private key for --verify and --since (default: recovery.key beside "
-         "client.yaml)",
-         OPTION_TEXT, &l.key, 0, 0, NULL},
-        {"ca", "FILE", "refuse a backup that no client of this CA has signed", OPTION_TEXT, &l.ca,
-         0, 0, NULL},
-        {"scheduled", NULL,
-         "take the backup that the policy asks for, now; D is the folder with owner.key",
-         OPTION_FLAG, &l.is_scheduled, 0, 0, NULL},
+        FLAG_OPTION("force", &l.forces, "replace FILE, once the new backup is whole"),
+        FLAG_OPTION("verify", &l.verifies, "open FILE and check every record; needs no cluster"),
+        TEXT_OPTION("key", "FILE", &l.key,
+                    "private key for --verify and --since (default: recovery.key beside "
+                    "client.yaml)"),
+        TEXT_OPTION("ca", "FILE", &l.ca, "refuse a backup that no client of this CA has signed"),
+        FLAG_OPTION(
+            "scheduled", &l.is_scheduled,
+            "take the backup that the policy asks for, now; D is the folder with owner.key"),
         {0},
     };
     struct backup_chain chain = {0};

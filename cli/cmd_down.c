@@ -44,11 +44,9 @@ int cmd_down(struct cli *c, int argc, char **argv)
     const char *dir = cli_default_dir;
     bool at_once = false;
     const struct option_spec specs[] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &dir, 0, 0,
-         NULL},
-        {"accept-data-loss", NULL,
-         "stop a node of 'avocado join' at once, even if data ends with it", OPTION_FLAG, &at_once,
-         0, 0, NULL},
+        TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),
+        FLAG_OPTION("accept-data-loss", &at_once,
+                    "stop a node of 'avocado join' at once, even if data ends with it"),
         {0},
     };
     struct explain why = {{0}};

@@ -77,9 +77,9 @@ int cmd_invite(struct cli *c, int argc, char **argv)
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"for", "WHOM", "machines, clients (default: both) or cas", OPTION_TEXT,
-                           &w.whom, 0, 0, NULL},
-        {"client", "NAME", "only for the client of this name", OPTION_TEXT, &w.client, 0, 0, NULL},
+        [OWNER_OPTIONS] =
+            TEXT_OPTION("for", "WHOM", &w.whom, "machines, clients (default: both) or cas"),
+        TEXT_OPTION("client", "NAME", &w.client, "only for the client of this name"),
         {"uses", "N", "how often it lets somebody in (default 1)", OPTION_NUMBER, &w.uses, 1,
          UINT32_MAX, NULL},
         {"valid", "TIME", "for how long, such as 10m or 30d (default 24h)", OPTION_MS, &w.valid_ms,

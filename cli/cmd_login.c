@@ -55,19 +55,17 @@ int cmd_login(struct cli *c, int argc, char **argv)
     struct cas_trust trust = {0};
     const char *word = NULL;
     const struct option_spec specs[] = {
-        {"invite", "FILE|TEXT", "from 'avocado init' or 'avocado invite'", OPTION_TEXT, &word, 0, 0,
-         NULL},
-        {"out", "FILE",
-         "where to write (default client.yaml); CA, key and certificate go beside it", OPTION_TEXT,
-         &l.path, 0, 0, NULL},
-        {"client", "NAME", "for policy, logs and revocation (default: a random one)", OPTION_TEXT,
-         &l.client, 0, 0, NULL},
-        {"measurement", "HEX", "what the CAS must be measured as (avocado measure avocado-cas)",
-         OPTION_TEXT, &trust.measurement, 0, 0, NULL},
-        {"policy", "FILE", "or a policy of evidence that it must meet (docs/reference/policy.md)",
-         OPTION_TEXT, &trust.policy, 0, 0, NULL},
-        {"software", "FILE", "accept software evidence under this root: not protected", OPTION_TEXT,
-         &trust.software, 0, 0, NULL},
+        TEXT_OPTION("invite", "FILE|TEXT", &word, "from 'avocado init' or 'avocado invite'"),
+        TEXT_OPTION("out", "FILE", &l.path,
+                    "where to write (default client.yaml); CA, key and certificate go beside it"),
+        TEXT_OPTION("client", "NAME", &l.client,
+                    "for policy, logs and revocation (default: a random one)"),
+        TEXT_OPTION("measurement", "HEX", &trust.measurement,
+                    "what the CAS must be measured as (avocado measure avocado-cas)"),
+        TEXT_OPTION("policy", "FILE", &trust.policy,
+                    "or a policy of evidence that it must meet (docs/reference/policy.md)"),
+        TEXT_OPTION("software", "FILE", &trust.software,
+                    "accept software evidence under this root: not protected"),
         {0},
     };
     int rest, code;

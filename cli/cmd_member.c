@@ -323,11 +323,10 @@ int cmd_member(struct cli *c, int argc, char **argv)
     struct member m = {.cli = c, .fd = -1};
     struct owner owner = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"no-wait", NULL,
-                           "give the order and do not wait until it is carried out", OPTION_FLAG,
-                           &m.no_wait, 0, 0, NULL},
-        {"address", "IP", "of the new node, in a cluster of several machines", OPTION_TEXT,
-         &m.address, 0, 0, NULL},
+        [OWNER_OPTIONS] = FLAG_OPTION("no-wait", &m.no_wait,
+                                      "give the order and do not wait until it is carried out"),
+        TEXT_OPTION("address", "IP", &m.address,
+                    "of the new node, in a cluster of several machines"),
         {"port", "P", "its TCP port (default 7101)", OPTION_NUMBER, &m.port, 1, UINT16_MAX, NULL},
         {"data-port", "P", "its first UDP port (default: --port)", OPTION_NUMBER, &m.data_port, 1,
          UINT16_MAX, NULL},

@@ -342,11 +342,11 @@ int cmd_policy(struct cli *c, int argc, char **argv)
 {
     struct policy p = {.cli = c};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"new-evidence", "KINDS",
-                           "with set: these kinds of evidence (sgx, tdx, snp, software) may be "
-                           "accepted where they "
-                           "never were",
-                           OPTION_TEXT, &p.new_evidence, 0, 0, NULL},
+        [OWNER_OPTIONS] =
+            TEXT_OPTION("new-evidence", "KINDS", &p.new_evidence,
+                        "with set: these kinds of evidence (sgx, tdx, snp, software) may be "
+                        "accepted where they "
+                        "never were"),
         {0},
     };
     int rest, code;

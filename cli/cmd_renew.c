@@ -169,12 +169,11 @@ int cmd_renew(struct cli *c, int argc, char **argv)
     const char *cas = NULL, *dir = NULL;
     bool is_auto = false;
     const struct option_spec specs[] = {
-        {"dir", "D", "folder of a cluster on this machine: the client.yaml there", OPTION_TEXT,
-         &dir, 0, 0, NULL},
-        {"cas", "HOST:PORT", "the cluster's CAS (default: as client.yaml or the nodes say)",
-         OPTION_TEXT, &cas, 0, 0, NULL},
-        {"auto", NULL, "also name the CAS in client.yaml, so that libavocado renews from now on",
-         OPTION_FLAG, &is_auto, 0, 0, NULL},
+        TEXT_OPTION("dir", "D", &dir, "folder of a cluster on this machine: the client.yaml there"),
+        TEXT_OPTION("cas", "HOST:PORT", &cas,
+                    "the cluster's CAS (default: as client.yaml or the nodes say)"),
+        FLAG_OPTION("auto", &is_auto,
+                    "also name the CAS in client.yaml, so that libavocado renews from now on"),
         {0},
     };
     int rest, code;

@@ -195,16 +195,14 @@ int cmd_restore(struct cli *c, int argc, char **argv)
     struct restore r = {.cli = c};
     bool key_hex = false;
     const struct option_spec specs[] = {
-        {"key", "FILE", "the private key that opens it (default: recovery.key beside client.yaml)",
-         OPTION_TEXT, &r.key, 0, 0, NULL},
-        {"existing", "RULE",
-         "if keys exist with other values: refuse to begin (default), keep "
-         "them, or replace them",
-         OPTION_TEXT, &rule, 0, 0, NULL},
-        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &prefix, 0, 0, NULL},
-        {"key-hex", NULL, "P is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
-        {"ca", "FILE", "refuse a backup that no client of this CA has signed", OPTION_TEXT, &r.ca,
-         0, 0, NULL},
+        TEXT_OPTION("key", "FILE", &r.key,
+                    "the private key that opens it (default: recovery.key beside client.yaml)"),
+        TEXT_OPTION("existing", "RULE", &rule,
+                    "if keys exist with other values: refuse to begin (default), keep "
+                    "them, or replace them"),
+        TEXT_OPTION("prefix", "P", &prefix, "only keys that begin with P"),
+        FLAG_OPTION("key-hex", &key_hex, "P is hexadecimal"),
+        TEXT_OPTION("ca", "FILE", &r.ca, "refuse a backup that no client of this CA has signed"),
         {0},
     };
     struct explain why;

@@ -491,8 +491,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
     u->folder.fd = -1;
     w = &u->wishes;
     const struct option_spec specs[] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &u->dir, 0, 0,
-         NULL},
+        TEXT_OPTION("dir", "D", &u->dir, "folder of the cluster (default ./avocado-data)"),
         {"nodes", "N", "nodes, 1 to 32 (default 3)", OPTION_NUMBER, &w->nodes, 1, CLUSTER_MAX,
          NULL},
         {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3; 1 if there are fewer)",
@@ -503,27 +502,27 @@ int cmd_up(struct cli *c, int argc, char **argv)
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
         {"workers", "W", "worker threads, each with a shard, per node (default 1)", OPTION_NUMBER,
          &w->workers, 1, SHARDS_MAX, NULL},
-        {"io", "KIND",
-         "udp (default), ring: a process of its own has the sockets, replicas make no network "
-         "call; shm: shared memory between replicas and their clients; ring+shm: both; "
-         "or dpdk: replicas talk by DPDK through shared memory",
-         OPTION_TEXT, &u->io, 0, 0, NULL},
-        {"poll", "KIND", "adaptive (default) or busy: spin instead of sleeping", OPTION_TEXT,
-         &u->poll, 0, 0, NULL},
-        {"cpus", "LIST",
-         "bind shards to these processors in turn, e.g. 0-3,8; auto (default): with fewer "
-         "processors than shards each stays on one while nobody else computes there; any: never",
-         OPTION_TEXT, &u->cpus, 0, 0, NULL},
-        {"arena-dir", "DIR", "keep host memory in files there, e.g. on hugetlbfs", OPTION_TEXT,
-         &u->arena_dir, 0, 0, NULL},
-        {"memory", "KIND", "enclave memory: auto (default), secret or none at all, or huge pages",
-         OPTION_TEXT, &u->memory, 0, 0, NULL},
-        {"restart", "yes|no", "start members that end again, as new ones (default yes)",
-         OPTION_TEXT, &u->restart, 0, 0, NULL},
+        TEXT_OPTION(
+            "io", "KIND", &u->io,
+            "udp (default), ring: a process of its own has the sockets, replicas make no network "
+            "call; shm: shared memory between replicas and their clients; ring+shm: both; "
+            "or dpdk: replicas talk by DPDK through shared memory"),
+        TEXT_OPTION("poll", "KIND", &u->poll,
+                    "adaptive (default) or busy: spin instead of sleeping"),
+        TEXT_OPTION(
+            "cpus", "LIST", &u->cpus,
+            "bind shards to these processors in turn, e.g. 0-3,8; auto (default): with fewer "
+            "processors than shards each stays on one while nobody else computes there; any: never"),
+        TEXT_OPTION("arena-dir", "DIR", &u->arena_dir,
+                    "keep host memory in files there, e.g. on hugetlbfs"),
+        TEXT_OPTION("memory", "KIND", &u->memory,
+                    "enclave memory: auto (default), secret or none at all, or huge pages"),
+        TEXT_OPTION("restart", "yes|no", &u->restart,
+                    "start members that end again, as new ones (default yes)"),
         {"base-port", "P", "first of the ports to use (default: free ones)", OPTION_NUMBER,
          &w->base_port, 1024, UINT16_MAX, NULL},
-        {"redis", "PORT|any|no", "where Redis clients connect (default 6379 if it is free)",
-         OPTION_TEXT, &u->gateway.wish, 0, 0, NULL},
+        TEXT_OPTION("redis", "PORT|any|no", &u->gateway.wish,
+                    "where Redis clients connect (default 6379 if it is free)"),
         {"value-max", "BYTES", "largest value, e.g. 64k (default 1M)", OPTION_BYTES, &w->value_max,
          1, VALUE_MAX, NULL},
         {"enclave-memory", "BYTES", "enclave memory of a node (default 94M)", OPTION_BYTES,
@@ -531,8 +530,8 @@ int cmd_up(struct cli *c, int argc, char **argv)
         {"host-memory", "BYTES", "host memory for values of a node (default 1G, or what fits)",
          OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         DURABLE_OPTIONS(&w->durable),
-        {"accept-data-loss", NULL, "found anew although all replicas lost their memory",
-         OPTION_FLAG, &u->accept_data_loss, 0, 0, NULL},
+        FLAG_OPTION("accept-data-loss", &u->accept_data_loss,
+                    "found anew although all replicas lost their memory"),
         {0},
     };
 

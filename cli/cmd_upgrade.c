@@ -230,17 +230,16 @@ int cmd_upgrade(struct cli *c, int argc, char **argv)
     struct wishes w = {0};
     struct owner owner = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"to", "FOLDER", "where the programs are that the cluster is to run",
-                           OPTION_TEXT, &w.to, 0, 0, NULL},
-        {"hold", NULL, "keep the cluster's level afterwards, so that --back stays possible",
-         OPTION_FLAG, &w.hold, 0, 0, NULL},
-        {"back", NULL, "return to the former programs, as long as the level has not risen",
-         OPTION_FLAG, &u.goes_back, 0, 0, NULL},
-        {"finish", NULL, "let a level rise that was held", OPTION_FLAG, &w.finish, 0, 0, NULL},
-        {"no-wait", NULL,
-         "on several machines: only let the programs in and hold the level; you "
-         "restart the machines",
-         OPTION_FLAG, &w.no_wait, 0, 0, NULL},
+        [OWNER_OPTIONS] =
+            TEXT_OPTION("to", "FOLDER", &w.to, "where the programs are that the cluster is to run"),
+        FLAG_OPTION("hold", &w.hold,
+                    "keep the cluster's level afterwards, so that --back stays possible"),
+        FLAG_OPTION("back", &u.goes_back,
+                    "return to the former programs, as long as the level has not risen"),
+        FLAG_OPTION("finish", &w.finish, "let a level rise that was held"),
+        FLAG_OPTION("no-wait", &w.no_wait,
+                    "on several machines: only let the programs in and hold the level; you "
+                    "restart the machines"),
         {0},
     };
     bool is_elsewhere;

@@ -331,19 +331,15 @@ int cmd_supervise(struct cli *c, int argc, char **argv)
     }
     s->folder.fd = s->socket = -1;
     const struct option_spec specs[] = {
-        {"dir", "D", "folder of the cluster (default ./avocado-data)", OPTION_TEXT, &dir, 0, 0,
-         NULL},
-        {"restart", "yes|no", "start members again that end (default yes)", OPTION_TEXT, &restart,
-         0, 0, NULL},
-        {"found", NULL, "the folder is new: the CAS founds the cluster", OPTION_FLAG, &s->founds, 0,
-         0, NULL},
-        {"io", "KIND", "of members: udp, shm, ring, ring+shm or dpdk", OPTION_TEXT, &io, 0, 0,
-         NULL},
-        {"poll", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.poll, 0, 0, NULL},
-        {"cpus", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.cpus, 0, 0, NULL},
-        {"homes", "LIST", "for avocadod", OPTION_TEXT, &s->wishes.homes, 0, 0, NULL},
-        {"arena-dir", "DIR", "for avocadod", OPTION_TEXT, &s->wishes.arena_dir, 0, 0, NULL},
-        {"memory", "KIND", "for avocadod", OPTION_TEXT, &s->wishes.memory, 0, 0, NULL},
+        TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),
+        TEXT_OPTION("restart", "yes|no", &restart, "start members again that end (default yes)"),
+        FLAG_OPTION("found", &s->founds, "the folder is new: the CAS founds the cluster"),
+        TEXT_OPTION("io", "KIND", &io, "of members: udp, shm, ring, ring+shm or dpdk"),
+        TEXT_OPTION("poll", "KIND", &s->wishes.poll, "for avocadod"),
+        TEXT_OPTION("cpus", "LIST", &s->wishes.cpus, "for avocadod"),
+        TEXT_OPTION("homes", "LIST", &s->wishes.homes, "for avocadod"),
+        TEXT_OPTION("arena-dir", "DIR", &s->wishes.arena_dir, "for avocadod"),
+        TEXT_OPTION("memory", "KIND", &s->wishes.memory, "for avocadod"),
         {0},
     };
     if (!cli_parse(c, &(struct cli_line){"supervise", specs, 0, 0}, argc, argv, &rest, &code)) {

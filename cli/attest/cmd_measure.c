@@ -130,18 +130,17 @@ int cmd_measure(struct cli *c, int argc, char **argv)
 {
     struct measure_guest g = {0};
     const struct option_spec specs[] = {
-        {"kind", "KIND", "snp or tdx: FILE is the firmware of such a guest", OPTION_TEXT, &g.kind,
-         0, 0, NULL},
-        {"kernel", "FILE", "snp: QEMU's -kernel", OPTION_TEXT, &g.kernel, 0, 0, NULL},
-        {"initrd", "FILE", "snp: QEMU's -initrd", OPTION_TEXT, &g.initrd, 0, 0, NULL},
-        {"append", "TEXT", "snp: QEMU's -append", OPTION_TEXT, &g.append, 0, 0, NULL},
+        TEXT_OPTION("kind", "KIND", &g.kind, "snp or tdx: FILE is the firmware of such a guest"),
+        TEXT_OPTION("kernel", "FILE", &g.kernel, "snp: QEMU's -kernel"),
+        TEXT_OPTION("initrd", "FILE", &g.initrd, "snp: QEMU's -initrd"),
+        TEXT_OPTION("append", "TEXT", &g.append, "snp: QEMU's -append"),
         {"vcpus", "N", "snp: QEMU's -smp", OPTION_NUMBER, &g.vcpus, 1, VCPUS_MAX, NULL},
-        {"vcpu-type", "TYPE", "snp: QEMU's -cpu, or a CPUID signature in hex", OPTION_TEXT,
-         &g.vcpu_type, 0, 0, NULL},
-        {"guest-features", "MASK", "snp: SEV features of the vCPUs (default 0x1)", OPTION_TEXT,
-         &g.features, 0, 0, NULL},
-        {"two-pass", NULL, "tdx: the host adds a section's pages before it measures them",
-         OPTION_FLAG, &g.two_pass, 0, 0, NULL},
+        TEXT_OPTION("vcpu-type", "TYPE", &g.vcpu_type,
+                    "snp: QEMU's -cpu, or a CPUID signature in hex"),
+        TEXT_OPTION("guest-features", "MASK", &g.features,
+                    "snp: SEV features of the vCPUs (default 0x1)"),
+        FLAG_OPTION("two-pass", &g.two_pass,
+                    "tdx: the host adds a section's pages before it measures them"),
         {0},
     };
     json_t *files = NULL;

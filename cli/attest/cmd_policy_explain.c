@@ -154,16 +154,16 @@ int cmd_policy_explain(struct cli *c, int argc, char **argv)
 {
     struct wishes w = {.role = "replica"};
     const struct option_spec specs[] = {
-        {"kind", "KIND", "sgx, tdx, snp or software", OPTION_TEXT, &w.of.kind, 0, 0, NULL},
-        {"evidence", "FILE", "the quote or report", OPTION_TEXT, &w.of.evidence, 0, 0, NULL},
-        {"collateral", "DIR", "folder with certificates, lists and statements", OPTION_TEXT,
-         &w.of.collateral, 0, 0, NULL},
-        {"roots", "DIR", "trust these root certificates instead of the vendors'", OPTION_TEXT,
-         &w.of.roots, 0, 0, NULL},
-        {"at", "TIME", "judge at this time, as 2026-03-01T12:00:00Z (default: now)", OPTION_TEXT,
-         &w.of.at, 0, 0, NULL},
-        {"role", "ROLE", "in a cluster's policy: replica (default), las, cas or gateway",
-         OPTION_TEXT, &w.role, 0, 0, NULL},
+        TEXT_OPTION("kind", "KIND", &w.of.kind, "sgx, tdx, snp or software"),
+        TEXT_OPTION("evidence", "FILE", &w.of.evidence, "the quote or report"),
+        TEXT_OPTION("collateral", "DIR", &w.of.collateral,
+                    "folder with certificates, lists and statements"),
+        TEXT_OPTION("roots", "DIR", &w.of.roots,
+                    "trust these root certificates instead of the vendors'"),
+        TEXT_OPTION("at", "TIME", &w.of.at,
+                    "judge at this time, as 2026-03-01T12:00:00Z (default: now)"),
+        TEXT_OPTION("role", "ROLE", &w.role,
+                    "in a cluster's policy: replica (default), las, cas or gateway"),
         {0},
     };
     struct work *work;

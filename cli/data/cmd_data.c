@@ -96,8 +96,8 @@ int cmd_put(struct cli *c, int argc, char **argv)
     struct terms terms = {0};
     struct avo_request request = {.op = AVO_PUT};
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
-        {"value-file", "FILE", "read the value from FILE", OPTION_TEXT, &file, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "KEY is hexadecimal"),
+        TEXT_OPTION("value-file", "FILE", &file, "read the value from FILE"),
         TERMS_TTL(terms),
         TERMS_KEEP_TTL(terms),
         TERMS_IF_ABSENT(terms),
@@ -149,7 +149,7 @@ int cmd_get(struct cli *c, int argc, char **argv)
 {
     bool key_hex = false;
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "KEY is hexadecimal"),
         {0},
     };
     struct text key = {0};

@@ -157,10 +157,10 @@ int cmd_del(struct cli *c, int argc, char **argv)
     const char *prefix = NULL;
     struct terms terms = {0};
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "every KEY, and P, is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
-        {"prefix", "P", "all keys that begin with P; without --yes they are only counted",
-         OPTION_TEXT, &prefix, 0, 0, NULL},
-        {"yes", NULL, "delete them", OPTION_FLAG, &is_sure, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "every KEY, and P, is hexadecimal"),
+        TEXT_OPTION("prefix", "P", &prefix,
+                    "all keys that begin with P; without --yes they are only counted"),
+        FLAG_OPTION("yes", &is_sure, "delete them"),
         TERMS_IF_PRESENT(terms),
         TERMS_IF_VERSION(terms),
         {0},

@@ -11,7 +11,7 @@ int cmd_expire(struct cli *c, int argc, char **argv)
     struct terms terms = {0};
     bool key_hex = false;
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "KEY is hexadecimal"),
         TERMS_IF_VERSION(terms),
         {0},
     };
@@ -67,7 +67,7 @@ int cmd_stat(struct cli *c, int argc, char **argv)
 {
     bool key_hex = false;
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "KEY is hexadecimal"),
         {0},
     };
     struct avo_client *client;

@@ -188,10 +188,9 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
     uint64_t coordinator = 0;
     bool raw = false;
     const struct option_spec specs[] = {
-        {"raw", NULL,
-         "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
-         "of Windows' line ends",
-         OPTION_FLAG, &raw, 0, 0, NULL},
+        FLAG_OPTION("raw", &raw,
+                    "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
+                    "of Windows' line ends"),
         {"coordinator", "N", "prefer the Nth replica of client.yaml", OPTION_NUMBER, &coordinator,
          1, CLUSTER_MAX, NULL},
         {0},

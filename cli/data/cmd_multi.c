@@ -134,7 +134,7 @@ static int multi(struct cli *c, int argc, char **argv, bool is_get)
     const size_t each = is_get ? 1 : 2;
     bool key_hex = false;
     const struct option_spec specs[] = {
-        {"key-hex", NULL, "every KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "every KEY is hexadecimal"),
         {0},
     };
     struct words words = {0};

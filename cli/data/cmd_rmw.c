@@ -113,7 +113,7 @@ int cmd_rmw(struct cli *c, int argc, char **argv)
     struct terms terms = {0};
     struct avo_request request = {.op = kind->op};
     struct option_spec specs[] = {
-        {"key-hex", NULL, "KEY is hexadecimal", OPTION_FLAG, &key_hex, 0, 0, NULL},
+        FLAG_OPTION("key-hex", &key_hex, "KEY is hexadecimal"),
         TERMS_TTL(terms),
         TERMS_KEEP_TTL(terms),
         TERMS_IF_ABSENT(terms),

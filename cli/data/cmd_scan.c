@@ -238,21 +238,18 @@ int cmd_scan(struct cli *c, int argc, char **argv)
 {
     struct scan_line line = {.has_cursor = true};
     const struct option_spec specs[] = {
-        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
+        TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
         {"limit", "N", "at most N keys", OPTION_NUMBER, &line.limit, 1, UINT32_MAX, NULL},
-        {"reverse", NULL, "from the end to the start", OPTION_FLAG, &line.reverse, 0, 0, NULL},
-        {"values", NULL, "print values, too: KEY<tab>VALUE", OPTION_FLAG, &line.values, 0, 0, NULL},
-        {"escape", NULL,
-         "with --values: as 'export' writes, so that 'import' reads every byte back", OPTION_FLAG,
-         &line.exports, 0, 0, NULL},
-        {"raw", NULL, "with --values: print also what makes lines ambiguous", OPTION_FLAG,
-         &line.raw, 0, 0, NULL},
-        {"cursor", "C", "go on where a scan of the same range stopped", OPTION_TEXT, &line.cursor,
-         0, 0, NULL},
-        {"snapshot", NULL, "all of one instant; reads again while the range is written",
-         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
-        {"key-hex", NULL, "START, END and P are hexadecimal, and keys are printed so", OPTION_FLAG,
-         &line.key_hex, 0, 0, NULL},
+        FLAG_OPTION("reverse", &line.reverse, "from the end to the start"),
+        FLAG_OPTION("values", &line.values, "print values, too: KEY<tab>VALUE"),
+        FLAG_OPTION("escape", &line.exports,
+                    "with --values: as 'export' writes, so that 'import' reads every byte back"),
+        FLAG_OPTION("raw", &line.raw, "with --values: print also what makes lines ambiguous"),
+        TEXT_OPTION("cursor", "C", &line.cursor, "go on where a scan of the same range stopped"),
+        FLAG_OPTION("snapshot", &line.is_snapshot,
+                    "all of one instant; reads again while the range is written"),
+        FLAG_OPTION("key-hex", &line.key_hex,
+                    "START, END and P are hexadecimal, and keys are printed so"),
         {0},
     };
     int rest, code;
@@ -271,11 +268,10 @@ int cmd_export(struct cli *c, int argc, char **argv)
 {
     struct scan_line line = {.values = true, .exports = true};
     const struct option_spec specs[] = {
-        {"prefix", "P", "only keys that begin with P", OPTION_TEXT, &line.prefix, 0, 0, NULL},
-        {"snapshot", NULL, "all of one instant; reads again while the range is written",
-         OPTION_FLAG, &line.is_snapshot, 0, 0, NULL},
-        {"key-hex", NULL, "START, END and P are hexadecimal", OPTION_FLAG, &line.key_hex, 0, 0,
-         NULL},
+        TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
+        FLAG_OPTION("snapshot", &line.is_snapshot,
+                    "all of one instant; reads again while the range is written"),
+        FLAG_OPTION("key-hex", &line.key_hex, "START, END and P are hexadecimal"),
         {0},
     };
     int rest, code;

@@ -103,8 +103,8 @@ int cmd_doctor(struct cli *c, int argc, char **argv)
 {
     const char *wanted = NULL;
     const struct option_spec specs[] = {
-        {"for", "MODE", "exit code 3 unless this mode is ready: software, sgx, snp, tdx",
-         OPTION_TEXT, &wanted, 0, 0, NULL},
+        TEXT_OPTION("for", "MODE", &wanted,
+                    "exit code 3 unless this mode is ready: software, sgx, snp, tdx"),
         {0},
     };
     enum doctor_mode mode = DOCTOR_SOFTWARE;

@@ -220,8 +220,8 @@ int cmd_console(struct cli *c, int argc, char **argv)
     struct option_spec specs[WATCH_OPTIONS + 3] = {
         {"port", "P", "TCP port on 127.0.0.1 (default 7080; 0: any)", OPTION_NUMBER, &port, 0,
          UINT16_MAX, NULL},
-        {"owner-key", "FILE", "for the audit log (default: owner.key beside client.yaml)",
-         OPTION_TEXT, &owner_key, 0, 0, NULL}};
+        TEXT_OPTION("owner-key", "FILE", &owner_key,
+                    "for the audit log (default: owner.key beside client.yaml)")};
     int rest, code;
 
     watch_options(&k.watch, specs + 2);

@@ -492,10 +492,10 @@ int cmd_status(struct cli *c, int argc, char **argv)
     const char *dir;
     struct view view = {0};
     struct option_spec specs[] = {
-        [OWNER_OPTIONS] = {"connections", NULL, "show every data session, too: round trips, losses",
-                           OPTION_FLAG, &view.connections, 0, 0, NULL},
-        {"metrics", NULL, "print all counters in the text format of Prometheus", OPTION_FLAG,
-         &view.metrics, 0, 0, NULL},
+        [OWNER_OPTIONS] = FLAG_OPTION("connections", &view.connections,
+                                      "show every data session, too: round trips, losses"),
+        FLAG_OPTION("metrics", &view.metrics,
+                    "print all counters in the text format of Prometheus"),
         {0},
     };
     int rest, code;

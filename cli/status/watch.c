@@ -13,12 +13,11 @@ enum { CONNECT_MS = 2000, ASK_MS = 1000, ASK_SILENT_MS = 250 };
 void watch_options(struct watch *w, struct option_spec to[static WATCH_OPTIONS])
 {
     const struct option_spec specs[WATCH_OPTIONS] = {
-        {"dir", "D", "folder of 'avocado up', instead of --cluster", OPTION_TEXT, &w->dir, 0, 0,
-         NULL},
+        TEXT_OPTION("dir", "D", &w->dir, "folder of 'avocado up', instead of --cluster"),
         {"interval", "TIME", "between two looks (default 1s)", OPTION_MS, &w->interval_ms, 100,
          60000, NULL},
-        {"keys", NULL, "show the keys that are used most; for the client named owner", OPTION_FLAG,
-         &w->with_keys, 0, 0, NULL},
+        FLAG_OPTION("keys", &w->with_keys,
+                    "show the keys that are used most; for the client named owner"),
     };
 
     w->interval_ms = 1000;

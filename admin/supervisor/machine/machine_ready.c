@@ -68,8 +68,7 @@ int cmd_ready(struct cli *c, int argc, char **argv)
 {
     const char *dir = cli_default_dir;
     const struct option_spec specs[] = {
-        {"dir", "D", "folder of 'init' or 'join' (default ./avocado-data)", OPTION_TEXT, &dir, 0, 0,
-         NULL},
+        TEXT_OPTION("dir", "D", &dir, "folder of 'init' or 'join' (default ./avocado-data)"),
         {0},
     };
     int rest, code;
