@@ -179,16 +179,6 @@ static void on_turn(void *arg)
     drive(arg);
 }
 
-static void on_crowded(void *arg, int error)
-{
-    (void)arg;
-    node_log(
-        "warning",
-        "no more connections can be accepted for the moment: %s; raise the limit of open files "
-        "(LimitNOFILE of the unit, ulimit -n)",
-        strerror(error));
-}
-
 static void dial(struct server *s, uint8_t member)
 {
     const struct cluster_member *m = &s->node->cluster.members[member];
@@ -414,8 +404,7 @@ static RESULT open_streams(struct server *s, struct explain *why)
                                              .connected = on_connected,
                                              .received = on_received,
                                              .closed = on_closed,
-                                             .turn = on_turn,
-                                             .crowded = on_crowded};
+                                             .turn = on_turn};
 
     if (s->node->rings != NULL) {
         TRY(streamio_ring_open(s->base, &handler, s->node->rings, &s->io));

@@ -269,16 +269,6 @@ static void on_bell(evutil_socket_t fd, short what, void *arg)
 
 /* ---- life ---- */
 
-static void on_crowded(void *arg, int error)
-{
-    (void)arg;
-    node_log(
-        "warning",
-        "no more connections can be accepted for the moment: %s; raise the limit of open files "
-        "(LimitNOFILE of the unit, ulimit -n)",
-        strerror(error));
-}
-
 RESULT hostd_streams_open(struct event_base *base, const struct handover *h, const char *address,
                           uint16_t port, struct hostd_streams **ret)
 {
@@ -289,8 +279,7 @@ RESULT hostd_streams_open(struct event_base *base, const struct handover *h, con
                                              .received = on_received,
                                              .written = on_written,
                                              .closed = on_closed,
-                                             .turn = on_turn,
-                                             .crowded = on_crowded};
+                                             .turn = on_turn};
 
     if (s == NULL) {
         return ERR_IO;

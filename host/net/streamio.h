@@ -34,9 +34,6 @@ struct streamio_handler {
     void (*written)(void *arg, struct streamio_conn *c, size_t n); /* NULL: of no interest */
     void (*closed)(void *arg, struct streamio_conn *c); /* ended, or the dial failed; c is gone */
     void (*turn)(void *arg); /* after some of the above: a good moment to act */
-    /* Whoever connects has to wait, for the kernel gives no descriptor (errno). At most once a
-     * minute. NULL: of no interest */
-    void (*crowded)(void *arg, int error);
 };
 
 struct streamio_ops {

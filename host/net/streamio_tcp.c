@@ -2,6 +2,7 @@
 #include "host/net/addr.h"
 #include "host/net/streamio.h"
 #include "os/clock.h"
+#include "os/log.h"
 #include "os/net/probe.h"
 
 #include <errno.h>
@@ -216,15 +217,17 @@ static void on_open_again(evutil_socket_t fd, short what, void *arg)
 static void on_crowded(struct evconnlistener *listener, void *arg)
 {
     struct tcp *t = arg;
-    struct streamio_handler *h = &t->base.handler;
     int error = errno;
     uint64_t now = clock_now_ns();
 
     (void)evconnlistener_disable(listener);
     (void)event_add(t->open_again, &CROWDED_PAUSE);
-    if (h->crowded != NULL && (t->crowded_ns == 0 || now - t->crowded_ns >= CROWDED_SAY_NS)) {
+    if (t->crowded_ns == 0 || now - t->crowded_ns >= CROWDED_SAY_NS) {
         t->crowded_ns = now;
-        h->crowded(h->arg, error);
+        node_log("warning",
+                 "no more connections can be accepted for the moment: %s; raise the limit of "
+                 "open files (LimitNOFILE of the unit, ulimit -n)",
+                 strerror(error));
     }
 }
 

@@ -4,6 +4,7 @@
 
 /* A CAS over a real store in a folder of its own, a software deployment, and processes that ask. */
 
+#include "tests/cas/store_open.h"
 #include "trusted/cas/cas.h"
 #include "trusted/evidence/software.h"
 #include "trusted/las/las_token.h"

@@ -4,6 +4,7 @@
 
 /* A state of the CAS in a folder of its own, and what a host with that folder can do. */
 
+#include "tests/cas/store_open.h"
 #include "trusted/cas/store/cas_store.h"
 
 #include <setjmp.h>

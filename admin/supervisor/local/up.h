@@ -13,7 +13,6 @@ struct up {
     struct cli *cli;
     const char *dir;
     struct found_wishes wishes;
-    uint64_t rf;
     const char *io, *poll, *cpus, *arena_dir, *memory, *restart;
     bool accept_data_loss;
     char program[PATH_MAX]; /* of ours, for the supervisor */

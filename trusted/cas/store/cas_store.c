@@ -439,22 +439,6 @@ RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct se
     return OK;
 }
 
-RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
-                      struct explain *why)
-{
-    struct cas_store *s = NULL;
-    enum err err;
-
-    TRY(cas_store_open_any_age(o, NULL, &s, why));
-    err = o->create ? OK : cas_store_check_age(s, why);
-    if (err != OK) {
-        cas_store_close(s);
-        return err;
-    }
-    *ret = s;
-    return OK;
-}
-
 void cas_store_close(struct cas_store *s)
 {
     if (s == NULL) {

@@ -36,12 +36,9 @@ struct cas_store_options {
 /* IO; USAGE; BUSY (another process serves from it); AUTH (sealed under another key, or a row was
  * changed, exchanged, taken away or is an older one); REPLAY (the whole file is older than what was
  * acknowledged, or of another history). *why is one line. A state of release 0.1 keeps its format
- * until cas_store_convert. */
-RESULT cas_store_open(const struct cas_store_options *o, struct cas_store **ret,
-                      struct explain *why);
-/* The same in two steps. A member of a group leaves the second out, for the others know better than
- * its anchor how old its state is. With `root` the rows are under that key, which is kept in the
- * file under o->key from then on (QRM-14). */
+ * until cas_store_convert. REPLAY comes from the second step, which a member of a group leaves out,
+ * for the others know better than its anchor how old its state is. With `root` the rows are under
+ * that key, which is kept in the file under o->key from then on (QRM-14). */
 RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,
                               struct cas_store **ret, struct explain *why);
 RESULT cas_store_check_age(struct cas_store *s, struct explain *why);
