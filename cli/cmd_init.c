@@ -189,9 +189,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
                     "for its state and the owner's key (default ./avocado-data)"),
         FLAG_OPTION("foreground", &m.is_foreground,
                     "stay, and stop on SIGTERM: for units and containers"),
-        TEXT_OPTION(
-            "accept", "HEX|FILE", &o.accept,
-            "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of evidence"),
+        TEXT_OPTION("accept", "HEX|FILE", &o.accept,
+                    "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of "
+                    "evidence"),
         TEXT_OPTION("evidence", "KIND", &o.evidence, "of the CAS itself, in a guest: snp or tdx"),
         TEXT_OPTION("recovery-keys", "FILE", &o.holders,
                     "public keys that recover the CAS (default: D/recovery.pub)"),

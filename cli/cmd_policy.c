@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -115,7 +116,7 @@ static int set(const struct policy *p, const char *path)
         cli_json_print(a);
         return CLI_OK;
     }
-    (void)printf("policy %" JSON_INTEGER_FORMAT " is in force\n", field_number(a, "policy"));
+    (void)printf("policy %" PRId64 " is in force\n", field_number(a, "policy"));
     json_decref(a);
     return CLI_OK;
 }
@@ -300,8 +301,8 @@ static int audit(const struct policy *p, const char *word)
     {
         print_entry(e);
     }
-    (void)printf("%" JSON_INTEGER_FORMAT " entries; the head of their chain is %s\n",
-                 field_number(a, "entries"), field_text(a, "head"));
+    (void)printf("%" PRId64 " entries; the head of their chain is %s\n", field_number(a, "entries"),
+                 field_text(a, "head"));
     json_decref(a);
     return CLI_OK;
 }

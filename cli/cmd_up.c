@@ -512,7 +512,8 @@ int cmd_up(struct cli *c, int argc, char **argv)
         TEXT_OPTION(
             "cpus", "LIST", &u->cpus,
             "bind shards to these processors in turn, e.g. 0-3,8; auto (default): with fewer "
-            "processors than shards each stays on one while nobody else computes there; any: never"),
+            "processors than shards each stays on one while nobody else computes there; "
+            "any: never"),
         TEXT_OPTION("arena-dir", "DIR", &u->arena_dir,
                     "keep host memory in files there, e.g. on hugetlbfs"),
         TEXT_OPTION("memory", "KIND", &u->memory,

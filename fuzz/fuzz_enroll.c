@@ -158,7 +158,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(mkdtemp(dir) != NULL);
     (void)snprintf(db, sizeof(db), "%s/db", dir);
     (void)snprintf(anchor, sizeof(anchor), "%s/anchor", dir);
-    CHECK(cas_store_open(&place, &store, &why) == OK);
+    CHECK(cas_store_open_any_age(&place, NULL, &store, &why) == OK);
     CHECK(cas_found(&founding, store, &r.cas, &why) == OK);
     for (size_t at = 0, i = 0; at < size && i < REQUESTS_MAX; i++) {
         const uint8_t *end = memchr(data + at, '\n', size - at);

@@ -9,7 +9,7 @@ checks = {
     'python': [],
     'shell': [],
     'abd': [],
-    'once': [],
+    'helpers': [],
 }
 foreach name, extra : checks
     test(name, python, suite: 'tidy', timeout: 120,

@@ -208,17 +208,16 @@ char *found_policy_renew(const char *policy, const struct found_measured *former
 
 /* ---- the files of a first founding ---- */
 
-static const char policy_text[] =
-    "# Who may be what in this cluster: docs/reference/policy.md\n"
-    "version: 1\n"
-    "policy: 1\n"
-    "certificate_lifetime: %llu%c\n"
-    "software_roots: [\"%s\"]\n"
-    "configuration: |\n"
-    "%s"
-    "roles:\n"
-    "  - role: replica\n"
-    "%s";
+static const char policy_text[] = "# Who may be what in this cluster: docs/reference/policy.md\n"
+                                  "version: 1\n"
+                                  "policy: 1\n"
+                                  "certificate_lifetime: %llu%c\n"
+                                  "software_roots: [\"%s\"]\n"
+                                  "configuration: |\n"
+                                  "%s"
+                                  "roles:\n"
+                                  "  - role: replica\n"
+                                  "%s";
 
 static const char software_roles[] = "    las: allowed\n"
                                      "    evidence: |\n"

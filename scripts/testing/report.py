@@ -2,6 +2,7 @@
 """The end of a run: failures, what was left out, the times of stages and of the slowest tests, and the totals."""
 
 import collections
+import re
 import textwrap
 from collections.abc import Sequence
 
@@ -9,6 +10,7 @@ from .runner import LOGS, ROOT, Job, Result
 
 OUTPUT_LINES = 60
 SLOWEST = 10
+PROGRESS = re.compile(r"\[\d+/\d+\]")
 
 
 def counts(results: Sequence[Result]) -> str:
@@ -21,7 +23,8 @@ def summarize(jobs: Sequence[Job], seconds: float) -> int:
     results = [(f"{job.stage.name}: {r.name}", r) for job in jobs for r in job.results]
     failed = [(name, r) for name, r in results if r.outcome == "failed"]
     for name, r in failed:
-        print(f"\n== {name}", *r.output.splitlines()[-OUTPUT_LINES:], sep="\n")
+        lines = [line for line in r.output.splitlines() if not PROGRESS.match(line)]
+        print(f"\n== {name}", *lines[-OUTPUT_LINES:], sep="\n")
 
     left_out = collections.defaultdict(list)
     for name, r in results:

@@ -8,7 +8,6 @@ import socket
 import stat
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 
 from cluster import BUILD, NOT_FOUND, OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run

@@ -3,7 +3,7 @@
 """Product code replaces files, parses options, numbers and addresses, writes hex and reads clocks
 through the shared helpers, and has no copies of them.
 
-usage: check_once.py ROOT
+usage: check_helpers.py ROOT
 """
 
 import re
@@ -49,7 +49,7 @@ def main() -> int:
         path = file.relative_to(root).as_posix()
         if tree.longest(path, NOT_PRODUCT) is None:
             errors += copies(path, file.read_text())
-    return int(tree.finish("once", errors))
+    return int(tree.finish("helpers", errors))
 
 
 if __name__ == "__main__":
