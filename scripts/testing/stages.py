@@ -49,7 +49,9 @@ def build(job: Job) -> None:
 
 def unit(job: Job) -> None:
     """unit tests, the fuzzers' corpora, and what each program links"""
-    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust")
+    # The suite `slow` has the longest random runs. CI runs it in the stage `asan`.
+    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust",
+          *([] if job.run.size == Size.FULL else ["--no-suite=slow"]))
 
 
 def sim(job: Job) -> None:

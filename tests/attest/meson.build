@@ -3,5 +3,5 @@ foreach name : ['hosts', 'policy', 'samples', 'tamper', 'tcb']
     test('attest-' + name, executable('test_attest_' + name, 'test_attest_@0@.c'.format(name),
         'samples.c', 'resign.c',
         include_directories: root, dependencies: [attest_dep, check_dep, cmocka]),
-        suite: 'unit', env: attest_data, timeout: 600)
+        suite: name == 'tamper' ? ['unit', 'slow'] : 'unit', env: attest_data, timeout: 600)
 endforeach

@@ -86,7 +86,10 @@ class Host(Box):
 
     def set_clock(self, ahead_s):
         (self.dir / "clock").write_bytes(struct.pack("q", ahead_s))
-        (self.dir / "etc/ld.so.preload").write_text(f"{BUILD}/tests/e2e/clock_step.so\n")
+        module = self.dir / "clock_step.so"  # The path of the build may have blanks, which the loader cannot take.
+        if not module.exists():
+            module.symlink_to(BUILD / "tests/e2e/clock_step.so")
+        (self.dir / "etc/ld.so.preload").write_text(f"{module}\n")
 
     def avocado(self, *words, **how):
         return self.run("avocado", *words, **how)

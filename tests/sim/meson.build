@@ -156,7 +156,7 @@ test('sim-finds-keeps-left-replica', python, suite: 'plants', timeout: 600, args
     '--seeds', '5000', '--twice', '1000'])
 test('sim-says-not-found', python, suite: 'sim', args: [expect, '0', 'NOT FOUND', avocado_sim,
     '--plant', 'early-reply', '--level', 'protocol', '--seeds', '1'])
-test('sim-usage', python, suite: 'sim', args: [expect, '64', 'usage', avocado_sim, '--seeds', 'x'])
+test('sim-usage', python, suite: 'sim', args: [expect, '64', 'must be a number', avocado_sim, '--seeds', 'x'])
 test('sim-lists-plants', python, suite: 'sim', args: [expect, '0', 'early-reply', avocado_sim,
     '--plant', 'help'])
 test('sim-json', python, suite: 'sim', args: [expect, '0', '"held":true', avocado_sim, '--seeds', '2',

@@ -6,8 +6,8 @@ store_fixture_dep = declare_dependency(link_with: store_fixture, include_directo
 foreach name : ['model', 'attack', 'memory', 'arena', 'page', 'parts', 'churn', 'cache', 'loan',
         'burst', 'run', 'contract']
     test('store-' + name, executable('test_store_' + name, 'test_store_@0@.c'.format(name),
-        include_directories: root, dependencies: [store_fixture_dep, check_dep, cmocka, libm]), suite: 'unit',
-        timeout: 120)
+        include_directories: root, dependencies: [store_fixture_dep, check_dep, cmocka, libm]), timeout: 120,
+        suite: name in ['churn', 'page', 'run'] ? ['unit', 'slow'] : 'unit')
 endforeach
 
 executable('bench_store', 'bench_store.c', include_directories: root,

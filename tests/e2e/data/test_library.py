@@ -2,6 +2,7 @@
 """libavocado as applications use and misuse it. The scenes are in library_user.c."""
 
 import os
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -51,7 +52,7 @@ class Traps(ClusterCase):
         source = """#include <avocado.h>
             int main() { avo_rmw_args m{}; avo_request q{}; avo_result r{}; avo_options o{}; avo_tag t{};
                          return avo_rmw(nullptr, &m, nullptr, nullptr) + avo_run(nullptr, &q, &r) + o.no_wait + t.ts; }"""
-        subprocess.run([compiler, "-xc++", "-", *flags.split(), "-o", self.cluster.base / "cxx"], input=source, text=True,
+        subprocess.run([compiler, "-xc++", "-", *shlex.split(flags), "-o", self.cluster.base / "cxx"], input=source, text=True,
                        check=True)
 
 
