@@ -42,6 +42,11 @@ def required_in_ci(job: Job) -> None:
                 result.outcome = "failed"
 
 
+def slow_from(job: Job, size: Size) -> list[str]:
+    """Leaves out the longest random runs of the unit tests, unless the run has this size."""
+    return [] if job.run.size >= size else ["--no-suite=slow"]
+
+
 def build(job: Job) -> None:
     """build-dev/: gcc -O1, without link-time optimization"""
     DEV.make(job)
@@ -49,9 +54,7 @@ def build(job: Job) -> None:
 
 def unit(job: Job) -> None:
     """unit tests, the fuzzers' corpora, and what each program links"""
-    # The suite `slow` has the longest random runs. CI runs it in the stage `asan`.
-    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust",
-          *([] if job.run.size == Size.FULL else ["--no-suite=slow"]))
+    meson(job, DEV.make(job), "--suite=unit", "--suite=fuzz", "--suite=trust", *slow_from(job, Size.CI))
 
 
 def sim(job: Job) -> None:
@@ -119,7 +122,7 @@ def asan_sim(job: Job) -> None:
 
 def asan(job: Job) -> None:
     """unit tests, a hostile host and the Redis protocol under those sanitizers"""
-    meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz")
+    meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz", *slow_from(job, Size.FULL))
     processes(job, ASAN.make(job), "test_tamper", "test_gateway.Protocol")
 
 

@@ -27,7 +27,7 @@ test('cas-wipes', executable('test_cas_wipes', 'test_cas_wipes.c', 'cas_world.c'
     dependencies: [cas_dep, port_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 # Not the plants with sanitizers: a CAS that reads a row twice leaks the first.
 test('cas-host', executable('test_cas_host', 'test_cas_host.c', 'host_disk.c', 'cas_world.c', cas_store_sources, include_directories: root,
-    c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: ['unit', 'slow', 'plants'], timeout: 300,
+    c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 300,
     args: sanitized ? ['test_nothing_happens_twice'] : [])
 test('cas-group', executable('test_cas_group', 'test_cas_group.c', 'group_net.c', 'no_flush.c', 'host_disk.c', 'cas_world.c', cas_group_sources,
     c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 300)
