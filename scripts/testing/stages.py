@@ -104,12 +104,12 @@ def upgrade(job: Job) -> None:
 
 
 def upgrade_0_1(job: Job) -> None:
-    """the same for release 0.1"""
+    """upgrades from release 0.1"""
     upgrade_from(job, "0.1")
 
 
 def asan_sim(job: Job) -> None:
-    """build-asan/: clang with address and undefined-behaviour sanitizers; the simulator there"""
+    """build-asan/ with clang, and the simulator under its sanitizers"""
     folder = ASAN.make(job)
     # The same seeds take five times as long here, so CI runs a few of each aim.
     meson(job, folder, "--suite=sim" if job.run.size == Size.FULL else "--suite=aims")
@@ -121,7 +121,7 @@ def asan_sim(job: Job) -> None:
 
 
 def asan(job: Job) -> None:
-    """unit tests, a hostile host and the Redis protocol under those sanitizers"""
+    """unit tests, a hostile host and the Redis protocol under address and undefined-behaviour sanitizers"""
     meson(job, ASAN.make(job), "--suite=unit", "--suite=fuzz", *slow_from(job, Size.FULL))
     processes(job, ASAN.make(job), "test_tamper", "test_gateway.Protocol")
 
@@ -145,7 +145,7 @@ def readme(job: Job) -> None:
 
 
 def readme_12(job: Job) -> None:
-    """the same in a new Debian 12, from a tarball, with ./scripts/test"""
+    """the README's commands in a new Debian 12, from a tarball, with ./scripts/test"""
     processes(job, DEV.make(job), "NewDebian.test_12", env={"AVOCADO_FRESH": "1"})
 
 

@@ -216,8 +216,17 @@ class Cluster:
         os.close(handle)
 
     def pause(self, node):
-        self.stopped.append(self.pid(node))
-        os.kill(self.pid(node), signal.SIGSTOP)
+        """SIGSTOP, and waits until it has taken effect: on a busy machine a thread may run on for a while."""
+        def runs(thread):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                return (thread / "stat").read_text().rpartition(") ")[2][0] not in "TtZX"
+
+        pid, until = self.pid(node), time.monotonic() + HANG_S
+        self.stopped.append(pid)
+        os.kill(pid, signal.SIGSTOP)
+        while any(map(runs, Path(f"/proc/{pid}/task").glob("*"))):
+            assert time.monotonic() < until, f"node {node} does not stop"
+            time.sleep(0.001)
 
     def resume(self, node):
         os.kill(self.pid(node), signal.SIGCONT)
