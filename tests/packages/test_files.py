@@ -47,9 +47,9 @@ class Files(ReleaseCase):
     def test_shells_complete_commands_actions_and_options(self):
         need("zsh", "fish")
         share = INSTALLED / "usr/share"
-        bash = 'source $0; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _avocado $1 ${@: -1} ${@: -2:1}; echo $COMPREPLY'
+        bash = 'source "$0"; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _avocado $1 ${@: -1} ${@: -2:1}; echo $COMPREPLY'
         zsh = """zmodload zsh/zpty; zpty z zsh -fi
-            zpty -w z "fpath+=$0; autoload compinit; compinit -uD; avocado() { echo GOT\\ \\$@ END }; echo RE\\ADY"
+            zpty -w z "fpath+=${(q)0}; autoload compinit; compinit -uD; avocado() { echo GOT\\ \\$@ END }; echo RE\\ADY"
             zpty -r z seen '*READY*'; zpty -w z "$1"$'\\t'; zpty -r z seen '*GOT *END*'; print -r $seen"""
         for typed, word in ("cons", "console"), ("member remo", "remove"), ("--cluster put top --ke", "--keys"):
             line = f"avocado {typed}"

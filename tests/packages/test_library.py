@@ -3,14 +3,15 @@
 
 import os
 import re
+import shlex
 import shutil
 
 from cluster import ROOT, Cluster
 from released import ReleaseCase, must, need
 
-LIBRARY_FOLDERS = ["boundary", "client", "common", "host/net", "host/shm", "trusted/access", "trusted/config",
-                   "trusted/control", "trusted/crypto", "trusted/https", "trusted/mem", "trusted/pki",
-                   "trusted/rpc", "trusted/wire"]
+LIBRARY_FOLDERS = ["boundary", "client", "client/core", "client/scan", "client/txn", "common", "host/shm", "os", "os/net",
+                   "trusted/access", "trusted/config", "trusted/control", "trusted/crypto", "trusted/https",
+                   "trusted/mem", "trusted/pki", "trusted/rpc", "trusted/wire"]
 
 
 def snippet(language):
@@ -33,7 +34,7 @@ class Library(ReleaseCase):
         self.assertCountEqual(re.findall(r"Run-time dependency (\S+) found", said),
                               ["openssl", "libcyaml", "yaml-0.1", "threads"])
         commands = must("ninja", "-C", "alone", "-t", "commands", **here)
-        compiled = [(self.dir / "alone" / source).resolve() for source in re.findall(r" -c (\S+)", commands)]
+        compiled = [(self.dir / "alone" / shlex.split(rest)[0]).resolve() for rest in re.findall(r" -c (.*)", commands)]
         print(f"{len(compiled)} sources,", end=" ")
         self.assertCountEqual({str(source.parent.relative_to(ROOT)) for source in compiled}, LIBRARY_FOLDERS)
 
