@@ -68,7 +68,7 @@ def e2e(job: Job) -> None:
         processes(job, DEV.make(job), MAIN_FEATURES)
     else:
         # Other stages run the excluded ones.
-        processes(job, DEV.make(job), "--exclude", "test_release_", "test_dpdk", "NewDebian", "test_node_redis",
+        processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", "test_node_redis",
                   env={"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else None)
 
 
