@@ -42,7 +42,9 @@ def summarize(jobs: Sequence[Job], seconds: float) -> int:
     for name, r in sorted(results, key=lambda pair: -pair[1].seconds)[:SLOWEST]:
         print(f"{r.seconds:7.1f} s  {name}")
     print()
-    for name, _ in failed:
-        print(f"FAILED: {name}")
+    for name, r in failed:
+        # The end of a long log is often all that is read, so the cause stands here again.
+        last = [line[:300] for line in r.output.splitlines() if line.strip()][-3:]
+        print(f"FAILED: {name}", *last, sep="\n    ")
     print(counts([r for _, r in results]))
     return 1 if failed else 0
