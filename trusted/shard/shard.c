@@ -362,8 +362,8 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
 
     s->limits = ABD_LIMITS;
     if (c->level_may_rise) {
-        /* ABD-21: a rise comes while all are up, and would leave offers in doubt. */
-        s->limits.offer_level = LEVEL_NEWEST;
+        /* ABD-21: a rise comes while all are up, and would leave offers without a name in doubt. */
+        s->limits.offer_level = LEVEL_0_2;
     }
     memcpy(r.cluster_id, c->cluster_id, sizeof(r.cluster_id));
     entropy_fill(&r.store_master, sizeof(r.store_master));
