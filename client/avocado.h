@@ -202,7 +202,8 @@ struct avo_tag {
     uint32_t writer, rmwc;
 };
 
-/* Negative, zero or positive as `a` is older than, the same as or newer than `b`. */
+/* Negative, zero or positive as `a` is below, the same as or above `b`. Versions are no fencing
+ * tokens: a plain write that overlaps with the creation of a key can lower its version. */
 AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b);
 
 /* A write whose condition is not met does nothing. It ends AVO_NOT_FOUND if there is no such key,
