@@ -2,7 +2,7 @@
 #ifndef CLIENT_EMBED_H
 #define CLIENT_EMBED_H
 
-/* What the gateway and the CAS need of a client beyond avocado.h. It is not exported. */
+/* What the programs of this tree need of a client beyond avocado.h. It is not exported. */
 
 #include "client/avocado.h"
 #include "trusted/control/identity.h"
@@ -25,6 +25,10 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
 bool client_is_refused(const struct avo_client *c);
 /* How many replicas keep each key; 0 until a node has answered. */
 uint32_t client_replication_factor(const struct avo_client *c);
+
+/* When the last entry of a scan with AVO_SCAN_TTL expires, on clock_now_ms; 0: never. The time
+ * counts from when its page was asked for, so a slow reader does not prolong it. */
+uint64_t client_scan_expires_ms(const struct avo_scan *s);
 
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);

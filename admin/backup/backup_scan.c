@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_scan.h"
 
+#include "client/embed.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 
@@ -35,6 +36,11 @@ static enum err check_generation(const struct backup_scan *s, struct explain *wh
     return OK;
 }
 
+static uint64_t unix_ms_of(uint64_t expires_ms)
+{
+    return expires_ms == 0 ? 0 : clock_wall_ms() + expires_ms - clock_now_ms();
+}
+
 static struct backup_record next_of_snapshot(struct backup_scan *s)
 {
     const struct snapshot_entry *e;
@@ -43,9 +49,8 @@ static struct backup_record next_of_snapshot(struct backup_scan *s)
         return (struct backup_record){0};
     }
     e = &s->snapshot.entries[s->given_n++];
-    return (struct backup_record){.key = e->key,
-                                  .value = e->value,
-                                  .expires_ms = e->ttl_ms == 0 ? 0 : s->taken_ms + e->ttl_ms};
+    return (struct backup_record){
+        .key = e->key, .value = e->value, .expires_ms = unix_ms_of(e->expires_ms)};
 }
 
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
@@ -66,9 +71,7 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
     }
     s->record.key = (struct bytes){e.key, e.key_len};
     s->record.value = (struct bytes){e.value, e.value_len};
-    if (avo_scan_ttl_ms(s->scan) != 0) {
-        s->record.expires_ms = clock_wall_ms() + avo_scan_ttl_ms(s->scan);
-    }
+    s->record.expires_ms = unix_ms_of(client_scan_expires_ms(s->scan));
     return OK;
 }
 
@@ -93,7 +96,6 @@ RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
 
     *ret = (struct backup_scan){.client = client, .generation = avo_generation(client)};
     status = snapshot_take(&ret->snapshot, client, &o, timeout_ms, why);
-    ret->taken_ms = clock_wall_ms();
     TRY(status == AVO_OK ? check_generation(ret, why) : err_of(status));
     return backup_scan_next(ret, why);
 }

@@ -14,7 +14,6 @@ struct backup_scan {
     /* Or, without a scan: */
     struct snapshot snapshot;
     size_t given_n;
-    uint64_t taken_ms;
 
     uint64_t generation;
     struct backup_record record; /* the present one */

@@ -4,7 +4,9 @@
 #include "admin/cli.h"
 #include "cli/data/records.h"
 
+#include "client/embed.h"
 #include "common/limits.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -68,6 +70,15 @@ static int refuse_ambiguous(const struct cli *c, const struct record *r)
         "plain lines would be ambiguous: key '%.*s' or its value holds a newline, tab or mark "
         "that would be read back otherwise; --escape and --json are exact, --raw prints it anyway",
         (int)(r->key_len < 100 ? r->key_len : 100), (const char *)r->key);
+}
+
+/* Gives the record the time that it has left now. False: it has expired since it was read. */
+static bool set_ttl(struct record *r, uint64_t expires_ms)
+{
+    uint64_t now_ms = expires_ms == 0 ? 0 : clock_now_ms();
+
+    r->ttl_ms = expires_ms - now_ms;
+    return expires_ms == 0 || expires_ms > now_ms;
 }
 
 static void print_entry(const struct cli *c, const struct scan_line *line, const struct record *e)
@@ -143,8 +154,10 @@ static int run(const struct cli *c, struct avo_client *client, struct scan_line 
         if (status != AVO_OK || ferror(stdout)) {
             break;
         }
-        r = (struct record){e.key, e.value, e.key_len, e.value_len,
-                            .ttl_ms = avo_scan_ttl_ms(scan)};
+        r = (struct record){e.key, e.value, e.key_len, e.value_len, .ttl_ms = 0};
+        if (!set_ttl(&r, client_scan_expires_ms(scan))) {
+            continue;
+        }
         if (is_ambiguous(c, line, r)) {
             int code = refuse_ambiguous(c, &r);
 
@@ -169,19 +182,25 @@ static int run(const struct cli *c, struct avo_client *client, struct scan_line 
 static int print_snapshot(const struct cli *c, const struct scan_line *line,
                           const struct snapshot *s)
 {
+    uint64_t count = 0;
+
     if (line->exports) {
         records_write_first(stdout);
     }
     for (size_t i = 0; i < s->n && !ferror(stdout); i++) {
         const struct snapshot_entry *e = &s->entries[i];
-        struct record r = {e->key.p, e->value.p, e->key.n, e->value.n, .ttl_ms = e->ttl_ms};
+        struct record r = {e->key.p, e->value.p, e->key.n, e->value.n, .ttl_ms = 0};
 
+        if (!set_ttl(&r, e->expires_ms)) {
+            continue;
+        }
         if (is_ambiguous(c, line, r)) {
             return refuse_ambiguous(c, &r);
         }
         print_entry(c, line, &r);
+        count++;
     }
-    print_end(c, line, s->n, s->cursor);
+    print_end(c, line, count, s->cursor);
     return CLI_OK;
 }
 
