@@ -3,6 +3,7 @@
 
 #include "client/calls.h"
 #include "client/life.h"
+#include "client/relay.h"
 #include "client/status.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
@@ -259,8 +260,12 @@ AVO_API int avo_fd(const struct avo_client *c)
     if (c == NULL || !life_goes_on(c->life)) {
         return -1;
     }
+    if (c->watch->needs_relay && c->watch->relay == NULL &&
+        (c->watch->relay = relay_start(c->epoll, c->timer)) == NULL) {
+        return -1;
+    }
     c->watch->external = true;
-    return c->epoll;
+    return c->watch->relay == NULL ? c->epoll : relay_fd(c->watch->relay);
 }
 
 AVO_API int avo_next_ms(const struct avo_client *c)

@@ -38,8 +38,10 @@ enum { CLIENT_LINKS_EVERY_MS = 5 };
 
 /* What changes even in calls that promise not to change the client. */
 struct client_watch {
-    bool external; /* avo_fd was asked for: its timer must be kept */
-    bool has_news; /* a batch or scan got an answer since the last avo_next_ms */
+    bool external;       /* avo_fd was asked for: its timer must be kept */
+    bool has_news;       /* a batch or scan got an answer since the last avo_next_ms */
+    bool needs_relay;    /* There is no timerfd, and the timer is an eventfd for relay.h. */
+    struct relay *relay; /* from the first avo_fd on */
 };
 
 /* The files of our identity, as they were when they were read. */

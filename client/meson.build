@@ -41,6 +41,7 @@ client_lib = static_library('client', files(
     'reach.c',
     'refresh.c',
     'refuse.c',
+    'relay.c',
     'renew.c',
     'renewer.c',
     'request.c',
