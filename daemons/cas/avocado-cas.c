@@ -6,6 +6,7 @@
 #include "daemons/enroll/private.h"
 #include "os/address.h"
 #include "os/begin.h"
+#include "os/enclave.h"
 #include "os/log.h"
 #include "os/options.h"
 #include "os/replace.h"
@@ -42,6 +43,7 @@ struct options {
     const char *ca_out, *name, *address, *holders, *need;
     struct collateral_keeper_options collateral;
     bool found;
+    char seal_key_file[PATH_MAX]; /* of choose_seal_key */
 };
 
 static const char usage[] =
@@ -58,6 +60,30 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
+/* The host chooses an enclave's arguments, so the key follows from the evidence: a CAS that can be
+ * attested as SGX has the processor's. With any other evidence it gets a file, and so cannot open
+ * the state of an attested CAS. NULL, or what is wrong. */
+static const char *choose_seal_key(struct options *o)
+{
+    bool is_sgx = o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0;
+    const char *slash = strrchr(o->state, '/');
+
+    if (o->seal_key != NULL && !(is_sgx && strcmp(o->seal_key, ENCLAVE_SEAL_KEY) == 0)) {
+        return "in an enclave the host may not choose the seal key; leave out --seal-key";
+    }
+    if (is_sgx && strcmp(o->evidence, "sgx") != 0 &&
+        strcmp(o->evidence, "sgx:/dev/attestation") != 0) {
+        return "in an enclave the evidence comes from Gramine; give --evidence sgx alone";
+    }
+    if (is_sgx && access(ENCLAVE_SEAL_KEY, F_OK) != 0) {
+        return "--evidence sgx needs gramine-sgx: without the processor there is no seal key";
+    }
+    (void)snprintf(o->seal_key_file, sizeof(o->seal_key_file), "%.*sseal.key",
+                   slash == NULL ? 0 : (int)(slash + 1 - o->state), o->state);
+    o->seal_key = is_sgx ? ENCLAVE_SEAL_KEY : o->seal_key_file;
+    return NULL;
+}
+
 static int parse_options(int argc, char **argv, struct options *o)
 {
     struct collateral_sources *from = &o->collateral.sources;
@@ -68,9 +94,8 @@ static int parse_options(int argc, char **argv, struct options *o)
                     "the name or address by which curl and browsers check it"),
         TEXT_OPTION("state", "FILE", &o->state, "SQLite file with the state; every row is sealed"),
         TEXT_OPTION("seal-key", "FILE", &o->seal_key,
-                    "key under which it is sealed: under Gramine "
-                    "/dev/attestation/keys/_sgx_mrenclave; else a file that only this TEE can "
-                    "read (made by --found when it is not there)"),
+                    "key under which it is sealed: a file that only this TEE can read (made by "
+                    "--found when it is not there); an enclave chooses its own"),
         TEXT_OPTION("anchor", "FILE", &o->anchor,
                     "keeps the highest version that was acknowledged, so that an older state is "
                     "refused (default: FILE of --state, and .anchor; better another disk)"),
@@ -101,7 +126,12 @@ static int parse_options(int argc, char **argv, struct options *o)
     const struct program program = {usage, notes, specs, "avocado-cas " AVOCADO_VERSION,
                                     .usage_code = EXIT_USAGE};
     int code = options_of_program(&program, argc, argv);
+    const char *wrong =
+        code == OPTIONS_RUN && o->state != NULL && enclave_runs_us() ? choose_seal_key(o) : NULL;
 
+    if (wrong != NULL) {
+        return fail(EXIT_USAGE, wrong);
+    }
     if (code == OPTIONS_RUN &&
         (o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
          o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
