@@ -38,6 +38,7 @@ sim_lib = static_library('sim', files(
     'check/serial_lists.c',
     'check/serial_search.c',
     'sessions.c',
+    'shards.c',
     'faults/shortage.c',
     'shrink.c',
     'spec.c',

@@ -78,7 +78,6 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .lazy_ns = s->lazy_ns,
                                     .seed = r->seed + boot,
                                     .members = m,
-                                    .shards_n = 1,
                                     .arena_bytes = s->arena_bytes};
 
     CHECK(m->self != NOBODY);
@@ -122,10 +121,8 @@ uint8_t process_start(struct run *r, const struct birth *b)
     replicas_open_heap(e, r->swarm.heap_bytes);
     tamper_arena_open(&e->arena, r->swarm.arena_bytes);
     config.heap = e->heap;
-    config.arena = e->arena.now;
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
-    CHECK(replica_init(&config, &e->replica) == OK);
-    replica_plant(e->replica, r->plants);
+    shards_init(r, e, &config);
     power_attach(r, process);
     trace_event(&r->trace, r->world.now_ns, b->is_clone ? "clone" : "start", process, b->host,
                 b->incarnation);
@@ -152,10 +149,10 @@ void process_end(struct run *r, uint8_t process, bool told)
     trace_bytes(&r->trace,
                 (struct bytes){.p = (const uint8_t *)&report.abd, .n = sizeof(report.abd)});
     (void)squeeze_release(r, e->heap);
-    replica_fini(e->replica);
+    power_detach(r, process);
+    shards_fini(e);
     tamper_arena_close(&e->arena);
     replicas_close_heap(e);
-    e->replica = NULL;
     if (c->runs[e->host] == process) {
         c->runs[e->host] = NOBODY;
     }
@@ -190,7 +187,9 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
                 (uint8_t)m.groups[0].voters);
     e->epoch = epoch;
     e->self = m.self;
-    replica_reconfigure(e->replica, replicas_clock(r, process), &m);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        replica_reconfigure(shards_at(e, s), replicas_clock(r, process), &m);
+    }
     replicas_pump(r, process);
     for (uint32_t i = 0; i < cluster->members_n; i++) { /* they look for each other at once */
         uint8_t q = c->runs[registrar_host(cluster->members[i].node)];

@@ -243,10 +243,8 @@ static void speak(struct run *r, struct registrar *k)
         }
         report_at = r->world.now_ns + prng_below(&r->faults, 5 * ms);
         config_at = r->world.now_ns + prng_below(&r->faults, (r->healed ? 5 : 60) * ms);
-        replica_report(c->ends[p].replica, &report);
-        if (r->swarm.durable) {
-            replica_disk_commit(c->ends[p].replica); /* DUR-6 */
-        }
+        shards_report(&c->ends[p], &report);
+        power_flush(r, p); /* DUR-6 */
         world_push(&r->world, report_at, EVENT_REPORT, k->known[i].incarnation,
                    (uint32_t)(report.epoch << SIM_GROUPS_MAX | report.groups_copied), NULL);
         if (c->ends[p].epoch < latest) {
@@ -309,7 +307,7 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                             .replication_factor = r->swarm.groups_n == 0 ? nodes_n : GROUP_FACTOR,
                             .groups_n = r->swarm.groups_n,
                             .level = releases_open(r),
-                            .shards = 1,
+                            .shards = run_shards(r),
                             .datagram_bytes = r->swarm.datagram_bytes,
                             .value_max = VALUE_MAX_DEFAULT,
                             .enclave_memory = ENCLAVE_MEMORY_DEFAULT,

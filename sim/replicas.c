@@ -58,12 +58,13 @@ uint64_t replicas_clock(const struct run *r, uint8_t end)
     return is_process(end) ? run_clock(r, replicas_of(r)->ends[end].host) : r->world.now_ns;
 }
 
-static bool transmit(struct replicas *c, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
+static bool transmit(const struct run *r, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
                      size_t *ret_len)
 {
+    struct replicas *c = replicas_of(r);
     struct mbytes to = {.p = c->buffer, .n = sizeof(c->buffer)};
 
-    return e->replica != NULL ? replica_transmit(e->replica, now_ns, to, ret_addr, ret_len)
+    return e->replica != NULL ? shards_transmit(r, e, now_ns, to, ret_addr, ret_len)
                               : core_transmit(e->core, now_ns, to, ret_addr, ret_len);
 }
 
@@ -89,12 +90,9 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     struct abi_addr addr;
     size_t n;
 
-    while (transmit(c, e, replicas_clock(r, end), &addr, &n)) {
+    while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
-        if (r->swarm.durable && e->replica != NULL) {
-            replica_disk_commit(e->replica);
-        }
         if (txn_load_is_cut(r, end, c->host_of[to])) {
             continue;
         }
@@ -124,8 +122,8 @@ void replicas_pump(struct run *r, uint8_t end)
         }
         reconnect_lost(r, c, end);
     }
-    deadline = e->replica != NULL ? run_due(r, e->host, replica_deadline(e->replica))
-                                  : core_deadline(e->core);
+    deadline =
+        e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
     if (deadline < e->timer_at_ns) {
         e->timer_at_ns = deadline;
         world_push(&r->world, deadline, EVENT_TICK, end, 0, NULL);
@@ -134,8 +132,7 @@ void replicas_pump(struct run *r, uint8_t end)
 
 static uint64_t opened_n(const struct end *e)
 {
-    return e->core != NULL ? core_rpc_counters(e->core)->opened
-                           : replica_rpc_counters(e->replica)->opened;
+    return e->core != NULL ? core_rpc_counters(e->core)->opened : shards_opened(e);
 }
 
 static void receive(struct run *r, struct replicas *c, uint8_t end, const struct datagram *d)
@@ -148,7 +145,7 @@ static void receive(struct run *r, struct replicas *c, uint8_t end, const struct
     trace_event(&r->trace, r->world.now_ns, "datagram", d->id, end, d->n);
     trace_bytes(&r->trace, view);
     if (e->replica != NULL) {
-        replica_receive(e->replica, replicas_clock(r, end), view, from);
+        shards_receive(e, replicas_clock(r, end), view, from);
     } else {
         core_receive(e->core, r->world.now_ns, view, from);
     }
@@ -238,7 +235,7 @@ static void on_tick(struct run *r, struct replicas *c, struct event *e)
     }
     end->timer_at_ns = UINT64_MAX;
     if (end->replica != NULL) {
-        replica_tick(end->replica, replicas_clock(r, number));
+        shards_tick(end, replicas_clock(r, number));
     } else {
         core_tick(end->core, r->world.now_ns);
     }
@@ -292,6 +289,9 @@ static void event(struct run *r, struct event *e)
         break;
     case EVENT_TXN:
         txn_load_event(r, e);
+        break;
+    case EVENT_FLUSH:
+        power_on_interval(r, e);
         break;
     case EVENT_MAP:
         replicas_take_map(r, (uint8_t)e->a, e->b);
@@ -357,9 +357,11 @@ static struct replica *member_at(const struct replicas *c, uint8_t host)
 
 static struct store *store_of(struct run *r, uint8_t host, uint32_t group)
 {
-    struct replica *at = member_at(r->cluster, host);
+    const struct replicas *c = r->cluster;
 
-    return at == NULL ? NULL : replica_group_store(at, group);
+    return member_at(c, host) == NULL
+               ? NULL
+               : replica_group_store(shards_of_group(r, &c->ends[c->runs[host]], group), group);
 }
 
 static struct heap *heap_of(struct run *r, uint8_t host)
@@ -421,7 +423,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     struct end *e = &c->ends[end];
     struct core_config config = {.aead = c->aead,
                                  .nodes_n = c->hosts_n,
-                                 .shards_n = 1,
+                                 .shards_n = run_shards(r),
                                  .datagram_bytes = r->swarm.datagram_bytes,
                                  .value_max = r->swarm.value_limit,
                                  .in_flight_max = 16,

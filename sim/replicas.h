@@ -25,6 +25,7 @@
 #include "sim/faults/tamper.h"
 #include "sim/registrar.h"
 #include "sim/run.h"
+#include "sim/shards.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 
@@ -43,6 +44,7 @@ enum {
     EVENT_LEFT,   /* a: process, b: boot; it was told to leave and ends now */
     EVENT_MAP,    /* a: client, b: epoch; it hears who holds which group */
     EVENT_TXN,    /* txn_load.h */
+    EVENT_FLUSH,  /* a: process, b: boot; its flush interval is over */
 
     GHOSTS_MAX = 5,
     PROCESSES_MAX = NODES_MAX + GHOSTS_MAX,
@@ -65,7 +67,7 @@ struct end {
     void *region; /* NULL: there is none */
     size_t region_bytes, heap_used;
     struct heap *heap;
-    struct replica *replica;
+    struct replica *replica, *second; /* the shards of a process (shards.h) */
     struct core *core;
     struct tamper_arena arena;
     uint64_t timer_at_ns;
@@ -77,6 +79,7 @@ struct end {
     uint32_t incarnation, boot;
     uint64_t epoch; /* of a client: of its map */
     uint64_t asleep_until_ns;
+    uint64_t flushed_at_ns;          /* All that it had recorded by then is on its disk. */
     uint32_t pins[INCARNATIONS_MAX]; /* boot id by incarnation; 0: never met */
 };
 
@@ -103,6 +106,7 @@ struct replicas {
     struct releases releases;
     struct evictions evictions;
     struct power_disk disks[NODES_MAX]; /* by host */
+    struct power_gaps gaps;
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];
 };

@@ -101,6 +101,8 @@ struct swarm {
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
+    bool two_shards;       /* If the number of groups is even (shards.h). */
+    uint64_t flush_ns;     /* The flush interval of a durable run; 0: it is synchronous. */
 };
 
 /* What decides a run: everything that is not named here follows from the seed. */

@@ -2,15 +2,20 @@
 #include "sim/faults/power.h"
 
 #include "common/check.h"
+#include "sim/grow.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_disk.h"
 
 #include <stdlib.h>
 
+enum { SECTOR = 4096 };
+
+/* ---- files ---- */
+
 static struct power_file *file_of(void *disk, unsigned file)
 {
-    return &((struct power_disk *)disk)->file[file];
+    return &((struct power_journal *)disk)->file[file];
 }
 
 static bool read_at(void *disk, unsigned file, uint64_t at, struct mbytes to)
@@ -51,38 +56,111 @@ static void flush(void *disk, unsigned file)
     file_of(disk, file)->flushed = file_of(disk, file)->n;
 }
 
-struct journal_disk power_calls(struct power_disk *d)
+struct journal_disk power_calls(struct power_journal *j)
 {
-    return (struct journal_disk){d, read_at, append, cut, flush};
+    return (struct journal_disk){j, read_at, append, cut, flush};
+}
+
+void power_tear(struct power_file *f, struct prng *p)
+{
+    size_t sector = f->flushed - f->flushed % SECTOR;
+
+    if (f->n > f->flushed && prng_chance(p, 1, 4)) {
+        memset(f->p + sector, 0, f->n - sector < SECTOR ? f->n - sector : SECTOR);
+    }
+    if (prng_chance(p, 3, 4)) {
+        f->n = f->flushed + prng_below(p, f->n - f->flushed + 1);
+    }
+}
+
+/* ---- a process and its disk ---- */
+
+static void wait_for_interval(struct run *r, uint8_t process)
+{
+    world_push(&r->world, r->world.now_ns + r->swarm.flush_ns, EVENT_FLUSH, process,
+               replicas_of(r)->ends[process].boot, NULL);
 }
 
 void power_attach(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
-    const struct end *e = &c->ends[process];
+    struct end *e = &c->ends[process];
     struct power_disk *d = &c->disks[e->host];
     struct replica_disk_config config = {.aead = c->aead,
-                                         .journal.disk = power_calls(d),
-                                         .is_synchronous = true,
+                                         .is_synchronous = r->swarm.flush_ns == 0,
                                          .is_inherited = d->incarnation == e->incarnation,
                                          .room.n = replica_disk_room(r->swarm.value_limit)};
-    enum err err;
+    enum err err = OK;
 
     if (!r->swarm.durable) {
         return;
     }
     memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
-    config.growth_bytes = PICK(&r->faults, 2000, 20000, 1 << 20);
+    config.growth_bytes = PICK(&r->faults, 4 * SECTOR, 40 * SECTOR, 1 << 22);
     config.room.p = malloc(config.room.n);
     CHECK(config.room.p != NULL);
-    err = replica_disk_open(e->replica, replicas_clock(r, process), &config);
+    for (uint32_t s = 0; err == OK && s < run_shards(r); s++) {
+        config.journal.disk = power_calls(&d->journal[s]);
+        config.journal.shard = s;
+        err = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
+    }
     free(config.room.p);
     if (err != OK) {
         run_fault(r, VERDICT_WRONG, "an honest disk was refused: %s", err_text(err));
     }
     d->incarnation = e->incarnation;
     d->is_loading = false;
+    e->flushed_at_ns = r->world.now_ns;
+    if (r->swarm.flush_ns != 0) {
+        wait_for_interval(r, process);
+    }
 }
+
+void power_detach(struct run *r, uint8_t process)
+{
+    struct power_gaps *g = &replicas_of(r)->gaps;
+
+    if (r->swarm.flush_ns != 0) {
+        g->gap = grow(g->gap, g->n, &g->cap, sizeof(*g->gap));
+        g->gap[g->n++] =
+            (struct power_gap){replicas_of(r)->ends[process].flushed_at_ns, r->world.now_ns};
+    }
+}
+
+void power_flush(struct run *r, uint8_t process)
+{
+    struct end *e = &replicas_of(r)->ends[process];
+
+    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
+        (r->swarm.flush_ns != 0 ? replica_disk_flush : replica_disk_commit)(shards_at(e, s));
+    }
+    e->flushed_at_ns = r->world.now_ns;
+}
+
+void power_on_interval(struct run *r, struct event *e)
+{
+    const struct replicas *c = replicas_of(r);
+    uint8_t process = (uint8_t)e->a;
+
+    if (!r->healed && c->ends[process].boot == e->b && replicas_awake(r, process, e)) {
+        power_flush(r, process);
+        wait_for_interval(r, process);
+    }
+}
+
+bool power_may_undo(const struct run *r, uint64_t call_ns, uint64_t ret_ns)
+{
+    const struct power_gaps *g = r->swarm.flush_ns == 0 ? NULL : &replicas_of(r)->gaps;
+
+    for (size_t i = 0; g != NULL && i < g->n; i++) {
+        if (call_ns <= g->gap[i].to_ns && ret_ns >= g->gap[i].from_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- cuts and returns ---- */
 
 static struct power_disk *disk_at(struct replicas *c, uint32_t place)
 {
@@ -125,19 +203,24 @@ void power_cut(struct run *r, uint8_t host)
         if (c->runs[h] == NOBODY || (spares_one && h == host)) {
             continue;
         }
-        replica_disk_mark(c->ends[c->runs[h]].replica, 0); /* a write that is under way */
-        process_end(r, c->runs[h], false);
-        for (struct power_file *f = c->disks[h].file; f < c->disks[h].file + JOURNAL_FILES; f++) {
-            if (prng_chance(&r->faults, 3, 4)) {
-                f->n = f->flushed + prng_below(&r->faults, f->n - f->flushed + 1);
+        for (uint32_t s = 0; s < run_shards(r); s++) {
+            replica_disk_mark(shards_at(&c->ends[c->runs[h]], s), 0); /* a write under way */
+            for (unsigned f = 0; f < JOURNAL_FILES; f++) {
+                power_tear(&c->disks[h].journal[s].file[f], &r->faults);
             }
         }
+        process_end(r, c->runs[h], false);
     }
 }
 
 void power_close(struct run *r)
 {
-    for (unsigned i = 0; i < NODES_MAX * JOURNAL_FILES; i++) {
-        free(replicas_of(r)->disks[i / JOURNAL_FILES].file[i % JOURNAL_FILES].p);
+    struct replicas *c = replicas_of(r);
+
+    for (struct power_disk *d = c->disks; d < c->disks + NODES_MAX; d++) {
+        for (unsigned i = 0; i < POWER_SHARDS * JOURNAL_FILES; i++) {
+            free(d->journal[i / JOURNAL_FILES].file[i % JOURNAL_FILES].p);
+        }
     }
+    free(c->gaps.gap);
 }
