@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
+#include "client/embed.h"
 
 #include "client/calls.h"
 #include "client/life.h"
@@ -60,7 +61,7 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
         bool has_cause = done->cause != OK && done->cause != done->status;
 
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s%s%s%s%s", op,
-                       avo_status_text(status), has_cause ? " (" : "",
+                       client_status_text(c, status), has_cause ? " (" : "",
                        has_cause ? err_text(done->cause) : "", has_cause ? ")" : "",
                        status == AVO_INDETERMINATE ? advice : "");
     }

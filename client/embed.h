@@ -30,6 +30,11 @@ uint32_t client_replication_factor(const struct avo_client *c);
  * counts from when its page was asked for, so a slow reader does not prolong it. */
 uint64_t client_scan_expires_ms(const struct avo_scan *s);
 
+/* Whether the last AVO_HOST_MEMORY was for lack of disk space. */
+bool client_are_disks_full(const struct avo_client *c);
+/* As avo_status_text, but it says whether disks or memory are full. */
+const char *client_status_text(const struct avo_client *c, enum avo_status status);
+
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);
 uint32_t client_records_left(const struct avo_client *c);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
+#include "client/embed.h"
 
 #include <stdio.h>
 
@@ -8,6 +9,21 @@
 AVO_API size_t avo_value_max(const struct avo_client *c)
 {
     return c == NULL || c->core == NULL ? 0 : core_value_max(c->core);
+}
+
+bool client_are_disks_full(const struct avo_client *c)
+{
+    return c->core != NULL && core_are_disks_full(c->core);
+}
+
+const char *client_status_text(const struct avo_client *c, enum avo_status status)
+{
+    if (status != AVO_HOST_MEMORY) {
+        return avo_status_text(status);
+    }
+    return client_are_disks_full(c)
+               ? "the cluster's disks are full, nothing was done; delete keys or enlarge the disks"
+               : "the cluster's host memory is used up, nothing was done";
 }
 
 enum avo_status client_refuse(struct avo_client *c, enum avo_status status, const char *what)

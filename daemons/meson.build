@@ -15,6 +15,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/cas_bridge.c',
     'replica/disk.c',
     'replica/disk_files.c',
+    'replica/disk_health.c',
     'replica/join.c',
     'replica/leave.c',
     'replica/mesh.c',

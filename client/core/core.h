@@ -81,6 +81,9 @@ struct core_completion {
     struct bytes value;
 };
 
+/* SPC-6: whether the last HOST_MEMORY was for lack of disk space. */
+bool core_are_disks_full(const struct core *c);
+
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
     uint64_t repeated;       /* writes (ONCE-7) */

@@ -64,6 +64,11 @@ static void on_no_room(struct core *c, struct op *o, enum err status)
     }
 }
 
+bool core_are_disks_full(const struct core *c)
+{
+    return c->are_disks_full;
+}
+
 /* CLI-7: the answer of one coordinator. */
 static void on_answer(struct core *c, struct op *o, const struct client_response *m)
 {
@@ -219,6 +224,9 @@ void core_ended(struct core *c, const struct rpc_event *e)
         on_failure(c, o, true, ERR_MALFORMED);
     } else {
         s->leaving = s->leaving || m.status == ERR_CLOSED;
+        if (m.status == ERR_HOST_MEMORY) {
+            c->are_disks_full = tag_compare_fields(m.tag, CLIENT_TAG_DISK_FULL) == 0;
+        }
         if (o->naming == OP_UNNAMED || m.status == ERR_INTENT || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }

@@ -2,6 +2,7 @@
 #include "daemons/replica/disk.h"
 
 #include "daemons/replica/disk_files.h"
+#include "daemons/replica/disk_health.h"
 #include "os/clock.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
@@ -19,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MARK_PAUSE_US = 200, GROWTH_BYTES = 32 << 20, PAGE = 4096 };
+enum { MARK_PAUSE_US = 200, GROWTH_BYTES = 32 << 20, PAGE = 4096, UNIT_SPARE = 256 << 10 };
 
 struct disk {
     char folder[PATH_MAX];
@@ -30,6 +31,7 @@ struct disk {
     int marks_fd;
     struct disk_user users[SHARDS_MAX];
     struct disk_files files[SHARDS_MAX];
+    struct disk_health health;
     pthread_t thread;
 
     pthread_mutex_t lock; /* over what follows; shards never take it */
@@ -193,6 +195,17 @@ static enum err open_journal(struct disk *d, const struct disk_user *user)
     return err;
 }
 
+static enum err open_space(struct disk *d, const struct disk_user *user)
+{
+    const struct replica_space_config c = {.ctx = &d->files[user->number],
+                                           .reserve = disk_files_reserve,
+                                           .unit_bytes = (uint64_t)user->value_max + UNIT_SPARE};
+
+    d->health.files = d->files;
+    d->health.shards_n = d->shards_n;
+    return shard_space_open(user->shard, &c);
+}
+
 RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain *why)
 {
     enum err err = ERR_IO;
@@ -208,9 +221,15 @@ RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain 
         d->users[d->shards_n++] = *user;
         if (disk_files_open(d->folder, user->number, &d->files[user->number])) {
             err = open_journal(d, user);
+            err = err == OK ? open_space(d, user) : err;
         }
     }
     return err == OK ? OK : refuse(d, err, why);
+}
+
+struct disk_health *disk_health_of(struct disk *d)
+{
+    return d->key == NULL ? NULL : &d->health;
 }
 
 /* ---- with the CAS ---- */
@@ -268,6 +287,8 @@ void disk_add_to_report(struct disk *d, json_t *request)
     if (d->runs) {
         flush_all(d);
         (void)json_object_set_new(request, "disk_mark", json_integer((json_int_t)d->mark));
+        (void)json_object_set_new(request, "disk_state",
+                                  json_string(disk_health_state(&d->health)));
     } else if (d->key != NULL) {
         (void)json_object_del(request, "copied");
     }

@@ -46,5 +46,7 @@ RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain 
 RESULT disk_start(struct disk *d, struct explain *why);
 /* While they still run. */
 void disk_stop(struct disk *d);
+/* NULL: no disk was granted. */
+struct disk_health *disk_health_of(struct disk *d);
 
 #endif

@@ -151,6 +151,9 @@ void call_fail(struct call *c, enum avo_status status)
     /* On CLUSTERDOWN go-redis sends a whole pipeline again, with the writes that succeeded. */
     if (status == AVO_UNAVAILABLE && c->is_first_of_write && c->ends_at == s->received) {
         reply_error(&c->reply, "CLUSTERDOWN No majority of replicas answered; nothing was done");
+    } else if (status == AVO_HOST_MEMORY && s->user != NULL && s->user->are_disks_full) {
+        reply_error(&c->reply, "MISCONF The disks of the cluster are full; nothing was done. "
+                               "Delete keys or enlarge the disks");
     } else {
         reply_error(&c->reply, "%s", errors[status]);
     }

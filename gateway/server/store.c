@@ -96,6 +96,7 @@ static void collect(struct account *a)
     size_t n = avo_collect(a->client, results, RESULTS_MAX, 0);
     bool was_connected = is_connected(a);
 
+    a->user.are_disks_full = client_are_disks_full(a->client);
     for (size_t i = 0; i < n; i++) {
         ask_finish((struct ask *)(uintptr_t)results[i].user, &results[i]);
     }

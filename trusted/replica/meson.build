@@ -8,6 +8,7 @@ replica_sources = files(
     'replica_relay.c',
     'replica_replay.c',
     'replica_snapshot.c',
+    'replica_space.c',
     'replica_prefetch.c',
     'replica_errand.c',
     'replica_follow.c',

@@ -225,6 +225,7 @@ void replica_tick(struct replica *r, uint64_t now_ns)
     }
     replica_groups_tick(r);
     if (r->disk != NULL) {
+        replica_space_tick(r);
         replica_snapshot_tick(r);
     }
 }
@@ -236,6 +237,9 @@ uint64_t replica_deadline(const struct replica *r)
 
     if (r->disk != NULL && replica_snapshot_deadline(r) < a) {
         a = replica_snapshot_deadline(r);
+    }
+    if (r->space != NULL && replica_space_deadline(r) < a) {
+        a = replica_space_deadline(r);
     }
     a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
@@ -402,6 +406,7 @@ void replica_fini(struct replica *r)
     replica_errands_fini(r);
     replica_access_fini(r);
     replica_groups_fini(r);
+    replica_space_fini(r);
     replica_disk_fini(r);
     store_fini(r->store);
     heap_free(heap, r->pending, OPS_MAX * sizeof(*r->pending));

@@ -84,7 +84,15 @@ struct replica_session_report {
     struct rpc_session_info info;
 };
 
+/* All zero unless the shard is durable. */
+struct replica_space_report {
+    uint64_t journal_bytes, writes_refused;
+    uint64_t needed_bytes; /* With less space than this it would refuse writers. */
+    bool is_full;
+};
+
 struct replica_report {
+    struct replica_space_report space;
     struct rpc_counters rpc;
     struct abd_counters abd;
     struct store_stats store;
@@ -125,6 +133,10 @@ enum replica_plant {
     REPLICA_PLANT_KEEPS_LEFT,
     REPLICA_PLANT_ANSWERS_LATE,
     REPLICA_PLANT_DISK_FORGETS,
+    REPLICA_PLANT_SPACE_NO_SNAPSHOT,
+    REPLICA_PLANT_SPACE_NO_DELETES,
+    REPLICA_PLANT_SPACE_UNTOLD,
+    REPLICA_PLANT_SPACE_STORES_ALL,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

@@ -16,6 +16,9 @@ static bool pending_take(struct replica *r, const struct replica_pending *p, uin
     i = r->pending_places[r->pending_n++];
     r->pending[i] = *p;
     r->pending[i].began_us = (uint32_t)(r->now_ns / 1000);
+    if (r->space != NULL) {
+        replica_space_count_pending(r, p->bytes);
+    }
     *ret_user = i;
     return true;
 }
@@ -25,6 +28,9 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user)
     CHECK(user < OPS_MAX && r->pending[user].group != GROUPS_MAX);
     latency_add(r->pending[user].is_read ? &r->reads : &r->writes,
                 (uint32_t)(r->now_ns / 1000) - r->pending[user].began_us);
+    if (r->space != NULL) {
+        replica_space_count_pending(r, -(int64_t)r->pending[user].bytes);
+    }
     r->pending[user].group = GROUPS_MAX;
     r->pending_places[--r->pending_n] = (uint16_t)user;
     return r->pending[user].request;
@@ -135,12 +141,16 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
     struct replica *r = g->replica;
     struct abd_in in = {.kind = ABD_IN_REQUEST, .request = m};
     const struct replica_pending p = {.request = e->request,
+                                      .bytes = (uint32_t)e->body.n,
                                       .group = g->number,
                                       .is_read = is_read(m),
                                       .knows_intents = m->knows_intents};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : OK;
 
+    if (r->space != NULL && err == OK) {
+        err = replica_space_admit(g, m);
+    }
     if (err == OK && m->op != CLIENT_PUT) { /* The answer to a put fits its slot. */
         err = replica_room_take(g, e, m);
     }
@@ -149,6 +159,8 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
     }
     if (err == OK) {
         replica_step(g, &in);
+    } else if (err == ERR_HOST_MEMORY) {
+        replica_respond_no_space(g, e->request, (struct client_response){.status = err});
     } else {
         replica_refuse_client(r, e->request, err);
     }

@@ -41,6 +41,7 @@ enum {
 struct replica_pending {
     struct rpc_request request;
     uint32_t began_us; /* wraps around */
+    uint32_t bytes;    /* of the request */
     uint8_t group;     /* GROUPS_MAX: free */
     bool is_read : 1, knows_intents : 1;
 };
@@ -136,6 +137,7 @@ struct replica {
     struct store *store; /* the whole */
     struct rpc *rpc;
     struct replica_disk *disk;    /* NULL: not durable */
+    struct replica_space *space;  /* NULL: its disk, if it has one, never fills */
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
     uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client of 0.1 has met */
@@ -254,12 +256,34 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user);
 /* ---- replica_room.c ---- */
 
 void replica_respond(struct replica *r, struct rpc_request to, const struct client_response *m);
+/* The same for the status HOST_MEMORY; it adds whether a disk is the reason (SPC-6). */
+void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
+                              struct client_response m);
 /* The reply of an ABD machine to a request that waits. */
 void replica_respond_pending(struct replica *r, const struct abd_out *out);
 /* Before anything is done: takes room for what a write answers, and sets m->old_max. BUSY: the
  * client has to take other answers first; ENCLAVE_MEMORY. */
 enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
                            struct client_request *m);
+
+/* ---- replica_space.c ---- */
+
+/* These two need r->space. HOST_MEMORY, UNAVAILABLE, BUSY: the request is to be refused (SPC-3). */
+RESULT replica_space_admit(struct replica_group *g, struct client_request *m);
+void replica_space_count_pending(struct replica *r, int64_t bytes);
+/* Whether it is for lack of disk space that the group refuses writes. */
+bool replica_space_is_to_blame(const struct replica_group *g);
+/* A member says that its disk is full. */
+void replica_space_on_notice(struct replica *r, const struct rpc_event *e);
+/* The journal has changed its file, or has emptied one. */
+void replica_space_check(struct replica *r);
+bool replica_space_is_short(const struct replica *r);
+bool replica_space_fits_snapshot(const struct replica *r);
+bool replica_space_wants_snapshot(const struct replica *r);
+uint64_t replica_space_deadline(const struct replica *r);
+void replica_space_tick(struct replica *r);
+void replica_space_report(const struct replica *r, struct replica_space_report *ret);
+void replica_space_fini(struct replica *r);
 
 /* ---- replica_peer.c ---- */
 

@@ -155,6 +155,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         store_stats(r->shedding[i], &s);
         ret->shedding += s.keys + s.tombstones + s.txn_records;
     }
+    replica_space_report(r, &ret->space);
     report_sessions(r, ret);
     rpc_heard(r->rpc, &ret->heard);
     for (unsigned m = 0; m < r->members.members_n; m++) {

@@ -124,6 +124,13 @@ void replica_respond(struct replica *r, struct rpc_request to, const struct clie
     respond(r, to, m, false);
 }
 
+void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
+                              struct client_response m)
+{
+    m.tag = replica_space_is_to_blame(g) ? CLIENT_TAG_DISK_FULL : (struct tag){0};
+    respond(g->replica, to, &m, false);
+}
+
 /* TXN-16: counts what calls for the caretaker. One intent at a time is watched. */
 static NOINLINE void note_blocking(struct replica *r, struct bytes answer)
 {
@@ -148,6 +155,8 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
 
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
         respond_status(r, to, heap_shortage(r->heap));
+    } else if (m->status == ERR_HOST_MEMORY && r->groups[group] != NULL) {
+        replica_respond_no_space(r->groups[group], to, *m);
     } else if (m->status == ERR_INTENT && !p->knows_intents) {
         note_blocking(r, m->value);
         respond_status(r, to, ERR_BUSY);

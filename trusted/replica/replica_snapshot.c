@@ -17,7 +17,10 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
     if (!d->journal.next.has_snapshot) {
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
-    return file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ? r->now_ns : UINT64_MAX;
+    if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes) {
+        return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
+    }
+    return replica_space_wants_snapshot(r) ? r->now_ns : UINT64_MAX;
 }
 
 static void move_behind(struct disk_snapshot *s, const struct copy_page *page)
@@ -67,6 +70,7 @@ static bool step(struct replica *r, struct disk_snapshot *s)
     }
     if (s->group == r->groups_end) {
         journal_end_snapshot(&r->disk->journal);
+        replica_space_check(r);
         return true;
     }
     if (s->ask.kind == PEER_COPY_GC) {
@@ -94,6 +98,7 @@ void replica_snapshot_tick(struct replica *r)
     if (d->journal.next.has_snapshot) {
         journal_begin_snapshot(&d->journal);
         replica_snapshot_rewind(d);
+        replica_space_check(r);
     }
     /* To come to an end, a snapshot writes at least twice as much as the clients do meanwhile. */
     for (int i = 0; i < PAGES_AT_ONCE && is_behind && !d->journal.next.has_snapshot; i++) {
@@ -101,7 +106,8 @@ void replica_snapshot_tick(struct replica *r)
             s->at_ns = r->now_ns + RETRY_NS;
             return;
         }
-        is_behind = file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK;
+        is_behind =
+            file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK || replica_space_is_short(r);
     }
     s->at_ns = r->now_ns + (is_behind ? 0 : PAGE_PAUSE_NS);
 }

@@ -239,6 +239,11 @@ RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
     return OK;
 }
 
+RESULT shard_space_open(struct shard *s, const struct replica_space_config *c)
+{
+    return replica_space_open(s->replica, c);
+}
+
 bool shard_disk_has_news(const struct shard *s)
 {
     return atomic_load(&s->disk_has_news);

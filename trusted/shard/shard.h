@@ -12,6 +12,7 @@
 #include "boundary/abi.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_space.h"
 
 struct shard;
 
@@ -76,6 +77,8 @@ bool shard_report(struct shard *s, struct replica_report *ret,
 
 /* Makes the shard durable, before its first poll: replica_disk_open with our own `aead`. */
 RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
+/* Right after that. As replica_space_open. */
+RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
 /* Any thread. The next poll appends all that waits with the mark that was asked for, and
  * shard_disk_mark then returns that. */
 bool shard_disk_has_news(const struct shard *s);

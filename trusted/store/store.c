@@ -212,6 +212,7 @@ static void count(struct store *s, struct bytes key, const struct store_record *
         s->damaged += by;
     }
     s->value_bytes += by * store_record_len(r);
+    s->key_bytes += by * key.n;
 }
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
@@ -312,6 +313,9 @@ static NOINLINE RESULT write_any(struct store *s, struct store_write *w, const u
     if (tag_compare(w->tag, payload == NULL ? (struct tag){0} : tag_at(payload)) <= 0) {
         return OK;
     }
+    if (s->changed != NULL && !store_allows(s, w)) {
+        return ERR_HOST_MEMORY;
+    }
     if (head != NULL && payload != NULL && store_record_load(payload).value == r.value) {
         overwrite_headed(s, w, head, payload);
     } else {
@@ -330,7 +334,7 @@ RESULT store_write(struct store *s, struct store_write *w)
     uint8_t *payload = begin_write(s, w);
 
     if (payload == NULL || store_record_load(payload).value != w->value.n ||
-        w->value.n - 1 >= STORE_CHUNK || w->form != VALUE_PLAIN ||
+        w->value.n - 1 >= STORE_CHUNK || w->form != VALUE_PLAIN || s->changed != NULL ||
         tag_compare(w->tag, tag_at(payload)) <= 0) {
         CHECK(w->form != VALUE_HEADED);
         return write_any(s, w, NULL, payload);
@@ -344,9 +348,6 @@ RESULT store_write(struct store *s, struct store_write *w)
         store_seal_write(s->sealer, w, store_arena_at(s->arena, store_record_load(payload).place));
     }
     store_index_saved(s->index, store_in_index(s, w->key), payload);
-    if (s->changed != NULL) {
-        tell_watcher(s, w);
-    }
     w->applied = true;
     return OK;
 }

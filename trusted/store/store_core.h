@@ -18,6 +18,8 @@ struct store_core {
     struct store_index index;
     struct store_arena arena;
     struct store_tidier tidier;
+    bool (*allows)(void *ctx, const struct store_write *w); /* may be NULL */
+    void *allows_ctx;
 };
 
 struct store {
@@ -30,6 +32,7 @@ struct store {
     void (*changed)(void *ctx, const struct store_change *c); /* may be NULL */
     void *changed_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */
+    uint64_t key_bytes;
     unsigned plants;
     bool owns; /* the core is ours */
     bool is_part;

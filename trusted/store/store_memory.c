@@ -43,6 +43,17 @@ RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t val
     return !arena || !can_page ? ERR_HOST_MEMORY : ERR_ENCLAVE_MEMORY;
 }
 
+void store_guard(struct store *s, bool (*allows)(void *ctx, const struct store_write *w), void *ctx)
+{
+    s->core->allows = allows;
+    s->core->allows_ctx = ctx;
+}
+
+bool store_allows(const struct store *s, const struct store_write *w)
+{
+    return s->core->allows == NULL || s->core->allows(s->core->allows_ctx, w);
+}
+
 void store_limit(struct store *s, uint64_t arena_bytes)
 {
     if (arena_bytes / STORE_PAGE < s->arena->pages_n) {
@@ -91,6 +102,7 @@ void store_stats(const struct store *s, struct store_stats *ret)
         .keys = s->keys - s->txn_records,
         .txn_records = s->txn_records,
         .tombstones = s->tombstones,
+        .key_bytes = s->key_bytes,
         .value_bytes = s->value_bytes - s->txn_records * TXN_RECORD_LEN,
         .arena_used = s->arena->pages_taken * STORE_PAGE,
         .arena_limit = s->arena->pages_limit * STORE_PAGE,

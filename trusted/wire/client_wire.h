@@ -163,9 +163,13 @@ struct client_request {
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
     bool knows_intents;
-    uint32_t old_max; /* not on the wire; GET_SET: the longest old value that there is room to
+    uint32_t old_max;  /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
+    bool has_no_space; /* not on the wire: a new attempt is to be refused (SPC-3) */
 };
+
+/* SPC-6: the tag of the answer HOST_MEMORY if it is disks that are full. */
+static const struct tag CLIENT_TAG_DISK_FULL = {.rmwc = 1};
 
 /* Of an RMW, within its value. */
 static inline struct bytes client_request_expect(const struct client_request *m)

@@ -131,7 +131,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
 RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
                          struct abd_out *out)
 {
-    return start(a, op, r, out);
+    return r->has_no_space ? ERR_HOST_MEMORY : start(a, op, r, out);
 }
 
 static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op,

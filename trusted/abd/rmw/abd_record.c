@@ -249,6 +249,11 @@ RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask
     struct abd_note *n;
     uint8_t *copy = NULL;
 
+    if (a->rmw.on_accepted != NULL &&
+        !store_allows(a->store, &(struct store_write){
+                                    .key = ask->key, .value = ask->value, .form = FORM_OF(ask)})) {
+        return ERR_HOST_MEMORY; /* SPC-5 */
+    }
     if (is_named(&ask->name)) {
         TRY(abd_plan_accept_rmw(a, ask, &n));
     }
