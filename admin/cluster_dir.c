@@ -190,7 +190,7 @@ static enum err write_files(int dir, const char *folder, const struct file *file
 {
     char path[64];
 
-    if (mkdirat(dir, folder, FOLDER_MODE) != 0) {
+    if (!mkdir_flushed(dir, folder, FOLDER_MODE)) {
         return fail(why, "cannot make the folder %s: %s", folder, strerror(errno));
     }
     for (size_t i = 0; i < n; i++) {

@@ -7,6 +7,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/replace.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
 
@@ -159,7 +160,7 @@ static enum err deliver(struct backup_job *j, const json_t *order, struct explai
     (void)strftime(when, sizeof(when), "%Y%m%dT%H%M%SZ", &tm);
     (void)snprintf(name, sizeof(name), "avocado-%s-%s.backup", series, when);
     (void)snprintf(path, sizeof(path), "%s/%s", folder, name);
-    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
+    if (!mkdir_flushed(AT_FDCWD, folder, 0700) && errno != EEXIST) {
         return fail_file(folder, why);
     }
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);

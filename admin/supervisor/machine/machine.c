@@ -186,7 +186,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
     } else {
         err = m->is_cas ? machine_check_evidence(wishes, why) : machine_check_replica(wishes, why);
     }
-    if (err == OK && mkdir(dir, 0700) != 0 && errno != EEXIST) {
+    if (err == OK && !mkdir_flushed(AT_FDCWD, dir, 0700) && errno != EEXIST) {
         explain(why, "cannot make the folder %s: %s", dir, strerror(errno));
         err = ERR_USAGE;
     }
@@ -198,7 +198,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
     }
     err = err == OK ? take_wishes(m, wishes, fixed, why) : err;
     for (size_t i = 0; err == OK && i < sizeof(folders) / sizeof(folders[0]); i++) {
-        if (mkdirat(m->fd, folders[i], 0700) != 0 && errno != EEXIST) {
+        if (!mkdir_flushed(m->fd, folders[i], 0700) && errno != EEXIST) {
             explain(why, "cannot make %s/%s: %s", dir, folders[i], strerror(errno));
             err = ERR_IO;
         }
