@@ -37,6 +37,10 @@ programs += {
         'sources': files('replica/avocadod.c'),
         'dependencies': [avocadod_dep],
     },
+    'avocadod-enclave': {
+        'sources': files('replica/avocadod.c', 'replica/enclave_omissions.c'),
+        'dependencies': [static_gcm_dep, avocadod_dep],
+    },
     'avocado-cas': {
         'sources': [wiping_heap, files(
             'cas/avocado-cas.c',

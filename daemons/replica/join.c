@@ -2,6 +2,7 @@
 #include "daemons/replica/join.h"
 
 #include "common/hex.h"
+#include "host/net/handover.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/net/probe.h"
@@ -140,7 +141,24 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
     return OK;
 }
 
-/* CAS-66: an incarnation is given once. If its ports were taken, it would be lost with us. */
+RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why)
+{
+    if (handover_is_host_gone(rings)) {
+        explain(why, "avocado-hostd has ended, and with it every way to reach anybody");
+        return ERR_IO;
+    }
+    if (shards != 0 && shards != rings->shards) {
+        explain(
+            why,
+            "avocado-hostd made rings for %u shards, and the cluster has %u; give it --shards %u",
+            rings->shards, shards, shards);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+/* CAS-66: an incarnation is given once. If its ports were taken or its rings did not fit, it would
+ * be lost with us. */
 static enum err hold_ports(const struct join_options *o, const struct prove_options *p,
                            struct explain *why)
 {
@@ -151,8 +169,10 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
     int tcp = 0, udp = 0, shards = 0;
     enum err err = prove_call(p, &ask, &place, why);
 
-    if (err == OK && json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port",
-                                 &tcp, "data_port", &udp, "shards", &shards) == 0) {
+    if (err == OK &&
+        json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port", &tcp,
+                    "data_port", &udp, "shards", &shards) == 0 &&
+        o->binds) {
         const struct probe ports = {o->listen != NULL ? o->listen : address,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)tcp,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)udp,
@@ -161,6 +181,7 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
         err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
     }
     json_decref(place);
+    TRY(o->rings != NULL ? join_check_rings(o->rings, (uint32_t)shards, why) : OK);
     return err == ERR_POLICY ? OK : err; /* a CAS of release 0.1 does not know the question */
 }
 
@@ -217,7 +238,7 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     p.cas.ca_pem = ca;
     while (err == OK) {
         https_members_read(&p.cas, AT_FDCWD, o->cas_ca);
-        err = o->binds ? hold_ports(o, &p, why) : OK;
+        err = o->binds || o->rings != NULL ? hold_ports(o, &p, why) : OK;
         err = err == OK ? attempt(o, &p, key, cert, ret, why) : err;
         if (err != ERR_UNAVAILABLE) {
             break;

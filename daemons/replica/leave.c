@@ -31,8 +31,15 @@ static bool may_be_replaced(const struct cluster *c)
     return c->members_n > 1 && c->replication_factor > 1;
 }
 
+/* RING-12 */
+static bool is_interrupted(const struct node *n)
+{
+    return n->rings != NULL && handover_is_interrupted(n->rings);
+}
+
 void leave_begin(struct leave *l, struct node *n, int sig)
 {
+    sig = is_interrupted(n) ? SIGINT : sig;
     if (l->since_ns != 0 || l->asked_ns != 0) {
         (void)event_base_loopbreak(l->base);
         return;
@@ -84,8 +91,9 @@ static void say(struct leave *l, const struct node *n, uint32_t whom)
     l->said = true;
     node_log("warning",
              "SIGTERM: without this node a majority would be lost, and with it data. It serves on "
-             "and waits for %s, %u s at most; a second SIGTERM ends it at once",
-             text, n->options.leave_s);
+             "and waits for %s, %u s at most; %s ends it at once",
+             text, n->options.leave_s,
+             n->rings != NULL && n->rings->is_enclave ? "SIGINT" : "a second SIGTERM");
 }
 
 /* The CAS lets one go at a time. Where it cannot be asked, what we see of the others decides. */
@@ -114,7 +122,10 @@ void leave_advance(struct leave *l, struct node *n, uint32_t up)
     uint64_t pending = node_pending(n);
 
     if (l->since_ns == 0) {
-        if (l->asked_ns != 0) {
+        if (l->asked_ns != 0 && is_interrupted(n)) {
+            (void)event_base_loopbreak(
+                l->base); /* a second signal, which Gramine does not deliver */
+        } else if (l->asked_ns != 0) {
             wait_for_others(l, n, up);
         }
         return;

@@ -38,8 +38,7 @@ struct server {
     struct event_base *base;
     struct streamio *io;
     struct event *timer, *notify, *term, *interrupt;
-    struct event *host; /* split mode: avocado-hostd has ended */
-    bool is_host_gone;
+    bool is_host_gone;        /* split mode: avocado-hostd has ended */
     struct event *news;       /* of the renewal */
     struct stream to_cas;     /* split mode */
     struct identity *renewed; /* in use instead of the one that we started with */
@@ -386,12 +385,10 @@ static void on_news(evutil_socket_t fd, short what, void *arg)
 
 /* ---- life ---- */
 
-static void on_host_gone(evutil_socket_t fd, short what, void *arg)
+static void on_host_gone(void *arg)
 {
     struct server *s = arg;
 
-    (void)fd;
-    (void)what;
     s->is_host_gone = true;
     (void)event_base_loopbreak(s->base);
 }
@@ -404,14 +401,13 @@ static RESULT open_streams(struct server *s, struct explain *why)
                                              .connected = on_connected,
                                              .received = on_received,
                                              .closed = on_closed,
-                                             .turn = on_turn};
+                                             .turn = on_turn,
+                                             .gone = on_host_gone};
 
     if (s->node->rings != NULL) {
         TRY(streamio_ring_open(s->base, &handler, s->node->rings, &s->io));
-        s->host = event_new(s->base, s->node->rings->socket, EV_READ, on_host_gone, s);
         s->to_cas.is_cas = true;
-        TRY(cas_bridge_serve(s->node->options.bridge, s->base, s->io, &s->to_cas));
-        return s->host != NULL && event_add(s->host, NULL) == 0 ? OK : ERR_IO;
+        return cas_bridge_serve(s->node->options.bridge, s->base, s->io, &s->to_cas);
     }
     if (streamio_tcp_open(s->base, &handler, node_listen_address(s->node),
                           node_listen_port(s->node, m->control_port), &s->io) != OK) {
@@ -454,7 +450,7 @@ static RESULT open_events(struct server *s, struct explain *why)
 
 static void close_events(struct server *s)
 {
-    struct event *events[] = {s->timer, s->notify, s->term, s->interrupt, s->host,
+    struct event *events[] = {s->timer, s->notify, s->term, s->interrupt,
                               s->news,  s->look,   s->soon, s->leave.look};
 
     cas_bridge_leave(s->node->options.bridge);
@@ -475,10 +471,11 @@ static void close_events(struct server *s)
     report_queue_free(&s->askers);
 }
 
-/* In split mode there is no way back from here: only what is open already can be used. */
+/* In split mode there is no way back from here: only what is open already can be used. An enclave
+ * has no filter: its calls go to Gramine, and the manifest limits them. */
 static RESULT shut_in(const struct node *n, struct explain *why)
 {
-    if (n->rings != NULL && !port_sandbox()) {
+    if (n->rings != NULL && !n->rings->is_enclave && !port_sandbox()) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot give up system calls: %s; the kernel must have seccomp filters",
                        strerror(errno));

@@ -378,6 +378,9 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
     if (err == OK) {
         store_limit(replica_store(s->replica), c->regions.arena_bytes - c->arena_spare);
     }
+    if (err == OK && c->reserve != NULL) {
+        store_reserve_with(replica_store(s->replica), c->reserve, c->host);
+    }
     return err;
 }
 

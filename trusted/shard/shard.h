@@ -33,6 +33,8 @@ struct shard_config {
     size_t memory_bytes;
     uint64_t arena_spare;       /* bytes of the arena that clients cannot fill */
     struct abi_regions regions; /* host memory; must lie outside `memory` */
+    bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; or NULL */
+    void *host;
 };
 
 enum shard_command_kind {

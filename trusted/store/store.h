@@ -215,6 +215,10 @@ void store_tidy(struct store *s);
  * nothing yet. While it has none, what would need them is refused (HOST_MEMORY). It has at first.
  */
 void store_may_grow(struct store *s, bool may);
+/* Before the store holds anything: no part of the arena is touched until `reserve` has returned
+ * true for it. The arena must be whole spans. STORE-33. */
+void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t off, uint64_t len),
+                        void *host);
 
 void store_stats(const struct store *s, struct store_stats *ret);
 

@@ -100,12 +100,45 @@ static void set_run(struct store_arena *a, uint64_t page, uint64_t pages_n, bool
     }
 }
 
+static bool has_memory(const struct store_arena *a, uint32_t span)
+{
+    return (a->touched[span / WORD] >> (span % WORD) & 1) != 0;
+}
+
+/* STORE-33: has the host allocate memory for spans [from, to), and for some neighbours above or
+ * below. If it cannot, only spans that have memory are used until it says otherwise. */
+static bool reserve(struct store_arena *a, uint32_t from, uint32_t to, bool upwards)
+{
+    for (uint32_t at = from; a->reserve != NULL && at < to; at++) {
+        uint32_t low = at, high = at;
+
+        if (has_memory(a, at)) {
+            continue;
+        }
+        while (high < a->spans_n && !has_memory(a, high) &&
+               high < to + (upwards ? STORE_RESERVE_AHEAD : 0)) {
+            high++;
+        }
+        while (!upwards && low > 0 && !has_memory(a, low - 1) && at - low < STORE_RESERVE_AHEAD) {
+            low--;
+        }
+        if (!a->reserve(a->host, (uint64_t)low * STORE_SPAN, (uint64_t)(high - low) * STORE_SPAN)) {
+            store_arena_may_grow(a, false);
+            return false;
+        }
+        a->touched_n += high - low;
+        a->idle_n += high - low;
+        for (; low < high; low++) {
+            a->touched[low / WORD] |= UINT64_C(1) << (low % WORD);
+        }
+    }
+    return true;
+}
+
 /* The pages of a span that may be taken now. */
 static uint64_t pages_of_span(const struct store_arena *a, uint32_t word)
 {
-    bool has_memory = (a->touched[word / WORD] >> (word % WORD) & 1) != 0;
-
-    return a->may_grow || has_memory ? a->free_pages[word] : 0;
+    return a->may_grow || has_memory(a, word) ? a->free_pages[word] : 0;
 }
 
 /* Looks for a run that begins in words [from, to) and may not reach beyond `to`. */
@@ -152,11 +185,14 @@ static RESULT take_run(struct store_arena *a, uint64_t pages_n, uint32_t *ret_pl
     if (pages_n > a->pages_n - a->pages_taken || (a->hopeless != 0 && pages_n >= a->hopeless)) {
         return ERR_HOST_MEMORY;
     }
-    if (!find_run(a, a->cursor, a->spans_n, pages_n, &page) &&
-        !find_run(a, 0, a->spans_n, pages_n, &page)) {
-        a->hopeless = (uint32_t)pages_n;
-        return ERR_HOST_MEMORY;
-    }
+    do {
+        if (!find_run(a, a->cursor, a->spans_n, pages_n, &page) &&
+            !find_run(a, 0, a->spans_n, pages_n, &page)) {
+            a->hopeless = (uint32_t)pages_n;
+            return ERR_HOST_MEMORY;
+        }
+    } while (
+        !reserve(a, (uint32_t)(page / WORD), (uint32_t)((page + pages_n - 1) / WORD + 1), true));
     set_run(a, page, pages_n, false);
     a->cursor = (uint32_t)((page + pages_n - 1) / WORD);
     *ret_place = (uint32_t)(page * (STORE_PAGE / STORE_UNIT));
@@ -208,9 +244,11 @@ static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
     uint32_t number;
     struct span *s;
 
-    if (!find_span(a, &number)) {
-        return ERR_HOST_MEMORY;
-    }
+    do {
+        if (!find_span(a, &number)) {
+            return ERR_HOST_MEMORY;
+        }
+    } while (!reserve(a, number, number + 1, false));
     s = heap_zalloc(a->heap, span_bytes(block));
     if (s == NULL) {
         return ERR_ENCLAVE_MEMORY;

@@ -33,6 +33,7 @@ enum {
     STORE_IDLE_MIN = 16,        /* spans that are kept for the next value rather than given back */
     STORE_IDLE_SHARE = 8,       /* or this part of those in use, if that is more */
     STORE_TRIM_MAX = 32,        /* spans given back at once */
+    STORE_RESERVE_AHEAD = 7,    /* spans that are reserved beyond those that are needed */
     STORE_SPARSE_MIN = 1 << 20, /* free bytes in slots that are worth moving values for, */
     STORE_SPARSE_SHARE = 3,     /* if they are this part of all slots; */
     STORE_SPARSE_TIGHT = 10,    /* this part is enough when there is little else */
@@ -65,6 +66,8 @@ struct store_arena {
     uint64_t slots_free;                  /* and of free slots in them */
     uint64_t returned;                    /* bytes that were offered to the host so far */
     uint32_t partial[STORE_SLOT_CLASSES]; /* spans of the class that have a free slot */
+    bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; NULL: no need */
+    void *host;
 };
 
 /* The length that a value of n bytes is padded to before it is sealed; 0 for 0. STORE-7. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The store's memory: what is kept free, what is moved together, what goes back, and the figures.
  */
+#include "common/check.h"
 #include "trusted/store/store_core.h"
 
 /* Most of the time: nothing has to be reckoned. */
@@ -94,6 +95,14 @@ bool store_has_idle(const struct store *s)
 void store_may_grow(struct store *s, bool may)
 {
     store_arena_may_grow(s->arena, may);
+}
+
+void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t off, uint64_t len),
+                        void *host)
+{
+    CHECK(s->arena->pages_taken == 0 && s->arena->pages_n % (STORE_SPAN / STORE_PAGE) == 0);
+    s->arena->reserve = reserve;
+    s->arena->host = host;
 }
 
 void store_stats(const struct store *s, struct store_stats *ret)
