@@ -247,7 +247,7 @@ RESULT supervisor_progress(struct supervisor *s, struct explain *why)
 static bool is_quiet(const struct supervisor *s)
 {
     return supervisor_cas_is_quiet(s) && service_runs(s->cas_service) &&
-           service_runs(s->las_service);
+           (!s->has_las || service_runs(s->las_service));
 }
 
 static enum err step(struct supervision *v, void *supervisor, struct explain *why)

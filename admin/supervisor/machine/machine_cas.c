@@ -3,6 +3,7 @@
 
 #include "admin/invite.h"
 #include "admin/quorum.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/recover.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
@@ -167,12 +168,13 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         invite = (const char *)text;
     }
     cli_print("On each of %lld or more machines:\n"
-              "  avocado join %s --invite %s%s\n"
+              "  avocado join %s --invite %s%s%s\n"
               "On two more, so that the CAS survives a loss: the same with --cas.\n"
               "Then for each client:\n"
               "  avocado login %s --invite %s\n"
               "The invite is in %s/invite. Keep it secret: for 24 hours it lets anybody in.\n",
               (long long)field_number(health, "vacancies"), cas, invite,
+              enclave_is_chosen(m->fd) ? " --enclave" : "",
               machine_text(m, "accept") == NULL ? "" : " --evidence KIND", cas, invite, m->path);
     free(text);
 }
@@ -207,6 +209,7 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
     } else {
         cli_print("The CAS serves at %s.%s\n", machine_cas_address(m),
                   is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
+        enclave_print(m->fd);
         quorum_print(health);
         if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {
             print_next_steps(m, health);

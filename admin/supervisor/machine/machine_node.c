@@ -2,6 +2,7 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/status_health.h"
+#include "admin/supervisor/enclave.h"
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -244,7 +245,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
-                 service_is_due(las);
+                 !field_flag(m->settings, "in-enclave") && service_is_due(las);
     if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
@@ -274,6 +275,7 @@ static void print_node(const struct machine *m, const json_t *health, const char
             "vacancies", (json_int_t)field_number(health, "vacancies")));
     } else {
         cli_print("Node %u %s: %s.\n", machine_number(m), does, field_text(health, "advice"));
+        enclave_print(m->fd);
     }
 }
 
