@@ -9,6 +9,7 @@
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
 #include "trusted/cas/group/cas_box.h"
+#include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
@@ -109,6 +110,8 @@ struct cas {
     struct cas_id present[CAS_SEATS_MAX]; /* the processes that answer; not stored */
     json_t *pack, *capsule;               /* may be NULL; the capsule is not stored */
     uint64_t alone_from;                  /* QRM-26; 0: the line began with witnesses */
+    uint64_t line_from;                   /* the version that was recovered; 0: none */
+    struct cas_missed missed;
     uint64_t audit_n;
     uint8_t audit_head[SHA256_LEN];
     struct secret nonce_key; /* dies with the process: nonces of a former one are void */
@@ -322,6 +325,8 @@ void cas_on_unseat(struct cas_turn *t);
 RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why);
 bool cas_may_share_root(struct cas_turn *t); /* false: the answer is given */
 void cas_capsule_attach(struct cas_turn *t);
+/* QRM-27: the incarnation whose disk has this token; 0: none. */
+uint32_t cas_witness_of_token(const struct cas *c, const json_t *token);
 void cas_on_holders(struct cas_turn *t);
 
 /* cas_line.c */

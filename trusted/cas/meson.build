@@ -1,5 +1,6 @@
 cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/cas_store.c', 'store/cas_store_copy.c', 'store/cas_store_notes.c', 'store/cas_store_read.c', 'store/cas_store_rows.c')
-cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_lead.c', 'group/cas_seats.c')
+cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
+    'group/cas_group_moves.c', 'group/cas_seats.c')
 cas_lib = static_library('cas', files(
     'cas.c',
     'cas_admin.c',
@@ -25,6 +26,7 @@ cas_lib = static_library('cas', files(
     'cas_judge.c',
     'cas_level.c',
     'recovery/cas_line.c',
+    'recovery/cas_missed.c',
     'cas_nonce.c',
     'recovery/cas_pack.c',
     'policy/cas_policy.c',

@@ -100,6 +100,7 @@ void cas_seats_describe(const struct cas *c, json_t *to)
                       (json_int_t)(cas_store_version(c->store) / CAS_LINE), "recovery_keys",
                       (json_int_t)json_array_size(json_object_get(c->pack, "holders")),
                       "recovery_keys_needed", (json_int_t)field_unsigned(c->pack, "need")));
+    cas_missed_describe(c, to);
 }
 
 /* ---- coming ---- */
@@ -244,9 +245,24 @@ void cas_on_seat_files(struct cas_turn *t)
 
 /* ---- going ---- */
 
+/* A member may have come back at the address of one that has not. Then the silent one is meant. */
+static uint32_t seats_at(const struct cas *c, const char *address)
+{
+    uint32_t all = 0, silent = 0;
+
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        if (c->seats.at[i].id.hex[0] != '\0' && strcmp(c->seats.at[i].address, address) == 0) {
+            all |= 1U << i;
+            silent |= (uint32_t)!is_live(c, i) << i;
+        }
+    }
+    return silent != 0 ? silent : all;
+}
+
 void cas_on_unseat(struct cas_turn *t)
 {
     struct cas_seats next = t->c->seats;
+    uint32_t there;
     int found = 0, staying = 0, live = 0;
     const char *address;
     struct cas_batch b;
@@ -254,10 +270,11 @@ void cas_on_unseat(struct cas_turn *t)
     if (!cas_is_owner(t) || (address = cas_text(t, "address")) == NULL) {
         return;
     }
+    there = seats_at(t->c, address);
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         struct cas_seat *s = &next.at[i];
 
-        if (s->id.hex[0] != '\0' && strcmp(s->address, address) == 0) {
+        if ((there >> i & 1) != 0) {
             s->leaves = true;
             found++;
         }

@@ -45,12 +45,19 @@ uint32_t cas_seats_taken(const struct cas_seats *s);
 uint32_t cas_seats_counted(const struct cas_seats *s);
 int cas_seats_find(const struct cas_seats *s, const struct cas_id *id);
 
-/* QRM-2. `yes` names for each place the process that has agreed, or none. */
-bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX]);
+enum cas_quorum {
+    CAS_QUORUM_PROCESSES, /* QRM-2 */
+    CAS_QUORUM_DISKS,     /* QRM-15 */
+};
+
+/* `yes` names for each place the process that has agreed, or none. */
+bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX],
+                     enum cas_quorum quorum);
 
 /* What the leader knows of the seats. */
 struct cas_attendance {
     int leader;
+    enum cas_quorum quorum;
     struct cas_id ready[CAS_SEATS_MAX]; /* processes that answer and have caught up */
     uint32_t overdue;                   /* silent for longer than the owner permits */
 };
@@ -73,6 +80,10 @@ extern enum quorum_plant {
     QUORUM_PLANT_DISKS_VOTE,   /* a restarted process inherits the vote of its seat */
     QUORUM_PLANT_ANSWER_EARLY, /* an answer does not wait for a quorum */
     QUORUM_PLANT_ANY_STATE,    /* a candidate with an older state gets votes */
+    /* For tests/cas/test_cas_power.c: */
+    QUORUM_PLANT_DISKS_AT_ONCE, /* a majority of disks does not wait for the others */
+    QUORUM_PLANT_ONLY_QUORUM,   /* an answer does not wait for the members beyond a quorum */
+    QUORUM_PLANT_OVERWRITES,    /* an acknowledged state is replaced without a word */
     QUORUM_PLANTS_N,
 } quorum_plant;
 #define QUORUM_PLANTED(p) (quorum_plant == (p))

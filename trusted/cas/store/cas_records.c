@@ -210,6 +210,12 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
     }
     if (strcmp(id, "line") == 0) {
         c->alone_from = field_unsigned(j, "alone_from");
+        c->line_from = field_unsigned(j, "from");
+        return OK;
+    }
+    if (strcmp(id, "missed") == 0) {
+        c->missed.version = field_unsigned(j, "version");
+        c->missed.policy = field_unsigned(j, "policy");
         return OK;
     }
     return ROW_OF_A_LATER_RELEASE;
