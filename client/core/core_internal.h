@@ -53,8 +53,9 @@ struct core {
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
     bool has_map, has_names, has_homes;
-    bool are_disks_full; /* as the last answer HOST_MEMORY said */
-    bool is_deep;        /* It fills datagrams by itself, and gains nothing from a home. */
+    bool are_disks_full;   /* as the last answer HOST_MEMORY said */
+    bool asks_for_flushes; /* DUR-20 */
+    bool is_deep;          /* It fills datagrams by itself, and gains nothing from a home. */
     struct core_map map;
     uint8_t homes[PARTS_MAX]; /* places */
     uint64_t sent;            /* datagrams that left */

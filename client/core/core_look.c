@@ -193,6 +193,7 @@ static RESULT ask(struct core *c, struct look *l, uint32_t group, uint32_t i)
                                      .timeout_ms = LOOK_TIMEOUT_MS,
                                      .group = (uint8_t)group,
                                      .knows_intents = c->has_names,
+                                     .needs_flush = l->needs_flush,
                                      .value = {.p = l->body, .n = l->body_n}};
     struct rpc_question q = {.value = m.value};
 
@@ -223,7 +224,12 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         o->look = l;
         o->look_at = (uint8_t)i;
         l->ops[i] = o;
-        l->wants_values = l->wants_values || o->inner == NULL || !o->inner->needs_no_value;
+        if (o->inner == NULL) {
+            l->wants_values = true;
+        } else {
+            l->wants_values = l->wants_values || !o->inner->needs_no_value;
+            l->needs_flush = c->asks_for_flushes;
+        }
         l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
     }
     CHECK(!w.failed && w.len == l->body_n);
@@ -294,7 +300,7 @@ static bool begin(struct core *c, struct op_list *from)
     l->keys_n = l->left_n = keys_n;
     l->calls_n = calls_n;
     l->answered_n = 0;
-    l->torn = l->wants_values = false;
+    l->torn = l->wants_values = l->needs_flush = false;
     l->is_relayed = calls_n == 2 && core_look_relays(c, core_session(c, places[0], shard), keys_n);
     l->body = body;
     l->body_n = body_n;

@@ -40,8 +40,9 @@ struct look {
     uint64_t began_at_ns, due_at_ns;
     uint64_t ends_at_ns; /* It is late at due_at_ns, and given up at this time. */
     bool wants_values;
-    bool is_relayed; /* Only the first call is made, and it brings both answers (ABD-26). */
-    bool torn;       /* those who answered do not speak for one configuration */
+    bool needs_flush; /* It reads for a transaction (DUR-20). */
+    bool is_relayed;  /* Only the first call is made, and it brings both answers (ABD-26). */
+    bool torn;        /* those who answered do not speak for one configuration */
     struct look_witness witnesses[LOOK_CALLS_MAX]; /* the first answered_n */
     uint8_t *body;
     size_t body_n;

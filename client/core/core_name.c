@@ -13,6 +13,7 @@ enum { LIST_HEAD = 2 }; /* The items of a list follow their number. */
 void core_set_level(struct core *c, uint32_t level)
 {
     c->has_names = level >= LEVEL_0_2;
+    c->asks_for_flushes = level >= LEVEL_0_3;
 }
 
 static struct part_names *names_of(struct core *c, const struct op *o)

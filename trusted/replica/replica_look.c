@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a client asks this replica of what it holds, to judge itself whether a majority agrees. */
 #include "trusted/crypto/kdf.h"
+#include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 
 _Static_assert((int)LOOK_KEYS_MAX <= (int)STORE_BURST_MAX, "a look is one burst");
@@ -105,6 +106,11 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     /* A get is counted where its value comes from, as it asks several replicas. */
     for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
         hot_keys_count(&r->hot, r->look_ask.keys[i]);
+    }
+    if (m->needs_flush && r->disk != NULL && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
+        for (uint32_t i = 0; i < r->look_ask.n; i++) {
+            replica_disk_need_flush(g, r->look_ask.keys[i]);
+        }
     }
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);

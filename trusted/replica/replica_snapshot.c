@@ -17,7 +17,9 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
     if (!d->journal.next.has_snapshot) {
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
-    if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes) {
+    /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
+    if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ||
+        (!d->is_timed && r->members.level >= LEVEL_0_3)) {
         return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
     }
     return replica_space_wants_snapshot(r) ? r->now_ns : UINT64_MAX;
@@ -53,7 +55,11 @@ static bool put_page(struct replica_group *g, struct disk_snapshot *s)
         return false;
     }
     if (page.damaged.n == 0) {
-        replica_disk_put(g, DISK_ENTRIES, page.entries, (struct bytes){0});
+        bool is_timed =
+            g->replica->disk->is_timed && !planted(g->replica->plants, ABD_PLANT_SNAPSHOT_RESTARTS);
+
+        replica_disk_put_time(g->replica);
+        replica_disk_put(g, is_timed ? DISK_PAGE : DISK_ENTRIES, page.entries, (struct bytes){0});
         s->bytes += page.entries.n;
         move_behind(s, &page);
     } else if (g->members_n > 1) {
@@ -96,6 +102,10 @@ void replica_snapshot_tick(struct replica *r)
         return;
     }
     if (d->journal.next.has_snapshot) {
+        if (!d->is_timed) {
+            d->is_timed = r->members.level >= LEVEL_0_3;
+            d->timed_at_ns = r->now_ns;
+        }
         journal_begin_snapshot(&d->journal);
         replica_snapshot_rewind(d);
         replica_space_check(r);

@@ -146,7 +146,8 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
 
     w.to.p = to;
     CHECK(client_request_is_legal(m));
-    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS));
+    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS |
+                         m->needs_flush * CLIENT_OP_NEEDS_FLUSH));
     put_u8(&w, m->group);
     put_u32(&w, m->timeout_ms);
     put_u16(&w, (uint16_t)m->key.n);
@@ -186,8 +187,9 @@ FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *r
         return refuse(ret);
     }
     op = get_u8(&r);
-    *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
+    *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_NEEDS_FLUSH - 1))};
     ret->knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
+    ret->needs_flush = (op & CLIENT_OP_NEEDS_FLUSH) != 0;
     ret->group = get_u8(&r);
     ret->timeout_ms = get_u32(&r);
     key_len = get_u16(&r);

@@ -13,6 +13,7 @@
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
  *             The bit 0x20 of op says that the client knows intents (TXN-16).
+ *             The bit 0x10, from level 2 on, that it reads for a transaction (DUR-20).
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
@@ -134,6 +135,7 @@ enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
     CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
     CLIENT_FLAG_VERDICT = 4,
+    CLIENT_OP_NEEDS_FLUSH = 0x10,
     CLIENT_OP_KNOWS_INTENTS = 0x20,
     CLIENT_OP_NAMED = 0x40,
     CLIENT_OP_TERMS = 0x80, /* request: terms follow the head */
@@ -162,7 +164,7 @@ struct client_request {
     struct client_terms terms; /* GET, PUT, RMW */
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
-    bool knows_intents;
+    bool knows_intents, needs_flush;
     uint32_t old_max;  /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
     bool has_no_space; /* not on the wire: a new attempt is to be refused (SPC-3) */

@@ -236,10 +236,10 @@ static struct abd_rmw_item item_of(const struct record *r)
 
 static void tell_disk(const struct abd *a, const struct record *r)
 {
-    if (a->rmw.on_accepted != NULL) {
+    if (a->disk != NULL) {
         const struct abd_rmw_item item = item_of(r);
 
-        a->rmw.on_accepted(a->rmw.on_accepted_ctx, &item);
+        a->disk->accepted(a->disk_ctx, &item);
     }
 }
 
@@ -249,7 +249,7 @@ RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask
     struct abd_note *n;
     uint8_t *copy = NULL;
 
-    if (a->rmw.on_accepted != NULL &&
+    if (a->disk != NULL &&
         !store_allows(a->store, &(struct store_write){
                                     .key = ask->key, .value = ask->value, .form = FORM_OF(ask)})) {
         return ERR_HOST_MEMORY; /* SPC-5 */
