@@ -10,6 +10,7 @@ planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_d
 sim_deps = [register_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
+    'faults/aims_flush.c',
     'faults/aims_txn.c',
     'batches.c',
     'faults/datagrams.c',
@@ -44,11 +45,13 @@ sim_lib = static_library('sim', files(
     'spec.c',
     'swarm.c',
     'faults/tamper.c',
+    'check/timers.c',
     'trace.c',
     'txn/txn_draw.c',
     'txn/txn_job.c',
     'txn/txn_load.c',
     'txn/txn_log.c',
+    'check/undone.c',
     'world.c',
 ), include_directories: root, dependencies: sim_deps)
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "sim/batches.h"
 #include "sim/check/once.h"
+#include "sim/check/undone.h"
 #include "sim/faults/plants.h"
 
 #include <stdlib.h>
@@ -184,6 +185,7 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
     uint32_t client = r->swarm.one_client ? 0 : o->client;
     uint8_t end =
         (uint8_t)(o->after_heal ? replicas_own_first(c) + o->node : FIRST_CLIENT + client);
+    uint32_t group = o->batch != 0 ? run_key_group(r, o->key) : 0;
     struct client_request m;
     struct core_request q;
     struct sim_key key;
@@ -200,7 +202,8 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
                               .expect_len = m.expect_len,
                               .delta = m.delta,
                               .terms = m.terms,
-                              .group = o->batch != 0 ? run_key_group(r, o->key) : 0};
+                              .shard = run_shard_of_group(r, group),
+                              .group = group};
     if (m.op != CLIENT_GET) {
         once_interrupt(r, end);
     }
@@ -500,6 +503,7 @@ static void close_cluster(struct run *r)
 {
     struct replicas *c = r->cluster;
 
+    undone_excuse(r);
     txn_load_close(r);
     for (uint8_t i = 0; i < c->ends_n; i++) {
         if (is_process(i) && is_alive(c, i)) {

@@ -18,6 +18,7 @@
  */
 
 #include "client/core/core.h"
+#include "sim/check/timers.h"
 #include "sim/faults/datagrams.h"
 #include "sim/faults/evictions.h"
 #include "sim/faults/power.h"
@@ -68,6 +69,8 @@ struct end {
     size_t region_bytes, heap_used;
     struct heap *heap;
     struct replica *replica, *second; /* the shards of a process (shards.h) */
+    void *second_region; /* The second shard's heap is as large as the first, and never short. */
+    struct heap *second_heap;
     struct core *core;
     struct tamper_arena arena;
     uint64_t timer_at_ns;
@@ -107,6 +110,7 @@ struct replicas {
     struct evictions evictions;
     struct power_disk disks[NODES_MAX]; /* by host */
     struct power_gaps gaps;
+    struct timers timers_at_flush[NODES_MAX], timers_at_end[NODES_MAX]; /* by host */
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];
 };

@@ -11,7 +11,7 @@ struct replica *shards_at(const struct end *e, uint32_t shard)
 
 struct replica *shards_of_group(const struct run *r, const struct end *e, uint32_t group)
 {
-    return shards_at(e, group * run_shards(r) / run_groups(r));
+    return shards_at(e, run_shard_of_group(r, group));
 }
 
 void shards_init(const struct run *r, struct end *e, const struct replica_config *config)
@@ -21,6 +21,11 @@ void shards_init(const struct run *r, struct end *e, const struct replica_config
     c.shards_n = run_shards(r);
     c.arena_bytes /= c.shards_n;
     for (c.shard = 0; c.shard < c.shards_n; c.shard++) {
+        if (c.shard != 0) {
+            e->second_region = heap_pages_take(e->region_bytes);
+            CHECK(heap_init(e->second_region, e->region_bytes, &e->second_heap) == OK);
+            c.heap = e->second_heap;
+        }
         c.arena = e->arena.now + c.shard * c.arena_bytes;
         c.seed = config->seed + ((uint64_t)c.shard << 32);
         CHECK(replica_init(&c, c.shard == 0 ? &e->replica : &e->second) == OK);
@@ -30,7 +35,12 @@ void shards_init(const struct run *r, struct end *e, const struct replica_config
 
 void shards_fini(struct end *e)
 {
-    replica_fini(e->second);
+    if (e->second != NULL) {
+        replica_fini(e->second);
+        CHECK(heap_used(e->second_heap) == e->heap_used);
+        heap_fini(e->second_heap);
+        heap_pages_give(e->second_region, e->region_bytes);
+    }
     replica_fini(e->replica);
     e->replica = e->second = NULL;
 }

@@ -3,8 +3,8 @@
 #define SIM_SHARDS_H
 
 /*
- * The shards of a simulated process. They share its heap, its clock and its place in the network,
- * and each has its own sessions, store and journal. The number of groups is a multiple of that of
+ * The shards of a simulated process. They share its clock and its place in the network, and each
+ * has its own heap, sessions, store and journal. The number of groups is a multiple of that of
  * shards, so every group lies in one shard. These functions do what their namesakes in replica.h
  * do, for all shards.
  */
@@ -17,6 +17,17 @@ struct end;
 static inline uint32_t run_shards(const struct run *r)
 {
     return r->swarm.two_shards && r->swarm.groups_n != 0 && r->swarm.groups_n % 2 == 0 ? 2 : 1;
+}
+
+static inline uint32_t run_shard_of_group(const struct run *r, uint32_t group)
+{
+    return group * run_shards(r) / run_groups(r);
+}
+
+/* As slot_part. */
+static inline uint32_t run_part_of_group(const struct run *r, uint32_t group)
+{
+    return group + run_shard_of_group(r, group);
 }
 
 /* NULL: the process has no such shard, or the endpoint is a client. */

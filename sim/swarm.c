@@ -286,6 +286,8 @@ const struct trait traits[] = {
     TRAIT("stall", txn.stall_chance),
     TRAIT("client-cut", txn.cut_chance),
     TRAIT("old-client", txn.has_old_client),
+    TRAIT("shards", two_shards),
+    TRAIT("flush-interval", flush_ns),
 };
 
 const size_t traits_n = sizeof(traits) / sizeof(traits[0]);

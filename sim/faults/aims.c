@@ -442,6 +442,12 @@ const struct aim aims[] = {
     {"absence", "keys come, go and are collected between the reads of a snapshot", true,
      aim_absence},
     {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
+    {"flushes", "the power fails while conditional writes rest on unflushed puts", true,
+     aim_flushes},
+    {"tears", "the power fails while transactions over two shards meet unflushed puts", true,
+     aim_tears},
+    {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
+     aim_timers},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

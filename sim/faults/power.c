@@ -2,6 +2,7 @@
 #include "sim/faults/power.h"
 
 #include "common/check.h"
+#include "sim/faults/plants.h"
 #include "sim/grow.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
@@ -90,24 +91,30 @@ void power_attach(struct run *r, uint8_t process)
                                          .is_synchronous = r->swarm.flush_ns == 0,
                                          .is_inherited = d->incarnation == e->incarnation,
                                          .room.n = replica_disk_room(r->swarm.value_limit)};
-    enum err err = OK;
+    enum err err = OK, opened;
 
     if (!r->swarm.durable) {
         return;
     }
     memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
     config.growth_bytes = PICK(&r->faults, 4 * SECTOR, 40 * SECTOR, 1 << 22);
+    config.journal.has_short_blocks = r->plants == SIM_PLANT_SHORT_BLOCKS;
     config.room.p = malloc(config.room.n);
     CHECK(config.room.p != NULL);
-    for (uint32_t s = 0; err == OK && s < run_shards(r); s++) {
+    for (uint32_t s = 0; s < run_shards(r); s++) {
         config.journal.disk = power_calls(&d->journal[s]);
         config.journal.shard = s;
-        err = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
+        opened = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
+        err = err == OK ? opened : err;
     }
     free(config.room.p);
     if (err != OK) {
         run_fault(r, VERDICT_WRONG, "an honest disk was refused: %s", err_text(err));
     }
+    if (err == OK && config.is_inherited) {
+        timers_judge(r, process, &c->timers_at_flush[e->host], &c->timers_at_end[e->host]);
+    }
+    timers_read(r, process, &c->timers_at_flush[e->host]);
     d->incarnation = e->incarnation;
     d->is_loading = false;
     e->flushed_at_ns = r->world.now_ns;
@@ -118,12 +125,15 @@ void power_attach(struct run *r, uint8_t process)
 
 void power_detach(struct run *r, uint8_t process)
 {
-    struct power_gaps *g = &replicas_of(r)->gaps;
+    struct replicas *c = replicas_of(r);
+    struct power_gaps *g = &c->gaps;
 
+    if (r->swarm.durable) {
+        timers_read(r, process, &c->timers_at_end[c->ends[process].host]);
+    }
     if (r->swarm.flush_ns != 0) {
         g->gap = grow(g->gap, g->n, &g->cap, sizeof(*g->gap));
-        g->gap[g->n++] =
-            (struct power_gap){replicas_of(r)->ends[process].flushed_at_ns, r->world.now_ns};
+        g->gap[g->n++] = (struct power_gap){c->ends[process].flushed_at_ns, r->world.now_ns};
     }
 }
 
@@ -131,8 +141,13 @@ void power_flush(struct run *r, uint8_t process)
 {
     struct end *e = &replicas_of(r)->ends[process];
 
-    for (uint32_t s = 0; r->swarm.durable && s < run_shards(r); s++) {
-        (r->swarm.flush_ns != 0 ? replica_disk_flush : replica_disk_commit)(shards_at(e, s));
+    if (!r->swarm.durable) {
+        return;
+    }
+    timers_read(r, process, &replicas_of(r)->timers_at_flush[e->host]);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        (replica_disk_has_news(shards_at(e, s)) ? replica_disk_flush
+                                                : replica_disk_commit)(shards_at(e, s));
     }
     e->flushed_at_ns = r->world.now_ns;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/txn/txn_log.h"
 
+#include "sim/faults/power.h"
 #include "sim/grow.h"
 
 #include <inttypes.h>
@@ -160,6 +161,22 @@ static enum linear_verdict check_lists(const struct serial_txn *txns, size_t n,
     return verdict;
 }
 
+/* DUR-20: a cut may undo plain puts and deletes, and what plain reads have seen of them. An append
+ * is a read-modify-write. */
+static enum serial_status status_of(const struct run *r, const struct txn_entry *e)
+{
+    bool is_plain = strcmp(e->what, "plain") == 0 || strcmp(e->what, "item") == 0;
+
+    if (e->status != OK) {
+        return e->status == ERR_INDETERMINATE ? SERIAL_UNKNOWN : SERIAL_FAILED;
+    }
+    if (is_plain && e->n != 0 && e->steps[0].kind != SERIAL_APPEND &&
+        power_may_undo(r, e->call_ns, e->ret_ns)) {
+        return e->steps[0].kind == SERIAL_READ ? SERIAL_FAILED : SERIAL_UNKNOWN;
+    }
+    return SERIAL_OK;
+}
+
 void txn_log_judge(struct run *r, const struct txn_log *l)
 {
     struct serial_txn *txns = zeroed(l->n, sizeof(*txns));
@@ -169,10 +186,8 @@ void txn_log_judge(struct run *r, const struct txn_log *l)
 
     for (size_t i = 0; i < l->n; i++) {
         const struct txn_entry *e = &l->entries[i];
-        enum serial_status status = e->status == ERR_INDETERMINATE ? SERIAL_UNKNOWN : SERIAL_FAILED;
 
-        txns[i] = (struct serial_txn){
-            i, e->status == OK ? SERIAL_OK : status, e->call_ns, e->ret_ns, e->steps, e->n};
+        txns[i] = (struct serial_txn){i, status_of(r, e), e->call_ns, e->ret_ns, e->steps, e->n};
     }
     if (r->swarm.txn.replace_chance == 0) {
         verdict = check_lists(txns, l->n, why);
