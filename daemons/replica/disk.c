@@ -61,6 +61,11 @@ struct disk *disk_new(const char *folder, uint32_t node)
     return d;
 }
 
+const char *disk_folder(const struct disk *d)
+{
+    return d->folder;
+}
+
 void disk_free(struct disk *d)
 {
     for (uint32_t i = 0; i < d->shards_n; i++) {

@@ -18,6 +18,7 @@ struct disk;
 /* Touches no file yet. Without a folder it is disk/node-N. NULL: no memory. */
 struct disk *disk_new(const char *folder, uint32_t node);
 void disk_free(struct disk *d);
+const char *disk_folder(const struct disk *d);
 
 /* ---- with the CAS ---- */
 

@@ -49,7 +49,7 @@ static bool sync_folder(const char *folder, const char *name)
     return good;
 }
 
-static bool make_folders(const char *folder)
+bool disk_files_make(const char *folder)
 {
     for (size_t n = 1; n <= strlen(folder); n++) {
         char path[PATH_MAX];
@@ -72,7 +72,7 @@ static bool take_lock(int fd)
 
 int disk_files_lock(const char *folder)
 {
-    int fd = make_folders(folder) ? open_in(folder, "marks", O_WRONLY | O_CREAT) : -1;
+    int fd = disk_files_make(folder) ? open_in(folder, "marks", O_WRONLY | O_CREAT) : -1;
 
     if (fd >= 0 && !take_lock(fd)) {
         (void)close(fd);

@@ -24,6 +24,8 @@ struct disk_files {
     _Atomic uint64_t stalled_ns;                         /* in calls that took long */
 };
 
+/* Makes the folder and its parents. False: see errno. */
+bool disk_files_make(const char *folder);
 /* Makes the folder, and returns `marks`, locked for the life of the process. -1: see errno. */
 int disk_files_lock(const char *folder);
 /* False: see errno. Close them in any case. */

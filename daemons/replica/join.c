@@ -9,6 +9,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/key.h"
+#include "trusted/https/capsule_files.h"
 #include "trusted/pki/pki_cert.h"
 
 #include <openssl/pem.h>
@@ -24,7 +25,8 @@ enum {
     TIMEOUT_MS = 10000,
     LAST_WORD_MS = 2000,
     PAUSE_MIN_MS = 20,
-    PAUSE_MAX_MS = 5000
+    PAUSE_MAX_MS = 5000,
+    OCCUPIED_PAUSE_MS = 500, /* a recovery waits only seconds for the last nodes */
 };
 
 json_t *join_key_json(EVP_PKEY *key)
@@ -197,6 +199,7 @@ static enum err attempt(const struct join_options *o, const struct prove_options
     enum err err;
 
     disk_add_to_join(o->disk, ask.body);
+    capsule_files_show(AT_FDCWD, disk_folder(o->disk), ask.body);
     TRY(prove(p, &ask, &answer, why));
     ret->disk = o->disk;
     err = disk_take_grant(o->disk, answer, why);
@@ -218,6 +221,7 @@ void join_free(struct join *j)
 RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *why)
 {
     struct prove_options p = {.las = o->las, .timeout_ms = TIMEOUT_MS};
+    bool is_occupied = false;
     struct evidence_source source = {0};
     EVP_PKEY *key = NULL;
     X509 *cert = NULL;
@@ -236,7 +240,9 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     TRY(https_new_key(&key, &cert, why));
     err = file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why);
     p.cas.ca_pem = ca;
+    p.cas.ret_is_occupied = &is_occupied;
     while (err == OK) {
+        is_occupied = false;
         https_members_read(&p.cas, AT_FDCWD, o->cas_ca);
         err = o->binds || o->rings != NULL ? hold_ports(o, &p, why) : OK;
         err = err == OK ? attempt(o, &p, key, cert, ret, why) : err;
@@ -244,6 +250,11 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
             break;
         }
         probe_release(); /* who dials us while we wait is refused, and does not hang */
+        if (is_occupied && capsule_files_testify(AT_FDCWD, disk_folder(o->disk), &p.cas)) {
+            node_log("warning",
+                     "the CAS is being recovered; no earlier one serves this node any more");
+        }
+        pause_ms = is_occupied && pause_ms > OCCUPIED_PAUSE_MS ? OCCUPIED_PAUSE_MS : pause_ms;
         if (strcmp(said, why->text) != 0) {
             node_log("warning", "waiting to join: %s", why->text);
             memcpy(said, why->text, sizeof(said));
@@ -260,6 +271,7 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     }
     ret->cas = p.cas;
     ret->cas.ca_pem = NULL;
+    ret->cas.ret_is_occupied = NULL;
     ret->ca_pem = ca;
     ret->ca_file = o->cas_ca;
     ret->key = key;

@@ -9,6 +9,7 @@
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
+#include "trusted/https/capsule_files.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -164,6 +165,25 @@ static enum err check_ports(const struct machine *m, const char *address, struct
     return probe_ports(&p, why->text, sizeof(why->text)) ? OK : ERR_IO;
 }
 
+/* QRM-17, QRM-27: while no replica runs, the machine speaks for the node's disk. */
+static enum err call_with_disk(const struct machine *m, struct cas_link *cas,
+                               const struct cas_link_ask *ask, json_t **ret, struct explain *why)
+{
+    bool is_occupied = false;
+    char folder[32];
+    enum err err;
+
+    (void)snprintf(folder, sizeof(folder), "disk/node-%u", machine_number(m));
+    capsule_files_show(m->fd, folder, ask->body);
+    cas->at.ret_is_occupied = &is_occupied;
+    err = cas_link_call(cas, ask, ret, why);
+    cas->at.ret_is_occupied = NULL;
+    if (is_occupied) {
+        (void)capsule_files_testify(m->fd, folder, &cas->at);
+    }
+    return err;
+}
+
 RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                       struct explain *why)
 {
@@ -187,7 +207,8 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, ":")));
         }
-        err = cas_link_call(&cas, &ask, &answer, why);
+        err = runs ? cas_link_call(&cas, &ask, &answer, why)
+                   : call_with_disk(m, &cas, &ask, &answer, why);
     }
     if (err == OK) {
         memcpy(m->address, address, sizeof(address));

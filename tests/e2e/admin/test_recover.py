@@ -41,6 +41,18 @@ class Recover(Case):
             numbers = [e["seq"] for e in json.loads(avocado("policy", "audit", "--json").stdout)["log"]]
             self.assertEqual(numbers, sorted(set(numbers)))
 
+    def test_from_the_disks_of_stopped_nodes(self):
+        with Cluster("--durable") as c:
+            address = (c.dir / "cas/address").read_text().strip()
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            self.expect(c.down(), OK)
+            shutil.rmtree(c.dir / "cas")
+            for torn in c.dir.glob("disk/node-1/capsule.*"):
+                torn.write_bytes(torn.read_bytes()[:-7] + bytes(7))
+            self.expect(run("avocado", "recover", "--listen", address, "--dir", c.dir, timeout=180), OK, "fenced")
+            self.expect(c.up(), OK)
+            self.expect(c.avocado("get", "k"), OK, "kept")
+
 
 if __name__ == "__main__":
     unittest.main()
