@@ -52,13 +52,20 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
             "%s: its id is too old, so nothing was done now and nobody remembers whether "
             "it was done before; read the key to see",
             op);
+    } else if (status == AVO_INDETERMINATE && done->cause == ERR_FULL) {
+        (void)snprintf(
+            c->last_error, sizeof(c->last_error),
+            "%s: the outcome is unknown, because the nodes have no memory for another write id; "
+            "send it again with its id, let ids end sooner, or give the nodes more enclave memory",
+            op);
     } else if (done->lacks != 0) {
         client_refuse_lacking(c, op, done->lacks);
     } else {
         const char *advice = done->has_end
                                  ? "; once a majority has run for 10 s, the key shows it for good"
                                  : "; it may still happen later";
-        bool has_cause = done->cause != OK && done->cause != done->status;
+        bool has_cause = done->cause != OK && done->cause != done->status &&
+                         (status != AVO_UNAVAILABLE || client_wait_text(c) == NULL);
 
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s%s%s%s%s", op,
                        client_status_text(c, status), has_cause ? " (" : "",

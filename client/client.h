@@ -95,6 +95,7 @@ struct avo_client {
     struct client_tie *ties;   /* who holds a pointer to us (calls.h) */
     uint32_t calls_n;
     struct client_watch *watch;
+    char wait_text[4 * CORE_KEY_SHOWN + 96]; /* of client_wait_text */
     char last_error[640];
 };
 

@@ -32,8 +32,10 @@ uint64_t client_scan_expires_ms(const struct avo_scan *s);
 
 /* Whether the last AVO_HOST_MEMORY was for lack of disk space. */
 bool client_are_disks_full(const struct avo_client *c);
-/* As avo_status_text, but it says whether disks or memory are full. */
-const char *client_status_text(const struct avo_client *c, enum avo_status status);
+/* What the last AVO_UNAVAILABLE has waited for, until the next call. NULL: for a majority. */
+const char *client_wait_text(struct avo_client *c);
+/* As avo_status_text, but it says that, and whether disks or memory are full. */
+const char *client_status_text(struct avo_client *c, enum avo_status status);
 
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);

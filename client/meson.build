@@ -4,6 +4,7 @@ client_core_sources = files(
     'core/core_answer.c',
     'core/core_attempt.c',
     'core/core_intent.c',
+    'core/core_lane.c',
     'core/core_look.c',
     'core/core_name.c',
     'core/core_ops.c',

@@ -95,7 +95,7 @@ void core_fini(struct core *c)
         free_op_memory(c, &c->ops[i]);
     }
     core_look_fini(c);
-    core_names_fini(c);
+    core_lanes_fini(c);
     core_helps_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));

@@ -84,6 +84,17 @@ struct core_completion {
 /* SPC-6: whether the last HOST_MEMORY was for lack of disk space. */
 bool core_are_disks_full(const struct core *c);
 
+enum { CORE_KEY_SHOWN = 48 };
+
+/* Why the operation that was last taken as UNAVAILABLE has waited in vain. */
+struct core_wait {
+    enum err cause;   /* INTENT; FULL: no room for its deduplication record; or any other */
+    uint16_t key_len; /* INTENT: of the key that is held, whose first bytes follow */
+    uint8_t key[CORE_KEY_SHOWN];
+};
+
+const struct core_wait *core_last_wait(const struct core *c);
+
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
     uint64_t repeated;       /* writes (ONCE-7) */
@@ -122,7 +133,8 @@ struct core_map {
     bool is_one_machine;     /* All nodes have one address, so they share their processors. */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
-/* The level of the cluster. From LEVEL_0_2 on writes have names. */
+/* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
+ * none goes without. */
 void core_set_level(struct core *c, uint32_t level);
 uint32_t core_groups(const struct core *c);
 /* Keys are asked for by parts (common/slots.h): how many numbers there are, and what one of them
@@ -187,6 +199,8 @@ enum core_plant {
     CORE_PLANT_TXN_AGELESS,
     CORE_PLANT_TXN_WAITS,
     CORE_PLANT_TXN_NO_HOLDS,
+    CORE_PLANT_TXN_ENDLESS,
+    CORE_PLANT_DROPS_NAME,
 };
 void core_plant(struct core *c, unsigned plants);
 

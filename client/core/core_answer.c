@@ -155,7 +155,7 @@ static bool answers(const struct op *o, const struct client_response *m)
         (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
         return false;
     }
-    if (client_op_is_batch(o->op) && m->status == OK && m->value.n == 0 &&
+    if (client_op_is_batch(o->op) && !o->is_split && m->status == OK && m->value.n == 0 &&
         o->naming != OP_ASKS_CLOCK && o->naming != OP_REPEATS) {
         return false;
     }
@@ -227,7 +227,7 @@ void core_ended(struct core *c, const struct rpc_event *e)
         if (m.status == ERR_HOST_MEMORY) {
             c->are_disks_full = tag_compare_fields(m.tag, CLIENT_TAG_DISK_FULL) == 0;
         }
-        if (o->naming == OP_UNNAMED || m.status == ERR_INTENT || !core_name_takes(c, o, &m)) {
+        if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }
         if (m.value.n > c->config.datagram_bytes) {

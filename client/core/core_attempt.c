@@ -91,7 +91,7 @@ static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t p
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-/* FULL: no slot now. CLOSED: the session is gone. */
+/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. */
 static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
     struct client_request m = {
@@ -120,8 +120,8 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     if (call == NULL) {
         return ERR_FULL;
     }
-    if (o->naming != OP_UNNAMED) {
-        core_name_request(c, o, &m);
+    if (o->naming != OP_UNNAMED && !core_name_request(c, o, &m)) {
+        return ERR_BUSY;
     }
     q.key = m.key;
     q.value = m.value;
@@ -232,6 +232,10 @@ static NOINLINE void expire(struct core *c, struct op *o)
             return;
         }
     }
+    /* The last attempt had hardly any time, so its failure says nothing about the replicas. */
+    if (o->met_ticket != 0 && c->now_ns - o->met_last_ns < o->share_ns) {
+        cause = ERR_INTENT;
+    }
     if (op_is_read(o) && c->rpc_counters->no_memory != o->no_memory_before) {
         core_finish(c, o, ERR_FULL,
                     cause); /* there were answers, but no room to put them together */
@@ -281,6 +285,11 @@ static void started(struct core *c, struct op *o, struct session *s, enum err er
         set_alarm(c, o,
                   op_is_read(o) || o->naming == OP_ASKS_CLOCK ? c->now_ns + o->share_ns
                                                               : overdue_at(c, o));
+        return;
+    }
+    if (err == ERR_BUSY) {
+        o->cause = ERR_FULL;
+        core_lane_await(c, o);
         return;
     }
     if (err == ERR_TOO_BIG) {
@@ -354,7 +363,7 @@ static void move_write(struct core *c, struct op *o)
     if (o->naming == OP_REPEATS) {
         o->tried = bit(call->place);
     }
-    /* A step has no name, but its transaction can make another attempt (TXN-2). */
+    /* The transaction of a step can make another attempt, with or without a name (TXN-2). */
     if ((o->naming == OP_UNNAMED && o->rmw != CLIENT_RMW_TXN) || !core_has_other(c, o)) {
         set_alarm(c, o, o->deadline_at_ns);
         return;
@@ -400,6 +409,9 @@ void core_alarm(struct core *c, struct op *o)
     case OP_PAUSED:
         op_list_remove(o);
         core_dispatch(c, o);
+        return;
+    case OP_NEEDS_LANE:
+        core_lane_alarm(c, o);
         return;
     case OP_CALLED:
         core_hedge(c, o);

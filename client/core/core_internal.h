@@ -30,10 +30,18 @@ struct lent {
     struct look_values *values; /* instead of block */
 };
 
+/* core_lane.c */
+struct lanes {
+    struct lane *free;
+    struct op_list waiting;
+    uint64_t probe_at_ns; /* No lane is added before. 0: the replicas have room. */
+    uint32_t n;           /* free or in use */
+};
+
 /* What the names of writes to one part of the keys are made of. */
 struct part_names {
     uint64_t clock_ms, read_at_ns, good_until_ns;
-    struct lane *free[2]; /* for single writes, and for multi-puts */
+    struct lanes lanes[2]; /* for single writes, and for multi-puts */
 };
 
 enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 64 };
@@ -53,6 +61,7 @@ struct core {
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
     bool has_map, has_names, has_homes;
+    bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
     bool asks_for_flushes; /* DUR-20 */
     bool is_deep;          /* It fills datagrams by itself, and gains nothing from a home. */
@@ -71,6 +80,7 @@ struct core {
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
     struct outcome outcomes[CORE_OUTCOMES];
+    struct core_wait last_wait;
     struct lent *lent;
     uint32_t lent_n;
     struct lent lent_batch, lent_inner; /* of those that were taken last */
@@ -173,18 +183,37 @@ enum err core_look_status(const struct look *l, struct op *o);
 
 void core_take_helps(struct core *c);
 
+/* core_lane.c */
+
+static inline struct lanes *core_lanes_of(struct core *c, const struct op *o)
+{
+    return &c->names[o->shard + o->group].lanes[o->op == CLIENT_MPUT && !o->is_split];
+}
+
+/* Gives the operation a new lane. False: it has to wait for one. */
+bool core_lane_new(struct core *c, struct op *o);
+/* The operation's lane, if it has one, is not to be used again. */
+void core_lane_drop(struct core *c, struct op *o);
+/* No coordinator has room for the record of the operation's lane. */
+void core_lane_refused(struct core *c, struct op *o);
+/* Gives the operation's lane to the write that has waited longest, or keeps it for the next. */
+void core_lane_pass_on(struct core *c, struct op *o);
+/* Queues an operation that is in no list. */
+void core_lane_await(struct core *c, struct op *o);
+void core_lane_alarm(struct core *c, struct op *o);
+void core_lanes_fini(struct core *c);
+
 /* core_name.c */
 
 void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
-/* Turns the request of a named write into what is to be sent now. */
-void core_name_request(struct core *c, struct op *o, struct client_request *m);
+/* Turns the request of a named write into what is to be sent now. False: it has no lane. */
+bool core_name_request(struct core *c, struct op *o, struct client_request *m);
 /* Returns false if the answer is final, or means what it does for a write without a name. */
 bool core_name_takes(struct core *c, struct op *o, const struct client_response *m);
 /* The write has no call any more, and may have been done: repeats it, or ends it. */
 void core_unknown(struct core *c, struct op *o, enum err cause);
 /* The write ends. Returns the status that it is to have. */
 enum err core_name_end(struct core *c, struct op *o, enum err status);
-void core_names_fini(struct core *c);
 
 /* core_turns.c */
 

@@ -443,7 +443,7 @@ static enum avo_status failed(struct avo_scan *s, enum avo_status status)
         return status;
     }
     (void)snprintf(s->client->last_error, sizeof(s->client->last_error), "scan: %s",
-                   avo_status_text(status));
+                   client_status_text(s->client, status));
     return status;
 }
 

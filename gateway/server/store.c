@@ -98,8 +98,11 @@ static void collect(struct account *a)
 
     a->user.are_disks_full = client_are_disks_full(a->client);
     for (size_t i = 0; i < n; i++) {
+        a->user.wait_text =
+            results[i].status == AVO_UNAVAILABLE ? client_wait_text(a->client) : NULL;
         ask_finish((struct ask *)(uintptr_t)results[i].user, &results[i]);
     }
+    a->user.wait_text = NULL;
     a->user.replicas = client_replication_factor(a->client);
     if (is_connected(a)) {
         a->user.value_max = avo_value_max(a->client);
@@ -138,7 +141,9 @@ static void step_scans(struct account *a)
             busy++;
         } else {
             avo_scan_close(s->handle);
+            a->user.wait_text = client_wait_text(a->client);
             scan_finish(s, status);
+            a->user.wait_text = NULL;
         }
     }
     a->is_due = avo_next_ms(a->client) == 0;

@@ -11,6 +11,7 @@ abd_sources = files(
     'once/local/abd_claim.c',
     'once/local/abd_notes.c',
     'once/local/abd_plan.c',
+    'once/local/abd_quota.c',
     'once/local/abd_time.c',
     'register/abd_peer.c',
     'register/abd_read.c',

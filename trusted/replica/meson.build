@@ -1,6 +1,7 @@
 replica_sources = files(
     'hot_keys.c',
     'replica.c',
+    'replica_absence.c',
     'replica_access.c',
     'replica_bundle.c',
     'replica_client.c',

@@ -28,6 +28,8 @@ void replica_set_member_up(struct replica *r, uint8_t member, bool up)
     if (!up) {
         replica_lazy_send(r); /* None may stay for a later session. */
         replica_errands_drop(r, member);
+    } else {
+        replica_absence_owe(r, member);
     }
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
@@ -224,6 +226,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         drain(r);
     }
     replica_groups_tick(r);
+    if (r->absence_owed != 0) {
+        replica_absence_tell(r);
+    }
     if (r->disk != NULL) {
         replica_space_tick(r);
         replica_snapshot_tick(r);
@@ -372,6 +377,7 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
     r->lazy.delay_ns = c->lazy_ns;
     r->lazy.due_ns = UINT64_MAX;
     r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
+    replica_absence_init(r, c->absence_key);
     take_members(r, c);
     err = init_parts(r, c);
     if (err != OK) {
@@ -410,6 +416,7 @@ void replica_fini(struct replica *r)
     replica_disk_fini(r);
     store_fini(r->store);
     heap_free(heap, r->pending, OPS_MAX * sizeof(*r->pending));
+    wipe(&r->absence, sizeof(r->absence));
     heap_free(heap, r, sizeof(*r));
     if (heap_aside(heap) != 0) {
         CHECK(heap_set_aside(heap, 0) == OK);

@@ -59,6 +59,7 @@ struct replica_config {
     const struct replica_members *members; /* the configuration to begin with; copied */
     uint32_t shards_n;                     /* of a node */
     uint8_t cluster_id[SIPHASH_KEY_LEN];   /* the key that hashes keys to slots */
+    uint8_t absence_key[SIPHASH_KEY_LEN];  /* TXN-19: the same in all shards; zero: none */
     struct secret store_master;            /* copied */
     uint8_t *arena;
     uint64_t arena_bytes;
@@ -71,7 +72,7 @@ enum replica_peer_kind {
 
 struct replica_peer {
     enum replica_peer_kind kind;
-    uint8_t member;              /* place of a MEMBER among the cluster's members */
+    uint8_t member;              /* place of a MEMBER; account of a CLIENT (ONCE-17) */
     const struct access *access; /* of a CLIENT; NULL: everything. Copied */
 };
 
@@ -133,6 +134,7 @@ enum replica_plant {
     REPLICA_PLANT_KEEPS_LEFT,
     REPLICA_PLANT_ANSWERS_LATE,
     REPLICA_PLANT_DISK_FORGETS,
+    REPLICA_PLANT_READERS_FORCE,
     REPLICA_PLANT_SPACE_NO_SNAPSHOT,
     REPLICA_PLANT_SPACE_NO_DELETES,
     REPLICA_PLANT_SPACE_UNTOLD,

@@ -139,7 +139,10 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
 static void coordinate(struct replica_group *g, const struct rpc_event *e, struct client_request *m)
 {
     struct replica *r = g->replica;
-    struct abd_in in = {.kind = ABD_IN_REQUEST, .request = m};
+    struct abd_in in = {.kind = ABD_IN_REQUEST,
+                        .request = m,
+                        .account = replica_member_of(e->user),
+                        .session = e->session};
     const struct replica_pending p = {.request = e->request,
                                       .bytes = (uint32_t)e->body.n,
                                       .group = g->number,
@@ -182,6 +185,22 @@ static void count_hot_keys(struct hot_keys *h, const struct client_request *m)
     }
 }
 
+/* TXN-18: a reader has found no record for an intent, and may not settle it without a proof. It
+ * cannot call the caretaker for a key that holds none. */
+static NOINLINE void note_refused_step(struct replica *r, const struct client_request *m)
+{
+    struct value_head head;
+    struct txn_step step;
+    struct tag tag;
+    uint32_t number = 0;
+
+    txn_step_decode(m->value, &step);
+    if (step.kind == TXN_SETTLE && find_group(r, m, &number) && r->groups[number] != NULL &&
+        store_head(r->groups[number]->store, m->key, &tag, &head) == OK && head.is_intent) {
+        replica_note_blocking(r, step.notice.ticket);
+    }
+}
+
 void replica_on_client_request(struct replica *r, const struct rpc_event *e)
 {
     struct client_request m;
@@ -196,6 +215,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         const struct client_response no = {.status = err, .lacks = (uint8_t)lacks};
 
         r->requests_forbidden++;
+        if (m.rmw == CLIENT_RMW_TXN) {
+            note_refused_step(r, &m);
+        }
         replica_respond(r, e->request, &no);
         return;
     }

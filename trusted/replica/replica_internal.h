@@ -24,6 +24,7 @@
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
 #include "trusted/wire/bundle_wire.h"
+#include "trusted/wire/txn_wire.h"
 
 enum {
     /* Calls that could not be handed to the transport wait here to be reported to the ABD machine.
@@ -140,7 +141,7 @@ struct replica {
     struct replica_space *space;  /* NULL: its disk, if it has one, never fills */
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
-    uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client of 0.1 has met */
+    uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client cannot resolve */
     uint64_t intents_blocking;
     uint32_t shard, shards_n;
     uint8_t cluster_id[SIPHASH_KEY_LEN];
@@ -191,6 +192,8 @@ struct replica {
     struct store_burst look_burst;
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
     struct hot_keys hot;
+    struct txn_absence absence;
+    uint32_t absence_owed; /* bit = member */
 };
 
 /* ---- cookies of calls, as the transport knows them ----
@@ -284,6 +287,18 @@ uint64_t replica_space_deadline(const struct replica *r);
 void replica_space_tick(struct replica *r);
 void replica_space_report(const struct replica *r, struct replica_space_report *ret);
 void replica_space_fini(struct replica *r);
+
+/* TXN-18: a client could not resolve the intent that has this ticket. */
+void replica_note_blocking(struct replica *r, uint64_t ticket);
+
+/* ---- replica_absence.c: the keys for proofs of absence, TXN-19 ---- */
+
+void replica_absence_init(struct replica *r, const uint8_t key[static SIPHASH_KEY_LEN]);
+/* The member may lack our key, and gets it with the next tick. */
+void replica_absence_owe(struct replica *r, uint8_t member);
+void replica_absence_tell(struct replica *r);
+/* A member's request with TXN_ABSENCE_MARK and a key. */
+void replica_absence_hear(struct replica *r, const struct rpc_event *e);
 
 /* ---- replica_peer.c ---- */
 

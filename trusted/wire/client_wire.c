@@ -62,10 +62,13 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
            (t->when != CLIENT_IF_VERSION || m->expect_len == TAG_WIRE_LEN);
 }
 
-/* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. */
+/* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. A
+ * step has a request id for the sake of its end, and is never repeated under it (TXN-20). */
 static bool step_is_legal(const struct client_request *m)
 {
-    return m->value.p != NULL && txn_request_is_legal(m->key, m->value) && !is_named(&m->name) &&
+    return m->value.p != NULL && txn_request_is_legal(m->key, m->value) &&
+           (!is_named(&m->name) ||
+            (m->name.claim == 0 && txn_step_has_end(txn_kind_of(m->value)))) &&
            m->expect_len == 0 && m->delta == 0 && m->terms.when == CLIENT_ALWAYS &&
            m->terms.ttl_ms == 0 && (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
 }
