@@ -16,6 +16,7 @@ admin_lib = static_library('admin', files(
     'owner.c',
     'owner_identity.c',
     'policy_edit.c',
+    'protection.c',
     'status_health.c',
     'status_services.c',
     'utf.c',

@@ -20,6 +20,7 @@ enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 }
 struct init {
     const char *dir, *listen, *address, *accept, *evidence, *for_cas[MACHINE_CAS_OPTIONS];
     char *accepted; /* the rules of evidence that --accept stands for; heap */
+    bool accepts_snp;
     struct machine_enclave in_enclave;
     const char *holders;
     char *holders_pem; /* heap */
@@ -98,6 +99,11 @@ static enum err check(const struct init *o, struct explain *why)
     return ERR_USAGE;
 }
 
+static const char snp_warning[] =
+    "an SEV-SNP measurement names Avocado only in a guest that is booted directly, with hashes of "
+    "its kernel. On AWS, Azure and Google it covers only the provider's firmware, and would admit "
+    "any program. Accept only a value that 'avocado measure' has computed from the image";
+
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
 static enum err read_accepted(struct init *o, struct explain *why)
 {
@@ -119,6 +125,7 @@ static enum err read_accepted(struct init *o, struct explain *why)
     if (rules != NULL && o->accepted != NULL &&
         utf_decode((uint8_t **)&o->accepted, &n, &inner) == OK &&
         attest_policy_parse(o->accepted, n, rules, &inner) == OK) {
+        o->accepts_snp = rules->section[ATTEST_SNP].given;
         err = OK;
     }
     free(rules);
@@ -236,6 +243,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
         enum err err = prepare(&m, &o, &why);
 
+        if (err == OK && o.accepts_snp) {
+            (void)fprintf(stderr, "avocado: warning: %s\n", snp_warning);
+        }
         code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
     }
     free(o.accepted);

@@ -11,6 +11,7 @@ enroll_dep = declare_dependency(link_with: enroll_lib, dependencies: enroll_deps
 
 avocadod_deps = [enroll_dep, host_dep, shard_dep, config_dep]
 avocadod_lib = static_library('avocadod', files(
+    'replica/admission.c',
     'replica/alarms.c',
     'replica/cas_bridge.c',
     'replica/disk.c',
@@ -51,6 +52,7 @@ programs += {
             'cas/cas_http.c',
             'cas/cas_lanes.c',
             'cas/cas_metrics.c',
+    'cas/own_tee.c',
             'cas/cas_tls.c',
         )],
         'dependencies': [cas_dep, client_dep, enroll_dep, libevent_extra, libevent_openssl],

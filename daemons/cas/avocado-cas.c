@@ -3,6 +3,7 @@
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "daemons/cas/cas_http.h"
+#include "daemons/cas/own_tee.h"
 #include "daemons/enroll/private.h"
 #include "os/address.h"
 #include "os/begin.h"
@@ -329,11 +330,7 @@ static enum err serve(const struct options *o, struct cas_home *home, struct exp
                  o->listen);
     }
     private_warn();
-    if (home->evidence == NULL || home->evidence->kind == ATTEST_SOFTWARE) {
-        node_log("warning",
-                 "SOFTWARE, NOT PROTECTED: whoever administers this machine can read the "
-                 "CAS's keys");
-    }
+    own_tee_log(&home->self.tee);
     err = cas_http_serve(http, why);
     cas_http_stop(http);
     if (err == ERR_POLICY) {
@@ -374,6 +371,7 @@ static enum err start(const struct options *o, struct cas_home *home, struct exp
     if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
         measure_self(&home->self);
     }
+    home->self.tee = own_tee(home->evidence);
     collateral_keeper_prepare(home->collateral, home->evidence);
     if (!o->found) {
         return cas_home_open(home, why);

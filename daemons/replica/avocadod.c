@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocadod: one replica. */
 #include "daemons/enroll/las_ask.h"
+#include "daemons/replica/admission.h"
 #include "daemons/replica/join.h"
 #include "daemons/replica/mesh.h"
 #include "daemons/replica/node.h"
@@ -265,9 +266,9 @@ static void log_memory(void)
 {
     const char *why = port_memory_why();
 
-    if (!port_is_protected()) {
-        node_log("warning", "SOFTWARE, NOT PROTECTED: whoever administers this machine can read "
-                            "the data");
+    admission_log();
+    if (strcmp(admission_tee(), "sgx") == 0) {
+        return; /* The processor hides the memory, whatever the kernel offers. */
     }
     if (why == NULL) {
         node_log("info", "enclave memory: secret (memfd_secret: hidden from other processes, never "

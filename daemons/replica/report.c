@@ -190,6 +190,7 @@ static json_t *control_json(const struct control_counters *c)
 
 #define CONTROL_COUNTER(name, ...) field_set_unsigned(o, #name, c->name);
 #include "common/counters.def"
+#include "daemons/replica/admission.h"
     return o;
 }
 
@@ -305,8 +306,8 @@ json_t *node_report(const struct node *n, const struct control *control)
     if (t.err != OK) {
         (void)json_object_set_new(o, "copy_waits_for", json_string(err_name(t.err)));
     }
-    (void)json_object_set_new(o, "tee", json_string(port_tee()));
-    (void)json_object_set_new(o, "protected", json_boolean(port_is_protected()));
+    (void)json_object_set_new(o, "tee", json_string(admission_tee()));
+    (void)json_object_set_new(o, "protected", json_boolean(admission_is_protected()));
     (void)json_object_set_new(o, "memory", json_string(port_memory_name()));
     field_set_unsigned(o, "memory_spilled", port_memory_spilled());
     if (disk_health_of(n->options.disk) != NULL) {

@@ -36,3 +36,5 @@ test('cas-power', executable('test_cas_power', 'test_cas_power.c', 'group_net.c'
 test('cas-recovery', executable('test_cas_recovery', 'test_cas_recovery.c', 'no_flush.c', 'host_disk.c', 'cas_world.c',
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [avocadod_dep, check_dep, threads])
+test('cas-tee', executable('test_cas_tee', 'test_cas_tee.c', include_directories: root,
+    dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit')

@@ -23,6 +23,7 @@ struct cas_claim {
     uint64_t at_s;
     uint64_t ca_step;                      /* that it has taken, CAS-41 */
     char program[2 * MEASUREMENT_LEN + 1]; /* as in struct cas_turn */
+    struct cas_tee tee;
     /* Not stored: when it last showed its certificate (clock.steady_s), and how far it said it was.
      */
     uint64_t seen_s, installed;
@@ -47,6 +48,7 @@ struct cas_ca_step {
 struct cas_las {
     char name[NAME_MAX_LEN + 1];
     enum attest_kind kind;
+    bool is_debug;
     uint8_t *spki; /* heap */
     size_t spki_n;
     uint64_t until_s;
@@ -136,6 +138,7 @@ struct cas_turn {
     bool is_late;                            /* of our CA, and out of date */
     struct identity_name name;               /* in either */
     char program[2 * MEASUREMENT_LEN + 1]; /* what its proof measured, in hex; "": a whole guest */
+    struct cas_tee tee;                    /* of its proof */
     bool by_emergency;                     /* its evidence met only the emergency rules */
 };
 

@@ -176,7 +176,8 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
     struct cas_claim next = {.incarnation = m->incarnation,
                              .at_s = t->r->now_s,
                              .seen_s = t->c->clock.steady_s,
-                             .ca_step = t->c->ca_step.n};
+                             .ca_step = t->c->ca_step.n,
+                             .tee = t->tee};
     struct cas_batch b;
 
     if (cas_find_claim(t->c, m->incarnation) != NULL) {
@@ -223,7 +224,7 @@ static void join_replica(struct cas_turn *t)
     add_secrets(t->c, CAS_ROLE_REPLICA, body);
     cas_disks_grant(t->c, m->incarnation, body);
     (void)json_object_set_new(body, "incarnation", json_integer(m->incarnation));
-    (void)json_object_set_new(body, "protected", json_boolean(kind != ATTEST_SOFTWARE));
+    cas_tee_describe(&t->tee, body);
     (void)snprintf(t->to->log, sizeof(t->to->log), "node %u joins with incarnation %u by %s",
                    m->node, m->incarnation, by);
     cas_answer(t, 200, body);
@@ -259,7 +260,7 @@ static struct cas_las *las_place(struct cas_turn *t, const char *name)
 static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind, const char *by)
 {
     struct cas_las *place = las_place(t, name);
-    struct cas_las next = {.kind = kind};
+    struct cas_las next = {.kind = kind, .is_debug = t->c->verdict.debug};
     unsigned char *der = NULL;
     struct cas_batch b;
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(t->r->peer), &der);

@@ -179,11 +179,10 @@ static void print_next_steps(const struct machine *m, const json_t *health)
     free(text);
 }
 
-static bool is_protected(const struct machine *m)
+/* Of the CAS alone: no replica need have joined yet. */
+static bool is_protected(const json_t *health)
 {
-    const char *evidence = machine_text(m, "evidence");
-
-    return evidence != NULL && strncmp(evidence, "software", strlen("software")) != 0;
+    return field_flag(json_object_get(health, "cas_self"), "protected");
 }
 
 RESULT machine_cas_announce(const struct machine *m, struct explain *why)
@@ -205,10 +204,10 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
         cli_json_print(json_pack(
             "{s:s,s:s,s:o?,s:b}", "status", "OK", "cas", machine_cas_address(m), "invite_file",
             machine_has(m, "invite") ? json_sprintf("%s/invite", m->path) : NULL, "protected",
-            is_protected(m)));
+            is_protected(health)));
     } else {
         cli_print("The CAS serves at %s.%s\n", machine_cas_address(m),
-                  is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
+                  is_protected(health) ? "" : " SOFTWARE, NOT PROTECTED.");
         enclave_print(m->fd);
         quorum_print(health);
         if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {

@@ -81,6 +81,14 @@ static const char *role_of(const struct cas *c, int place)
     return cas_id_is(&s->id, &c->self.seat) ? "leader" : "voter";
 }
 
+/* A seat that an earlier release gave has no record, but this process knows its own evidence. */
+static const struct cas_tee *tee_of(const struct cas *c, int place)
+{
+    const struct cas_seat *s = &c->seats.at[place];
+
+    return cas_id_is(&s->id, &c->self.seat) ? &c->self.tee : &s->tee;
+}
+
 void cas_seats_describe(const struct cas *c, json_t *to)
 {
     int voters = __builtin_popcount(cas_seats_counted(&c->seats)), live = 0;
@@ -92,6 +100,7 @@ void cas_seats_describe(const struct cas *c, json_t *to)
             (void)json_array_append_new(list, json_pack("{s:s,s:s,s:b}", "address",
                                                         c->seats.at[i].address, "role",
                                                         role_of(c, i), "live", is_live(c, i)));
+            cas_tee_describe(tee_of(c, i), json_array_get(list, json_array_size(list) - 1));
         }
     }
     (void)json_object_update_new(
@@ -188,6 +197,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
     if (cas_seats_taken(&next) == 0) {
         next.at[0] =
             (struct cas_seat){.id = c->self.seat, .voter = c->self.process, .counts = true};
+        next.at[0].tee = c->self.tee;
         memcpy(next.at[0].address, c->self.address, CAS_SEAT_ADDRESS_MAX);
     }
     if (place == CAS_NO_SEAT) {
@@ -197,6 +207,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
         }
         next.at[place] = (struct cas_seat){.id = *id};
     }
+    next.at[place].tee = t->tee;
     (void)snprintf(next.at[place].address, CAS_SEAT_ADDRESS_MAX, "%s", address);
     (void)snprintf(t->to->log, sizeof(t->to->log), "the CAS at %.120s joins by %s", address, by);
     cas_batch_start(c, &b);

@@ -223,9 +223,10 @@ json_t *cas_seats_json(const struct cas_seats *s)
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         const struct cas_seat *k = &s->at[i];
 
-        if (json_array_append_new(list, json_pack("{s:s,s:s,s:s,s:b,s:b}", "id", k->id.hex, "voter",
-                                                  k->voter.hex, "address", k->address, "counts",
-                                                  k->counts, "leaves", k->leaves)) != 0) {
+        if (json_array_append_new(list,
+                                  json_pack("{s:s,s:s,s:s,s:s,s:b,s:b}", "tee", k->tee.name, "id",
+                                            k->id.hex, "voter", k->voter.hex, "address", k->address,
+                                            "counts", k->counts, "leaves", k->leaves)) != 0) {
             json_decref(list);
             return NULL;
         }
@@ -248,6 +249,7 @@ bool cas_seats_read(struct cas_seats *s, const json_t *row)
         k->id = cas_id_read(j, "id");
         k->voter = cas_id_read(j, "voter");
         (void)snprintf(k->address, sizeof(k->address), "%s", field_text(j, "address"));
+        k->tee = cas_tee_read(j);
         k->counts = field_flag(j, "counts");
         k->leaves = field_flag(j, "leaves");
     }

@@ -8,6 +8,8 @@
  * docs/internals/protocol/quorum.md
  */
 
+#include "trusted/cas/cas_tee.h"
+
 #include <jansson.h>
 
 #include <stdbool.h>
@@ -29,6 +31,7 @@ struct cas_seat {
     struct cas_id id;    /* none: the place is free. Secret, for it lets a machine back in. */
     struct cas_id voter; /* the process that has the vote */
     char address[CAS_SEAT_ADDRESS_MAX];
+    struct cas_tee tee;
     bool counts; /* in quorums; otherwise it stands by */
     bool leaves; /* the owner has removed it */
 };
