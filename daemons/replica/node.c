@@ -266,6 +266,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
     enum err err;
 
     memcpy(config.cluster_id, c->id, sizeof(config.cluster_id));
+    config.absence_key = n->absence_key;
     TRY(open_memory(s, &n->options, why));
     TRY(open_arena(n, i, why));
     TRY(open_io(n, i, why));
@@ -355,10 +356,12 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
         entropy_fill(&n->index_key, sizeof(n->index_key));
         n->index_key |= 1;
     }
+    entropy_fill(n->absence_key, sizeof(n->absence_key));
     for (uint32_t i = 0; i < o->cluster->shards && err == OK; i++) {
         n->shards_n++;
         err = open_shard(n, i, why);
     }
+    wipe(n->absence_key, sizeof(n->absence_key));
     err = err == OK ? disk_start(o->disk, why) : err;
     if (err != OK) {
         node_stop(n);

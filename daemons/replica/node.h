@@ -70,9 +70,10 @@ struct node {
     uint8_t self;
     uint64_t started_ns;
     int notify_fd;
-    const struct handover *rings; /* split mode; else NULL */
-    struct dpdk *dpdk;            /* NULL: not used */
-    uint32_t index_key;           /* the host's, CTL-7; 0: none */
+    const struct handover *rings;         /* split mode; else NULL */
+    struct dpdk *dpdk;                    /* NULL: not used */
+    uint32_t index_key;                   /* the host's, CTL-7; 0: none */
+    uint8_t absence_key[SIPHASH_KEY_LEN]; /* TXN-19; only while the shards are opened */
     uint32_t shards_n;
     struct node_shard shards[SHARDS_MAX];
 };

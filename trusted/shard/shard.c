@@ -371,6 +371,9 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
         s->limits.offer_level = LEVEL_0_2;
     }
     memcpy(r.cluster_id, c->cluster_id, sizeof(r.cluster_id));
+    if (c->absence_key != NULL) {
+        memcpy(r.absence_key, c->absence_key, sizeof(r.absence_key));
+    }
     entropy_fill(&r.store_master, sizeof(r.store_master));
     entropy_fill(&r.seed, sizeof(r.seed));
     err = replica_init(&r, &s->replica);

@@ -22,6 +22,7 @@ struct shard_config {
     const struct replica_members *members; /* the configuration to begin with */
     uint32_t shards_n;                     /* of this node; with groups, like the next */
     uint8_t cluster_id[SIPHASH_KEY_LEN];
+    const uint8_t *absence_key; /* as in replica.h; NULL: none */
     uint32_t datagram_bytes;
     uint32_t value_max;
     uint32_t sessions_max;
@@ -48,7 +49,7 @@ enum shard_command_kind {
 struct shard_command {
     enum shard_command_kind kind;
     enum replica_peer_kind peer;           /* SESSION_OPEN */
-    uint8_t member;                        /* SESSION_OPEN of a member */
+    uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
     struct access access;                  /* SESSION_OPEN of a client */
     uint32_t index;                        /* SESSION_CLOSE */
     const struct replica_members *members; /* RECONFIGURE; copied */
