@@ -18,6 +18,9 @@ MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DE
              "flush.pml": ["REFUSAL_UNFLUSHED", "SETTLE_UNFLUSHED", "SWEEP_UNFLUSHED", "VALIDATION_UNFLUSHED",
                            "READ_UNFLUSHED", "WRITE_BACK_UNFLUSHED", "COMMIT_UNFLUSHED", "OWN_VOTE_UNFLUSHED",
                            "WITNESS"],
+             "orphans.pml": ["NO_PROOF", "PROOF_OF_ANY_RECORD", "PROOF_OF_ANY_NUMBER", "READERS_FORCE", "ENDLESS",
+                             "WITNESS"],
+             "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 
 
