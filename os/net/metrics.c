@@ -2,6 +2,7 @@
 #include "os/net/metrics.h"
 
 #include "common/counters.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -14,7 +15,6 @@ static const struct counter {
 } counters[] = {
 #define COUNTER(section, name, kind, meaning, advice) {#section, #name, meaning, COUNTER_##kind},
 #include "common/counters.def"
-#include "os/json_field.h"
     {0},
 };
 
