@@ -252,6 +252,7 @@ void cas_on_enroll(struct cas_turn *t)
     if (!admit(t, &next.fleet, &m.place, who) || !is_of_family(t, &m.place)) {
         return;
     }
+    cas_troubles_hear_end(t->c, m.place.node, t->body);
     if (cas_fleet_set(&next.fleet, &m)) {
         err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);

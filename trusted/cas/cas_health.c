@@ -160,6 +160,7 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
+    cas_troubles_describe_member(c, c->cluster.members[place].node, to);
 }
 
 static void advise(struct cas *c, const struct reach *r, struct explain *to)
@@ -233,6 +234,7 @@ void cas_on_health(struct cas_turn *t)
     cas_describe_state(c, &r, o);
     cas_backup_describe(c, o);
     cas_disks_describe(c, o);
+    cas_troubles_describe(c, &r, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
     cas_seats_describe(c, o);

@@ -8,6 +8,7 @@
 #include "trusted/cas/cas_disks.h"
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
+#include "trusted/cas/cas_troubles.h"
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
@@ -89,6 +90,7 @@ struct cas {
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
     bool level_held;                        /* the owner has asked that the level wait, LVL-3 */
+    struct cas_trouble troubles[CLUSTER_MAX];
     uint32_t to_replace; /* the incarnation that `healing` chose at this request */
     json_t *annex;       /* at level 0: rows that release 0.1 does not know; may be NULL */
     uint32_t claims_n;

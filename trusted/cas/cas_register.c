@@ -226,6 +226,7 @@ void cas_on_report(struct cas_turn *t)
     claim->misses = cas_number(t->body, "misses");
     claim->outlives_losses = true;
     cas_hear_keys(claim, t->body);
+    cas_troubles_hear_disk(t->c, claim->incarnation, t->body);
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
     cas_disks_hear(t, &next, &b);
@@ -305,6 +306,7 @@ static json_t *standing_json(struct cas *c)
         (void)json_object_set(o, "what", json_object_get(o, "advice"));
     }
     cas_disks_advise(c, o);
+    cas_troubles_describe(c, &reach, o);
     return o;
 }
 
@@ -404,6 +406,7 @@ static enum err order_lost(struct config_register *r, struct order *o, struct ex
         }
         incarnation = m->incarnation;
     }
+    cas_troubles_hear_end(o->cas, cas_number(json_object_get(o->body, "ended"), "node"), o->body);
     register_on_lost(r, incarnation);
     return OK;
 }

@@ -36,6 +36,7 @@ cas_lib = static_library('cas', files(
     'store/cas_records.c',
     'recovery/cas_recovery.c',
     'cas_register.c',
+    'cas_troubles.c',
     'cas_tee.c',
     'policy/cas_strictest.c',
 ), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
