@@ -20,3 +20,5 @@ test('replica-collect', executable('test_replica_collect', 'test_replica_collect
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
