@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* SPC-1 to SPC-6: disks that fill with data. Each story also runs with the bug that it must notice. */
+/* SPC-1 to SPC-6: disks that fill with data. Stories also run with bugs that they must notice. */
 #include "tests/replica/disk_world.h"
 
 #include <setjmp.h>
