@@ -2,6 +2,7 @@
 #include "daemons/replica/join.h"
 
 #include "common/hex.h"
+#include "daemons/replica/admission.h"
 #include "host/net/handover.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -132,6 +133,7 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
         explain(why, "the configuration that the CAS gave us is of no use: %s", inner.text);
     } else {
         join_read_state(answer, &ret->state_version, ret->state_mark);
+        admission_take(answer);
         ret->look_s = (uint32_t)field_number(answer, "look_s");
         err = join_accept(answer, key, ret, why);
     }

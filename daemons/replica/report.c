@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The status report of a node, as JSON. common/counters.def says what its numbers mean. */
 #include "common/slots.h"
+#include "daemons/replica/admission.h"
 #include "daemons/replica/disk_health.h"
 #include "daemons/replica/node.h"
 #include "host/net/addr.h"
@@ -190,7 +191,6 @@ static json_t *control_json(const struct control_counters *c)
 
 #define CONTROL_COUNTER(name, ...) field_set_unsigned(o, #name, c->name);
 #include "common/counters.def"
-#include "daemons/replica/admission.h"
     return o;
 }
 
