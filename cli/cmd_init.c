@@ -8,6 +8,7 @@
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "os/slurp.h"
+#include "trusted/attest/attest.h"
 #include "trusted/attest/attest_policy.h"
 #include "trusted/config/explain.h"
 
