@@ -1,6 +1,6 @@
 # What runs a cluster. The commands of cli/ call it.
 admin_deps = [attest_dep, cas_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, register_dep,
-    os_net_dep, jansson, openssl, threads, libm]
+    snapshot_dep, os_net_dep, jansson, openssl, threads, libm]
 admin_lib = static_library('admin', files(
     'cas_link.c',
     'certificates.c',
@@ -25,6 +25,8 @@ admin_lib = static_library('admin', files(
     'backup/backup_file.c',
     'backup/backup_scan.c',
     'backup/backup_take.c',
+    'backup/range_scan.c',
+    'backup/scratch.c',
     'backup/sealed_file.c',
     'backup/snapshot.c',
     'supervisor/backup_schedule.c',

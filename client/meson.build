@@ -57,6 +57,17 @@ client_lib = static_library('client', files(
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,
     dependencies: client_deps)
 
+# Snapshots for the programs of this tree; the library has none of it.
+snapshot_sources = files(
+    'snapshot/snapshot_cut.c',
+    'snapshot/snapshot_merge.c',
+    'snapshot/snapshot_queue.c',
+    'snapshot/snapshot_reader.c',
+)
+snapshot_lib = static_library('snapshot', snapshot_sources, 'snapshot/snapshot_scan.c',
+    build_by_default: false, include_directories: root, dependencies: client_dep)
+snapshot_dep = declare_dependency(link_with: snapshot_lib, dependencies: client_dep)
+
 login_lib = static_library('login', files('login/cas_proof.c', 'login/client_yaml.c', 'login/invite.c', 'login/login.c'),
     include_directories: root, dependencies: [client_dep, https_dep])
 login_dep = declare_dependency(link_with: login_lib, dependencies: [client_dep, https_dep])

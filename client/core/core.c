@@ -42,7 +42,9 @@ RESULT core_init(const struct core_config *k, struct core **ret)
         .aead = k->aead,
         .sessions_max = k->nodes_n * SHARDS_MAX,
         .datagram_bytes = k->datagram_bytes,
-        .message_max = message_max_for(k->value_max),
+        /* A read view shows both values of an intent. */
+        .message_max = message_max_for(k->value_max + value_intent_extra(k->value_max)),
+        .message_usual = message_max_for(k->value_max),
         .seed = k->seed,
     };
 
@@ -463,7 +465,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->no_memory_before = c->rpc_counters->no_memory;
     o->user = q->user;
     o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                 q->op == CLIENT_CLOCK;
+                 q->op == CLIENT_CLOCK || q->op == CLIENT_VIEW;
     o->block = block;
     o->key_len = (uint32_t)q->key.n;
     o->value_len = (uint32_t)q->value.n;

@@ -55,7 +55,10 @@ struct core_request {
     struct bytes key, value;
     uint32_t shard, group; /* of a batch, which has no key: core_part() */
     enum client_rmw rmw;   /* RMW, and what follows: as in client_wire.h */
-    uint32_t expect_len;
+    union {
+        uint32_t expect_len;
+        uint32_t place; /* VIEW: the only node that is asked */
+    };
     int64_t delta;
     struct client_terms terms;
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
@@ -137,6 +140,8 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
  * none goes without. */
 void core_set_level(struct core *c, uint32_t level);
 uint32_t core_groups(const struct core *c);
+/* The places (bits) that the map names for a group. */
+uint32_t core_voters(const struct core *c, uint32_t group);
 /* Keys are asked for by parts (common/slots.h): how many numbers there are, and what one of them
  * is; false: that number is left out. */
 uint32_t core_parts(const struct core *c);

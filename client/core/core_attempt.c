@@ -38,6 +38,7 @@ static NOINLINE bool choose(const struct core *c, const struct op *o, uint32_t s
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
+    left &= o->op == CLIENT_VIEW ? bit(o->start) : left;
     while (left != 0) { /* from the preferred place on, then from the first */
         uint32_t set = (left & ~below) != 0 ? left & ~below : left;
         uint32_t place = (uint32_t)__builtin_ctz(set);

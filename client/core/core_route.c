@@ -70,8 +70,9 @@ static NOINLINE void route_by_slot(const struct core *c, struct op *o)
 
 void core_route(const struct core *c, struct op *o)
 {
-    if (client_op_is_batch(o->op)) { /* It has named its part. */
-        o->start = core_first_place(c, o->shard, o->group);
+    if (client_op_is_batch(o->op)) {                             /* It has named its part. */
+        o->start = o->op == CLIENT_VIEW ? (uint8_t)o->expect_len /* core_request.place */
+                                        : core_first_place(c, o->shard, o->group);
     } else if (c->config.shards_n > 1 || c->map.groups_n > 1 ||
                (o->op == CLIENT_RMW && c->spill && !c->has_homes)) {
         route_by_slot(c, o);
@@ -159,6 +160,11 @@ uint32_t core_places_up(const struct core *c)
         places |= (uint32_t)(shard == c->config.shards_n) << place;
     }
     return places;
+}
+
+uint32_t core_voters(const struct core *c, uint32_t group)
+{
+    return c->map.at[group];
 }
 
 bool core_is_majority(const struct core *c, uint32_t places)

@@ -20,6 +20,8 @@ replica_sources = files(
     'replica_peer.c',
     'replica_report.c',
     'replica_room.c',
+    'replica_view.c',
+    'replica_view_read.c',
 )
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args)

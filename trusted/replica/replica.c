@@ -188,6 +188,9 @@ void replica_receive(struct replica *r, uint64_t now_ns, struct bytes datagram,
                      struct abi_addr from)
 {
     advance(r, now_ns);
+    if (__builtin_expect(r->views.is_paused, 0) && replica_views_drop(r, datagram)) {
+        return;
+    }
     /* Refusals are counted by the transport; there is nobody to tell. */
     if (rpc_receive(r->rpc, now_ns, datagram, from) == OK) {
         drain(r);
@@ -225,7 +228,12 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         rpc_tick(r->rpc, now_ns);
         drain(r);
     }
-    replica_groups_tick(r);
+    if (r->views.due_ns <= now_ns) {
+        replica_views_tick(r);
+    }
+    if (!r->views.is_paused) {
+        replica_groups_tick(r);
+    }
     if (r->absence_owed != 0) {
         replica_absence_tell(r);
     }
@@ -248,6 +256,7 @@ uint64_t replica_deadline(const struct replica *r)
     }
     a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
+    b = b < r->views.due_ns && !r->views.is_paused ? b : r->views.due_ns;
     return a < b ? a : b;
 }
 
@@ -375,7 +384,7 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
                                         .limits = c->limits,
                                         .seed = c->seed ^ 1};
     r->lazy.delay_ns = c->lazy_ns;
-    r->lazy.due_ns = UINT64_MAX;
+    r->lazy.due_ns = r->views.due_ns = UINT64_MAX;
     r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
     replica_absence_init(r, c->absence_key);
     take_members(r, c);

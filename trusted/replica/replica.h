@@ -106,7 +106,8 @@ struct replica_report {
     uint64_t intents_blocking;   /* TXN-16 */
     uint64_t requests_forbidden; /* refused by the rules of a client's certificate (ACL-3) */
     uint64_t requests_strayed;   /* refused because the key's group is not here (MEM-16) */
-    uint32_t members_up;         /* bit = place; our own bit is set */
+    uint64_t views_opened, views_failed, views_paused_us, views_log_bytes; /* SNAP-1 to SNAP-9 */
+    uint32_t members_up; /* bit = place; our own bit is set */
     uint32_t sessions_n;
     struct replica_session_report sessions[REPLICA_REPORT_SESSIONS];
     struct rpc_heard heard;
@@ -134,6 +135,11 @@ enum replica_plant {
     REPLICA_PLANT_KEEPS_LEFT,
     REPLICA_PLANT_ANSWERS_LATE,
     REPLICA_PLANT_DISK_FORGETS,
+    REPLICA_PLANT_VIEW_CONFIRMS_CHANGED,
+    REPLICA_PLANT_VIEW_MISSES_NEW,
+    REPLICA_PLANT_VIEW_MISSES_DROPS,
+    REPLICA_PLANT_VIEW_LIVE_RECORDS,
+    REPLICA_PLANT_VIEW_PAGE_FIRST,
     REPLICA_PLANT_READERS_FORCE,
     REPLICA_PLANT_SPACE_NO_SNAPSHOT,
     REPLICA_PLANT_SPACE_NO_DELETES,

@@ -87,6 +87,17 @@ static enum err judge_scan(const struct access *a, const struct client_request *
     return OK;
 }
 
+/* SNAP-1: a read view needs what a scan of its range does. */
+static enum err judge_view(const struct access *a, const struct client_request *m, unsigned *ret)
+{
+    struct view_request q;
+
+    TRY(view_request_decode(m->value, &q));
+    *ret = access_lacks_range(a, ACCESS_SCAN | ((q.flags & VIEW_VALUES) != 0 ? ACCESS_READ : 0U),
+                              q.low, q.high);
+    return OK;
+}
+
 /* TXN-15. A step that is left out here proves its right by a secret, a ticket or a proof. */
 static unsigned step_lacks(const struct replica *r, const struct access *a,
                            const struct client_request *m)
@@ -131,6 +142,8 @@ enum err replica_access_judge(const struct replica *r, uint32_t session,
         return OK;
     case CLIENT_SCAN:
         return judge_scan(a, m, ret_lacks);
+    case CLIENT_VIEW:
+        return judge_view(a, m, ret_lacks);
     case CLIENT_MGET:
         return judge_list(a, ACCESS_READ, BATCH_MGET, m, ret_lacks);
     case CLIENT_MPUT:

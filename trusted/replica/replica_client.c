@@ -234,6 +234,10 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     }
     if (m.op == CLIENT_LOOK) {
         replica_on_look(g, e, &m);
+    } else if (m.op == CLIENT_VIEW) {
+        replica_on_view(g, e, &m);
+    } else if (r->views.is_paused) { /* SNAP-8 */
+        replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
     } else {
         coordinate(g, e, &m);
     }

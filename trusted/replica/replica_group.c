@@ -421,6 +421,7 @@ void replica_group_leave(struct replica_group *g)
     struct replica *r = g->replica;
 
     end_requests(g);
+    replica_views_end(g);
     r->past[g->number] = abd_past(g->abd);
     replica_keep_totals(g);
     r->groups[g->number] = NULL;
@@ -440,6 +441,7 @@ void replica_groups_fini(struct replica *r)
         if (g != NULL) {
             struct store *part = g->part != REPLICA_NOWHERE ? g->store : NULL;
 
+            replica_views_end(g);
             group_free(g);
             store_fini(part);
         }

@@ -23,6 +23,7 @@
 #include "common/slots.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_view.h"
 #include "trusted/wire/bundle_wire.h"
 #include "trusted/wire/txn_wire.h"
 
@@ -86,6 +87,7 @@ struct replica_group {
     uint64_t copy_serial;
     bool copies;
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
+    struct view *views[VIEWS_MAX]; /* NULL: free */
     uint32_t failed_n;
     struct abd_cancel failed[REPLICA_FAILED_MAX];
 };
@@ -185,6 +187,7 @@ struct replica {
     struct replica_lazy lazy;
     struct replica_errands errands;
     struct replica_crowd crowd;
+    struct replica_views views;
     struct bytes relayed; /* What the partner has answered to the look under way. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
@@ -342,6 +345,8 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
 
 /* What both ends of a session between members know, and nobody else; tells nothing of its keys. */
 uint64_t replica_bond(const struct secret *send, const struct secret *recv);
+/* Who we are in the group, and whom we know: a witness. Returns its length. */
+size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX]);
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
 

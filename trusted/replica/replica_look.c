@@ -39,8 +39,7 @@ static bool are_here(const struct replica_group *g, const struct look_ask *ask)
     return true;
 }
 
-/* Who we are, and whom we know. */
-static size_t introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
+size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
 {
     struct look_witness m = {.epoch = g->replica->members.epoch,
                              .gc = abd_gc_epoch(g->abd),
@@ -62,7 +61,7 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
     size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, r->look);
 
-    at += introduce(g, r->look + at);
+    at += replica_introduce(g, r->look + at);
     store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head; /* this one's head included */

@@ -276,6 +276,9 @@ static inline struct tag tag_at(const uint8_t *payload)
 static ALWAYS_INLINE uint8_t *begin_write(struct store *s, const struct store_write *w)
 {
     CHECK(w->key.n - 1 < KEY_MAX && w->value.n <= VALUE_MAX);
+    if (__builtin_expect(s->changing != NULL, 0)) {
+        s->changing(s->changing_ctx, w->key, &w->tag);
+    }
     s->greatest_ts = w->tag.ts > s->greatest_ts ? w->tag.ts : s->greatest_ts;
     if (store_index_may_be_short(s->index)) {
         store_index_balance(s->index);
@@ -402,8 +405,12 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
 
 RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed)
 {
-    const uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_KEEP);
+    const uint8_t *payload;
 
+    if (s->changing != NULL) {
+        s->changing(s->changing_ctx, key, NULL);
+    }
+    payload = store_index_seek(s->index, store_in_index(s, key), STORE_KEEP);
     *ret_removed = false;
     if (payload == NULL) {
         return s->index->lost ? ERR_LOST : OK;
@@ -426,6 +433,19 @@ void store_watch(struct store *s, void (*changed)(void *ctx, const struct store_
 {
     s->changed = changed;
     s->changed_ctx = ctx;
+}
+
+void store_watch_before(struct store *s,
+                        void (*changing)(void *ctx, struct bytes key, const struct tag *tag),
+                        void *ctx)
+{
+    s->changing = changing;
+    s->changing_ctx = ctx;
+}
+
+uint64_t store_greatest_ts(const struct store *s)
+{
+    return s->greatest_ts;
 }
 
 bool store_shed(struct store *s, uint32_t most)

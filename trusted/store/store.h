@@ -159,6 +159,14 @@ void store_guard(struct store *s, bool (*allows)(void *ctx, const struct store_w
 /* Asks the guard about something that is recorded beside the store. */
 bool store_allows(const struct store *s, const struct store_write *w);
 
+/* `changing` is called before each write, which may still lose, and with a NULL tag before each
+ * store_remove. It may read the store, and page it out. */
+void store_watch_before(struct store *s,
+                        void (*changing)(void *ctx, struct bytes key, const struct tag *tag),
+                        void *ctx);
+/* No tag that is held has a greater timestamp. */
+uint64_t store_greatest_ts(const struct store *s);
+
 /*
  * A walk over the keys of [low, high), tombstones included, bytewise upwards or downwards. An empty
  * `high` is above all keys, an empty `low` below all; bounds may be longer than a key. STORE-13: a

@@ -137,6 +137,7 @@ bool client_request_is_legal(const struct client_request *m)
     case CLIENT_MPUT:
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
+    case CLIENT_VIEW:
     default:
         return false;
     }

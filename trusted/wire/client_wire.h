@@ -42,6 +42,7 @@ enum client_op {
     CLIENT_MPUT,
     CLIENT_LOOK,  /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
     CLIENT_CLOCK, /* From LEVEL_0_2 on: the time of a group; no key and no value */
+    CLIENT_VIEW,  /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -128,7 +129,7 @@ static inline bool rmw_is_known(enum client_rmw kind)
 
 static inline bool client_op_is_batch(enum client_op op)
 {
-    return op >= CLIENT_SCAN && op <= CLIENT_LOOK;
+    return op >= CLIENT_SCAN && op <= CLIENT_VIEW && op != CLIENT_CLOCK;
 }
 
 enum {

@@ -114,6 +114,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     case CLIENT_MPUT:
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
+    case CLIENT_VIEW:
     default:
         CHECK(false); /* request_fault */
     }
