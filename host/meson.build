@@ -23,7 +23,7 @@ host_dep = declare_dependency(link_with: host_lib, include_directories: root,
 
 programs += {
     'avocado-hostd': {
-        'sources': files('hostd/hostd.c', 'hostd/hostd_signals.c', 'hostd/hostd_streams.c'),
+        'sources': files('hostd/hostd.c', 'hostd/hostd_enclave.c', 'hostd/hostd_streams.c'),
         'dependencies': [host_dep],
     },
 }

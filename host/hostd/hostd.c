@@ -34,7 +34,11 @@ enum {
     BUSY_TICK_US = 100000,
     IDLE_TICK_S = 3,
     ENCLAVE_TICK_S = 1, /* how long a SIGINT may wait */
-    IDLE_PACKETS = 16,  /* for each shard, between two ticks */
+    /* An enclave never yields. Where it shares a processor, slices of milliseconds would make every
+     * round trip that long. The host's are shorter still, so that it goes first when it wakes. */
+    ENCLAVE_SLICE_NS = 200000,
+    HOST_SLICE_NS = 100000,
+    IDLE_PACKETS = 16, /* for each shard, between two ticks */
 };
 
 static const char usage[] =
@@ -351,6 +355,9 @@ static int serve(struct hostd *d)
 
     (void)signal(SIGTERM, SIG_IGN);
     (void)signal(SIGINT, SIG_IGN);
+    if (d->offer.h.is_enclave) {
+        hostd_ask_for_slice(HOST_SLICE_NS);
+    }
     if (start(d) != OK) {
         stop(d);
         return EXIT_UNAVAILABLE;
@@ -409,6 +416,7 @@ static int become_replica(const struct options *o, struct offer *offer)
     argv[n + 3] = offer->h.is_enclave ? offer->name : number;
     if (offer->h.is_enclave) {
         hostd_signals_shield();
+        hostd_ask_for_slice(ENCLAVE_SLICE_NS);
     }
     (void)execvp(argv[0], argv);
     (void)fprintf(stderr, "avocado-hostd: cannot execute %s: %s\n", argv[0], strerror(errno));

@@ -22,6 +22,8 @@ RESULT hostd_streams_open(struct event_base *base, const struct handover *h, con
 RESULT hostd_streams_start(struct hostd_streams *s, int bell);
 void hostd_streams_close(struct hostd_streams *s);
 
+/* The scheduler's time slice for this thread, and for those that it starts. */
+void hostd_ask_for_slice(uint64_t ns);
 /* In the process that is about to become an enclave: ignores SIGHUP and blocks SIGINT. */
 void hostd_signals_shield(void);
 /* In the host, from time to time: passes on a SIGINT that is pending for the enclave. */

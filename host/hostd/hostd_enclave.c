@@ -1,15 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
-/* RING-12: signals for a replica under Gramine, which lets in one SIGTERM and dies of the others.
- */
+/* What the host does for a replica under Gramine, which can neither choose how it is scheduled nor
+ * get most signals. */
 #include "common/hex.h"
 #include "host/hostd/hostd.h"
 #include "os/slurp.h"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+
+/* sched_setattr(2). Older C libraries have no struct for it, and newer ones clash with Linux's. */
+struct scheduling {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime, deadline, period;
+};
+
+/* RING-10. Linux before 6.12 ignores the request. */
+void hostd_ask_for_slice(uint64_t ns)
+{
+    struct scheduling s = {0};
+
+    if (syscall(SYS_sched_getattr, 0, &s, sizeof(s), 0) == 0 && s.policy == SCHED_OTHER) {
+        s.runtime = ns;
+        (void)syscall(SYS_sched_setattr, 0, &s, 0);
+    }
+}
+
+/* ---- RING-12: Gramine lets in one SIGTERM, and dies of other signals ---- */
 
 void hostd_signals_shield(void)
 {
