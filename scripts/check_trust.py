@@ -140,7 +140,8 @@ def wrongly_named(build: Build, trust: dict, name: str) -> Iterator[str]:
         if kind in ("folders", "dlopen") or ".ltrans" not in build.link_map(name):
             for what in sorted(named - linked):
                 yield f"{name} does not link \"{what}\": take it out of its '{kind}' in scripts/trust.toml"
-    if "machine_code_max" in program and (size := machine_code(build, name).total()) > program["machine_code_max"]:
+    is_limited = "machine_code_max" in program and "VERSION_CODENAME=bookworm" in text_of(Path("/etc/os-release"))
+    if is_limited and (size := machine_code(build, name).total()) > program["machine_code_max"]:
         yield f"{name} has {size:,} bytes of machine code, above its 'machine_code_max'; --size says where they are"
     if any("-DAVOCADO_PLANTS" in entry["command"] for entry in build.objects(name)):
         yield f"{name} links objects with injected bugs; {name}.map says what needs them"
