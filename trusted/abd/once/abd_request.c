@@ -96,6 +96,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     switch (r->op) {
     case CLIENT_GET:
         a->counters.gets++;
+        op->needs_flush = r->needs_flush;
         op->wants_ttl = (r->terms.flags & CLIENT_RETURN_TTL) != 0;
         return abd_start_read(a, op, ABD_OP_GET, out);
     case CLIENT_PUT:
