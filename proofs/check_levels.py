@@ -21,6 +21,8 @@ MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DE
              "orphans.pml": ["NO_PROOF", "PROOF_OF_ANY_RECORD", "PROOF_OF_ANY_NUMBER", "READERS_FORCE", "ENDLESS",
                              "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
+             "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
+                              "IGNORES_RECORDS", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 
 

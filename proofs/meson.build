@@ -11,5 +11,6 @@ if not sanitized
     test('model-shares', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'shares.pml'])
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
+    test('model-snapshot', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'snapshot.pml'])
     test('model-txn', python, suite: 'proof', timeout: 300, args: [files('check_txn.py')])
 endif

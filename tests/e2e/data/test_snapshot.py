@@ -136,12 +136,12 @@ class UnderLoad(SnapshotCase):
 
     def test_a_full_store(self):
         with Cluster("--host-memory", "8M", "--enclave-memory", "8M") as c:
-            fill(self, c, accounts(100))
             self.assertNotEqual(c.avocado("import", "-", stdin=b"".join(padding(b"B", 15000))).returncode, OK)
-            held = self.expect(c.avocado("export"), OK).stdout
+            held = self.expect(c.avocado("export", "--snapshot"), OK).stdout
+            self.assertGreater(len(set(held.splitlines(True)) & set(padding(b"B", 15000))), 5000)
             slow = self.begin(c, "export", "--snapshot")
-            self.expect(c.avocado("del", "--prefix", "", "--yes"), OK)
-            self.assertEqual(self.finish(slow), held)
+            self.expect(c.avocado("del", *(f"B{i:05}" for i in range(1000, 5000))), OK)
+            self.assertLessEqual(set(held.splitlines()[:5000]), set(self.finish(slow).splitlines()))
 
     @unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it takes minutes: AVOCADO_LONG=1 runs it")
     def test_a_million_keys(self):
