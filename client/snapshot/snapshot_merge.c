@@ -10,6 +10,7 @@ enum {
     BUSY_LOG_BYTES = 16 << 10, /* After so much of an undo log the next READ leaves at once. */
     PAGES_BYTES = 4 << 20,     /* for one page of each view */
     PAGE_BYTES_MIN = 8 << 10,
+    SPILL_ITEMS = 256,
 };
 
 static int compare(const struct snapshot_reader *s, struct view_position a,
@@ -60,8 +61,12 @@ static uint64_t read_source(struct snapshot_reader *s, struct source *v, uint64_
 
 uint64_t snapshot_merge_tick(struct snapshot_reader *s, uint64_t now_ns)
 {
-    uint64_t due_ns = UINT64_MAX;
+    const enum err err = snapshot_queue_spill(&s->queue, SPILL_ITEMS);
+    uint64_t due_ns = err == ERR_BUSY ? now_ns : UINT64_MAX;
 
+    if (err != OK && err != ERR_BUSY) {
+        snapshot_fail(s, err);
+    }
     for (const struct snapshot_part *p = s->parts; p < s->parts + s->parts_n; p++) {
         uint32_t sound_n = 0;
 
@@ -318,7 +323,7 @@ static RESULT step(struct snapshot_reader *s, struct snapshot_key *ret)
 
 RESULT snapshot_reader_next(struct snapshot_reader *s, struct snapshot_key *ret)
 {
-    enum err err = s->phase == SNAPSHOT_READING ? OK : ERR_BUSY;
+    enum err err = s->phase == SNAPSHOT_READING && s->queue.spilling == NULL ? OK : ERR_BUSY;
 
     *ret = (struct snapshot_key){0};
     while (err == OK && ret->key.n == 0) {

@@ -3,7 +3,10 @@
 
 #include <stdlib.h>
 
-enum { FILES_MAX = 64 }; /* More are merged into one. */
+enum {
+    FILES_MAX = 64, /* More are merged into one. */
+    SPILL_PACE = 4, /* Items that are written for each that comes, at least. */
+};
 
 /* What stands before each item in a file. */
 struct spilled {
@@ -19,6 +22,14 @@ struct snapshot_run {
     void *file;
     uint8_t *buffer; /* for one item of the file */
     uint8_t items[];
+};
+
+struct snapshot_spilling {
+    struct snapshot_queue from;
+    struct snapshot_run *to;
+    size_t pace;
+    struct snapshot_queued last; /* that was written */
+    uint8_t last_key[KEY_MAX];
 };
 
 static int compare_keys(const struct snapshot_queue *q, const struct snapshot_queued *a,
@@ -140,85 +151,117 @@ const struct snapshot_queued *snapshot_queue_first(const struct snapshot_queue *
     return q->n == 0 ? NULL : &q->runs[0]->first;
 }
 
-void snapshot_queue_clear(struct snapshot_queue *q)
+static void free_runs(struct snapshot_queue *q)
 {
     for (size_t i = 0; i < q->n; i++) {
         free_run(q, q->runs[i]);
     }
     free(q->runs);
+}
+
+static void end_spilling(struct snapshot_queue *q)
+{
+    free_runs(&q->spilling->from);
+    free(q->spilling);
+    q->spilling = NULL;
+}
+
+void snapshot_queue_clear(struct snapshot_queue *q)
+{
+    if (q->spilling != NULL) {
+        free_run(q, q->spilling->to);
+        end_spilling(q);
+    }
+    free_runs(q);
     *q = (struct snapshot_queue){.is_down = q->is_down, .spill = q->spill};
 }
 
 /* ---- spilling ---- */
 
-/* Only the first entry of a view for a key counts (SNAP-4), so a hot key takes no more room. */
-static RESULT write_all(struct snapshot_queue *from, void *file)
+static RESULT write_bytes(const struct snapshot_spilling *s, const void *p, size_t n)
 {
-    struct snapshot_queued last = {0};
-    uint8_t last_key[KEY_MAX];
-
-    while (from->n > 0) {
-        const struct snapshot_run *run = from->runs[0];
-        const struct spilled head = {run->arrival, run->first.view, (uint32_t)run->encoded.n,
-                                     run->first.stage, 0};
-
-        if (compare_keys(from, &last, &run->first) != 0) {
-            TRY(from->spill->write(file, &head, sizeof(head)) &&
-                        from->spill->write(file, run->encoded.p, run->encoded.n)
-                    ? OK
-                    : ERR_IO);
-            last = run->first;
-            last.item.key.p = memcpy(last_key, last.item.key.p, last.item.key.n);
-        }
-        TRY(snapshot_queue_pop(from));
-    }
-    return from->spill->write(file, &(struct spilled){0}, sizeof(struct spilled)) &&
-                   from->spill->rewind(file)
-               ? OK
-               : ERR_IO;
+    return s->from.spill->write(s->to->file, p, n) ? OK : ERR_IO;
 }
 
-/* Moves the entries of undo logs, and the files if there are too many, into a new file. */
-static RESULT spill(struct snapshot_queue *q, struct snapshot_run *to)
+/* Only the first entry of a view for a key counts (SNAP-4), so a hot key takes no more room. */
+static RESULT write_first(struct snapshot_spilling *s)
 {
-    struct snapshot_queue all = *q, moving = {.is_down = q->is_down, .spill = q->spill};
+    const struct snapshot_run *run = s->from.runs[0];
+    const struct spilled head = {run->arrival, run->first.view, (uint32_t)run->encoded.n,
+                                 run->first.stage, 0};
+
+    if (compare_keys(&s->from, &s->last, &run->first) != 0) {
+        TRY(write_bytes(s, &head, sizeof(head)));
+        TRY(write_bytes(s, run->encoded.p, run->encoded.n));
+        s->last = run->first;
+        s->last.item.key.p = memcpy(s->last_key, run->first.item.key.p, run->first.item.key.n);
+    }
+    return snapshot_queue_pop(&s->from);
+}
+
+RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
+{
+    struct snapshot_spilling *s = q->spilling;
+    struct snapshot_run *to;
+
+    if (s == NULL) {
+        return OK;
+    }
+    for (size_t i = 0; s->from.n > 0; i++) {
+        TRY(i < items_n ? write_first(s) : ERR_BUSY);
+    }
+    to = s->to;
+    TRY(write_bytes(s, &(struct spilled){0}, sizeof(struct spilled)));
+    TRY(q->spill->rewind(to->file) ? advance(q, to) : ERR_IO);
+    end_spilling(q);
+    return push(q, to);
+}
+
+/* Sets the entries of undo logs aside for a new file, and the files too if there are too many. */
+static RESULT divide(struct snapshot_queue *q, struct snapshot_spilling *s)
+{
+    struct snapshot_run **runs = q->runs;
+    const size_t n = q->n;
+    const bool merges_files = q->files_n >= FILES_MAX;
     enum err err = OK;
 
-    *q = moving;
-    q->arrivals = all.arrivals;
-    for (size_t i = 0; i < all.n; i++) {
-        struct snapshot_run *run = all.runs[i];
-        bool moves = run->logged_bytes != 0 || (run->file != NULL && all.files_n >= FILES_MAX);
+    s->from = (struct snapshot_queue){.is_down = q->is_down, .spill = q->spill};
+    s->pace = merges_files ? SPILL_PACE * FILES_MAX : SPILL_PACE;
+    q->spilling = s;
+    q->runs = NULL;
+    q->n = q->room = q->files_n = q->logged_bytes = q->unspillable_bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bool moves = runs[i]->logged_bytes != 0 || (runs[i]->file != NULL && merges_files);
 
-        err = push(moves ? &moving : q, run) == OK ? err : ERR_FULL;
+        err = push(moves ? &s->from : q, runs[i]) == OK ? err : ERR_FULL;
     }
-    free(all.runs);
-    err = err == OK ? write_all(&moving, to->file) : err;
-    err = err == OK ? advance(q, to) : err;
-    snapshot_queue_clear(&moving);
-    if (err != OK) {
-        free_run(q, to);
-        return err;
+    free(runs);
+    return err;
+}
+
+static RESULT begin_spilling(struct snapshot_queue *q)
+{
+    struct snapshot_spilling *s = calloc(1, sizeof(*s));
+    struct snapshot_run *to = calloc(1, sizeof(*to));
+
+    if (s != NULL && to != NULL && (to->file = q->spill->create(q->spill->context)) != NULL) {
+        s->to = to;
+        return divide(q, s);
     }
-    return push(q, to);
+    q->unspillable_bytes = q->logged_bytes;
+    free(s);
+    free(to);
+    return OK;
 }
 
 static RESULT bound_memory(struct snapshot_queue *q)
 {
-    struct snapshot_run *run;
+    const bool is_over =
+        q->spill != NULL && q->logged_bytes > q->unspillable_bytes + q->spill->memory_bytes;
+    enum err err =
+        q->spilling == NULL ? OK : snapshot_queue_spill(q, is_over ? SIZE_MAX : q->spilling->pace);
 
-    if (q->spill == NULL || q->logged_bytes <= q->unspillable_bytes + q->spill->memory_bytes) {
-        return OK;
-    }
-    run = calloc(1, sizeof(*run));
-    TRY(run != NULL ? OK : ERR_FULL);
-    run->file = q->spill->create(q->spill->context);
-    if (run->file == NULL) {
-        q->unspillable_bytes = q->logged_bytes;
-        free(run);
-        return OK;
-    }
-    return spill(q, run);
+    return err == OK && is_over ? begin_spilling(q) : err == ERR_BUSY ? OK : err;
 }
 
 RESULT snapshot_queue_add(struct snapshot_queue *q, uint32_t view, uint8_t stage,

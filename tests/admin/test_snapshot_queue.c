@@ -39,6 +39,7 @@ static size_t sort_entries(const struct snapshot_spill *spill, bool is_down)
         most = q.logged_bytes > most ? q.logged_bytes : most;
         assert_in_range(q.files_n, 0, 64);
     }
+    assert_int_equal(snapshot_queue_spill(&q, SIZE_MAX), OK);
     for (uint32_t i = 0; i < KEYS * VIEWS; i++) {
         const uint32_t key = is_down ? KEYS - 1 - i / VIEWS : i / VIEWS, view = i % VIEWS;
         const struct snapshot_queued *e = snapshot_queue_first(&q);
@@ -85,7 +86,8 @@ static void test_a_full_disk_is_an_error(void **state)
     spill.memory_bytes = 0;
     spill.write = refuse_write;
     assert_int_equal(setenv("TMPDIR", ".", 1), 0);
-    assert_int_equal(add(&q, 0, 1, 1), ERR_IO);
+    assert_int_equal(add(&q, 0, 1, 1), OK);
+    assert_int_equal(add(&q, 0, 2, 1), ERR_IO);
     snapshot_queue_clear(&q);
 }
 

@@ -160,14 +160,18 @@ static void test_a_reader_that_takes_nothing_loses_its_view_and_the_others_keep_
     assert_int_equal(simple(x, VIEW_READ, 1), ERR_ENCLAVE_MEMORY);
     assert_int_equal(simple(x, VIEW_READ, 2), OK);
 
-    /* A smaller backlog costs writers one pause. */
+    /* A smaller backlog costs writers one pause, and does not stay. */
     open_view(x, 3);
+    assert_int_equal(simple(x, VIEW_READ, 3), OK);
     for (uint32_t key = 0; key < 20; key++) {
         apply(x, key, 2, sizeof(filler));
     }
     assert_int_equal(try_put(x, "k", text("v")), ERR_BUSY);
     cluster_pass(&x->c, 401 * ms);
-    put(x, "k", text("v"));
+    for (int i = 0; i < 100; i++) {
+        put(x, "k", text("v"));
+        cluster_pass(&x->c, 100 * ms);
+    }
     assert_int_equal(report_of(x).views_log_bytes, 0);
     assert_int_equal(report_of(x).views_failed, 2);
 }

@@ -14,6 +14,7 @@ enum {
     /* SNAP-9 */
     IDLE_MS = 30000,
     EVICTABLE_MS = 2000,
+    BACKLOG_MS_MAX = 10000,
     BACKLOG_SHARE = 64, /* of the heap */
     LOG_SHARE = 4,
 };
@@ -78,7 +79,6 @@ static void begin_pause(struct replica *r)
     if (owed_ns <= PAUSE_MS_MAX / 2 * MS) {
         s->is_paused = true;
         s->paused_ns = r->now_ns;
-        s->paused_log_bytes = s->log_bytes;
         s->pause_ends_ns = r->now_ns + PAUSE_MS_MAX * MS - owed_ns;
         wake_at(s, s->pause_ends_ns);
     }
@@ -95,17 +95,22 @@ static void end_pause(struct replica *r)
                    (ns > PAUSE_MS_LEAST * MS ? ns : PAUSE_MS_LEAST * MS) * PAUSE_COST;
 }
 
-/* Pauses while a view awaits its confirmation, or the readers have to catch up. */
+/* Pauses while a view awaits its confirmation, or while readers that are there catch up. */
 static void update_pause(struct replica *r)
 {
     struct replica_views *s = &r->views;
-    size_t backlog = heap_limit(r->heap) / BACKLOG_SHARE;
+    const size_t backlog = heap_limit(r->heap) / BACKLOG_SHARE;
+    bool is_wanted;
 
+    if (!s->is_backlogged && s->log_bytes > backlog) {
+        s->backlog_ends_ns = r->now_ns + BACKLOG_MS_MAX * MS;
+        wake_at(s, s->backlog_ends_ns);
+    }
     s->is_backlogged = s->log_bytes > (s->is_backlogged ? backlog / 4 : backlog);
-    if (!s->is_paused && (s->wanting_pause_n > 0 || s->is_backlogged)) {
-        begin_pause(r);
-    } else if (s->is_paused && s->wanting_pause_n == 0 && !s->is_backlogged) {
-        end_pause(r);
+    is_wanted =
+        s->wanting_pause_n > 0 || (s->is_backlogged && r->now_ns - s->read_ns < PAUSE_MS_MAX * MS);
+    if (is_wanted != s->is_paused) {
+        (is_wanted ? begin_pause : end_pause)(r);
     }
 }
 
@@ -208,10 +213,10 @@ void replica_views_tick(struct replica *r)
     if (is_over) {
         end_pause(r);
     }
-    /* SNAP-9: readers that do not halve the backlog in a whole pause get no other. */
-    while (is_over && s->is_backlogged && s->log_bytes > s->paused_log_bytes / 2 &&
-           fail_longest_log(r)) {
+    while (s->is_backlogged && s->backlog_ends_ns <= r->now_ns && fail_longest_log(r)) {
+        update_pause(r);
     }
+    wake_at(s, s->is_backlogged ? s->backlog_ends_ns : UINT64_MAX);
     for (uint32_t at = 0; (v = next_view(r, &at)) != NULL;) {
         if (is_over) {
             stop_wanting_pause(v);
@@ -286,6 +291,8 @@ static struct view *find_view(const struct replica_group *g, uint64_t id)
 /* A second CONFIRM is refused, because its witness could be of a later configuration. */
 static enum err take_step(struct view *v, struct rpc_request from, const struct view_request *m)
 {
+    enum err err;
+
     v->asked_ns = v->group->replica->now_ns;
     if (m->step == VIEW_CLOSE) {
         close_view(v);
@@ -300,8 +307,8 @@ static enum err take_step(struct view *v, struct rpc_request from, const struct 
     if (m->step != VIEW_READ || !v->is_confirmed || m->taken < v->taken) {
         return ERR_MISMATCH;
     }
-    enum err err = view_read(v, from, m);
-
+    v->group->replica->views.read_ns = v->asked_ns;
+    err = view_read(v, from, m);
     if (err != OK) {
         fail(v, err);
     }

@@ -46,7 +46,8 @@ struct replica_views {
     uint64_t due_ns;
     uint64_t paused_ns, pause_ends_ns;
     uint64_t rested_ns; /* when all earlier pauses are paid for (SNAP-8) */
-    uint64_t log_bytes, paused_log_bytes;
+    uint64_t log_bytes;
+    uint64_t backlog_ends_ns, read_ns;  /* when a backlog has lasted too long; the last READ */
     uint64_t opened, failed, paused_us; /* totals */
 };
 
