@@ -8,7 +8,7 @@
 #include "admin/backup/snapshot.h"
 #include "client/snapshot/snapshot_scan.h"
 
-/* From level 2 on the first two both use read views. */
+/* From level 2 on the first two both use read views (BAK-8). */
 enum range_mode {
     RANGE_BEST,        /* Below, a second pass tells whether the first was of one instant. */
     RANGE_ONE_INSTANT, /* Below, the range is read into memory until it was. */
