@@ -304,7 +304,8 @@ static void test_only_reserved_memory_is_handed_out(void **state)
             store_arena_give(&f.arena, live[i].at, store_seal_block(live[i].padded));
             live[i] = live[--live_n];
             host_release(&host, &f.arena);
-        } else if (live_n < LIVE_MAX && store_arena_take(&f.arena, p.padded, block, &p.at) == OK) {
+        } else if (live_n < LIVE_MAX && store_arena_is_backed(&f.arena, p.padded, block)) {
+            assert_int_equal(store_arena_take(&f.arena, p.padded, block, &p.at), OK);
             for (uint64_t at = 0; at < block; at += STORE_PAGE) {
                 assert_true(host.has_memory[((uint64_t)p.at * STORE_UNIT + at) / STORE_SPAN]);
             }
