@@ -9,6 +9,7 @@ client_core_sources = files(
     'core/core_name.c',
     'core/core_ops.c',
     'core/core_route.c',
+    'core/core_speed.c',
     'core/core_take.c',
     'core/core_turns.c',
     'txn/txn.c',

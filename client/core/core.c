@@ -261,6 +261,9 @@ static NOINLINE void drain_looking_ahead(struct core *c)
 static void hear(struct core *c, uint64_t now_ns)
 {
     if (now_ns > c->now_ns) {
+        if (now_ns - c->now_ns > OUTLIER_SLACK_NS) {
+            core_speed_note_gap(c, now_ns);
+        }
         c->now_ns = now_ns;
     }
 }
@@ -282,6 +285,7 @@ RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t
     s->open = true;
     s->up = true;
     s->leaving = false;
+    core_speed_forget(c, place);
     c->lost &= ~(UINT32_C(1) << place);
     unpark(c);
     return OK;

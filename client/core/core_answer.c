@@ -224,6 +224,11 @@ void core_ended(struct core *c, const struct rpc_event *e)
         on_failure(c, o, true, ERR_MALFORMED);
     } else {
         s->leaving = s->leaving || m.status == ERR_CLOSED;
+        if (m.status == ERR_UNAVAILABLE && !op_is_read(o)) { /* However quickly, it did not help. */
+            core_speed_eject(c, call->place, (struct excess){OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS});
+        } else if (m.status != ERR_BUSY) {
+            core_speed_note_call(c, o, call, m.value.n);
+        }
         if (m.status == ERR_HOST_MEMORY) {
             c->are_disks_full = tag_compare_fields(m.tag, CLIENT_TAG_DISK_FULL) == 0;
         }

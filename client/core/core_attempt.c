@@ -29,16 +29,21 @@ static uint32_t live_places(const struct op *o)
 
 /*
  * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
- * one on. With no preference of the user's, one with a free slot goes before one without. False:
- * there is none.
+ * one on, and an ejected one last. With no preference of the user's, one with a free slot goes
+ * before one without. False: there is none.
  */
-static NOINLINE bool choose(const struct core *c, const struct op *o, uint32_t shard,
-                            uint32_t avoid, uint32_t *ret_place)
+static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
+                            uint32_t *ret_place)
 {
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
     left &= o->op == CLIENT_VIEW ? bit(o->start) : left;
+    if (c->speed.outliers.ejected != 0) {
+        uint32_t able = core_places_able(c, shard, o->group) & left;
+
+        left &= ~able | core_speed_prefer(c, able, 1);
+    }
     while (left != 0) { /* from the preferred place on, then from the first */
         uint32_t set = (left & ~below) != 0 ? left & ~below : left;
         uint32_t place = (uint32_t)__builtin_ctz(set);
@@ -131,12 +136,13 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
     call->place = (uint8_t)place;
     call->sent_before = c->sent;
+    call->began_ns = core_speed_clock(c);
     call->live = true;
     o->calls_n++;
     o->tried |= bit(place);
     o->state = OP_CALLED;
     s->in_rpc++;
-    s->called_at = c->sent + 1;
+    s->called_at = c->speed.called_at = c->sent + 1;
     return OK;
 }
 
@@ -330,6 +336,11 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
     uint32_t place;
 
+    /* A coordinator that has only said "not yet" is still better than a slow one. */
+    if ((o->cause == OK || o->cause == ERR_BUSY || o->cause == ERR_INTENT) &&
+        (c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected)) == 0) {
+        o->tried = 0;
+    }
     if (!choose(c, o, o->shard, o->tried, &place)) {
         o->tried = 0; /* everybody was asked: a new round */
         if (!choose(c, o, o->shard, 0, &place)) {
@@ -347,8 +358,9 @@ void core_dispatch(struct core *c, struct op *o)
     CHECK(o->in == NULL && o->calls_n == 0);
     if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
         expire(c, o);
-    } else if ((c->map.at[o->group] & ~o->tried & bit(o->start)) != 0 && s->up && !s->leaving &&
-               core_has_room(s)) {
+    } else if ((c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected) & bit(o->start)) !=
+                   0 &&
+               s->up && !s->leaving && core_has_room(s)) {
         enter(c, o, o->start, s);
     } else {
         dispatch_elsewhere(c, o);
@@ -385,6 +397,11 @@ void core_hedge(struct core *c, struct op *o)
     uint32_t place;
 
     CHECK(o->state == OP_CALLED);
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        if (o->calls[i].live) {
+            core_speed_note_call(c, o, &o->calls[i], 0);
+        }
+    }
     if (!op_is_read(o)) {
         move_write(c, o);
         return;

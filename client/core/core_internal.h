@@ -7,10 +7,12 @@
 #include "client/core/core.h"
 #include "client/core/core_look.h"
 #include "client/core/core_ops.h"
+#include "client/core/core_speed.h"
 #include "common/plant.h"
 #include "common/prng.h"
 
 enum { CORE_DEEP = 64 }; /* operations in flight */
+enum { CORE_TIMED_BYTES = 64 << 10 };
 
 struct session {
     uint32_t index; /* ours */
@@ -76,6 +78,7 @@ struct core {
     struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    struct speed speed;
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
@@ -156,12 +159,60 @@ static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uin
 void core_find_homes(struct core *c);
 /* Finds the part of the operation's key, and the place to ask first. */
 void core_route(const struct core *c, struct op *o);
-/* As many as make a majority of the group, from the preferred one on; those who are much slower
- * than the fastest come last. Returns how many, 0: there are not enough. */
-uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+/* As many as make a majority of the group, from the preferred one on; those that are ejected
+ * come last. Returns how many, 0: there are not enough. */
+uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX]);
 /* Whether this replica is to ask the second one in our place. */
 bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
+
+/* core_speed.c */
+
+/* The voters whose sessions stand, and that are not about to end. */
+uint32_t core_places_able(const struct core *c, uint32_t shard, uint32_t group);
+void core_speed_judge(struct core *c, const struct timed *what, uint64_t took_ns);
+void core_speed_eject(struct core *c, uint32_t place, struct excess excess);
+/* As outliers_prefer. */
+uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need);
+/* Another process may be at that place now. */
+void core_speed_forget(struct core *c, uint32_t place);
+/* Before core.now_ns makes a noticeable step. */
+void core_speed_note_gap(struct core *c, uint64_t now_ns);
+
+/* Requests are timed by a clock that stands while the application keeps the core waiting. */
+static inline uint64_t core_speed_clock(const struct core *c)
+{
+    return c->now_ns - c->speed.absent_ns;
+}
+
+/* A request has taken so long, or has not been answered in that time. */
+static inline void core_speed_note(struct core *c, struct timed what, uint64_t took_ns)
+{
+    if (answer_time_add(&c->speed.times[what.kind][what.place], took_ns + 1, c->now_ns)) {
+        core_speed_judge(c, &what, took_ns);
+    }
+}
+
+static inline void core_speed_note_look(struct core *c, const struct look *l, uint32_t place)
+{
+    core_speed_note(c, (struct timed){SPEED_LOOK, place, l->shard, l->group},
+                    core_speed_clock(c) - l->began_ns);
+}
+
+/* Long messages take their time everywhere, and so do pages of keys. */
+static inline void core_speed_note_call(struct core *c, const struct op *o,
+                                        const struct op_call *call, size_t answer_len)
+{
+    enum speed_kind kind = o->op == CLIENT_RMW ? SPEED_RMW
+                           : op_is_read(o)     ? SPEED_READ
+                                               : SPEED_WRITE;
+
+    if (o->value_len + answer_len <= CORE_TIMED_BYTES && o->op != CLIENT_SCAN &&
+        o->op != CLIENT_VIEW && o->naming != OP_ASKS_CLOCK) {
+        core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group},
+                        core_speed_clock(c) - call->began_ns);
+    }
+}
 
 /* core_answer.c */
 

@@ -47,6 +47,7 @@ struct op_list {
 struct op_call {
     struct rpc_call call;
     uint64_t sent_before; /* datagrams that had left when it was given to rpc */
+    uint64_t began_ns;    /* by core_speed_clock */
     uint8_t place;
     bool live;
 };

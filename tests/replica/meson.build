@@ -22,3 +22,7 @@ test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
+replica_slow = executable('test_replica_slow', 'test_replica_slow.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka])
+test('replica-slow', replica_slow, suite: 'unit', timeout: 300)
+test('replica-slow-all', replica_slow, args: 'all', suite: ['unit', 'slow'], timeout: 900)

@@ -6,6 +6,7 @@
 
 #include "common/check.h"
 #include "common/hedge.h"
+#include "common/outliers.h"
 #include "common/plant.h"
 #include "common/prng.h"
 #include "trusted/abd/abd_disk.h"
@@ -109,10 +110,10 @@ struct abd_list {
 
 /* abd_pace.c */
 struct abd_pace {
-    struct hedge hedge;            /* the others are asked after so long */
-    uint64_t answer_ns[NODES_MAX]; /* smoothed, from question to answer; 0: unknown */
-    uint32_t rounds;
-    uint8_t judged, swift; /* The swift ones among these, until an answer changes the times. */
+    struct hedge hedge; /* the others are asked after so long */
+    struct outliers outliers;
+    struct answer_time times[NODES_MAX];
+    struct ejection ejections[NODES_MAX];
 };
 
 /* COL-3: the work that a barrier of collection waits for. */
