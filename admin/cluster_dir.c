@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cluster_dir.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "client/login/client_yaml.h"
 #include "os/replace.h"
 
@@ -162,7 +163,9 @@ static enum err open_present(const char *path, struct cluster_dir *ret, bool for
 
 RESULT cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why)
 {
-    return open_present(path, ret, true, why);
+    TRY(open_present(path, ret, true, why));
+    folder_space_release(ret->fd);
+    return OK;
 }
 
 RESULT cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why)

@@ -5,6 +5,7 @@
 #include "admin/durable.h"
 #include "admin/quorum.h"
 #include "admin/status_services.h"
+#include "admin/status_troubles.h"
 #include "admin/supervisor/backup_schedule.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -80,6 +81,8 @@ int status_health_show(const struct cli *c, json_t *health)
     }
     status_health_print(health);
     durable_print(health);
+    status_troubles_print_disks(health);
+    status_troubles_print_ends(health);
     quorum_print(health);
     backup_print_age(health);
     status_services_emergency(health);

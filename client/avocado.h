@@ -46,7 +46,7 @@ enum avo_status {
     AVO_INTEGRITY = 6,      /* the value was tampered with on every replica that was reached */
     AVO_TOO_BIG = 7,        /* key or value above the limit: nothing was done */
     AVO_ENCLAVE_MEMORY = 8, /* the cluster's enclave memory is used up: nothing was done */
-    AVO_HOST_MEMORY = 9,    /* the cluster's host memory is used up: nothing was done */
+    AVO_HOST_MEMORY = 9,    /* the cluster's host memory or disks are full: nothing was done */
     AVO_BUSY = 10,          /* avo_submit: too many operations in flight: nothing was done */
     AVO_NO_MEMORY = 11,     /* this process is out of memory: nothing was done */
     AVO_MISMATCH = 12,      /* the compare failed, or the key exists already: nothing was done */

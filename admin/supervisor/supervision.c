@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervision.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "common/check.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
@@ -223,6 +224,7 @@ int supervision_run(struct supervision *v)
     int heard = 0;
 
     while (heard == 0 && !v->is_over) {
+        folder_space_tend(v->dir);
         for (size_t i = 0; i < v->duties_n; i++) {
             struct explain why = {{0}};
 

@@ -29,6 +29,26 @@ static bool is_short_of_memory(const struct watch_node *n)
     return node_report_percent(n->report.host_used, n->report.host_limit) >= NODE_REPORT_SHORT;
 }
 
+static bool disk_is(const struct watch_node *n, const char *state)
+{
+    return field_flag(json_object_get(n->report.json, "disk"), state);
+}
+
+static bool has_full_disk(const struct watch_node *n)
+{
+    return disk_is(n, "full");
+}
+
+static bool has_nearly_full_disk(const struct watch_node *n)
+{
+    return disk_is(n, "nearly_full") && !disk_is(n, "full");
+}
+
+static bool has_slow_disk(const struct watch_node *n)
+{
+    return disk_is(n, "slow");
+}
+
 static bool cannot_copy(const struct watch_node *n)
 {
     return strstr(field_text(n->report.json, "copy_waits_for"), "MEMORY") != NULL;
@@ -59,9 +79,15 @@ static const struct alarm {
     {"DIVERGENCE", "critical", "Replace the node that differs from the others.", has_diverged},
     {"INTEGRITY", "critical", "The host has changed sealed data. Move to a sound host.",
      was_tampered_with},
-    {"NO ANSWER", "warning", "Check process and network; leave the other nodes alone.", is_silent},
+    {"DISK FULL", "critical", "It takes only reads and deletes. Delete keys, or enlarge the disk.",
+     has_full_disk},
+    {"NO ANSWER", "warning", "'avocado status' may say why; leave the other nodes alone.",
+     is_silent},
     {"MEMORY", "warning", "Host memory is nearly full. Delete keys, or add capacity.",
      is_short_of_memory},
+    {"DISK NEARLY FULL", "warning", "Delete keys or files, or enlarge the disk.",
+     has_nearly_full_disk},
+    {"SLOW DISK", "warning", "Look for other load on it, or replace it.", has_slow_disk},
     {"NOT REPLACED YET", "warning", "Copying waits for memory. Delete keys.", cannot_copy},
     {"CERTIFICATE NOT RENEWED", "warning", "Check the way to the CAS.", is_not_renewed},
     {"SWAPPABLE", "warning", "Run 'avocado doctor' there.", is_swappable},

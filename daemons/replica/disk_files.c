@@ -217,11 +217,18 @@ uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size)
 
 /* ---- writing ---- */
 
+static uint64_t begin_call(struct disk_files *f)
+{
+    f->calls_begun++;
+    return clock_now_ns();
+}
+
 /* Returns how long the call took. */
-static uint64_t note_time(struct disk_files *f, uint64_t began_ns, uint64_t stall_ns)
+static uint64_t end_call(struct disk_files *f, uint64_t began_ns, uint64_t stall_ns)
 {
     uint64_t took_ns = clock_now_ns() - began_ns;
 
+    f->calls_ended++;
     if (took_ns >= stall_ns) {
         f->stalled_ns += took_ns;
     }
@@ -231,10 +238,10 @@ static uint64_t note_time(struct disk_files *f, uint64_t began_ns, uint64_t stal
 static void append(void *files, unsigned file, struct bytes block)
 {
     struct disk_files *f = files;
-    uint64_t began_ns = clock_now_ns();
+    uint64_t began_ns = begin_call(f);
 
     require(write_fully(f->fd[file], block.p, block.n), f->folder);
-    (void)note_time(f, began_ns, STALL_NS);
+    (void)end_call(f, began_ns, STALL_NS);
 }
 
 /* The file that a snapshot empties will need what the other one has needed. */
@@ -257,10 +264,10 @@ static void count_flush(struct disk_files *f, uint64_t took_ns)
 static void flush(void *files, unsigned file)
 {
     struct disk_files *f = files;
-    uint64_t began_ns = clock_now_ns();
+    uint64_t began_ns = begin_call(f);
 
     require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);
-    count_flush(f, note_time(f, began_ns, STALL_NS));
+    count_flush(f, end_call(f, began_ns, STALL_NS));
 }
 
 struct journal_disk disk_files_calls(struct disk_files *f)
@@ -270,12 +277,12 @@ struct journal_disk disk_files_calls(struct disk_files *f)
 
 void disk_files_flush(struct disk_files *f)
 {
-    uint64_t began_ns = clock_now_ns();
+    uint64_t began_ns = begin_call(f);
 
     for (unsigned i = 0; i < JOURNAL_FILES; i++) {
         require(TEMP_FAILURE_RETRY(fdatasync(f->fd[i])) == 0, f->folder);
     }
-    count_flush(f, note_time(f, began_ns, BACKGROUND_STALL_NS));
+    count_flush(f, end_call(f, began_ns, BACKGROUND_STALL_NS));
 }
 
 void disk_files_read_marks(const char *folder, char to[static DISK_MARKS_MAX])

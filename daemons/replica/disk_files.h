@@ -21,6 +21,7 @@ struct disk_files {
     bool cannot_allocate;                 /* The file system allocates nothing ahead. */
     /* Any thread adds to these. */
     _Atomic uint64_t flushes[LATENCY_BUCKETS], flush_us; /* as in struct latency */
+    _Atomic uint64_t calls_begun, calls_ended;           /* writes and flushes */
     _Atomic uint64_t stalled_ns;                         /* in calls that took long */
 };
 

@@ -12,6 +12,7 @@ enum { NEARLY_FULL_PERCENT = 90, ROOMY_PERCENT = 88, STALL_SHARE = 20 };
 
 /* Stalls add to a balance, from which a twentieth of the time that passes is taken. */
 static const uint64_t SLOW_FROM_NS = UINT64_C(500000000), BALANCE_MAX_NS = UINT64_C(1500000000);
+static const uint64_t HANG_NS = UINT64_C(1500000000);
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -98,6 +99,28 @@ void disk_health_check(struct disk_health *h, const struct replica_space_report 
     h->usage = disk_usage_of(h->files[0].fd[0]);
     check_space(h);
     check_speed(h, clock_now_ns());
+}
+
+void disk_health_check_hang(struct disk_health *h)
+{
+    uint64_t now_ns = clock_now_ns();
+    bool hangs = false;
+
+    if (now_ns - h->calls_counted_at_ns < HANG_NS) {
+        return;
+    }
+    h->calls_counted_at_ns = now_ns;
+    for (uint32_t i = 0; i < h->shards_n; i++) {
+        hangs |= h->files[i].calls_ended < h->calls_begun[i];
+        h->calls_begun[i] = h->files[i].calls_begun;
+    }
+    if (hangs && !h->hangs) {
+        node_log("error",
+                 "SLOW DISK: a write or flush in %s has not returned for seconds; this node is "
+                 "silent until it does",
+                 h->files[0].folder);
+    }
+    h->hangs = hangs;
 }
 
 static json_t *flush_json(const struct disk_health *h)

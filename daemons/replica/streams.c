@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Streams for the control machine: libevent or the rings move bytes, the machine decides. */
 #include "daemons/replica/alarms.h"
+#include "daemons/replica/disk_health.h"
 #include "daemons/replica/leave.h"
 #include "daemons/replica/news.h"
 #include "daemons/replica/node_watch.h"
@@ -215,9 +216,15 @@ static void start_reports(struct server *s)
 
 static void on_poll(evutil_socket_t fd, short what, void *arg)
 {
+    struct server *s = arg;
+    struct disk_health *disk = disk_health_of(s->node->options.disk);
+
     (void)fd;
     (void)what;
-    start_reports(arg);
+    if (disk != NULL && s->is_round) {
+        disk_health_check_hang(disk);
+    }
+    start_reports(s);
 }
 
 static void finish_reports(struct server *s)

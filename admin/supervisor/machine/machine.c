@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -50,6 +51,7 @@ RESULT machine_write(const struct machine *m, const char *name, const void *p, s
                 memcmp(former, p, n) == 0;
 
     free(former);
+    folder_space_release(m->fd);
     if (!same && !replace_file(m->fd, name, 0600, p, n)) {
         explain(why, "cannot write %s/%s: %s", m->path, name, strerror(errno));
         return ERR_IO;

@@ -51,6 +51,7 @@ struct machine {
     bool is_foreground;
     bool is_notified; /* the service manager was told that it is ready */
     /* Of the supervisor: */
+    const struct service *replica; /* NULL outside the supervisor */
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     int64_t incarnation;            /* of the replica that runs; 0: it has not joined yet */

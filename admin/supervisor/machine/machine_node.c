@@ -207,6 +207,9 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, ":")));
         }
+        if (m->replica != NULL) {
+            (void)json_object_set_new(ask.body, "ended", service_end_json(m->replica));
+        }
         err = runs ? cas_link_call(&cas, &ask, &answer, why)
                    : call_with_disk(m, &cas, &ask, &answer, why);
     }
@@ -261,6 +264,7 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
 
     TRY(supervision_service(v, machine_number(m), &replica, why));
     TRY(supervision_service(v, NODE_LAS, &las, why));
+    m->replica = replica;
     m->replica_runs = service_runs(replica);
     m->incarnation = m->replica_runs ? m->incarnation : 0;
     is_due = service_is_due(replica);
