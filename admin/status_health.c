@@ -3,6 +3,7 @@
 
 #include "admin/cas_link.h"
 #include "admin/durable.h"
+#include "admin/protection.h"
 #include "admin/quorum.h"
 #include "admin/status_services.h"
 #include "admin/status_troubles.h"
@@ -87,6 +88,7 @@ int status_health_show(const struct cli *c, json_t *health)
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);
+    protection_print(health, false);
     return serves ? CLI_OK : CLI_UNAVAILABLE;
 }
 

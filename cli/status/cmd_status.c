@@ -5,6 +5,7 @@
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
 #include "admin/node_report.h"
+#include "admin/protection.h"
 #include "admin/quorum.h"
 #include "admin/status_health.h"
 #include "admin/status_services.h"
@@ -258,6 +259,16 @@ static void print_swappable(const struct status *s)
     }
 }
 
+static bool says_software(const struct status *s)
+{
+    bool does = false;
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        does |= strcmp(s->rows[i].report.tee, "software") == 0;
+    }
+    return does;
+}
+
 static void print_table(const struct status *s)
 {
     const struct node_report *any = NULL;
@@ -315,8 +326,8 @@ static void print_table(const struct status *s)
                          s->rows[i].node, p->divergences, p->diverged_from);
         }
     }
-    if (any != NULL && !any->is_protected) {
-        (void)puts("SOFTWARE, NOT PROTECTED: no hardware keeps this machine from looking inside.");
+    if (any != NULL) {
+        protection_print(s->health, says_software(s));
     }
     for (uint32_t i = 0; i < s->n; i++) {
         status_memory_print(s->rows[i].node, &s->rows[i].report);
@@ -339,8 +350,7 @@ static void print_table(const struct status *s)
 static void print_json(const struct status *s)
 {
     json_t *object = json_object(), *nodes = json_array(), *memory = json_array();
-    bool majority = unserved(s) == 0, is_protected = s->n > 0, is_diverged = false,
-         is_swappable = false;
+    bool majority = unserved(s) == 0, is_diverged = false, is_swappable = false;
 
     for (uint32_t i = 0; i < s->n; i++) {
         const struct row *r = &s->rows[i];
@@ -362,7 +372,9 @@ static void print_json(const struct status *s)
         }
         status_memory_json(&r->report, memory);
         is_diverged = is_diverged || r->report.divergences != 0;
-        is_protected = is_protected && r->report.is_protected;
+        (void)json_object_set_new(node, "tee",
+                                  json_string(protection_tee(s->health, decimal_after(r->node, ""),
+                                                             r->report.incarnation)));
         is_swappable = is_swappable || node_report_is_swappable(&r->report);
         (void)json_array_append_new(nodes, node);
     }
@@ -374,7 +386,8 @@ static void print_json(const struct status *s)
     (void)json_object_set_new(object, "majority", json_boolean(majority));
     field_set_unsigned(object, "slots_unserved", unserved(s));
     (void)json_object_set_new(object, "diverged", json_boolean(is_diverged));
-    (void)json_object_set_new(object, "protected", json_boolean(is_protected));
+    (void)json_object_set_new(object, "protected",
+                              json_boolean(field_flag(s->health, "protected")));
     (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));
     (void)json_object_set_new(object, "memory", memory); /* empty: there is room everywhere */
     (void)json_object_set_new(object, "nodes", nodes);
@@ -397,6 +410,7 @@ static void print_metrics(const struct status *s)
     }
     metrics_nodes(&(struct metrics){.to = stdout}, nodes, s->n);
     status_services_metrics(s->health);
+    metrics_protection(&(struct metrics){.to = stdout}, s->health);
 }
 
 static int show(struct cli *c, const char *path, const struct cluster_dir *d, struct view view)

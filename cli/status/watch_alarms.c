@@ -3,8 +3,10 @@
 #include "cli/status/watch.h"
 
 #include "admin/certificates.h"
+#include "admin/protection.h"
 #include "os/json_field.h"
 
+#include <ctype.h>
 #include <time.h>
 
 enum { COLLATERAL_SOON_S = 3 * 86400 };
@@ -67,11 +69,6 @@ static bool is_swappable(const struct watch_node *n)
     return node_report_is_swappable(&n->report);
 }
 
-static bool is_unprotected(const struct watch_node *n)
-{
-    return n->report.is_up && !n->report.is_protected;
-}
-
 static const struct alarm {
     const char *name, *severity, *text;
     bool (*applies)(const struct watch_node *n);
@@ -91,7 +88,6 @@ static const struct alarm {
     {"NOT REPLACED YET", "warning", "Copying waits for memory. Delete keys.", cannot_copy},
     {"CERTIFICATE NOT RENEWED", "warning", "Check the way to the CAS.", is_not_renewed},
     {"SWAPPABLE", "warning", "Run 'avocado doctor' there.", is_swappable},
-    {"SOFTWARE, NOT PROTECTED", "notice", "No TEE hides the data from the host.", is_unprotected},
 };
 
 static void add(json_t *list, const struct alarm *a, json_t *nodes)
@@ -105,6 +101,30 @@ static void warn_if(json_t *list, bool applies, const char *name, const char *te
     if (applies) {
         add(list, &(struct alarm){name, "warning", text, NULL}, json_array());
     }
+}
+
+static void add_protection(json_t *list, const struct watch *w)
+{
+    json_t *nodes = json_array();
+    bool says_software = false;
+    struct protection p;
+
+    for (size_t i = 0; i < w->now.nodes_n; i++) {
+        const struct node_report *r = &w->now.nodes[i].report;
+
+        says_software |= strcmp(r->tee, "software") == 0;
+        if (r->is_up && !r->is_protected) {
+            (void)json_array_append_new(nodes, json_integer(w->now.nodes[i].node));
+        }
+    }
+    p = protection_of(w->health, says_software);
+    if (p.is_protected || (w->health == NULL && !says_software)) { /* "NO CAS" says the latter. */
+        json_decref(nodes);
+        return;
+    }
+    p.detail[0] = (char)toupper((unsigned char)p.detail[0]);
+    (void)snprintf(p.detail + strlen(p.detail), sizeof(p.detail) - strlen(p.detail), ".");
+    add(list, &(struct alarm){p.title, "notice", p.detail, NULL}, nodes);
 }
 
 json_t *watch_alarms(const struct watch *w)
@@ -139,5 +159,6 @@ json_t *watch_alarms(const struct watch *w)
         }
         json_decref(nodes);
     }
+    add_protection(list, w);
     return list;
 }
