@@ -17,3 +17,5 @@ hiredis = dependency('hiredis', required: false, include_type: 'system')
 if hiredis.found()
     executable('hiredis_app', 'resp/redis_clients/app.c', include_directories: root, dependencies: [hiredis, check_dep])
 endif
+# For the stand-in of Gramine in stand_in/.
+executable('without_calls', 'without_calls.c', dependencies: seccomp, override_options: ['b_sanitize=none'])
