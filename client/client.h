@@ -17,6 +17,7 @@
 #include "client/renewer.h"
 #include "client/txn/txn.h"
 #include "os/courtesy.h"
+#include "os/stamp.h"
 
 /* data.u32 of epoll's events; below CLUSTER_MAX: the link of that place. */
 enum {
@@ -45,11 +46,8 @@ struct client_watch {
 };
 
 /* The files of our identity, as they were when they were read. */
-struct client_file {
-    uint64_t inode, bytes, changed_ns;
-};
 struct client_stamp {
-    struct client_file at[3];
+    struct file_stamp at[3];
 };
 
 struct avo_client {

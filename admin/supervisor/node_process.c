@@ -386,7 +386,6 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret, 
     struct node_process p = {.state = NODE_ALIVE, .pidfd = -1};
     char title[24], path[32], launcher[PATH_MAX];
     struct node_words wrapped;
-    bool unused;
     int log;
 
     if (enclave_takes(s)) {
@@ -394,7 +393,7 @@ RESULT node_process_start(const struct node_start *s, struct node_process *ret, 
         s = &wrapped.start;
     }
     p.hears_only_term = s->hears_only_term;
-    (void)was_out_of_memory(&unused); /* what was before is not its end */
+    (void)was_out_of_memory(&(bool){false}); /* what was before is not its end */
     log_path(s->node, path);
     log = shares_log ? dup(STDERR_FILENO)
                      : openat(s->dir, path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -481,9 +480,11 @@ static unsigned signal_all(struct node_process *processes, unsigned n, int numbe
     unsigned sent = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        if (processes[i].state == NODE_ALIVE) {
-            bool is_term = number == SIGINT && processes[i].hears_only_term;
+        bool is_term = processes[i].hears_only_term && number == SIGINT;
 
+        /* Gramine loses a SIGTERM that a SIGCONT follows at once. */
+        if (processes[i].state == NODE_ALIVE &&
+            !(processes[i].hears_only_term && number == SIGCONT)) {
             (void)pidfd_send_signal(processes[i].pidfd, is_term ? SIGTERM : number, NULL, 0);
             sent++;
         }
@@ -496,8 +497,7 @@ static unsigned stop_together(int dir, struct node_process *processes, const uin
 {
     unsigned killed;
 
-    /* All end together: a replica that gets SIGTERM would wait until the others can do without it.
-     */
+    /* All end together: with SIGTERM a replica would wait until the others can do without it. */
     (void)signal_all(processes, n, SIGINT);
     /* One that was stopped by a signal would never see the first. */
     (void)signal_all(processes, n, SIGCONT);

@@ -255,8 +255,30 @@ static enum err read_holders(const struct options *o, struct cas_founding *f, ch
     return OK;
 }
 
-static enum err found(const struct options *o, struct cas_store_options *so, struct cas_store **ret,
-                      struct cas **ret_cas, struct explain *why)
+static json_t *digest_of(const char *text, size_t n)
+{
+    uint8_t hash[SHA256_LEN];
+    char hex[2 * SHA256_LEN + 1];
+
+    sha256(&(struct bytes){(const uint8_t *)text, n}, 1, hash);
+    (void)hex_encode(hash, sizeof(hash), hex);
+    return json_string(hex);
+}
+
+/* The host supplies these files, and could name its own keys in them. So the owner is shown their
+ * hashes with the evidence. */
+static json_t *describe_founding(const struct cas_founding *f)
+{
+    const char *holders = f->holders_pem;
+
+    return json_pack("{s:o,s:o,s:o?,s:i}", "policy", digest_of(f->policy, f->policy_n), "owner_key",
+                     digest_of(f->owner_key_pem, strlen(f->owner_key_pem)), "recovery_keys",
+                     holders == NULL ? NULL : digest_of(holders, strlen(holders)), "recovery_need",
+                     (int)f->holders_needed);
+}
+
+static enum err found(const struct options *o, struct cas_store_options *so, struct cas_home *home,
+                      struct explain *why)
 {
     struct cas_founding f = {.now_s = (uint64_t)time(NULL), .level = LEVEL_NEWEST};
     struct cas_policy *policy = NULL;
@@ -282,13 +304,14 @@ static enum err found(const struct options *o, struct cas_store_options *so, str
         SECRET_LOCAL root;
 
         entropy_fill(root.b, sizeof(root.b));
-        err = cas_store_open_any_age(so, &root, ret, why);
+        err = cas_store_open_any_age(so, &root, &home->store, why);
     }
     if (err == OK) {
         f.policy = text;
         f.policy_n = n;
         f.owner_key_pem = key;
-        err = cas_found(&f, *ret, ret_cas, why);
+        home->founded_with = describe_founding(&f);
+        err = cas_found(&f, home->store, &home->cas, why);
     }
     cas_policy_free(policy);
     file_free(text, n);
@@ -376,7 +399,7 @@ static enum err start(const struct options *o, struct cas_home *home, struct exp
     if (!o->found) {
         return cas_home_open(home, why);
     }
-    TRY(found(o, &so, &home->store, &home->cas, why));
+    TRY(found(o, &so, home, why));
     cas_home_introduce(home);
     return OK;
 }
@@ -423,6 +446,7 @@ int main(int argc, char **argv)
     err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
     err = err == OK ? run(&o, home, &why) : err;
     cas_home_close(home);
+    json_decref(home->founded_with);
     collateral_keeper_stop(home->collateral);
     OPENSSL_clear_free(home, sizeof(*home));
     explain(&line, "%s%s", why.text,

@@ -38,6 +38,10 @@ def install(folder):
     return folder
 
 
+def sha256(file):
+    return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
 def pid_in(folder, name):
     return int((folder / f"run/{name}.pid").read_text().split()[0])
 
@@ -93,6 +97,9 @@ class Scenes:
             self.expect_all_enclosed(c)
             with self.redis(c) as r:
                 self.assertEqual(r.pipeline("MULTI", "SET a 1", "INCR b", "EXEC")[-1], ["OK", 1])
+                with open(c.dir / "gateway.yaml", "a") as users:
+                    users.write("    timeout_ms: 30000\n")
+                self.eventually("it notices", lambda: "read again" in (c.dir / "log/gateway.log").read_text())
             pids = [pid_in(c.dir, name) for name in ("cas", "gateway", "node-1")]
             for pid in pids:
                 os.kill(pid, signal.SIGHUP)
@@ -190,7 +197,7 @@ class UnderGramine(Scenes, EnclaveCase):
                     runs = Path(f"/proc/{pid_in(c.dir, name)}/cwd/bundle/bin/{inside}")
                     self.assertTrue(runs.read_bytes() == (programs / program).read_bytes(), name)
                 policy = (c.dir / "policy.yaml").read_text()
-                self.assertNotIn(hashlib.sha256((other / "avocadod-enclave").read_bytes()).hexdigest(), policy)
+                self.assertNotIn(sha256(other / "avocadod-enclave"), policy)
                 with self.redis(c) as r:
                     self.assertEqual(r("GET", "a"), b"kept")
             (new / "avocadod-enclave").unlink()
@@ -207,7 +214,8 @@ class ByHand(EnclaveCase):
 
     def enclave(self, cwd, *words, bundle=None):
         return subprocess.run([BUILD / "avocado-enclave", "run", "--bundle", bundle or self.bundle, *map(str, words)],
-                              cwd=cwd, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=SLOW_S)
+                              cwd=cwd, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, timeout=SLOW_S)
 
     def test_the_host_cannot_weaken_by_arguments(self):
         d = self.folder()
@@ -227,8 +235,8 @@ class ByHand(EnclaveCase):
                             ((*gateway, "--client-certificates", "optional"), "may not waive"),
                             ((*gateway, "--users", "u"), "from the CAS")):
             done = self.enclave(d, *words)
-            self.assertEqual(done.returncode, USAGE, done.stderr)
-            self.assertIn(said, done.stderr)
+            self.assertEqual(done.returncode, USAGE, done.stdout)
+            self.assertIn(said, done.stdout)
 
     def test_manifests(self):
         manifests = [tomllib.loads(file.read_text()) for file in sorted(self.bundle.glob("*.manifest"))]
@@ -255,7 +263,7 @@ class ByHand(EnclaveCase):
         index = json.loads((other / "bundle.json").read_text())
         del index["files"]["lib/libssl.so.3"]
         (other / "bundle.json").write_text(json.dumps(index))
-        self.assertIn("libssl.so.3: cannot open", self.enclave(d, "avocadod", "--version", bundle=other).stderr)
+        self.assertIn("libssl.so.3: cannot open", self.enclave(d, "avocadod", "--version", bundle=other).stdout)
         self.assertEqual(self.enclave(d, "avocadod", "--version").returncode, OK)
 
     def test_an_application(self):
@@ -264,7 +272,7 @@ class ByHand(EnclaveCase):
                 self.expect(run("avocado-enclave", "build", c.base / program, BUILD / "tests/e2e" / program, *words,
                                 timeout=SLOW_S), OK)
                 done = self.enclave(c.dir, program, bundle=c.base / program)
-                self.assertEqual(done.returncode, OK, done.stderr)
+                self.assertEqual(done.returncode, OK, done.stdout)
             done = self.enclave(c.dir, "txn_user", "other.yaml", bundle=c.base / "txn_user")
             self.assertNotEqual(done.returncode, OK, "the host has chosen its arguments")
 
@@ -273,13 +281,14 @@ class ByHand(EnclaveCase):
         self.addCleanup(w.close)
         inside, proof = ("run", "--bundle", self.bundle), ("--evidence", "software:sw/platform")
         joining, (las, gateway) = ("--cas", w.cas_address, "--cas-ca", "ca.pem", *proof), free_ports(2)
-        digest = hashlib.sha256((BUILD / "avocado-gateway").read_bytes()).hexdigest()
+        digest = sha256(BUILD / "avocado-gateway")
         with open(w.dir / "policy.yaml", "a") as f:
             f.write(f"  - role: gateway\n    evidence: |\n      version: 1\n      software:\n"
                     f"        mrenclave: [{digest}]\n"
                     "gateway: |\n  hosts: [127.0.0.1]\n  users:\n    - {user: me, client: me, timeout_ms: 30000}\n")
-        w.start("cas", "avocado-enclave", *inside, "avocado-cas", "--listen", w.cas_address, "--state", "cas.db",
-                *proof, "--found", "--policy", "policy.yaml", "--owner-key", "owner.pub", "--ca-out", "ca.pem")
+        cas = ("avocado-cas", "--listen", w.cas_address, "--state", "cas.db", "--ca-out", "ca.pem", *proof)
+        w.start("cas", "avocado-enclave", *inside, *cas, "--found", "--policy", "policy.yaml", "--owner-key",
+                "owner.pub")
         self.eventually("the CAS serves", (w.dir / "ca.pem").exists, HANG_S)
         w.start("las", "avocado-enclave", *inside, "avocado-las", *joining, "--socket", f"127.0.0.1:{las}",
                 "--name", "las.m1")
@@ -296,4 +305,15 @@ class ByHand(EnclaveCase):
         with Connection(tls_context(w.dir / "ca.pem", yaml).wrap_socket(
                 socket.create_connection(("127.0.0.1", gateway), HANG_S), server_hostname="127.0.0.1")) as r:
             self.assertEqual(r("GET", "a"), b"b")
+
+        def founded_with():
+            return json.loads(self.expect(run(
+                "avocado", "verify", w.cas_address, "--measurement", sha256(BUILD / "avocado-cas"), "--software",
+                w.dir / "sw/root/root_ca.pem", "--json"), OK).stdout).get("founded_with")
+
+        self.assertEqual(founded_with(), {"policy": sha256(w.dir / "policy.yaml"), "recovery_keys": None,
+                                          "owner_key": sha256(w.dir / "owner.pub"), "recovery_need": 0})
         self.assertEqual([w.stop(name) for name in ("gateway", "las", "cas")], [OK] * 3)
+        w.start("cas", "avocado-enclave", *inside, *cas)
+        self.eventually("the CAS is back", lambda: w.log("cas").count("serving at") == 2, HANG_S)
+        self.assertIsNone(founded_with())
