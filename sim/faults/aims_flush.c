@@ -27,6 +27,10 @@ void aim_flushes(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
     cuts_in_a_quiet_cluster(s, p);
+    if (prng_chance(p, 1, 3)) { /* Five voters commit in a round of its own. */
+        s->groups_n = 0;
+        s->nodes_n = s->hosts_n = 5;
+    }
     memset(s->flavours, 0, sizeof(s->flavours));
     s->keys_n = (uint32_t)PICK(p, 1, 2, 4);
     s->clients_n = (uint32_t)PICK(p, 3, 5);
@@ -38,28 +42,38 @@ void aim_flushes(struct swarm *s, struct prng *p, enum level level)
     s->think_ns = PICK(p, 2 * ms, 10 * ms, 30 * ms);
 }
 
-/* Clients take the keys of a commit one by one, so that plain puts fall in between. */
+/* The power fails soon after commits. In half of the runs puts cover the intents of commits, and in
+ * the others transactions read what was just put. */
 void aim_tears(struct swarm *s, struct prng *p, enum level level)
 {
     struct txn_swarm *t = &s->txn;
+    bool covers = prng_chance(p, 1, 2);
 
     (void)level;
     cuts_in_a_quiet_cluster(s, p);
     s->groups_n = (uint8_t)PICK(p, 2, 2, 4);
+    s->restart = 1;
+    s->fault_ns = 1000 * ms;
     txn_load_draw(s, p);
     s->clients_n = s->keys_n = 1;
     s->ops_n = (s->ops_n + 19) / 20;
     t->jobs_n *= 2;
-    t->clients_n = t->workers_n = (uint32_t)PICK(p, 2, 3, 4);
-    t->keys_n = (uint32_t)PICK(p, 2, 3, 4);
-    t->plain_chance = (uint32_t)PICK(p, 500, 700);
-    t->write_chance = 700;
-    t->replace_chance = (uint32_t)PICK(p, 700, 1000);
+    t->clients_n = t->workers_n = (uint32_t)PICK(p, 2, 3);
+    t->keys_n = 4; /* The first three lie in one shard. */
+    t->covers_intents = covers;
+    t->clears_records = covers && prng_chance(p, 3, 4);
+    t->plain_chance = covers ? 0 : 600;
+    t->write_chance = 800;
+    t->snapshot_chance = covers ? 200 : 800;
+    t->replace_chance = covers ? 200 : 1000;
     t->delete_chance = (uint32_t)PICK(p, 0, 0, 300);
     t->inner_max = (uint32_t)PICK(p, 1, 64);
     t->stall_chance = (uint32_t)PICK(p, 0, 200);
-    t->stall_ns = 8 * ms;
-    t->think_ns = PICK(p, 3 * ms, 10 * ms);
+    t->stall_ns = 4 * ms;
+    t->think_ns = 40 * s->delay_max_ns;
+    t->sweep_chance = (uint32_t)PICK(p, 0, 0, 50);
+    t->vanish_chance = (uint32_t)PICK(p, 0, 30);
+    t->blackout_chance = 400;
     t->cut_chance = 0;
     t->has_old_client = false;
 }

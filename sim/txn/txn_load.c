@@ -16,7 +16,7 @@ enum {
 };
 
 /* The field `a` of EVENT_TXN; `b` is a worker or a client. */
-enum { NEXT_JOB, VANISH, WAKE };
+enum { NEXT_JOB, VANISH, WAKE, BLACKOUT };
 
 /* The liveness phase, all through the first worker. */
 enum stage {
@@ -57,6 +57,9 @@ static void open_engine(struct run *r, struct txn_client *client)
     }
     client->core = e->core;
     CHECK(txns_init(&config, &client->engine) == OK);
+    if (r->swarm.txn.clears_records) {
+        txns_retire(client->engine);
+    }
 }
 
 /* Tells a client the level of the configuration in force, which some members may not have yet.
@@ -130,7 +133,27 @@ static void after_step(struct run *r, const struct worker *w)
     if (r->swarm.txn.contends) {
         judge_progress(r, w);
     }
+    if (r->swarm.txn.blackout_chance != 0 && w->status == OK && !w->job.is_plain &&
+        prng_chance(&r->txn->prng, r->swarm.txn.blackout_chance, 1000)) {
+        schedule(r, r->swarm.txn.think_ns, BLACKOUT, prng_below(&r->txn->prng, r->swarm.hosts_n));
+    }
     schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
+}
+
+/* Returns false if there is no job, because a key that is drawn holds no intent just now. */
+static bool draw_cover(struct run *r, struct job *ret)
+{
+    uint32_t key = (uint32_t)prng_below(&r->txn->prng, r->swarm.txn.keys_n);
+    const struct sim_key name = job_key(key);
+    const struct bytes bytes = {name.b, SIM_KEY_LEN};
+    struct store *store = r->ops->store(r, (uint8_t)prng_below(&r->txn->prng, r->swarm.hosts_n),
+                                        run_group_of(r, bytes));
+    struct value_head head;
+    struct tag tag;
+
+    *ret = (struct job){.is_plain = true, .n = 1, .timeout_ms = r->swarm.timeout_ms_max};
+    ret->actions[0] = (struct action){.kind = ACTION_PUT, .key = key};
+    return store != NULL && store_head(store, bytes, &tag, &head) == OK && head.is_intent;
 }
 
 static void next_job(struct run *r, struct worker *w)
@@ -138,7 +161,12 @@ static void next_job(struct run *r, struct worker *w)
     const struct txn_swarm *t = &r->swarm.txn;
     struct txn_load *l = r->txn;
     bool has_txns = follow_level(r, w->client);
+    bool covers = t->covers_intents && w->user == t->workers_n - 1;
 
+    if (covers && !draw_cover(r, &w->job)) {
+        schedule(r, 3 * r->swarm.delay_max_ns, NEXT_JOB, w->user);
+        return;
+    }
     l->turn[w->user] = l->started_n++;
     l->overtaken_n[w->user] = 0;
     if (prng_chance(&l->prng, t->vanish_chance, 1000)) {
@@ -148,7 +176,9 @@ static void next_job(struct run *r, struct worker *w)
         sweep(w->client, r->swarm.timeout_ms_max);
     }
     once_interrupt(r, w->client->end);
-    job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    if (!covers) {
+        job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    }
     job_start(w);
     after_step(r, w);
     replicas_pump(r, w->client->end);
@@ -165,6 +195,8 @@ void txn_load_event(struct run *r, const struct event *e)
         next_job(r, &r->txn->workers[e->b]);
     } else if (e->a == VANISH && !r->healed) {
         vanish(r, &r->txn->clients[e->b]);
+    } else if (e->a == BLACKOUT && !r->healed) {
+        r->ops->restart(r, (uint8_t)e->b);
     } else if (e->a == WAKE) {
         replicas_pump(r, r->txn->clients[e->b].end);
     }

@@ -23,10 +23,13 @@ struct txn_swarm {
     uint32_t vanish_chance, sweep_chance;   /* Beside a job. */
     uint32_t stall_chance;                  /* A step of a client's engine is put off. */
     uint32_t cut_chance; /* At such a step the client loses its link to one host for a while. */
-    uint32_t inner_max;  /* As in core.h. With 1 a client takes the keys of a commit one by one. */
+    uint32_t blackout_chance; /* The power fails soon after a commit. */
+    uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
     uint32_t restarts_max;
     uint64_t think_ns, stall_ns;
     bool has_old_client; /* The last client is of release 0.1. */
+    bool clears_records; /* Clients remove a record after each use, as they do when they close. */
+    bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */
     bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */
     bool contends;       /* Jobs are transfers and audits, and must commit in turn. */
 };
