@@ -77,7 +77,7 @@ void status_troubles_print_folder(const char *path)
     if (dir < 0) {
         return;
     }
-    if (folder_space_is_short(dir)) {
+    if (folder_space_is_full(dir)) {
         cli_print("DISK FULL: the disk of %s is full; without space there no process starts, the "
                   "CAS changes nothing, and logs are lost.\n",
                   path);

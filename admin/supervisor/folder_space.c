@@ -22,14 +22,14 @@ static bool has_less(int dir, uint64_t bytes)
     return usage.size_bytes != 0 && usage.free_bytes < bytes;
 }
 
-bool folder_space_is_short(int dir)
+bool folder_space_is_full(int dir)
 {
-    return has_less(dir, DISK_LEFT_TO_OTHERS);
+    return has_less(dir, FULL_BYTES);
 }
 
 void folder_space_release(int dir)
 {
-    if (has_less(dir, FULL_BYTES)) {
+    if (folder_space_is_full(dir)) {
         (void)unlinkat(dir, reserve_path, 0);
     }
 }

@@ -9,8 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Too little is free for a journal to grow. */
-bool folder_space_is_short(int dir);
+bool folder_space_is_full(int dir);
 /* Removes the reserve if the disk is full. */
 void folder_space_release(int dir);
 /* The same, and makes it again once there is plenty of space. */

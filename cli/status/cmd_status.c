@@ -68,7 +68,7 @@ static void add_folder(struct status *s, const struct cluster_dir *d)
 {
     s->n = d->cluster.members_n;
     s->folder = d->path;
-    s->is_folder_full = folder_space_is_short(d->fd);
+    s->is_folder_full = folder_space_is_full(d->fd);
     for (uint32_t i = 0; i < s->n; i++) {
         const struct cluster_member *m = &d->cluster.members[i];
         struct node_process p = node_process_find(d->fd, m->node);

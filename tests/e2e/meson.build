@@ -1,5 +1,5 @@
 # What the end-to-end tests put before libc; the tests themselves are run by run.py.
-foreach name : ['clock_step', 'old_kernel']
+foreach name : ['clock_step', 'fake_disk', 'old_kernel']
     shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'])
 endforeach
 executable('crowd', 'crowd.c', include_directories: root, dependencies: [client_dep, check_dep])
