@@ -373,7 +373,8 @@ static void move_write(struct core *c, struct op *o)
     struct op_call *call = &o->calls[0];
     struct session *s = core_session(c, call->place, o->shard);
 
-    if (o->naming == OP_REPEATS) {
+    /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17). */
+    if (o->naming == OP_REPEATS || o->cause == ERR_FULL) {
         o->tried = bit(call->place);
     }
     /* The transaction of a step can make another attempt, with or without a name (TXN-2). */

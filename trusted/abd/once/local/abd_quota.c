@@ -7,7 +7,8 @@ enum {
     BUCKETS = 64,
     GUARANTEED_LANES =
         2,               /* One is not enough: a lane that its client gives up lasts for seconds. */
-    SESSION_WEIGHT = 16, /* A session stops growing at a sixteenth of what is left. */
+    SESSION_WEIGHT = 16, /* A session stops growing at an eighth of what its account has left, */
+    REPETITION_WEIGHT = 2, /* or at all of it: a multi-put is repeated in many lanes. */
 };
 
 /* Each class has a reserve of its own, so that none can use up that of another. */
@@ -107,7 +108,9 @@ static bool has_share(const struct abd *a, const struct abd_in *in, const struct
     if (kind == CLASS_GUARANTEED) {
         return usage->guaranteed_n < GUARANTEED_LANES && taken < a->config.notes_bytes;
     }
-    return taken + SESSION_WEIGHT * usage->bytes[kind] < a->config.notes_bytes;
+    return taken + (kind == CLASS_REPETITION ? REPETITION_WEIGHT : SESSION_WEIGHT) *
+                       usage->bytes[kind] <
+           a->config.notes_bytes;
 }
 
 static enum grant_class class_of(const struct abd *a, const struct abd_in *in,
