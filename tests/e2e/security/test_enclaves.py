@@ -177,6 +177,14 @@ class UnderGramine(Scenes, EnclaveCase):
         done = subprocess.run([d / "scripts/quickstart", "--once", "--enclave"], capture_output=True, timeout=900)
         self.expect(done, OK, "under gramine-direct", "0 missing, 0 different", "refused")
 
+    def test_the_manual(self):
+        d = self.folder()
+        self.addCleanup(run, "avocado", "down", "--dir", d / "avocado-data")
+        commands = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operate/enclaves.md").read_text(), re.S))
+        done = subprocess.run(["bash", "-euc", commands], cwd=d, capture_output=True, timeout=900,
+                              env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}", "AVOCADO_REDIS": "any"})
+        self.expect(done, OK, "under gramine-direct", "\nhello\n", "  avocado-gateway\n", "mrsigner")
+
     def test_a_rolling_upgrade_and_the_way_back(self):
         new = install(self.folder() / "new")
         for program in "avocadod", "avocadod-enclave", "avocado-cas", "avocado-gateway":
@@ -265,6 +273,22 @@ class ByHand(EnclaveCase):
         (other / "bundle.json").write_text(json.dumps(index))
         self.assertIn("libssl.so.3: cannot open", self.enclave(d, "avocadod", "--version", bundle=other).stdout)
         self.assertEqual(self.enclave(d, "avocadod", "--version").returncode, OK)
+
+    @unittest.skipUnless(os.geteuid() == 0, "a mount namespace takes root")
+    def test_where_there_is_sgx_it_takes_gramine_sgx(self):
+        """With an empty file for the device, in a /dev of its own. Nothing is started."""
+        d, device = self.folder(), 'mount -t tmpfs none /dev && : >/dev/sgx_enclave && "$@"'
+        (d / "enclave").mkdir()
+        shutil.copytree(self.bundle, d / "enclave/copy")
+        (d / "enclave/chosen").symlink_to("copy")
+
+        def prepare():
+            return subprocess.run(["unshare", "-m", "sh", "-c", device, "sh", BUILD / "avocado-enclave", "prepare"],
+                                  cwd=d, capture_output=True, timeout=SLOW_S)
+
+        self.expect(prepare(), USAGE, "is not signed")
+        self.expect(run("avocado-enclave", "sign", d / "enclave/copy", timeout=SLOW_S), OK)
+        self.assertEqual(self.expect(prepare(), OK).stdout, b"gramine-sgx\n")
 
     def test_an_application(self):
         with Cluster() as c:
