@@ -16,7 +16,7 @@ import unittest
 from pathlib import Path
 
 from cluster import BUILD, HANG_S, OK, ROOT, UNAVAILABLE, USAGE, Case, Cluster, run, total
-from gateway import Connection, tls_context
+from gateway import PATIENT_MS, Connection, tls_context
 from releases import Load
 from world import World, free_ports
 
@@ -61,6 +61,16 @@ class EnclaveCase(Case):
         self.assertEqual(r("AUTH", (c.dir / "gateway.password").read_text()), "OK")
         return r
 
+    def make_gateway_patient(self, c):
+        """Also shows that it notices a changed file, although Gramine answers stat from a cache."""
+        def reloads():
+            return (c.dir / "log/gateway.log").read_text().count("read again")
+
+        before = reloads()
+        with open(c.dir / "gateway.yaml", "a") as users:
+            users.write(f"    timeout_ms: {PATIENT_MS}\n")
+        self.eventually("it reads its users again", lambda: reloads() > before, HANG_S)
+
     def expect_enclosed(self, folder, *names):
         for name in names:
             pid = pid_in(folder, name)
@@ -95,11 +105,9 @@ class Scenes:
             self.assertEqual(json.loads(c.up("--json").stdout)["enclave"], "gramine-direct")
             self.expect(c.up(), OK, "under gramine-direct", "protects nothing", "NOT PROTECTED")
             self.expect_all_enclosed(c)
+            self.make_gateway_patient(c)
             with self.redis(c) as r:
                 self.assertEqual(r.pipeline("MULTI", "SET a 1", "INCR b", "EXEC")[-1], ["OK", 1])
-                with open(c.dir / "gateway.yaml", "a") as users:
-                    users.write("    timeout_ms: 30000\n")
-                self.eventually("it notices", lambda: "read again" in (c.dir / "log/gateway.log").read_text())
             pids = [pid_in(c.dir, name) for name in ("cas", "gateway", "node-1")]
             for pid in pids:
                 os.kill(pid, signal.SIGHUP)
@@ -191,6 +199,7 @@ class UnderGramine(Scenes, EnclaveCase):
             with open(new / program, "ab") as f:
                 f.write(b"another release")
         with self.cluster() as c:
+            self.make_gateway_patient(c)
             self.expect(c.avocado("put", "a", "kept"), OK)
             for words, programs, other in (("--to", new), new, BUILD), (("--back",), BUILD, new):
                 with self.history(c):
