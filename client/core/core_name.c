@@ -247,6 +247,7 @@ static NOINLINE void end_item(struct core *c, struct op *o, enum err status)
     if (o->is_split) {
         give_lane(c, o);
         o->is_unknown = false;
+        o->no_room = 0;
         o->naming = OP_FIRST;
     }
     if (find_unknown(o)) {
@@ -293,6 +294,8 @@ static NOINLINE void take_reading(struct core *c, struct op *o, const struct cli
 /* ONCE-18. Below LEVEL_0_3 a replica may be of release 0.2, which keeps no reserve. */
 static NOINLINE void take_full(struct core *c, struct op *o)
 {
+    const uint32_t place = UINT32_C(1) << o->calls[0].place;
+
     if (!o->is_split && (!c->names_all || o->naming == OP_ASKS_CLOCK ||
                          planted(c->plants, CORE_PLANT_DROPS_NAME))) {
         give_lane(c, o);
@@ -300,11 +303,12 @@ static NOINLINE void take_full(struct core *c, struct op *o)
         ask_same_again(c, o);
     } else if (o->naming == OP_ASKS_CLOCK) {
         core_try_again(c, o, ERR_BUSY, false); /* It has not heard of the level yet. */
-    } else if (core_has_other(c, o)) {
+    } else if ((o->no_room & place) == 0 && core_has_other(c, o)) {
+        o->no_room |= place;
         core_try_again(c, o, ERR_FULL, true);
-    } else {
+    } else { /* Every coordinator has refused the lane, or has failed in another way. */
         core_lane_refused(c, o);
-        o->tried = 0;
+        o->tried = o->no_room = 0;
         core_try_again(c, o, ERR_FULL, true);
     }
 }

@@ -113,6 +113,7 @@ struct op {
     int64_t delta;
     struct client_terms terms;
     struct write_name name;
+    uint32_t no_room;               /* places that have answered FULL for its lane (bits) */
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */
     uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */
