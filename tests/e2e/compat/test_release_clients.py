@@ -130,7 +130,8 @@ class Clients(ReleaseCase):
             reader, _ = login_readers(self, c, OLD)
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             leave_orphans(self, c)
-            with without_cas(c):
+            with Gateway(c, client=reader, timeout_ms=2000) as gateway, gateway.connect() as redis, without_cas(c):
+                self.assertIn(f"holds the key '{KEYS[0]}'", redis("GET", KEYS[0]))
                 for words in (["get", KEYS[0]], ["mget", KEYS[0]], ["scan", "--prefix", KEYS[0], "--values"]):
                     done = run("avocado", "--cluster", reader, *words, "--timeout", 2)
                     self.expect(done, UNAVAILABLE, f"an unfinished transaction holds the key '{KEYS[0]}'")

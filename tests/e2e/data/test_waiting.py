@@ -7,6 +7,7 @@ import importlib
 import sys
 
 from cluster import BUILD, OK, ROOT, Case, Cluster, run
+from gateway import Gateway
 from orphans import KEYS, leave_orphans, login_readers, without_cas
 
 kv = None
@@ -31,6 +32,10 @@ class Orphans(Case):
                 leave_orphans(self, c)
                 with self.subTest(words[0]), without_cas(c):
                     self.expect(run("avocado", "--cluster", yaml, *words, "--timeout", 20), OK, says)
+            with Gateway(c, client=reader) as gateway, gateway.connect() as redis:
+                leave_orphans(self, c)
+                with without_cas(c):
+                    self.assertEqual(redis("MGET", *KEYS), [b"old"] * len(KEYS))
 
 
 class Greed(Case):
