@@ -202,6 +202,21 @@ static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_
     return o;
 }
 
+/* What a refusal says of its replica. Returns false if the answer is to be timed. */
+static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t place, const struct client_response *m)
+{
+    if (m->status == ERR_CLOSED) {
+        core_session(c, place, o->shard)->leaving = true;
+    } else if (m->status == ERR_HOST_MEMORY) {
+        c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
+    } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
+        core_speed_eject(c, place, (struct excess){OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS});
+    } else {
+        return m->status == ERR_BUSY;
+    }
+    return true;
+}
+
 void core_ended(struct core *c, const struct rpc_event *e)
 {
     struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
@@ -223,14 +238,8 @@ void core_ended(struct core *c, const struct rpc_event *e)
         c->counters.answers_malformed++;
         on_failure(c, o, true, ERR_MALFORMED);
     } else {
-        s->leaving = s->leaving || m.status == ERR_CLOSED;
-        if (m.status == ERR_UNAVAILABLE && !op_is_read(o)) { /* However quickly, it did not help. */
-            core_speed_eject(c, call->place, (struct excess){OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS});
-        } else if (m.status != ERR_BUSY) {
+        if (m.status == OK || !note_refusal(c, o, call->place, &m)) {
             core_speed_note_call(c, o, call, m.value.n);
-        }
-        if (m.status == ERR_HOST_MEMORY) {
-            c->are_disks_full = tag_compare_fields(m.tag, CLIENT_TAG_DISK_FULL) == 0;
         }
         if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);

@@ -243,17 +243,20 @@ void replica_tick(struct replica *r, uint64_t now_ns)
     }
 }
 
+static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
+{
+    uint64_t snapshot_ns = replica_snapshot_deadline(r), space_ns = replica_space_deadline(r);
+
+    at_ns = snapshot_ns < at_ns ? snapshot_ns : at_ns;
+    return space_ns < at_ns ? space_ns : at_ns;
+}
+
 uint64_t replica_deadline(const struct replica *r)
 {
     uint64_t a = rpc_deadline(r->rpc);
     uint64_t b = r->shedding_n > 0 ? r->now_ns : replica_groups_deadline(r);
 
-    if (r->disk != NULL && replica_snapshot_deadline(r) < a) {
-        a = replica_snapshot_deadline(r);
-    }
-    if (r->space != NULL && replica_space_deadline(r) < a) {
-        a = replica_space_deadline(r);
-    }
+    a = r->disk == NULL ? a : disk_deadline(r, a);
     a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
     b = b < r->views.due_ns && !r->views.is_paused ? b : r->views.due_ns;
