@@ -7,6 +7,7 @@
 #include "daemons/replica/node.h"
 #include "os/address.h"
 #include "os/begin.h"
+#include "os/enclave.h"
 #include "os/options.h"
 #include "os/quota.h"
 #include "trusted/config/explain.h"
@@ -163,11 +164,12 @@ static const char *misfit(const struct options *o)
         return "--cas, --cas-ca, --node and one of --las and --evidence are needed; see "
                "`avocadod --help`";
     }
-    if (o->arena_dir == NULL && las_in_gramine()) {
+    if (o->arena_dir == NULL && (las_in_gramine() || enclave_runs_us())) {
         return "under Gramine anonymous memory is the enclave's: --arena-dir is needed, a mount "
                "of untrusted_shm for host memory";
     }
-    if (!dpdk_is_linked() && (o->io == IO_SHM || o->io == IO_DPDK || o->ring_fd != UINT32_MAX)) {
+    if ((!dpdk_is_linked() || enclave_runs_us()) &&
+        (o->io == IO_SHM || o->io == IO_DPDK || o->ring_fd != UINT32_MAX)) {
         return "an enclave has --io udp, and split mode: avocado-hostd --arena-dir DIR, to which "
                "--io shm and --io dpdk can be given";
     }
@@ -267,8 +269,8 @@ static void log_memory(void)
     const char *why = port_memory_why();
 
     admission_log();
-    if (strcmp(admission_tee(), "sgx") == 0) {
-        return; /* The processor hides the memory, whatever the kernel offers. */
+    if (strcmp(admission_tee(), "sgx") == 0 || enclave_runs_us()) {
+        return; /* Gramine has no memfd_secret, and in SGX the processor hides the memory. */
     }
     if (why == NULL) {
         node_log("info", "enclave memory: secret (memfd_secret: hidden from other processes, never "

@@ -427,10 +427,25 @@ static RESULT open_streams(struct server *s, struct explain *why)
     return OK;
 }
 
+/* Split mode has few descriptors, and Gramine's epoll costs two more exits for each wake. */
+static struct event_base *new_base(const struct node *n)
+{
+    struct event_config *config = event_config_new();
+    struct event_base *base = NULL;
+
+    if (config != NULL) {
+        if (n->rings == NULL || event_config_avoid_method(config, "epoll") == 0) {
+            base = event_base_new_with_config(config);
+        }
+        event_config_free(config);
+    }
+    return base;
+}
+
 static RESULT open_events(struct server *s, struct explain *why)
 {
     (void)snprintf(why->text, sizeof(why->text), "cannot start the event loop");
-    s->base = event_base_new();
+    s->base = new_base(s->node);
     if (s->base == NULL) {
         return ERR_IO;
     }

@@ -3,6 +3,8 @@
 
 #include "host/run/arena_fault.h"
 #include "host/shm/shm.h"
+#include "os/enclave.h"
+#include "os/log.h"
 #include "os/net/udp_batch.h"
 
 #include <errno.h>
@@ -13,7 +15,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/random.h>
-#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -45,7 +46,6 @@ static RESULT open_file(const char *dir, uint32_t shard, struct arena *a)
 {
     char name[64], path[PATH_MAX], plain[PATH_MAX];
     uint64_t id = 0;
-    struct stat st;
 
     (void)!getrandom(&id, sizeof(id), 0);
     (void)snprintf(name, sizeof(name), "avocado-arena-%016" PRIx64 "-%u", id, shard);
@@ -55,10 +55,11 @@ static RESULT open_file(const char *dir, uint32_t shard, struct arena *a)
     }
     a->plain_fd = open_in(dir, ".files", name, 0, plain);
     (void)unlink(path);
-    /* Gramine shows shared memory as a device, which can be mapped but not written to. */
-    if (a->plain_fd < 0 && fstat(a->fd, &st) == 0 && S_ISCHR(st.st_mode)) {
-        errno = ENODEV;
-        return ERR_IO;
+    if (a->plain_fd < 0 && shard == 0 && enclave_runs_us()) {
+        node_log("warning",
+                 "HOST MEMORY: this replica will crash if %s fills up; let the manifest also mount "
+                 "that folder as plain files at %s.files, or use split mode",
+                 dir, dir);
     }
     return OK;
 }

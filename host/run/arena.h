@@ -30,8 +30,9 @@ struct arena {
     int plain_fd; /* -1: none */
 };
 
-/* `arena_bytes` is rounded up to whole blocks of the file system in `dir`. Under Gramine the same
- * folder must be mounted as plain files at DIR.files, too; else errno is ENODEV. */
+/* `arena_bytes` is rounded up to whole blocks of the file system in `dir`. Gramine's shared memory
+ * cannot be written to as a file, so `plain_fd` is opened in DIR.files, if the folder is mounted
+ * there too. */
 RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret);
 /* In a file that stays the caller's, who then sets `backing`. */
 RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret);
