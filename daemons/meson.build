@@ -17,6 +17,7 @@ avocadod_lib = static_library('avocadod', files(
     'replica/disk.c',
     'replica/disk_files.c',
     'replica/disk_health.c',
+    'replica/disk_marks.c',
     'replica/join.c',
     'replica/leave.c',
     'replica/mesh.c',

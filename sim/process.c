@@ -43,11 +43,13 @@ static uint8_t place_of(const struct cluster *c, uint32_t incarnation)
 static struct replica_members members_of(const struct run *r, uint64_t epoch, uint32_t incarnation)
 {
     const struct cluster *c = registrar_config(r, epoch);
-    struct replica_members m = {.epoch = epoch,
-                                .self = place_of(c, incarnation),
-                                .members_n = (uint8_t)c->members_n,
-                                .level = releases_level(r, c, incarnation),
-                                .groups_n = c->groups_n};
+    struct replica_members m = {
+        .epoch = epoch,
+        .self = place_of(c, incarnation),
+        .members_n = (uint8_t)c->members_n,
+        .level = releases_level(r, c, incarnation),
+        .groups_n = c->groups_n,
+        .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
         m.incarnations[i] = c->members[i].incarnation;
@@ -123,7 +125,10 @@ uint8_t process_start(struct run *r, const struct birth *b)
     config.heap = e->heap;
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
-    power_attach(r, process);
+    if (!power_attach(r, process)) {
+        process_end(r, process, false);
+        return NOBODY;
+    }
     trace_event(&r->trace, r->world.now_ns, b->is_clone ? "clone" : "start", process, b->host,
                 b->incarnation);
     if (!b->is_clone) {

@@ -102,6 +102,7 @@ struct swarm {
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
     bool two_shards;       /* If the number of groups is even (shards.h). */
+    uint64_t late_ns;      /* Disks may be old, and return so late (returns.h). */
     uint64_t flush_ns;     /* The flush interval of a durable run; 0: it is synchronous. */
 };
 

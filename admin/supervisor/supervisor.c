@@ -85,6 +85,7 @@ static void keep(struct supervisor *s, struct service *service, uint32_t incarna
 /* Members of the configuration that is handed out and have no process: they begin now. */
 static enum err start_new(struct supervisor *s, struct explain *why)
 {
+    const json_t *members = json_object_get(s->cas.standing, "members");
     struct keeping_process known[SUPERVISED_MAX];
     const struct cluster_member *m;
 
@@ -100,7 +101,10 @@ static enum err start_new(struct supervisor *s, struct explain *why)
         }
         s->wishes.shards = s->cas.cluster.shards;
         node_words_member(&s->wishes, m, &w);
-        service_start(service, &w);
+        /* A return from disks ends with incarnations that are lost without ever running. */
+        if (!field_flag(json_array_get(members, (size_t)(m - s->cas.cluster.members)), "lost")) {
+            service_start(service, &w);
+        }
         keep(s, service, m->incarnation);
     }
     return OK;

@@ -115,6 +115,50 @@ void disk_files_close(const struct disk_files *f)
     }
 }
 
+/* Moves those that are not empty, and adds their number to *moved. */
+static bool move_journals(int from, int to, unsigned *moved)
+{
+    for (int i = 0; i < SHARDS_MAX * JOURNAL_FILES; i++) {
+        char name[32];
+        struct stat s;
+
+        (void)snprintf(name, sizeof(name), "shard-%d.%c", i / JOURNAL_FILES,
+                       'a' + i % JOURNAL_FILES);
+        if (fstatat(from, name, &s, 0) == 0 ? s.st_size > 0 && renameat(from, name, to, name) != 0
+                                            : errno != ENOENT) {
+            return false;
+        }
+        *moved += fstatat(to, name, &s, 0) == 0;
+    }
+    return fsync(to) == 0 && fsync(from) == 0;
+}
+
+/* The folder gets its name last, so after a crash the name tells whether all was moved. */
+bool disk_files_keep(const char *folder, uint32_t id, bool *ret_is_kept)
+{
+    int from = open_in(folder, ".", O_RDONLY | O_DIRECTORY), to = -1, error;
+    char name[32], partial[32];
+    unsigned moved = 0;
+    bool good;
+
+    (void)snprintf(name, sizeof(name), "kept-%u", id);
+    (void)snprintf(partial, sizeof(partial), "kept-%u.new", id);
+    good = *ret_is_kept = faccessat(from, name, F_OK, 0) == 0;
+    if (!good && (mkdirat(from, partial, 0700) == 0 || errno == EEXIST)) {
+        to = open_in(folder, partial, O_RDONLY | O_DIRECTORY);
+        good = to >= 0 && move_journals(from, to, &moved) &&
+               (moved == 0 ? unlinkat(from, partial, AT_REMOVEDIR)
+                           : renameat(from, partial, from, name)) == 0;
+        *ret_is_kept = moved != 0;
+    }
+    good = good && fsync(from) == 0;
+    error = errno;
+    (void)close(to);
+    (void)close(from);
+    errno = error;
+    return good;
+}
+
 void disk_files_remove(const char *folder)
 {
     int fd = open_in(folder, "marks", O_WRONLY);

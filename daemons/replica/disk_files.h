@@ -37,6 +37,9 @@ void disk_files_flush(struct disk_files *f);
 /* As replica_space_config.reserve. */
 uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size);
 
+/* Moves the journals into the folder kept-ID, unless that was done before. The caller holds the
+ * lock. *ret_is_kept is false if there were none. False: see errno. */
+bool disk_files_keep(const char *folder, uint32_t id, bool *ret_is_kept);
 /* Of a cluster that is no longer durable, unless a replica uses them. */
 void disk_files_remove(const char *folder);
 

@@ -22,6 +22,7 @@ static void go(struct leave *l, struct node *n, const char *why)
              "stopping on %s: clients are sent elsewhere; the data of this replica is gone with it",
              why);
     l->since_ns = clock_now_ns();
+    disk_leave(n->options.disk);
     node_post_all(n, &leave);
 }
 

@@ -200,11 +200,13 @@ static RESULT open_dpdk(struct node *n, struct explain *why)
 static struct replica_members members_of(const struct node *n)
 {
     const struct cluster *c = &n->cluster;
-    struct replica_members m = {.epoch = c->epoch,
-                                .level = c->level,
-                                .self = n->self,
-                                .members_n = (uint8_t)c->members_n,
-                                .groups_n = c->groups_n};
+    struct replica_members m = {
+        .epoch = c->epoch,
+        .level = c->level,
+        .self = n->self,
+        .members_n = (uint8_t)c->members_n,
+        .groups_n = c->groups_n,
+        .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
         m.incarnations[i] = c->members[i].incarnation;
@@ -221,6 +223,7 @@ void node_reconfigure(struct node *n)
     const struct replica_members m = members_of(n);
     const struct shard_command c = {.kind = SHARD_RECONFIGURE, .members = &m};
 
+    disk_follow(n->options.disk, &n->cluster, n->self);
     node_post_all(n, &c);
 }
 
@@ -362,6 +365,7 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
         err = open_shard(n, i, why);
     }
     wipe(n->absence_key, sizeof(n->absence_key));
+    disk_follow(o->disk, &n->cluster, n->self);
     err = err == OK ? disk_start(o->disk, why) : err;
     if (err != OK) {
         node_stop(n);

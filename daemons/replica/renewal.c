@@ -337,6 +337,7 @@ static bool is_tried(const struct renewal *k)
     return k->standing.installed == k->tried.installed && k->standing.copied == k->tried.copied &&
            k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses &&
            k->standing.is_blocked == k->tried.is_blocked &&
+           k->standing.leaving_mark == k->tried.leaving_mark &&
            k->standing.keys_lost == k->tried.keys_lost;
 }
 

@@ -39,7 +39,8 @@ struct server {
     struct event_base *base;
     struct streamio *io;
     struct event *timer, *notify, *term, *interrupt;
-    bool is_host_gone;        /* split mode: avocado-hostd has ended */
+    bool is_host_gone; /* split mode: avocado-hostd has ended */
+    struct event *marks;
     struct event *news;       /* of the renewal */
     struct stream to_cas;     /* split mode */
     struct identity *renewed; /* in use instead of the one that we started with */
@@ -61,6 +62,7 @@ enum { UNSENT_MAX = 4 * CONTROL_MESSAGE_MAX }; /* bytes that wait for one stream
 static const uint64_t HANDSHAKE_TIMEOUT_NS = UINT64_C(5000000000);
 static const struct timeval POLL_EVERY = {.tv_sec = 2};
 static const struct timeval POLL_SOON = {.tv_usec = 10000};
+static const struct timeval MARKS_EVERY = {.tv_usec = 100000};
 static const uint64_t REDIAL_NS = UINT64_C(200000000);
 
 static void drive(struct server *s);
@@ -372,6 +374,18 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     drive(s);
 }
 
+/* DUR-6: members witness each other's marks, also while the CAS is away. */
+static void on_marks(evutil_socket_t fd, short what, void *arg)
+{
+    struct server *s = arg;
+
+    (void)fd;
+    (void)what;
+    control_tell_mark(s->control,
+                      disk_exchange_marks(s->node->options.disk, control_marks(s->control)));
+    drive(s);
+}
+
 static void on_signal(evutil_socket_t sig, short what, void *arg)
 {
     struct server *s = arg;
@@ -458,6 +472,11 @@ static RESULT open_events(struct server *s, struct explain *why)
     s->leave.base = s->base;
     s->leave.look = event_new(s->base, -1, EV_PERSIST, on_poll, s);
     s->soon = event_new(s->base, -1, 0, on_poll, s);
+    s->marks = event_new(s->base, -1, EV_PERSIST, on_marks, s);
+    if (s->marks == NULL ||
+        (disk_is_in_use(s->node->options.disk) && event_add(s->marks, &MARKS_EVERY) != 0)) {
+        return ERR_IO;
+    }
     s->news =
         event_new(s->base, renewal_fd(s->node->options.renewal), EV_READ | EV_PERSIST, on_news, s);
     if (s->news == NULL || event_add(s->news, NULL) != 0 || s->soon == NULL ||
@@ -472,8 +491,8 @@ static RESULT open_events(struct server *s, struct explain *why)
 
 static void close_events(struct server *s)
 {
-    struct event *events[] = {s->timer, s->notify, s->term, s->interrupt,
-                              s->news,  s->look,   s->soon, s->leave.look};
+    struct event *events[] = {s->timer, s->notify, s->term,       s->interrupt, s->news,
+                              s->look,  s->soon,   s->leave.look, s->marks};
 
     cas_bridge_leave(s->node->options.bridge);
     if (s->io != NULL) {

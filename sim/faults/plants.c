@@ -2,6 +2,7 @@
 #include "sim/faults/plants.h"
 
 #include "client/core/core.h"
+#include "trusted/register/ledger.h"
 #include "trusted/replica/replica.h"
 
 const struct plant plants[] = {
@@ -167,6 +168,20 @@ const struct plant plants[] = {
      0, false, true},
     {"copied-time-unrecorded", "the time that a copy has left is not written to the disk",
      ABD_PLANT_COPIED_TIME_UNRECORDED, 0, false, true},
+    {"marks-unstored", "the CAS answers a report before it has stored its mark",
+     LEDGER_PLANT_MARKS_UNSTORED, 0, false, true},
+    {"witness-ignored", "the marks that a late node shows count for nothing",
+     LEDGER_PLANT_WITNESS_IGNORED, 0, false, true},
+    {"late-erased", "a journal that a return did without is erased", LEDGER_PLANT_LATE_ERASED, 0,
+     false, true},
+    {"late-loads", "an heir loads its disk and votes, however late it is", LEDGER_PLANT_LATE_LOADS,
+     0, false, true},
+    {"cut-untold", "the generation stays although a cut may have taken writes",
+     LEDGER_PLANT_CUT_UNTOLD, 0, false, true},
+    {"return-from-majority", "heirs copy from a majority, not from all that have returned",
+     REPLICA_PLANT_RETURN_FROM_MAJORITY, 0, false, true},
+    {"return-keeps-proposals", "proposals from before a return are finished after it",
+     REPLICA_PLANT_RETURN_KEEPS_PROPOSALS, 0, false, true},
     {"retry-writes-twice", "a client gives a write of unknown outcome to another coordinator", 0,
      CORE_PLANT_RETRY_TWICE, false, true},
     {"look-one", "a client believes the first who shows it a value", 0, CORE_PLANT_LOOK_ONE, false,

@@ -82,20 +82,20 @@ static void wait_for_interval(struct run *r, uint8_t process)
                replicas_of(r)->ends[process].boot, NULL);
 }
 
-void power_attach(struct run *r, uint8_t process)
+bool power_attach(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
     struct end *e = &c->ends[process];
     struct power_disk *d = &c->disks[e->host];
     struct replica_disk_config config = {.aead = c->aead,
                                          .is_synchronous = r->swarm.flush_ns == 0,
-                                         .is_inherited = d->incarnation == e->incarnation,
                                          .room.n = replica_disk_room(r->swarm.value_limit)};
     enum err err = OK, opened;
 
     if (!r->swarm.durable) {
-        return;
+        return true;
     }
+    returns_join(r, process, &config);
     memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
     config.growth_bytes = PICK(&r->faults, 4 * SECTOR, 40 * SECTOR, 1 << 22);
     config.journal.has_short_blocks = r->plants == SIM_PLANT_SHORT_BLOCKS;
@@ -108,19 +108,18 @@ void power_attach(struct run *r, uint8_t process)
         err = err == OK ? opened : err;
     }
     free(config.room.p);
-    if (err != OK) {
-        run_fault(r, VERDICT_WRONG, "an honest disk was refused: %s", err_text(err));
+    if (!returns_loaded(r, process, err)) {
+        return false;
     }
-    if (err == OK && config.is_inherited) {
+    if (config.is_inherited && !c->keeper.returns.host[e->host].is_bad) {
         timers_judge(r, process, &c->timers_at_flush[e->host], &c->timers_at_end[e->host]);
     }
     timers_read(r, process, &c->timers_at_flush[e->host]);
-    d->incarnation = e->incarnation;
-    d->is_loading = false;
     e->flushed_at_ns = r->world.now_ns;
     if (r->swarm.flush_ns != 0) {
         wait_for_interval(r, process);
     }
+    return true;
 }
 
 void power_detach(struct run *r, uint8_t process)
@@ -175,34 +174,7 @@ bool power_may_undo(const struct run *r, uint64_t call_ns, uint64_t ret_ns)
     return false;
 }
 
-/* ---- cuts and returns ---- */
-
-static struct power_disk *disk_at(struct replicas *c, uint32_t place)
-{
-    return &c->disks[registrar_host(c->keeper.reg.current.members[place].node)];
-}
-
-bool power_return(struct run *r)
-{
-    struct replicas *c = replicas_of(r);
-    struct config_register *reg = &c->keeper.reg;
-    uint32_t usable = 0, loading = 0, returned;
-
-    for (uint32_t i = 0; i < reg->current.members_n; i++) {
-        if (disk_at(c, i)->incarnation == reg->current.members[i].incarnation) {
-            usable |= UINT32_C(1) << i;
-            loading |= (uint32_t)disk_at(c, i)->is_loading << i;
-        }
-    }
-    returned = register_return(reg, usable, loading);
-    for (uint32_t i = 0; i < reg->current.members_n; i++) {
-        if ((returned >> i & 1) != 0) {
-            disk_at(c, i)->incarnation = register_latest(reg)->members[i].incarnation;
-            disk_at(c, i)->is_loading = true;
-        }
-    }
-    return returned != 0;
-}
+/* ---- cuts ---- */
 
 void power_cut(struct run *r, uint8_t host)
 {
@@ -210,22 +182,22 @@ void power_cut(struct run *r, uint8_t host)
     bool spares_one = prng_chance(&r->faults, 1, 3);
 
     trace_event(&r->trace, r->world.now_ns, "power cut", spares_one, host, 0);
-    if (!spares_one && c->runs[host] != NOBODY && prng_chance(&r->faults, 1, 4) &&
-        members_may_lose(r, c->ends[c->runs[host]].incarnation)) {
-        c->disks[host].incarnation = 0; /* This disk does not survive. */
-    }
+    returns_before_cut(r, host, spares_one);
     for (uint8_t h = 0; h < c->hosts_n; h++) {
         if (c->runs[h] == NOBODY || (spares_one && h == host)) {
             continue;
         }
         for (uint32_t s = 0; s < run_shards(r); s++) {
-            replica_disk_mark(shards_at(&c->ends[c->runs[h]], s), 0); /* a write under way */
+            struct replica *shard = shards_at(&c->ends[c->runs[h]], s);
+
+            replica_disk_mark(shard, replica_disk_last_mark(shard)); /* a write under way */
             for (unsigned f = 0; f < JOURNAL_FILES; f++) {
                 power_tear(&c->disks[h].journal[s].file[f], &r->faults);
             }
         }
         process_end(r, c->runs[h], false);
     }
+    returns_after_cut(r);
 }
 
 void power_close(struct run *r)

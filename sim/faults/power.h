@@ -21,8 +21,6 @@ enum { POWER_SHARDS = 2 };
 
 struct power_disk {
     struct power_journal journal[POWER_SHARDS];
-    uint32_t incarnation; /* whose memory it holds, or who is to load it; 0: nobody's */
-    bool is_loading;
 };
 
 /* The times from the last flush of each process that has ended until that end. */
@@ -39,15 +37,13 @@ struct journal_disk power_calls(struct power_journal *j);
 void power_tear(struct power_file *f, struct prng *p);
 
 /* These do nothing unless the run is durable. */
-void power_attach(struct run *r, uint8_t process);
+bool power_attach(struct run *r, uint8_t process); /* False: its disk is refused. */
 void power_detach(struct run *r, uint8_t process);
 /* Flushes all shards of a process, plain writes too. */
 void power_flush(struct run *r, uint8_t process);
 void power_on_interval(struct run *r, struct event *e);
 /* DUR-4: whether a plain operation of this time may rest on something that no majority flushed. */
 bool power_may_undo(const struct run *r, uint64_t call_ns, uint64_t ret_ns);
-/* The keeper's step of DUR-7. True: the register has changed. */
-bool power_return(struct run *r);
 void power_close(struct run *r);
 
 /* Ends all processes at once, or all but that of `host`. */

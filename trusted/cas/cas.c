@@ -329,7 +329,8 @@ static const struct route {
     {"POST", "/v1/seat", cas_on_seat},       {"POST", "/v1/seat-files", cas_on_seat_files},
     {"POST", "/v1/unseat", cas_on_unseat},   {"POST", "/v1/holders", cas_on_holders},
     {"POST", "/v1/restart", cas_on_restart}, {"POST", "/v1/programs", cas_on_programs},
-    {"GET", "/v1/gateway", cas_on_edition},  {"POST", "/v1/gateway", cas_on_gateway},
+    {"POST", "/v1/journal", cas_on_journal}, {"GET", "/v1/gateway", cas_on_edition},
+    {"POST", "/v1/gateway", cas_on_gateway},
 };
 
 static const struct route *find_route(struct cas_turn *t)

@@ -126,7 +126,10 @@ static const struct cluster_member *succeed(struct cas_turn *t, const struct clu
     uint32_t node = m->node;
     struct cas_batch b;
 
-    if (claim == NULL || memcmp(claim->key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
+    if (claim == NULL) { /* DUR-11: an incarnation may be lost without ever having run. */
+        return register_is_lost(&next, m->incarnation) ? NULL : m;
+    }
+    if (memcmp(claim->key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
         return m;
     }
     if (!register_is_lost(&next, m->incarnation) && !claim->leaves && !cas_is_silent(t, claim)) {
@@ -145,7 +148,10 @@ static const struct cluster_member *succeed(struct cas_turn *t, const struct clu
         return NULL;
     }
     m = cas_find_member(&t->c->cluster, node);
-    return m != NULL && cas_find_claim(t->c, m->incarnation) == NULL ? m : NULL;
+    return m != NULL && cas_find_claim(t->c, m->incarnation) == NULL &&
+                   !register_is_lost(&t->c->reg, m->incarnation)
+               ? m
+               : NULL;
 }
 
 /* The place of the node that the request names, if this process may have it. */
@@ -208,8 +214,8 @@ static void join_replica(struct cas_turn *t)
     char by[96];
 
     if (!cas_judge(t, CAS_ROLE_REPLICA, &kind, by) || !cas_level_admits(t) || !cas_is_founded(t) ||
-        !cas_take_back(t, cas_number(t->body, "node")) || (m = find_place(t)) == NULL ||
-        !cas_disks_admit(t, m) || !take_place(t, m, by)) {
+        !cas_take_back(t, cas_number(t->body, "node")) || !cas_disks_admit(t) ||
+        (m = find_place(t)) == NULL || !take_place(t, m, by)) {
         return;
     }
     name.node = m->node;

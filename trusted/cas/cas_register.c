@@ -234,7 +234,7 @@ void cas_on_report(struct cas_turn *t)
         return;
     }
     answer = cas_public(t->c);
-    cas_disks_add_marks(t->c, answer);
+    cas_disks_answer(t, answer);
     claim = cas_find_claim(t->c, t->name.incarnation); /* they may have moved */
     if (claim != NULL) {
         claim->leaves = field_flag(t->body, "leaves") && may_leave(t->c, claim);

@@ -17,6 +17,8 @@ cas_lib = static_library('cas', files(
     'cas_enroll.c',
     'cas_fleet.c',
     'cas_disks.c',
+    'cas_disks_owner.c',
+    'cas_disks_row.c',
     'policy/cas_emergency.c',
     'cas_former.c',
     'cas_gateway.c',

@@ -57,6 +57,10 @@ bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *
 /* Tells the node a configuration. CLOSED unless ready. */
 RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
 
+/* Between members (DUR-6): the last mark that the node has sent, or 0; and sending ours. CLOSED */
+uint64_t dialer_mark(const struct dialer *d);
+RESULT dialer_send_mark(struct dialer *d, uint64_t mark);
+
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
  * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */
 RESULT dialer_ask_report(struct dialer *d, bool with_keys);

@@ -122,6 +122,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
     k->current = *first;
     k->current.epoch = epoch;
     k->current.data_since = 0;
+    k->current.returning = (struct cluster_return){0};
     k->current.groups_n = first->groups_n == 0 ? 1 : first->groups_n;
     k->next = (struct cluster){0};
     k->sealed = k->lost = k->lost_next = 0;

@@ -117,10 +117,6 @@ bool register_advance(struct config_register *r);
 bool register_raise(struct config_register *r, const uint32_t newest[static CLUSTER_MAX],
                     uint32_t ceiling);
 
-/* DUR-7: if some group has no majority of voters that are neither lost nor `loading`, every lost
- * voter with a `usable` disk gets a new incarnation with the same votes. Returns their places,
- * which stay the same; 0: nothing has changed. */
-uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t loading);
 /* DUR-9: whether votes may be taken from the lost, whose disks are of no use then. `heard`: places
  * that have reported since the last loss. */
 bool register_may_drop_disks(const struct config_register *r, uint32_t heard);

@@ -34,6 +34,10 @@ struct replica_members {
     uint32_t incarnations[CLUSTER_MAX]; /* by place */
     uint32_t groups_n;                  /* 1 to GROUPS_MAX */
     struct replica_group_members groups[GROUPS_MAX];
+    struct {
+        uint32_t heirs, sources;
+        uint64_t groups;
+    } returning; /* as struct cluster_return */
 };
 
 enum { REPLICA_LAZY_NS = 500000 };
@@ -135,6 +139,8 @@ enum replica_plant {
     REPLICA_PLANT_KEEPS_LEFT,
     REPLICA_PLANT_ANSWERS_LATE,
     REPLICA_PLANT_DISK_FORGETS,
+    REPLICA_PLANT_RETURN_FROM_MAJORITY,
+    REPLICA_PLANT_RETURN_KEEPS_PROPOSALS,
     REPLICA_PLANT_VIEW_CONFIRMS_CHANGED,
     REPLICA_PLANT_VIEW_MISSES_NEW,
     REPLICA_PLANT_VIEW_MISSES_DROPS,

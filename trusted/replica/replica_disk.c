@@ -212,6 +212,11 @@ bool replica_disk_has_news(const struct replica *r)
     return r->disk->has_news || has_timers(r);
 }
 
+uint64_t replica_disk_last_mark(const struct replica *r)
+{
+    return r->disk->journal.next.mark;
+}
+
 void replica_disk_mark(struct replica *r, uint64_t mark)
 {
     put_gc_changes(r);

@@ -176,7 +176,10 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
     if (place == REPLICA_NOWHERE || place == g->self) {
         return;
     }
-    replica_step(g, &in);
+    /* DUR-10: without peers, nothing that a paused member begins can count its own vote. */
+    if (!g->is_paused) {
+        replica_step(g, &in);
+    }
     if (g->copy != NULL) {
         copy_peer(g->copy, place, up);
         replica_copy_on(g);

@@ -86,6 +86,7 @@ struct replica_group {
     struct replica_call copy_calls[NODES_MAX];
     uint64_t copy_serial;
     bool copies;
+    bool is_paused;    /* by a return from disks (DUR-10) */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
     struct view *views[VIEWS_MAX]; /* NULL: free */
     uint32_t failed_n;
@@ -229,11 +230,12 @@ static inline bool replica_group_votes(const struct replica_group *g)
     return (g->voters >> g->self & 1) != 0;
 }
 
-/* Simulator only. */
+/* The member answers nothing in this group, but can be copied from. */
 static inline bool replica_holds_back(const struct replica_group *g)
 {
-    return planted(g->replica->plants, REPLICA_PLANT_SYNC_THEN_VOTE) && replica_group_votes(g) &&
-           g->copy != NULL && !copy_is_complete(g->copy);
+    return g->is_paused ||
+           (planted(g->replica->plants, REPLICA_PLANT_SYNC_THEN_VOTE) && replica_group_votes(g) &&
+            g->copy != NULL && !copy_is_complete(g->copy));
 }
 
 /* ---- replica.c ---- */
@@ -482,7 +484,7 @@ void replica_bundles_fini(struct replica *r);
 struct replica_layout {
     uint8_t self; /* REPLICA_NOWHERE: not we */
     uint8_t members_n, voters;
-    bool copies;
+    bool copies, is_paused;
     uint8_t member_at[NODES_MAX];
     uint8_t place_of[CLUSTER_MAX];
     uint32_t incarnation[NODES_MAX];

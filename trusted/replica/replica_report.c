@@ -86,7 +86,7 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     if (g->part != REPLICA_NOWHERE) {
         add_store(&ret->store, g->store);
     }
-    ret->groups_voting |= replica_group_votes(g) ? bit : 0;
+    ret->groups_voting |= replica_group_votes(g) && !g->is_paused ? bit : 0;
     if (g->copy == NULL) {
         return;
     }

@@ -23,6 +23,7 @@ struct shard {
     struct shard_host_counters host;
     bool notify, has_disk;
     _Atomic bool disk_has_news;
+    uint64_t mark_at_close; /* 0: none */
     _Atomic uint64_t mark_asked, mark_written;
 
     /* Single producer (control thread), single consumer (this shard). */
@@ -236,6 +237,7 @@ RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
     c->aead = s->aead;
     TRY(replica_disk_open(s->replica, s->now_ns, c));
     s->has_disk = true;
+    s->mark_asked = s->mark_written = replica_disk_last_mark(s->replica);
     return OK;
 }
 
@@ -252,6 +254,11 @@ bool shard_disk_has_news(const struct shard *s)
 void shard_disk_ask_mark(struct shard *s, uint64_t mark)
 {
     atomic_store(&s->mark_asked, mark);
+}
+
+void shard_disk_mark_at_close(struct shard *s, uint64_t mark)
+{
+    s->mark_at_close = mark;
 }
 
 uint64_t shard_disk_mark(const struct shard *s)
@@ -423,6 +430,9 @@ void shard_close(struct shard *s)
 
     if (s != NULL) {
         heap = s->heap;
+        if (s->mark_at_close != 0) {
+            replica_disk_mark(s->replica, s->mark_at_close);
+        }
         if (s->has_disk) {
             replica_disk_flush(s->replica);
         }

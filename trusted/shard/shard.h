@@ -86,7 +86,9 @@ RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
  * shard_disk_mark then returns that. */
 bool shard_disk_has_news(const struct shard *s);
 void shard_disk_ask_mark(struct shard *s, uint64_t mark);
-uint64_t shard_disk_mark(const struct shard *s);
+uint64_t shard_disk_mark(const struct shard *s); /* at first that of the journal that was loaded */
+/* By the thread that will call shard_close, which then writes this mark behind all records. */
+void shard_disk_mark_at_close(struct shard *s, uint64_t mark);
 
 /* "ipsec-mb avx512-vaes", ...; static storage. */
 const char *shard_aead_name(const struct shard *s);

@@ -57,6 +57,13 @@ void record_drop(struct abd *a, struct record *r)
     a->counters.rmw_records--;
 }
 
+void abd_acceptor_drop_all(struct abd *a)
+{
+    while (a->rmw.acceptor != NULL && a->rmw.acceptor->oldest != NULL) {
+        record_drop(a, a->rmw.acceptor->oldest);
+    }
+}
+
 void abd_acceptor_fini(struct abd *a)
 {
     struct abd_acceptor *q = a->rmw.acceptor;
@@ -65,9 +72,7 @@ void abd_acceptor_fini(struct abd *a)
     if (q == NULL) {
         return;
     }
-    while (q->oldest != NULL) {
-        record_drop(a, q->oldest);
-    }
+    abd_acceptor_drop_all(a);
     heap_free(a->heap, q, sizeof(*q));
 }
 

@@ -80,9 +80,12 @@ static bool promise(struct cas_group *g, uint64_t term)
 
 static json_t *seal(const struct cas_group *g, const char *purpose, json_t *content, json_t *more)
 {
-    json_t *box = json_object_update_missing(content, more) != 0
-                      ? NULL
-                      : cas_box_seal(cas_store_key(g->c->store), purpose, content);
+    json_t *box;
+
+    cas_marks_add(g->c, more); /* DUR-6 */
+    box = json_object_update_missing(content, more) != 0
+              ? NULL
+              : cas_box_seal(cas_store_key(g->c->store), purpose, content);
 
     json_decref(content);
     json_decref(more);
@@ -372,6 +375,7 @@ static bool on_message(struct cas_group *g, const json_t *message, void *request
             kinds[i].on(g, message, answer);
         }
     }
+    (void)cas_marks_take(g->c, message);
     if (has_ended(g)) { /* the store's version may be one that did not reach the disk */
         json_decref(answer);
         return false;
@@ -433,6 +437,7 @@ void cas_group_hear(struct cas_group *g, unsigned lane, struct bytes body, struc
 
     g->now = now;
     g->nonce[lane] = (struct cas_id){{0}};
+    (void)cas_marks_take(g->c, answer);
     if (lane >= CAS_SEATS_MAX) {
         desk_hear(g, lane, answer);
     } else {

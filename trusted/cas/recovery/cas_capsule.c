@@ -63,11 +63,13 @@ RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
     return OK;
 }
 
-static json_t *token_of(const struct cas_disk *d)
+static json_t *token_of(const struct ledger_disk *d)
 {
     uint8_t token[SHA256_LEN];
+    SECRET_LOCAL key;
 
-    kdf_expand(&d->key, "avocado disk witness", (struct mbytes){token, sizeof(token)});
+    memcpy(key.b, d->key, sizeof(key.b));
+    kdf_expand(&key, "avocado disk witness", (struct mbytes){token, sizeof(token)});
     return cas_json_bytes((struct bytes){token, sizeof(token)});
 }
 
@@ -75,7 +77,8 @@ uint32_t cas_witness_of_token(const struct cas *c, const json_t *token)
 {
     uint32_t incarnation = 0;
 
-    for (const struct cas_disk *d = c->disks.disk; d < c->disks.disk + c->disks.n; d++) {
+    for (const struct ledger_disk *d = c->disks.ledger.disk;
+         d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
         json_t *ours = token_of(d);
         size_t n = json_string_length(ours);
 
@@ -110,7 +113,8 @@ void cas_capsule_attach(struct cas_turn *t)
         json_decref(core);
     }
     (void)json_object_set(t->to->body, "capsule", c->capsule);
-    for (const struct cas_disk *d = c->disks.disk; d < c->disks.disk + c->disks.n; d++) {
+    for (const struct ledger_disk *d = c->disks.ledger.disk;
+         d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
         if (d->incarnation == t->name.incarnation) {
             (void)json_object_set_new(t->to->body, "disk_token", token_of(d));
         }

@@ -373,7 +373,7 @@ static json_t *progress(const struct cas_recovery *r, const struct order *order)
                      r->is_done ? "nothing" : waits, "packs", packs, "silent", silent, "witnesses",
                      __builtin_popcount(witnesses(r)), "line", (json_int_t)r->line.number,
                      "state_version", (json_int_t)field_unsigned(r->line.core, "version"), "alone",
-                     r->line.is_alone, "durable", c->disks.n > 0);
+                     r->line.is_alone, "durable", c->disks.ledger.disks_n > 0);
 }
 
 static void on_order(struct cas_recovery *r, struct cas_turn *t)
