@@ -35,6 +35,7 @@
 
 enum {
     READY_TIMEOUT_MS = 30000,
+    ENCLAVE_READY_TIMEOUT_MS = 120000, /* Each start hashes all of an enclave's files. */
     PAUSE_MS = 20,
     STOP_MS = 5000,
     DISK_LEAST = 1 << 20,
@@ -476,8 +477,9 @@ static int go(struct up *u)
                         why.text);
     }
     up_catch_signals();
-    u->until_ms =
-        clock_now_ms() + (u->cli->timeout_ms == 0 ? READY_TIMEOUT_MS : u->cli->timeout_ms);
+    u->until_ms = clock_now_ms() + (u->cli->timeout_ms != 0 ? u->cli->timeout_ms
+                                    : u->in_enclave         ? ENCLAVE_READY_TIMEOUT_MS
+                                                            : READY_TIMEOUT_MS);
     switch (cluster_dir_probe(u->dir)) {
     case CLUSTER_DIR_ABSENT:
         return up_absent(u);
