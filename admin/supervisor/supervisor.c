@@ -163,8 +163,9 @@ void supervisor_tell_lost(struct supervisor *s, bool all)
         if (!m->runs && !m->is_told &&
             (all || supervisor_place(s, m) < 0 || (s->restarts && service_is_due(m->service)))) {
             m->is_told = supervisor_cas_order(s,
-                                              json_pack("{s:s,s:I}", "do", "lost", "incarnation",
-                                                        (json_int_t)m->incarnation),
+                                              json_pack("{s:s,s:I,s:o*}", "do", "lost",
+                                                        "incarnation", (json_int_t)m->incarnation,
+                                                        "ended", service_end_json(m->service)),
                                               NULL, &why) == OK;
         }
     }
