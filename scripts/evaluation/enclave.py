@@ -14,11 +14,12 @@ from .systems import Avocado
 
 RINGS = "Gramine, rings"
 WAYS = {"ordinary": (), "Gramine, sockets": ("--enclave", "--io", "udp"), RINGS: ("--enclave",)}
-SMALL = {"clients": 8, "depth": 64, "records": 10_000}
+SMALL = {"clients": 8, "depth": 64, "value_size": 64, "records": 10_000}
 LARGE = {"clients": 8, "depth": 4, "value_size": 65536, "records": 200}
 LOADS = {"get, 64 B": ("get", SMALL), "put, 64 B": ("put", SMALL), "get, 64 KiB": ("get", LARGE), "put, 64 KiB": ("put", LARGE)}
 # With the system's C library, Gramine catches each call by a signal. Its own C library has no such returns.
 EVENTS = {"raw_syscalls:sys_enter": 1, "syscalls:sys_enter_rt_sigreturn": -1}
+PATIENT = ("--timeout", 30)  # A way that is slow on this machine is a result, and no failure.
 SETTLE_S = 0.5  # of the load, before and after the count: its clients connect and leave
 
 
@@ -48,9 +49,13 @@ class Enclave(Experiment):
         return len(WAYS) * len(LOADS) * c.repetitions
 
     def run(self, c: Context, system: Avocado, workload: str, load: dict[str, int]) -> dict[str, Any]:
-        c.bench(system, "get", seconds=0.1, **{**load, "clients": 1, "depth": 1})
+        if (load["records"], load["value_size"]) not in system.loaded:
+            c.run(system, [system.load, "--cluster", system.cluster, "--records", load["records"], "--key-size", 16,
+                           "--value-size", load["value_size"], "--workload", "get", "--clients", 2, "--depth", load["depth"],
+                           "--seconds", 0.05, "--warmup", 0, "--quiet", "--json", "-", *PATIENT], 600)
+            system.loaded.add((load["records"], load["value_size"]))
         with ThreadPoolExecutor(1) as pool:
-            bench = pool.submit(c.bench, system, workload, seconds=c.seconds + 2 * SETTLE_S, **load)
+            bench = pool.submit(c.bench, system, workload, seconds=c.seconds + 2 * SETTLE_S, extra=PATIENT, **load)
             time.sleep(c.warmup + SETTLE_S)
             calls = calls_per_second([system.pid(node) for node in (1, 2, 3)], c.seconds)
         if calls is None:
@@ -66,7 +71,6 @@ class Enclave(Experiment):
                     continue
                 with ExitStack() as stack:
                     system = c.up(stack, Avocado, up=words)
-                    system.clients, system.depth = 2, 4  # for loading the records, which may be large
                     for name, (workload, load) in LOADS.items():
                         c.progress.step(f"{self.title}: {way}, {name}")
                         out[name].setdefault(way, []).append(self.run(c, system, workload, load))
