@@ -347,7 +347,7 @@ static RESULT check_place(const struct config_register *r, const struct register
         const struct cluster *c = both[i / CLUSTER_MAX];
         const struct cluster_member *m = &c->members[i % CLUSTER_MAX];
 
-        if (i % CLUSTER_MAX < c->members_n && m->node != w->node &&
+        if (i % CLUSTER_MAX < c->members_n && m->node != w->node && !register_gives_way(r, m, w) &&
             strcmp(m->address, w->address) == 0 &&
             (m->control_port == w->control_port ||
              (m->data_port < w->data_port + shards && w->data_port < m->data_port + shards))) {

@@ -99,6 +99,10 @@ RESULT register_wish_factor(struct config_register *r, uint32_t factor, struct e
 /* A node that is wanted already is wanted at another address, from its next incarnation on. */
 RESULT register_wish_move(struct config_register *r, const struct register_wish *w,
                           struct explain *why);
+/* CAS-63: the other member that is wanted exactly where `w` wants a member; 0: none. */
+uint32_t register_wished_at(const struct config_register *r, const struct register_wish *w);
+/* Each of these two is wanted where the other was. */
+void register_wish_exchange(struct config_register *r, uint32_t node, uint32_t other);
 /* NULL: the node is not wanted. */
 const struct register_wish *register_wish_find(const struct config_register *r, uint32_t node);
 /* `by` takes over exactly what `node` has: nothing else moves. */

@@ -209,6 +209,7 @@ static bool change_members(struct config_register *r)
             changed = true;
         }
     }
+    register_separate(r);
     return changed;
 }
 

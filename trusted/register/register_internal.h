@@ -6,6 +6,7 @@
  *   register.c          founding, what happened, what is wanted
  *   register_advance.c  the next configuration
  *   register_return.c   the configurations of a return from disks
+ *   register_move.c     members that take each other's addresses
  *   register_look.c     what a person may see
  *   register_wire.c     what is stored
  *   placement.c         which nodes are to hold which groups
@@ -56,6 +57,11 @@ uint32_t register_wanted(const struct config_register *r, const struct cluster *
 /* Places of `c` that are to vote in the group. */
 uint32_t register_target(const struct config_register *r, const struct cluster *c, uint32_t group);
 bool register_majority_lost(const struct config_register *r, uint32_t group);
+/* Whether `m` would get another address if the member of `w` came to it. */
+bool register_gives_way(const struct config_register *r, const struct cluster_member *m,
+                        const struct register_wish *w);
+/* Once `next` has its members: moves those at whose address another one has arrived. */
+void register_separate(struct config_register *r);
 void register_activate_if_sealed(struct config_register *r);
 /* Makes `next` the successor of `current`, with the same members. */
 void register_begin(struct config_register *r);

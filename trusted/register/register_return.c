@@ -50,6 +50,7 @@ static void succeed(struct config_register *r, uint32_t places)
         *m = w == NULL ? *m : register_member(w, 0); /* it may come back at another address */
         m->incarnation = register_new_incarnation(r);
     }
+    register_separate(r);
 }
 
 uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t unavailable)
