@@ -127,6 +127,11 @@ static bool work_and_cut(void)
         net_kill(member(i));
     }
     net_run(&net, are_behind ? 3000 : 0);
+    for (unsigned n = are_behind ? draw(2) * 3 : 0; n > 0; n--) { /* terms that the others miss */
+        net_kill(member(run.size - 1));
+        net_start(member(run.size - 1));
+        net_run(&net, RETURN_MS);
+    }
     revoke_some();
     net_run(&net, are_behind ? 300 : 0); /* the next heartbeat says what is acknowledged */
     cut_power();

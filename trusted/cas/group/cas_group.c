@@ -209,7 +209,8 @@ static bool is_to_be_asked(const struct cas_group *g, int place)
 
     return place != group_place(g)
                ? seat->id.hex[0] != '\0'
-               : g->role == GROUP_PROBES && strcmp(seat->address, g->c->self.address) != 0;
+               : g->role == GROUP_PROBES && strcmp(seat->address, g->c->self.address) != 0 &&
+                     !QUORUM_PLANTED(QUORUM_PLANT_ONLY_OTHERS);
 }
 
 static void campaign(struct cas_group *g)
@@ -310,7 +311,6 @@ static void on_push(struct cas_group *g, const json_t *message, json_t *answer)
     g->majority_ms = 0;
     take_copy(g, message);
     group_note_acknowledged(g, json_object_get(message, "acknowledged"));
-    (void)json_object_set(answer, "acknowledged", g->acknowledged);
     (void)json_object_set_new(answer, "have", json_integer((json_int_t)g->arriving.n));
 }
 
@@ -338,7 +338,7 @@ static bool is_for_us(const struct cas_group *g, const json_t *message)
 static json_t *begin_answer(struct cas_group *g, const json_t *message)
 {
     const struct cas_id from = cas_id_read(message, "from");
-    json_t *answer = json_object();
+    json_t *answer = json_pack("{s:O*}", "acknowledged", g->acknowledged);
 
     if (field_is(message, "kind", "probe")) {
         group_learn_address(g, &from, field_text(message, "address"));
@@ -424,7 +424,7 @@ static void hear_peer(struct cas_group *g, struct group_peer *p, const json_t *a
         (void)promise(g, field_unsigned(answer, "term"));
     } else if (g->role == GROUP_LEADS) {
         lead_hear(g, p, answer);
-    } else if (json_is_true(json_object_get(answer, "granted"))) {
+    } else if (field_flag(answer, "granted") && !group_has_missed(g, p, answer)) {
         p->process = cas_id_read(answer, "process");
     }
 }

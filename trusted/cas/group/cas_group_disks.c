@@ -54,7 +54,7 @@ void group_note_acknowledged(struct cas_group *g, json_t *state)
     (void)group_survives(g, cas_store_note(g->c->store, acknowledged_note, state, &why), &why);
 }
 
-bool lead_may_overwrite(struct cas_group *g, const struct group_peer *p, const json_t *answer)
+bool group_has_missed(struct cas_group *g, const struct group_peer *p, const json_t *answer)
 {
     uint64_t before = g->c->missed.shown;
     struct explain who, text;
@@ -62,11 +62,11 @@ bool lead_may_overwrite(struct cas_group *g, const struct group_peer *p, const j
     explain(&who, "the member at %s", group_address(g, (int)(p - g->peer)));
     if (QUORUM_PLANTED(QUORUM_PLANT_OVERWRITES) ||
         !cas_missed_hear(g->c, json_object_get(answer, "acknowledged"), who.text)) {
-        return true;
+        return false;
     }
     if (g->c->missed.shown != before) {
         cas_missed_explain(g->c, &text);
         g->io.log(g->io.ctx, "warning", text.text);
     }
-    return false;
+    return true;
 }

@@ -105,8 +105,8 @@ void group_count_disks(struct cas_group *g, const struct cas_id yes[static CAS_S
 void group_load_acknowledged(struct cas_group *g);
 /* `state` is as of cas_state_json, and may be NULL. */
 void group_note_acknowledged(struct cas_group *g, json_t *state);
-/* False: the member has an acknowledged state that we lack, and nobody has been told yet. */
-bool lead_may_overwrite(struct cas_group *g, const struct group_peer *p, const json_t *answer);
+/* The member has an acknowledged state that we lack, and nobody has been told yet. */
+bool group_has_missed(struct cas_group *g, const struct group_peer *p, const json_t *answer);
 
 /* cas_group_moves.c */
 /* Where messages for the seat go; and where it is known to be. */

@@ -152,7 +152,7 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
     uint8_t mark[CAS_MARK_LEN];
 
     p->is_known = cas_json_array(json_object_get(answer, "mark"), mark, sizeof(mark)) &&
-                  lead_may_overwrite(g, p, answer);
+                  !group_has_missed(g, p, answer);
     if (!p->is_known) {
         drop_copy(p);
         p->retry_ms = p->beat_ms;

@@ -87,6 +87,7 @@ extern enum quorum_plant {
     QUORUM_PLANT_DISKS_AT_ONCE, /* a majority of disks does not wait for the others */
     QUORUM_PLANT_ONLY_QUORUM,   /* an answer does not wait for the members beyond a quorum */
     QUORUM_PLANT_OVERWRITES,    /* an acknowledged state is replaced without a word */
+    QUORUM_PLANT_ONLY_OTHERS,   /* a member does not probe the address that it has left */
     QUORUM_PLANTS_N,
 } quorum_plant;
 #define QUORUM_PLANTED(p) (quorum_plant == (p))
