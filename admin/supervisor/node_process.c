@@ -165,8 +165,8 @@ static bool record_read(int dir, uint32_t node, struct record *ret)
     rest = rest == NULL || *rest != ' ' ? NULL : decimal_prefix(rest + 1, UINT64_MAX, &r.start);
     if (rest != NULL && *rest++ == ' ') {
         (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(rest, "\n"), rest);
-        r.is_launcher = strstr(rest, "\nlauncher") != NULL;
-        r.hears_only_term = strstr(rest, "\nterm") != NULL;
+        r.is_launcher = strstr(rest, "launcher") != NULL;
+        r.hears_only_term = strstr(rest, "term") != NULL;
     }
     free(text);
     *ret = r;
@@ -289,8 +289,8 @@ static bool record_write(const struct node_start *s)
     record_path(s->node, path);
     boot_now(boot);
     n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s%s", (int)getpid(),
-                 stat_of(getpid(), STAT_START), boot, s->is_launcher ? "launcher\n" : "",
-                 s->hears_only_term ? "term\n" : "");
+                 stat_of(getpid(), STAT_START), boot, s->is_launcher ? " launcher\n" : "",
+                 s->hears_only_term ? " term\n" : "");
     return replace_file(s->dir, path, 0600, text, (size_t)n);
 }
 

@@ -5,7 +5,8 @@
 /*
  * The processes of a cluster on this machine. Each leaves run/node-N.pid in the cluster's
  * folder, "PID START BOOT": its start time in clock ticks and the boot it belongs to, so that a
- * number that the kernel has given to somebody else is never taken for ours.
+ * number that the kernel has given to somebody else is never taken for ours. Further lines begin
+ * with a blank, so that `cut -d' ' -f1` gives the number alone.
  */
 
 #include "trusted/config/cluster.h"
