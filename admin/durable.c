@@ -62,7 +62,8 @@ void durable_print_losses(const json_t *health)
 
 void durable_print(const json_t *health)
 {
-    int64_t disks = field_number(health, "disks"), members = field_number(health, "members");
+    const char *counted = json_object_get(health, "disks_live") != NULL ? "disks_live" : "disks";
+    int64_t disks = field_number(health, counted), members = field_number(health, "members");
 
     durable_print_losses(health);
     if (field_number(health, "disks_kept") > 0) {

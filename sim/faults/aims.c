@@ -420,14 +420,15 @@ static void aim_returns(struct swarm *s, struct prng *p, enum level level)
     s->durable = s->dynamic = s->scattered = s->all_named = true;
     s->flush_ns = PICK(p, 0, 0, 0, 20 * ms);
     s->late_ns = 180000 * ms;
-    s->restart = s->partition = 6;
+    s->restart = 6;
+    s->partition = (uint32_t)PICK(p, 0, 0, 3);
     s->keeper = (uint32_t)PICK(p, 0, 1);
     s->clients_n = s->keys_n = 8;
     s->get_chance = 700;
     s->rmw_chance = (uint32_t)PICK(p, 300, 800);
     s->sync_ns = PICK(p, 0, 50 * ms);
-    s->think_ns = PICK(p, 10 * ms, 40 * ms, 2000 * ms);
-    s->fault_ns = s->think_ns < 100 * ms ? 200 * ms : 10000 * ms;
+    s->think_ns = PICK(p, 20 * ms, 40 * ms, 80 * ms, 80 * ms, 2000 * ms);
+    s->fault_ns = (s->think_ns < 100 * ms ? 10 : 5) * s->think_ns;
     s->timeout_ms_min = s->timeout_ms_max = (uint32_t)PICK(p, 50, 300);
     s->ops_n *= 2;
 }

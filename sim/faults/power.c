@@ -181,6 +181,9 @@ void power_cut(struct run *r, uint8_t host)
     struct replicas *c = replicas_of(r);
     bool spares_one = prng_chance(&r->faults, 1, 3);
 
+    if (returns_prepare_cut(r, host)) {
+        return;
+    }
     trace_event(&r->trace, r->world.now_ns, "power cut", spares_one, host, 0);
     returns_before_cut(r, host, spares_one);
     for (uint8_t h = 0; h < c->hosts_n; h++) {

@@ -2,8 +2,8 @@
 #include "sim/faults/returns.h"
 
 #include "common/check.h"
+#include "sim/faults/faults.h"
 #include "sim/grow.h"
-#include "sim/pick.h"
 #include "sim/replicas.h"
 
 #include <stdlib.h>
@@ -11,6 +11,9 @@
 static const uint64_t ms = UINT64_C(1000000);
 /* The keeper hears a member several times in this time. */
 static const uint64_t QUIET_NS = UINT64_C(700000000);
+
+/* Hosts: one's disk is copied now and then, and in some runs one hears of no marks. */
+enum { COPIED, DEAF, WITNESS };
 
 struct report {
     uint64_t mark, ended;
@@ -75,9 +78,13 @@ static void take_view(const struct run *r, struct ledger_view *ret)
                                 .flush_ms = r->swarm.flush_ns != 0};
     for (const struct returns_host *h = t->host; h < t->host + NODES_MAX; h++) {
         bool is_heard = h->heard_ns != 0 && r->world.now_ns < h->heard_ns + QUIET_NS;
+        bool is_starting =
+            h->heard_ns == 0 && process_find(replicas_of(r), h->incarnation) != NOBODY;
 
-        ret->member[ret->members_n++] = (struct ledger_member){
-            .incarnation = h->incarnation, .is_ready = is_heard, .is_quiet = !is_heard};
+        ret->member[ret->members_n++] =
+            (struct ledger_member){.incarnation = h->incarnation,
+                                   .is_ready = is_heard,
+                                   .is_quiet = !is_heard && !is_starting};
     }
 }
 
@@ -189,7 +196,8 @@ void returns_hear(struct run *r, uint32_t incarnation, const void *report)
         return;
     }
     h->heard_ns = r->world.now_ns;
-    if (process_find(replicas_of(r), incarnation) != NOBODY && h != &t->host[t->deaf]) {
+    if (process_find(replicas_of(r), incarnation) != NOBODY &&
+        (h != &t->host[DEAF] || r->seed % 2 == 0)) {
         (void)marks_merge(&h->seen, &t->ledger.marks);
     }
 }
@@ -242,7 +250,7 @@ void *returns_report(struct run *r, uint8_t process)
     if (has_news && !is_closed(r, e)) {
         write_mark(r, e, ++h->mark);
         h->has_marked = true;
-        if (r->swarm.late_ns != 0 && e->host == t->copied && !r->healed &&
+        if (r->swarm.late_ns != 0 && e->host == COPIED && !r->healed &&
             prng_chance(&r->faults, 1, 3)) {
             copy_disk(&t->copy, &c->disks[e->host]);
             t->copy_of = *h;
@@ -279,7 +287,7 @@ void returns_join(struct run *r, uint8_t process, struct replica_disk_config *c)
     if (!d->is_inherited) {
         h->is_bad = h->is_left_out = false;
         h->was_cut = true;
-        t->copy_of.incarnation = e->host == t->copied ? 0 : t->copy_of.incarnation;
+        t->copy_of.incarnation = e->host == COPIED ? 0 : t->copy_of.incarnation;
         t->hidden.node =
             t->hidden.node == m.node && t->hidden.served_epoch == 0 ? 0 : t->hidden.node;
     }
@@ -327,7 +335,7 @@ static bool may_spoil(const struct run *r, uint8_t host)
 
 static void delay(struct run *r, uint8_t host)
 {
-    uint64_t most_ns = prng_chance(&r->faults, 1, 8) ? r->swarm.late_ns : r->swarm.late_ns / 64;
+    uint64_t most_ns = prng_chance(&r->faults, 1, 8) ? r->swarm.late_ns : 32 * r->swarm.think_ns;
 
     returns_of(r)->host[host].late_until_ns = r->world.now_ns + prng_below(&r->faults, most_ns);
 }
@@ -365,6 +373,23 @@ static void stop_in_order(struct run *r)
     }
 }
 
+bool returns_prepare_cut(struct run *r, uint8_t host)
+{
+    struct returns *t = returns_of(r);
+
+    if (r->swarm.late_ns == 0 || t->is_prepared || prng_chance(&r->faults, 1, 2)) {
+        return false;
+    }
+    for (uint8_t from = 0; from < r->swarm.hosts_n; from++) {
+        for (uint8_t to = 0; to < r->swarm.hosts_n; to++) {
+            faults_set_blocked(r, from, to, to != host);
+        }
+    }
+    t->is_prepared = true;
+    t->receiver = host;
+    return true;
+}
+
 void returns_before_cut(struct run *r, uint8_t host, bool spares_one)
 {
     struct returns *t = returns_of(r);
@@ -380,9 +405,9 @@ void returns_before_cut(struct run *r, uint8_t host, bool spares_one)
         stop_in_order(r);
     } else if (draw == 5 && may_spoil(r, host)) {
         hide_mark(r, host);
-    } else if (draw >= 6 && t->copy_of.incarnation != 0 && may_spoil(r, t->copied) &&
-               t->copy_of.mark < marks_get(&t->answered, registrar_node(t->copied))) {
-        t->set_back = t->copied;
+    } else if (draw >= 6 && t->copy_of.incarnation != 0 && may_spoil(r, COPIED) &&
+               t->copy_of.mark < marks_get(&t->answered, registrar_node(COPIED))) {
+        t->set_back = COPIED;
     }
 }
 
@@ -403,14 +428,18 @@ void returns_after_cut(struct run *r)
     if (r->swarm.late_ns == 0) {
         return;
     }
-    if (prng_chance(&r->faults, 2, 3)) {
-        delay(r, (uint8_t)prng_below(&r->faults, c->hosts_n));
+    for (uint8_t i = 0; t->is_prepared && i < c->hosts_n * c->hosts_n; i++) {
+        faults_set_blocked(r, i / c->hosts_n, i % c->hosts_n, false);
+    }
+    if (t->set_back != NOBODY) { /* The node that knows better is late. */
+        delay(r, WITNESS);
+    } else if (prng_chance(&r->faults, 1, 2)) {
+        delay(r, t->is_prepared ? t->receiver : (uint8_t)prng_below(&r->faults, c->hosts_n));
     }
     if (prng_chance(&r->faults, 1, 2)) { /* The keeper's power fails too. */
         registrar_leave(r, 1 + prng_below(&r->faults, 20 * ms));
     }
-    t->copied = (uint8_t)(r->seed % 3);
-    t->deaf = (uint8_t)prng_below(&r->faults, c->hosts_n);
+    t->is_prepared = false;
 }
 
 void returns_close(struct run *r)

@@ -44,8 +44,8 @@ struct returns {
     struct marks answered; /* that the keeper has answered reports of */
     struct returns_host host[NODES_MAX];
     struct returns_hidden hidden;
-    /* One host's disk is copied now and then, and another hears of no marks. */
-    uint8_t copied, deaf;
+    bool is_prepared;
+    uint8_t receiver;          /* of returns_prepare_cut */
     uint8_t emptied, set_back; /* by the cut under way; NOBODY */
     uint64_t ended_epoch;      /* that ends the last return */
     bool has_lost_old;         /* and announces an old disk */
@@ -80,6 +80,8 @@ bool returns_loaded(struct run *r, uint8_t process, enum err err);
 
 /* ---- faults ---- */
 
+/* True: the cut is put off. Until then only `host` hears its peers, so writes stand there alone. */
+bool returns_prepare_cut(struct run *r, uint8_t host);
 void returns_before_cut(struct run *r, uint8_t host, bool spares_one);
 void returns_after_cut(struct run *r);
 

@@ -66,6 +66,11 @@ static const struct golden golden[] = {
         .bytes = {1, 0, 0, 0, 3},
     },
     {
+        .m = {.kind = CONTROL_MARK, .mark = UINT64_C(0x300000007)},
+        .n = 13,
+        .bytes = {9, 0, 0, 0, 25, 7, 0, 0, 0, 3, 0, 0, 0},
+    },
+    {
         .m = {.kind = CONTROL_REPORT, .text = {(const uint8_t *)"{}", 2}},
         .n = 7,
         .bytes = {3, 0, 0, 0, 4, '{', '}'},
@@ -123,6 +128,7 @@ static void test_round_trip(void **state)
         assert_int_equal(
             control_message_decode((struct bytes){golden[i].bytes + 4, golden[i].n - 4}, &m), OK);
         assert_int_equal(m.kind, want->kind);
+        assert_int_equal(m.mark, want->mark);
         assert_int_equal(m.err, want->err);
         assert_int_equal(m.role, want->role);
         assert_int_equal(m.version, want->version);

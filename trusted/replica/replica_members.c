@@ -66,6 +66,10 @@ static void copy_from_sources(struct replica_group *g)
             sources |= (uint8_t)(1U << i);
         }
     }
+    while (planted(g->replica->plants, REPLICA_PLANT_RETURN_FROM_MAJORITY) &&
+           __builtin_popcount(sources) > g->copy->need) {
+        sources &= (uint8_t)(sources - 1);
+    }
     copy_from_all(g->copy, sources);
 }
 
@@ -83,7 +87,7 @@ RESULT replica_copy_begin(struct replica_group *g)
     }
     copy_begin(g->copy, g->store, g->abd,
                counts ? g->voters : g->voters & (uint8_t) ~(1U << g->self), g->self);
-    if (g->is_paused && !planted(plants, REPLICA_PLANT_RETURN_FROM_MAJORITY)) {
+    if (g->is_paused) {
         copy_from_sources(g);
     }
     if (planted(plants, REPLICA_PLANT_COPY_FROM_ONE) && g->copy->need > 1) {
