@@ -2,7 +2,7 @@
 # simulator, and tests that switch a plant on, link this instead of the product's archives.
 planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep]
 planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
-    replica_sources, client_core_sources, ledger_sources,
+    replica_sources, client_core_sources, snapshot_sources, ledger_sources,
     include_directories: root, c_args: '-DAVOCADO_PLANTS', dependencies: planted_deps)
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
 
@@ -52,6 +52,7 @@ sim_lib = static_library('sim', files(
     'txn/txn_job.c',
     'txn/txn_load.c',
     'txn/txn_log.c',
+    'txn/txn_snapshots.c',
     'check/undone.c',
     'world.c',
 ), include_directories: root, dependencies: [common_dep, jansson])

@@ -158,7 +158,8 @@ static void end_step(struct snapshot_reader *s, uint64_t now_ns, uint8_t step)
     s->phase = step == VIEW_OPEN ? SNAPSHOT_CONFIRMING : SNAPSHOT_READING;
     s->due_ns = UINT64_MAX;
     for (uint32_t i = 0; i < s->sources_n && step == VIEW_OPEN; i++) {
-        if (!s->sources[i].is_closed && s->sources[i].done == VIEW_OPEN) {
+        if (!s->sources[i].is_closed && s->sources[i].done == VIEW_OPEN &&
+            !s->sources[i].is_asked) {
             snapshot_ask(s, &s->sources[i], &(struct view_request){.step = VIEW_CONFIRM});
         }
     }

@@ -212,7 +212,7 @@ RESULT snapshot_queue_spill(struct snapshot_queue *q, size_t items_n)
     }
     to = s->to;
     TRY(write_bytes(s, &(struct spilled){0}, sizeof(struct spilled)));
-    TRY(q->spill->rewind(to->file) ? advance(q, to) : ERR_IO);
+    TRY(s->from.spill->rewind(to->file) ? advance(q, to) : ERR_IO);
     end_spilling(q);
     return push(q, to);
 }

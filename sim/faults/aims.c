@@ -469,6 +469,8 @@ const struct aim aims[] = {
     {"records", "records are used again and swept while commits are unsettled", true, aim_records},
     {"absence", "keys come, go and are collected between the reads of a snapshot", true,
      aim_absence},
+    {"snapshots", "slow readers take snapshots beside transactions and faults", true,
+     aim_snapshots},
     {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
     {"flushes", "the power fails while conditional writes rest on unflushed puts", true,
      aim_flushes},

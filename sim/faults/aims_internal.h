@@ -13,6 +13,7 @@ void aim_races(struct swarm *s, struct prng *p, enum level level);
 void aim_records(struct swarm *s, struct prng *p, enum level level);
 void aim_absence(struct swarm *s, struct prng *p, enum level level);
 void aim_duels(struct swarm *s, struct prng *p, enum level level);
+void aim_snapshots(struct swarm *s, struct prng *p, enum level level);
 void aim_contention(struct swarm *s, struct prng *p, enum level level);
 
 void aim_flushes(struct swarm *s, struct prng *p, enum level level);

@@ -122,6 +122,29 @@ void aim_duels(struct swarm *s, struct prng *p, enum level level)
     many_appends(&s->txn);
 }
 
+void aim_snapshots(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"votes",    "collection", "leaving",   "full",
+                                         "upgrades", "expiry",     "evictions", "repeats"};
+
+    if (prng_chance(p, 3, 5)) {
+        if (prng_chance(p, 2, 3)) { /* Else the faults are the ordinary ones, with clones. */
+            aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+        }
+        mostly_txns(s, p);
+    } else {
+        txns_without_faults(s, p);
+        s->collect_ns = 1 * ms;
+        s->loss = (uint32_t)PICK(p, 0, 30, 100);
+        s->txn.think_ns = 2 * ms;
+    }
+    s->txn.keys_n = (uint32_t)PICK(p, 4, 8);
+    s->txn.snapshot_chance = s->txn.range_chance = 0;
+    s->txn.write_chance = 850;
+    s->txn.view_chance = (uint32_t)PICK(p, 100, 300);
+    s->txn.snapshot_read_ns = PICK(p, 1 * ms, 10 * ms, 50 * ms);
+}
+
 void aim_contention(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/faults/plants.h"
 
-#include "client/core/core.h"
+#include "client/snapshot/snapshot_reader.h"
 #include "trusted/register/ledger.h"
 #include "trusted/replica/replica.h"
 
@@ -194,6 +194,26 @@ const struct plant plants[] = {
      CORE_PLANT_LOOK_LIVES, false, true},
     {"relay-unjudged", "a client believes a replica that has relayed its look", 0,
      CORE_PLANT_RELAY_UNJUDGED, false, true},
+    {"snapshot-confirms-changed", "a read view is confirmed although a key has changed",
+     REPLICA_PLANT_VIEW_CONFIRMS_CHANGED, 0, false, true},
+    {"snapshot-misses-new", "a read view does not log that a key was absent",
+     REPLICA_PLANT_VIEW_MISSES_NEW, 0, false, true},
+    {"snapshot-misses-drops", "a read view does not log a tombstone that is collected",
+     REPLICA_PLANT_VIEW_MISSES_DROPS, 0, false, true},
+    {"snapshot-live-records", "a read view shows records as they are now",
+     REPLICA_PLANT_VIEW_LIVE_RECORDS, 0, false, true},
+    {"snapshot-page-first", "a page of a read view overtakes its undo log",
+     REPLICA_PLANT_VIEW_PAGE_FIRST, 0, false, true},
+    {"snapshot-confirms-early", "a reader confirms a view before the others are open", 0,
+     SNAPSHOT_PLANT_CONFIRMS_EARLY, false, true},
+    {"snapshot-reads-one", "a reader takes a key from the first view that has passed it", 0,
+     SNAPSHOT_PLANT_READS_ONE, false, true},
+    {"snapshot-strangers", "a reader merges views whose witnesses do not agree", 0,
+     SNAPSHOT_PLANT_STRANGERS, false, true},
+    {"snapshot-last-entry", "all that a view says of a key counts, not only the first", 0,
+     SNAPSHOT_PLANT_LAST_ENTRY, false, true},
+    {"snapshot-ignores-records", "a reader takes every intent for aborted", 0,
+     SNAPSHOT_PLANT_IGNORES_RECORDS, false, true},
     {"txn-reads-past", "a get answers the value under an intent", ABD_PLANT_TXN_READS_PAST, 0,
      false, true},
     {"txn-abort-loses", "a commit overwrites an abort", ABD_PLANT_TXN_ABORT_LOSES, 0, false, true},

@@ -4,7 +4,7 @@
 #include "sim/check/once.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
-#include "sim/txn/txn_job.h"
+#include "sim/txn/txn_snapshots.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 
@@ -26,12 +26,14 @@ enum stage {
     STAGE_WRITE,
     STAGE_SWEEP,
     STAGE_REREAD,
+    STAGE_SNAPSHOT,
     STAGE_DONE
 };
 
 struct txn_load {
     struct prng prng;
     struct txn_log log;
+    struct txn_snapshots snapshots;
     struct txn_client clients[TXN_CLIENTS_MAX];
     struct worker workers[TXN_WORKERS_MAX];
     uint32_t turn[TXN_WORKERS_MAX], overtaken_n[TXN_WORKERS_MAX]; /* Of each worker's job. */
@@ -86,6 +88,7 @@ static void vanish(struct run *r, struct txn_client *client)
             schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
         }
     }
+    txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
     txns_fini(client->engine);
     replicas_replace_client(r, client->end);
     open_engine(r, client);
@@ -96,6 +99,28 @@ static void sweep(const struct txn_client *client, uint32_t timeout_ms)
     enum err err = txns_sweep(client->engine, true, timeout_ms, 0);
 
     CHECK(err == OK || err == ERR_BUSY);
+}
+
+/* Returns whether the level of the cluster allows it. */
+static bool begin_snapshot(struct run *r, struct txn_client *client)
+{
+    if (replicas_of(r)->keeper.reg.current.level < LEVEL_0_3) {
+        return false;
+    }
+    txn_snapshots_begin(r, &r->txn->snapshots, (uint32_t)(client - r->txn->clients), client);
+    return true;
+}
+
+static bool serve_snapshot(struct run *r, const struct txn_client *client)
+{
+    const uint32_t taker = (uint32_t)(client - r->txn->clients);
+    uint64_t wake_ns;
+    bool has_sent = txn_snapshots_serve(&r->txn->snapshots, taker, &wake_ns);
+
+    if (wake_ns != 0) {
+        world_push(&r->world, wake_ns, EVENT_TXN, WAKE, taker, NULL);
+    }
+    return has_sent;
 }
 
 /* ---- workers ---- */
@@ -174,6 +199,9 @@ static void next_job(struct run *r, struct worker *w)
     }
     if (has_txns && prng_chance(&l->prng, t->sweep_chance, 1000)) {
         sweep(w->client, r->swarm.timeout_ms_max);
+    }
+    if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
+        (void)begin_snapshot(r, w->client);
     }
     once_interrupt(r, w->client->end);
     if (!covers) {
@@ -257,6 +285,11 @@ bool txn_load_serve(struct run *r, uint8_t end)
     }
     for (bool served = false;; served = true) {
         if (core_take(client->core, &done) || core_take_batch(client->core, &done)) {
+            if (done.op == CLIENT_VIEW) {
+                txn_snapshots_complete(&r->txn->snapshots, (uint32_t)(client - r->txn->clients),
+                                       &done);
+                continue;
+            }
             if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
                 client->cut_hosts = UINT32_MAX;
                 client->cut_until_ns =
@@ -272,7 +305,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
         } else if (txns_step_is_due(client->engine) && !is_stalled(r, client)) {
             txns_step(client->engine, r->world.now_ns);
         } else {
-            return served;
+            return serve_snapshot(r, client) || served;
         }
     }
 }
@@ -291,7 +324,7 @@ static bool may_stay_broken(const struct run *r)
 
 static bool is_quiet(const struct run *r)
 {
-    bool quiet = true;
+    bool quiet = txn_snapshots_are_idle(&r->txn->snapshots);
 
     for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
         quiet = quiet && !r->txn->workers[i].is_busy &&
@@ -356,6 +389,17 @@ static bool try_to_clear(struct run *r)
     return false;
 }
 
+static bool try_snapshot(struct run *r)
+{
+    struct txn_load *l = r->txn;
+
+    if (l->tries_n != 0 && l->snapshots.failure != OK && !may_stay_broken(r) && !r->swarm.tight) {
+        run_fault(r, VERDICT_NOT_LIVE, "a snapshot ended %s after the network healed",
+                  err_name(l->snapshots.failure));
+    }
+    return l->tries_n != 0 || r->swarm.txn.view_chance == 0 || !begin_snapshot(r, &l->clients[0]);
+}
+
 static bool try_stage(struct run *r)
 {
     switch (r->txn->stage) {
@@ -372,6 +416,8 @@ static bool try_stage(struct run *r)
         return try_all_keys(r, ACTION_APPEND);
     case STAGE_SWEEP:
         return try_to_clear(r);
+    case STAGE_SNAPSHOT:
+        return try_snapshot(r);
     case STAGE_JOBS:
     case STAGE_DONE:
         break;
@@ -411,6 +457,7 @@ void txn_load_open(struct run *r)
     }
     r->txn = l = zeroed(1, sizeof(*l));
     l->prng.state = r->seed ^ 0x6a6f6273;
+    l->snapshots.prng.state = r->seed ^ 0x76696577;
     for (uint32_t i = 0; i < t->clients_n; i++) {
         l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
         open_engine(r, &l->clients[i]);
@@ -429,6 +476,7 @@ void txn_load_close(struct run *r)
         return;
     }
     txn_log_judge(r, &r->txn->log);
+    txn_snapshots_close(r, &r->txn->snapshots, &r->txn->log);
     for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
         txns_fini(r->txn->clients[i].engine);
     }

@@ -27,7 +27,9 @@ struct txn_swarm {
     uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
     uint32_t restarts_max;
     uint64_t think_ns, stall_ns;
-    bool has_old_client; /* The last client is of release 0.1. */
+    uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
+    uint64_t snapshot_read_ns; /* The longest wait of its reader after a key. */
+    bool has_old_client;       /* The last client is of release 0.1. */
     bool clears_records; /* Clients remove a record after each use, as they do when they close. */
     bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */
     bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */

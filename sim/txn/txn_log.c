@@ -177,18 +177,25 @@ static enum serial_status status_of(const struct run *r, const struct txn_entry 
     return SERIAL_OK;
 }
 
-void txn_log_judge(struct run *r, const struct txn_log *l)
+struct serial_txn *txn_log_history(const struct run *r, const struct txn_log *l)
 {
     struct serial_txn *txns = zeroed(l->n, sizeof(*txns));
-    char why[SERIAL_WHY_MAX] = "";
-    enum linear_verdict verdict;
-    uint64_t stuck = 0;
 
     for (size_t i = 0; i < l->n; i++) {
         const struct txn_entry *e = &l->entries[i];
 
         txns[i] = (struct serial_txn){i, status_of(r, e), e->call_ns, e->ret_ns, e->steps, e->n};
     }
+    return txns;
+}
+
+void txn_log_judge(struct run *r, const struct txn_log *l)
+{
+    struct serial_txn *txns = txn_log_history(r, l);
+    char why[SERIAL_WHY_MAX] = "";
+    enum linear_verdict verdict;
+    uint64_t stuck = 0;
+
     if (r->swarm.txn.replace_chance == 0) {
         verdict = check_lists(txns, l->n, why);
     } else {
