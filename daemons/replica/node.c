@@ -112,14 +112,6 @@ static RESULT open_arena(struct node *n, uint32_t i, struct explain *why)
     bytes += arena_spare(n);
     err = is_arena_the_hosts(n) ? arena_map_file(n->rings->arena[i], bytes, a)
                                 : arena_map(o->arena_dir, i, bytes, a);
-    if (err != OK && errno == ENODEV && o->arena_dir != NULL) {
-        (void)snprintf(
-            why->text, sizeof(why->text),
-            "cannot reserve host memory in %s: under Gramine the manifest must also mount "
-            "that folder as plain files at %s.files; or use split mode",
-            o->arena_dir, o->arena_dir);
-        return ERR_HOST_MEMORY;
-    }
     if (err != OK) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot map %llu bytes of host memory%s%s: %s; lower `host_memory`%s",
