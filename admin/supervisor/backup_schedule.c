@@ -166,7 +166,8 @@ static enum err deliver(struct backup_job *j, const json_t *order, struct explai
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);
     prune(folder, pattern, 0, "");
     TRY(backup_to_file(j, path, true, why));
-    node_log("info", "%s: %" PRIu64 " records, %" PRIu64 " bytes", path, j->records, j->bytes);
+    node_log("info", "%s: %" PRIu64 " records, %" PRIu64 " bytes, %s", path, j->records, j->bytes,
+             j->is_one_instant ? "of one instant" : BACKUP_MAY_SPLIT);
     if (!field_is(order, "command", "") && run_command(order, path, name, why) != OK) {
         /* Attempts that follow each other quickly must neither fill the folder nor push the
          * older backups out of it. */
