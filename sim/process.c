@@ -123,6 +123,10 @@ uint8_t process_start(struct run *r, const struct birth *b)
     replicas_open_heap(e, r->swarm.heap_bytes);
     tamper_arena_open(&e->arena, r->swarm.arena_bytes);
     config.heap = e->heap;
+    if (r->swarm.txn.clients_n != 0) { /* Other runs keep the datagrams that their seeds had. */
+        memcpy(config.absence_key, sessions_secret(r, NOBODY, 0, boot).b,
+               sizeof(config.absence_key));
+    }
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
     if (!power_attach(r, process)) {

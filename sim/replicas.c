@@ -112,6 +112,7 @@ void replicas_pump(struct run *r, uint8_t end)
     do {
         send_all(r, c, end);
     } while (txn_load_serve(r, end));
+    greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
             history_note_tag(&r->history, done.user, done.tag);
@@ -207,6 +208,7 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
     if (m.op != CLIENT_GET) {
         once_interrupt(r, end);
     }
+    core_set_level(c->ends[end].core, once_client_level(r, end));
     err = core_submit(c->ends[end].core, r->world.now_ns, &q);
     free(value);
     if (err != OK) {
@@ -289,6 +291,9 @@ static void event(struct run *r, struct event *e)
         break;
     case EVENT_LEFT:
         members_left(r, e);
+        break;
+    case EVENT_GREED:
+        greed_event(r, e);
         break;
     case EVENT_TXN:
         txn_load_event(r, e);
@@ -444,8 +449,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     c->host_of[end] = RUN_CLIENT;
     config.heap = e->heap;
     CHECK(core_init(&config, &e->core) == OK);
-    /* Members of a lower level refuse names, and are then asked without. */
-    core_set_level(e->core, once_client_has_names(r, end) ? LEVEL_NEWEST : LEVEL_0_1);
+    core_set_level(e->core, once_client_level(r, end));
     core_plant(e->core, r->client_plants);
 }
 
@@ -479,7 +483,8 @@ static void open_cluster(struct run *r)
     c->aead = aead_open_impl(aead_best());
     CHECK(c->aead != NULL);
     c->hosts_n = r->swarm.hosts_n;
-    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n);
+    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n +
+                             (r->swarm.greed != GREED_NONE ? GREED_CLIENTS : 0));
     own = replicas_own_first(c);
     c->ends_n = (uint8_t)(own + c->hosts_n);
     memset(c->runs, NOBODY, sizeof(c->runs));
@@ -497,6 +502,7 @@ static void open_cluster(struct run *r)
         world_push(&r->world, 0, EVENT_KEEPER, 0, 0, NULL);
     }
     txn_load_open(r);
+    greed_open(r);
 }
 
 static void close_cluster(struct run *r)

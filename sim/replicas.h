@@ -21,6 +21,7 @@
 #include "sim/check/timers.h"
 #include "sim/faults/datagrams.h"
 #include "sim/faults/evictions.h"
+#include "sim/faults/greed.h"
 #include "sim/faults/power.h"
 #include "sim/faults/releases.h"
 #include "sim/faults/tamper.h"
@@ -44,6 +45,7 @@ enum {
     EVENT_WAKE,   /* a: process */
     EVENT_LEFT,   /* a: process, b: boot; it was told to leave and ends now */
     EVENT_MAP,    /* a: client, b: epoch; it hears who holds which group */
+    EVENT_GREED,  /* greed.h */
     EVENT_TXN,    /* txn_load.h */
     EVENT_FLUSH,  /* a: process, b: boot; its flush interval is over */
 
@@ -108,6 +110,7 @@ struct replicas {
     struct registrar keeper;
     struct releases releases;
     struct evictions evictions;
+    struct greed_state greed;
     struct power_disk disks[NODES_MAX]; /* by host */
     struct power_gaps gaps;
     struct timers timers_at_flush[NODES_MAX], timers_at_end[NODES_MAX]; /* by host */

@@ -100,6 +100,9 @@ struct swarm {
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
+    uint8_t greed;         /* enum greed */
+    bool is_greed_alone;   /* A majority always answers, so only greed could make a write fail. */
+    uint64_t greed_ns;     /* Between two bursts of the greedy client. */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
     bool two_shards;       /* If the number of groups is even (shards.h). */
     uint64_t late_ns;      /* Disks may be old, and return so late (returns.h). */

@@ -95,8 +95,9 @@ static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
 
     *half_of(c, end, peer) = true;
     if (is_process(end)) {
-        const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT, place,
-                                         NULL};
+        const struct access rules = txn_load_rights(r, peer);
+        const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
+                                         members ? place : peer, &rules};
         /* The model of the control channel knows no handshake that fails for want of memory. */
         bool squeezed = squeeze_release(r, c->ends[end].heap);
 

@@ -296,8 +296,7 @@ static NOINLINE void take_full(struct core *c, struct op *o)
 {
     const uint32_t place = UINT32_C(1) << o->calls[0].place;
 
-    if (!o->is_split && (!c->names_all || o->naming == OP_ASKS_CLOCK ||
-                         planted(c->plants, CORE_PLANT_DROPS_NAME))) {
+    if (!o->is_split && (!c->names_all || planted(c->plants, CORE_PLANT_DROPS_NAME))) {
         give_lane(c, o);
         o->naming = OP_UNNAMED;
         ask_same_again(c, o);
@@ -334,11 +333,9 @@ bool core_name_takes(struct core *c, struct op *o, const struct client_response 
         take_reading(c, o, m);
     } else if (m->status == ERR_FULL) {
         take_full(c, o);
-    } else if (o->op != CLIENT_MPUT) {
-        return false;
     } else if (o->is_split && is_outcome_of_put(m->status)) {
         end_item(c, o, m->status);
-    } else if (has_unknown(m->value)) {
+    } else if (o->op == CLIENT_MPUT && has_unknown(m->value)) {
         repeat(c, o, ERR_INDETERMINATE, m->value);
     } else {
         return false;

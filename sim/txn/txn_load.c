@@ -4,6 +4,7 @@
 #include "sim/check/once.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
+#include "sim/txn/txn_rights.h"
 #include "sim/txn/txn_snapshots.h"
 
 static const uint64_t ms = UINT64_C(1000000);
@@ -11,16 +12,18 @@ static const uint64_t ms = UINT64_C(1000000);
 enum {
     SWEEP_TIMEOUT_MS = 20000,
     FINAL_TRIES = 3,
+    CHEATS_PER_JOB = 4,
     /* Under contention each other worker may finish so many later jobs while one job waits. */
     OVERTAKINGS_MAX = 3,
 };
 
-/* The field `a` of EVENT_TXN; `b` is a worker or a client. */
-enum { NEXT_JOB, VANISH, WAKE, BLACKOUT };
+/* The field `a` of EVENT_TXN; `b` is a worker, a client or a key. */
+enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, WATCH };
 
-/* The liveness phase, all through the first worker. */
+/* The liveness phase, all through the first worker but for the read without the right to write. */
 enum stage {
     STAGE_JOBS,
+    STAGE_READ_ONLY,
     STAGE_READ,
     STAGE_EXPIRE,
     STAGE_WRITE,
@@ -33,6 +36,7 @@ enum stage {
 struct txn_load {
     struct prng prng;
     struct txn_log log;
+    struct txn_rights rights;
     struct txn_snapshots snapshots;
     struct txn_client clients[TXN_CLIENTS_MAX];
     struct worker workers[TXN_WORKERS_MAX];
@@ -203,6 +207,9 @@ static void next_job(struct run *r, struct worker *w)
     if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
         (void)begin_snapshot(r, w->client);
     }
+    for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
+        schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
+    }
     once_interrupt(r, w->client->end);
     if (!covers) {
         job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
@@ -227,6 +234,14 @@ void txn_load_event(struct run *r, const struct event *e)
         r->ops->restart(r, (uint8_t)e->b);
     } else if (e->a == WAKE) {
         replicas_pump(r, r->txn->clients[e->b].end);
+    } else if (e->a == CHEAT) {
+        const struct txn_client *cheat = &r->txn->clients[TXN_CHEAT];
+
+        txn_cheat(r, &r->txn->rights, cheat, e->b, prng_u64(&r->txn->prng));
+        replicas_pump(r, cheat->end);
+    } else if (e->a == WATCH) {
+        txn_watch_stores(r, &r->txn->rights);
+        schedule(r, 500 * ms, WATCH, 0);
     }
 }
 
@@ -260,6 +275,13 @@ static struct txn_client *client_at(const struct run *r, uint8_t end)
     return r->txn != NULL && place < r->swarm.txn.clients_n ? &r->txn->clients[place] : NULL;
 }
 
+struct access txn_load_rights(const struct run *r, uint8_t end)
+{
+    uint32_t place = (uint32_t)end - FIRST_CLIENT - r->swarm.clients_n;
+
+    return txn_rights_of(r->swarm.txn.has_rights && place < r->swarm.txn.clients_n ? place : 0);
+}
+
 bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host)
 {
     const struct txn_client *client = client_at(r, end);
@@ -290,6 +312,9 @@ bool txn_load_serve(struct run *r, uint8_t end)
                                        &done);
                 continue;
             }
+            if (txn_cheat_takes(r, &r->txn->rights, client, &done)) {
+                continue;
+            }
             if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
                 client->cut_hosts = UINT32_MAX;
                 client->cut_until_ns =
@@ -304,6 +329,9 @@ bool txn_load_serve(struct run *r, uint8_t end)
             }
         } else if (txns_step_is_due(client->engine) && !is_stalled(r, client)) {
             txns_step(client->engine, r->world.now_ns);
+            if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
+                txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
+            }
         } else {
             return serve_snapshot(r, client) || served;
         }
@@ -352,10 +380,10 @@ static bool has_leases(struct run *r)
 }
 
 /* Each of these returns whether its stage is over, and otherwise makes another try. */
-static bool try_all_keys(struct run *r, enum action_kind kind)
+static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
 {
     struct txn_load *l = r->txn;
-    struct worker *w = &l->workers[0];
+    struct worker *w = &l->workers[worker];
     bool may_fail = may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
 
     if (l->tries_n != 0 && (w->status == OK || may_fail)) {
@@ -369,6 +397,7 @@ static bool try_all_keys(struct run *r, enum action_kind kind)
     job_for_all_keys(&r->swarm, kind, &w->job);
     w->job.is_eager = true;
     job_start(w);
+    replicas_pump(r, w->client->end);
     return false;
 }
 
@@ -403,9 +432,13 @@ static bool try_snapshot(struct run *r)
 static bool try_stage(struct run *r)
 {
     switch (r->txn->stage) {
+    case STAGE_READ_ONLY: /* TXN-19. Below its level that takes the CAS, which is not simulated. */
+        return !r->swarm.txn.has_rights || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ||
+               (follow_level(r, &r->txn->clients[TXN_READER]) &&
+                try_all_keys(r, TXN_READER, ACTION_GET));
     case STAGE_READ:
     case STAGE_REREAD:
-        return try_all_keys(r, ACTION_GET);
+        return try_all_keys(r, 0, ACTION_GET);
     case STAGE_EXPIRE:
         if (may_stay_broken(r) || has_leases(r)) {
             return may_stay_broken(r);
@@ -413,7 +446,7 @@ static bool try_stage(struct run *r)
         r->txn->log.all_expired_ns = r->world.now_ns - 1;
         return true;
     case STAGE_WRITE:
-        return try_all_keys(r, ACTION_APPEND);
+        return try_all_keys(r, 0, ACTION_APPEND);
     case STAGE_SWEEP:
         return try_to_clear(r);
     case STAGE_SNAPSHOT:
@@ -468,6 +501,9 @@ void txn_load_open(struct run *r)
         /* By then the sessions stand, so no contender has a head start. */
         world_push(&r->world, t->contends ? 100 * ms + i : 0, EVENT_TXN, NEXT_JOB, i, NULL);
     }
+    if (t->steps_end) {
+        schedule(r, 500 * ms, WATCH, 0);
+    }
 }
 
 void txn_load_close(struct run *r)
@@ -481,6 +517,7 @@ void txn_load_close(struct run *r)
         txns_fini(r->txn->clients[i].engine);
     }
     txn_log_fini(&r->txn->log);
+    free(r->txn->rights.attempts);
     free(r->txn);
     r->txn = NULL;
 }

@@ -10,6 +10,7 @@
 
 #include "common/prng.h"
 #include "sim/world.h"
+#include "trusted/access/access.h"
 
 enum { TXN_CLIENTS_MAX = 5, TXN_WORKERS_MAX = 32 };
 
@@ -34,6 +35,8 @@ struct txn_swarm {
     bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */
     bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */
     bool contends;       /* Jobs are transfers and audits, and must commit in turn. */
+    bool has_rights;     /* There are TXN_CLIENTS_MAX clients, with the rules of txn_rights.h. */
+    bool steps_end;      /* A majority always runs, so no intent may come late. */
 };
 
 struct run;
@@ -48,6 +51,8 @@ void txn_load_close(struct run *r);
 void txn_load_event(struct run *r, const struct event *e);
 /* Takes the answers at an endpoint of this load. Returns whether there was anything to do. */
 bool txn_load_serve(struct run *r, uint8_t end);
+/* The rules of the certificate of any endpoint. */
+struct access txn_load_rights(const struct run *r, uint8_t end);
 bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host);
 /* Whether the faults should go on. */
 bool txn_load_has_jobs(const struct run *r);

@@ -82,7 +82,9 @@ enum control_action_kind {
 struct control_action {
     enum control_action_kind kind;
     uint32_t stream;
-    uint8_t member; /* DIAL, SESSION_OPEN of a replica: place among the cluster's members */
+    /* DIAL, SESSION_OPEN of a replica: place among the cluster's members. SESSION_OPEN of a client:
+     * a hash of its name. */
+    uint8_t member;
     bool with_keys; /* REPORT: the owner asks for the hot keys, too */
     uint32_t shard, index;
     enum control_role role; /* SESSION_OPEN */
