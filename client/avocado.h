@@ -459,7 +459,8 @@ AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_tx
  * timeout_ms (0: not at all, -1: connect_ms). It moves packets, but asks the cluster nothing. */
 AVO_API enum avo_status avo_ready(struct avo_client *c, int timeout_ms);
 /* A number, the same for all clients, that rises when the cluster has lost data: it was founded
- * again, or its owner accepted a loss. Read it after an operation. 0: not connected yet. */
+ * again, its owner accepted a loss, or a return from disks may have lost writes. Read it after an
+ * operation. 0: not connected yet. */
 AVO_API uint64_t avo_generation(const struct avo_client *c);
 
 /* The longest value that this cluster takes, in bytes. 0: not connected yet. */

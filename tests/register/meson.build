@@ -8,3 +8,5 @@ foreach name : ['groups', 'moves', 'worlds']
     test('register-' + name, executable('test_register_' + name, 'test_register_@0@.c'.format(name),
         include_directories: root, dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
+test('ledger', executable('test_ledger', 'test_ledger.c', include_directories: root,
+    dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')

@@ -54,7 +54,7 @@ void cas_disks_advise(struct cas *c, json_t *to)
     if (c->cluster.returning.sources != 0 && !is_lost) {
         explain(&advice,
                 "the nodes that have returned from their disks are comparing their data, and serve "
-                "when that is done");
+                "when that is done; each needs memory and disk space for what it lacks");
     } else if (awaited != 0) {
         explain(&advice,
                 awaited == 1

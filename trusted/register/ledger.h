@@ -92,7 +92,7 @@ struct ledger_view {
 struct ledger_events {
     uint32_t heirs;    /* that were named */
     uint32_t old_node; /* whose loaded disk was refused; 0: none */
-    uint32_t left_out; /* members without which a return has ended */
+    uint32_t left_out; /* voters without which a return has ended */
     bool has_ended, has_lost_unflushed, has_lost_old;
 };
 

@@ -95,15 +95,13 @@ static bool may_go_on(struct step *s, uint32_t present, uint32_t wanted)
 /* DUR-12: journals are kept unless those that were read are proven to be complete. */
 static void leave_out(struct step *s, uint32_t places, bool keeps)
 {
-    uint32_t voters = cluster_voters(&s->r->current);
-
     s->events.has_ended = true;
-    s->events.left_out = register_count(places & voters);
+    s->events.left_out = register_count(places & cluster_voters(&s->r->current));
     for (uint32_t i = 0; i < s->r->current.members_n; i++) {
         struct ledger_disk *d = ledger_find(s->l, s->r->current.members[i].incarnation);
 
         if (d != NULL && (places >> i & 1) != 0) {
-            ledger_remove(s->l, d, keeps && (voters >> i & 1) != 0);
+            ledger_remove(s->l, d, keeps);
         }
     }
 }
