@@ -69,6 +69,14 @@ void dialer_close(struct dialer *d)
     }
 }
 
+bool dialer_met_other_node(const struct dialer *d)
+{
+    const struct identity_name *peer = tls_ready(d->tls) ? tls_peer(d->tls) : NULL;
+
+    return peer != NULL && memcmp(peer->cluster, d->c.cluster, sizeof(peer->cluster)) == 0 &&
+           peer->role == ROLE_REPLICA && peer->node != d->c.node;
+}
+
 /* CTL-3: is this who we meant to call? */
 static enum err check_peer(const struct dialer *d, struct explain *why)
 {

@@ -51,6 +51,9 @@ uint32_t dialer_level(const struct dialer *d);
 RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
                       struct rpc_session_params *ret);
 
+/* The connection has failed because another node of our cluster is at that address. */
+bool dialer_met_other_node(const struct dialer *d);
+
 /* The configuration that the node has sent, once (CTL-13); false: none came. Not yet checked: the
  * caller verifies the signature. The bytes are valid until the next dialer call. */
 bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *ret_sig);
