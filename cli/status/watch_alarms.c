@@ -53,7 +53,8 @@ static bool has_slow_disk(const struct watch_node *n)
 
 static bool cannot_copy(const struct watch_node *n)
 {
-    return strstr(field_text(n->report.json, "copy_waits_for"), "MEMORY") != NULL;
+    return strstr(field_text(n->report.json, "copy_waits_for"), "MEMORY") != NULL &&
+           !has_full_disk(n);
 }
 
 static bool is_not_renewed(const struct watch_node *n)

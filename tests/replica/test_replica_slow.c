@@ -112,7 +112,7 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
     for (unsigned i = 0; i < CLIENTS; i++) {
         ret[i % LOADS] -= clients[i].done_n;
     }
-    load_for(x, clients, SECONDS * 1000 * MS);
+    load_for(x, clients, 1000 * MS * SECONDS);
     for (unsigned i = 0; i < CLIENTS; i++) {
         ret[i % LOADS] += clients[i].done_n;
     }

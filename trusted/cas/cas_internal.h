@@ -89,8 +89,8 @@ struct cas {
     struct config_register reg;
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
-    bool level_held;                        /* the owner has asked that the level wait, LVL-3 */
     struct cas_trouble troubles[CLUSTER_MAX];
+    bool level_held;     /* the owner has asked that the level wait, LVL-3 */
     uint32_t to_replace; /* the incarnation that `healing` chose at this request */
     json_t *annex;       /* at level 0: rows that release 0.1 does not know; may be NULL */
     uint32_t claims_n;
