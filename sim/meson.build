@@ -14,6 +14,7 @@ sim_lib = static_library('sim', files(
     'faults/aims_txn.c',
     'batches.c',
     'faults/datagrams.c',
+    'faults/disks.c',
     'entropy.c',
     'faults/evictions.c',
     'faults/faults.c',

@@ -115,6 +115,7 @@ void replicas_pump(struct run *r, uint8_t end)
     greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
+            disks_check_outcome(r, done.op, done.status);
             history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
         }
@@ -123,6 +124,8 @@ void replicas_pump(struct run *r, uint8_t end)
             run_answer(r, (size_t)done.user, done.status, done.value);
         }
         reconnect_lost(r, c, end);
+    } else {
+        disks_watch(r, end);
     }
     deadline =
         e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);

@@ -97,6 +97,7 @@ struct swarm {
     bool scattered;        /* Each client prefers another coordinator, whatever the key. */
     bool one_client;       /* All operations share one client's sessions. */
     bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */

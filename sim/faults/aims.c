@@ -462,6 +462,7 @@ const struct aim aims[] = {
      aim_blackouts},
     {"returns", "disks come back old, or minutes late, beside unfinished writes", true,
      aim_returns},
+    {"disks", "disks fill and stall, and the power fails meanwhile", true, aim_disks},
     {"duels", "rivals outbid each other in a slow network", true, aim_duels},
     {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
      aim_txns},

@@ -69,7 +69,7 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
+foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
     'direct', 'convoys', 'repeats', 'ends']
     test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
@@ -108,6 +108,8 @@ foreach aimed : [
     ['timers', 'time-after-write', 'replica', '3000'],
     ['timers', 'snapshot-restarts', 'replica', '3000'],
     ['timers', 'copied-time-unrecorded', 'replica', '3000'],
+    ['disks', 'space-no-snapshot', 'replica', '300'],
+    ['disks', 'space-no-deletes', 'replica', '300'],
     ['repeats', 'no-promise', 'replica', '3000'],
     ['repeats', 'nameless-copies', 'replica', '3000'],
     ['repeats', 'covered-is-done', 'replica', '3000'],
