@@ -97,7 +97,7 @@ bool power_attach(struct run *r, uint8_t process)
     }
     returns_join(r, process, &config);
     memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
-    config.growth_bytes = PICK(&r->faults, 4 * SECTOR, 40 * SECTOR, 1 << 22);
+    config.growth_bytes = PICK(&r->faults, 4, 40, 1024) * SECTOR;
     config.journal.has_short_blocks = r->plants == SIM_PLANT_SHORT_BLOCKS;
     config.room.p = malloc(config.room.n);
     CHECK(config.room.p != NULL);
