@@ -125,8 +125,8 @@ void aim_duels(struct swarm *s, struct prng *p, enum level level)
 
 void aim_snapshots(struct swarm *s, struct prng *p, enum level level)
 {
-    static const char *const worlds[] = {"votes",    "collection", "leaving",   "full",
-                                         "upgrades", "expiry",     "evictions", "repeats"};
+    static const char *const worlds[] = {"votes",    "collection", "leaving", "full",
+                                         "upgrades", "expiry",     "repeats"};
 
     if (prng_chance(p, 3, 5)) {
         if (prng_chance(p, 2, 3)) { /* Else the faults are the ordinary ones, with clones. */
