@@ -334,10 +334,13 @@ static bool too_late(const struct core *c, const struct op *o)
 
 static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
+    enum { BUSY_PAUSES = 12 }; /* about a third of a second (CLI-8) */
+    const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
     uint32_t place;
 
-    /* A coordinator that has only said "not yet" is still better than a slow one. */
-    if ((o->cause == OK || o->cause == ERR_BUSY || o->cause == ERR_INTENT) &&
+    /* A coordinator that has only said "not yet" is still better than a slow one. But one that has
+     * lost its vote says so for good. */
+    if ((o->cause == OK || is_briefly_busy || o->cause == ERR_INTENT) &&
         (c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected)) == 0) {
         o->tried = 0;
     }
