@@ -203,7 +203,8 @@ static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_
 }
 
 /* What a refusal says of its replica. Returns false if the answer is to be timed. */
-static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t place, const struct client_response *m)
+static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t place,
+                                  const struct client_response *m)
 {
     if (m->status == ERR_CLOSED) {
         core_session(c, place, o->shard)->leaving = true;

@@ -2,8 +2,6 @@
 #include "client/core/core_internal.h"
 #include "common/check.h"
 
-enum { PATIENT_ATTEMPTS = 4 };
-
 static const uint64_t MS = UINT64_C(1000000);
 
 /* Cookie: generation << 32 | call << 24 | operation. */
