@@ -99,7 +99,6 @@ foreach aimed : [
     ['returns', 'return-keeps-proposals', 'replica', '3000'],
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
     ['flushes', 'own-vote-unflushed', 'replica', '3000'],
-    ['flushes', 'write-back-unflushed', 'replica', '3000'],
     ['tears', 'step-unflushed', 'replica', '3000'],
     ['tears', 'get-unflushed', 'replica', '3000'],
     ['tears', 'scan-unflushed', 'replica', '3000'],
@@ -180,6 +179,7 @@ test('sim-finds-look-strangers-replica', python, suite: 'plants', timeout: 600, 
 # look-lives needs a whole collection between the two answers of a look, which random runs meet less
 # than once in 10,000: the model and tests/client/test_core_look.c find it.
 # no-fence, notes-uncopied and same-lives are rare, too: tests/abd/test_abd_once.c finds them.
+# tests/abd/test_abd_flush.c finds write-back-unflushed and commit-unflushed.
 # A group has to come back to a process that left it, after something was deleted and collected.
 test('sim-finds-keeps-left-replica', python, suite: 'plants', timeout: 600, args: [expect, '1',
     'Planted bug found', avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',
