@@ -81,7 +81,7 @@ static void flood(struct run *r)
     struct write_name name = {.number = kind == GREED_REPETITIONS};
 
     name.end_ms = g->clock_ms + (r->world.now_ns - g->read_at_ns) / ms + GREEDY_LIFE_MS;
-    for (uint8_t i = 0; i < GREEDY_BURST; i++) {
+    for (uint8_t i = 0; i < (uint8_t)GREEDY_BURST; i++) {
         name.lane = 2 * ++g->lanes_n + 1;
         if (kind == GREED_BATCHES && i < 2) {
             put_many(r, end, GREEDY_LIFE_MS);
@@ -103,7 +103,7 @@ static void write_modestly(struct run *r)
     if (r->swarm.greed == GREED_IDS && r->swarm.is_greed_alone) {
         core_set_level(replicas_of(r)->ends[end].core, LEVEL_0_2);
     }
-    for (uint8_t i = 0; i < MODEST_BURST; i++) {
+    for (uint8_t i = 0; i < (uint8_t)MODEST_BURST; i++) {
         put(r, end, i, MODEST_TIMEOUT_MS, NULL);
     }
     put_many(r, end, MODEST_TIMEOUT_MS);
