@@ -75,7 +75,8 @@ foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'an
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'copy-loses-name': '984', 'rejoin-round': '7315'}
+first_seeds = {'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
+    'copy-loses-name': '984', 'rejoin-round': '7315'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -156,6 +157,7 @@ foreach aimed : [
     ['duels', '10', []],
     ['rights', '10', ['orphans-stay', 'absence-unbound', 'readers-force', 'endless']],
     ['greed', '10', []],
+    ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
@@ -165,6 +167,12 @@ foreach aimed : [
             args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
                 '--seeds', '1000', '--twice', '1000'])
     endforeach
+endforeach
+foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new', 'misses-drops', 'live-records',
+    'page-first', 'reads-one', 'last-entry', 'ignores-records']
+    test('sim-aim-snapshots-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'snapshots', '--plant', 'snapshot-' + plant,
+            '--seed', first_seeds.get('snapshot-' + plant, '1'), '--seeds', '2000', '--twice', '1000'])
 endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])

@@ -99,7 +99,8 @@ class UnderLoad(SnapshotCase):
     def test_every_kind_is_of_one_instant(self):
         with Cluster("--workers", 2, "--groups", 4, nodes=4) as c, Cluster(nodes=1) as other:
             full, since = c.base / "full", c.base / "since"
-            fill(self, c, [*accounts(3000), *padding(b"B", 1000)])
+            # The padding is more than a pipe and the pages that are read ahead, so the accounts are read late.
+            fill(self, c, [*accounts(3000), *padding(b"B", 1500)])
             with transfers(c, 3000, "--rate", 500, "--clients", 4), ordered_puts(c):
                 self.wait_for_commits(c, 10)
                 self.expect(c.avocado("backup", full), OK, "of one instant")
