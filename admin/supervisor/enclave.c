@@ -3,6 +3,7 @@
 
 #include "admin/cli.h"
 #include "admin/supervisor/capture.h"
+#include "common/check.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
@@ -163,9 +164,10 @@ RESULT enclave_wrap(const struct node_start *s, char program[static PATH_MAX],
                        strcmp(s->argv[i - 1], "--arena-dir") == 0 ? s->argv[i] : NULL);
     }
     if (is_split) {
-        for (; strcmp(*daemon, "--") != 0; daemon++) {
+        for (; *daemon != NULL && strcmp(*daemon, "--") != 0; daemon++) {
             node_words_flag(ret, *daemon);
         }
+        CHECK(*daemon != NULL);
         for (const char *const *at = ++daemon; *at != NULL; at++) {
             node_words_add(ret, *at, is_for_hostd(*at) ? at[1] : NULL);
         }
