@@ -66,11 +66,6 @@ static const struct golden golden[] = {
         .bytes = {1, 0, 0, 0, 3},
     },
     {
-        .m = {.kind = CONTROL_MARK, .mark = UINT64_C(0x300000007)},
-        .n = 13,
-        .bytes = {9, 0, 0, 0, 25, 7, 0, 0, 0, 3, 0, 0, 0},
-    },
-    {
         .m = {.kind = CONTROL_REPORT, .text = {(const uint8_t *)"{}", 2}},
         .n = 7,
         .bytes = {3, 0, 0, 0, 4, '{', '}'},
@@ -86,6 +81,11 @@ static const struct golden golden[] = {
               .text = {(const uint8_t *)"text", 4}},
         .n = 12,
         .bytes = {8, 0, 0, 0, 16, 2, 's', 'i', 't', 'e', 'x', 't'},
+    },
+    {
+        .m = {.kind = CONTROL_MARK, .mark = UINT64_C(0x300000007)},
+        .n = 13,
+        .bytes = {9, 0, 0, 0, 25, 7, 0, 0, 0, 3, 0, 0, 0},
     },
 };
 

@@ -146,6 +146,27 @@ static void test_a_disk_is_read_only_if_the_silent_voter_is_unreachable(void **s
     assert_int_not_equal(incarnation(&k, 3), 3);
 }
 
+static void test_a_failing_heir_does_not_make_slow_sources_start_over(void **state)
+{
+    static struct keeper k;
+    uint64_t epoch;
+
+    (void)state;
+    found(&k, LEVEL_0_3);
+    cut_power(&k);
+    load(&k, 1);
+    load(&k, 3);
+    while (register_latest(&k.r)->returning.sources == 0) {
+        (void)ledger_step(&k.l, &k.r, &k.v);
+        k.v.now_ms += WAIT_MS;
+    }
+    epoch = register_latest(&k.r)->epoch;
+    k.v.member[2].is_ready = false;
+    lose(&k, 2);
+    run(&k);
+    assert_int_equal(register_latest(&k.r)->epoch, epoch);
+}
+
 static void test_a_full_table_of_marks_forgets_the_oldest(void **state)
 {
     struct marks m = {0};
@@ -167,6 +188,7 @@ int main(void)
         cmocka_unit_test(test_at_every_level_a_late_heir_is_lost_and_its_witness_counts),
         cmocka_unit_test(test_an_accepted_loss_keeps_the_journals_and_ends_the_return),
         cmocka_unit_test(test_a_disk_is_read_only_if_the_silent_voter_is_unreachable),
+        cmocka_unit_test(test_a_failing_heir_does_not_make_slow_sources_start_over),
         cmocka_unit_test(test_a_full_table_of_marks_forgets_the_oldest),
     };
 

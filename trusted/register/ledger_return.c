@@ -195,10 +195,14 @@ static bool give_up_late(struct step *s)
 static bool name_heirs(struct step *s)
 {
     const struct cluster_return *state = &s->r->current.returning;
-    bool is_open = state->heirs != 0 && !register_has_majorities(s->r, s->ready & state->sources);
-    uint32_t heirs =
-        register_return(s->r, s->usable, is_open ? UINT32_MAX : s->closed | s->unreachable);
+    uint32_t heirs;
 
+    /* A new heir makes the sources start over, so none is named while they are heard. */
+    if (register_has_majorities(s->r, s->busy & state->sources)) {
+        return false;
+    }
+    heirs = register_return(s->r, s->usable,
+                            state->heirs != 0 ? UINT32_MAX : s->closed | s->unreachable);
     for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
         struct ledger_disk *d = s->disk[i];
 

@@ -165,7 +165,7 @@ class Returns(Case):
     def test_a_cas_of_three_knows_the_marks_without_its_leader(self):
         with Machines("--flush-interval", 0) as m:
             self.found(m)
-            (m.base / "cas-invite").write_bytes(self.expect(m.owner("invite", "--cas", "--uses", 2), OK).stdout)
+            (m.base / "cas-invite").write_bytes(self.expect(m.owner("invite", "--for", "cas", "--uses", 2), OK).stdout)
             for member in 4, 5:
                 self.expect(m.join(member), OK)
             self.eventually("three members vote", lambda: b"3 of 3 voting" in m.owner("quorum").stdout, 60)
@@ -192,17 +192,18 @@ class Returns(Case):
             m.start(3)
             self.is_whole(m)
             self.assertGreater(generation(m.yaml), m.generation)
-            self.expect(m.owner("journal"), OK, "DATA LOST: node 1", "disk/node-3/kept-3")
+            kept, = m.disk(3).glob("kept-*")
+            number = kept.name.removeprefix("kept-")
+            self.expect(m.owner("journal"), OK, "DATA LOST: node 1", f"disk/node-3/{kept.name}")
             self.assertIn(b"DATA LOST", m.owner("status").stdout)
 
-            kept = m.disk(3) / "kept-3"
-            self.expect(m.owner("journal", "export", 3, m.disk(3)), USAGE, "no block of this journal")
-            export = self.expect(m.owner("journal", "export", 3, kept), OK, "balance\t40\n").stdout
+            self.expect(m.owner("journal", "export", number, m.disk(3)), USAGE, "no block of this journal")
+            export = self.expect(m.owner("journal", "export", number, kept), OK, "balance\t40\n").stdout
             self.assertNotIn(b"token", export)
             self.expect(m.avocado("import", "-", stdin=export), OK)
             self.expect(m.avocado("get", "balance"), OK, "40")
-            self.expect(m.owner("journal", "discard", 3), OK)
-            self.expect(m.owner("journal", "export", 3, kept), USAGE, "no journal 3")
+            self.expect(m.owner("journal", "discard", number), OK)
+            self.expect(m.owner("journal", "export", number, kept), USAGE, f"no journal {number}")
             self.expect(m.owner("journal", "dismiss"), OK)
             self.expect(m.owner("journal"), OK, "No journal is kept")
             self.assertNotIn(b"DATA LOST", m.owner("status").stdout)
@@ -257,3 +258,14 @@ class Returns(Case):
             self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "node 1 refuses its disk: it is an old copy")
             self.expect(c.avocado("get", "n"), OK, "2")
             self.assertEqual(generation(c.yaml), 1)
+
+    def test_a_node_that_had_missed_all_writes_returns_beside_a_full_one(self):
+        lines = b"".join(b"a%d\t%s\n" % (i, b"x" * 30000) for i in range(400))
+        with Cluster("--flush-interval", 0, "--host-memory", "8M", restart=True) as c:
+            self.expect(c.avocado("put", "k", "v"), OK)
+            c.pause(3)
+            self.expect(c.avocado("import", "-", "--timeout", 30, stdin=lines), UNAVAILABLE, "memory is used up")
+            kill_all(c.dir)
+            shutil.rmtree(c.dir / "disk/node-2")
+            self.expect(c.up("--timeout", 55), OK)
+            self.expect(c.avocado("get", "a0"), OK)
