@@ -165,6 +165,12 @@ groups:
         annotations:
           summary: The disk of a durable node was old, damaged or missing when it returned.
 
+      - alert: AvocadoOldDiskServed
+        expr: avocado_cas_disks_data_lost == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has returned from an old disk, and acknowledged writes may be missing.
+
       - alert: AvocadoEmergency
         expr: avocado_cas_emergency == 1
         labels: {severity: warning}

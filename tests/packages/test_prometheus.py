@@ -36,6 +36,7 @@ TROUBLES = {
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "DiskRefused": {"avocado_cas_disks_refused": "1"},
+    "OldDiskServed": {"avocado_cas_disks_data_lost": "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 
