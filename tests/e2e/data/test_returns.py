@@ -259,6 +259,7 @@ class Returns(Case):
             self.expect(c.avocado("get", "n"), OK, "2")
             self.assertEqual(generation(c.yaml), 1)
 
+    @LONG
     def test_a_node_that_had_missed_all_writes_returns_beside_a_full_one(self):
         lines = b"".join(b"a%d\t%s\n" % (i, b"x" * 30000) for i in range(400))
         with Cluster("--flush-interval", 0, "--host-memory", "8M", restart=True) as c:
