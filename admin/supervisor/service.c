@@ -56,6 +56,8 @@ static void note_end(struct service *v, const char *why)
     int failure = was_killed ? 0 : folder_space_probe(v->dir, v->number);
 
     v->ended_at_ms = clock_now_ms();
+    v->blames_las =
+        strstr(why, "the key of LAS '") != NULL || strstr(why, "' is not attested here") != NULL;
     v->ended_of_disk = failure != 0 || strstr(why, "a durable replica ends") != NULL;
     if (v->ended_of_disk) {
         (void)snprintf(v->end, sizeof(v->end), "it cannot use its disk (%s)",

@@ -22,6 +22,7 @@ struct service {
     char end[NODE_END_TEXT];
     uint64_t ended_at_ms;
     bool ended_of_disk;
+    bool blames_las; /* The CAS has refused it for its LAS, and nothing was done about that yet. */
 };
 
 /* Finds its program, and takes over a process that runs. IO */

@@ -167,12 +167,26 @@ static bool is_service(const struct supervision *v, pid_t pid)
     return false;
 }
 
+/* A recovery of the CAS can lose the last attestation of the LAS, which repeats it on SIGHUP. */
+static void renew_las(const struct supervision *v)
+{
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        if (v->services[i].number == NODE_LAS) {
+            service_signal(&v->services[i], SIGHUP);
+        }
+    }
+}
+
 static void reap(struct supervision *v)
 {
     siginfo_t ended = {0};
 
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
         service_reap(&v->services[i]);
+        if (v->services[i].blames_las) {
+            v->services[i].blames_las = false;
+            renew_las(v);
+        }
     }
     /* As process 1 of a container we also inherit what others leave behind. */
     while (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid != 0 &&
