@@ -38,8 +38,8 @@ static void test_cycles_and_chains_end_where_the_machines_are(void **state)
         struct prng random = {seed};
         uint16_t port[PORTS];
 
-        for (uint16_t i = 0; i < PORTS; i++) {
-            uint64_t k = prng_below(&random, i + 1U);
+        for (unsigned i = 0; i < PORTS; i++) {
+            uint64_t k = prng_below(&random, (uint64_t)i + 1);
 
             port[i] = k == i ? 0 : port[k];
             port[k] = (uint16_t)(7000 + i);

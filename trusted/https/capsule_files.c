@@ -97,7 +97,7 @@ bool capsule_files_update(struct capsule_files *f, json_t *changes)
     bool good = json_object_update_new(next, changes) == 0;
 
     if (good && !json_equal(next, f->record)) {
-        good = json_object_set_new(next, "count", json_integer((json_int_t)(f->count + 1))) == 0 &&
+        good = json_object_set_new(next, "count", json_integer((json_int_t)f->count + 1)) == 0 &&
                write_record(f->fd[(f->count + 1) % 2], next);
         f->count += good;
     }
