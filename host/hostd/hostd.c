@@ -46,8 +46,8 @@ static const char usage[] =
     "\n"
     "The untrusted half of a replica in split mode: has the sockets, and hands packets and bytes\n"
     "through shared memory to an avocadod that makes no network call. Becomes the given command,\n"
-    "with the options added that name the rings, and stays behind as its child; ends when that\n"
-    "ends.\n";
+    "with '--io ring --ring-fd N' added (for an enclave, --ring-file NAME instead of --ring-fd),\n"
+    "and stays behind as its child; ends when that ends.\n";
 static const char notes[] =
     "Exit: that of the command; 2 usage, 3 ports or memory not to be had.\n";
 
