@@ -63,7 +63,7 @@ void returns_come_back(struct run *r)
     for (struct ledger_disk *d = t->ledger.disk; d < t->ledger.disk + t->ledger.disks_n; d++) {
         d->is_loaded = d->is_refused = false;
     }
-    for (uint8_t h = 0; h < NODES_MAX; h++) {
+    for (unsigned h = 0; h < NODES_MAX; h++) {
         t->host[h].heard_ns = 0;
     }
 }
@@ -325,7 +325,7 @@ static bool may_spoil(const struct run *r, uint8_t host)
 {
     const struct replicas *c = replicas_of(r);
 
-    for (uint8_t h = 0; h < NODES_MAX; h++) {
+    for (unsigned h = 0; h < NODES_MAX; h++) {
         if (c->keeper.returns.host[h].is_bad) {
             return false;
         }

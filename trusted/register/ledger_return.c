@@ -206,7 +206,7 @@ static bool name_heirs(struct step *s)
     for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
         struct ledger_disk *d = s->disk[i];
 
-        if ((heirs >> i & 1) == 0) {
+        if (d == NULL || (heirs >> i & 1) == 0) {
             continue;
         }
         if (!d->is_closed) {
