@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/snapshot/snapshot_queue.h"
 
+#include "common/check.h"
+
 #include <stdlib.h>
 
 enum {
@@ -70,6 +72,7 @@ static void sift_down(struct snapshot_queue *q, size_t i)
 static void free_run(const struct snapshot_queue *q, struct snapshot_run *run)
 {
     if (run->file != NULL) {
+        CHECK(q->spill != NULL);
         q->spill->close(run->file);
     }
     free(run->buffer);
@@ -103,6 +106,7 @@ static RESULT read_spilled(const struct snapshot_queue *q, struct snapshot_run *
 {
     struct spilled head;
 
+    CHECK(q->spill != NULL);
     TRY(q->spill->read(run->file, &head, sizeof(head)) ? OK : ERR_IO);
     if (head.len == 0) {
         return OK;
