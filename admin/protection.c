@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/protection.h"
 
-#include "admin/cli.h"
 #include "os/json_field.h"
 
 #include <stdio.h>
@@ -74,13 +73,6 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
                        health == NULL ? "it does not answer" : "releases before 0.3 do not tell");
     }
     return p;
-}
-
-void protection_print(const json_t *health, bool a_node_says_software)
-{
-    const struct protection p = protection_of(health, a_node_says_software);
-
-    cli_print("%s: %s.\n", p.title, p.detail);
 }
 
 const char *protection_tee(const json_t *health, uint64_t node, uint64_t incarnation)

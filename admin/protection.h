@@ -17,8 +17,6 @@ struct protection {
 
 /* `health` is NULL if the CAS does not answer. */
 struct protection protection_of(const json_t *health, bool a_node_says_software);
-/* One line. */
-void protection_print(const json_t *health, bool a_node_says_software);
 /* "unknown" if the CAS does not say, or speaks of another incarnation. */
 const char *protection_tee(const json_t *health, uint64_t node, uint64_t incarnation);
 

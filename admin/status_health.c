@@ -58,6 +58,13 @@ void status_health_print(const json_t *health)
     cli_print("%s: %s\n", field_text(health, "state"), field_text(health, "advice"));
 }
 
+void status_health_protection(const json_t *health, bool a_node_says_software)
+{
+    const struct protection p = protection_of(health, a_node_says_software);
+
+    cli_print("%s: %s.\n", p.title, p.detail);
+}
+
 int status_health_show(const struct cli *c, json_t *health)
 {
     bool serves = status_health_serves(health);
@@ -88,7 +95,7 @@ int status_health_show(const struct cli *c, json_t *health)
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);
-    protection_print(health, false);
+    status_health_protection(health, false);
     return serves ? CLI_OK : CLI_UNAVAILABLE;
 }
 

@@ -327,7 +327,7 @@ static void print_table(const struct status *s)
         }
     }
     if (any != NULL) {
-        protection_print(s->health, says_software(s));
+        status_health_protection(s->health, says_software(s));
     }
     for (uint32_t i = 0; i < s->n; i++) {
         status_memory_print(s->rows[i].node, &s->rows[i].report);
