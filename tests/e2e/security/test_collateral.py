@@ -222,7 +222,7 @@ class Fleet(VendorCase):
                  AmdMachine(v, "Turin"), AmdMachine(v, "Milan", "vlek")]
         self.start(*self.sources)
         for node, m in enumerate(fleet, 1):
-            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 1])
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 2])
         for day in range(DAYS_PER_STEP, 91, DAYS_PER_STEP):
             is_away = 40 < day <= 65
             self.server.answer = (lambda url: (503, {}, b"")) if is_away else v.answer
