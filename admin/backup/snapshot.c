@@ -2,7 +2,6 @@
 #include "admin/backup/snapshot.h"
 
 #include "admin/backup/backup_scan.h"
-#include "client/embed.h"
 #include "os/clock.h"
 
 #include <stdlib.h>
@@ -46,7 +45,7 @@ enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan)
         status = snapshot_add(
             s, (struct snapshot_entry){.key = {e.key, e.key_len},
                                        .value = {e.value == NULL ? "" : e.value, e.value_len},
-                                       .expires_ms = client_scan_expires_ms(scan)});
+                                       .ttl_ms = avo_scan_ttl_ms(scan)});
         if (s->n % PROGRESS_RECORDS == 0) {
             backup_progress_show(&progress, s->n);
         }

@@ -6,7 +6,6 @@
 #include "client/login/client_yaml.h"
 #include "client/renew.h"
 #include "client/status.h"
-#include "os/replace.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/https/cas_call.h"
@@ -204,8 +203,7 @@ static enum err enroll_once(struct login *l, const char *ca, struct explain *why
     enum err err;
     int folder;
 
-    /* If it cannot be made, the first write says so. */
-    (void)mkdir_flushed(AT_FDCWD, beside(l, "", path), 0700);
+    (void)mkdir(beside(l, "", path), 0700); /* if it cannot be made, the first write says so */
     folder = open(beside(l, ".", path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder >= 0) {
         (void)flock(folder, LOCK_EX);

@@ -83,9 +83,8 @@ struct abd_batch {
     /* SCAN, SYNC */
     uint64_t own;
     bool down, values, ttls, versions, records, more;
-    bool needs_flush; /* DUR-20 */
-    bool prints;      /* values are compared, too */
-    bool listed;      /* somebody held other things */
+    bool prints; /* values are compared, too */
+    bool listed; /* somebody held other things */
     uint16_t keys_max;
     uint32_t bytes_max;
     uint8_t secret[16];

@@ -57,13 +57,6 @@ void record_drop(struct abd *a, struct record *r)
     a->counters.rmw_records--;
 }
 
-void abd_acceptor_drop_all(struct abd *a)
-{
-    while (a->rmw.acceptor != NULL && a->rmw.acceptor->oldest != NULL) {
-        record_drop(a, a->rmw.acceptor->oldest);
-    }
-}
-
 void abd_acceptor_fini(struct abd *a)
 {
     struct abd_acceptor *q = a->rmw.acceptor;
@@ -72,7 +65,9 @@ void abd_acceptor_fini(struct abd *a)
     if (q == NULL) {
         return;
     }
-    abd_acceptor_drop_all(a);
+    while (q->oldest != NULL) {
+        record_drop(a, q->oldest);
+    }
     heap_free(a->heap, q, sizeof(*q));
 }
 
@@ -241,10 +236,10 @@ static struct abd_rmw_item item_of(const struct record *r)
 
 static void tell_disk(const struct abd *a, const struct record *r)
 {
-    if (a->disk != NULL) {
+    if (a->rmw.on_accepted != NULL) {
         const struct abd_rmw_item item = item_of(r);
 
-        a->disk->accepted(a->disk_ctx, &item);
+        a->rmw.on_accepted(a->rmw.on_accepted_ctx, &item);
     }
 }
 
@@ -254,11 +249,6 @@ RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask
     struct abd_note *n;
     uint8_t *copy = NULL;
 
-    if (a->disk != NULL &&
-        !store_allows(a->store, &(struct store_write){
-                                    .key = ask->key, .value = ask->value, .form = FORM_OF(ask)})) {
-        return ERR_HOST_MEMORY; /* SPC-5 */
-    }
     if (is_named(&ask->name)) {
         TRY(abd_plan_accept_rmw(a, ask, &n));
     }
