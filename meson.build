@@ -152,6 +152,8 @@ if libdpdk.found()
     shared_module('avocado-dpdk', name_prefix: '', gnu_symbol_visibility: 'hidden', link_args: tests ? [] : lto_link,
         dependencies: [dpdk_dep, check_dep], install: true, install_dir: get_option('libdir') / 'avocado')
 endif
+configure_file(input: 'packaging/gramine/avocado-enclave', output: 'avocado-enclave', copy: true,
+    install_dir: get_option('bindir'), install_mode: 'rwxr-xr-x')
 subdir('packaging')
 if tests
     subdir('tests')

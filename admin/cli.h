@@ -125,6 +125,7 @@ int cmd_up(struct cli *c, int argc, char **argv);
 int cmd_init(struct cli *c, int argc, char **argv);
 int cmd_join(struct cli *c, int argc, char **argv);
 int cmd_login(struct cli *c, int argc, char **argv);
+int cmd_journal(struct cli *c, int argc, char **argv);
 int cmd_quorum(struct cli *c, int argc, char **argv);
 int cmd_recover(struct cli *c, int argc, char **argv);
 int cmd_invite(struct cli *c, int argc, char **argv);

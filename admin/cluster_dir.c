@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cluster_dir.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "client/login/client_yaml.h"
 #include "os/replace.h"
 
@@ -162,7 +163,9 @@ static enum err open_present(const char *path, struct cluster_dir *ret, bool for
 
 RESULT cluster_dir_open(const char *path, struct cluster_dir *ret, struct explain *why)
 {
-    return open_present(path, ret, true, why);
+    TRY(open_present(path, ret, true, why));
+    folder_space_release(ret->fd);
+    return OK;
 }
 
 RESULT cluster_dir_look(const char *path, struct cluster_dir *ret, struct explain *why)
@@ -190,7 +193,7 @@ static enum err write_files(int dir, const char *folder, const struct file *file
 {
     char path[64];
 
-    if (mkdirat(dir, folder, FOLDER_MODE) != 0) {
+    if (!mkdir_flushed(dir, folder, FOLDER_MODE)) {
         return fail(why, "cannot make the folder %s: %s", folder, strerror(errno));
     }
     for (size_t i = 0; i < n; i++) {

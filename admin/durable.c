@@ -44,10 +44,34 @@ bool durable_has_disks(int dir)
     return has;
 }
 
+void durable_print_losses(const json_t *health)
+{
+    if (field_number(health, "old_disk_node") != 0) {
+        (void)printf(
+            "DATA LOST: node %lld returned from an old disk, so acknowledged writes may be "
+            "missing. A kept journal may have them: see docs/operate/recovery.md\n",
+            (long long)field_number(health, "old_disk_node"));
+    }
+    if (field_number(health, "unflushed_generation") != 0) {
+        (void)printf(
+            "A power cut or crash may have taken puts and deletes of the last flush interval; "
+            "generation %lld began after it ('avocado journal dismiss' clears this)\n",
+            (long long)field_number(health, "unflushed_generation"));
+    }
+}
+
 void durable_print(const json_t *health)
 {
-    int64_t disks = field_number(health, "disks"), members = field_number(health, "members");
+    const char *counted = json_object_get(health, "disks_live") != NULL ? "disks_live" : "disks";
+    int64_t disks = field_number(health, counted), members = field_number(health, "members");
 
+    durable_print_losses(health);
+    if (field_number(health, "disks_kept") > 0) {
+        (void)printf(
+            "Journals that a return did without, and that are kept: %lld; see 'avocado journal "
+            "list'\n",
+            (long long)field_number(health, "disks_kept"));
+    }
     if (field_number(health, "disks_refused") > 0) {
         (void)printf("DISKS REFUSED: %" PRId64
                      "; 'avocado policy audit' says why, docs/operate/recovery.md "

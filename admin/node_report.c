@@ -139,7 +139,8 @@ bool node_report_is_swappable(const struct node_report *r)
 {
     const char *kind = json_string_value(json_object_get(r->json, "memory"));
 
-    return kind != NULL && strcmp(kind, "plain") == 0;
+    /* The processor encrypts the pages of an SGX enclave before they are swapped. */
+    return kind != NULL && strcmp(kind, "plain") == 0 && strcmp(r->tee, "sgx") != 0;
 }
 
 bool node_report_stands_by(const struct node_report *r)

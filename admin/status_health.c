@@ -3,8 +3,10 @@
 
 #include "admin/cas_link.h"
 #include "admin/durable.h"
+#include "admin/protection.h"
 #include "admin/quorum.h"
 #include "admin/status_services.h"
+#include "admin/status_troubles.h"
 #include "admin/supervisor/backup_schedule.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -56,6 +58,13 @@ void status_health_print(const json_t *health)
     cli_print("%s: %s\n", field_text(health, "state"), field_text(health, "advice"));
 }
 
+void status_health_protection(const json_t *health, bool a_node_says_software)
+{
+    const struct protection p = protection_of(health, a_node_says_software);
+
+    cli_print("%s: %s.\n", p.title, p.detail);
+}
+
 int status_health_show(const struct cli *c, json_t *health)
 {
     bool serves = status_health_serves(health);
@@ -80,10 +89,13 @@ int status_health_show(const struct cli *c, json_t *health)
     }
     status_health_print(health);
     durable_print(health);
+    status_troubles_print_disks(health);
+    status_troubles_print_ends(health);
     quorum_print(health);
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);
+    status_health_protection(health, false);
     return serves ? CLI_OK : CLI_UNAVAILABLE;
 }
 

@@ -16,5 +16,7 @@ void status_health_print(const json_t *health);
 bool status_health_serves(const json_t *health);
 /* Asks the CAS that the options name, and shows its answer. Returns the exit code. */
 int status_health_for_owner(const struct cli *c, const struct owner *o);
+/* One line on the members' TEEs. */
+void status_health_protection(const json_t *health, bool a_node_says_software);
 
 #endif

@@ -2,6 +2,7 @@
 #include "admin/status_services.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/enclave.h"
 #include "trusted/collateral/collateral_set.h"
 
 #include <stdio.h>
@@ -13,6 +14,7 @@ void status_services_ask(int dir, uint32_t timeout_ms, struct status_services *r
     struct cas_link link = {0};
 
     cas_link_address(dir, s.address);
+    s.has_las = !enclave_is_chosen(dir);
     s.cas = node_process_find(dir, NODE_CAS);
     s.las = node_process_find(dir, NODE_LAS);
     node_process_close(&s.cas);
@@ -102,7 +104,9 @@ void status_services_print(const struct status_services *s, bool serves)
         (void)printf("%-5s %-22s %-12s %s\n", "CAS", s->address,
                      s->cas.state == NODE_ALIVE ? "no answer" : state_of(&s->cas), s->why.text);
     }
-    (void)printf("%-5s %-22s %s\n", "LAS", "las.local", state_of(&s->las));
+    if (s->has_las) {
+        (void)printf("%-5s %-22s %s\n", "LAS", "las.local", state_of(&s->las));
+    }
     if (s->health == NULL && s->cas.state != NODE_NONE && serves) {
         (void)puts("The CAS does not answer: whoever has joined serves on; joins, renewed "
                    "certificates and changes of members wait for it.");

@@ -8,7 +8,8 @@
 #include "admin/supervisor/node_process.h"
 
 struct status_services {
-    bool known; /* there is a folder to ask in */
+    bool has_las; /* Enclaves bring evidence of their own. */
+    bool known;   /* there is a folder to ask in */
     char address[CAS_ADDRESS_MAX];
     struct node_process cas, las; /* without a handle */
     json_t *health;               /* of the CAS; NULL: it does not answer, */

@@ -54,6 +54,11 @@ struct ring ring_of_packets(uint8_t *memory, uint32_t shard, enum ring_which whi
     return ring_at(memory + off, RING_PACKETS_SIZE, DATAGRAM_MAX);
 }
 
+volatile struct ring_host *ring_host_of(uint8_t *memory, uint32_t shard)
+{
+    return (struct ring_host *)(ring_of_packets(memory, shard, RING_TO_REPLICA).shared + 1);
+}
+
 /* ---- the consumer ---- */
 
 /* RING-3: gives up all that is there. An honest producer never makes us. */
@@ -150,7 +155,7 @@ void ring_release(struct ring *r)
     }
 }
 
-/* Atomic, because another thread of this process may clear it to end a wait. */
+/* Atomic, because the other end clears it when it wakes us. */
 static void set_asleep(struct ring *r, uint32_t value)
 {
     atomic_store_explicit((volatile _Atomic uint32_t *)&r->shared->asleep, value,

@@ -27,7 +27,8 @@
 #include <stdint.h>
 
 enum {
-    RING_VERSION = 2,
+    RING_VERSION = 3,
+    RING_SECRET_LEN = 16,
     RING_LINE = 64,              /* records and payloads start on a line */
     RING_PAYLOAD_MAX = 16384,    /* of any record */
     RING_PAGE = 4096,            /* shared words of one ring, and the first page of the memory */
@@ -58,6 +59,15 @@ enum ring_kind {
     RING_CLOSE,     /* to the host: send what was given, then close */
     RING_DROP,      /* to the host: close at once */
     RING_CLOSED,    /* to the replica: the stream has ended, or the dial failed */
+
+    /* To the host, among a shard's packets: a ring_range of its arena (RING-11). */
+    RING_RESERVE, /* allocate its memory, and answer in ring_host.reserved */
+    RING_RELEASE, /* free its memory */
+};
+
+struct ring_range {
+    uint64_t off, len;
+    uint64_t number; /* of a reservation: they are counted from 1 */
 };
 #define RING_STREAM_OF_HOST UINT32_C(0x80000000)
 
@@ -68,12 +78,21 @@ struct ring_shared {
     _Alignas(RING_LINE) uint32_t asleep;   /* 1: the consumer waits; whoever clears it wakes it */
 };
 
-/* The host's clock: ns = ns_base + (tsc - tsc_base) * mult / 2^32. A hint, RING-7. `mult` 0: none.
+/* What the host tells one shard in an enclave, behind the shared words of its ring. All are hints.
  */
-struct ring_clock {
-    uint32_t seq; /* odd while it is written */
-    uint32_t zero;
-    uint64_t tsc_base, ns_base, mult;
+struct ring_host {
+    _Alignas(RING_LINE) uint64_t now_ns; /* its monotonic clock, RING-7 */
+    uint64_t reserved; /* twice the number of the last reservation, plus 1 if it succeeded */
+    uint64_t naps;     /* non-zero: it looks at the ring again soon, without a doorbell (RING-6) */
+};
+
+/* How the replica connects its doorbells (RING-5). */
+struct ring_offer {
+    uint32_t version;
+    uint32_t shards;
+    uint8_t secret[RING_SECRET_LEN];
+    uint32_t address_len;
+    uint8_t address[28]; /* a struct sockaddr */
 };
 
 /* A shard's thread, for the host to schedule it (RING-10). The replica never reads this. */
@@ -82,14 +101,11 @@ struct ring_thread {
     int32_t home; /* a processor; -1: any */
 };
 
-/* The first page of the memory. Each end works out the rest from the number of shards that it was
- * told by its owner. */
+/* The first page of the memory. The rest follows from the number of shards. */
 struct ring_page {
-    uint32_t version;
-    uint32_t shards;
-    uint32_t index_key; /* how the host knows connection indexes, CTL-7; 0: it does not */
-    uint8_t zero[RING_LINE - 12];
-    struct ring_clock clock;             /* on a line of its own */
+    struct ring_offer offer;
+    uint32_t index_key;   /* how the host knows connection indexes, CTL-7; 0: it does not */
+    uint32_t interrupted; /* non-zero: SIGTERM stands for SIGINT (RING-12) */
     uint64_t kernel_dropped[SHARDS_MAX]; /* the host's, by shard: for statistics */
     struct ring_thread threads[SHARDS_MAX];
 };
@@ -117,6 +133,7 @@ uint64_t ring_memory_bytes(uint32_t shards);
  * ring_memory_bytes says, on a page. Both ends start at position 0: one memory, one life. */
 struct ring ring_of_packets(uint8_t *memory, uint32_t shard, enum ring_which which);
 struct ring ring_of_streams(uint8_t *memory, enum ring_which which);
+volatile struct ring_host *ring_host_of(uint8_t *memory, uint32_t shard);
 /* A ring anywhere else: RING_PAGE bytes at `p`, and then `size`, which is a power of two. */
 struct ring ring_at(uint8_t *p, uint32_t size, uint32_t payload_max);
 

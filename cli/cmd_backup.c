@@ -13,7 +13,7 @@
 struct backup_line {
     const char *file, *to, *since, *key, *ca, *prefix;
     uint64_t rate;
-    bool verifies, is_scheduled, forces, key_hex, is_snapshot;
+    bool verifies, is_scheduled, forces, key_hex, is_snapshot, is_key_by_key;
 };
 
 static enum err count_records(struct backup_chain *chain, uint64_t *n, struct explain *why)
@@ -82,14 +82,21 @@ static void report(const struct backup_job *j, double seconds)
         cli_json_print(json_pack("{s:s,s:I,s:I,s:I,s:I,s:f,s:b}", "status", "OK", "records",
                                  (json_int_t)j->records, "changed", (json_int_t)j->changed,
                                  "deleted", (json_int_t)j->deleted, "bytes", (json_int_t)j->bytes,
-                                 "seconds", seconds, "snapshot", j->is_snapshot));
+                                 "seconds", seconds, "snapshot", j->is_one_instant));
         return;
     }
-    cli_print("backup: %" PRIu64 " records%s", j->records, j->is_snapshot ? " of one instant" : "");
+    cli_print("backup: %" PRIu64 " records%s", j->records,
+              j->is_one_instant ? " of one instant" : "");
     if (j->base != NULL) {
         cli_print(" (%" PRIu64 " new or changed, %" PRIu64 " deleted)", j->changed, j->deleted);
     }
     cli_print(", %" PRIu64 " bytes in %.2f s, sealed for %s\n", j->bytes, seconds, j->recipients);
+    if (!j->is_one_instant) {
+        cli_print("%s%s\n", BACKUP_MAY_SPLIT,
+                  j->mode == RANGE_KEY_BY_KEY
+                      ? ""
+                      : "; finish the upgrade to release 0.3, or pause the writers");
+    }
 }
 
 /* `stream` is NULL unless the backup goes to standard output. */
@@ -102,8 +109,10 @@ static int take(const struct cli *c, const struct backup_line *l, struct backup_
         .recipients = l->to != NULL ? l->to : backup_beside_profile(c, "recovery.pub", usual),
         .base = l->since == NULL ? NULL : chain,
         .base_ca = l->ca,
-        .is_snapshot = l->is_snapshot,
-        .rate = l->is_snapshot ? 0 : l->rate};
+        .mode = l->is_snapshot     ? RANGE_ONE_INSTANT
+                : l->is_key_by_key ? RANGE_KEY_BY_KEY
+                                   : RANGE_BEST,
+        .rate = l->rate};
     uint64_t began_ms = clock_now_ms();
     struct explain why;
     enum err err = backup_read_prefix(l->prefix, l->key_hex, &j.head, &why);
@@ -145,8 +154,8 @@ static int take_to_stdout(const struct cli *c, const struct backup_line *l,
 
 static const char *contradiction(const struct backup_line *l)
 {
-    bool shapes =
-        l->to != NULL || l->since != NULL || l->prefix != NULL || l->forces || l->is_snapshot;
+    bool shapes = l->to != NULL || l->since != NULL || l->prefix != NULL || l->forces ||
+                  l->is_snapshot || l->is_key_by_key;
 
     if (l->is_scheduled && (shapes || l->verifies)) {
         return "--scheduled goes with --rate only; the policy says the rest";
@@ -157,8 +166,8 @@ static const char *contradiction(const struct backup_line *l)
     if (!l->verifies && l->since == NULL && (l->key != NULL || l->ca != NULL)) {
         return "--key and --ca go with --verify or --since; --to names the keys to seal for";
     }
-    if (l->is_snapshot && l->rate != BACKUP_RATE_DEFAULT && l->rate != 0) {
-        return "--snapshot reads at full speed; leave --rate out";
+    if (l->is_snapshot && l->is_key_by_key) {
+        return "--snapshot and --key-by-key exclude each other";
     }
     return l->rate != 0 && l->rate < 1000 ? "--rate must be 1000 or more, or 0 for no limit" : NULL;
 }
@@ -174,7 +183,9 @@ int cmd_backup(struct cli *c, int argc, char **argv)
         TEXT_OPTION("prefix", "P", &l.prefix, "only keys that begin with P"),
         FLAG_OPTION("key-hex", &l.key_hex, "P is hexadecimal"),
         FLAG_OPTION("snapshot", &l.is_snapshot,
-                    "all of one instant; reads again while the range is written"),
+                    "fail unless it is of one instant, which from release 0.3 on it is anyway"),
+        FLAG_OPTION("key-by-key", &l.is_key_by_key,
+                    "take no snapshot; the backup may then hold parts of transactions"),
         {"rate", "N", "read at most N records a second (default 250000; 0: no limit)",
          OPTION_NUMBER, &l.rate, 0, UINT32_MAX, NULL},
         FLAG_OPTION("force", &l.forces, "replace FILE, once the new backup is whole"),

@@ -8,6 +8,7 @@
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "os/slurp.h"
+#include "trusted/attest/attest.h"
 #include "trusted/attest/attest_policy.h"
 #include "trusted/config/explain.h"
 
@@ -20,6 +21,8 @@ enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 }
 struct init {
     const char *dir, *listen, *address, *accept, *evidence, *for_cas[MACHINE_CAS_OPTIONS];
     char *accepted; /* the rules of evidence that --accept stands for; heap */
+    bool accepts_snp;
+    struct machine_enclave in_enclave;
     const char *holders;
     char *holders_pem; /* heap */
     uint64_t need;
@@ -83,9 +86,10 @@ static enum err check(const struct init *o, struct explain *why)
         explain(why, "--recovery-need counts the keys of --recovery-keys");
     } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
         explain(why, "--rf must be 1, 3, 5 or 7, and at most --nodes");
-    } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0) {
-        explain(why, "init starts no CAS in an enclave; run it in an SNP or TDX guest, or "
-                     "without --evidence on a machine that you trust");
+    } else if (o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0 &&
+               o->in_enclave.bundle == NULL) {
+        explain(why, "--evidence sgx needs the --bundle with the CAS's enclave; see "
+                     "docs/operate/enclaves.md");
     } else if (o->evidence != NULL && o->accept == NULL) {
         explain(why, "--evidence is the CAS's own; say with --accept what replicas must show");
     } else if (o->replace_ms != 0 && o->replace_ms < REPLACE_MIN_MS) {
@@ -95,6 +99,11 @@ static enum err check(const struct init *o, struct explain *why)
     }
     return ERR_USAGE;
 }
+
+static const char snp_warning[] =
+    "an SEV-SNP measurement names Avocado only in a guest that is booted directly, with hashes of "
+    "its kernel. On AWS, Azure and Google it covers only the provider's firmware, and would admit "
+    "any program. Accept only a value that 'avocado measure' has computed from the image";
 
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
 static enum err read_accepted(struct init *o, struct explain *why)
@@ -117,6 +126,7 @@ static enum err read_accepted(struct init *o, struct explain *why)
     if (rules != NULL && o->accepted != NULL &&
         utf_decode((uint8_t **)&o->accepted, &n, &inner) == OK &&
         attest_policy_parse(o->accepted, n, rules, &inner) == OK) {
+        o->accepts_snp = rules->section[ATTEST_SNP].given;
         err = OK;
     }
     free(rules);
@@ -141,7 +151,7 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
     if (o->holders != NULL) {
         TRY(machine_write(m, "holders.pub", o->holders_pem, strlen(o->holders_pem), why));
     }
-    TRY(found_measure(&measured, why));
+    TRY(found_measure(field_flag(m->settings, "in-enclave"), &measured, why));
     TRY(found_describe(&w, NULL, &first, &unused, why));
     TRY(found_first(&first, 0, &measured, &f, why));
     for (size_t i = 0; i < f.n && err == OK; i++) {
@@ -154,11 +164,15 @@ static enum err write_foundation(struct machine *m, const struct init *o, struct
 static enum err prepare(struct machine *m, struct init *o, struct explain *why)
 {
     struct https_peer at;
+    json_t *wishes;
 
     TRY(check(o, why));
     TRY(o->accept == NULL ? OK : read_accepted(o, why));
     TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
-    TRY(machine_prepare(m, o->dir, wishes_of(o), fixed, why));
+    wishes = wishes_of(o);
+    TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
+    TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    TRY(machine_prepare_enclave(m, why));
     TRY(machine_has(m, "ca/ca.crt") ? durable_check_policy(&o->cluster.durable, m->fd, why) : OK);
     if (machine_is_supervised(m)) {
         return OK;
@@ -192,7 +206,10 @@ int cmd_init(struct cli *c, int argc, char **argv)
         TEXT_OPTION("accept", "HEX|FILE", &o.accept,
                     "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of "
                     "evidence"),
-        TEXT_OPTION("evidence", "KIND", &o.evidence, "of the CAS itself, in a guest: snp or tdx"),
+        TEXT_OPTION("evidence", "KIND", &o.evidence, "of the CAS itself: sgx, snp or tdx"),
+        FLAG_OPTION("enclave", &o.in_enclave.is_wanted,
+                    "run the CAS under Gramine, and accept replicas that do"),
+        TEXT_OPTION("bundle", "DIR", &o.in_enclave.bundle, "the same, with these enclaves"),
         TEXT_OPTION("recovery-keys", "FILE", &o.holders,
                     "public keys that recover the CAS (default: D/recovery.pub)"),
         {"recovery-need", "M", "how many of them it takes", OPTION_NUMBER, &o.need, 1, 9, NULL},
@@ -227,6 +244,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
         enum err err = prepare(&m, &o, &why);
 
+        if (err == OK && o.accepts_snp) {
+            (void)fprintf(stderr, "avocado: warning: %s\n", snp_warning);
+        }
         code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
     }
     free(o.accepted);

@@ -18,6 +18,7 @@ struct join {
     const char *cas, *dir, *invite, *address, *listen;
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
+    struct machine_enclave in_enclave;
     const char *for_cas[MACHINE_CAS_OPTIONS];
     uint64_t node, port, listen_port;
 };
@@ -115,7 +116,9 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
         return err;
     }
     machine_cas_wishes(o->for_cas, wishes);
+    TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    TRY(machine_prepare_enclave(m, why));
     if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
         TRY(enroll(m, o, why));
     }
@@ -147,9 +150,27 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);
     }
+    TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    TRY(machine_prepare_enclave(m, why));
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
+}
+
+/* --enclave also takes the absolute path of a manifest. No address of a CAS begins with a slash. */
+static struct option_spec enclave_option(int argc, char **argv, struct join *o)
+{
+    static const char help[] =
+        "run under Gramine, in SGX if there is any; with a /PATH: gramine-sgx runs your own "
+        "PATH.manifest.sgx";
+
+    for (int i = 0; i < argc; i++) {
+        if (strncmp(argv[i], "--enclave=", strlen("--enclave=")) == 0 ||
+            (strcmp(argv[i], "--enclave") == 0 && i + 1 < argc && argv[i + 1][0] == '/')) {
+            return (struct option_spec)TEXT_OPTION("enclave", "PATH", &o->enclave, help);
+        }
+    }
+    return (struct option_spec)FLAG_OPTION("enclave", &o->in_enclave.is_wanted, help);
 }
 
 int cmd_join(struct cli *c, int argc, char **argv)
@@ -174,9 +195,12 @@ int cmd_join(struct cli *c, int argc, char **argv)
         TEXT_OPTION("evidence", "KIND[:DIR]", &o.evidence,
                     "sgx, snp, tdx or software:DIR (default: software evidence from the CAS)"),
         TEXT_OPTION("collateral", "DIR", &o.collateral, "to send along with it"),
-        TEXT_OPTION("enclave", "PATH", &o.enclave, "with sgx: gramine-sgx runs PATH.manifest.sgx"),
+        enclave_option(argc, argv, &o),
+        TEXT_OPTION("bundle", "DIR", &o.in_enclave.bundle,
+                    "the same, with these enclaves instead of the installed programs"),
         TEXT_OPTION("las", "PATH", &o.las, "socket of a LAS that runs already"),
-        TEXT_OPTION("io", "KIND", &o.io, "udp (default), shm, ring, ring+shm or dpdk"),
+        TEXT_OPTION("io", "KIND", &o.io,
+                    "udp (default), shm, ring (default in an enclave), ring+shm or dpdk"),
         TEXT_OPTION("dpdk-ports", "PORTS", &o.dpdk_ports,
                     "each as avocadod's --dpdk-port, separated by blanks"),
         TEXT_OPTION("dpdk-eal", "WORDS", &o.dpdk_eal, "as for avocadod"),

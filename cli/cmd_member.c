@@ -219,8 +219,9 @@ static void note_survivors(struct member *m)
 
     json_array_foreach(json_object_get(a, "members"), i, member)
     {
-        if (!field_flag(member, "lost") && strcmp(field_text(member, "role"), "voter") == 0 &&
-            at < sizeof(m->held_by)) {
+        /* A node that has yet to return from its disk is given up, too. */
+        if (!field_flag(member, "lost") && !json_is_false(json_object_get(member, "joined")) &&
+            strcmp(field_text(member, "role"), "voter") == 0 && at < sizeof(m->held_by)) {
             at += (size_t)snprintf(m->held_by + at, sizeof(m->held_by) - at, "%s%" PRId64,
                                    at == 0 ? "node " : ", ", field_number(member, "node"));
         }

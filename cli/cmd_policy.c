@@ -196,7 +196,7 @@ static int print_new(const struct policy *p, const char *root)
                    root != NULL  ? root
                    : dir != NULL ? dir
                                  : cli_default_dir);
-    if (found_measure(&measured, &why) != OK ||
+    if (found_measure(false, &measured, &why) != OK ||
         found_describe(&(struct found_wishes){.is_vacant = true}, NULL, &first, &unused, &why) !=
             OK) {
         return cli_fail_err(p->cli, ERR_IO, why.text);

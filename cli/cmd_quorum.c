@@ -26,6 +26,10 @@ void quorum_print(const json_t *health)
                   : live < voters         ? "; it stops if another fails, see 'avocado quorum'"
                                   : "; it takes three to bear a loss, see 'avocado join --cas'");
     }
+    if (field_flag(health, "cas_changes_lost")) {
+        cli_print("CAS CHANGES LOST: it went on from an old disk ('avocado policy audit'). Check "
+                  "revocations and invites, then set the policy again to clear this\n");
+    }
 }
 
 RESULT quorum_read_keys(const char *path, uint64_t need, char **ret_pem, struct explain *why)

@@ -7,7 +7,10 @@
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
+#include "trusted/https/capsule_files.h"
 
+#include <fcntl.h>
+#include <glob.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -190,18 +193,38 @@ static void explain_wait(const struct recover *r, struct explain *why)
     char *silent = json_dumps(json_object_get(r->progress, "silent"), 0);
 
     if (field_is(r->progress, "waits_for", "nodes")) {
-        explain(why, "waiting for a majority of the nodes; not heard yet: %s",
-                silent == NULL ? "?" : silent);
+        explain(why,
+                "waiting for a majority of the nodes; not heard yet: %s. %s; if they are gone, and "
+                "no former CAS runs, add --alone",
+                silent == NULL ? "?" : silent,
+                field_flag(r->progress, "durable") ? "Start their machines with 'avocado join'"
+                                                   : "They must still run, and reach this address");
     } else if (json_array_size(packs) > 0 && !field_is(r->progress, "waits_for", "state")) {
         ask_for_holders(r, json_array_get(packs, json_array_size(packs) - 1), why);
     } else if (field_is(r->progress, "waits_for", "order")) {
         explain(why, "this cluster has no recovery keys, so it takes its --owner-key");
     } else {
-        explain(
-            why,
-            "waiting for a node to bring the state; nodes come only to addresses that the CAS had");
+        explain(why, "waiting for a node to bring the state: one that still runs, or a durable one "
+                     "whose machine is started with 'avocado join'. Nodes come only to addresses "
+                     "that the CAS had. If none is left, give a copy of cas/cas.db with --from, "
+                     "and --alone");
     }
     free(silent);
+}
+
+/* QRM-27: in a folder of `avocado up` no supervisor runs that would offer the nodes' disks. */
+static void offer_disks(const struct recover *r)
+{
+    char pattern[64];
+    glob_t found = {0};
+
+    (void)snprintf(pattern, sizeof(pattern), "/proc/self/fd/%d/disk/node-*", r->m.fd);
+    if (glob(pattern, 0, NULL, &found) == 0) {
+        for (size_t i = 0; i < found.gl_pathc; i++) {
+            (void)capsule_files_testify(AT_FDCWD, found.gl_pathv[i], &r->cas.at);
+        }
+    }
+    globfree(&found);
 }
 
 /* UNAVAILABLE: not yet. */
@@ -214,6 +237,9 @@ static enum err step(struct recover *r, struct explain *why)
     }
     TRY(r->remote == NULL ? read_code(r, why) : OK);
     TRY(order(r, why));
+    if (r->remote == NULL) {
+        offer_disks(r);
+    }
     packs = json_object_get(r->progress, "packs");
     if (r->shares_out != NULL && json_array_size(packs) > 0) {
         TRY(recover_keys_export(packs, r->shares_out, why));
@@ -342,7 +368,7 @@ int cmd_recover(struct cli *c, int argc, char **argv)
         TEXT_OPTION("owner-key", "FILE", &r.owner_key,
                     "default D/owner.key; without either a new one is made"),
         FLAG_OPTION("alone", &r.is_alone,
-                    "do without a majority of the nodes; only if they do not run"),
+                    "do without a majority of the nodes; only if they are gone"),
         FLAG_OPTION("cancel", &r.cancels, "give a recovery up"),
         TEXT_OPTION("shares-out", "DIR", &r.shares_out,
                     "write the wrapped shares there, for an HSM"),

@@ -92,7 +92,8 @@ static enum err check(struct restore *r, struct explain *why)
     enum err err = OK;
 
     if (r->existing == REFUSE) {
-        err = backup_scan_open(r->client, (struct bytes){h->prefix, h->prefix_len}, &held, why);
+        err = backup_scan_open(r->client, (struct bytes){h->prefix, h->prefix_len},
+                               RANGE_KEY_BY_KEY, 0, &held, why);
     }
     err = err == OK ? survey(r, &held, why) : err;
     backup_scan_close(&held);

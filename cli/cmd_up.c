@@ -15,6 +15,7 @@
  * The processes are started by the supervisor (supervisor.h), which outlives this command.
  */
 #include "admin/cas_link.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
@@ -34,6 +35,7 @@
 
 enum {
     READY_TIMEOUT_MS = 30000,
+    ENCLAVE_READY_TIMEOUT_MS = 120000, /* Each start hashes all of an enclave's files. */
     PAUSE_MS = 20,
     STOP_MS = 5000,
     DISK_LEAST = 1 << 20,
@@ -44,10 +46,27 @@ static struct node_process process_of(const struct up *u, uint32_t place)
     return node_process_peek(u->folder.fd, u->folder.cluster.members[place].node);
 }
 
+static void print_next_steps(const struct up *u)
+{
+    char path[CLI_QUOTED_MAX];
+
+    (void)printf("\n  export AVOCADO_CLUSTER=%s/client.yaml\n", cli_quote(u->folder.path, path));
+    (void)puts("  avocado put greeting hello");
+    (void)puts("  avocado get greeting");
+    if (u->gateway.port != 0 && u->in_enclave) {
+        (void)printf("  REDISCLI_AUTH=$(cat %s/%s) redis-cli -p %u get greeting\n", path,
+                     UP_GATEWAY_PASSWORD, u->gateway.port);
+    } else if (u->gateway.port != 0) {
+        (void)printf("  redis-cli -p %u get greeting\n", u->gateway.port);
+    }
+    (void)cli_quote(u->dir, path);
+    (void)printf("  avocado status --dir %s\n  avocado down --dir %s\n", path, path);
+}
+
 static int report(const struct up *u, const char *what)
 {
     const struct cluster *c = &u->folder.cluster;
-    char path[CLI_QUOTED_MAX];
+    char path[CLI_QUOTED_MAX], runtime[ENCLAVE_RUNTIME_MAX];
 
     if (u->cli->json) {
         json_t *object = json_object(), *nodes = json_array();
@@ -67,6 +86,9 @@ static int report(const struct up *u, const char *what)
         (void)json_object_set_new(object, "epoch", json_integer((json_int_t)c->epoch));
         (void)json_object_set_new(object, "protected", json_false());
         (void)json_object_set_new(object, "swappable", json_boolean(u->is_swappable));
+        if (enclave_runtime(u->folder.fd, runtime) != NULL) {
+            (void)json_object_set_new(object, "enclave", json_string(runtime));
+        }
         if (u->note.text[0] != '\0') {
             cli_json_bytes(object, "note", u->note.text, strlen(u->note.text));
         }
@@ -83,6 +105,7 @@ static int report(const struct up *u, const char *what)
         (void)printf("  node %u  %s:%u  pid %d\n", c->members[i].node, c->members[i].address,
                      (unsigned)c->members[i].data_port, (int)process_of(u, i).pid);
     }
+    enclave_print(u->folder.fd);
     (void)puts("SOFTWARE, NOT PROTECTED: no hardware keeps this machine from looking inside.");
     if (u->is_swappable) {
         (void)puts("SWAPPABLE: enclave memory may be written to a disk; 'avocado doctor' says what "
@@ -94,14 +117,7 @@ static int report(const struct up *u, const char *what)
     if (u->gateway.note.text[0] != '\0') {
         (void)printf("No gateway for Redis clients: %s\n", u->gateway.note.text);
     }
-    (void)printf("\n  export AVOCADO_CLUSTER=%s/client.yaml\n", cli_quote(u->folder.path, path));
-    (void)puts("  avocado put greeting hello");
-    (void)puts("  avocado get greeting");
-    if (u->gateway.port != 0) {
-        (void)printf("  redis-cli -p %u get greeting\n", u->gateway.port);
-    }
-    (void)cli_quote(u->dir, path);
-    (void)printf("  avocado status --dir %s\n  avocado down --dir %s\n", path, path);
+    print_next_steps(u);
     return CLI_OK;
 }
 
@@ -146,6 +162,7 @@ static int bring_up(struct up *u, const struct cluster *wanted, bool is_new)
     (void)node_process_stop_all(u->folder.fd, STOP_MS);
     (void)unlinkat(u->folder.fd, "wanted.yaml", 0);
     if (is_new) {
+        enclave_forget(u->folder.fd);
         cluster_dir_remove(&u->folder);
     }
     return cli_fail(u->cli, CLI_UNAVAILABLE, err_name(err),
@@ -423,7 +440,7 @@ static int up_absent(struct up *u)
         err = check_room(u, true, &wanted, &why);
     }
     if (err == OK) {
-        err = found_measure(&m, &why);
+        err = found_measure(u->in_enclave, &m, &why);
     }
     if (err == OK) {
         err = found_first(&wanted, cas_port, &m, &f, &why);
@@ -460,8 +477,9 @@ static int go(struct up *u)
                         why.text);
     }
     up_catch_signals();
-    u->until_ms =
-        clock_now_ms() + (u->cli->timeout_ms == 0 ? READY_TIMEOUT_MS : u->cli->timeout_ms);
+    u->until_ms = clock_now_ms() + (u->cli->timeout_ms != 0 ? u->cli->timeout_ms
+                                    : u->in_enclave         ? ENCLAVE_READY_TIMEOUT_MS
+                                                            : READY_TIMEOUT_MS);
     switch (cluster_dir_probe(u->dir)) {
     case CLUSTER_DIR_ABSENT:
         return up_absent(u);
@@ -530,6 +548,8 @@ int cmd_up(struct cli *c, int argc, char **argv)
          &w->enclave_memory, 8 * mib, mib << 20, NULL},
         {"host-memory", "BYTES", "host memory for values of a node (default 1G, or what fits)",
          OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
+        FLAG_OPTION("enclave", &u->in_enclave,
+                    "run replicas, CAS and gateway under Gramine: in SGX if there is any"),
         DURABLE_OPTIONS(&w->durable),
         FLAG_OPTION("accept-data-loss", &u->accept_data_loss,
                     "found anew although all replicas lost their memory"),

@@ -30,7 +30,8 @@ static bool inspect_target(struct upgrade *u, const char *folder)
 {
     struct explain why = {{0}};
 
-    return release_inspect(folder, upgrade_needs_hostd(u), &u->roll.target, &why) == OK ||
+    return (release_inspect(folder, upgrade_needs_hostd(u), &u->roll.target, &why) == OK &&
+            (!upgrade_has_enclaves(u) || release_use_enclave(&u->roll.target, &why) == OK)) ||
            roll_fail(&u->roll, CLI_USAGE, "USAGE", "%s", why.text);
 }
 
@@ -170,7 +171,7 @@ static bool finish_remote(struct upgrade *u)
                              "the nodes run different programs; go on with --to FOLDER");
         }
     }
-    if (found_measure(&u->roll.target.measured, &why) == OK &&
+    if (found_measure(upgrade_has_enclaves(u), &u->roll.target.measured, &why) == OK &&
         strcmp(program, u->roll.target.measured.avocadod) == 0 && upgrade_list_programs(u)) {
         return upgrade_dismiss(u);
     }

@@ -10,6 +10,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_init.c',
     'cmd_invite.c',
     'cmd_join.c',
+    'cmd_journal.c',
     'cmd_login.c',
     'cmd_member.c',
     'cmd_policy.c',
@@ -21,6 +22,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_up.c',
     'cmd_upgrade.c',
     'help.c',
+    'journal_read.c',
     'attest/attest_explain.c',
     'attest/attest_explain_verdict.c',
     'attest/attest_sheet.c',
@@ -65,8 +67,8 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/watch.c',
     'status/watch_alarms.c',
     'status/watch_view.c',
-), c_args: libdir_arg, dependencies: [admin_dep, dl])
-cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, dl])
+), c_args: libdir_arg, dependencies: [admin_dep, journal_dep, dl])
+cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, journal_dep, dl])
 
 programs += {
     'avocado': {

@@ -46,7 +46,7 @@ enum avo_status {
     AVO_INTEGRITY = 6,      /* the value was tampered with on every replica that was reached */
     AVO_TOO_BIG = 7,        /* key or value above the limit: nothing was done */
     AVO_ENCLAVE_MEMORY = 8, /* the cluster's enclave memory is used up: nothing was done */
-    AVO_HOST_MEMORY = 9,    /* the cluster's host memory is used up: nothing was done */
+    AVO_HOST_MEMORY = 9,    /* the cluster's host memory or disks are full: nothing was done */
     AVO_BUSY = 10,          /* avo_submit: too many operations in flight: nothing was done */
     AVO_NO_MEMORY = 11,     /* this process is out of memory: nothing was done */
     AVO_MISMATCH = 12,      /* the compare failed, or the key exists already: nothing was done */
@@ -202,7 +202,8 @@ struct avo_tag {
     uint32_t writer, rmwc;
 };
 
-/* Negative, zero or positive as `a` is older than, the same as or newer than `b`. */
+/* Negative, zero or positive as `a` is below, the same as or above `b`. Versions are no fencing
+ * tokens: a plain write that overlaps with the creation of a key can lower its version. */
 AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b);
 
 /* A write whose condition is not met does nothing. It ends AVO_NOT_FOUND if there is no such key,
@@ -458,7 +459,8 @@ AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_tx
  * timeout_ms (0: not at all, -1: connect_ms). It moves packets, but asks the cluster nothing. */
 AVO_API enum avo_status avo_ready(struct avo_client *c, int timeout_ms);
 /* A number, the same for all clients, that rises when the cluster has lost data: it was founded
- * again, or its owner accepted a loss. Read it after an operation. 0: not connected yet. */
+ * again, its owner accepted a loss, or a return from disks may have lost writes. Read it after an
+ * operation. 0: not connected yet. */
 AVO_API uint64_t avo_generation(const struct avo_client *c);
 
 /* The longest value that this cluster takes, in bytes. 0: not connected yet. */

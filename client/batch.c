@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/calls.h"
+#include "client/embed.h"
 #include "client/status.h"
 #include "common/check.h"
 #include "os/clock.h"
@@ -236,7 +237,7 @@ static void on_answer(void *owner, uint32_t which, const struct core_completion 
     } else if (done->status != OK) {
         (void)snprintf(b->client->last_error, sizeof(b->client->last_error), "%s: %s",
                        b->is_put ? "multi-put" : "multi-get",
-                       avo_status_text(status_of(done->status)));
+                       client_status_text(b->client, status_of(done->status)));
     }
     if (done->status != OK) {
         end_chunk(b, k, status_of(done->status));

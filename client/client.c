@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
+#include "client/embed.h"
 
 #include "client/calls.h"
 #include "client/life.h"
+#include "client/relay.h"
 #include "client/status.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
@@ -50,16 +52,23 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
             "%s: its id is too old, so nothing was done now and nobody remembers whether "
             "it was done before; read the key to see",
             op);
+    } else if (status == AVO_INDETERMINATE && done->cause == ERR_FULL) {
+        (void)snprintf(
+            c->last_error, sizeof(c->last_error),
+            "%s: the outcome is unknown, because the nodes have no memory for another write id; "
+            "send it again with its id, let ids end sooner, or give the nodes more enclave memory",
+            op);
     } else if (done->lacks != 0) {
         client_refuse_lacking(c, op, done->lacks);
     } else {
         const char *advice = done->has_end
                                  ? "; once a majority has run for 10 s, the key shows it for good"
                                  : "; it may still happen later";
-        bool has_cause = done->cause != OK && done->cause != done->status;
+        bool has_cause = done->cause != OK && done->cause != done->status &&
+                         (status != AVO_UNAVAILABLE || client_wait_text(c) == NULL);
 
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s%s%s%s%s", op,
-                       avo_status_text(status), has_cause ? " (" : "",
+                       client_status_text(c, status), has_cause ? " (" : "",
                        has_cause ? err_text(done->cause) : "", has_cause ? ")" : "",
                        status == AVO_INDETERMINATE ? advice : "");
     }
@@ -259,8 +268,12 @@ AVO_API int avo_fd(const struct avo_client *c)
     if (c == NULL || !life_goes_on(c->life)) {
         return -1;
     }
+    if (c->watch->needs_relay && c->watch->relay == NULL &&
+        (c->watch->relay = relay_start(c->epoll, c->timer)) == NULL) {
+        return -1;
+    }
     c->watch->external = true;
-    return c->epoll;
+    return c->watch->relay == NULL ? c->epoll : relay_fd(c->watch->relay);
 }
 
 AVO_API int avo_next_ms(const struct avo_client *c)

@@ -17,6 +17,7 @@
 #include "client/renewer.h"
 #include "client/txn/txn.h"
 #include "os/courtesy.h"
+#include "os/stamp.h"
 
 /* data.u32 of epoll's events; below CLUSTER_MAX: the link of that place. */
 enum {
@@ -38,16 +39,15 @@ enum { CLIENT_LINKS_EVERY_MS = 5 };
 
 /* What changes even in calls that promise not to change the client. */
 struct client_watch {
-    bool external; /* avo_fd was asked for: its timer must be kept */
-    bool has_news; /* a batch or scan got an answer since the last avo_next_ms */
+    bool external;       /* avo_fd was asked for: its timer must be kept */
+    bool has_news;       /* a batch or scan got an answer since the last avo_next_ms */
+    bool needs_relay;    /* There is no timerfd, and the timer is an eventfd for relay.h. */
+    struct relay *relay; /* from the first avo_fd on */
 };
 
 /* The files of our identity, as they were when they were read. */
-struct client_file {
-    uint64_t inode, bytes, changed_ns;
-};
 struct client_stamp {
-    struct client_file at[3];
+    struct file_stamp at[3];
 };
 
 struct avo_client {
@@ -93,6 +93,7 @@ struct avo_client {
     struct client_tie *ties;   /* who holds a pointer to us (calls.h) */
     uint32_t calls_n;
     struct client_watch *watch;
+    char wait_text[4 * CORE_KEY_SHOWN + 96]; /* of client_wait_text */
     char last_error[640];
 };
 

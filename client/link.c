@@ -228,6 +228,10 @@ static bool pull(struct link *l, const struct link_env *env, enum err *ret_err, 
             *ret_err = dialer_input(l->dialer, (struct bytes){.p = in, .n = (size_t)got}, why);
             if (*ret_err != OK) {
                 (void)push(l, env); /* an alert, so that the node's log can say why */
+                /* CLI-22: nodes have exchanged addresses. That is no refusal; the CAS knows. */
+                if (env->profile->cas[0] != '\0' && dialer_met_other_node(l->dialer)) {
+                    *ret_err = ERR_CLOSED;
+                }
                 return false;
             }
         } else if (got < 0 && errno == EAGAIN) {

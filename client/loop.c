@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
 #include "client/core/core_intent.h"
+#include "client/relay.h"
 #include "common/check.h"
 #include "os/clock.h"
 #include "os/patience.h"
@@ -395,7 +396,9 @@ static void set_timer(struct avo_client *c, uint64_t at_ns)
         t.it_value.tv_sec = (time_t)(at_ns / SECOND);
         t.it_value.tv_nsec = (long)(at_ns % SECOND);
     }
-    (void)timerfd_settime(c->timer, TFD_TIMER_ABSTIME, &t, NULL);
+    if (c->watch->relay == NULL) {
+        (void)timerfd_settime(c->timer, TFD_TIMER_ABSTIME, &t, NULL);
+    }
     c->timer_at_ns = at_ns;
 }
 
@@ -417,14 +420,10 @@ static void choose_grain(struct avo_client *c)
     c->timer_completed = completed;
 }
 
-void client_arm(struct avo_client *c, uint64_t now_ns)
+static void plan_timer(struct avo_client *c, uint64_t now_ns)
 {
-    uint64_t at, grain;
+    uint64_t at = client_due(c, now_ns), grain;
 
-    if (!c->watch->external) {
-        return;
-    }
-    at = client_due(c, now_ns);
     if (at <= now_ns) {
         set_timer(c, 1);
         return;
@@ -440,4 +439,15 @@ void client_arm(struct avo_client *c, uint64_t now_ns)
     at = grain > MS ? now_ns + 1 : at; /* The next operation would call it forward anyway. */
     /* At whole multiples the timers of all clients share one interrupt. */
     set_timer(c, at == UINT64_MAX ? at : (at + grain - 1) / grain * grain);
+}
+
+void client_arm(struct avo_client *c, uint64_t now_ns)
+{
+    if (!c->watch->external) {
+        return;
+    }
+    plan_timer(c, now_ns);
+    if (c->watch->relay != NULL) {
+        relay_arm(c->watch->relay, c->timer_at_ns);
+    }
 }

@@ -4,10 +4,12 @@ client_core_sources = files(
     'core/core_answer.c',
     'core/core_attempt.c',
     'core/core_intent.c',
+    'core/core_lane.c',
     'core/core_look.c',
     'core/core_name.c',
     'core/core_ops.c',
     'core/core_route.c',
+    'core/core_speed.c',
     'core/core_take.c',
     'core/core_turns.c',
     'txn/txn.c',
@@ -41,6 +43,7 @@ client_lib = static_library('client', files(
     'reach.c',
     'refresh.c',
     'refuse.c',
+    'relay.c',
     'renew.c',
     'renewer.c',
     'request.c',
@@ -54,6 +57,17 @@ client_lib = static_library('client', files(
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.
 client_dep = declare_dependency(link_with: client_lib, include_directories: root,
     dependencies: client_deps)
+
+# Snapshots for the programs of this tree; the library has none of it.
+snapshot_sources = files(
+    'snapshot/snapshot_cut.c',
+    'snapshot/snapshot_merge.c',
+    'snapshot/snapshot_queue.c',
+    'snapshot/snapshot_reader.c',
+)
+snapshot_lib = static_library('snapshot', snapshot_sources, 'snapshot/snapshot_scan.c',
+    build_by_default: false, include_directories: root, dependencies: client_dep)
+snapshot_dep = declare_dependency(link_with: snapshot_lib, dependencies: client_dep)
 
 login_lib = static_library('login', files('login/cas_proof.c', 'login/client_yaml.c', 'login/invite.c', 'login/login.c'),
     include_directories: root, dependencies: [client_dep, https_dep])

@@ -3,6 +3,7 @@
 #include "client/calls.h"
 #include "client/embed.h"
 #include "client/life.h"
+#include "client/relay.h"
 #include "client/status.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
@@ -13,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -112,11 +114,15 @@ static enum avo_status open_system(struct avo_client *c, struct explain *why)
     c->aead = aead_open_impl(aead_best());
     c->courtesy.gap_ns = COURTESY_GAP_MAX_NS;
     c->epoll = epoll_create1(EPOLL_CLOEXEC);
-    c->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     c->env.epoll = c->epoll;
     if (c->watch == NULL || c->aead == NULL) {
         explain(why, "this process is out of memory");
         return AVO_NO_MEMORY;
+    }
+    c->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    if (c->timer < 0 && errno == ENOSYS) {
+        c->watch->needs_relay = true;
+        c->timer = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     }
     if (c->epoll < 0 || c->timer < 0 || net_open(is_v6, &c->net) != OK ||
         !net_watch(c->net, c->epoll, CLIENT_EVENT_NET) ||
@@ -260,6 +266,7 @@ AVO_API void avo_close(struct avo_client *c)
         say_goodbye(c);
     }
     client_untie_all(c);
+    relay_stop(c->watch == NULL ? NULL : c->watch->relay, !life_goes_on(c->life));
     renewer_stop(c->renewer, !life_goes_on(c->life));
     finder_free(c->finder, !life_goes_on(c->life));
     close_descriptors(c); /* of which a child has copies: the parent keeps its own */

@@ -11,7 +11,6 @@
 #include "client/client.h"
 
 #include <stdio.h>
-#include <sys/stat.h>
 #include <time.h>
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -32,15 +31,9 @@ static bool stamp_of(const struct avo_client *c, struct client_stamp *ret)
     struct client_stamp s = {0};
 
     for (unsigned i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        struct stat st;
-
-        if (stat(paths[i], &st) != 0) {
+        if (!file_stamp(paths[i], &s.at[i])) {
             return false;
         }
-        s.at[i] = (struct client_file){.inode = (uint64_t)st.st_ino,
-                                       .bytes = (uint64_t)st.st_size,
-                                       .changed_ns = (uint64_t)st.st_ctim.tv_sec * 1000000000 +
-                                                     (uint64_t)st.st_ctim.tv_nsec};
     }
     *ret = s;
     return true;

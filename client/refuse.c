@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/client.h"
+#include "client/embed.h"
 
 #include <stdio.h>
 
@@ -8,6 +9,58 @@
 AVO_API size_t avo_value_max(const struct avo_client *c)
 {
     return c == NULL || c->core == NULL ? 0 : core_value_max(c->core);
+}
+
+bool client_are_disks_full(const struct avo_client *c)
+{
+    return c->core != NULL && core_are_disks_full(c->core);
+}
+
+/* Keys are bytes of any value, so those that a terminal would not show are written as \xNN. */
+static const char *describe_held(struct avo_client *c, const struct core_wait *w)
+{
+    char key[4 * CORE_KEY_SHOWN + 1] = "";
+
+    for (size_t i = 0, n = 0; i < w->key_len && i < CORE_KEY_SHOWN; i++) {
+        const uint8_t b = w->key[i];
+
+        n += (size_t)(b >= ' ' && b < 0x7f && b != '\\'
+                          ? snprintf(key + n, sizeof(key) - n, "%c", b)
+                          : snprintf(key + n, sizeof(key) - n, "\\x%02x", b));
+    }
+    (void)snprintf(c->wait_text, sizeof(c->wait_text),
+                   "an unfinished transaction holds the key '%s%s', nothing was done; try again",
+                   key, w->key_len > CORE_KEY_SHOWN ? "..." : "");
+    return c->wait_text;
+}
+
+const char *client_wait_text(struct avo_client *c)
+{
+    const struct core_wait *w =
+        c->core == NULL || core_sessions_up(c->core) == 0 ? NULL : core_last_wait(c->core);
+
+    if (w != NULL && w->cause == ERR_INTENT) {
+        return describe_held(c, w);
+    }
+    return w != NULL && w->cause == ERR_FULL
+               ? "the nodes have no memory to deduplicate more writes, nothing was done; "
+                 "try again, or give them more enclave memory"
+               : NULL;
+}
+
+const char *client_status_text(struct avo_client *c, enum avo_status status)
+{
+    const char *waited = status == AVO_UNAVAILABLE ? client_wait_text(c) : NULL;
+
+    if (waited != NULL) {
+        return waited;
+    }
+    if (status != AVO_HOST_MEMORY) {
+        return avo_status_text(status);
+    }
+    return client_are_disks_full(c)
+               ? "the cluster's disks are full, nothing was done; delete keys or enlarge the disks"
+               : "the cluster's host memory is used up, nothing was done";
 }
 
 enum avo_status client_refuse(struct avo_client *c, enum avo_status status, const char *what)

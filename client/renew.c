@@ -180,7 +180,7 @@ RESULT renew_files(const struct profile *p, const struct renew_order *o, struct 
         return ERR_IO;
     }
     explain(why, "another process is renewing %s just now", p->cert_file);
-    if (flock(lock, LOCK_EX | LOCK_NB) == 0) {
+    if (flock(lock, LOCK_EX | LOCK_NB) == 0 || errno == ENOSYS) { /* Gramine has no flock. */
         err = renew_locked(&r, o, why);
         (void)flock(lock, LOCK_UN); /* a child that was forked meanwhile would keep it */
     }

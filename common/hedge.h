@@ -20,8 +20,6 @@
 static const uint64_t HEDGE_NEVER = UINT64_MAX;
 static const uint64_t HEDGE_MIN_NS = UINT64_C(200000);
 static const uint64_t HEDGE_MAX_NS = UINT64_C(20000000);
-/* Differences between who is asked that are below it mean nothing. */
-static const uint64_t HEDGE_SLACK_NS = UINT64_C(50000);
 
 struct hedge {
     uint64_t delay_ns; /* HEDGE_NEVER: others are not asked, and nothing changes that */
@@ -46,20 +44,6 @@ static inline void hedge_window(struct hedge *h, uint64_t now_ns)
     }
     h->window_at_ns = now_ns;
     h->late = false;
-}
-
-/* From question to answer, smoothed; 0: unknown. */
-static inline void hedge_smooth(uint64_t *mean, uint64_t sample)
-{
-    enum { SMOOTH = 32 };
-
-    *mean = *mean == 0 ? sample : *mean - *mean / SMOOTH + sample / SMOOTH;
-}
-
-/* True if a replica with this mean response time is about as fast as the fastest. */
-static inline bool hedge_is_swift(uint64_t mean, uint64_t best)
-{
-    return mean <= 2 * best + HEDGE_SLACK_NS;
 }
 
 #endif

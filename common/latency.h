@@ -13,11 +13,16 @@ struct latency {
     uint64_t sum_us;
 };
 
-static inline void latency_add(struct latency *l, uint64_t us)
+static inline uint32_t latency_bucket(uint64_t us)
 {
     uint32_t bucket = 63 - (uint32_t)__builtin_clzll(us | 1);
 
-    l->buckets[bucket < LATENCY_BUCKETS ? bucket : LATENCY_BUCKETS - 1]++;
+    return bucket < LATENCY_BUCKETS ? bucket : LATENCY_BUCKETS - 1;
+}
+
+static inline void latency_add(struct latency *l, uint64_t us)
+{
+    l->buckets[latency_bucket(us)]++;
     l->sum_us += us;
 }
 

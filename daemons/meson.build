@@ -11,10 +11,13 @@ enroll_dep = declare_dependency(link_with: enroll_lib, dependencies: enroll_deps
 
 avocadod_deps = [enroll_dep, host_dep, shard_dep, config_dep]
 avocadod_lib = static_library('avocadod', files(
+    'replica/admission.c',
     'replica/alarms.c',
     'replica/cas_bridge.c',
     'replica/disk.c',
     'replica/disk_files.c',
+    'replica/disk_health.c',
+    'replica/disk_marks.c',
     'replica/join.c',
     'replica/leave.c',
     'replica/mesh.c',
@@ -36,6 +39,10 @@ programs += {
         'sources': files('replica/avocadod.c'),
         'dependencies': [avocadod_dep],
     },
+    'avocadod-enclave': {
+        'sources': files('replica/avocadod.c', 'replica/enclave_omissions.c'),
+        'dependencies': [static_gcm_dep, avocadod_dep],
+    },
     'avocado-cas': {
         'sources': [wiping_heap, files(
             'cas/avocado-cas.c',
@@ -46,6 +53,7 @@ programs += {
             'cas/cas_http.c',
             'cas/cas_lanes.c',
             'cas/cas_metrics.c',
+    'cas/own_tee.c',
             'cas/cas_tls.c',
         )],
         'dependencies': [cas_dep, client_dep, enroll_dep, libevent_extra, libevent_openssl],

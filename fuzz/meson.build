@@ -29,6 +29,7 @@ fuzz_targets = {
     'rpc_session': rpc_dep,
     'shm': shm_dep,
     'text': os_core_dep,
+    'view': snapshot_dep,
 }
 fuzzers = []
 foreach name, deps : fuzz_targets

@@ -6,6 +6,7 @@ host_lib = static_library('host', files(
     'net/addr.c',
     'net/handover.c',
     'net/index_gate.c',
+    'net/offer.c',
     'net/pktio_ring.c',
     'net/pktio_shm.c',
     'net/pktio_udp.c',
@@ -22,7 +23,7 @@ host_dep = declare_dependency(link_with: host_lib, include_directories: root,
 
 programs += {
     'avocado-hostd': {
-        'sources': files('hostd/hostd.c', 'hostd/hostd_streams.c'),
+        'sources': files('hostd/hostd.c', 'hostd/hostd_enclave.c', 'hostd/hostd_streams.c'),
         'dependencies': [host_dep],
     },
 }

@@ -1,5 +1,6 @@
 # The part that libavocado links, too.
-os_core_lib = static_library('os_core', 'address.c', 'replace.c', build_by_default: server, include_directories: root)
+os_core_lib = static_library('os_core', 'address.c', 'replace.c', 'stamp.c',
+    build_by_default: server, include_directories: root)
 os_core_dep = declare_dependency(link_with: os_core_lib, include_directories: root)
 
 # What every program needs of the operating system. It depends on libc alone.

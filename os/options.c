@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/decimal.h"
+#include "os/enclave.h"
 #include "os/log.h"
 
 #include <errno.h>
@@ -239,14 +240,51 @@ bool options_parse(int argc, char **argv, const struct option_spec *specs, bool 
     return true;
 }
 
+static bool has_component(const char *word, const char *name)
+{
+    for (const char *at = word; (at = strstr(at, name)) != NULL; at++) {
+        if ((at == word || strchr("/:=", at[-1]) != NULL) &&
+            strchr("/", at[strlen(name)]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An enclave's keys and its means to attest are files in /dev/attestation. A host that could give
+ * them as a policy, a certificate or an output could read keys in error messages, or have its own
+ * data attested. Every path to them has one of these two components. NULL: no argument has. */
+static const char *find_enclave_path(int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        bool is_harmless =
+            strcmp(argv[i], "sgx:/dev/attestation") == 0 ||
+            (strcmp(argv[i - 1], "--seal-key") == 0 && strcmp(argv[i], ENCLAVE_SEAL_KEY) == 0);
+
+        if (!is_harmless &&
+            (has_component(argv[i], "attestation") || has_component(argv[i], "proc"))) {
+            return argv[i];
+        }
+    }
+    return NULL;
+}
+
 int options_of_program(const struct program *p, int argc, char **argv)
 {
     struct option_spec specs[OPTIONS_MAX + 1] = {0};
     bool wants_help = false, wants_version = false, good;
+    const char *forbidden = enclave_runs_us() ? find_enclave_path(argc, argv) : NULL;
     struct option_error why;
     char line[sizeof(why.text) + 64];
     size_t n = 0;
 
+    if (forbidden != NULL) {
+        (void)snprintf(line, sizeof(line),
+                       "'%.100s' may lead to the enclave's own keys; give a path without the "
+                       "folders 'attestation' and 'proc'",
+                       forbidden);
+        return node_log_exit(p->usage_code, line);
+    }
     for (; p->specs[n].name != NULL && n < OPTIONS_MAX - 2; n++) {
         specs[n] = p->specs[n];
     }

@@ -49,6 +49,11 @@ bool flush_folder_of(int dir, const char *path)
            errno == EROFS || errno == ENOSYS || errno == ENOTSUP;
 }
 
+bool mkdir_flushed(int dir, const char *path, unsigned mode)
+{
+    return mkdirat(dir, path, mode) == 0 && flush_folder_of(dir, path);
+}
+
 bool rename_flushed(int dir, const char *from, const char *to)
 {
     return renameat(dir, from, dir, to) == 0 && flush_folder_of(dir, to);

@@ -49,6 +49,8 @@ bool replace_commit(struct replacement *r);
  * replace_begin that failed. */
 void replace_end(struct replacement *r);
 
+/* Makes a folder that a power cut does not take away. False with EEXIST if the name exists. */
+bool mkdir_flushed(int dir, const char *path, unsigned mode);
 /* Renames a file or a folder, and flushes the folder that holds the new name. */
 bool rename_flushed(int dir, const char *from, const char *to);
 /* Flushes the folder that holds `path`. True also where the system cannot flush that folder. */

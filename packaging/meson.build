@@ -20,6 +20,8 @@ endforeach
 
 install_subdir('observability', install_dir: datadir / 'avocado')
 
+subdir('gramine')
+
 if get_option('systemd')
     subdir('systemd')
 endif

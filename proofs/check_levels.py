@@ -14,7 +14,16 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
 MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
-             "durable.pml": ["SPEAKS_UNFLUSHED", "IGNORES_MARKS", "SET_BACK_UNMARKED", "WITNESS"],
+             "durable.pml": ["MARKS_UNSTORED", "WITNESS_IGNORED", "LATE_LOADS", "LATE_ERASED", "NO_COPY",
+                             "KEEPS_PROPOSALS", "WITNESS"],
+             "flush.pml": ["REFUSAL_UNFLUSHED", "SETTLE_UNFLUSHED", "SWEEP_UNFLUSHED", "VALIDATION_UNFLUSHED",
+                           "READ_UNFLUSHED", "WRITE_BACK_UNFLUSHED", "COMMIT_UNFLUSHED", "OWN_VOTE_UNFLUSHED",
+                           "WITNESS"],
+             "orphans.pml": ["NO_PROOF", "PROOF_OF_ANY_RECORD", "PROOF_OF_ANY_NUMBER", "READERS_FORCE", "ENDLESS",
+                             "WITNESS"],
+             "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
+             "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
+                              "IGNORES_RECORDS", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 
 

@@ -14,12 +14,15 @@ import tempfile
 from pathlib import Path
 
 # Model, definitions, and whether an assertion must fail.
-SHORT = [("quorum", "COMMITS=3", False), ("recovery", "LAST=2", False)]
+SHORT = [("quorum", "COMMITS=3", False), ("quorum", "COMMITS=3 DURABLE", False), ("recovery", "LAST=2", False)]
 LONG = [
     ("recovery", "LAST=3", False),
     ("recovery", "LINES=3 LAST=2", False),
     *[("quorum", v, True) for v in ("DISKS_VOTE", "SWAP_AT_ONCE", "NO_WAIT", "WITNESS")],
     *[("recovery", v, True) for v in ("NO_JUMP", "NO_FENCE", "ONE_WITNESS", "OLD_CONFIGURATION", "WITNESS")],
+    *[("quorum", f"DURABLE {v}", True) for v in ("OUT_OF_REACH", "WITNESS")],
+    ("quorum", "COMMITS=4 DURABLE", False),
+    ("quorum", "COMMITS=4 DURABLE OUT_OF_REACH HONEST_DISKS", False),
     ("quorum", "COMMITS=4", False),
 ]
 

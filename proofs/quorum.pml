@@ -4,6 +4,12 @@
  * their disks, and that of seat 1 restarts its process. The host of seat 2 runs a second process
  * from any state that there ever was, beside the first. Nobody has a clock.
  *
+ * With DURABLE (QRM-15, QRM-16) two seats are a quorum by any process, and there is no second
+ * process. The power fails once, and seat 2 returns with any state that there ever was. Until then
+ * all three are in reach, so that elections and answers wait for all. Afterwards any two go on,
+ * and the third takes part at any time or never. With OUT_OF_REACH two suffice before the cut too,
+ * which is safe only with HONEST_DISKS: that is the bound which the threat model states.
+ *
  * To hold: of any two states that were acknowledged, one comes from the other.
  */
 #ifndef COMMITS
@@ -24,7 +30,9 @@ hidden byte i, names, good, t;
 
 #define SEATS(n) (HAS(n, 0) + (HAS(n, 1) | HAS(n, 4)) + (HAS(n, 2) | HAS(n, 3)))
 #define VOTES(s, n) (HAS(n, voter[3 * s]) + HAS(n, voter[3 * s + 1]) + HAS(n, voter[3 * s + 2]))
-#ifdef DISKS_VOTE
+#if defined(DURABLE) && !defined(OUT_OF_REACH)
+#define QUORUM(s, n) (SEATS(n) >= (cloned -> 2 : 3))
+#elif defined(DISKS_VOTE) || defined(DURABLE)
 #define QUORUM(s, n) (SEATS(n) >= 2)
 #else
 #define QUORUM(s, n) (VOTES(s, n) >= 2 || SEATS(n) == 3)
@@ -35,7 +43,11 @@ hidden byte i, names, good, t;
 #define CONFIRMED(p) QUORUM(holds[p], acks[p])
 #endif
 #define NEWER(a, b) (term[a] > term[b] || (term[a] == term[b] && a > b))
+#ifdef DURABLE
+#define RUNS(p) (p < 2 || (p == 3) == cloned)
+#else
 #define RUNS(p) (p < 3 || cloned)
+#endif
 
 inline commit(p) {
     made++;
@@ -73,7 +85,9 @@ inline push(p, q) {
         t = past[holds[p]] | acknowledged;
         assert(t == acknowledged || t == past[holds[p]]);
         acknowledged = t;
-#ifdef WITNESS
+#if defined(WITNESS) && defined(DURABLE)
+        assert(!cloned || SEATS(acks[p]) == 3)
+#elif defined(WITNESS)
         assert(voter[3 * holds[p] + 1] != 4 || voter[3 * holds[p] + 2] != 3)
 #endif
     :: else
@@ -87,6 +101,17 @@ inline change(p, q) {
     voter[3 * made + SEAT(q)] = name[q]
 #else
     voter[3 * made + SEAT(q)] = (voter[3 * made + SEAT(q)] == NOBODY -> name[q] : NOBODY)
+#endif
+}
+
+inline copy_disk(s) {
+    cloned = true; holds[3] = s; promised[3] = term[s];
+#ifdef HONEST_DISKS
+    holds[3] = holds[2]; promised[3] = promised[2];
+#endif
+#ifdef DURABLE
+    for (i : 0 .. 3) { leads[i] = false; acks[i] = 0 }
+    name[1] = 4; holds[2] = 0; promised[2] = 0
 #endif
 }
 
@@ -111,8 +136,7 @@ init {
         :: d_step { leads[p] && made < COMMITS && CONFIRMED(p) && RUNS(q) &&
                     voter[3 * holds[p] + SEAT(q)] != name[q] -> change(p, q) }
         :: d_step { p + q == 0 && name[1] == 1 -> name[1] = 4; leads[1] = false; acks[1] = 0 }
-        :: d_step { p == 0 && !cloned && q <= made ->
-                    cloned = true; holds[3] = q; promised[3] = term[q] }
+        :: d_step { p == 0 && !cloned && q <= made -> copy_disk(q) }
         :: else
         fi;
         p = 0; q = 0

@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each program links exactly what scripts/trust.toml names, and the documents say the same.
 
-usage: check_trust.py ROOT BUILD [--write | --lines]
+usage: check_trust.py ROOT BUILD [--write | --lines | --size]
 
   --write   first writes the tables of docs/security/threat-model.md anew from trust.toml
   --lines   instead prints the lines of the source files that each program links
+  --size    instead prints the threat model's table of a replica's size under Gramine
 """
 
 import fnmatch
@@ -25,7 +26,8 @@ import tree
 THREAT_MODEL = "docs/security/threat-model.md"
 ARCHITECTURE = "docs/internals/architecture.md"
 TABLES = re.compile(r"(?<=<!-- scripts/check_trust.py --write -->\n).*?(?=<!-- end -->)", re.S)
-KINDS = {"libraries": "direct", "indirect": "indirect", "dlopen": "dlopen"}
+KINDS = {"libraries": "direct", "indirect": "indirect", "dlopen": "dlopen", "optional": "static"}
+GRAMINE_BYTES = 990_000  # of machine code in libsysdb.so and the SGX libpal.so of release 1.9
 
 
 @functools.cache
@@ -80,6 +82,43 @@ class Build:
         return {"libraries": needed | static, "indirect": found(r"(\S+) =>", "ldd") - needed, "dlopen": opened}
 
 
+def machine_code_of(file: Path | str) -> int:
+    """Bytes in its executable segments."""
+    said = subprocess.check_output(["readelf", "--segments", "--wide", file], text=True, env={**os.environ, "LC_ALL": "C"})
+    return sum(int(size, 16) for size in re.findall(r"^ +LOAD +(?:\S+ +){3}(\S+) +\S+ +R E ", said, re.M))
+
+
+def machine_code(build: Build, program: str) -> Counter[str]:
+    """All that runs in the program's enclave, by its part."""
+    parts = {"libIPSec_MB": "shared intel-ipsec-mb", "libcrypto": "OpenSSL", "libssl": "OpenSSL",
+             "libc": "the C library and its loader", "ld-linux-x86": "the C library and its loader"}
+    sizes = Counter({"the program, with what it links statically": machine_code_of(build.folder / program),
+                     "Gramine": GRAMINE_BYTES})
+    for path in re.findall(r"(/.*) \(0x", subprocess.check_output(["ldd", build.folder / program], text=True)):
+        sizes[parts.get(stem(path), "other libraries")] += machine_code_of(path)
+    return sizes
+
+
+def own_lines(build: Build, program: str) -> Counter[str]:
+    """Without comments and blank lines."""
+    lines: Counter[str] = Counter()
+    for source in build.sources(program):
+        code = re.sub(r'("(?:\\.|[^"\\\n])*")|/\*.*?\*/|//[^\n]*', r"\1", text_of(build.root / source), flags=re.S)
+        part = "in `trusted/`" if source.startswith("trusted/") else "in other folders"
+        lines[part] += sum(line.strip() != "" for line in code.splitlines())
+    return lines
+
+
+def print_sizes(build: Build, programs: list[str]) -> None:
+    print(f"| | {' | '.join(f'`{name}`' for name in programs)} |\n|---|{'---:|' * len(programs)}")
+    for title, count, show in (("machine code, MB", machine_code, lambda n: f"{n / 1e6:.1f}"),
+                               ("Avocado's own lines", own_lines, lambda n: f"{round(n, -2):,}")):
+        columns = [count(build, name) for name in programs]
+        print(f"| **{title}** | {' | '.join(f'**{show(c.total())}**' for c in columns)} |")
+        for part, _ in columns[0].most_common():
+            print(f"| {part} | {' | '.join(show(c[part]) for c in columns)} |")
+
+
 def folder_of(source: str, trust: dict) -> str:
     for part, patterns in trust["parts"].items():
         if any(fnmatch.fnmatchcase(source, pattern) for pattern in patterns):
@@ -90,16 +129,20 @@ def folder_of(source: str, trust: dict) -> str:
 
 def wrongly_named(build: Build, trust: dict, name: str) -> Iterator[str]:
     program = trust["program"][name]
-    example = {folder_of(source, trust): source for source in sorted(build.code(name), reverse=True)}
+    example = {folder_of(source, trust): source for source in sorted(build.code(name), reverse=True)
+               if source.endswith(".c") or folder_of(source, trust) not in program.get("headers", [])}
     found = {"folders": set(example), **build.libraries(name, program.get("file", name))}
     for kind, linked in found.items():
         named = set(program.get(kind, []))
-        for what in sorted(linked - named - set(trust["anywhere"].get(kind, []))):
+        for what in sorted(linked - named - {*trust["anywhere"].get(kind, []), *program.get("optional", [])}):
             yield f"{name} links {example.get(what, what)}, but its '{kind}' in scripts/trust.toml lack \"{what}\""
         # Optimization of the whole program may remove the last call into a library.
         if kind in ("folders", "dlopen") or ".ltrans" not in build.link_map(name):
             for what in sorted(named - linked):
                 yield f"{name} does not link \"{what}\": take it out of its '{kind}' in scripts/trust.toml"
+    is_limited = "machine_code_max" in program and "VERSION_CODENAME=bookworm" in text_of(Path("/etc/os-release"))
+    if is_limited and (size := machine_code(build, name).total()) > program["machine_code_max"]:
+        yield f"{name} has {size:,} bytes of machine code, above its 'machine_code_max'; --size says where they are"
     if any("-DAVOCADO_PLANTS" in entry["command"] for entry in build.objects(name)):
         yield f"{name} links objects with injected bugs; {name}.map says what needs them"
 
@@ -130,7 +173,7 @@ def print_lines(build: Build, name: str) -> None:
 
 
 def main() -> int:
-    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--write"], ["--lines"]):
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--write"], ["--lines"], ["--size"]):
         sys.exit(__doc__)
     root = Path(sys.argv[1]).resolve()
     build = Build(root, Path(sys.argv[2]).resolve())
@@ -141,6 +184,9 @@ def main() -> int:
     if "--lines" in sys.argv:
         for name in programs:
             print_lines(build, name)
+        return 0
+    if "--size" in sys.argv:
+        print_sizes(build, ["avocadod", "avocadod-enclave"])
         return 0
     if "--write" in sys.argv:
         page = root / THREAT_MODEL

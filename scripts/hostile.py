@@ -200,8 +200,8 @@ def strike(rng, m, ring, size):
         m[data + target:data + target + 64 * RING_LINE] = m[data + other:data + other + 64 * RING_LINE]
     elif kind == 5:  # a changed bit
         m[data + line + rng.randrange(RING_LINE)] ^= 1 << rng.randrange(8)
-    elif kind == 6:  # the clock
-        struct.pack_into("<Q", m, RING_LINE + 8 * rng.randrange(4), rng.getrandbits(64))
+    elif kind == 6:  # what an enclave is told: the clock, reservations, naps
+        struct.pack_into("<Q", m, ring + 3 * RING_LINE + 8 * rng.randrange(3), rng.getrandbits(64))
     else:  # whoever sleeps
         struct.pack_into("<I", m, ring + 2 * RING_LINE, rng.getrandbits(1))
 

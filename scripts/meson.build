@@ -31,5 +31,5 @@ if not sanitized
     test('trust', python, suite: 'trust', timeout: 120, args: [files('check_trust.py'),
         meson.project_source_root(), meson.project_build_root()],
         depends: [avocado, avocado_bench, avocado_cas, avocado_gateway, avocado_hostd, avocado_las,
-            avocado_shared, avocadod])
+            avocado_shared, avocadod, avocadod_enclave])
 endif

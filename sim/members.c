@@ -114,7 +114,9 @@ void members_leave(struct run *r, uint8_t host)
     }
     trace_event(&r->trace, r->world.now_ns, "leave", process, host, 0);
     e->is_leaving = true;
-    replica_leave(e->replica);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        replica_leave(shards_at(e, s));
+    }
     world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 600 * ms), EVENT_LEFT, process,
                e->boot, NULL);
 }
@@ -346,6 +348,6 @@ bool members_serve(struct run *r, uint8_t host, uint32_t group)
     if (place < 0) {
         return false; /* a keeper that came back does not know who was about to leave */
     }
-    replica_report(c->ends[c->runs[host]].replica, &report);
+    shards_report(&c->ends[c->runs[host]], &report);
     return (latest->groups[group].voters >> place & report.groups_voting >> group & 1) != 0;
 }

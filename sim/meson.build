@@ -2,7 +2,7 @@
 # simulator, and tests that switch a plant on, link this instead of the product's archives.
 planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep]
 planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
-    replica_sources, client_core_sources,
+    replica_sources, client_core_sources, snapshot_sources, ledger_sources,
     include_directories: root, c_args: '-DAVOCADO_PLANTS', dependencies: planted_deps)
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
 
@@ -10,12 +10,15 @@ planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_d
 sim_deps = [register_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
+    'faults/aims_flush.c',
     'faults/aims_txn.c',
     'batches.c',
     'faults/datagrams.c',
+    'faults/disks.c',
     'entropy.c',
     'faults/evictions.c',
     'faults/faults.c',
+    'faults/greed.c',
     'check/graph.c',
     'check/history.c',
     'check/history_file.c',
@@ -29,6 +32,7 @@ sim_lib = static_library('sim', files(
     'protocol.c',
     'registrar.c',
     'faults/releases.c',
+    'faults/returns.c',
     'replicas.c',
     'run.c',
     'scenario/scenario.c',
@@ -38,18 +42,24 @@ sim_lib = static_library('sim', files(
     'check/serial_lists.c',
     'check/serial_search.c',
     'sessions.c',
+    'shards.c',
     'faults/shortage.c',
     'shrink.c',
     'spec.c',
     'swarm.c',
     'faults/tamper.c',
+    'check/timers.c',
     'trace.c',
     'txn/txn_draw.c',
     'txn/txn_job.c',
     'txn/txn_load.c',
     'txn/txn_log.c',
+    'txn/txn_rights.c',
+    'txn/txn_snapshots.c',
+    'check/undone.c',
     'world.c',
-), include_directories: root, dependencies: sim_deps)
+), include_directories: root, dependencies: [common_dep, jansson])
+# The ledger of disks is in both archives, and the first one counts.
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,
     dependencies: [planted_dep, sim_deps])
 programs += {

@@ -43,11 +43,13 @@ static uint8_t place_of(const struct cluster *c, uint32_t incarnation)
 static struct replica_members members_of(const struct run *r, uint64_t epoch, uint32_t incarnation)
 {
     const struct cluster *c = registrar_config(r, epoch);
-    struct replica_members m = {.epoch = epoch,
-                                .self = place_of(c, incarnation),
-                                .members_n = (uint8_t)c->members_n,
-                                .level = releases_level(r, c, incarnation),
-                                .groups_n = c->groups_n};
+    struct replica_members m = {
+        .epoch = epoch,
+        .self = place_of(c, incarnation),
+        .members_n = (uint8_t)c->members_n,
+        .level = releases_level(r, c, incarnation),
+        .groups_n = c->groups_n,
+        .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
         m.incarnations[i] = c->members[i].incarnation;
@@ -78,7 +80,6 @@ static struct replica_config config_of(const struct run *r, const struct birth *
                                     .lazy_ns = s->lazy_ns,
                                     .seed = r->seed + boot,
                                     .members = m,
-                                    .shards_n = 1,
                                     .arena_bytes = s->arena_bytes};
 
     CHECK(m->self != NOBODY);
@@ -122,11 +123,16 @@ uint8_t process_start(struct run *r, const struct birth *b)
     replicas_open_heap(e, r->swarm.heap_bytes);
     tamper_arena_open(&e->arena, r->swarm.arena_bytes);
     config.heap = e->heap;
-    config.arena = e->arena.now;
+    if (r->swarm.txn.clients_n != 0) { /* Other runs keep the datagrams that their seeds had. */
+        memcpy(config.absence_key, sessions_secret(r, NOBODY, 0, boot).b,
+               sizeof(config.absence_key));
+    }
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
-    CHECK(replica_init(&config, &e->replica) == OK);
-    replica_plant(e->replica, r->plants);
-    power_attach(r, process);
+    shards_init(r, e, &config);
+    if (!power_attach(r, process)) {
+        process_end(r, process, false);
+        return NOBODY;
+    }
     trace_event(&r->trace, r->world.now_ns, b->is_clone ? "clone" : "start", process, b->host,
                 b->incarnation);
     if (!b->is_clone) {
@@ -152,10 +158,10 @@ void process_end(struct run *r, uint8_t process, bool told)
     trace_bytes(&r->trace,
                 (struct bytes){.p = (const uint8_t *)&report.abd, .n = sizeof(report.abd)});
     (void)squeeze_release(r, e->heap);
-    replica_fini(e->replica);
+    power_detach(r, process);
+    shards_fini(e);
     tamper_arena_close(&e->arena);
     replicas_close_heap(e);
-    e->replica = NULL;
     if (c->runs[e->host] == process) {
         c->runs[e->host] = NOBODY;
     }
@@ -190,7 +196,9 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
                 (uint8_t)m.groups[0].voters);
     e->epoch = epoch;
     e->self = m.self;
-    replica_reconfigure(e->replica, replicas_clock(r, process), &m);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        replica_reconfigure(shards_at(e, s), replicas_clock(r, process), &m);
+    }
     replicas_pump(r, process);
     for (uint32_t i = 0; i < cluster->members_n; i++) { /* they look for each other at once */
         uint8_t q = c->runs[registrar_host(cluster->members[i].node)];

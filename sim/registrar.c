@@ -30,8 +30,9 @@ const struct cluster *registrar_config(const struct run *r, uint64_t epoch)
 
 /* ---- what is stored, and what is handed out ---- */
 
-static void store(struct registrar *k)
+static void store(struct run *r, struct registrar *k)
 {
+    returns_store(r);
     CHECK(register_encode(&k->reg, (struct mbytes){k->stored, sizeof(k->stored)}, &k->stored_n) ==
           OK);
     k->stored_version = k->reg.version;
@@ -69,6 +70,7 @@ static void publish(struct run *r, struct registrar *k)
         k->configs[c->epoch] = *c;
         trace_event(&r->trace, r->world.now_ns, "configuration", c->epoch, c->members_n,
                     cluster_voters(c));
+        returns_published(r, c->epoch);
     } else if (!same_members(&k->configs[c->epoch], c)) {
         run_fault(r, VERDICT_WRONG, "configuration epoch %" PRIu64 " has two meanings", c->epoch);
     }
@@ -102,13 +104,27 @@ static bool runs(const struct replicas *c, uint32_t incarnation)
     return p != NOBODY && !c->ends[p].given_up;
 }
 
+/* The next member that needs a process and may get one now; NULL: none. */
+static const struct cluster_member *to_start(const struct run *r, const struct registrar *k)
+{
+    struct keeping_process known[KNOWN_MAX + CLUSTER_MAX];
+    const struct cluster_member *m;
+    uint32_t n = k->known_n;
+
+    memcpy(known, k->known, n * sizeof(known[0]));
+    while ((m = keeping_to_start(register_latest(&k->reg), known, n)) != NULL &&
+           !returns_may_start(r, m)) {
+        known[n++] = (struct keeping_process){m->node, m->incarnation, false};
+    }
+    return m;
+}
+
 static void start_new(struct run *r, struct registrar *k)
 {
     const struct replicas *c = replicas_of(r);
     const struct cluster_member *m;
 
-    while (k->known_n < KNOWN_MAX &&
-           (m = keeping_to_start(register_latest(&k->reg), k->known, k->known_n)) != NULL) {
+    while (k->known_n < KNOWN_MAX && (m = to_start(r, k)) != NULL) {
         struct birth b = {.host = registrar_host(m->node),
                           .incarnation = m->incarnation,
                           .epoch = register_latest(&k->reg)->epoch};
@@ -184,6 +200,7 @@ static void come_back(struct run *r, struct registrar *k)
     k->known_n = 0;
     releases_forget(r);
     CHECK(register_decode((struct bytes){k->stored, k->stored_n}, &k->reg) == OK);
+    returns_come_back(r);
     publish(r, k); /* it may have been stored and never handed out */
     latest = register_latest(&k->reg);
     for (uint32_t i = 0; i < latest->members_n; i++) {
@@ -202,7 +219,7 @@ void registrar_progress(struct run *r)
     for (int i = 0; i < STEPS_MAX && !k->is_away; i++) {
         bool moved =
             r->world.now_ns >= k->pause_until_ns &&
-            (power_return(r) || keeping_advance(&k->reg, k->restarts) || releases_raise(r));
+            (returns_step(r) || keeping_advance(&k->reg, k->restarts) || releases_raise(r));
         uint64_t away_ns = 1 + prng_below(&r->faults, 1500 * ms);
 
         if (k->reg.version != k->stored_version) {
@@ -210,7 +227,7 @@ void registrar_progress(struct run *r)
                 registrar_leave(r, away_ns);
                 return;
             }
-            store(k);
+            store(r, k);
             if (dies(r)) {
                 registrar_leave(r, away_ns);
                 return;
@@ -243,12 +260,11 @@ static void speak(struct run *r, struct registrar *k)
         }
         report_at = r->world.now_ns + prng_below(&r->faults, 5 * ms);
         config_at = r->world.now_ns + prng_below(&r->faults, (r->healed ? 5 : 60) * ms);
-        replica_report(c->ends[p].replica, &report);
-        if (r->swarm.durable) {
-            replica_disk_commit(c->ends[p].replica); /* DUR-6 */
-        }
+        shards_report(&c->ends[p], &report);
+        power_flush(r, p); /* DUR-6 */
         world_push(&r->world, report_at, EVENT_REPORT, k->known[i].incarnation,
-                   (uint32_t)(report.epoch << SIM_GROUPS_MAX | report.groups_copied), NULL);
+                   (uint32_t)(report.epoch << SIM_GROUPS_MAX | report.groups_copied),
+                   returns_report(r, p));
         if (c->ends[p].epoch < latest) {
             world_push(&r->world, config_at, EVENT_CONFIG, p, (uint32_t)latest, NULL);
         }
@@ -264,6 +280,7 @@ void registrar_hear(struct run *r, const struct event *e)
         uint32_t epoch = e->b >> SIM_GROUPS_MAX;
 
         releases_hear(r, e->a);
+        returns_hear(r, e->a, e->p);
         keeping_hear(&k->reg,
                      &(struct keeping_report){.incarnation = e->a,
                                               .epoch = epoch,
@@ -309,7 +326,7 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                             .replication_factor = r->swarm.groups_n == 0 ? nodes_n : GROUP_FACTOR,
                             .groups_n = r->swarm.groups_n,
                             .level = releases_open(r),
-                            .shards = 1,
+                            .shards = run_shards(r),
                             .datagram_bytes = r->swarm.datagram_bytes,
                             .value_max = VALUE_MAX_DEFAULT,
                             .enclave_memory = ENCLAVE_MEMORY_DEFAULT,
@@ -325,7 +342,7 @@ void registrar_open(struct run *r, uint8_t nodes_n)
                                                    .data_port = (uint16_t)(8000 + i)};
     }
     CHECK(register_found(&k->reg, &first, &why) == OK);
-    store(k);
+    store(r, k);
     publish(r, k);
 }
 
@@ -336,5 +353,7 @@ void registrar_found(struct run *r)
 
 void registrar_close(struct run *r)
 {
+    returns_judge(r);
+    returns_close(r);
     free(keeper_of(r)->configs);
 }

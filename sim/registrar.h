@@ -8,6 +8,7 @@
  * point, between storing and acting too, and goes on from what is stored.
  */
 
+#include "sim/faults/returns.h"
 #include "trusted/register/keeping.h"
 
 #include <stdbool.h>
@@ -30,6 +31,7 @@ struct registrar {
     uint64_t gone_at_ns[KNOWN_MAX]; /* no member any more; ended by force then. 0: a member */
     struct cluster *configs;        /* by epoch, as they were handed out */
     uint64_t epochs_n;
+    struct returns returns;
 };
 
 /* Founds the cluster with the first `nodes_n` hosts; nobody runs yet. */

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "sim/batches.h"
 #include "sim/check/once.h"
+#include "sim/check/undone.h"
 #include "sim/faults/plants.h"
 
 #include <stdlib.h>
@@ -58,12 +59,13 @@ uint64_t replicas_clock(const struct run *r, uint8_t end)
     return is_process(end) ? run_clock(r, replicas_of(r)->ends[end].host) : r->world.now_ns;
 }
 
-static bool transmit(struct replicas *c, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
+static bool transmit(const struct run *r, struct end *e, uint64_t now_ns, struct abi_addr *ret_addr,
                      size_t *ret_len)
 {
+    struct replicas *c = replicas_of(r);
     struct mbytes to = {.p = c->buffer, .n = sizeof(c->buffer)};
 
-    return e->replica != NULL ? replica_transmit(e->replica, now_ns, to, ret_addr, ret_len)
+    return e->replica != NULL ? shards_transmit(r, e, now_ns, to, ret_addr, ret_len)
                               : core_transmit(e->core, now_ns, to, ret_addr, ret_len);
 }
 
@@ -89,12 +91,9 @@ static void send_all(struct run *r, struct replicas *c, uint8_t end)
     struct abi_addr addr;
     size_t n;
 
-    while (transmit(c, e, replicas_clock(r, end), &addr, &n)) {
+    while (transmit(r, e, replicas_clock(r, end), &addr, &n)) {
         uint8_t to = (uint8_t)addr.port;
 
-        if (r->swarm.durable && e->replica != NULL) {
-            replica_disk_commit(e->replica);
-        }
         if (txn_load_is_cut(r, end, c->host_of[to])) {
             continue;
         }
@@ -113,8 +112,10 @@ void replicas_pump(struct run *r, uint8_t end)
     do {
         send_all(r, c, end);
     } while (txn_load_serve(r, end));
+    greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
+            disks_check_outcome(r, done.op, done.status);
             history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
         }
@@ -123,9 +124,11 @@ void replicas_pump(struct run *r, uint8_t end)
             run_answer(r, (size_t)done.user, done.status, done.value);
         }
         reconnect_lost(r, c, end);
+    } else {
+        disks_watch(r, end);
     }
-    deadline = e->replica != NULL ? run_due(r, e->host, replica_deadline(e->replica))
-                                  : core_deadline(e->core);
+    deadline =
+        e->replica != NULL ? run_due(r, e->host, shards_deadline(e)) : core_deadline(e->core);
     if (deadline < e->timer_at_ns) {
         e->timer_at_ns = deadline;
         world_push(&r->world, deadline, EVENT_TICK, end, 0, NULL);
@@ -134,8 +137,7 @@ void replicas_pump(struct run *r, uint8_t end)
 
 static uint64_t opened_n(const struct end *e)
 {
-    return e->core != NULL ? core_rpc_counters(e->core)->opened
-                           : replica_rpc_counters(e->replica)->opened;
+    return e->core != NULL ? core_rpc_counters(e->core)->opened : shards_opened(e);
 }
 
 static void receive(struct run *r, struct replicas *c, uint8_t end, const struct datagram *d)
@@ -148,7 +150,7 @@ static void receive(struct run *r, struct replicas *c, uint8_t end, const struct
     trace_event(&r->trace, r->world.now_ns, "datagram", d->id, end, d->n);
     trace_bytes(&r->trace, view);
     if (e->replica != NULL) {
-        replica_receive(e->replica, replicas_clock(r, end), view, from);
+        shards_receive(e, replicas_clock(r, end), view, from);
     } else {
         core_receive(e->core, r->world.now_ns, view, from);
     }
@@ -187,6 +189,7 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
     uint32_t client = r->swarm.one_client ? 0 : o->client;
     uint8_t end =
         (uint8_t)(o->after_heal ? replicas_own_first(c) + o->node : FIRST_CLIENT + client);
+    uint32_t group = o->batch != 0 ? run_key_group(r, o->key) : 0;
     struct client_request m;
     struct core_request q;
     struct sim_key key;
@@ -203,10 +206,12 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
                               .expect_len = m.expect_len,
                               .delta = m.delta,
                               .terms = m.terms,
-                              .group = o->batch != 0 ? run_key_group(r, o->key) : 0};
+                              .shard = run_shard_of_group(r, group),
+                              .group = group};
     if (m.op != CLIENT_GET) {
         once_interrupt(r, end);
     }
+    core_set_level(c->ends[end].core, once_client_level(r, end));
     err = core_submit(c->ends[end].core, r->world.now_ns, &q);
     free(value);
     if (err != OK) {
@@ -238,7 +243,7 @@ static void on_tick(struct run *r, struct replicas *c, struct event *e)
     }
     end->timer_at_ns = UINT64_MAX;
     if (end->replica != NULL) {
-        replica_tick(end->replica, replicas_clock(r, number));
+        shards_tick(end, replicas_clock(r, number));
     } else {
         core_tick(end->core, r->world.now_ns);
     }
@@ -290,8 +295,14 @@ static void event(struct run *r, struct event *e)
     case EVENT_LEFT:
         members_left(r, e);
         break;
+    case EVENT_GREED:
+        greed_event(r, e);
+        break;
     case EVENT_TXN:
         txn_load_event(r, e);
+        break;
+    case EVENT_FLUSH:
+        power_on_interval(r, e);
         break;
     case EVENT_MAP:
         replicas_take_map(r, (uint8_t)e->a, e->b);
@@ -357,9 +368,11 @@ static struct replica *member_at(const struct replicas *c, uint8_t host)
 
 static struct store *store_of(struct run *r, uint8_t host, uint32_t group)
 {
-    struct replica *at = member_at(r->cluster, host);
+    const struct replicas *c = r->cluster;
 
-    return at == NULL ? NULL : replica_group_store(at, group);
+    return member_at(c, host) == NULL
+               ? NULL
+               : replica_group_store(shards_of_group(r, &c->ends[c->runs[host]], group), group);
 }
 
 static struct heap *heap_of(struct run *r, uint8_t host)
@@ -421,7 +434,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     struct end *e = &c->ends[end];
     struct core_config config = {.aead = c->aead,
                                  .nodes_n = c->hosts_n,
-                                 .shards_n = 1,
+                                 .shards_n = run_shards(r),
                                  .datagram_bytes = r->swarm.datagram_bytes,
                                  .value_max = r->swarm.value_limit,
                                  .in_flight_max = 16,
@@ -439,8 +452,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     c->host_of[end] = RUN_CLIENT;
     config.heap = e->heap;
     CHECK(core_init(&config, &e->core) == OK);
-    /* Members of a lower level refuse names, and are then asked without. */
-    core_set_level(e->core, once_client_has_names(r, end) ? LEVEL_NEWEST : LEVEL_0_1);
+    core_set_level(e->core, once_client_level(r, end));
     core_plant(e->core, r->client_plants);
 }
 
@@ -474,7 +486,8 @@ static void open_cluster(struct run *r)
     c->aead = aead_open_impl(aead_best());
     CHECK(c->aead != NULL);
     c->hosts_n = r->swarm.hosts_n;
-    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n);
+    c->clients_n = (uint8_t)(r->swarm.clients_n + r->swarm.txn.clients_n +
+                             (r->swarm.greed != GREED_NONE ? GREED_CLIENTS : 0));
     own = replicas_own_first(c);
     c->ends_n = (uint8_t)(own + c->hosts_n);
     memset(c->runs, NOBODY, sizeof(c->runs));
@@ -492,12 +505,14 @@ static void open_cluster(struct run *r)
         world_push(&r->world, 0, EVENT_KEEPER, 0, 0, NULL);
     }
     txn_load_open(r);
+    greed_open(r);
 }
 
 static void close_cluster(struct run *r)
 {
     struct replicas *c = r->cluster;
 
+    undone_excuse(r);
     txn_load_close(r);
     for (uint8_t i = 0; i < c->ends_n; i++) {
         if (is_process(i) && is_alive(c, i)) {

@@ -18,13 +18,17 @@
  */
 
 #include "client/core/core.h"
+#include "sim/check/timers.h"
 #include "sim/faults/datagrams.h"
+#include "sim/faults/disks.h"
 #include "sim/faults/evictions.h"
+#include "sim/faults/greed.h"
 #include "sim/faults/power.h"
 #include "sim/faults/releases.h"
 #include "sim/faults/tamper.h"
 #include "sim/registrar.h"
 #include "sim/run.h"
+#include "sim/shards.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 
@@ -42,7 +46,9 @@ enum {
     EVENT_WAKE,   /* a: process */
     EVENT_LEFT,   /* a: process, b: boot; it was told to leave and ends now */
     EVENT_MAP,    /* a: client, b: epoch; it hears who holds which group */
+    EVENT_GREED,  /* greed.h */
     EVENT_TXN,    /* txn_load.h */
+    EVENT_FLUSH,  /* a: process, b: boot; its flush interval is over */
 
     GHOSTS_MAX = 5,
     PROCESSES_MAX = NODES_MAX + GHOSTS_MAX,
@@ -65,7 +71,9 @@ struct end {
     void *region; /* NULL: there is none */
     size_t region_bytes, heap_used;
     struct heap *heap;
-    struct replica *replica;
+    struct replica *replica, *second; /* the shards of a process (shards.h) */
+    void *second_region; /* The second shard's heap is as large as the first, and never short. */
+    struct heap *second_heap;
     struct core *core;
     struct tamper_arena arena;
     uint64_t timer_at_ns;
@@ -77,6 +85,7 @@ struct end {
     uint32_t incarnation, boot;
     uint64_t epoch; /* of a client: of its map */
     uint64_t asleep_until_ns;
+    uint64_t flushed_at_ns;          /* All that it had recorded by then is on its disk. */
     uint32_t pins[INCARNATIONS_MAX]; /* boot id by incarnation; 0: never met */
 };
 
@@ -102,7 +111,11 @@ struct replicas {
     struct registrar keeper;
     struct releases releases;
     struct evictions evictions;
+    struct greed_state greed;
     struct power_disk disks[NODES_MAX]; /* by host */
+    struct power_gaps gaps;
+    struct timers timers_at_flush[NODES_MAX], timers_at_end[NODES_MAX]; /* by host */
+    struct bad_disks bad_disks;
     struct datagrams datagrams;
     uint8_t buffer[DATAGRAM_MAX];
 };

@@ -97,10 +97,17 @@ struct swarm {
     bool scattered;        /* Each client prefers another coordinator, whatever the key. */
     bool one_client;       /* All operations share one client's sessions. */
     bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
+    uint8_t greed;         /* enum greed */
+    bool is_greed_alone;   /* A majority always answers, so only greed could make a write fail. */
+    uint64_t greed_ns;     /* Between two bursts of the greedy client. */
     bool rmws_may_fail;    /* Ballots or records may be used up for good. */
+    bool two_shards;       /* If the number of groups is even (shards.h). */
+    uint64_t late_ns;      /* Disks may be old, and return so late (returns.h). */
+    uint64_t flush_ns;     /* The flush interval of a durable run; 0: it is synchronous. */
 };
 
 /* What decides a run: everything that is not named here follows from the seed. */

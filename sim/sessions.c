@@ -23,12 +23,12 @@ static bool *half_of(struct replicas *c, uint8_t end, uint8_t peer)
 }
 
 /* Under which index `end` receives from `peer`. */
-static uint32_t index_of(struct replicas *c, uint8_t end, uint8_t peer)
+static uint32_t index_of(struct replicas *c, uint8_t end, uint8_t peer, uint32_t shard)
 {
     const struct bond *bond = bond_of(c, end, peer);
 
     if (!is_process(end)) {
-        return core_index(c->ends[peer].host, 0, bond->generation);
+        return core_index(c->ends[peer].host, shard, bond->generation);
     }
     return (bond->generation & 0xfff) << RPC_INDEX_SLOT_BITS |
            (bond->opened_n % SLOT_SETS * SLOTS_PER_SET + peer);
@@ -57,22 +57,24 @@ static void close_end(struct run *r, uint8_t end, uint8_t peer)
     }
     *half = false;
     if (is_process(end)) {
-        replica_session_close(c->ends[end].replica, replicas_clock(r, end), index_of(c, end, peer));
+        for (uint32_t s = 0; s < run_shards(r); s++) {
+            replica_session_close(shards_at(&c->ends[end], s), replicas_clock(r, end),
+                                  index_of(c, end, peer, s));
+        }
     } else {
         core_node_down(c->ends[end].core, r->world.now_ns, c->ends[peer].host, true);
     }
     replicas_pump(r, end);
 }
 
-/* `place`: of a member among the members; 0 for a client. */
-static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
+static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t peer, uint32_t shard)
 {
     struct replicas *c = replicas_of(r);
     uint32_t generation = bond_of(c, end, peer)->generation;
     bool members = is_process(end) && is_process(peer);
     struct rpc_session_params p = {
-        .index = index_of(c, end, peer),
-        .peer_index = index_of(c, peer, end),
+        .index = index_of(c, end, peer, shard),
+        .peer_index = index_of(c, peer, end, shard),
         .send = sessions_secret(r, end, peer, generation),
         .recv = sessions_secret(r, peer, end, generation),
         .slots = members ? RPC_SLOTS_PEER : RPC_SLOTS_CLIENT,
@@ -80,14 +82,31 @@ static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
         .addr = {.family = 4, .port = peer},
     };
 
+    p.send.b[0] ^= (uint8_t)shard;
+    p.recv.b[0] ^= (uint8_t)shard;
+    return p;
+}
+
+/* `place`: of a member among the members; 0 for a client. */
+static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
+{
+    struct replicas *c = replicas_of(r);
+    bool members = is_process(end) && is_process(peer);
+
     *half_of(c, end, peer) = true;
     if (is_process(end)) {
-        const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT, place,
-                                         NULL};
+        const struct access rules = txn_load_rights(r, peer);
+        const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
+                                         members ? place : peer, &rules};
         /* The model of the control channel knows no handshake that fails for want of memory. */
         bool squeezed = squeeze_release(r, c->ends[end].heap);
 
-        CHECK(replica_session_open(c->ends[end].replica, replicas_clock(r, end), &who, &p) == OK);
+        for (uint32_t s = 0; s < run_shards(r); s++) {
+            const struct rpc_session_params p = params_of(r, end, peer, s);
+
+            CHECK(replica_session_open(shards_at(&c->ends[end], s), replicas_clock(r, end), &who,
+                                       &p) == OK);
+        }
         if (squeezed) {
             squeeze_begin(r, c->ends[end].host);
         }
@@ -98,7 +117,11 @@ static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
             *half_of(c, end, other) = false;
         }
     }
-    CHECK(core_session_up(c->ends[end].core, r->world.now_ns, c->ends[peer].host, 0, &p) == OK);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        const struct rpc_session_params p = params_of(r, end, peer, s);
+
+        CHECK(core_session_up(c->ends[end].core, r->world.now_ns, c->ends[peer].host, s, &p) == OK);
+    }
     replicas_take_map(r, end, c->ends[peer].epoch);
 }
 

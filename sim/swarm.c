@@ -286,6 +286,8 @@ const struct trait traits[] = {
     TRAIT("stall", txn.stall_chance),
     TRAIT("client-cut", txn.cut_chance),
     TRAIT("old-client", txn.has_old_client),
+    TRAIT("shards", two_shards),
+    TRAIT("flush-interval", flush_ns),
 };
 
 const size_t traits_n = sizeof(traits) / sizeof(traits[0]);
@@ -348,6 +350,9 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     aim_draw(s, spec);
     draw_txns(s, spec);
     restrict_to(s, spec);
+    if (s->flush_ns != 0) { /* A put whose tag looks like a read-modify-write's is flushed. */
+        s->limits.first_rmwc = 0;
+    }
     if (spec->level == LEVEL_PROTOCOL) {
         s->heap_bytes = s->tight ? (size_t)1 << 20 : (size_t)4 << 20;
         s->arena_bytes = s->tight ? (size_t)1 << 17 : (size_t)1 << 20;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_chain.h"
 
+#include "admin/backup/scratch.h"
 #include "client/profile.h"
 #include "common/hex.h"
 #include "os/slurp.h"
@@ -63,25 +64,18 @@ static enum err read_key(const char *path, EVP_PKEY **ret, struct explain *why)
 /* A backup is read more than once, so a pipe is copied to a file first, sealed as it is. */
 static enum err spool(FILE **file, struct explain *why)
 {
-    const char *folder = getenv("TMPDIR");
-    char path[PATH_MAX], piece[16 << 10];
-    FILE *copy;
-    bool good;
+    FILE *copy = scratch_open();
+    bool good = copy != NULL;
+    char piece[16 << 10];
     size_t n;
-    int fd;
 
-    folder = folder == NULL || folder[0] == '\0' ? "/var/tmp" : folder;
-    (void)snprintf(path, sizeof(path), "%s/avocado-XXXXXX", folder);
-    fd = mkostemp(path, O_CLOEXEC);
-    copy = fd < 0 || unlink(path) != 0 ? NULL : fdopen(fd, "w+");
-    good = copy != NULL;
     while (good && (n = fread(piece, 1, sizeof(piece), *file)) > 0) {
         good = fwrite(piece, 1, n, copy) == n;
     }
     good = good && !ferror(*file) && fseeko(copy, 0, SEEK_SET) == 0;
     if (!good) {
-        explain(why, "cannot copy the backup to %s: %s; set TMPDIR, or name a file", folder,
-                strerror(errno));
+        explain(why, "cannot copy the backup to %s: %s; set TMPDIR, or name a file",
+                scratch_folder(), strerror(errno));
     }
     (void)fclose(*file);
     *file = copy;
@@ -278,14 +272,17 @@ void backup_chain_describe(const struct cli *c, const struct backup_chain *b, bo
     (void)attest_time_format(r->head.at_ms / 1000, when);
     (void)hex_encode(r->name.cluster, CLUSTER_ID_LEN, cluster);
     if (c->json) {
-        (void)json_object_update_new(
-            object, json_pack("{s:s,s:s,s:s,s:b,s:i}", "taken", when, "cluster", cluster, "client",
-                              r->name.client, "origin_proven", is_proven, "files", (int)b->n));
+        (void)json_object_update_new(object, json_pack("{s:s,s:s,s:s,s:b,s:i,s:b}", "taken", when,
+                                                       "cluster", cluster, "client", r->name.client,
+                                                       "origin_proven", is_proven, "files",
+                                                       (int)b->n, "snapshot", r->is_one_instant));
         cli_json_bytes(object, "prefix", r->head.prefix, r->head.prefix_len);
         return;
     }
     cli_print("taken %s by client %s of cluster %s%s\n", when, r->name.client, cluster,
               is_proven ? "" : " (not proven: --ca with that cluster's ca.crt checks it)");
+    /* The newest file says what every key held, so its bases do not matter (BAK-5). */
+    cli_print("%s\n", r->is_one_instant ? "of one instant" : BACKUP_MAY_SPLIT);
     if (r->head.prefix_len > 0) {
         cli_print("of the keys that begin with '%.*s'\n", r->head.prefix_len, r->head.prefix);
     }

@@ -61,7 +61,7 @@ void backup_write(struct sealed_file *s, const struct backup_record *r)
     sealed_write(s, r->value.p, r->value.n);
 }
 
-void backup_write_end(struct sealed_file *s, const struct identity *signer)
+void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer)
 {
     EVP_PKEY *key = SSL_CTX_get0_privatekey(identity_ssl_ctx(signer));
     uint8_t signature[SIGNATURE_MAX], *cert = NULL;
@@ -70,7 +70,8 @@ void backup_write_end(struct sealed_file *s, const struct identity *signer)
     size_t n = sizeof(signature);
     struct signed_text text;
 
-    backup_write(s, &(struct backup_record){0});
+    /* BAK-3: the mark stands where release 0.2 reads a length that it ignores. */
+    sealed_write(s, (uint8_t[RECORD_HEAD]){[3] = is_one_instant}, RECORD_HEAD);
     text = text_to_sign(s);
     if (cert_n <= 0 || cert_n > CERTIFICATE_MAX || ctx == NULL ||
         EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, key) != 1 ||
@@ -159,6 +160,7 @@ void backup_read(struct backup_reader *r)
         return;
     }
     if (key_n == 0) {
+        r->is_one_instant = value_n == 1;
         read_end(r);
         return;
     }

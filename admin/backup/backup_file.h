@@ -8,6 +8,8 @@
 #include "admin/backup/sealed_file.h"
 #include "trusted/control/identity.h"
 
+#define BACKUP_MAY_SPLIT "NOT KNOWN TO BE OF ONE INSTANT: it may hold parts of transactions"
+
 struct backup_head {
     uint64_t at_ms;           /* Unix time at which the scan began */
     uint8_t base[SHA256_LEN]; /* id of the backup that this one adds to; all zero: it is full */
@@ -23,13 +25,14 @@ struct backup_record {
 
 void backup_write_head(struct sealed_file *s, const struct backup_head *h);
 void backup_write(struct sealed_file *s, const struct backup_record *r);
-void backup_write_end(struct sealed_file *s, const struct identity *signer);
+void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer);
 
 struct backup_reader {
     struct sealed_file *sealed; /* borrowed */
     struct backup_head head;
     struct backup_record record;
-    X509 *signer; /* once the end was read and its signature holds */
+    X509 *signer;        /* once the end was read and its signature holds */
+    bool is_one_instant; /* likewise */
     struct identity_name name;
     uint8_t key[KEY_MAX], *value;
     size_t value_room;

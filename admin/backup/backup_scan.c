@@ -18,91 +18,51 @@ static enum err err_of(enum avo_status status)
                                      : ERR_UNAVAILABLE;
 }
 
-static enum err fail(const struct backup_scan *s, enum avo_status status, struct explain *why)
-{
-    const char *text = avo_last_error(s->client);
-
-    explain(why, "%s", text[0] == '\0' ? avo_status_text(status) : text);
-    return err_of(status);
-}
-
 static enum err check_generation(const struct backup_scan *s, struct explain *why)
 {
-    if (avo_generation(s->client) != s->generation) {
+    if (avo_generation(s->range.client) != s->generation) {
         explain(why, "the cluster lost its data while it was read");
         return ERR_UNAVAILABLE;
     }
     return OK;
 }
 
-static struct backup_record next_of_snapshot(struct backup_scan *s)
-{
-    const struct snapshot_entry *e;
-
-    if (s->given_n == s->snapshot.n) {
-        return (struct backup_record){0};
-    }
-    e = &s->snapshot.entries[s->given_n++];
-    return (struct backup_record){.key = e->key,
-                                  .value = e->value,
-                                  .expires_ms = e->ttl_ms == 0 ? 0 : s->taken_ms + e->ttl_ms};
-}
-
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
 {
-    enum avo_status status = AVO_UNAVAILABLE;
-    struct avo_entry e = {0};
+    struct snapshot_scan_entry e;
+    enum avo_status status = range_scan_next(&s->range, &e, why);
 
-    if (s->scan == NULL) {
-        s->record = next_of_snapshot(s);
-        return OK;
-    }
-    for (int i = 0; i < PAGE_TRIES && status == AVO_UNAVAILABLE; i++) {
-        status = avo_scan_next(s->scan, &e, -1);
+    for (int i = 1; i < PAGE_TRIES && status == AVO_UNAVAILABLE && s->range.scan != NULL; i++) {
+        status = range_scan_next(&s->range, &e, why);
     }
     s->record = (struct backup_record){0};
     if (status != AVO_OK) {
-        return status == AVO_NOT_FOUND ? check_generation(s, why) : fail(s, status, why);
+        /* Read views show what their replicas held, whatever has become of the cluster since. */
+        return status != AVO_NOT_FOUND  ? err_of(status)
+               : s->range.views != NULL ? OK
+                                        : check_generation(s, why);
     }
-    s->record.key = (struct bytes){e.key, e.key_len};
-    s->record.value = (struct bytes){e.value, e.value_len};
-    if (avo_scan_ttl_ms(s->scan) != 0) {
-        s->record.expires_ms = clock_wall_ms() + avo_scan_ttl_ms(s->scan);
-    }
+    s->record.key = e.key;
+    s->record.value = e.value;
+    s->record.expires_ms = e.expires_ms == 0 ? 0 : clock_wall_ms() + e.expires_ms - clock_now_ms();
     return OK;
 }
 
-RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, struct backup_scan *ret,
-                        struct explain *why)
+RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
+                        uint64_t timeout_ms, struct backup_scan *ret, struct explain *why)
 {
     const struct avo_scan_options o = {
         .prefix = prefix.p, .prefix_len = prefix.n, .flags = AVO_SCAN_VALUES | AVO_SCAN_TTL};
     enum avo_status status;
 
-    *ret = (struct backup_scan){.client = client, .generation = avo_generation(client)};
-    status = avo_scan_open(client, &o, &ret->scan);
-    return status == AVO_OK ? backup_scan_next(ret, why) : fail(ret, status, why);
-}
-
-RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
-                                 uint64_t timeout_ms, struct backup_scan *ret, struct explain *why)
-{
-    const struct avo_scan_options o = {
-        .prefix = prefix.p, .prefix_len = prefix.n, .flags = AVO_SCAN_VALUES | AVO_SCAN_TTL};
-    enum avo_status status;
-
-    *ret = (struct backup_scan){.client = client, .generation = avo_generation(client)};
-    status = snapshot_take(&ret->snapshot, client, &o, timeout_ms, why);
-    ret->taken_ms = clock_wall_ms();
-    TRY(status == AVO_OK ? check_generation(ret, why) : err_of(status));
-    return backup_scan_next(ret, why);
+    *ret = (struct backup_scan){.generation = avo_generation(client)};
+    status = range_scan_open(client, &o, mode, timeout_ms, &ret->range, why);
+    return status == AVO_OK ? backup_scan_next(ret, why) : err_of(status);
 }
 
 void backup_scan_close(struct backup_scan *s)
 {
-    avo_scan_close(s->scan);
-    s->scan = NULL;
-    snapshot_clear(&s->snapshot);
+    range_scan_close(&s->range);
 }
 
 RESULT backup_read_prefix(const char *word, bool is_hex, struct backup_head *to,

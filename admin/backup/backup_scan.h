@@ -5,26 +5,19 @@
 /* What a cluster holds, as the records of a backup: a scan that outlasts the death of a replica. */
 
 #include "admin/backup/backup_file.h"
-#include "admin/backup/snapshot.h"
+#include "admin/backup/range_scan.h"
 #include "admin/cli.h"
 
 struct backup_scan {
-    struct avo_client *client;
-    struct avo_scan *scan;
-    /* Or, without a scan: */
-    struct snapshot snapshot;
-    size_t given_n;
-    uint64_t taken_ms;
-
+    struct range_scan range;
     uint64_t generation;
     struct backup_record record; /* the present one */
 };
 
-/* All give the next record. UNAVAILABLE, POLICY, INTEGRITY, USAGE. Close after a failure too. */
-RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, struct backup_scan *ret,
-                        struct explain *why);
-RESULT backup_scan_open_snapshot(struct avo_client *client, struct bytes prefix,
-                                 uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
+/* Both give the next record. UNAVAILABLE, POLICY, INTEGRITY, CONFLICT. Close after a failure too.
+ * `prefix` is borrowed. */
+RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
+                        uint64_t timeout_ms, struct backup_scan *ret, struct explain *why);
 RESULT backup_scan_next(struct backup_scan *s, struct explain *why);
 void backup_scan_close(struct backup_scan *s);
 

@@ -17,6 +17,7 @@
 enum {
     RECIPIENTS_FILE_MAX = 256 << 10,
     PACE_RECORDS = 256,
+    FILE_TRIES = 3,
     EXPIRY_SLACK_MS = 1000, /* two scans never compute quite the same end of a key's life */
 };
 
@@ -98,7 +99,7 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
     TRY(profile_load(cli_cluster_path(j->cli), &p, why));
     TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &signer,
                             why));
-    backup_write_end(s, signer);
+    backup_write_end(s, j->is_one_instant, signer);
     identity_free(signer);
     return OK;
 }
@@ -111,10 +112,10 @@ static enum err write_content(struct backup_job *j, struct sealed_file *s, struc
 
     j->head.at_ms = clock_wall_ms();
     backup_write_head(s, &j->head);
-    err = j->is_snapshot
-              ? backup_scan_open_snapshot(j->client, prefix, j->cli->timeout_ms, &scan, why)
-              : backup_scan_open(j->client, prefix, &scan, why);
+    err = backup_scan_open(j->client, prefix, j->mode, j->cli->timeout_ms, &scan, why);
     err = err == OK ? write_records(j, &scan, s, why) : err;
+    j->is_one_instant = scan.range.is_one_instant;
+    j->is_lost = scan.range.is_lost;
     backup_scan_close(&scan);
     backup_progress_end();
     if (err == OK && s->err == OK && j->base != NULL) {
@@ -167,6 +168,25 @@ static bool is_base(const struct backup_job *j, const struct stat *file)
     return false;
 }
 
+static enum err write_file(struct backup_job *j, FILE *file, const char *path, struct explain *why)
+{
+    enum err err = backup_to_stream(j, file, path, why);
+
+    for (int i = 1; i < FILE_TRIES && err != OK && j->is_lost; i++) {
+        (void)fprintf(stderr, "avocado: %s; the backup begins anew\n", why->text);
+        if (fseeko(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) != 0) {
+            return fail_file(path, why);
+        }
+        if (j->base != NULL) {
+            backup_chain_rewind(j->base);
+        }
+        j->records = j->changed = j->deleted = 0;
+        j->is_lost = false;
+        err = backup_to_stream(j, file, path, why);
+    }
+    return err;
+}
+
 RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, struct explain *why)
 {
     struct replacement r = {.fd = -1};
@@ -190,7 +210,8 @@ RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace, 
     } else if (replace_begin(&r, AT_FDCWD, path, 0600 | REPLACE_PARTIAL)) {
         file = fdopen(fcntl(r.fd, F_DUPFD_CLOEXEC, 0), "w");
     }
-    err = file == NULL ? fail_file(path, why) : backup_to_stream(j, file, path, why);
+    err = file == NULL ? fail_file(path, why)
+                       : (is_stream ? backup_to_stream : write_file)(j, file, path, why);
     if (!is_stream && err == OK && !replace_commit(&r)) {
         err = fail_file(path, why);
     }

@@ -5,6 +5,7 @@
 /* Takes one backup of a cluster that serves. */
 
 #include "admin/backup/backup_chain.h"
+#include "admin/backup/range_scan.h"
 
 enum { BACKUP_RATE_DEFAULT = 250000 };
 
@@ -16,14 +17,16 @@ struct backup_job {
     struct backup_chain *base; /* NULL: a full backup */
     const char *base_ca;       /* as for backup_chain_origin */
     uint64_t rate;             /* records a second at most; 0: any */
-    bool is_snapshot;
+    enum range_mode mode;
     /* Results: */
     uint64_t records, changed, deleted, bytes;
+    bool is_one_instant, is_lost; /* as in range_scan.h */
 };
 
 /* `name` is for messages. */
 RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why);
-/* The file appears under its name when it is whole and on disk, or not at all. */
+/* The file appears under its name when it is whole and on disk, or not at all. If its snapshot
+ * is lost it is begun anew, twice at most. */
 RESULT backup_to_file(struct backup_job *j, const char *path, bool may_replace,
                       struct explain *why);
 

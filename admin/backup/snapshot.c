@@ -2,6 +2,7 @@
 #include "admin/backup/snapshot.h"
 
 #include "admin/backup/backup_scan.h"
+#include "client/embed.h"
 #include "os/clock.h"
 
 #include <stdlib.h>
@@ -45,7 +46,7 @@ enum avo_status snapshot_add_scan(struct snapshot *s, struct avo_scan *scan)
         status = snapshot_add(
             s, (struct snapshot_entry){.key = {e.key, e.key_len},
                                        .value = {e.value == NULL ? "" : e.value, e.value_len},
-                                       .ttl_ms = avo_scan_ttl_ms(scan)});
+                                       .expires_ms = client_scan_expires_ms(scan)});
         if (s->n % PROGRESS_RECORDS == 0) {
             backup_progress_show(&progress, s->n);
         }

@@ -10,8 +10,8 @@
 
 struct snapshot_entry {
     struct bytes key, value; /* value.p is NULL if there is none */
-    uint64_t ttl_ms;
-    uint8_t *copy; /* of both, made by snapshot_add */
+    uint64_t expires_ms;     /* on clock_now_ms; 0: never */
+    uint8_t *copy;           /* of both, made by snapshot_add */
 };
 
 /* All zero is an empty one. */

@@ -7,6 +7,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
+#include "os/replace.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/config/explain.h"
 
@@ -159,13 +160,14 @@ static enum err deliver(struct backup_job *j, const json_t *order, struct explai
     (void)strftime(when, sizeof(when), "%Y%m%dT%H%M%SZ", &tm);
     (void)snprintf(name, sizeof(name), "avocado-%s-%s.backup", series, when);
     (void)snprintf(path, sizeof(path), "%s/%s", folder, name);
-    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
+    if (!mkdir_flushed(AT_FDCWD, folder, 0700) && errno != EEXIST) {
         return fail_file(folder, why);
     }
     (void)snprintf(pattern, sizeof(pattern), "avocado-%s-*Z.backup.partial", series);
     prune(folder, pattern, 0, "");
     TRY(backup_to_file(j, path, true, why));
-    node_log("info", "%s: %" PRIu64 " records, %" PRIu64 " bytes", path, j->records, j->bytes);
+    node_log("info", "%s: %" PRIu64 " records, %" PRIu64 " bytes, %s", path, j->records, j->bytes,
+             j->is_one_instant ? "of one instant" : BACKUP_MAY_SPLIT);
     if (!field_is(order, "command", "") && run_command(order, path, name, why) != OK) {
         /* Attempts that follow each other quickly must neither fill the folder nor push the
          * older backups out of it. */

@@ -2,6 +2,7 @@
 #include "admin/supervisor/found.h"
 
 #include "admin/policy_edit.h"
+#include "admin/supervisor/enclave.h"
 #include "common/hex.h"
 #include "os/net/ports.h"
 #include "trusted/attest/attest.h"
@@ -219,7 +220,7 @@ static const char policy_text[] = "# Who may be what in this cluster: docs/refer
                                   "  - role: replica\n"
                                   "%s";
 
-static const char software_roles[] = "    las: allowed\n"
+static const char software_roles[] = "    las: allowed%s\n"
                                      "    evidence: |\n"
                                      "      version: 1\n"
                                      "      software:\n"
@@ -257,7 +258,9 @@ static char *format_roles(const struct found_measured *m, const char *accepted)
     int n = -1;
 
     if (accepted == NULL) {
-        n = asprintf(&roles, software_roles, m->avocadod, m->las);
+        n = asprintf(&roles, software_roles,
+                     m->is_enclave ? " # 'avocado upgrade' reads this: " ENCLAVE_REPLICA : "",
+                     m->avocadod, m->las);
     } else if (block != NULL) {
         n = asprintf(&roles, "    evidence: |\n%s", block);
     }

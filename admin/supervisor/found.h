@@ -32,9 +32,10 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
 /* SHA-256 of the programs that may take part. */
 struct found_measured {
     char avocadod[2 * MEASUREMENT_LEN + 1], las[2 * MEASUREMENT_LEN + 1];
+    bool is_enclave; /* The first is of the replica for enclaves. */
 };
-/* Of the programs that stand beside this one. IO */
-RESULT found_measure(struct found_measured *ret, struct explain *why);
+/* Of the programs that stand beside this one; `in_enclave`: with the replica for enclaves. IO */
+RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why);
 /* Of one program, in hex. IO */
 RESULT found_measure_file(const char *path, char to[static 2 * MEASUREMENT_LEN + 1],
                           struct explain *why);

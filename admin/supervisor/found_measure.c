@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/cli.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/found.h"
 #include "common/hex.h"
 #include "trusted/config/explain.h"
@@ -39,8 +40,9 @@ static enum err measure(const char *program, char to[static 2 * MEASUREMENT_LEN 
     return found_measure_file(path, to, why);
 }
 
-RESULT found_measure(struct found_measured *ret, struct explain *why)
+RESULT found_measure(bool in_enclave, struct found_measured *ret, struct explain *why)
 {
-    TRY(measure("avocadod", ret->avocadod, why));
+    ret->is_enclave = in_enclave;
+    TRY(measure(in_enclave ? ENCLAVE_REPLICA : "avocadod", ret->avocadod, why));
     return measure("avocado-las", ret->las, why);
 }

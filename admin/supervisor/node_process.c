@@ -2,6 +2,7 @@
 #include "admin/supervisor/node_process.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/enclave.h"
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "os/clock.h"
@@ -84,7 +85,7 @@ enum {
 struct record {
     uint64_t pid, start;
     char boot[40];
-    bool is_launcher;
+    bool is_launcher, hears_only_term;
 };
 
 /* run/NAME.pid, log/NAME.log */
@@ -164,7 +165,8 @@ static bool record_read(int dir, uint32_t node, struct record *ret)
     rest = rest == NULL || *rest != ' ' ? NULL : decimal_prefix(rest + 1, UINT64_MAX, &r.start);
     if (rest != NULL && *rest++ == ' ') {
         (void)snprintf(r.boot, sizeof(r.boot), "%.*s", (int)strcspn(rest, "\n"), rest);
-        r.is_launcher = strstr(rest, "\nlauncher") != NULL;
+        r.is_launcher = strstr(rest, "launcher") != NULL;
+        r.hears_only_term = strstr(rest, "term") != NULL;
     }
     free(text);
     *ret = r;
@@ -217,6 +219,7 @@ struct node_process node_process_find(int dir, uint32_t node)
     }
     boot_now(boot);
     p.pid = (pid_t)r.pid;
+    p.hears_only_term = r.hears_only_term;
     if (p.pid == 0 || strcmp(boot, r.boot) != 0) {
         return p;
     }
@@ -278,21 +281,22 @@ void node_process_close(struct node_process *p)
     }
 }
 
-static bool record_write(int dir, uint32_t node, bool is_launcher)
+static bool record_write(const struct node_start *s)
 {
     char path[32], text[128], boot[40];
     int n;
 
-    record_path(node, path);
+    record_path(s->node, path);
     boot_now(boot);
-    n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s", (int)getpid(),
-                 stat_of(getpid(), STAT_START), boot, is_launcher ? "launcher\n" : "");
-    return replace_file(dir, path, 0600, text, (size_t)n);
+    n = snprintf(text, sizeof(text), "%d %" PRIu64 " %s\n%s%s", (int)getpid(),
+                 stat_of(getpid(), STAT_START), boot, s->is_launcher ? " launcher\n" : "",
+                 s->hears_only_term ? " term\n" : "");
+    return replace_file(s->dir, path, 0600, text, (size_t)n);
 }
 
 bool node_process_record(int dir, uint32_t node)
 {
-    return record_write(dir, node, false);
+    return record_write(&(struct node_start){.dir = dir, .node = node});
 }
 
 /* In the new process: never returns. It writes its own record before it becomes the daemon, so that
@@ -310,9 +314,8 @@ __attribute__((noreturn)) static void become_daemon(const struct node_start *s, 
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGINT, SIG_DFL); /* shells have background jobs ignore it */
     null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (!record_write(s->dir, s->node, s->is_launcher) || null < 0 || fchdir(s->dir) != 0 ||
-        dup2(null, STDIN_FILENO) < 0 || dup2(log, STDOUT_FILENO) < 0 ||
-        dup2(log, STDERR_FILENO) < 0) {
+    if (!record_write(s) || null < 0 || fchdir(s->dir) != 0 || dup2(null, STDIN_FILENO) < 0 ||
+        dup2(log, STDOUT_FILENO) < 0 || dup2(log, STDERR_FILENO) < 0) {
         (void)dprintf(log, "cannot write run/: %s\n", strerror(errno));
         _exit(126);
     }
@@ -381,11 +384,16 @@ void node_process_choose_log(void)
 RESULT node_process_start(const struct node_start *s, struct node_process *ret, struct explain *why)
 {
     struct node_process p = {.state = NODE_ALIVE, .pidfd = -1};
-    char title[24], path[32];
-    bool unused;
+    char title[24], path[32], launcher[PATH_MAX];
+    struct node_words wrapped;
     int log;
 
-    (void)was_out_of_memory(&unused); /* what was before is not its end */
+    if (enclave_takes(s)) {
+        TRY(enclave_wrap(s, launcher, &wrapped, why));
+        s = &wrapped.start;
+    }
+    p.hears_only_term = s->hears_only_term;
+    (void)was_out_of_memory(&(bool){false}); /* what was before is not its end */
     log_path(s->node, path);
     log = shares_log ? dup(STDERR_FILENO)
                      : openat(s->dir, path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -472,8 +480,12 @@ static unsigned signal_all(struct node_process *processes, unsigned n, int numbe
     unsigned sent = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        if (processes[i].state == NODE_ALIVE) {
-            (void)pidfd_send_signal(processes[i].pidfd, number, NULL, 0);
+        bool is_term = processes[i].hears_only_term && number == SIGINT;
+
+        /* Gramine loses a SIGTERM that a SIGCONT follows at once. */
+        if (processes[i].state == NODE_ALIVE &&
+            !(processes[i].hears_only_term && number == SIGCONT)) {
+            (void)pidfd_send_signal(processes[i].pidfd, is_term ? SIGTERM : number, NULL, 0);
             sent++;
         }
     }
@@ -485,8 +497,7 @@ static unsigned stop_together(int dir, struct node_process *processes, const uin
 {
     unsigned killed;
 
-    /* All end together: a replica that gets SIGTERM would wait until the others can do without it.
-     */
+    /* All end together: with SIGTERM a replica would wait until the others can do without it. */
     (void)signal_all(processes, n, SIGINT);
     /* One that was stopped by a signal would never see the first. */
     (void)signal_all(processes, n, SIGCONT);

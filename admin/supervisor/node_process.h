@@ -5,7 +5,8 @@
 /*
  * The processes of a cluster on this machine. Each leaves run/node-N.pid in the cluster's
  * folder, "PID START BOOT": its start time in clock ticks and the boot it belongs to, so that a
- * number that the kernel has given to somebody else is never taken for ours.
+ * number that the kernel has given to somebody else is never taken for ours. Further lines begin
+ * with a blank, so that `cut -d' ' -f1` gives the number alone.
  */
 
 #include "trusted/config/cluster.h"
@@ -28,7 +29,8 @@ enum node_state {
 struct node_process {
     enum node_state state;
     pid_t pid;
-    int pidfd; /* ALIVE: a handle on this very process; -1 otherwise */
+    int pidfd;            /* ALIVE: a handle on this very process; -1 otherwise */
+    bool hears_only_term; /* as in struct node_start */
 };
 
 /* How a process ended, in one line: the signal that killed it, or its last words. */
@@ -55,7 +57,8 @@ struct node_start {
     const char *program; /* absolute path */
     uint32_t node;       /* or one of the numbers above */
     const char *argv[NODE_WORDS_MAX + 1]; /* ended by NULL */
-    bool is_launcher; /* `program` runs the daemon under a name that we do not know */
+    bool is_launcher;     /* `program` runs the daemon under a name that we do not know */
+    bool hears_only_term; /* SIGINT would kill it: Gramine passes nothing but SIGTERM in */
 };
 
 /* Starts it as a process of its own (session, log file, record), which node_process_find

@@ -61,7 +61,7 @@ void node_words_member(const struct node_wishes *n, const struct cluster_member 
     if (n->hostd != NULL) {
         add_host(n, m, w);
     } else if (n->enclave != NULL) {
-        w->start.is_launcher = true;
+        w->start.is_launcher = w->start.hears_only_term = true;
         node_words_add(w, "gramine-sgx", n->enclave);
     } else {
         node_words_flag(w, "avocadod");

@@ -2,6 +2,7 @@
 #include "admin/supervisor/service.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/folder_space.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -9,6 +10,8 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/pidfd.h>
 
 enum { AT_ONCE_MS = 5000, PAUSE_MS = 250, PAUSE_DOUBLINGS = 7, RETIRE_MS = 5000 };
@@ -46,6 +49,37 @@ static void pause_after_end(struct service *v)
     v->ended_at_once += v->ended_at_once < PAUSE_DOUBLINGS;
 }
 
+/* A process on a failing disk may not have been able to log that, so the disk itself is tried. */
+static void note_end(struct service *v, const char *why)
+{
+    bool was_killed = strncmp(why, "killed", strlen("killed")) == 0;
+    int failure = was_killed ? 0 : folder_space_probe(v->dir, v->number);
+
+    v->ended_at_ms = clock_now_ms();
+    v->blames_las =
+        strstr(why, "the key of LAS '") != NULL || strstr(why, "' is not attested here") != NULL;
+    v->ended_of_disk = failure != 0 || strstr(why, "a durable replica ends") != NULL;
+    if (v->ended_of_disk) {
+        (void)snprintf(v->end, sizeof(v->end), "it cannot use its disk (%s)",
+                       failure != 0 ? strerror(failure) : "its log says why");
+    } else if (was_killed) {
+        (void)snprintf(v->end, sizeof(v->end), "it was %.200s", why);
+    } else if (strncmp(why, "exit code", strlen("exit code")) == 0) {
+        (void)snprintf(v->end, sizeof(v->end), "%.*s; its log says why", (int)strcspn(why, ":"),
+                       why);
+    } else {
+        (void)snprintf(v->end, sizeof(v->end), "its log says why");
+    }
+}
+
+json_t *service_end_json(const struct service *v)
+{
+    return v->end[0] == '\0' ? NULL
+                             : json_pack("{s:I,s:s,s:b,s:I}", "node", (json_int_t)v->number, "why",
+                                         v->end, "disk", v->ended_of_disk, "ago_s",
+                                         (json_int_t)((clock_now_ms() - v->ended_at_ms) / 1000));
+}
+
 void service_reap(struct service *v)
 {
     struct pollfd p = {.fd = v->process.pidfd, .events = POLLIN};
@@ -58,6 +92,9 @@ void service_reap(struct service *v)
     node_log(
         v->is_leaving ? "info" : "warning", "%s ended%s: %s", node_process_title(v->number, title),
         node_process_is_replica(v->number) && !v->is_leaving ? ", its memory is lost" : "", why);
+    if (node_process_is_replica(v->number) && !v->is_leaving) {
+        note_end(v, why);
+    }
     pause_after_end(v);
 }
 
@@ -79,8 +116,10 @@ void service_start(struct service *v, const struct node_words *w)
     v->started_at_ms = clock_now_ms();
     v->is_leaving = false;
     v->kill_at_ms = 0;
+    folder_space_release(v->dir);
     if (node_process_start(&w->start, &v->process, &why) != OK) {
         node_log("error", "%s", why.text);
+        note_end(v, why.text);
         pause_after_end(v);
         return;
     }

@@ -18,6 +18,11 @@ struct service {
     uint64_t started_at_ms, start_at_ms;
     uint64_t kill_at_ms;    /* 0: it was not asked to end */
     uint32_t ended_at_once; /* in a row */
+    /* Of its last unexpected end. Anybody may read this at the CAS, so it quotes no log. */
+    char end[NODE_END_TEXT];
+    uint64_t ended_at_ms;
+    bool ended_of_disk;
+    bool blames_las; /* The CAS has refused it for its LAS, and nothing was done about that yet. */
 };
 
 /* Finds its program, and takes over a process that runs. IO */
@@ -27,6 +32,8 @@ void service_close(struct service *v);
 
 /* Notes that it has ended, if so. */
 void service_reap(struct service *v);
+/* Why it ended last, for the CAS. NULL if it has not, or only when it was told to. */
+json_t *service_end_json(const struct service *v);
 bool service_runs(const struct service *v);
 /* It does not run, and its pause is over. */
 bool service_is_due(const struct service *v);

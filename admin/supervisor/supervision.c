@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/supervision.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "common/check.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
@@ -166,12 +167,26 @@ static bool is_service(const struct supervision *v, pid_t pid)
     return false;
 }
 
+/* A recovery of the CAS can lose the last attestation of the LAS, which repeats it on SIGHUP. */
+static void renew_las(const struct supervision *v)
+{
+    for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
+        if (v->services[i].number == NODE_LAS) {
+            service_signal(&v->services[i], SIGHUP);
+        }
+    }
+}
+
 static void reap(struct supervision *v)
 {
     siginfo_t ended = {0};
 
     for (size_t i = 0; i < SUPERVISION_SERVICES_MAX; i++) {
         service_reap(&v->services[i]);
+        if (v->services[i].blames_las) {
+            v->services[i].blames_las = false;
+            renew_las(v);
+        }
     }
     /* As process 1 of a container we also inherit what others leave behind. */
     while (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 && ended.si_pid != 0 &&
@@ -223,6 +238,7 @@ int supervision_run(struct supervision *v)
     int heard = 0;
 
     while (heard == 0 && !v->is_over) {
+        folder_space_tend(v->dir);
         for (size_t i = 0; i < v->duties_n; i++) {
             struct explain why = {{0}};
 

@@ -85,6 +85,7 @@ static void keep(struct supervisor *s, struct service *service, uint32_t incarna
 /* Members of the configuration that is handed out and have no process: they begin now. */
 static enum err start_new(struct supervisor *s, struct explain *why)
 {
+    const json_t *members = json_object_get(s->cas.standing, "members");
     struct keeping_process known[SUPERVISED_MAX];
     const struct cluster_member *m;
 
@@ -100,7 +101,10 @@ static enum err start_new(struct supervisor *s, struct explain *why)
         }
         s->wishes.shards = s->cas.cluster.shards;
         node_words_member(&s->wishes, m, &w);
-        service_start(service, &w);
+        /* A return from disks ends with incarnations that are lost without ever running. */
+        if (!field_flag(json_array_get(members, (size_t)(m - s->cas.cluster.members)), "lost")) {
+            service_start(service, &w);
+        }
         keep(s, service, m->incarnation);
     }
     return OK;
@@ -159,8 +163,9 @@ void supervisor_tell_lost(struct supervisor *s, bool all)
         if (!m->runs && !m->is_told &&
             (all || supervisor_place(s, m) < 0 || (s->restarts && service_is_due(m->service)))) {
             m->is_told = supervisor_cas_order(s,
-                                              json_pack("{s:s,s:I}", "do", "lost", "incarnation",
-                                                        (json_int_t)m->incarnation),
+                                              json_pack("{s:s,s:I,s:o*}", "do", "lost",
+                                                        "incarnation", (json_int_t)m->incarnation,
+                                                        "ended", service_end_json(m->service)),
                                               NULL, &why) == OK;
         }
     }
@@ -247,7 +252,7 @@ RESULT supervisor_progress(struct supervisor *s, struct explain *why)
 static bool is_quiet(const struct supervisor *s)
 {
     return supervisor_cas_is_quiet(s) && service_runs(s->cas_service) &&
-           service_runs(s->las_service);
+           (!s->has_las || service_runs(s->las_service));
 }
 
 static enum err step(struct supervision *v, void *supervisor, struct explain *why)

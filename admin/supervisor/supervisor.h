@@ -63,6 +63,7 @@ struct supervisor {
     char program[PATH_MAX], hostd[PATH_MAX];
     bool is_new;   /* the policy is of this start */
     bool founds;   /* the CAS's state is still to be made */
+    bool has_las;  /* Enclaves bring evidence of their own. */
     bool restarts; /* members that end are started again */
     bool adopted;  /* members that ran before us */
     int socket;

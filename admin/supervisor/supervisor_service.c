@@ -3,6 +3,7 @@
 #include "admin/supervisor/supervisor.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/found.h"
 #include "admin/supervisor/machine/recover.h"
 #include "os/log.h"
@@ -17,6 +18,7 @@ enum { POLICY_MAX = 256 << 10, MEASURED_MAX = 4096 };
 
 RESULT supervisor_service_open(struct supervisor *s, struct explain *why)
 {
+    s->has_las = !enclave_is_chosen(s->folder.fd);
     TRY(supervision_service(s->supervision, NODE_CAS, &s->cas_service, why));
     return supervision_service(s->supervision, NODE_LAS, &s->las_service, why);
 }
@@ -34,7 +36,7 @@ void supervisor_service_step(struct supervisor *s)
         service_start(cas, &w);
     }
     /* The LAS waits for the CAS's CA, and until the policy names the programs of now. */
-    if (service_is_due(las) && s->cas.is_up && s->adopted) {
+    if (s->has_las && service_is_due(las) && s->cas.is_up && s->adopted) {
         struct node_words w = {.start = {.dir = s->folder.fd}};
 
         node_words_las(las->program, s->wishes.cas, "las.local", &w);
@@ -88,7 +90,7 @@ void supervisor_service_measure(struct supervisor *s)
     char *text = NULL;
     uint8_t *former = NULL;
     size_t n = 0;
-    enum err err = found_measure(&now, &why);
+    enum err err = found_measure(enclave_is_chosen(s->folder.fd), &now, &why);
 
     if (err == OK) {
         text = found_measured_format(&now);

@@ -2,6 +2,7 @@
 #include "admin/upgrade/release.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/enclave.h"
 #include "common/decimal.h"
 #include "trusted/config/explain.h"
 
@@ -117,6 +118,19 @@ RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
         TRY(inspect_program(ret, "avocado-hostd", unused, why));
     }
     return ask_levels(ret, why);
+}
+
+RESULT release_use_enclave(struct release *r, struct explain *why)
+{
+    char path[PROGRAM_PATH];
+
+    (void)snprintf(path, sizeof(path), "%s/%s", r->folder, ENCLAVE_REPLICA);
+    if (access(path, F_OK) != 0) {
+        explain(why, "the cluster runs in enclaves, and %s has no %s; give a release that has",
+                r->folder, ENCLAVE_REPLICA);
+        return ERR_USAGE;
+    }
+    return found_measure_file(path, r->measured.avocadod, why);
 }
 
 /* ---- for programs that somebody else has named ---- */

@@ -21,6 +21,9 @@ struct release {
 RESULT release_inspect(const char *folder, bool with_hostd, struct release *ret,
                        struct explain *why);
 
+/* Makes it name the replica for enclaves in the place of avocadod. USAGE, IO */
+RESULT release_use_enclave(struct release *r, struct explain *why);
+
 /* The `id` that release_inspect gives without avocado-hostd, found without running anything. IO */
 RESULT release_identify(const char *folder, char ret_id[static RELEASE_ID_MAX],
                         struct explain *why);

@@ -59,6 +59,8 @@ bool upgrade_write(struct upgrade *u, const char *name, mode_t mode, const char 
 json_t *upgrade_ask(struct upgrade *u, const char *path, json_t *body);
 bool upgrade_set_hold(struct upgrade *u, bool hold);
 bool upgrade_ask_level(struct upgrade *u);
+/* Whether the replicas are those for enclaves. */
+bool upgrade_has_enclaves(struct upgrade *u);
 /* Can the target's programs work at the cluster's level? */
 bool upgrade_check_level(struct upgrade *u);
 /* Keeps the level from rising, and checks it once more now that it stands still. */

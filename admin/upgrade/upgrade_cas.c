@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What an upgrade asks of the CAS, which may be of any release: the level, and the policy. */
 #include "admin/policy_edit.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/upgrade/upgrade.h"
 #include "common/hex.h"
 #include "os/json_field.h"
@@ -101,6 +102,17 @@ bool upgrade_release_level(struct upgrade *u)
 }
 
 /* ---- the policy ---- */
+
+/* From afar only the comment that `avocado init --enclave` leaves in the policy tells. */
+bool upgrade_has_enclaves(struct upgrade *u)
+{
+    json_t *in_force = u->roll.is_local ? NULL : upgrade_ask(u, "/v1/policy", NULL);
+    bool has = u->roll.is_local ? enclave_is_chosen(u->roll.folder.fd)
+                                : strstr(field_text(in_force, "text"), ENCLAVE_REPLICA) != NULL;
+
+    json_decref(in_force);
+    return has;
+}
 
 /* The n-th program that a role may run in software mode. If there is none, `to` stays. */
 static bool nth_program(const struct cas_role *role, uint32_t n,

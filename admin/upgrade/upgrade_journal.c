@@ -132,6 +132,7 @@ static void identify_former(struct upgrade *u, const char *measured)
 
     if (release_inspect(field_text(u->journal, "from"), upgrade_needs_hostd(u), &from, &unused) ==
             OK &&
+        (!upgrade_has_enclaves(u) || release_use_enclave(&from, &unused) == OK) &&
         strstr(measured, from.measured.avocadod) != NULL &&
         strstr(measured, from.measured.las) != NULL) {
         (void)json_object_set_new(u->journal, "from_id", json_string(from.id));

@@ -3,6 +3,7 @@
  * The exchange of the processes. A supervisor starts the programs that lie beside it, in every
  * release, so it is exchanged first and then does the rest as for any process that ends.
  */
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up_gateway.h"
 #include "admin/upgrade/upgrade.h"
 #include "os/json_field.h"
@@ -173,7 +174,7 @@ static bool finish_ending(struct upgrade *u)
 
 bool upgrade_nodes(struct upgrade *u)
 {
-    return roll_wait(&u->roll, is_las_serving, NULL) && finish_ending(u) &&
-           roll_each(&u->roll, NULL, upgrade_node, u) &&
+    return (enclave_is_chosen(u->roll.folder.fd) || roll_wait(&u->roll, is_las_serving, NULL)) &&
+           finish_ending(u) && roll_each(&u->roll, NULL, upgrade_node, u) &&
            upgrade_journal_set(u, "ending", json_null());
 }

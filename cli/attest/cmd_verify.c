@@ -7,6 +7,7 @@
 #include "admin/verify_files.h"
 #include "cli/attest/cas_trust.h"
 #include "cli/attest/cmd_attest.h"
+#include "os/json_field.h"
 #include "trusted/https/cas_call.h"
 
 #include <stdio.h>
@@ -87,6 +88,21 @@ static int by_ca(struct verify *v, json_t **ret_health)
 
 /* ---- the command ---- */
 
+static void print_founding(const json_t *with)
+{
+    if (with == NULL) {
+        return;
+    }
+    cli_print("This process founded the cluster, from files with these SHA-256:\n"
+              "  %s  policy\n  %s  owner's key\n",
+              field_text(with, "policy"), field_text(with, "owner_key"));
+    if (field_text(with, "recovery_keys")[0] != '\0') {
+        cli_print("  %s  recovery keys, of which it takes %lld\n",
+                  field_text(with, "recovery_keys"),
+                  (long long)field_number(with, "recovery_need"));
+    }
+}
+
 static int report(const struct verify *v, const json_t *health, const struct verify_written *w)
 {
     const char *kind = v->is_judged ? attest_kind_name(v->proof.verdict.kind) : "none";
@@ -99,6 +115,7 @@ static int report(const struct verify *v, const json_t *health, const struct ver
                       "protected", is_protected, "epoch", json_object_get(health, "epoch"));
         cli_json_bytes(o, "cluster", cluster == NULL ? "" : cluster,
                        cluster == NULL ? 0 : strlen(cluster));
+        (void)json_object_set(o, "founded_with", v->proof.founded_with);
         verify_files_json(w, o);
         cli_json_print(o);
         return CLI_OK;
@@ -111,6 +128,7 @@ static int report(const struct verify *v, const json_t *health, const struct ver
                        ? "SOFTWARE, NOT PROTECTED: no hardware vouches for it."
                        : "What it runs was not looked at: --measurement or --policy does that.");
     }
+    print_founding(v->proof.founded_with);
     verify_files_print(w);
     return CLI_OK;
 }

@@ -2,6 +2,7 @@
 /* avocado mget, mput, and del of several keys: in one round. */
 #include "cli/data/cmd_data.h"
 
+#include "client/embed.h"
 #include "common/limits.h"
 
 #include <stdio.h>
@@ -62,22 +63,24 @@ static bool read_words(const struct cli *c, char **argv, size_t each, bool key_h
 }
 
 /* The key's own reason, with numbers where it is a limit's. */
-static const char *reason_of(const struct avo_item *i, size_t value_max, char to[static 160])
+static const char *reason_of(const struct avo_item *i, struct avo_client *client,
+                             char to[static 160])
 {
     if (i->key_len == 0 || i->key_len > KEY_MAX) {
         (void)snprintf(to, 160, "a key has 1 to %d bytes, this one has %zu", KEY_MAX, i->key_len);
         return to;
     }
     if (i->status != AVO_TOO_BIG) {
-        return avo_status_text(i->status);
+        return client_status_text(client, i->status);
     }
     (void)snprintf(to, 160,
                    "the value has %zu bytes, and this cluster takes at most %zu (value_max)",
-                   i->value_len, value_max);
+                   i->value_len, avo_value_max(client));
     return to;
 }
 
-static void print_item(const struct cli *c, const struct avo_item *i, bool is_get, size_t value_max)
+static void print_item(const struct cli *c, const struct avo_item *i, bool is_get,
+                       struct avo_client *client)
 {
     bool is_long = i->key_len > KEY_SHOWN;
     char why[160];
@@ -90,7 +93,7 @@ static void print_item(const struct cli *c, const struct avo_item *i, bool is_ge
         if (is_get && i->status == AVO_OK) {
             cli_json_bytes(object, "value", i->value, i->value_len);
         } else if (i->status != AVO_OK && i->status != AVO_NOT_FOUND) {
-            (void)json_object_set_new(object, "error", json_string(reason_of(i, value_max, why)));
+            (void)json_object_set_new(object, "error", json_string(reason_of(i, client, why)));
         }
         cli_json_print(object);
         return;
@@ -102,7 +105,7 @@ static void print_item(const struct cli *c, const struct avo_item *i, bool is_ge
         (void)putchar('\n');
     } else if (i->status != AVO_OK) {
         cli_error("%.*s%s: %s", (int)(is_long ? KEY_SHOWN : i->key_len), (const char *)i->key,
-                  is_long ? "..." : "", reason_of(i, value_max, why));
+                  is_long ? "..." : "", reason_of(i, client, why));
     }
 }
 
@@ -121,7 +124,7 @@ static int run(const struct cli *c, struct avo_client *client, struct words *w, 
     for (size_t i = 0; i < w->n; i++) {
         int of = cli_exit_of(w->items[i].status);
 
-        print_item(c, &w->items[i], is_get, avo_value_max(client));
+        print_item(c, &w->items[i], is_get, client);
         code = of > code ? of : code;
     }
     avo_batch_free(batch);

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado scan, avocado export: the keys of a range. */
-#include "admin/backup/snapshot.h"
+#include "admin/backup/range_scan.h"
 #include "admin/cli.h"
 #include "cli/data/records.h"
 
 #include "common/limits.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -70,6 +71,15 @@ static int refuse_ambiguous(const struct cli *c, const struct record *r)
         (int)(r->key_len < 100 ? r->key_len : 100), (const char *)r->key);
 }
 
+/* Gives the record the time that it has left now. False: it has expired since it was read. */
+static bool set_ttl(struct record *r, uint64_t expires_ms)
+{
+    uint64_t now_ms = expires_ms == 0 ? 0 : clock_now_ms();
+
+    r->ttl_ms = expires_ms - now_ms;
+    return expires_ms == 0 || expires_ms > now_ms;
+}
+
 static void print_entry(const struct cli *c, const struct scan_line *line, const struct record *e)
 {
     if (line->exports) {
@@ -103,7 +113,7 @@ static void print_entry(const struct cli *c, const struct scan_line *line, const
 
 /* The last line of JSON, or a hint on standard error when the limit ended the scan. */
 static void print_end(const struct cli *c, const struct scan_line *line, uint64_t count,
-                      const char *cursor)
+                      bool is_at_limit, const char *cursor)
 {
     if (line->exports) {
         records_write_last(stdout, count);
@@ -115,86 +125,59 @@ static void print_end(const struct cli *c, const struct scan_line *line, uint64_
         (void)json_object_set_new(object, "cursor", json_string(cursor));
         cli_json_print(object);
     }
-    if (!c->json && line->limit != 0 && count == line->limit) {
+    if (!c->json && is_at_limit) {
         (void)fflush(stdout);
         (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
     }
 }
 
-static int run(const struct cli *c, struct avo_client *client, struct scan_line *line,
-               const struct avo_scan_options *options)
+static int print_all(const struct cli *c, const struct scan_line *line, struct range_scan *scan)
 {
-    char cursor[AVO_CURSOR_MAX] = "";
-    struct avo_scan *scan;
-    struct avo_entry e;
-    uint64_t count = 0;
-    enum avo_status status = avo_scan_open(client, options, &scan);
+    char cursor[AVO_CURSOR_MAX];
+    uint64_t read_n = 0, printed_n = 0;
+    struct snapshot_scan_entry e;
+    enum avo_status status;
+    struct explain why;
 
-    if (status != AVO_OK) {
-        return cli_fail_status(c, status, avo_last_error(client));
-    }
     if (line->exports) {
         records_write_first(stdout);
     }
-    for (;;) {
-        struct record r;
+    while ((status = range_scan_next(scan, &e, &why)) == AVO_OK && !ferror(stdout)) {
+        struct record r = {e.key.p, e.value.n == 0 ? "" : (const void *)e.value.p, e.key.n,
+                           e.value.n, .ttl_ms = 0};
 
-        status = avo_scan_next(scan, &e, -1);
-        if (status != AVO_OK || ferror(stdout)) {
-            break;
+        read_n++;
+        if (!set_ttl(&r, e.expires_ms)) {
+            continue;
         }
-        r = (struct record){e.key, e.value, e.key_len, e.value_len,
-                            .ttl_ms = avo_scan_ttl_ms(scan)};
-        if (is_ambiguous(c, line, r)) {
-            int code = refuse_ambiguous(c, &r);
-
-            avo_scan_close(scan);
-            return code;
-        }
-        print_entry(c, line, &r);
-        count++;
-    }
-    (void)avo_scan_cursor(scan, cursor, sizeof(cursor));
-    avo_scan_close(scan);
-    if (status == AVO_OK || status == AVO_NOT_FOUND) {
-        print_end(c, line, count, cursor);
-        return CLI_OK;
-    }
-    if (!c->json && line->has_cursor && cursor[0] != '\0') {
-        (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
-    }
-    return cli_fail_status(c, status, avo_last_error(client));
-}
-
-static int print_snapshot(const struct cli *c, const struct scan_line *line,
-                          const struct snapshot *s)
-{
-    if (line->exports) {
-        records_write_first(stdout);
-    }
-    for (size_t i = 0; i < s->n && !ferror(stdout); i++) {
-        const struct snapshot_entry *e = &s->entries[i];
-        struct record r = {e->key.p, e->value.p, e->key.n, e->value.n, .ttl_ms = e->ttl_ms};
-
         if (is_ambiguous(c, line, r)) {
             return refuse_ambiguous(c, &r);
         }
         print_entry(c, line, &r);
+        printed_n++;
     }
-    print_end(c, line, s->n, s->cursor);
-    return CLI_OK;
+    range_scan_cursor(scan, cursor);
+    if (status == AVO_OK || status == AVO_NOT_FOUND) {
+        print_end(c, line, printed_n, line->limit != 0 && read_n == line->limit, cursor);
+        return CLI_OK;
+    }
+    if (!c->json && line->has_cursor && !line->is_snapshot && cursor[0] != '\0') {
+        (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
+    }
+    return cli_fail_status(c, status, why.text);
 }
 
-static int run_snapshot(const struct cli *c, struct avo_client *client,
-                        const struct scan_line *line, const struct avo_scan_options *options)
+static int run(const struct cli *c, struct avo_client *client, const struct scan_line *line,
+               const struct avo_scan_options *options)
 {
-    struct snapshot s = {0};
+    struct range_scan scan;
     struct explain why;
-    enum avo_status status = snapshot_take(&s, client, options, c->timeout_ms, &why);
-    int code =
-        status == AVO_OK ? print_snapshot(c, line, &s) : cli_fail_status(c, status, why.text);
+    enum avo_status status =
+        range_scan_open(client, options, line->is_snapshot ? RANGE_ONE_INSTANT : RANGE_KEY_BY_KEY,
+                        c->timeout_ms, &scan, &why);
+    int code = status == AVO_OK ? print_all(c, line, &scan) : cli_fail_status(c, status, why.text);
 
-    snapshot_clear(&s);
+    range_scan_close(&scan);
     return code;
 }
 
@@ -224,7 +207,7 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
 
         client = cli_open(c, NULL, &code);
         if (client != NULL) {
-            code = line->is_snapshot ? run_snapshot(c, client, line, &o) : run(c, client, line, &o);
+            code = run(c, client, line, &o);
             avo_close(client);
         }
     }
@@ -246,8 +229,7 @@ int cmd_scan(struct cli *c, int argc, char **argv)
                     "with --values: as 'export' writes, so that 'import' reads every byte back"),
         FLAG_OPTION("raw", &line.raw, "with --values: print also what makes lines ambiguous"),
         TEXT_OPTION("cursor", "C", &line.cursor, "go on where a scan of the same range stopped"),
-        FLAG_OPTION("snapshot", &line.is_snapshot,
-                    "all of one instant; reads again while the range is written"),
+        FLAG_OPTION("snapshot", &line.is_snapshot, "all keys as they were at one instant"),
         FLAG_OPTION("key-hex", &line.key_hex,
                     "START, END and P are hexadecimal, and keys are printed so"),
         {0},
@@ -269,8 +251,7 @@ int cmd_export(struct cli *c, int argc, char **argv)
     struct scan_line line = {.values = true, .exports = true};
     const struct option_spec specs[] = {
         TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
-        FLAG_OPTION("snapshot", &line.is_snapshot,
-                    "all of one instant; reads again while the range is written"),
+        FLAG_OPTION("snapshot", &line.is_snapshot, "all keys as they were at one instant"),
         FLAG_OPTION("key-hex", &line.key_hex, "START, END and P are hexadecimal"),
         {0},
     };

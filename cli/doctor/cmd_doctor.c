@@ -101,10 +101,12 @@ static void print_json(const struct doctor_sheet *s, bool good)
 
 int cmd_doctor(struct cli *c, int argc, char **argv)
 {
-    const char *wanted = NULL;
+    const char *wanted = NULL, *dir = NULL;
     const struct option_spec specs[] = {
         TEXT_OPTION("for", "MODE", &wanted,
                     "exit code 3 unless this mode is ready: software, sgx, snp, tdx"),
+        TEXT_OPTION("dir", "D", &dir,
+                    "folder whose disk is checked (default ./avocado-data, else .)"),
         {0},
     };
     enum doctor_mode mode = DOCTOR_SOFTWARE;
@@ -120,11 +122,18 @@ int cmd_doctor(struct cli *c, int argc, char **argv)
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "--for: found '%s', permitted are software, sgx, snp and tdx", wanted);
     }
+    if (dir != NULL && access(dir, R_OK | X_OK) != 0) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--dir %s: %s", dir, strerror(errno));
+    }
+    if (dir == NULL) {
+        dir = access(cli_default_dir, R_OK | X_OK) == 0 ? cli_default_dir : ".";
+    }
     root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root < 0) {
         return cli_fail(c, CLI_UNAVAILABLE, "IO", "/ cannot be opened: %s", strerror(errno));
     }
     doctor_examine(root, &sheet);
+    doctor_examine_disk(dir, &sheet);
     (void)close(root);
     good = doctor_is_ready(&sheet, mode);
     if (c->json) {

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What only trying tells: memory that the kernel hides, limits, sockets, the code path of AES. */
 #include "cli/doctor/doctor.h"
+#include "os/disk_usage.h"
 #include "trusted/crypto/aead.h"
 #include "trusted/port/port_secret.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <linux/capability.h>
 #include <netinet/in.h>
 #include <netinet/udp.h>
@@ -172,4 +174,27 @@ void doctor_examine_process(struct doctor_sheet *to)
     examine_buffers(to);
     examine_pidfd(to);
     doctor_examine_module(to);
+}
+
+void doctor_examine_disk(const char *folder, struct doctor_sheet *to)
+{
+    struct doctor_check *c = doctor_add(to, "disk-space", 0);
+    int fd = open(folder, O_PATH | O_CLOEXEC);
+    const struct disk_usage usage = disk_usage_of(fd);
+    bool is_full = usage.free_bytes <= DISK_LEFT_TO_OTHERS;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    if (usage.size_bytes == 0) {
+        doctor_text(c->found, sizeof(c->found), "the file system of %.80s names no size", folder);
+        return;
+    }
+    doctor_text(c->found, sizeof(c->found), "%s%" PRIu64 " of %" PRIu64 " MiB are free in %.60s",
+                is_full ? "the disk is full: " : "", usage.free_bytes >> 20, usage.size_bytes >> 20,
+                folder);
+    if (is_full || usage.free_bytes < usage.size_bytes / 10) {
+        doctor_advise(c, DOCTOR_WORSE,
+                      "delete files or keys, or enlarge the disk: a full one takes no writes");
+    }
 }

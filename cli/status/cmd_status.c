@@ -5,10 +5,13 @@
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
 #include "admin/node_report.h"
+#include "admin/protection.h"
 #include "admin/quorum.h"
 #include "admin/status_health.h"
 #include "admin/status_services.h"
+#include "admin/status_troubles.h"
 #include "admin/supervisor/backup_schedule.h"
+#include "admin/supervisor/folder_space.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/node_process.h"
 #include "cli/status/status_connections.h"
@@ -52,8 +55,10 @@ struct status {
     struct row rows[CLUSTER_MAX];
     char why[512]; /* why nobody could be asked */
     struct status_services services;
-    bool misses_cas; /* client.yaml names one, and it does not answer */
-    json_t *health;  /* of the CAS; NULL: not known */
+    bool misses_cas;    /* client.yaml names one, and it does not answer */
+    const char *folder; /* of the cluster on this machine; NULL: there is none */
+    bool is_folder_full;
+    json_t *health; /* of the CAS; NULL: not known */
     struct certificates certificates;
     uint64_t now_s; /* by this machine's clock, as their dates */
 };
@@ -62,6 +67,8 @@ struct status {
 static void add_folder(struct status *s, const struct cluster_dir *d)
 {
     s->n = d->cluster.members_n;
+    s->folder = d->path;
+    s->is_folder_full = folder_space_is_full(d->fd);
     for (uint32_t i = 0; i < s->n; i++) {
         const struct cluster_member *m = &d->cluster.members[i];
         struct node_process p = node_process_find(d->fd, m->node);
@@ -183,6 +190,9 @@ static const char *advice(const struct status *s)
 {
     enum condition k = condition(s);
 
+    if (k != CONDITION_WHOLE && s->is_folder_full) {
+        return "the disk of this folder is full; make space, and leave the running nodes alone";
+    }
     if (k == CONDITION_LOST && s->health == NULL) {
         return "no replica runs, and their data has ended with them; see 'avocado up --help'";
     }
@@ -249,6 +259,16 @@ static void print_swappable(const struct status *s)
     }
 }
 
+static bool says_software(const struct status *s)
+{
+    bool does = false;
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        does |= strcmp(s->rows[i].report.tee, "software") == 0;
+    }
+    return does;
+}
+
 static void print_table(const struct status *s)
 {
     const struct node_report *any = NULL;
@@ -291,6 +311,7 @@ static void print_table(const struct status *s)
     print_condition(s);
     status_services_print(&s->services, any != NULL);
     durable_print(s->health);
+    status_troubles_print_ends(s->health);
     quorum_print(s->health);
     backup_print_age(s->health);
     status_services_emergency(s->health);
@@ -305,11 +326,16 @@ static void print_table(const struct status *s)
                          s->rows[i].node, p->divergences, p->diverged_from);
         }
     }
-    if (any != NULL && !any->is_protected) {
-        (void)puts("SOFTWARE, NOT PROTECTED: no hardware keeps this machine from looking inside.");
+    if (any != NULL) {
+        status_health_protection(s->health, says_software(s));
     }
     for (uint32_t i = 0; i < s->n; i++) {
         status_memory_print(s->rows[i].node, &s->rows[i].report);
+        status_troubles_print_disk(s->rows[i].node,
+                                   json_object_get(s->rows[i].report.json, "disk"));
+    }
+    if (s->folder != NULL) {
+        status_troubles_print_folder(s->folder);
     }
     print_swappable(s);
     certificates_print(&s->certificates, s->now_s);
@@ -324,8 +350,7 @@ static void print_table(const struct status *s)
 static void print_json(const struct status *s)
 {
     json_t *object = json_object(), *nodes = json_array(), *memory = json_array();
-    bool majority = unserved(s) == 0, is_protected = s->n > 0, is_diverged = false,
-         is_swappable = false;
+    bool majority = unserved(s) == 0, is_diverged = false, is_swappable = false;
 
     for (uint32_t i = 0; i < s->n; i++) {
         const struct row *r = &s->rows[i];
@@ -347,7 +372,9 @@ static void print_json(const struct status *s)
         }
         status_memory_json(&r->report, memory);
         is_diverged = is_diverged || r->report.divergences != 0;
-        is_protected = is_protected && r->report.is_protected;
+        (void)json_object_set_new(node, "tee",
+                                  json_string(protection_tee(s->health, decimal_after(r->node, ""),
+                                                             r->report.incarnation)));
         is_swappable = is_swappable || node_report_is_swappable(&r->report);
         (void)json_array_append_new(nodes, node);
     }
@@ -359,7 +386,8 @@ static void print_json(const struct status *s)
     (void)json_object_set_new(object, "majority", json_boolean(majority));
     field_set_unsigned(object, "slots_unserved", unserved(s));
     (void)json_object_set_new(object, "diverged", json_boolean(is_diverged));
-    (void)json_object_set_new(object, "protected", json_boolean(is_protected));
+    (void)json_object_set_new(object, "protected",
+                              json_boolean(field_flag(s->health, "protected")));
     (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));
     (void)json_object_set_new(object, "memory", memory); /* empty: there is room everywhere */
     (void)json_object_set_new(object, "nodes", nodes);
@@ -382,6 +410,7 @@ static void print_metrics(const struct status *s)
     }
     metrics_nodes(&(struct metrics){.to = stdout}, nodes, s->n);
     status_services_metrics(s->health);
+    metrics_protection(&(struct metrics){.to = stdout}, s->health);
 }
 
 static int show(struct cli *c, const char *path, const struct cluster_dir *d, struct view view)
@@ -486,6 +515,16 @@ static int needs_client(const struct cli *c)
                     "nodes tell that only to a client: give --cluster FILE, from 'avocado login'");
 }
 
+static int show_machine(struct cli *c, const char *dir)
+{
+    int code = machine_command(c, dir, machine_status, NULL);
+
+    if (!c->json) {
+        status_troubles_print_folder(dir);
+    }
+    return code;
+}
+
 int cmd_status(struct cli *c, int argc, char **argv)
 {
     struct owner owner = {0};
@@ -521,8 +560,7 @@ int cmd_status(struct cli *c, int argc, char **argv)
     dir = dir == NULL ? cli_default_dir : dir;
     if (machine_is_folder(dir)) {
         become_owner(dir);
-        return view.metrics || view.connections ? needs_client(c)
-                                                : machine_command(c, dir, machine_status, NULL);
+        return view.metrics || view.connections ? needs_client(c) : show_machine(c, dir);
     }
     if (cluster_dir_probe(dir) != CLUSTER_DIR_PRESENT) {
         return cli_no_cluster(c, dir, "found one with 'avocado up', or give --dir or --cluster");

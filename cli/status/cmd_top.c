@@ -111,6 +111,9 @@ static void print_view(struct screen *s, const json_t *v)
                 amount(load, "reads_per_s").text, amount(load, "writes_per_s").text,
                 duration(load, "write_p50_us").text, duration(load, "write_p99_us").text,
                 amount(load, "failed_per_s").text, amount(v, "keys").text);
+    if (field_flag(v, "protected")) {
+        screen_line(s, SCREEN_GOOD, "PROTECTED: %s.", field_text(v, "protection"));
+    }
     print_list(s, NULL, json_object_get(v, "alarms"), print_alarm);
     print_list(s, "NODE STATE       READS/s WRITES/s    P50    P99   KEYS ENCLAVE HOST ANSWERS",
                json_object_get(v, "nodes"), print_node);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/status_memory.h"
 
+#include "os/json_field.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,6 +14,9 @@ static const char *copy_waits_for(const struct node_report *r)
 
     if (why != NULL && strcmp(why, "ENCLAVE_MEMORY") == 0) {
         return "enclave";
+    }
+    if (field_flag(json_object_get(r->json, "disk"), "full")) {
+        return NULL; /* That has its own line. */
     }
     return why != NULL && strcmp(why, "HOST_MEMORY") == 0 ? "host" : NULL;
 }

@@ -3,8 +3,10 @@
 #include "cli/status/watch.h"
 
 #include "admin/certificates.h"
+#include "admin/protection.h"
 #include "os/json_field.h"
 
+#include <ctype.h>
 #include <time.h>
 
 enum { COLLATERAL_SOON_S = 3 * 86400 };
@@ -29,9 +31,30 @@ static bool is_short_of_memory(const struct watch_node *n)
     return node_report_percent(n->report.host_used, n->report.host_limit) >= NODE_REPORT_SHORT;
 }
 
+static bool disk_is(const struct watch_node *n, const char *state)
+{
+    return field_flag(json_object_get(n->report.json, "disk"), state);
+}
+
+static bool has_full_disk(const struct watch_node *n)
+{
+    return disk_is(n, "full");
+}
+
+static bool has_nearly_full_disk(const struct watch_node *n)
+{
+    return disk_is(n, "nearly_full") && !disk_is(n, "full");
+}
+
+static bool has_slow_disk(const struct watch_node *n)
+{
+    return disk_is(n, "slow");
+}
+
 static bool cannot_copy(const struct watch_node *n)
 {
-    return strstr(field_text(n->report.json, "copy_waits_for"), "MEMORY") != NULL;
+    return strstr(field_text(n->report.json, "copy_waits_for"), "MEMORY") != NULL &&
+           !has_full_disk(n);
 }
 
 static bool is_not_renewed(const struct watch_node *n)
@@ -47,11 +70,6 @@ static bool is_swappable(const struct watch_node *n)
     return node_report_is_swappable(&n->report);
 }
 
-static bool is_unprotected(const struct watch_node *n)
-{
-    return n->report.is_up && !n->report.is_protected;
-}
-
 static const struct alarm {
     const char *name, *severity, *text;
     bool (*applies)(const struct watch_node *n);
@@ -59,13 +77,18 @@ static const struct alarm {
     {"DIVERGENCE", "critical", "Replace the node that differs from the others.", has_diverged},
     {"INTEGRITY", "critical", "The host has changed sealed data. Move to a sound host.",
      was_tampered_with},
-    {"NO ANSWER", "warning", "Check process and network; leave the other nodes alone.", is_silent},
+    {"DISK FULL", "critical", "It takes only reads and deletes. Delete keys, or enlarge the disk.",
+     has_full_disk},
+    {"NO ANSWER", "warning", "'avocado status' may say why; leave the other nodes alone.",
+     is_silent},
     {"MEMORY", "warning", "Host memory is nearly full. Delete keys, or add capacity.",
      is_short_of_memory},
+    {"DISK NEARLY FULL", "warning", "Delete keys or files, or enlarge the disk.",
+     has_nearly_full_disk},
+    {"SLOW DISK", "warning", "Look for other load on it, or replace it.", has_slow_disk},
     {"NOT REPLACED YET", "warning", "Copying waits for memory. Delete keys.", cannot_copy},
     {"CERTIFICATE NOT RENEWED", "warning", "Check the way to the CAS.", is_not_renewed},
     {"SWAPPABLE", "warning", "Run 'avocado doctor' there.", is_swappable},
-    {"SOFTWARE, NOT PROTECTED", "notice", "No TEE hides the data from the host.", is_unprotected},
 };
 
 static void add(json_t *list, const struct alarm *a, json_t *nodes)
@@ -79,6 +102,30 @@ static void warn_if(json_t *list, bool applies, const char *name, const char *te
     if (applies) {
         add(list, &(struct alarm){name, "warning", text, NULL}, json_array());
     }
+}
+
+static void add_protection(json_t *list, const struct watch *w)
+{
+    json_t *nodes = json_array();
+    bool says_software = false;
+    struct protection p;
+
+    for (size_t i = 0; i < w->now.nodes_n; i++) {
+        const struct node_report *r = &w->now.nodes[i].report;
+
+        says_software |= strcmp(r->tee, "software") == 0;
+        if (r->is_up && !r->is_protected) {
+            (void)json_array_append_new(nodes, json_integer(w->now.nodes[i].node));
+        }
+    }
+    p = protection_of(w->health, says_software);
+    if (p.is_protected || (w->health == NULL && !says_software)) { /* "NO CAS" says the latter. */
+        json_decref(nodes);
+        return;
+    }
+    p.detail[0] = (char)toupper((unsigned char)p.detail[0]);
+    (void)snprintf(p.detail + strlen(p.detail), sizeof(p.detail) - strlen(p.detail), ".");
+    add(list, &(struct alarm){p.title, "notice", p.detail, NULL}, nodes);
 }
 
 json_t *watch_alarms(const struct watch *w)
@@ -113,5 +160,6 @@ json_t *watch_alarms(const struct watch *w)
         }
         json_decref(nodes);
     }
+    add_protection(list, w);
     return list;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/watch.h"
 
+#include "admin/protection.h"
 #include "common/latency.h"
 #include "common/slots.h"
 #include "os/clock.h"
@@ -208,6 +209,8 @@ static json_t *node_json(const struct watch *w, const struct watch_node *n)
                   : node_report_stands_by(r) ? "standby"
                                              : field_text(r->json, "state"),
                   "version", field_text(r->json, "version"), "load", load_json(&load));
+    (void)json_object_set_new(o, "tee",
+                              json_string(protection_tee(w->health, n->node, r->incarnation)));
     if (!r->is_up) {
         return o;
     }
@@ -336,6 +339,8 @@ json_t *watch_view(const struct watch *w)
                   "epoch", json_object_get(newest, "epoch"), "load", load_json(&load), "nodes",
                   nodes_json(w), "groups", json_object_get(newest, "placement"), "alarms",
                   watch_alarms(w));
+    (void)json_object_set_new(o, "protected", json_boolean(field_flag(w->health, "protected")));
+    (void)json_object_set_new(o, "protection", json_string(protection_of(w->health, false).detail));
     set(o, "keys", keys_per_slot(&w->now) * SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));

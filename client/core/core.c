@@ -42,7 +42,9 @@ RESULT core_init(const struct core_config *k, struct core **ret)
         .aead = k->aead,
         .sessions_max = k->nodes_n * SHARDS_MAX,
         .datagram_bytes = k->datagram_bytes,
-        .message_max = message_max_for(k->value_max),
+        /* A read view shows both values of an intent. */
+        .message_max = message_max_for(k->value_max + value_intent_extra(k->value_max)),
+        .message_usual = message_max_for(k->value_max),
         .seed = k->seed,
     };
 
@@ -95,7 +97,7 @@ void core_fini(struct core *c)
         free_op_memory(c, &c->ops[i]);
     }
     core_look_fini(c);
-    core_names_fini(c);
+    core_lanes_fini(c);
     core_helps_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
@@ -259,6 +261,9 @@ static NOINLINE void drain_looking_ahead(struct core *c)
 static void hear(struct core *c, uint64_t now_ns)
 {
     if (now_ns > c->now_ns) {
+        if (now_ns - c->now_ns > OUTLIER_SLACK_NS) {
+            core_speed_note_gap(c, now_ns);
+        }
         c->now_ns = now_ns;
     }
 }
@@ -280,6 +285,7 @@ RESULT core_session_up(struct core *c, uint64_t now_ns, uint32_t place, uint32_t
     s->open = true;
     s->up = true;
     s->leaving = false;
+    core_speed_forget(c, place);
     c->lost &= ~(UINT32_C(1) << place);
     unpark(c);
     return OK;
@@ -463,7 +469,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->no_memory_before = c->rpc_counters->no_memory;
     o->user = q->user;
     o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                 q->op == CLIENT_CLOCK;
+                 q->op == CLIENT_CLOCK || q->op == CLIENT_VIEW;
     o->block = block;
     o->key_len = (uint32_t)q->key.n;
     o->value_len = (uint32_t)q->value.n;

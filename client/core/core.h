@@ -55,7 +55,10 @@ struct core_request {
     struct bytes key, value;
     uint32_t shard, group; /* of a batch, which has no key: core_part() */
     enum client_rmw rmw;   /* RMW, and what follows: as in client_wire.h */
-    uint32_t expect_len;
+    union {
+        uint32_t expect_len;
+        uint32_t place; /* VIEW: the only node that is asked */
+    };
     int64_t delta;
     struct client_terms terms;
     const struct write_name *name; /* that the application has kept; NULL: the core makes one */
@@ -80,6 +83,20 @@ struct core_completion {
      * next one is taken). p is NULL only if there is no value: not for an empty one. */
     struct bytes value;
 };
+
+/* SPC-6: whether the last HOST_MEMORY was for lack of disk space. */
+bool core_are_disks_full(const struct core *c);
+
+enum { CORE_KEY_SHOWN = 48 };
+
+/* Why the operation that was last taken as UNAVAILABLE has waited in vain. */
+struct core_wait {
+    enum err cause;   /* INTENT; FULL: no room for its deduplication record; or any other */
+    uint16_t key_len; /* INTENT: of the key that is held, whose first bytes follow */
+    uint8_t key[CORE_KEY_SHOWN];
+};
+
+const struct core_wait *core_last_wait(const struct core *c);
 
 struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
@@ -119,9 +136,12 @@ struct core_map {
     bool is_one_machine;     /* All nodes have one address, so they share their processors. */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
-/* The level of the cluster. From LEVEL_0_2 on writes have names. */
+/* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
+ * none goes without. */
 void core_set_level(struct core *c, uint32_t level);
 uint32_t core_groups(const struct core *c);
+/* The places (bits) that the map names for a group. */
+uint32_t core_voters(const struct core *c, uint32_t group);
 /* Keys are asked for by parts (common/slots.h): how many numbers there are, and what one of them
  * is; false: that number is left out. */
 uint32_t core_parts(const struct core *c);
@@ -169,6 +189,7 @@ enum core_plant {
     CORE_PLANT_LOOK_STRANGERS,
     CORE_PLANT_LOOK_LIVES,
     CORE_PLANT_RELAY_UNJUDGED,
+    CORE_PLANT_KEEPS_SLOW,
     CORE_PLANT_TXN_NO_VALIDATION,
     CORE_PLANT_TXN_WRITES_UNCHECKED,
     CORE_PLANT_TXN_RECORD_EARLY,
@@ -184,6 +205,8 @@ enum core_plant {
     CORE_PLANT_TXN_AGELESS,
     CORE_PLANT_TXN_WAITS,
     CORE_PLANT_TXN_NO_HOLDS,
+    CORE_PLANT_TXN_ENDLESS,
+    CORE_PLANT_DROPS_NAME,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -64,6 +64,11 @@ static void on_no_room(struct core *c, struct op *o, enum err status)
     }
 }
 
+bool core_are_disks_full(const struct core *c)
+{
+    return c->are_disks_full;
+}
+
 /* CLI-7: the answer of one coordinator. */
 static void on_answer(struct core *c, struct op *o, const struct client_response *m)
 {
@@ -150,7 +155,7 @@ static bool answers(const struct op *o, const struct client_response *m)
         (m->absent && rule.result != RMW_RESULT_OLD_VALUE)) {
         return false;
     }
-    if (client_op_is_batch(o->op) && m->status == OK && m->value.n == 0 &&
+    if (client_op_is_batch(o->op) && !o->is_split && m->status == OK && m->value.n == 0 &&
         o->naming != OP_ASKS_CLOCK && o->naming != OP_REPEATS) {
         return false;
     }
@@ -197,6 +202,22 @@ static struct op *look_up(struct core *c, uint64_t cookie, struct op_call **ret_
     return o;
 }
 
+/* What a refusal says of its replica. Returns false if the answer is to be timed. */
+static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t place,
+                                  const struct client_response *m)
+{
+    if (m->status == ERR_CLOSED) {
+        core_session(c, place, o->shard)->leaving = true;
+    } else if (m->status == ERR_HOST_MEMORY) {
+        c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
+    } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
+        core_speed_eject(c, place, (struct excess){OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS});
+    } else {
+        return m->status == ERR_BUSY;
+    }
+    return true;
+}
+
 void core_ended(struct core *c, const struct rpc_event *e)
 {
     struct session *s = &c->sessions[e->session & ((1U << 20) - 1)];
@@ -218,8 +239,10 @@ void core_ended(struct core *c, const struct rpc_event *e)
         c->counters.answers_malformed++;
         on_failure(c, o, true, ERR_MALFORMED);
     } else {
-        s->leaving = s->leaving || m.status == ERR_CLOSED;
-        if (o->naming == OP_UNNAMED || m.status == ERR_INTENT || !core_name_takes(c, o, &m)) {
+        if (m.status == OK || !note_refusal(c, o, call->place, &m)) {
+            core_speed_note_call(c, o, call, m.value.n);
+        }
+        if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);
         }
         if (m.value.n > c->config.datagram_bytes) {

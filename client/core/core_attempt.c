@@ -29,15 +29,21 @@ static uint32_t live_places(const struct op *o)
 
 /*
  * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
- * one on. With no preference of the user's, one with a free slot goes before one without. False:
- * there is none.
+ * one on, and an ejected one last. With no preference of the user's, one with a free slot goes
+ * before one without. False: there is none.
  */
-static NOINLINE bool choose(const struct core *c, const struct op *o, uint32_t shard,
-                            uint32_t avoid, uint32_t *ret_place)
+static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
+                            uint32_t *ret_place)
 {
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
+    left &= o->op == CLIENT_VIEW ? bit(o->start) : left;
+    if (c->speed.outliers.ejected != 0) {
+        uint32_t able = core_places_able(c, shard, o->group) & left;
+
+        left &= ~able | core_speed_prefer(c, able, 1);
+    }
     while (left != 0) { /* from the preferred place on, then from the first */
         uint32_t set = (left & ~below) != 0 ? left & ~below : left;
         uint32_t place = (uint32_t)__builtin_ctz(set);
@@ -91,7 +97,7 @@ static uint32_t timeout_for(const struct core *c, const struct op *o, uint32_t p
     return ms == 0 ? 1 : ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-/* FULL: no slot now. CLOSED: the session is gone. */
+/* FULL: no slot now. BUSY: no lane. CLOSED: the session is gone. */
 static enum err start_call(struct core *c, struct op *o, uint32_t place, struct session *s)
 {
     struct client_request m = {
@@ -105,6 +111,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
         .knows_intents = c->has_names,
+        .needs_flush = o->inner != NULL && c->asks_for_flushes,
     };
     struct rpc_question q = {0};
     struct op_call *call = NULL;
@@ -119,8 +126,8 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     if (call == NULL) {
         return ERR_FULL;
     }
-    if (o->naming != OP_UNNAMED) {
-        core_name_request(c, o, &m);
+    if (o->naming != OP_UNNAMED && !core_name_request(c, o, &m)) {
+        return ERR_BUSY;
     }
     q.key = m.key;
     q.value = m.value;
@@ -129,12 +136,13 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     TRY(rpc_call(c->rpc, c->now_ns, s->index, &q, &call->call));
     call->place = (uint8_t)place;
     call->sent_before = c->sent;
+    call->began_ns = core_speed_clock(c);
     call->live = true;
     o->calls_n++;
     o->tried |= bit(place);
     o->state = OP_CALLED;
     s->in_rpc++;
-    s->called_at = c->sent + 1;
+    s->called_at = c->speed.called_at = c->sent + 1;
     return OK;
 }
 
@@ -231,6 +239,10 @@ static NOINLINE void expire(struct core *c, struct op *o)
             return;
         }
     }
+    /* The last attempt had hardly any time, so its failure says nothing about the replicas. */
+    if (o->met_ticket != 0 && c->now_ns - o->met_last_ns < o->share_ns) {
+        cause = ERR_INTENT;
+    }
     if (op_is_read(o) && c->rpc_counters->no_memory != o->no_memory_before) {
         core_finish(c, o, ERR_FULL,
                     cause); /* there were answers, but no room to put them together */
@@ -282,6 +294,11 @@ static void started(struct core *c, struct op *o, struct session *s, enum err er
                                                               : overdue_at(c, o));
         return;
     }
+    if (err == ERR_BUSY) {
+        o->cause = ERR_FULL;
+        core_lane_await(c, o);
+        return;
+    }
     if (err == ERR_TOO_BIG) {
         core_finish(c, o, ERR_TOO_BIG, OK);
         return;
@@ -317,8 +334,16 @@ static bool too_late(const struct core *c, const struct op *o)
 
 static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
 {
+    enum { BUSY_PAUSES = 12 }; /* about a third of a second (CLI-8) */
+    const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
     uint32_t place;
 
+    /* A coordinator that has only said "not yet" is still better than a slow one. But one that has
+     * lost its vote says so for good. */
+    if ((o->cause == OK || is_briefly_busy || o->cause == ERR_INTENT) &&
+        (c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected)) == 0) {
+        o->tried = 0;
+    }
     if (!choose(c, o, o->shard, o->tried, &place)) {
         o->tried = 0; /* everybody was asked: a new round */
         if (!choose(c, o, o->shard, 0, &place)) {
@@ -336,8 +361,9 @@ void core_dispatch(struct core *c, struct op *o)
     CHECK(o->in == NULL && o->calls_n == 0);
     if (c->now_ns >= o->deadline_at_ns || too_late(c, o)) {
         expire(c, o);
-    } else if ((c->map.at[o->group] & ~o->tried & bit(o->start)) != 0 && s->up && !s->leaving &&
-               core_has_room(s)) {
+    } else if ((c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected) & bit(o->start)) !=
+                   0 &&
+               s->up && !s->leaving && core_has_room(s)) {
         enter(c, o, o->start, s);
     } else {
         dispatch_elsewhere(c, o);
@@ -350,10 +376,11 @@ static void move_write(struct core *c, struct op *o)
     struct op_call *call = &o->calls[0];
     struct session *s = core_session(c, call->place, o->shard);
 
-    if (o->naming == OP_REPEATS) {
+    /* A coordinator that had no room for a new lane may well take a repetition (ONCE-17). */
+    if (o->naming == OP_REPEATS || o->cause == ERR_FULL) {
         o->tried = bit(call->place);
     }
-    /* A step has no name, but its transaction can make another attempt (TXN-2). */
+    /* The transaction of a step can make another attempt, with or without a name (TXN-2). */
     if ((o->naming == OP_UNNAMED && o->rmw != CLIENT_RMW_TXN) || !core_has_other(c, o)) {
         set_alarm(c, o, o->deadline_at_ns);
         return;
@@ -374,6 +401,11 @@ void core_hedge(struct core *c, struct op *o)
     uint32_t place;
 
     CHECK(o->state == OP_CALLED);
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        if (o->calls[i].live) {
+            core_speed_note_call(c, o, &o->calls[i], 0);
+        }
+    }
     if (!op_is_read(o)) {
         move_write(c, o);
         return;
@@ -399,6 +431,9 @@ void core_alarm(struct core *c, struct op *o)
     case OP_PAUSED:
         op_list_remove(o);
         core_dispatch(c, o);
+        return;
+    case OP_NEEDS_LANE:
+        core_lane_alarm(c, o);
         return;
     case OP_CALLED:
         core_hedge(c, o);

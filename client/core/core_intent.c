@@ -118,8 +118,11 @@ void core_help_ended(struct core *c, struct core_inner *inner, const struct core
         *outcome_of(c, n) = (struct outcome){n->record, n->ticket, proof, n->number};
         settle(c, h, proof);
     } else if (done->status == ERR_NOT_FOUND && h->step.flags == 0) {
-        settle(c, h, 0); /* The intent was not made with the secret of its record. */
+        settle(c, h, 0); /* The coordinator does not know the proof (TXN-19), or none fits. */
     } else {
+        if (done->status == ERR_POLICY && is_known(c, n)) {
+            outcome_of(c, n)->ticket = 0; /* Next time the record may give a proof that does. */
+        }
         end_help(c, h, done->status);
     }
 }
@@ -197,8 +200,10 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
     struct reader r = {.rest = answer};
     struct txn_notice n;
+    struct bytes key;
 
     txn_notice_get(&r, &n);
+    key = o->key_len == 0 ? r.rest : (struct bytes){o->block, o->key_len};
     if (rank != NULL && rank->is_given_up) {
         core_finish(c, o, ERR_CONFLICT, OK);
         return;
@@ -217,8 +222,10 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     core_cancel_calls(c, o);
     o->state = OP_PAUSED;
     o->cause = ERR_INTENT;
-    if (!(is_known(c, &n) || goes_first(c, o, &n)) ||
-        !begin_help(c, o, &n, o->key_len == 0 ? r.rest : (struct bytes){o->block, o->key_len})) {
+    o->met_last_ns = c->now_ns;
+    o->wait = (struct core_wait){.cause = ERR_INTENT, .key_len = (uint16_t)key.n};
+    bytes_copy(o->wait.key, (struct bytes){key.p, key.n < CORE_KEY_SHOWN ? key.n : CORE_KEY_SHOWN});
+    if (!(is_known(c, &n) || goes_first(c, o, &n)) || !begin_help(c, o, &n, key)) {
         poll_later(c, o, &n);
     }
 }

@@ -36,6 +36,8 @@ struct core_inner *core_take_inner(struct core *c, struct core_completion *ret);
 void core_drop_inner(struct core *c);
 /* Later than all births that this client has given out or met. */
 uint64_t core_birth(struct core *c, uint64_t now_ns);
+/* Whether the cluster is at the level of TXN-19 and TXN-20. */
+bool core_steps_end(const struct core *c);
 unsigned core_plants(const struct core *c);
 
 /* A timeout for core_submit, or 0 if the time is over. */

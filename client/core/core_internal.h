@@ -7,10 +7,12 @@
 #include "client/core/core.h"
 #include "client/core/core_look.h"
 #include "client/core/core_ops.h"
+#include "client/core/core_speed.h"
 #include "common/plant.h"
 #include "common/prng.h"
 
 enum { CORE_DEEP = 64 }; /* operations in flight */
+enum { CORE_TIMED_BYTES = 64 << 10 };
 
 struct session {
     uint32_t index; /* ours */
@@ -30,10 +32,18 @@ struct lent {
     struct look_values *values; /* instead of block */
 };
 
+/* core_lane.c */
+struct lanes {
+    struct lane *free;
+    struct op_list waiting;
+    uint64_t probe_at_ns; /* No lane is added before. 0: the replicas have room. */
+    uint32_t n;           /* free or in use */
+};
+
 /* What the names of writes to one part of the keys are made of. */
 struct part_names {
     uint64_t clock_ms, read_at_ns, good_until_ns;
-    struct lane *free[2]; /* for single writes, and for multi-puts */
+    struct lanes lanes[2]; /* for single writes, and for multi-puts */
 };
 
 enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 64 };
@@ -53,7 +63,10 @@ struct core {
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
     bool has_map, has_names, has_homes;
-    bool is_deep; /* It fills datagrams by itself, and gains nothing from a home. */
+    bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
+    bool are_disks_full;   /* as the last answer HOST_MEMORY said */
+    bool asks_for_flushes; /* DUR-20 */
+    bool is_deep;          /* It fills datagrams by itself, and gains nothing from a home. */
     struct core_map map;
     uint8_t homes[PARTS_MAX]; /* places */
     uint64_t sent;            /* datagrams that left */
@@ -65,10 +78,12 @@ struct core {
     struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    struct speed speed;
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
     struct outcome outcomes[CORE_OUTCOMES];
+    struct core_wait last_wait;
     struct lent *lent;
     uint32_t lent_n;
     struct lent lent_batch, lent_inner; /* of those that were taken last */
@@ -144,12 +159,60 @@ static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uin
 void core_find_homes(struct core *c);
 /* Finds the part of the operation's key, and the place to ask first. */
 void core_route(const struct core *c, struct op *o);
-/* As many as make a majority of the group, from the preferred one on; those who are much slower
- * than the fastest come last. Returns how many, 0: there are not enough. */
-uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+/* As many as make a majority of the group, from the preferred one on; those that are ejected
+ * come last. Returns how many, 0: there are not enough. */
+uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX]);
 /* Whether this replica is to ask the second one in our place. */
 bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
+
+/* core_speed.c */
+
+/* The voters whose sessions stand, and that are not about to end. */
+uint32_t core_places_able(const struct core *c, uint32_t shard, uint32_t group);
+void core_speed_judge(struct core *c, const struct timed *what, uint64_t took_ns);
+void core_speed_eject(struct core *c, uint32_t place, struct excess excess);
+/* As outliers_prefer. */
+uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need);
+/* Another process may be at that place now. */
+void core_speed_forget(struct core *c, uint32_t place);
+/* Before core.now_ns makes a noticeable step. */
+void core_speed_note_gap(struct core *c, uint64_t now_ns);
+
+/* Requests are timed by a clock that stands while the application keeps the core waiting. */
+static inline uint64_t core_speed_clock(const struct core *c)
+{
+    return c->now_ns - c->speed.absent_ns;
+}
+
+/* A request has taken so long, or has not been answered in that time. */
+static inline void core_speed_note(struct core *c, struct timed what, uint64_t took_ns)
+{
+    if (answer_time_add(&c->speed.times[what.kind][what.place], took_ns + 1, c->now_ns)) {
+        core_speed_judge(c, &what, took_ns);
+    }
+}
+
+static inline void core_speed_note_look(struct core *c, const struct look *l, uint32_t place)
+{
+    core_speed_note(c, (struct timed){SPEED_LOOK, place, l->shard, l->group},
+                    core_speed_clock(c) - l->began_ns);
+}
+
+/* Long messages take their time everywhere, and so do pages of keys. */
+static inline void core_speed_note_call(struct core *c, const struct op *o,
+                                        const struct op_call *call, size_t answer_len)
+{
+    enum speed_kind kind = o->op == CLIENT_RMW ? SPEED_RMW
+                           : op_is_read(o)     ? SPEED_READ
+                                               : SPEED_WRITE;
+
+    if (o->value_len + answer_len <= CORE_TIMED_BYTES && o->op != CLIENT_SCAN &&
+        o->op != CLIENT_VIEW && o->naming != OP_ASKS_CLOCK) {
+        core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group},
+                        core_speed_clock(c) - call->began_ns);
+    }
+}
 
 /* core_answer.c */
 
@@ -171,18 +234,37 @@ enum err core_look_status(const struct look *l, struct op *o);
 
 void core_take_helps(struct core *c);
 
+/* core_lane.c */
+
+static inline struct lanes *core_lanes_of(struct core *c, const struct op *o)
+{
+    return &c->names[o->shard + o->group].lanes[o->op == CLIENT_MPUT && !o->is_split];
+}
+
+/* Gives the operation a new lane. False: it has to wait for one. */
+bool core_lane_new(struct core *c, struct op *o);
+/* The operation's lane, if it has one, is not to be used again. */
+void core_lane_drop(struct core *c, struct op *o);
+/* No coordinator has room for the record of the operation's lane. */
+void core_lane_refused(struct core *c, struct op *o);
+/* Gives the operation's lane to the write that has waited longest, or keeps it for the next. */
+void core_lane_pass_on(struct core *c, struct op *o);
+/* Queues an operation that is in no list. */
+void core_lane_await(struct core *c, struct op *o);
+void core_lane_alarm(struct core *c, struct op *o);
+void core_lanes_fini(struct core *c);
+
 /* core_name.c */
 
 void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept);
-/* Turns the request of a named write into what is to be sent now. */
-void core_name_request(struct core *c, struct op *o, struct client_request *m);
+/* Turns the request of a named write into what is to be sent now. False: it has no lane. */
+bool core_name_request(struct core *c, struct op *o, struct client_request *m);
 /* Returns false if the answer is final, or means what it does for a write without a name. */
 bool core_name_takes(struct core *c, struct op *o, const struct client_response *m);
 /* The write has no call any more, and may have been done: repeats it, or ends it. */
 void core_unknown(struct core *c, struct op *o, enum err cause);
 /* The write ends. Returns the status that it is to have. */
 enum err core_name_end(struct core *c, struct op *o, enum err status);
-void core_names_fini(struct core *c);
 
 /* core_turns.c */
 

@@ -186,13 +186,14 @@ static uint32_t count(const struct core *c, const struct op_list *from, size_t *
     return n;
 }
 
-static RESULT ask(struct core *c, struct look *l, uint32_t group, uint32_t i)
+static RESULT ask(struct core *c, struct look *l, uint32_t i)
 {
     struct session *s = core_session(c, l->calls[i].place, l->shard);
     const struct client_request m = {.op = CLIENT_LOOK,
                                      .timeout_ms = LOOK_TIMEOUT_MS,
-                                     .group = (uint8_t)group,
+                                     .group = (uint8_t)l->group,
                                      .knows_intents = c->has_names,
+                                     .needs_flush = l->needs_flush,
                                      .value = {.p = l->body, .n = l->body_n}};
     struct rpc_question q = {.value = m.value};
 
@@ -223,7 +224,12 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         o->look = l;
         o->look_at = (uint8_t)i;
         l->ops[i] = o;
-        l->wants_values = l->wants_values || o->inner == NULL || !o->inner->needs_no_value;
+        if (o->inner == NULL) {
+            l->wants_values = true;
+        } else {
+            l->wants_values = l->wants_values || !o->inner->needs_no_value;
+            l->needs_flush = c->asks_for_flushes;
+        }
         l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;
     }
     CHECK(!w.failed && w.len == l->body_n);
@@ -250,6 +256,7 @@ static void give_up(struct core *c, struct look *l)
             o->values = NULL;
             o->value = (struct bytes){0};
             o->tag = (struct tag){0};
+            o->tried |= look_awaited(l);
             core_dispatch(c, o);
         }
     }
@@ -291,14 +298,15 @@ static bool begin(struct core *c, struct op_list *from)
     generation = l->generation + 1;
     l->generation = generation;
     l->shard = shard;
+    l->group = group;
     l->keys_n = l->left_n = keys_n;
     l->calls_n = calls_n;
     l->answered_n = 0;
-    l->torn = l->wants_values = false;
+    l->torn = l->wants_values = l->needs_flush = false;
     l->is_relayed = calls_n == 2 && core_look_relays(c, core_session(c, places[0], shard), keys_n);
     l->body = body;
     l->body_n = body_n;
-    l->began_at_ns = c->now_ns;
+    l->began_ns = core_speed_clock(c);
     l->ends_at_ns = c->now_ns + patience_of(k, keys_n);
     take_keys(c, l, from);
     l->due_at_ns = c->now_ns + k->hedge.delay_ns;
@@ -309,7 +317,7 @@ static bool begin(struct core *c, struct op_list *from)
         l->calls[i] = (struct look_call){.place = places[i]};
     }
     for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
-        if (ask(c, l, group, i) != OK) {
+        if (ask(c, l, i) != OK) {
             give_up(c, l);
             break;
         }
@@ -427,7 +435,7 @@ static void take_witness(const struct core *c, struct look *l)
 static void note_time(struct core *c, const struct look *l, uint8_t place)
 {
     if (!l->is_relayed) {
-        hedge_smooth(&c->looks.answer_ns[place], c->now_ns - l->began_at_ns + 1);
+        core_speed_note_look(c, l, place);
     }
     hedge_window(&c->looks.hedge, c->now_ns);
 }
@@ -550,12 +558,11 @@ void core_look_down(struct core *c, uint32_t index)
     }
 }
 
-/* Who is late is taken to be slower than that. */
 static void note_late(struct core *c, const struct look *l)
 {
     for (uint32_t i = 0; i < l->calls_n; i++) {
         if (l->calls[i].live && !l->is_relayed) {
-            hedge_smooth(&c->looks.answer_ns[l->calls[i].place], 2 * (c->now_ns - l->began_at_ns));
+            core_speed_note_look(c, l, l->calls[i].place);
         }
     }
     c->looks.hedge.late = true;

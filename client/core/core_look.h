@@ -34,14 +34,16 @@ struct look_call {
 struct look {
     struct look *prev, *next; /* of those under way, in order of due_at_ns; next: of the free */
     uint32_t generation;      /* even: free; begins anew as that of operations does */
-    uint32_t shard;
+    uint32_t shard, group;
     uint32_t keys_n, left_n; /* operations at first, and now */
     uint32_t calls_n, answered_n;
-    uint64_t began_at_ns, due_at_ns;
+    uint64_t began_ns; /* by core_speed_clock */
+    uint64_t due_at_ns;
     uint64_t ends_at_ns; /* It is late at due_at_ns, and given up at this time. */
     bool wants_values;
-    bool is_relayed; /* Only the first call is made, and it brings both answers (ABD-26). */
-    bool torn;       /* those who answered do not speak for one configuration */
+    bool needs_flush; /* It reads for a transaction (DUR-20). */
+    bool is_relayed;  /* Only the first call is made, and it brings both answers (ABD-26). */
+    bool torn;        /* those who answered do not speak for one configuration */
     struct look_witness witnesses[LOOK_CALLS_MAX]; /* the first answered_n */
     uint8_t *body;
     size_t body_n;
@@ -65,8 +67,7 @@ struct looks {
     struct look *first, *last; /* under way */
     struct op_list gathered[PARTS_MAX];
     uint32_t gathered_n;
-    uint64_t gathered_due_ns;        /* the earliest deadline of these */
-    uint64_t answer_ns[CLUSTER_MAX]; /* smoothed, by place */
+    uint64_t gathered_due_ns; /* the earliest deadline of these */
     struct hedge hedge;
     uint32_t begun;       /* begins anew: every LOOK_PROBEth counts */
     uint32_t direct_n;    /* So many more are not relayed. */
@@ -74,6 +75,17 @@ struct looks {
     uint32_t value_bytes; /* of an item in an answer, smoothed */
     struct look_item items[LOOK_KEYS_MAX]; /* of the answer under way */
 };
+
+/* The places that have not answered. */
+static inline uint32_t look_awaited(const struct look *l)
+{
+    uint32_t places = 0;
+
+    for (uint32_t i = 0; i < l->calls_n; i++) {
+        places |= (uint32_t)l->calls[i].live << l->calls[i].place;
+    }
+    return places;
+}
 
 /* Due dates rise nearly always, so the place is found at once. */
 static inline void looks_enter(struct looks *k, struct look *l)

@@ -13,6 +13,12 @@ enum { LIST_HEAD = 2 }; /* The items of a list follow their number. */
 void core_set_level(struct core *c, uint32_t level)
 {
     c->has_names = level >= LEVEL_0_2;
+    c->asks_for_flushes = c->names_all = level >= LEVEL_0_3;
+}
+
+bool core_steps_end(const struct core *c)
+{
+    return c->names_all && !planted(c->plants, CORE_PLANT_TXN_ENDLESS);
 }
 
 static struct part_names *names_of(struct core *c, const struct op *o)
@@ -23,47 +29,36 @@ static struct part_names *names_of(struct core *c, const struct op *o)
 /* ---- lanes (ONCE-1) ---- */
 
 /* The lane that was used last comes first, so that replicas keep few notes. */
-static struct lane *take_lane(struct core *c, const struct op *o)
+static bool take_lane(struct core *c, struct op *o)
 {
-    struct lane **free = &names_of(c, o)->free[o->op == CLIENT_MPUT], *lane = *free;
+    struct lanes *l = core_lanes_of(c, o);
 
-    if (lane == NULL) {
-        return heap_zalloc(c->config.heap, sizeof(*lane));
+    o->lane = l->free;
+    if (o->lane == NULL) {
+        return core_lane_new(c, o);
     }
-    *free = lane->next;
-    return lane;
+    l->free = o->lane->next;
+    return true;
 }
 
 static void give_lane(struct core *c, struct op *o)
 {
-    struct lane **free = &names_of(c, o)->free[o->op == CLIENT_MPUT];
+    struct lanes *l = core_lanes_of(c, o);
 
-    if (o->lane != NULL) {
-        if (o->is_unknown) {
-            o->lane->id = 0;
-        }
-        o->lane->next = *free;
-        *free = o->lane;
+    if (o->lane == NULL || o->is_unknown) {
+        core_lane_drop(c, o);
+    } else if ((l->probe_at_ns | l->waiting.n) != 0) {
+        core_lane_pass_on(c, o);
+    } else {
+        o->lane->next = l->free;
+        l->free = o->lane;
         o->lane = NULL;
-    }
-}
-
-void core_names_fini(struct core *c)
-{
-    for (uint32_t i = 0; i < c->ops_n; i++) {
-        heap_free(c->config.heap, c->ops[i].lane, sizeof(struct lane));
-    }
-    for (size_t i = 0; i < 2 * (size_t)PARTS_MAX; i++) {
-        for (struct lane *lane = c->names[i / 2].free[i % 2], *next; lane != NULL; lane = next) {
-            next = lane->next;
-            heap_free(c->config.heap, lane, sizeof(*lane));
-        }
     }
 }
 
 /* ---- the items of a multi-put (ONCE-14) ---- */
 
-/* While it repeats, its value is the list of statuses that it will end with. */
+/* While it repeats or is split, its value is the list of statuses that it will end with. */
 static uint8_t *statuses(const struct op *o)
 {
     return (uint8_t *)o->value_block + LIST_HEAD;
@@ -125,6 +120,27 @@ static bool has_unknown(struct bytes answer)
     return false;
 }
 
+/* Its lanes would take too much memory at the replicas, so its keys go through a single one. */
+static NOINLINE bool split(struct core *c, struct op *o)
+{
+    if (o->op != CLIENT_MPUT || o->is_split || core_lanes_of(c, o)->n != 0 ||
+        !keep_statuses(c, o, (struct bytes){0})) {
+        return false;
+    }
+    o->is_split = true;
+    return take_lane(c, o);
+}
+
+static NOINLINE void ask_for_item(const struct op *o, struct client_request *m)
+{
+    const struct batch_item item = item_of(o);
+
+    m->op = item.state == BATCH_TOMBSTONE ? CLIENT_DELETE : CLIENT_PUT;
+    m->key = item.key;
+    m->value = m->op == CLIENT_PUT ? item.value : (struct bytes){0};
+    m->group = 0;
+}
+
 /* ---- requests ---- */
 
 void core_name_begin(const struct core *c, struct op *o, const struct write_name *kept)
@@ -132,43 +148,44 @@ void core_name_begin(const struct core *c, struct op *o, const struct write_name
     if (kept != NULL) {
         o->name = *kept;
         o->naming = OP_REPEATS;
-    } else if (o->op == CLIENT_CLOCK ||
-               (c->has_names && !op_is_read(o) && o->rmw != CLIENT_RMW_TXN)) {
+    } else if (o->rmw == CLIENT_RMW_TXN) { /* TXN-20 */
+        if (core_steps_end(c) && txn_step_has_end(o->block[o->key_len + o->value_len - 1])) {
+            o->naming = OP_ASKS_CLOCK;
+            o->is_read = false; /* A lane has one call at a time. */
+        }
+    } else if (o->op == CLIENT_CLOCK || (c->has_names && !op_is_read(o))) {
         o->naming = OP_ASKS_CLOCK;
     }
 }
 
 static NOINLINE void repetition(const struct op *o, struct client_request *m)
 {
-    m->name = name_of_item(o->name, o->item);
+    m->name = o->is_split ? o->name : name_of_item(o->name, o->item);
     m->name.claim = 1;
     if (o->op == CLIENT_MPUT) {
-        const struct batch_item item = item_of(o);
-
-        m->op = item.state == BATCH_TOMBSTONE ? CLIENT_DELETE : CLIENT_PUT;
-        m->key = item.key;
-        m->value = m->op == CLIENT_PUT ? item.value : (struct bytes){0};
-        m->group = 0;
+        ask_for_item(o, m);
     }
 }
 
-void core_name_request(struct core *c, struct op *o, struct client_request *m)
+bool core_name_request(struct core *c, struct op *o, struct client_request *m)
 {
     const struct part_names *names = names_of(c, o);
 
     if (o->naming == OP_REPEATS) {
         repetition(o, m);
-        return;
+        return true;
     }
     if (o->op == CLIENT_CLOCK || c->now_ns >= names->good_until_ns) {
         o->naming = OP_ASKS_CLOCK;
         *m = (struct client_request){.op = CLIENT_CLOCK, .timeout_ms = 1, .group = o->group};
-        return;
+        return true;
     }
-    o->lane = o->lane != NULL ? o->lane : take_lane(c, o);
-    o->naming = o->lane != NULL ? OP_FIRST : OP_UNNAMED;
-    if (o->lane == NULL) {
-        return;
+    o->naming = OP_FIRST;
+    if (o->lane == NULL && !take_lane(c, o) && !split(c, o)) {
+        return false;
+    }
+    if (o->is_split) {
+        ask_for_item(o, m);
     }
     if (o->lane->id == 0 || o->lane->number == UINT16_MAX) {
         *o->lane = (struct lane){.id = prng_u64(&c->prng) | 1};
@@ -178,6 +195,7 @@ void core_name_request(struct core *c, struct op *o, struct client_request *m)
     m->name.number = o->name.number = ++o->lane->number;
     m->name.end_ms = o->name.end_ms =
         names->clock_ms + o->deadline_at_ns / MS - names->read_at_ns / MS + WRITE_GRACE_MS;
+    return true;
 }
 
 /* ---- outcomes ---- */
@@ -194,9 +212,15 @@ static void repeat(struct core *c, struct op *o, enum err cause, struct bytes an
 {
     bool was_first = o->naming == OP_FIRST;
 
+    if (was_first && o->rmw == CLIENT_RMW_TXN && o->inner != NULL && o->inner->is_repeatable) {
+        core_lane_drop(c, o); /* TXN-20: DECIDE is sent again as a write of its own. */
+        core_try_again(c, o, cause, core_has_other(c, o));
+        return;
+    }
     o->is_unknown = true;
-    if (o->naming == OP_UNNAMED ||
-        (was_first && o->op == CLIENT_MPUT && !(keep_statuses(c, o, answer) && find_unknown(o)))) {
+    if (o->naming == OP_UNNAMED || o->rmw == CLIENT_RMW_TXN ||
+        (was_first && o->op == CLIENT_MPUT && !o->is_split &&
+         !(keep_statuses(c, o, answer) && find_unknown(o)))) {
         core_finish(c, o, ERR_INDETERMINATE, cause);
         return;
     }
@@ -216,18 +240,30 @@ static bool is_final(const struct client_response *m)
     return m->is_verdict || m->status == OK || m->status == ERR_TOO_BIG;
 }
 
+/* The item of a multi-put that was sent alone has its outcome. */
+static NOINLINE void end_item(struct core *c, struct op *o, enum err status)
+{
+    statuses(o)[o->item] = (uint8_t)status;
+    if (o->is_split) {
+        give_lane(c, o);
+        o->is_unknown = false;
+        o->no_room = 0;
+        o->naming = OP_FIRST;
+    }
+    if (find_unknown(o)) {
+        ask_same_again(c, o);
+    } else {
+        core_finish(c, o, OK, OK);
+    }
+}
+
 static NOINLINE bool takes_repeated(struct core *c, struct op *o, const struct client_response *m)
 {
     bool is_denied = m->status == ERR_POLICY || m->status == ERR_USAGE;
     bool has_ended = m->status == ERR_TIMEOUT && o->lane == NULL && !core_has_other(c, o);
 
     if (is_final(m) && o->op == CLIENT_MPUT) {
-        statuses(o)[o->item] = (uint8_t)m->status;
-        if (find_unknown(o)) {
-            ask_same_again(c, o);
-        } else {
-            core_finish(c, o, OK, OK);
-        }
+        end_item(c, o, m->status);
     } else if (is_final(m) || (is_denied && !o->is_unknown)) {
         o->naming = OP_FIRST; /* The outcome is known. */
         return false;
@@ -255,9 +291,39 @@ static NOINLINE void take_reading(struct core *c, struct op *o, const struct cli
     }
 }
 
+/* ONCE-18. Below LEVEL_0_3 a replica may be of release 0.2, which keeps no reserve. */
+static NOINLINE void take_full(struct core *c, struct op *o)
+{
+    const uint32_t place = UINT32_C(1) << o->calls[0].place;
+
+    if (!o->is_split && (!c->names_all || planted(c->plants, CORE_PLANT_DROPS_NAME))) {
+        give_lane(c, o);
+        o->naming = OP_UNNAMED;
+        ask_same_again(c, o);
+    } else if (o->naming == OP_ASKS_CLOCK) {
+        core_try_again(c, o, ERR_BUSY, false); /* It has not heard of the level yet. */
+    } else if ((o->no_room & place) == 0 && core_has_other(c, o)) {
+        o->no_room |= place;
+        core_try_again(c, o, ERR_FULL, true);
+    } else { /* Every coordinator has refused the lane, or has failed in another way. */
+        core_lane_refused(c, o);
+        o->tried = o->no_room = 0;
+        core_try_again(c, o, ERR_FULL, true);
+    }
+}
+
+static bool is_outcome_of_put(enum err status)
+{
+    return status == OK || status == ERR_TOO_BIG || status == ERR_ENCLAVE_MEMORY ||
+           status == ERR_HOST_MEMORY || status == ERR_INTEGRITY;
+}
+
 bool core_name_takes(struct core *c, struct op *o, const struct client_response *m)
 {
-    if (o->op == CLIENT_CLOCK) {
+    if (m->status == ERR_INTENT && o->naming == OP_FIRST && !o->is_unknown) {
+        give_lane(c, o); /* The intent may be of a transaction that waits for this lane. */
+    }
+    if (o->op == CLIENT_CLOCK || m->status == ERR_INTENT) {
         return false;
     }
     if (o->naming == OP_REPEATS) {
@@ -265,10 +331,10 @@ bool core_name_takes(struct core *c, struct op *o, const struct client_response 
     }
     if (m->status == (o->naming == OP_ASKS_CLOCK ? OK : ERR_TIMEOUT)) {
         take_reading(c, o, m);
-    } else if (m->status == ERR_FULL) { /* ONCE-15 */
-        give_lane(c, o);
-        o->naming = OP_UNNAMED;
-        ask_same_again(c, o);
+    } else if (m->status == ERR_FULL) {
+        take_full(c, o);
+    } else if (o->is_split && is_outcome_of_put(m->status)) {
+        end_item(c, o, m->status);
     } else if (o->op == CLIENT_MPUT && has_unknown(m->value)) {
         repeat(c, o, ERR_INDETERMINATE, m->value);
     } else {
@@ -277,9 +343,23 @@ bool core_name_takes(struct core *c, struct op *o, const struct client_response 
     return true;
 }
 
+/* Only the item that is under way can have an unknown outcome. The rest were not sent. */
+static NOINLINE void end_split(struct op *o, enum err status)
+{
+    const size_t n = o->value_block_n - LIST_HEAD;
+
+    o->is_unknown = o->is_unknown || status == ERR_INDETERMINATE;
+    for (size_t i = (size_t)o->item + o->is_unknown; i < n; i++) {
+        statuses(o)[i] = (uint8_t)(status == ERR_INDETERMINATE ? ERR_UNAVAILABLE : status);
+    }
+}
+
 enum err core_name_end(struct core *c, struct op *o, enum err status)
 {
-    if (o->naming == OP_REPEATS) {
+    if (o->is_split) {
+        end_split(o, status);
+        status = OK;
+    } else if (o->naming == OP_REPEATS) {
         status = o->op == CLIENT_MPUT ? OK : ERR_INDETERMINATE;
     }
     o->is_unknown = o->is_unknown || status == ERR_INDETERMINATE;

@@ -25,12 +25,13 @@ enum {
  */
 enum op_state {
     OP_FREE = 0,
-    OP_WAITING,  /* in the queue of a session */
-    OP_PARKED,   /* no session to its shard stands */
-    OP_PAUSED,   /* until its alarm */
-    OP_CALLED,   /* calls_n calls are in rpc */
-    OP_GATHERED, /* waits for company until the next datagrams leave */
-    OP_LOOKED,   /* its look is under way */
+    OP_WAITING,    /* in the queue of a session */
+    OP_PARKED,     /* no session to its shard stands */
+    OP_PAUSED,     /* until its alarm */
+    OP_NEEDS_LANE, /* in the queue of core_lane.c */
+    OP_CALLED,     /* calls_n calls are in rpc */
+    OP_GATHERED,   /* waits for company until the next datagrams leave */
+    OP_LOOKED,     /* its look is under way */
     OP_DONE,
 };
 
@@ -46,6 +47,7 @@ struct op_list {
 struct op_call {
     struct rpc_call call;
     uint64_t sent_before; /* datagrams that had left when it was given to rpc */
+    uint64_t began_ns;    /* by core_speed_clock */
     uint8_t place;
     bool live;
 };
@@ -100,6 +102,7 @@ struct op {
     uint8_t lacks;    /* POLICY: as in client_wire.h */
     uint8_t attempts; /* pauses so far */
     bool is_unknown;  /* This process has sent an attempt whose outcome it does not know. */
+    bool is_split;    /* A multi-put that is sent key by key (ONCE-14). */
     bool is_read, is_help, was_helped;
 
     uint64_t share_ns;
@@ -110,11 +113,15 @@ struct op {
     int64_t delta;
     struct client_terms terms;
     struct write_name name;
+    uint32_t no_room;               /* places that have answered FULL for its lane (bits) */
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */
     uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */
     uint64_t blocked_at_ns;         /* when it met the first */
     uint8_t key_inline[CORE_KEY_INLINE];
+    /* These hold something only if met_ticket does. */
+    uint64_t met_last_ns;
+    struct core_wait wait;
 };
 
 _Static_assert(sizeof(struct op) >= 512, "The heap aligns blocks of this size to a line.");

@@ -5,15 +5,14 @@
 #include "common/slots.h"
 
 enum {
-    /* Every 64th quorum read also asks the slow replicas, to notice when they have recovered. */
+    /* Every 64th quorum read is not relayed, so that the replicas are timed. */
     LOOK_PROBE = 64,
     /* A relay pays from these crowds on. Beside writes it adds no datagram of its own. */
     RELAY_CROWD = 2 * LOOK_CROWD_ONE,
     RELAY_CROWD_BESIDE_WRITES = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
     /* A larger look pays for its own datagrams, and would only wait for a second round trip. */
     RELAY_KEYS_MAX = 32,
-    /* On one machine the busiest replica answers last, and leaving it only adds datagrams. */
-    HOME_SWIFT_NS = 3000000,
+    LONG_EJECTION_NS = 500000000,
 };
 
 /* Places are in the order of nodes, as a rule, for every client. */
@@ -68,16 +67,39 @@ static NOINLINE void route_by_slot(const struct core *c, struct op *o)
     }
 }
 
+/* RMW-20: of three voters, the one before a slow one has lost its partner, and needs a round more.
+ * A short ejection is not worth parting from the coordinator that other clients ask. */
+static NOINLINE void avoid_slow_partner(const struct core *c, struct op *o)
+{
+    const uint32_t places = c->map.at[o->group], slow = places & c->speed.outliers.ejected;
+    const struct ejection *e;
+    uint32_t later;
+
+    if (__builtin_popcount(places) != 3 || __builtin_popcount(slow) != 1) {
+        return;
+    }
+    e = &c->speed.ejections[__builtin_ctz(slow)];
+    later = places & ~(2 * slow - 1);
+    if (e->length_ns >= LONG_EJECTION_NS && e->until_ns > c->now_ns) {
+        o->start = nth_place(later != 0 ? later : places, 0);
+    }
+}
+
 void core_route(const struct core *c, struct op *o)
 {
-    if (client_op_is_batch(o->op)) { /* It has named its part. */
-        o->start = core_first_place(c, o->shard, o->group);
+    if (client_op_is_batch(o->op)) {                             /* It has named its part. */
+        o->start = o->op == CLIENT_VIEW ? (uint8_t)o->expect_len /* core_request.place */
+                                        : core_first_place(c, o->shard, o->group);
     } else if (c->config.shards_n > 1 || c->map.groups_n > 1 ||
                (o->op == CLIENT_RMW && c->spill && !c->has_homes)) {
         route_by_slot(c, o);
     } else { /* With a single part no key needs hashing. */
         o->shard = o->group = 0;
         o->start = o->op == CLIENT_RMW && c->has_homes ? c->homes[0] : core_first_place(c, 0, 0);
+    }
+    if (c->speed.outliers.ejected != 0 && (o->op == CLIENT_RMW || c->has_homes) &&
+        !client_op_is_batch(o->op)) {
+        avoid_slow_partner(c, o);
     }
 }
 
@@ -88,28 +110,21 @@ static bool can_be_asked(const struct core *c, uint32_t place, uint32_t shard)
     return s->up && !s->leaving && core_has_room(s);
 }
 
-uint32_t core_look_choose(const struct core *c, uint32_t shard, uint32_t group,
+uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX])
 {
-    const struct looks *k = &c->looks;
-    uint32_t all = c->map.at[group], voters_n = 0, need, n = 0;
-    uint32_t below = (UINT32_C(1) << core_first_place(c, shard, group)) - 1, slow = 0, can = 0;
-    uint64_t best = UINT64_MAX;
+    uint32_t below = (UINT32_C(1) << core_first_place(c, shard, group)) - 1;
+    uint32_t voters_n = 0, need, n = 0, can = 0, slow;
 
-    for (uint32_t left = all; left != 0; left &= left - 1) {
+    for (uint32_t left = c->map.at[group]; left != 0; left &= left - 1) {
         uint32_t place = (uint32_t)__builtin_ctz(left);
 
         voters_n++;
         can |= can_be_asked(c, place, shard) ? UINT32_C(1) << place : 0;
-        best = k->answer_ns[place] < best ? k->answer_ns[place] : best;
-    }
-    best = c->has_homes && best < HOME_SWIFT_NS ? HOME_SWIFT_NS : best;
-    for (uint32_t left = k->begun % LOOK_PROBE == 0 ? 0 : can; left != 0; left &= left - 1) {
-        uint32_t place = (uint32_t)__builtin_ctz(left);
-
-        slow |= hedge_is_swift(k->answer_ns[place], best) ? 0 : UINT32_C(1) << place;
     }
     need = voters_n / 2 + 1;
+    can = c->speed.outliers.ejected == 0 ? can : core_speed_prefer(c, can, need);
+    slow = c->speed.outliers.ejected;
     while (n < need && n < LOOK_CALLS_MAX && can != 0) {
         uint32_t set = (can & ~slow) != 0 ? can & ~slow : can;
 
@@ -126,7 +141,8 @@ bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n)
         c->looks.direct_n--;
         return false;
     }
-    if (!c->has_names || c->looks.begun % LOOK_PROBE == 1) {
+    /* The replica that relays may not know that its partner is slow. */
+    if (!c->has_names || c->looks.begun % LOOK_PROBE == 1 || c->speed.outliers.ejected != 0) {
         return false;
     }
     return c->config.always_relays ||
@@ -159,6 +175,11 @@ uint32_t core_places_up(const struct core *c)
         places |= (uint32_t)(shard == c->config.shards_n) << place;
     }
     return places;
+}
+
+uint32_t core_voters(const struct core *c, uint32_t group)
+{
+    return c->map.at[group];
 }
 
 bool core_is_majority(const struct core *c, uint32_t places)

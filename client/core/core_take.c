@@ -3,6 +3,18 @@
 #include "client/core/core_internal.h"
 #include "common/check.h"
 
+static NOINLINE void note_wait(struct core *c, const struct op *o)
+{
+    if (!o->is_help) {
+        c->last_wait = o->cause == ERR_INTENT ? o->wait : (struct core_wait){.cause = o->cause};
+    }
+}
+
+const struct core_wait *core_last_wait(const struct core *c)
+{
+    return &c->last_wait;
+}
+
 static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
                       struct core_completion *ret)
 {
@@ -10,6 +22,9 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
 
     if (o == NULL) {
         return false;
+    }
+    if (o->status == ERR_UNAVAILABLE) {
+        note_wait(c, o);
     }
     *ret = (struct core_completion){
         .user = o->user,

@@ -56,6 +56,7 @@ static enum err read_answer(struct cas_proof *p, unsigned status, const json_t *
         explain(why, "who answers at %s is no CAS: %s", p->address, flaw.text);
         return ERR_AUTH;
     }
+    p->founded_with = json_incref(json_object_get(json, "founded_with"));
     p->ca_pem = strdup(ca);
     if (p->ca_pem == NULL) {
         explain(why, "out of memory");
@@ -135,6 +136,8 @@ RESULT cas_proof_judge(struct cas_proof *p, struct explain *why)
 void cas_proof_end(struct cas_proof *p)
 {
     evidence_free(&p->evidence);
+    json_decref(p->founded_with);
+    p->founded_with = NULL;
     free(p->ca_pem);
     p->ca_pem = NULL;
 }

@@ -19,6 +19,7 @@ struct cas_proof {
     struct evidence evidence;
     struct attest_input in;
     char *ca_pem;
+    json_t *founded_with; /* NULL: the process that answers did not found the cluster */
     /* From cas_proof_judge: */
     struct attest_verdict verdict;
     const char *refusal; /* the stable name of what failed, or NULL */

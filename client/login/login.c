@@ -6,6 +6,7 @@
 #include "client/login/client_yaml.h"
 #include "client/renew.h"
 #include "client/status.h"
+#include "os/replace.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/https/cas_call.h"
@@ -203,7 +204,8 @@ static enum err enroll_once(struct login *l, const char *ca, struct explain *why
     enum err err;
     int folder;
 
-    (void)mkdir(beside(l, "", path), 0700); /* if it cannot be made, the first write says so */
+    /* If it cannot be made, the first write says so. */
+    (void)mkdir_flushed(AT_FDCWD, beside(l, "", path), 0700);
     folder = open(beside(l, ".", path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder >= 0) {
         (void)flock(folder, LOCK_EX);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/scan/scan.h"
 
+#include "client/embed.h"
 #include "client/scan/cursor.h"
 #include "client/status.h"
 #include "common/check.h"
@@ -15,7 +16,10 @@
  * read, one more is under way. SCAN-7.
  */
 
-enum { PREFETCH_ABOVE = 2 * BATCH_KEYS_MAX }; /* keys that are still wanted */
+enum {
+    PREFETCH_ABOVE = 2 * BATCH_KEYS_MAX, /* keys that are still wanted */
+    PREFETCH_LATE_MS = 100,
+};
 
 static struct bytes low(const struct avo_scan *s)
 {
@@ -76,6 +80,8 @@ static void ask(struct stream *t)
     (void)core_part(c->core, part, &q.shard, &q.group);
     t->status = client_call(c, &q, t->scan, on_page, part);
     t->asked = t->status == AVO_OK;
+    t->is_prefetch = t->now.body != NULL;
+    t->asked_ms = clock_now_ms();
 }
 
 /* Strictly in order and within what was asked; else the replica has gone mad. */
@@ -131,7 +137,7 @@ static void advance(struct stream *t)
 
 static void take_page(struct stream *t, struct bytes body)
 {
-    struct page p = {.body = malloc(body.n)};
+    struct page p = {.body = malloc(body.n), .asked_ms = t->asked_ms};
 
     if (p.body == NULL) {
         t->status = AVO_NO_MEMORY;
@@ -160,7 +166,12 @@ static void on_page(void *owner, uint32_t which, const struct core_completion *d
     t->asked = false;
     t->status = status_of(done->status);
     s->lacks |= done->lacks;
-    if (t->status == AVO_OK) {
+    /* No packet moves while the application is busy elsewhere. A prefetch that has waited through
+     * that may have timed out, and it is unknown from when its times to live count. */
+    if (t->is_prefetch && (s->ttls || t->status != AVO_OK) &&
+        clock_now_ms() - t->asked_ms > PREFETCH_LATE_MS) {
+        t->status = AVO_OK;
+    } else if (t->status == AVO_OK) {
         take_page(t, done->value);
     }
     s->ready = true;
@@ -432,7 +443,7 @@ static enum avo_status failed(struct avo_scan *s, enum avo_status status)
         return status;
     }
     (void)snprintf(s->client->last_error, sizeof(s->client->last_error), "scan: %s",
-                   avo_status_text(status));
+                   client_status_text(s->client, status));
     return status;
 }
 
@@ -451,6 +462,7 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
         s->ready = false;
         t = first(s, ret_status);
         if (t != NULL || *ret_status == AVO_NOT_FOUND) {
+            s->last_asked_ms = t == NULL ? s->last_asked_ms : t->now.asked_ms;
             return t;
         }
         if (*ret_status != AVO_BUSY || !s->asked) { /* or in_flight_max leaves no room for a page */
@@ -489,6 +501,11 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret,
 AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s)
 {
     return s == NULL ? 0 : s->last_ttl_ms;
+}
+
+uint64_t client_scan_expires_ms(const struct avo_scan *s)
+{
+    return s->last_ttl_ms == 0 ? 0 : s->last_asked_ms + s->last_ttl_ms;
 }
 
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size)

@@ -10,6 +10,7 @@
 struct page {
     uint8_t *body; /* NULL: none */
     struct scan_page m;
+    uint64_t asked_ms;
 };
 
 struct stream {
@@ -17,7 +18,9 @@ struct stream {
     struct page now, ahead; /* `ahead` has arrived before it was needed */
     struct batch_item item; /* the next one of `now`, when `has_item` */
     bool has_item, ended;
-    bool asked;             /* a page is under way */
+    bool asked;       /* a page is under way */
+    bool is_prefetch; /* and nobody waits for it yet */
+    uint64_t asked_ms;
     enum avo_status status; /* of the last page */
     uint16_t bound_n;
     uint8_t bound[BOUND_MAX]; /* from where the next page is asked: low, or high downwards */
@@ -30,11 +33,11 @@ struct avo_scan {
     struct stream *streams;
     uint32_t streams_n;
     bool down, values, ttls, nothing;
-    uint64_t last_ttl_ms;
-    bool ready;    /* a page has come, or is known not to come */
-    bool asked;    /* some stream waits for its page */
-    uint8_t lacks; /* rights (access.h) for which a page was refused */
-    uint64_t left; /* keys that are still wanted */
+    uint64_t last_ttl_ms, last_asked_ms; /* of the last entry, and of its page */
+    bool ready;                          /* a page has come, or is known not to come */
+    bool asked;                          /* some stream waits for its page */
+    uint8_t lacks;                       /* rights (access.h) for which a page was refused */
+    uint64_t left;                       /* keys that are still wanted */
     uint8_t low[BOUND_MAX], high[BOUND_MAX], last[BOUND_MAX];
     uint16_t low_n, high_n, last_n; /* last: handed out last */
 };

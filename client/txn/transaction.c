@@ -46,7 +46,7 @@ static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8
         more = client_first_why(c);
     }
     (void)snprintf(c->last_error, sizeof(c->last_error), "%s%s%s%s",
-                   err == ERR_CONFLICT ? "" : "transaction: ", avo_status_text(status),
+                   err == ERR_CONFLICT ? "" : "transaction: ", client_status_text(c, status),
                    more[0] == '\0' ? "" : ": ", more);
     return status;
 }

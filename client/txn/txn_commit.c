@@ -195,6 +195,9 @@ void txn_name_intent(const struct txn *t, struct txn_step *step)
 void txn_note_intent(struct txn *t, struct txn_key *k, enum err status)
 {
     k->has_intent |= status == OK || status == ERR_INDETERMINATE;
+    if (status == ERR_INDETERMINATE && t->record != NULL && !core_steps_end(t->txns->config.core)) {
+        t->record->awaits_intent = true;
+    }
     settle_if_due(t, k);
 }
 

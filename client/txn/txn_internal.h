@@ -51,6 +51,7 @@ struct record {
     uint64_t name;
     uint32_t number;
     uint8_t secret[SIPHASH_KEY_LEN];
+    bool awaits_intent; /* One may come at any time, so it is left to a sweep (TXN-11). */
 };
 
 /*

@@ -192,6 +192,10 @@ void txn_record_give(struct txns *x, struct record *r)
     static const struct job_kind clear = {submit_clear, cleared};
     struct record **list = x->retires || r->number == NUMBERS_MAX ? &x->clearing : &x->idle;
 
+    if (list == &x->clearing && r->awaits_intent) {
+        heap_free(x->config.heap, r, sizeof(*r));
+        return;
+    }
     r->next = *list;
     *list = r;
     if (list == &x->clearing) {

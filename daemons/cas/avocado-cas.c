@@ -3,9 +3,11 @@
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "daemons/cas/cas_http.h"
+#include "daemons/cas/own_tee.h"
 #include "daemons/enroll/private.h"
 #include "os/address.h"
 #include "os/begin.h"
+#include "os/enclave.h"
 #include "os/log.h"
 #include "os/options.h"
 #include "os/replace.h"
@@ -42,6 +44,7 @@ struct options {
     const char *ca_out, *name, *address, *holders, *need;
     struct collateral_keeper_options collateral;
     bool found;
+    char seal_key_file[PATH_MAX]; /* of choose_seal_key */
 };
 
 static const char usage[] =
@@ -58,6 +61,30 @@ static int fail(enum exit_code code, const char *what)
     return node_log_exit((int)code, what);
 }
 
+/* The host chooses an enclave's arguments, so the key follows from the evidence: a CAS that can be
+ * attested as SGX has the processor's. With any other evidence it gets a file, and so cannot open
+ * the state of an attested CAS. NULL, or what is wrong. */
+static const char *choose_seal_key(struct options *o)
+{
+    bool is_sgx = o->evidence != NULL && strncmp(o->evidence, "sgx", 3) == 0;
+    const char *slash = strrchr(o->state, '/');
+
+    if (o->seal_key != NULL && !(is_sgx && strcmp(o->seal_key, ENCLAVE_SEAL_KEY) == 0)) {
+        return "in an enclave the host may not choose the seal key; leave out --seal-key";
+    }
+    if (is_sgx && strcmp(o->evidence, "sgx") != 0 &&
+        strcmp(o->evidence, "sgx:/dev/attestation") != 0) {
+        return "in an enclave the evidence comes from Gramine; give --evidence sgx alone";
+    }
+    if (is_sgx && access(ENCLAVE_SEAL_KEY, F_OK) != 0) {
+        return "--evidence sgx needs gramine-sgx: without the processor there is no seal key";
+    }
+    (void)snprintf(o->seal_key_file, sizeof(o->seal_key_file), "%.*sseal.key",
+                   slash == NULL ? 0 : (int)(slash + 1 - o->state), o->state);
+    o->seal_key = is_sgx ? ENCLAVE_SEAL_KEY : o->seal_key_file;
+    return NULL;
+}
+
 static int parse_options(int argc, char **argv, struct options *o)
 {
     struct collateral_sources *from = &o->collateral.sources;
@@ -68,9 +95,8 @@ static int parse_options(int argc, char **argv, struct options *o)
                     "the name or address by which curl and browsers check it"),
         TEXT_OPTION("state", "FILE", &o->state, "SQLite file with the state; every row is sealed"),
         TEXT_OPTION("seal-key", "FILE", &o->seal_key,
-                    "key under which it is sealed: under Gramine "
-                    "/dev/attestation/keys/_sgx_mrenclave; else a file that only this TEE can "
-                    "read (made by --found when it is not there)"),
+                    "key under which it is sealed: a file that only this TEE can read (made by "
+                    "--found when it is not there); an enclave chooses its own"),
         TEXT_OPTION("anchor", "FILE", &o->anchor,
                     "keeps the highest version that was acknowledged, so that an older state is "
                     "refused (default: FILE of --state, and .anchor; better another disk)"),
@@ -101,7 +127,12 @@ static int parse_options(int argc, char **argv, struct options *o)
     const struct program program = {usage, notes, specs, "avocado-cas " AVOCADO_VERSION,
                                     .usage_code = EXIT_USAGE};
     int code = options_of_program(&program, argc, argv);
+    const char *wrong =
+        code == OPTIONS_RUN && o->state != NULL && enclave_runs_us() ? choose_seal_key(o) : NULL;
 
+    if (wrong != NULL) {
+        return fail(EXIT_USAGE, wrong);
+    }
     if (code == OPTIONS_RUN &&
         (o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
          o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
@@ -224,8 +255,30 @@ static enum err read_holders(const struct options *o, struct cas_founding *f, ch
     return OK;
 }
 
-static enum err found(const struct options *o, struct cas_store_options *so, struct cas_store **ret,
-                      struct cas **ret_cas, struct explain *why)
+static json_t *digest_of(const char *text, size_t n)
+{
+    uint8_t hash[SHA256_LEN];
+    char hex[2 * SHA256_LEN + 1];
+
+    sha256(&(struct bytes){(const uint8_t *)text, n}, 1, hash);
+    (void)hex_encode(hash, sizeof(hash), hex);
+    return json_string(hex);
+}
+
+/* The host supplies these files, and could name its own keys in them. So the owner is shown their
+ * hashes with the evidence. */
+static json_t *describe_founding(const struct cas_founding *f)
+{
+    const char *holders = f->holders_pem;
+
+    return json_pack("{s:o,s:o,s:o?,s:i}", "policy", digest_of(f->policy, f->policy_n), "owner_key",
+                     digest_of(f->owner_key_pem, strlen(f->owner_key_pem)), "recovery_keys",
+                     holders == NULL ? NULL : digest_of(holders, strlen(holders)), "recovery_need",
+                     (int)f->holders_needed);
+}
+
+static enum err found(const struct options *o, struct cas_store_options *so, struct cas_home *home,
+                      struct explain *why)
 {
     struct cas_founding f = {.now_s = (uint64_t)time(NULL), .level = LEVEL_NEWEST};
     struct cas_policy *policy = NULL;
@@ -251,13 +304,14 @@ static enum err found(const struct options *o, struct cas_store_options *so, str
         SECRET_LOCAL root;
 
         entropy_fill(root.b, sizeof(root.b));
-        err = cas_store_open_any_age(so, &root, ret, why);
+        err = cas_store_open_any_age(so, &root, &home->store, why);
     }
     if (err == OK) {
         f.policy = text;
         f.policy_n = n;
         f.owner_key_pem = key;
-        err = cas_found(&f, *ret, ret_cas, why);
+        home->founded_with = describe_founding(&f);
+        err = cas_found(&f, home->store, &home->cas, why);
     }
     cas_policy_free(policy);
     file_free(text, n);
@@ -299,11 +353,7 @@ static enum err serve(const struct options *o, struct cas_home *home, struct exp
                  o->listen);
     }
     private_warn();
-    if (home->evidence == NULL || home->evidence->kind == ATTEST_SOFTWARE) {
-        node_log("warning",
-                 "SOFTWARE, NOT PROTECTED: whoever administers this machine can read the "
-                 "CAS's keys");
-    }
+    own_tee_log(&home->self.tee);
     err = cas_http_serve(http, why);
     cas_http_stop(http);
     if (err == ERR_POLICY) {
@@ -344,11 +394,12 @@ static enum err start(const struct options *o, struct cas_home *home, struct exp
     if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
         measure_self(&home->self);
     }
+    home->self.tee = own_tee(home->evidence);
     collateral_keeper_prepare(home->collateral, home->evidence);
     if (!o->found) {
         return cas_home_open(home, why);
     }
-    TRY(found(o, &so, &home->store, &home->cas, why));
+    TRY(found(o, &so, home, why));
     cas_home_introduce(home);
     return OK;
 }
@@ -395,6 +446,7 @@ int main(int argc, char **argv)
     err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
     err = err == OK ? run(&o, home, &why) : err;
     cas_home_close(home);
+    json_decref(home->founded_with);
     collateral_keeper_stop(home->collateral);
     OPENSSL_clear_free(home, sizeof(*home));
     explain(&line, "%s%s", why.text,

@@ -11,13 +11,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* These two return 0 or an errno. */
 static int write_in_place(const char *path, const char *pem)
 {
     FILE *f = fopen(path, "we");
-    bool good = f != NULL && fputs(pem, f) >= 0;
+    bool good = f != NULL && fputs(pem, f) >= 0 && fflush(f) == 0;
 
+    /* A device or a pipe cannot be flushed. */
+    good = good && (fsync(fileno(f)) == 0 || errno == EINVAL) && flush_folder_of(AT_FDCWD, path);
     good = f != NULL && fclose(f) == 0 && good;
     return good ? 0 : errno;
 }

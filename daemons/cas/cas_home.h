@@ -22,6 +22,7 @@ struct cas_home {
     struct cas_self self;
     struct secret seal_key;
     bool is_key_of_processor;
+    json_t *founded_with; /* CAS-2; NULL unless this process founded the cluster */
     struct cas_store *store;
     struct cas *cas;
     struct cas_recovery *recovery; /* NULL: none is going on */

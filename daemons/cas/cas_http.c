@@ -137,8 +137,9 @@ static json_t *make_evidence(struct cas_http *h, const uint8_t nonce[static EVID
     if (evidence_make(&h->evidence, data, &e, why) != OK) {
         return NULL;
     }
-    body = json_pack("{s:o,s:s}", "evidence", collateral_keeper_attach(cas_collateral(h->cas), &e),
-                     "ca", cas_ca_pem(h->cas));
+    body = json_pack("{s:o,s:s,s:O*}", "evidence",
+                     collateral_keeper_attach(cas_collateral(h->cas), &e), "ca", cas_ca_pem(h->cas),
+                     "founded_with", h->home->founded_with);
     evidence_free(&e);
     if (body == NULL) {
         explain(why, "out of memory");

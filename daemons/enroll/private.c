@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/enroll/private.h"
 
+#include "os/enclave.h"
 #include "os/log.h"
 #include "trusted/port/port.h"
 
@@ -20,6 +21,9 @@ void private_warn(void)
 {
     const char *why = port_memory_why();
 
+    if (enclave_runs_us()) { /* No setting of the host helps there. */
+        return;
+    }
     if (why != NULL) {
         node_log("warning", "keys lie in %s memory, readable by root through /proc: %s",
                  port_memory_name(), why);

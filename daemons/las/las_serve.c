@@ -4,6 +4,7 @@
 #include "daemons/enroll/las_address.h"
 #include "daemons/enroll/las_enclave.h"
 #include "daemons/las/las_peer.h"
+#include "os/enclave.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/ct.h"
@@ -158,6 +159,12 @@ static void handle(struct connection *c, pid_t pid, const struct las_request *m,
 {
     if (!c->s->is_attested) {
         refuse(to, ERR_UNAVAILABLE, "this LAS is not attested by the CAS yet; try again");
+        return;
+    }
+    if (c->s->at.is_tcp && c->s->o.kind != ATTEST_SGX) {
+        refuse(to, ERR_POLICY,
+               "under Gramine a LAS knows processes only by SGX local reports; give the process "
+               "evidence of its own");
         return;
     }
     switch (m->kind) {
@@ -338,7 +345,7 @@ static enum err listen_at(struct las_serve *s, struct explain *why)
     const char *where = s->o.socket;
     int one = 1;
 
-    TRY(las_address_parse(where, s->o.kind == ATTEST_SGX, &s->at, why));
+    TRY(las_address_parse(where, s->o.kind == ATTEST_SGX || enclave_runs_us(), &s->at, why));
     s->fd = las_address_socket(a, SOCK_NONBLOCK);
     if (s->fd >= 0 && !a->is_tcp) {
         if (connect(s->fd, &a->name.any, a->name.len) == 0) {

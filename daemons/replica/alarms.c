@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/alarms.h"
 
+#include "daemons/replica/disk_health.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -26,8 +28,27 @@ static uint64_t news(uint64_t *told, uint64_t now)
     return n;
 }
 
+static void check_disk(const struct node *n)
+{
+    struct disk_health *health = disk_health_of(n->options.disk);
+    struct replica_space_report sum = {0};
+
+    for (uint32_t i = 0; i < n->shards_n; i++) {
+        const struct replica_space_report *s = &n->shards[i].report.space;
+
+        sum.journal_bytes += s->journal_bytes;
+        sum.needed_bytes += s->needed_bytes;
+        sum.writes_refused += s->writes_refused;
+        sum.is_full |= s->is_full;
+    }
+    if (health != NULL) {
+        disk_health_check(health, &sum);
+    }
+}
+
 void alarms_check(struct alarms *a, const struct node *n)
 {
+    check_disk(n);
     for (uint32_t i = 0; i < n->shards_n; i++) {
         const struct replica_report *r = &n->shards[i].report;
         uint64_t diverged = news(&a->divergences[i], r->abd.divergences);

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocadod: one replica. */
 #include "daemons/enroll/las_ask.h"
+#include "daemons/replica/admission.h"
 #include "daemons/replica/join.h"
 #include "daemons/replica/mesh.h"
 #include "daemons/replica/node.h"
 #include "os/address.h"
 #include "os/begin.h"
+#include "os/enclave.h"
 #include "os/options.h"
 #include "os/quota.h"
 #include "trusted/config/explain.h"
@@ -27,7 +29,7 @@ enum io { IO_UDP, IO_SHM, IO_RING, IO_DPDK }; /* in the order of --io */
 _Static_assert(PORT_MEMORY_HUGE == 1 && PORT_MEMORY_MUST_HIDE == 2, "the order of --memory");
 
 struct options {
-    const char *arena_dir, *disk_dir;
+    const char *arena_dir, *disk_dir, *ring_file;
     struct join_options join;
     uint32_t sync_pages, collect_rounds, leave_s;
     uint32_t listen_port, ring_fd; /* UINT32_MAX: no --ring-fd */
@@ -114,7 +116,9 @@ static int read_options(int argc, char **argv, struct options *o)
                     "instead of ports: shared memory with the other members, all of them on this "
                     "machine, sockets in DIR; clients through the kernel"),
         U32_OPTION("ring-fd", "FD", &o->ring_fd, 0, 1 << 20,
-                   "with --io ring: socket to avocado-hostd, which gives both options"),
+                   "with --io ring: the rings of avocado-hostd, which gives both options"),
+        TEXT_OPTION("ring-file", "NAME", &o->ring_file,
+                    "the same in an enclave: their file in --arena-dir"),
         CHOICE_OPTION("poll", "adaptive|busy", &o->polling,
                       "how to wait for packets (default adaptive)"),
         CALL_OPTION("cpus", "LIST", take_cpus, o,
@@ -160,9 +164,14 @@ static const char *misfit(const struct options *o)
         return "--cas, --cas-ca, --node and one of --las and --evidence are needed; see "
                "`avocadod --help`";
     }
-    if (o->arena_dir == NULL && las_in_gramine()) {
+    if (o->arena_dir == NULL && (las_in_gramine() || enclave_runs_us())) {
         return "under Gramine anonymous memory is the enclave's: --arena-dir is needed, a mount "
                "of untrusted_shm for host memory";
+    }
+    if ((!dpdk_is_linked() || enclave_runs_us()) &&
+        (o->io == IO_SHM || o->io == IO_DPDK || o->ring_fd != UINT32_MAX)) {
+        return "an enclave has --io udp, and split mode: avocado-hostd --arena-dir DIR, to which "
+               "--io shm and --io dpdk can be given";
     }
     if ((j->listen != NULL || j->listen_port != 0) && !j->binds) {
         return "--listen and --listen-port go with --io udp or shm only";
@@ -172,9 +181,13 @@ static const char *misfit(const struct options *o)
         return "--io dpdk needs --dpdk-port or --dpdk-mesh, one of the two, and neither goes with "
                "anything else";
     }
-    if ((o->io == IO_RING) != (o->ring_fd != UINT32_MAX)) {
-        return "--io ring and --ring-fd go together: start avocadod through avocado-hostd, which "
-               "gives both";
+    if ((o->io == IO_RING) != (o->ring_fd != UINT32_MAX) + (o->ring_file != NULL)) {
+        return "--io ring and one of --ring-fd and --ring-file go together: start avocadod through "
+               "avocado-hostd, which gives both";
+    }
+    if (o->ring_file != NULL && o->arena_dir == NULL) {
+        return "--arena-dir is needed: the folder that avocado-hostd was given, as this process "
+               "sees it";
     }
     return NULL;
 }
@@ -255,9 +268,9 @@ static void log_memory(void)
 {
     const char *why = port_memory_why();
 
-    if (!port_is_protected()) {
-        node_log("warning", "SOFTWARE, NOT PROTECTED: whoever administers this machine can read "
-                            "the data");
+    admission_log();
+    if (strcmp(admission_tee(), "sgx") == 0 || enclave_runs_us()) {
+        return; /* Gramine has no memfd_secret, and in SGX the processor hides the memory. */
     }
     if (why == NULL) {
         node_log("info", "enclave memory: secret (memfd_secret: hidden from other processes, never "
@@ -344,7 +357,7 @@ static int run_as(const struct options *o, const struct cluster *cluster,
                              .arena_dir = o->arena_dir,
                              .listen = o->join.listen,
                              .listen_port = o->join.listen_port,
-                             .ring_fd = o->io == IO_RING ? (int)o->ring_fd : -1,
+                             .rings = o->join.rings,
                              .has_shm = o->io == IO_SHM,
                              .sync_pages = o->sync_pages,
                              .collect_rounds = o->collect_rounds,
@@ -358,6 +371,9 @@ static int run_as(const struct options *o, const struct cluster *cluster,
 
     if (!find_self(cluster, identity, o->join.node, &n.self, &why)) {
         return fail(EXIT_REFUSED, why.text);
+    }
+    if (n.rings != NULL && join_check_rings(n.rings, cluster->shards, &why) != OK) {
+        return fail(EXIT_UNAVAILABLE, why.text);
     }
     n.dpdk = o->io == IO_DPDK ? &o->dpdk : NULL;
     if (o->mesh_dir != NULL) {
@@ -400,6 +416,29 @@ static int join_and_run(const struct options *o)
     return code;
 }
 
+/* Before joining, so that a failure costs no incarnation. */
+static int open_rings_and_run(struct options *o)
+{
+    static struct handover rings;
+    char what[HANDOVER_WHY];
+    struct explain why;
+    int code;
+
+    if (o->io != IO_RING) {
+        return join_and_run(o);
+    }
+    if ((o->ring_file != NULL ? handover_take_file(o->arena_dir, o->ring_file, &rings, what)
+                              : handover_take((int)o->ring_fd, &rings, what)) != OK) {
+        explain(&why, "no rings from avocado-hostd: %s%s", what,
+                o->ring_file != NULL ? "" : " (for an enclave, give avocado-hostd --arena-dir)");
+        return fail(EXIT_UNAVAILABLE, why.text);
+    }
+    o->join.rings = &rings;
+    code = join_and_run(o);
+    handover_close(&rings);
+    return code;
+}
+
 int main(int argc, char **argv)
 {
     struct options o = {.ring_fd = UINT32_MAX,
@@ -423,7 +462,7 @@ int main(int argc, char **argv)
     if (o.join.disk == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
-    code = join_and_run(&o);
+    code = open_rings_and_run(&o);
     disk_free(o.join.disk);
     return code;
 }

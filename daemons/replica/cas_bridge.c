@@ -27,6 +27,7 @@ struct cas_bridge {
     struct streamio *io;
     void *user;
     struct streamio_conn *conn;
+    bool has_written; /* The renewal's thread alone: since it last woke the control thread. */
 
     pthread_mutex_t lock; /* over what follows */
     pthread_cond_t changed;
@@ -111,6 +112,12 @@ static size_t via_read(void *ctx, void *to, size_t room, uint64_t until_ms)
     bool good = true;
     size_t n = 0;
 
+    /* A request leaves in one piece when its answer is awaited: each wake costs an enclave
+     * exits. */
+    if (b->has_written) {
+        b->has_written = false;
+        wake(b);
+    }
     (void)pthread_mutex_lock(&b->lock);
     while (good && b->in_at == b->in.n && !b->is_closed) {
         good = wait_until(b, until_ms);
@@ -136,7 +143,7 @@ static bool via_write(void *ctx, struct bytes bytes)
     (void)pthread_mutex_lock(&b->lock);
     good = b->is_open && append(&b->out, bytes.p, bytes.n, OUT_MAX);
     (void)pthread_mutex_unlock(&b->lock);
-    wake(b);
+    b->has_written = true;
     return good;
 }
 
@@ -236,8 +243,8 @@ void cas_bridge_received(struct cas_bridge *b, struct bytes bytes)
         b->wants_close = true; /* whoever sends so much is no CAS */
         wake(b);
     }
-    (void)pthread_cond_signal(&b->changed);
     (void)pthread_mutex_unlock(&b->lock);
+    (void)pthread_cond_signal(&b->changed); /* Who wakes then finds the lock free. */
 }
 
 void cas_bridge_closed(struct cas_bridge *b)

@@ -2,7 +2,10 @@
 #include "daemons/replica/disk.h"
 
 #include "daemons/replica/disk_files.h"
+#include "daemons/replica/disk_health.h"
+#include "daemons/replica/disk_marks.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 #include "os/log.h"
 #include "trusted/config/explain.h"
 #include "trusted/crypto/entropy.h"
@@ -19,26 +22,32 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MARK_PAUSE_US = 200, GROWTH_BYTES = 32 << 20, PAGE = 4096 };
+enum { MARK_PAUSE_US = 200, GROWTH_BYTES = 32 << 20, PAGE = 4096, UNIT_SPARE = 256 << 10 };
+/* Between two marks: in synchronous mode, and while the replica stops. */
+enum { MARK_MS = 250, LEAVING_MARK_MS = 50 };
+enum { EXIT_UNAVAILABLE = 3 };
 
 struct disk {
     char folder[PATH_MAX];
     struct secret *key; /* in OpenSSL's heap, which is private; NULL: no disk was granted */
     bool is_inherited, has_thread;
-    uint64_t mark_least;
-    uint32_t flush_ms, shards_n;
+    uint64_t mark_least, ended; /* ended: the least mark of the journals that were loaded */
+    uint32_t node, flush_ms, shards_n;
+    uint32_t kept; /* the id under which the former journal lies aside; 0: none */
+    _Atomic bool is_closed, is_leaving;
+    struct disk_marks marks;
     int marks_fd;
     struct disk_user users[SHARDS_MAX];
     struct disk_files files[SHARDS_MAX];
+    struct disk_health health;
     pthread_t thread;
 
     pthread_mutex_t lock; /* over what follows; shards never take it */
     pthread_cond_t stopped;
-    bool runs;
+    bool runs, has_marked;
     uint64_t mark; /* the last one that was flushed in every shard */
     const char *refusal;
     bool is_refusal_sent, is_refusal_told;
-    char marks[DISK_MARKS_MAX];
 };
 
 struct disk *disk_new(const char *folder, uint32_t node)
@@ -53,10 +62,17 @@ struct disk *disk_new(const char *folder, uint32_t node)
     } else {
         (void)snprintf(d->folder, sizeof(d->folder), "%s", folder);
     }
+    d->node = node;
     d->marks_fd = -1;
+    (void)pthread_mutex_init(&d->marks.lock, NULL);
     (void)pthread_mutex_init(&d->lock, NULL);
     (void)pthread_cond_init(&d->stopped, NULL);
     return d;
+}
+
+const char *disk_folder(const struct disk *d)
+{
+    return d->folder;
 }
 
 void disk_free(struct disk *d)
@@ -68,22 +84,25 @@ void disk_free(struct disk *d)
         (void)close(d->marks_fd);
     }
     OPENSSL_clear_free(d->key, sizeof(*d->key));
+    OPENSSL_clear_free(d->marks.key, sizeof(*d->marks.key));
     free(d);
 }
 
 /* ---- flushing ---- */
 
-/* Every shard writes the next mark, so that one number tells how far all of them are. */
+/* Every shard writes the next mark, so that one number tells how far all of them are. An heir
+ * writes none before it serves: its marks would hide that it has loaded an old disk. */
 static void flush_all(struct disk *d)
 {
-    bool has_news = (uint32_t)d->mark == 0;
+    bool has_news = !d->has_marked;
 
     for (uint32_t i = 0; i < d->shards_n; i++) {
         has_news |= shard_disk_has_news(d->users[i].shard);
     }
-    if (!has_news) {
+    if (!has_news || d->is_closed) {
         return;
     }
+    d->has_marked = true;
     d->mark++;
     for (const struct disk_user *u = d->users; u < d->users + d->shards_n; u++) {
         shard_disk_ask_mark(u->shard, d->mark);
@@ -95,6 +114,7 @@ static void flush_all(struct disk *d)
         }
         disk_files_flush(&d->files[i]);
     }
+    disk_marks_merge(&d->marks, &(struct marks){.node = {d->node}, .mark = {d->mark}});
 }
 
 static void *keep_flushing(void *disk)
@@ -103,10 +123,12 @@ static void *keep_flushing(void *disk)
 
     (void)pthread_mutex_lock(&d->lock);
     while (d->runs) {
+        uint64_t ms = d->flush_ms == 0 ? MARK_MS : d->flush_ms;
         struct timespec until;
 
         flush_all(d);
-        until = clock_timespec(clock_now_ns() + (uint64_t)d->flush_ms * 1000000);
+        disk_marks_save(&d->marks, d->folder, d->marks_fd);
+        until = clock_timespec(clock_now_ns() + (d->is_leaving ? LEAVING_MARK_MS : ms) * 1000000);
         (void)pthread_cond_clockwait(&d->stopped, &d->lock, CLOCK_MONOTONIC, &until);
     }
     (void)pthread_mutex_unlock(&d->lock);
@@ -128,11 +150,11 @@ RESULT disk_start(struct disk *d, struct explain *why)
     if (d->key == NULL) {
         return OK;
     }
+    /* Marks must rise even if the CAS, set back, has given out an incarnation twice. */
+    d->mark = d->mark > d->mark_least ? d->mark : d->mark_least;
+    d->mark = d->mark > d->ended ? d->mark : d->ended;
     set_running(d, true);
     node_log("info", "durable in %s, with a flush interval of %u ms", d->folder, d->flush_ms);
-    if (d->flush_ms == 0) {
-        return OK;
-    }
     (void)sigfillset(&all); /* signals are for the thread that serves */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     d->has_thread = pthread_create(&d->thread, NULL, keep_flushing, d) == 0;
@@ -144,9 +166,36 @@ RESULT disk_start(struct disk *d, struct explain *why)
 void disk_stop(struct disk *d)
 {
     set_running(d, false);
-    if (d->has_thread) {
-        (void)pthread_join(d->thread, NULL);
+    if (!d->has_thread) {
+        return;
     }
+    (void)pthread_join(d->thread, NULL);
+    disk_marks_save(&d->marks, d->folder, d->marks_fd);
+    for (uint32_t i = 0; i < d->shards_n && !d->is_closed; i++) {
+        shard_disk_mark_at_close(d->users[i].shard, mark_final((uint32_t)(d->mark >> 32)));
+    }
+}
+
+void disk_follow(struct disk *d, const struct cluster *c, uint8_t self)
+{
+    d->is_closed = (c->returning.heirs >> self & 1) != 0;
+}
+
+void disk_leave(struct disk *d)
+{
+    d->is_leaving = true;
+    (void)pthread_cond_signal(&d->stopped);
+}
+
+uint64_t disk_leaving_mark(struct disk *d)
+{
+    return d->is_leaving ? disk_marks_get(&d->marks, d->node) : 0;
+}
+
+uint64_t disk_exchange_marks(struct disk *d, const struct marks *heard)
+{
+    disk_marks_merge(&d->marks, heard);
+    return disk_marks_get(&d->marks, d->node);
 }
 
 /* ---- opening ---- */
@@ -188,9 +237,42 @@ static enum err open_journal(struct disk *d, const struct disk_user *user)
     /* Replicas get the same writes, and should not all take their snapshots at the same time. */
     c.growth_bytes = GROWTH_BYTES + (uint64_t)GROWTH_BYTES * c.journal.salt[0] / 256;
     err = shard_disk_open(user->shard, &c);
+    if (user->number == 0 || shard_disk_mark(user->shard) < d->ended) {
+        d->ended = shard_disk_mark(user->shard);
+    }
     port_memory_unmap(c.room.p, c.room.n);
     wipe(&c, sizeof(c));
     return err;
+}
+
+static enum err open_space(struct disk *d, const struct disk_user *user)
+{
+    const struct replica_space_config c = {.ctx = &d->files[user->number],
+                                           .reserve = disk_files_reserve,
+                                           .unit_bytes = (uint64_t)user->value_max + UNIT_SPARE};
+
+    d->health.files = d->files;
+    d->health.shards_n = d->shards_n;
+    return shard_space_open(user->shard, &c);
+}
+
+/* False: see errno. */
+static bool open_folder(struct disk *d)
+{
+    bool is_kept = false;
+
+    d->marks_fd = disk_files_lock(d->folder);
+    if (d->marks_fd < 0 || (d->kept != 0 && !disk_files_keep(d->folder, d->kept, &is_kept))) {
+        return false;
+    }
+    if (is_kept) {
+        node_log("warning",
+                 "the cluster has returned without our journal, which is kept in %s/kept-%u; "
+                 "see 'avocado journal list'",
+                 d->folder, d->kept);
+    }
+    d->kept = is_kept ? d->kept : 0;
+    return true;
 }
 
 RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain *why)
@@ -203,14 +285,19 @@ RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain 
     if (d->is_inherited) {
         node_log("info", "loading shard %u from %s", user->number, d->folder);
     }
-    d->marks_fd = d->marks_fd >= 0 ? d->marks_fd : disk_files_lock(d->folder);
-    if (d->marks_fd >= 0) {
+    if (d->shards_n > 0 || open_folder(d)) {
         d->users[d->shards_n++] = *user;
         if (disk_files_open(d->folder, user->number, &d->files[user->number])) {
             err = open_journal(d, user);
+            err = err == OK ? open_space(d, user) : err;
         }
     }
     return err == OK ? OK : refuse(d, err, why);
+}
+
+struct disk_health *disk_health_of(struct disk *d)
+{
+    return d->key == NULL ? NULL : &d->health;
 }
 
 /* ---- with the CAS ---- */
@@ -223,32 +310,47 @@ void disk_add_to_join(const struct disk *d, json_t *request)
     (void)json_object_set_new(request, "disk_marks", json_string(marks));
 }
 
+/* Into OpenSSL's heap, and out of the answer. NULL: there is none, or no memory. */
+static struct secret *take_key(const json_t *grant, const char *name)
+{
+    const char *hex = json_string_value(json_object_get(grant, name));
+    struct secret *key = hex == NULL ? NULL : OPENSSL_zalloc(sizeof(*key));
+    size_t n = 0;
+
+    if (key == NULL) {
+        return NULL;
+    }
+    if (OPENSSL_hexstr2buf_ex(key->b, sizeof(key->b), &n, hex, '\0') != 1 || n != sizeof(key->b)) {
+        OPENSSL_clear_free(key, sizeof(*key));
+        key = NULL;
+    }
+    wipe((char *)(uintptr_t)hex, strlen(hex));
+    return key;
+}
+
 RESULT disk_take_grant(struct disk *d, const json_t *answer, struct explain *why)
 {
     json_t *grant = json_object_get(answer, "disk");
     int is_inherited, flush_ms;
     json_int_t mark;
-    const char *key;
-    size_t n = 0;
 
     if (grant == NULL) {
         disk_files_remove(d->folder);
         return OK;
     }
-    d->key = OPENSSL_zalloc(sizeof(*d->key));
-    if (d->key == NULL ||
-        json_unpack(grant, "{s:s,s:b,s:I,s:i}", "key", &key, "inherited", &is_inherited, "mark",
-                    &mark, "flush_ms", &flush_ms) != 0 ||
-        OPENSSL_hexstr2buf_ex(d->key->b, sizeof(d->key->b), &n, key, '\0') != 1 ||
-        n != sizeof(d->key->b)) {
+    d->key = take_key(grant, "key");
+    if (d->key == NULL || json_unpack(grant, "{s:b,s:I,s:i}", "inherited", &is_inherited, "mark",
+                                      &mark, "flush_ms", &flush_ms) != 0) {
         explain(why, "the CAS gave us no usable key for our disk");
         return ERR_MALFORMED;
     }
-    wipe((char *)(uintptr_t)key, strlen(key));
     d->is_inherited = is_inherited != 0;
     d->mark_least = (uint64_t)mark;
     d->flush_ms = (uint32_t)flush_ms;
-    d->mark = (uint64_t)json_integer_value(json_object_get(answer, "incarnation")) << 32;
+    d->kept = (uint32_t)field_unsigned(grant, "keep");
+    d->mark = mark_first((uint32_t)field_unsigned(answer, "incarnation"));
+    d->marks.key = take_key(grant, "marks_key");
+    disk_marks_take(&d->marks, json_string_value(json_object_get(answer, "disk_marks")));
     return OK;
 }
 
@@ -264,10 +366,19 @@ bool disk_is_inherited(const struct disk *d)
 
 void disk_add_to_report(struct disk *d, json_t *request)
 {
+    char marks[MARKS_TEXT_MAX];
+
     (void)pthread_mutex_lock(&d->lock);
     if (d->runs) {
         flush_all(d);
-        (void)json_object_set_new(request, "disk_mark", json_integer((json_int_t)d->mark));
+        disk_marks_text(&d->marks, marks);
+        (void)json_object_update_new(request,
+                                     json_pack("{s:I,s:I,s:I,s:s}", "disk_mark",
+                                               (json_int_t)(d->has_marked ? d->mark : 0),
+                                               "disk_ended", (json_int_t)d->ended, "disk_kept",
+                                               (json_int_t)d->kept, "disk_marks", marks));
+        (void)json_object_set_new(request, "disk_state",
+                                  json_string(disk_health_state(&d->health)));
     } else if (d->key != NULL) {
         (void)json_object_del(request, "copied");
     }
@@ -280,14 +391,17 @@ void disk_add_to_report(struct disk *d, json_t *request)
 
 void disk_take_answer(struct disk *d, const json_t *answer)
 {
-    const char *marks = json_string_value(json_object_get(answer, "disk_marks"));
-
+    if (field_flag(answer, "disk_is_old")) {
+        node_log(
+            "error",
+            "cannot use the disk in %s: it is an old copy: another member has seen more of it; "
+            "see docs/operate/recovery.md",
+            d->folder);
+        _exit(EXIT_UNAVAILABLE);
+    }
+    disk_marks_take(&d->marks, json_string_value(json_object_get(answer, "disk_marks")));
     (void)pthread_mutex_lock(&d->lock);
     d->is_refusal_told = d->is_refusal_sent;
-    if (d->runs && marks != NULL && strcmp(marks, d->marks) != 0) {
-        (void)snprintf(d->marks, sizeof(d->marks), "%s", marks);
-        disk_files_write_marks(d->folder, d->marks_fd, d->marks);
-    }
     (void)pthread_mutex_unlock(&d->lock);
 }
 

@@ -8,6 +8,7 @@
  * write or flush that fails ends the process. docs/internals/protocol/durable.md
  */
 
+#include "common/marks.h"
 #include "trusted/config/cluster.h"
 #include "trusted/shard/shard.h"
 
@@ -18,6 +19,7 @@ struct disk;
 /* Touches no file yet. Without a folder it is disk/node-N. NULL: no memory. */
 struct disk *disk_new(const char *folder, uint32_t node);
 void disk_free(struct disk *d);
+const char *disk_folder(const struct disk *d);
 
 /* ---- with the CAS ---- */
 
@@ -44,7 +46,20 @@ struct disk_user {
 RESULT disk_attach(struct disk *d, const struct disk_user *user, struct explain *why);
 /* Once all shards run. IO */
 RESULT disk_start(struct disk *d, struct explain *why);
-/* While they still run. */
+/* While they still run. They write a final mark when they are closed. */
 void disk_stop(struct disk *d);
+
+/* ---- with the control thread; none of these waits for the disk ---- */
+
+/* Before disk_start, and with every later configuration. */
+void disk_follow(struct disk *d, const struct cluster *c, uint8_t self);
+/* Takes the marks that members have sent, and returns ours; 0: there is none yet. */
+uint64_t disk_exchange_marks(struct disk *d, const struct marks *heard);
+/* The replica stops soon, so marks follow each other closely and are reported at once. */
+void disk_leave(struct disk *d);
+/* Our mark after disk_leave, and 0 before. */
+uint64_t disk_leaving_mark(struct disk *d);
+/* NULL: no disk was granted. */
+struct disk_health *disk_health_of(struct disk *d);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/disk_files.h"
 
+#include "os/clock.h"
 #include "os/log.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -13,7 +14,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { EXIT_UNAVAILABLE = 3 };
+enum { EXIT_UNAVAILABLE = 3, ALLOCATE_STEP = 1 << 20, SURPLUS_LEAST = 4 << 20, STAT_BLOCK = 512 };
+
+/* A shard stands still during its calls. The flush of a whole interval holds nobody up. */
+static const uint64_t STALL_NS = UINT64_C(20000000), BACKGROUND_STALL_NS = UINT64_C(250000000);
+static const uint64_t SURPLUS_KEPT_NS = UINT64_C(2000000000);
 
 /* After a failed flush the kernel may have dropped the pages, so trying again proves nothing. */
 static void require(bool is_done, const char *folder)
@@ -44,7 +49,7 @@ static bool sync_folder(const char *folder, const char *name)
     return good;
 }
 
-static bool make_folders(const char *folder)
+bool disk_files_make(const char *folder)
 {
     for (size_t n = 1; n <= strlen(folder); n++) {
         char path[PATH_MAX];
@@ -59,15 +64,29 @@ static bool make_folders(const char *folder)
     return true;
 }
 
+/* Gramine may have no locks. */
+static bool take_lock(int fd)
+{
+    return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno == ENOSYS;
+}
+
 int disk_files_lock(const char *folder)
 {
-    int fd = make_folders(folder) ? open_in(folder, "marks", O_WRONLY | O_CREAT) : -1;
+    int fd = disk_files_make(folder) ? open_in(folder, "marks", O_WRONLY | O_CREAT) : -1;
 
-    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) != 0) {
+    if (fd >= 0 && !take_lock(fd)) {
         (void)close(fd);
         return -1;
     }
     return fd;
+}
+
+static struct stat stat_of(const struct disk_files *f, unsigned file)
+{
+    struct stat s = {0};
+
+    require(fstat(f->fd[file], &s) == 0, f->folder);
+    return s;
 }
 
 bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
@@ -81,6 +100,8 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
         (void)snprintf(name, sizeof(name), "shard-%u.%c", shard, 'a' + i);
         ret->fd[i] = open_in(folder, name, O_RDWR | O_CREAT | O_APPEND);
         good = good && ret->fd[i] >= 0;
+        /* What the predecessor has reserved is still there, however full the disk is now. */
+        ret->allocated[i] = good ? (uint64_t)stat_of(ret, (unsigned)i).st_blocks * STAT_BLOCK : 0;
     }
     return good && sync_folder(folder, ".");
 }
@@ -94,6 +115,50 @@ void disk_files_close(const struct disk_files *f)
     }
 }
 
+/* Moves those that are not empty, and adds their number to *moved. */
+static bool move_journals(int from, int to, unsigned *moved)
+{
+    for (int i = 0; i < SHARDS_MAX * JOURNAL_FILES; i++) {
+        char name[32];
+        struct stat s;
+
+        (void)snprintf(name, sizeof(name), "shard-%d.%c", i / JOURNAL_FILES,
+                       'a' + i % JOURNAL_FILES);
+        if (fstatat(from, name, &s, 0) == 0 ? s.st_size > 0 && renameat(from, name, to, name) != 0
+                                            : errno != ENOENT) {
+            return false;
+        }
+        *moved += fstatat(to, name, &s, 0) == 0;
+    }
+    return fsync(to) == 0 && fsync(from) == 0;
+}
+
+/* The folder gets its name last, so after a crash the name tells whether all was moved. */
+bool disk_files_keep(const char *folder, uint32_t id, bool *ret_is_kept)
+{
+    int from = open_in(folder, ".", O_RDONLY | O_DIRECTORY), to = -1, error;
+    char name[32], partial[32];
+    unsigned moved = 0;
+    bool good;
+
+    (void)snprintf(name, sizeof(name), "kept-%u", id);
+    (void)snprintf(partial, sizeof(partial), "kept-%u.new", id);
+    good = *ret_is_kept = faccessat(from, name, F_OK, 0) == 0;
+    if (!good && (mkdirat(from, partial, 0700) == 0 || errno == EEXIST)) {
+        to = open_in(folder, partial, O_RDONLY | O_DIRECTORY);
+        good = to >= 0 && move_journals(from, to, &moved) &&
+               (moved == 0 ? unlinkat(from, partial, AT_REMOVEDIR)
+                           : renameat(from, partial, from, name)) == 0;
+        *ret_is_kept = moved != 0;
+    }
+    good = good && fsync(from) == 0;
+    error = errno;
+    (void)close(to);
+    (void)close(from);
+    errno = error;
+    return good;
+}
+
 void disk_files_remove(const char *folder)
 {
     int fd = open_in(folder, "marks", O_WRONLY);
@@ -102,7 +167,7 @@ void disk_files_remove(const char *folder)
     if (fd < 0) {
         return;
     }
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+    if (take_lock(fd)) {
         for (int i = 0; i < SHARDS_MAX * JOURNAL_FILES; i++) {
             (void)snprintf(path, sizeof(path), "%s/shard-%d.%c", folder, i / JOURNAL_FILES,
                            'a' + i % JOURNAL_FILES);
@@ -125,25 +190,128 @@ static bool read_at(void *files, unsigned file, uint64_t at, struct mbytes to)
     return n > 0;
 }
 
-static void append(void *files, unsigned file, struct bytes block)
-{
-    const struct disk_files *f = files;
+/* ---- space (SPC-1) ---- */
 
-    require(write_fully(f->fd[file], block.p, block.n), f->folder);
+/* The file keeps its length, so that the journal ends where it did. */
+static bool allocate(struct disk_files *f, unsigned file, uint64_t size)
+{
+    uint64_t from = f->allocated[file];
+
+    if (f->cannot_allocate || size <= from) {
+        return size <= from;
+    }
+    /* The count of blocks at the start includes the file system's own, so the ranges overlap. */
+    from = from > ALLOCATE_STEP ? from - ALLOCATE_STEP : 0;
+    if (TEMP_FAILURE_RETRY(
+            fallocate(f->fd[file], FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(size - from))) != 0) {
+        f->cannot_allocate = errno != ENOSPC && errno != EDQUOT && errno != EFBIG;
+        return false;
+    }
+    f->allocated[file] = size;
+    return true;
 }
 
+/* Truncation frees all that lies past the end. What is to stay is taken back at once, before
+ * another program can. */
+static void shrink(struct disk_files *f, unsigned file, uint64_t length, uint64_t kept)
+{
+    require(TEMP_FAILURE_RETRY(ftruncate(f->fd[file], (off_t)length)) == 0, f->folder);
+    f->allocated[file] = length;
+    (void)allocate(f, file, kept);
+}
+
+static void free_surplus(struct disk_files *f, unsigned file, uint64_t size)
+{
+    uint64_t now_ns = clock_now_ns();
+
+    if (f->allocated[file] <= size + size / 8 + SURPLUS_LEAST) {
+        f->needed_at_ns[file] = now_ns;
+    } else if (now_ns - f->needed_at_ns[file] > SURPLUS_KEPT_NS) {
+        shrink(f, file, (uint64_t)stat_of(f, file).st_size, size);
+    }
+}
+
+uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size)
+{
+    struct disk_files *f = files;
+    struct disk_usage usage;
+    uint64_t available, most;
+
+    f->wanted[file] = size;
+    if (!f->cannot_allocate) {
+        free_surplus(f, file, size);
+        if (size <= f->allocated[file]) {
+            return f->allocated[file];
+        }
+    }
+    usage = disk_usage_of(f->fd[file]);
+    available = usage.free_bytes > DISK_LEFT_TO_OTHERS ? usage.free_bytes - DISK_LEFT_TO_OTHERS : 0;
+    available = usage.size_bytes == 0 ? size : available;
+    most = f->allocated[file] + available;
+    /* Larger steps save calls. The last of the space goes only to those that need it. */
+    size += most / 8 > size / 8 + ALLOCATE_STEP ? ALLOCATE_STEP : 0;
+    (void)allocate(f, file, size < most ? size : most);
+    if (!f->cannot_allocate) {
+        return f->allocated[file];
+    }
+    /* Both files then count on the same free space. */
+    f->allocated[file] = (uint64_t)stat_of(f, file).st_size;
+    return f->allocated[file] + available / JOURNAL_FILES;
+}
+
+/* ---- writing ---- */
+
+static uint64_t begin_call(struct disk_files *f)
+{
+    f->calls_begun++;
+    return clock_now_ns();
+}
+
+/* Returns how long the call took. */
+static uint64_t end_call(struct disk_files *f, uint64_t began_ns, uint64_t stall_ns)
+{
+    uint64_t took_ns = clock_now_ns() - began_ns;
+
+    f->calls_ended++;
+    if (took_ns >= stall_ns) {
+        f->stalled_ns += took_ns;
+    }
+    return took_ns;
+}
+
+static void append(void *files, unsigned file, struct bytes block)
+{
+    struct disk_files *f = files;
+    uint64_t began_ns = begin_call(f);
+
+    require(write_fully(f->fd[file], block.p, block.n), f->folder);
+    (void)end_call(f, began_ns, STALL_NS);
+}
+
+/* The file that a snapshot empties will need what the other one has needed. */
 static void cut(void *files, unsigned file, uint64_t size)
 {
-    const struct disk_files *f = files;
+    struct disk_files *f = files;
+    uint64_t had = f->allocated[file], wanted = f->wanted[1 - file];
 
-    require(TEMP_FAILURE_RETRY(ftruncate(f->fd[file], (off_t)size)) == 0, f->folder);
+    if ((uint64_t)stat_of(f, file).st_size != size) {
+        shrink(f, file, size, wanted != 0 && wanted < had ? wanted : had);
+    }
+}
+
+static void count_flush(struct disk_files *f, uint64_t took_ns)
+{
+    f->flushes[latency_bucket(took_ns / 1000)]++;
+    f->flush_us += took_ns / 1000;
 }
 
 static void flush(void *files, unsigned file)
 {
-    const struct disk_files *f = files;
+    struct disk_files *f = files;
+    uint64_t began_ns = begin_call(f);
 
     require(TEMP_FAILURE_RETRY(fdatasync(f->fd[file])) == 0, f->folder);
+    count_flush(f, end_call(f, began_ns, STALL_NS));
 }
 
 struct journal_disk disk_files_calls(struct disk_files *f)
@@ -153,9 +321,12 @@ struct journal_disk disk_files_calls(struct disk_files *f)
 
 void disk_files_flush(struct disk_files *f)
 {
+    uint64_t began_ns = begin_call(f);
+
     for (unsigned i = 0; i < JOURNAL_FILES; i++) {
-        flush(f, i);
+        require(TEMP_FAILURE_RETRY(fdatasync(f->fd[i])) == 0, f->folder);
     }
+    count_flush(f, end_call(f, began_ns, BACKGROUND_STALL_NS));
 }
 
 void disk_files_read_marks(const char *folder, char to[static DISK_MARKS_MAX])

@@ -4,6 +4,8 @@
 
 /* The files of a durable replica, in one folder: two for each shard, and `marks`. */
 
+#include "common/latency.h"
+#include "os/disk_usage.h"
 #include "trusted/config/cluster.h"
 #include "trusted/shard/shard.h"
 
@@ -12,8 +14,19 @@ enum { DISK_MARKS_MAX = 1024 };
 struct disk_files {
     const char *folder;
     int fd[JOURNAL_FILES];
+    /* The shard's thread changes these. */
+    _Atomic uint64_t allocated[JOURNAL_FILES]; /* bytes that belong to a file, also past its end */
+    uint64_t wanted[JOURNAL_FILES];
+    uint64_t needed_at_ns[JOURNAL_FILES]; /* when a file last had no great surplus */
+    bool cannot_allocate;                 /* The file system allocates nothing ahead. */
+    /* Any thread adds to these. */
+    _Atomic uint64_t flushes[LATENCY_BUCKETS], flush_us; /* as in struct latency */
+    _Atomic uint64_t calls_begun, calls_ended;           /* writes and flushes */
+    _Atomic uint64_t stalled_ns;                         /* in calls that took long */
 };
 
+/* Makes the folder and its parents. False: see errno. */
+bool disk_files_make(const char *folder);
 /* Makes the folder, and returns `marks`, locked for the life of the process. -1: see errno. */
 int disk_files_lock(const char *folder);
 /* False: see errno. Close them in any case. */
@@ -21,7 +34,12 @@ bool disk_files_open(const char *folder, uint32_t shard, struct disk_files *ret)
 void disk_files_close(const struct disk_files *f);
 struct journal_disk disk_files_calls(struct disk_files *f);
 void disk_files_flush(struct disk_files *f);
+/* As replica_space_config.reserve. */
+uint64_t disk_files_reserve(void *files, unsigned file, uint64_t size);
 
+/* Moves the journals into the folder kept-ID, unless that was done before. The caller holds the
+ * lock. *ret_is_kept is false if there were none. False: see errno. */
+bool disk_files_keep(const char *folder, uint32_t id, bool *ret_is_kept);
 /* Of a cluster that is no longer durable, unless a replica uses them. */
 void disk_files_remove(const char *folder);
 

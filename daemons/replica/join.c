@@ -2,12 +2,15 @@
 #include "daemons/replica/join.h"
 
 #include "common/hex.h"
+#include "daemons/replica/admission.h"
+#include "host/net/handover.h"
 #include "os/json_field.h"
 #include "os/log.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/key.h"
+#include "trusted/https/capsule_files.h"
 #include "trusted/pki/pki_cert.h"
 
 #include <openssl/pem.h>
@@ -23,7 +26,8 @@ enum {
     TIMEOUT_MS = 10000,
     LAST_WORD_MS = 2000,
     PAUSE_MIN_MS = 20,
-    PAUSE_MAX_MS = 5000
+    PAUSE_MAX_MS = 5000,
+    OCCUPIED_PAUSE_MS = 500, /* a recovery waits only seconds for the last nodes */
 };
 
 json_t *join_key_json(EVP_PKEY *key)
@@ -129,6 +133,7 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
         explain(why, "the configuration that the CAS gave us is of no use: %s", inner.text);
     } else {
         join_read_state(answer, &ret->state_version, ret->state_mark);
+        admission_take(answer);
         ret->look_s = (uint32_t)field_number(answer, "look_s");
         err = join_accept(answer, key, ret, why);
     }
@@ -140,7 +145,24 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
     return OK;
 }
 
-/* CAS-66: an incarnation is given once. If its ports were taken, it would be lost with us. */
+RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why)
+{
+    if (handover_is_host_gone(rings)) {
+        explain(why, "avocado-hostd has ended, and with it every way to reach anybody");
+        return ERR_IO;
+    }
+    if (shards != 0 && shards != rings->shards) {
+        explain(
+            why,
+            "avocado-hostd made rings for %u shards, and the cluster has %u; give it --shards %u",
+            rings->shards, shards, shards);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+/* CAS-66: an incarnation is given once. If its ports were taken or its rings did not fit, it would
+ * be lost with us. */
 static enum err hold_ports(const struct join_options *o, const struct prove_options *p,
                            struct explain *why)
 {
@@ -151,8 +173,10 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
     int tcp = 0, udp = 0, shards = 0;
     enum err err = prove_call(p, &ask, &place, why);
 
-    if (err == OK && json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port",
-                                 &tcp, "data_port", &udp, "shards", &shards) == 0) {
+    if (err == OK &&
+        json_unpack(place, "{s:s,s:i,s:i,s:i}", "address", &address, "control_port", &tcp,
+                    "data_port", &udp, "shards", &shards) == 0 &&
+        o->binds) {
         const struct probe ports = {o->listen != NULL ? o->listen : address,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)tcp,
                                     o->listen_port != 0 ? o->listen_port : (uint16_t)udp,
@@ -161,6 +185,7 @@ static enum err hold_ports(const struct join_options *o, const struct prove_opti
         err = probe_hold(&ports, why->text, sizeof(why->text)) ? OK : ERR_IO;
     }
     json_decref(place);
+    TRY(o->rings != NULL ? join_check_rings(o->rings, (uint32_t)shards, why) : OK);
     return err == ERR_POLICY ? OK : err; /* a CAS of release 0.1 does not know the question */
 }
 
@@ -176,6 +201,7 @@ static enum err attempt(const struct join_options *o, const struct prove_options
     enum err err;
 
     disk_add_to_join(o->disk, ask.body);
+    capsule_files_show(AT_FDCWD, disk_folder(o->disk), ask.body);
     TRY(prove(p, &ask, &answer, why));
     ret->disk = o->disk;
     err = disk_take_grant(o->disk, answer, why);
@@ -197,6 +223,7 @@ void join_free(struct join *j)
 RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *why)
 {
     struct prove_options p = {.las = o->las, .timeout_ms = TIMEOUT_MS};
+    bool is_occupied = false;
     struct evidence_source source = {0};
     EVP_PKEY *key = NULL;
     X509 *cert = NULL;
@@ -215,14 +242,21 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     TRY(https_new_key(&key, &cert, why));
     err = file_read(o->cas_ca, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why);
     p.cas.ca_pem = ca;
+    p.cas.ret_is_occupied = &is_occupied;
     while (err == OK) {
+        is_occupied = false;
         https_members_read(&p.cas, AT_FDCWD, o->cas_ca);
-        err = o->binds ? hold_ports(o, &p, why) : OK;
+        err = o->binds || o->rings != NULL ? hold_ports(o, &p, why) : OK;
         err = err == OK ? attempt(o, &p, key, cert, ret, why) : err;
         if (err != ERR_UNAVAILABLE) {
             break;
         }
         probe_release(); /* who dials us while we wait is refused, and does not hang */
+        if (is_occupied && capsule_files_testify(AT_FDCWD, disk_folder(o->disk), &p.cas)) {
+            node_log("warning",
+                     "the CAS is being recovered; no earlier one serves this node any more");
+        }
+        pause_ms = is_occupied && pause_ms > OCCUPIED_PAUSE_MS ? OCCUPIED_PAUSE_MS : pause_ms;
         if (strcmp(said, why->text) != 0) {
             node_log("warning", "waiting to join: %s", why->text);
             memcpy(said, why->text, sizeof(said));
@@ -239,6 +273,7 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     }
     ret->cas = p.cas;
     ret->cas.ca_pem = NULL;
+    ret->cas.ret_is_occupied = NULL;
     ret->ca_pem = ca;
     ret->ca_file = o->cas_ca;
     ret->key = key;

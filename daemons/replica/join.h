@@ -11,12 +11,15 @@
 #include "daemons/replica/disk.h"
 #include "trusted/control/identity.h"
 
+struct handover;
+
 struct join_options {
     const char *cas, *cas_ca; /* HOST:PORT; file */
     const char *evidence;     /* KIND[:DIR], or */
     const char *las;          /* socket */
     const char *collateral;   /* folder, or NULL */
     struct disk *disk;
+    const struct handover *rings; /* split mode; else NULL */
     uint32_t node;
     bool binds;           /* this process will open the ports itself, */
     const char *listen;   /* at this address; NULL: that of the configuration */
@@ -64,5 +67,7 @@ RESULT join_read_config(const json_t *answer, struct cluster_signed *ret, struct
 /* State version and mark (unchanged if it is none) of an answer. */
 void join_read_state(const json_t *answer, uint64_t *ret_version,
                      char ret_mark[static JOIN_MARK_LEN + 1]);
+/* Whether the rings can serve so many shards (0: not known yet). USAGE; IO: the host has ended. */
+RESULT join_check_rings(const struct handover *rings, uint32_t shards, struct explain *why);
 
 #endif

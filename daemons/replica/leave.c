@@ -11,6 +11,8 @@ static const struct timeval POLL_EVERY = {.tv_usec = 20000};
 /* Clients whose answers were lost ask again so soon. */
 static const uint64_t IDLE_NS = UINT64_C(300000000);
 static const uint64_t MOST_NS = UINT64_C(3000000000);
+/* The successor of a node that was restarted is up so soon. */
+static const uint64_t SUCCESSOR_NS = UINT64_C(3000000000);
 static const uint64_t SECOND_NS = UINT64_C(1000000000);
 
 /* Clients are sent elsewhere from now on. */
@@ -18,10 +20,10 @@ static void go(struct leave *l, struct node *n, const char *why)
 {
     const struct shard_command leave = {.kind = SHARD_LEAVE};
 
-    node_log("info",
-             "stopping on %s: clients are sent elsewhere; the data of this replica is gone with it",
-             why);
+    node_log("info", "stopping on %s: clients are sent elsewhere; the data of this replica %s", why,
+             disk_is_in_use(n->options.disk) ? "stays on its disk" : "is gone with it");
     l->since_ns = clock_now_ns();
+    disk_leave(n->options.disk);
     node_post_all(n, &leave);
 }
 
@@ -31,8 +33,15 @@ static bool may_be_replaced(const struct cluster *c)
     return c->members_n > 1 && c->replication_factor > 1;
 }
 
+/* RING-12 */
+static bool is_interrupted(const struct node *n)
+{
+    return n->rings != NULL && handover_is_interrupted(n->rings);
+}
+
 void leave_begin(struct leave *l, struct node *n, int sig)
 {
+    sig = is_interrupted(n) ? SIGINT : sig;
     if (l->since_ns != 0 || l->asked_ns != 0) {
         (void)event_base_loopbreak(l->base);
         return;
@@ -69,6 +78,23 @@ static uint32_t missing(const struct node *n, uint32_t up)
     return set & ~self;
 }
 
+/* A durable node waits only so that the cluster keeps serving, which is in vain unless a new member
+ * is about to vote. */
+static bool waits_in_vain(struct leave *l, const struct node *n, uint32_t whom, uint32_t up)
+{
+    const struct cluster *c = &n->cluster;
+    bool has_successor = false;
+
+    for (uint32_t i = 0; i < c->groups_n; i++) {
+        has_successor |= (c->groups[i].learners & whom & up) != 0 &&
+                         (uint32_t)__builtin_popcount(c->groups[i].voters) < c->replication_factor;
+    }
+    if (whom == 0 || has_successor || l->hoped_ns == 0) {
+        l->hoped_ns = clock_now_ns();
+    }
+    return disk_is_in_use(n->options.disk) && clock_now_ns() - l->hoped_ns >= SUCCESSOR_NS;
+}
+
 static void say(struct leave *l, const struct node *n, uint32_t whom)
 {
     const struct cluster *c = &n->cluster;
@@ -83,9 +109,11 @@ static void say(struct leave *l, const struct node *n, uint32_t whom)
     }
     l->said = true;
     node_log("warning",
-             "SIGTERM: without this node a majority would be lost, and with it data. It serves on "
-             "and waits for %s, %u s at most; a second SIGTERM ends it at once",
-             text, n->options.leave_s);
+             "SIGTERM: without this node a majority would be %s. It serves on "
+             "and waits for %s, %u s at most; %s ends it at once",
+             disk_is_in_use(n->options.disk) ? "down" : "lost, and with it data", text,
+             n->options.leave_s,
+             n->rings != NULL && n->rings->is_enclave ? "SIGINT" : "a second SIGTERM");
 }
 
 /* The CAS lets one go at a time. Where it cannot be asked, what we see of the others decides. */
@@ -94,14 +122,14 @@ static void wait_for_others(struct leave *l, struct node *n, uint32_t up)
     uint32_t whom = missing(n, up);
     enum renewal_leave answer = renewal_leave(n->options.renewal);
 
-    if (whom == 0 && l->wants && answer == RENEWAL_MAY_LEAVE) {
+    if (waits_in_vain(l, n, whom, up) || (whom == 0 && l->wants && answer == RENEWAL_MAY_LEAVE)) {
         go(l, n, "SIGTERM");
         return;
     }
     l->wants = whom == 0;
     if (clock_now_ns() - l->asked_ns >= n->options.leave_s * SECOND_NS) {
-        node_log("error", "%u s are over: this node ends although a majority is lost with it",
-                 n->options.leave_s);
+        node_log("error", "%u s are over: this node ends although a majority is %s with it",
+                 n->options.leave_s, disk_is_in_use(n->options.disk) ? "down" : "lost");
         go(l, n, "SIGTERM");
     } else if (!l->said && (whom != 0 || answer == RENEWAL_MUST_STAY)) {
         say(l, n, whom);
@@ -114,7 +142,10 @@ void leave_advance(struct leave *l, struct node *n, uint32_t up)
     uint64_t pending = node_pending(n);
 
     if (l->since_ns == 0) {
-        if (l->asked_ns != 0) {
+        if (l->asked_ns != 0 && is_interrupted(n)) {
+            (void)event_base_loopbreak(
+                l->base); /* a second signal, which Gramine does not deliver */
+        } else if (l->asked_ns != 0) {
             wait_for_others(l, n, up);
         }
         return;

@@ -13,6 +13,7 @@ struct leave {
     struct event_base *base;
     struct event *look;     /* of the caller: asks for reports */
     uint64_t asked_ns;      /* SIGTERM came, and we wait for the others; 0: no */
+    uint64_t hoped_ns;      /* when waiting could last have helped */
     uint64_t since_ns;      /* 0: we are not leaving */
     uint64_t idle_since_ns; /* 0: something is pending */
     bool wants;             /* as far as we see the others can do without us: the CAS is asked */

@@ -96,13 +96,23 @@ static uint64_t arena_spare(const struct node *n)
     return disk_is_inherited(n->options.disk) ? (half / SPARE_STEP + 1) * SPARE_STEP : 0;
 }
 
+/* RING-11 */
+static bool is_arena_the_hosts(const struct node *n)
+{
+    return n->rings != NULL && n->rings->is_enclave;
+}
+
 static RESULT open_arena(struct node *n, uint32_t i, struct explain *why)
 {
     const struct node_options *o = &n->options;
     uint64_t bytes = (o->cluster->host_memory / o->cluster->shards) & ~(uint64_t)4095;
+    struct arena *a = &n->shards[i].arena;
+    enum err err;
 
     bytes += arena_spare(n);
-    if (arena_map(o->arena_dir, i, bytes, &n->shards[i].arena) != OK) {
+    err = is_arena_the_hosts(n) ? arena_map_file(n->rings->arena[i], bytes, a)
+                                : arena_map(o->arena_dir, i, bytes, a);
+    if (err != OK) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot map %llu bytes of host memory%s%s: %s; lower `host_memory`%s",
                        (unsigned long long)bytes, o->arena_dir == NULL ? "" : " in ",
@@ -121,7 +131,13 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
 
     s->regions = s->arena.regions;
     if (n->rings != NULL) {
-        return pktio_ring_open(n->rings, i, &s->regions, &s->io);
+        (void)snprintf(why->text, sizeof(why->text), "no memory or descriptor for the rings");
+        TRY(pktio_ring_open(n->rings, i, &s->regions, &s->io));
+        if (is_arena_the_hosts(n)) {
+            s->arena.backing =
+                (struct arena_backing){s->io, pktio_ring_reserve, pktio_ring_release};
+        }
+        return OK;
     }
     if (n->dpdk != NULL) {
         char what[DPDK_WHY];
@@ -153,24 +169,6 @@ static RESULT open_io(struct node *n, uint32_t i, struct explain *why)
     return OK;
 }
 
-static RESULT open_rings(struct node *n, struct explain *why)
-{
-    char what[HANDOVER_WHY];
-    enum err err;
-
-    if (n->options.ring_fd < 0) {
-        return OK;
-    }
-    err = handover_take(n->options.ring_fd, n->cluster.shards, &n->handover, what);
-    if (err != OK) {
-        (void)snprintf(why->text, sizeof(why->text), "no rings from avocado-hostd: %s", what);
-        return err;
-    }
-    n->rings = &n->handover;
-    n->index_key = ((const volatile struct ring_page *)(const void *)n->handover.memory)->index_key;
-    return OK;
-}
-
 static RESULT open_dpdk(struct node *n, struct explain *why)
 {
     const struct cluster *c = &n->cluster;
@@ -194,11 +192,13 @@ static RESULT open_dpdk(struct node *n, struct explain *why)
 static struct replica_members members_of(const struct node *n)
 {
     const struct cluster *c = &n->cluster;
-    struct replica_members m = {.epoch = c->epoch,
-                                .level = c->level,
-                                .self = n->self,
-                                .members_n = (uint8_t)c->members_n,
-                                .groups_n = c->groups_n};
+    struct replica_members m = {
+        .epoch = c->epoch,
+        .level = c->level,
+        .self = n->self,
+        .members_n = (uint8_t)c->members_n,
+        .groups_n = c->groups_n,
+        .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
         m.incarnations[i] = c->members[i].incarnation;
@@ -215,6 +215,7 @@ void node_reconfigure(struct node *n)
     const struct replica_members m = members_of(n);
     const struct shard_command c = {.kind = SHARD_RECONFIGURE, .members = &m};
 
+    disk_follow(n->options.disk, &n->cluster, n->self);
     node_post_all(n, &c);
 }
 
@@ -260,12 +261,15 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
     enum err err;
 
     memcpy(config.cluster_id, c->id, sizeof(config.cluster_id));
+    config.absence_key = n->absence_key;
     TRY(open_memory(s, &n->options, why));
     TRY(open_arena(n, i, why));
     TRY(open_io(n, i, why));
     config.memory = s->memory;
     config.memory_bytes = s->memory_bytes;
     config.regions = s->regions;
+    config.reserve = arena_needs_reserving(&s->arena) ? arena_reserve : NULL;
+    config.host = &s->arena;
     err = shard_open(&config, &s->shard);
     if (err != OK) {
         (void)snprintf(why->text, sizeof(why->text),
@@ -330,24 +334,30 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
     n->options = *o;
     n->cluster = *o->cluster;
     n->self = o->self;
+    n->rings = o->rings;
     n->started_ns = clock_now_ns();
     n->notify_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (arena_survive_faults() != OK) {
         (void)snprintf(why->text, sizeof(why->text), "cannot handle SIGBUS: %s", strerror(errno));
         err = ERR_IO;
     }
-    err = err == OK ? open_rings(n, why) : err;
     if (err == OK) {
         err = open_dpdk(n, why);
     }
-    if (n->rings == NULL && n->dpdk == NULL) {
+    if (n->rings != NULL) {
+        n->index_key =
+            ((const volatile struct ring_page *)(const void *)n->rings->memory)->index_key;
+    } else if (n->dpdk == NULL) {
         entropy_fill(&n->index_key, sizeof(n->index_key));
         n->index_key |= 1;
     }
+    entropy_fill(n->absence_key, sizeof(n->absence_key));
     for (uint32_t i = 0; i < o->cluster->shards && err == OK; i++) {
         n->shards_n++;
         err = open_shard(n, i, why);
     }
+    wipe(n->absence_key, sizeof(n->absence_key));
+    disk_follow(o->disk, &n->cluster, n->self);
     err = err == OK ? disk_start(o->disk, why) : err;
     if (err != OK) {
         node_stop(n);
@@ -367,9 +377,6 @@ void node_stop(struct node *n)
         close_shard(&n->shards[i]);
     }
     dpdk_close(n->dpdk);
-    if (n->rings != NULL) {
-        handover_close(n->rings);
-    }
     if (n->notify_fd >= 0) {
         (void)close(n->notify_fd);
     }

@@ -41,8 +41,8 @@ struct node_options {
     uint32_t collect_rounds; /* per second and shard; at most COLLECT_ROUNDS_MAX; 0: none */
     uint32_t leave_s;        /* how long SIGTERM waits for the others, MEM-14 */
     uint32_t sync_pages;     /* of anti-entropy, per second and shard; at most SYNC_PAGES_MAX */
-    int ring_fd;             /* split mode: socket to avocado-hostd; -1: we do our own I/O */
-    bool has_shm;            /* links in shared memory beside the UDP sockets */
+    const struct handover *rings;    /* split mode; NULL: we do our own I/O */
+    bool has_shm;                    /* links in shared memory beside the UDP sockets */
     const struct dpdk_options *dpdk; /* NULL: I/O by the kernel's UDP */
     const char *cas;                 /* its address, for people who ask us */
     struct renewal *renewal;
@@ -70,10 +70,10 @@ struct node {
     uint8_t self;
     uint64_t started_ns;
     int notify_fd;
-    struct handover *rings; /* split mode: &handover; else NULL */
-    struct handover handover;
-    struct dpdk *dpdk;  /* NULL: not used */
-    uint32_t index_key; /* the host's, CTL-7; 0: none */
+    const struct handover *rings;         /* split mode; else NULL */
+    struct dpdk *dpdk;                    /* NULL: not used */
+    uint32_t index_key;                   /* the host's, CTL-7; 0: none */
+    uint8_t absence_key[SIPHASH_KEY_LEN]; /* TXN-19; only while the shards are opened */
     uint32_t shards_n;
     struct node_shard shards[SHARDS_MAX];
 };

@@ -159,13 +159,13 @@ static void take(struct renewal *k, const json_t *answer)
     struct explain why = {{0}};
 
     renewal_time_hear(&k->time, answer);
-    witness_hear(&k->witness, &k->from, answer);
     join_read_state(answer, &version, k->from.state_mark);
     if (version != k->from.state_version || !k->has_looked) {
         k->has_looked = true;
         k->from.state_version = version;
         publish(k, NULL, NULL, json_object_get(answer, "revoked"));
     }
+    witness_hear(&k->witness, &k->from, answer);
     if (epoch <= k->epoch || join_read_config(answer, &config, &why) != OK) {
         return;
     }
@@ -218,6 +218,18 @@ static void take_leave(struct renewal *k, const json_t *answer)
     (void)pthread_mutex_unlock(&k->lock);
 }
 
+static enum err update_capsule(struct renewal *k, struct explain *why)
+{
+    json_t *answer = NULL;
+
+    if (witness_is_behind(&k->witness, k->tried.installed)) {
+        TRY(ask(k, &(struct prove_ask){.method = "GET", .path = "/v1/config"}, &answer, why));
+        take(k, answer);
+        json_decref(answer);
+    }
+    return OK;
+}
+
 /* Tells how far we are, and hears what is new: CAS-23, CAS-51. */
 static struct polled poll_cas(struct renewal *k)
 {
@@ -248,7 +260,13 @@ static struct polled poll_cas(struct renewal *k)
             (void)json_object_set_new(with.body, "leaves", json_true());
         }
     }
-    err = ask(k, &with, &answer, &why);
+    /* After a refusal the report goes all the same: its answer dismisses a former member. */
+    err = update_capsule(k, &why);
+    if (err == OK || err == ERR_POLICY) {
+        err = ask(k, &with, &answer, &why);
+    } else {
+        json_decref(with.body);
+    }
     note(k, err, &why);
     found.was_heard = err != ERR_UNAVAILABLE && !k->is_occupied;
     take_leave(k, answer);
@@ -319,6 +337,7 @@ static bool is_tried(const struct renewal *k)
     return k->standing.installed == k->tried.installed && k->standing.copied == k->tried.copied &&
            k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses &&
            k->standing.is_blocked == k->tried.is_blocked &&
+           k->standing.leaving_mark == k->tried.leaving_mark &&
            k->standing.keys_lost == k->tried.keys_lost;
 }
 
@@ -412,7 +431,7 @@ static void renewal_free(struct renewal *k)
     identity_free(k->news.identity);
     renewal_trust_free(&k->news.trust);
     cluster_signed_free(&k->news.config);
-    json_decref(k->witness.capsule);
+    witness_close(&k->witness);
     join_free(&k->from);
     free(k);
 }
@@ -435,6 +454,7 @@ RESULT renewal_start(struct join *from, const struct https_via *via, struct rene
     *from =
         (struct join){.identity = from->identity, .cluster = from->cluster, .config = from->config};
     renewal_time_begin(&k->time, &k->from, now_s());
+    witness_open(&k->witness, &k->from);
     if (via != NULL && https_peer_resolve(&k->from.cas, why) != OK) {
         k->fd = -1;
         renewal_free(k);

@@ -20,6 +20,7 @@ struct renewal_standing {
     uint64_t installed;           /* all shards work under this epoch */
     uint64_t copied;              /* groups (bits) that are copied in it */
     bool leaves;                  /* it wants to end, MEM-14 */
+    uint64_t leaving_mark;        /* disk_leaving_mark: a new one is reported at once */
     uint32_t misses;              /* places of the members that it cannot reach */
     bool has_records, is_blocked; /* TXN-18 */
     uint64_t keys, keys_lost, copied_keys, tombstones, host_used, host_limit; /* CAS-70 */

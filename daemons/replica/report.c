@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The status report of a node, as JSON. common/counters.def says what its numbers mean. */
 #include "common/slots.h"
+#include "daemons/replica/admission.h"
+#include "daemons/replica/disk_health.h"
 #include "daemons/replica/node.h"
 #include "host/net/addr.h"
 #include "os/clock.h"
@@ -304,10 +306,13 @@ json_t *node_report(const struct node *n, const struct control *control)
     if (t.err != OK) {
         (void)json_object_set_new(o, "copy_waits_for", json_string(err_name(t.err)));
     }
-    (void)json_object_set_new(o, "tee", json_string(port_tee()));
-    (void)json_object_set_new(o, "protected", json_boolean(port_is_protected()));
+    (void)json_object_set_new(o, "tee", json_string(admission_tee()));
+    (void)json_object_set_new(o, "protected", json_boolean(admission_is_protected()));
     (void)json_object_set_new(o, "memory", json_string(port_memory_name()));
     field_set_unsigned(o, "memory_spilled", port_memory_spilled());
+    if (disk_health_of(n->options.disk) != NULL) {
+        (void)json_object_set_new(o, "disk", disk_health_json(disk_health_of(n->options.disk)));
+    }
     (void)json_object_set_new(o, "shards", shards);
     (void)json_object_set_new(o, "control", control_json(control_counters(control)));
     return o;

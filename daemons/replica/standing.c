@@ -31,6 +31,7 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
     struct renewal_standing now = {.installed = t.installed,
                                    .copied = t.groups_copied,
                                    .leaves = leaves,
+                                   .leaving_mark = disk_leaving_mark(n->options.disk),
                                    .copied_keys = t.keys};
     uint64_t copies = 0, blocking = 0;
 
@@ -56,5 +57,5 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
     }
     now.misses = s->misses;
     renewal_report(n->options.renewal, &now, c);
-    return t.installed != c->epoch || (copies & ~t.groups_copied) != 0;
+    return t.installed != c->epoch || c->returning.sources != 0 || (copies & ~t.groups_copied) != 0;
 }

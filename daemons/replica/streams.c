@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Streams for the control machine: libevent or the rings move bytes, the machine decides. */
 #include "daemons/replica/alarms.h"
+#include "daemons/replica/disk_health.h"
 #include "daemons/replica/leave.h"
 #include "daemons/replica/news.h"
 #include "daemons/replica/node_watch.h"
@@ -38,8 +39,8 @@ struct server {
     struct event_base *base;
     struct streamio *io;
     struct event *timer, *notify, *term, *interrupt;
-    struct event *host; /* split mode: avocado-hostd has ended */
-    bool is_host_gone;
+    bool is_host_gone; /* split mode: avocado-hostd has ended */
+    struct event *marks;
     struct event *news;       /* of the renewal */
     struct stream to_cas;     /* split mode */
     struct identity *renewed; /* in use instead of the one that we started with */
@@ -61,6 +62,7 @@ enum { UNSENT_MAX = 4 * CONTROL_MESSAGE_MAX }; /* bytes that wait for one stream
 static const uint64_t HANDSHAKE_TIMEOUT_NS = UINT64_C(5000000000);
 static const struct timeval POLL_EVERY = {.tv_sec = 2};
 static const struct timeval POLL_SOON = {.tv_usec = 10000};
+static const struct timeval MARKS_EVERY = {.tv_usec = 100000};
 static const uint64_t REDIAL_NS = UINT64_C(200000000);
 
 static void drive(struct server *s);
@@ -216,9 +218,15 @@ static void start_reports(struct server *s)
 
 static void on_poll(evutil_socket_t fd, short what, void *arg)
 {
+    struct server *s = arg;
+    struct disk_health *disk = disk_health_of(s->node->options.disk);
+
     (void)fd;
     (void)what;
-    start_reports(arg);
+    if (disk != NULL && s->is_round) {
+        disk_health_check_hang(disk);
+    }
+    start_reports(s);
 }
 
 static void finish_reports(struct server *s)
@@ -366,6 +374,18 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     drive(s);
 }
 
+/* DUR-6: members witness each other's marks, also while the CAS is away. */
+static void on_marks(evutil_socket_t fd, short what, void *arg)
+{
+    struct server *s = arg;
+
+    (void)fd;
+    (void)what;
+    control_tell_mark(s->control,
+                      disk_exchange_marks(s->node->options.disk, control_marks(s->control)));
+    drive(s);
+}
+
 static void on_signal(evutil_socket_t sig, short what, void *arg)
 {
     struct server *s = arg;
@@ -386,12 +406,10 @@ static void on_news(evutil_socket_t fd, short what, void *arg)
 
 /* ---- life ---- */
 
-static void on_host_gone(evutil_socket_t fd, short what, void *arg)
+static void on_host_gone(void *arg)
 {
     struct server *s = arg;
 
-    (void)fd;
-    (void)what;
     s->is_host_gone = true;
     (void)event_base_loopbreak(s->base);
 }
@@ -404,14 +422,13 @@ static RESULT open_streams(struct server *s, struct explain *why)
                                              .connected = on_connected,
                                              .received = on_received,
                                              .closed = on_closed,
-                                             .turn = on_turn};
+                                             .turn = on_turn,
+                                             .gone = on_host_gone};
 
     if (s->node->rings != NULL) {
         TRY(streamio_ring_open(s->base, &handler, s->node->rings, &s->io));
-        s->host = event_new(s->base, s->node->rings->socket, EV_READ, on_host_gone, s);
         s->to_cas.is_cas = true;
-        TRY(cas_bridge_serve(s->node->options.bridge, s->base, s->io, &s->to_cas));
-        return s->host != NULL && event_add(s->host, NULL) == 0 ? OK : ERR_IO;
+        return cas_bridge_serve(s->node->options.bridge, s->base, s->io, &s->to_cas);
     }
     if (streamio_tcp_open(s->base, &handler, node_listen_address(s->node),
                           node_listen_port(s->node, m->control_port), &s->io) != OK) {
@@ -424,10 +441,25 @@ static RESULT open_streams(struct server *s, struct explain *why)
     return OK;
 }
 
+/* Split mode has few descriptors, and Gramine's epoll costs two more exits for each wake. */
+static struct event_base *new_base(const struct node *n)
+{
+    struct event_config *config = event_config_new();
+    struct event_base *base = NULL;
+
+    if (config != NULL) {
+        if (n->rings == NULL || event_config_avoid_method(config, "epoll") == 0) {
+            base = event_base_new_with_config(config);
+        }
+        event_config_free(config);
+    }
+    return base;
+}
+
 static RESULT open_events(struct server *s, struct explain *why)
 {
     (void)snprintf(why->text, sizeof(why->text), "cannot start the event loop");
-    s->base = event_base_new();
+    s->base = new_base(s->node);
     if (s->base == NULL) {
         return ERR_IO;
     }
@@ -440,6 +472,11 @@ static RESULT open_events(struct server *s, struct explain *why)
     s->leave.base = s->base;
     s->leave.look = event_new(s->base, -1, EV_PERSIST, on_poll, s);
     s->soon = event_new(s->base, -1, 0, on_poll, s);
+    s->marks = event_new(s->base, -1, EV_PERSIST, on_marks, s);
+    if (s->marks == NULL ||
+        (disk_is_in_use(s->node->options.disk) && event_add(s->marks, &MARKS_EVERY) != 0)) {
+        return ERR_IO;
+    }
     s->news =
         event_new(s->base, renewal_fd(s->node->options.renewal), EV_READ | EV_PERSIST, on_news, s);
     if (s->news == NULL || event_add(s->news, NULL) != 0 || s->soon == NULL ||
@@ -454,8 +491,8 @@ static RESULT open_events(struct server *s, struct explain *why)
 
 static void close_events(struct server *s)
 {
-    struct event *events[] = {s->timer, s->notify, s->term, s->interrupt, s->host,
-                              s->news,  s->look,   s->soon, s->leave.look};
+    struct event *events[] = {s->timer, s->notify, s->term,       s->interrupt, s->news,
+                              s->look,  s->soon,   s->leave.look, s->marks};
 
     cas_bridge_leave(s->node->options.bridge);
     if (s->io != NULL) {
@@ -475,10 +512,11 @@ static void close_events(struct server *s)
     report_queue_free(&s->askers);
 }
 
-/* In split mode there is no way back from here: only what is open already can be used. */
+/* In split mode there is no way back from here: only what is open already can be used. An enclave
+ * has no filter: its calls go to Gramine, and the manifest limits them. */
 static RESULT shut_in(const struct node *n, struct explain *why)
 {
-    if (n->rings != NULL && !port_sandbox()) {
+    if (n->rings != NULL && !n->rings->is_enclave && !port_sandbox()) {
         (void)snprintf(why->text, sizeof(why->text),
                        "cannot give up system calls: %s; the kernel must have seccomp filters",
                        strerror(errno));

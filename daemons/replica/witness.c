@@ -1,13 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/witness.h"
 
+#include "daemons/replica/disk_files.h"
+#include "os/json_field.h"
 #include "os/log.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TIMEOUT_MS = 2000 };
+static void warn(const struct join *j)
+{
+    node_log("warning",
+             "cannot keep the state of the CAS in %s: %s; 'avocado recover' would need the disks "
+             "of the other nodes",
+             disk_folder(j->disk), strerror(errno));
+}
+
+void witness_open(struct witness *w, const struct join *j)
+{
+    const char *folder = disk_folder(j->disk);
+
+    w->files = (struct capsule_files){.fd = {-1, -1}};
+    if (!disk_is_in_use(j->disk)) {
+        capsule_files_remove(AT_FDCWD, folder);
+        return;
+    }
+    w->has_files = disk_files_make(folder) && capsule_files_create(AT_FDCWD, folder, &w->files);
+    if (!w->has_files) {
+        warn(j);
+    }
+}
+
+void witness_close(struct witness *w)
+{
+    capsule_files_close(&w->files);
+    json_decref(w->capsule);
+    json_decref(w->token);
+}
+
+/* A failure is tried again with the next answer, and does not stop the reports. */
+static void store(struct witness *w, const struct join *j)
+{
+    bool good = !w->has_files || w->token == NULL ||
+                capsule_files_update(
+                    &w->files, json_pack("{s:O,s:O,s:I,s:s}", "capsule", w->capsule, "disk_token",
+                                         w->token, "state_version", (json_int_t)j->state_version,
+                                         "state_mark", j->state_mark));
+
+    if (!good && !w->has_failed) {
+        warn(j);
+    }
+    w->has_failed = !good;
+}
 
 void witness_hear(struct witness *w, struct join *j, const json_t *answer)
 {
@@ -17,8 +63,12 @@ void witness_hear(struct witness *w, struct join *j, const json_t *answer)
 
     if (capsule != NULL) {
         json_decref(w->capsule);
+        json_decref(w->token);
         w->capsule = json_incref(capsule);
+        w->token = json_incref(json_object_get(answer, "disk_token"));
     }
+    store(w, j);
+    w->epoch = field_unsigned(answer, "epoch");
     if (addresses == NULL || snprintf(next, sizeof(next), "%s,%s", addresses, w->resolved) < 0 ||
         strcmp(next, j->cas.members) == 0) {
         return;
@@ -34,44 +84,26 @@ uint64_t witness_version(const struct witness *w)
     return (uint64_t)json_integer_value(json_object_get(w->capsule, "version"));
 }
 
-/* The capsule is sealed, so it may go to a process that cannot prove yet that it is the CAS. */
-static void offer(const struct witness *w, const struct join *j, struct cas_ask ask)
+bool witness_is_behind(const struct witness *w, uint64_t epoch)
 {
-    json_t *answer = NULL;
-    struct explain why;
-
-    ask.cert = NULL;
-    ask.body = json_pack("{s:O}", "capsule", w->capsule);
-    if (cas_call(&j->cas, &ask, &answer, &why) == OK) {
-        json_decref(answer);
-    }
+    return w->has_files && w->epoch < epoch;
 }
 
-void witness_testify(const struct witness *w, struct join *j, const struct cluster *cluster)
+void witness_testify(struct witness *w, struct join *j, const struct cluster *cluster)
 {
-    struct cas_ask ask = {.method = "POST",
-                          .path = "/v1/witness",
-                          .cert = j->cert,
-                          .key = j->key,
-                          .timeout_ms = TIMEOUT_MS,
-                          .refused = ""};
     char *yaml = cluster_format(cluster);
     struct https_peer cas = j->cas;
-    json_t *answer = NULL;
-    struct explain why;
+    json_t *answer;
 
     cas.ca_pem = j->ca_pem;
-    ask.body =
-        json_pack("{s:O*,s:s,s:I,s:s}", "capsule", w->capsule, "cluster", yaml, "state_version",
-                  (json_int_t)j->state_version, "state_mark", j->state_mark);
+    answer = capsule_post(&cas, j->cert, j->key,
+                          json_pack("{s:O*,s:s,s:I,s:s}", "capsule", w->capsule, "cluster", yaml,
+                                    "state_version", (json_int_t)j->state_version, "state_mark",
+                                    j->state_mark));
     free(yaml);
-    if (cas_call(&cas, &ask, &answer, &why) != OK) {
-        offer(w, j, ask);
-        return;
-    }
-    if (json_integer_value(json_object_get(answer, "state_version")) >
-        (json_int_t)j->state_version) {
+    if (field_unsigned(answer, "state_version") > j->state_version) {
         join_read_state(answer, &j->state_version, j->state_mark);
+        store(w, j);
         node_log("warning", "the CAS is being recovered; no earlier one serves this node any more");
     }
     json_decref(answer);

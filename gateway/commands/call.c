@@ -118,8 +118,8 @@ void then_boolean(struct call *c, const struct avo_result *result)
 /* ---- errors ---- */
 
 static const char *const errors[] = {
+    [AVO_UNAVAILABLE] = "No majority of replicas answered; nothing was done", /* behind its code */
     [AVO_USAGE] = "ERR The cluster cannot do this until its upgrade is finished; nothing was done",
-    [AVO_UNAVAILABLE] = "UNAVAILABLE No majority of replicas answered; nothing was done",
     [AVO_INDETERMINATE] = ("INDETERMINATE The outcome of this write is unknown: it may have "
                            "happened, or happen a moment later"),
     [AVO_REFUSED] = "NOPERM The replicas do not permit this user to do that",
@@ -149,8 +149,14 @@ void call_fail(struct call *c, enum avo_status status)
     }
     buffer_clear(&c->reply.buffer);
     /* On CLUSTERDOWN go-redis sends a whole pipeline again, with the writes that succeeded. */
-    if (status == AVO_UNAVAILABLE && c->is_first_of_write && c->ends_at == s->received) {
-        reply_error(&c->reply, "CLUSTERDOWN No majority of replicas answered; nothing was done");
+    if (status == AVO_UNAVAILABLE) {
+        reply_error(
+            &c->reply, "%s %s",
+            c->is_first_of_write && c->ends_at == s->received ? "CLUSTERDOWN" : "UNAVAILABLE",
+            s->user != NULL && s->user->wait_text != NULL ? s->user->wait_text : errors[status]);
+    } else if (status == AVO_HOST_MEMORY && s->user != NULL && s->user->are_disks_full) {
+        reply_error(&c->reply, "MISCONF The disks of the cluster are full; nothing was done. "
+                               "Delete keys or enlarge the disks");
     } else {
         reply_error(&c->reply, "%s", errors[status]);
     }

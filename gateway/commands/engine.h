@@ -78,8 +78,10 @@ struct user {
     struct access access;
     struct gateway_habits habits;
     size_t value_max;
-    uint32_t replicas; /* of each key; 0 until the cluster has answered */
-    size_t references; /* by sessions */
+    uint32_t replicas;     /* of each key; 0 until the cluster has answered */
+    bool are_disks_full;   /* That is what AVO_HOST_MEMORY means at present. */
+    const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
+    size_t references;     /* by sessions */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
     STAILQ_HEAD(updates, update) updates[USER_UPDATE_BUCKETS];

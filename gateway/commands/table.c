@@ -17,7 +17,7 @@ const struct command commands[] = {
     {"asking", 1, KEYS_NONE, 0, cmd_no_cluster, "", "Fails as on a Redis without cluster support."},
     {"auth", -2, KEYS_NONE, LOGIN, cmd_auth, "[user] password", "Logs in."},
     {"avocado.tag", 2, KEYS_FIRST, R | COMMAND_NO_MULTI, cmd_tag, "key",
-     "Returns the value and its version, which sorts as text and serves as a fencing token."},
+     "Returns the value and its version, which changes with every write and never repeats."},
     {"client", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about connections."},
     {"cluster", -2, KEYS_NONE, 0, cmd_no_cluster, "subcommand",
      "Fails as on a Redis without cluster support."},

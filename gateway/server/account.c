@@ -46,8 +46,8 @@ static enum err open_client(struct account *a, const struct grant *grant, struct
     }
     a->readable =
         event_new(a->gateway->base, avo_fd(a->client), EV_READ | EV_PERSIST, on_readable, a);
-    if (a->readable == NULL || event_add(a->readable, NULL) != 0) {
-        explain(why, "out of memory");
+    if (avo_fd(a->client) < 0 || a->readable == NULL || event_add(a->readable, NULL) != 0) {
+        explain(why, "out of memory or threads");
         return ERR_UNAVAILABLE;
     }
     return OK;

@@ -5,6 +5,7 @@
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
 #include "os/log.h"
+#include "os/stamp.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
 
@@ -12,16 +13,11 @@
 #include <openssl/pem.h>
 
 #include <stdlib.h>
-#include <sys/stat.h>
 
 enum {
     WATCHED_MAX = 4 + 3 * (GATEWAY_USERS_MAX + 1),
     PEM_MAX = 64 << 10,
     RETRY_MS = 10000,
-};
-
-struct stamp {
-    int64_t inode, bytes, changed_s, changed_ns;
 };
 
 struct files {
@@ -33,7 +29,7 @@ struct files {
     size_t watched_n;
     struct {
         char path[PROFILE_PATH_MAX];
-        struct stamp stamp;
+        struct file_stamp stamp;
     } watched[WATCHED_MAX];
 };
 
@@ -42,19 +38,11 @@ struct text {
     size_t n;
 };
 
-static struct stamp stamp_of(const char *path)
-{
-    struct stat st = {0};
-
-    (void)stat(path, &st);
-    return (struct stamp){(int64_t)st.st_ino, st.st_size, st.st_ctim.tv_sec, st.st_ctim.tv_nsec};
-}
-
 /* Called before the file is read, so that a change in between is seen. */
 static void watch(struct files *f, const char *path)
 {
     (void)snprintf(f->watched[f->watched_n].path, PROFILE_PATH_MAX, "%s", path);
-    f->watched[f->watched_n++].stamp = stamp_of(path);
+    (void)file_stamp(path, &f->watched[f->watched_n++].stamp);
 }
 
 static enum err read_text(struct files *f, const char *path, enum file_kind kind, struct text *ret,
@@ -211,8 +199,9 @@ RESULT files_start(struct gateway *g, struct explain *why)
 static bool is_stale(const struct files *f)
 {
     for (size_t i = 0; i < f->watched_n; i++) {
-        struct stamp now = stamp_of(f->watched[i].path);
+        struct file_stamp now;
 
+        (void)file_stamp(f->watched[i].path, &now);
         if (memcmp(&now, &f->watched[i].stamp, sizeof(now)) != 0) {
             return true;
         }

@@ -5,6 +5,7 @@
 #include "gateway/server/passwords.h"
 #include "gateway/server/sources.h"
 #include "os/begin.h"
+#include "os/enclave.h"
 #include "os/log.h"
 #include "os/options.h"
 
@@ -66,6 +67,10 @@ static const char *misfit(const struct gateway_options *o)
         if (has_files || tls_files > 0) {
             return "an attested gateway gets users and certificates from the CAS; leave out "
                    "--cluster, --users, --tls-cert and --tls-key";
+        }
+        if (o->certificates_optional && enclave_runs_us()) {
+            return "in an enclave the host may not waive the certificates of clients; leave out "
+                   "--client-certificates";
         }
         return cas_parts == 3 && proofs == 1 ? NULL
                                              : "an attested gateway needs --cas, --cas-ca, --host, "

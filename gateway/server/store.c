@@ -96,12 +96,18 @@ static void collect(struct account *a)
     size_t n = avo_collect(a->client, results, RESULTS_MAX, 0);
     bool was_connected = is_connected(a);
 
+    a->user.are_disks_full = client_are_disks_full(a->client);
     for (size_t i = 0; i < n; i++) {
+        if (results[i].status == AVO_UNAVAILABLE) {
+            a->user.wait_text = client_wait_text(a->client);
+        }
         ask_finish((struct ask *)(uintptr_t)results[i].user, &results[i]);
     }
     a->user.replicas = client_replication_factor(a->client);
     if (is_connected(a)) {
         a->user.value_max = avo_value_max(a->client);
+    } else {
+        a->user.wait_text = NULL;
     }
     a->is_due = n == RESULTS_MAX;
     a->is_blocked = a->is_blocked && n == 0 && was_connected == is_connected(a);
@@ -137,6 +143,9 @@ static void step_scans(struct account *a)
             busy++;
         } else {
             avo_scan_close(s->handle);
+            if (status == AVO_UNAVAILABLE) {
+                a->user.wait_text = client_wait_text(a->client);
+            }
             scan_finish(s, status);
         }
     }

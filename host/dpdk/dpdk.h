@@ -71,6 +71,8 @@ struct dpdk_node {
     uint32_t datagram_bytes; /* the longest that is sent */
 };
 
+/* False in the replica for enclaves, which has no links in shared memory either. */
+bool dpdk_is_linked(void);
 /* Starts DPDK and the ports; once in the life of a process. IO or USAGE: `why` says what and what
  * to do. */
 RESULT dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,

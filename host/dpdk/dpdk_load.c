@@ -44,6 +44,11 @@ static RESULT load(char why[static DPDK_WHY])
     return OK;
 }
 
+bool dpdk_is_linked(void)
+{
+    return true;
+}
+
 RESULT dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
                  char why[static DPDK_WHY])
 {

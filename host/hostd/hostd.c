@@ -3,16 +3,16 @@
 #include "host/hostd/hostd.h"
 #include "host/dpdk/dpdk.h"
 #include "host/net/index_gate.h"
+#include "host/net/offer.h"
 #include "host/run/relay_loop.h"
-#include "host/run/tsc.h"
 #include "os/begin.h"
-#include "os/clock.h"
 #include "os/log.h"
 #include "os/net/metrics_port.h"
 #include "os/options.h"
 
 #include <errno.h>
 #include <event2/event.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -29,11 +29,16 @@ enum exit_code {
 };
 
 enum {
-    SOCKET_FD = 3, /* where each process finds its end */
-    CLOCK_US = 100000,
-    IDLE_CLOCK_S = 3,
-    IDLE_CLOCK_EARLY_NS = 1000000000,
-    IDLE_PACKETS = 16, /* for each shard, between two readings of the clock */
+    SOCKET_FD = 3, /* The host's end of a socket pair. The other closes when the replica ends. */
+    RINGS_FD = 4,
+    BUSY_TICK_US = 100000,
+    IDLE_TICK_S = 3,
+    ENCLAVE_TICK_S = 1, /* how long a SIGINT may wait */
+    /* An enclave never yields. Where it shares a processor, slices of milliseconds would make every
+     * round trip that long. The host's are shorter still, so that it goes first when it wakes. */
+    ENCLAVE_SLICE_NS = 200000,
+    HOST_SLICE_NS = 100000,
+    IDLE_PACKETS = 16, /* for each shard, between two ticks */
 };
 
 static const char usage[] =
@@ -41,14 +46,15 @@ static const char usage[] =
     "\n"
     "The untrusted half of a replica in split mode: has the sockets, and hands packets and bytes\n"
     "through shared memory to an avocadod that makes no network call. Becomes the given command,\n"
-    "with '--io ring --ring-fd N' added, and stays behind as its child; ends when that ends.\n";
+    "with '--io ring --ring-fd N' added (for an enclave, --ring-file NAME instead of --ring-fd),\n"
+    "and stays behind as its child; ends when that ends.\n";
 static const char notes[] =
     "Exit: that of the command; 2 usage, 3 ports or memory not to be had.\n";
 
 enum io { IO_UDP, IO_SHM, IO_DPDK }; /* in the order of --io */
 
 struct options {
-    const char *address;
+    const char *address, *arena_dir;
     uint32_t data_port, control_port, shards;
     enum shard_loop_polling polling;
     enum io io;
@@ -58,17 +64,16 @@ struct options {
 
 struct hostd {
     struct options o;
-    struct handover h;
+    struct offer offer;
+    pid_t replica;
     struct event_base *base;
-    struct event *gone, *clock;
+    struct event *gone, *tick;
     struct hostd_streams *streams;
     struct dpdk *dpdk; /* NULL: not used */
     struct relay_loop relays[SHARDS_MAX];
-    uint32_t relays_n;
-    uint64_t tsc, ns; /* of the last reading of both clocks */
-    uint64_t packets; /* that had come by then */
-    uint32_t clock_seq;
-    uint32_t index_key; /* CTL-7; 0: none */
+    uint32_t relays_n, running_n; /* with open ports; with threads */
+    uint64_t packets;             /* that had come by the last tick */
+    uint32_t index_key;           /* CTL-7; 0: none */
 };
 
 static int fail(enum exit_code code, const char *what)
@@ -87,6 +92,10 @@ static int parse_options(int argc, char **argv, struct options *o)
         CHOICE_OPTION("io", "udp|shm|dpdk", &o->io,
                       "udp: through the kernel (default); shm: as udp, but through shared memory "
                       "with others on this machine; dpdk: past the kernel"),
+        TEXT_OPTION(
+            "arena-dir", "DIR", &o->arena_dir,
+            "for a replica in an enclave: the folder, on a tmpfs, that it has mounted as its "
+            "own --arena-dir; rings and host memory are made there"),
         DPDK_OPTIONS(&o->dpdk),
         {0},
     };
@@ -116,31 +125,10 @@ static int parse_options(int argc, char **argv, struct options *o)
 
 /* ---- the host ---- */
 
-/* RING-7: both clocks at once, and the rate since the last time. */
-static void share_clock(struct hostd *d)
-{
-    volatile struct ring_clock *clock = &((struct ring_page *)(void *)d->h.memory)->clock;
-    uint64_t ns = clock_now_ns(), tsc = tsc_now();
-
-    if (tsc > d->tsc && d->tsc != 0) {
-        uint64_t mult = tsc_rate(ns - d->ns, tsc - d->tsc);
-
-        clock->seq = ++d->clock_seq;
-        atomic_thread_fence(memory_order_release);
-        clock->tsc_base = tsc;
-        clock->ns_base = ns;
-        clock->mult = mult;
-        atomic_thread_fence(memory_order_release);
-        clock->seq = ++d->clock_seq;
-    }
-    d->tsc = tsc;
-    d->ns = ns;
-}
-
 /* What the replica cannot ask the kernel. */
 static void say_dropped(struct hostd *d)
 {
-    volatile struct ring_page *page = (struct ring_page *)(void *)d->h.memory;
+    volatile struct ring_page *page = (struct ring_page *)(void *)d->offer.h.memory;
 
     for (uint32_t i = 0; i < d->relays_n; i++) {
         const struct pktio *io = d->relays[i].io;
@@ -160,26 +148,19 @@ static bool was_idle(struct hostd *d)
     return d->packets - before < (uint64_t)IDLE_PACKETS * d->relays_n;
 }
 
-static void on_clock(evutil_socket_t fd, short what, void *arg)
+static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
-    static const struct timeval soon = {.tv_usec = CLOCK_US}, later = {.tv_sec = IDLE_CLOCK_S};
     struct hostd *d = arg;
+    const struct timeval soon = {.tv_usec = BUSY_TICK_US};
+    const struct timeval later = {.tv_sec = d->offer.h.is_enclave ? ENCLAVE_TICK_S : IDLE_TICK_S};
 
     (void)fd;
     (void)what;
-    share_clock(d);
     say_dropped(d);
-    (void)event_add(d->clock, was_idle(d) ? &later : &soon);
-}
-
-/* An idle host reads its clock when a stream wakes it anyway, so that the timer seldom has to. */
-static void dispatch(struct hostd *d)
-{
-    while (event_base_loop(d->base, EVLOOP_ONCE) == 0 && !event_base_got_break(d->base)) {
-        if (d->ns != 0 && clock_now_ns() - d->ns >= IDLE_CLOCK_EARLY_NS) {
-            on_clock(-1, 0, d);
-        }
+    if (d->offer.h.is_enclave) {
+        hostd_signals_relay(&d->offer.h, d->replica);
     }
+    (void)event_add(d->tick, was_idle(d) ? &later : &soon);
 }
 
 static void on_gone(evutil_socket_t fd, short what, void *arg)
@@ -191,14 +172,13 @@ static void on_gone(evutil_socket_t fd, short what, void *arg)
     (void)event_base_loopbreak(d->base);
 }
 
-/* Tells our log and the replica what the kernel refused, and why. */
+/* Tells what the kernel refused, and why. */
 static RESULT refuse(const char *what, const char *remedy)
 {
     char text[HANDOVER_WHY];
 
     (void)snprintf(text, sizeof(text), "%s: %s%s", what, strerror(errno), remedy);
     (void)fail(EXIT_UNAVAILABLE, text);
-    handover_refuse(SOCKET_FD, text);
     return ERR_IO;
 }
 
@@ -212,11 +192,7 @@ static RESULT refuse_port(const struct hostd *d, const char *what, unsigned port
 
 static RESULT refuse_dpdk(const char *why)
 {
-    char text[HANDOVER_WHY];
-
-    (void)snprintf(text, sizeof(text), "--io dpdk: %.240s", why);
     (void)fprintf(stderr, "avocado-hostd: --io dpdk: %s\n", why);
-    handover_refuse(SOCKET_FD, text);
     return ERR_IO;
 }
 
@@ -259,49 +235,79 @@ static RESULT open_io(struct hostd *d, uint32_t shard)
     return OK;
 }
 
-static RESULT start_relays(struct hostd *d)
+static RESULT open_relays(struct hostd *d)
 {
     for (uint32_t i = 0; i < d->o.shards; i++) {
         struct relay_loop *l = &d->relays[i];
 
         l->polling = d->o.polling;
-        if (relay_loop_init(l, &d->h, i) != OK) {
+        if (relay_loop_init(l, &d->offer.h, i) != OK) {
             errno = ENOMEM;
             return refuse("cannot start", "");
         }
         TRY(open_io(d, i));
-        if (relay_loop_start(l) != OK) {
-            return refuse("cannot start a thread", "");
-        }
         d->relays_n++;
+    }
+    return OK;
+}
+
+static RESULT make_rings(struct hostd *d)
+{
+    char text[HANDOVER_WHY];
+
+    if (offer_make(&d->offer, d->o.shards) == OK) {
+        return OK;
+    }
+    if (d->o.arena_dir == NULL || d->offer.listener >= 0) {
+        return refuse("cannot make the rings and their doorbells", "");
+    }
+    (void)snprintf(text, sizeof(text), "cannot make %" PRIu64 " KiB of rings in %.200s",
+                   ring_memory_bytes(d->o.shards) >> 10, d->o.arena_dir);
+    return refuse(text,
+                  "; --arena-dir must be a writable folder with room for them and for host memory");
+}
+
+/* CAS-66: all that can fail is done before the replica starts, and takes an incarnation. */
+static RESULT prepare(struct hostd *d)
+{
+    d->base = event_base_new();
+    if (d->base == NULL) {
+        return refuse("cannot start the event loop", "");
+    }
+    TRY(make_rings(d));
+    TRY(start_dpdk(d));
+    if (d->dpdk == NULL && getrandom(&d->index_key, sizeof(d->index_key), 0) > 0) {
+        d->index_key |= 1;
+        ((struct ring_page *)(void *)d->offer.h.memory)->index_key = d->index_key;
+    }
+    TRY(open_relays(d));
+    if (hostd_streams_open(d->base, &d->offer.h, d->o.address, (uint16_t)d->o.control_port,
+                           &d->streams) != OK) {
+        return refuse_port(d, "cannot listen on TCP", (uint16_t)d->o.control_port);
     }
     return OK;
 }
 
 static RESULT start(struct hostd *d)
 {
-    const struct timeval every = {.tv_usec = CLOCK_US};
-
-    d->base = event_base_new();
-    if (d->base == NULL || handover_make(SOCKET_FD, d->o.shards, &d->h) != OK) {
-        return refuse("cannot make the rings", "");
+    TRY(prepare(d));
+    (void)!write(SOCKET_FD, "", 1);
+    if (offer_accept(&d->offer, SOCKET_FD) != OK) {
+        /* A replica that has ended has said why. */
+        return errno == ECANCELED ? ERR_IO : refuse("cannot accept the doorbells", "");
     }
-    TRY(start_dpdk(d));
-    if (d->dpdk == NULL && getrandom(&d->index_key, sizeof(d->index_key), 0) > 0) {
-        d->index_key |= 1;
-        ((struct ring_page *)(void *)d->h.memory)->index_key = d->index_key;
-    }
-    TRY(start_relays(d));
-    if (hostd_streams_open(d->base, &d->h, d->o.address, (uint16_t)d->o.control_port,
-                           &d->streams) != OK) {
-        return refuse_port(d, "cannot listen on TCP", (uint16_t)d->o.control_port);
+    for (; d->running_n < d->relays_n; d->running_n++) {
+        if (relay_loop_start(&d->relays[d->running_n], d->offer.h.bell_shard[d->running_n]) != OK) {
+            return refuse("cannot start a thread", "");
+        }
     }
     d->gone = event_new(d->base, SOCKET_FD, EV_READ, on_gone, d);
-    d->clock = event_new(d->base, -1, EV_PERSIST, on_clock, d);
-    if (d->gone == NULL || d->clock == NULL || event_add(d->gone, NULL) != 0 ||
-        event_add(d->clock, &every) != 0 || handover_give(&d->h) != OK) {
-        return refuse("cannot give the rings", "");
+    d->tick = evtimer_new(d->base, on_tick, d);
+    if (d->gone == NULL || d->tick == NULL || event_add(d->gone, NULL) != 0 ||
+        hostd_streams_start(d->streams, d->offer.h.bell_streams) != OK) {
+        return refuse("cannot start the event loop", "");
     }
+    on_tick(-1, 0, d);
     return OK;
 }
 
@@ -309,8 +315,11 @@ static void stop(struct hostd *d)
 {
     uint64_t full = 0;
 
-    for (uint32_t i = 0; i < d->relays_n; i++) {
+    offer_withdraw(&d->offer);
+    for (uint32_t i = 0; i < d->running_n; i++) {
         relay_loop_stop(&d->relays[i]);
+    }
+    for (uint32_t i = 0; i < d->relays_n; i++) {
         full += d->relays[i].ring_full;
         d->relays[i].io->ops->close(d->relays[i].io);
     }
@@ -346,12 +355,15 @@ static int serve(struct hostd *d)
 
     (void)signal(SIGTERM, SIG_IGN);
     (void)signal(SIGINT, SIG_IGN);
+    if (d->offer.h.is_enclave) {
+        hostd_ask_for_slice(HOST_SLICE_NS);
+    }
     if (start(d) != OK) {
         stop(d);
         return EXIT_UNAVAILABLE;
     }
     metrics = metrics_port_open(d->base, METRICS_NODE, on_metrics, d);
-    dispatch(d);
+    (void)event_base_dispatch(d->base);
     metrics_port_close(metrics);
     stop(d);
     return 0;
@@ -362,28 +374,28 @@ static int serve(struct hostd *d)
 /* Nothing of what the replica inherits (its identity above all) is for the host. */
 __attribute__((noreturn)) static void become_host(struct hostd *d, int socket)
 {
-    if (dup2(socket, SOCKET_FD) < 0 || close_range(SOCKET_FD + 1, ~0U, 0) != 0) {
+    /* Out of the way first, for it may have the number that the socket is to get. */
+    int rings = d->offer.fd < 0 ? socket : d->offer.fd;
+
+    rings = fcntl(rings, F_DUPFD, RINGS_FD + 1);
+    d->offer.fd = d->offer.fd < 0 ? -1 : RINGS_FD;
+    if (dup2(socket, SOCKET_FD) < 0 || dup2(rings, RINGS_FD) < 0 ||
+        close_range(RINGS_FD + 1, ~0U, 0) != 0) {
         _exit(EXIT_UNAVAILABLE);
     }
     node_log_reopens(); /* the folder of the log was closed, too */
     _exit(serve(d));
 }
 
-/* CAS-66: the host gives the rings once it has its ports, or else ends and says why. Only the rings
- * come with descriptors, for which this look at the message has no room. */
-static bool has_ports(int socket)
+/* The host writes a byte once it has its rings and ports, or else ends and says why. */
+static bool is_prepared(int socket)
 {
-    char first;
-    struct msghdr m = {.msg_iov = &(struct iovec){&first, 1}, .msg_iovlen = 1};
-    ssize_t got;
+    char byte;
 
-    do {
-        got = recvmsg(socket, &m, MSG_PEEK);
-    } while (got < 0 && errno == EINTR);
-    return got > 0 && (m.msg_flags & MSG_CTRUNC) != 0;
+    return TEMP_FAILURE_RETRY(read(socket, &byte, 1)) == 1;
 }
 
-static int become_replica(const struct options *o, int socket)
+static int become_replica(const struct options *o, struct offer *offer)
 {
     char number[16];
     size_t n = 0;
@@ -396,12 +408,16 @@ static int become_replica(const struct options *o, int socket)
     if (argv == NULL) {
         return fail(EXIT_UNAVAILABLE, "out of memory");
     }
-    (void)snprintf(number, sizeof(number), "%d", socket);
+    (void)snprintf(number, sizeof(number), "%d", offer->fd);
     memcpy(argv, o->command, n * sizeof(*argv));
     argv[n] = (char[]){"--io"};
     argv[n + 1] = (char[]){"ring"};
-    argv[n + 2] = (char[]){"--ring-fd"};
-    argv[n + 3] = number;
+    argv[n + 2] = offer->h.is_enclave ? (char[]){"--ring-file"} : (char[]){"--ring-fd"};
+    argv[n + 3] = offer->h.is_enclave ? offer->name : number;
+    if (offer->h.is_enclave) {
+        hostd_signals_shield();
+        hostd_ask_for_slice(ENCLAVE_SLICE_NS);
+    }
     (void)execvp(argv[0], argv);
     (void)fprintf(stderr, "avocado-hostd: cannot execute %s: %s\n", argv[0], strerror(errno));
     free(argv);
@@ -424,7 +440,9 @@ int main(int argc, char **argv)
         return code;
     }
     daemon_begin();
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair) != 0 || (pid = fork()) < 0) {
+    d->replica = getpid();
+    if (offer_begin(d->o.arena_dir, &d->offer) != OK ||
+        socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair) != 0 || (pid = fork()) < 0) {
         (void)fprintf(stderr, "avocado-hostd: cannot start: %s\n", strerror(errno));
         free(d);
         return EXIT_UNAVAILABLE;
@@ -434,7 +452,7 @@ int main(int argc, char **argv)
         become_host(d, pair[1]);
     }
     (void)close(pair[1]);
-    code = has_ports(pair[0]) ? become_replica(&d->o, pair[0]) : EXIT_UNAVAILABLE;
+    code = is_prepared(pair[0]) ? become_replica(&d->o, &d->offer) : EXIT_UNAVAILABLE;
     free(d);
     return code;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/hostd/hostd.h"
+#include "host/net/bell.h"
 #include "os/log.h"
 
 #include <event2/event.h>
@@ -27,7 +28,7 @@ struct relayed {
 struct hostd_streams {
     struct streamio *io;
     struct ring to_replica, to_host;
-    int bell_replica;
+    int bell;
     struct event *heard, *retry;
     uint32_t accepted; /* number of the last one */
     struct relayed *buckets[BUCKETS];
@@ -67,11 +68,9 @@ static void relayed_free(struct hostd_streams *s, struct relayed *r)
 
 static void ring_the_bell(struct hostd_streams *s)
 {
-    uint64_t one = 1;
-
     ring_publish(&s->to_replica);
     if (ring_must_wake(&s->to_replica)) {
-        (void)!write(s->bell_replica, &one, sizeof(one));
+        bell_ring(s->bell);
     }
 }
 
@@ -254,11 +253,12 @@ static void on_bell(evutil_socket_t fd, short what, void *arg)
 {
     struct hostd_streams *s = arg;
     struct ring_record record;
-    uint64_t rung;
     uint32_t off;
 
     (void)what;
-    (void)!read(fd, &rung, sizeof(rung));
+    if (!bell_clear(fd)) {
+        (void)event_del(s->heard);
+    }
     do {
         while (ring_next(&s->to_host, &record, &off)) {
             on_record(s, &record, off);
@@ -286,16 +286,23 @@ RESULT hostd_streams_open(struct event_base *base, const struct handover *h, con
     }
     s->to_replica = ring_of_streams(h->memory, RING_TO_REPLICA);
     s->to_host = ring_of_streams(h->memory, RING_TO_HOST);
-    s->bell_replica = h->bell_replica;
-    s->heard = event_new(base, h->bell_host, EV_READ | EV_PERSIST, on_bell, s);
     s->retry = evtimer_new(base, on_retry, s);
-    if (s->heard == NULL || s->retry == NULL || event_add(s->heard, NULL) != 0 ||
-        streamio_tcp_open(base, &handler, address, port, &s->io) != OK) {
+    if (s->retry == NULL || streamio_tcp_open(base, &handler, address, port, &s->io) != OK) {
         hostd_streams_close(s);
         return ERR_IO;
     }
-    event_active(s->heard, EV_READ, 0);
     *ret = s;
+    return OK;
+}
+
+RESULT hostd_streams_start(struct hostd_streams *s, int bell)
+{
+    s->bell = bell;
+    s->heard = event_new(event_get_base(s->retry), bell, EV_READ | EV_PERSIST, on_bell, s);
+    if (s->heard == NULL || event_add(s->heard, NULL) != 0) {
+        return ERR_IO;
+    }
+    event_active(s->heard, EV_READ, 0);
     return OK;
 }
 

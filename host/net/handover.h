@@ -3,36 +3,53 @@
 #define HOST_NET_HANDOVER_H
 
 /*
- * Split mode, at start: the host makes the memory of the rings and gives it to the replica over a
- * Unix socket, with one bell (eventfd) per thread that may have to be woken. The memory is sealed
- * against shrinking, so that no access to it can ever fault. After that the socket carries nothing;
- * that it closes says that the other process has ended.
+ * Split mode, at start (RING-5). The host makes a file with the rings, and writes into its first
+ * page where it listens. The replica maps the file, and connects one doorbell (bell.h) for each of
+ * its threads. An ordinary process inherits the file. No descriptor enters an enclave, which finds
+ * the file by its name, and the files of its arenas beside it.
  */
 
 #include "boundary/ring.h"
 #include "common/result.h"
 
+#include <limits.h>
+
+enum { HANDOVER_WHY = 384, HANDOVER_NAME = 32 };
+
+/* Either end. */
 struct handover {
     uint8_t *memory;
     uint32_t shards;
-    int socket;
-    int fd;                     /* of the memory, until it is given; then -1 */
-    int bell_replica;           /* rung by the host: there are stream frames */
-    int bell_host;              /* rung by the replica: the same */
-    int bell_shard[SHARDS_MAX]; /* rung by the replica: there are packets to send */
+    bool is_enclave; /* the replica avoids system calls, and the host does more for it */
+    int bell_streams;
+    int bell_shard[SHARDS_MAX];
+    int arena[SHARDS_MAX]; /* files; -1 unless is_enclave */
 };
 
-/* The host: makes memory and bells; sends them once it can serve, or why it cannot. IO: errno
- * tells.
- */
-RESULT handover_make(int socket, uint32_t shards, struct handover *ret);
-RESULT handover_give(struct handover *h);
-void handover_refuse(int socket, const char *why);
-/* The replica: waits for them, and checks that they are what was agreed (RING-5). BOUNDARY: they
- * are not, or the host refused; `why` says what. IO: errno tells. */
-enum { HANDOVER_WHY = 256 };
-RESULT handover_take(int socket, uint32_t shards, struct handover *ret,
-                     char why[static HANDOVER_WHY]);
+/* The first bytes on a doorbell. */
+struct handover_hello {
+    uint8_t secret[RING_SECRET_LEN];
+    uint32_t bell; /* a shard; the number of shards for the streams */
+};
+
+/* ---- the replica ---- */
+
+/* By a descriptor, which is closed, or by a name in a folder. IO or BOUNDARY: `why` says what. */
+RESULT handover_take(int fd, struct handover *ret, char why[static HANDOVER_WHY]);
+RESULT handover_take_file(const char *dir, const char *name, struct handover *ret,
+                          char why[static HANDOVER_WHY]);
+/* Asks the kernel. For the time before anybody waits on the doorbells. */
+bool handover_is_host_gone(const struct handover *h);
+/* The replica has got a SIGINT that could not enter its enclave (RING-12). */
+bool handover_is_interrupted(const struct handover *h);
+
+/* ---- both ---- */
+
+/* Without memory and descriptors. */
+struct handover handover_none(void);
+/* The path of a shard's arena beside the rings of that name. False: too long. */
+bool handover_arena_path(const char *dir, const char *name, uint32_t shard,
+                         char to[static PATH_MAX]);
 void handover_close(struct handover *h);
 
 #endif

@@ -51,6 +51,9 @@ struct pktio_ops {
     /* Only where there is no fd. Waits for packets, wake() or timeout_ns, and may return early. */
     void (*wait)(struct pktio *p, uint64_t timeout_ns);
     void (*wake)(struct pktio *p); /* any thread: the present or the next wait ends at once */
+    /* Where every system call is dear: polls for as long as the load justifies. True: there is a
+     * packet or a wake(), or `until_ns` has come. False: it is time to wait. NULL elsewhere. */
+    bool (*spin)(struct pktio *p, uint64_t until_ns);
     /* The clock to go by; NULL: CLOCK_MONOTONIC. */
     uint64_t (*now)(struct pktio *p);
     /* Leaves the deference (host/run/deference.h) of the calling thread to the host. */
@@ -78,5 +81,9 @@ RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, st
 struct handover;
 RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
                        struct pktio **ret);
+/* For an enclave: the host allocates and frees the memory of the arena (RING-11). `ring` is what
+ * pktio_ring_open made. Only the shard's thread calls these, or another before it starts. */
+bool pktio_ring_reserve(void *ring, uint64_t off, uint64_t len);
+bool pktio_ring_release(void *ring, uint64_t off, uint64_t len);
 
 #endif

@@ -2,44 +2,79 @@
 /* The replica's end of the rings of one shard. It runs inside the trusted process: whatever it
  * reads of shared memory comes through boundary/ring.c, and the shard checks each descriptor again.
  */
+#include "host/net/bell.h"
 #include "host/net/handover.h"
 #include "host/net/pktio.h"
-#include "host/run/futex.h"
-#include "host/run/tsc.h"
 #include "os/clock.h"
 
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 struct pktio_ring {
     struct pktio base;
     struct ring in, out;
     struct ring_page *page;
-    struct ring_clock clock; /* our copy */
     uint32_t shard;
-    int bell;
-    uint8_t *tx;         /* where the shard leaves packets */
-    bool owes_wake;      /* packets were published since we last looked whether the host sleeps */
-    _Atomic bool is_due; /* wake() was called */
+    int bell;       /* -1: the host has ended */
+    int wake_fd;    /* eventfd, for wake() */
+    uint8_t *tx;    /* where the shard leaves packets */
+    bool owes_wake; /* records were published since we last looked whether the host sleeps */
+    _Atomic bool is_due, is_waiting; /* wake() was called; it must write to wake_fd */
+
+    const volatile struct ring_host *host; /* in an enclave; else NULL */
+    uint64_t host_ns, now_ns;              /* the host's clock when it was last read, and ours */
+    uint64_t spins;                        /* that may be made before the next wait */
+    uint64_t reservations;
+};
+
+enum {
+    /* RING-6. A spin takes some 40 ns, so half a megabyte a second keeps the thread from waiting,
+     * and it waits within a tenth of a second after the load has ended (ADR 228). */
+    SPINS_PER_BYTE = 64,
+    SPINS_MAX = 1 << 21,
+    ANSWER_NAP_US = 1000,
+    ANSWER_NAPS = 5000,
 };
 
 /* No wait is longer: a host that loses a wake costs this much, not for ever. */
 static const uint64_t WAIT_MAX_NS = 2000000000;
 
-/* Nothing to do for the moment: the only time at which the host may be told of packets by a system
- * call. While we are busy it looks by itself (RING-6). */
+static void relax(void)
+{
+#if defined(__x86_64__)
+    __builtin_ia32_pause();
+#endif
+}
+
 static void wake_host(struct pktio_ring *p)
 {
-    uint64_t one = 1;
-
     if (p->owes_wake && ring_must_wake(&p->out)) {
         pktio_count(&p->base.counters.wakes, 1);
-        (void)!write(p->bell, &one, sizeof(one));
+        bell_ring(p->bell);
     }
     p->owes_wake = false;
 }
+
+/* Nothing to do for the moment: the only time at which the host may be told of packets by a system
+ * call. An enclave does not even then end a short nap of the host (RING-6). */
+static void remind_host(struct pktio_ring *p)
+{
+    if (p->host == NULL || p->host->naps == 0) {
+        wake_host(p);
+    }
+}
+
+static void earn_spins(struct pktio_ring *p, uint64_t bytes)
+{
+    p->spins += bytes * SPINS_PER_BYTE;
+    p->spins = p->spins < SPINS_MAX ? p->spins : SPINS_MAX;
+}
+
+/* ---- packets ---- */
 
 static uint32_t rx(struct pktio *base, struct abi_packet *to)
 {
@@ -51,12 +86,13 @@ static uint32_t rx(struct pktio *base, struct abi_packet *to)
     while (n < BURST_MAX && ring_next(&p->in, &r, &off)) {
         if (r.kind == RING_PACKET) {
             to[n++] = (struct abi_packet){.off = off, .len = r.len, .addr = r.addr};
+            earn_spins(p, r.len);
         } else {
             p->in.bad++;
         }
     }
     if (n == 0) {
-        wake_host(p);
+        remind_host(p);
     }
     pktio_count(&base->counters.rx_calls, 1);
     pktio_count(&base->counters.rx_packets, n);
@@ -80,11 +116,62 @@ static void tx(struct pktio *base, const struct abi_packet *packets, uint32_t n)
         }
         memcpy(to, p->tx + packets[i].off, r.len);
         ring_add(&p->out, &r);
+        earn_spins(p, r.len);
     }
     ring_publish(&p->out);
     p->owes_wake = true;
     pktio_count(&base->counters.tx_calls, 1);
     pktio_count(&base->counters.tx_packets, n);
+}
+
+/* ---- time and waiting ---- */
+
+/* RING-7: a hint. The host can make it say anything; the shard lets it never run backwards. A
+ * reading may be a little behind what we worked out during a wait, and is then passed over. */
+static uint64_t now(struct pktio *base)
+{
+    struct pktio_ring *p = (struct pktio_ring *)base;
+    uint64_t ns = p->host->now_ns;
+
+    if (ns != p->host_ns && p->now_ns - ns > WAIT_MAX_NS) {
+        p->now_ns = ns;
+    }
+    p->host_ns = ns;
+    return p->now_ns;
+}
+
+static bool spin(struct pktio *base, uint64_t until_ns)
+{
+    struct pktio_ring *p = (struct pktio_ring *)base;
+
+    for (; p->spins > 0; p->spins--) {
+        if (ring_is_ready(&p->in) || now(base) >= until_ns ||
+            (atomic_load(&p->is_due) && atomic_exchange(&p->is_due, false))) {
+            return true;
+        }
+        remind_host(p);
+        relax();
+    }
+    return false;
+}
+
+static void block(struct pktio_ring *p, uint64_t timeout_ns)
+{
+    const struct timespec timeout = clock_timespec(timeout_ns);
+    struct pollfd fds[] = {{p->bell, POLLIN, 0}, {p->wake_fd, POLLIN, 0}};
+    uint64_t began = clock_now_ns(), n;
+    int ready = ppoll(fds, 2, &timeout, NULL);
+
+    /* The host's clock stands while the host sleeps, too. Ours may step, for it is Gramine's. */
+    n = ready == 0 ? timeout_ns : clock_now_ns() - began;
+    p->now_ns += n <= timeout_ns ? n : 0;
+    if (ready > 0 && fds[0].revents != 0 && !bell_clear(p->bell)) {
+        p->bell = -1; /* the control thread notices it too, and ends the replica */
+    }
+    if (ready > 0 && fds[1].revents != 0) {
+        (void)!read(p->wake_fd, &n, sizeof(n));
+    }
+    pktio_count(&p->base.counters.waits, 1);
 }
 
 static void wait_for_packets(struct pktio *base, uint64_t timeout_ns)
@@ -95,49 +182,72 @@ static void wait_for_packets(struct pktio *base, uint64_t timeout_ns)
     if (!ring_doze(&p->in)) {
         return;
     }
-    if (!atomic_exchange(&p->is_due, false)) {
-        pktio_count(&base->counters.waits, 1);
-        futex_wait(&p->in.shared->asleep, 1, timeout_ns < WAIT_MAX_NS ? timeout_ns : WAIT_MAX_NS);
-        atomic_store(&p->is_due, false);
+    atomic_store(&p->is_waiting, true);
+    if (!atomic_load(&p->is_due)) {
+        block(p, timeout_ns < WAIT_MAX_NS ? timeout_ns : WAIT_MAX_NS);
     }
+    atomic_store(&p->is_waiting, false);
+    (void)atomic_exchange(&p->is_due, false);
     ring_awake(&p->in);
 }
 
 static void wake(struct pktio *base)
 {
     struct pktio_ring *p = (struct pktio_ring *)base;
+    uint64_t one = 1;
 
     atomic_store(&p->is_due, true);
-    ring_awake(&p->in);
-    futex_wake(&p->in.shared->asleep);
+    if (atomic_exchange(&p->is_waiting, false)) {
+        (void)!write(p->wake_fd, &one, sizeof(one));
+    }
 }
 
-/* RING-7: a hint. The host can make it say anything; the shard lets it never run backwards. */
-static uint64_t now(struct pktio *base)
+/* ---- the arena's memory, RING-11 ---- */
+
+static bool ask(struct pktio_ring *p, enum ring_kind kind, const struct ring_range *range)
 {
-    struct pktio_ring *p = (struct pktio_ring *)base;
-    const volatile struct ring_clock *shared = &p->page->clock;
-    uint32_t seq = shared->seq;
+    uint8_t *to = ring_reserve(&p->out, sizeof(*range));
 
-    if (seq != p->clock.seq && (seq & 1) == 0) {
-        struct ring_clock c = {.seq = seq};
+    if (to != NULL) {
+        memcpy(to, range, sizeof(*range));
+        ring_add(&p->out, &(struct ring_record){.kind = kind, .len = sizeof(*range)});
+        ring_publish(&p->out);
+        p->owes_wake = true;
+    }
+    return to != NULL;
+}
 
-        atomic_thread_fence(memory_order_acquire);
-        c.tsc_base = shared->tsc_base;
-        c.ns_base = shared->ns_base;
-        c.mult = shared->mult;
-        atomic_thread_fence(memory_order_acquire);
-        if (shared->seq == seq) {
-            p->clock = c;
+bool pktio_ring_reserve(void *ring, uint64_t off, uint64_t len)
+{
+    struct pktio_ring *p = ring;
+    const struct ring_range range = {off, len, ++p->reservations};
+    bool is_asked = false;
+
+    for (uint32_t turn = 0; turn < SPINS_MAX + ANSWER_NAPS; turn++) {
+        uint64_t answer = p->host->reserved;
+
+        if (is_asked && answer >> 1 == range.number) {
+            return (answer & 1) != 0;
+        }
+        is_asked = is_asked || ask(p, RING_RESERVE, &range);
+        remind_host(p);
+        if (turn < SPINS_MAX) {
+            relax();
+        } else {
+            (void)usleep(ANSWER_NAP_US);
         }
     }
-    if (p->clock.mult == 0) {
-        return clock_now_ns();
-    }
-    return p->clock.ns_base + tsc_scale(tsc_now() - p->clock.tsc_base, p->clock.mult);
+    return false;
 }
 
-/* RING-10 */
+bool pktio_ring_release(void *ring, uint64_t off, uint64_t len)
+{
+    return ask(ring, RING_RELEASE, &(struct ring_range){off, len, 0});
+}
+
+/* ---- life ---- */
+
+/* RING-10. The host does not know a thread by the id that it has in an enclave. */
 static void introduce(struct pktio *base, int home)
 {
     struct pktio_ring *p = (struct pktio_ring *)base;
@@ -145,11 +255,12 @@ static void introduce(struct pktio *base, int home)
 
     t->home = home;
     atomic_thread_fence(memory_order_release);
-    t->id = gettid();
+    t->id = p->host == NULL ? gettid() : 0;
 }
 
 static void close_ring(struct pktio *base)
 {
+    (void)close(((struct pktio_ring *)base)->wake_fd);
     free(base);
 }
 
@@ -160,14 +271,11 @@ static uint64_t dropped(const struct pktio *base)
     return ((const volatile struct ring_page *)p->page)->kernel_dropped[p->shard];
 }
 
-static const struct pktio_ops ring_ops = {.rx = rx,
-                                          .tx = tx,
-                                          .close = close_ring,
-                                          .dropped = dropped,
-                                          .wait = wait_for_packets,
-                                          .wake = wake,
-                                          .now = now,
-                                          .introduce = introduce};
+#define RING_OPS                                                                                   \
+    .rx = rx, .tx = tx, .close = close_ring, .dropped = dropped, .wait = wait_for_packets,         \
+    .wake = wake, .introduce = introduce
+static const struct pktio_ops process_ops = {RING_OPS};
+static const struct pktio_ops enclave_ops = {RING_OPS, .spin = spin, .now = now};
 
 RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regions *regions,
                        struct pktio **ret)
@@ -177,7 +285,13 @@ RESULT pktio_ring_open(const struct handover *h, uint32_t shard, struct abi_regi
     if (p == NULL) {
         return ERR_IO;
     }
-    p->base.ops = &ring_ops;
+    p->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    if (p->wake_fd < 0) {
+        free(p);
+        return ERR_IO;
+    }
+    p->base.ops = h->is_enclave ? &enclave_ops : &process_ops;
+    p->host = h->is_enclave ? ring_host_of(h->memory, shard) : NULL;
     p->in = ring_of_packets(h->memory, shard, RING_TO_REPLICA);
     p->out = ring_of_packets(h->memory, shard, RING_TO_HOST);
     p->page = (struct ring_page *)(void *)h->memory;

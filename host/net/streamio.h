@@ -34,6 +34,7 @@ struct streamio_handler {
     void (*written)(void *arg, struct streamio_conn *c, size_t n); /* NULL: of no interest */
     void (*closed)(void *arg, struct streamio_conn *c); /* ended, or the dial failed; c is gone */
     void (*turn)(void *arg); /* after some of the above: a good moment to act */
+    void (*gone)(void *arg); /* the rings only: the host has ended, and nothing more will come */
 };
 
 struct streamio_ops {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The replica's end of the stream rings. It runs inside the trusted process; what the host says
  * about streams can end or confuse a stream, which TLS then refuses, and nothing else. */
+#include "host/net/bell.h"
 #include "host/net/handover.h"
 #include "host/net/streamio.h"
 
@@ -27,7 +28,7 @@ struct conn {
 struct ringio {
     struct streamio base;
     struct ring in, out;
-    int bell, bell_host;
+    int bell;
     struct event *heard, *retry;
     struct evbuffer *pending; /* whole frames that found the ring full */
     uint32_t dialed;          /* number of the last dial */
@@ -76,11 +77,9 @@ static void conn_free(struct conn *c)
 
 static void ring_the_bell(struct ringio *r)
 {
-    uint64_t one = 1;
-
     ring_publish(&r->out);
     if (ring_must_wake(&r->out)) {
-        (void)!write(r->bell_host, &one, sizeof(one));
+        bell_ring(r->bell);
     }
 }
 
@@ -254,10 +253,12 @@ static void on_bell(evutil_socket_t fd, short what, void *arg)
     uint8_t payload[RING_PAYLOAD_MAX];
     struct ring_record record;
     uint32_t taken = 0, off;
-    uint64_t n;
 
     (void)what;
-    (void)!read(fd, &n, sizeof(n));
+    if (!bell_clear(fd)) {
+        r->base.handler.gone(r->base.handler.arg);
+        return;
+    }
     while (taken < TURN_RECORDS && ring_next(&r->in, &record, &off)) {
         memcpy(payload, r->in.data + off, record.len);
         on_record(r, &record, payload);
@@ -315,8 +316,7 @@ RESULT streamio_ring_open(struct event_base *base, const struct streamio_handler
     r->base.handler = *h;
     r->in = ring_of_streams(rings->memory, RING_TO_REPLICA);
     r->out = ring_of_streams(rings->memory, RING_TO_HOST);
-    r->bell = rings->bell_replica;
-    r->bell_host = rings->bell_host;
+    r->bell = rings->bell_streams;
     r->heard = event_new(base, r->bell, EV_READ | EV_PERSIST, on_bell, r);
     r->retry = evtimer_new(base, on_retry, r);
     r->pending = evbuffer_new();

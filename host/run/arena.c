@@ -3,14 +3,18 @@
 
 #include "host/run/arena_fault.h"
 #include "host/shm/shm.h"
+#include "os/enclave.h"
+#include "os/log.h"
 #include "os/net/udp_batch.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/random.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -19,27 +23,45 @@ static const uint64_t RX_BYTES = (uint64_t)UDP_BATCH * UDP_BUFFER + SHM_BURST_BY
 static const uint64_t TX_BYTES = (uint64_t)ABI_PACKET_STRIDE * ABI_REGION_PACKETS;
 
 static const uint64_t PAGE = 4096;
+enum { RESERVED_BLOCK = 64 << 10 }; /* The store reserves whole spans. */
 
 static void *map_anonymous(uint64_t bytes)
 {
     return mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 }
 
-/* A file without a name: its memory goes with the process, however that ends. */
-static int open_file(const char *dir, uint32_t shard)
+static int open_in(const char *dir, const char *suffix, const char *name, int flags,
+                   char path[static PATH_MAX])
 {
-    char path[PATH_MAX];
-    int n = snprintf(path, sizeof(path), "%s/avocado-arena-%ld-%u", dir, (long)getpid(), shard), fd;
-
-    if (n < 0 || (size_t)n >= sizeof(path)) {
+    if (snprintf(path, PATH_MAX, "%s%s/%s", dir, suffix, name) >= PATH_MAX) {
         errno = ENAMETOOLONG;
         return -1;
     }
-    fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd >= 0) {
-        (void)unlink(path);
+    return open(path, flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600);
+}
+
+/* A file without a name: its memory goes with the process, however that ends. While it has one,
+ * that is random, because every enclave is process 1. */
+static RESULT open_file(const char *dir, uint32_t shard, struct arena *a)
+{
+    char name[64], path[PATH_MAX], plain[PATH_MAX];
+    uint64_t id = 0;
+
+    (void)!getrandom(&id, sizeof(id), 0);
+    (void)snprintf(name, sizeof(name), "avocado-arena-%016" PRIx64 "-%u", id, shard);
+    a->fd = open_in(dir, "", name, O_CREAT | O_EXCL, path);
+    if (a->fd < 0) {
+        return ERR_IO;
     }
-    return fd;
+    a->plain_fd = open_in(dir, ".files", name, 0, plain);
+    (void)unlink(path);
+    if (a->plain_fd < 0 && shard == 0 && enclave_runs_us()) {
+        node_log("warning",
+                 "HOST MEMORY: this replica will crash if %s fills up; let the manifest also mount "
+                 "that folder as plain files at %s.files, or use split mode",
+                 dir, dir);
+    }
+    return OK;
 }
 
 /* Pages of the file's mapping: 2 MiB and more on hugetlbfs, which takes whole ones only. */
@@ -50,42 +72,33 @@ static uint64_t block_of(int fd)
     return fstatfs(fd, &fs) == 0 && (uint64_t)fs.f_bsize > PAGE ? (uint64_t)fs.f_bsize : PAGE;
 }
 
-static void close_file(const struct arena *a)
+static void close_files(const struct arena *a)
 {
+    int err = errno;
+
     if (a->fd >= 0) {
         (void)close(a->fd);
     }
+    if (a->plain_fd >= 0) {
+        (void)close(a->plain_fd);
+    }
+    errno = err;
 }
 
-/* *bytes is rounded up to whole blocks. */
-static void *map_file(const char *dir, uint32_t shard, struct arena *a, uint64_t *bytes,
-                      uint64_t *ret_block)
+/* The size is rounded up to a multiple of `unit`, and to whole blocks. */
+static RESULT map(struct arena a, uint64_t bytes, uint64_t unit, struct arena *ret)
 {
-    uint64_t block;
+    const uint64_t block = a.fd < 0 ? PAGE : block_of(a.fd);
+    const int flags = a.fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
+    void *arena = MAP_FAILED, *rx = map_anonymous(RX_BYTES), *tx = map_anonymous(TX_BYTES);
 
-    a->fd = open_file(dir, shard);
-    if (a->fd < 0) {
-        return MAP_FAILED;
+    unit = unit > block ? unit : block;
+    bytes = (bytes + unit - 1) / unit * unit;
+    if (a.fd < 0 || ftruncate(a.fd, (off_t)bytes) == 0) {
+        arena = mmap(NULL, bytes, PROT_READ | PROT_WRITE, flags | MAP_NORESERVE, a.fd, 0);
     }
-    block = *ret_block = block_of(a->fd);
-    *bytes = (*bytes + block - 1) / block * block;
-    if (ftruncate(a->fd, (off_t)*bytes) != 0) {
-        return MAP_FAILED;
-    }
-    return mmap(NULL, *bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, a->fd, 0);
-}
-
-RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret)
-{
-    struct arena a = {.fd = -1};
-    uint64_t bytes = (arena_bytes + PAGE - 1) / PAGE * PAGE, block = PAGE;
-    void *arena = dir == NULL ? mmap(NULL, bytes, PROT_READ | PROT_WRITE,
-                                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
-                              : map_file(dir, shard, &a, &bytes, &block);
-    void *rx = map_anonymous(RX_BYTES), *tx = map_anonymous(TX_BYTES);
-
     if (arena == MAP_FAILED || rx == MAP_FAILED || tx == MAP_FAILED) {
-        close_file(&a); /* the process ends: whatever was mapped goes with it */
+        close_files(&a); /* the process ends: whatever was mapped goes with it */
         return ERR_IO;
     }
     (void)madvise(arena, bytes, MADV_HUGEPAGE);
@@ -100,6 +113,54 @@ RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct a
     return OK;
 }
 
+RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret)
+{
+    struct arena a = {.fd = -1, .plain_fd = -1};
+
+    if (dir != NULL && open_file(dir, shard, &a) != OK) {
+        close_files(&a);
+        return ERR_IO;
+    }
+    return map(a, arena_bytes, a.plain_fd >= 0 ? RESERVED_BLOCK : PAGE, ret);
+}
+
+RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret)
+{
+    const struct arena a = {.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0), .plain_fd = -1};
+
+    return a.fd < 0 ? ERR_IO : map(a, arena_bytes, RESERVED_BLOCK, ret);
+}
+
+bool arena_needs_reserving(const struct arena *a)
+{
+    return a->backing.reserve != NULL || a->plain_fd >= 0;
+}
+
+/* Gramine's fallocate only sets the size. */
+static bool write_zeros(int fd, uint64_t off, uint64_t len)
+{
+    static uint8_t zeros[RESERVED_BLOCK];
+
+    for (uint64_t end = off + len; off < end; off += sizeof(zeros)) {
+        if (TEMP_FAILURE_RETRY(pwrite(fd, zeros, sizeof(zeros), (off_t)off)) != sizeof(zeros)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool arena_reserve(void *arena, uint64_t off, uint64_t len)
+{
+    const struct arena *a = arena;
+    bool good = a->backing.reserve != NULL ? a->backing.reserve(a->backing.ctx, off, len)
+                                           : write_zeros(a->plain_fd, off, len);
+
+    if (!good) {
+        arena_count_fault(a);
+    }
+    return good;
+}
+
 uint64_t arena_drop(const struct arena *a, uint64_t off, uint64_t len)
 {
     const struct abi_regions *r = &a->regions;
@@ -110,6 +171,9 @@ uint64_t arena_drop(const struct arena *a, uint64_t off, uint64_t len)
         len > r->arena_bytes - off) {
         return 0;
     }
+    if (a->backing.release != NULL) {
+        return a->backing.release(a->backing.ctx, off, len) ? len : 0;
+    }
     return madvise(r->arena + off, len, how) == 0 ? len : 0;
 }
 
@@ -119,5 +183,5 @@ void arena_unmap(struct arena *a)
     (void)munmap(a->regions.rx, a->regions.rx_bytes);
     (void)munmap(a->regions.tx, a->regions.tx_bytes);
     (void)munmap(a->regions.arena, a->regions.arena_bytes);
-    close_file(a);
+    close_files(a);
 }

@@ -5,6 +5,15 @@
 #include "boundary/abi.h"
 #include "common/result.h"
 
+#include <stdbool.h>
+
+/* Who allocates and frees the memory of a range of the arena. False: it was not done. */
+struct arena_backing {
+    void *ctx;
+    bool (*reserve)(void *ctx, uint64_t off, uint64_t len);
+    bool (*release)(void *ctx, uint64_t off, uint64_t len);
+};
+
 /*
  * Host memory for one shard: packet regions and the arena of sealed values. It holds nothing
  * secret. Pages appear when touched. With `dir` NULL the arena is anonymous memory, for which
@@ -15,15 +24,27 @@
 struct arena {
     struct abi_regions regions;
     int fd; /* -1: anonymous */
+    /* An enclave does not survive a missing page, so its pages are allocated before they are
+     * touched (STORE-33): by another process, or by writing to `plain_fd`. */
+    struct arena_backing backing;
+    int plain_fd; /* -1: none */
 };
 
-/* `arena_bytes` is rounded up to whole blocks of the file system in `dir`. */
+/* `arena_bytes` is rounded up to whole blocks of the file system in `dir`. Gramine's shared memory
+ * cannot be written to as a file, so `plain_fd` is opened in DIR.files, if the folder is mounted
+ * there too. */
 RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct arena *ret);
+/* In a file that stays the caller's, who then sets `backing`. */
+RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret);
 void arena_unmap(struct arena *a);
 
+/* Whether arena_reserve must have succeeded for a range before it is touched. */
+bool arena_needs_reserving(const struct arena *a);
+/* The range holds nothing. A failure counts among arena_faults. */
+bool arena_reserve(void *arena, uint64_t off, uint64_t len);
+
 /* Gives the memory of a part of the arena back to the kernel; what is read there later is zero or
- * undefined. Returns how many bytes were freed; a range outside the arena is ignored. Any thread
- * may call this. */
+ * undefined. Returns how many bytes were freed; a range outside the arena is ignored. */
 uint64_t arena_drop(const struct arena *a, uint64_t off, uint64_t len);
 
 /*

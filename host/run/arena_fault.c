@@ -88,6 +88,15 @@ void arena_unwatch(const struct abi_regions *r)
     }
 }
 
+void arena_count_fault(const struct arena *a)
+{
+    struct watched *w = find((uintptr_t)a->regions.arena);
+
+    if (w != NULL) {
+        atomic_fetch_add(&w->faults, 1);
+    }
+}
+
 uint64_t arena_faults(const struct arena *a)
 {
     const struct watched *w = find((uintptr_t)a->regions.arena);

@@ -1,22 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "host/run/relay_loop.h"
 
-#include "host/run/futex.h"
+#include "host/net/bell.h"
 #include "host/shm/shm.h"
 #include "os/clock.h"
 #include "os/net/udp_batch.h"
 #include "os/patience.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 enum { NAP_NS = 100000 }; /* while the replica is awake */
 
 /* While the replica sleeps, whoever wakes first rings. This outlasts an idle group's pauses. */
 static const uint64_t SLEEP_NS = 3000000000;
+
+/* RING-7 */
+static void tell_time(const struct relay_loop *l)
+{
+    if (l->host != NULL) {
+        l->host->now_ns = clock_now_ns();
+    }
+}
 
 RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard)
 {
@@ -28,7 +38,9 @@ RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t 
     }
     l->to_replica = ring_of_packets(h->memory, shard, RING_TO_REPLICA);
     l->to_host = ring_of_packets(h->memory, shard, RING_TO_HOST);
-    l->bell = h->bell_shard[shard];
+    l->host = h->is_enclave ? ring_host_of(h->memory, shard) : NULL;
+    l->arena = h->arena[shard];
+    tell_time(l);
     l->shard = &((const struct ring_page *)(const void *)h->memory)->threads[shard];
     l->deference.fd = -1;
     l->rx = rx;
@@ -56,12 +68,32 @@ static bool bring(struct relay_loop *l)
         ring_add(&l->to_replica, &r);
     }
     if (n > 0) {
+        tell_time(l); /* A time to live must not begin before its write has arrived. */
         ring_publish(&l->to_replica);
         if (ring_must_wake(&l->to_replica)) {
-            futex_wake(&l->to_replica.shared->asleep);
+            bell_ring(l->bell);
         }
     }
     return n > 0;
+}
+
+/* RING-11 */
+static void change_arena(const struct relay_loop *l, enum ring_kind kind, const uint8_t *payload)
+{
+    struct ring_range r;
+
+    memcpy(&r, payload, sizeof(r));
+    if (kind == RING_RESERVE) {
+        int err;
+
+        do {
+            err = posix_fallocate(l->arena, (off_t)r.off, (off_t)r.len);
+        } while (err == EINTR);
+        l->host->reserved = r.number << 1 | (err == 0);
+    } else {
+        (void)fallocate(l->arena, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)r.off,
+                        (off_t)r.len);
+    }
 }
 
 /* From the replica to the network; the packets are sent from where they lie. */
@@ -74,6 +106,9 @@ static bool take_away(struct relay_loop *l)
     while (n < BURST_MAX && ring_next(&l->to_host, &r, &off)) {
         if (r.kind == RING_PACKET) {
             out[n++] = (struct abi_packet){.off = off, .len = r.len, .addr = r.addr};
+        } else if (l->host != NULL && (r.kind == RING_RESERVE || r.kind == RING_RELEASE) &&
+                   r.len == sizeof(struct ring_range)) {
+            change_arena(l, (enum ring_kind)r.kind, l->to_host.data + off);
         }
     }
     if (n > 0) {
@@ -88,11 +123,21 @@ static bool replica_sleeps(const struct relay_loop *l)
     return *(const volatile uint32_t *)&l->to_replica.shared->asleep != 0;
 }
 
+/* RING-6 */
+static void tell_naps(const struct relay_loop *l, bool naps)
+{
+    if (l->host != NULL) {
+        l->host->naps = naps;
+    }
+}
+
 static void rest(struct relay_loop *l)
 {
-    uint64_t rung, longest = replica_sleeps(l) ? SLEEP_NS : NAP_NS;
+    uint64_t longest = replica_sleeps(l) ? SLEEP_NS : NAP_NS;
     struct epoll_event events[2];
+    int n;
 
+    tell_naps(l, longest == NAP_NS);
     if (!ring_doze(&l->to_host)) {
         return;
     }
@@ -101,8 +146,11 @@ static void rest(struct relay_loop *l)
 
         longest = nap < longest ? nap : longest;
     }
-    if (patience_wait(l->epoll_fd, events, 2, longest) > 0) {
-        (void)!read(l->bell, &rung, sizeof(rung));
+    n = patience_wait_noting(&l->is_coarse, l->epoll_fd, events, 2, longest);
+    for (int i = 0; i < n; i++) {
+        if (events[i].data.fd == l->bell && !bell_clear(l->bell)) {
+            atomic_store(&l->stop, true);
+        }
     }
     ring_awake(&l->to_host);
 }
@@ -136,6 +184,7 @@ static void *run(void *self)
     while (!atomic_load_explicit(&l->stop, memory_order_relaxed)) {
         bool moved = take_away(l);
 
+        tell_time(l);
         moved |= bring(l);
         if (moved) {
             uint64_t now = clock_now_ns();
@@ -162,8 +211,9 @@ static RESULT watch(struct relay_loop *l, int fd)
     return epoll_ctl(l->epoll_fd, EPOLL_CTL_ADD, fd, &e) == 0 ? OK : ERR_IO;
 }
 
-RESULT relay_loop_start(struct relay_loop *l)
+RESULT relay_loop_start(struct relay_loop *l, int bell)
 {
+    l->bell = bell;
     l->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     if (l->epoll_fd < 0) {
         return ERR_IO;
@@ -178,10 +228,8 @@ RESULT relay_loop_start(struct relay_loop *l)
 
 void relay_loop_stop(struct relay_loop *l)
 {
-    uint64_t one = 1;
-
     atomic_store(&l->stop, true);
-    (void)!write(l->bell, &one, sizeof(one));
+    (void)shutdown(l->bell, SHUT_RDWR); /* ends a sleep */
     (void)pthread_join(l->thread, NULL);
     (void)close(l->epoll_fd);
     (void)munmap(l->rx, l->rx_bytes);

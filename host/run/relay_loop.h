@@ -7,7 +7,8 @@
  * rings of that shard.
  *
  * It never sleeps long while the replica is awake, so that a busy replica need not wake it; and it
- * wakes the replica when it has brought something to one that waits.
+ * wakes the replica when it has brought something to one that waits. For an enclave it also tells
+ * the time, and allocates the memory of the arena.
  */
 
 #include "host/net/handover.h"
@@ -19,7 +20,8 @@ struct relay_loop {
     struct pktio *io;
     struct abi_regions regions; /* of `io`: rx ordinary memory or its own, tx the ring's data */
     struct ring to_replica, to_host;
-    int bell;
+    volatile struct ring_host *host; /* for an enclave; else NULL */
+    int bell, arena;
     enum shard_loop_polling polling;
 
     /* the loop's own */
@@ -31,13 +33,14 @@ struct relay_loop {
     const volatile struct ring_thread *shard;
     struct deference deference;
     struct courtesy courtesy;
-    uint64_t ring_full; /* packets that came in and found no room */
+    atomic_bool is_coarse; /* patience.h */
+    uint64_t ring_full;    /* packets that came in and found no room */
 };
 
 /* What `io` is opened with, and both rings. IO: no memory. */
 RESULT relay_loop_init(struct relay_loop *l, const struct handover *h, uint32_t shard);
-/* IO: errno tells. */
-RESULT relay_loop_start(struct relay_loop *l);
+/* Once the doorbell is connected. IO: errno tells. */
+RESULT relay_loop_start(struct relay_loop *l, int bell);
 void relay_loop_stop(struct relay_loop *l);
 
 #endif

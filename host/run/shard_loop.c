@@ -89,8 +89,8 @@ static void sleep_until(struct shard_loop *l, uint64_t wake_at_ns)
         wake_at_ns = now + nap;
     }
     atomic_fetch_add_explicit(&l->sleeps, 1, memory_order_relaxed);
-    n = patience_wait(l->epoll_fd, events, 2,
-                      wake_at_ns == UINT64_MAX ? UINT64_MAX : wake_at_ns - now);
+    n = patience_wait_noting(&l->is_coarse, l->epoll_fd, events, 2,
+                             wake_at_ns == UINT64_MAX ? UINT64_MAX : wake_at_ns - now);
     for (int i = 0; i < n; i++) {
         if (events[i].data.fd == l->wake_fd) {
             drain_wakes(l);
@@ -134,6 +134,21 @@ static void idle(struct shard_loop *l, uint64_t since_ns)
     } while (now - since_ns < patience && now < b->wake_at_ns);
     sleep_until(l, b->wake_at_ns);
     courtesy_waited(&l->courtesy, now_ns(l) - since_ns);
+    receive(l);
+}
+
+/* In an enclave a yield is an exit, and so may be a look at the clock (RING-6). */
+static void idle_in_enclave(struct shard_loop *l)
+{
+    receive(l);
+    if (l->block.rx_n > 0 || l->polling == SHARD_LOOP_BUSY) {
+        return;
+    }
+    if (l->io->ops->spin(l->io, l->block.wake_at_ns)) {
+        atomic_fetch_add_explicit(&l->spin_hits, 1, memory_order_relaxed);
+    } else {
+        sleep_until(l, l->block.wake_at_ns);
+    }
     receive(l);
 }
 
@@ -198,6 +213,8 @@ static void *run(void *self)
         }
         if (b->more != 0 || l->given_n < l->burst_n || l->burst_n == BURST_MAX) {
             receive(l);
+        } else if (l->io->ops->spin != NULL) {
+            idle_in_enclave(l);
         } else {
             idle(l, b->now_ns);
         }

@@ -47,6 +47,7 @@ struct shard_loop {
     pthread_t thread;
     int wake_fd, epoll_fd;
     _Atomic bool stop;
+    atomic_bool is_coarse; /* patience.h */
     struct courtesy courtesy;
     struct deference deference;
     _Atomic uint64_t sleeps, spin_hits;

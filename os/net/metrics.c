@@ -2,6 +2,7 @@
 #include "os/net/metrics.h"
 
 #include "common/counters.h"
+#include "os/json_field.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -137,4 +138,47 @@ json_t *metrics_latency_json(const uint64_t *buckets, size_t n, uint64_t sum_us)
         (void)json_array_append_new(list, json_integer((json_int_t)buckets[i]));
     }
     return json_pack("{s:o,s:I}", "buckets", list, "sum_us", (json_int_t)sum_us);
+}
+
+/* Labels are made only of characters that need no escaping. */
+static void print_tee(struct family *f, const char *role, const char *name, const json_t *member)
+{
+    const char *tee = field_text(member, "tee");
+
+    if (tee[0] != '\0' && strpbrk(tee, "\"\\\n") == NULL && strpbrk(name, "\"\\\n") == NULL) {
+        describe(f, "gauge");
+        (void)fprintf(f->m->to, "%s{role=\"%s\",member=\"%s\",tee=\"%s\"} %d\n", f->name, role,
+                      name, tee, field_flag(member, "protected"));
+    }
+}
+
+void metrics_protection(const struct metrics *m, const json_t *health)
+{
+    struct family all = {m, "avocado_protected", "1 if every replica and CAS member is in a TEE.",
+                         COUNTER_NOW, false};
+    struct family each = {m, "avocado_member_protected",
+                          "1 if the evidence that the CAS accepted is of a TEE.", COUNTER_NOW,
+                          false};
+    const json_t *seats = json_object_get(health, "cas_members"), *member;
+    size_t i;
+
+    if (json_object_get(health, "protected") == NULL) {
+        return;
+    }
+    describe(&all, "gauge");
+    (void)fprintf(m->to, "%s %d\n", all.name, field_flag(health, "protected"));
+    json_array_foreach(json_object_get(health, "nodes"), i, member)
+    {
+        char node[24];
+
+        (void)snprintf(node, sizeof(node), "%" PRIu64, field_unsigned(member, "node"));
+        print_tee(&each, "replica", node, member);
+    }
+    json_array_foreach(seats, i, member)
+    {
+        print_tee(&each, "cas", field_text(member, "address"), member);
+    }
+    if (json_array_size(seats) == 0) {
+        print_tee(&each, "cas", "cas", json_object_get(health, "cas_self"));
+    }
 }

@@ -78,6 +78,30 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} uses more than 80 % of its host memory.
 
+      - alert: AvocadoDiskFilling
+        expr: >-
+          avocado_disk_left_bytes / avocado_disk_size_bytes < 0.2 or
+          (predict_linear(avocado_disk_left_bytes[1h], 4 * 3600) < 0 and
+          avocado_disk_left_bytes / avocado_disk_size_bytes < 0.6)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of node {{ $labels.node }} is 80 % full, or will be full in four hours.
+
+      - alert: AvocadoDiskFull
+        expr: avocado_disk_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} has disk space only for reads and deletes.
+
+      - alert: AvocadoDiskSlow
+        expr: avocado_disk_slow == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of node {{ $labels.node }} stalls in writes and flushes.
+
       - alert: AvocadoCopyStalled
         expr: avocado_node_copying == 1 and rate(avocado_node_copied_keys_total[5m]) == 0
         for: 10m
@@ -140,6 +164,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of a durable node was old, damaged or missing when it returned.
+
+      - alert: AvocadoOldDiskServed
+        expr: avocado_cas_disks_data_lost == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has returned from an old disk, and acknowledged writes may be missing.
 
       - alert: AvocadoEmergency
         expr: avocado_cas_emergency == 1

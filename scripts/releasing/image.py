@@ -15,7 +15,7 @@ def fill(r: Release, root: Path) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)
         return file
 
-    shutil.copytree(r.installed / "usr/bin", root / "usr/bin")
+    shutil.copytree(r.installed / "usr/bin", root / "usr/bin", ignore=shutil.ignore_patterns("*-enclave"))
     shutil.copy(r.source / "LICENSE", place("/usr/share/doc/avocado/LICENSE"))
     shutil.copytree("/usr/share/common-licenses", root / "usr/share/common-licenses", symlinks=True)
     libraries = r.image_libraries()

@@ -20,13 +20,21 @@ def sha256(file: Path) -> str:
     return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
+def is_script(file: Path) -> bool:
+    with open(file, "rb") as f:
+        return f.read(2) == b"#!"
+
+
 def libraries_of(files: Iterable[Path]) -> set[Path]:
-    return {Path(path) for path in re.findall(r"\s(/\S+) \(0x", run("ldd", *files))}
+    listings = "".join(run("ldd", file) for file in files if not is_script(file))
+    return {Path(path) for path in re.findall(r"\s(/\S+) \(0x", listings)}
 
 
 def packages_of(libraries: Iterable[Path]) -> list[str]:
     # dpkg may know a file under /lib or under /usr/lib.
     patterns = ["*" + str(file.resolve()).removeprefix("/usr") for file in libraries]
+    if not patterns:
+        return []
     return sorted(set(re.findall(r"^([\w.+-]+):amd64: ", run("dpkg-query", "--search", *patterns), re.M)))
 
 

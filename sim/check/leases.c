@@ -23,7 +23,8 @@ void leases_sow(struct run *r)
     r->history.ends_early = r->swarm.true_clocks_n == 0;
     /* A change of members can leave a replica behind, and the lease starts late there. */
     r->history.late_ns = r->swarm.dynamic ? 0 : (uint64_t)r->swarm.late_ms * MS;
-    for (uint8_t host = 0; host < r->swarm.hosts_n; host++) {
+    /* In a durable run timers.h judges the ends of leases instead. */
+    for (uint8_t host = 0; !r->swarm.durable && host < r->swarm.hosts_n; host++) {
         struct store *store = r->ops->store(r, host, run_group_of(r, sown_key));
         uint64_t ahead_ms = prng_below(&r->faults, 300);
         const struct value_head head = {.watch.ends_ms = ahead_ms + SOWN_TTL_MS,

@@ -32,12 +32,17 @@ void once_send_away(struct run *r)
     }
 }
 
-bool once_client_has_names(const struct run *r, uint8_t end)
+uint32_t once_client_level(const struct run *r, uint8_t end)
 {
     struct prng p = {.state = r->seed ^ 0x6e616d6573};
     uint64_t world = prng_below(&p, 8);
 
-    return r->swarm.all_named || r->story != NULL || world > 2 || (world == 2 && end % 2 == 0);
+    if (!r->swarm.all_named && r->story == NULL && (world < 2 || (world == 2 && end % 2 != 0))) {
+        return LEVEL_0_1;
+    }
+    /* Members of level 0 refuse names, and are then asked without. */
+    return r->swarm.upgrades && replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ? LEVEL_0_2
+                                                                                     : LEVEL_NEWEST;
 }
 
 void once_interrupt(struct run *r, uint8_t end)

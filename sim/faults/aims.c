@@ -407,6 +407,32 @@ static void aim_blackouts(struct swarm *s, struct prng *p, enum level level)
     s->ops_n *= 3;
 }
 
+/* Writes stand on one disk when the power fails, and clients mostly read afterwards. */
+static void aim_returns(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->nodes_n = s->hosts_n = (uint8_t)PICK(p, 3, 3, 5);
+    if (prng_chance(p, 1, 4)) {
+        members_move(s, p);
+    }
+    only_registers(s);
+    s->durable = s->dynamic = s->scattered = s->all_named = true;
+    s->flush_ns = PICK(p, 0, 0, 0, 20 * ms);
+    s->late_ns = 180000 * ms;
+    s->restart = 6;
+    s->partition = (uint32_t)PICK(p, 0, 0, 3);
+    s->keeper = (uint32_t)PICK(p, 0, 1);
+    s->clients_n = s->keys_n = 8;
+    s->get_chance = 700;
+    s->rmw_chance = (uint32_t)PICK(p, 300, 800);
+    s->sync_ns = PICK(p, 0, 50 * ms);
+    s->think_ns = PICK(p, 20 * ms, 40 * ms, 80 * ms, 80 * ms, 2000 * ms);
+    s->fault_ns = (s->think_ns < 100 * ms ? 10 : 5) * s->think_ns;
+    s->timeout_ms_min = s->timeout_ms_max = (uint32_t)PICK(p, 50, 300);
+    s->ops_n *= 2;
+}
+
 /* Seeds draw among the first aims only, so that a new one leaves recorded seeds as they are. */
 enum { AIMS_DRAWN = 14 };
 
@@ -434,6 +460,9 @@ const struct aim aims[] = {
     {"direct", "three coordinators propose for one key without PREPARE", true, aim_direct},
     {"blackouts", "the power fails while read-modify-writes are half committed", true,
      aim_blackouts},
+    {"returns", "disks come back old, or minutes late, beside unfinished writes", true,
+     aim_returns},
+    {"disks", "disks fill and stall, and the power fails meanwhile", true, aim_disks},
     {"duels", "rivals outbid each other in a slow network", true, aim_duels},
     {"txns", "transactions meet the faults of the other aims, and their clients vanish", true,
      aim_txns},
@@ -441,7 +470,18 @@ const struct aim aims[] = {
     {"records", "records are used again and swept while commits are unsettled", true, aim_records},
     {"absence", "keys come, go and are collected between the reads of a snapshot", true,
      aim_absence},
+    {"snapshots", "slow readers take snapshots beside transactions and faults", true,
+     aim_snapshots},
     {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
+    {"rights", "clients with few rights meet intents without a record, and one of them cheats",
+     true, aim_rights},
+    {"greed", "one client fills the tables of deduplication records", true, aim_greed},
+    {"flushes", "the power fails while conditional writes rest on unflushed puts", true,
+     aim_flushes},
+    {"tears", "the power fails while transactions over two shards meet unflushed puts", true,
+     aim_tears},
+    {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
+     aim_timers},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -2,17 +2,25 @@
 #ifndef SIM_FAULTS_AIMS_INTERNAL_H
 #define SIM_FAULTS_AIMS_INTERNAL_H
 
-/* What aims.c and aims_txn.c share. */
+/* What the files of aims share. */
 
 #include "sim/faults/aims.h"
 
 void aims_crowd(struct swarm *s, struct prng *p);
 
+void aim_disks(struct swarm *s, struct prng *p, enum level level);
 void aim_txns(struct swarm *s, struct prng *p, enum level level);
 void aim_races(struct swarm *s, struct prng *p, enum level level);
 void aim_records(struct swarm *s, struct prng *p, enum level level);
 void aim_absence(struct swarm *s, struct prng *p, enum level level);
 void aim_duels(struct swarm *s, struct prng *p, enum level level);
+void aim_snapshots(struct swarm *s, struct prng *p, enum level level);
+void aim_rights(struct swarm *s, struct prng *p, enum level level);
+void aim_greed(struct swarm *s, struct prng *p, enum level level);
 void aim_contention(struct swarm *s, struct prng *p, enum level level);
+
+void aim_flushes(struct swarm *s, struct prng *p, enum level level);
+void aim_tears(struct swarm *s, struct prng *p, enum level level);
+void aim_timers(struct swarm *s, struct prng *p, enum level level);
 
 #endif

@@ -2,6 +2,7 @@
 /* The aims whose load is that of txn_load.h. */
 #include "sim/check/serial.h"
 #include "sim/faults/aims_internal.h"
+#include "sim/faults/greed.h"
 #include "sim/pick.h"
 
 static const uint64_t us = UINT64_C(1000), ms = UINT64_C(1000000);
@@ -120,6 +121,82 @@ void aim_duels(struct swarm *s, struct prng *p, enum level level)
     s->ops_n = (s->ops_n + 4) / 5;
     mostly_txns(s, p);
     many_appends(&s->txn);
+}
+
+void aim_snapshots(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"votes",    "collection", "leaving", "full",
+                                         "upgrades", "expiry",     "repeats"};
+
+    if (prng_chance(p, 3, 5)) {
+        if (prng_chance(p, 2, 3)) { /* Else the faults are the ordinary ones, with clones. */
+            aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+        }
+        mostly_txns(s, p);
+    } else {
+        txns_without_faults(s, p);
+        s->collect_ns = 1 * ms;
+        s->loss = (uint32_t)PICK(p, 0, 30, 100);
+        s->txn.think_ns = 2 * ms;
+    }
+    s->txn.keys_n = (uint32_t)PICK(p, 4, 8);
+    s->txn.snapshot_chance = s->txn.range_chance = 0;
+    s->txn.write_chance = 850;
+    s->txn.view_chance = (uint32_t)PICK(p, 100, 300);
+    s->txn.snapshot_read_ns = PICK(p, 1 * ms, 10 * ms, 50 * ms);
+}
+
+/* Writers are few and far between, so that what they leave behind is met by readers first. */
+static void rare_writers(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_find("ends")->draw(s, p, level);
+    s->hasty_chance = 0;
+    s->groups_n = s->hosts_n == 3 ? (uint8_t)PICK(p, 0, 2) : 0;
+    s->two_shards = true;
+    mostly_txns(s, p);
+    s->txn.keys_n = SERIAL_SEARCH_KEYS;
+    s->txn.jobs_n = (s->txn.jobs_n + 1) / 2;
+    s->txn.think_ns = 4000 * ms;
+    s->txn.plain_chance = s->txn.cut_chance = 0;
+    s->txn.replace_chance = 800;
+    s->txn.vanish_chance = 300;
+    s->txn.sweep_chance = (uint32_t)PICK(p, 0, 500);
+    s->txn.steps_end = true;
+}
+
+void aim_rights(struct swarm *s, struct prng *p, enum level level)
+{
+    (prng_chance(p, 1, 2) ? rare_writers : aim_txns)(s, p, level);
+    s->txn.clients_n = s->txn.workers_n = TXN_CLIENTS_MAX;
+    s->txn.has_old_client = false;
+    s->txn.has_rights = true;
+}
+
+/* Either one host at a time is away and all writes of others must succeed, or the tables are so
+ * small that repetitions, multi-puts and transactions queue for lanes among other faults. */
+void aim_greed(struct swarm *s, struct prng *p, enum level level)
+{
+    s->greed = (uint8_t)(1 + prng_below(p, GREED_REPETITIONS));
+    s->is_greed_alone = prng_chance(p, 1, 2);
+    aim_find(s->is_greed_alone ? "ends" : "repeats")->draw(s, p, level);
+    s->all_named = true;
+    s->clients_n = s->clients_n < 6 ? s->clients_n : 6;
+    s->groups_n = 0;
+    if (s->is_greed_alone) {
+        s->limits.notes_bytes = 24576;
+        s->greed_ns = 120 * ms;
+        s->ops_n = (s->ops_n + 1) / 2;
+        s->think_ns = 1500 * ms;
+        s->hasty_chance = 0;
+        return;
+    }
+    s->limits.notes_bytes = (uint32_t)PICK(p, 4096, 8192);
+    s->greed_ns = 20 * ms;
+    s->batch_chance = 300;
+    s->one_client = prng_chance(p, 1, 2);
+    if (prng_chance(p, 1, 2)) {
+        txn_load_draw(s, p);
+    }
 }
 
 void aim_contention(struct swarm *s, struct prng *p, enum level level)

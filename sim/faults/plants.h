@@ -16,6 +16,7 @@ enum sim_plant {
     SIM_PLANT_VOTERS_RAISE,
     SIM_PLANT_JOINS_BELOW,
     SIM_PLANT_EVICTS_ANYBODY,
+    SIM_PLANT_SHORT_BLOCKS,
 };
 
 struct plant {

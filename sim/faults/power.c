@@ -2,15 +2,21 @@
 #include "sim/faults/power.h"
 
 #include "common/check.h"
+#include "sim/faults/plants.h"
+#include "sim/grow.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
 #include "trusted/replica/replica_disk.h"
 
 #include <stdlib.h>
 
+enum { SECTOR = 4096 };
+
+/* ---- files ---- */
+
 static struct power_file *file_of(void *disk, unsigned file)
 {
-    return &((struct power_disk *)disk)->file[file];
+    return &((struct power_journal *)disk)->file[file];
 }
 
 static bool read_at(void *disk, unsigned file, uint64_t at, struct mbytes to)
@@ -51,93 +57,160 @@ static void flush(void *disk, unsigned file)
     file_of(disk, file)->flushed = file_of(disk, file)->n;
 }
 
-struct journal_disk power_calls(struct power_disk *d)
+struct journal_disk power_calls(struct power_journal *j)
 {
-    return (struct journal_disk){d, read_at, append, cut, flush};
+    return (struct journal_disk){j, read_at, append, cut, flush};
 }
 
-void power_attach(struct run *r, uint8_t process)
+void power_tear(struct power_file *f, struct prng *p)
+{
+    size_t sector = f->flushed - f->flushed % SECTOR;
+
+    if (f->n > f->flushed && prng_chance(p, 1, 4)) {
+        memset(f->p + sector, 0, f->n - sector < SECTOR ? f->n - sector : SECTOR);
+    }
+    if (prng_chance(p, 3, 4)) {
+        f->n = f->flushed + prng_below(p, f->n - f->flushed + 1);
+    }
+}
+
+/* ---- a process and its disk ---- */
+
+static void wait_for_interval(struct run *r, uint8_t process)
+{
+    world_push(&r->world, r->world.now_ns + r->swarm.flush_ns, EVENT_FLUSH, process,
+               replicas_of(r)->ends[process].boot, NULL);
+}
+
+bool power_attach(struct run *r, uint8_t process)
 {
     struct replicas *c = replicas_of(r);
-    const struct end *e = &c->ends[process];
+    struct end *e = &c->ends[process];
     struct power_disk *d = &c->disks[e->host];
     struct replica_disk_config config = {.aead = c->aead,
-                                         .journal.disk = power_calls(d),
-                                         .is_synchronous = true,
-                                         .is_inherited = d->incarnation == e->incarnation,
+                                         .is_synchronous = r->swarm.flush_ns == 0,
                                          .room.n = replica_disk_room(r->swarm.value_limit)};
-    enum err err;
+    enum err err = OK, opened;
+
+    if (!r->swarm.durable) {
+        return true;
+    }
+    returns_join(r, process, &config);
+    memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
+    config.growth_bytes = PICK(&r->faults, 4, 40, 1024) * SECTOR;
+    config.journal.has_short_blocks = r->plants == SIM_PLANT_SHORT_BLOCKS;
+    config.room.p = malloc(config.room.n);
+    CHECK(config.room.p != NULL);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        config.journal.disk = power_calls(&d->journal[s]);
+        config.journal.shard = s;
+        opened = replica_disk_open(shards_at(e, s), replicas_clock(r, process), &config);
+        err = err == OK ? opened : err;
+    }
+    free(config.room.p);
+    if (!returns_loaded(r, process, err)) {
+        return false;
+    }
+    if (config.is_inherited && !c->keeper.returns.host[e->host].is_bad) {
+        timers_judge(r, process, &c->timers_at_flush[e->host], &c->timers_at_end[e->host]);
+    }
+    timers_read(r, process, &c->timers_at_flush[e->host]);
+    e->flushed_at_ns = r->world.now_ns;
+    if (r->swarm.flush_ns != 0) {
+        wait_for_interval(r, process);
+    }
+    return true;
+}
+
+void power_detach(struct run *r, uint8_t process)
+{
+    struct replicas *c = replicas_of(r);
+    struct power_gaps *g = &c->gaps;
+
+    if (r->swarm.durable) {
+        timers_read(r, process, &c->timers_at_end[c->ends[process].host]);
+    }
+    if (r->swarm.flush_ns != 0) {
+        g->gap = grow(g->gap, g->n, &g->cap, sizeof(*g->gap));
+        g->gap[g->n++] = (struct power_gap){c->ends[process].flushed_at_ns, r->world.now_ns};
+    }
+}
+
+void power_flush(struct run *r, uint8_t process)
+{
+    struct end *e = &replicas_of(r)->ends[process];
 
     if (!r->swarm.durable) {
         return;
     }
-    memcpy(config.journal.salt, &e->boot, sizeof(e->boot));
-    config.growth_bytes = PICK(&r->faults, 2000, 20000, 1 << 20);
-    config.room.p = malloc(config.room.n);
-    CHECK(config.room.p != NULL);
-    err = replica_disk_open(e->replica, replicas_clock(r, process), &config);
-    free(config.room.p);
-    if (err != OK) {
-        run_fault(r, VERDICT_WRONG, "an honest disk was refused: %s", err_text(err));
+    timers_read(r, process, &replicas_of(r)->timers_at_flush[e->host]);
+    for (uint32_t s = 0; s < run_shards(r); s++) {
+        (replica_disk_has_news(shards_at(e, s)) ? replica_disk_flush
+                                                : replica_disk_commit)(shards_at(e, s));
     }
-    d->incarnation = e->incarnation;
-    d->is_loading = false;
+    e->flushed_at_ns = r->world.now_ns;
 }
 
-static struct power_disk *disk_at(struct replicas *c, uint32_t place)
+void power_on_interval(struct run *r, struct event *e)
 {
-    return &c->disks[registrar_host(c->keeper.reg.current.members[place].node)];
+    const struct replicas *c = replicas_of(r);
+    uint8_t process = (uint8_t)e->a;
+
+    if (!r->healed && c->ends[process].boot == e->b && replicas_awake(r, process, e)) {
+        power_flush(r, process);
+        wait_for_interval(r, process);
+    }
 }
 
-bool power_return(struct run *r)
+bool power_may_undo(const struct run *r, uint64_t call_ns, uint64_t ret_ns)
 {
-    struct replicas *c = replicas_of(r);
-    struct config_register *reg = &c->keeper.reg;
-    uint32_t usable = 0, loading = 0, returned;
+    const struct power_gaps *g = r->swarm.flush_ns == 0 ? NULL : &replicas_of(r)->gaps;
 
-    for (uint32_t i = 0; i < reg->current.members_n; i++) {
-        if (disk_at(c, i)->incarnation == reg->current.members[i].incarnation) {
-            usable |= UINT32_C(1) << i;
-            loading |= (uint32_t)disk_at(c, i)->is_loading << i;
+    for (size_t i = 0; g != NULL && i < g->n; i++) {
+        if (call_ns <= g->gap[i].to_ns && ret_ns >= g->gap[i].from_ns) {
+            return true;
         }
     }
-    returned = register_return(reg, usable, loading);
-    for (uint32_t i = 0; i < reg->current.members_n; i++) {
-        if ((returned >> i & 1) != 0) {
-            disk_at(c, i)->incarnation = register_latest(reg)->members[i].incarnation;
-            disk_at(c, i)->is_loading = true;
-        }
-    }
-    return returned != 0;
+    return false;
 }
+
+/* ---- cuts ---- */
 
 void power_cut(struct run *r, uint8_t host)
 {
     struct replicas *c = replicas_of(r);
     bool spares_one = prng_chance(&r->faults, 1, 3);
 
-    trace_event(&r->trace, r->world.now_ns, "power cut", spares_one, host, 0);
-    if (!spares_one && c->runs[host] != NOBODY && prng_chance(&r->faults, 1, 4) &&
-        members_may_lose(r, c->ends[c->runs[host]].incarnation)) {
-        c->disks[host].incarnation = 0; /* This disk does not survive. */
+    if (returns_prepare_cut(r, host)) {
+        return;
     }
+    trace_event(&r->trace, r->world.now_ns, "power cut", spares_one, host, 0);
+    returns_before_cut(r, host, spares_one);
     for (uint8_t h = 0; h < c->hosts_n; h++) {
         if (c->runs[h] == NOBODY || (spares_one && h == host)) {
             continue;
         }
-        replica_disk_mark(c->ends[c->runs[h]].replica, 0); /* a write that is under way */
-        process_end(r, c->runs[h], false);
-        for (struct power_file *f = c->disks[h].file; f < c->disks[h].file + JOURNAL_FILES; f++) {
-            if (prng_chance(&r->faults, 3, 4)) {
-                f->n = f->flushed + prng_below(&r->faults, f->n - f->flushed + 1);
+        for (uint32_t s = 0; s < run_shards(r); s++) {
+            struct replica *shard = shards_at(&c->ends[c->runs[h]], s);
+
+            replica_disk_mark(shard, replica_disk_last_mark(shard)); /* a write under way */
+            for (unsigned f = 0; f < JOURNAL_FILES; f++) {
+                power_tear(&c->disks[h].journal[s].file[f], &r->faults);
             }
         }
+        process_end(r, c->runs[h], false);
     }
+    returns_after_cut(r);
 }
 
 void power_close(struct run *r)
 {
-    for (unsigned i = 0; i < NODES_MAX * JOURNAL_FILES; i++) {
-        free(replicas_of(r)->disks[i / JOURNAL_FILES].file[i % JOURNAL_FILES].p);
+    struct replicas *c = replicas_of(r);
+
+    for (struct power_disk *d = c->disks; d < c->disks + NODES_MAX; d++) {
+        for (unsigned i = 0; i < POWER_SHARDS * JOURNAL_FILES; i++) {
+            free(d->journal[i / JOURNAL_FILES].file[i % JOURNAL_FILES].p);
+        }
     }
+    free(c->gaps.gap);
 }

@@ -2,7 +2,8 @@
 #ifndef SIM_FAULTS_POWER_H
 #define SIM_FAULTS_POWER_H
 
-/* Durable mode: a disk for each host that keeps only what was flushed, and power cuts. */
+/* Durable mode: a disk for each host that keeps only what was flushed, and power cuts. Each shard
+ * has a journal of its own, and each journal is cut by itself. */
 
 #include "sim/run.h"
 #include "trusted/journal/journal.h"
@@ -12,18 +13,37 @@ struct power_file {
     size_t n, flushed, room;
 };
 
-struct power_disk {
+struct power_journal {
     struct power_file file[JOURNAL_FILES];
-    uint32_t incarnation; /* whose memory it holds, or who is to load it; 0: nobody's */
-    bool is_loading;
 };
 
-struct journal_disk power_calls(struct power_disk *d);
+enum { POWER_SHARDS = 2 };
+
+struct power_disk {
+    struct power_journal journal[POWER_SHARDS];
+};
+
+/* The times from the last flush of each process that has ended until that end. */
+struct power_gaps {
+    struct power_gap {
+        uint64_t from_ns, to_ns;
+    } * gap;
+    size_t n, cap;
+};
+
+struct journal_disk power_calls(struct power_journal *j);
+/* What a power cut leaves of a file: all that was flushed, and some of the rest. The disk rewrites
+ * whole sectors of 4,096 bytes, so one that it was adding to may be lost altogether. */
+void power_tear(struct power_file *f, struct prng *p);
 
 /* These do nothing unless the run is durable. */
-void power_attach(struct run *r, uint8_t process);
-/* The keeper's step of DUR-7. True: the register has changed. */
-bool power_return(struct run *r);
+bool power_attach(struct run *r, uint8_t process); /* False: its disk is refused. */
+void power_detach(struct run *r, uint8_t process);
+/* Flushes all shards of a process, plain writes too. */
+void power_flush(struct run *r, uint8_t process);
+void power_on_interval(struct run *r, struct event *e);
+/* DUR-4: whether a plain operation of this time may rest on something that no majority flushed. */
+bool power_may_undo(const struct run *r, uint64_t call_ns, uint64_t ret_ns);
 void power_close(struct run *r);
 
 /* Ends all processes at once, or all but that of `host`. */

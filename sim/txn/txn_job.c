@@ -2,6 +2,7 @@
 #include "sim/txn/txn_job.h"
 
 #include "sim/grow.h"
+#include "sim/shards.h"
 
 enum { MS = 1000000 };
 
@@ -24,6 +25,7 @@ static enum err submit(struct worker *w, struct core_request q)
 {
     q.timeout_ms = w->job.timeout_ms;
     q.user = w->user;
+    q.shard = run_shard_of_group(w->run, q.group);
     return core_submit(w->client->core, now_of(w), &q);
 }
 
@@ -150,7 +152,7 @@ static bool take_page(struct worker *w, struct bytes answer)
 
     CHECK(scan_page_decode(answer, false, &page) == OK);
     if (w->txn != NULL) {
-        txn_range_page(w->range, w->group, &page);
+        txn_range_page(w->range, run_part_of_group(w->run, w->group), &page);
     }
     while (batch_list_next(&page.list, &item)) {
         CHECK(item.key.n == SIM_KEY_LEN && item.key.p[1] < SERIAL_SEARCH_KEYS);

@@ -4,34 +4,40 @@
 #include "sim/check/once.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
-#include "sim/txn/txn_job.h"
+#include "sim/txn/txn_rights.h"
+#include "sim/txn/txn_snapshots.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 
 enum {
     SWEEP_TIMEOUT_MS = 20000,
     FINAL_TRIES = 3,
+    CHEATS_PER_JOB = 4,
     /* Under contention each other worker may finish so many later jobs while one job waits. */
     OVERTAKINGS_MAX = 3,
 };
 
-/* The field `a` of EVENT_TXN; `b` is a worker or a client. */
-enum { NEXT_JOB, VANISH, WAKE };
+/* The field `a` of EVENT_TXN; `b` is a worker, a client or a key. */
+enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, WATCH };
 
-/* The liveness phase, all through the first worker. */
+/* The liveness phase, all through the first worker but for the read without the right to write. */
 enum stage {
     STAGE_JOBS,
+    STAGE_READ_ONLY,
     STAGE_READ,
     STAGE_EXPIRE,
     STAGE_WRITE,
     STAGE_SWEEP,
     STAGE_REREAD,
+    STAGE_SNAPSHOT,
     STAGE_DONE
 };
 
 struct txn_load {
     struct prng prng;
     struct txn_log log;
+    struct txn_rights rights;
+    struct txn_snapshots snapshots;
     struct txn_client clients[TXN_CLIENTS_MAX];
     struct worker workers[TXN_WORKERS_MAX];
     uint32_t turn[TXN_WORKERS_MAX], overtaken_n[TXN_WORKERS_MAX]; /* Of each worker's job. */
@@ -57,6 +63,9 @@ static void open_engine(struct run *r, struct txn_client *client)
     }
     client->core = e->core;
     CHECK(txns_init(&config, &client->engine) == OK);
+    if (r->swarm.txn.clears_records) {
+        txns_retire(client->engine);
+    }
 }
 
 /* Tells a client the level of the configuration in force, which some members may not have yet.
@@ -83,6 +92,7 @@ static void vanish(struct run *r, struct txn_client *client)
             schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
         }
     }
+    txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
     txns_fini(client->engine);
     replicas_replace_client(r, client->end);
     open_engine(r, client);
@@ -93,6 +103,28 @@ static void sweep(const struct txn_client *client, uint32_t timeout_ms)
     enum err err = txns_sweep(client->engine, true, timeout_ms, 0);
 
     CHECK(err == OK || err == ERR_BUSY);
+}
+
+/* Returns whether the level of the cluster allows it. */
+static bool begin_snapshot(struct run *r, struct txn_client *client)
+{
+    if (replicas_of(r)->keeper.reg.current.level < LEVEL_0_3) {
+        return false;
+    }
+    txn_snapshots_begin(r, &r->txn->snapshots, (uint32_t)(client - r->txn->clients), client);
+    return true;
+}
+
+static bool serve_snapshot(struct run *r, const struct txn_client *client)
+{
+    const uint32_t taker = (uint32_t)(client - r->txn->clients);
+    uint64_t wake_ns;
+    bool has_sent = txn_snapshots_serve(&r->txn->snapshots, taker, &wake_ns);
+
+    if (wake_ns != 0) {
+        world_push(&r->world, wake_ns, EVENT_TXN, WAKE, taker, NULL);
+    }
+    return has_sent;
 }
 
 /* ---- workers ---- */
@@ -130,7 +162,27 @@ static void after_step(struct run *r, const struct worker *w)
     if (r->swarm.txn.contends) {
         judge_progress(r, w);
     }
+    if (r->swarm.txn.blackout_chance != 0 && w->status == OK && !w->job.is_plain &&
+        prng_chance(&r->txn->prng, r->swarm.txn.blackout_chance, 1000)) {
+        schedule(r, r->swarm.txn.think_ns, BLACKOUT, prng_below(&r->txn->prng, r->swarm.hosts_n));
+    }
     schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
+}
+
+/* Returns false if there is no job, because a key that is drawn holds no intent just now. */
+static bool draw_cover(struct run *r, struct job *ret)
+{
+    uint32_t key = (uint32_t)prng_below(&r->txn->prng, r->swarm.txn.keys_n);
+    const struct sim_key name = job_key(key);
+    const struct bytes bytes = {name.b, SIM_KEY_LEN};
+    struct store *store = r->ops->store(r, (uint8_t)prng_below(&r->txn->prng, r->swarm.hosts_n),
+                                        run_group_of(r, bytes));
+    struct value_head head;
+    struct tag tag;
+
+    *ret = (struct job){.is_plain = true, .n = 1, .timeout_ms = r->swarm.timeout_ms_max};
+    ret->actions[0] = (struct action){.kind = ACTION_PUT, .key = key};
+    return store != NULL && store_head(store, bytes, &tag, &head) == OK && head.is_intent;
 }
 
 static void next_job(struct run *r, struct worker *w)
@@ -138,7 +190,12 @@ static void next_job(struct run *r, struct worker *w)
     const struct txn_swarm *t = &r->swarm.txn;
     struct txn_load *l = r->txn;
     bool has_txns = follow_level(r, w->client);
+    bool covers = t->covers_intents && w->user == t->workers_n - 1;
 
+    if (covers && !draw_cover(r, &w->job)) {
+        schedule(r, 3 * r->swarm.delay_max_ns, NEXT_JOB, w->user);
+        return;
+    }
     l->turn[w->user] = l->started_n++;
     l->overtaken_n[w->user] = 0;
     if (prng_chance(&l->prng, t->vanish_chance, 1000)) {
@@ -147,8 +204,16 @@ static void next_job(struct run *r, struct worker *w)
     if (has_txns && prng_chance(&l->prng, t->sweep_chance, 1000)) {
         sweep(w->client, r->swarm.timeout_ms_max);
     }
+    if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
+        (void)begin_snapshot(r, w->client);
+    }
+    for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
+        schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
+    }
     once_interrupt(r, w->client->end);
-    job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    if (!covers) {
+        job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    }
     job_start(w);
     after_step(r, w);
     replicas_pump(r, w->client->end);
@@ -165,8 +230,18 @@ void txn_load_event(struct run *r, const struct event *e)
         next_job(r, &r->txn->workers[e->b]);
     } else if (e->a == VANISH && !r->healed) {
         vanish(r, &r->txn->clients[e->b]);
+    } else if (e->a == BLACKOUT && !r->healed) {
+        r->ops->restart(r, (uint8_t)e->b);
     } else if (e->a == WAKE) {
         replicas_pump(r, r->txn->clients[e->b].end);
+    } else if (e->a == CHEAT) {
+        const struct txn_client *cheat = &r->txn->clients[TXN_CHEAT];
+
+        txn_cheat(r, &r->txn->rights, cheat, e->b, prng_u64(&r->txn->prng));
+        replicas_pump(r, cheat->end);
+    } else if (e->a == WATCH) {
+        txn_watch_stores(r, &r->txn->rights);
+        schedule(r, 500 * ms, WATCH, 0);
     }
 }
 
@@ -200,6 +275,13 @@ static struct txn_client *client_at(const struct run *r, uint8_t end)
     return r->txn != NULL && place < r->swarm.txn.clients_n ? &r->txn->clients[place] : NULL;
 }
 
+struct access txn_load_rights(const struct run *r, uint8_t end)
+{
+    uint32_t place = (uint32_t)end - FIRST_CLIENT - r->swarm.clients_n;
+
+    return txn_rights_of(r->swarm.txn.has_rights && place < r->swarm.txn.clients_n ? place : 0);
+}
+
 bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host)
 {
     const struct txn_client *client = client_at(r, end);
@@ -225,6 +307,14 @@ bool txn_load_serve(struct run *r, uint8_t end)
     }
     for (bool served = false;; served = true) {
         if (core_take(client->core, &done) || core_take_batch(client->core, &done)) {
+            if (done.op == CLIENT_VIEW) {
+                txn_snapshots_complete(&r->txn->snapshots, (uint32_t)(client - r->txn->clients),
+                                       &done);
+                continue;
+            }
+            if (txn_cheat_takes(r, &r->txn->rights, client, &done)) {
+                continue;
+            }
             if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
                 client->cut_hosts = UINT32_MAX;
                 client->cut_until_ns =
@@ -239,8 +329,11 @@ bool txn_load_serve(struct run *r, uint8_t end)
             }
         } else if (txns_step_is_due(client->engine) && !is_stalled(r, client)) {
             txns_step(client->engine, r->world.now_ns);
+            if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
+                txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
+            }
         } else {
-            return served;
+            return serve_snapshot(r, client) || served;
         }
     }
 }
@@ -259,7 +352,7 @@ static bool may_stay_broken(const struct run *r)
 
 static bool is_quiet(const struct run *r)
 {
-    bool quiet = true;
+    bool quiet = txn_snapshots_are_idle(&r->txn->snapshots);
 
     for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
         quiet = quiet && !r->txn->workers[i].is_busy &&
@@ -287,10 +380,10 @@ static bool has_leases(struct run *r)
 }
 
 /* Each of these returns whether its stage is over, and otherwise makes another try. */
-static bool try_all_keys(struct run *r, enum action_kind kind)
+static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
 {
     struct txn_load *l = r->txn;
-    struct worker *w = &l->workers[0];
+    struct worker *w = &l->workers[worker];
     bool may_fail = may_stay_broken(r) || (kind != ACTION_GET && r->swarm.tight);
 
     if (l->tries_n != 0 && (w->status == OK || may_fail)) {
@@ -304,6 +397,7 @@ static bool try_all_keys(struct run *r, enum action_kind kind)
     job_for_all_keys(&r->swarm, kind, &w->job);
     w->job.is_eager = true;
     job_start(w);
+    replicas_pump(r, w->client->end);
     return false;
 }
 
@@ -324,12 +418,27 @@ static bool try_to_clear(struct run *r)
     return false;
 }
 
+static bool try_snapshot(struct run *r)
+{
+    struct txn_load *l = r->txn;
+
+    if (l->tries_n != 0 && l->snapshots.failure != OK && !may_stay_broken(r) && !r->swarm.tight) {
+        run_fault(r, VERDICT_NOT_LIVE, "a snapshot ended %s after the network healed",
+                  err_name(l->snapshots.failure));
+    }
+    return l->tries_n != 0 || r->swarm.txn.view_chance == 0 || !begin_snapshot(r, &l->clients[0]);
+}
+
 static bool try_stage(struct run *r)
 {
     switch (r->txn->stage) {
+    case STAGE_READ_ONLY: /* TXN-19. Below its level that takes the CAS, which is not simulated. */
+        return !r->swarm.txn.has_rights || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ||
+               (follow_level(r, &r->txn->clients[TXN_READER]) &&
+                try_all_keys(r, TXN_READER, ACTION_GET));
     case STAGE_READ:
     case STAGE_REREAD:
-        return try_all_keys(r, ACTION_GET);
+        return try_all_keys(r, 0, ACTION_GET);
     case STAGE_EXPIRE:
         if (may_stay_broken(r) || has_leases(r)) {
             return may_stay_broken(r);
@@ -337,9 +446,11 @@ static bool try_stage(struct run *r)
         r->txn->log.all_expired_ns = r->world.now_ns - 1;
         return true;
     case STAGE_WRITE:
-        return try_all_keys(r, ACTION_APPEND);
+        return try_all_keys(r, 0, ACTION_APPEND);
     case STAGE_SWEEP:
         return try_to_clear(r);
+    case STAGE_SNAPSHOT:
+        return try_snapshot(r);
     case STAGE_JOBS:
     case STAGE_DONE:
         break;
@@ -379,6 +490,7 @@ void txn_load_open(struct run *r)
     }
     r->txn = l = zeroed(1, sizeof(*l));
     l->prng.state = r->seed ^ 0x6a6f6273;
+    l->snapshots.prng.state = r->seed ^ 0x76696577;
     for (uint32_t i = 0; i < t->clients_n; i++) {
         l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
         open_engine(r, &l->clients[i]);
@@ -389,6 +501,9 @@ void txn_load_open(struct run *r)
         /* By then the sessions stand, so no contender has a head start. */
         world_push(&r->world, t->contends ? 100 * ms + i : 0, EVENT_TXN, NEXT_JOB, i, NULL);
     }
+    if (t->steps_end) {
+        schedule(r, 500 * ms, WATCH, 0);
+    }
 }
 
 void txn_load_close(struct run *r)
@@ -397,10 +512,12 @@ void txn_load_close(struct run *r)
         return;
     }
     txn_log_judge(r, &r->txn->log);
+    txn_snapshots_close(r, &r->txn->snapshots, &r->txn->log);
     for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
         txns_fini(r->txn->clients[i].engine);
     }
     txn_log_fini(&r->txn->log);
+    free(r->txn->rights.attempts);
     free(r->txn);
     r->txn = NULL;
 }

@@ -10,6 +10,7 @@
 
 #include "common/prng.h"
 #include "sim/world.h"
+#include "trusted/access/access.h"
 
 enum { TXN_CLIENTS_MAX = 5, TXN_WORKERS_MAX = 32 };
 
@@ -23,12 +24,19 @@ struct txn_swarm {
     uint32_t vanish_chance, sweep_chance;   /* Beside a job. */
     uint32_t stall_chance;                  /* A step of a client's engine is put off. */
     uint32_t cut_chance; /* At such a step the client loses its link to one host for a while. */
-    uint32_t inner_max;  /* As in core.h. With 1 a client takes the keys of a commit one by one. */
+    uint32_t blackout_chance; /* The power fails soon after a commit. */
+    uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
     uint32_t restarts_max;
     uint64_t think_ns, stall_ns;
-    bool has_old_client; /* The last client is of release 0.1. */
+    uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
+    uint64_t snapshot_read_ns; /* The longest wait of its reader after a key. */
+    bool has_old_client;       /* The last client is of release 0.1. */
+    bool clears_records; /* Clients remove a record after each use, as they do when they close. */
+    bool covers_intents; /* The last worker does nothing but put keys that hold an intent. */
     bool moves_token;    /* One worker puts a key and deletes the other; the rest read both. */
     bool contends;       /* Jobs are transfers and audits, and must commit in turn. */
+    bool has_rights;     /* There are TXN_CLIENTS_MAX clients, with the rules of txn_rights.h. */
+    bool steps_end;      /* A majority always runs, so no intent may come late. */
 };
 
 struct run;
@@ -43,6 +51,8 @@ void txn_load_close(struct run *r);
 void txn_load_event(struct run *r, const struct event *e);
 /* Takes the answers at an endpoint of this load. Returns whether there was anything to do. */
 bool txn_load_serve(struct run *r, uint8_t end);
+/* The rules of the certificate of any endpoint. */
+struct access txn_load_rights(const struct run *r, uint8_t end);
 bool txn_load_is_cut(const struct run *r, uint8_t end, uint8_t host);
 /* Whether the faults should go on. */
 bool txn_load_has_jobs(const struct run *r);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/txn/txn_log.h"
 
+#include "sim/faults/power.h"
 #include "sim/grow.h"
 
 #include <inttypes.h>
@@ -160,20 +161,41 @@ static enum linear_verdict check_lists(const struct serial_txn *txns, size_t n,
     return verdict;
 }
 
-void txn_log_judge(struct run *r, const struct txn_log *l)
+/* DUR-20: a cut may undo plain puts and deletes, and what plain reads have seen of them. An append
+ * is a read-modify-write. */
+static enum serial_status status_of(const struct run *r, const struct txn_entry *e)
+{
+    bool is_plain = strcmp(e->what, "plain") == 0 || strcmp(e->what, "item") == 0;
+
+    if (e->status != OK) {
+        return e->status == ERR_INDETERMINATE ? SERIAL_UNKNOWN : SERIAL_FAILED;
+    }
+    if (is_plain && e->n != 0 && e->steps[0].kind != SERIAL_APPEND &&
+        power_may_undo(r, e->call_ns, e->ret_ns)) {
+        return e->steps[0].kind == SERIAL_READ ? SERIAL_FAILED : SERIAL_UNKNOWN;
+    }
+    return SERIAL_OK;
+}
+
+struct serial_txn *txn_log_history(const struct run *r, const struct txn_log *l)
 {
     struct serial_txn *txns = zeroed(l->n, sizeof(*txns));
+
+    for (size_t i = 0; i < l->n; i++) {
+        const struct txn_entry *e = &l->entries[i];
+
+        txns[i] = (struct serial_txn){i, status_of(r, e), e->call_ns, e->ret_ns, e->steps, e->n};
+    }
+    return txns;
+}
+
+void txn_log_judge(struct run *r, const struct txn_log *l)
+{
+    struct serial_txn *txns = txn_log_history(r, l);
     char why[SERIAL_WHY_MAX] = "";
     enum linear_verdict verdict;
     uint64_t stuck = 0;
 
-    for (size_t i = 0; i < l->n; i++) {
-        const struct txn_entry *e = &l->entries[i];
-        enum serial_status status = e->status == ERR_INDETERMINATE ? SERIAL_UNKNOWN : SERIAL_FAILED;
-
-        txns[i] = (struct serial_txn){
-            i, e->status == OK ? SERIAL_OK : status, e->call_ns, e->ret_ns, e->steps, e->n};
-    }
     if (r->swarm.txn.replace_chance == 0) {
         verdict = check_lists(txns, l->n, why);
     } else {

@@ -30,6 +30,8 @@ void txn_log_clear(struct txn_log *l, size_t entry, uint32_t key);
 int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t ttl_ns);
 bool txn_log_has_written(const struct txn_log *l, size_t entry, uint32_t key);
 
+/* One for each entry; free it. */
+struct serial_txn *txn_log_history(const struct run *r, const struct txn_log *l);
 void txn_log_judge(struct run *r, const struct txn_log *l);
 
 #endif

@@ -116,7 +116,7 @@ static void test_hedges_are_few(void **state)
     world_close(w);
 }
 
-/* The fast peer is asked, the slow one now and then, to see whether it still is. */
+/* The fast peer is asked, the slow one for a while now and then, to see whether it still is. */
 static void test_the_fastest_is_asked_first(void **state)
 {
     struct world *w = world_open(&(struct world_options){.n = 3, .hedge_ns = 2 * ms});
@@ -125,22 +125,17 @@ static void test_the_fastest_is_asked_first(void **state)
     uint32_t asked[3] = {0};
 
     (void)state;
-    for (int i = 0; i < 328; i++) {
-        uint8_t first = get_from(w, second_slow);
-
-        asked[first] += i >= 200;
+    for (int i = 0; i < 1900; i++) {
+        asked[get_from(w, second_slow)]++;
     }
-    assert_in_range(asked[2], 1, 2);
+    assert_in_range(asked[2], 1, 50);
 
     /* The world turns round, and so do we. */
-    for (int i = 0; i < 1500; i++) {
-        (void)get_from(w, first_slow);
-    }
     asked[1] = 0;
-    for (int i = 0; i < 128; i++) {
+    for (int i = 0; i < 1900; i++) {
         asked[1] += get_from(w, first_slow) == 1;
     }
-    assert_in_range(asked[1], 1, 2);
+    assert_in_range(asked[1], 1, 400);
     world_close(w);
 }
 

@@ -340,20 +340,24 @@ static void no_room_here(void **state)
 
     (void)state;
     memset(value, 'v', sizeof(value) - 1);
-    store_may_grow(w->nodes[0].store, false);
     user = world_put(w, 0, "k", value, 1000);
+    store_may_grow(w->nodes[0].store, false); /* after it was admitted (STORE-33) */
     world_settle(w);
     assert_true(world_is(w, user, OK, NULL)); /* the other two hold it */
     assert_true(tag_is_zero(world_tag(w, 0, "k")));
     assert_true(world_holds(w, 1, "k", value) && world_holds(w, 2, "k", value));
 
+    store_may_grow(w->nodes[0].store, true);
     user = world_put(w, 0, "j", value, 1000); /* for a while writes come here first, */
+    store_may_grow(w->nodes[0].store, false);
     assert_int_equal(world_call(w, 0, asked(w))->call.ask.kind, PEER_QUERY);
     world_settle(w);
     assert_true(world_is(w, user, ERR_HOST_MEMORY, NULL)); /* and end well defined */
 
     world_tick(w, 0, 1000 * ms);
+    store_may_grow(w->nodes[0].store, true);
     user = world_put(w, 0, "j", value, 1000);
+    store_may_grow(w->nodes[0].store, false);
     peer = asked(w);
     assert_true(world_exchange(w, 0, peer));
     world_answer(w, world_call(w, 0, 3 - peer), &no);

@@ -55,7 +55,7 @@ static void describe(struct found_wishes wishes)
 static int set_up(void **state)
 {
     struct identity_name name = {.role = ROLE_CLIENT, .client = "owner"};
-    struct found_measured m = {{0}, {0}};
+    struct found_measured m = {0};
 
     (void)state;
     memset(m.avocadod, '1', sizeof(m.avocadod) - 1);

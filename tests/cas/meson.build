@@ -31,6 +31,10 @@ test('cas-host', executable('test_cas_host', 'test_cas_host.c', 'host_disk.c', '
     args: sanitized ? ['test_nothing_happens_twice'] : [])
 test('cas-group', executable('test_cas_group', 'test_cas_group.c', 'group_net.c', 'no_flush.c', 'host_disk.c', 'cas_world.c', cas_group_sources,
     c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 300)
+test('cas-power', executable('test_cas_power', 'test_cas_power.c', 'group_net.c', 'no_flush.c', 'host_disk.c', 'cas_world.c', cas_group_sources,
+    c_args: '-DAVOCADO_PLANTS', dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 300)
 test('cas-recovery', executable('test_cas_recovery', 'test_cas_recovery.c', 'no_flush.c', 'host_disk.c', 'cas_world.c',
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
 executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [avocadod_dep, check_dep, threads])
+test('cas-tee', executable('test_cas_tee', 'test_cas_tee.c', include_directories: root,
+    dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit')

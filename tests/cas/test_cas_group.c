@@ -252,7 +252,7 @@ static void test_faults_lose_nothing(void **state)
 static void test_broken_rules_are_found(void **state)
 {
     (void)state;
-    for (quorum_plant = 1; quorum_plant < QUORUM_PLANTS_N; quorum_plant++) {
+    for (quorum_plant = 1; quorum_plant <= QUORUM_PLANT_ANY_STATE; quorum_plant++) {
         uint64_t seed = 0;
 
         do {

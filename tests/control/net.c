@@ -467,8 +467,9 @@ const struct net_session *net_session(const struct net *n, int node, uint8_t mem
 {
     for (uint32_t i = n->sessions_n; i-- > 0;) {
         const struct net_session *s = &n->sessions[i];
+        uint8_t its = s->a.role == ROLE_CLIENT ? 0xff : s->a.member; /* a client has an account */
 
-        if (s->node == node && s->is_open && s->a.member == member && s->a.shard == shard) {
+        if (s->node == node && s->is_open && its == member && s->a.shard == shard) {
             return s;
         }
     }

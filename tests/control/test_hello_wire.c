@@ -82,6 +82,11 @@ static const struct golden golden[] = {
         .n = 12,
         .bytes = {8, 0, 0, 0, 16, 2, 's', 'i', 't', 'e', 'x', 't'},
     },
+    {
+        .m = {.kind = CONTROL_MARK, .mark = UINT64_C(0x300000007)},
+        .n = 13,
+        .bytes = {9, 0, 0, 0, 25, 7, 0, 0, 0, 3, 0, 0, 0},
+    },
 };
 
 enum { GOLDEN_N = sizeof(golden) / sizeof(golden[0]) };
@@ -123,6 +128,7 @@ static void test_round_trip(void **state)
         assert_int_equal(
             control_message_decode((struct bytes){golden[i].bytes + 4, golden[i].n - 4}, &m), OK);
         assert_int_equal(m.kind, want->kind);
+        assert_int_equal(m.mark, want->mark);
         assert_int_equal(m.err, want->err);
         assert_int_equal(m.role, want->role);
         assert_int_equal(m.version, want->version);

@@ -1,5 +1,5 @@
 # What the end-to-end tests put before libc; the tests themselves are run by run.py.
-foreach name : ['clock_step', 'old_kernel']
+foreach name : ['clock_step', 'fake_disk', 'old_kernel']
     shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'])
 endforeach
 executable('crowd', 'crowd.c', include_directories: root, dependencies: [client_dep, check_dep])
@@ -17,3 +17,5 @@ hiredis = dependency('hiredis', required: false, include_type: 'system')
 if hiredis.found()
     executable('hiredis_app', 'resp/redis_clients/app.c', include_directories: root, dependencies: [hiredis, check_dep])
 endif
+# For the stand-in of Gramine in stand_in/.
+executable('without_calls', 'without_calls.c', dependencies: seccomp, override_options: ['b_sanitize=none'])

@@ -181,7 +181,7 @@ class IntelMachine:
 
 
 class AmdMachine:
-    kind = "snp"
+    kind, is_debug = "snp", False
 
     def __init__(self, vendors, product, key="vcek", version=3):
         self.vendors, self.product, self.key, self.version, self.sends = vendors, product, key, version, {}
@@ -209,7 +209,8 @@ class AmdMachine:
 
     def evidence(self, data=bytes(64)):
         report = bytearray(0x2a0)
-        for at, value in {0: [self.version], 0xa: [3], 0x34: [1], 0x48: [4 * (self.key == "vlek")], 0x50: data,
+        for at, value in {0: [self.version], 0xa: [3 + 8 * self.is_debug], 0x34: [1], 0x50: data,
+                          0x48: [4 * (self.key == "vlek")],
                           0x180: self.tcb, 0x188: CPUID[self.product] * (self.version > 2), 0x1a0: self.chip,
                           0x1f0: self.tcb}.items():
             report[at:at + len(value)] = value

@@ -3,7 +3,8 @@
 #include "tests/hostile/pktio_hostile.h"
 
 #include "common/prng.h"
-#include "host/run/futex.h"
+#include "host/net/bell.h"
+#include "host/run/relay_loop.h"
 
 #include <stdatomic.h>
 
@@ -49,8 +50,10 @@ static void lie(struct prng *rng, struct ring *r, uint64_t from)
     const uint32_t lies[] = {was ^ 1, UINT32_MAX - 1, RING_SKIP,
                              0,       r->payload_max, (uint32_t)prng_u64(rng)};
 
-    if (carries_packets(r) && ring_must_wake(r)) {
-        futex_wake(&r->shared->asleep);
+    if (r->size == RING_PACKETS_SIZE && ring_must_wake(r)) { /* Only relays publish such rings. */
+        bell_ring(
+            ((struct relay_loop *)(void *)((char *)r - offsetof(struct relay_loop, to_replica)))
+                ->bell);
     }
     for (int i = 0; i < TOGGLES; i++) {
         *word = lies[prng_below(rng, sizeof(lies) / sizeof(lies[0]))];

@@ -4,6 +4,7 @@
 Nothing has a name outside of these namespaces, and all of it ends with the process of the test.
 """
 
+import functools
 import json
 import os
 import shutil
@@ -106,6 +107,34 @@ class HostsCase(Case):
 
     cas = "cas.test:7000"
 
+    def __init__(self, name="runTest"):
+        """The machines' folders end with the test, so a failure saves their logs first."""
+        super().__init__(name)
+        test = getattr(self, name, None)
+
+        @functools.wraps(test)
+        def keeping_logs():
+            try:
+                test()
+            except unittest.SkipTest:
+                raise
+            except Exception:
+                self.keep_logs()
+                raise
+
+        if test is not None:
+            setattr(self, name, keeping_logs)
+
+    def keep_logs(self):
+        if not hasattr(self, "switch"):
+            return
+        kept = BUILD / "failed-logs" / self.id()
+        shutil.rmtree(kept, ignore_errors=True)
+        kept.mkdir(parents=True)
+        for log in self.switch.dir.glob("*/*/log/*.log"):
+            shutil.copy(log, kept / "-".join(log.relative_to(self.switch.dir).parts))
+        print(f"{self.logs()}\nThe whole logs are in {kept}")
+
     def machines(self, n):
         folder = tempfile.TemporaryDirectory(prefix="avocado-hosts-")
         self.addCleanup(folder.cleanup)
@@ -131,7 +160,7 @@ class HostsCase(Case):
         try:
             super().eventually(what, lambda: check() or time.sleep(0.2), seconds)
         except AssertionError as e:
-            raise AssertionError(f"{e}\n{self.owner.avocado('member', 'list').stdout.decode()}{self.logs()}") from None
+            raise AssertionError(f"{e}\n{self.owner.avocado('member', 'list').stdout.decode()}") from None
 
     def init(self, *words):
         done = self.expect(self.owner.avocado("init", "--listen", self.cas, *words), OK)

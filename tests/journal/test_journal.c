@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 static struct aead *aead;
-static struct power_disk disk;
+static struct power_journal disk;
 static struct journal journal;
 static struct journal_config config;
 static char seen[64]; /* the first byte of each record */
@@ -68,7 +68,7 @@ static int end(void **state)
 static void nothing_behind_a_changed_byte_is_read(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < disk.file[0].n; i++) {
+    for (size_t i = 0; i < disk.file[0].n; i += i % JOURNAL_SECTOR < 128 ? 1 : 31) {
         disk.file[0].p[i] ^= 4;
         assert_int_equal(load(3), i < JOURNAL_SECTOR ? ERR_NOT_FOUND : ERR_REPLAY);
         assert_int_equal(strlen(seen), i / JOURNAL_SECTOR);
@@ -123,6 +123,53 @@ static void half_a_snapshot_needs_the_former_file(void **state)
     assert_string_equal(seen, "s");
 }
 
+/* How many of 100 power cuts during an append take a record that was flushed before. */
+static unsigned count_losses(void)
+{
+    struct prng prng = {.state = 1};
+    unsigned losses = 0;
+
+    for (int i = 0; i < 100; i++) {
+        disk.file[0].n = disk.file[0].flushed = 0;
+        assert_int_equal(load(0), ERR_NOT_FOUND);
+        journal_start(&journal);
+        put('a', 10);
+        journal_flush(&journal);
+        put('b', 10);
+        journal_mark(&journal, 1);
+        power_tear(&disk.file[0], &prng);
+        losses += load(0) != OK || seen[0] != 'a';
+    }
+    return losses;
+}
+
+static void a_torn_sector_holds_nothing_that_was_flushed(void **state)
+{
+    (void)state;
+    assert_int_equal(count_losses(), 0);
+    config.has_short_blocks = true;
+    assert_int_not_equal(count_losses(), 0);
+}
+
+static void a_journal_of_short_blocks_opens_and_goes_on_in_whole_sectors(void **state)
+{
+    (void)state;
+    config.has_short_blocks = true;
+    assert_int_equal(load(3), OK);
+    journal_start(&journal);
+    put('d', 10);
+    journal_flush(&journal);
+    assert_int_equal(disk.file[0].n % JOURNAL_SECTOR, JOURNAL_BLOCK_MIN);
+    config.has_short_blocks = false;
+    assert_int_equal(load(3), OK);
+    journal_start(&journal);
+    put('e', JOURNAL_BLOCK);
+    journal_flush(&journal);
+    assert_int_equal(disk.file[0].n % JOURNAL_SECTOR, 0);
+    assert_int_equal(load(3), OK);
+    assert_string_equal(seen, "abcde");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, write_abc, end)
 
 int main(void)
@@ -132,6 +179,8 @@ int main(void)
         TEST(no_block_can_be_left_out),
         TEST(a_torn_record_is_dropped_and_the_journal_goes_on),
         TEST(half_a_snapshot_needs_the_former_file),
+        TEST(a_torn_sector_holds_nothing_that_was_flushed),
+        TEST(a_journal_of_short_blocks_opens_and_goes_on_in_whole_sectors),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -24,6 +24,9 @@ TROUBLES = {
     "Tampering": {"avocado_store_integrity_failures_total": "1", "avocado_store_pages_lost_total": "0"},
     "ForgedDatagrams": {"avocado_rpc_auth_failed_total": "0+600"},
     "MemoryShort": {"avocado_store_host_used": "81", "avocado_store_host_limit": "100"},
+    "DiskFilling": {"avocado_disk_left_bytes": "19", "avocado_disk_size_bytes": "100"},
+    "DiskFull": {"avocado_disk_full": "1"},
+    "DiskSlow": {"avocado_disk_slow": "1"},
     "CopyStalled": {"avocado_node_copying": "1", "avocado_node_copied_keys_total": "5"},
     "OperationsFail": {f"avocado_abd_{how}_total": "0+9" for how in ("unavailable", "indeterminate", "busy")},
     "WritesSlow": {f'avocado_latency_write_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
@@ -33,6 +36,7 @@ TROUBLES = {
     "BackupOverdue": {"avocado_cas_backup_overdue": "1"},
     "CasDegraded": {"avocado_cas_voters": "3", "avocado_cas_voters_live": "2"},
     "DiskRefused": {"avocado_cas_disks_refused": "1"},
+    "OldDiskServed": {"avocado_cas_disks_data_lost": "1"},
     "Emergency": {"avocado_cas_emergency": "1"},
 }
 
@@ -64,7 +68,7 @@ class Prometheus(ReleaseCase):
         (self.dir / "prometheus.yml").write_text(config.replace("15s", "2s"))
         shutil.copy(SHIPPED / "rules.yml", self.dir)
         dashboard = (SHIPPED / "dashboard.json").read_text().replace("$job", "avocado").replace("$__rate_interval", "1m")
-        with Cluster(env={"AVOCADO_METRICS": str(port)}) as c, running(
+        with Cluster("--durable", env={"AVOCADO_METRICS": str(port)}) as c, running(
                 "prometheus", f"--config.file={self.dir}/prometheus.yml", f"--storage.tsdb.path={self.dir}/data",
                 f"--web.listen-address=127.0.0.1:{web}", "--log.level=error"):
             self.expect(c.avocado("put", "k", "v"), OK)
@@ -72,6 +76,6 @@ class Prometheus(ReleaseCase):
             panels = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
             for expression in *panels, *set(re.findall(r"avocado_\w+", RULES)), "avocado:certificate:days_left > 1":
                 self.eventually(expression, lambda: query(expression) or OPTIONAL.search(expression))
-            self.eventually("a sound cluster raises nothing", lambda: not query('ALERTS{alertname!~".*Slow"}'))
+            self.eventually("a sound cluster raises nothing", lambda: not query('ALERTS{alertname!~".*Slow|.*Filling"}'))
             c.kill(3)
             self.eventually("the loss is seen", lambda: query('ALERTS{alertname="AvocadoDegraded"}'))

@@ -4,7 +4,9 @@ test('keeping', executable('test_keeping', 'test_keeping.c', include_directories
     dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')
 test('healing', executable('test_healing', 'test_healing.c', include_directories: root,
     dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')
-foreach name : ['groups', 'worlds']
+foreach name : ['groups', 'moves', 'worlds']
     test('register-' + name, executable('test_register_' + name, 'test_register_@0@.c'.format(name),
         include_directories: root, dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')
 endforeach
+test('ledger', executable('test_ledger', 'test_ledger.c', include_directories: root,
+    dependencies: [register_dep, check_dep, cmocka]), suite: 'unit')

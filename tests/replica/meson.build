@@ -9,7 +9,7 @@ if cc.get_id() == 'gcc' and get_option('buildtype') == 'release' and not sanitiz
 endif
 test('replica', executable('test_replica', 'test_replica.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
-foreach name : ['bundle', 'errand', 'follow', 'full', 'look', 'room']
+foreach name : ['bundle', 'errand', 'follow', 'full', 'look', 'room', 'view']
     test('replica-' + name, executable('test_replica_' + name, 'test_replica_@0@.c'.format(name), include_directories: root,
         dependencies: [name == 'room' ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
         suite: name == 'full' ? ['unit', 'slow'] : 'unit')
@@ -20,3 +20,9 @@ test('replica-collect', executable('test_replica_collect', 'test_replica_collect
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include_directories: root,
     dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-space', executable('test_replica_space', 'test_replica_space.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit')
+replica_slow = executable('test_replica_slow', 'test_replica_slow.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka])
+test('replica-slow', replica_slow, suite: 'unit', timeout: 300)
+test('replica-slow-all', replica_slow, args: 'all', suite: ['unit', 'slow'], timeout: 900)

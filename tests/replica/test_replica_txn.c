@@ -174,6 +174,86 @@ static void a_reader_finishes_but_cannot_choose(void **state)
     assert_int_equal(count(reader, false), 2);
 }
 
+static uint64_t calls_for_the_caretaker(void)
+{
+    uint64_t n = 0;
+
+    for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {
+        struct replica_report report;
+
+        replica_report(w->c.nodes[i].replica, &report);
+        n += report.intents_blocking;
+    }
+    return n;
+}
+
+/* TXN-18. These replicas have no key for proofs of absence, as below level 2. */
+static void only_a_reader_that_is_blocked_calls_the_caretaker(void **state)
+{
+    struct user *reader = world_user(w, LEVEL_0_2, "read,scan:");
+    struct txn_step m = {.kind = TXN_SETTLE, .flags = TXN_FORCED, .notice.ticket = 1};
+    const struct txn_step clear = {.kind = TXN_CLEAR, .flags = TXN_FORCED, .notice.number = 1};
+    uint8_t room[TXN_RECORD_KEY_LEN];
+
+    (void)state;
+    for (int i = 0; i < 30; i++) {
+        assert_int_equal(step(reader, text("x"), m).status, ERR_POLICY);
+        world_pass(w, 50);
+    }
+    assert_int_equal(calls_for_the_caretaker(), 0);
+    m.notice = die_in(change(owner), TXN_PLACING)->notice;
+    assert_int_equal(step(other, txn_record_key(m.notice.record, room), clear).status, OK);
+    assert_int_equal(get(reader, "x").cause, ERR_INTENT);
+    assert_memory_equal(core_last_wait(reader->core)->key, "x", 1);
+    assert_int_not_equal(calls_for_the_caretaker(), 0);
+    sweep();
+    assert_text(get(reader, "x").value, "1");
+}
+
+/* TXN-11: the PLACE that was lost could still come. */
+static void below_level_2_a_record_outlives_a_place_in_doubt(void **state)
+{
+    (void)state;
+    commit_until(change(owner), TXN_PLACING);
+    for (int ms = 0; ms < TIMEOUT_MS / 2; ms++) {
+        w->c.now_ns += 1000000;
+        user_turn(owner);
+    }
+    assert_int_equal(user_await(owner).status, OK);
+    txns_retire(owner->txns);
+    world_pass(w, 50);
+    assert_int_equal(count(other, true), 3);
+}
+
+/* ONCE-17 */
+static void a_new_session_deletes_in_a_full_enclave(void **state)
+{
+    struct user *u = world_user(w, LEVEL_0_3, NULL);
+    void **held[CLUSTER_NODES] = {0}, **block;
+    struct core_completion done;
+
+    (void)state;
+    assert_text(get(u, "x").value, "1");
+    for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {
+        for (size_t n = 4096; n >= 16; n -= 16) {
+            while ((block = heap_alloc(w->c.nodes[i].heap, n)) != NULL) {
+                block[0] = held[i];
+                block[1] = (void *)n;
+                held[i] = block;
+            }
+        }
+    }
+    done = user_run(u, (struct core_request){.op = CLIENT_DELETE, .key = text("x")});
+    for (uint8_t i = 0; i < (uint8_t)CLUSTER_NODES; i++) {
+        while ((block = held[i]) != NULL) {
+            held[i] = block[0];
+            heap_free(w->c.nodes[i].heap, block, (size_t)block[1]);
+        }
+    }
+    assert_true(done.status == OK && done.has_end);
+    assert_int_equal(get(u, "x").status, ERR_NOT_FOUND);
+}
+
 static void one_forbidden_key_refuses_all(void **state)
 {
     struct user *u = world_user(w, LEVEL_0_2, "read,write:x");
@@ -399,6 +479,9 @@ int main(void)
         TEST(an_abort_keeps_version_and_lease),
         TEST(increments_and_multi_gets_finish_a_commit),
         TEST(a_reader_finishes_but_cannot_choose),
+        TEST(only_a_reader_that_is_blocked_calls_the_caretaker),
+        TEST(below_level_2_a_record_outlives_a_place_in_doubt),
+        TEST(a_new_session_deletes_in_a_full_enclave),
         TEST(one_forbidden_key_refuses_all),
         TEST(a_sweep_serves_old_clients_and_clears_records),
         TEST(many_dead_intents_are_waited_for_once),

@@ -2,7 +2,7 @@
 /* A host that writes all over the rings while a shard reads them: as fast as it can, at the same
  * instant, and with packets that were good a moment ago. It may cost packets, nothing else. */
 #include "common/prng.h"
-#include "host/net/handover.h"
+#include "host/net/offer.h"
 #include "host/net/pktio.h"
 #include "trusted/shard/shard.h"
 
@@ -11,7 +11,7 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <sys/socket.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -45,12 +45,14 @@ static int setup(void **state)
 {
     struct ctx *x = calloc(1, sizeof(*x));
     char why[HANDOVER_WHY];
-    int ends[2];
+    struct offer offer;
 
-    assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, ends), 0);
-    assert_int_equal(handover_make(ends[0], 1, &x->host), OK);
-    assert_int_equal(handover_give(&x->host), OK);
-    assert_int_equal(handover_take(ends[1], 1, &x->replica, why), OK);
+    assert_int_equal(offer_begin(NULL, &offer), OK);
+    assert_int_equal(offer_make(&offer, 1), OK);
+    assert_int_equal(handover_take(dup(offer.fd), &x->replica, why), OK);
+    assert_int_equal(offer_accept(&offer, -1), OK);
+    x->host = offer.h;
+    x->replica.is_enclave = true; /* which believes more of the host: its clock and its naps */
     x->config = (struct shard_config){
         .incarnation = 1,
         .members = &(struct replica_members){.epoch = 1,
@@ -141,7 +143,9 @@ static void strike(struct prng *rng, struct ring *in, struct ring *out, uint8_t 
         memmove(in->data + at, in->data + prng_below(rng, in->size - DATAGRAM_MAX),
                 DATAGRAM_MAX / 8);
         break;
-    case 6: /* the whole first page: version, clock */
+    case 6: /* the whole first page, and what an enclave is told */
+        ring_host_of(memory, 0)->now_ns = prng_u64(rng);
+        ring_host_of(memory, 0)->naps = prng_below(rng, 2);
         ((volatile uint64_t *)(void *)memory)[prng_below(rng, RING_PAGE / 8)] = prng_u64(rng);
         break;
     default:
@@ -201,6 +205,7 @@ static void a_host_that_writes_everywhere(void **state)
     for (uint64_t i = 0; i < POLLS || !has_seen_enough(x); i++) {
         turn(x);
         if (i % 1000 == 0) {
+            (void)x->io->ops->spin(x->io, x->block.now_ns + 1000);
             x->io->ops->wait(x->io, 1000);
         }
     }

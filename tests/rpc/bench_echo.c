@@ -12,11 +12,11 @@
  * that is always busy serves 1 / that time: "a core". Each end's ring is the other's, so the memory
  * is mapped a second time with the two rings exchanged.
  */
-#include "host/net/handover.h"
+#include "host/net/offer.h"
 #include "host/net/pktio.h"
 #include "host/run/shard_loop.h"
-#include "host/run/tsc.h"
 #include "os/clock.h"
+#include "tests/rpc/tsc.h"
 #include "trusted/rpc/rpc.h"
 
 #include <getopt.h>
@@ -27,7 +27,6 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -171,15 +170,13 @@ static void poll(void *self, struct abi_poll *io)
 
 /* ---- the memory between them ---- */
 
-static void share_clock(struct ring_page *page)
+/* Nanoseconds of a tick, for tsc_scale. */
+static uint64_t measure_tsc(void)
 {
     uint64_t tsc = tsc_now(), ns = clock_now_ns();
 
     (void)usleep(CALIBRATE_US);
-    page->clock.mult = tsc_rate(clock_now_ns() - ns, tsc_now() - tsc);
-    page->clock.tsc_base = tsc;
-    page->clock.ns_base = ns;
-    page->clock.seq = 2;
+    return tsc_rate(clock_now_ns() - ns, tsc_now() - tsc);
 }
 
 static off_t place_of(uint8_t *memory, enum ring_which which)
@@ -187,19 +184,19 @@ static off_t place_of(uint8_t *memory, enum ring_which which)
     return (uint8_t *)ring_of_packets(memory, 0, which).shared - memory;
 }
 
-static void map_at(const struct handover *h, enum ring_which place, enum ring_which what)
+static void map_at(const struct offer *o, enum ring_which place, enum ring_which what)
 {
-    void *at = h->memory + place_of(h->memory, place);
+    void *at = o->h.memory + place_of(o->h.memory, place);
 
     need(mmap(at, RING_PAGE + RING_PACKETS_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED,
-              h->fd, place_of(h->memory, what)) == at,
+              o->fd, place_of(o->h.memory, what)) == at,
          "the rings could not be exchanged");
 }
 
-static void exchange(const struct handover *h)
+static void exchange(const struct offer *o)
 {
-    map_at(h, RING_TO_REPLICA, RING_TO_HOST);
-    map_at(h, RING_TO_HOST, RING_TO_REPLICA);
+    map_at(o, RING_TO_REPLICA, RING_TO_HOST);
+    map_at(o, RING_TO_HOST, RING_TO_REPLICA);
 }
 
 /* ---- start and stop ---- */
@@ -272,14 +269,15 @@ static struct result result_of(const struct end *e)
     };
 }
 
-static _Noreturn void echo(struct handover *h, struct board *b, uint32_t bytes, uint32_t datagram)
+static _Noreturn void echo(const struct offer *o, struct board *b, uint32_t bytes,
+                           uint32_t datagram)
 {
     struct end *e;
 
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     pin(1);
-    exchange(h);
-    e = start(h, false, bytes, datagram, 0);
+    exchange(o);
+    e = start(&o->h, false, bytes, datagram, 0);
     atomic_store(&b->ready, 1);
     while (!atomic_load(&b->stop)) {
         (void)usleep(1000);
@@ -289,12 +287,11 @@ static _Noreturn void echo(struct handover *h, struct board *b, uint32_t bytes, 
     _exit(0);
 }
 
-static void say(const struct handover *h, uint64_t window, double seconds, const struct result *a,
+static void say(uint64_t rate, uint64_t window, double seconds, const struct result *a,
                 const struct result *b)
 {
-    const struct ring_page *page = (const struct ring_page *)(const void *)h->memory;
-    double asks_ns = (double)tsc_scale(a->busy_tsc, page->clock.mult) / (double)a->requests;
-    double echo_ns = (double)tsc_scale(b->busy_tsc, page->clock.mult) / (double)b->requests;
+    double asks_ns = (double)tsc_scale(a->busy_tsc, rate) / (double)a->requests;
+    double echo_ns = (double)tsc_scale(b->busy_tsc, rate) / (double)b->requests;
 
     printf("%6" PRIu64 " %12.0f %10.1f %10.1f %12.0f %12.0f %10.1f %6" PRIu64 "\n", window,
            (double)a->requests / seconds, asks_ns, echo_ns, 1e9 / asks_ns, 1e9 / echo_ns,
@@ -307,27 +304,24 @@ static void run(uint64_t window, double seconds, uint32_t bytes, uint32_t datagr
     struct board *b =
         mmap(NULL, sizeof(*b), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     struct result all, warm;
-    struct handover h;
+    struct offer o;
     struct end *e;
-    uint64_t begin, end;
-    int sockets[2];
+    uint64_t begin, end, rate = measure_tsc();
     int status;
     pid_t child;
 
-    need(b != MAP_FAILED && socketpair(AF_UNIX, SOCK_SEQPACKET, 0, sockets) == 0 &&
-             handover_make(sockets[0], 1, &h) == OK,
+    need(b != MAP_FAILED && offer_begin(NULL, &o) == OK && offer_make(&o, 1) == OK,
          "the memory of the rings");
-    share_clock((struct ring_page *)(void *)h.memory);
     child = fork();
     need(child >= 0, "fork");
     if (child == 0) {
-        echo(&h, b, bytes, datagram);
+        echo(&o, b, bytes, datagram);
     }
     pin(0);
     while (atomic_load(&b->ready) == 0) {
         (void)usleep(1000);
     }
-    e = start(&h, true, bytes, datagram, window);
+    e = start(&o.h, true, bytes, datagram, window);
     (void)usleep(WARM_US);
     warm.requests = atomic_load(&e->requests);
     begin = clock_now_ns();
@@ -340,10 +334,10 @@ static void run(uint64_t window, double seconds, uint32_t bytes, uint32_t datagr
     seconds = (double)(end - begin) * 1e-9 * (double)atomic_load(&e->requests) /
               (double)(all.requests - warm.requests);
     all = result_of(e);
-    say(&h, window, seconds, &all, &b->echo);
+    say(rate, window, seconds, &all, &b->echo);
     (void)munmap(b, sizeof(*b));
-    handover_close(&h);
-    (void)close(sockets[1]);
+    offer_withdraw(&o);
+    handover_close(&o.h);
 }
 
 int main(int argc, char **argv)

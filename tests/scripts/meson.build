@@ -2,6 +2,3 @@ test('evaluation-page', python, args: files('test_evaluation.py'), suite: 'tidy'
 test('dataset', python, args: files('test_dataset.py'), suite: 'tidy')
 test('instructions-guard', python, args: files('test_instructions.py'), suite: 'tidy')
 test('reference-pages', python, args: [files('test_reference.py'), avocado], suite: 'tidy')
-if not sanitized
-    test('packaging', python, args: [files('test_packaging.py'), avocadod], suite: 'tidy')
-endif

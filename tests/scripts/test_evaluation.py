@@ -14,7 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from evaluation import ALL, clusters, durable, flames, gateway, paging, plots, transactions
+from evaluation import ALL, clusters, durable, enclave, flames, gateway, paging, plots, transactions
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
@@ -34,6 +34,8 @@ def made_up(name):
         return {"get": {"16": [at], "128": [{**at, "replicas_us": 6, "datagrams": 0.1}]}}
     if name == "packets":
         return {"get": {"udp": [run(1000)], "shm": [run(2000)]}}
+    if name == "enclave":
+        return {"get": {"ordinary": [run(2000) | {"calls_per_s": None}], enclave.RINGS: [run(1000) | {"calls_per_s": 5}]}}
     if name == "idle":
         return {"udp": {"node-1": 0.05, "cas": 0.2}}
     if name == "attestation":

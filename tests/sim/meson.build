@@ -6,7 +6,7 @@ test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.
 sim_product = executable('sim-product', programs['avocado-sim']['sources'], 'no_plants.c',
-    link_with: sim_lib, dependencies: [replica_dep, client_core_dep, sim_deps, os_dep, check_dep])
+    link_with: sim_lib, dependencies: [replica_dep, snapshot_dep, client_core_dep, sim_deps, os_dep, check_dep])
 test('sim-same-without-plants', python, suite: 'plants', timeout: 300,
     args: [files('test_same_transcripts.py'), avocado_sim, sim_product])
 
@@ -69,13 +69,14 @@ foreach plant : [
             '--seeds', '10000', '--aim', 'none', '--twice', '1000'])
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
-foreach aim : ['power', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
+foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
     'direct', 'convoys', 'repeats', 'ends']
     test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'copy-loses-name': '984', 'rejoin-round': '7315'}
+first_seeds = {'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
+    'copy-loses-name': '984', 'rejoin-round': '7315'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -90,6 +91,25 @@ foreach aimed : [
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
     ['blackouts', 'disk-forgets', 'replica', '5000'],
+    ['returns', 'marks-unstored', 'replica', '3000'],
+    ['returns', 'witness-ignored', 'replica', '3000'],
+    ['returns', 'late-erased', 'replica', '3000'],
+    ['returns', 'late-loads', 'replica', '3000'],
+    ['returns', 'cut-untold', 'replica', '3000'],
+    ['returns', 'return-from-majority', 'replica', '3000'],
+    ['returns', 'return-keeps-proposals', 'replica', '3000'],
+    ['flushes', 'rmw-unflushed', 'replica', '3000'],
+    ['flushes', 'own-vote-unflushed', 'replica', '3000'],
+    ['tears', 'step-unflushed', 'replica', '3000'],
+    ['tears', 'get-unflushed', 'replica', '3000'],
+    ['tears', 'scan-unflushed', 'replica', '3000'],
+    ['timers', 'short-blocks', 'replica', '3000'],
+    ['timers', 'time-unrecorded', 'replica', '3000'],
+    ['timers', 'time-after-write', 'replica', '3000'],
+    ['timers', 'snapshot-restarts', 'replica', '3000'],
+    ['timers', 'copied-time-unrecorded', 'replica', '3000'],
+    ['disks', 'space-no-snapshot', 'replica', '300'],
+    ['disks', 'space-no-deletes', 'replica', '300'],
     ['repeats', 'no-promise', 'replica', '3000'],
     ['repeats', 'nameless-copies', 'replica', '3000'],
     ['repeats', 'covered-is-done', 'replica', '3000'],
@@ -103,6 +123,10 @@ foreach aimed : [
     ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
+    ['greed', 'drops-name', 'replica', '500'],
+    ['greed', 'no-reserve', 'replica', '500'],
+    ['greed', 'one-account', 'replica', '500'],
+    ['greed', 'ids-share-pool', 'replica', '500'],
     ['full', 'copy-skips', 'replica', '2000'],
     ['expiry', 'foreign-stopwatch', 'protocol', '3000'],
     ['expiry', 'one-clock', 'protocol', '3000'],
@@ -126,7 +150,14 @@ foreach aimed : [
         'alone-blind', 'sweeps-early', 'clears-changed', 'waits']],
     ['absence', '5', ['absence', 'any-gc', 'any-drop']],
     ['blackouts', '10', []],
+    ['returns', '15', []],
+    ['flushes', '20', []],
+    ['tears', '6', []],
+    ['timers', '20', []],
     ['duels', '10', []],
+    ['rights', '10', ['orphans-stay', 'absence-unbound', 'readers-force', 'endless']],
+    ['greed', '10', []],
+    ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
@@ -136,6 +167,12 @@ foreach aimed : [
             args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', 'txn-' + plant,
                 '--seeds', '1000', '--twice', '1000'])
     endforeach
+endforeach
+foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new', 'misses-drops', 'live-records',
+    'page-first', 'reads-one', 'last-entry', 'ignores-records']
+    test('sim-aim-snapshots-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'snapshots', '--plant', 'snapshot-' + plant,
+            '--seed', first_seeds.get('snapshot-' + plant, '1'), '--seeds', '2000', '--twice', '1000'])
 endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
@@ -150,6 +187,7 @@ test('sim-finds-look-strangers-replica', python, suite: 'plants', timeout: 600, 
 # look-lives needs a whole collection between the two answers of a look, which random runs meet less
 # than once in 10,000: the model and tests/client/test_core_look.c find it.
 # no-fence, notes-uncopied and same-lives are rare, too: tests/abd/test_abd_once.c finds them.
+# tests/abd/test_abd_flush.c finds write-back-unflushed and commit-unflushed.
 # A group has to come back to a process that left it, after something was deleted and collected.
 test('sim-finds-keeps-left-replica', python, suite: 'plants', timeout: 600, args: [expect, '1',
     'Planted bug found', avocado_sim, '--plant', 'keeps-left', '--level', 'replica', '--groups', '2',

@@ -245,6 +245,81 @@ static void an_arena_of_nothing_refuses(void **state)
     close_arena(&f);
 }
 
+enum { HOST_SPANS = 256 };
+
+struct host {
+    bool has_memory[HOST_SPANS];
+    uint32_t room; /* spans that it can still allocate */
+};
+
+static bool host_reserve(void *arg, uint64_t off, uint64_t len)
+{
+    struct host *h = arg;
+
+    assert_true(len > 0 && off % STORE_SPAN == 0 && len % STORE_SPAN == 0);
+    assert_true((off + len) / STORE_SPAN <= HOST_SPANS);
+    if (len / STORE_SPAN > h->room) {
+        return false;
+    }
+    for (uint64_t i = off / STORE_SPAN; i < (off + len) / STORE_SPAN; i++) {
+        assert_false(h->has_memory[i]); /* Reserving may overwrite what is there. */
+        h->has_memory[i] = true;
+        h->room--;
+    }
+    return true;
+}
+
+static void host_release(struct host *h, struct store_arena *a)
+{
+    uint64_t off, len;
+
+    while (store_arena_trim(a, &off, &len)) {
+        memset(h->has_memory + off / STORE_SPAN, 0, len / STORE_SPAN);
+        h->room += (uint32_t)(len / STORE_SPAN);
+    }
+}
+
+/* STORE-33: values come and go in waves, under a host that has less memory than the arena. */
+static void test_only_reserved_memory_is_handed_out(void **state)
+{
+    static struct place live[LIVE_MAX];
+    struct host host = {.room = HOST_SPANS / 2};
+    struct prng rng = {11};
+    struct arena_fixture f;
+    uint32_t live_n = 0, refused = 0;
+
+    (void)state;
+    open_arena(&f, (uint64_t)HOST_SPANS * STORE_SPAN);
+    f.arena.reserve = host_reserve;
+    f.arena.host = &host;
+    for (uint32_t step = 0; step < 20000; step++) {
+        struct place p = {
+            .padded = store_padded(1 + (uint32_t)prng_below(&rng, step % 2 == 0 ? 9000 : 200000))};
+        uint32_t block = store_seal_block(p.padded);
+
+        store_arena_may_grow(&f.arena, step % 3 != 0);
+        if (step % 1000 >= 600 && live_n > 0) {
+            uint32_t i = (uint32_t)prng_below(&rng, live_n);
+
+            store_arena_give(&f.arena, live[i].at, store_seal_block(live[i].padded));
+            live[i] = live[--live_n];
+            host_release(&host, &f.arena);
+        } else if (live_n < LIVE_MAX && store_arena_is_backed(&f.arena, p.padded, block)) {
+            assert_int_equal(store_arena_take(&f.arena, p.padded, block, &p.at), OK);
+            for (uint64_t at = 0; at < block; at += STORE_PAGE) {
+                assert_true(host.has_memory[((uint64_t)p.at * STORE_UNIT + at) / STORE_SPAN]);
+            }
+            assert_true(host.has_memory[((uint64_t)p.at * STORE_UNIT + block - 1) / STORE_SPAN]);
+            live[live_n++] = p;
+        } else {
+            refused++;
+        }
+        assert_int_equal(f.arena.touched_n, HOST_SPANS / 2 - host.room);
+    }
+    assert_true(refused > 0 && f.arena.returned > 0);
+    close_arena(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -254,6 +329,7 @@ int main(void)
         cmocka_unit_test(a_value_may_take_the_whole_arena),
         cmocka_unit_test(reuse_shrinks_in_place),
         cmocka_unit_test(an_arena_of_nothing_refuses),
+        cmocka_unit_test(test_only_reserved_memory_is_handed_out),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

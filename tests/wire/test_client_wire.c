@@ -224,7 +224,7 @@ static void test_request_head_bytes(void **state)
     memcpy(b, put.p, sizeof(b));
     for (unsigned v = 0; v < 256; v++) {
         b[0] = (uint8_t)v;
-        if ((v & ~(unsigned)CLIENT_OP_KNOWS_INTENTS) != CLIENT_PUT) {
+        if ((v & ~(unsigned)(CLIENT_OP_KNOWS_INTENTS | CLIENT_OP_NEEDS_FLUSH)) != CLIENT_PUT) {
             request_refused(b, sizeof(b)); /* GET and DELETE: a value; RMW: no head of its own */
         }
     }

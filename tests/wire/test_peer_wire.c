@@ -351,9 +351,11 @@ static void test_unknown_kinds(void **state)
 
     (void)state;
     for (unsigned kind = 0; kind < 256; kind++) {
+        unsigned ask = kind & ~(unsigned)PEER_NEEDS_FLUSH;
+
         b[0] = (uint8_t)kind;
-        if ((kind == 0 || kind > PEER_COMMIT) && !peer_ask_is_batch(kind) && kind != PEER_LEASE &&
-            kind != PEER_CLOCK && !peer_ask_is_copy(kind)) {
+        if ((ask == 0 || ask > PEER_COMMIT) && !peer_ask_is_batch(ask) && ask != PEER_LEASE &&
+            ask != PEER_CLOCK && !peer_ask_is_copy(ask)) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 ask_refused(b, n);
             }
@@ -364,6 +366,21 @@ static void test_unknown_kinds(void **state)
             }
         }
     }
+}
+
+static void test_needs_flush(void **state)
+{
+    const struct peer_ask read = {
+        .kind = PEER_READ, .needs_flush = true, .key = {(const uint8_t *)"k", 1}};
+    uint8_t b[PEER_ASK_HEAD_MAX + 1];
+    size_t n = peer_ask_encode_head(&read, b);
+    struct peer_ask m;
+
+    (void)state;
+    b[n++] = 'k';
+    assert_int_equal(b[0], 0x42);
+    assert_int_equal(peer_ask_decode((struct bytes){b, n}, &m), OK);
+    assert_true(m.kind == PEER_READ && m.needs_flush);
 }
 
 static void test_reserved_bits(void **state)
@@ -502,15 +519,11 @@ static void test_value_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ask_golden),
-        cmocka_unit_test(test_answer_golden),
-        cmocka_unit_test(test_lengths),
-        cmocka_unit_test(test_unknown_kinds),
-        cmocka_unit_test(test_apply_from_parts),
-        cmocka_unit_test(test_reserved_bits),
-        cmocka_unit_test(test_refusal_needs_a_reason),
-        cmocka_unit_test(test_key_limits),
-        cmocka_unit_test(test_value_limits),
+        cmocka_unit_test(test_ask_golden),    cmocka_unit_test(test_answer_golden),
+        cmocka_unit_test(test_lengths),       cmocka_unit_test(test_unknown_kinds),
+        cmocka_unit_test(test_needs_flush),   cmocka_unit_test(test_apply_from_parts),
+        cmocka_unit_test(test_reserved_bits), cmocka_unit_test(test_refusal_needs_a_reason),
+        cmocka_unit_test(test_key_limits),    cmocka_unit_test(test_value_limits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -37,6 +37,9 @@
 #include "trusted/wire/peer_wire.h"
 
 struct abd;
+struct txn_absence;
+
+enum { ABD_ACCOUNTS = 64 }; /* ONCE-17: the names of clients are hashed to so many. */
 
 enum { ABD_SYNC_MIN_NS = 1000, ABD_REAP_NS = 10000000, ABD_CLOCK_NS = 500000000 };
 
@@ -71,8 +74,9 @@ struct abd_config {
     size_t notes_bytes; /* ONCE-15 */
     bool has_partner;   /* ABD-24 */
     uint64_t seed;
-    struct abd_past past;            /* of our former lives in this group; zero: there was none */
-    const struct abd_limits *limits; /* NULL: ABD_LIMITS, as in production */
+    struct abd_past past;              /* of our former lives in this group; zero: there was none */
+    const struct abd_limits *limits;   /* NULL: ABD_LIMITS, as in production */
+    const struct txn_absence *absence; /* borrowed; NULL: no proofs of absence (TXN-19) */
 };
 
 enum abd_in_kind {
@@ -100,10 +104,12 @@ struct abd_members {
 struct abd_in {
     enum abd_in_kind kind;
     uint64_t now_ns;
-    uint8_t peer;    /* ASK, ANSWER, PEER_*, CALL_FAILED; authenticated below */
-    bool takes_lazy; /* ANSWER: the driver has room for abd_out.lazy. */
-    uint64_t cookie; /* ANSWER, CALL_FAILED: of the call */
-    uint64_t user;   /* REQUEST: comes back in the reply */
+    uint8_t peer;     /* ASK, ANSWER, PEER_*, CALL_FAILED; authenticated below */
+    bool takes_lazy;  /* ANSWER: the driver has room for abd_out.lazy. */
+    uint8_t account;  /* REQUEST: of the client, */
+    uint32_t session; /* and what tells its connections apart (ONCE-17) */
+    uint64_t cookie;  /* ANSWER, CALL_FAILED: of the call */
+    uint64_t user;    /* REQUEST: comes back in the reply */
     const struct client_request *request; /* REQUEST */
     const struct peer_ask *ask;           /* ASK */
     const struct peer_answer *answer;     /* ANSWER */
@@ -233,6 +239,23 @@ enum abd_plant {
     ABD_PLANT_TXN_CLEARS_CHANGED,
     ABD_PLANT_LAZY_COUNTS,
     ABD_PLANT_NO_CARRY,
+    ABD_PLANT_KEEPS_SLOW,
+    ABD_PLANT_NO_RESERVE,
+    ABD_PLANT_ONE_ACCOUNT,
+    ABD_PLANT_IDS_SHARE_POOL,
+    ABD_PLANT_TXN_ORPHANS_STAY,
+    ABD_PLANT_TXN_ABSENCE_UNBOUND,
+    ABD_PLANT_RMW_UNFLUSHED,
+    ABD_PLANT_STEP_UNFLUSHED,
+    ABD_PLANT_GET_UNFLUSHED,
+    ABD_PLANT_SCAN_UNFLUSHED,
+    ABD_PLANT_COMMIT_UNFLUSHED,
+    ABD_PLANT_WRITE_BACK_UNFLUSHED,
+    ABD_PLANT_OWN_VOTE_UNFLUSHED,
+    ABD_PLANT_TIME_UNRECORDED,
+    ABD_PLANT_TIME_AFTER_WRITE,
+    ABD_PLANT_SNAPSHOT_RESTARTS,
+    ABD_PLANT_COPIED_TIME_UNRECORDED,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */

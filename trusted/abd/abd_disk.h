@@ -7,10 +7,21 @@
 #include "trusted/abd/abd.h"
 #include "trusted/wire/copy_wire.h"
 
-/* `accepted` is called whenever this replica has accepted a proposal, or has imported one. With
- * NULL it says that all writes so far must be flushed before the next message (RMW-22). */
-void abd_disk_watch(struct abd *a, void (*accepted)(void *ctx, const struct abd_rmw_item *item),
-                    void *ctx);
+struct abd_disk_calls {
+    /* This replica has accepted a proposal, or has imported one. */
+    void (*accepted)(void *ctx, const struct abd_rmw_item *item);
+    /* What it holds of the key must be flushed before its next message (DUR-20). An empty key
+     * stands for all. */
+    void (*needs_flush)(void *ctx, struct bytes key);
+    /* A copy has shortened a timer (EXP-6). The value is only a head, with the time left. */
+    void (*timer_set)(void *ctx, const struct copy_entry *e);
+};
+/* `calls` must outlive the register. */
+void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx);
+/* Whether a key may have a time to live. */
+bool abd_disk_has_timers(const struct abd *a);
+/* As the answer to LEASE. */
+uint64_t abd_disk_time_left(struct abd *a, struct bytes key, struct tag lease);
 
 /* Changes whenever abd_gc_export would say something else. It has no padding. */
 struct abd_gc_summary {
@@ -21,6 +32,10 @@ struct abd_gc_summary abd_disk_gc_summary(const struct abd *a);
 
 /* Replaying, before the first step. ENCLAVE_MEMORY, HOST_MEMORY, LOST, MALFORMED */
 RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e);
+/* DUR-21: the journal has recorded so much time up to here, and all timers have run for it. */
+void abd_disk_replay_time(struct abd *a, uint64_t ms);
+/* The head of the entry says how much time its lease has left. */
+RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e);
 RESULT abd_disk_replay_drop(struct abd *a, struct bytes key, struct tag tag);
 /* Ends the replay with the last page of abd_gc_export, which may be empty. */
 RESULT abd_disk_resume(struct abd *a, struct bytes gc, bool is_sealed, struct abd_out *scratch);

@@ -27,6 +27,7 @@ struct abd_limits {
     uint32_t session_barriers; /* that a question may have been held back for (COL-12) */
     uint32_t collect_keys;     /* of one round, at most */
     uint32_t convoy_bytes;     /* of the values that the riders of one convoy see (RMW-23) */
+    uint32_t notes_bytes;      /* at most, whatever the memory (ONCE-15) */
 };
 
 enum { ABD_FLOORS = 1024 };
@@ -44,6 +45,7 @@ static const struct abd_limits ABD_LIMITS = {
     .session_barriers = 1 << 30,
     .collect_keys = BATCH_KEYS_MAX,
     .convoy_bytes = 32768,
+    .notes_bytes = UINT32_MAX,
 };
 
 #endif

@@ -11,6 +11,7 @@ abd_sources = files(
     'once/local/abd_claim.c',
     'once/local/abd_notes.c',
     'once/local/abd_plan.c',
+    'once/local/abd_quota.c',
     'once/local/abd_time.c',
     'register/abd_peer.c',
     'register/abd_read.c',
@@ -50,6 +51,7 @@ abd_sources = files(
     'dispatch/abd_batch_events.c',
     'dispatch/abd_coordinator.c',
     'dispatch/abd_disk.c',
+    'dispatch/abd_return.c',
     'dispatch/abd_op.c',
     'dispatch/abd_prefetch.c',
 )

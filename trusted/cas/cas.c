@@ -329,7 +329,8 @@ static const struct route {
     {"POST", "/v1/seat", cas_on_seat},       {"POST", "/v1/seat-files", cas_on_seat_files},
     {"POST", "/v1/unseat", cas_on_unseat},   {"POST", "/v1/holders", cas_on_holders},
     {"POST", "/v1/restart", cas_on_restart}, {"POST", "/v1/programs", cas_on_programs},
-    {"GET", "/v1/gateway", cas_on_edition},  {"POST", "/v1/gateway", cas_on_gateway},
+    {"POST", "/v1/journal", cas_on_journal}, {"GET", "/v1/gateway", cas_on_edition},
+    {"POST", "/v1/gateway", cas_on_gateway},
 };
 
 static const struct route *find_route(struct cas_turn *t)
@@ -348,18 +349,24 @@ static const struct route *find_route(struct cas_turn *t)
     return NULL;
 }
 
+static void dispatch(struct cas_turn *t)
+{
+    const struct route *route = find_route(t);
+
+    if (route != NULL && strcmp(route->method, "POST") == 0 && !json_is_object(t->body)) {
+        cas_refuse(t, 400, "MALFORMED", "the request is no JSON object");
+    } else if (route != NULL) {
+        route->on(t);
+    }
+}
+
 void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response *ret)
 {
     struct cas_turn t = {.c = c, .r = r, .to = ret};
-    const struct route *route = NULL;
 
     *ret = (struct cas_response){0};
     if (c->broken) {
         cas_refuse(&t, 503, "BROKEN", "%s", c->broken_why.text);
-        return;
-    }
-    route = find_route(&t);
-    if (route == NULL) {
         return;
     }
     cas_clock_read(&c->clock, r->now_s, r->up_s, c->policy->certificate_s);
@@ -374,13 +381,10 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
         t.body = r->body.n > CAS_BODY_MAX
                      ? NULL
                      : json_loadb((const char *)r->body.p, r->body.n, JSON_REJECT_DUPLICATES, NULL);
-        if (!json_is_object(t.body)) {
-            json_decref(t.body);
-            cas_refuse(&t, 400, "MALFORMED", "the request is no JSON object");
-            return;
-        }
     }
-    route->on(&t);
+    if (cas_missed_check(&t)) {
+        dispatch(&t);
+    }
     if (!c->broken && ret->status == 200) {
         cas_capsule_attach(&t);
     }

@@ -11,6 +11,7 @@
  * One thread. Ordinary heap, OpenSSL (which brings its own randomness), jansson.
  */
 
+#include "trusted/cas/cas_tee.h"
 #include "trusted/cas/group/cas_seats.h"
 #include "trusted/cas/policy/cas_policy.h"
 #include "trusted/cas/store/cas_store.h"
@@ -88,6 +89,7 @@ struct cas_self {
     struct cas_id process; /* drawn by cas_group_open */
     char address[CAS_SEAT_ADDRESS_MAX];
     char software[2 * MEASUREMENT_LEN + 1]; /* its measurement, if its evidence is software */
+    struct cas_tee tee;                     /* of the evidence that its platform makes */
     bool hides_root; /* QRM-14: the hardware gives the same key to other clusters */
 };
 struct cas_id cas_seat_of(const struct secret *seal_key);

@@ -126,6 +126,23 @@ static enum err give_up(struct cas_turn *t, const struct cluster_member *m, bool
     return OK;
 }
 
+/* CAS-63: a machine may be given the address that a silent member had. That member is wanted at
+ * the mover's former address until its own machine says where it is, and keeps its votes. */
+static enum err move(struct cas_turn *t, struct config_register *next,
+                     const struct register_wish *w, struct explain *why)
+{
+    uint32_t other = register_wished_at(next, w);
+    const struct cluster_member *m = cas_find_member(&t->c->cluster, other);
+    const struct cas_claim *claim = m == NULL ? NULL : cas_find_claim(t->c, m->incarnation);
+
+    if (other == 0 || (claim != NULL && !claim->leaves && !cas_is_quiet(t->c, claim) &&
+                       !register_is_lost(next, m->incarnation))) {
+        return register_wish_move(next, w, why) == OK ? OK : ERR_BUSY;
+    }
+    register_wish_exchange(next, w->node, other);
+    return OK;
+}
+
 /* BUSY: not now. */
 static enum err take_place(struct cas_turn *t, struct config_register *next,
                            const struct register_wish *w, struct explain *why)
@@ -133,17 +150,18 @@ static enum err take_place(struct cas_turn *t, struct config_register *next,
     const struct register_wish *wish = register_wish_find(next, w->node);
     const struct cluster_member *m = cas_find_member(&t->c->cluster, w->node);
     bool runs = cas_machine_of_key(t) != NULL && json_is_true(json_object_get(t->body, "runs"));
+    struct register_wish now = m == NULL ? *w : place_of(m);
     bool moves;
 
     if (wish == NULL) {
         return runs || register_wish_add(next, w, why) == OK ? OK : ERR_BUSY;
     }
-    moves = !is_same_place(wish, w);
+    moves = !is_same_place(wish, w) || !is_same_place(&now, w);
     if (m != NULL && (moves || (!runs && cas_find_claim(t->c, m->incarnation) != NULL))) {
         TRY(give_up(t, m, moves, why));
         register_on_lost(next, m->incarnation);
     }
-    return !moves || register_wish_move(next, w, why) == OK ? OK : ERR_BUSY;
+    return is_same_place(wish, w) ? OK : move(t, next, w, why);
 }
 
 static void answer_machine(struct cas_turn *t, const struct register_wish *w)
@@ -252,6 +270,7 @@ void cas_on_enroll(struct cas_turn *t)
     if (!admit(t, &next.fleet, &m.place, who) || !is_of_family(t, &m.place)) {
         return;
     }
+    cas_troubles_hear_end(t->c, m.place.node, t->body);
     if (cas_fleet_set(&next.fleet, &m)) {
         err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);

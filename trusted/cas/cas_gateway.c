@@ -96,7 +96,7 @@ void cas_on_gateway(struct cas_turn *t)
     }
     (void)json_object_set_new(body, "gateway", json_string(t->c->policy->gateway_text));
     (void)json_object_set_new(body, "edition", edition(t->c));
-    (void)json_object_set_new(body, "protected", json_boolean(kind != ATTEST_SOFTWARE));
+    cas_tee_describe(&t->tee, body);
     (void)snprintf(t->to->log, sizeof(t->to->log), "gateway %.64s is attested by %s", host, by);
     cas_answer(t, 200, body);
 }

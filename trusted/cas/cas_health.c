@@ -152,11 +152,15 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
         (void)json_object_set_new(to, "keys_lost", json_integer((json_int_t)claim->keys_lost));
         (void)json_object_set_new(to, "copied_keys", json_integer((json_int_t)claim->copied_keys));
     }
+    if (claim != NULL) {
+        cas_tee_describe(&claim->tee, to);
+    }
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
     (void)json_object_set_new(to, "joined", json_boolean(claim != NULL));
     (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
+    cas_troubles_describe_member(c, c->cluster.members[place].node, to);
 }
 
 static void advise(struct cas *c, const struct reach *r, struct explain *to)
@@ -230,9 +234,11 @@ void cas_on_health(struct cas_turn *t)
     cas_describe_state(c, &r, o);
     cas_backup_describe(c, o);
     cas_disks_describe(c, o);
+    cas_troubles_describe(c, &r, o);
     cas_level_describe(c, o);
     cas_emergency_describe(c, o);
     cas_seats_describe(c, o);
+    cas_tee_summarize(&c->self.tee, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);
     (void)json_object_set_new(o, "replication_factor", json_integer(c->reg.replication_factor));
     cas_answer(t, serves || strcmp(t->r->path, "/v1/ready") != 0 ? 200 : 503, o);

@@ -8,7 +8,9 @@
 #include "trusted/cas/cas_disks.h"
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
+#include "trusted/cas/cas_troubles.h"
 #include "trusted/cas/group/cas_box.h"
+#include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
@@ -22,6 +24,7 @@ struct cas_claim {
     uint64_t at_s;
     uint64_t ca_step;                      /* that it has taken, CAS-41 */
     char program[2 * MEASUREMENT_LEN + 1]; /* as in struct cas_turn */
+    struct cas_tee tee;
     /* Not stored: when it last showed its certificate (clock.steady_s), and how far it said it was.
      */
     uint64_t seen_s, installed;
@@ -46,6 +49,7 @@ struct cas_ca_step {
 struct cas_las {
     char name[NAME_MAX_LEN + 1];
     enum attest_kind kind;
+    bool is_debug;
     uint8_t *spki; /* heap */
     size_t spki_n;
     uint64_t until_s;
@@ -85,7 +89,8 @@ struct cas {
     struct config_register reg;
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
-    bool level_held;                        /* the owner has asked that the level wait, LVL-3 */
+    struct cas_trouble troubles[CLUSTER_MAX];
+    bool level_held;     /* the owner has asked that the level wait, LVL-3 */
     uint32_t to_replace; /* the incarnation that `healing` chose at this request */
     json_t *annex;       /* at level 0: rows that release 0.1 does not know; may be NULL */
     uint32_t claims_n;
@@ -109,6 +114,8 @@ struct cas {
     struct cas_id present[CAS_SEATS_MAX]; /* the processes that answer; not stored */
     json_t *pack, *capsule;               /* may be NULL; the capsule is not stored */
     uint64_t alone_from;                  /* QRM-26; 0: the line began with witnesses */
+    uint64_t line_from;                   /* the version that was recovered; 0: none */
+    struct cas_missed missed;
     uint64_t audit_n;
     uint8_t audit_head[SHA256_LEN];
     struct secret nonce_key; /* dies with the process: nonces of a former one are void */
@@ -133,6 +140,7 @@ struct cas_turn {
     bool is_late;                            /* of our CA, and out of date */
     struct identity_name name;               /* in either */
     char program[2 * MEASUREMENT_LEN + 1]; /* what its proof measured, in hex; "": a whole guest */
+    struct cas_tee tee;                    /* of its proof */
     bool by_emergency;                     /* its evidence met only the emergency rules */
 };
 
@@ -322,6 +330,8 @@ void cas_on_unseat(struct cas_turn *t);
 RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why);
 bool cas_may_share_root(struct cas_turn *t); /* false: the answer is given */
 void cas_capsule_attach(struct cas_turn *t);
+/* QRM-27: the incarnation whose disk has this token; 0: none. */
+uint32_t cas_witness_of_token(const struct cas *c, const json_t *token);
 void cas_on_holders(struct cas_turn *t);
 
 /* cas_line.c */

@@ -126,7 +126,10 @@ static const struct cluster_member *succeed(struct cas_turn *t, const struct clu
     uint32_t node = m->node;
     struct cas_batch b;
 
-    if (claim == NULL || memcmp(claim->key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
+    if (claim == NULL) { /* DUR-11: an incarnation may be lost without ever having run. */
+        return register_is_lost(&next, m->incarnation) ? NULL : m;
+    }
+    if (memcmp(claim->key_hash, t->key_hash, sizeof(t->key_hash)) == 0) {
         return m;
     }
     if (!register_is_lost(&next, m->incarnation) && !claim->leaves && !cas_is_silent(t, claim)) {
@@ -145,7 +148,10 @@ static const struct cluster_member *succeed(struct cas_turn *t, const struct clu
         return NULL;
     }
     m = cas_find_member(&t->c->cluster, node);
-    return m != NULL && cas_find_claim(t->c, m->incarnation) == NULL ? m : NULL;
+    return m != NULL && cas_find_claim(t->c, m->incarnation) == NULL &&
+                   !register_is_lost(&t->c->reg, m->incarnation)
+               ? m
+               : NULL;
 }
 
 /* The place of the node that the request names, if this process may have it. */
@@ -176,7 +182,8 @@ static bool take_place(struct cas_turn *t, const struct cluster_member *m, const
     struct cas_claim next = {.incarnation = m->incarnation,
                              .at_s = t->r->now_s,
                              .seen_s = t->c->clock.steady_s,
-                             .ca_step = t->c->ca_step.n};
+                             .ca_step = t->c->ca_step.n,
+                             .tee = t->tee};
     struct cas_batch b;
 
     if (cas_find_claim(t->c, m->incarnation) != NULL) {
@@ -207,8 +214,8 @@ static void join_replica(struct cas_turn *t)
     char by[96];
 
     if (!cas_judge(t, CAS_ROLE_REPLICA, &kind, by) || !cas_level_admits(t) || !cas_is_founded(t) ||
-        !cas_take_back(t, cas_number(t->body, "node")) || (m = find_place(t)) == NULL ||
-        !cas_disks_admit(t, m) || !take_place(t, m, by)) {
+        !cas_take_back(t, cas_number(t->body, "node")) || !cas_disks_admit(t) ||
+        (m = find_place(t)) == NULL || !take_place(t, m, by)) {
         return;
     }
     name.node = m->node;
@@ -223,7 +230,7 @@ static void join_replica(struct cas_turn *t)
     add_secrets(t->c, CAS_ROLE_REPLICA, body);
     cas_disks_grant(t->c, m->incarnation, body);
     (void)json_object_set_new(body, "incarnation", json_integer(m->incarnation));
-    (void)json_object_set_new(body, "protected", json_boolean(kind != ATTEST_SOFTWARE));
+    cas_tee_describe(&t->tee, body);
     (void)snprintf(t->to->log, sizeof(t->to->log), "node %u joins with incarnation %u by %s",
                    m->node, m->incarnation, by);
     cas_answer(t, 200, body);
@@ -259,7 +266,7 @@ static struct cas_las *las_place(struct cas_turn *t, const char *name)
 static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind, const char *by)
 {
     struct cas_las *place = las_place(t, name);
-    struct cas_las next = {.kind = kind};
+    struct cas_las next = {.kind = kind, .is_debug = t->c->verdict.debug};
     unsigned char *der = NULL;
     struct cas_batch b;
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(t->r->peer), &der);

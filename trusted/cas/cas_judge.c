@@ -328,15 +328,19 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *re
         if (!judge_token(t, role, who, &claim)) {
             return false;
         }
+        const struct cas_las *las = find_las(t->c, claim.las);
+
         *ret_kind = claim.kind;
-        (void)snprintf(ret_by, 96, "LAS '%s'", claim.las);
+        t->tee = cas_tee_of(claim.kind, claim.debug || las->is_debug);
+        (void)snprintf(ret_by, 96, "LAS '%s' (%s)", claim.las, t->tee.name);
         cas_nonce_use(t->c, t->c->clock.steady_s, claim.binding.nonce);
         return true;
     }
     if (!judge_evidence(t, kind, ret_kind)) {
         return false;
     }
-    (void)snprintf(ret_by, 96, "evidence of %s%s", attest_kind_name(*ret_kind),
+    t->tee = cas_tee_of(*ret_kind, t->c->verdict.debug);
+    (void)snprintf(ret_by, 96, "evidence of %s%s", t->tee.name,
                    t->by_emergency ? " under the emergency rules" : "");
     return true;
 }

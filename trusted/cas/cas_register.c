@@ -226,6 +226,7 @@ void cas_on_report(struct cas_turn *t)
     claim->misses = cas_number(t->body, "misses");
     claim->outlives_losses = true;
     cas_hear_keys(claim, t->body);
+    cas_troubles_hear_disk(t->c, claim->incarnation, t->body);
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
     cas_disks_hear(t, &next, &b);
@@ -233,7 +234,7 @@ void cas_on_report(struct cas_turn *t)
         return;
     }
     answer = cas_public(t->c);
-    cas_disks_add_marks(t->c, answer);
+    cas_disks_answer(t, answer);
     claim = cas_find_claim(t->c, t->name.incarnation); /* they may have moved */
     if (claim != NULL) {
         claim->leaves = field_flag(t->body, "leaves") && may_leave(t->c, claim);
@@ -305,6 +306,7 @@ static json_t *standing_json(struct cas *c)
         (void)json_object_set(o, "what", json_object_get(o, "advice"));
     }
     cas_disks_advise(c, o);
+    cas_troubles_describe(c, &reach, o);
     return o;
 }
 
@@ -404,6 +406,7 @@ static enum err order_lost(struct config_register *r, struct order *o, struct ex
         }
         incarnation = m->incarnation;
     }
+    cas_troubles_hear_end(o->cas, cas_number(json_object_get(o->body, "ended"), "node"), o->body);
     register_on_lost(r, incarnation);
     return OK;
 }

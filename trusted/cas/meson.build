@@ -1,5 +1,6 @@
 cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/cas_store.c', 'store/cas_store_copy.c', 'store/cas_store_notes.c', 'store/cas_store_read.c', 'store/cas_store_rows.c')
-cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_lead.c', 'group/cas_seats.c')
+cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
+    'group/cas_group_moves.c', 'group/cas_seats.c')
 cas_lib = static_library('cas', files(
     'cas.c',
     'cas_admin.c',
@@ -16,6 +17,8 @@ cas_lib = static_library('cas', files(
     'cas_enroll.c',
     'cas_fleet.c',
     'cas_disks.c',
+    'cas_disks_owner.c',
+    'cas_disks_row.c',
     'policy/cas_emergency.c',
     'cas_former.c',
     'cas_gateway.c',
@@ -25,6 +28,7 @@ cas_lib = static_library('cas', files(
     'cas_judge.c',
     'cas_level.c',
     'recovery/cas_line.c',
+    'recovery/cas_missed.c',
     'cas_nonce.c',
     'recovery/cas_pack.c',
     'policy/cas_policy.c',
@@ -34,6 +38,8 @@ cas_lib = static_library('cas', files(
     'store/cas_records.c',
     'recovery/cas_recovery.c',
     'cas_register.c',
+    'cas_troubles.c',
+    'cas_tee.c',
     'policy/cas_strictest.c',
 ), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
     las_dep, pki_dep, register_dep, cyaml, jansson, openssl, sqlite])

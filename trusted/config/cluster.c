@@ -244,6 +244,14 @@ char *cluster_format(const struct cluster *c)
         failed |=
             fprintf(f, "#@%d data_since: %llu\n", LEVEL_0_2, (unsigned long long)c->data_since) < 0;
     }
+    if (c->level >= LEVEL_0_3 && c->returning.heirs != 0) {
+        failed |=
+            fprintf(
+                f,
+                "#@%d return_successors: %u\n#@%d return_sources: %u\n#@%d return_groups: %llu\n",
+                LEVEL_0_3, c->returning.heirs, LEVEL_0_3, c->returning.sources, LEVEL_0_3,
+                (unsigned long long)c->returning.groups) < 0;
+    }
     failed |= fclose(f) != 0;
     if (failed) {
         free(text);

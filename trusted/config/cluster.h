@@ -41,6 +41,13 @@ struct cluster_group {
     bool settle;       /* voters copy from a majority too, MEM-5 */
 };
 
+/* A return from disks that is under way (DUR-10); all zero otherwise. */
+struct cluster_return {
+    uint32_t heirs;   /* places that were loaded from disks, and serve no group yet */
+    uint32_t sources; /* places that copy from each other; 0: not chosen yet */
+    uint64_t groups;  /* that no member serves, because they depend on heirs */
+};
+
 struct cluster {
     uint8_t id[CLUSTER_ID_LEN];
     char name[NAME_MAX_LEN + 1];
@@ -58,6 +65,7 @@ struct cluster {
     struct cluster_member members[CLUSTER_MAX]; /* ascending by node */
     uint32_t groups_n;                          /* fixed for the cluster's life */
     struct cluster_group groups[GROUPS_MAX];
+    struct cluster_return returning;
 };
 
 /* One line that says what, where, why and what to do. */

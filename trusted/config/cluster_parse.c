@@ -21,6 +21,7 @@ struct raw_group {
 struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
+    char *return_successors, *return_sources, *return_groups;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -63,6 +64,9 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(host_memory, CYAML_FLAG_OPTIONAL, raw),
     TEXT(level, CYAML_FLAG_OPTIONAL, raw),
     TEXT(data_since, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(return_successors, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(return_sources, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(return_groups, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("groups", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, groups,
@@ -265,6 +269,25 @@ static enum err get_groups(struct schema *s, const struct raw *r, struct cluster
     return OK;
 }
 
+static enum err get_return(const struct schema *s, const struct raw *r, struct cluster *c)
+{
+    const uint64_t places = (UINT64_C(1) << c->members_n) - 1;
+    const uint64_t groups = UINT64_MAX >> (64 - c->groups_n);
+    struct cluster_return *to = &c->returning;
+
+    TRY(schema_get_u32(
+        s, &(struct schema_number){"return_successors", r->return_successors, 1, places, false},
+        &to->heirs));
+    TRY(schema_get_u32(s,
+                       &(struct schema_number){"return_sources", r->return_sources, 0,
+                                               to->heirs == 0 ? 0 : places, false},
+                       &to->sources));
+    return schema_get_number(s,
+                             &(struct schema_number){"return_groups", r->return_groups, 0,
+                                                     to->heirs == 0 ? 0 : groups, false},
+                             &to->groups);
+}
+
 static enum err get_cluster(struct schema *s, const struct raw *r, struct cluster *ret)
 {
     const uint64_t mib = UINT64_C(1) << 20;
@@ -308,6 +331,7 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
                           &c.data_since));
     TRY(get_members(s, r, &c));
     TRY(get_groups(s, r, &c));
+    TRY(get_return(s, r, &c));
     *ret = c;
     return OK;
 }

@@ -4,13 +4,18 @@
 uint32_t condition_ready(const struct cluster *c, uint32_t group, const struct reach *r)
 {
     uint32_t voters = c->groups[group].voters, ready = 0;
+    uint32_t serving = r->live & ~c->returning.heirs;
 
+    /* DUR-10: members that return from their disks serve nothing yet. */
+    if ((c->returning.groups >> group & 1) != 0) {
+        return 0;
+    }
     for (uint32_t i = 0; i < c->members_n; i++) {
-        if (__builtin_popcount(voters & r->live & ~r->misses[i]) > __builtin_popcount(voters) / 2) {
+        if (__builtin_popcount(voters & serving & ~r->misses[i]) > __builtin_popcount(voters) / 2) {
             ready |= UINT32_C(1) << i;
         }
     }
-    return ready & voters & r->live;
+    return ready & voters & serving;
 }
 
 uint32_t condition_all_ready(const struct cluster *c, const struct reach *r)
@@ -28,7 +33,7 @@ enum condition condition_of(const struct cluster *c, const struct reach *r)
     enum condition worst = CONDITION_WHOLE;
 
     for (uint32_t g = 0; g < c->groups_n; g++) {
-        uint32_t voters = c->groups[g].voters, sound = voters & r->live;
+        uint32_t voters = c->groups[g].voters, sound = voters & r->live & ~c->returning.heirs;
 
         if (condition_ready(c, g, r) == 0) {
             return CONDITION_NO_MAJORITY;

@@ -353,6 +353,8 @@ static void on_message(struct control *c, struct stream *s, const struct control
         }
     } else if (m->kind == CONTROL_CONFIG) {
         control_on_config(c, s, m);
+    } else if (m->kind == CONTROL_MARK && s->phase == STREAM_LIVE && s->role == ROLE_REPLICA) {
+        control_on_mark(c, s, m->mark);
     } else if (m->kind == CONTROL_BYE) {
         control_name(tls_peer(s->tls), name);
         control_say_bounded(c, s->id, "%s ended the connection: %.*s (%s)", name, (int)m->text.n,
@@ -409,6 +411,7 @@ static void take_dialed(struct control *c, struct stream *s, struct bytes in)
         control_configure(c, c->now_ns, text, sig, &no) == OK) {
         return; /* this stream was of the former epoch */
     }
+    control_on_mark(c, s, dialer_mark(s->dialer));
     if (err != OK) {
         fail(c, s, &why);
     } else if (s->phase == STREAM_OPENING && dialer_ready(s->dialer)) {

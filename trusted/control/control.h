@@ -15,6 +15,7 @@
  * docs/internals/protocol/control.md
  */
 
+#include "common/marks.h"
 #include "trusted/config/cluster.h"
 #include "trusted/control/identity.h"
 #include "trusted/rpc/rpc.h"
@@ -81,7 +82,9 @@ enum control_action_kind {
 struct control_action {
     enum control_action_kind kind;
     uint32_t stream;
-    uint8_t member; /* DIAL, SESSION_OPEN of a replica: place among the cluster's members */
+    /* DIAL, SESSION_OPEN of a replica: place among the cluster's members. SESSION_OPEN of a client:
+     * a hash of its name. */
+    uint8_t member;
     bool with_keys; /* REPORT: the owner asks for the hot keys, too */
     uint32_t shard, index;
     enum control_role role; /* SESSION_OPEN */
@@ -130,6 +133,11 @@ void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text
 /* Clients of these names are refused from now on, and those that are connected lose their sessions.
  * All names that are revoked; copied. CTL-12 */
 void control_set_revoked(struct control *c, uint64_t now_ns, const struct control_revoked *all);
+
+/* DUR-6: sends the mark of our journal to the members that lack it, from level 2 on. */
+void control_tell_mark(struct control *c, uint64_t mark);
+/* The marks that members have sent. */
+const struct marks *control_marks(const struct control *c);
 
 /* Next thing to do; false when there is none. Drain after every call above. */
 bool control_next(struct control *c, struct control_action *ret);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/siphash.h"
 #include "trusted/control/control_internal.h"
 
 #include "common/check.h"
@@ -173,6 +174,14 @@ static bool check_client(struct control *c, struct stream *s, const struct contr
     return check_room(c, s);
 }
 
+/* ONCE-17. The owner gives out the names, so no client can choose to share another's account. */
+static uint8_t account_of(const char *client)
+{
+    static const uint8_t key[SIPHASH_KEY_LEN];
+
+    return (uint8_t)siphash(key, (struct bytes){(const uint8_t *)client, strlen(client)});
+}
+
 /* Queues one SESSION_OPEN; takes the secrets out of *p. */
 static void open_session(struct control *c, struct stream *s, uint32_t shard,
                          struct rpc_session_params *p)
@@ -186,6 +195,7 @@ static void open_session(struct control *c, struct stream *s, uint32_t shard,
     e->role = s->role;
     if (s->role == ROLE_CLIENT) {
         e->access = tls_peer(s->tls)->access;
+        e->member = account_of(tls_peer(s->tls)->client);
     }
     e->params = *p;
     OPENSSL_cleanse(p, sizeof(*p));

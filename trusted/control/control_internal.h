@@ -61,6 +61,7 @@ enum stream_phase {
 };
 
 struct stream {
+    uint64_t mark_told;
     uint32_t id;
     enum stream_phase phase;
     bool is_dialed;
@@ -142,12 +143,17 @@ struct control {
     uint64_t first_ns, now_ns;
     uint64_t first_s; /* Unix time at first_ns: that of the identity's loading */
     struct control_revoked revoked;
+    struct marks marks;
     struct queue queue;
     uint32_t log_tokens, log_left_out;
     uint64_t log_refilled_ns;
     struct control_counters counters;
     uint8_t out[CONTROL_WRITE_MAX]; /* WRITE borrows from here */
 };
+
+/* ---- control_marks.c ---- */
+
+void control_on_mark(struct control *c, const struct stream *s, uint64_t mark);
 
 /* ---- control_queue.c ---- */
 

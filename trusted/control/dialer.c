@@ -18,6 +18,7 @@ enum phase {
 };
 
 struct dialer {
+    uint64_t mark;
     struct dialer_config c;
     struct tls *tls;
     struct frames frames;
@@ -66,6 +67,14 @@ void dialer_close(struct dialer *d)
         OPENSSL_cleanse(d, sizeof(*d));
         free(d);
     }
+}
+
+bool dialer_met_other_node(const struct dialer *d)
+{
+    const struct identity_name *peer = tls_ready(d->tls) ? tls_peer(d->tls) : NULL;
+
+    return peer != NULL && memcmp(peer->cluster, d->c.cluster, sizeof(peer->cluster)) == 0 &&
+           peer->role == ROLE_REPLICA && peer->node != d->c.node;
 }
 
 /* CTL-3: is this who we meant to call? */
@@ -206,6 +215,10 @@ static enum err on_message(struct dialer *d, const struct control_message *m, st
     }
     if (m->kind == CONTROL_CONFIG && d->phase != PHASE_HANDSHAKE) {
         return on_config(d, m, why);
+    }
+    if (m->kind == CONTROL_MARK && d->phase == PHASE_READY && d->c.role == ROLE_REPLICA) {
+        d->mark = m->mark;
+        return OK;
     }
     if (m->kind == CONTROL_BYE) {
         explain(why, "node %u %s: %.*s (%s)", d->c.node,
@@ -368,6 +381,19 @@ RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig)
     }
     return frames_send(d->tls,
                        &(struct control_message){.kind = CONTROL_CONFIG, .text = text, .sig = sig});
+}
+
+uint64_t dialer_mark(const struct dialer *d)
+{
+    return d->mark;
+}
+
+RESULT dialer_send_mark(struct dialer *d, uint64_t mark)
+{
+    if (!dialer_ready(d)) {
+        return ERR_CLOSED;
+    }
+    return frames_send(d->tls, &(struct control_message){.kind = CONTROL_MARK, .mark = mark});
 }
 
 RESULT dialer_ask_report(struct dialer *d, bool with_keys)

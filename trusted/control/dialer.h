@@ -51,11 +51,18 @@ uint32_t dialer_level(const struct dialer *d);
 RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
                       struct rpc_session_params *ret);
 
+/* The connection has failed because another node of our cluster is at that address. */
+bool dialer_met_other_node(const struct dialer *d);
+
 /* The configuration that the node has sent, once (CTL-13); false: none came. Not yet checked: the
  * caller verifies the signature. The bytes are valid until the next dialer call. */
 bool dialer_take_config(struct dialer *d, struct bytes *ret_text, struct bytes *ret_sig);
 /* Tells the node a configuration. CLOSED unless ready. */
 RESULT dialer_send_config(struct dialer *d, struct bytes text, struct bytes sig);
+
+/* Between members (DUR-6): the last mark that the node has sent, or 0; and sending ours. CLOSED */
+uint64_t dialer_mark(const struct dialer *d);
+RESULT dialer_send_mark(struct dialer *d, uint64_t mark);
 
 /* Asks for the node's state; later dialer_report gives the JSON text once (NULL until it came;
  * valid until the next dialer call). `with_keys`: ACL-6; only from level 1 on. */

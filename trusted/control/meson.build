@@ -2,11 +2,13 @@ control_of_replicas = files(
     'control.c',
     'control_admit.c',
     'control_config.c',
+    'control_marks.c',
     'control_names.c',
     'control_queue.c',
     'control_silence.c',
     'control_start.c',
     'index_pool.c',
+    'marks_text.c',
 )
 control_lib = static_library('control', files(
     'alpn.c',

@@ -215,6 +215,17 @@ void copy_begin(struct copy *c, struct store *store, struct abd *abd, uint8_t vo
     }
 }
 
+void copy_from_all(struct copy *c, uint8_t places)
+{
+    c->need = (uint8_t)__builtin_popcount(places);
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        struct copy_stream *s = &c->streams[i];
+
+        s->witness = s->wanted ? s->witness : 0; /* EXP-6 counts voters only. */
+        s->wanted = (places >> i & 1) != 0;
+    }
+}
+
 bool copy_is_complete(const struct copy *c)
 {
     return !c->active || c->complete_n >= c->need;

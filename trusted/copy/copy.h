@@ -77,6 +77,8 @@ struct copy {
 /* From the beginning, from a majority of `voters` (places); `self` counts for one if it is among
  * them. */
 void copy_begin(struct copy *c, struct store *store, struct abd *abd, uint8_t voters, uint8_t self);
+/* Right after copy_begin: from every one of these places instead, learners too. */
+void copy_from_all(struct copy *c, uint8_t places);
 /* A copy that is not active is complete: there is nothing to wait for. */
 bool copy_is_complete(const struct copy *c);
 

@@ -432,7 +432,8 @@ bool https_line_fits(const struct https_line *l, const struct https_peer *peer,
            strcmp(l->ca_pem, ca_of(peer)) == 0 &&
            (key == ask->key ||
             (key != NULL && ask->key != NULL && EVP_PKEY_eq(key, ask->key) == 1)) &&
-           poll(&(struct pollfd){.fd = l->call.fd, .events = POLLIN}, 1, 0) == 0;
+           (l->call.fd < 0 ||
+            poll(&(struct pollfd){.fd = l->call.fd, .events = POLLIN}, 1, 0) == 0);
 }
 
 static struct https_line *line_new(const struct https_peer *peer)

@@ -47,26 +47,17 @@ static void cut(const struct journal *j, unsigned file)
     d->flush(d->ctx, file);
 }
 
-void journal_start(struct journal *j)
-{
-    journal_use_salt(j, j->config.salt);
-    /* What was loaded may have come from the kernel's cache, so this file is flushed first. */
-    cut(j, j->file);
-    if (j->next.has_snapshot) {
-        j->size[1 - j->file] = 0;
-    }
-    cut(j, 1 - j->file);
-}
-
-/* Blocks fill whole sectors, so that a write that is torn harms no earlier block. */
+/* Blocks end where sectors end, so that a write that is torn harms no earlier block (DUR-1). */
 static void append(struct journal *j)
 {
     const struct journal_disk *d = &j->config.disk;
     struct journal_head *h = &j->next;
     size_t end = sizeof(*h) + h->used;
+    uint64_t sector = j->config.has_short_blocks ? JOURNAL_BLOCK_MIN : JOURNAL_SECTOR;
+    uint64_t at = j->size[j->file];
     uint8_t nonce[AEAD_IV_LEN] = {0};
 
-    h->size = (end + AEAD_TAG_LEN + JOURNAL_SECTOR - 1) / JOURNAL_SECTOR * JOURNAL_SECTOR;
+    h->size = (at + end + AEAD_TAG_LEN + sector - 1) / sector * sector - at;
     memcpy(j->block, h, sizeof(*h));
     memset(j->block + end, 0, h->size - end);
     memcpy(nonce, &h->number, sizeof(h->number));
@@ -79,6 +70,20 @@ static void append(struct journal *j)
     h->number++;
     h->used = 0;
     h->begins_file = false;
+}
+
+void journal_start(struct journal *j)
+{
+    journal_use_salt(j, j->config.salt);
+    /* What was loaded may have come from the kernel's cache, so this file is flushed first. */
+    cut(j, j->file);
+    if (j->next.has_snapshot) {
+        j->size[1 - j->file] = 0;
+    }
+    cut(j, 1 - j->file);
+    if (j->size[j->file] % JOURNAL_SECTOR != 0) {
+        append(j); /* An empty block fills the sector in which release 0.2 has stopped. */
+    }
 }
 
 static void put(struct journal *j, struct bytes b)

@@ -10,7 +10,13 @@
 
 #include "trusted/crypto/aead.h"
 
-enum { JOURNAL_FILES = 2, JOURNAL_SALT_LEN = 16, JOURNAL_BLOCK = 64 << 10, JOURNAL_SECTOR = 512 };
+enum {
+    JOURNAL_FILES = 2,
+    JOURNAL_SALT_LEN = 16,
+    JOURNAL_BLOCK = 64 << 10,
+    JOURNAL_BLOCK_MIN = 512, /* Release 0.2 writes multiples of this. */
+    JOURNAL_SECTOR = 4096,   /* Disks and page caches rewrite so much to add one byte. */
+};
 
 /* The functions that change a file do not return if they fail. */
 struct journal_disk {
@@ -27,6 +33,7 @@ struct journal_config {
     struct secret key; /* of the node's disk */
     uint32_t shard;
     uint8_t salt[JOURNAL_SALT_LEN]; /* random, and never used again */
+    bool has_short_blocks;          /* Tests only: it writes as release 0.2 does. */
 };
 
 /* The beginning of a block. What precedes `mark` is associated data, the rest is sealed. */

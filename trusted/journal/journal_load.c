@@ -23,7 +23,7 @@ static bool open_block(struct journal *j, unsigned file, struct journal_head *re
     }
     memcpy(ret, j->block, JOURNAL_CLEAR);
     sealed.n = ret->size - JOURNAL_CLEAR;
-    if (ret->size < JOURNAL_SECTOR || ret->size > JOURNAL_BLOCK ||
+    if (ret->size < JOURNAL_BLOCK_MIN || ret->size > JOURNAL_BLOCK ||
         !d->read(d->ctx, file, j->size[file] + JOURNAL_CLEAR, sealed)) {
         return false;
     }

@@ -58,8 +58,4 @@ void port_harden(void);
  * Call when all is open. False: errno tells. */
 bool port_sandbox(void);
 
-/* "software": nothing below us protects memory. */
-const char *port_tee(void);
-bool port_is_protected(void);
-
 #endif

@@ -187,13 +187,3 @@ void port_harden(void)
     (void)setrlimit(RLIMIT_CORE, &none);
     (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
-
-const char *port_tee(void)
-{
-    return "software";
-}
-
-bool port_is_protected(void)
-{
-    return false;
-}

@@ -122,6 +122,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
     k->current = *first;
     k->current.epoch = epoch;
     k->current.data_since = 0;
+    k->current.returning = (struct cluster_return){0};
     k->current.groups_n = first->groups_n == 0 ? 1 : first->groups_n;
     k->next = (struct cluster){0};
     k->sealed = k->lost = k->lost_next = 0;
@@ -346,7 +347,7 @@ static RESULT check_place(const struct config_register *r, const struct register
         const struct cluster *c = both[i / CLUSTER_MAX];
         const struct cluster_member *m = &c->members[i % CLUSTER_MAX];
 
-        if (i % CLUSTER_MAX < c->members_n && m->node != w->node &&
+        if (i % CLUSTER_MAX < c->members_n && m->node != w->node && !register_gives_way(r, m, w) &&
             strcmp(m->address, w->address) == 0 &&
             (m->control_port == w->control_port ||
              (m->data_port < w->data_port + shards && w->data_port < m->data_port + shards))) {

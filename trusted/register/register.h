@@ -99,6 +99,10 @@ RESULT register_wish_factor(struct config_register *r, uint32_t factor, struct e
 /* A node that is wanted already is wanted at another address, from its next incarnation on. */
 RESULT register_wish_move(struct config_register *r, const struct register_wish *w,
                           struct explain *why);
+/* CAS-63: the other member that is wanted exactly where `w` wants a member; 0: none. */
+uint32_t register_wished_at(const struct config_register *r, const struct register_wish *w);
+/* Each of these two is wanted where the other was. */
+void register_wish_exchange(struct config_register *r, uint32_t node, uint32_t other);
 /* NULL: the node is not wanted. */
 const struct register_wish *register_wish_find(const struct config_register *r, uint32_t node);
 /* `by` takes over exactly what `node` has: nothing else moves. */
@@ -117,10 +121,6 @@ bool register_advance(struct config_register *r);
 bool register_raise(struct config_register *r, const uint32_t newest[static CLUSTER_MAX],
                     uint32_t ceiling);
 
-/* DUR-7: if some group has no majority of voters that are neither lost nor `loading`, every lost
- * voter with a `usable` disk gets a new incarnation with the same votes. Returns their places,
- * which stay the same; 0: nothing has changed. */
-uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t loading);
 /* DUR-9: whether votes may be taken from the lost, whose disks are of no use then. `heard`: places
  * that have reported since the last loss. */
 bool register_may_drop_disks(const struct config_register *r, uint32_t heard);

@@ -4,7 +4,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/register/register_internal.h"
 
-static void begin(struct config_register *r)
+void register_begin(struct config_register *r)
 {
     r->next = r->current;
     r->next.epoch++;
@@ -135,7 +135,7 @@ static void drop(struct cluster *c, uint32_t place)
     }
 }
 
-static struct cluster_member fill(const struct register_wish *w, uint32_t incarnation)
+struct cluster_member register_member(const struct register_wish *w, uint32_t incarnation)
 {
     struct cluster_member m = {.node = w->node,
                                .incarnation = incarnation,
@@ -155,7 +155,7 @@ static void add(struct config_register *r, const struct register_wish *w)
         at++;
     }
     memmove(&c->members[at + 1], &c->members[at], (c->members_n - at) * sizeof(c->members[0]));
-    c->members[at] = fill(w, register_new_incarnation(r));
+    c->members[at] = register_member(w, register_new_incarnation(r));
     c->members_n++;
     for (uint32_t g = 0; g < c->groups_n; g++) {
         c->groups[g].voters = register_insert_bit(c->groups[g].voters, at);
@@ -200,7 +200,7 @@ static bool change_members(struct config_register *r)
         if (wish == REGISTER_NOWHERE) {
             drop(&r->next, i);
         } else {
-            r->next.members[i] = fill(&r->wishes[wish], register_new_incarnation(r));
+            r->next.members[i] = register_member(&r->wishes[wish], register_new_incarnation(r));
         }
     }
     for (uint32_t w = 0; w < r->wishes_n && r->next.members_n < CLUSTER_MAX; w++) {
@@ -209,6 +209,7 @@ static bool change_members(struct config_register *r)
             changed = true;
         }
     }
+    register_separate(r);
     return changed;
 }
 
@@ -216,10 +217,10 @@ bool register_advance(struct config_register *r)
 {
     bool changed = false;
 
-    if (r->phase != REGISTER_ACTIVE) {
+    if (r->phase != REGISTER_ACTIVE || r->current.returning.heirs != 0) {
         return false;
     }
-    begin(r);
+    register_begin(r);
     for (uint32_t g = 0; g < r->next.groups_n; g++) {
         changed = step_group(r, g) || changed;
     }
@@ -250,7 +251,7 @@ bool register_raise(struct config_register *r, const uint32_t newest[static CLUS
     if (level <= r->current.level || register_health(r) != REGISTER_HEALTH_WHOLE) {
         return false;
     }
-    begin(r);
+    register_begin(r);
     r->next.level = level;
     r->phase = REGISTER_PENDING;
     r->version++;
@@ -258,50 +259,6 @@ bool register_raise(struct config_register *r, const uint32_t newest[static CLUS
 }
 
 /* ---- a majority is lost ---- */
-
-static bool is_majority(const struct config_register *r, uint32_t group, uint32_t places)
-{
-    uint32_t voters = r->current.groups[group].voters;
-
-    return register_count(voters & places & ~r->lost) >= register_majority(voters);
-}
-
-uint32_t register_return(struct config_register *r, uint32_t usable, uint32_t loading)
-{
-    uint32_t heirs = cluster_voters(&r->current) & r->lost & usable;
-    bool is_needed = false;
-
-    for (uint32_t g = 0; g < r->current.groups_n; g++) {
-        is_needed |= (r->current.groups[g].voters & heirs) != 0 && !is_majority(r, g, ~loading);
-    }
-    if (r->phase != REGISTER_ACTIVE || !is_needed) {
-        return 0;
-    }
-    begin(r);
-    for (uint32_t left = heirs; left != 0; left &= left - 1) {
-        struct cluster_member *m = &r->next.members[__builtin_ctz(left)];
-        const struct register_wish *w = register_wish_find(r, m->node);
-
-        *m = w == NULL ? *m : fill(w, 0); /* a machine may come back at another address */
-        m->incarnation = register_new_incarnation(r);
-    }
-    (void)mark_settling(r);
-    r->phase = REGISTER_PENDING;
-    r->version++;
-    register_activate_if_sealed(r);
-    return heirs;
-}
-
-bool register_may_drop_disks(const struct config_register *r, uint32_t heard)
-{
-    for (uint32_t g = 0; g < r->current.groups_n; g++) {
-        if ((r->current.groups[g].voters & r->lost) != 0 && !register_majority_lost(r, g) &&
-            !is_majority(r, g, heard)) {
-            return false;
-        }
-    }
-    return true;
-}
 
 /* Groups of which nobody is left begin empty, with whom they are wanted at. False: all of those
  * hold on to memory that is gone in other groups. */
@@ -338,7 +295,7 @@ static RESULT give_up(struct config_register *r, struct explain *why)
         r->current.epoch = r->next.epoch;
         r->current.level = r->next.level; /* LVL-4 */
     }
-    begin(r);
+    register_begin(r);
     for (uint32_t g = 0; g < r->next.groups_n; g++) {
         r->groups[g].forced = lost[g];
         if (lost[g]) {
@@ -357,6 +314,11 @@ static RESULT give_up(struct config_register *r, struct explain *why)
         (void)add_learners(r, g);
     }
     (void)mark_settling(r);
+    /* Heirs that are left go on with their return, among the new members. */
+    r->next.returning.heirs =
+        register_carry(r->current.returning.heirs & ~r->lost, &r->current, &r->next);
+    r->next.returning.sources = 0;
+    r->next.returning.groups = r->next.returning.heirs == 0 ? 0 : r->next.returning.groups;
     return OK;
 }
 

@@ -45,7 +45,8 @@ enum register_health register_health(const struct config_register *r)
     if (m.lost > 0) {
         return REGISTER_HEALTH_MAJORITY_LOST;
     }
-    return r->phase == REGISTER_ACTIVE && r->lost == 0 && m.groups == 0 && !register_advance(&probe)
+    return r->phase == REGISTER_ACTIVE && r->lost == 0 && r->current.returning.heirs == 0 &&
+                   m.groups == 0 && !register_advance(&probe)
                ? REGISTER_HEALTH_WHOLE
                : REGISTER_HEALTH_CHANGING;
 }

@@ -1,6 +1,7 @@
 replica_sources = files(
     'hot_keys.c',
     'replica.c',
+    'replica_absence.c',
     'replica_access.c',
     'replica_bundle.c',
     'replica_client.c',
@@ -8,6 +9,7 @@ replica_sources = files(
     'replica_relay.c',
     'replica_replay.c',
     'replica_snapshot.c',
+    'replica_space.c',
     'replica_prefetch.c',
     'replica_errand.c',
     'replica_follow.c',
@@ -18,6 +20,8 @@ replica_sources = files(
     'replica_peer.c',
     'replica_report.c',
     'replica_room.c',
+    'replica_view.c',
+    'replica_view_read.c',
 )
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args)

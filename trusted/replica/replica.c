@@ -28,6 +28,8 @@ void replica_set_member_up(struct replica *r, uint8_t member, bool up)
     if (!up) {
         replica_lazy_send(r); /* None may stay for a later session. */
         replica_errands_drop(r, member);
+    } else {
+        replica_absence_owe(r, member);
     }
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
@@ -186,6 +188,9 @@ void replica_receive(struct replica *r, uint64_t now_ns, struct bytes datagram,
                      struct abi_addr from)
 {
     advance(r, now_ns);
+    if (__builtin_expect(r->views.is_paused, 0) && replica_views_drop(r, datagram)) {
+        return;
+    }
     /* Refusals are counted by the transport; there is nobody to tell. */
     if (rpc_receive(r->rpc, now_ns, datagram, from) == OK) {
         drain(r);
@@ -223,10 +228,27 @@ void replica_tick(struct replica *r, uint64_t now_ns)
         rpc_tick(r->rpc, now_ns);
         drain(r);
     }
-    replica_groups_tick(r);
+    if (r->views.due_ns <= now_ns) {
+        replica_views_tick(r);
+    }
+    if (!r->views.is_paused) {
+        replica_groups_tick(r);
+    }
+    if (r->absence_owed != 0) {
+        replica_absence_tell(r);
+    }
     if (r->disk != NULL) {
+        replica_space_tick(r);
         replica_snapshot_tick(r);
     }
+}
+
+static NOINLINE uint64_t disk_deadline(const struct replica *r, uint64_t at_ns)
+{
+    uint64_t snapshot_ns = replica_snapshot_deadline(r), space_ns = replica_space_deadline(r);
+
+    at_ns = snapshot_ns < at_ns ? snapshot_ns : at_ns;
+    return space_ns < at_ns ? space_ns : at_ns;
 }
 
 uint64_t replica_deadline(const struct replica *r)
@@ -234,11 +256,10 @@ uint64_t replica_deadline(const struct replica *r)
     uint64_t a = rpc_deadline(r->rpc);
     uint64_t b = r->shedding_n > 0 ? r->now_ns : replica_groups_deadline(r);
 
-    if (r->disk != NULL && replica_snapshot_deadline(r) < a) {
-        a = replica_snapshot_deadline(r);
-    }
+    a = r->disk == NULL ? a : disk_deadline(r, a);
     a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
+    b = b < r->views.due_ns && !r->views.is_paused ? b : r->views.due_ns;
     return a < b ? a : b;
 }
 
@@ -366,8 +387,9 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
                                         .limits = c->limits,
                                         .seed = c->seed ^ 1};
     r->lazy.delay_ns = c->lazy_ns;
-    r->lazy.due_ns = UINT64_MAX;
+    r->lazy.due_ns = r->views.due_ns = UINT64_MAX;
     r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
+    replica_absence_init(r, c->absence_key);
     take_members(r, c);
     err = init_parts(r, c);
     if (err != OK) {
@@ -402,9 +424,11 @@ void replica_fini(struct replica *r)
     replica_errands_fini(r);
     replica_access_fini(r);
     replica_groups_fini(r);
+    replica_space_fini(r);
     replica_disk_fini(r);
     store_fini(r->store);
     heap_free(heap, r->pending, OPS_MAX * sizeof(*r->pending));
+    wipe(&r->absence, sizeof(r->absence));
     heap_free(heap, r, sizeof(*r));
     if (heap_aside(heap) != 0) {
         CHECK(heap_set_aside(heap, 0) == OK);

@@ -34,6 +34,10 @@ struct replica_members {
     uint32_t incarnations[CLUSTER_MAX]; /* by place */
     uint32_t groups_n;                  /* 1 to GROUPS_MAX */
     struct replica_group_members groups[GROUPS_MAX];
+    struct {
+        uint32_t heirs, sources;
+        uint64_t groups;
+    } returning; /* as struct cluster_return */
 };
 
 enum { REPLICA_LAZY_NS = 500000 };
@@ -59,6 +63,7 @@ struct replica_config {
     const struct replica_members *members; /* the configuration to begin with; copied */
     uint32_t shards_n;                     /* of a node */
     uint8_t cluster_id[SIPHASH_KEY_LEN];   /* the key that hashes keys to slots */
+    uint8_t absence_key[SIPHASH_KEY_LEN];  /* TXN-19: the same in all shards; zero: none */
     struct secret store_master;            /* copied */
     uint8_t *arena;
     uint64_t arena_bytes;
@@ -71,7 +76,7 @@ enum replica_peer_kind {
 
 struct replica_peer {
     enum replica_peer_kind kind;
-    uint8_t member;              /* place of a MEMBER among the cluster's members */
+    uint8_t member;              /* place of a MEMBER; account of a CLIENT (ONCE-17) */
     const struct access *access; /* of a CLIENT; NULL: everything. Copied */
 };
 
@@ -84,7 +89,15 @@ struct replica_session_report {
     struct rpc_session_info info;
 };
 
+/* All zero unless the shard is durable. */
+struct replica_space_report {
+    uint64_t journal_bytes, writes_refused;
+    uint64_t needed_bytes; /* With less space than this it would refuse writers. */
+    bool is_full;
+};
+
 struct replica_report {
+    struct replica_space_report space;
     struct rpc_counters rpc;
     struct abd_counters abd;
     struct store_stats store;
@@ -97,7 +110,8 @@ struct replica_report {
     uint64_t intents_blocking;   /* TXN-16 */
     uint64_t requests_forbidden; /* refused by the rules of a client's certificate (ACL-3) */
     uint64_t requests_strayed;   /* refused because the key's group is not here (MEM-16) */
-    uint32_t members_up;         /* bit = place; our own bit is set */
+    uint64_t views_opened, views_failed, views_paused_us, views_log_bytes; /* SNAP-1 to SNAP-9 */
+    uint32_t members_up; /* bit = place; our own bit is set */
     uint32_t sessions_n;
     struct replica_session_report sessions[REPLICA_REPORT_SESSIONS];
     struct rpc_heard heard;
@@ -125,6 +139,18 @@ enum replica_plant {
     REPLICA_PLANT_KEEPS_LEFT,
     REPLICA_PLANT_ANSWERS_LATE,
     REPLICA_PLANT_DISK_FORGETS,
+    REPLICA_PLANT_RETURN_FROM_MAJORITY,
+    REPLICA_PLANT_RETURN_KEEPS_PROPOSALS,
+    REPLICA_PLANT_VIEW_CONFIRMS_CHANGED,
+    REPLICA_PLANT_VIEW_MISSES_NEW,
+    REPLICA_PLANT_VIEW_MISSES_DROPS,
+    REPLICA_PLANT_VIEW_LIVE_RECORDS,
+    REPLICA_PLANT_VIEW_PAGE_FIRST,
+    REPLICA_PLANT_READERS_FORCE,
+    REPLICA_PLANT_SPACE_NO_SNAPSHOT,
+    REPLICA_PLANT_SPACE_NO_DELETES,
+    REPLICA_PLANT_SPACE_UNTOLD,
+    REPLICA_PLANT_SPACE_STORES_ALL,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

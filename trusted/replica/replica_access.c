@@ -87,8 +87,20 @@ static enum err judge_scan(const struct access *a, const struct client_request *
     return OK;
 }
 
+/* SNAP-1: a read view needs what a scan of its range does. */
+static enum err judge_view(const struct access *a, const struct client_request *m, unsigned *ret)
+{
+    struct view_request q;
+
+    TRY(view_request_decode(m->value, &q));
+    *ret = access_lacks_range(a, ACCESS_SCAN | ((q.flags & VIEW_VALUES) != 0 ? ACCESS_READ : 0U),
+                              q.low, q.high);
+    return OK;
+}
+
 /* TXN-15. A step that is left out here proves its right by a secret, a ticket or a proof. */
-static unsigned step_lacks(const struct access *a, const struct client_request *m)
+static unsigned step_lacks(const struct replica *r, const struct access *a,
+                           const struct client_request *m)
 {
     struct txn_step step;
 
@@ -99,7 +111,7 @@ static unsigned step_lacks(const struct access *a, const struct client_request *
     if (step.kind == TXN_OPEN) {
         return access_lacks(a, ACCESS_WRITE);
     }
-    if (step.flags == TXN_FORCED) {
+    if (step.flags == TXN_FORCED && !planted(r->plants, REPLICA_PLANT_READERS_FORCE)) {
         return step.kind == TXN_SETTLE
                    ? access_lacks_key(a, ACCESS_WRITE, m->key)
                    : access_lacks_range(a, ACCESS_WRITE, (struct bytes){0}, (struct bytes){0});
@@ -125,11 +137,13 @@ enum err replica_access_judge(const struct replica *r, uint32_t session,
         return OK;
     case CLIENT_RMW: /* its answers tell of the old value */
         *ret_lacks = m->rmw == CLIENT_RMW_TXN
-                         ? step_lacks(a, m)
+                         ? step_lacks(r, a, m)
                          : access_lacks_key(a, ACCESS_READ | ACCESS_WRITE, m->key);
         return OK;
     case CLIENT_SCAN:
         return judge_scan(a, m, ret_lacks);
+    case CLIENT_VIEW:
+        return judge_view(a, m, ret_lacks);
     case CLIENT_MGET:
         return judge_list(a, ACCESS_READ, BATCH_MGET, m, ret_lacks);
     case CLIENT_MPUT:

@@ -16,6 +16,9 @@ static bool pending_take(struct replica *r, const struct replica_pending *p, uin
     i = r->pending_places[r->pending_n++];
     r->pending[i] = *p;
     r->pending[i].began_us = (uint32_t)(r->now_ns / 1000);
+    if (r->space != NULL) {
+        replica_space_count_pending(r, p->bytes);
+    }
     *ret_user = i;
     return true;
 }
@@ -25,6 +28,9 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user)
     CHECK(user < OPS_MAX && r->pending[user].group != GROUPS_MAX);
     latency_add(r->pending[user].is_read ? &r->reads : &r->writes,
                 (uint32_t)(r->now_ns / 1000) - r->pending[user].began_us);
+    if (r->space != NULL) {
+        replica_space_count_pending(r, -(int64_t)r->pending[user].bytes);
+    }
     r->pending[user].group = GROUPS_MAX;
     r->pending_places[--r->pending_n] = (uint16_t)user;
     return r->pending[user].request;
@@ -133,14 +139,21 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
 static void coordinate(struct replica_group *g, const struct rpc_event *e, struct client_request *m)
 {
     struct replica *r = g->replica;
-    struct abd_in in = {.kind = ABD_IN_REQUEST, .request = m};
+    struct abd_in in = {.kind = ABD_IN_REQUEST,
+                        .request = m,
+                        .account = replica_member_of(e->user),
+                        .session = e->session};
     const struct replica_pending p = {.request = e->request,
+                                      .bytes = (uint32_t)e->body.n,
                                       .group = g->number,
                                       .is_read = is_read(m),
                                       .knows_intents = m->knows_intents};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : OK;
 
+    if (r->space != NULL && err == OK) {
+        err = replica_space_admit(g, m);
+    }
     if (err == OK && m->op != CLIENT_PUT) { /* The answer to a put fits its slot. */
         err = replica_room_take(g, e, m);
     }
@@ -149,6 +162,8 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
     }
     if (err == OK) {
         replica_step(g, &in);
+    } else if (err == ERR_HOST_MEMORY) {
+        replica_respond_no_space(g, e->request, (struct client_response){.status = err});
     } else {
         replica_refuse_client(r, e->request, err);
     }
@@ -170,6 +185,22 @@ static void count_hot_keys(struct hot_keys *h, const struct client_request *m)
     }
 }
 
+/* TXN-18: a reader has found no record for an intent, and may not settle it without a proof. It
+ * cannot call the caretaker for a key that holds none. */
+static NOINLINE void note_refused_step(struct replica *r, const struct client_request *m)
+{
+    struct value_head head;
+    struct txn_step step;
+    struct tag tag;
+    uint32_t number = 0;
+
+    txn_step_decode(m->value, &step);
+    if (step.kind == TXN_SETTLE && find_group(r, m, &number) && r->groups[number] != NULL &&
+        store_head(r->groups[number]->store, m->key, &tag, &head) == OK && head.is_intent) {
+        replica_note_blocking(r, step.notice.ticket);
+    }
+}
+
 void replica_on_client_request(struct replica *r, const struct rpc_event *e)
 {
     struct client_request m;
@@ -184,6 +215,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         const struct client_response no = {.status = err, .lacks = (uint8_t)lacks};
 
         r->requests_forbidden++;
+        if (m.rmw == CLIENT_RMW_TXN) {
+            note_refused_step(r, &m);
+        }
         replica_respond(r, e->request, &no);
         return;
     }
@@ -200,6 +234,10 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     }
     if (m.op == CLIENT_LOOK) {
         replica_on_look(g, e, &m);
+    } else if (m.op == CLIENT_VIEW) {
+        replica_on_view(g, e, &m);
+    } else if (r->views.is_paused) { /* SNAP-8 */
+        replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
     } else {
         coordinate(g, e, &m);
     }

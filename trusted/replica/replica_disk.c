@@ -3,6 +3,8 @@
 #include "common/check.h"
 #include "trusted/replica/replica_disk_internal.h"
 
+static const uint64_t MS_NS = 1000000;
+
 void replica_disk_put(struct replica_group *g, enum disk_record kind, struct bytes head,
                       struct bytes rest)
 {
@@ -13,16 +15,111 @@ void replica_disk_put(struct replica_group *g, enum disk_record kind, struct byt
     d->has_news = true;
 }
 
+/* ---- plain writes that are not flushed (DUR-20) ---- */
+
+/* Every put pays for this hash. It needs no secret, for keys that collide only cause a flush. */
+static uint32_t filter_bit(struct bytes key)
+{
+    uint64_t hash = key.n;
+
+    for (size_t at = 0; at < key.n; at += sizeof(hash)) {
+        uint64_t word = 0;
+
+        if (key.n - at >= sizeof(word)) {
+            memcpy(&word, key.p + at, sizeof(word));
+        } else {
+            for (size_t i = at; i < key.n; i++) {
+                word = word << 8 | key.p[i];
+            }
+        }
+        hash = (hash ^ hash >> 32 ^ word) * UINT64_C(0x9e3779b97f4a7c15);
+    }
+    return (uint32_t)(hash >> (64 - DISK_FILTER_LOG));
+}
+
+static void note_unflushed(struct replica_disk *d, struct bytes key)
+{
+    uint32_t bit = filter_bit(key);
+
+    d->unflushed[bit / 8] |= (uint8_t)(1U << bit % 8);
+    d->has_unflushed = true;
+}
+
+static bool may_be_unflushed(const struct replica_disk *d, struct bytes key)
+{
+    uint32_t bit = filter_bit(key);
+
+    return key.n == 0 || (d->unflushed[bit / 8] >> bit % 8 & 1) != 0;
+}
+
+void replica_disk_need_flush(void *group, struct bytes key)
+{
+    struct replica_disk *d = ((struct replica_group *)group)->replica->disk;
+
+    d->must_flush = d->must_flush || (d->has_unflushed && may_be_unflushed(d, key));
+}
+
+/* ---- time (DUR-21) ---- */
+
+static bool has_timers(const struct replica *r)
+{
+    for (uint32_t i = r->first_group; r->disk->is_timed && i < r->groups_end; i++) {
+        if (r->groups[i] != NULL && abd_disk_has_timers(r->groups[i]->abd)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What is left of a millisecond waits for the next record, so the journal is never ahead. */
+void replica_disk_put_time(struct replica *r)
+{
+    struct replica_disk *d = r->disk;
+    uint64_t ms = (r->now_ns - d->timed_at_ns) / MS_NS;
+    uint8_t record[2 + sizeof(ms)] = {DISK_TIME};
+
+    if (d->is_timed && ms != 0 && !planted(r->plants, ABD_PLANT_TIME_UNRECORDED)) {
+        put_u64(&(struct writer){.to = {record + 2, sizeof(ms)}}, ms);
+        journal_put(&d->journal, &(struct bytes){record, sizeof(record)}, 1);
+        d->timed_at_ns += ms * MS_NS;
+    }
+}
+
+static void put_time_for_timers(struct replica *r)
+{
+    if (has_timers(r)) {
+        replica_disk_put_time(r);
+    }
+}
+
+uint64_t replica_disk_time_left(struct replica *r, uint64_t now_ns, uint32_t group,
+                                struct bytes key, struct tag lease)
+{
+    r->now_ns = now_ns;
+    abd_set_time(r->groups[group]->abd, now_ns);
+    return abd_disk_time_left(r->groups[group]->abd, key, lease);
+}
+
+/* ---- changes ---- */
+
 static void put_entry(struct replica_group *g, enum disk_record kind, const struct copy_entry *e)
 {
     struct replica_disk *d = g->replica->disk;
     struct writer w = {.to = {d->scratch, sizeof(d->scratch)}};
 
+    if (e->headed && !planted(g->replica->plants, ABD_PLANT_TIME_AFTER_WRITE)) {
+        replica_disk_put_time(g->replica);
+    }
     copy_entry_put_head(&w, e);
     replica_disk_put(g, kind, (struct bytes){w.to.p, w.len}, e->value);
-    /* DUR-4: only a plain write may be spoken of before it is on the disk. */
-    d->must_flush |=
-        d->is_synchronous || kind == DISK_DROP || e->accepted || tag_may_be_of_rmw(e->tag);
+    /* DUR-4: only a plain write may be spoken of before it is on the disk, and only at a level at
+     * which members and clients say when they need it there. */
+    if (d->is_synchronous || kind == DISK_DROP || e->accepted || tag_may_be_of_rmw(e->tag) ||
+        g->replica->members.level < LEVEL_0_3) {
+        d->must_flush = true;
+    } else {
+        note_unflushed(d, e->key);
+    }
 }
 
 static void on_stored(void *group, const struct store_change *c)
@@ -36,8 +133,9 @@ static void on_stored(void *group, const struct store_change *c)
     put_entry(group, c->is_removed ? DISK_DROP : DISK_ENTRIES, &e);
 }
 
-static void put_accepted(struct replica_group *g, const struct abd_rmw_item *item)
+static void on_accepted(void *group, const struct abd_rmw_item *item)
 {
+    struct replica_group *g = group;
     const struct copy_entry e = {.tag = item->base,
                                  .tombstone = item->tombstone,
                                  .headed = item->headed,
@@ -52,14 +150,12 @@ static void put_accepted(struct replica_group *g, const struct abd_rmw_item *ite
     }
 }
 
-static void on_accepted(void *group, const struct abd_rmw_item *item)
+static void on_timer_set(void *group, const struct copy_entry *e)
 {
     struct replica_group *g = group;
 
-    if (item != NULL) {
-        put_accepted(g, item);
-    } else {
-        g->replica->disk->must_flush = true;
+    if (g->replica->disk->is_timed) {
+        put_entry(g, DISK_TIMER, e);
     }
 }
 
@@ -91,11 +187,18 @@ static void put_gc_changes(struct replica *r)
 
 void replica_disk_commit(struct replica *r)
 {
+    struct replica_disk *d = r->disk;
+
     put_gc_changes(r);
-    if (r->disk->must_flush) {
-        r->disk->must_flush = false;
-        journal_flush(&r->disk->journal);
+    if (!d->must_flush) {
+        return;
     }
+    put_time_for_timers(r);
+    journal_flush(&d->journal);
+    if (d->has_unflushed) {
+        memset(d->unflushed, 0, sizeof(d->unflushed));
+    }
+    d->must_flush = d->has_unflushed = false;
 }
 
 void replica_disk_flush(struct replica *r)
@@ -106,12 +209,18 @@ void replica_disk_flush(struct replica *r)
 
 bool replica_disk_has_news(const struct replica *r)
 {
-    return r->disk->has_news;
+    return r->disk->has_news || has_timers(r);
+}
+
+uint64_t replica_disk_last_mark(const struct replica *r)
+{
+    return r->disk->journal.next.mark;
 }
 
 void replica_disk_mark(struct replica *r, uint64_t mark)
 {
     put_gc_changes(r);
+    put_time_for_timers(r);
     journal_mark(&r->disk->journal, mark);
     r->disk->has_news = false;
 }
@@ -120,8 +229,10 @@ void replica_disk_mark(struct replica *r, uint64_t mark)
 
 static void watch(struct replica_group *g)
 {
+    static const struct abd_disk_calls calls = {on_accepted, replica_disk_need_flush, on_timer_set};
+
     store_watch(g->store, on_stored, g);
-    abd_disk_watch(g->abd, on_accepted, g);
+    abd_disk_watch(g->abd, &calls, g);
 }
 
 void replica_disk_add_group(struct replica_group *g)
@@ -139,6 +250,7 @@ static RESULT start(struct replica *r, const struct disk_replay *loaded)
 
         if (g != NULL && loaded != NULL && replica_group_votes(g)) {
             watch(g);
+            abd_disk_replay_time(g->abd, loaded->ms);
             TRY(abd_disk_resume(g->abd, (struct bytes){loaded->gc[i].p, loaded->gc[i].n},
                                 loaded->is_sealed[i], &r->out));
         } else if (g != NULL) {
@@ -158,7 +270,8 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
     if (d == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    r->now_ns = now_ns;
+    r->now_ns = d->timed_at_ns = now_ns;
+    d->is_timed = r->members.level >= LEVEL_0_3;
     d->is_synchronous = c->is_synchronous;
     d->growth_bytes = c->growth_bytes;
     replica_snapshot_rewind(d); /* one that the predecessor had begun starts over */

@@ -32,9 +32,14 @@ RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replic
 void replica_disk_commit(struct replica *r);
 /* The same for plain writes too, whatever the mode. */
 void replica_disk_flush(struct replica *r);
-/* Whether something was recorded since the last mark. */
+/* Whether something was recorded since the last mark, or time is to be (DUR-21). */
 bool replica_disk_has_news(const struct replica *r);
+/* The mark that was written last, or that the loaded journal ended with. */
+uint64_t replica_disk_last_mark(const struct replica *r);
 /* As journal_mark. */
 void replica_disk_mark(struct replica *r, uint64_t mark);
+/* Simulator only: the milliseconds that this replica's timer of a lease has left. */
+uint64_t replica_disk_time_left(struct replica *r, uint64_t now_ns, uint32_t group,
+                                struct bytes key, struct tag lease);
 
 #endif

@@ -7,15 +7,9 @@
 #include "trusted/abd/abd_disk.h"
 #include "trusted/replica/replica_disk.h"
 #include "trusted/replica/replica_internal.h"
+#include "trusted/wire/disk_wire.h"
 
-/* A record is kind u8 | group u8 | body. Disks keep these numbers. */
-enum disk_record {
-    DISK_ENTRIES = 1,    /* as in copy_wire.h */
-    DISK_DROP = 2,       /* one such entry: a tombstone that was collected */
-    DISK_GC = 3,         /* abd_gc_export */
-    DISK_GC_SEALED = 4,  /* the same, and its list is sealed */
-    DISK_GROUP_EMPTY = 5 /* no body: what was recorded of the group before is void */
-};
+enum { DISK_FILTER_LOG = 16 };
 
 /* Where a snapshot stands: the question that a member who copies would ask next. */
 struct disk_snapshot {
@@ -28,9 +22,13 @@ struct disk_snapshot {
 struct replica_disk {
     struct journal journal;
     bool is_synchronous, must_flush, has_news;
+    bool has_unflushed;   /* Some bit of `unflushed` is set. */
+    bool is_timed;        /* It writes the records of DUR-21. */
+    uint64_t timed_at_ns; /* The time up to here is recorded. */
     uint64_t growth_bytes;
     struct abd_gc_summary gc[GROUPS_MAX]; /* as recorded last */
     struct disk_snapshot snapshot;
+    uint8_t unflushed[(1 << DISK_FILTER_LOG) / 8]; /* by hash of the key, since our last flush */
     uint8_t scratch[JOURNAL_BLOCK]; /* a change must be recorded even when the heap is full */
 };
 
@@ -38,6 +36,9 @@ struct replica_disk {
 void replica_disk_put(struct replica_group *g, enum disk_record kind, struct bytes head,
                       struct bytes rest);
 void replica_disk_put_gc(struct replica_group *g);
+void replica_disk_put_time(struct replica *r);
+/* As needs_flush in abd_disk.h. */
+void replica_disk_need_flush(void *group, struct bytes key);
 /* A group begins here without keys. */
 void replica_disk_add_group(struct replica_group *g);
 void replica_disk_fini(struct replica *r);
@@ -50,6 +51,7 @@ void replica_snapshot_tick(struct replica *r);
 /* replica_replay.c. The last record of collection of each group is kept for the end. */
 struct disk_replay {
     struct replica *replica;
+    uint64_t ms; /* the sum of all records of time so far */
     struct mbytes gc[GROUPS_MAX];
     bool is_sealed[GROUPS_MAX];
 };

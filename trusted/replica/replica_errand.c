@@ -32,6 +32,8 @@ static void end(struct replica *r, struct replica_errand *e, struct bytes answer
 {
     if (e->body[0] == LOOK_RELAY_MARK) {
         replica_relay_ended(r, e, answer);
+    } else if (e->body[0] == TXN_ABSENCE_MARK && answer.n == 0) {
+        replica_absence_owe(r, e->member);
     }
     release(r, e);
 }

@@ -176,7 +176,10 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
     if (place == REPLICA_NOWHERE || place == g->self) {
         return;
     }
-    replica_step(g, &in);
+    /* DUR-10: without peers, nothing that a paused member begins can count its own vote. */
+    if (!g->is_paused) {
+        replica_step(g, &in);
+    }
     if (g->copy != NULL) {
         copy_peer(g->copy, place, up);
         replica_copy_on(g);
@@ -421,6 +424,7 @@ void replica_group_leave(struct replica_group *g)
     struct replica *r = g->replica;
 
     end_requests(g);
+    replica_views_end(g);
     r->past[g->number] = abd_past(g->abd);
     replica_keep_totals(g);
     r->groups[g->number] = NULL;
@@ -440,6 +444,7 @@ void replica_groups_fini(struct replica *r)
         if (g != NULL) {
             struct store *part = g->part != REPLICA_NOWHERE ? g->store : NULL;
 
+            replica_views_end(g);
             group_free(g);
             store_fini(part);
         }

@@ -23,7 +23,9 @@
 #include "common/slots.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_view.h"
 #include "trusted/wire/bundle_wire.h"
+#include "trusted/wire/txn_wire.h"
 
 enum {
     /* Calls that could not be handed to the transport wait here to be reported to the ABD machine.
@@ -41,6 +43,7 @@ enum {
 struct replica_pending {
     struct rpc_request request;
     uint32_t began_us; /* wraps around */
+    uint32_t bytes;    /* of the request */
     uint8_t group;     /* GROUPS_MAX: free */
     bool is_read : 1, knows_intents : 1;
 };
@@ -83,7 +86,9 @@ struct replica_group {
     struct replica_call copy_calls[NODES_MAX];
     uint64_t copy_serial;
     bool copies;
+    bool is_paused;    /* by a return from disks (DUR-10) */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
+    struct view *views[VIEWS_MAX]; /* NULL: free */
     uint32_t failed_n;
     struct abd_cancel failed[REPLICA_FAILED_MAX];
 };
@@ -136,9 +141,10 @@ struct replica {
     struct store *store; /* the whole */
     struct rpc *rpc;
     struct replica_disk *disk;    /* NULL: not durable */
+    struct replica_space *space;  /* NULL: its disk, if it has one, never fills */
     struct abd_config abd_config; /* of every group, but for what differs */
     uint64_t now_ns;
-    uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client of 0.1 has met */
+    uint64_t blocking_ticket, blocking_since_ns; /* an intent that a client cannot resolve */
     uint64_t intents_blocking;
     uint32_t shard, shards_n;
     uint8_t cluster_id[SIPHASH_KEY_LEN];
@@ -182,6 +188,7 @@ struct replica {
     struct replica_lazy lazy;
     struct replica_errands errands;
     struct replica_crowd crowd;
+    struct replica_views views;
     struct bytes relayed; /* What the partner has answered to the look under way. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
@@ -189,6 +196,8 @@ struct replica {
     struct store_burst look_burst;
     uint8_t look[LOOK_BODY_MAX]; /* and the answer to it */
     struct hot_keys hot;
+    struct txn_absence absence;
+    uint32_t absence_owed; /* bit = member */
 };
 
 /* ---- cookies of calls, as the transport knows them ----
@@ -221,11 +230,12 @@ static inline bool replica_group_votes(const struct replica_group *g)
     return (g->voters >> g->self & 1) != 0;
 }
 
-/* Simulator only. */
+/* The member answers nothing in this group, but can be copied from. */
 static inline bool replica_holds_back(const struct replica_group *g)
 {
-    return planted(g->replica->plants, REPLICA_PLANT_SYNC_THEN_VOTE) && replica_group_votes(g) &&
-           g->copy != NULL && !copy_is_complete(g->copy);
+    return g->is_paused ||
+           (planted(g->replica->plants, REPLICA_PLANT_SYNC_THEN_VOTE) && replica_group_votes(g) &&
+            g->copy != NULL && !copy_is_complete(g->copy));
 }
 
 /* ---- replica.c ---- */
@@ -254,12 +264,46 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user);
 /* ---- replica_room.c ---- */
 
 void replica_respond(struct replica *r, struct rpc_request to, const struct client_response *m);
+/* The same for the status HOST_MEMORY; it adds whether a disk is the reason (SPC-6). */
+void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
+                              struct client_response m);
 /* The reply of an ABD machine to a request that waits. */
 void replica_respond_pending(struct replica *r, const struct abd_out *out);
 /* Before anything is done: takes room for what a write answers, and sets m->old_max. BUSY: the
  * client has to take other answers first; ENCLAVE_MEMORY. */
 enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
                            struct client_request *m);
+
+/* ---- replica_space.c ---- */
+
+/* These two need r->space. HOST_MEMORY, UNAVAILABLE, BUSY: the request is to be refused (SPC-3). */
+RESULT replica_space_admit(struct replica_group *g, struct client_request *m);
+void replica_space_count_pending(struct replica *r, int64_t bytes);
+/* Whether it is for lack of disk space that the group refuses writes. */
+bool replica_space_is_to_blame(const struct replica_group *g);
+/* A member says that its disk is full. */
+void replica_space_on_notice(struct replica *r, const struct rpc_event *e);
+/* The journal has changed its file, or has emptied one. */
+void replica_space_check(struct replica *r);
+bool replica_space_is_short(const struct replica *r);
+bool replica_space_fits_snapshot(const struct replica *r);
+bool replica_space_wants_snapshot(const struct replica *r);
+uint64_t replica_space_deadline(const struct replica *r);
+void replica_space_tick(struct replica *r);
+void replica_space_report(const struct replica *r, struct replica_space_report *ret);
+void replica_space_fini(struct replica *r);
+
+/* TXN-18: a client could not resolve the intent that has this ticket. */
+void replica_note_blocking(struct replica *r, uint64_t ticket);
+
+/* ---- replica_absence.c: the keys for proofs of absence, TXN-19 ---- */
+
+void replica_absence_init(struct replica *r, const uint8_t key[static SIPHASH_KEY_LEN]);
+/* The member may lack our key, and gets it with the next tick. */
+void replica_absence_owe(struct replica *r, uint8_t member);
+void replica_absence_tell(struct replica *r);
+/* A member's request with TXN_ABSENCE_MARK and a key. */
+void replica_absence_hear(struct replica *r, const struct rpc_event *e);
 
 /* ---- replica_peer.c ---- */
 
@@ -303,6 +347,8 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
 
 /* What both ends of a session between members know, and nobody else; tells nothing of its keys. */
 uint64_t replica_bond(const struct secret *send, const struct secret *recv);
+/* Who we are in the group, and whom we know: a witness. Returns its length. */
+size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX]);
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
 
@@ -438,7 +484,7 @@ void replica_bundles_fini(struct replica *r);
 struct replica_layout {
     uint8_t self; /* REPLICA_NOWHERE: not we */
     uint8_t members_n, voters;
-    bool copies;
+    bool copies, is_paused;
     uint8_t member_at[NODES_MAX];
     uint8_t place_of[CLUSTER_MAX];
     uint32_t incarnation[NODES_MAX];

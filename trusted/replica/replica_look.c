@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a client asks this replica of what it holds, to judge itself whether a majority agrees. */
 #include "trusted/crypto/kdf.h"
+#include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
 
 _Static_assert((int)LOOK_KEYS_MAX <= (int)STORE_BURST_MAX, "a look is one burst");
@@ -38,8 +39,7 @@ static bool are_here(const struct replica_group *g, const struct look_ask *ask)
     return true;
 }
 
-/* Who we are, and whom we know. */
-static size_t introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
+size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_WITNESS_MAX])
 {
     struct look_witness m = {.epoch = g->replica->members.epoch,
                              .gc = abd_gc_epoch(g->abd),
@@ -61,7 +61,7 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
     size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, r->look);
 
-    at += introduce(g, r->look + at);
+    at += replica_introduce(g, r->look + at);
     store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head; /* this one's head included */
@@ -105,6 +105,11 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     /* A get is counted where its value comes from, as it asks several replicas. */
     for (uint32_t i = 0; r->hot.is_on && r->look_ask.values && i < r->look_ask.n; i++) {
         hot_keys_count(&r->hot, r->look_ask.keys[i]);
+    }
+    if (m->needs_flush && r->disk != NULL && !planted(r->plants, ABD_PLANT_GET_UNFLUSHED)) {
+        for (uint32_t i = 0; i < r->look_ask.n; i++) {
+            replica_disk_need_flush(g, r->look_ask.keys[i]);
+        }
     }
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Changes of membership, and copying from other members. docs/internals/protocol/membership.md */
 #include "common/check.h"
+#include "trusted/abd/abd_return.h"
 #include "trusted/replica/replica_internal.h"
 
 /* ---- who is in a group ---- */
@@ -33,6 +34,11 @@ void replica_layout(const struct replica_members *m, uint32_t group, struct repl
         }
     }
     l.copies = g->settle || (g->learners >> m->self & 1) != 0;
+    l.is_paused =
+        (m->returning.heirs >> m->self & 1) != 0 || (m->returning.groups >> group & 1) != 0;
+    if (l.is_paused) { /* DUR-10 */
+        l.copies = ((g->voters & m->returning.sources) >> m->self & 1) != 0;
+    }
     *ret = l;
 }
 
@@ -45,9 +51,27 @@ void replica_group_place(struct replica_group *g, const struct replica_layout *l
     memcpy(g->place_of, l->place_of, sizeof(g->place_of));
     memcpy(g->incarnation, l->incarnation, sizeof(g->incarnation));
     g->copies = l->copies;
+    g->is_paused = l->is_paused;
 }
 
 /* ---- another configuration ---- */
+
+/* DUR-10: a write may stand on one returned disk only, so a majority is not enough to copy from. */
+static void copy_from_sources(struct replica_group *g)
+{
+    uint8_t sources = 0;
+
+    for (uint8_t i = 0; i < g->members_n; i++) {
+        if (i != g->self && (g->replica->members.returning.sources >> g->member_at[i] & 1) != 0) {
+            sources |= (uint8_t)(1U << i);
+        }
+    }
+    while (planted(g->replica->plants, REPLICA_PLANT_RETURN_FROM_MAJORITY) &&
+           __builtin_popcount(sources) > g->copy->need) {
+        sources &= (uint8_t)(sources - 1);
+    }
+    copy_from_all(g->copy, sources);
+}
 
 RESULT replica_copy_begin(struct replica_group *g)
 {
@@ -63,6 +87,9 @@ RESULT replica_copy_begin(struct replica_group *g)
     }
     copy_begin(g->copy, g->store, g->abd,
                counts ? g->voters : g->voters & (uint8_t) ~(1U << g->self), g->self);
+    if (g->is_paused) {
+        copy_from_sources(g);
+    }
     if (planted(plants, REPLICA_PLANT_COPY_FROM_ONE) && g->copy->need > 1) {
         g->copy->need = 1;
     }
@@ -103,7 +130,7 @@ static void carry_copy(struct replica_group *g, const struct replica_layout *l)
 {
     struct copy *c = g->copy;
 
-    if (c == NULL || !l->copies || !same_voters(g, l)) {
+    if (c == NULL || !l->copies || !same_voters(g, l) || g->is_paused || l->is_paused) {
         replica_copy_end(g); /* replica_groups_open begins it anew if it has to be */
         return;
     }
@@ -129,6 +156,7 @@ static void carry_copy(struct replica_group *g, const struct replica_layout *l)
 
 static void change_group(struct replica_group *g, const struct replica_layout *l)
 {
+    const struct replica *r = g->replica;
     const struct abd_members members = {l->self, l->members_n, l->voters, g->replica->members.epoch,
                                         g->replica->members.level};
     struct abd_in in = {.kind = ABD_IN_RECONFIGURE, .members = &members};
@@ -136,7 +164,16 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
     carry_copy(g, l);
     replica_group_place(g, l);
     memset(g->copy_calls, 0, sizeof(g->copy_calls));
+    if (l->is_paused) {
+        abd_return_end_operations(g->abd);
+    }
     replica_step(g, &in);
+    if (l->is_paused && !planted(r->plants, REPLICA_PLANT_RETURN_KEEPS_PROPOSALS)) {
+        abd_return_drop_proposals(g->abd);
+    }
+    if ((r->members.returning.groups >> g->number & 1) != 0) {
+        abd_return_end_writes(g->abd);
+    }
 }
 
 /* MEM-16, broken on purpose. */

@@ -23,13 +23,21 @@ static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, str
     return OK;
 }
 
-static RESULT replay_entry(struct replica_group *g, const struct copy_entry *e)
+static RESULT replay_entry(struct replica_group *g, enum disk_record kind,
+                           const struct copy_entry *e)
 {
+    if (kind == DISK_DROP) {
+        return abd_disk_replay_drop(g->abd, e->key, e->tag);
+    }
+    if (kind == DISK_TIMER) {
+        return abd_disk_replay_timer(g->abd, e);
+    }
     /* The predecessor, too, moved values together between its writes (STORE-27). */
     while (!e->tombstone && store_tidy_is_wanted(g->replica->store)) {
         store_tidy(g->replica->store);
     }
-    return abd_disk_replay(g->abd, e);
+    TRY(abd_disk_replay(g->abd, e));
+    return kind == DISK_PAGE ? abd_disk_replay_timer(g->abd, e) : OK;
 }
 
 static RESULT replay_entries(struct replica_group *g, enum disk_record kind, struct reader *r)
@@ -41,7 +49,7 @@ static RESULT replay_entries(struct replica_group *g, enum disk_record kind, str
         if (!copy_entry_get(r, &e) || e.damaged) {
             return ERR_MALFORMED;
         }
-        TRY(kind == DISK_DROP ? abd_disk_replay_drop(g->abd, e.key, e.tag) : replay_entry(g, &e));
+        TRY(replay_entry(g, kind, &e));
     }
     return OK;
 }
@@ -54,12 +62,20 @@ RESULT replica_replay(void *replay, struct bytes record)
     uint8_t number = get_u8(&r);
     struct replica_group *g = number < GROUPS_MAX ? p->replica->groups[number] : NULL;
 
+    if (kind == DISK_TIME) {
+        p->ms += get_u64(&r);
+        return reader_done(&r) ? OK : ERR_MALFORMED;
+    }
     if (g == NULL || !replica_group_votes(g)) {
         return OK; /* A learner begins empty: the disk may hold a former life of the group. */
     }
     switch (kind) {
     case DISK_ENTRIES:
     case DISK_DROP:
+    case DISK_PAGE:
+    case DISK_TIMER:
+        /* The record was written up to a millisecond later than the journal says. */
+        abd_disk_replay_time(g->abd, p->ms + 1);
         return replay_entries(g, kind, &r);
     case DISK_GC:
     case DISK_GC_SEALED:
@@ -70,6 +86,8 @@ RESULT replica_replay(void *replay, struct bytes record)
         }
         replica_group_leave(g);
         return replica_groups_open(p->replica);
+    case DISK_TIME:
+        break;
     }
     return ERR_MALFORMED;
 }

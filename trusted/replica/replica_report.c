@@ -86,7 +86,7 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     if (g->part != REPLICA_NOWHERE) {
         add_store(&ret->store, g->store);
     }
-    ret->groups_voting |= replica_group_votes(g) ? bit : 0;
+    ret->groups_voting |= replica_group_votes(g) && !g->is_paused ? bit : 0;
     if (g->copy == NULL) {
         return;
     }
@@ -134,6 +134,10 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .intents_blocking = r->intents_blocking,
         .requests_forbidden = r->requests_forbidden,
         .requests_strayed = r->requests_strayed,
+        .views_opened = r->views.opened,
+        .views_failed = r->views.failed,
+        .views_paused_us = r->views.paused_us,
+        .views_log_bytes = r->views.log_bytes,
         .members_up = 1U << r->members.self,
         .epoch = r->members.epoch,
         .copied_keys = r->copied_keys,
@@ -155,6 +159,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         store_stats(r->shedding[i], &s);
         ret->shedding += s.keys + s.tombstones + s.txn_records;
     }
+    replica_space_report(r, &ret->space);
     report_sessions(r, ret);
     rpc_heard(r->rpc, &ret->heard);
     for (unsigned m = 0; m < r->members.members_n; m++) {

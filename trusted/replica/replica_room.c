@@ -124,17 +124,22 @@ void replica_respond(struct replica *r, struct rpc_request to, const struct clie
     respond(r, to, m, false);
 }
 
-/* TXN-16: counts what calls for the caretaker. One intent at a time is watched. */
-static NOINLINE void note_blocking(struct replica *r, struct bytes answer)
+void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
+                              struct client_response m)
+{
+    m.tag = replica_space_is_to_blame(g) ? CLIENT_TAG_DISK_FULL : (struct tag){0};
+    respond(g->replica, to, &m, false);
+}
+
+/* Counts what calls for the caretaker. One intent at a time is watched. */
+void replica_note_blocking(struct replica *r, uint64_t ticket)
 {
     uint64_t watched_ms = (r->now_ns - r->blocking_since_ns) / 1000000;
-    struct txn_notice notice;
 
-    txn_notice_get(&(struct reader){.rest = answer}, &notice);
-    if (notice.ticket == r->blocking_ticket) {
+    if (ticket == r->blocking_ticket) {
         r->intents_blocking += watched_ms >= BLOCKING_MS;
     } else if (watched_ms >= WATCH_MS) {
-        r->blocking_ticket = notice.ticket;
+        r->blocking_ticket = ticket;
         r->blocking_since_ns = r->now_ns;
     }
 }
@@ -148,8 +153,13 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
 
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
         respond_status(r, to, heap_shortage(r->heap));
+    } else if (m->status == ERR_HOST_MEMORY && r->groups[group] != NULL) {
+        replica_respond_no_space(r->groups[group], to, *m);
     } else if (m->status == ERR_INTENT && !p->knows_intents) {
-        note_blocking(r, m->value);
+        struct txn_notice notice;
+
+        txn_notice_get(&(struct reader){.rest = m->value}, &notice);
+        replica_note_blocking(r, notice.ticket);
         respond_status(r, to, ERR_BUSY);
     } else if (m->status == ERR_NOT_FOUND && p->knows_intents && p->is_read &&
                tag_is_zero(m->tag)) {

@@ -17,7 +17,12 @@ uint64_t replica_snapshot_deadline(const struct replica *r)
     if (!d->journal.next.has_snapshot) {
         return d->snapshot.at_ns > r->now_ns ? d->snapshot.at_ns : r->now_ns;
     }
-    return file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ? r->now_ns : UINT64_MAX;
+    /* When the level has risen, a snapshot records what the timers have left (DUR-21). */
+    if (file_size(d) > 2 * d->journal.snapshot_end + d->growth_bytes ||
+        (!d->is_timed && r->members.level >= LEVEL_0_3)) {
+        return replica_space_fits_snapshot(r) ? r->now_ns : UINT64_MAX;
+    }
+    return replica_space_wants_snapshot(r) ? r->now_ns : UINT64_MAX;
 }
 
 static void move_behind(struct disk_snapshot *s, const struct copy_page *page)
@@ -50,7 +55,11 @@ static bool put_page(struct replica_group *g, struct disk_snapshot *s)
         return false;
     }
     if (page.damaged.n == 0) {
-        replica_disk_put(g, DISK_ENTRIES, page.entries, (struct bytes){0});
+        bool is_timed =
+            g->replica->disk->is_timed && !planted(g->replica->plants, ABD_PLANT_SNAPSHOT_RESTARTS);
+
+        replica_disk_put_time(g->replica);
+        replica_disk_put(g, is_timed ? DISK_PAGE : DISK_ENTRIES, page.entries, (struct bytes){0});
         s->bytes += page.entries.n;
         move_behind(s, &page);
     } else if (g->members_n > 1) {
@@ -67,6 +76,7 @@ static bool step(struct replica *r, struct disk_snapshot *s)
     }
     if (s->group == r->groups_end) {
         journal_end_snapshot(&r->disk->journal);
+        replica_space_check(r);
         return true;
     }
     if (s->ask.kind == PEER_COPY_GC) {
@@ -92,8 +102,13 @@ void replica_snapshot_tick(struct replica *r)
         return;
     }
     if (d->journal.next.has_snapshot) {
+        if (!d->is_timed) {
+            d->is_timed = r->members.level >= LEVEL_0_3;
+            d->timed_at_ns = r->now_ns;
+        }
         journal_begin_snapshot(&d->journal);
         replica_snapshot_rewind(d);
+        replica_space_check(r);
     }
     /* To come to an end, a snapshot writes at least twice as much as the clients do meanwhile. */
     for (int i = 0; i < PAGES_AT_ONCE && is_behind && !d->journal.next.has_snapshot; i++) {
@@ -101,7 +116,8 @@ void replica_snapshot_tick(struct replica *r)
             s->at_ns = r->now_ns + RETRY_NS;
             return;
         }
-        is_behind = file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK;
+        is_behind =
+            file_size(d) > s->bytes + s->bytes / 2 + JOURNAL_BLOCK || replica_space_is_short(r);
     }
     s->at_ns = r->now_ns + (is_behind ? 0 : PAGE_PAUSE_NS);
 }

@@ -23,6 +23,7 @@ struct shard {
     struct shard_host_counters host;
     bool notify, has_disk;
     _Atomic bool disk_has_news;
+    uint64_t mark_at_close; /* 0: none */
     _Atomic uint64_t mark_asked, mark_written;
 
     /* Single producer (control thread), single consumer (this shard). */
@@ -236,7 +237,13 @@ RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c)
     c->aead = s->aead;
     TRY(replica_disk_open(s->replica, s->now_ns, c));
     s->has_disk = true;
+    s->mark_asked = s->mark_written = replica_disk_last_mark(s->replica);
     return OK;
+}
+
+RESULT shard_space_open(struct shard *s, const struct replica_space_config *c)
+{
+    return replica_space_open(s->replica, c);
 }
 
 bool shard_disk_has_news(const struct shard *s)
@@ -247,6 +254,11 @@ bool shard_disk_has_news(const struct shard *s)
 void shard_disk_ask_mark(struct shard *s, uint64_t mark)
 {
     atomic_store(&s->mark_asked, mark);
+}
+
+void shard_disk_mark_at_close(struct shard *s, uint64_t mark)
+{
+    s->mark_at_close = mark;
 }
 
 uint64_t shard_disk_mark(const struct shard *s)
@@ -362,16 +374,22 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
 
     s->limits = ABD_LIMITS;
     if (c->level_may_rise) {
-        /* ABD-21: a rise comes while all are up, and would leave offers in doubt. */
-        s->limits.offer_level = LEVEL_NEWEST;
+        /* ABD-21: a rise comes while all are up, and would leave offers without a name in doubt. */
+        s->limits.offer_level = LEVEL_0_2;
     }
     memcpy(r.cluster_id, c->cluster_id, sizeof(r.cluster_id));
+    if (c->absence_key != NULL) {
+        memcpy(r.absence_key, c->absence_key, sizeof(r.absence_key));
+    }
     entropy_fill(&r.store_master, sizeof(r.store_master));
     entropy_fill(&r.seed, sizeof(r.seed));
     err = replica_init(&r, &s->replica);
     wipe(&r, sizeof(r));
     if (err == OK) {
         store_limit(replica_store(s->replica), c->regions.arena_bytes - c->arena_spare);
+    }
+    if (err == OK && c->reserve != NULL) {
+        store_reserve_with(replica_store(s->replica), c->reserve, c->host);
     }
     return err;
 }
@@ -412,6 +430,9 @@ void shard_close(struct shard *s)
 
     if (s != NULL) {
         heap = s->heap;
+        if (s->mark_at_close != 0) {
+            replica_disk_mark(s->replica, s->mark_at_close);
+        }
         if (s->has_disk) {
             replica_disk_flush(s->replica);
         }

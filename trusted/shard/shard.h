@@ -12,6 +12,7 @@
 #include "boundary/abi.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
+#include "trusted/replica/replica_space.h"
 
 struct shard;
 
@@ -21,6 +22,7 @@ struct shard_config {
     const struct replica_members *members; /* the configuration to begin with */
     uint32_t shards_n;                     /* of this node; with groups, like the next */
     uint8_t cluster_id[SIPHASH_KEY_LEN];
+    const uint8_t *absence_key; /* as in replica.h; NULL: none */
     uint32_t datagram_bytes;
     uint32_t value_max;
     uint32_t sessions_max;
@@ -32,6 +34,8 @@ struct shard_config {
     size_t memory_bytes;
     uint64_t arena_spare;       /* bytes of the arena that clients cannot fill */
     struct abi_regions regions; /* host memory; must lie outside `memory` */
+    bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; or NULL */
+    void *host;
 };
 
 enum shard_command_kind {
@@ -45,7 +49,7 @@ enum shard_command_kind {
 struct shard_command {
     enum shard_command_kind kind;
     enum replica_peer_kind peer;           /* SESSION_OPEN */
-    uint8_t member;                        /* SESSION_OPEN of a member */
+    uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
     struct access access;                  /* SESSION_OPEN of a client */
     uint32_t index;                        /* SESSION_CLOSE */
     const struct replica_members *members; /* RECONFIGURE; copied */
@@ -76,11 +80,15 @@ bool shard_report(struct shard *s, struct replica_report *ret,
 
 /* Makes the shard durable, before its first poll: replica_disk_open with our own `aead`. */
 RESULT shard_disk_open(struct shard *s, struct replica_disk_config *c);
+/* Right after that. As replica_space_open. */
+RESULT shard_space_open(struct shard *s, const struct replica_space_config *c);
 /* Any thread. The next poll appends all that waits with the mark that was asked for, and
  * shard_disk_mark then returns that. */
 bool shard_disk_has_news(const struct shard *s);
 void shard_disk_ask_mark(struct shard *s, uint64_t mark);
-uint64_t shard_disk_mark(const struct shard *s);
+uint64_t shard_disk_mark(const struct shard *s); /* at first that of the journal that was loaded */
+/* By the thread that will call shard_close, which then writes this mark behind all records. */
+void shard_disk_mark_at_close(struct shard *s, uint64_t mark);
 
 /* "ipsec-mb avx512-vaes", ...; static storage. */
 const char *shard_aead_name(const struct shard *s);

@@ -15,6 +15,7 @@ store_sources = files(
     'store_index_sift.c',
     'store_memory.c',
     'store_node.c',
+    'store_reserve.c',
     'store_seal.c',
     'store_tidy.c',
 )

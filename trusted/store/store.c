@@ -212,6 +212,7 @@ static void count(struct store *s, struct bytes key, const struct store_record *
         s->damaged += by;
     }
     s->value_bytes += by * store_record_len(r);
+    s->key_bytes += by * key.n;
 }
 
 /* Keeps a new value of a key that is held with *was at `payload`, or that is new. */
@@ -275,6 +276,9 @@ static inline struct tag tag_at(const uint8_t *payload)
 static ALWAYS_INLINE uint8_t *begin_write(struct store *s, const struct store_write *w)
 {
     CHECK(w->key.n - 1 < KEY_MAX && w->value.n <= VALUE_MAX);
+    if (__builtin_expect(s->changing != NULL, 0)) {
+        s->changing(s->changing_ctx, w->key, &w->tag);
+    }
     s->greatest_ts = w->tag.ts > s->greatest_ts ? w->tag.ts : s->greatest_ts;
     if (store_index_may_be_short(s->index)) {
         store_index_balance(s->index);
@@ -312,6 +316,9 @@ static NOINLINE RESULT write_any(struct store *s, struct store_write *w, const u
     if (tag_compare(w->tag, payload == NULL ? (struct tag){0} : tag_at(payload)) <= 0) {
         return OK;
     }
+    if (s->changed != NULL && !store_allows(s, w)) {
+        return ERR_HOST_MEMORY;
+    }
     if (head != NULL && payload != NULL && store_record_load(payload).value == r.value) {
         overwrite_headed(s, w, head, payload);
     } else {
@@ -330,7 +337,7 @@ RESULT store_write(struct store *s, struct store_write *w)
     uint8_t *payload = begin_write(s, w);
 
     if (payload == NULL || store_record_load(payload).value != w->value.n ||
-        w->value.n - 1 >= STORE_CHUNK || w->form != VALUE_PLAIN ||
+        w->value.n - 1 >= STORE_CHUNK || w->form != VALUE_PLAIN || s->changed != NULL ||
         tag_compare(w->tag, tag_at(payload)) <= 0) {
         CHECK(w->form != VALUE_HEADED);
         return write_any(s, w, NULL, payload);
@@ -344,9 +351,6 @@ RESULT store_write(struct store *s, struct store_write *w)
         store_seal_write(s->sealer, w, store_arena_at(s->arena, store_record_load(payload).place));
     }
     store_index_saved(s->index, store_in_index(s, w->key), payload);
-    if (s->changed != NULL) {
-        tell_watcher(s, w);
-    }
     w->applied = true;
     return OK;
 }
@@ -401,8 +405,12 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
 
 RESULT store_remove(struct store *s, struct bytes key, struct tag tag, bool *ret_removed)
 {
-    const uint8_t *payload = store_index_seek(s->index, store_in_index(s, key), STORE_KEEP);
+    const uint8_t *payload;
 
+    if (s->changing != NULL) {
+        s->changing(s->changing_ctx, key, NULL);
+    }
+    payload = store_index_seek(s->index, store_in_index(s, key), STORE_KEEP);
     *ret_removed = false;
     if (payload == NULL) {
         return s->index->lost ? ERR_LOST : OK;
@@ -425,6 +433,19 @@ void store_watch(struct store *s, void (*changed)(void *ctx, const struct store_
 {
     s->changed = changed;
     s->changed_ctx = ctx;
+}
+
+void store_watch_before(struct store *s,
+                        void (*changing)(void *ctx, struct bytes key, const struct tag *tag),
+                        void *ctx)
+{
+    s->changing = changing;
+    s->changing_ctx = ctx;
+}
+
+uint64_t store_greatest_ts(const struct store *s)
+{
+    return s->greatest_ts;
 }
 
 bool store_shed(struct store *s, uint32_t most)

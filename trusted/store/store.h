@@ -54,6 +54,7 @@ struct store_stats {
     uint64_t tombstones;
     uint64_t txn_records; /* TXN-11: they count neither as keys nor as bytes of values */
     uint64_t value_bytes; /* plaintext bytes of live values */
+    uint64_t key_bytes;   /* of all keys, also deleted ones */
     uint64_t arena_used;  /* host bytes taken: padding and partly filled spans included */
     uint64_t arena_limit;
     uint64_t arena_resident; /* host bytes that the host must have memory for: used, or kept for the
@@ -150,6 +151,21 @@ struct store_change {
 };
 void store_watch(struct store *s, void (*changed)(void *ctx, const struct store_change *c),
                  void *ctx);
+/* From now on the whole and its watched parts store a write only if `allows` says so; the answer is
+ * HOST_MEMORY otherwise. It may call store_stats, and nothing else of the store. */
+struct store_write;
+void store_guard(struct store *s, bool (*allows)(void *ctx, const struct store_write *w),
+                 void *ctx);
+/* Asks the guard about something that is recorded beside the store. */
+bool store_allows(const struct store *s, const struct store_write *w);
+
+/* `changing` is called before each write, which may still lose, and with a NULL tag before each
+ * store_remove. It may read the store, and page it out. */
+void store_watch_before(struct store *s,
+                        void (*changing)(void *ctx, struct bytes key, const struct tag *tag),
+                        void *ctx);
+/* No tag that is held has a greater timestamp. */
+uint64_t store_greatest_ts(const struct store *s);
 
 /*
  * A walk over the keys of [low, high), tombstones included, bytewise upwards or downwards. An empty
@@ -207,6 +223,10 @@ void store_tidy(struct store *s);
  * nothing yet. While it has none, what would need them is refused (HOST_MEMORY). It has at first.
  */
 void store_may_grow(struct store *s, bool may);
+/* Before the store holds anything: no part of the arena is touched until `reserve` has returned
+ * true for it. The arena must be whole spans. STORE-33. */
+void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t off, uint64_t len),
+                        void *host);
 
 void store_stats(const struct store *s, struct store_stats *ret);
 

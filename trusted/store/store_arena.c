@@ -100,12 +100,15 @@ static void set_run(struct store_arena *a, uint64_t page, uint64_t pages_n, bool
     }
 }
 
+static bool reserve(struct store_arena *a, uint64_t from, uint64_t to, bool upwards)
+{
+    return a->reserve == NULL || store_arena_reserve(a, (uint32_t)from, (uint32_t)to, upwards);
+}
+
 /* The pages of a span that may be taken now. */
 static uint64_t pages_of_span(const struct store_arena *a, uint32_t word)
 {
-    bool has_memory = (a->touched[word / WORD] >> (word % WORD) & 1) != 0;
-
-    return a->may_grow || has_memory ? a->free_pages[word] : 0;
+    return a->may_grow || store_arena_has_memory(a, word) ? a->free_pages[word] : 0;
 }
 
 /* Looks for a run that begins in words [from, to) and may not reach beyond `to`. */
@@ -145,16 +148,26 @@ static bool find_run(const struct store_arena *a, uint32_t from, uint32_t to, ui
     return false;
 }
 
+static bool place_run(struct store_arena *a, uint64_t pages_n, uint64_t *ret_page)
+{
+    if (pages_n > a->pages_n - a->pages_taken || (a->hopeless != 0 && pages_n >= a->hopeless)) {
+        return false;
+    }
+    do {
+        if (!find_run(a, a->cursor, a->spans_n, pages_n, ret_page) &&
+            !find_run(a, 0, a->spans_n, pages_n, ret_page)) {
+            a->hopeless = (uint32_t)pages_n;
+            return false;
+        }
+    } while (!reserve(a, *ret_page / WORD, (*ret_page + pages_n - 1) / WORD + 1, true));
+    return true;
+}
+
 static RESULT take_run(struct store_arena *a, uint64_t pages_n, uint32_t *ret_place)
 {
     uint64_t page;
 
-    if (pages_n > a->pages_n - a->pages_taken || (a->hopeless != 0 && pages_n >= a->hopeless)) {
-        return ERR_HOST_MEMORY;
-    }
-    if (!find_run(a, a->cursor, a->spans_n, pages_n, &page) &&
-        !find_run(a, 0, a->spans_n, pages_n, &page)) {
-        a->hopeless = (uint32_t)pages_n;
+    if (!place_run(a, pages_n, &page)) {
         return ERR_HOST_MEMORY;
     }
     set_run(a, page, pages_n, false);
@@ -202,13 +215,23 @@ static bool find_span(const struct store_arena *a, uint32_t *ret_number)
     return false;
 }
 
+static bool place_span(struct store_arena *a, uint32_t *ret_number)
+{
+    while (find_span(a, ret_number)) {
+        if (reserve(a, *ret_number, *ret_number + 1, false)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
 {
     uint32_t slots_n = STORE_SPAN / block;
     uint32_t number;
     struct span *s;
 
-    if (!find_span(a, &number)) {
+    if (!place_span(a, &number)) {
         return ERR_HOST_MEMORY;
     }
     s = heap_zalloc(a->heap, span_bytes(block));
@@ -313,6 +336,7 @@ RESULT store_arena_init(struct store_arena *a, struct heap *heap, uint8_t *base,
         .pages_taken = pages_n,
         .spans_n = (uint32_t)((pages_n + WORD - 1) / WORD),
         .may_grow = true,
+        .idle_min = STORE_IDLE_MIN,
     };
     a->base = base;
     if (pages_n == 0) {
@@ -385,6 +409,15 @@ bool store_arena_has_room(const struct store_arena *a, uint32_t padded, uint32_t
         return free >= kept + pages_of(block);
     }
     return free >= kept + WORD || a->partial[class_of(padded)] != 0;
+}
+
+bool store_arena_is_backed(struct store_arena *a, uint32_t padded, uint32_t block)
+{
+    if (padded > STORE_PADDED_SLOT_MAX) {
+        return place_run(a, pages_of(block), &(uint64_t){0}) && store_arena_has_margin(a, block);
+    }
+    return a->partial[class_of(padded)] != 0 ||
+           (place_span(a, &(uint32_t){0}) && store_arena_has_margin(a, STORE_SPAN));
 }
 
 bool store_arena_is_sparse(const struct store_arena *a)

@@ -33,6 +33,7 @@ enum {
     STORE_IDLE_MIN = 16,        /* spans that are kept for the next value rather than given back */
     STORE_IDLE_SHARE = 8,       /* or this part of those in use, if that is more */
     STORE_TRIM_MAX = 32,        /* spans given back at once */
+    STORE_MARGIN = 16,          /* spans that are reserved ahead of those that are needed */
     STORE_SPARSE_MIN = 1 << 20, /* free bytes in slots that are worth moving values for, */
     STORE_SPARSE_SHARE = 3,     /* if they are this part of all slots; */
     STORE_SPARSE_TIGHT = 10,    /* this part is enough when there is little else */
@@ -59,12 +60,15 @@ struct store_arena {
     uint32_t *span_at;   /* per span: reference to struct span, 0 when it holds no slots */
     uint32_t touched_n;  /* spans */
     uint32_t idle_n;     /* of them, all free */
+    uint32_t idle_min;   /* of those, how many are never given back */
     uint32_t draining_n; /* spans that are to become empty */
     bool may_grow;       /* spans that the host has no memory for may be used */
     uint64_t slots_bytes;                 /* of all spans of slots, */
     uint64_t slots_free;                  /* and of free slots in them */
     uint64_t returned;                    /* bytes that were offered to the host so far */
     uint32_t partial[STORE_SLOT_CLASSES]; /* spans of the class that have a free slot */
+    bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; NULL: no need */
+    void *host;
 };
 
 /* The length that a value of n bytes is padded to before it is sealed; 0 for 0. STORE-7. */
@@ -117,6 +121,18 @@ RESULT store_arena_take_tight(struct store_arena *a, uint32_t padded, uint32_t b
 /* Whether the host has memory for spans that it never had to back so far, or took back. While it
  * has not, only the others are used. */
 void store_arena_may_grow(struct store_arena *a, bool may);
+static inline bool store_arena_has_memory(const struct store_arena *a, uint32_t span)
+{
+    return (a->touched[span / 64] >> (span % 64) & 1) != 0;
+}
+
+/* Has the host allocate spans [from, to), and a margin above or below. False: not even those.
+ * After either failure the arena may not grow. */
+bool store_arena_reserve(struct store_arena *a, uint32_t from, uint32_t to, bool upwards);
+/* Whether the arena may grow, or a block leaves the margin free in the memory that it has. */
+bool store_arena_has_margin(const struct store_arena *a, uint32_t block);
+/* Whether the host has memory for store_arena_take, and the margin. Reserves it if need be. */
+bool store_arena_is_backed(struct store_arena *a, uint32_t padded, uint32_t block);
 /* Finds host memory that is worth giving back: spans that were used and are free now, beyond a
  * cushion. The host may take it away at once: what is written there later makes it come back.
  * False: there is none. STORE-24. */
@@ -126,7 +142,7 @@ static inline bool store_arena_has_idle(const struct store_arena *a)
     uint32_t used = a->touched_n - a->idle_n;
     uint32_t cushion = used / STORE_IDLE_SHARE;
 
-    return a->idle_n > (cushion > STORE_IDLE_MIN ? cushion : STORE_IDLE_MIN);
+    return a->idle_n > (cushion > a->idle_min ? cushion : a->idle_min);
 }
 
 static inline uint8_t *store_arena_at(const struct store_arena *a, uint32_t place)

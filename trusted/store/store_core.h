@@ -18,6 +18,8 @@ struct store_core {
     struct store_index index;
     struct store_arena arena;
     struct store_tidier tidier;
+    bool (*allows)(void *ctx, const struct store_write *w); /* may be NULL */
+    void *allows_ctx;
 };
 
 struct store {
@@ -29,7 +31,10 @@ struct store {
     uint64_t keys, tombstones, txn_records, value_bytes, damaged, integrity_failures, repairs;
     void (*changed)(void *ctx, const struct store_change *c); /* may be NULL */
     void *changed_ctx;
+    void (*changing)(void *ctx, struct bytes key, const struct tag *tag); /* may be NULL */
+    void *changing_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */
+    uint64_t key_bytes;
     unsigned plants;
     bool owns; /* the core is ours */
     bool is_part;

@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The store's memory: what is kept free, what is moved together, what goes back, and the figures.
  */
+#include "common/check.h"
 #include "trusted/store/store_core.h"
+
+/* The host may have less memory than the arena has room (STORE-24, STORE-33). */
+static bool is_host_in_doubt(const struct store_arena *a)
+{
+    return a->reserve != NULL || !a->may_grow;
+}
 
 /* Most of the time: nothing has to be reckoned. */
 static bool has_plenty(const struct store *s, size_t value_len)
@@ -15,15 +22,18 @@ static bool has_plenty(const struct store *s, size_t value_len)
 
 RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t value_len)
 {
-    if (has_plenty(s, value_len)) {
+    if (has_plenty(s, value_len) && !is_host_in_doubt(s->arena)) {
         return OK;
     }
-    const struct store_arena *a = s->arena;
+    struct store_arena *a = s->arena;
     uint64_t kept = store_arena_kept(a) / (tombstone ? 2 : 1);
     uint32_t padded = value_len <= STORE_SMALL_MAX ? 0 : store_padded((uint32_t)value_len);
-    bool can_page = store_arena_left(a) > kept;
+    bool arena =
+        padded == 0 ||
+        (store_arena_has_room(a, padded, store_seal_block(padded), kept) &&
+         (!is_host_in_doubt(a) || store_arena_is_backed(a, padded, store_seal_block(padded))));
+    bool can_page = store_arena_left(a) > kept && store_arena_has_margin(a, 0);
     bool index = !store_index_is_tight(s->index, can_page, tombstone);
-    bool arena = padded == 0 || store_arena_has_room(a, padded, store_seal_block(padded), kept);
     struct store_record was;
 
     if (index && arena) {
@@ -41,6 +51,17 @@ RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t val
         return ERR_BUSY;
     }
     return !arena || !can_page ? ERR_HOST_MEMORY : ERR_ENCLAVE_MEMORY;
+}
+
+void store_guard(struct store *s, bool (*allows)(void *ctx, const struct store_write *w), void *ctx)
+{
+    s->core->allows = allows;
+    s->core->allows_ctx = ctx;
+}
+
+bool store_allows(const struct store *s, const struct store_write *w)
+{
+    return s->core->allows == NULL || s->core->allows(s->core->allows_ctx, w);
 }
 
 void store_limit(struct store *s, uint64_t arena_bytes)
@@ -85,12 +106,22 @@ void store_may_grow(struct store *s, bool may)
     store_arena_may_grow(s->arena, may);
 }
 
+void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t off, uint64_t len),
+                        void *host)
+{
+    CHECK(s->arena->pages_taken == 0 && s->arena->pages_n % (STORE_SPAN / STORE_PAGE) == 0);
+    s->arena->reserve = reserve;
+    s->arena->host = host;
+    s->arena->idle_min = 4 * STORE_MARGIN; /* Both ends keep their margins. */
+}
+
 void store_stats(const struct store *s, struct store_stats *ret)
 {
     *ret = (struct store_stats){
         .keys = s->keys - s->txn_records,
         .txn_records = s->txn_records,
         .tombstones = s->tombstones,
+        .key_bytes = s->key_bytes,
         .value_bytes = s->value_bytes - s->txn_records * TXN_RECORD_LEN,
         .arena_used = s->arena->pages_taken * STORE_PAGE,
         .arena_limit = s->arena->pages_limit * STORE_PAGE,

@@ -21,7 +21,8 @@
 
 enum {
     BUNDLE_MARK = 0xff,
-    BUNDLE_MAX = 64, /* questions */
+    PEER_DISK_FULL_MARK = 0xfd, /* From LEVEL_0_3 on this byte alone is a message (SPC-4). */
+    BUNDLE_MAX = 64,            /* questions */
     BUNDLE_ITEM_HEAD = 2 + 1,
     BUNDLE_ANSWER_MAX = 1 + 1 + TAG_WIRE_LEN, /* the longest item of an answer */
     BUNDLE_ANSWERS_MAX = BUNDLE_MAX * BUNDLE_ANSWER_MAX,

@@ -62,10 +62,13 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
            (t->when != CLIENT_IF_VERSION || m->expect_len == TAG_WIRE_LEN);
 }
 
-/* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. */
+/* Only HOLD may ask for the old value, which would show the secrets of a record or an intent. A
+ * step has a request id for the sake of its end, and is never repeated under it (TXN-20). */
 static bool step_is_legal(const struct client_request *m)
 {
-    return m->value.p != NULL && txn_request_is_legal(m->key, m->value) && !is_named(&m->name) &&
+    return m->value.p != NULL && txn_request_is_legal(m->key, m->value) &&
+           (!is_named(&m->name) ||
+            (m->name.claim == 0 && txn_step_has_end(txn_kind_of(m->value)))) &&
            m->expect_len == 0 && m->delta == 0 && m->terms.when == CLIENT_ALWAYS &&
            m->terms.ttl_ms == 0 && (m->terms.flags == 0 || txn_kind_of(m->value) == TXN_HOLD);
 }
@@ -134,6 +137,7 @@ bool client_request_is_legal(const struct client_request *m)
     case CLIENT_MPUT:
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
+    case CLIENT_VIEW:
     default:
         return false;
     }
@@ -146,7 +150,8 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
 
     w.to.p = to;
     CHECK(client_request_is_legal(m));
-    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS));
+    put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS |
+                         m->needs_flush * CLIENT_OP_NEEDS_FLUSH));
     put_u8(&w, m->group);
     put_u32(&w, m->timeout_ms);
     put_u16(&w, (uint16_t)m->key.n);
@@ -186,8 +191,9 @@ FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *r
         return refuse(ret);
     }
     op = get_u8(&r);
-    *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_KNOWS_INTENTS - 1))};
+    *ret = (struct client_request){.op = (enum client_op)(op & (CLIENT_OP_NEEDS_FLUSH - 1))};
     ret->knows_intents = (op & CLIENT_OP_KNOWS_INTENTS) != 0;
+    ret->needs_flush = (op & CLIENT_OP_NEEDS_FLUSH) != 0;
     ret->group = get_u8(&r);
     ret->timeout_ms = get_u32(&r);
     key_len = get_u16(&r);

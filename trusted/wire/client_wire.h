@@ -13,6 +13,7 @@
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
  *             The bit 0x20 of op says that the client knows intents (TXN-16).
+ *             The bit 0x10, from level 2 on, that it reads for a transaction (DUR-20).
  *   response  status u8 (enum err) | flags u8 | tag 16 | value
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
@@ -41,6 +42,7 @@ enum client_op {
     CLIENT_MPUT,
     CLIENT_LOOK,  /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
     CLIENT_CLOCK, /* From LEVEL_0_2 on: the time of a group; no key and no value */
+    CLIENT_VIEW,  /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -127,13 +129,14 @@ static inline bool rmw_is_known(enum client_rmw kind)
 
 static inline bool client_op_is_batch(enum client_op op)
 {
-    return op >= CLIENT_SCAN && op <= CLIENT_LOOK;
+    return op >= CLIENT_SCAN && op <= CLIENT_VIEW && op != CLIENT_CLOCK;
 }
 
 enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
     CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
     CLIENT_FLAG_VERDICT = 4,
+    CLIENT_OP_NEEDS_FLUSH = 0x10,
     CLIENT_OP_KNOWS_INTENTS = 0x20,
     CLIENT_OP_NAMED = 0x40,
     CLIENT_OP_TERMS = 0x80, /* request: terms follow the head */
@@ -162,10 +165,14 @@ struct client_request {
     struct client_terms terms; /* GET, PUT, RMW */
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
-    bool knows_intents;
-    uint32_t old_max; /* not on the wire; GET_SET: the longest old value that there is room to
+    bool knows_intents, needs_flush;
+    uint32_t old_max;  /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
+    bool has_no_space; /* not on the wire: a new attempt is to be refused (SPC-3) */
 };
+
+/* SPC-6: the tag of the answer HOST_MEMORY if it is disks that are full. */
+static const struct tag CLIENT_TAG_DISK_FULL = {.rmwc = 1};
 
 /* Of an RMW, within its value. */
 static inline struct bytes client_request_expect(const struct client_request *m)

@@ -50,6 +50,9 @@ RESULT control_message_encode(const struct control_message *m, struct mbytes to,
     case CONTROL_STATUS:
     case CONTROL_STATUS_KEYS:
         break;
+    case CONTROL_MARK:
+        put_u64(&w, m->mark);
+        break;
     case CONTROL_REPORT:
         put_bytes(&w, m->text);
         break;
@@ -162,6 +165,9 @@ RESULT control_message_decode(struct bytes from, struct control_message *ret)
         break;
     case CONTROL_STATUS:
     case CONTROL_STATUS_KEYS:
+        break;
+    case CONTROL_MARK:
+        m.mark = get_u64(&r);
         break;
     case CONTROL_REPORT:
         m.text = get_rest(&r);

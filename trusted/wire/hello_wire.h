@@ -43,6 +43,7 @@ enum control_kind {
     CONTROL_BYE,
     CONTROL_CONFIG = 16,
     CONTROL_STATUS_KEYS = 24, /* from level 1 on */
+    CONTROL_MARK = 25,        /* from level 2 on, between members */
 };
 
 enum control_role {
@@ -64,6 +65,7 @@ struct control_message {
     uint16_t shards_n;
     uint32_t index[SHARDS_MAX]; /* where the sender of this message wants datagrams, per shard */
     uint16_t port[SHARDS_MAX];  /* WELCOME: UDP port of each shard */
+    uint64_t mark;              /* MARK: of the sender's journal */
     struct bytes text;          /* REPORT, BYE, CONFIG; borrows from the input */
     struct bytes sig;           /* CONFIG; the same */
 };

@@ -12,6 +12,7 @@ wire_lib = static_library('wire', files(
     'rpc_wire.c',
     'txn_wire.c',
     'value_head.c',
+    'view_wire.c',
 ), server ? wire_of_replicas : [],
     build_by_default: server, include_directories: root, c_args: hot_args)
 wire_dep = declare_dependency(link_with: wire_lib, include_directories: root, dependencies: common_dep)

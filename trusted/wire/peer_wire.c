@@ -151,7 +151,7 @@ static size_t encode_ask(const struct peer_ask *m, struct layout l, uint8_t *to)
 
     w.to.p = to;
     CHECK(ask_is_legal(m, l, flags));
-    put_u8(&w, (uint8_t)m->kind);
+    put_u8(&w, (uint8_t)(l.kind | m->needs_flush * PEER_NEEDS_FLUSH));
     put_u32(&w, m->gc);
     if (sends_name(l, &m->name)) {
         to[0] |= WIRE_NAMED;
@@ -185,7 +185,8 @@ static RESULT decode_ask(struct reader r, uint8_t first, struct layout l, struct
 {
     uint8_t flags;
 
-    *ret = (struct peer_ask){.kind = (enum peer_ask_kind)l.kind};
+    *ret = (struct peer_ask){.kind = (enum peer_ask_kind)l.kind,
+                             .needs_flush = (first & PEER_NEEDS_FLUSH) != 0};
     ret->gc = get_u32(&r);
     get_name(&r, l, first, &ret->name);
     if (!reader_has(&r, has(l, FLAGS) + (has(l, TAG) ? TAG_WIRE_LEN : 0U) +
@@ -390,7 +391,7 @@ FLATTEN RESULT peer_ask_decode(struct bytes from, struct peer_ask *restrict ret)
     struct reader r = {.rest = from};
     uint8_t first = get_u8(&r);
 
-    switch ((enum peer_ask_kind)(first & ~WIRE_NAMED)) {
+    switch ((enum peer_ask_kind)(first & (PEER_NEEDS_FLUSH - 1))) {
         ASKS(CASE)
     }
     return refuse(ret, sizeof(*ret));

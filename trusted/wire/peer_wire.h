@@ -120,6 +120,9 @@ static inline bool peer_ask_is_copy(enum peer_ask_kind kind)
     return kind >= PEER_COPY && kind <= PEER_COPY_NOTES;
 }
 
+/* From LEVEL_0_3 on, in the kind: what the answer rests on must be on the disk first (DUR-20). */
+enum { PEER_NEEDS_FLUSH = 0x40 };
+
 enum {
     PEER_FLAG_TOMBSTONE = 1,
     PEER_FLAG_LAST = 1, /* PAGE: nothing comes after it */
@@ -164,6 +167,7 @@ struct peer_ask {
     bool headed;        /* likewise */
     bool value_given;   /* COMMIT: else the peer has it */
     bool decides;       /* ACCEPT */
+    bool needs_flush;   /* PEER_NEEDS_FLUSH */
     struct tag tag;     /* READ, APPLY, OFFER, COPY; PREPARE, ACCEPT, COMMIT: the base */
     struct bytes key;   /* 1..KEY_MAX bytes, any values; a batch has none; COPY*: may be empty */
     struct bytes value; /* APPLY, OFFER, ACCEPT, COMMIT; empty for a tombstone. Batch: its body */

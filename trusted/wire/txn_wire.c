@@ -21,6 +21,32 @@ uint64_t txn_word(const uint8_t secret[static SIPHASH_KEY_LEN], uint32_t number,
     return siphash(secret, (struct bytes){text, sizeof(text)}) | 1;
 }
 
+static uint64_t absence_proof(const uint8_t key[static SIPHASH_KEY_LEN], const struct txn_notice *n)
+{
+    uint8_t text[8 + 4 + 8];
+    struct writer w = {.to = {text, sizeof(text)}};
+
+    put_u64(&w, n->record);
+    put_u32(&w, n->number);
+    put_u64(&w, n->ticket);
+    return siphash(key, (struct bytes){text, sizeof(text)}) << 2 | 2;
+}
+
+uint64_t txn_absence_prove(const struct txn_absence *k, const struct txn_notice *n)
+{
+    return absence_proof(k->keys[TXN_ABSENCE_OWN], n);
+}
+
+bool txn_absence_is_proven(const struct txn_absence *k, const struct txn_notice *n, uint64_t proof)
+{
+    bool is_proven = false;
+
+    for (uint64_t left = k->known; left != 0; left &= left - 1) {
+        is_proven |= absence_proof(k->keys[__builtin_ctzll(left)], n) == proof;
+    }
+    return is_proven;
+}
+
 static void put_notice(struct writer *w, const struct txn_notice *m)
 {
     put_u64(w, m->record);

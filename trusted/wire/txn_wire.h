@@ -16,8 +16,11 @@
  *
  * PLACE and HOLD answer the version that they stand on, DECIDE and ABORT a proof u64. The answer
  * INTENT has a notice, and to a batch the key behind it.
+ *
+ *   between members, from LEVEL_0_3 on    TXN_ABSENCE_MARK | key 16        (TXN-19)
  */
 
+#include "common/limits.h"
 #include "common/result.h"
 #include "common/siphash.h"
 #include "trusted/wire/tag.h"
@@ -75,6 +78,24 @@ struct bytes txn_record_key(uint64_t record, uint8_t to[static TXN_RECORD_KEY_LE
 /* TXN-15. No word is zero. */
 enum txn_word { TXN_ABORTED, TXN_COMMITTED, TXN_TICKET };
 uint64_t txn_word(const uint8_t secret[static SIPHASH_KEY_LEN], uint32_t number, enum txn_word w);
+
+/* TXN-19: the keys with which nodes prove to each other that a record knows no such attempt. */
+enum { TXN_ABSENCE_MARK = 0xfc, TXN_ABSENCE_OWN = CLUSTER_MAX };
+
+struct txn_absence {
+    uint64_t known; /* bit = index of `keys`: a member, or TXN_ABSENCE_OWN */
+    uint8_t keys[CLUSTER_MAX + 1][SIPHASH_KEY_LEN];
+};
+
+/* The proof for this attempt, under our own key. It is even, unlike a word, and never zero. */
+uint64_t txn_absence_prove(const struct txn_absence *k, const struct txn_notice *n);
+bool txn_absence_is_proven(const struct txn_absence *k, const struct txn_notice *n, uint64_t proof);
+
+/* TXN-20: the other steps only undo or finish what was begun, and may come at any time. */
+static inline bool txn_step_has_end(uint8_t kind)
+{
+    return kind != TXN_SETTLE && kind != TXN_ABORT && kind != TXN_CLEAR;
+}
 
 static inline void txn_notice_get(struct reader *r, struct txn_notice *ret)
 {

@@ -46,6 +46,12 @@ static inline bool is_convoy(const struct write_name *n)
     return is_named(n) && n->lane % 2 == 0;
 }
 
+/* A write id, which an application keeps. The numbers of a lane begin at 1. */
+static inline bool is_write_id(const struct write_name *n)
+{
+    return n->number == 0;
+}
+
 static inline size_t name_len(const struct write_name *n)
 {
     return is_named(n) ? WRITE_NAME_LEN : 0;

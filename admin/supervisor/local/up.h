@@ -14,7 +14,7 @@ struct up {
     const char *dir;
     struct found_wishes wishes;
     const char *io, *poll, *cpus, *arena_dir, *memory, *restart;
-    bool accept_data_loss;
+    bool accept_data_loss, in_enclave;
     char program[PATH_MAX]; /* of ours, for the supervisor */
     bool is_split;
     bool is_swappable;   /* enclave memory of some node is */

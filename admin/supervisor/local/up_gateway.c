@@ -2,12 +2,16 @@
 #include "admin/supervisor/local/up_gateway.h"
 
 #include "admin/cli.h"
+#include "admin/supervisor/capture.h"
+#include "admin/supervisor/enclave.h"
 #include "common/decimal.h"
+#include "common/hex.h"
 #include "os/clock.h"
 #include "os/net/ports.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
+#include "trusted/crypto/entropy.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -137,6 +141,25 @@ static uint16_t choose_port(const char *wish, uint16_t former)
     return strcmp(wish, "any") != 0 && is_free(REDIS_PORT) ? REDIS_PORT : ports_find(1, 1);
 }
 
+/* An enclave cannot ask the kernel which Unix user has connected, so there the user of our own
+ * file also gets a password. A file that its owner has changed stays as it is. */
+static void add_password(int dir, const char *program)
+{
+    const char *const argv[] = {program, "--hash-password", NULL};
+    char text[sizeof(users_text) + CAPTURE_LINE_MAX + 32], hash[CAPTURE_LINE_MAX];
+    uint8_t secret[16];
+    char password[2 * sizeof(secret) + 1];
+
+    (void)slurp_into(dir, users_file, text, sizeof(text));
+    entropy_fill(secret, sizeof(secret));
+    (void)hex_encode(secret, sizeof(secret), password);
+    if (strcmp(text, users_text) == 0 && capture_last_line(dir, argv, password, hash) &&
+        replace_file(dir, UP_GATEWAY_PASSWORD, 0600, password, strlen(password))) {
+        (void)snprintf(text, sizeof(text), "%s    password_hash: \"%s\"\n", users_text, hash);
+        (void)replace_file(dir, users_file, 0600, text, strlen(text));
+    }
+}
+
 static void arrange(struct up_gateway *g, int dir)
 {
     const char *wish = g->wish == NULL ? "" : g->wish;
@@ -160,6 +183,9 @@ static void arrange(struct up_gateway *g, int dir)
     g->port = 0;
     if (faccessat(dir, users_file, F_OK, 0) != 0) {
         (void)replace_file(dir, users_file, 0600, users_text, strlen(users_text));
+    }
+    if (enclave_is_chosen(dir)) {
+        add_password(dir, program);
     }
     /* Another cluster that starts at the same moment may take the port first. */
     for (int i = 0; g->port == 0 && i < ATTEMPTS; i++) {

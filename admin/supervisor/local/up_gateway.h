@@ -6,6 +6,9 @@
 
 #include "admin/supervisor/supervision.h"
 
+/* In the cluster's folder, if the gateway runs in an enclave. */
+#define UP_GATEWAY_PASSWORD "gateway.password"
+
 struct up_gateway {
     const char *wish;    /* --redis: a port, "any", "no" or NULL */
     uint16_t port;       /* at which it listens; 0: there is none */

@@ -2,6 +2,7 @@
 #include "admin/supervisor/local/up.h"
 
 #include "admin/node_report.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/node_words.h"
 #include "os/clock.h"
 
@@ -71,9 +72,19 @@ RESULT up_start_supervisor(struct up *u, bool founds, struct explain *why)
     struct node_process p;
     char homes[HOMES_TEXT];
 
+    if (u->in_enclave) {
+        const uint64_t began_ms = clock_now_ms();
+
+        if (!u->cli->json && !enclave_is_chosen(u->folder.fd)) {
+            (void)puts("building the enclaves ...");
+            (void)fflush(stdout);
+        }
+        TRY(enclave_choose(u->folder.fd, NULL, false, why));
+        u->until_ms += clock_now_ms() - began_ms;
+    }
     node_words_add(&w, "--dir", u->folder.path);
     node_words_add(&w, "--restart", u->restart);
-    node_words_add(&w, "--io", u->io);
+    node_words_add(&w, "--io", u->io == NULL && u->in_enclave ? "ring" : u->io);
     node_words_add(&w, "--poll", u->poll);
     node_words_add(&w, up_has_cpus(u) ? "--cpus" : "--homes",
                    up_has_cpus(u) ? u->cpus : homes_of(u, homes));

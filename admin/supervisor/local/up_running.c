@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Options of `avocado up` that a running cluster would ignore: refused, with the way to do it. */
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/local/up.h"
 #include "admin/supervisor/room.h"
 #include "os/slurp.h"
@@ -113,5 +114,11 @@ int up_check_running(const struct up *u)
 {
     int code = check_configuration(u);
 
+    if (code == CLI_OK && u->in_enclave && !enclave_is_chosen(u->folder.fd) &&
+        node_process_count(u->folder.fd, &u->folder.cluster, NODE_ALIVE) > 0) {
+        return cli_fail(u->cli, CLI_USAGE, "USAGE",
+                        "--enclave: the cluster in %s runs without enclaves; 'avocado down' first",
+                        u->folder.path);
+    }
     return code == CLI_OK ? check_supervisor(u) : code;
 }

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Checks the options of `avocado up`, and that its programs are there. */
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/io_kind.h"
 #include "admin/supervisor/local/up.h"
 #include "os/cpus.h"
+
+#include <fcntl.h>
+#include <unistd.h>
 
 static int find_programs(struct up *u)
 {
@@ -41,11 +45,38 @@ static int check_cpus(const struct up *u)
     return 0;
 }
 
+/* A folder that has run in enclaves keeps to them. */
+static int check_enclave(struct up *u)
+{
+    int dir = open(u->dir, O_DIRECTORY | O_CLOEXEC);
+    struct explain why = {{0}};
+
+    if (dir >= 0) {
+        u->in_enclave = u->in_enclave || enclave_is_chosen(dir);
+        (void)close(dir);
+    }
+    if (!u->in_enclave) {
+        return 0;
+    }
+    if (u->io != NULL && strcmp(u->io, "udp") != 0 && !io_is_split(u->io)) {
+        return cli_fail(u->cli, CLI_USAGE, "USAGE",
+                        "--io %s: in enclaves it must be ring (the default), ring+shm or udp",
+                        u->io);
+    }
+    return enclave_check_programs(&why) == OK
+               ? 0
+               : cli_fail(u->cli, CLI_UNAVAILABLE, "NO_PROGRAM", "%s", why.text);
+}
+
 int up_check_wishes(struct up *u)
 {
     const struct found_wishes *w = &u->wishes;
     uint64_t nodes = w->nodes == 0 ? 3 : w->nodes;
+    int code = check_enclave(u);
 
+    if (code != 0) {
+        return code;
+    }
     if (u->cli->cluster != NULL) {
         return cli_fail(u->cli, CLI_USAGE, "USAGE", "up takes --dir, not --cluster");
     }
@@ -70,7 +101,7 @@ int up_check_wishes(struct up *u)
             (unsigned)(w->workers == 0 ? 1 : w->workers),
             (unsigned)((w->workers == 0 ? 1 : w->workers) * (ENCLAVE_MEMORY_SHARD_MAX >> 30)));
     }
-    u->is_split = u->io != NULL && io_is_split(u->io);
+    u->is_split = u->io == NULL ? u->in_enclave : io_is_split(u->io);
     if (u->io != NULL && strcmp(u->io, "udp") != 0 && strcmp(u->io, "shm") != 0 &&
         strcmp(u->io, "dpdk") != 0 && !u->is_split) {
         return cli_fail(u->cli, CLI_USAGE, "USAGE",

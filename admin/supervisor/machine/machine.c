@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/supervisor/folder_space.h"
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
@@ -50,6 +51,7 @@ RESULT machine_write(const struct machine *m, const char *name, const void *p, s
                 memcmp(former, p, n) == 0;
 
     free(former);
+    folder_space_release(m->fd);
     if (!same && !replace_file(m->fd, name, 0600, p, n)) {
         explain(why, "cannot write %s/%s: %s", m->path, name, strerror(errno));
         return ERR_IO;
@@ -186,7 +188,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
     } else {
         err = m->is_cas ? machine_check_evidence(wishes, why) : machine_check_replica(wishes, why);
     }
-    if (err == OK && mkdir(dir, 0700) != 0 && errno != EEXIST) {
+    if (err == OK && !mkdir_flushed(AT_FDCWD, dir, 0700) && errno != EEXIST) {
         explain(why, "cannot make the folder %s: %s", dir, strerror(errno));
         err = ERR_USAGE;
     }
@@ -198,7 +200,7 @@ RESULT machine_prepare(struct machine *m, const char *dir, json_t *wishes, const
     }
     err = err == OK ? take_wishes(m, wishes, fixed, why) : err;
     for (size_t i = 0; err == OK && i < sizeof(folders) / sizeof(folders[0]); i++) {
-        if (mkdirat(m->fd, folders[i], 0700) != 0 && errno != EEXIST) {
+        if (!mkdir_flushed(m->fd, folders[i], 0700) && errno != EEXIST) {
             explain(why, "cannot make %s/%s: %s", dir, folders[i], strerror(errno));
             err = ERR_IO;
         }

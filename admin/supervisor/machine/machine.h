@@ -12,6 +12,7 @@
  *   machine_seat.c    a CAS that is one of several
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_replica.c the replica's options: evidence, I/O, ports
+ *   machine_enclave.c the options for enclaves
  *   machine_orders.c  down, restart and upgrade, given on this machine
  *   machine_programs.c  the last two, ordered from elsewhere
  */
@@ -50,6 +51,7 @@ struct machine {
     bool is_foreground;
     bool is_notified; /* the service manager was told that it is ready */
     /* Of the supervisor: */
+    const struct service *replica; /* NULL outside the supervisor */
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     int64_t incarnation;            /* of the replica that runs; 0: it has not joined yet */
@@ -136,6 +138,17 @@ const char *machine_seat(const struct machine *m, const json_t *health);
  * includes the second, which makes evidence once on trial. USAGE, IO */
 RESULT machine_check_replica(const json_t *settings, struct explain *why);
 RESULT machine_check_evidence(const json_t *settings, struct explain *why);
+struct machine_enclave {
+    bool is_wanted;
+    const char *bundle;
+};
+/* Adds them to a command's wishes, which are freed if that fails. USAGE */
+RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, struct explain *why);
+/* For settings that have them. USAGE, UNAVAILABLE */
+RESULT machine_check_enclave(const json_t *settings, struct explain *why);
+/* Makes the folder follow its settings. UNAVAILABLE, IO */
+RESULT machine_prepare_enclave(const struct machine *m, struct explain *why);
+
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);
 RESULT machine_start_replica(const struct machine *m, struct service *replica, struct explain *why);

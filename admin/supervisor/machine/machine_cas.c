@@ -3,6 +3,7 @@
 
 #include "admin/invite.h"
 #include "admin/quorum.h"
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/recover.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
@@ -167,21 +168,21 @@ static void print_next_steps(const struct machine *m, const json_t *health)
         invite = (const char *)text;
     }
     cli_print("On each of %lld or more machines:\n"
-              "  avocado join %s --invite %s%s\n"
+              "  avocado join %s --invite %s%s%s\n"
               "On two more, so that the CAS survives a loss: the same with --cas.\n"
               "Then for each client:\n"
               "  avocado login %s --invite %s\n"
               "The invite is in %s/invite. Keep it secret: for 24 hours it lets anybody in.\n",
               (long long)field_number(health, "vacancies"), cas, invite,
+              enclave_is_chosen(m->fd) ? " --enclave" : "",
               machine_text(m, "accept") == NULL ? "" : " --evidence KIND", cas, invite, m->path);
     free(text);
 }
 
-static bool is_protected(const struct machine *m)
+/* Of the CAS alone: no replica need have joined yet. */
+static bool is_protected(const json_t *health)
 {
-    const char *evidence = machine_text(m, "evidence");
-
-    return evidence != NULL && strncmp(evidence, "software", strlen("software")) != 0;
+    return field_flag(json_object_get(health, "cas_self"), "protected");
 }
 
 RESULT machine_cas_announce(const struct machine *m, struct explain *why)
@@ -203,10 +204,11 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
         cli_json_print(json_pack(
             "{s:s,s:s,s:o?,s:b}", "status", "OK", "cas", machine_cas_address(m), "invite_file",
             machine_has(m, "invite") ? json_sprintf("%s/invite", m->path) : NULL, "protected",
-            is_protected(m)));
+            is_protected(health)));
     } else {
         cli_print("The CAS serves at %s.%s\n", machine_cas_address(m),
-                  is_protected(m) ? "" : " SOFTWARE, NOT PROTECTED.");
+                  is_protected(health) ? "" : " SOFTWARE, NOT PROTECTED.");
+        enclave_print(m->fd);
         quorum_print(health);
         if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {
             print_next_steps(m, health);

@@ -2,12 +2,14 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/status_health.h"
+#include "admin/supervisor/enclave.h"
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
 #include "trusted/config/explain.h"
 #include "trusted/evidence/evidence.h"
+#include "trusted/https/capsule_files.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -163,6 +165,25 @@ static enum err check_ports(const struct machine *m, const char *address, struct
     return probe_ports(&p, why->text, sizeof(why->text)) ? OK : ERR_IO;
 }
 
+/* QRM-17, QRM-27: while no replica runs, the machine speaks for the node's disk. */
+static enum err call_with_disk(const struct machine *m, struct cas_link *cas,
+                               const struct cas_link_ask *ask, json_t **ret, struct explain *why)
+{
+    bool is_occupied = false;
+    char folder[32];
+    enum err err;
+
+    (void)snprintf(folder, sizeof(folder), "disk/node-%u", machine_number(m));
+    capsule_files_show(m->fd, folder, ask->body);
+    cas->at.ret_is_occupied = &is_occupied;
+    err = cas_link_call(cas, ask, ret, why);
+    cas->at.ret_is_occupied = NULL;
+    if (is_occupied) {
+        (void)capsule_files_testify(m->fd, folder, &cas->at);
+    }
+    return err;
+}
+
 RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start,
                       struct explain *why)
 {
@@ -186,7 +207,11 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, ":")));
         }
-        err = cas_link_call(&cas, &ask, &answer, why);
+        if (m->replica != NULL) {
+            (void)json_object_set_new(ask.body, "ended", service_end_json(m->replica));
+        }
+        err = runs ? cas_link_call(&cas, &ask, &answer, why)
+                   : call_with_disk(m, &cas, &ask, &answer, why);
     }
     if (err == OK) {
         memcpy(m->address, address, sizeof(address));
@@ -239,12 +264,13 @@ RESULT machine_node_step(struct supervision *v, void *machine, struct explain *w
 
     TRY(supervision_service(v, machine_number(m), &replica, why));
     TRY(supervision_service(v, NODE_LAS, &las, why));
+    m->replica = replica;
     m->replica_runs = service_runs(replica);
     m->incarnation = m->replica_runs ? m->incarnation : 0;
     is_due = service_is_due(replica);
     /* A LAS would save the only replica of a machine nothing where that has evidence of its own. */
     las_is_due = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
-                 service_is_due(las);
+                 !field_flag(m->settings, "in-enclave") && service_is_due(las);
     if (clock_now_ms() < m->asked_at_ms + (is_due || las_is_due ? RETRY_MS : CHECK_MS)) {
         return OK;
     }
@@ -274,6 +300,7 @@ static void print_node(const struct machine *m, const json_t *health, const char
             "vacancies", (json_int_t)field_number(health, "vacancies")));
     } else {
         cli_print("Node %u %s: %s.\n", machine_number(m), does, field_text(health, "advice"));
+        enclave_print(m->fd);
     }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/supervisor/machine/machine.h"
 
+#include "admin/durable.h"
 #include "admin/status_health.h"
 #include "admin/supervisor/io_kind.h"
 #include "os/json_field.h"
@@ -73,10 +74,8 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
 
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
 {
-    struct node_process p;
+    struct node_process p = node_process_find(m->fd, NODE_SUPERVISOR);
 
-    TRY(at_once ? OK : machine_check_spare(m, why));
-    p = node_process_find(m->fd, NODE_SUPERVISOR);
     if (p.state == NODE_ALIVE) {
         (void)pidfd_send_signal(p.pidfd, at_once ? SIGINT : SIGTERM, NULL, 0);
         (void)poll(&(struct pollfd){p.pidfd, POLLIN, 0}, 1, LEAVE_MS);
@@ -102,13 +101,21 @@ static int done(const struct machine *m, const char *text)
     return CLI_OK;
 }
 
+/* A durable node flushes before it ends, so it may stop even if the cluster stops with it. */
 int machine_down(struct machine *m, const void *at_once)
 {
     struct explain why = {{0}};
-    enum err err = stop(m, *(const bool *)at_once, &why);
+    bool is_durable = durable_has_disks(m->fd);
+    enum err err = *(const bool *)at_once ? OK : machine_check_spare(m, &why);
+    bool is_needed = err != OK;
 
+    err = is_needed && !is_durable ? err : stop(m, *(const bool *)at_once, &why);
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
+    }
+    if (is_needed) {
+        return done(m, "this node is stopped, and its data is on its disk; the cluster may not "
+                       "serve until 'avocado join' brings it back");
     }
     return done(m, m->is_cas
                        ? "the CAS is stopped: nodes serve on, but none can start until 'avocado "
@@ -125,8 +132,9 @@ int machine_restart(struct machine *m, const void *program)
 {
     struct explain why = {"this machine runs with --foreground: restart its unit or container, "
                           "while 'avocado status' says whole"};
-    enum err err = is_managed(m) ? ERR_USAGE : stop(m, false, &why);
+    enum err err = is_managed(m) ? ERR_USAGE : machine_check_spare(m, &why);
 
+    err = err == OK ? stop(m, false, &why) : err;
     return err == OK ? machine_start(m, program) : cli_fail_err(m->cli, err, why.text);
 }
 

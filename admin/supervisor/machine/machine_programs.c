@@ -45,6 +45,10 @@ static enum err check_order(const struct machine *m, const json_t *order,
         explain(why, "%s: %s", named, strerror(errno));
         return ERR_IO;
     }
+    if (is_upgrade && machine_text(m, "bundle") != NULL) {
+        explain(why, "this machine runs a --bundle, which only its administrator can exchange");
+        return ERR_POLICY;
+    }
     TRY(is_upgrade ? release_check_owners(ret_folder, why) : OK);
     TRY(release_identify(ret_folder, id, why));
     if (strcmp(id, is_upgrade ? field_text(order, "release") : m->programs.release) != 0) {

@@ -19,7 +19,7 @@
 
 enum { PORTS_MAX = 9, PORTS_TEXT_MAX = 4096, CA_MAX = 64 << 10 };
 
-/* As packaging/gramine/avocadod.manifest.template mounts them. */
+/* For `--enclave PATH`: as the manifest template of release 0.2 mounts them. */
 static const char enclave_ca_outside[] = "/etc/avocado/trust/ca.pem";
 static const char enclave_ca_inside[] = "/trust/ca.pem";
 static const char enclave_arena[] = "/dev/shm/avocado";
@@ -74,12 +74,11 @@ static enum err check_enclave(const json_t *settings, struct explain *why)
 
     (void)snprintf(path, sizeof(path), "%s.manifest.sgx", enclave);
     if (!field_is(settings, "evidence", "sgx") || enclave[0] != '/' || access(path, R_OK) != 0) {
-        explain(why, "in SGX a replica runs with 'avocado join --evidence sgx --enclave "
-                     "PATH', where PATH is absolute and PATH.manifest.sgx its signed "
-                     "manifest; see docs/operate/packaging.md");
+        explain(why, "--evidence sgx goes with --enclave --bundle DIR, or with --enclave PATH for "
+                     "a signed PATH.manifest.sgx of your own; see docs/operate/enclaves.md");
     } else if ((setting(settings, "io") != NULL && !field_is(settings, "io", "udp")) ||
                setting(settings, "collateral") != NULL) {
-        explain(why, "--enclave goes with --io udp, and with collateral that the CAS has");
+        explain(why, "--enclave PATH goes with --io udp, and with collateral that the CAS has");
     } else if (access("/etc/avocado/trust", W_OK) != 0) {
         explain(why, "the enclave reads the CA from %s; make that folder, writable for this user",
                 enclave_ca_outside);
@@ -98,6 +97,9 @@ RESULT machine_check_evidence(const json_t *settings, struct explain *why)
 
     TRY(check_folder(settings, "collateral", R_OK, why));
     TRY(text == NULL ? OK : evidence_source_parse(text, &source, why));
+    if (field_flag(settings, "in-enclave")) {
+        return machine_check_enclave(settings, why);
+    }
     if (setting(settings, "enclave") != NULL || (text != NULL && source.kind == ATTEST_SGX)) {
         return check_enclave(settings, why);
     }
@@ -189,6 +191,13 @@ static enum err prepare_enclave(const struct machine *m, struct explain *why)
     return good ? OK : ERR_IO;
 }
 
+/* Beside an enclave, avocado-hostd has the network unless the replica is told --io udp. */
+static bool is_split(const struct machine *m)
+{
+    return field_flag(m->settings, "in-enclave") ? !field_is(m->settings, "io", "udp")
+                                                 : io_is_split(field_text(m->settings, "io"));
+}
+
 /* The words point into `room`. */
 static void add_network(const struct machine *m, char room[static PORTS_TEXT_MAX],
                         struct node_words *w)
@@ -202,7 +211,7 @@ static void add_network(const struct machine *m, char room[static PORTS_TEXT_MAX
         while ((port = strtok_r(room, " ", &room)) != NULL) {
             node_words_add(w, "--dpdk-port", port);
         }
-    } else if (!io_is_split(field_text(m->settings, "io"))) {
+    } else if (!is_split(m)) {
         (void)snprintf(room, PORTS_TEXT_MAX, "%u", machine_listen_port(m));
         node_words_add(w, "--listen", machine_text(m, "listen"));
         node_words_add(w, "--listen-port", room);
@@ -234,7 +243,7 @@ RESULT machine_start_replica(const struct machine *m, struct service *replica, s
         TRY(prepare_enclave(m, why));
         wishes.program = starter;
         wishes.arena_dir = wishes.arena_dir != NULL ? wishes.arena_dir : enclave_arena;
-    } else if (io_is_split(field_text(m->settings, "io"))) {
+    } else if (is_split(m)) {
         TRY(find_program("avocado-hostd", starter, why));
         wishes.hostd = starter;
     }

@@ -145,7 +145,7 @@ bool recover_keys_open(struct recover_keys *k, const json_t *packs)
 
 RESULT recover_keys_export(const json_t *packs, const char *dir, struct explain *why)
 {
-    bool good = mkdir(dir, 0755) == 0 || errno == EEXIST;
+    bool good = mkdir_flushed(AT_FDCWD, dir, 0755) || errno == EEXIST;
     const json_t *pack, *holder;
     size_t p, h;
 

@@ -42,6 +42,7 @@ const NODE_COLUMNS = [
   ["Node", (n) => html("b", {}, n.node)],
   ["State", nodeState],
   ["Address", (n) => n.address],
+  ["TEE", (n) => n.tee],
   ["Reads/s", (n) => amount(n.load.reads_per_s), "number"],
   ["Writes/s", (n) => amount(n.load.writes_per_s), "number"],
   ["Write p99", (n) => duration(n.load.write_p99_us), "number"],

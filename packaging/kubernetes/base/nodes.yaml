@@ -91,4 +91,6 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 1Gi}
+          # For durable mode with 1G of values: docs/operate/sizing.md. Choose it before the first
+          # apply, since Kubernetes changes no template of a claim.
+          requests: {storage: 6Gi}

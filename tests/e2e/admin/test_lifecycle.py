@@ -77,7 +77,7 @@ class Lifecycle(Case):
             self.expect(c.down(), OK, "stopped 3 nodes", "gone")
             for pid in pids:
                 self.assertFalse(is_running(pid), "still runs")
-            self.assertEqual(list((c.dir / "run").iterdir()), [])
+            self.assertEqual([f for f in (c.dir / "run").iterdir() if f.name != "reserve"], [])
             self.expect(c.down(), OK, "not running")
             code, status = c.status()
             self.assertEqual(code, UNAVAILABLE)

@@ -43,7 +43,9 @@ class Metrics(Case):
             for i in range(5):
                 self.expect(c.avocado("put", f"k{i}", "v"), OK)
             up = {("avocado_up", f'node="{n}"'): 1 for n in (1, 2, 3)}
-            wanted = up | {("avocado_emergency", None): 0}
+            wanted = up | {("avocado_emergency", None): 0, ("avocado_protected", None): 0}
+            for role, member in (("cas", "cas"), *[("replica", n) for n in (1, 2, 3)]):
+                wanted["avocado_member_protected", f'role="{role}",member="{member}",tee="software"'] = 0
             for row in c.status()[1]["nodes"]:
                 wanted |= numbers(row["report"])
             samples = self.scrape(c, OK)

@@ -5,7 +5,7 @@ import json
 import shutil
 import unittest
 
-from cluster import OK, REFUSED, USAGE, Case, Cluster, run
+from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
 
 
 class Recover(Case):
@@ -40,6 +40,31 @@ class Recover(Case):
             is_whole_in_line(2)
             numbers = [e["seq"] for e in json.loads(avocado("policy", "audit", "--json").stdout)["log"]]
             self.assertEqual(numbers, sorted(set(numbers)))
+
+    def test_from_the_disks_of_stopped_nodes(self):
+        with Cluster("--durable") as c:
+            address = (c.dir / "cas/address").read_text().strip()
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            self.expect(c.down(), OK)
+            shutil.rmtree(c.dir / "cas")
+            for torn in c.dir.glob("disk/node-1/capsule.*"):
+                torn.write_bytes(torn.read_bytes()[:-7] + bytes(7))
+            self.expect(run("avocado", "recover", "--listen", address, "--dir", c.dir, timeout=180), OK, "fenced")
+            self.expect(c.up(), OK)
+            self.expect(c.avocado("get", "k"), OK, "kept")
+
+    def test_the_disks_of_nodes_stop_an_old_copy(self):
+        with Cluster("--durable", restart=True) as c:
+            self.expect(c.avocado("put", "k", "kept"), OK)
+            self.expect(c.down(), OK)
+            shutil.copytree(c.dir / "cas", c.base / "old")
+            self.expect(c.up(), OK)
+            self.expect(c.down(), OK)
+            shutil.rmtree(c.dir / "cas")
+            (c.base / "old").rename(c.dir / "cas")
+            self.expect(c.up(), UNAVAILABLE, "started from an old disk")
+            self.expect(run("avocado", "recover", "--dir", c.dir, timeout=180), OK, "fenced")
+            self.eventually("it serves", lambda: c.avocado("get", "k").stdout.startswith(b"kept"), 90)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Programs of an earlier release with this build's nodes and library, and the reverse."""
 
+import contextlib
 import os
 import re
 import shutil
@@ -10,8 +11,9 @@ import tempfile
 from pathlib import Path
 
 import surface
-from cluster import HANG_S, OK, ROOT, Cluster, run
+from cluster import HANG_S, OK, ROOT, UNAVAILABLE, Cluster, run
 from gateway import Gateway
+from orphans import KEYS, leave_orphans, login_readers, without_cas
 from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, version
 
 # Keys lie on three of four nodes: a client that cannot read the configuration cannot scan them.
@@ -111,6 +113,30 @@ class Clients(ReleaseCase):
             self.assertEqual((count("keys"), count("txn_records")), (1, 1))
             self.eventually("an answer", lambda: b"before" in c.avocado("get", "held", programs=OLD).stdout, 60)
             self.eventually("no record", lambda: count("txn_records") == 0, 60)
+
+    def test_old_readers_get_past_intents_without_a_record(self):
+        """TXN-19. Only clients of 0.1 need the CAS for that."""
+        with Cluster("--workers", 2) as c:
+            reader, _ = login_readers(self, c, NEW)
+            leave_orphans(self, c)
+            with without_cas(c) if RELEASE != "0.1" else contextlib.nullcontext():
+                done = run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30, programs=OLD)
+            self.expect(done, OK, f"{KEYS[-1]}\told")
+
+    @only("0.2")
+    def test_below_level_2_the_caretaker_frees_readers(self):
+        """TXN-18. Until then they are told which key is held."""
+        with OldCluster("--workers", 2) as c:
+            reader, _ = login_readers(self, c, OLD)
+            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
+            leave_orphans(self, c)
+            with Gateway(c, client=reader, timeout_ms=2000) as gateway, gateway.connect() as redis, without_cas(c):
+                self.assertIn(f"holds the key '{KEYS[0]}'", redis("GET", KEYS[0]))
+                for words in (["get", KEYS[0]], ["mget", KEYS[0]], ["scan", "--prefix", KEYS[0], "--values"]):
+                    done = run("avocado", "--cluster", reader, *words, "--timeout", 2)
+                    self.expect(done, UNAVAILABLE, f"an unfinished transaction holds the key '{KEYS[0]}'")
+                    self.assertNotIn(b"majority", done.stderr)
+            self.expect(run("avocado", "--cluster", reader, "mget", *KEYS, "--timeout", 30), OK, f"{KEYS[-1]}\told")
 
     def test_new_clients_with_old_nodes(self):
         with OldCluster(*GROUPS, nodes=4) as c:

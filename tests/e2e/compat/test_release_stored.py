@@ -97,13 +97,26 @@ class Data(ReleaseCase):
             export.write_bytes(self.expect(old.avocado("export", programs=OLD), OK).stdout)
             # This build continues a series of backups that the release began.
             self.expect(old.avocado("put", "last", "z"), OK)
-            self.expect(old.avocado("backup", own, "--since", since), OK)
-            self.expect(run("avocado", "backup", "--verify", since, *keys), OK)
+            self.expect(old.avocado("backup", own, "--since", since), OK, "records of one instant")
+            self.expect(run("avocado", "backup", "--verify", own, *keys, programs=OLD), OK)
+            self.expect(run("avocado", "backup", "--verify", since, *keys), OK, "may hold parts of transactions")
             for words, records in ((["restore", full, *keys], first), (["restore", since, *keys], second),
                                    (["restore", own, *keys], second | {b"last": b"z"}), (["import", export], second)):
                 self.expect(new.avocado(*words), OK)
                 self.expect_content(new, records)
                 self.expect(new.avocado("del", "--key-hex", *(key.hex() for key in records)), OK)
+
+    def test_a_backup_below_level_2_says_that_it_was_written_meanwhile(self):
+        with OldCluster(nodes=1) as old:
+            self.expect(old.avocado("import", "-", stdin=b"".join(b"k%03d\t%0900d\n" % (i, 0) for i in range(900))), OK)
+            backup = old.start("backup", "-")
+            backup.stdout.peek(1)
+            self.expect(old.avocado("put", "k000", "changed"), OK)
+            sealed = backup.stdout.read()
+            self.assertIn(b"may hold parts of transactions", backup.communicate()[1])
+            done = old.avocado("restore", "-", "--existing", "keep", stdin=sealed)
+            self.expect(done, OK, "900 existed", "may hold parts of transactions")
+            self.expect(old.avocado("backup", "-", "--snapshot"), OK, "records of one instant")
 
     def test_the_users_of_a_gateway_and_a_login(self):
         with OldCluster("--redis", "any", nodes=1) as c:

@@ -59,7 +59,8 @@ class Roll(UnderLoad):
             self.expect_gateway(c, NEW)
             if rises:
                 self.expect(c.member("list"), OK, held)
-                self.assertFalse(self.offers(c), "the rise would leave offered writes in doubt")
+                if OLD_LEVEL == 0:
+                    self.assertFalse(self.offers(c), "the rise would leave writes without a request id in doubt")
             self.expect(c.policy("revoke", "between"), OK)
             self.expect(c.avocado("renew"), OK)  # the CAS stores a kind of row that 0.1 does not know
 

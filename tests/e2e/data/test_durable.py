@@ -9,6 +9,7 @@ import signal
 
 from cluster import OK, REFUSED, UNAVAILABLE, USAGE, Case, Cluster, run
 from test_backup import HARD, amend_policy, content, load
+from test_returns import mark_in
 
 
 def cut_power(c):
@@ -24,8 +25,8 @@ class Durable(Case):
     def write_until_marked(self, c, key):
         """Until each node has stored a mark of each node that covers this key."""
         def marks():
-            known = [bytes.fromhex((c.dir / f"disk/node-{n}/marks").read_text()) for n in (1, 2, 3)]
-            return [[int.from_bytes(m[at:at + 8], "little") for m in known] for at in (128, 136, 144)]
+            known = [(c.dir / f"disk/node-{n}/marks").read_text() for n in (1, 2, 3)]
+            return [[mark_in(text, node) for text in known] for node in (1, 2, 3)]
 
         for _ in range(2):  # the first that arrives may have been on its way before
             before = marks()

@@ -59,6 +59,8 @@ class Access(WorldCase):
         refused(reader("scan", "a/", "b/2"), "scan")
         refused(reader("scan", "--prefix", "b/", "--values"), "read,scan")
         self.assertEqual(self.expect(reader("scan", "--prefix", "a/"), OK).stdout, b"a/1\n")
+        refused(reader("export", "--snapshot"), "read,scan")
+        self.assertEqual(self.expect(reader("scan", "--prefix", "a/", "--values", "--snapshot"), OK).stdout, b"a/1\tseen\n")
         done = reader("mget", "a/1", "b/1", "--json")
         self.expect(done, REFUSED, "REFUSED")
         self.assertNotIn(b"hidden", done.stdout)

@@ -161,12 +161,12 @@ class Fetch(VendorCase):
 class Fleet(VendorCase):
     lifetime = "72h"
 
-    def start(self, *sources):
+    def start(self, *sources, **snp):
         w = self.world
         w.ports += free_ports(2)
         w.write_policy("00" * 32)
         rules = json.dumps({"version": 2, "sgx": {"mrenclave": ["00" * 32]}, "tdx": {"mrtd": ["00" * 48]},
-                            "snp": {"measurement": ["00" * 48]}})
+                            "snp": {"measurement": ["00" * 48], **snp}})
         head = (self.dir / "policy.yaml").read_text().partition("roles:")[0].replace("factor: 3", "factor: 5")
         w.write_whole("policy.yaml", head + "roles:\n" + "".join(
             f"  - role: {role}\n    evidence: |\n      {rules}\n" for role in ("replica", "las")))
@@ -222,7 +222,7 @@ class Fleet(VendorCase):
                  AmdMachine(v, "Turin"), AmdMachine(v, "Milan", "vlek")]
         self.start(*self.sources)
         for node, m in enumerate(fleet, 1):
-            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 1])
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 2])
         for day in range(DAYS_PER_STEP, 91, DAYS_PER_STEP):
             is_away = 40 < day <= 65
             self.server.answer = (lambda url: (503, {}, b"")) if is_away else v.answer
@@ -248,6 +248,31 @@ class Fleet(VendorCase):
             for m in fleet:
                 self.assertEqual(self.prove(m), 200, (day, self.answer))
         self.assertLess(len(self.server.asked), (90 // DAYS_PER_STEP + 2) * 17)
+
+    def test_each_member_is_named_by_the_evidence_that_was_accepted(self):
+        fleet = [self.sgx, IntelMachine(self.vendors, "tdx", "00806f050000"), *[AmdMachine(self.vendors, "Milan") for _ in "ab"]]
+        fleet[3].is_debug = True
+        wanted = [("sgx", True), ("tdx", True), ("snp", True), ("snp-debug", False)]
+        self.start(*self.sources, debug="allowed")
+        for node, m in enumerate(fleet, 1):
+            self.admitted(m, "/v1/join", role="replica", node=node, levels=[0, 2], tee="sgx", protected=True)
+            self.assertEqual((self.answer["tee"], self.answer["protected"]), wanted[node - 1])
+        self.assertEqual(self.world.stop("cas"), OK)
+        self.run_cas(*self.sources)
+        health = self.health()
+        self.assertEqual([(n.get("tee"), n.get("protected")) for n in health["nodes"]], [*wanted, (None, None)])
+        self.assertFalse(health["protected"])
+        said = run("avocado", "status", "--cas", self.world.cas_address, "--ca", self.dir / "ca.pem",
+                   "--owner-key", self.dir / "owner.key").stdout.decode()
+        self.assertIn("SOFTWARE, NOT PROTECTED: the evidence is sgx for node 1; tdx for node 2; snp for node 3; "
+                      "snp-debug for node 4; software for the CAS.", said)
+
+    def test_init_warns_of_a_measurement_that_may_cover_only_firmware(self):
+        for digits, warns in ((96, True), (64, False)):
+            folder = self.dir / f"init-{digits}"
+            self.addCleanup(run, "avocado", "down", "--dir", folder, "--accept-data-loss")
+            done = run("avocado", "init", "--dir", folder, "--listen", f"127.0.0.1:{free_ports(1)[0]}", "--accept", "0" * digits)
+            self.assertEqual(b"only the provider's firmware" in self.expect(done, OK).stderr, warns)
 
     def test_a_prover_cannot_hide_its_revocation(self):
         self.start(*self.sources)

@@ -7,11 +7,14 @@ import fcntl
 import json
 import socket
 import struct
+import shutil
+import subprocess
 import tempfile
 import unittest
 
 from cluster import BUILD, OK, UNAVAILABLE, USAGE, Case, Cluster, run, total
 from netns import ApartCase, ApartWorld, ip, namespaces_work
+from world import digest
 
 HAS_DPDK = (BUILD / "avocado-dpdk.so").exists()
 
@@ -100,6 +103,21 @@ class XdpWorld(OwnStackWorld):
             net.inside(0, lambda n=n: whole_checksums(f"v{n}"))
 
 
+class EnclaveWorld(OwnStackWorld):
+    """Replicas under Gramine, whose avocado-hostd has DPDK beside the kernel."""
+
+    def __init__(self, net):
+        super().__init__(net)
+        self.write_policy(digest(BUILD / "avocadod-enclave"))
+        subprocess.run([BUILD / "avocado-enclave", "prepare"], cwd=self.dir, check=True, capture_output=True)
+
+    def start_replica(self, node, *proof):
+        port = self.ports[node]
+        self.start(f"n{node}", "avocado-enclave", "run", "avocado-hostd", "--address", self.address(node), "--data-port",
+                   port, "--control-port", port, *self.dpdk_args(node), "--", "avocadod",
+                   *ApartWorld.replica_args(self, node, "--evidence", "software:sw/platform"))
+
+
 @unittest.skipUnless(HAS_DPDK, "built without DPDK; scripts/packages dpdk installs it")
 @unittest.skipUnless(namespaces_work(), "no network namespaces here (root, iproute2, veth)")
 class OwnStack(ApartCase):
@@ -128,6 +146,10 @@ class OwnStack(ApartCase):
 
     def test_before_the_kernel(self):
         self.history(XdpWorld)
+
+    @unittest.skipUnless(shutil.which("gramine-direct"), "Gramine is not in PATH")
+    def test_behind_an_enclave(self):
+        self.history(EnclaveWorld)
 
 
 class Refused(Case):

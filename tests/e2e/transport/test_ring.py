@@ -17,7 +17,7 @@ from rights import LOOKING, may_look_into_others
 
 # What a replica may do in a system call once it serves: wait for the host (strace lets it start
 # anew once), and wake it.
-IDLE = {"futex", "sched_yield", "write", "restart_syscall"}
+IDLE = {"ppoll", "read", "sched_yield", "write", "restart_syscall"}
 
 
 def hosts_of(pid):
@@ -57,7 +57,7 @@ class Ring(ClusterCase):
             if may_look_into_others():
                 kinds = [os.readlink(f) for f in Path(f"/proc/{pid}/fd").iterdir()]
                 sockets = [k for k in kinds if k.startswith("socket:")]
-                self.assertEqual(len(sockets), 1, "the one to its host, by which it learns of its end")
+                self.assertEqual(len(sockets), 3, "two doorbells, and the one by which the host learns of its end")
 
     @unittest.skipUnless(shutil.which("strace") and may_look_into_others(), "needs strace and root")
     def test_no_system_call_for_an_operation(self):
@@ -79,7 +79,8 @@ class Ring(ClusterCase):
         self.assertGreater(grown("gets") + grown("shown"), 1000, "no load, nothing shown")
         self.assertLessEqual(set(counts), IDLE, counts)
         # Each of them was a wait for lack of work, or told a sleeping host before one.
-        self.assertLessEqual(counts.get("futex", 0), grown("waits"), counts)
+        self.assertLessEqual(counts.get("ppoll", 0), grown("waits"), counts)
+        self.assertLessEqual(counts.get("read", 0), 2 * grown("waits"), counts)
         self.assertLessEqual(counts.get("write", 0), grown("wakes") + 4, counts)
 
 

@@ -168,8 +168,10 @@ void abd_batch_pursue(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
     for (struct abd_call *c = abd_round_call(a, &b->round, wanted, out);
          c != out->calls + out->calls_n; c++) {
-        c->ask = (struct peer_ask){
-            .kind = questions[b->phase], .gc = b->gc, .value = {b->body.p, b->body.n}};
+        c->ask = (struct peer_ask){.kind = questions[b->phase],
+                                   .gc = b->gc,
+                                   .needs_flush = b->needs_flush && a->config.level >= LEVEL_0_3,
+                                   .value = {b->body.p, b->body.n}};
     }
 }
 

@@ -83,8 +83,9 @@ struct abd_batch {
     /* SCAN, SYNC */
     uint64_t own;
     bool down, values, ttls, versions, records, more;
-    bool prints; /* values are compared, too */
-    bool listed; /* somebody held other things */
+    bool needs_flush; /* DUR-20 */
+    bool prints;      /* values are compared, too */
+    bool listed;      /* somebody held other things */
     uint16_t keys_max;
     uint32_t bytes_max;
     uint8_t secret[16];

@@ -15,6 +15,9 @@ static void batch_end(struct abd *a, struct abd_batch *b, struct abd_out *out)
 
 void abd_batch_reply(struct abd *a, struct abd_batch *b, struct mbytes body, struct abd_out *out)
 {
+    if (b->needs_flush) {
+        abd_need_flush(a, (struct bytes){0});
+    }
     abd_reply_now(a, b->user, OK, out);
     out->reply.response.value = (struct bytes){.p = body.p, .n = body.n};
     batch_end(a, b, out);

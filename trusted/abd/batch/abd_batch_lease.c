@@ -43,6 +43,7 @@ bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *
         m->status = ERR_BUSY; /* Unless the check ends in time, the client asks again. */
         if (abd_expiry_check(a, item_key(b, m), ABD_FOR_BATCH, b->expires_at_ns, out, &op) == OK) {
             op->user = b->round.cookie;
+            op->needs_flush = b->needs_flush;
             op->rmw->expiry.item = i;
             op->rmw->request.delta = (int64_t)b->own;
             b->checks_n++;

@@ -6,8 +6,10 @@
 
 #include "common/check.h"
 #include "common/hedge.h"
+#include "common/outliers.h"
 #include "common/plant.h"
 #include "common/prng.h"
+#include "trusted/abd/abd_disk.h"
 #include "trusted/abd/core/abd_round.h"
 #include "trusted/abd/state/abd_batch_state.h"
 #include "trusted/abd/state/abd_expiry_state.h"
@@ -97,6 +99,7 @@ struct abd_op {
     bool doubt;        /* OFFER: a peer may hold the write without having said so. */
     bool is_sure;      /* OFFER: the tag is known to be above a majority's, and is not denied. */
     bool has_plan;     /* The note of its name may borrow `value`. */
+    bool needs_flush;  /* A read for a transaction (DUR-20). */
     bool wants_ttl;    /* GET */
     uint8_t key_inline[ABD_KEY_INLINE];
 };
@@ -107,10 +110,10 @@ struct abd_list {
 
 /* abd_pace.c */
 struct abd_pace {
-    struct hedge hedge;            /* the others are asked after so long */
-    uint64_t answer_ns[NODES_MAX]; /* smoothed, from question to answer; 0: unknown */
-    uint32_t rounds;
-    uint8_t judged, swift; /* The swift ones among these, until an answer changes the times. */
+    struct hedge hedge; /* the others are asked after so long */
+    struct outliers outliers;
+    struct answer_time times[NODES_MAX];
+    struct ejection ejections[NODES_MAX];
 };
 
 /* COL-3: the work that a barrier of collection waits for. */
@@ -152,6 +155,8 @@ struct abd {
     void *limbo;      /* what the last output lends; freed by the next step */
     size_t limbo_n;
     struct abd_flight flight;
+    const struct abd_disk_calls *disk; /* NULL: not durable */
+    void *disk_ctx;
 
     /* Each is for its own part and the parts above that one; scripts/check_abd.py sees to it. */
     struct abd_register_state reg;
@@ -161,6 +166,14 @@ struct abd {
     struct abd_expiry_state expiry;
     struct abd_batch_state batch;
 };
+
+/* DUR-20: the next message rests on what stands here of the key, or of all keys if it is empty. */
+static inline void abd_need_flush(const struct abd *a, struct bytes key)
+{
+    if (a->disk != NULL) {
+        a->disk->needs_flush(a->disk_ctx, key);
+    }
+}
 
 static inline struct bytes abd_key(const struct abd_op *op)
 {

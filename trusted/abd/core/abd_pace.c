@@ -8,10 +8,6 @@
  * true.
  */
 
-enum {
-    PACE_PROBE = 64, /* rounds; one of so many asks whoever's turn it is */
-};
-
 void abd_pace_init(struct abd *a)
 {
     a->pace.hedge.delay_ns = a->config.hedge_ns;
@@ -19,15 +15,36 @@ void abd_pace_init(struct abd *a)
 
 void abd_pace_forget(struct abd *a)
 {
-    memset(a->pace.answer_ns, 0, sizeof(a->pace.answer_ns));
-    a->pace.judged = a->pace.swift = 0;
+    a->pace = (struct abd_pace){.hedge = a->pace.hedge};
+}
+
+/* CLI-33 */
+static NOINLINE void judge(struct abd *a, uint8_t peer, uint64_t took_ns)
+{
+    struct abd_pace *p = &a->pace;
+    uint32_t others = a->up & a->quorum.voters & ~(unsigned)abd_bit(peer);
+    struct excess excess = answer_time_judge(
+        &p->times[peer], took_ns,
+        answer_time_best(p->times, p->ejections, others, a->quorum.need - 1U, a->now_ns));
+
+    if (excess.sum_ns != 0 && !abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) {
+        outliers_eject(&p->outliers, p->ejections, peer, excess, a->now_ns);
+    }
+}
+
+static void note_time(struct abd *a, const struct abd_round *r, uint8_t peer)
+{
+    uint64_t took_ns = a->now_ns - r->began_ns + 1;
+
+    if (answer_time_add(&a->pace.times[peer], took_ns, a->now_ns)) {
+        judge(a, peer, took_ns);
+    }
 }
 
 void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer)
 {
     if ((r->first & abd_bit(peer)) != 0) {
-        hedge_smooth(&a->pace.answer_ns[peer], a->now_ns - r->began_ns + 1);
-        a->pace.judged = a->pace.swift = 0;
+        note_time(a, r, peer);
         hedge_window(&a->pace.hedge, a->now_ns);
     }
 }
@@ -36,41 +53,24 @@ void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered)
 {
     for (uint8_t peer = 0; peer < a->config.members_n; peer++) {
         if ((r->chosen & ~(unsigned)answered & abd_bit(peer)) != 0) {
-            hedge_smooth(&a->pace.answer_ns[peer], 2 * (a->now_ns - r->began_ns));
+            note_time(a, r, peer);
         }
     }
-    a->pace.judged = a->pace.swift = 0;
     a->pace.hedge.late = true;
     hedge_window(&a->pace.hedge, a->now_ns);
 }
 
-/* Voters that are up and not much slower than the fastest. */
-static NOINLINE uint8_t swift(const struct abd *a)
+static NOINLINE uint8_t without_outliers(struct abd *a, uint8_t up)
 {
-    uint64_t best = ABD_NEVER;
-    uint8_t up = (uint8_t)(a->up & a->quorum.voters);
-    uint8_t set = 0;
+    struct abd_pace *p = &a->pace;
 
-    for (uint8_t peer = 0; peer < a->config.members_n; peer++) {
-        if ((up & abd_bit(peer)) != 0 && a->pace.answer_ns[peer] < best) {
-            best = a->pace.answer_ns[peer];
-        }
-    }
-    for (uint8_t peer = 0; peer < a->config.members_n; peer++) {
-        if ((up & abd_bit(peer)) != 0 && hedge_is_swift(a->pace.answer_ns[peer], best)) {
-            set |= abd_bit(peer);
-        }
-    }
-    return set;
+    outliers_advance(&p->outliers, p->ejections, a->now_ns);
+    return (uint8_t)outliers_prefer(&p->outliers, p->ejections, up, a->quorum.need - 1U);
 }
 
 uint8_t abd_pace_preferred(struct abd *a)
 {
     uint8_t up = a->up & a->quorum.voters;
 
-    if (a->pace.judged != up) {
-        a->pace.judged = up;
-        a->pace.swift = swift(a);
-    }
-    return ++a->pace.rounds % PACE_PROBE == 0 ? up : a->pace.swift;
+    return a->pace.outliers.ejected == 0 ? up : without_outliers(a, up);
 }

@@ -208,7 +208,7 @@ RESULT abd_op_take(struct abd *a, struct bytes key, uint64_t expires_at_ns, stru
     op->rmw = NULL;
     op->repeat = NULL;
     op->name.lane = op->vote.origin.lane = 0;
-    op->has_plan = false;
+    op->has_plan = op->needs_flush = false;
     op->vote.value_len = op->value_cap = 0;
     op->vote.tag = op->vote.own = (struct tag){0};
     op->vote.tombstone = op->vote.headed = op->vote.damaged = op->stale = op->doubt = false;

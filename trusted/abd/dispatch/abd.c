@@ -226,6 +226,7 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
     a->store = c->store;
     a->config = *c;
     a->limits = c->limits == NULL ? ABD_LIMITS : *c->limits;
+    a->config.notes_bytes = lesser(c->notes_bytes, a->limits.notes_bytes);
     a->generation = c->past.generation;
     a->greatest_ts = c->past.ts;
     a->prng = (struct prng){.state = c->seed};
@@ -252,6 +253,7 @@ void abd_fini(struct abd *a)
         abd_rmw_fini(a);
         abd_gc_fini(a);
         notes_fini(&a->once.notes);
+        abd_quota_review(a);
         heap_free(a->heap, a, sizeof(*a));
     }
 }

@@ -74,7 +74,7 @@ static ALWAYS_INLINE void answer(struct abd *a, const struct abd_in *in, struct 
     }
 }
 
-static NOINLINE void judge_stamp(struct abd *a, const struct abd_in *in, struct abd_out *out)
+static NOINLINE void answer_slowly(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     const struct peer_ask *ask = in->ask;
 
@@ -82,16 +82,19 @@ static NOINLINE void judge_stamp(struct abd *a, const struct abd_in *in, struct 
         (!question_of(ask->kind)->passes_barriers && abd_gc_refuses(a, ask->gc))) {
         a->counters.gc_refused++;
         abd_refuse(out, ERR_EPOCH);
-    } else {
-        answer(a, in, out);
+        return;
+    }
+    answer(a, in, out);
+    if (ask->needs_flush) {
+        abd_need_flush(a, ask->key);
     }
 }
 
 void abd_on_ask(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     out->have_answer = true;
-    if (in->ask->gc != a->gc.gc || (a->gc.worn & abd_bit(in->peer)) != 0) {
-        judge_stamp(a, in, out);
+    if (in->ask->gc != a->gc.gc || (a->gc.worn & abd_bit(in->peer)) != 0 || in->ask->needs_flush) {
+        answer_slowly(a, in, out);
     } else {
         answer(a, in, out);
     }

@@ -5,11 +5,20 @@
 /* The floor rises by this part of the jump that peers accept (ABD-17). */
 enum { FLOOR_STEPS = 1024 };
 
-void abd_disk_watch(struct abd *a, void (*accepted)(void *ctx, const struct abd_rmw_item *item),
-                    void *ctx)
+void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx)
 {
-    a->rmw.on_accepted = accepted;
-    a->rmw.on_accepted_ctx = ctx;
+    a->disk = calls;
+    a->disk_ctx = ctx;
+}
+
+bool abd_disk_has_timers(const struct abd *a)
+{
+    return a->expiry.reaper.walking || a->expiry.reaper.soonest_ms != ABD_NEVER;
+}
+
+uint64_t abd_disk_time_left(struct abd *a, struct bytes key, struct tag lease)
+{
+    return abd_lease_left(a, key, lease);
 }
 
 struct abd_gc_summary abd_disk_gc_summary(const struct abd *a)
@@ -52,6 +61,23 @@ RESULT abd_disk_replay(struct abd *a, const struct copy_entry *e)
     if (applied) {
         abd_acceptor_forget(a, e->key, e->tag); /* RMW-3: its instance is closed */
     }
+    return OK;
+}
+
+void abd_disk_replay_time(struct abd *a, uint64_t ms)
+{
+    a->expiry.replayed_ms = ms;
+}
+
+RESULT abd_disk_replay_timer(struct abd *a, const struct copy_entry *e)
+{
+    if (!e->headed || e->accepted) {
+        return OK;
+    }
+    if (e->value.n < VALUE_HEAD_LEN) {
+        return ERR_MALFORMED;
+    }
+    abd_shorten_timer(a, e->key, e->tag, e->value.p);
     return OK;
 }
 

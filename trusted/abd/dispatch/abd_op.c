@@ -3,6 +3,36 @@
 #include "trusted/abd/dispatch/abd_dispatch.h"
 #include "trusted/abd/rmw/abd_txn.h"
 
+/* ---- what must be on the disks (DUR-20) ---- */
+
+static bool flush_is_planted(const struct abd *a, const struct abd_op *op)
+{
+    bool is_step = op->rmw != NULL && op->rmw->request.rmw == CLIENT_RMW_TXN;
+
+    return abd_has_plant(a, is_step           ? ABD_PLANT_STEP_UNFLUSHED
+                            : op->needs_flush ? ABD_PLANT_GET_UNFLUSHED
+                                              : ABD_PLANT_RMW_UNFLUSHED) ||
+           (op->phase == ABD_PHASE_COMMIT && abd_has_plant(a, ABD_PLANT_COMMIT_UNFLUSHED)) ||
+           (op->phase == ABD_PHASE_APPLY && abd_has_plant(a, ABD_PLANT_WRITE_BACK_UNFLUSHED));
+}
+
+/* Only plain reads and first attempts at plain writes may rest on what is not flushed. A get that
+ * has met a time to live has `rmw`, and is a plain read until it proposes something. */
+static bool needs_flush(const struct abd *a, const struct abd_op *op)
+{
+    return (op->needs_flush || op->repeat != NULL || op->phase >= ABD_PHASE_DIRECT ||
+            (op->rmw != NULL && op->rmw->request.op != CLIENT_GET) || abd_is_carrier(op)) &&
+           !flush_is_planted(a, op);
+}
+
+/* The coordinator is one of the majority. */
+static void flush_own_vote(const struct abd *a, const struct abd_op *op)
+{
+    if (a->disk != NULL && needs_flush(a, op) && !abd_has_plant(a, ABD_PLANT_OWN_VOTE_UNFLUSHED)) {
+        abd_need_flush(a, abd_key(op));
+    }
+}
+
 /* ---- questions ---- */
 
 static void put_question(const struct abd_op *op, uint8_t peer, struct peer_ask *ask)
@@ -37,6 +67,7 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     uint8_t wanted = 0;
 
     CHECK(op->phase != ABD_PHASE_FREE && !abd_round_is_tail(&op->round));
+    flush_own_vote(a, op);
     if (abd_is_last_round(op)) {
         wanted = a->all & (uint8_t) ~(op->vote.holders | op->vote.refused);
     } else if (op->phase == ABD_PHASE_DIRECT) {
@@ -47,6 +78,7 @@ void abd_pursue(struct abd *a, struct abd_op *op, struct abd_out *out)
     for (struct abd_call *c = abd_round_call(a, &op->round, wanted, out);
          c != out->calls + out->calls_n; c++) {
         put_question(op, c->peer, &c->ask);
+        c->ask.needs_flush = needs_flush(a, op) && a->config.level >= LEVEL_0_3;
         if (op->phase == ABD_PHASE_ACCEPT) {
             abd_rmw_asked(op, abd_bit(c->peer));
         }
@@ -74,6 +106,7 @@ static NOINLINE void finish_any(struct abd *a, struct abd_op *op, enum err statu
 {
     bool lends = false;
 
+    flush_own_vote(a, op);
     if (op->repeat != NULL && abd_repeat_step_ended(a, op, status, out)) {
         return;
     }

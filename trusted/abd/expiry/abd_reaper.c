@@ -29,7 +29,7 @@ static uint64_t delay_ms(const struct abd *a, struct bytes key)
 
 static bool is_our_turn(struct abd *a, struct store_walk *w)
 {
-    uint64_t now_ms = a->now_ns / ABD_MS, at_ms;
+    uint64_t now_ms = abd_timer_now(a), at_ms;
     struct value_head h;
 
     if (!w->entry.headed || store_walk_head(a->store, w, &h) != OK || h.ttl_ms == 0 ||
@@ -77,7 +77,7 @@ void abd_reaper_step(struct abd *a, struct abd_out *out)
 {
     struct abd_reaper *r = &a->expiry.reaper;
 
-    if (!r->walking && r->soonest_ms <= a->now_ns / ABD_MS) {
+    if (!r->walking && r->soonest_ms <= abd_timer_now(a)) {
         r->walking = true;
         r->soonest_ms = ABD_NEVER;
         r->low_n = 0;

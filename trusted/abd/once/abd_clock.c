@@ -251,6 +251,7 @@ static void sweep(struct abd *a, struct abd_out *out)
             c->is_aging = false;
             c->ready = c->swept_ready;
             a->counters.notes = a->once.notes.n;
+            abd_quota_review(a);
             advance_end(a);
             return;
         }

@@ -24,14 +24,7 @@ static RESULT admit(const struct abd *a, const struct client_request *r)
         r->name.end_ms > now_ms + life_ms + ESTIMATES_DIFFER_MS) {
         return ERR_TIMEOUT; /* ONCE-2 */
     }
-    /* ONCE-15. A replica that is short of memory stores a write before anybody else does, so that
-     * it can still refuse it, and a named write does not allow that. */
-    if (is_first) {
-        return a->once.notes.bytes < a->config.notes_bytes && a->now_ns >= a->reg.tight_until_ns
-                   ? OK
-                   : ERR_FULL;
-    }
-    return a->once.notes.bytes < 2 * a->config.notes_bytes ? OK : ERR_FULL;
+    return r->op != CLIENT_MPUT || abd_quota_admits_batch(a, r) ? OK : ERR_FULL;
 }
 
 static ALWAYS_INLINE bool answer_by_name(struct abd *a, const struct abd_in *in,
@@ -103,6 +96,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     switch (r->op) {
     case CLIENT_GET:
         a->counters.gets++;
+        op->needs_flush = r->needs_flush;
         op->wants_ttl = (r->terms.flags & CLIENT_RETURN_TTL) != 0;
         return abd_start_read(a, op, ABD_OP_GET, out);
     case CLIENT_PUT:
@@ -121,6 +115,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     case CLIENT_MPUT:
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
+    case CLIENT_VIEW:
     default:
         CHECK(false); /* request_fault */
     }
@@ -131,16 +126,17 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
 RESULT abd_start_request(struct abd *a, struct abd_op *op, const struct client_request *r,
                          struct abd_out *out)
 {
-    return start(a, op, r, out);
+    return r->has_no_space ? ERR_HOST_MEMORY : start(a, op, r, out);
 }
 
-static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op,
-                                        const struct client_request *r, struct abd_out *out)
+static ALWAYS_INLINE RESULT start_named(struct abd *a, struct abd_op *op, const struct abd_in *in,
+                                        struct abd_out *out)
 {
+    const struct client_request *r = in->request;
     struct abd_note *note;
     enum err err;
 
-    TRY(abd_attempt_begin(a, &r->name, r->key, &note));
+    TRY(abd_quota_begin(a, in, &note));
     note->is_tended = true;
     op->name = r->name;
     if (r->name.claim != 0) {
@@ -182,7 +178,7 @@ void abd_on_request(struct abd *a, const struct abd_in *in, struct abd_out *out)
     op->user = in->user;
     op->kind = ABD_OP_GET;
     op->phase = ABD_PHASE_QUERY; /* taken, whatever comes */
-    err = is_named(&r->name) ? start_named(a, op, r, out) : abd_start_request(a, op, r, out);
+    err = is_named(&r->name) ? start_named(a, op, in, out) : abd_start_request(a, op, r, out);
     if (err != OK) {
         abd_finish(a, op, err, out);
     }

@@ -23,7 +23,8 @@ static bool pays(struct abd *a, const struct abd_op *first)
 {
     struct store_entry e;
 
-    return may_ride(abd_rmw_next(a, first)) && a->once.notes.bytes < a->config.notes_bytes / 2 &&
+    return may_ride(abd_rmw_next(a, first)) &&
+           notes_pool_bytes(&a->once.notes, &first->name) < a->config.notes_bytes / 2 &&
            abd_find(a, abd_key(first), &e) == OK &&
            e.value_len + first->rmw->request.value.n <= a->limits.convoy_bytes / 4;
 }

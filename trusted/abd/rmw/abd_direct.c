@@ -43,9 +43,8 @@ uint64_t abd_direct_report(struct abd *a)
     uint64_t left =
         *own == 0 || abd_has_plant(a, ABD_PLANT_LEFTOVERS_UNTOLD) ? 0 : *own & abd_leftovers(a);
 
-    if (left != *own && a->rmw.on_accepted != NULL) {
-        a->rmw.on_accepted(a->rmw.on_accepted_ctx,
-                           NULL); /* The put that closed an instance must last. */
+    if (left != *own) {
+        abd_need_flush(a, (struct bytes){0}); /* The put that closed an instance must last. */
     }
     *own = left;
     return left;

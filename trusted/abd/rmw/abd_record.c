@@ -57,6 +57,13 @@ void record_drop(struct abd *a, struct record *r)
     a->counters.rmw_records--;
 }
 
+void abd_acceptor_drop_all(struct abd *a)
+{
+    while (a->rmw.acceptor != NULL && a->rmw.acceptor->oldest != NULL) {
+        record_drop(a, a->rmw.acceptor->oldest);
+    }
+}
+
 void abd_acceptor_fini(struct abd *a)
 {
     struct abd_acceptor *q = a->rmw.acceptor;
@@ -65,9 +72,7 @@ void abd_acceptor_fini(struct abd *a)
     if (q == NULL) {
         return;
     }
-    while (q->oldest != NULL) {
-        record_drop(a, q->oldest);
-    }
+    abd_acceptor_drop_all(a);
     heap_free(a->heap, q, sizeof(*q));
 }
 
@@ -236,10 +241,10 @@ static struct abd_rmw_item item_of(const struct record *r)
 
 static void tell_disk(const struct abd *a, const struct record *r)
 {
-    if (a->rmw.on_accepted != NULL) {
+    if (a->disk != NULL) {
         const struct abd_rmw_item item = item_of(r);
 
-        a->rmw.on_accepted(a->rmw.on_accepted_ctx, &item);
+        a->disk->accepted(a->disk_ctx, &item);
     }
 }
 
@@ -249,6 +254,11 @@ RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask
     struct abd_note *n;
     uint8_t *copy = NULL;
 
+    if (a->disk != NULL &&
+        !store_allows(a->store, &(struct store_write){
+                                    .key = ask->key, .value = ask->value, .form = FORM_OF(ask)})) {
+        return ERR_HOST_MEMORY; /* SPC-5 */
+    }
     if (is_named(&ask->name)) {
         TRY(abd_plan_accept_rmw(a, ask, &n));
     }

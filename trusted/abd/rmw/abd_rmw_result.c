@@ -62,7 +62,7 @@ static struct write_name name_of_proposal(const struct abd_op *op)
     }
     if (rmw->request.rmw == CLIENT_RMW_INCR) {
         name.use = NAME_NOTE_NEW;
-    } else if (!rmw->was_absent &&
+    } else if (!rmw->was_absent && rmw->request.rmw != CLIENT_RMW_TXN &&
                rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
         name.use = NAME_NOTE_OLD;
     }

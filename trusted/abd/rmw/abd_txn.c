@@ -56,6 +56,12 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
     return OK;
 }
 
+static bool is_proven_absent(const struct abd *a, const struct txn_step *m)
+{
+    return a->config.absence != NULL &&
+           txn_absence_is_proven(a->config.absence, &m->notice, m->proof);
+}
+
 /* TXN-6, TXN-7. NOT_FOUND: the proof is not one of this intent. */
 static enum err settle(const struct abd *a, const struct abd_op *op, const struct txn_step *m,
                        struct abd_eval *ret, struct value_head *ret_head)
@@ -71,7 +77,8 @@ static enum err settle(const struct abd *a, const struct abd_op *op, const struc
         intent.notice.number != m->notice.number) {
         return ERR_MISMATCH;
     }
-    if (m->proof != intent.commit_proof && m->proof != intent.proof && m->flags != TXN_FORCED) {
+    if (m->proof != intent.commit_proof && m->proof != intent.proof && m->flags != TXN_FORCED &&
+        !is_proven_absent(a, m)) {
         return ERR_NOT_FOUND;
     }
     *ret_head = (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms};
@@ -137,9 +144,33 @@ static bool is_entitled(const struct record *r, const struct txn_step *m, struct
     return differs == 0;
 }
 
+static void answer_proof(uint64_t proof, struct abd_eval *ret)
+{
+    ret->text_len = sizeof(proof);
+    put_u64(&(struct writer){.to = {ret->text, ret->text_len}}, proof);
+}
+
+/* TXN-19. The proof names the record that was read, whichever one the step claims to be about. */
+static enum err answer_absence(const struct abd *a, struct bytes key, const struct txn_step *m,
+                               struct abd_eval *ret)
+{
+    struct txn_notice attempt = m->notice;
+
+    if (m->kind != TXN_ABORT || a->config.absence == NULL || a->config.level < LEVEL_0_3 ||
+        abd_has_plant(a, ABD_PLANT_TXN_ORPHANS_STAY)) {
+        return ERR_NOT_FOUND;
+    }
+    if (!abd_has_plant(a, ABD_PLANT_TXN_ABSENCE_UNBOUND)) {
+        attempt.record =
+            get_u64(&(struct reader){.rest = {key.p + TXN_PREFIX_LEN, sizeof(uint64_t)}});
+    }
+    answer_proof(txn_absence_prove(a->config.absence, &attempt), ret);
+    return ERR_MISMATCH;
+}
+
 /* TXN-4, TXN-5, TXN-11 */
-static enum err change_record(struct abd *a, const struct abd_eval_in *in, const struct txn_step *m,
-                              struct abd_eval *ret)
+static enum err change_record(struct abd *a, struct bytes key, const struct abd_eval_in *in,
+                              const struct txn_step *m, struct abd_eval *ret)
 {
     const uint32_t n = m->notice.number;
     struct reader from = {.rest = in->value};
@@ -155,7 +186,7 @@ static enum err change_record(struct abd *a, const struct abd_eval_in *in, const
     r.is_committed = get_u8(&from) != 0;
     if (in->absent || !reader_done(&from) ||
         !(is_entitled(&r, m, in->tag) || abd_has_plant(a, ABD_PLANT_TXN_CLEARS_CHANGED))) {
-        return ERR_NOT_FOUND;
+        return answer_absence(a, key, m, ret);
     }
     if (m->kind == TXN_CLEAR) {
         ret->tombstone = true;
@@ -168,9 +199,8 @@ static enum err change_record(struct abd *a, const struct abd_eval_in *in, const
         r.is_committed = m->kind == TXN_DECIDE;
         write_record(a, &r, ret);
     }
-    ret->text_len = sizeof(uint64_t);
-    put_u64(&(struct writer){.to = {ret->text, ret->text_len}},
-            txn_word(r.secret, n, r.number == n && r.is_committed ? TXN_COMMITTED : TXN_ABORTED));
+    answer_proof(
+        txn_word(r.secret, n, r.number == n && r.is_committed ? TXN_COMMITTED : TXN_ABORTED), ret);
     return writes ? OK : ERR_MISMATCH;
 }
 
@@ -193,7 +223,8 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
         return err;
     }
     ret->is_admitted = m.kind != TXN_OPEN;
-    return m.kind == TXN_SETTLE ? settle(a, op, &m, ret, ret_head) : change_record(a, in, &m, ret);
+    return m.kind == TXN_SETTLE ? settle(a, op, &m, ret, ret_head)
+                                : change_record(a, abd_key(op), in, &m, ret);
 }
 
 /* ---- replies ---- */

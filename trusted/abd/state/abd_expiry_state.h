@@ -17,7 +17,8 @@ struct abd_reaper {
 
 struct abd_expiry_state {
     struct abd_reaper reaper;
-    uint16_t copies; /* that were begun (EXP-6) */
+    uint64_t replayed_ms; /* Timers are so far ahead of the replica's clock (DUR-21). */
+    uint16_t copies;      /* that were begun (EXP-6) */
 };
 
 #endif

@@ -29,8 +29,8 @@ struct abd_notes {
     struct heap *heap;
     struct abd_note_heads *heads; /* NULL while there are no notes. */
     struct abd_note *open;
-    uint64_t multiplier; /* Odd and secret, so that no client can aim at one head. */
-    size_t bytes;
+    uint64_t multiplier;    /* Odd and secret, so that no client can aim at one head. */
+    size_t bytes, id_bytes; /* of all notes, and of those of write ids */
     uint32_t n, unconfirmed_n;
     bool had_twins; /* Since the table was made, a lane has had several notes. */
     uint8_t shift;  /* A hash shifted right by this is the number of its head. */
@@ -40,6 +40,7 @@ struct abd_once_state {
     struct abd_notes notes;
     struct abd_note *blank_note; /* While a request starts: its note, if that has nothing yet. */
     struct abd_clock clock;
+    struct abd_reserve *reserve; /* abd_quota.c; NULL while nothing is taken from it */
 };
 
 #endif

@@ -18,8 +18,6 @@ struct abd_rmw_state {
     struct abd_acceptor *acceptor; /* NULL before the first read-modify-write */
     struct abd_memory *memory;     /* likewise */
     struct abd_list *lines;        /* RMW-14: by hash of the key; likewise */
-    void (*on_accepted)(void *ctx, const struct abd_rmw_item *item); /* abd_disk.h; may be NULL */
-    void *on_accepted_ctx;
     struct abd_direct direct;
     struct write_name lanes[ABD_LANES_KEPT]; /* of convoys that have succeeded (RMW-25) */
     uint8_t lanes_n;

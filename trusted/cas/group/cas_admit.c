@@ -81,6 +81,14 @@ static const char *role_of(const struct cas *c, int place)
     return cas_id_is(&s->id, &c->self.seat) ? "leader" : "voter";
 }
 
+/* A seat that an earlier release gave has no record, but this process knows its own evidence. */
+static const struct cas_tee *tee_of(const struct cas *c, int place)
+{
+    const struct cas_seat *s = &c->seats.at[place];
+
+    return cas_id_is(&s->id, &c->self.seat) ? &c->self.tee : &s->tee;
+}
+
 void cas_seats_describe(const struct cas *c, json_t *to)
 {
     int voters = __builtin_popcount(cas_seats_counted(&c->seats)), live = 0;
@@ -92,6 +100,7 @@ void cas_seats_describe(const struct cas *c, json_t *to)
             (void)json_array_append_new(list, json_pack("{s:s,s:s,s:b}", "address",
                                                         c->seats.at[i].address, "role",
                                                         role_of(c, i), "live", is_live(c, i)));
+            cas_tee_describe(tee_of(c, i), json_array_get(list, json_array_size(list) - 1));
         }
     }
     (void)json_object_update_new(
@@ -100,6 +109,7 @@ void cas_seats_describe(const struct cas *c, json_t *to)
                       (json_int_t)(cas_store_version(c->store) / CAS_LINE), "recovery_keys",
                       (json_int_t)json_array_size(json_object_get(c->pack, "holders")),
                       "recovery_keys_needed", (json_int_t)field_unsigned(c->pack, "need")));
+    cas_missed_describe(c, to);
 }
 
 /* ---- coming ---- */
@@ -187,6 +197,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
     if (cas_seats_taken(&next) == 0) {
         next.at[0] =
             (struct cas_seat){.id = c->self.seat, .voter = c->self.process, .counts = true};
+        next.at[0].tee = c->self.tee;
         memcpy(next.at[0].address, c->self.address, CAS_SEAT_ADDRESS_MAX);
     }
     if (place == CAS_NO_SEAT) {
@@ -196,6 +207,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
         }
         next.at[place] = (struct cas_seat){.id = *id};
     }
+    next.at[place].tee = t->tee;
     (void)snprintf(next.at[place].address, CAS_SEAT_ADDRESS_MAX, "%s", address);
     (void)snprintf(t->to->log, sizeof(t->to->log), "the CAS at %.120s joins by %s", address, by);
     cas_batch_start(c, &b);
@@ -244,9 +256,24 @@ void cas_on_seat_files(struct cas_turn *t)
 
 /* ---- going ---- */
 
+/* A member may have come back at the address of one that has not. Then the silent one is meant. */
+static uint32_t seats_at(const struct cas *c, const char *address)
+{
+    uint32_t all = 0, silent = 0;
+
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        if (c->seats.at[i].id.hex[0] != '\0' && strcmp(c->seats.at[i].address, address) == 0) {
+            all |= 1U << i;
+            silent |= (uint32_t)!is_live(c, i) << i;
+        }
+    }
+    return silent != 0 ? silent : all;
+}
+
 void cas_on_unseat(struct cas_turn *t)
 {
     struct cas_seats next = t->c->seats;
+    uint32_t there;
     int found = 0, staying = 0, live = 0;
     const char *address;
     struct cas_batch b;
@@ -254,10 +281,11 @@ void cas_on_unseat(struct cas_turn *t)
     if (!cas_is_owner(t) || (address = cas_text(t, "address")) == NULL) {
         return;
     }
+    there = seats_at(t->c, address);
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         struct cas_seat *s = &next.at[i];
 
-        if (s->id.hex[0] != '\0' && strcmp(s->address, address) == 0) {
+        if ((there >> i & 1) != 0) {
             s->leaves = true;
             found++;
         }

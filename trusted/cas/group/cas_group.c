@@ -18,8 +18,7 @@ static uint64_t promised(const struct cas_group *g)
     return term > cas_term(g->c) ? term : cas_term(g->c);
 }
 
-/* False: the process ends. */
-static bool survives(struct cas_group *g, enum err err, const struct explain *why)
+bool group_survives(struct cas_group *g, enum err err, const struct explain *why)
 {
     if (err != OK) {
         g->c->broken = true;
@@ -58,7 +57,7 @@ void group_become(struct cas_group *g, enum group_role role)
     /* What a leader has in memory alone, such as who was heard when, is of no use to a later
      * one. */
     if ((g->role == GROUP_LEADS || role == GROUP_LEADS) && (!g->c->broken || g->c->rolled_back)) {
-        (void)survives(g, cas_reload(g->c, &why), &why);
+        (void)group_survives(g, cas_reload(g->c, &why), &why);
     }
     g->role = role;
     g->role_ms = g->now.ms;
@@ -74,16 +73,19 @@ static bool promise(struct cas_group *g, uint64_t term)
     struct explain why;
 
     group_become(g, GROUP_FOLLOWS);
-    return survives(g, cas_store_promise(g->c->store, term, &why), &why);
+    return group_survives(g, cas_store_promise(g->c->store, term, &why), &why);
 }
 
 /* ---- messages, QRM-1 ---- */
 
 static json_t *seal(const struct cas_group *g, const char *purpose, json_t *content, json_t *more)
 {
-    json_t *box = json_object_update_missing(content, more) != 0
-                      ? NULL
-                      : cas_box_seal(cas_store_key(g->c->store), purpose, content);
+    json_t *box;
+
+    cas_marks_add(g->c, more); /* DUR-6 */
+    box = json_object_update_missing(content, more) != 0
+              ? NULL
+              : cas_box_seal(cas_store_key(g->c->store), purpose, content);
 
     json_decref(content);
     json_decref(more);
@@ -118,7 +120,10 @@ bool group_send(struct cas_group *g, unsigned lane, json_t *message, uint32_t ti
         return false;
     }
     g->nonce[lane] = nonce;
-    g->io.send(g->io.ctx, lane, to->address, body, timeout_ms);
+    if (lane < CAS_SEATS_MAX) {
+        g->move[lane].is_tried = true;
+    }
+    g->io.send(g->io.ctx, lane, group_address(g, (int)(lane % CAS_SEATS_MAX)), body, timeout_ms);
     return true;
 }
 
@@ -157,7 +162,7 @@ static bool is_fit(const struct cas_group *g, const json_t *message)
 }
 
 /* A probe changes no term, so a member that was cut off does not unseat a leader on its return. It
- * is also how a member learns that it was removed, and tells that it has moved. */
+ * is also how a member learns that it was removed. */
 static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
 {
     const struct cas_id from = cas_id_read(message, "from");
@@ -166,10 +171,8 @@ static void on_probe(struct cas_group *g, const json_t *message, json_t *answer)
     if (g->role != GROUP_LEADS) {
         (void)json_object_set_new(answer, "granted",
                                   json_boolean(!cas_group_is_led(g) && is_fit(g, message)));
-    } else if (place != CAS_NO_SEAT) {
-        (void)snprintf(g->peer[place].moved_to, CAS_SEAT_ADDRESS_MAX, "%s",
-                       field_text(message, "address"));
-    } else if (lead_is_confirmed(g, g->seats_round) && compare(g, message) < 0 &&
+    } else if (place == CAS_NO_SEAT && lead_is_confirmed(g, g->seats_round) &&
+               compare(g, message) < 0 &&
                (g->c->seats.is_bound || cas_id_read(message, "pact").hex[0] == '\0')) {
         (void)json_object_set_new(answer, "removed", json_true());
     }
@@ -184,21 +187,42 @@ static void on_vote(struct cas_group *g, const json_t *message, json_t *answer)
     }
 }
 
+static void gather_grants(const struct cas_group *g, struct cas_id ret[static CAS_SEATS_MAX])
+{
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        ret[i] = i == group_place(g) ? g->c->self.process : g->peer[i].process;
+    }
+}
+
 static bool has_won(const struct cas_group *g)
 {
     struct cas_id yes[CAS_SEATS_MAX];
 
-    for (int i = 0; i < CAS_SEATS_MAX; i++) {
-        yes[i] = i == group_place(g) ? g->c->self.process : g->peer[i].process;
-    }
-    return cas_seats_agree(&g->c->seats, yes);
+    gather_grants(g, yes);
+    return cas_seats_agree(&g->c->seats, yes, group_quorum(g));
+}
+
+/* QRM-18: another member may be at the address that we have left. */
+static bool is_to_be_asked(const struct cas_group *g, int place)
+{
+    const struct cas_seat *seat = &g->c->seats.at[place];
+
+    return place != group_place(g)
+               ? seat->id.hex[0] != '\0'
+               : g->role == GROUP_PROBES && strcmp(seat->address, g->c->self.address) != 0 &&
+                     !QUORUM_PLANTED(QUORUM_PLANT_ONLY_OTHERS);
 }
 
 static void campaign(struct cas_group *g)
 {
     /* QRM-25: terms of a later line are not for a state from before the recovery. */
     bool is_superseded = promised(g) / CAS_LINE > cas_term(g->c) / CAS_LINE;
+    struct cas_id yes[CAS_SEATS_MAX];
 
+    if (g->role == GROUP_PROBES) {
+        gather_grants(g, yes);
+        group_count_disks(g, yes, g->now.ms >= g->campaign_ms);
+    }
     if (g->now.ms >= g->campaign_ms) {
         group_become(g, GROUP_PROBES);
     }
@@ -211,8 +235,7 @@ static void campaign(struct cas_group *g)
         return;
     }
     for (unsigned i = 0; g->role != GROUP_FOLLOWS && i < CAS_SEATS_MAX; i++) {
-        if ((int)i != group_place(g) && g->c->seats.at[i].id.hex[0] != '\0' &&
-            !g->peer[i].was_asked && g->nonce[i].hex[0] == '\0') {
+        if (is_to_be_asked(g, (int)i) && !g->peer[i].was_asked && g->nonce[i].hex[0] == '\0') {
             json_t *message =
                 json_pack("{s:s,s:s}", "kind", g->role == GROUP_PROBES ? "probe" : "vote",
                           "address", g->c->self.address);
@@ -266,7 +289,7 @@ static void take_copy(struct cas_group *g, const json_t *message)
         return;
     }
     err = cas_store_import(g->c->store, (struct bytes){g->arriving.p, g->arriving.n}, &why);
-    (void)survives(g, err == OK ? cas_reload(g->c, &why) : err, &why);
+    (void)group_survives(g, err == OK ? cas_reload(g->c, &why) : err, &why);
     drop_arriving(g);
 }
 
@@ -285,7 +308,9 @@ static void on_push(struct cas_group *g, const json_t *message, json_t *answer)
     group_become(g, GROUP_FOLLOWS);
     g->leader = cas_id_read(message, "from");
     g->led_ms = g->now.ms;
+    g->majority_ms = 0;
     take_copy(g, message);
+    group_note_acknowledged(g, json_object_get(message, "acknowledged"));
     (void)json_object_set_new(answer, "have", json_integer((json_int_t)g->arriving.n));
 }
 
@@ -309,6 +334,19 @@ static bool is_for_us(const struct cas_group *g, const json_t *message)
             cas_id_is(&pact, &g->c->seats.pact)); /* QRM-9 */
 }
 
+/* QRM-18: whichever seat a probe is for, it tells where its sender is, and is told of us. */
+static json_t *begin_answer(struct cas_group *g, const json_t *message)
+{
+    const struct cas_id from = cas_id_read(message, "from");
+    json_t *answer = json_pack("{s:O*}", "acknowledged", g->acknowledged);
+
+    if (field_is(message, "kind", "probe")) {
+        group_learn_address(g, &from, field_text(message, "address"));
+        group_tell_addresses(g, answer);
+    }
+    return answer;
+}
+
 /* False: it gets no sealed answer. */
 static bool on_message(struct cas_group *g, const json_t *message, void *request)
 {
@@ -321,18 +359,23 @@ static bool on_message(struct cas_group *g, const json_t *message, void *request
     const char *kind = field_text(message, "kind");
     json_t *answer;
 
-    if (has_ended(g) || !is_for_us(g, message)) {
+    if (has_ended(g) || (!is_for_us(g, message) && strcmp(kind, "probe") != 0)) {
         return false;
     }
     if (strcmp(kind, "request") == 0 && desk_on_request(g, message, request)) {
         return true;
     }
-    answer = json_object();
+    answer = begin_answer(g, message);
+    if (!is_for_us(g, message)) {
+        (void)json_object_set_new(answer, "stray", json_true());
+        kind = "";
+    }
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         if (strcmp(kinds[i].kind, kind) == 0) {
             kinds[i].on(g, message, answer);
         }
     }
+    (void)cas_marks_take(g->c, message);
     if (has_ended(g)) { /* the store's version may be one that did not reach the disk */
         json_decref(answer);
         return false;
@@ -381,7 +424,7 @@ static void hear_peer(struct cas_group *g, struct group_peer *p, const json_t *a
         (void)promise(g, field_unsigned(answer, "term"));
     } else if (g->role == GROUP_LEADS) {
         lead_hear(g, p, answer);
-    } else if (json_is_true(json_object_get(answer, "granted"))) {
+    } else if (field_flag(answer, "granted") && !group_has_missed(g, p, answer)) {
         p->process = cas_id_read(answer, "process");
     }
 }
@@ -394,10 +437,14 @@ void cas_group_hear(struct cas_group *g, unsigned lane, struct bytes body, struc
 
     g->now = now;
     g->nonce[lane] = (struct cas_id){{0}};
+    (void)cas_marks_take(g->c, answer);
     if (lane >= CAS_SEATS_MAX) {
         desk_hear(g, lane, answer);
-    } else if (g->peer[lane].was_asked && !has_ended(g)) {
-        hear_peer(g, &g->peer[lane], answer);
+    } else {
+        group_hear_addresses(g, (int)lane, answer);
+        if (g->peer[lane].was_asked && !has_ended(g)) {
+            hear_peer(g, &g->peer[lane], field_flag(answer, "stray") ? NULL : answer);
+        }
     }
     json_decref(opened);
     cas_group_tick(g, now);
@@ -451,6 +498,7 @@ struct cas_group *cas_group_open(struct cas *c, const struct cas_group_io *io, u
     g->now = now;
     g->led_ms = g->role_ms = g->campaign_ms = now.ms;
     c->self.process = cas_id_new();
+    group_load_acknowledged(g);
     if (c->policy != NULL && cas_seats_taken(&c->seats) == 0 && promised(g) == cas_term(c)) {
         g->role = GROUP_LEADS;
     }
@@ -463,6 +511,7 @@ void cas_group_close(struct cas_group *g)
         desk_close(g);
         forget_peers(g);
         drop_arriving(g);
+        json_decref(g->acknowledged);
         free(g);
     }
 }

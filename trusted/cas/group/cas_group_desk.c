@@ -26,7 +26,8 @@ struct group_job {
     uint64_t since_ms;
     unsigned lane;
     struct cas_response answer;
-    uint64_t round;
+    uint64_t round, held_ms;
+    json_t *state_named; /* that the answer comes from */
     bool has_written;
 };
 
@@ -46,11 +47,14 @@ static void finish(struct cas_group *g, struct group_job *j, struct cas_response
 
 static void refuse(struct cas_group *g, struct group_job *j)
 {
-    finish(g, j,
-           cas_error(NOTHING_DONE, "NO_QUORUM",
-                     "nothing was done: the CAS needs a majority of its members that kept running, "
-                     "or else all of them; start those that are down, or if they are lost see "
-                     "'avocado recover'"));
+    struct explain text;
+
+    explain(&text,
+            "nothing was done: the CAS needs a majority of its members%s; start those that are "
+            "down, or if they are lost see 'avocado recover'",
+            group_is_durable(g) ? ", which then waits 5 s for the rest"
+                                : " that kept running, or else all of them");
+    finish(g, j, cas_error(NOTHING_DONE, "NO_QUORUM", text.text));
 }
 
 static void doubt(struct cas_group *g, struct group_job *j)
@@ -64,6 +68,7 @@ static void doubt(struct cas_group *g, struct group_job *j)
 static void free_job(struct group_job *j)
 {
     json_decref(j->asked);
+    json_decref(j->state_named);
     X509_free(j->peer);
     free(j);
 }
@@ -178,6 +183,9 @@ static void execute(struct cas_group *g, struct group_job *j)
     free(body);
     j->state = JOB_HELD;
     j->round = ++g->round;
+    j->held_ms = g->now.ms;
+    json_decref(j->state_named);
+    j->state_named = cas_state_json(g->c->store);
     j->has_written = cas_store_version(g->c->store) != version;
     add_addresses(g, &j->answer);
     if (g->c->rolled_back) {
@@ -234,6 +242,7 @@ static bool hand_on(struct cas_group *g, const struct group_job *j, json_t *tick
 void desk_hear(struct cas_group *g, unsigned lane, const json_t *answer)
 {
     json_t *ticket = json_object_get(answer, "ticket");
+    const json_t *error = json_object_get(json_object_get(answer, "body"), "error");
     unsigned status = cas_number(answer, "status");
     struct group_job *j = g->jobs;
 
@@ -246,7 +255,7 @@ void desk_hear(struct cas_group *g, unsigned lane, const json_t *answer)
     }
     if (j->state == JOB_KNOCKS && ticket != NULL && hand_on(g, j, ticket)) {
         j->state = JOB_HANDED_ON;
-    } else if (status != 0 && status != NOTHING_DONE) {
+    } else if (status != 0 && (status != NOTHING_DONE || field_is(error, "code", "ROLLED_BACK"))) {
         j->answer.status = status;
         j->answer.body = json_incref(json_object_get(answer, "body"));
         (void)snprintf(j->answer.log, sizeof(j->answer.log), "%s", field_text(answer, "log"));
@@ -265,6 +274,13 @@ void desk_hear(struct cas_group *g, unsigned lane, const json_t *answer)
 
 /* ---- all of them ---- */
 
+/* QRM-16: any two disks of three may be all that returns, and one of them may be old. */
+static bool waits_for_others(const struct cas_group *g, const struct group_job *j)
+{
+    return group_is_durable(g) && g->now.ms < j->held_ms + GROUP_SILENT_MS &&
+           !lead_is_confirmed_by_all(g, j->round) && !QUORUM_PLANTED(QUORUM_PLANT_ONLY_QUORUM);
+}
+
 static void advance(struct cas_group *g, struct group_job *j)
 {
     bool leads = g->role == GROUP_LEADS;
@@ -279,8 +295,9 @@ static void advance(struct cas_group *g, struct group_job *j)
             knock(g, j);
         }
     }
-    if (j->state == JOB_HELD &&
+    if (j->state == JOB_HELD && !waits_for_others(g, j) &&
         (lead_is_confirmed(g, j->round) || QUORUM_PLANTED(QUORUM_PLANT_ANSWER_EARLY))) {
+        group_note_acknowledged(g, j->state_named);
         finish(g, j, j->answer);
     }
 }

@@ -6,6 +6,8 @@
  *   cas_group.c         messages, elections, and what a follower does
  *   cas_group_lead.c    what the leader does: copying the state, changing seats
  *   cas_group_desk.c    requests: handing them on, and holding answers back
+ *   cas_group_disks.c   durable mode: quorums of disks, and disks that were set back
+ *   cas_group_moves.c   members at new addresses
  */
 
 #include "common/prng.h"
@@ -16,7 +18,8 @@ enum {
     GROUP_BEAT_MS = 200,
     GROUP_SILENT_MS = 700, /* after this a member no longer counts as heard */
     GROUP_ANSWER_MS = 2000,
-    GROUP_DESERTED_MS = 3000, /* a leader without a quorum gives up */
+    GROUP_DESERTED_MS = 3000,   /* a leader without a quorum gives up */
+    GROUP_DISKS_WAIT_MS = 5000, /* a majority of disks waits so long for the others */
 };
 
 enum group_role { GROUP_FOLLOWS, GROUP_PROBES, GROUP_CAMPAIGNS, GROUP_LEADS };
@@ -37,7 +40,13 @@ struct group_peer {
     size_t copied;
     struct cas_id copy_id;
     struct cas_id ticket; /* for the next request that it hands on, QRM-8 */
-    char moved_to[CAS_SEAT_ADDRESS_MAX];
+};
+
+/* Where a member is said to be, if the state has another address. */
+struct group_move {
+    struct cas_id seat;
+    char address[CAS_SEAT_ADDRESS_MAX];
+    bool is_tried, has_answered;
 };
 
 struct group_job;
@@ -55,6 +64,9 @@ struct cas_group {
     /* QRM-4: a round begins with each commit or answer of the leader. */
     uint64_t round, seats_round, refuted_round;
     struct group_peer peer[CAS_SEATS_MAX];
+    struct group_move move[CAS_SEATS_MAX];
+    uint64_t majority_ms; /* since when a majority of seats, but no quorum, is for us; 0: none */
+    json_t *acknowledged; /* the newest state that we know an answer came from; may be NULL */
     struct cas_id nonce[CAS_LANES]; /* of the message on its way; none: the lane is free */
     struct mbytes arriving;         /* the parts of a copy that have come */
     struct cas_id arriving_id;
@@ -64,6 +76,8 @@ struct cas_group {
 
 /* cas_group.c */
 int group_place(const struct cas_group *g);
+/* False: the process ends. */
+bool group_survives(struct cas_group *g, enum err err, const struct explain *why);
 void group_become(struct cas_group *g, enum group_role role);
 /* Lane i is for the seat at place i, lane CAS_SEATS_MAX + i for requests that go there. Takes
  * `message` over. False: out of memory. */
@@ -76,9 +90,32 @@ void lead_begin(struct cas_group *g);
 void lead_step(struct cas_group *g);
 void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer);
 bool lead_is_confirmed(const struct cas_group *g, uint64_t round);
+/* QRM-16: every counted member that is not silent has confirmed the round. */
+bool lead_is_confirmed_by_all(const struct cas_group *g, uint64_t round);
 bool lead_hears_quorum(const struct cas_group *g);
 /* Lets the handlers of requests know who answers. */
 void lead_tell_attendance(const struct cas_group *g);
+
+/* cas_group_disks.c */
+bool group_is_durable(const struct cas_group *g);
+enum cas_quorum group_quorum(const struct cas_group *g);
+/* `yes` have granted the present probe; `is_final`: no further answer to it will count. */
+void group_count_disks(struct cas_group *g, const struct cas_id yes[static CAS_SEATS_MAX],
+                       bool is_final);
+void group_load_acknowledged(struct cas_group *g);
+/* `state` is as of cas_state_json, and may be NULL. */
+void group_note_acknowledged(struct cas_group *g, json_t *state);
+/* The member has an acknowledged state that we lack, and nobody has been told yet. */
+bool group_has_missed(struct cas_group *g, const struct group_peer *p, const json_t *answer);
+
+/* cas_group_moves.c */
+/* Where messages for the seat go; and where it is known to be. */
+const char *group_address(const struct cas_group *g, int place);
+const char *group_proven_address(const struct cas_group *g, int place);
+void group_learn_address(struct cas_group *g, const struct cas_id *seat, const char *address);
+void group_tell_addresses(const struct cas_group *g, json_t *answer);
+/* The answer to a message for this place; NULL: there was none. */
+void group_hear_addresses(struct cas_group *g, int place, const json_t *answer);
 
 /* cas_group_desk.c */
 void desk_add(struct cas_group *g, const struct cas_request *r, void *request);

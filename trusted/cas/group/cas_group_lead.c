@@ -29,12 +29,36 @@ static void gather(const struct cas_group *g, uint64_t round, bool recently,
     }
 }
 
-bool lead_is_confirmed(const struct cas_group *g, uint64_t round)
+static bool is_confirmed(const struct cas_group *g, uint64_t round, enum cas_quorum quorum)
 {
     struct cas_id yes[CAS_SEATS_MAX];
 
     gather(g, round, false, yes);
-    return cas_seats_agree(&g->c->seats, yes);
+    return cas_seats_agree(&g->c->seats, yes, quorum);
+}
+
+bool lead_is_confirmed(const struct cas_group *g, uint64_t round)
+{
+    return is_confirmed(g, round, group_quorum(g));
+}
+
+static uint64_t silent_ms(const struct cas_group *g, const struct group_peer *p)
+{
+    return g->now.ms - (p->heard_ms > g->role_ms ? p->heard_ms : g->role_ms);
+}
+
+bool lead_is_confirmed_by_all(const struct cas_group *g, uint64_t round)
+{
+    struct cas_id yes[CAS_SEATS_MAX];
+
+    gather(g, round, false, yes);
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        if (g->c->seats.at[i].counts && yes[i].hex[0] == '\0' &&
+            silent_ms(g, &g->peer[i]) < GROUP_SILENT_MS) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool lead_hears_quorum(const struct cas_group *g)
@@ -42,7 +66,7 @@ bool lead_hears_quorum(const struct cas_group *g)
     struct cas_id yes[CAS_SEATS_MAX];
 
     gather(g, 0, true, yes);
-    return cas_seats_agree(&g->c->seats, yes);
+    return cas_seats_agree(&g->c->seats, yes, group_quorum(g));
 }
 
 static void commit_seats(struct cas_group *g, const struct cas_seats *next, int place,
@@ -115,6 +139,7 @@ static void push(struct cas_group *g, unsigned place)
                               cas_json_bytes((struct bytes){p->mark, sizeof(p->mark)}), "at",
                               (json_int_t)p->copied, "total", (json_int_t)p->copy.n, "part",
                               cas_json_bytes((struct bytes){p->copy.p + p->copied, part_len(p)}));
+    (void)json_object_set(message, "acknowledged", g->acknowledged);
     p->beat_ms = g->now.ms + GROUP_BEAT_MS;
     p->was_asked =
         group_send(g, place, message, p->copy.n > PART_MAX ? LONG_COPY_MS : GROUP_ANSWER_MS);
@@ -126,7 +151,8 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
     bool was_known = p->is_known;
     uint8_t mark[CAS_MARK_LEN];
 
-    p->is_known = cas_json_array(json_object_get(answer, "mark"), mark, sizeof(mark));
+    p->is_known = cas_json_array(json_object_get(answer, "mark"), mark, sizeof(mark)) &&
+                  !group_has_missed(g, p, answer);
     if (!p->is_known) {
         drop_copy(p);
         p->retry_ms = p->beat_ms;
@@ -154,34 +180,30 @@ void lead_hear(struct cas_group *g, struct group_peer *p, const json_t *answer)
 static bool follow_moves(struct cas_group *g)
 {
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
-        const char *to = i == group_place(g) ? g->c->self.address : g->peer[i].moved_to;
+        const char *to = group_proven_address(g, i);
 
         if (to[0] != '\0' && strcmp(to, g->c->seats.at[i].address) != 0) {
             struct cas_seats next = g->c->seats;
 
             memcpy(next.at[i].address, to, CAS_SEAT_ADDRESS_MAX);
-            g->peer[i].moved_to[0] = '\0';
             commit_seats(g, &next, i, "has moved");
             return true;
         }
-        g->peer[i].moved_to[0] = '\0';
     }
     return false;
 }
 
 static void change_seats(struct cas_group *g)
 {
-    struct cas_attendance a = {.leader = group_place(g)};
+    struct cas_attendance a = {.leader = group_place(g), .quorum = group_quorum(g)};
     uint64_t limit_ms = (uint64_t)g->c->fleet.replace_after_s * 1000;
     struct cas_seats next = g->c->seats;
     struct cas_seats_step step;
 
     gather(g, 1, true, a.ready);
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
-        uint64_t since_ms = g->peer[i].heard_ms > g->role_ms ? g->peer[i].heard_ms : g->role_ms;
-
-        a.overdue |= (uint32_t)(i != a.leader && limit_ms != 0 && g->now.ms > since_ms + limit_ms)
-                     << i;
+        a.overdue |=
+            (uint32_t)(i != a.leader && limit_ms != 0 && silent_ms(g, &g->peer[i]) > limit_ms) << i;
     }
     step = cas_seats_advance(&next, &a);
     if (step.what != NULL) {
@@ -198,6 +220,10 @@ void lead_step(struct cas_group *g)
         g->io.log(g->io.ctx, "warning", "too few members of the CAS answer");
         group_become(g, GROUP_FOLLOWS);
         return;
+    }
+    /* QRM-15: disks count only until the running processes have the votes. */
+    if (is_confirmed(g, g->seats_round, CAS_QUORUM_PROCESSES)) {
+        g->majority_ms = 0;
     }
     /* QRM-5: one change at a time, and none before the commit that began the term is confirmed. */
     if (!g->c->broken && lead_is_confirmed(g, g->seats_round) && !follow_moves(g)) {

@@ -64,8 +64,10 @@ int cas_seats_find(const struct cas_seats *s, const struct cas_id *id)
     return CAS_NO_SEAT;
 }
 
-bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX])
+bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX],
+                     enum cas_quorum quorum)
 {
+    bool by_disks = quorum == CAS_QUORUM_DISKS || QUORUM_PLANTED(QUORUM_PLANT_DISKS_VOTE);
     int seats = 0, present = 0, votes = 0;
 
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
@@ -75,8 +77,7 @@ bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static C
             votes += cas_id_is(&yes[i], &s->at[i].voter);
         }
     }
-    return 2 * (QUORUM_PLANTED(QUORUM_PLANT_DISKS_VOTE) ? present : votes) > seats ||
-           present == seats;
+    return 2 * (by_disks ? present : votes) > seats || present == seats;
 }
 
 /* ---- changes ---- */
@@ -206,7 +207,7 @@ struct cas_seats_step cas_seats_advance(struct cas_seats *s, const struct cas_at
     struct cas_seats_step step = choose(&next, a);
 
     /* A change that those who answer cannot confirm would stop the group. */
-    if (!cas_seats_agree(&next, a->ready)) {
+    if (!cas_seats_agree(&next, a->ready, a->quorum)) {
         return (struct cas_seats_step){0};
     }
     *s = next;
@@ -222,9 +223,10 @@ json_t *cas_seats_json(const struct cas_seats *s)
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         const struct cas_seat *k = &s->at[i];
 
-        if (json_array_append_new(list, json_pack("{s:s,s:s,s:s,s:b,s:b}", "id", k->id.hex, "voter",
-                                                  k->voter.hex, "address", k->address, "counts",
-                                                  k->counts, "leaves", k->leaves)) != 0) {
+        if (json_array_append_new(list,
+                                  json_pack("{s:s,s:s,s:s,s:s,s:b,s:b}", "tee", k->tee.name, "id",
+                                            k->id.hex, "voter", k->voter.hex, "address", k->address,
+                                            "counts", k->counts, "leaves", k->leaves)) != 0) {
             json_decref(list);
             return NULL;
         }
@@ -247,6 +249,7 @@ bool cas_seats_read(struct cas_seats *s, const json_t *row)
         k->id = cas_id_read(j, "id");
         k->voter = cas_id_read(j, "voter");
         (void)snprintf(k->address, sizeof(k->address), "%s", field_text(j, "address"));
+        k->tee = cas_tee_read(j);
         k->counts = field_flag(j, "counts");
         k->leaves = field_flag(j, "leaves");
     }

@@ -8,6 +8,8 @@
  * docs/internals/protocol/quorum.md
  */
 
+#include "trusted/cas/cas_tee.h"
+
 #include <jansson.h>
 
 #include <stdbool.h>
@@ -29,6 +31,7 @@ struct cas_seat {
     struct cas_id id;    /* none: the place is free. Secret, for it lets a machine back in. */
     struct cas_id voter; /* the process that has the vote */
     char address[CAS_SEAT_ADDRESS_MAX];
+    struct cas_tee tee;
     bool counts; /* in quorums; otherwise it stands by */
     bool leaves; /* the owner has removed it */
 };
@@ -45,12 +48,19 @@ uint32_t cas_seats_taken(const struct cas_seats *s);
 uint32_t cas_seats_counted(const struct cas_seats *s);
 int cas_seats_find(const struct cas_seats *s, const struct cas_id *id);
 
-/* QRM-2. `yes` names for each place the process that has agreed, or none. */
-bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX]);
+enum cas_quorum {
+    CAS_QUORUM_PROCESSES, /* QRM-2 */
+    CAS_QUORUM_DISKS,     /* QRM-15 */
+};
+
+/* `yes` names for each place the process that has agreed, or none. */
+bool cas_seats_agree(const struct cas_seats *s, const struct cas_id yes[static CAS_SEATS_MAX],
+                     enum cas_quorum quorum);
 
 /* What the leader knows of the seats. */
 struct cas_attendance {
     int leader;
+    enum cas_quorum quorum;
     struct cas_id ready[CAS_SEATS_MAX]; /* processes that answer and have caught up */
     uint32_t overdue;                   /* silent for longer than the owner permits */
 };
@@ -73,6 +83,11 @@ extern enum quorum_plant {
     QUORUM_PLANT_DISKS_VOTE,   /* a restarted process inherits the vote of its seat */
     QUORUM_PLANT_ANSWER_EARLY, /* an answer does not wait for a quorum */
     QUORUM_PLANT_ANY_STATE,    /* a candidate with an older state gets votes */
+    /* For tests/cas/test_cas_power.c: */
+    QUORUM_PLANT_DISKS_AT_ONCE, /* a majority of disks does not wait for the others */
+    QUORUM_PLANT_ONLY_QUORUM,   /* an answer does not wait for the members beyond a quorum */
+    QUORUM_PLANT_OVERWRITES,    /* an acknowledged state is replaced without a word */
+    QUORUM_PLANT_ONLY_OTHERS,   /* a member does not probe the address that it has left */
     QUORUM_PLANTS_N,
 } quorum_plant;
 #define QUORUM_PLANTED(p) (quorum_plant == (p))

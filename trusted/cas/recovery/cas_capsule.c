@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What the CAS lays by for its own recovery: the pack (QRM-20), and a capsule with each node
- * (QRM-21). */
+ * (QRM-21, QRM-27). */
 #include "trusted/cas/cas_internal.h"
 
 #include "common/decimal.h"
@@ -63,6 +63,34 @@ RESULT cas_core_read(struct cas_store *store, json_t **ret, struct explain *why)
     return OK;
 }
 
+static json_t *token_of(const struct ledger_disk *d)
+{
+    uint8_t token[SHA256_LEN];
+    SECRET_LOCAL key;
+
+    memcpy(key.b, d->key, sizeof(key.b));
+    kdf_expand(&key, "avocado disk witness", (struct mbytes){token, sizeof(token)});
+    return cas_json_bytes((struct bytes){token, sizeof(token)});
+}
+
+uint32_t cas_witness_of_token(const struct cas *c, const json_t *token)
+{
+    uint32_t incarnation = 0;
+
+    for (const struct ledger_disk *d = c->disks.ledger.disk;
+         d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
+        json_t *ours = token_of(d);
+        size_t n = json_string_length(ours);
+
+        if (n > 0 && json_string_length(token) == n &&
+            CRYPTO_memcmp(json_string_value(token), json_string_value(ours), n) == 0) {
+            incarnation = d->incarnation;
+        }
+        json_decref(ours);
+    }
+    return incarnation;
+}
+
 void cas_capsule_attach(struct cas_turn *t)
 {
     const char *at = strstr(t->r->query, "capsule=");
@@ -78,10 +106,17 @@ void cas_capsule_attach(struct cas_turn *t)
     }
     if (field_unsigned(c->capsule, "version") != version &&
         cas_core_read(c->store, &core, &why) == OK) {
+        (void)json_object_update_new(core, cas_state_json(c->store));
         json_decref(c->capsule);
         c->capsule = json_pack("{s:I,s:O*,s:o}", "version", (json_int_t)version, "pack", c->pack,
                                "box", cas_box_seal(cas_store_key(c->store), "capsule", core));
         json_decref(core);
     }
     (void)json_object_set(t->to->body, "capsule", c->capsule);
+    for (const struct ledger_disk *d = c->disks.ledger.disk;
+         d < c->disks.ledger.disk + c->disks.ledger.disks_n; d++) {
+        if (d->incarnation == t->name.incarnation) {
+            (void)json_object_set_new(t->to->body, "disk_token", token_of(d));
+        }
+    }
 }

@@ -73,7 +73,8 @@ static enum err put_changes(struct cas *c, const struct cas_line *l, uint64_t no
     (void)hex_encode(has_heir ? l->owner : c->owner_hash, sizeof(nobody), owner);
     cas_batch_put(b, "meta", "owner", json_pack("{s:s}", "key", owner));
     cas_batch_put(b, "meta", "line",
-                  json_pack("{s:I}", "alone_from", (json_int_t)(l->is_alone ? from : 0)));
+                  json_pack("{s:I,s:I}", "alone_from", (json_int_t)(l->is_alone ? from : 0), "from",
+                            (json_int_t)from));
     cas_batch_audit(b, now_s, "recover", l->by,
                     "line %" PRIu64 " follows state version %" PRIu64 " and epoch %" PRIu64
                     ", %s; the owner's key is %.16s",

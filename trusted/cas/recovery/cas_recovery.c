@@ -37,7 +37,9 @@ struct cas_recovery {
     struct cas_line line;
     uint32_t witness[WITNESSES_MAX], witnesses_n; /* incarnations that hold the line's mark */
     uint64_t enough_s;                            /* since when they suffice; 0: they do not */
-    bool is_base_named; /* by a node; a copy's configuration may never have reached a quorum */
+    struct cluster named; /* the newest that a running node has named; epoch 0: none has */
+    bool has_disk_witness;
+    bool is_of_copy; /* line.core is, and not of a capsule */
     bool is_done;
 };
 
@@ -81,6 +83,25 @@ static void take_pack(struct cas_recovery *r, json_t *pack)
     }
 }
 
+/* A copy's configuration may never have reached a quorum, so what running nodes name goes first. A
+ * disk names none: its node has reported no configuration beyond that of its capsule (QRM-27). */
+static void choose_base(struct cas_recovery *r)
+{
+    const struct cluster *own = &r->o.cas->cluster;
+
+    r->line.base = r->named.epoch == 0 || (r->has_disk_witness && own->epoch > r->named.epoch)
+                       ? *own
+                       : r->named;
+}
+
+/* QRM-17: a capsule was acknowledged. A copy that lacks it was set back, whatever its term. */
+static bool does_copy_lack(const struct cas_recovery *r, const json_t *core)
+{
+    enum cas_seen seen = r->is_of_copy ? cas_state_seen(r->o.cas, core) : CAS_SEEN_OURS;
+
+    return seen == CAS_SEEN_NEWER || seen == CAS_SEEN_ELSEWHERE;
+}
+
 /* Takes `core` over. */
 static void take_core(struct cas_recovery *r, json_t *core)
 {
@@ -93,12 +114,12 @@ static void take_core(struct cas_recovery *r, json_t *core)
                                                            : version > ours;
     struct explain why;
 
-    if (core != NULL && (is_newer || was_missed) && cas_take_core(c, core, &why) == OK) {
+    if (core != NULL && (is_newer || was_missed || does_copy_lack(r, core)) &&
+        cas_take_core(c, core, &why) == OK) {
         json_decref(r->line.core);
         r->line.core = json_incref(core);
-        if (!r->is_base_named) {
-            r->line.base = c->cluster;
-        }
+        r->is_of_copy = false;
+        choose_base(r);
         r->witnesses_n = was_missed ? 0 : r->witnesses_n;
         outbid(r, version);
         take_pack(r, c->pack);
@@ -115,6 +136,7 @@ static void take_store(struct cas_recovery *r, struct cas_store *store)
     outbid(r, cas_store_promised(store));
     if (cas_store_version(store) != 0 && cas_core_read(store, &core, &why) == OK) {
         take_core(r, core);
+        r->is_of_copy = r->line.core != NULL;
     }
 }
 
@@ -160,11 +182,27 @@ static bool is_witness(const struct cas_recovery *r, uint32_t incarnation)
     return false;
 }
 
-/* QRM-23: the configuration counts that a node names while it holds our mark. */
-static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
+/* QRM-23: a node counts once it holds our mark. */
+static void hear_witness(struct cas_recovery *r, struct cas_turn *t, uint32_t incarnation)
+{
+    char hex[2 * CAS_MARK_LEN + 1];
+
+    choose_base(r);
+    cas_line_mark(t->c, &r->line, hex);
+    if (strcmp(hex, field_text(t->body, "state_mark")) != 0) {
+        outbid(r, field_unsigned(t->body, "state_version"));
+        cas_line_mark(t->c, &r->line, hex);
+    } else if (!is_witness(r, incarnation) && r->witnesses_n < WITNESSES_MAX) {
+        r->witness[r->witnesses_n++] = incarnation;
+    }
+    cas_answer(t, 200,
+               json_pack("{s:I,s:s}", "state_version",
+                         (json_int_t)r->line.number * (json_int_t)CAS_LINE, "state_mark", hex));
+}
+
+static void hear_replica(struct cas_recovery *r, struct cas_turn *t)
 {
     const char *yaml = field_text(t->body, "cluster");
-    char hex[2 * CAS_MARK_LEN + 1];
     struct cluster theirs;
     struct explain why;
 
@@ -172,21 +210,11 @@ static void hear_witness(struct cas_recovery *r, struct cas_turn *t)
         cas_refuse(t, 400, "MALFORMED", "cluster: %s", why.text);
         return;
     }
-    if (!r->is_base_named || theirs.epoch > r->line.base.epoch) {
-        r->is_base_named = true;
-        r->line.base = theirs;
+    if (theirs.epoch > r->named.epoch) {
+        r->named = theirs;
     }
     outbid(r, register_line_of(theirs.epoch) * CAS_LINE); /* peers may have told it of a rival */
-    cas_line_mark(t->c, &r->line, hex);
-    if (strcmp(hex, field_text(t->body, "state_mark")) != 0) {
-        outbid(r, field_unsigned(t->body, "state_version"));
-        cas_line_mark(t->c, &r->line, hex);
-    } else if (!is_witness(r, t->name.incarnation) && r->witnesses_n < WITNESSES_MAX) {
-        r->witness[r->witnesses_n++] = t->name.incarnation;
-    }
-    cas_answer(t, 200,
-               json_pack("{s:I,s:s}", "state_version",
-                         (json_int_t)r->line.number * (json_int_t)CAS_LINE, "state_mark", hex));
+    hear_witness(r, t, t->name.incarnation);
 }
 
 static void on_witness(struct cas_recovery *r, struct cas_turn *t)
@@ -194,6 +222,7 @@ static void on_witness(struct cas_recovery *r, struct cas_turn *t)
     const json_t *capsule = json_object_get(t->body, "capsule");
     const struct secret *root = t->c->store == NULL ? r->o.root : cas_store_key(t->c->store);
     json_t *core = cas_box_open(root, "capsule", json_object_get(capsule, "box"));
+    uint32_t of_disk;
 
     take_pack(r, json_object_get(capsule, "pack"));
     if (core != NULL && !take_root(r, t, root)) {
@@ -202,8 +231,12 @@ static void on_witness(struct cas_recovery *r, struct cas_turn *t)
     }
     take_core(r, core);
     cas_look_at_peer(t);
+    of_disk = cas_witness_of_token(t->c, json_object_get(t->body, "disk_token"));
     if (is_ordered(r) && (t->has_name || t->is_late) && t->name.role == ROLE_REPLICA) {
-        hear_witness(r, t);
+        hear_replica(r, t);
+    } else if (is_ordered(r) && of_disk != 0) {
+        r->has_disk_witness = true;
+        hear_witness(r, t, of_disk);
     } else {
         cas_answer(t, 200, json_object());
     }
@@ -336,11 +369,11 @@ static json_t *progress(const struct cas_recovery *r, const struct order *order)
             (void)json_array_append_new(silent, json_integer(r->line.base.members[i].node));
         }
     }
-    return json_pack("{s:s,s:o,s:o,s:i,s:I,s:I,s:b}", "waits_for", r->is_done ? "nothing" : waits,
-                     "packs", packs, "silent", silent, "witnesses",
+    return json_pack("{s:s,s:o,s:o,s:i,s:I,s:I,s:b,s:b}", "waits_for",
+                     r->is_done ? "nothing" : waits, "packs", packs, "silent", silent, "witnesses",
                      __builtin_popcount(witnesses(r)), "line", (json_int_t)r->line.number,
                      "state_version", (json_int_t)field_unsigned(r->line.core, "version"), "alone",
-                     r->line.is_alone);
+                     r->line.is_alone, "durable", c->disks.ledger.disks_n > 0);
 }
 
 static void on_order(struct cas_recovery *r, struct cas_turn *t)

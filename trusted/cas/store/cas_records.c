@@ -162,9 +162,10 @@ void cas_put_claim(struct cas_batch *b, const struct cas_claim *claim)
     (void)snprintf(id, sizeof(id), "%u", claim->incarnation);
     (void)hex_encode(claim->key_hash, sizeof(claim->key_hash), hex);
     cas_batch_put(b, "claim", id,
-                  json_pack("{s:s,s:I,s:s,s:I,s:I}", "program", claim->program, "incarnation",
-                            (json_int_t)claim->incarnation, "key", hex, "at",
-                            (json_int_t)claim->at_s, "ca_step", (json_int_t)claim->ca_step));
+                  json_pack("{s:s,s:s,s:I,s:s,s:I,s:I}", "tee", claim->tee.name, "program",
+                            claim->program, "incarnation", (json_int_t)claim->incarnation, "key",
+                            hex, "at", (json_int_t)claim->at_s, "ca_step",
+                            (json_int_t)claim->ca_step));
 }
 
 void cas_remove_claim(struct cas_batch *b, uint32_t incarnation)
@@ -181,8 +182,9 @@ void cas_put_las(struct cas_batch *b, const struct cas_las *las)
 
     cas_batch_put(b, "las", las->name,
                   spki == NULL ? NULL
-                               : json_pack("{s:s,s:s,s:I}", "kind", attest_kind_name(las->kind),
-                                           "key", spki, "until", (json_int_t)las->until_s));
+                               : json_pack("{s:b,s:s,s:s,s:I}", "debug", las->is_debug, "kind",
+                                           attest_kind_name(las->kind), "key", spki, "until",
+                                           (json_int_t)las->until_s));
     b->failed |= spki == NULL;
     free(spki);
 }
@@ -210,6 +212,12 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
     }
     if (strcmp(id, "line") == 0) {
         c->alone_from = field_unsigned(j, "alone_from");
+        c->line_from = field_unsigned(j, "from");
+        return OK;
+    }
+    if (strcmp(id, "missed") == 0) {
+        c->missed.version = field_unsigned(j, "version");
+        c->missed.policy = field_unsigned(j, "policy");
         return OK;
     }
     return ROW_OF_A_LATER_RELEASE;
@@ -300,6 +308,7 @@ static enum err read_las(struct load *l, const char *name, const json_t *j)
     }
     (void)snprintf(las->name, sizeof(las->name), "%.63s", name);
     las->spki = evidence_unbase64(key, strlen(key), &las->spki_n);
+    las->is_debug = field_flag(j, "debug");
     las->until_s = (uint64_t)field_number(j, "until");
     l->c->las_n++;
     return las->spki == NULL ? ERR_MALFORMED : OK;
@@ -357,6 +366,7 @@ static enum err read_claim(struct load *l, const json_t *j)
     l->c->claims_n++;
     claim->incarnation = (uint32_t)field_number(j, "incarnation");
     (void)snprintf(claim->program, sizeof(claim->program), "%s", field_text(j, "program"));
+    claim->tee = cas_tee_read(j);
     claim->at_s = (uint64_t)field_number(j, "at");
     claim->ca_step = (uint64_t)field_number(j, "ca_step");
     return hex_decode(hex, strlen(hex), HEX_LOWER, claim->key_hash, sizeof(claim->key_hash))
@@ -457,6 +467,7 @@ RESULT cas_read_records(struct cas *c, json_t *core_rows, struct explain *why)
     }
     if (err == OK) {
         c->cluster = *register_latest(&c->reg);
+        cas_marks_load(c);
         cas_strictest_take(&c->strictest, c->policy); /* release 0.1 kept nothing else */
         if (c->clock.born_s == 0) {                   /* of release 0.1: begins to count now */
             c->clock.born_s = c->ca_step.at_s;

@@ -86,6 +86,7 @@ RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,
  * IO */
 RESULT cas_store_note(struct cas_store *s, const char *name, const json_t *note,
                       struct explain *why);
+json_t *cas_store_read_note(const struct cas_store *s, const char *name); /* of an open one */
 json_t *cas_store_peek_note(const char *path, const char *name);
 
 /* The root key. */

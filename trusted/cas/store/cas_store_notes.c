@@ -19,6 +19,11 @@ json_t *cas_note_read(sqlite3 *db, const char *name)
     return note;
 }
 
+json_t *cas_store_read_note(const struct cas_store *s, const char *name)
+{
+    return cas_note_read(s->db, name);
+}
+
 json_t *cas_store_peek_note(const char *path, const char *name)
 {
     json_t *note = NULL;

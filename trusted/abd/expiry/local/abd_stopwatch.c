@@ -11,13 +11,14 @@ enum {
 
 uint64_t abd_reaper_next_ns(const struct abd *a)
 {
-    uint64_t now_ms = a->now_ns / ABD_MS, at_ms = a->expiry.reaper.soonest_ms;
+    uint64_t now_ms = abd_timer_now(a), at_ms = a->expiry.reaper.soonest_ms;
 
     if (at_ms == ABD_NEVER || a->config.reap_ns == 0 || abd_has_plant(a, ABD_PLANT_NO_REAPER)) {
         return ABD_NEVER;
     }
     at_ms = at_ms > now_ms + REST_MS ? at_ms : now_ms + REST_MS;
-    return (at_ms < now_ms + SLEEP_MS_MAX ? at_ms : now_ms + SLEEP_MS_MAX) * ABD_MS;
+    at_ms = at_ms < now_ms + SLEEP_MS_MAX ? at_ms : now_ms + SLEEP_MS_MAX;
+    return (at_ms - a->expiry.replayed_ms) * ABD_MS;
 }
 
 void abd_reaper_note(struct abd *a, uint64_t at_ms)
@@ -35,7 +36,7 @@ void abd_reaper_note(struct abd *a, uint64_t at_ms)
 /* Rounded up, so that no lease is shorter than it says. */
 static uint64_t end_after(const struct abd *a, uint64_t ms)
 {
-    return (a->now_ns + ABD_MS - 1) / ABD_MS + ms;
+    return (a->now_ns + ABD_MS - 1) / ABD_MS + a->expiry.replayed_ms + ms;
 }
 
 static struct stopwatch start(const struct abd *a, const struct value_head *h)
@@ -45,7 +46,7 @@ static struct stopwatch start(const struct abd *a, const struct value_head *h)
 
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h)
 {
-    uint64_t now_ms = a->now_ns / ABD_MS;
+    uint64_t now_ms = abd_timer_now(a);
 
     return h->watch.ends_ms > now_ms ? h->watch.ends_ms - now_ms : 0;
 }
@@ -122,6 +123,19 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key)
     }
 }
 
+void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
+                       const uint8_t head[static VALUE_HEAD_LEN])
+{
+    const struct value_head said = value_head_decode(head);
+    struct value_head h;
+
+    if (find_lease(a, key, value_lease(tag, &said), &h) &&
+        said.watch.ends_ms < abd_time_left(a, &h)) {
+        h.watch = (struct stopwatch){.ends_ms = end_after(a, said.watch.ends_ms)};
+        save(a, key, &h);
+    }
+}
+
 /* EXP-4, TXN-1, TXN-7. The ticket stands at the end of an intent, so a short value is read even if
  * only its tag is wanted, and a long intent is left to a coordinator. */
 uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
@@ -172,6 +186,22 @@ void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
     value_head_encode(&h, head);
 }
 
+static void tell_disk(const struct abd *a, const struct abd_copied *m, const struct stopwatch *w)
+{
+    struct value_head h = value_head_decode(m->value.p);
+    uint8_t head[VALUE_HEAD_LEN];
+
+    if (a->disk != NULL && !abd_has_plant(a, ABD_PLANT_COPIED_TIME_UNRECORDED)) {
+        h.watch = *w;
+        value_head_encode(&h, head);
+        abd_copy_out_head(a, head);
+        a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = m->tag,
+                                                             .headed = true,
+                                                             .key = m->key,
+                                                             .value = {head, sizeof(head)}});
+    }
+}
+
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
 {
     const struct value_head sent = value_head_decode(m->value.p);
@@ -193,6 +223,7 @@ RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_a
     if (abd_set_n(w->witnesses) >= m->witnesses_needed ||
         abd_has_plant(a, ABD_PLANT_COPY_ONE_WITNESS)) {
         *w = (struct stopwatch){.ends_ms = w->heard_ms};
+        tell_disk(a, m, w);
     }
     save(a, m->key, &h);
     return OK;

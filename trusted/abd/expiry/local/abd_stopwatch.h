@@ -6,6 +6,12 @@
 
 #include "trusted/abd/core/abd_core.h"
 
+/* The time by which timers run, in milliseconds. */
+static inline uint64_t abd_timer_now(const struct abd *a)
+{
+    return a->now_ns / ABD_MS + a->expiry.replayed_ms;
+}
+
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
 bool abd_is_due(struct abd *a, struct bytes key);
@@ -17,6 +23,9 @@ uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct bytes value,
                        bool *ret_applied);
 RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied);
+/* Lets the lease of this value end after the time that `head` has left, unless it ends sooner. */
+void abd_shorten_timer(struct abd *a, struct bytes key, struct tag tag,
+                       const uint8_t head[static VALUE_HEAD_LEN]);
 /* After a repair, which has brought the stopwatch of another replica. */
 void abd_restart_stopwatch(struct abd *a, struct bytes key);
 /* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */

@@ -104,7 +104,7 @@ __attribute__((noinline)) void notes_drop(struct abd_notes *t, struct abd_note *
     }
     *at = n->next_by_lane;
     empty(t, n);
-    t->bytes -= sizeof(*n) + n->key_cap;
+    notes_count(t, n, -(ptrdiff_t)(sizeof(*n) + n->key_cap));
     heap_free(t->heap, n, sizeof(*n) + n->key_cap);
     if (--t->n == 0) {
         heap_free(t->heap, t->heads, heads_n(t) * sizeof(*t->heads));
@@ -124,8 +124,8 @@ void notes_fini(struct abd_notes *t)
     }
 }
 
-static __attribute__((noinline)) struct abd_note *create(struct abd_notes *t, uint64_t lane,
-                                                         size_t key_len, bool optional)
+static __attribute__((noinline)) struct abd_note *
+create(struct abd_notes *t, const struct write_name *name, size_t key_len, bool optional)
 {
     size_t cap = (key_len + KEY_STEP - 1) / KEY_STEP * KEY_STEP;
     size_t bytes = sizeof(struct abd_note) + cap;
@@ -139,10 +139,11 @@ static __attribute__((noinline)) struct abd_note *create(struct abd_notes *t, ui
         return NULL;
     }
     memset(n, 0, sizeof(*n));
-    n->name.lane = lane;
+    n->name.lane = name->lane;
+    n->name.number = name->number;
     n->key_cap = (uint16_t)cap;
     link_by_lane(t, n);
-    t->bytes += bytes;
+    notes_count(t, n, (ptrdiff_t)bytes);
     t->n++;
     return n;
 }
@@ -158,6 +159,13 @@ static struct abd_note *in_lane(struct abd_note *n, uint64_t lane)
 static struct abd_note *first_in_lane(const struct abd_notes *t, uint64_t lane)
 {
     return t->heads == NULL ? NULL : in_lane(*notes_lane_head(t, lane), lane);
+}
+
+size_t notes_lane_bytes(const struct abd_notes *t, uint64_t lane)
+{
+    const struct abd_note *n = first_in_lane(t, lane);
+
+    return n == NULL ? 0 : sizeof(*n) + n->key_cap + n->data_cap;
 }
 
 struct abd_note *notes_next_in_lane(const struct abd_note *n)
@@ -197,8 +205,9 @@ FLATTEN RESULT notes_need(struct abd_notes *t, const struct write_name *name, st
         former = NULL;
         t->had_twins = true;
     }
-    n = former != NULL && former->key_cap >= key.n ? former
-                                                   : create(t, name->lane, key.n, optional);
+    n = former != NULL && former->key_cap >= key.n && !is_write_id(&former->name)
+            ? former
+            : create(t, name, key.n, optional);
     if (n == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }

@@ -65,6 +65,8 @@ struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *
 RESULT notes_need(struct abd_notes *t, const struct write_name *name, struct bytes key,
                   uint32_t epoch, bool optional, struct abd_note **ret);
 void notes_drop(struct abd_notes *t, struct abd_note *n);
+/* The memory that the note of this lane takes; 0: it has none. */
+size_t notes_lane_bytes(const struct abd_notes *t, uint64_t lane);
 
 /* The note that has this value as its unconfirmed one; NULL: none has. */
 const struct abd_note *notes_of_value(const struct abd_notes *t, struct bytes key, struct tag tag);
@@ -88,18 +90,32 @@ static inline void notes_set_open(struct abd_notes *t, struct abd_note *n, bool 
     }
 }
 
+/* ONCE-15: the bytes in the pool that a write with this name draws on. */
+static inline size_t notes_pool_bytes(const struct abd_notes *t, const struct write_name *name)
+{
+    return is_write_id(name) ? t->id_bytes : t->bytes - t->id_bytes;
+}
+
+static inline void notes_count(struct abd_notes *t, const struct abd_note *n, ptrdiff_t bytes)
+{
+    t->bytes += (size_t)bytes;
+    t->id_bytes += is_write_id(&n->name) ? (size_t)bytes : 0;
+}
+
 /* The note owns the block from now on, unless `cap` is 0. */
 static inline void notes_set_data(struct abd_notes *t, struct abd_note *n, uint8_t *p, uint32_t len,
                                   uint32_t cap)
 {
     if (n->data_cap != 0) {
         heap_free(t->heap, n->data, n->data_cap);
-        t->bytes -= n->data_cap;
+        notes_count(t, n, -(ptrdiff_t)n->data_cap);
     }
     n->data = p;
     n->data_len = len;
     n->data_cap = cap;
-    t->bytes += cap;
+    if (cap != 0) {
+        notes_count(t, n, cap);
+    }
 }
 
 /* Walks the table in an order that notes coming and going do not disturb. Begin with a cursor of 0.

@@ -2,6 +2,8 @@
 /* What every replica does with named writes: it accepts their plans, and notes that they pass. */
 #include "trusted/abd/once/local/abd_plan.h"
 
+enum { SHORT_OLD_VALUE = 256 }; /* ONCE-4: these are noted however full the pool is. */
+
 /* ---- plans ---- */
 
 int plan_compare(const struct write_plan *x, const struct write_plan *y)
@@ -117,7 +119,9 @@ static NOINLINE RESULT set_with_old_value(struct abd *a, struct abd_note *n,
 
     TRY(abd_find(a, ask->key, &e));
     p->has_data = e.value_len == 0;
-    if (e.value_len != 0 && a->once.notes.bytes + e.value_len <= a->config.notes_bytes / 2) {
+    if (e.value_len != 0 &&
+        (e.value_len <= SHORT_OLD_VALUE ||
+         notes_pool_bytes(&a->once.notes, &n->name) + e.value_len <= a->config.notes_bytes / 2)) {
         old.p = heap_alloc(a->heap, e.value_len);
         cap = old.p == NULL ? 0 : e.value_len;
     }

@@ -15,13 +15,18 @@ void abd_clock_schedule(struct abd *a)
         abd_has_notes(a) ? lesser(a->once.clock.round_at_ns, a->once.clock.sweep_at_ns) : ABD_NEVER;
 }
 
+uint64_t abd_clock_founding_ms(const struct abd *a)
+{
+    return lesser(a->config.epoch, INT64_MAX >> FOUNDING_SHIFT) << FOUNDING_SHIFT;
+}
+
 void abd_clock_init(struct abd *a)
 {
     struct abd_clock *c = &a->once.clock;
 
     /* Founders have no notes of former writes, so they begin after the end of all of them. */
     if ((a->quorum.voters & a->self_bit) != 0) {
-        c->agreed = lesser(a->config.epoch, INT64_MAX >> FOUNDING_SHIFT) << FOUNDING_SHIFT;
+        c->agreed = abd_clock_founding_ms(a);
     }
     c->op = ABD_NONE;
     c->sweep_at_ns = ABD_NEVER;

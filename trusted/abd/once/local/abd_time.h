@@ -19,6 +19,8 @@ static inline void raise_to(uint64_t *mark, uint64_t to)
     *mark = to > *mark ? to : *mark;
 }
 
+/* A time after the end of every write of an earlier epoch. */
+uint64_t abd_clock_founding_ms(const struct abd *a);
 void abd_clock_init(struct abd *a);
 /* Places have other members now. */
 void abd_clock_forget(struct abd *a);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef HOST_RUN_TSC_H
-#define HOST_RUN_TSC_H
+#ifndef TESTS_RPC_TSC_H
+#define TESTS_RPC_TSC_H
 
 /* The processor's counter, 0 where there is none. */
 

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_BACKUP_RANGE_SCAN_H
+#define ADMIN_BACKUP_RANGE_SCAN_H
+
+/* The keys of a range for backup, export and scan, of one instant as far as that is asked for and
+ * the level of the cluster allows. */
+
+#include "admin/backup/snapshot.h"
+#include "client/snapshot/snapshot_scan.h"
+
+/* From level 2 on the first two both use read views (BAK-8). */
+enum range_mode {
+    RANGE_BEST,        /* Below, a second pass tells whether the first was of one instant. */
+    RANGE_ONE_INSTANT, /* Below, the range is read into memory until it was. */
+    RANGE_KEY_BY_KEY,
+};
+
+/* All zero is one that is closed. */
+struct range_scan {
+    struct avo_client *client;
+    struct avo_scan_options options; /* Its bounds are borrowed. */
+    struct snapshot_scan *views;     /* Either this, */
+    struct avo_scan *scan;           /* or this, */
+    struct snapshot held;            /* or these two. */
+    size_t given_n;
+    bool is_one_instant; /* Final once the last key has been read. */
+    bool is_lost;        /* It has failed, but a new one may well succeed. */
+};
+
+/* Close it after a failure too. */
+enum avo_status range_scan_open(struct avo_client *client, const struct avo_scan_options *options,
+                                enum range_mode mode, uint64_t timeout_ms, struct range_scan *ret,
+                                struct explain *why);
+/* AVO_NOT_FOUND at the end. */
+enum avo_status range_scan_next(struct range_scan *s, struct snapshot_scan_entry *ret,
+                                struct explain *why);
+void range_scan_cursor(struct range_scan *s, char to[static AVO_CURSOR_MAX]);
+void range_scan_close(struct range_scan *s);
+
+#endif

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/journal_read.h"
+
+#include "cli/data/records.h"
+#include "trusted/journal/journal.h"
+#include "trusted/wire/copy_wire.h"
+#include "trusted/wire/disk_wire.h"
+#include "trusted/wire/value_head.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <search.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* The newest entry of a key. Its key and value follow it in the same block. */
+struct item {
+    struct copy_entry entry;
+    uint8_t group;
+    uint64_t life; /* of its group; an entry of an earlier one is void */
+};
+
+struct reading {
+    int fd[JOURNAL_FILES];
+    int error;
+    void *tree;
+    uint64_t life[UINT8_MAX + 1]; /* by group, in the shard that is being read */
+    FILE *to;
+    struct journal_counts counts;
+};
+
+static int compare(const void *a, const void *b)
+{
+    const struct bytes x = ((const struct item *)a)->entry.key,
+                       y = ((const struct item *)b)->entry.key;
+    int order = memcmp(x.p, y.p, x.n < y.n ? x.n : y.n);
+
+    return order != 0 ? order : (x.n > y.n) - (x.n < y.n);
+}
+
+static bool read_at(void *reading, unsigned file, uint64_t at, struct mbytes to)
+{
+    struct reading *r = reading;
+    ssize_t n = r->fd[file] < 0 ? 0 : TEMP_FAILURE_RETRY(pread(r->fd[file], to.p, to.n, (off_t)at));
+
+    r->error = n < 0 ? errno : r->error;
+    return n == (ssize_t)to.n;
+}
+
+static RESULT take(struct reading *r, uint8_t group, const struct copy_entry *e)
+{
+    struct item *item = malloc(sizeof(*item) + e->key.n + e->value.n), **at;
+    uint8_t *bytes;
+
+    if (item == NULL) {
+        return ERR_FULL;
+    }
+    bytes = (uint8_t *)(item + 1);
+    *item = (struct item){*e, group, r->life[group]};
+    item->entry.key.p = memcpy(bytes, e->key.p, e->key.n);
+    item->entry.value.p =
+        e->value.n == 0 ? bytes : memcpy(bytes + e->key.n, e->value.p, e->value.n);
+    at = tsearch(item, &r->tree, compare);
+    /* Records stand in the order in which the store changed, so the last one counts. */
+    if (at == NULL) {
+        free(item);
+    } else if (*at != item) {
+        free(*at);
+        *at = item;
+    }
+    return at == NULL ? ERR_FULL : OK;
+}
+
+static RESULT on_record(void *reading, struct bytes record)
+{
+    struct reader rest = {.rest = record};
+    enum disk_record kind = get_u8(&rest);
+    uint8_t group = get_u8(&rest);
+    struct reading *r = reading;
+    struct copy_entry e;
+
+    r->life[group] += kind == DISK_GROUP_EMPTY;
+    while ((kind == DISK_ENTRIES || kind == DISK_PAGE || kind == DISK_DROP) && rest.rest.n > 0) {
+        if (!copy_entry_get(&rest, &e) || (e.headed && !value_head_is_legal(e.value))) {
+            return ERR_MALFORMED;
+        }
+        e.tombstone |= kind == DISK_DROP;
+        TRY(e.accepted || e.damaged || txn_is_record_key(e.key) ? OK : take(r, group, &e));
+    }
+    return OK;
+}
+
+static void write_item(const void *node, VISIT visit, void *reading)
+{
+    const struct item *item = *(const struct item *const *)node;
+    const struct copy_entry *e = &item->entry;
+    struct bytes value = value_body(e->headed, e->value);
+    struct reading *r = reading;
+    struct value_head head = {0};
+    struct txn_step step;
+
+    if ((visit != postorder && visit != leaf) || e->tombstone ||
+        item->life != r->life[item->group]) {
+        return;
+    }
+    if (e->headed) {
+        head = value_head_decode(e->value.p);
+    }
+    if (head.is_intent) {
+        txn_step_decode(value, &step);
+        value = step.before;
+        r->counts.in_transaction++;
+    }
+    if (!head.was_absent) {
+        records_write(r->to,
+                      &(struct record){e->key.p, value.p, e->key.n, value.n, 0, head.ttl_ms});
+        r->counts.keys++;
+    }
+}
+
+static enum err load_shard(struct reading *r, const struct journal_source *from, uint32_t shard,
+                           struct aead *aead)
+{
+    struct journal_config config = {
+        .disk = {.ctx = r, .read = read_at}, .key = from->key, .shard = shard};
+    struct mbytes room = {.n = (size_t)from->value_max + value_intent_extra(from->value_max) +
+                               2 * (size_t)JOURNAL_BLOCK};
+    struct journal *j = aligned_alloc(_Alignof(struct journal), sizeof(*j));
+    enum err err = ERR_FULL;
+
+    for (int i = 0; i < JOURNAL_FILES; i++) {
+        char path[PATH_MAX + 32];
+
+        (void)snprintf(path, sizeof(path), "%s/shard-%u.%c", from->folder, shard, 'a' + i);
+        r->fd[i] = open(path, O_RDONLY | O_CLOEXEC);
+        r->error = r->fd[i] < 0 && errno != ENOENT ? errno : r->error;
+    }
+    room.p = malloc(room.n);
+    if (j != NULL && room.p != NULL) {
+        memset(j, 0, sizeof(*j));
+        journal_init(j, aead, &config);
+        err = journal_load(j, &(struct journal_replay){0, room, on_record, r});
+        journal_fini(j);
+    }
+    for (int i = 0; i < JOURNAL_FILES; i++) {
+        (void)close(r->fd[i]);
+    }
+    wipe(&config, sizeof(config));
+    free(room.p);
+    free(j);
+    return err;
+}
+
+RESULT journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
+                      struct explain *why)
+{
+    struct aead *aead = aead_open_impl(AEAD_OPENSSL);
+    struct reading r = {.to = to, .error = aead == NULL ? ENOMEM : 0};
+    bool is_begun = false;
+
+    for (uint32_t shard = 0; shard < from->shards && r.error == 0; shard++) {
+        enum err err = load_shard(&r, from, shard, aead);
+
+        r.error = err == ERR_FULL ? ENOMEM : r.error;
+        r.counts.damaged_shards += err != OK;
+        if (!is_begun && r.error == 0 && err != ERR_NOT_FOUND) {
+            records_write_first(to);
+            is_begun = true;
+        }
+        if (r.error == 0) {
+            twalk_r(r.tree, write_item, &r);
+        }
+        tdestroy(r.tree, free);
+        r.tree = NULL;
+    }
+    aead_close_impl(aead);
+    if (r.error != 0) {
+        explain(why, "cannot read the journal in %s: %s", from->folder, strerror(r.error));
+        return ERR_IO;
+    }
+    if (!is_begun) {
+        explain(why,
+                "%s holds no block of this journal; give its folder, which 'avocado journal list' "
+                "names",
+                from->folder);
+        return ERR_USAGE;
+    }
+    records_write_last(to, r.counts.keys);
+    *ret = r.counts;
+    return OK;
+}

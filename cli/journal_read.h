@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_JOURNAL_READ_H
+#define CLI_JOURNAL_READ_H
+
+/* Reads the journal that a node has kept aside, and writes its keys as `avocado export` does. */
+
+#include "trusted/config/cluster.h"
+#include "trusted/crypto/key.h"
+
+#include <stdio.h>
+
+struct journal_source {
+    const char *folder;
+    struct secret key;
+    uint32_t shards, value_max;
+};
+
+struct journal_counts {
+    uint64_t keys;
+    uint64_t in_transaction; /* keys that are given as they were before it */
+    uint32_t damaged_shards; /* of which only a part could be read */
+};
+
+/* Holds the keys of one shard in memory. USAGE: the folder is not of this journal. IO */
+RESULT journal_export(const struct journal_source *from, FILE *to, struct journal_counts *ret,
+                      struct explain *why);
+
+#endif

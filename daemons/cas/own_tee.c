@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "daemons/cas/own_tee.h"
+
+#include "os/log.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+struct cas_tee own_tee(const struct evidence_source *source)
+{
+    const uint8_t data[EVIDENCE_REPORT_DATA_LEN] = {0};
+    struct attest_verdict *v = NULL;
+    struct cas_tee tee = {{0}};
+    struct evidence e = {0};
+    struct explain why = {{0}};
+
+    if (source == NULL || source->kind == ATTEST_SOFTWARE) {
+        return cas_tee_of(ATTEST_SOFTWARE, false);
+    }
+    v = calloc(1, sizeof(*v));
+    if (v != NULL && evidence_make(source, data, &e, &why) == OK) {
+        /* Whether it is genuine is for its owner to judge, with `avocado verify`. */
+        attest_verify(&(struct attest_input){.kind = e.kind,
+                                             .evidence = evidence_bytes(&e),
+                                             .now_s = (uint64_t)time(NULL)},
+                      v);
+        tee = v->parsed ? cas_tee_of(e.kind, v->debug) : tee;
+    } else {
+        node_log("error", "no evidence of ourselves: %s", why.text);
+    }
+    evidence_free(&e);
+    free(v);
+    return tee;
+}
+
+void own_tee_log(const struct cas_tee *tee)
+{
+    bool is_software = strcmp(tee->name, "software") == 0;
+
+    if (is_software || strstr(tee->name, "-debug") != NULL) {
+        node_log("warning",
+                 "%s, NOT PROTECTED: whoever administers this machine can read the CAS's keys",
+                 is_software ? "SOFTWARE" : "DEBUG MODE");
+    } else if (tee->name[0] != '\0') {
+        node_log("info", "protected: the evidence of this CAS is of kind %s", tee->name);
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * What avocadod-enclave leaves out of avocadod (ADR 229). The linker takes these definitions, and
+ * so never reads the real ones from their archives. None of it is of use under Gramine, and what is
+ * not in an enclave cannot be switched on by its host: DPDK's loader would run a library's code.
+ */
+#include "daemons/replica/mesh.h"
+#include "host/net/index_gate.h"
+#include "host/net/pktio.h"
+#include "host/run/deference.h"
+#include "os/net/metrics_port.h"
+#include "os/quota.h"
+#include "trusted/config/explain.h"
+#include "trusted/evidence/evidence_internal.h"
+#include "trusted/port/port.h"
+
+#include <errno.h>
+
+#pragma GCC diagnostic ignored "-Wunused-parameter"
+/* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
+
+const char *dpdk_port_option(void *options, const char *text)
+{
+    return "is for avocado-hostd: an enclave reaches DPDK only through split mode";
+}
+
+RESULT dpdk_open(const struct dpdk_options *o, const struct dpdk_node *node, struct dpdk **ret,
+                 char why[static DPDK_WHY])
+{
+    why[0] = '\0';
+    return ERR_USAGE;
+}
+
+RESULT pktio_dpdk_open(struct dpdk *d, uint32_t shard, struct abi_regions *regions,
+                       struct pktio **ret, char why[static DPDK_WHY])
+{
+    return dpdk_open(NULL, NULL, NULL, why);
+}
+
+void dpdk_close(struct dpdk *d)
+{
+}
+
+RESULT mesh_make(const struct cluster *c, uint8_t self, const char *dir, const char *eal,
+                 struct mesh *ret, struct explain *why)
+{
+    return ERR_USAGE;
+}
+
+RESULT pktio_shm_wrap(const char *address, const struct abi_regions *regions, struct pktio **io)
+{
+    errno = ENOSYS;
+    return ERR_IO;
+}
+
+/* So the options that lead to the functions above are refused at the start. */
+bool dpdk_is_linked(void)
+{
+    return false;
+}
+
+/* Gramine takes no socket filter. */
+RESULT index_gate_attach(int sock, uint32_t key)
+{
+    return ERR_IO;
+}
+
+uint64_t index_gate_dropped(int sock)
+{
+    return 0;
+}
+
+void deference_start(struct deference *d, int home)
+{
+}
+
+void deference_review(struct deference *d, uint64_t now_ns)
+{
+}
+
+void deference_stop(struct deference *d)
+{
+}
+
+/* avocado-hostd serves metrics, and the replica's counters come with `avocado status`. */
+struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_daemon daemon,
+                                       metrics_collect *collect, void *arg)
+{
+    return NULL;
+}
+
+void metrics_port_close(struct metrics_port *p)
+{
+}
+
+void quota_of_process(struct quota *ret)
+{
+    *ret = (struct quota){0};
+}
+
+bool port_sandbox(void)
+{
+    errno = ENOSYS;
+    return false;
+}
+
+RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, struct evidence *ret,
+                    struct explain *why)
+{
+    explain(why, "avocadod-enclave is for Gramine; in an SNP or TDX guest run avocadod");
+    return ERR_USAGE;
+}
+
+/* NOLINTEND(misc-unused-parameters,readability-non-const-parameter) */

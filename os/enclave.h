@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef OS_ENCLAVE_H
+#define OS_ENCLAVE_H
+
+/* Whether this process runs under Gramine, where an untrusted host chooses its arguments. */
+
+#include <stdbool.h>
+#include <unistd.h>
+
+/* The key that the processor derives for this enclave alone. Only gramine-sgx has it. */
+#define ENCLAVE_SEAL_KEY "/dev/attestation/keys/_sgx_mrenclave"
+
+/* Under gramine-sgx or gramine-direct. The library OS answers this itself, so the host cannot hide
+ * it from an enclave. It is no evidence of protection. */
+static inline bool enclave_runs_us(void)
+{
+    return access("/dev/attestation/keys", F_OK) == 0;
+}
+
+#endif

@@ -1,0 +1,7 @@
+# avocado-enclave finds the templates beside itself in a build folder, or under share/.
+templates = []
+foreach name : ['application', 'avocado-cas', 'avocado-gateway', 'avocado-las', 'avocadod', 'common']
+    templates += files(name + '.manifest.template')
+    configure_file(input: name + '.manifest.template', output: '@PLAINNAME@', copy: true)
+endforeach
+install_data(templates, install_dir: datadir / 'avocado/gramine')

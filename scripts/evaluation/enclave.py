@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the enclave's path to the network costs: system calls on the host, and throughput."""
+
+import shutil
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from typing import Any
+
+from . import plots
+from .experiments import Context, Experiment, errors_note, median
+from .systems import Avocado
+
+RINGS = "Gramine, rings"
+WAYS = {"ordinary": (), "Gramine, sockets": ("--enclave", "--io", "udp"), RINGS: ("--enclave",)}
+SMALL = {"clients": 8, "depth": 64, "value_size": 64, "records": 10_000}
+LARGE = {"clients": 8, "depth": 4, "value_size": 65536, "records": 200}
+LOADS = {"get, 64 B": ("get", SMALL), "put, 64 B": ("put", SMALL), "get, 64 KiB": ("get", LARGE), "put, 64 KiB": ("put", LARGE)}
+# With the system's C library, Gramine catches each call by a signal. Its own C library has no such returns.
+EVENTS = {"raw_syscalls:sys_enter": 1, "syscalls:sys_enter_rt_sigreturn": -1}
+PATIENT = ("--timeout", 30)  # A way that is slow on this machine is a result, and no failure.
+SETTLE_S = 0.5  # of the load, before and after the count: its clients connect and leave
+
+
+def calls_per_second(pids: list[int], seconds: float) -> float | None:
+    """Of all threads of these processes. None: perf is missing, or may not count."""
+    if shutil.which("perf") is None:
+        return None
+    done = subprocess.run(["perf", "stat", "-x,", "-e", ",".join(EVENTS), "-p", ",".join(map(str, pids)), "--",
+                           "sleep", str(seconds)], capture_output=True, text=True)
+    counts = {row[2]: int(row[0]) for line in done.stderr.splitlines() if (row := line.split(","))[0].isdigit()}
+    return sum(sign * counts[name] for name, sign in EVENTS.items()) / seconds if counts.keys() == EVENTS.keys() else None
+
+
+def calls_per_operation(runs: list[dict[str, Any]]) -> float | None:
+    counted = [r["calls_per_s"] / max(r["ops_per_s"], 1) for r in runs if r["calls_per_s"] is not None]
+    return float(median(counted)[0]) if counted else None
+
+
+class Enclave(Experiment):
+    name, title = "enclave", "What the enclave's path to the network costs"
+    text = ("Three replicas as ordinary processes, under Gramine with sockets, and under Gramine with rings to avocado-hostd. "
+            "Calls are the host's system calls of one replica with all its threads, for one operation of the cluster. In SGX "
+            "nearly each of them is an exit from the enclave; under gramine-direct it costs far less. With rings a busy worker "
+            "spins, so its throughput suffers most where workers share processors.")
+
+    def runs(self, c: Context) -> int:
+        return len(WAYS) * len(LOADS) * c.repetitions
+
+    def run(self, c: Context, system: Avocado, workload: str, load: dict[str, int]) -> dict[str, Any]:
+        if (load["records"], load["value_size"]) not in system.loaded:
+            c.run(system, [system.load, "--cluster", system.cluster, "--records", load["records"], "--key-size", 16,
+                           "--value-size", load["value_size"], "--workload", "get", "--clients", 2, "--depth", load["depth"],
+                           "--seconds", 0.05, "--warmup", 0, "--quiet", "--json", "-", *PATIENT], 600)
+            system.loaded.add((load["records"], load["value_size"]))
+        with ThreadPoolExecutor(1) as pool:
+            bench = pool.submit(c.bench, system, workload, seconds=c.seconds + 2 * SETTLE_S, extra=PATIENT, **load)
+            time.sleep(c.warmup + SETTLE_S)
+            calls = calls_per_second([system.pid(node) for node in (1, 2, 3)], c.seconds)
+        if calls is None:
+            c.progress.note(f"{self.title}: calls are left out; counting them needs perf (linux-perf) and root")
+        return {**bench.result(), "calls_per_s": None if calls is None else calls / 3}
+
+    def measure(self, c: Context) -> dict[str, dict[str, list[dict[str, Any]]]]:
+        out: dict[str, dict[str, list[dict[str, Any]]]] = {name: {} for name in LOADS}
+        for _ in range(c.repetitions):
+            for way, words in WAYS.items():
+                if words and shutil.which("gramine-direct") is None:
+                    c.progress.note(f"{self.title}: {way} is left out: gramine-direct is not in PATH")
+                    continue
+                with ExitStack() as stack:
+                    system = c.up(stack, Avocado, up=words)
+                    for name, (workload, load) in LOADS.items():
+                        c.progress.step(f"{self.title}: {way}, {name}")
+                        out[name].setdefault(way, []).append(self.run(c, system, workload, load))
+        return out
+
+    def goals(self, data: dict[str, Any]) -> list[tuple[str, float, str, float]]:
+        return [(f"host calls for a {name} in an enclave with rings", calls, "<=", 0.01)
+                for name, ways in data.items() if (calls := calls_per_operation(ways.get(RINGS, []))) is not None]
+
+    def show(self, data: dict[str, Any]) -> str:
+        def speed(runs: list[dict[str, Any]]) -> Any:
+            return median([r["ops_per_s"] for r in runs])
+
+        def cells(runs: list[dict[str, Any]]) -> str:
+            calls = calls_per_operation(runs)
+            return f"<td>{speed(runs)[0]:,.0f}<td>{'' if calls is None else f'{calls:.2g}'}"
+
+        ways = list(next(iter(data.values())))
+        head = "".join(f"<th>{way}: operations per second<th>calls" for way in ways)
+        rows = "".join(f"<tr><th>{name}" + "".join(cells(by_way[way]) for way in ways) + "</tr>" for name, by_way in data.items())
+        shares = {name: {way: [100 * v / max(speed(by_way["ordinary"])[0], 1) for v in speed(by_way[way])] for way in ways}
+                  for name, by_way in data.items()}
+        return (plots.bars(shares, ways, "% of ordinary throughput") + f"<table><tr><th>{head}</tr>{rows}</table>" +
+                errors_note(data))
+
+
+ALL = [Enclave]

@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Full, slow and broken disks, with real processes. fake_disk.c plays the disks, so most of this needs no root."""
+
+import errno
+import json
+import os
+import random
+import socket
+import struct
+import tempfile
+from pathlib import Path
+
+from cluster import OK, UNAVAILABLE, Case, Cluster, preload, run, total
+from gateway import Connection
+from power import Disk, kill_all
+from test_top import FAST
+
+MIB = 1 << 20
+
+
+def records(first, n):
+    return b"".join(b"k%05d\t%s\n" % (i, b"v" * 10000) for i in range(first, first + n))
+
+
+class Disks(Case):
+    def setUp(self):
+        self.base = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.base / "disks").write_bytes(bytes(4096))
+        self.env = {**preload("fake_disk.so"), "AVOCADO_FAKE_DISK": str(self.base / "disks")}
+        self.set_disks(1, 2, 3)
+
+    def set_disks(self, *nodes, size=1000 * MIB, taken=0, flush_us=0, failure=0):
+        with open(self.base / "disks", "r+b") as f:
+            for node in nodes:
+                f.seek(32 * node)
+                f.write(struct.pack("4q", size, taken, flush_us, failure))
+
+    def status_says(self, c, words, says=True):
+        self.eventually(words, lambda: (words in run("avocado", "status", "--dir", c.dir).stdout.decode()) == says, 60)
+
+    def disk(self, c, node):
+        return next(row["report"]["disk"] for row in c.status()[1]["nodes"] if row["node"] == node)
+
+    def fill(self, c):
+        self.expect(c.avocado("import", "-", stdin=records(0, 3000)), UNAVAILABLE, "disks are full")
+        self.eventually("it stays full", lambda: c.avocado("import", "-", stdin=records(3000, 100)) and all(
+            self.disk(c, node)["full"] for node in (1, 2)), 60)
+
+    def test_full_disks_refuse_writers_until_keys_are_deleted(self):
+        self.set_disks(1, 2, 3, size=48 * MIB)
+        with Cluster("--durable", "--workers", 2, "--redis", "any", env=self.env) as c:
+            incarnations = total(c.status()[1]["nodes"], "incarnation")
+            self.fill(c)
+            self.eventually("a put is refused", lambda: b"disks are full" in c.avocado(
+                "put", f"more{random.random()}", "v" * 50000).stderr)
+            self.expect(c.avocado("get", "k00001"), OK, "vvvv")
+            self.status_says(c, "DISK FULL: the disk of node 2")
+            self.expect(c.avocado("status", "--metrics"), OK, 'avocado_disk_full{node="1"} 1')
+            self.assertIn("DISK FULL", (c.dir / "log/node-1.log").read_text())
+            with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
+                self.eventually("the gateway says so", lambda: "MISCONF" in str(r("SET", random.random(), "v" * 50000)))
+                self.assertEqual(r("DEL", "k00001", "k00002", "k00003"), 3)
+                self.assertEqual(r("GETDEL", "k00004"), b"v" * 10000)
+            self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
+            self.status_says(c, "DISK FULL", says=False)
+            self.eventually("writes resume", lambda: c.avocado("import", "-", stdin=records(0, 100)).returncode == OK)
+            self.assertEqual(total(c.status()[1]["nodes"], "incarnation"), incarnations, "no node has ended")
+
+    def test_a_node_is_replaced_while_all_disks_are_full(self):
+        self.set_disks(1, 2, 3, size=32 * MIB)
+        with Cluster("--durable", env=self.env, restart=True) as c:
+            self.fill(c)
+            before, former = c.avocado("export").stdout, c.pid(3)
+            c.kill(3)
+            self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
+            self.status_says(c, "Node 3 last ended")
+            c.down()
+            self.expect(c.up(), OK)
+            self.assertTrue(c.avocado("export").stdout == before)
+
+    def test_one_disk_is_filled_by_another_program_and_catches_up(self):
+        with Cluster("--flush-interval", 0, env=self.env) as c:
+            self.set_disks(2, taken=950 * MIB)
+            self.status_says(c, "DISK NEARLY FULL: node 2")
+            self.set_disks(2, taken=1000 * MIB)
+            self.expect(c.avocado("import", "-", stdin=records(0, 1500)), OK)
+            for i in range(6):
+                self.expect(c.avocado("incr", f"n{i}"), OK, "1")
+            self.status_says(c, "DISK FULL: the disk of node 2")
+            top = json.loads(c.avocado("top", "--json", *FAST).stdout)
+            self.assertIn(("DISK FULL", [2]), [(a["name"], a["nodes"]) for a in top["alarms"]])
+            self.set_disks(2)
+            self.status_says(c, "DISK FULL", says=False)
+            self.eventually("it catches up", lambda: total(c.shards(2), "keys") == 1506, 120)
+
+    def test_a_slow_disk_is_named_and_left(self):
+        with Cluster("--flush-interval", 0, env=self.env) as c:
+            self.set_disks(2, flush_us=300000)
+            done = run("avocado-bench", "--cluster", c.yaml, "--workload", "incr", "--seconds", 4,
+                       "--records", 100)
+            self.expect(done, OK)
+            self.status_says(c, "SLOW DISK: node 2")
+            self.assertIn("SLOW DISK", (c.dir / "log/node-2.log").read_text())
+            self.assertGreater(self.disk(c, 2)["stalled_ms"], 500)
+            self.expect(c.avocado("status", "--metrics"), OK, 'avocado_disk_flush_seconds_count{node="2"}')
+            coordinated = [total(c.shards(node), "rmws") for node in (1, 2, 3)]
+            self.assertLess(coordinated[1], sum(coordinated) / 10, coordinated)
+
+    def test_status_names_disks_that_fail_and_not_the_network(self):
+        with Cluster("--flush-interval", 0, env=self.env, restart=True) as c:
+            self.expect(c.avocado("put", "k", "v"), OK)
+            self.set_disks(1, 2, 3, failure=errno.EIO)
+            self.assertNotEqual(c.avocado("put", "k", "v", "--timeout", 1).returncode, OK)
+            self.status_says(c, "has ended because it cannot use its disk")
+            self.assertNotIn(b"check the network", run("avocado", "status", "--dir", c.dir).stdout)
+            self.set_disks(1, 2, 3)
+            self.eventually("it returns", lambda: c.avocado("get", "k").stdout == b"v", 120)
+            self.status_says(c, "last ended")
+
+    def test_it_returns_from_a_power_cut_on_a_disk_without_a_free_byte(self):
+        def take_the_rest():
+            with open(disk.folder / "other", "ab", buffering=0) as f:
+                for piece in (MIB, 1024):
+                    with self.assertRaises(OSError):
+                        while True:
+                            f.write(bytes(piece))
+                os.fsync(f.fileno())
+
+        disk = Disk(self.base / "mnt", megabytes=160)
+        self.addCleanup(disk.close)
+        if not disk.is_real:
+            self.skipTest("only root mounts a file system")
+        c = Cluster("--flush-interval", 0, restart=True)
+        c.dir = disk.folder / "d"
+        with c:
+            self.expect(c.avocado("import", "-", stdin=records(0, 300)), OK)
+            kill_all(c.dir)
+            take_the_rest()
+            disk.cut(random.Random(1))
+            take_the_rest()
+            self.expect(run("avocado", "doctor", "--dir", c.dir), OK, "the disk is full")
+            self.expect(c.up("--timeout", 55), OK)
+            self.expect(c.avocado("get", "k00299"), OK, "vvvv")
+            self.expect(c.avocado("import", "-", stdin=records(300, 1000)), UNAVAILABLE, "disks are full")
+            self.status_says(c, "DISK FULL: the disk of node")
+            self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
+            self.eventually("writes resume", lambda: c.avocado("put", "k", "v").returncode == OK)

@@ -1,0 +1,272 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Returns from disks with real processes: disks that are old or late, and what applications and operators are told."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import sqlite3
+import struct
+import subprocess
+import sys
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Case, Cluster, run
+from power import kill_all, processes
+from world import free_ports
+
+LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
+
+
+def generation(yaml):
+    env = {**os.environ, "PYTHONPATH": str(ROOT / "bindings/python"), "LD_LIBRARY_PATH": str(BUILD / "client")}
+    program = "import avocado_kv, sys\nwith avocado_kv.Client(sys.argv[1]) as c: c.get('k'); print(c.generation)"
+    return int(subprocess.run([sys.executable, "-B", "-c", program, yaml], env=env, stdout=subprocess.PIPE, check=True).stdout)
+
+
+def mark_in(text, node):
+    table = struct.unpack("<32I32Q", bytes.fromhex(text or "00" * 384)[:384])
+    return dict(zip(table[:32], table[32:])).get(node, 0)
+
+
+class Machines:
+    """A CAS and three nodes, each in a folder of its own. Machines 4 and 5 may be further members of the CAS."""
+
+    def __init__(self, *options):
+        self.base = Path(tempfile.mkdtemp(prefix="avocado-e2e-"))
+        self.options = options
+        self.ports = free_ports(6)
+        self.address, self.cas, self.yaml = f"127.0.0.1:{self.ports[0]}", self.base / "cas", self.base / "client.yaml"
+        self.joins = ThreadPoolExecutor(6)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, failed, *_):
+        for log in sorted(self.base.rglob("*.log")) if failed else []:
+            print(f"== {log.relative_to(self.base)}", *log.read_text(errors="replace").splitlines()[-12:], sep="\n")
+        self.cut()
+        self.joins.shutdown()
+        self.cut()
+        shutil.rmtree(self.base, ignore_errors=True)
+
+    def folder(self, node):
+        return self.base / f"m{node}"
+
+    def disk(self, node):
+        return self.folder(node) / f"disk/node-{node}"
+
+    def start_cas(self):
+        return run("avocado", "init", "--listen", self.address, "--dir", self.cas, "--timeout", 50, *self.options)
+
+    def join(self, node, timeout=50):
+        if node > 3:
+            words = ["--invite", self.base / "cas-invite", "--cas", "--listen", f"127.0.0.1:{self.ports[node]}"]
+        else:
+            words = ["--invite", self.cas / "invite", "--port", self.ports[node]]
+        return run("avocado", "join", self.address, "--dir", self.folder(node), "--timeout", timeout, *words)
+
+    def start(self, *nodes):
+        """Without waiting for them."""
+        for node in nodes:
+            self.joins.submit(self.join, node, 5)
+
+    def pid(self, node):
+        return int((self.folder(node) / f"run/node-{node}.pid").read_text().split()[0])
+
+    def pause(self, *nodes):
+        for node in nodes:
+            os.kill(self.pid(node), signal.SIGSTOP)
+
+    def cut(self):
+        folders = [self.cas, *map(self.folder, range(1, 6))]
+        for pid in (pid for folder in folders for pid in processes(folder)):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGSTOP)
+        for folder in folders:
+            kill_all(folder)
+
+    def avocado(self, *args, **kw):
+        return run("avocado", "--cluster", self.yaml, *args, **kw)
+
+    def owner(self, *args):
+        return run("avocado", *args, "--dir", self.cas)
+
+    def state(self):
+        return json.loads(self.owner("member", "list", "--json").stdout or "{}").get("state")
+
+    def seen_by_node(self, witness, node):
+        return mark_in((self.disk(witness) / "marks").read_text(), node)
+
+    def seen_by_cas(self, node, folder=None):
+        with contextlib.suppress(sqlite3.Error), contextlib.closing(
+                sqlite3.connect(((folder or self.cas) / "cas/cas.db").as_uri() + "?immutable=1", uri=True)) as db:
+            for text, in db.execute("SELECT json FROM note WHERE name = 'marks'"):
+                return mark_in(json.loads(text), node)
+        return 0
+
+    def copy_disk(self, node):
+        shutil.copytree(self.disk(node), self.base / "old")
+
+    def set_back(self, node):
+        shutil.rmtree(self.disk(node))
+        (self.base / "old").rename(self.disk(node))
+
+
+class Returns(Case):
+    def found(self, m):
+        self.expect(m.start_cas(), OK)
+        for node in 1, 2, 3:
+            self.expect(m.join(node), OK)
+        self.is_whole(m)
+        self.expect(run("avocado", "login", m.address, "--invite", m.cas / "invite", "--out", m.yaml), OK)
+        m.generation = generation(m.yaml)
+
+    def is_whole(self, m):
+        self.eventually("the cluster is whole", lambda: m.state() == "whole", 60)
+
+    def spend_beside_a_paused_node(self, m):
+        """Node 1's disk is copied, and then nodes 1 and 3 alone acknowledge two writes. Returns a mark above the copy's."""
+        self.expect(m.avocado("mput", "balance", 100, "token", "valid"), OK)
+        self.expect(m.avocado("scan", "--values"), OK)
+        m.copy_disk(1)
+        m.pause(2)
+        self.expect(m.avocado("incr", "--timeout", 30, "--", "balance", -60), OK)
+        self.expect(m.avocado("del", "token", "--timeout", 30), OK)
+        above = m.seen_by_node(1, 1) + 2  # The next one may have been written before the copy was taken.
+        self.eventually("a new mark", lambda: m.avocado("put", "tick", 1).returncode == OK and m.seen_by_node(1, 1) >= above, 60)
+        return above
+
+    def refuses_the_old_disk(self, m):
+        m.set_back(1)
+        m.joins.submit(m.start_cas)
+        m.start(1, 2)
+        self.eventually("the disk is refused", lambda: b"node 1 refuses its disk: it is an old copy" in m.owner("policy", "audit").stdout, 60)
+        self.expect(m.avocado("get", "balance", "--timeout", 1), UNAVAILABLE)
+        m.start(3)
+        self.is_whole(m)
+        self.expect(m.avocado("get", "balance"), OK, "40")
+        self.expect(m.avocado("get", "token"), NOT_FOUND)
+        self.assertEqual(generation(m.yaml), m.generation)
+
+    def test_an_old_disk_is_refused_although_its_witness_is_late(self):
+        with Machines("--flush-interval", 0) as m:
+            self.found(m)
+            above = self.spend_beside_a_paused_node(m)
+            self.eventually("the CAS has stored it", lambda: m.seen_by_cas(1) >= above)
+            m.cut()
+            self.refuses_the_old_disk(m)
+
+    @LONG
+    def test_a_cas_of_three_knows_the_marks_without_its_leader(self):
+        with Machines("--flush-interval", 0) as m:
+            self.found(m)
+            (m.base / "cas-invite").write_bytes(self.expect(m.owner("invite", "--for", "cas", "--uses", 2), OK).stdout)
+            for member in 4, 5:
+                self.expect(m.join(member), OK)
+            self.eventually("three members vote", lambda: b"3 of 3 voting" in m.owner("quorum").stdout, 60)
+            above = self.spend_beside_a_paused_node(m)
+            self.eventually("the followers have stored it", lambda: all(m.seen_by_cas(1, m.folder(n)) >= above for n in (4, 5)))
+            m.cut()
+            with contextlib.closing(sqlite3.connect(m.cas / "cas/cas.db")) as db, db:
+                db.execute("DELETE FROM note WHERE name = 'marks'")
+            m.start(4, 5)
+            self.refuses_the_old_disk(m)
+
+    def test_a_late_witness_reveals_an_old_disk_and_keeps_its_journal(self):
+        with Machines("--flush-interval", 0) as m:
+            self.found(m)
+            kill_all(m.cas)
+            above = self.spend_beside_a_paused_node(m)
+            self.eventually("node 3 has stored it", lambda: m.seen_by_node(3, 1) >= above)
+            m.cut()
+            m.set_back(1)
+            self.expect(m.start_cas(), OK)
+            m.start(1, 2)
+            self.expect(m.avocado("get", "balance", "--timeout", 50), OK, "100")  # Nothing that runs can know better.
+            self.assertEqual(generation(m.yaml), m.generation)
+            m.start(3)
+            self.is_whole(m)
+            self.assertGreater(generation(m.yaml), m.generation)
+            kept, = m.disk(3).glob("kept-*")
+            number = kept.name.removeprefix("kept-")
+            self.expect(m.owner("journal"), OK, "DATA LOST: node 1", f"disk/node-3/{kept.name}")
+            self.assertIn(b"DATA LOST", m.owner("status").stdout)
+
+            self.expect(m.owner("journal", "export", number, m.disk(3)), USAGE, "no block of this journal")
+            export = self.expect(m.owner("journal", "export", number, kept), OK, "balance\t40\n").stdout
+            self.assertNotIn(b"token", export)
+            self.expect(m.avocado("import", "-", stdin=export), OK)
+            self.expect(m.avocado("get", "balance"), OK, "40")
+            self.expect(m.owner("journal", "discard", number), OK)
+            self.expect(m.owner("journal", "export", number, kept), USAGE, f"no journal {number}")
+            self.expect(m.owner("journal", "dismiss"), OK)
+            self.expect(m.owner("journal"), OK, "No journal is kept")
+            self.assertNotIn(b"DATA LOST", m.owner("status").stdout)
+
+    def leave_a_put_at_node_2(self, m):
+        self.expect(m.avocado("put", "stock", 100), OK)
+        self.eventually("node 2 is idle", lambda: m.seen_by_cas(2) == m.seen_by_node(2, 2))
+        before = m.seen_by_node(2, 2)
+        m.pause(2, 3)
+        self.expect(m.avocado("put", "stock", 7, "--timeout", 1), INDETERMINATE)
+        m.pause(1)
+        os.kill(m.pid(2), signal.SIGCONT)
+        self.eventually("node 2 takes the put", lambda: m.seen_by_node(2, 2) > before)
+        m.cut()
+
+    def test_a_late_disk_changes_nothing(self):
+        with Machines("--flush-interval", 0) as m:
+            self.found(m)
+            self.leave_a_put_at_node_2(m)
+            self.expect(m.start_cas(), OK)
+            m.start(1, 3)
+            self.expect(m.avocado("incr", "--timeout", 50, "--", "stock", -30), OK, "70")
+            m.start(2)
+            self.is_whole(m)
+            m.pause(1)  # Now every read asks node 2.
+            self.expect(m.avocado("get", "stock", "--timeout", 30), OK, "70")
+
+    def test_the_generation_rises_only_if_a_cut_may_have_taken_writes(self):
+        with Cluster("--durable", "--workers", 2, "--groups", 4, nodes=4) as c:
+            self.expect(c.avocado("put", "k", "v"), OK)
+            c.down()
+            self.expect(c.up(), OK)
+            self.assertEqual(generation(c.yaml), 1)
+            self.expect(run("avocado", "journal", "--dir", c.dir), OK, "No journal is kept")
+            self.expect(run("avocado", "journal", "dismiss", "--dir", c.dir), REFUSED, "nothing to dismiss")
+            kill_all(c.dir)
+            self.expect(c.up(), OK)
+            risen = generation(c.yaml)
+            self.assertGreater(risen, 1)
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, f"last flush interval; generation {risen} ")
+
+    def test_a_disk_from_just_before_an_orderly_stop_is_refused(self):
+        with Cluster("--durable", restart=True) as c:
+            self.expect(c.avocado("incr", "n"), OK)
+            shutil.copytree(c.dir / "disk/node-1", c.base / "old")
+            self.expect(c.avocado("incr", "n"), OK)
+            self.expect(c.avocado("scan", "--values"), OK)
+            c.down()
+            shutil.rmtree(c.dir / "disk/node-1")
+            (c.base / "old").rename(c.dir / "disk/node-1")
+            self.expect(c.up("--timeout", 55), OK)
+            self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "node 1 refuses its disk: it is an old copy")
+            self.expect(c.avocado("get", "n"), OK, "2")
+            self.assertEqual(generation(c.yaml), 1)
+
+    @LONG
+    def test_a_node_that_had_missed_all_writes_returns_beside_a_full_one(self):
+        lines = b"".join(b"a%d\t%s\n" % (i, b"x" * 30000) for i in range(400))
+        with Cluster("--flush-interval", 0, "--host-memory", "8M", restart=True) as c:
+            self.expect(c.avocado("put", "k", "v"), OK)
+            c.pause(3)
+            self.expect(c.avocado("import", "-", "--timeout", 30, stdin=lines), UNAVAILABLE, "memory is used up")
+            kill_all(c.dir)
+            shutil.rmtree(c.dir / "disk/node-2")
+            self.expect(c.up("--timeout", 55), OK)
+            self.expect(c.avocado("get", "a0"), OK)

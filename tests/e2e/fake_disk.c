@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+/* In front of libc (LD_PRELOAD): gives the journal of each node a disk of its own, which can be
+ * small, slow or broken. The file that AVOCADO_FAKE_DISK names has a struct disk for each node from
+ * 0 on, and may change at any time. The module hands itself on to the programs that are started. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { NODES = 8, FDS = 1024, BLOCK = 4096, STAT_BLOCK = 512, ENVIRONMENT_MAX = 512 };
+
+struct disk {
+    int64_t size_bytes, taken_bytes; /* The second is what other programs have. */
+    int64_t flush_us, flush_errno;
+};
+
+static const volatile struct disk *disks, *own;
+static char is_journal[FDS];
+
+__attribute__((constructor)) static void begin(void)
+{
+    const char *path = getenv("AVOCADO_FAKE_DISK");
+    int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+
+    if (fd >= 0) {
+        disks = mmap(NULL, NODES * sizeof(*disks), PROT_READ, MAP_SHARED, fd, 0);
+        (void)close(fd);
+    }
+}
+
+int execve(const char *path, char *const argv[], char *const envp[])
+{
+    static char preload[] = "LD_PRELOAD=fake_disk.so";
+    char *with[ENVIRONMENT_MAX] = {preload};
+
+    for (size_t i = 0; envp[i] != NULL && i + 2 < ENVIRONMENT_MAX; i++) {
+        with[i + 1] = envp[i];
+    }
+    return (int)syscall(SYS_execve, path, argv, with);
+}
+
+int open(const char *file, int oflag, ...)
+{
+    const char *node = strstr(file, "disk/node-");
+    va_list rest;
+    int fd;
+
+    va_start(rest, oflag);
+    fd = openat(AT_FDCWD, file, oflag, (oflag & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0);
+    va_end(rest);
+    if (fd >= 0 && fd < FDS && disks != NULL && node != NULL && strstr(node, "/shard-") != NULL &&
+        (oflag & O_APPEND) != 0) {
+        own = &disks[strtoul(node + strlen("disk/node-"), NULL, 10) % NODES];
+        is_journal[fd] = 1;
+    }
+    return fd;
+}
+
+static int is_ours(int fd)
+{
+    return fd >= 0 && fd < FDS && is_journal[fd] != 0;
+}
+
+int close(int fd)
+{
+    if (is_ours(fd)) {
+        is_journal[fd] = 0;
+    }
+    return (int)syscall(SYS_close, fd);
+}
+
+static struct stat stat_of(int fd)
+{
+    struct stat s = {0};
+
+    (void)fstat(fd, &s);
+    return s;
+}
+
+static int64_t free_bytes(void)
+{
+    int64_t left = own->size_bytes - own->taken_bytes;
+
+    for (int fd = 0; fd < FDS; fd++) {
+        left -= is_ours(fd) ? stat_of(fd).st_blocks * STAT_BLOCK : 0;
+    }
+    return left > 0 ? left : 0;
+}
+
+static int fits(int fd, int64_t end)
+{
+    int64_t more = end - stat_of(fd).st_blocks * STAT_BLOCK;
+
+    if (more > 0 && more > free_bytes()) {
+        errno = ENOSPC;
+        return 0;
+    }
+    return 1;
+}
+
+int fstatfs(int fildes, struct statfs *buf)
+{
+    int err = (int)syscall(SYS_fstatfs, fildes, buf);
+
+    if (is_ours(fildes)) {
+        buf->f_bsize = buf->f_frsize = BLOCK;
+        buf->f_blocks = (uint64_t)own->size_bytes / BLOCK;
+        buf->f_bfree = buf->f_bavail = (uint64_t)free_bytes() / BLOCK;
+    }
+    return err;
+}
+
+int fallocate(int fd, int mode, off_t offset, off_t len)
+{
+    return is_ours(fd) && !fits(fd, offset + len)
+               ? -1
+               : (int)syscall(SYS_fallocate, fd, mode, offset, len);
+}
+
+ssize_t write(int fd, const void *buf, size_t n)
+{
+    return is_ours(fd) && !fits(fd, stat_of(fd).st_size + (int64_t)n)
+               ? -1
+               : syscall(SYS_write, fd, buf, n);
+}
+
+/* The real flush is left out: no test here cuts the power, and the machine's disk may be busy. */
+int fdatasync(int fildes)
+{
+    if (!is_ours(fildes)) {
+        return (int)syscall(SYS_fdatasync, fildes);
+    }
+    for (int64_t waited_us = 0; waited_us < own->flush_us; waited_us += 10000) {
+        (void)usleep(10000);
+    }
+    errno = (int)own->flush_errno;
+    return errno == 0 ? 0 : -1;
+}

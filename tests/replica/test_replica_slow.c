@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * CLI-33: one slow disk of three costs at most a fifth of the throughput, counted in virtual time.
+ * Each client waits for its answer before it asks again, so every delay counts in full. With the
+ * argument "all" it tries every node and every kind of slowness.
+ */
+#include "tests/replica/disk_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum load { PUTS, GETS, INCREMENTS, TRANSACTIONS, LOADS };
+enum { CLIENTS = 2 * LOADS, KEYS = 30, SECONDS = 8 };
+
+static const char *const load_names[] = {"puts", "gets", "increments", "transactions"};
+static bool tries_all;
+
+struct story {
+    bool is_one_machine;
+    unsigned node;
+    uint64_t flush_ns, frozen_ns; /* of that node; frozen of every 500 ms */
+    uint64_t replica_plant;
+    unsigned client_plant;
+};
+
+struct client {
+    struct user *user;
+    struct txn *txn;
+    bool is_waiting;
+    uint64_t done_n;
+};
+
+static void submit(struct client *c, unsigned number, uint64_t now_ns)
+{
+    const enum load load = number % LOADS;
+    char key[32];
+    struct core_request q = {.timeout_ms = 5000};
+
+    /* The gets read what another client puts. */
+    (void)snprintf(key, sizeof(key), "a%u/%u", load == GETS ? number - 1 : number,
+                   (unsigned)(c->done_n % KEYS));
+    q.key = text(key);
+    c->is_waiting = true;
+    if (load == TRANSACTIONS) {
+        c->txn = user_begin(c->user, NULL);
+        for (; key[0] < 'c'; key[0]++) {
+            assert_int_equal(txn_write(c->txn, &(struct txn_write){.key = q.key, .value = q.key}),
+                             OK);
+        }
+        assert_int_equal(txn_commit(c->txn, now_ns, 0), OK);
+        return;
+    }
+    q.op = load == PUTS ? CLIENT_PUT : load == GETS ? CLIENT_GET : CLIENT_RMW;
+    q.rmw = load == INCREMENTS ? CLIENT_RMW_INCR : 0;
+    q.delta = load == INCREMENTS;
+    q.value = load == PUTS ? q.key : (struct bytes){0};
+    assert_int_equal(core_submit(c->user->core, now_ns, &q), OK);
+}
+
+static void collect(struct client *c)
+{
+    struct core_completion done;
+    struct txn_event e;
+
+    if (c->txn != NULL && txns_take(c->user->txns, &e)) {
+        txn_free(c->txn);
+        c->txn = NULL;
+        c->is_waiting = false;
+        c->done_n += e.status == OK;
+    } else if (core_take(c->user->core, &done)) {
+        core_release(c->user->core);
+        c->is_waiting = false;
+        c->done_n += done.status == OK || done.status == ERR_NOT_FOUND;
+    }
+}
+
+static void load_for(struct disk_world *x, struct client *clients, uint64_t ns)
+{
+    for (uint64_t hop = 0; hop < ns / x->hop_ns; hop++) {
+        for (unsigned i = 0; i < CLIENTS; i++) {
+            collect(&clients[i]);
+            if (!clients[i].is_waiting) {
+                submit(&clients[i], i, x->w->c.now_ns);
+            }
+        }
+        disk_world_hop(x);
+    }
+}
+
+/* The disk turns slow under a running load. */
+static void measure(const struct story *s, uint64_t ret[static LOADS])
+{
+    const struct core_map map = {.groups_n = 1, .at = {7}, .is_one_machine = s->is_one_machine};
+    struct disk_world *x =
+        disk_world_open((const uint64_t[]){1 << 30, 1 << 30, 1 << 30}, MS, s->replica_plant);
+    struct client clients[CLIENTS] = {0};
+
+    x->hop_ns = 250 * US;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        clients[i].user = world_user(x->w, LEVEL_NEWEST, NULL);
+        core_set_map(clients[i].user->core, x->w->c.now_ns, &map);
+        core_plant(clients[i].user->core, s->client_plant);
+    }
+    load_for(x, clients, 1500 * MS);
+    x->disks[s->node].flush_ns = s->flush_ns;
+    x->disks[s->node].frozen_ns = s->frozen_ns;
+    x->disks[s->node].period_ns = 500 * MS;
+    memset(ret, 0, LOADS * sizeof(*ret));
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        ret[i % LOADS] -= clients[i].done_n;
+    }
+    load_for(x, clients, 1000 * MS * SECONDS);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        ret[i % LOADS] += clients[i].done_n;
+    }
+    disk_world_close(x);
+}
+
+/* Returns the least share of its throughput that a load keeps, in percent. */
+static uint64_t kept_percent(struct story s)
+{
+    static uint64_t healthy[2][LOADS];
+    uint64_t *base = healthy[s.is_one_machine], slow[LOADS], least = UINT64_MAX;
+
+    if (base[0] == 0) {
+        measure(&(struct story){.is_one_machine = s.is_one_machine, .flush_ns = MS}, base);
+    }
+    measure(&s, slow);
+    print_message("node %u, flush %u ms, frozen %u ms%s%s:", s.node, (unsigned)(s.flush_ns / MS),
+                  (unsigned)(s.frozen_ns / MS), s.is_one_machine ? ", one machine" : "",
+                  s.replica_plant + s.client_plant != 0 ? ", with a bug" : "");
+    for (unsigned i = 0; i < LOADS; i++) {
+        uint64_t percent = 100 * slow[i] / base[i];
+
+        print_message(" %s %u %% of %u", load_names[i], (unsigned)percent, (unsigned)base[i]);
+        least = percent < least ? percent : least;
+    }
+    print_message("\n");
+    return least;
+}
+
+static uint64_t least_kept_percent(bool is_one_machine)
+{
+    static const uint64_t kinds[][2] = {{1, 400}, {30, 0}, {3, 0}, {200, 0}};
+    uint64_t least = UINT64_MAX;
+
+    for (unsigned i = 0; i < (tries_all ? 12U : 1U); i++) {
+        uint64_t percent = kept_percent((struct story){.is_one_machine = is_one_machine,
+                                                       .node = i % 3,
+                                                       .flush_ns = kinds[i / 3][0] * MS,
+                                                       .frozen_ns = kinds[i / 3][1] * MS});
+
+        least = percent < least ? percent : least;
+    }
+    return least;
+}
+
+static void test_one_slow_disk_costs_at_most_a_fifth(void **state)
+{
+    (void)state;
+    assert_in_range(least_kept_percent(false), 80, 1000);
+}
+
+/* On one machine all clients ask one coordinator. If its partner is the slow one, increments take a
+ * round more until the clients try the other replicas, which is after these seconds. */
+static void test_on_one_machine_it_costs_a_third_at_first(void **state)
+{
+    (void)state;
+    assert_in_range(least_kept_percent(true), 66, 1000);
+}
+
+static void test_clients_and_replicas_must_both_leave_it(void **state)
+{
+    (void)state;
+    assert_true(kept_percent((struct story){.flush_ns = 30 * MS,
+                                            .client_plant = CORE_PLANT_KEEPS_SLOW}) < 80);
+    assert_true(kept_percent((struct story){.flush_ns = 30 * MS,
+                                            .replica_plant = ABD_PLANT_KEEPS_SLOW}) < 80);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_one_slow_disk_costs_at_most_a_fifth),
+        cmocka_unit_test(test_on_one_machine_it_costs_a_third_at_first),
+        cmocka_unit_test(test_clients_and_replicas_must_both_leave_it),
+    };
+
+    tries_all = argc == 2 && strcmp(argv[1], "all") == 0;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_CAS_CAS_TEE_H
+#define TRUSTED_CAS_CAS_TEE_H
+
+/* CAS-80: which TEE a member runs in, by the evidence that was accepted for it. */
+
+#include "trusted/attest/attest.h"
+
+#include <jansson.h>
+
+/* A kind of evidence, with "-debug" if its host may look inside. "": admitted by an earlier
+ * release, which did not record it. */
+struct cas_tee {
+    char name[16];
+};
+
+struct cas_tee cas_tee_of(enum attest_kind kind, bool is_debug);
+struct cas_tee cas_tee_read(const json_t *row);
+/* Sets "tee" and "protected". */
+void cas_tee_describe(const struct cas_tee *tee, json_t *to);
+/* Sets "protected" of the cluster, from the replicas and the members of the CAS in `health`. */
+void cas_tee_summarize(const struct cas_tee *own, json_t *health);
+
+#endif

@@ -1,0 +1,345 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A shard reserves space for its journal to grow and for its next snapshot (SPC-1). The *margin* is
+ * what is left beyond both, and is measured in units that grow with the data.
+ *
+ *   below 4 units   a snapshot is taken early, if it gives space back (SPC-2)
+ *   below 3         clients may only read and delete (SPC-3)
+ *   below 1         only deletions are stored, whoever sends them (SPC-5)
+ */
+#include "trusted/replica/replica_space.h"
+
+#include "trusted/replica/replica_disk_internal.h"
+#include "trusted/wire/batch_wire.h"
+
+enum {
+    UNITS_WANTED = 4,
+    UNITS_FULL = 3,
+    DATA_PER_UNIT = 16,
+    ENTRY_BYTES = 40,    /* An entry of a snapshot takes at most this beside its key and value. */
+    CHECKS_PER_UNIT = 8, /* The margin is computed again so often while one unit is written. */
+    NOTICES_MISSED = 5,  /* A member counts as full until so many of its notices have not come. */
+};
+
+static const uint64_t CHECK_NS = UINT64_C(200000000);
+static const uint64_t RESERVED_MAX = UINT64_C(1) << 60; /* so that margins fit a signed number */
+
+struct replica_space {
+    struct replica_space_config config;
+    uint64_t data_bytes; /* A snapshot would take at most this. */
+    int64_t unit;
+    int64_t journal_margin, snapshot_margin; /* of the file in use, and of the other */
+    uint64_t written;                        /* since the margins were computed */
+    uint64_t pending_bytes;                  /* of the writes that are coordinated here */
+    uint64_t check_at_ns;
+    uint64_t full_until_ns[CLUSTER_MAX];
+    uint64_t refused;
+    bool is_full;
+};
+
+/* ---- the margin (SPC-1) ---- */
+
+static uint64_t data_bytes_of(const struct store *store)
+{
+    struct store_stats s;
+
+    store_stats(store, &s);
+    return s.key_bytes + s.value_bytes + s.txn_records * TXN_RECORD_LEN +
+           (s.keys + s.tombstones + s.txn_records) * ENTRY_BYTES;
+}
+
+static uint64_t data_bytes(const struct replica *r)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        sum += r->groups[i] == NULL ? 0 : data_bytes_of(r->groups[i]->store);
+    }
+    return sum;
+}
+
+static int64_t margin(const struct replica_space *s)
+{
+    return s->journal_margin < s->snapshot_margin ? s->journal_margin : s->snapshot_margin;
+}
+
+/* Returns what the file has beyond `needed`. */
+static int64_t reserve(const struct replica_space *s, unsigned file, uint64_t needed, uint64_t more)
+{
+    uint64_t got = s->config.reserve(s->config.ctx, file, needed + more);
+
+    return (int64_t)(got < RESERVED_MAX ? got : RESERVED_MAX) - (int64_t)needed;
+}
+
+static bool is_in_snapshot(const struct replica *r)
+{
+    return !r->disk->journal.next.has_snapshot;
+}
+
+/* `coming` bytes are about to be written. */
+static void check(struct replica *r, uint64_t coming)
+{
+    const struct replica_disk *d = r->disk;
+    const unsigned file = d->journal.file;
+    struct replica_space *s = r->space;
+    uint64_t needed = d->journal.size[file] + d->journal.next.used, more;
+
+    s->data_bytes = data_bytes(r);
+    s->unit = (int64_t)(s->config.unit_bytes + s->data_bytes / DATA_PER_UNIT);
+    s->written = 0;
+    more = UNITS_WANTED * (uint64_t)s->unit + coming;
+    if (is_in_snapshot(r)) {
+        needed += s->data_bytes > d->snapshot.bytes ? s->data_bytes - d->snapshot.bytes : 0;
+        s->journal_margin = s->snapshot_margin = reserve(s, file, needed, more);
+        return; /* The former file is about to go, so the disk may not be full after all. */
+    }
+    s->journal_margin = reserve(s, file, needed, more);
+    s->snapshot_margin = reserve(s, 1 - file, s->data_bytes, more);
+    if (margin(s) >= UNITS_FULL * s->unit + s->unit / 2) {
+        s->is_full = false;
+    } else if (margin(s) < UNITS_FULL * s->unit && !s->is_full &&
+               !replica_space_wants_snapshot(r)) {
+        s->is_full = true;
+        s->check_at_ns = r->now_ns; /* The others are told at once. */
+    }
+}
+
+void replica_space_check(struct replica *r)
+{
+    if (r->space != NULL) {
+        check(r, 0);
+    }
+}
+
+/* ---- snapshots (SPC-2) ---- */
+
+bool replica_space_is_short(const struct replica *r)
+{
+    return r->space != NULL && margin(r->space) < UNITS_WANTED * r->space->unit;
+}
+
+bool replica_space_fits_snapshot(const struct replica *r)
+{
+    return r->space == NULL || r->space->snapshot_margin >= 0;
+}
+
+bool replica_space_wants_snapshot(const struct replica *r)
+{
+    const struct replica_disk *d = r->disk;
+    uint64_t kept;
+
+    if (!replica_space_is_short(r) || !replica_space_fits_snapshot(r) ||
+        planted(r->plants, REPLICA_PLANT_SPACE_NO_SNAPSHOT)) {
+        return false;
+    }
+    kept = d->snapshot.bytes < r->space->data_bytes ? d->snapshot.bytes : r->space->data_bytes;
+    return d->journal.size[d->journal.file] >= kept + (uint64_t)r->space->unit;
+}
+
+/* ---- what is stored (SPC-5) ---- */
+
+static bool is_deleting_step(struct bytes value)
+{
+    struct txn_step step;
+
+    txn_step_decode(value, &step);
+    return step.kind != TXN_PLACE || (step.flags & TXN_DELETES) != 0;
+}
+
+/* A transaction needs its record and its intents to delete. */
+static bool is_deletion(const struct store_write *w)
+{
+    if (w->form == VALUE_HEADED && value_is_intent(w->value.p)) {
+        return is_deleting_step(
+            (struct bytes){w->value.p + VALUE_HEAD_LEN, w->value.n - VALUE_HEAD_LEN});
+    }
+    return w->form == VALUE_TOMBSTONE || txn_is_record_key(w->key);
+}
+
+static bool may_store(void *replica, const struct store_write *w)
+{
+    struct replica *r = replica;
+    struct replica_space *s = r->space;
+    const uint64_t n = w->key.n + w->value.n + JOURNAL_SECTOR; /* It may get a block of its own. */
+
+    if (s->written + n >= (uint64_t)s->unit / CHECKS_PER_UNIT) {
+        check(r, n);
+    }
+    s->written += n;
+    return margin(s) >= s->unit + (int64_t)n ||
+           (is_deletion(w) && s->journal_margin >= s->unit / 4 + (int64_t)n) ||
+           planted(r->plants, REPLICA_PLANT_SPACE_STORES_ALL);
+}
+
+/* ---- what the members know of each other (SPC-4) ---- */
+
+static void tell_members(struct replica *r)
+{
+    for (uint8_t member = 0; member < r->members.members_n; member++) {
+        struct replica_errand *e = r->member_up[member] ? replica_errand_new(r, member, 1) : NULL;
+
+        if (e != NULL) {
+            e->body[e->len++] = PEER_DISK_FULL_MARK;
+            replica_errand_send(r, e);
+        }
+    }
+}
+
+void replica_space_on_notice(struct replica *r, const struct rpc_event *e)
+{
+    if (r->space != NULL) {
+        r->space->full_until_ns[replica_member_of(e->user)] = r->now_ns + NOTICES_MISSED * CHECK_NS;
+    }
+    replica_respond(r, e->request, &(struct client_response){.status = OK});
+}
+
+/* Voters that are down are not known to be full, but cannot take a write either. */
+static bool is_group_full(const struct replica_group *g)
+{
+    const struct replica *r = g->replica;
+    unsigned voters_n = 0, able_n = 0;
+    bool is_any_full = false;
+
+    if (r->members.level < LEVEL_0_3 || planted(r->plants, REPLICA_PLANT_SPACE_UNTOLD)) {
+        return r->space->is_full;
+    }
+    for (uint8_t place = 0; place < g->members_n; place++) {
+        const uint8_t member = g->member_at[place];
+        bool is_self = place == g->self;
+        bool is_full = is_self ? r->space->is_full : r->space->full_until_ns[member] > r->now_ns;
+
+        if ((g->voters >> place & 1) != 0) {
+            voters_n++;
+            able_n += !is_full && (is_self || r->member_up[member]);
+            is_any_full |= is_full;
+        }
+    }
+    return is_any_full && 2 * able_n <= voters_n;
+}
+
+bool replica_space_is_to_blame(const struct replica_group *g)
+{
+    return g->replica->space != NULL && (g->replica->space->is_full || is_group_full(g));
+}
+
+/* ---- what clients may ask (SPC-3) ---- */
+
+static bool has_values(struct bytes body)
+{
+    struct batch_list list;
+    struct batch_item item;
+
+    if (batch_list_decode(body, BATCH_MPUT, BATCH_TOMBSTONE + 1, &list) == OK) {
+        while (batch_list_next(&list, &item)) {
+            if (item.state != BATCH_TOMBSTONE) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A malformed request adds nothing, and is refused further on. */
+static bool adds_data(const struct client_request *m)
+{
+    if (m->op != CLIENT_RMW) {
+        return m->op == CLIENT_PUT || (m->op == CLIENT_MPUT && has_values(m->value));
+    }
+    if (m->rmw == CLIENT_RMW_TXN) {
+        return txn_request_is_legal(m->key, m->value) && !is_deleting_step(m->value);
+    }
+    return m->rmw != CLIENT_RMW_DELETE && m->rmw != CLIENT_RMW_DELETE_IF &&
+           m->rmw != CLIENT_RMW_EXPIRE;
+}
+
+static enum err judge(struct replica_group *g)
+{
+    struct replica *r = g->replica;
+    struct replica_space *s = r->space;
+    /* The other coordinators may have as much under way, which will be stored here too. */
+    const uint64_t coming = s->pending_bytes * g->members_n;
+
+    if (!s->is_full && margin(s) < UNITS_FULL * s->unit + (int64_t)coming) {
+        check(r, coming);
+    }
+    if (is_group_full(g)) {
+        return ERR_HOST_MEMORY;
+    }
+    if (s->is_full) {
+        return ERR_UNAVAILABLE; /* Clients of every release then ask another coordinator. */
+    }
+    return margin(s) < UNITS_FULL * s->unit + (int64_t)coming ? ERR_BUSY : OK;
+}
+
+RESULT replica_space_admit(struct replica_group *g, struct client_request *m)
+{
+    bool is_judged = adds_data(m) || (m->op == CLIENT_DELETE &&
+                                      planted(g->replica->plants, REPLICA_PLANT_SPACE_NO_DELETES));
+    enum err err = is_judged ? judge(g) : OK;
+
+    g->replica->space->refused += err == ERR_HOST_MEMORY;
+    if (err == ERR_HOST_MEMORY && m->name.claim != 0) {
+        m->has_no_space = true; /* ONCE-7: an earlier attempt may have succeeded. */
+        return OK;
+    }
+    return err;
+}
+
+void replica_space_count_pending(struct replica *r, int64_t bytes)
+{
+    r->space->pending_bytes += (uint64_t)bytes;
+}
+
+/* ---- life ---- */
+
+uint64_t replica_space_deadline(const struct replica *r)
+{
+    /* With ample space nobody is woken for it: the next tick or write will do. */
+    return replica_space_is_short(r) ? r->space->check_at_ns : UINT64_MAX;
+}
+
+void replica_space_tick(struct replica *r)
+{
+    struct replica_space *s = r->space;
+
+    if (s == NULL || r->now_ns < s->check_at_ns) {
+        return;
+    }
+    check(r, 0);
+    s->check_at_ns = r->now_ns + CHECK_NS;
+    if (s->is_full && r->members.level >= LEVEL_0_3) {
+        tell_members(r);
+    }
+}
+
+void replica_space_report(const struct replica *r, struct replica_space_report *ret)
+{
+    const struct replica_space *s = r->space;
+
+    if (s != NULL) {
+        *ret = (struct replica_space_report){
+            .journal_bytes = r->disk->journal.size[0] + r->disk->journal.size[1],
+            .needed_bytes = JOURNAL_FILES * (s->data_bytes + UNITS_FULL * (uint64_t)s->unit),
+            .writes_refused = s->refused,
+            .is_full = s->is_full};
+    }
+}
+
+RESULT replica_space_open(struct replica *r, const struct replica_space_config *c)
+{
+    r->space = heap_zalloc(r->heap, sizeof(*r->space));
+    if (r->space == NULL) {
+        return ERR_ENCLAVE_MEMORY;
+    }
+    r->space->config = *c;
+    check(r, 0);
+    store_guard(r->store, may_store, r);
+    return OK;
+}
+
+void replica_space_fini(struct replica *r)
+{
+    if (r->space != NULL) {
+        heap_free(r->heap, r->space, sizeof(*r->space));
+    }
+}

@@ -1,0 +1,343 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Opens, confirms and ends read views, and pauses the shard for them. Safety rests on SNAP-2 alone:
+ * the pause only makes it likely that nothing changes, so it may end at any time. */
+#include "trusted/replica/replica_internal.h"
+#include "trusted/wire/rpc_wire.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    /* SNAP-8 */
+    PAUSE_MS_MAX = 400,
+    PAUSE_COST = 5,     /* A pause is paid for after so many times its length. */
+    PAUSE_MS_LEAST = 4, /* A shorter one costs as much, for the datagrams that were dropped. */
+    /* SNAP-9 */
+    IDLE_MS = 30000,
+    EVICTABLE_MS = 2000,
+    BACKLOG_MS_MAX = 10000,
+    BACKLOG_SHARE = 64, /* of the heap */
+    LOG_SHARE = 4,
+};
+
+/* ---- views of the shard ---- */
+
+/* The next view from slot *at on, which begins at 0; NULL at the end. */
+static struct view *next_view(const struct replica *r, uint32_t *at)
+{
+    while (*at < (r->groups_end - r->first_group) * VIEWS_MAX) {
+        const struct replica_group *g = r->groups[r->first_group + *at / VIEWS_MAX];
+        struct view *v = g == NULL ? NULL : g->views[*at % VIEWS_MAX];
+
+        ++*at;
+        if (v != NULL) {
+            return v;
+        }
+    }
+    return NULL;
+}
+
+static void stop_wanting_pause(struct view *v)
+{
+    v->group->replica->views.wanting_pause_n -= v->wants_pause;
+    v->wants_pause = false;
+}
+
+static void fail(struct view *v, enum err why)
+{
+    stop_wanting_pause(v);
+    view_trim(v, UINT64_MAX);
+    v->failure = why;
+    v->group->replica->views.failed += v->is_confirmed && why != ERR_CLOSED;
+}
+
+/* False: no view has a log. */
+static bool fail_longest_log(struct replica *r)
+{
+    struct view *longest = NULL, *v;
+
+    for (uint32_t at = 0; (v = next_view(r, &at)) != NULL;) {
+        longest = v->log_bytes > (longest == NULL ? 0 : longest->log_bytes) ? v : longest;
+    }
+    if (longest != NULL) {
+        fail(longest, ERR_ENCLAVE_MEMORY);
+    }
+    return longest != NULL;
+}
+
+/* ---- the pause ---- */
+
+static void wake_at(struct replica_views *s, uint64_t at_ns)
+{
+    s->due_ns = at_ns < s->due_ns ? at_ns : s->due_ns;
+}
+
+static void begin_pause(struct replica *r)
+{
+    struct replica_views *s = &r->views;
+    uint64_t owed_ns = s->rested_ns > r->now_ns ? (s->rested_ns - r->now_ns) / PAUSE_COST : 0;
+
+    if (owed_ns <= PAUSE_MS_MAX / 2 * MS) {
+        s->is_paused = true;
+        s->paused_ns = r->now_ns;
+        s->pause_ends_ns = r->now_ns + PAUSE_MS_MAX * MS - owed_ns;
+        wake_at(s, s->pause_ends_ns);
+    }
+}
+
+static void end_pause(struct replica *r)
+{
+    struct replica_views *s = &r->views;
+    uint64_t ns = (r->now_ns < s->pause_ends_ns ? r->now_ns : s->pause_ends_ns) - s->paused_ns;
+
+    s->is_paused = false;
+    s->paused_us += ns / 1000;
+    s->rested_ns = (s->rested_ns > s->paused_ns ? s->rested_ns : s->paused_ns) +
+                   (ns > PAUSE_MS_LEAST * MS ? ns : PAUSE_MS_LEAST * MS) * PAUSE_COST;
+}
+
+/* Pauses while a view awaits its confirmation, or while readers that are there catch up. */
+static void update_pause(struct replica *r)
+{
+    struct replica_views *s = &r->views;
+    const size_t backlog = heap_limit(r->heap) / BACKLOG_SHARE;
+    bool is_wanted;
+
+    if (!s->is_backlogged && s->log_bytes > backlog) {
+        s->backlog_ends_ns = r->now_ns + BACKLOG_MS_MAX * MS;
+        wake_at(s, s->backlog_ends_ns);
+    }
+    s->is_backlogged = s->log_bytes > (s->is_backlogged ? backlog / 4 : backlog);
+    is_wanted =
+        s->wanting_pause_n > 0 || (s->is_backlogged && r->now_ns - s->read_ns < PAUSE_MS_MAX * MS);
+    if (is_wanted != s->is_paused) {
+        (is_wanted ? begin_pause : end_pause)(r);
+    }
+}
+
+bool replica_views_drop(const struct replica *r, struct bytes datagram)
+{
+    struct rpc_header h;
+
+    if (rpc_header_decode(datagram, &h, &(struct bytes){0}, &(struct bytes){0}) != OK) {
+        return false;
+    }
+    for (uint8_t m = 0; m < r->members.members_n; m++) {
+        if (h.index == r->member_session[m] || h.index == r->follow[m].former ||
+            h.index == r->follow[m].next) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- changes of the store ---- */
+
+/* SNAP-4, SNAP-9: when the logs have no room, the longest one gives way. */
+static void keep_former(struct view *v, struct bytes key, const struct store_entry *held)
+{
+    struct replica *r = v->group->replica;
+    enum err err;
+
+    do {
+        err = r->views.log_bytes > heap_limit(r->heap) / LOG_SHARE ? ERR_ENCLAVE_MEMORY
+                                                                   : view_log(v, key, held);
+    } while (err == ERR_ENCLAVE_MEMORY && fail_longest_log(r) && v->failure == OK);
+    if (err != OK && v->failure == OK) {
+        fail(v, err);
+    }
+}
+
+/* `tag` is NULL if the key is about to be removed. */
+static void before_change(void *group, struct bytes key, const struct tag *tag)
+{
+    struct replica_group *g = group;
+    const uint64_t plants = g->replica->plants;
+
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        struct view *v = g->views[i];
+        struct store_entry held = {.tombstone = true};
+
+        if (v == NULL || v->failure != OK || !view_needs(v, key) ||
+            (tag == NULL && planted(plants, REPLICA_PLANT_VIEW_MISSES_DROPS))) {
+            continue;
+        }
+        if (store_find(g->store, key, &held) == ERR_LOST) {
+            fail(v, ERR_LOST);
+        } else if (tag != NULL && tag_compare(*tag, held.tag) <= 0) {
+            break;
+        } else if (!v->is_confirmed && !planted(plants, REPLICA_PLANT_VIEW_CONFIRMS_CHANGED)) {
+            fail(v, ERR_CONFLICT); /* SNAP-2 */
+        } else if (held.tag.ts <= v->opened_ts &&
+                   !(tag_is_zero(held.tag) && planted(plants, REPLICA_PLANT_VIEW_MISSES_NEW))) {
+            keep_former(v, key, &held);
+        }
+    }
+    update_pause(g->replica);
+}
+
+/* ---- life ---- */
+
+static void close_view(struct view *v)
+{
+    struct replica_group *g = v->group;
+    bool has_others = false;
+
+    fail(v, ERR_CLOSED);
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        g->views[i] = g->views[i] == v ? NULL : g->views[i];
+        has_others = has_others || g->views[i] != NULL;
+    }
+    if (!has_others) {
+        store_watch_before(g->store, NULL, NULL);
+    }
+    heap_free(g->replica->heap, v, sizeof(*v));
+}
+
+void replica_views_end(struct replica_group *g)
+{
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        if (g->views[i] != NULL) {
+            close_view(g->views[i]);
+        }
+    }
+    update_pause(g->replica);
+}
+
+void replica_views_tick(struct replica *r)
+{
+    struct replica_views *s = &r->views;
+    const bool is_over = s->is_paused && s->pause_ends_ns <= r->now_ns;
+    struct view *v;
+
+    s->due_ns = s->is_paused && !is_over ? s->pause_ends_ns : UINT64_MAX;
+    if (is_over) {
+        end_pause(r);
+    }
+    while (s->is_backlogged && s->backlog_ends_ns <= r->now_ns && fail_longest_log(r)) {
+        update_pause(r);
+    }
+    wake_at(s, s->is_backlogged ? s->backlog_ends_ns : UINT64_MAX);
+    for (uint32_t at = 0; (v = next_view(r, &at)) != NULL;) {
+        if (is_over) {
+            stop_wanting_pause(v);
+        }
+        if (v->asked_ns + IDLE_MS * MS <= r->now_ns) {
+            close_view(v);
+        } else {
+            wake_at(s, v->asked_ns + IDLE_MS * MS);
+        }
+    }
+    update_pause(r);
+}
+
+static struct view **free_slot(struct replica_group *g)
+{
+    struct view **idlest = &g->views[0];
+
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        if (g->views[i] == NULL) {
+            return &g->views[i];
+        }
+        idlest = g->views[i]->asked_ns < (*idlest)->asked_ns ? &g->views[i] : idlest;
+    }
+    if (g->replica->now_ns - (*idlest)->asked_ns < EVICTABLE_MS * MS) {
+        return NULL;
+    }
+    close_view(*idlest);
+    return idlest;
+}
+
+/* SNAP-1 */
+static enum err open_view(struct replica_group *g, const struct view_request *m)
+{
+    struct replica *r = g->replica;
+    struct view **slot = free_slot(g);
+    struct view *v = slot == NULL ? NULL : heap_zalloc(r->heap, sizeof(*v));
+
+    if (v == NULL) {
+        return slot == NULL ? ERR_FULL : ERR_ENCLAVE_MEMORY;
+    }
+    v->group = g;
+    v->id = m->id;
+    v->flags = m->flags;
+    v->opened_ns = v->asked_ns = r->now_ns;
+    v->opened_ts = store_greatest_ts(g->store);
+    bytes_copy(v->low_bytes, m->low);
+    bytes_copy(v->high_bytes, m->high);
+    v->low = (struct bytes){v->low_bytes, m->low.n};
+    v->high = (struct bytes){v->high_bytes, m->high.n};
+    v->log_end = &v->log;
+    v->wants_pause = true;
+    *slot = v;
+    store_watch_before(g->store, before_change, g);
+    r->views.wanting_pause_n++;
+    r->views.opened++;
+    wake_at(&r->views, r->now_ns + IDLE_MS * MS);
+    return OK;
+}
+
+/* ---- requests ---- */
+
+static struct view *find_view(const struct replica_group *g, uint64_t id)
+{
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        if (g->views[i] != NULL && g->views[i]->id == id) {
+            return g->views[i];
+        }
+    }
+    return NULL;
+}
+
+/* A second CONFIRM is refused, because its witness could be of a later configuration. */
+static enum err take_step(struct view *v, struct rpc_request from, const struct view_request *m)
+{
+    enum err err;
+
+    v->asked_ns = v->group->replica->now_ns;
+    if (m->step == VIEW_CLOSE) {
+        close_view(v);
+        return OK;
+    }
+    TRY(v->failure);
+    if (m->step == VIEW_CONFIRM && !v->is_confirmed) {
+        v->is_confirmed = true;
+        stop_wanting_pause(v);
+        return OK;
+    }
+    if (m->step != VIEW_READ || !v->is_confirmed || m->taken < v->taken) {
+        return ERR_MISMATCH;
+    }
+    v->group->replica->views.read_ns = v->asked_ns;
+    err = view_read(v, from, m);
+    if (err != OK) {
+        fail(v, err);
+    }
+    return err;
+}
+
+void replica_on_view(struct replica_group *g, const struct rpc_event *e,
+                     const struct client_request *m)
+{
+    uint8_t body[1 + LOOK_WITNESS_MAX];
+    struct client_response answer = {.value = {body, 1}};
+    struct view_request q;
+    struct view *v;
+    enum err err;
+
+    if (view_request_decode(m->value, &q) != OK) {
+        replica_refuse_client(g->replica, e->request, ERR_MALFORMED);
+        return;
+    }
+    v = find_view(g, q.id);
+    err = v != NULL             ? take_step(v, e->request, &q)
+          : q.step == VIEW_OPEN ? open_view(g, &q)
+                                : ERR_NOT_FOUND;
+    update_pause(g->replica);
+    body[0] = (uint8_t)err;
+    if (err == OK && q.step <= VIEW_CONFIRM) {
+        answer.value.n += replica_introduce(g, body + 1);
+    }
+    if (err != OK || q.step != VIEW_READ) {
+        replica_respond(g->replica, e->request, &answer);
+    }
+}

@@ -1,0 +1,279 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a read view shows: the items of keys, its undo log, and pages of the live store. */
+#include "trusted/replica/replica_internal.h"
+
+enum {
+    LOG_READ_BYTES = 256 << 10,
+    RELIEF = 32, /* times that parts of the index are paged out for one block */
+};
+
+static uint8_t stage_of(struct bytes key)
+{
+    return txn_is_record_key(key) ? VIEW_RECORDS : VIEW_KEYS;
+}
+
+static bool is_in_range(const struct view *v, struct bytes key)
+{
+    return bytes_compare(key, v->low) >= 0 && (v->high.n == 0 || bytes_compare(key, v->high) < 0);
+}
+
+static bool is_ahead(const struct view *v, struct view_position p)
+{
+    return view_position_compare(p, v->after, (v->flags & VIEW_DOWN) != 0) > 0;
+}
+
+bool view_needs(const struct view *v, struct bytes key)
+{
+    if (stage_of(key) == VIEW_RECORDS &&
+        planted(v->group->replica->plants, REPLICA_PLANT_VIEW_LIVE_RECORDS)) {
+        return false;
+    }
+    return is_ahead(v, (struct view_position){stage_of(key), key}) &&
+           (stage_of(key) == VIEW_RECORDS || is_in_range(v, key));
+}
+
+static void *allocate(struct replica *r, void *(*from)(struct heap *, size_t), size_t n)
+{
+    void *block = from(r->heap, n);
+
+    for (int i = 0; block == NULL && i < RELIEF && store_relieve(r->store); i++) {
+        block = from(r->heap, n);
+    }
+    return block;
+}
+
+/* ---- items ---- */
+
+/* SNAP-6: a record shows no secret, and only the ticket of an attempt that is decided. */
+static uint64_t committed_ticket(struct bytes record)
+{
+    struct reader r = {.rest = record};
+    const uint8_t *secret = get_bytes(&r, SIPHASH_KEY_LEN).p;
+    uint32_t number = get_u32(&r);
+
+    return get_u8(&r) != 0 ? txn_word(secret, number, TXN_TICKET) : 0;
+}
+
+/* SNAP-6, SNAP-7 */
+static void take_head(const struct view *v, struct view_item *m)
+{
+    const struct value_head h = value_head_decode(m->held.value.p);
+    const uint64_t opened_ms = v->opened_ns / 1000000 + 1;
+    struct txn_step intent;
+
+    m->held.value = value_body(true, m->held.value);
+    if (h.ttl_ms != 0) {
+        m->held.life_ms = h.watch.ends_ms > opened_ms ? h.watch.ends_ms - opened_ms : 0;
+    }
+    if (!h.is_intent) {
+        return;
+    }
+    txn_step_decode(m->held.value, &intent);
+    m->held.value = intent.before;
+    m->committed.life_ms = (intent.flags & TXN_KEEPS_TTL) != 0 ? m->held.life_ms
+                           : intent.ttl_ms != 0                ? intent.ttl_ms
+                                                               : VIEW_FOREVER;
+    m->committed.life_ms = (intent.flags & TXN_DELETES) != 0 ? 0 : m->committed.life_ms;
+    m->committed.value = intent.value;
+    m->held.life_ms = h.was_absent ? 0 : m->held.life_ms;
+    m->ticket = intent.kind == TXN_PLACE ? intent.notice.ticket : 0;
+}
+
+/* How many bytes of the value have to be opened for its item. */
+static size_t bytes_to_open(const struct view *v, struct bytes key, const struct store_entry *e)
+{
+    return (v->flags & VIEW_VALUES) != 0 || e->headed || txn_is_record_key(key) ? e->value_len : 0;
+}
+
+static size_t item_room(const struct view *v, struct bytes key, const struct store_entry *e)
+{
+    return VIEW_EXTENDED_ITEM_LEN + key.n + bytes_to_open(v, key, e);
+}
+
+/* `to` has item_room bytes. `walk` stands at the key, or is NULL. */
+static RESULT write_item(const struct view *v, struct bytes key, struct store_entry e,
+                         struct store_walk *walk, uint8_t *to, size_t *ret_len)
+{
+    const struct mbytes value = {to + VIEW_EXTENDED_ITEM_LEN + key.n, bytes_to_open(v, key, &e)};
+    struct view_item m = {.key = key, .tag = e.tag};
+
+    if (value.n != 0) {
+        TRY(walk != NULL ? store_walk_read(v->group->store, walk, value)
+                         : store_read(v->group->store, key, value, &e));
+    }
+    if (txn_is_record_key(key)) {
+        m.ticket = committed_ticket((struct bytes){value.p, value.n});
+    } else if (!e.tombstone) {
+        m.held = (struct view_version){VIEW_FOREVER, {value.p, value.n}};
+        if (e.headed) {
+            take_head(v, &m);
+        }
+    }
+    if ((v->flags & VIEW_VALUES) == 0) {
+        m.held.value.n = m.committed.value.n = 0;
+    }
+    *ret_len = view_item_encode(&m, to);
+    return OK;
+}
+
+/* ---- the undo log ---- */
+
+RESULT view_log(struct view *v, struct bytes key, const struct store_entry *held)
+{
+    struct replica *r = v->group->replica;
+    size_t block_bytes = sizeof(struct view_entry) + item_room(v, key, held), len = 0;
+    /* Not a brief block: a reader that stalls must not take the room of operations. */
+    struct view_entry *entry = allocate(r, heap_alloc, block_bytes);
+    enum err err =
+        entry == NULL ? ERR_ENCLAVE_MEMORY : write_item(v, key, *held, NULL, entry->item, &len);
+
+    if (err != OK) {
+        heap_free(r->heap, entry, block_bytes);
+        return err;
+    }
+    entry->next = NULL;
+    entry->block_bytes = (uint32_t)block_bytes;
+    entry->len = (uint32_t)len;
+    *v->log_end = entry;
+    v->log_end = &entry->next;
+    v->log_bytes += block_bytes;
+    r->views.log_bytes += block_bytes;
+    return OK;
+}
+
+void view_trim(struct view *v, uint64_t taken)
+{
+    struct replica *r = v->group->replica;
+
+    for (; v->log != NULL && v->taken < taken; v->taken++) {
+        struct view_entry *entry = v->log;
+
+        v->log = entry->next;
+        v->log_bytes -= entry->block_bytes;
+        r->views.log_bytes -= entry->block_bytes;
+        heap_free(r->heap, entry, entry->block_bytes);
+    }
+    v->log_end = v->log == NULL ? &v->log : v->log_end;
+}
+
+/* ---- reading ---- */
+
+/* Items are added while they fit into `to`. */
+struct batch_writer {
+    struct view_batch batch;
+    struct mbytes to;
+    size_t len;
+    size_t wanted; /* the room for the first item that did not fit */
+};
+
+static void add_log(const struct view *v, struct batch_writer *w)
+{
+    for (const struct view_entry *entry = v->log; entry != NULL; entry = entry->next) {
+        if (entry->len > w->to.n - w->len) {
+            w->wanted = entry->len;
+            w->batch.has_more = true;
+            return;
+        }
+        memcpy(w->to.p + w->len, entry->item, entry->len);
+        w->len += entry->len;
+        w->batch.logged_n++;
+    }
+}
+
+/* The walk begins at the cursor, but never leaves the range of its stage. */
+static void begin_walk(const struct view *v, struct store_walk *ret)
+{
+    static const uint8_t first[] = TXN_RECORD_PREFIX;
+    static const uint8_t last[] = TXN_RECORD_PREFIX "\xff\xff\xff\xff\xff\xff\xff\xff";
+    const bool is_down = (v->flags & VIEW_DOWN) != 0, of_keys = v->after.stage == VIEW_KEYS;
+    struct bytes low = of_keys ? v->low : (struct bytes){first, TXN_PREFIX_LEN};
+    struct bytes high = of_keys ? v->high : (struct bytes){last, sizeof(last)};
+
+    if (is_down && v->after.key.n != 0 && (high.n == 0 || bytes_compare(v->after.key, high) < 0)) {
+        high = v->after.key;
+    } else if (!is_down && bytes_compare(v->after.key, low) > 0) {
+        low = v->after.key;
+    }
+    store_walk_begin(low, high, is_down, ret);
+}
+
+/* SNAP-5. Records among the keys are listed too, so that every page is bounded. */
+static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
+{
+    const size_t begin = w->len;
+    struct store_walk walk;
+    enum err err = OK;
+
+    begin_walk(v, &walk);
+    for (uint32_t n = 0; n < 4 * BATCH_KEYS_MAX && w->len - begin < page_bytes; n++) {
+        size_t len;
+
+        do {
+            err = store_walk_next(v->group->store, &walk);
+        } while (err == OK && (!is_ahead(v, (struct view_position){v->after.stage, walk.key}) ||
+                               stage_of(walk.key) > v->after.stage));
+        if (err != OK) {
+            w->batch.page = VIEW_LAST_PAGE;
+            return err == ERR_NOT_FOUND ? OK : err;
+        }
+        if (item_room(v, walk.key, &walk.entry) > w->to.n - w->len) {
+            w->wanted = item_room(v, walk.key, &walk.entry);
+            break;
+        }
+        TRY(write_item(v, walk.key, walk.entry, &walk, w->to.p + w->len, &len));
+        w->len += len;
+        w->batch.page = VIEW_PAGE;
+    }
+    return OK;
+}
+
+/* TOO_BIG: not even one item fits; *room is then what it takes. */
+static RESULT answer(const struct view *v, struct rpc_request to, size_t page_bytes, size_t *room)
+{
+    struct replica *r = v->group->replica;
+    struct batch_writer w = {.to.n = VIEW_BATCH_HEAD_LEN + *room, .len = VIEW_BATCH_HEAD_LEN};
+    enum err err = OK;
+
+    w.to.p = allocate(r, heap_alloc_brief, w.to.n);
+    if (w.to.p == NULL) {
+        replica_respond(r, to, &(struct client_response){.status = ERR_BUSY});
+        return OK;
+    }
+    if (page_bytes == 0 || !planted(r->plants, REPLICA_PLANT_VIEW_PAGE_FIRST)) {
+        add_log(v, &w);
+    }
+    if (!w.batch.has_more && page_bytes != 0 && v->after.stage != VIEW_END) {
+        err = add_page(v, &w, page_bytes);
+    }
+    if (err == OK && w.len == VIEW_BATCH_HEAD_LEN && w.wanted != 0) {
+        *room = w.wanted;
+        err = ERR_TOO_BIG;
+    } else if (err == OK) {
+        view_batch_encode_head(&w.batch, w.to.p);
+        replica_respond(r, to, &(struct client_response){.value = {w.to.p, w.len}});
+    }
+    heap_free(r->heap, w.to.p, w.to.n);
+    return err;
+}
+
+RESULT view_read(struct view *v, struct rpc_request to, const struct view_request *m)
+{
+    const uint32_t value_max = v->group->replica->value_max;
+    size_t most = value_max < BATCH_BYTES      ? BATCH_BYTES
+                  : value_max < LOG_READ_BYTES ? value_max
+                                               : LOG_READ_BYTES;
+    size_t room;
+    enum err err;
+
+    view_trim(v, m->taken);
+    if (v->taken != m->taken) {
+        return ERR_MALFORMED;
+    }
+    if (is_ahead(v, m->after)) {
+        bytes_copy(v->after_bytes, m->after.key);
+        v->after = (struct view_position){m->after.stage, {v->after_bytes, m->after.key.n}};
+    }
+    room = v->log_bytes + m->page_bytes < most ? v->log_bytes + m->page_bytes : most;
+    err = answer(v, to, m->page_bytes, &room);
+    return err == ERR_TOO_BIG ? answer(v, to, m->page_bytes, &room) : err;
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_WIRE_DISK_WIRE_H
+#define TRUSTED_WIRE_DISK_WIRE_H
+
+/* The records of a journal (DUR-3). */
+
+/* A record is kind u8 | group u8 | body. Disks keep these numbers. */
+enum disk_record {
+    DISK_ENTRIES = 1,     /* as in copy_wire.h */
+    DISK_DROP = 2,        /* one such entry: a tombstone that was collected */
+    DISK_GC = 3,          /* abd_gc_export */
+    DISK_GC_SEALED = 4,   /* the same, and its list is sealed */
+    DISK_GROUP_EMPTY = 5, /* no body: what was recorded of the group before is void */
+    /* From LEVEL_0_3 on (DUR-21): */
+    DISK_TIME = 6,  /* of all groups; u64: so many milliseconds have passed */
+    DISK_PAGE = 7,  /* entries whose heads say how much time is left, as in a copy */
+    DISK_TIMER = 8, /* one such entry, whose value is only that head */
+};
+
+#endif

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_WIRE_VIEW_WIRE_H
+#define TRUSTED_WIRE_VIEW_WIRE_H
+
+/*
+ * The bodies of CLIENT_VIEW, with which a client reads what one replica held of one group at one
+ * instant: docs/internals/protocol/snapshot.md. `short` is a u16 length and that many bytes.
+ *
+ *   request  step u8 | flags u8 | id u64 | taken u64 | page_bytes u32 | stage u8 |
+ *            short after | short low | short high
+ *   answer   outcome u8 (enum err), and behind OK
+ *            to OPEN and CONFIRM: a witness (look_wire.h)
+ *            to READ: page u8 | has_more u8 | logged u32 | items: `logged` of the undo log,
+ *                     then those of the page
+ *   item     form u8 | key_len u16 | tag 16 | value_len u32 |
+ *            if extended: life_ms u64 | ticket u64 | new_life_ms u64 | new_len u32 |
+ *            key | value | new value
+ */
+
+#include "common/limits.h"
+#include "common/result.h"
+#include "trusted/wire/tag.h"
+
+enum {
+    VIEW_REQUEST_MAX = 1 + 1 + 8 + 8 + 4 + 1 + 3 * (2 + KEY_MAX),
+    VIEW_BATCH_HEAD_LEN = 1 + 1 + 1 + 4,
+    VIEW_ITEM_LEN = 1 + 2 + TAG_WIRE_LEN + 4,
+    VIEW_EXTENDED_ITEM_LEN = VIEW_ITEM_LEN + 8 + 8 + 8 + 4,
+};
+
+static const uint64_t VIEW_FOREVER = UINT64_MAX;
+
+enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE };
+enum view_flags { VIEW_VALUES = 1, VIEW_DOWN = 2 };
+/* A view shows the records of transactions first, and then the keys of its range (SNAP-6). */
+enum view_stage { VIEW_RECORDS, VIEW_KEYS, VIEW_END };
+enum view_page { VIEW_NO_PAGE, VIEW_PAGE, VIEW_LAST_PAGE /* of its stage */ };
+
+/* A key of a stage. An empty key is before all others of the stage, in both directions. */
+struct view_position {
+    uint8_t stage;
+    struct bytes key;
+};
+
+struct view_request {
+    uint8_t step, flags;
+    uint64_t id;
+    struct bytes low, high; /* As in a scan. Rights are judged by them; only OPEN keeps them. */
+    /* READ: */
+    uint64_t taken;             /* entries of the undo log that the reader has */
+    uint32_t page_bytes;        /* at most BATCH_BYTES; 0: the undo log alone */
+    struct view_position after; /* The reader needs nothing up to here. */
+};
+
+struct view_version {
+    uint64_t life_ms; /* from when the view was opened; 0: there is no value; or VIEW_FOREVER */
+    struct bytes value;
+};
+
+struct view_item {
+    struct bytes key;
+    struct tag tag;
+    struct view_version held;
+    /* Of an intent: `committed` counts instead of `held` if a record names the same ticket. Of a
+     * record: its last attempt, if that has committed. Otherwise 0. */
+    uint64_t ticket;
+    struct view_version committed;
+};
+
+struct view_batch {
+    uint8_t page;  /* enum view_page */
+    bool has_more; /* entries of the undo log */
+    uint32_t logged_n;
+    struct bytes items;
+};
+
+int view_position_compare(struct view_position a, struct view_position b, bool is_down);
+
+size_t view_request_encode(const struct view_request *m, uint8_t to[static VIEW_REQUEST_MAX]);
+RESULT view_request_decode(struct bytes from, struct view_request *ret);
+
+/* Returns the length. The values may lie in `to`, not before their places. */
+size_t view_item_encode(const struct view_item *m, uint8_t *to);
+/* Takes it from the front of *from. */
+RESULT view_item_decode(struct bytes *from, struct view_item *ret);
+
+/* With the outcome OK; the items follow. */
+void view_batch_encode_head(const struct view_batch *m, uint8_t to[static VIEW_BATCH_HEAD_LEN]);
+/* `from` begins behind the outcome. The items are not looked at. */
+RESULT view_batch_decode(struct bytes from, struct view_batch *ret);
+
+#endif
