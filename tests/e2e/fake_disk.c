@@ -27,7 +27,7 @@ static char is_journal[FDS];
 __attribute__((constructor)) static void begin(void)
 {
     const char *path = getenv("AVOCADO_FAKE_DISK");
-    int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    int fd = path == NULL ? -1 : openat(AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
 
     if (fd >= 0) {
         disks = mmap(NULL, NODES * sizeof(*disks), PROT_READ, MAP_SHARED, fd, 0);
