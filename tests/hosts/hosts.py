@@ -1,105 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Machines on a bridge that leads nowhere else. Each has its own network, processes, mounts and /etc.
-
-Nothing has a name outside of these namespaces, and all of it ends with the process of the test.
-"""
+"""Tests on the machines of the network lab (scripts/lab)."""
 
 import functools
 import json
-import os
 import shutil
 import signal
-import struct
-import subprocess
-import tempfile
+import sys
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from cluster import BUILD, OK, Case, run
-from netns import namespaces_work
-from rights import may_mount
+from cluster import BUILD, OK, ROOT, Case, run
 
-PATIENCE_S = 90
-HOSTS = unittest.skipUnless(namespaces_work() and may_mount(), "machines in namespaces take root, iproute2 and veth")
+sys.path.append(str(ROOT / "scripts"))
 
+from lab import Lab, lacks
+from lab.hosts import PATIENCE_S
 
-class Box:
-    def __init__(self, folder):
-        self.dir = folder
-        self.holder = None
-
-    def open(self):
-        self.holder = subprocess.Popen(
-            ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "sh", "-c",
-             "echo; exec env --ignore-signal=CHLD cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=self.dir)
-        self.holder.stdout.readline()
-
-    def close(self):
-        """With its process 1 the kernel kills all others."""
-        if self.holder is not None:
-            self.holder.communicate(timeout=PATIENCE_S)
-            self.holder = None
-
-    def words(self, *words):
-        pid = self.holder.pid
-        return ["nsenter", f"--target={pid}", "--net", "--mount", "--wd", f"--pid=/proc/{pid}/ns/pid_for_children",
-                "env", "-i", f"PATH={BUILD}:{os.environ['PATH']}", f"AVOCADO_CLOCK_STEP={self.dir}/clock",
-                *map(str, words)]
-
-    def run(self, *words, stdin=b""):
-        return subprocess.run(self.words(*words), input=stdin, capture_output=True, timeout=2 * PATIENCE_S)
-
-    def start(self, *words):
-        return subprocess.Popen(self.words(*words), stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-
-    def sh(self, script):
-        done = self.run("sh", "-ec", script)
-        assert done.returncode == 0, (script, done.stderr)
-        return done.stdout.decode()
-
-
-class Host(Box):
-    def __init__(self, switch, number):
-        super().__init__(switch.dir / f"h{number}")
-        self.switch, self.number, self.boots = switch, number, 0
-        self.ip, self.ip6 = f"10.77.0.{10 + number}", f"fd77::{10 + number}"
-        self.data = self.dir / "avocado-data"
-        (self.dir / "etc").mkdir(parents=True)
-        shutil.copy("/etc/ld.so.cache", self.dir / "etc")
-        (self.dir / "etc/nsswitch.conf").write_text("hosts: files\n")
-        os.link(switch.dir / "hosts", self.dir / "etc/hosts")
-
-    def boot(self):
-        self.open()
-        self.boots += 1
-        self.port = f"p{self.number}-{self.boots}"
-        subprocess.run(["nsenter", f"--target={self.switch.holder.pid}", "--net", "ip", "link", "add", "name", self.port,
-                        "up", "master", "br0", "type", "veth", "peer", "name", "e0", "address",
-                        f"02:77:00:00:00:{self.number:02}", "netns", str(self.holder.pid)], check=True)
-        self.sh(f"ip link set lo up; ip addr add {self.ip}/24 dev e0; ip link set e0 up; mount --bind etc /etc")
-
-    def power_off(self):
-        """The cable goes first: nobody hears a connection close."""
-        self.switch.sh(f"ip link del {self.port}")
-        self.close()
-
-    def set_clock(self, ahead_s):
-        (self.dir / "clock").write_bytes(struct.pack("q", ahead_s))
-        module = self.dir / "clock_step.so"  # The path of the build may have blanks, which the loader cannot take.
-        if not module.exists():
-            module.symlink_to(BUILD / "tests/e2e/clock_step.so")
-        (self.dir / "etc/ld.so.preload").write_text(f"{module}\n")
-
-    def avocado(self, *words, **how):
-        return self.run("avocado", *words, **how)
-
-    def pid(self, name):
-        return self.sh(f"cat avocado-data/run/{name}.pid").split()[0]
-
-    def programs(self):
-        return {name for name in self.sh("cat /proc/[0-9]*/comm || true").split() if name.startswith("avocado")}
+HOSTS = unittest.skipIf(lacks(), lacks())
 
 
 class HostsCase(Case):
@@ -135,23 +53,18 @@ class HostsCase(Case):
             shutil.copy(log, kept / "-".join(log.relative_to(self.switch.dir).parts))
         print(f"{self.logs()}\nThe whole logs are in {kept}")
 
-    def machines(self, n):
-        folder = tempfile.TemporaryDirectory(prefix="avocado-hosts-")
-        self.addCleanup(folder.cleanup)
-        self.switch = Box(Path(folder.name))
-        self.switch.open()
-        self.addCleanup(self.switch.close)
-        self.switch.sh("ip link add name br0 up type bridge")
-        self.names(cas="10.77.0.10")
-        self.hosts = [Host(self.switch, k) for k in range(n + 1)]
-        self.owner = self.hosts[0]
-        for h in self.hosts:
-            self.addCleanup(h.close)
-            h.boot()
-        return self.hosts
+    def open_lab(self):
+        self.lab = Lab(BUILD)
+        self.addCleanup(self.lab.close)
+        self.switch, self.names = self.lab.switch, self.lab.names
+        return self.lab
 
-    def names(self, **addresses):
-        (self.switch.dir / "hosts").write_text("".join(f"{ip} {name}.test\n" for name, ip in addresses.items()))
+    def machines(self, n, owner_zone="a"):
+        """The owner's, and n more in the zones a, b, c, a, and so on."""
+        self.owner = self.open_lab().host(owner_zone)
+        self.hosts = [self.owner, *self.lab.servers(n)]
+        self.names(cas=self.owner.ip)
+        return self.hosts
 
     def logs(self):
         return "".join(f"\n--- {p}\n{p.read_text()[-900:]}" for p in sorted(self.switch.dir.glob("*/*/log/*.log")))

@@ -97,11 +97,11 @@ class Group(QuorumCase):
         self.holds(cas_voters_live=3, line=0)
 
         for h in (b, c):
-            self.switch.sh(f"ip link set {h.port} nomaster")
+            h.unplug()
         self.expect(a.avocado("recover"), OK, "fenced")
         self.holds(cas_voters=1, line=1, state="whole")
         for h in (b, c):
-            self.switch.sh(f"ip link set {h.port} master br0")
+            h.plug()
         self.holds(cas_voters_live=3, line=1)
         self.expect(self.order("quorum", "remove", f"{c.ip}:7000"), OK)
         self.eventually("the removed member stops", lambda: c.programs() == set())

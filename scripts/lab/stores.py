@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Stores on the machines of a lab: Avocado by the commands of docs/operate/deploy.md, and Redis with TLS."""
+
+import json
+import shutil
+import subprocess
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from .clients import Resp
+from .hosts import Host, Lacks, wait_for
+
+
+class Cluster:
+    """Node N runs on nodes[N - 1]. The client is on `app`, and so is the CAS unless it is given a host."""
+
+    def __init__(self, nodes: Sequence[Host], app: Host, cas: Host | None = None, init: Sequence[object] = (),
+                 join: Sequence[object] = (), program: object = "avocado") -> None:
+        """`init` and `join` are further words for these commands. Returns when all nodes vote."""
+        self.nodes, self.app, self.cas, self.join_words, self.program = list(nodes), app, cas or app, join, program
+        self.address, self.invite, self.yaml = f"{self.cas.ip}:7000", self.cas.dir / "cas/invite", app.dir / "client.yaml"
+        self.has_zones = "--zone " in app.output(program, "join", "--help")  # Release 0.2 has none.
+        self.cas.output(program, "init", "--listen", self.address, "--dir", "cas", "--nodes", len(nodes), *init)
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            list(pool.map(self.join, nodes))
+        app.output(program, "login", self.address, "--invite", self.invite, "--out", self.yaml)
+        wait_for(self.is_whole, "all nodes to vote")
+
+    def join(self, host: Host) -> None:
+        """Adds a machine, or brings one back that has booted again."""
+        if host not in self.nodes:
+            self.nodes.append(host)
+        host.output(self.program, "join", self.address, "--invite", self.invite, "--node", self.nodes.index(host) + 1,
+                    *(("--zone", host.zone) if self.has_zones else ()), *self.join_words)
+
+    def avocado(self, *words: object, **how: Any) -> subprocess.CompletedProcess[bytes]:
+        """A command of the client."""
+        return self.app.run(self.program, "--cluster", self.yaml, *words, **how)
+
+    def status(self) -> dict[str, Any]:
+        status: dict[str, Any] = json.loads(self.avocado("status", "--json").stdout or "{}")
+        return status
+
+    def is_whole(self) -> bool:
+        return self.status().get("state") == "whole"
+
+    def gateway(self, port: int = 6379, *words: object) -> Resp:
+        """Starts one beside the application, and returns a connection to it."""
+        def answers() -> bool:
+            with Resp(self.app, "127.0.0.1", port) as connection:
+                return bool(connection.ask("PING"))
+
+        self.app.spawn("avocado-gateway", "--cluster", self.yaml, "--listen", f"127.0.0.1:{port}", *words)
+        wait_for(answers, "the gateway")
+        return Resp(self.app, "127.0.0.1", port)
+
+
+def certificate(hosts: Sequence[Host]) -> tuple[Path, Path]:
+    """One certificate for all these servers, which is its own CA, and its key."""
+    ca, key = hosts[0].dir / "tls.crt", hosts[0].dir / "tls.key"
+    if not ca.exists():
+        names = ",".join(f"IP:{ip}" for ip in ("127.0.0.1", *(h.ip for h in hosts)))
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+                        "-keyout", key, "-out", ca, "-days", "2", "-subj", "/CN=lab", "-addext", f"subjectAltName={names}"],
+                       check=True, capture_output=True)
+    return ca, key
+
+
+class Redis:
+    """A primary on the first host and replicas on the others, with TLS everywhere and by default without a disk."""
+
+    def __init__(self, hosts: Sequence[Host], options: Sequence[object] = (), port: int = 6380) -> None:
+        if shutil.which("redis-server") is None:
+            raise Lacks("redis-server is not installed (Debian package redis-server)")
+        self.hosts, self.options, self.port = list(hosts), options, port
+        self.ca, self.key = certificate(hosts)
+        for host in hosts:
+            self.start(host)
+        wait_for(self.is_replicated, "Redis' replicas")
+
+    def start(self, host: Host) -> None:
+        """Without data, which a replica copies from the primary."""
+        folder = host.dir / f"redis-{self.port}-{len(host.spawned)}-{host.boots}"
+        folder.mkdir()
+        host.spawn("redis-server", "--port", 0, "--tls-port", self.port, "--bind", host.ip, "--protected-mode", "no",
+                   "--tls-cert-file", self.ca, "--tls-key-file", self.key, "--tls-ca-cert-file", self.ca,
+                   "--tls-auth-clients", "no", "--tls-replication", "yes", "--save", "", "--dir", folder,
+                   "--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", 0,
+                   "--client-output-buffer-limit", "replica 0 0 0", *self.options,
+                   *(() if host is self.hosts[0] else ("--replicaof", self.hosts[0].ip, self.port)))
+
+    def connect(self, source: Host, server: Host | None = None) -> Resp:
+        return Resp(source, (server or self.hosts[0]).ip, self.port, self.ca)
+
+    def is_replicated(self) -> bool:
+        with self.connect(self.hosts[0]) as primary:
+            primary.ask("SET", "lab", "up")
+            return bool(primary.ask("WAIT", len(self.hosts) - 1, 200) >= len(self.hosts) - 1)
+
+    def url(self, wait: int = 0) -> str:
+        """For the load generator, which then sends WAIT for so many replicas after each write."""
+        return f"redis://{self.hosts[0].ip}:{self.port}?ca={self.ca}" + (f"&wait={wait}" if wait else "")
