@@ -58,6 +58,8 @@ sim_lib = static_library('sim', files(
     'txn/txn_snapshots.c',
     'check/undone.c',
     'world.c',
+    'zones/trips.c',
+    'zones/zones.c',
 ), include_directories: root, dependencies: [common_dep, jansson])
 # The ledger of disks is in both archives, and the first one counts.
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: root,

@@ -430,14 +430,16 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     uint8_t own = replicas_own_first(c);
     uint32_t scattered = r->swarm.scattered ? end % (c->hosts_n + 1U) : 0;
     uint32_t prefer = end < own ? scattered : end - own + 1U;
-    bool has_txns = end >= FIRST_CLIENT + r->swarm.clients_n && end < own;
+    bool has_txns =
+        (end >= FIRST_CLIENT + r->swarm.clients_n || r->swarm.txn.clients_n == 0) && end < own;
     struct end *e = &c->ends[end];
     struct core_config config = {.aead = c->aead,
                                  .nodes_n = c->hosts_n,
                                  .shards_n = run_shards(r),
                                  .datagram_bytes = r->swarm.datagram_bytes,
                                  .value_max = r->swarm.value_limit,
-                                 .in_flight_max = 16,
+                                 .in_flight_max =
+                                     r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : 16,
                                  .prefer = prefer,
                                  .looks = prefer == 0 && r->swarm.looks,
                                  .always_relays = r->swarm.relays,
@@ -448,7 +450,8 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
         memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));
     }
-    replicas_open_heap(e, CLIENT_HEAP);
+    replicas_open_heap(e,
+                       r->swarm.client_heap_bytes != 0 ? r->swarm.client_heap_bytes : CLIENT_HEAP);
     c->host_of[end] = RUN_CLIENT;
     config.heap = e->heap;
     CHECK(core_init(&config, &e->core) == OK);

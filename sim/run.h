@@ -22,6 +22,7 @@
 #include "sim/trace.h"
 #include "sim/txn/txn_load.h"
 #include "sim/world.h"
+#include "sim/zones/zones.h"
 #include "trusted/abd/abd_limits.h"
 
 enum { KEYS_MAX = 8, SIM_GROUPS_MAX = 4, GROUP_FACTOR = 3 };
@@ -82,6 +83,9 @@ struct swarm {
     bool execute_again;
     bool late_answers; /* level protocol: answers to calls that have ended are delivered */
     struct txn_swarm txn;
+    struct zones zones;
+    size_t client_heap_bytes; /* 0: CLIENT_HEAP */
+    uint32_t in_flight_max;   /* of a client; 0: 16 */
 
     /* Only aims (aims.h) draw what follows. */
     struct abd_limits limits;

@@ -226,6 +226,17 @@ static void draw_txns(struct swarm *s, const struct run_spec *spec)
     }
 }
 
+/* A fifth of the runs that have no aim has zones. */
+static void draw_zones(struct swarm *s, const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x7a6f6e6573};
+
+    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects &&
+        prng_chance(&prng, 1, 5)) {
+        zones_draw(s, &prng);
+    }
+}
+
 #define TRAIT(name, field)                                                                         \
     {                                                                                              \
         name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)                    \
@@ -236,6 +247,7 @@ const struct trait traits[] = {
     TRAIT("duplicate", duplicate),
     TRAIT("slow", slow),
     TRAIT("skew", skew),
+    TRAIT("zones", zones),
     TRAIT("partition", partition),
     TRAIT("pause", pause),
     TRAIT("crash", crash),
@@ -347,7 +359,9 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
         draw_looks(s, spec);
     }
     draw_focus(s, spec);
-    aim_draw(s, spec);
+    if (!aim_draw(s, spec)) {
+        draw_zones(s, spec);
+    }
     draw_txns(s, spec);
     restrict_to(s, spec);
     if (s->flush_ns != 0) { /* A put whose tag looks like a read-modify-write's is flushed. */

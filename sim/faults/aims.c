@@ -501,7 +501,7 @@ static bool can_draw(const struct aim *aim, enum level level)
     return aim != NULL && aim->draw != NULL && (level == LEVEL_REPLICA || !aim->needs_replicas);
 }
 
-void aim_draw(struct swarm *s, const struct run_spec *spec)
+bool aim_draw(struct swarm *s, const struct run_spec *spec)
 {
     struct prng prng = {.state = spec->seed ^ 0x61696d6564};
     const struct aim *aim = spec->aim;
@@ -518,4 +518,5 @@ void aim_draw(struct swarm *s, const struct run_spec *spec)
             s->limits.first_rmwc = UINT32_MAX - (uint32_t)(spec->seed % 3);
         }
     }
+    return can_draw(aim, spec->level);
 }

@@ -22,7 +22,8 @@ extern const size_t aims_n;
 
 /* Returns NULL if there is no such aim. */
 const struct aim *aim_find(const char *name);
-/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one. */
-void aim_draw(struct swarm *s, const struct run_spec *spec);
+/* Applies the aim that the run asks for. Of the runs that ask for nothing, a tenth draws one.
+ * Returns whether the run has an aim. */
+bool aim_draw(struct swarm *s, const struct run_spec *spec);
 
 #endif

@@ -117,7 +117,7 @@ void datagrams_send(struct run *r, struct datagrams *s, uint8_t from, uint8_t to
         struct datagram *copy = copy_of(d);
         uint8_t goes = meddle(r, s, copy);
 
-        world_push(&r->world, at_ns[i], s->kind, goes, 0, copy);
+        world_push(&r->world, at_ns[i] + zones_delay_ns(r, from, to), s->kind, goes, 0, copy);
     }
     attack(r, s, d);
     free(d);

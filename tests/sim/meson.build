@@ -2,6 +2,8 @@ test('linear', executable('test_linear', 'test_linear.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit')
 test('serial', executable('test_serial', 'test_serial.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_ZONES_TRIPS_H
+#define SIM_ZONES_TRIPS_H
+
+/*
+ * Times operations in a simulated cluster without faults, with each replica in a zone of its own.
+ * Computing takes no virtual time, so a latency divided by the round trip counts round trips.
+ */
+
+#include "sim/run.h"
+
+enum { TRIPS_CLIENTS_MAX = 8, TRIPS_DEPTH_MAX = 64 };
+
+struct trips;
+
+/* Three or five nodes, `rtt_ns` apart, and one client outside. The caller may change what it likes
+ * before trips_open, such as `zones` and `clients_n`. */
+struct swarm trips_swarm(uint8_t nodes_n, uint64_t rtt_ns);
+/* Returns when all sessions stand. */
+struct trips *trips_open(const struct swarm *s, uint64_t seed);
+void trips_close(struct trips *t);
+/* Its zones may be changed at any time. */
+struct run *trips_run(struct trips *t);
+void trips_pass(struct trips *t, uint64_t ns);
+
+enum trips_op {
+    TRIPS_GET,
+    TRIPS_PUT,
+    TRIPS_INCR,
+    TRIPS_TRANSFER, /* A transaction that reads two keys and writes both, until it commits. */
+};
+
+/* Gets read what puts have written. Increments and transfers have keys of their own. */
+struct trips_load {
+    enum trips_op op;
+    uint32_t ops_n;      /* of all clients together */
+    uint32_t keys_n;     /* They are used in turn; 0: 32. */
+    uint32_t depth;      /* Operations that each client keeps in flight; 0: 1. */
+    uint32_t timeout_ms; /* 0: 5,000 */
+    size_t value_bytes;  /* of a put */
+    uint64_t pause_ns;   /* after each operation */
+};
+
+struct trips_result {
+    uint64_t least_ns, p50_ns, p90_ns, most_ns; /* latencies, also of those that failed */
+    uint64_t total_ns, datagrams;
+    uint32_t failed_n, conflicts_n;
+};
+
+struct trips_result trips_load(struct trips *t, struct trips_load load);
+
+/* Rounds to tenths of a round trip, which hides the microseconds within a zone. */
+static inline uint64_t trips_tenths(uint64_t ns, uint64_t rtt_ns)
+{
+    return (10 * ns + rtt_ns / 2) / rtt_ns;
+}
+
+#endif

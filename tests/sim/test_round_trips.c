@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Counts the round trips of lone operations between zones, in virtual time. With the argument
+ * "table" it prints them for many layouts instead. */
+#include "sim/zones/trips.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static const uint64_t MS = UINT64_C(1000000);
+
+enum { OPS_N = 40, OPS = TRIPS_TRANSFER + 1 };
+
+struct layout {
+    uint8_t nodes_n, client_zone;
+    uint32_t rtt_ms;
+    uint32_t far_ms, late_ms; /* of the node `odd` */
+    uint8_t odd;
+    uint64_t seed;
+};
+
+static struct trips *open_layout(struct layout l)
+{
+    struct swarm s = trips_swarm(l.nodes_n, l.rtt_ms * MS);
+
+    s.zones.of_client[0] = l.client_zone;
+    s.zones.late_ns[l.odd] = l.late_ms * MS;
+    if (l.far_ms != 0) {
+        zones_set_far(&s.zones, l.odd, l.far_ms * MS);
+    }
+    return trips_open(&s, l.seed);
+}
+
+/* The first operation of a client also reads the clock, or opens a record. */
+static struct trips_result lone(struct trips *t, struct layout l, enum trips_op op, size_t bytes)
+{
+    struct trips_load load = {.op = op == TRIPS_GET ? TRIPS_PUT : op,
+                              .ops_n = op == TRIPS_GET ? 32 : 16,
+                              .value_bytes = bytes,
+                              .pause_ns = 3 * MS * l.rtt_ms};
+    struct trips_result r = trips_load(t, load);
+
+    assert_int_equal(r.failed_n, 0);
+    load.op = op;
+    load.ops_n = OPS_N;
+    r = trips_load(t, load);
+    assert_int_equal(r.failed_n, 0);
+    return r;
+}
+
+static void test_from_outside_a_get_takes_one_and_a_write_two(void **state)
+{
+    const struct layout l = {.nodes_n = 3, .client_zone = ZONE_OUTSIDE, .rtt_ms = 1};
+    struct trips *t = open_layout(l);
+
+    (void)state;
+    assert_int_equal(trips_tenths(lone(t, l, TRIPS_GET, 64).p50_ns, MS), 10);
+    assert_int_equal(trips_tenths(lone(t, l, TRIPS_PUT, 64).p50_ns, MS), 20);
+    assert_int_equal(trips_tenths(lone(t, l, TRIPS_INCR, 0).p50_ns, MS), 20);
+    trips_close(t);
+}
+
+static void print_row(struct layout l)
+{
+    (void)printf("%5u %-7s %4u %4u %4u", l.nodes_n,
+                 l.client_zone == ZONE_OUTSIDE ? "outside" : "zone", l.rtt_ms, l.far_ms, l.late_ms);
+    for (unsigned op = 0; op < OPS; op++) {
+        struct trips *t = open_layout(l);
+        const struct trips_result r = lone(t, l, op, 64);
+        const double rtt_ns = (double)(l.rtt_ms * MS);
+
+        (void)printf(" | %5.1f %5.1f %5.1f", (double)r.p50_ns / rtt_ns, (double)r.p90_ns / rtt_ns,
+                     (double)r.most_ns / rtt_ns);
+        trips_close(t);
+    }
+    (void)putchar('\n');
+}
+
+static int print_table(void)
+{
+    static const uint32_t rtts_ms[] = {1, 10, 20, 100};
+
+    (void)puts("nodes client   RTT  far late | round trips (p50, p90, most) of get, put, increment "
+               "and transfer");
+    for (uint8_t nodes_n = 3; nodes_n <= 5; nodes_n += 2) {
+        for (unsigned i = 0; i < 8; i++) {
+            print_row((struct layout){nodes_n, i < 4 ? ZONE_OUTSIDE : 0, .rtt_ms = rtts_ms[i % 4]});
+        }
+        for (uint8_t i = 0; i < 8; i++) {
+            print_row((struct layout){nodes_n, i < 4 ? ZONE_OUTSIDE : 0, 1, i % 4 < 2 ? 20 : 0,
+                                      i % 4 < 2 ? 0 : 100, (uint8_t)(1 + i % 2), i});
+        }
+    }
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_from_outside_a_get_takes_one_and_a_write_two),
+    };
+
+    return argc == 2 && strcmp(argv[1], "table") == 0 ? print_table()
+                                                      : cmocka_run_group_tests(tests, NULL, NULL);
+}
