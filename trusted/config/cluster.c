@@ -203,6 +203,28 @@ static bool format_group(FILE *f, const struct cluster *c, const struct cluster_
            (!g->settle || fprintf(f, "    settle: yes\n") >= 0);
 }
 
+/* GROW-6: after a split the list keeps its length, and says whom older clients ask. */
+static bool format_groups(FILE *f, const struct cluster *c)
+{
+    const uint32_t step = c->groups_first == 0 ? 1 : c->groups_n / c->groups_first;
+    bool failed = fprintf(f, "groups:\n") < 0;
+
+    for (uint32_t i = 0; i < c->groups_n && i < GROUPS_MAX; i += step) {
+        const struct cluster_group asked = {.voters = c->groups[i].voters};
+
+        failed |= !format_group(f, c, step == 1 ? &c->groups[i] : &asked);
+    }
+    if (step == 1) {
+        return !failed;
+    }
+    failed |= fprintf(f, "#@%d split_groups: \"", LEVEL_0_3) < 0;
+    for (uint32_t i = 0; i < c->groups_n && i < GROUPS_MAX; i++) {
+        failed |= fprintf(f, "%s%u:%u:%d", i == 0 ? "" : " ", c->groups[i].voters,
+                          c->groups[i].learners, c->groups[i].settle) < 0;
+    }
+    return !failed && fprintf(f, "\"\n") >= 0;
+}
+
 char *cluster_format(const struct cluster *c)
 {
     char hex[2 * CLUSTER_ID_LEN + 1];
@@ -233,10 +255,7 @@ char *cluster_format(const struct cluster *c)
                           m->node, m->incarnation, m->address, (unsigned)m->control_port,
                           (unsigned)m->data_port) < 0;
     }
-    failed |= fprintf(f, "groups:\n") < 0;
-    for (uint32_t i = 0; i < c->groups_n && i < GROUPS_MAX; i++) {
-        failed |= !format_group(f, c, &c->groups[i]);
-    }
+    failed |= !format_groups(f, c);
     if (c->level >= LEVEL_0_2) { /* LVL-2 */
         failed |= fprintf(f, "#@%d level: %u\n", LEVEL_0_2, c->level) < 0;
     }

@@ -63,9 +63,16 @@ struct cluster {
     uint64_t host_memory;    /* per node */
     uint32_t members_n;
     struct cluster_member members[CLUSTER_MAX]; /* ascending by node */
-    uint32_t groups_n;                          /* fixed for the cluster's life */
+    uint32_t groups_n;
+    uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
+};
+
+/* The memory that a node runs with, and with how much it could start again; 0: unknown. */
+struct node_memory {
+    uint64_t enclave, host;
+    uint64_t enclave_max, sum_max;
 };
 
 /* One line that says what, where, why and what to do. */
@@ -103,6 +110,13 @@ RESULT cluster_address(const char *text, char ret[static HOST_MAX_LEN + 1]);
 
 /* CAS-62: the address of a seat that no machine has taken yet (RFC 6666: it leads nowhere). */
 #define CLUSTER_VACANT "100::"
+
+/* GROW-6: whether `first` groups can have been split into `groups_n` on nodes with these shards. */
+static inline bool cluster_split_fits(uint32_t first, uint32_t groups_n, uint32_t shards)
+{
+    return groups_n > first && groups_n <= GROUPS_MAX && groups_n % first == 0 &&
+           (groups_n % shards == 0 || shards % groups_n == 0);
+}
 
 /* Places of the members that vote in some group (bit = place). */
 static inline uint32_t cluster_voters(const struct cluster *c)

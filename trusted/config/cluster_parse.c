@@ -21,7 +21,7 @@ struct raw_group {
 struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
-    char *return_successors, *return_sources, *return_groups;
+    char *return_successors, *return_sources, *return_groups, *split_groups;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -67,6 +67,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(return_successors, CYAML_FLAG_OPTIONAL, raw),
     TEXT(return_sources, CYAML_FLAG_OPTIONAL, raw),
     TEXT(return_groups, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(split_groups, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("groups", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, groups,
@@ -227,6 +228,12 @@ static enum err get_nodes(const struct schema *s, const struct cluster *c, const
     return OK;
 }
 
+static bool is_group(const struct cluster_group *g)
+{
+    return g->voters != 0 && (g->voters & g->learners) == 0 &&
+           __builtin_popcount(g->voters | g->learners) <= NODES_MAX;
+}
+
 static enum err get_group(const struct schema *s, const struct cluster *c,
                           const struct raw_group *r, struct cluster_group *ret)
 {
@@ -238,8 +245,7 @@ static enum err get_group(const struct schema *s, const struct cluster *c,
     if (r->settle != NULL && !g.settle && strcmp(r->settle, "no") != 0) {
         return schema_refuse(s, "settle", r->settle, "yes or no");
     }
-    if (g.voters == 0 || (g.voters & g.learners) != 0 ||
-        __builtin_popcount(g.voters | g.learners) > NODES_MAX) {
+    if (!is_group(&g)) {
         return schema_refuse(s, "voters", r->voters,
                              "one voter at least, no node that is a learner too, and seven nodes "
                              "in all");
@@ -266,6 +272,40 @@ static enum err get_groups(struct schema *s, const struct raw *r, struct cluster
         TRY(get_group(s, c, &r->groups[s->nth], &c->groups[s->nth]));
     }
     s->nth = 0;
+    return OK;
+}
+
+/* "voters:learners:settle", with a bit for each member. Returns what follows, or NULL. */
+static const char *get_split_group(const char *at, uint32_t members_n, struct cluster_group *ret)
+{
+    const uint64_t places = (UINT64_C(1) << members_n) - 1;
+    uint64_t fields[3] = {0};
+
+    for (size_t i = 0; i < 3 && at != NULL; i++) {
+        at = i > 0 && *at != ':' ? NULL
+                                 : decimal_prefix(at + (i > 0), i < 2 ? places : 1, &fields[i]);
+    }
+    *ret = (struct cluster_group){(uint32_t)fields[0], (uint32_t)fields[1], fields[2] != 0};
+    return is_group(ret) ? at : NULL;
+}
+
+/* GROW-6: these take the place of `groups`. */
+static enum err get_split(const struct schema *s, const struct raw *r, struct cluster *c)
+{
+    const char *at = r->split_groups;
+
+    if (at == NULL) {
+        return OK;
+    }
+    c->groups_first = c->groups_n;
+    c->groups_n = 0;
+    do {
+        at = get_split_group(at + (c->groups_n > 0), c->members_n, &c->groups[c->groups_n]);
+    } while (++c->groups_n < GROUPS_MAX && at != NULL && *at == ' ');
+    if (at == NULL || *at != '\0' || c->level < LEVEL_0_3 ||
+        !cluster_split_fits(c->groups_first, c->groups_n, c->shards)) {
+        return schema_refuse(s, "split_groups", r->split_groups, "only what the CAS has written");
+    }
     return OK;
 }
 
@@ -331,6 +371,7 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
                           &c.data_since));
     TRY(get_members(s, r, &c));
     TRY(get_groups(s, r, &c));
+    TRY(get_split(s, r, &c));
     TRY(get_return(s, r, &c));
     *ret = c;
     return OK;
