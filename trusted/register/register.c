@@ -4,7 +4,6 @@
 #include "common/check.h"
 #include "common/slots.h"
 #include "trusted/config/explain.h"
-#include "trusted/register/placement.h"
 #include "trusted/register/register_internal.h"
 
 uint32_t register_place_of(const struct cluster *c, uint32_t incarnation)
@@ -52,7 +51,7 @@ uint32_t register_wanted(const struct config_register *r, const struct cluster *
 }
 
 /* With one group who votes may go on voting, and who has copied comes before who has not: a plan
- * would send a vote back to the node that lost it. */
+ * would send a vote back to the node that lost it. Only the zones' limit overrides that order. */
 static uint32_t target_of_one(const struct config_register *r, const struct cluster *c)
 {
     const struct cluster_group *g = &c->groups[0];
@@ -60,12 +59,16 @@ static uint32_t target_of_one(const struct config_register *r, const struct clus
     uint32_t lost = register_carry(r->lost, &r->current, c) | (c == &r->next ? r->lost_next : 0);
     const uint32_t ranks[] = {g->voters, g->learners & copied, g->learners, UINT32_MAX};
     uint32_t wanted = register_wanted(r, c) & ~lost, out = 0;
+    const struct placement_zones zones = register_member_zones(r, c);
+    uint32_t limit = placement_zone_limit(&zones, wanted, r->replication_factor);
 
     for (size_t k = 0; k < sizeof(ranks) / sizeof(ranks[0]); k++) {
         uint32_t left = ranks[k] & wanted & ~out;
 
         for (; left != 0 && register_count(out) < r->replication_factor; left &= left - 1) {
-            out |= left & (~left + 1);
+            uint32_t place = (uint32_t)__builtin_ctz(left);
+
+            out |= register_count(out & zones.others[place]) < limit ? register_bit(place) : 0;
         }
     }
     return out;
@@ -97,12 +100,12 @@ uint32_t register_new_incarnation(struct config_register *r)
     return r->incarnation_next++; /* MEM-3 */
 }
 
-/* The targets, after something that is wanted has changed (MEM-17). */
-static void plan(struct config_register *r)
+void register_plan(struct config_register *r)
 {
     struct placement p = {
         .nodes_n = r->wishes_n, .factor = r->replication_factor, .groups_n = r->current.groups_n};
 
+    p.zones = register_wish_zones(r);
     for (uint32_t g = 0; g < p.groups_n; g++) {
         p.at[g] = r->groups[g].target;
     }
@@ -140,7 +143,7 @@ static void begin_whole(struct config_register *k, const struct cluster *first, 
         k->wishes[i].control_port = m->control_port;
         k->wishes[i].data_port = m->data_port;
     }
-    plan(k);
+    register_plan(k);
     for (uint32_t g = 0; g < k->current.groups_n; g++) {
         k->current.groups[g].voters = k->groups[g].target; /* members and wishes are alike */
         k->groups[g].settled = true;
@@ -395,7 +398,7 @@ RESULT register_wish_add(struct config_register *r, const struct register_wish *
     TRY(check_new(r, w->node, why));
     TRY(check_place(r, w, 0, why));
     insert_wish(r, w);
-    plan(r);
+    register_plan(r);
     r->version++;
     return OK;
 }
@@ -416,7 +419,7 @@ RESULT register_wish_remove(struct config_register *r, uint32_t node, struct exp
         return ERR_POLICY;
     }
     remove_wish(r, at);
-    plan(r);
+    register_plan(r);
     r->version++;
     return OK;
 }
@@ -442,6 +445,7 @@ RESULT register_wish_replace(struct config_register *r, uint32_t node,
         }
     }
     remove_wish(r, from);
+    register_plan(r); /* moves nothing unless `by` is in another zone */
     r->version++;
     return OK;
 }
@@ -505,7 +509,7 @@ RESULT register_wish_factor(struct config_register *r, uint32_t factor, struct e
     }
     r->version += r->replication_factor != factor;
     r->replication_factor = factor;
-    plan(r);
+    register_plan(r);
     return OK;
 }
 

@@ -45,6 +45,15 @@ struct register_group {
     bool forced;     /* PENDING: comes of accept_loss */
 };
 
+enum { ZONE_NAME_MAX = 63, REGISTER_ZONED_MAX = 3 * CLUSTER_MAX };
+
+/* The availability zone of a node (MEM-21). It is kept apart from the wishes because it also counts
+ * for a node that waits for the founding, is on its way out, or was evicted and may return. */
+struct register_zone {
+    uint32_t node;
+    char name[ZONE_NAME_MAX + 1];
+};
+
 struct config_register {
     uint64_t version; /* grows by one with every change */
     enum register_phase phase;
@@ -58,6 +67,8 @@ struct config_register {
     uint32_t losses_accepted;                 /* how often an operator gave up a majority */
     uint32_t wishes_n;
     struct register_wish wishes[CLUSTER_MAX]; /* ascending by node */
+    uint32_t zones_n;
+    struct register_zone zones[REGISTER_ZONED_MAX]; /* the one that was set last is last */
 };
 
 /* Moves of groups: what was asked for and is not done yet. */
@@ -105,9 +116,20 @@ uint32_t register_wished_at(const struct config_register *r, const struct regist
 void register_wish_exchange(struct config_register *r, uint32_t node, uint32_t other);
 /* NULL: the node is not wanted. */
 const struct register_wish *register_wish_find(const struct config_register *r, uint32_t node);
-/* `by` takes over exactly what `node` has: nothing else moves. */
+/* `by` takes over exactly what `node` has, as far as its zone permits. */
 RESULT register_wish_replace(struct config_register *r, uint32_t node,
                              const struct register_wish *by, struct explain *why);
+
+/* USAGE unless `name` is 1 to ZONE_NAME_MAX letters, digits, '.', '_' and '-', and begins and ends
+ * with a letter or digit: the rule for the value of a label in Kubernetes. */
+RESULT register_check_zone(const char *name, struct explain *why);
+/* Puts a node, wanted or not, into a zone with such a name, or with "" into none. The wanted nodes'
+ * groups are placed anew by the next change of the wishes, or by register_plan. */
+void register_set_zone(struct config_register *r, uint32_t node, const char *name);
+/* "": it has none, and counts as a zone by itself. */
+const char *register_zone_of(const struct config_register *r, uint32_t node);
+/* MEM-17: computes the targets from the wishes and their zones. */
+void register_plan(struct config_register *r);
 
 /* The next step towards what is wanted, if one is possible: true, and `next` is PENDING. Every
  * group makes its own step in it: learners come and go, and at most one vote is given or taken
@@ -168,13 +190,15 @@ struct register_moves register_moves(const struct config_register *r);
  * that it is joining. */
 void register_slots(const struct config_register *r, uint32_t place, uint32_t *ret_voting,
                     uint32_t *ret_joining);
+/* The slots that have no majority in that configuration if only the members at `places` answer. */
+uint32_t register_slots_unserved(const struct config_register *r, uint32_t places);
 /* The configuration to hand out: `next` while PENDING, else `current`. */
 const struct cluster *register_latest(const struct config_register *r);
 /* One line for a person: what is going on, or what to do. */
 void register_explain(const struct config_register *r, struct explain *ret);
 
 /* What is stored. The format is versioned, and one register has one encoding. */
-enum { REGISTER_BYTES_MAX = 40 << 10 };
+enum { REGISTER_BYTES_MAX = 48 << 10 };
 RESULT register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len);
 /* MALFORMED: not exactly one register whose parts agree. */
 RESULT register_decode(struct bytes from, struct config_register *ret);

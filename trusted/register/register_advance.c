@@ -32,18 +32,46 @@ static uint32_t highest(uint32_t set)
     return set == 0 ? 0 : UINT32_C(1) << (31 - __builtin_clz(set));
 }
 
+/* The members of `set` whose zone has the most `voters`. */
+static uint32_t in_fullest_zone(const struct placement_zones *z, uint32_t voters, uint32_t set)
+{
+    uint32_t n = 1;
+
+    while ((set & placement_zones_with(z, voters, n + 1)) != 0) {
+        n++;
+    }
+    return set & placement_zones_with(z, voters, n);
+}
+
+/* The members whose zone would have a majority if they voted too. */
+static uint32_t would_dominate(const struct placement_zones *z, uint32_t voters)
+{
+    return placement_zones_with(z, voters, (register_count(voters) + 1) / 2);
+}
+
 /* At most one vote: taken from a lost voter, or given to a learner that has copied, or taken from a
  * voter that is not wanted here. That one goes on as a learner until the next step, so that what it
- * coordinates ends in peace (MEM-8). */
-static bool move_vote(struct config_register *r, uint32_t group, uint32_t target)
+ * coordinates ends in peace (MEM-8).
+ *
+ * MEM-22: a vote that would give a zone the majority waits while another step leads to the target,
+ * which is a vote for another learner, or a vote less. A group that is full must also lose a voter
+ * before it can take a learner. */
+static bool move_vote(struct config_register *r, const struct placement_zones *z, uint32_t group,
+                      uint32_t target)
 {
     const struct cluster_group *now = &r->current.groups[group];
     struct cluster_group *next = &r->next.groups[group];
     uint32_t staying = register_count(now->voters & ~r->lost & target);
     uint32_t lost = lowest(now->voters & r->lost);
-    uint32_t ready = lowest(now->learners & r->groups[group].copied & target & ~r->lost);
-    uint32_t leaver = highest(now->voters & ~r->lost & ~target);
+    bool is_full = register_count(now->voters | now->learners) == NODES_MAX;
+    uint32_t coming = target & ~r->lost & (is_full ? now->learners : ~now->voters);
+    uint32_t harmless = coming & ~would_dominate(z, now->voters);
+    uint32_t leaver = highest(in_fullest_zone(z, now->voters, now->voters & ~r->lost & ~target));
     uint32_t wanted = register_count(r->groups[group].target); /* some are not members yet */
+    bool makes_way = register_count(now->voters) == NODES_MAX ||
+                     (register_count(now->voters) > wanted && coming != 0 && harmless == 0);
+    uint32_t ready =
+        lowest(r->groups[group].copied & (harmless != 0 || makes_way ? harmless : coming));
 
     if (lost != 0 && may_take_vote(r, group)) {
         next->voters &= ~lost;
@@ -54,7 +82,7 @@ static bool move_vote(struct config_register *r, uint32_t group, uint32_t target
         next->learners &= ~ready;
         return true;
     }
-    if (leaver != 0 && staying >= wanted && may_take_vote(r, group)) {
+    if (leaver != 0 && (staying >= wanted || makes_way) && may_take_vote(r, group)) {
         next->voters &= ~leaver;
         next->learners |= leaver;
         return true;
@@ -69,12 +97,17 @@ static bool step_group(struct config_register *r, uint32_t group)
     /* MEM-17: with one group the others stand by. */
     uint32_t here = r->current.groups_n == 1 ? register_wanted(r, &r->current) : target;
     uint32_t gone = next->learners & (r->lost | ~here);
+    const struct placement_zones zones = register_member_zones(r, &r->current);
 
     if (register_majority_lost(r, group)) {
         return false;
     }
+    if (gone == 0 && register_count(next->voters | next->learners) == NODES_MAX &&
+        (target & ~r->lost & ~(next->voters | next->learners)) != 0) {
+        gone = highest(next->learners & ~target); /* a standby makes room for a needed zone */
+    }
     next->learners &= ~gone;
-    return move_vote(r, group, target) || gone != 0;
+    return move_vote(r, &zones, group, target) || gone != 0;
 }
 
 static bool add_some(const struct config_register *r, struct cluster_group *next, uint32_t set)

@@ -7,11 +7,13 @@
  *   register_advance.c  the next configuration
  *   register_return.c   the configurations of a return from disks
  *   register_move.c     members that take each other's addresses
+ *   register_zones.c    the zones of nodes
  *   register_look.c     what a person may see
  *   register_wire.c     what is stored
  *   placement.c         which nodes are to hold which groups
  */
 
+#include "trusted/register/placement.h"
 #include "trusted/register/register.h"
 
 enum { REGISTER_NOWHERE = 0xff };
@@ -56,6 +58,10 @@ uint32_t register_new_incarnation(struct config_register *r);
 uint32_t register_wanted(const struct config_register *r, const struct cluster *c);
 /* Places of `c` that are to vote in the group. */
 uint32_t register_target(const struct config_register *r, const struct cluster *c, uint32_t group);
+/* Which places of `c` share a zone; which wishes do. */
+struct placement_zones register_member_zones(const struct config_register *r,
+                                             const struct cluster *c);
+struct placement_zones register_wish_zones(const struct config_register *r);
 bool register_majority_lost(const struct config_register *r, uint32_t group);
 /* Whether `m` would get another address if the member of `w` came to it. */
 bool register_gives_way(const struct config_register *r, const struct cluster_member *m,

@@ -101,6 +101,19 @@ void register_slots(const struct config_register *r, uint32_t place, uint32_t *r
     }
 }
 
+uint32_t register_slots_unserved(const struct config_register *r, uint32_t places)
+{
+    const struct cluster *c = register_latest(r);
+    uint32_t n = 0;
+
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        if (register_count(c->groups[g].voters & places) < register_majority(c->groups[g].voters)) {
+            n += slot_first(g + 1, c->groups_n) - slot_first(g, c->groups_n);
+        }
+    }
+    return n;
+}
+
 /* The worst group of all: who of its voters is alive. */
 static void explain_loss(const struct config_register *r, struct explain *ret)
 {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* QRM-24: a register goes on that may have lost its last changes. */
 #include "trusted/config/explain.h"
-#include "trusted/register/placement.h"
 #include "trusted/register/register_internal.h"
 
 /* Each line has numbers of its own, so that one that nobody has heard of cannot clash with a later
@@ -21,9 +20,6 @@ static uint64_t first_of(uint64_t line, uint64_t known)
 /* The wishes that led to `base` are lost, so its members are what is wanted. */
 static void wish_members(struct config_register *r, const struct cluster *base)
 {
-    struct placement p = {
-        .nodes_n = base->members_n, .factor = base->replication_factor, .groups_n = base->groups_n};
-
     r->replication_factor = base->replication_factor;
     r->wishes_n = base->members_n;
     memset(r->wishes, 0, sizeof(r->wishes));
@@ -34,13 +30,9 @@ static void wish_members(struct config_register *r, const struct cluster *base)
             .node = m->node, .control_port = m->control_port, .data_port = m->data_port};
         memcpy(r->wishes[i].address, m->address, sizeof(m->address));
     }
-    for (uint32_t g = 0; g < p.groups_n; g++) {
-        p.at[g] = base->groups[g].voters;
-    }
-    placement_plan(&p);
     memset(r->groups, 0, sizeof(r->groups));
-    for (uint32_t g = 0; g < p.groups_n; g++) {
-        r->groups[g].target = p.at[g];
+    for (uint32_t g = 0; g < base->groups_n; g++) {
+        r->groups[g].target = base->groups[g].voters;
     }
 }
 
@@ -77,6 +69,7 @@ RESULT register_resume(struct config_register *r, const struct cluster *base, ui
             (struct register_group){.target = r->groups[g].target,
                                     .settled = register_count(base->groups[g].voters) % 2 == 1};
     }
+    register_plan(r);
     r->phase = REGISTER_PENDING;
     r->version++;
     register_activate_if_sealed(r);

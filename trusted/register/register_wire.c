@@ -11,7 +11,8 @@ enum { REGISTER_FORMAT = 2, FLAG_SETTLED = 1, FLAG_FORCED = 2 };
  * | losses u32 | sealed, lost, lost_next u32 each | wishes_n u8 | (node u32 | control_port u16 |
  * data_port u16 | address: u8 and so many bytes) each | groups_n u8 | (target, copied u32 | flags
  * u8) each | current, next: u16 and so many bytes
- * of their canonical text (CFG-1); none when they are not there. */
+ * of their canonical text (CFG-1); none when they are not there. From level 2 on, and only if a
+ * node has a zone: | zones_n u8 | (node u32 | name: u8 and so many bytes) each. */
 
 static bool put_cluster(struct writer *w, const struct cluster *c)
 {
@@ -31,6 +32,18 @@ static bool put_cluster(struct writer *w, const struct cluster *c)
     put_bytes(w, (struct bytes){.p = (const uint8_t *)text, .n = n});
     free(text);
     return true;
+}
+
+static void put_zones(struct writer *w, const struct config_register *r)
+{
+    if (r->zones_n != 0) {
+        put_u8(w, (uint8_t)r->zones_n);
+    }
+    for (const struct register_zone *z = r->zones; z < r->zones + r->zones_n; z++) {
+        put_u32(w, z->node);
+        put_u8(w, (uint8_t)strlen(z->name));
+        put_bytes(w, (struct bytes){.p = (const uint8_t *)z->name, .n = strlen(z->name)});
+    }
 }
 
 RESULT register_encode(const struct config_register *r, struct mbytes to, size_t *ret_len)
@@ -65,10 +78,11 @@ RESULT register_encode(const struct config_register *r, struct mbytes to, size_t
         put_u32(&w, g->copied);
         put_u8(&w, (uint8_t)((g->settled ? FLAG_SETTLED : 0U) | (g->forced ? FLAG_FORCED : 0U)));
     }
-    if (!put_cluster(&w, &r->current) || !put_cluster(&w, &r->next) || !writer_done(&w, ret_len)) {
+    if (!put_cluster(&w, &r->current) || !put_cluster(&w, &r->next)) {
         return ERR_TOO_BIG;
     }
-    return OK;
+    put_zones(&w, r);
+    return writer_done(&w, ret_len) ? OK : ERR_TOO_BIG;
 }
 
 static void get_wish(struct reader *r, uint32_t after, struct register_wish *k)
@@ -105,6 +119,28 @@ static void get_group(struct reader *r, struct register_group *g)
     g->settled = (flags & FLAG_SETTLED) != 0;
     g->forced = (flags & FLAG_FORCED) != 0;
     r->failed = r->failed || flags > (FLAG_SETTLED | FLAG_FORCED);
+}
+
+static bool get_zones(struct reader *r, struct config_register *k)
+{
+    uint32_t n = get_u8(r);
+    struct explain why;
+
+    while (k->zones_n < n && n <= REGISTER_ZONED_MAX) {
+        struct register_zone z = {.node = get_u32(r)};
+        struct bytes name = get_bytes(r, get_u8(r));
+
+        if (z.node == 0 || name.n == 0 || name.n > ZONE_NAME_MAX) {
+            return false;
+        }
+        memcpy(z.name, name.p, name.n);
+        if (strlen(z.name) != name.n || register_check_zone(z.name, &why) != OK ||
+            register_zone_of(k, z.node)[0] != '\0') {
+            return false;
+        }
+        k->zones[k->zones_n++] = z;
+    }
+    return k->zones_n != 0;
 }
 
 static uint64_t below(uint32_t n)
@@ -181,8 +217,8 @@ RESULT register_decode(struct bytes from, struct config_register *ret)
     for (uint32_t i = 0; i < groups_n; i++) {
         get_group(&r, &k.groups[i]);
     }
-    if (!get_cluster(&r, &k.current) || !get_cluster(&r, &k.next) || !reader_done(&r) ||
-        !agrees(&k, groups_n)) {
+    if (!get_cluster(&r, &k.current) || !get_cluster(&r, &k.next) ||
+        (r.rest.n != 0 && !get_zones(&r, &k)) || !reader_done(&r) || !agrees(&k, groups_n)) {
         return ERR_MALFORMED;
     }
     *ret = k;
