@@ -52,6 +52,7 @@ abd_sources = files(
     'dispatch/abd_coordinator.c',
     'dispatch/abd_disk.c',
     'dispatch/abd_return.c',
+    'dispatch/abd_split.c',
     'dispatch/abd_op.c',
     'dispatch/abd_prefetch.c',
 )

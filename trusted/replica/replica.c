@@ -147,6 +147,9 @@ RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct rep
 
     advance(r, now_ns);
     p.user = user_of(peer);
+    if (peer->kind == REPLICA_PEER_CLIENT && params->user - 1 < r->members.groups_n) {
+        p.user |= replica_user_of_group((uint32_t)params->user - 1);
+    }
     if (peer->kind == REPLICA_PEER_MEMBER) {
         bond = replica_bond(&p.send, &p.recv);
         err = meet(r, peer->member);
@@ -353,8 +356,7 @@ static void take_members(struct replica *r, const struct replica_config *c)
     CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
     r->members = *m;
     memcpy(r->cluster_id, c->cluster_id, sizeof(r->cluster_id));
-    r->first_group = slot_run(slot_first(c->shard, c->shards_n), m->groups_n);
-    r->groups_end = slot_run(slot_first(c->shard + 1, c->shards_n) - 1, m->groups_n) + 1;
+    replica_find_groups(r);
 }
 
 RESULT replica_init(const struct replica_config *c, struct replica **ret)

@@ -32,7 +32,9 @@ struct replica_members {
     uint32_t level;                     /* common/level.h */
     uint8_t self, members_n;            /* up to CLUSTER_MAX */
     uint32_t incarnations[CLUSTER_MAX]; /* by place */
+    uint32_t value_max;                 /* counts if it is above the one before */
     uint32_t groups_n;                  /* 1 to GROUPS_MAX */
+    uint32_t groups_first;              /* as in struct cluster */
     struct replica_group_members groups[GROUPS_MAX];
     struct {
         uint32_t heirs, sources;
@@ -151,6 +153,9 @@ enum replica_plant {
     REPLICA_PLANT_SPACE_NO_DELETES,
     REPLICA_PLANT_SPACE_UNTOLD,
     REPLICA_PLANT_SPACE_STORES_ALL,
+    REPLICA_PLANT_SPLIT_DROPS_NOTES,
+    REPLICA_PLANT_SPLIT_DROPS_PROPOSALS,
+    REPLICA_PLANT_SPLIT_UNRECORDED,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */
@@ -159,14 +164,14 @@ struct store *replica_store(struct replica *r);
  * not. The replica's; good until the next configuration. NULL: nothing, it is no member. */
 struct store *replica_group_store(struct replica *r, uint32_t group);
 
-/* `params.user` is overwritten. An older session with the same member is closed first. */
+/* `params.user` of a client is 0, or 1 + the one group that the session is for (GROW-10). An older session with the same member is closed first. */
 RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
                             const struct rpc_session_params *params);
 void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);
 
 /* Goes over to another configuration (MEM-4): leaves the old one for good, ends all sessions with
  * members, and begins rounds again. Sessions with the new members come after. Older ones, and the
- * one in force, change nothing. */
+ * one in force, change nothing. Before one with more groups, all sessions with clients must have been closed (GROW-9). */
 void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m);
 
 /* From now on clients are told CLOSED, which means that nothing was done and that others should be

@@ -100,6 +100,13 @@ static enum err judge(struct replica *r, const struct rpc_event *e, const struct
     return err == OK && *ret_lacks != 0 ? ERR_POLICY : err;
 }
 
+/* GROW-10 */
+static bool is_to_be_forwarded(const struct rpc_event *e, const struct client_request *m)
+{
+    return replica_only_group(e->user) != 0 && (e->user & REPLICA_IS_FORWARDED) == 0 &&
+           m->op != CLIENT_LOOK && m->op != CLIENT_VIEW;
+}
+
 /* The group that serves the request, here and now. NULL: it was refused. */
 static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
                                    const struct client_request *m)
@@ -115,10 +122,18 @@ static struct replica_group *admit(struct replica *r, const struct rpc_event *e,
         return NULL;
     }
     if (!find_group(r, m, &number)) {
-        replica_refuse_client(r, e->request, ERR_USAGE);
+        if (r->members.groups_first != 0 && (m->op == CLIENT_MGET || m->op == CLIENT_MPUT)) {
+            replica_return_batch(r, e->request, m);
+        } else {
+            replica_refuse_client(r, e->request, ERR_USAGE);
+        }
         return NULL;
     }
     g = r->groups[number];
+    if ((g == NULL || !replica_group_votes(g)) && is_to_be_forwarded(e, m)) {
+        replica_forward(r, e, number);
+        return NULL;
+    }
     if (g == NULL) { /* MEM-16 */
         const struct client_response strayed = {.status = ERR_EPOCH,
                                                 .tag = {.ts = r->members.epoch}};
@@ -208,6 +223,9 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
     unsigned lacks = 0;
     enum err err = client_request_decode(e->body, &m);
 
+    if (replica_only_group(e->user) != 0) { /* GROW-10 */
+        m.group = (uint8_t)(replica_only_group(e->user) - 1);
+    }
     if (err == OK && m.op != CLIENT_LOOK) { /* A quorum read is judged key by key. */
         err = replica_is_member(e->user) ? ERR_MALFORMED : judge(r, e, &m, &lacks); /* ABD-26 */
     }

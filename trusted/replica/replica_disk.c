@@ -242,9 +242,25 @@ void replica_disk_add_group(struct replica_group *g)
     replica_disk_put_gc(g);
 }
 
+void replica_disk_add_child(struct replica_group *g)
+{
+    watch(g);
+    replica_disk_put_gc(g);
+}
+
+void replica_disk_put_groups(struct replica *r)
+{
+    const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n};
+
+    if (r->members.groups_first != 0 && !planted(r->plants, REPLICA_PLANT_SPLIT_UNRECORDED)) {
+        journal_put(&r->disk->journal, &(struct bytes){record, sizeof(record)}, 1);
+    }
+}
+
 static RESULT start(struct replica *r, const struct disk_replay *loaded)
 {
     journal_start(&r->disk->journal);
+    replica_disk_put_groups(r);
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         struct replica_group *g = r->groups[i];
 
@@ -264,12 +280,15 @@ static RESULT start(struct replica *r, const struct disk_replay *loaded)
 RESULT replica_disk_open(struct replica *r, uint64_t now_ns, const struct replica_disk_config *c)
 {
     struct replica_disk *d = heap_zalloc(r->heap, sizeof(*d));
-    struct disk_replay replay = {.replica = r};
+    struct disk_replay replay = {.replica = r,
+                                 .groups_n = r->members.groups_first != 0 ? r->members.groups_first
+                                                                          : r->members.groups_n};
     enum err err = OK;
 
     if (d == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
+    replay.scratch = (struct mbytes){d->scratch, sizeof(d->scratch)};
     r->now_ns = d->timed_at_ns = now_ns;
     d->is_timed = r->members.level >= LEVEL_0_3;
     d->is_synchronous = c->is_synchronous;

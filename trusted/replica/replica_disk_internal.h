@@ -41,6 +41,10 @@ void replica_disk_put_time(struct replica *r);
 void replica_disk_need_flush(void *group, struct bytes key);
 /* A group begins here without keys. */
 void replica_disk_add_group(struct replica_group *g);
+/* A group begins with the keys of its parent. */
+void replica_disk_add_child(struct replica_group *g);
+/* GROW-11 */
+void replica_disk_put_groups(struct replica *r);
 void replica_disk_fini(struct replica *r);
 
 /* replica_snapshot.c */
@@ -51,6 +55,8 @@ void replica_snapshot_tick(struct replica *r);
 /* replica_replay.c. The last record of collection of each group is kept for the end. */
 struct disk_replay {
     struct replica *replica;
+    uint32_t groups_n; /* when the record was written */
+    struct mbytes scratch;
     uint64_t ms; /* the sum of all records of time so far */
     struct mbytes gc[GROUPS_MAX];
     bool is_sealed[GROUPS_MAX];

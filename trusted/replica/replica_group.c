@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "trusted/replica/replica_disk_internal.h"
 #include "trusted/replica/replica_internal.h"
+#include "trusted/store/store_slice.h"
 
 static const uint64_t LACKING_RETRY_NS = UINT64_C(200000000);
 
@@ -204,13 +205,22 @@ static void recount(struct replica *r)
     r->groups_at_ns = r->hosted_n > 0 ? r->now_ns : UINT64_MAX; /* look at all of them */
 }
 
+static void close_store(struct replica *r, struct store *store, uint8_t part)
+{
+    if (store != r->store) {
+        store_fini(store);
+    }
+    if (part != REPLICA_NOWHERE) {
+        r->part_users[part]--;
+    }
+}
+
 static void shed_some(struct replica *r)
 {
     uint32_t last = r->shedding_n - 1;
 
     if (store_shed(r->shedding[last], REPLICA_SHED_STEP)) {
-        store_fini(r->shedding[last]);
-        r->part_used[r->shedding_part[last]] = false;
+        close_store(r, r->shedding[last], r->shedding_part[last]);
         r->shedding_n--;
     }
 }
@@ -257,11 +267,20 @@ static RESULT take_store(struct replica_group *g)
 
     g->part = REPLICA_NOWHERE;
     g->store = r->store;
+    if (r->parents[g->number] != NULL) {
+        return replica_inherit_store(g);
+    }
+    if (replica_is_splitting(r) || (store_has_slices(r->store) && r->shedding_n > 0)) {
+        return ERR_ENCLAVE_MEMORY; /* GROW-8: keys of a former life may lie where it would begin. */
+    }
+    if (store_has_slices(r->store)) {
+        return replica_inherit_store(g);
+    }
     for (uint32_t i = 0; r->members.groups_n > 1 && i <= STORE_PART_MAX; i++) {
-        if (!r->part_used[i]) {
+        if (r->part_users[i] == 0) {
             TRY(store_open_part(r->store, (uint8_t)i, &g->store));
             g->part = (uint8_t)i;
-            r->part_used[i] = true;
+            r->part_users[i] = 1;
             return OK;
         }
     }
@@ -272,9 +291,8 @@ static void give_store(struct replica_group *g)
 {
     struct replica *r = g->replica;
     bool keeps = planted(r->plants, REPLICA_PLANT_KEEPS_LEFT);
-    bool queued = g->part != REPLICA_NOWHERE && r->shedding_n < REPLICA_SHEDDING_MAX && !keeps;
+    bool queued = g->store != r->store && r->shedding_n < REPLICA_SHEDDING_MAX && !keeps;
 
-    store_watch(g->store, NULL, NULL);
     if (queued) {
         r->shedding_part[r->shedding_n] = g->part;
         r->shedding[r->shedding_n++] = g->store;
@@ -282,10 +300,7 @@ static void give_store(struct replica_group *g)
     }
     while (!keeps && !store_shed(g->store, UINT32_MAX)) {
     }
-    if (g->part != REPLICA_NOWHERE) {
-        r->part_used[g->part] = false;
-        store_fini(g->store);
-    }
+    close_store(r, g->store, g->part);
 }
 
 #ifdef AVOCADO_PLANTS
@@ -340,6 +355,42 @@ static void group_free(struct replica_group *g)
     heap_free(heap, g, sizeof(*g));
 }
 
+void replica_group_close(struct replica_group *g)
+{
+    struct replica *r = g->replica;
+    struct store *store = g->store;
+    const uint8_t part = g->part;
+
+    group_free(g);
+    close_store(r, store, part);
+}
+
+/* Everything that can fail once the group has its store. */
+static RESULT prepare(struct replica_group *g, const struct replica_layout *l)
+{
+    const struct replica *r = g->replica;
+    const bool is_child = r->parents[g->number] != NULL;
+
+    TRY(open_abd(g, l));
+    TRY(is_child ? replica_inherit_state(g) : OK);
+    TRY(replica_copy_begin(g));
+    for (uint8_t m = 0; m < r->members.members_n; m++) {
+        TRY(r->member_session[m] != 0 ? replica_group_meet(g, m) : OK);
+    }
+    return is_child ? replica_inherit_keys(g) : OK;
+}
+
+/* A child that was left before it had taken over. */
+static RESULT forget_child(struct replica *r, uint32_t number)
+{
+    struct replica_group g = {.replica = r, .number = (uint8_t)number};
+
+    TRY(replica_inherit_store(&g));
+    give_store(&g);
+    replica_release_parent(r, number);
+    return OK;
+}
+
 static RESULT open_group(struct replica *r, uint32_t number, const struct replica_layout *l)
 {
     struct replica_group *g = heap_zalloc(r->heap, sizeof(*g));
@@ -356,21 +407,17 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
         group_free(g);
         return err;
     }
-    err = open_abd(g, l);
-    if (err == OK) {
-        err = replica_copy_begin(g);
-    }
-    for (uint8_t m = 0; m < r->members.members_n && err == OK; m++) {
-        err = r->member_session[m] != 0 ? replica_group_meet(g, m) : OK;
-    }
+    err = prepare(g, l);
     if (err != OK) {
-        give_store(g);
-        group_free(g);
+        replica_group_close(g);
         return err;
     }
     r->groups[number] = g;
     if (r->disk != NULL) {
-        replica_disk_add_group(g);
+        (r->parents[number] != NULL ? replica_disk_add_child : replica_disk_add_group)(g);
+    }
+    if (r->parents[number] != NULL) {
+        replica_release_parent(r, number);
     }
     recount(r);
     for (uint8_t m = 0; m < r->members.members_n; m++) {
@@ -393,6 +440,9 @@ RESULT replica_groups_open(struct replica *r)
         if (r->groups[i] != NULL) {
             err = replica_copy_begin(r->groups[i]);
             note_deadline(r->groups[i]);
+        } else if ((r->left_children >> i & 1) != 0) {
+            err = forget_child(r, i);
+            err = err == OK && l.self != REPLICA_NOWHERE ? open_group(r, i, &l) : err;
         } else if (l.self != REPLICA_NOWHERE) {
             err = open_group(r, i, &l);
         }
@@ -419,7 +469,7 @@ static void end_requests(struct replica_group *g)
     }
 }
 
-void replica_group_leave(struct replica_group *g)
+void replica_group_retire(struct replica_group *g)
 {
     struct replica *r = g->replica;
 
@@ -430,6 +480,12 @@ void replica_group_leave(struct replica_group *g)
     r->groups[g->number] = NULL;
     recount(r);
     replica_copy_end(g);
+    store_watch(g->store, NULL, NULL);
+}
+
+void replica_group_leave(struct replica_group *g)
+{
+    replica_group_retire(g);
     abd_fini(g->abd); /* before its store */
     g->abd = NULL;
     give_store(g);
@@ -439,14 +495,12 @@ void replica_group_leave(struct replica_group *g)
 void replica_groups_fini(struct replica *r)
 {
     for (uint32_t i = 0; i < GROUPS_MAX; i++) {
-        struct replica_group *g = r->groups[i];
-
-        if (g != NULL) {
-            struct store *part = g->part != REPLICA_NOWHERE ? g->store : NULL;
-
-            replica_views_end(g);
-            group_free(g);
-            store_fini(part);
+        if (r->groups[i] != NULL) {
+            replica_views_end(r->groups[i]);
+            replica_group_close(r->groups[i]);
+        }
+        if (r->parents[i] != NULL) {
+            replica_release_parent(r, i);
         }
     }
     for (uint32_t i = 0; i < r->shedding_n; i++) {

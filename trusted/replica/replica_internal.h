@@ -20,9 +20,10 @@
  */
 
 #include "common/plant.h"
-#include "common/slots.h"
+#include "common/slot_range.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_view.h"
 #include "trusted/wire/bundle_wire.h"
 #include "trusted/wire/txn_wire.h"
@@ -74,7 +75,7 @@ struct replica_call {
 struct replica_group {
     struct replica *replica;
     uint8_t number;
-    uint8_t part; /* of the store; REPLICA_NOWHERE: it is the whole */
+    uint8_t part; /* of the store; REPLICA_NOWHERE: it is the whole, or a slice of that */
     uint8_t self, members_n, voters;
     uint8_t member_at[NODES_MAX];  /* by place */
     uint8_t place_of[CLUSTER_MAX]; /* by member; REPLICA_NOWHERE: not in the group */
@@ -156,15 +157,19 @@ struct replica {
     struct replica_group *only;               /* if it is one */
     struct replica_group *groups[GROUPS_MAX]; /* NULL: not here */
     struct abd_past past[GROUPS_MAX];         /* of groups that were left */
-    uint64_t groups_at_ns;                    /* nothing is due in any group before */
+    /* GROW-7, by child: the retired group that it has yet to take over from; and a bit if it was left
+     * meanwhile, so that its keys are only to be forgotten. */
+    struct replica_group *parents[GROUPS_MAX];
+    uint64_t left_children;
+    uint64_t groups_at_ns; /* nothing is due in any group before */
     uint64_t
         lacking_at_ns; /* when to try again to open what had no memory; UINT64_MAX: all is here */
     uint32_t shedding_n;
     struct store *shedding[REPLICA_SHEDDING_MAX];
     uint8_t shedding_part[REPLICA_SHEDDING_MAX];
-    bool part_used[STORE_PART_MAX + 1];
-    uint32_t member_session[CLUSTER_MAX]; /* our index; 0: none (a generation is never 0) */
-    uint64_t member_bond[CLUSTER_MAX];    /* of that session (look_wire.h); 0: there is none */
+    uint8_t part_users[STORE_PART_MAX + 1]; /* the part itself, and its slices */
+    uint32_t member_session[CLUSTER_MAX];   /* our index; 0: none (a generation is never 0) */
+    uint64_t member_bond[CLUSTER_MAX];      /* of that session (look_wire.h); 0: there is none */
     bool member_up[CLUSTER_MAX];
     struct replica_follow follow[CLUSTER_MAX];
     uint32_t following;               /* bit = member that has a next session */
@@ -240,8 +245,20 @@ static inline bool replica_holds_back(const struct replica_group *g)
 
 /* ---- replica.c ---- */
 
-/* What the transport calls a session: user = has rules << 16 | kind << 8 | member. */
+/* What the transport calls a session: user = only_group << 24 | flags | kind << 8 | member. */
 static const uint64_t REPLICA_HAS_RULES = UINT64_C(1) << 16;
+static const uint64_t REPLICA_IS_FORWARDED = UINT64_C(1) << 17; /* of a request, not a session */
+
+static inline uint64_t replica_user_of_group(uint32_t group)
+{
+    return (uint64_t)(group + 1) << 24;
+}
+
+/* 1 + the one group that the session is for; 0: any. */
+static inline uint32_t replica_only_group(uint64_t user)
+{
+    return (uint32_t)(user >> 24);
+}
 
 static inline bool replica_is_member(uint64_t user)
 {
@@ -291,6 +308,8 @@ bool replica_space_wants_snapshot(const struct replica *r);
 uint64_t replica_space_deadline(const struct replica *r);
 void replica_space_tick(struct replica *r);
 void replica_space_report(const struct replica *r, struct replica_space_report *ret);
+/* Values may be so much longer from now on. */
+void replica_space_widen(struct replica *r, uint32_t bytes);
 void replica_space_fini(struct replica *r);
 
 /* TXN-18: a client could not resolve the intent that has this ticket. */
@@ -392,6 +411,10 @@ void replica_groups_tick(struct replica *r);
 RESULT replica_groups_open(struct replica *r);
 /* Leaves the group: answers its clients, and forgets. */
 void replica_group_leave(struct replica_group *g);
+/* Answers its clients and takes it out of service; its machine and its keys stay. */
+void replica_group_retire(struct replica_group *g);
+/* Frees a group, and leaves its keys in the index. */
+void replica_group_close(struct replica_group *g);
 void replica_groups_fini(struct replica *r);
 
 static inline uint64_t replica_group_deadline(const struct replica_group *g)

@@ -192,8 +192,8 @@ static void go_alone(struct replica_group *g)
 void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m)
 {
     CHECK(m->members_n >= 1 && m->members_n <= CLUSTER_MAX && m->self < m->members_n);
-    if (m->epoch <= r->members.epoch || m->groups_n != r->members.groups_n) {
-        return; /* CFG-9: the number of groups never changes */
+    if (m->epoch <= r->members.epoch || m->groups_n % r->members.groups_n != 0) {
+        return; /* GROW-5: groups are only ever split. */
     }
     for (uint8_t i = 0; i < r->members.members_n; i++) {
         replica_follow_close(r, i);
@@ -201,11 +201,16 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
             replica_session_close(r, now_ns, r->member_session[i]);
         }
     }
+    if (m->groups_n > r->members.groups_n) {
+        replica_split(r, m);
+    }
     r->members = *m;
+    replica_raise_value_max(r, m->value_max);
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         struct replica_layout l;
 
         replica_layout(m, i, &l);
+        r->left_children |= (uint64_t)(r->parents[i] != NULL && l.self == REPLICA_NOWHERE) << i;
         if (r->groups[i] != NULL && l.self == REPLICA_NOWHERE &&
             planted(r->plants, REPLICA_PLANT_SERVES_LEFT)) {
             go_alone(r->groups[i]);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Brings a predecessor's memory back from the records of its journal (DUR-8). */
+#include "trusted/abd/abd_split.h"
 #include "trusted/replica/replica_disk_internal.h"
+#include "trusted/wire/collect_wire.h"
 
 static void forget_gc(struct disk_replay *p, uint32_t group)
 {
@@ -11,15 +13,19 @@ static void forget_gc(struct disk_replay *p, uint32_t group)
 
 static RESULT keep_gc(struct disk_replay *p, uint32_t group, bool is_sealed, struct bytes page)
 {
-    uint8_t *copy = page.n == 0 ? NULL : heap_alloc(p->replica->heap, page.n);
+    const struct slot_range slots = replica_slots(p->replica, group);
+    struct writer own = {.to = p->scratch};
+    uint8_t *copy;
 
+    TRY(page.n > own.to.n ? ERR_MALFORMED : abd_split_gc_page(page, &slots, &own));
+    copy = heap_alloc(p->replica->heap, own.len);
     if (copy == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    memcpy(copy, page.p, page.n);
+    memcpy(copy, own.to.p, own.len);
     forget_gc(p, group);
-    p->gc[group] = (struct mbytes){copy, page.n};
-    p->is_sealed[group] = is_sealed;
+    p->gc[group] = (struct mbytes){copy, own.len};
+    p->is_sealed[group] = is_sealed && (own.len == page.n || own.len > COLLECT_COPY_HEAD);
     return OK;
 }
 
@@ -40,54 +46,85 @@ static RESULT replay_entry(struct replica_group *g, enum disk_record kind,
     return kind == DISK_PAGE ? abd_disk_replay_timer(g->abd, e) : OK;
 }
 
-static RESULT replay_entries(struct replica_group *g, enum disk_record kind, struct reader *r)
+/* NULL for a learner, which begins empty: the disk may hold a former life of the group. */
+static struct replica_group *voting_group(const struct replica *r, uint32_t number)
 {
-    abd_set_time(g->abd, g->replica->now_ns);
-    while (r->rest.n > 0) {
+    struct replica_group *g = number < GROUPS_MAX ? r->groups[number] : NULL;
+
+    return g != NULL && replica_group_votes(g) ? g : NULL;
+}
+
+static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_record kind,
+                             struct reader *entries)
+{
+    const struct replica *r = p->replica;
+
+    while (entries->rest.n > 0) {
+        struct replica_group *g;
         struct copy_entry e;
 
-        if (!copy_entry_get(r, &e) || e.damaged) {
+        if (!copy_entry_get(entries, &e) || e.damaged) {
             return ERR_MALFORMED;
         }
-        TRY(replay_entry(g, kind, &e));
+        g = voting_group(r, p->groups_n == r->members.groups_n
+                                ? number
+                                : slot_run(slot_of(r->cluster_id, e.key), r->members.groups_n));
+        if (g != NULL) {
+            abd_set_time(g->abd, r->now_ns);
+            /* The record was written up to a millisecond later than the journal says. */
+            abd_disk_replay_time(g->abd, p->ms + 1);
+            TRY(replay_entry(g, kind, &e));
+        }
     }
     return OK;
+}
+
+/* A record that is about a whole group. */
+static RESULT replay_state(struct disk_replay *p, struct replica_group *g, enum disk_record kind,
+                           struct bytes body)
+{
+    if (kind != DISK_GROUP_EMPTY) {
+        return keep_gc(p, g->number, kind == DISK_GC_SEALED, body);
+    }
+    forget_gc(p, g->number);
+    while (!store_shed(g->store, UINT32_MAX)) {
+    }
+    replica_group_leave(g);
+    return replica_groups_open(p->replica);
 }
 
 RESULT replica_replay(void *replay, struct bytes record)
 {
     struct disk_replay *p = replay;
     struct reader r = {.rest = record};
-    enum disk_record kind = get_u8(&r);
-    uint8_t number = get_u8(&r);
-    struct replica_group *g = number < GROUPS_MAX ? p->replica->groups[number] : NULL;
+    const enum disk_record kind = get_u8(&r);
+    const uint32_t number = get_u8(&r), groups_n = p->replica->members.groups_n;
+    const uint32_t children = groups_n / p->groups_n; /* GROW-11 */
 
-    if (kind == DISK_TIME) {
+    switch (kind) {
+    case DISK_TIME:
         p->ms += get_u64(&r);
         return reader_done(&r) ? OK : ERR_MALFORMED;
-    }
-    if (g == NULL || !replica_group_votes(g)) {
-        return OK; /* A learner begins empty: the disk may hold a former life of the group. */
-    }
-    switch (kind) {
+    case DISK_GROUPS:
+        if (number == 0 || groups_n % number != 0) {
+            return ERR_MALFORMED;
+        }
+        p->groups_n = number;
+        return OK;
     case DISK_ENTRIES:
     case DISK_DROP:
     case DISK_PAGE:
     case DISK_TIMER:
-        /* The record was written up to a millisecond later than the journal says. */
-        abd_disk_replay_time(g->abd, p->ms + 1);
-        return replay_entries(g, kind, &r);
+        return replay_entries(p, number, kind, &r);
     case DISK_GC:
     case DISK_GC_SEALED:
-        return keep_gc(p, number, kind == DISK_GC_SEALED, r.rest);
     case DISK_GROUP_EMPTY:
-        forget_gc(p, number);
-        while (!store_shed(g->store, UINT32_MAX)) {
+        for (uint32_t i = number * children; i < (number + 1) * children; i++) {
+            struct replica_group *g = voting_group(p->replica, i);
+
+            TRY(g == NULL ? OK : replay_state(p, g, kind, r.rest));
         }
-        replica_group_leave(g);
-        return replica_groups_open(p->replica);
-    case DISK_TIME:
-        break;
+        return OK;
     }
     return ERR_MALFORMED;
 }

@@ -2,6 +2,7 @@
 /* The report of a shard: its sessions, and its groups' counters added up. */
 #include "common/counters.h"
 #include "trusted/replica/replica_internal.h"
+#include "trusted/store/store_slice.h"
 
 /* Members first: there is always room for them. */
 static void report_sessions(const struct replica *r, struct replica_report *ret)
@@ -55,7 +56,7 @@ void replica_keep_totals(const struct replica_group *g)
 #define ABD_COUNTER(name, kind, ...) left->abd.name = lasting(COUNTER_##kind, left->abd.name);
 #include "common/counters.def"
     left->abd.diverged_from = 0; /* Its bits name members of a former configuration. */
-    if (g->part != REPLICA_NOWHERE) {
+    if (g->store != g->replica->store) {
         struct store_stats s;
 
         store_stats(g->store, &s);
@@ -64,18 +65,35 @@ void replica_keep_totals(const struct replica_group *g)
     }
 }
 
-static void add_store(struct store_stats *to, struct store *part)
+/* Slices share their counts of keys (GROW-8), which the first one of a part stands for. */
+static bool counts_keys(const struct replica_group *g)
+{
+    const struct replica *r = g->replica;
+
+    for (uint32_t i = r->first_group; i < g->number; i++) {
+        if (r->groups[i] != NULL && r->groups[i]->part == g->part) {
+            return false;
+        }
+    }
+    return g->part != REPLICA_NOWHERE;
+}
+
+static void add_store(struct store_stats *to, const struct replica_group *g)
 {
     struct store_stats s;
 
-    store_stats(part, &s);
+    store_stats(g->store, &s);
+    to->integrity_failures += s.integrity_failures;
+    to->repairs += s.repairs;
+    if (!counts_keys(g)) {
+        return;
+    }
+    store_stats(store_base(g->store), &s);
     to->keys += s.keys;
     to->txn_records += s.txn_records;
     to->tombstones += s.tombstones;
     to->value_bytes += s.value_bytes;
     to->damaged += s.damaged;
-    to->integrity_failures += s.integrity_failures;
-    to->repairs += s.repairs;
 }
 
 static void add_group(struct replica_report *ret, const struct replica_group *g)
@@ -83,8 +101,8 @@ static void add_group(struct replica_report *ret, const struct replica_group *g)
     uint64_t bit = UINT64_C(1) << g->number;
 
     add_abd(&ret->abd, g);
-    if (g->part != REPLICA_NOWHERE) {
-        add_store(&ret->store, g->store);
+    if (g->store != g->replica->store) {
+        add_store(&ret->store, g);
     }
     ret->groups_voting |= replica_group_votes(g) && !g->is_paused ? bit : 0;
     if (g->copy == NULL) {

@@ -71,6 +71,9 @@ static bool put_page(struct replica_group *g, struct disk_snapshot *s)
 
 static bool step(struct replica *r, struct disk_snapshot *s)
 {
+    if (replica_is_splitting(r)) { /* GROW-11: it would leave out the keys of a child. */
+        return false;
+    }
     for (; s->group < r->groups_end && r->groups[s->group] == NULL; s->group++) {
         s->ask = (struct peer_ask){.kind = PEER_COPY_GC};
     }
@@ -107,6 +110,7 @@ void replica_snapshot_tick(struct replica *r)
             d->timed_at_ns = r->now_ns;
         }
         journal_begin_snapshot(&d->journal);
+        replica_disk_put_groups(r);
         replica_snapshot_rewind(d);
         replica_space_check(r);
     }

@@ -337,6 +337,12 @@ RESULT replica_space_open(struct replica *r, const struct replica_space_config *
     return OK;
 }
 
+void replica_space_widen(struct replica *r, uint32_t bytes)
+{
+    r->space->config.unit_bytes += bytes;
+    replica_space_check(r);
+}
+
 void replica_space_fini(struct replica *r)
 {
     if (r->space != NULL) {

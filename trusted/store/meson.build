@@ -17,6 +17,7 @@ store_sources = files(
     'store_node.c',
     'store_reserve.c',
     'store_seal.c',
+    'store_slice.c',
     'store_tidy.c',
 )
 store_lib = static_library('store', store_sources,

@@ -80,6 +80,14 @@ void store_fini(struct store *s)
     if (s == NULL) {
         return;
     }
+    if (s->sliced_slots != 0) {
+        CHECK(!s->owns);
+        s->is_finished = true;
+        return;
+    }
+    if (s->slice != NULL) {
+        store_slice_fini(s);
+    }
     if (s->owns) {
         store_seal_fini(s->sealer);
         store_index_fini(s->index);
@@ -200,6 +208,7 @@ static void count(struct store *s, struct bytes key, const struct store_record *
 {
     uint64_t by = held ? 1 : (uint64_t)-1;
 
+    s = store_counter(s);
     if ((r->value & STORE_TOMBSTONE) != 0) {
         s->tombstones += by;
     } else {
@@ -397,7 +406,7 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
                        store_arena_at(s->arena, r.place));
         r.value &= ~(uint32_t)STORE_DAMAGED;
         store_index_save(s->index, store_in_index(s, key), payload, &r);
-        s->damaged--;
+        store_counter(s)->damaged--;
         s->repairs++;
     }
     return OK;
@@ -448,10 +457,28 @@ uint64_t store_greatest_ts(const struct store *s)
     return s->greatest_ts;
 }
 
-bool store_shed(struct store *s, uint32_t most)
+bool store_forget(struct store *s, struct bytes key)
 {
+    const uint8_t *payload = store_index_seek(s->index, key, STORE_KEEP);
     struct store_record r;
 
+    if (payload == NULL) {
+        return false;
+    }
+    r = store_record_load(payload);
+    store_index_remove(s->index, key);
+    if (store_record_is_outside(&r)) {
+        store_arena_give(s->arena, r.place, block_of(&r));
+    }
+    count(s, (struct bytes){key.p + s->is_part, key.n - s->is_part}, &r, false);
+    return true;
+}
+
+bool store_shed(struct store *s, uint32_t most)
+{
+    if (s->slice != NULL) {
+        return store_slice_shed(s, most);
+    }
     for (uint32_t i = 0; i < most; i++) {
         struct bytes key = store_in_index(s, (struct bytes){0});
         const uint8_t *payload = store_index_walk(s->index, key, false);
@@ -460,19 +487,9 @@ bool store_shed(struct store *s, uint32_t most)
             return true;
         }
         key = (struct bytes){s->key, store_index_key(s->index, s->key)};
-        if (s->is_part && s->key[0] != s->part) {
+        if ((s->is_part && s->key[0] != s->part) || !store_forget(s, key)) {
             return true;
         }
-        payload = store_index_seek(s->index, key, STORE_KEEP);
-        if (payload == NULL) {
-            return true;
-        }
-        r = store_record_load(payload);
-        store_index_remove(s->index, key);
-        if (store_record_is_outside(&r)) {
-            store_arena_give(s->arena, r.place, block_of(&r));
-        }
-        count(s, (struct bytes){key.p + s->is_part, key.n - s->is_part}, &r, false);
     }
     return false;
 }
@@ -497,7 +514,7 @@ static const uint8_t *first_of(struct store *s, const struct store_walk *w)
     return store_index_walk(s->index, store_in_index(s, from), w->down);
 }
 
-RESULT store_walk_next(struct store *s, struct store_walk *w)
+RESULT store_walk_any(struct store *s, struct store_walk *w)
 {
     const uint8_t *payload;
 
@@ -524,6 +541,14 @@ RESULT store_walk_next(struct store *s, struct store_walk *w)
                 : w->high.n > 0 && bytes_compare(w->key, w->high) >= 0) {
         return ERR_NOT_FOUND;
     }
+    return OK;
+}
+
+RESULT store_walk_next(struct store *s, struct store_walk *w)
+{
+    do {
+        TRY(store_walk_any(s, w));
+    } while (s->slice != NULL && !slot_range_has(&s->slice->slots, w->key));
     return OK;
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/check.h"
 #include "common/plant.h"
+#include "common/slot_range.h"
 #include "trusted/store/store.h"
 #include "trusted/store/store_arena.h"
 #include "trusted/store/store_index.h"
@@ -22,6 +23,13 @@ struct store_core {
     void *allows_ctx;
 };
 
+struct store_slice {
+    struct store *base; /* counts the keys of all its slices */
+    struct slot_range slots;
+    uint16_t shed_len;
+    uint8_t shed_key[BOUND_MAX]; /* where store_shed goes on */
+};
+
 struct store {
     struct store_core *core;
     struct store_index *index; /* in *core, like the next two */
@@ -35,12 +43,29 @@ struct store {
     void *changing_ctx;
     uint64_t greatest_ts; /* of all tags that were ever applied */
     uint64_t key_bytes;
+    struct store_slice *slice; /* NULL: it is none */
+    uint32_t sliced_slots;     /* of all its slices */
     unsigned plants;
-    bool owns; /* the core is ours */
+    bool is_finished; /* It stays only for its slices. */
+    bool owns;        /* the core is ours */
     bool is_part;
     uint8_t part;                   /* first byte of all our keys in the index */
     uint8_t key[STORE_KEY_MAX + 1]; /* a key or bound with that byte; see store_in_index */
 };
+
+/* store_slice.c: what store_fini, store_stats and store_shed do for a slice. */
+void store_slice_fini(struct store *s);
+void store_slice_stats(const struct store *s, struct store_stats *ret);
+bool store_slice_shed(struct store *s, uint32_t most);
+/* store.c. store_walk_next, for keys of any slot. */
+RESULT store_walk_any(struct store *s, struct store_walk *w);
+/* Removes a key as the index knows it, whatever it is held with. False: its page is lost. */
+bool store_forget(struct store *s, struct bytes key);
+
+static inline struct store *store_counter(struct store *s)
+{
+    return s->slice == NULL ? s : s->slice->base;
+}
 
 /* STORE-21: how the index knows the key. Good until the next call. */
 static inline struct bytes store_in_index(struct store *s, struct bytes key)
@@ -124,7 +149,7 @@ static inline void store_mark_damaged(struct store *s, struct bytes key, uint8_t
 
     damaged.value |= STORE_DAMAGED;
     store_index_save(s->index, store_in_index(s, key), payload, &damaged);
-    s->damaged++;
+    store_counter(s)->damaged++;
     s->integrity_failures++;
 }
 

@@ -141,4 +141,7 @@ void store_stats(const struct store *s, struct store_stats *ret)
         .integrity_failures = s->integrity_failures,
         .repairs = s->repairs,
     };
+    if (s->slice != NULL) {
+        store_slice_stats(s, ret);
+    }
 }

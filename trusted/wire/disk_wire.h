@@ -12,9 +12,10 @@ enum disk_record {
     DISK_GC_SEALED = 4,   /* the same, and its list is sealed */
     DISK_GROUP_EMPTY = 5, /* no body: what was recorded of the group before is void */
     /* From LEVEL_0_3 on (DUR-21): */
-    DISK_TIME = 6,  /* of all groups; u64: so many milliseconds have passed */
-    DISK_PAGE = 7,  /* entries whose heads say how much time is left, as in a copy */
-    DISK_TIMER = 8, /* one such entry, whose value is only that head */
+    DISK_TIME = 6,   /* of all groups; u64: so many milliseconds have passed */
+    DISK_PAGE = 7,   /* entries whose heads say how much time is left, as in a copy */
+    DISK_TIMER = 8,  /* one such entry, whose value is only that head */
+    DISK_GROUPS = 9, /* GROW-11; no body: the group's byte is the number of groups from here on */
 };
 
 #endif

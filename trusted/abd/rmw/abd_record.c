@@ -43,7 +43,7 @@ static void make_newest(struct abd_acceptor *q, struct record *r)
     q->newest = r;
 }
 
-void record_drop(struct abd *a, struct record *r)
+static void unlink_record(struct abd *a, struct record *r)
 {
     struct record **at = &a->rmw.acceptor->heads[r->hash % ABD_RECORD_HEADS];
 
@@ -52,9 +52,22 @@ void record_drop(struct abd *a, struct record *r)
     }
     *at = r->next;
     unlink_age(a->rmw.acceptor, r);
+    a->counters.rmw_records--;
+}
+
+static void link_record(struct abd *a, struct record *r)
+{
+    r->next = a->rmw.acceptor->heads[r->hash % ABD_RECORD_HEADS];
+    a->rmw.acceptor->heads[r->hash % ABD_RECORD_HEADS] = r;
+    make_newest(a->rmw.acceptor, r);
+    a->counters.rmw_records++;
+}
+
+void record_drop(struct abd *a, struct record *r)
+{
+    unlink_record(a, r);
     set_value(a, r, NULL, 0);
     heap_free(a->heap, r, sizeof(*r) + r->key_len);
-    a->counters.rmw_records--;
 }
 
 void abd_acceptor_drop_all(struct abd *a)
@@ -201,10 +214,7 @@ static RESULT create(struct abd *a, struct bytes key, uint32_t hash, struct tag 
     r->promised = *floor_of(a, hash);
     r->key_len = (uint16_t)key.n;
     memcpy(r->key, key.p, key.n);
-    r->next = a->rmw.acceptor->heads[hash % ABD_RECORD_HEADS];
-    a->rmw.acceptor->heads[hash % ABD_RECORD_HEADS] = r;
-    make_newest(a->rmw.acceptor, r);
-    a->counters.rmw_records++;
+    link_record(a, r);
     *ret = r;
     return OK;
 }
@@ -348,6 +358,22 @@ void abd_acceptor_reconfigure(struct abd *a)
         r->op.owner = RMW_ORPHAN;
     }
     abd_memory_clear(a);
+}
+
+void abd_acceptor_move(struct abd *to, struct abd *from, const struct slot_range *slots)
+{
+    struct record *r = from->rmw.acceptor == NULL ? NULL : from->rmw.acceptor->oldest;
+
+    for (struct record *next; r != NULL; r = next) {
+        const struct bytes key = {r->key, r->key_len};
+
+        next = r->newer;
+        if (slot_range_has(slots, key)) {
+            unlink_record(from, r);
+            r->hash = abd_key_hash(to, key);
+            link_record(to, r);
+        }
+    }
 }
 
 uint64_t abd_key_class(struct bytes key)

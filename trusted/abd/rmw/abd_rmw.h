@@ -126,6 +126,8 @@ void abd_acceptor_forget(struct abd *a, struct bytes key, struct tag tag);
 void abd_acceptor_reconfigure(struct abd *a);
 /* Forgets all proposals and promises. */
 void abd_acceptor_drop_all(struct abd *a);
+/* GROW-7: moves the records of these keys. `to` has an acceptor if `from` has. */
+void abd_acceptor_move(struct abd *to, struct abd *from, const struct slot_range *slots);
 /* The three questions, from a peer or from our own coordinator (`from` is our place then, and
  * values that we hold anyway are left out of the answer). */
 void abd_on_instance(struct abd *a, uint8_t from, const struct peer_ask *ask, struct abd_out *out,

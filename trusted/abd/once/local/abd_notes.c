@@ -124,6 +124,48 @@ void notes_fini(struct abd_notes *t)
     }
 }
 
+static void move(struct abd_notes *to, struct abd_notes *from, struct abd_note *n)
+{
+    const ptrdiff_t bytes = (ptrdiff_t)(sizeof(*n) + n->key_cap + n->data_cap);
+    const bool is_open = n->open_link != NULL, is_unconfirmed = n->is_unconfirmed;
+
+    notes_set_open(from, n, false);
+    notes_set_passed(from, n, n->passed, false);
+    notes_count(from, n, -bytes);
+    from->n--;
+    link_by_lane(to, n);
+    notes_set_open(to, n, is_open);
+    notes_set_passed(to, n, n->passed, is_unconfirmed);
+    notes_count(to, n, bytes);
+    to->n++;
+    to->had_twins = from->had_twins;
+}
+
+RESULT notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots)
+{
+    for (size_t i = 0; i < heads_n(from); i++) {
+        for (struct abd_note **at = &from->heads[i].by_lane, *n; (n = *at) != NULL;) {
+            if (!slot_range_has(slots, note_key(n))) {
+                at = &n->next_by_lane;
+                continue;
+            }
+            if (2 * (size_t)to->n >= heads_n(to)) {
+                grow(to);
+            }
+            if (to->heads == NULL) {
+                return ERR_ENCLAVE_MEMORY;
+            }
+            *at = n->next_by_lane;
+            move(to, from, n);
+        }
+    }
+    if (from->n == 0) {
+        heap_free(from->heap, from->heads, heads_n(from) * sizeof(*from->heads));
+        from->heads = NULL;
+    }
+    return OK;
+}
+
 static __attribute__((noinline)) struct abd_note *
 create(struct abd_notes *t, const struct write_name *name, size_t key_len, bool optional)
 {

@@ -7,6 +7,7 @@
  * tag of a value that may not travel without it. The rules are in abd_plan.c.
  */
 
+#include "common/slot_range.h"
 #include "trusted/abd/state/abd_once_state.h"
 #include "trusted/wire/note_wire.h"
 
@@ -55,6 +56,8 @@ static inline struct abd_note **notes_lane_head(const struct abd_notes *t, uint6
 }
 
 void notes_fini(struct abd_notes *t);
+/* GROW-7: moves the notes of these keys into an empty table. ENCLAVE_MEMORY: none has moved. */
+RESULT notes_move(struct abd_notes *to, struct abd_notes *from, const struct slot_range *slots);
 
 /* NULL: there is none. */
 struct abd_note *notes_find(const struct abd_notes *t, const struct write_name *name,

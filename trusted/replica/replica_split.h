@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_REPLICA_REPLICA_SPLIT_H
+#define TRUSTED_REPLICA_REPLICA_SPLIT_H
+
+/* Within a shard: splits of groups, and the requests of clients that do not know of them. */
+
+#include "common/slot_range.h"
+#include "trusted/replica/replica.h"
+
+struct replica_group;
+struct replica_errand;
+
+/* ---- replica_split.c ---- */
+
+struct slot_range replica_slots(const struct replica *r, uint32_t group);
+/* Sets first_group and groups_end. */
+void replica_find_groups(struct replica *r);
+/* With no member up: puts `m` in force, and retires all groups. replica_groups_open brings their
+ * children. */
+void replica_split(struct replica *r, const struct replica_members *m);
+/* Whether some child has yet to take over. */
+bool replica_is_splitting(const struct replica *r);
+/* The steps by which a child is opened. Only the last changes the parent, and only if it succeeds.
+ * Without a parent the first makes a slice of the whole store. ENCLAVE_MEMORY */
+RESULT replica_inherit_store(struct replica_group *g);
+RESULT replica_inherit_state(struct replica_group *g);
+RESULT replica_inherit_keys(struct replica_group *g);
+/* The child needs its parent no more. */
+void replica_release_parent(struct replica *r, uint32_t child);
+/* A lower one changes nothing. */
+void replica_raise_value_max(struct replica *r, uint32_t value_max);
+
+/* ---- replica_forward.c ---- */
+
+/* Passes a request whose rights were checked on to a voter of its group. */
+void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t group);
+void replica_forward_ended(struct replica *r, const struct replica_errand *errand,
+                           struct bytes answer);
+void replica_on_forwarded(struct replica *r, const struct rpc_event *e);
+/* Answers BUSY for each key of a multi-get or multi-put, on which its client sorts them anew. */
+void replica_return_batch(struct replica *r, struct rpc_request to, const struct client_request *m);
+
+#endif
