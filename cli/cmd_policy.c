@@ -117,6 +117,10 @@ static int set(const struct policy *p, const char *path)
         return CLI_OK;
     }
     (void)printf("policy %" PRId64 " is in force\n", field_number(a, "policy"));
+    if (field_flag(a, "needs_restart")) {
+        (void)puts("running nodes keep their memory and their use of disks until they restart: "
+                   "'avocado grow' restarts them one at a time");
+    }
     json_decref(a);
     return CLI_OK;
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/node.h"
 
+#include "daemons/enroll/las_enclave.h"
 #include "host/net/index_gate.h"
 #include "os/clock.h"
+#include "os/quota.h"
 #include "trusted/crypto/entropy.h"
 #include "trusted/port/port.h"
 
@@ -197,7 +199,9 @@ static struct replica_members members_of(const struct node *n)
         .level = c->level,
         .self = n->self,
         .members_n = (uint8_t)c->members_n,
+        .value_max = c->value_max,
         .groups_n = c->groups_n,
+        .groups_first = c->groups_first,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
@@ -322,6 +326,21 @@ static void close_shard(struct node_shard *s)
     }
 }
 
+/* Gramine tells the size of the enclave, of which the program and its libraries need a part. Host
+ * memory then lies outside, as it does in files. */
+static struct node_memory measure_memory(const struct node_options *o)
+{
+    static const uint64_t ENCLAVE_OWN = UINT64_C(400) << 20;
+    struct node_memory m = {.enclave = o->cluster->enclave_memory, .host = o->cluster->host_memory};
+    struct quota q;
+
+    quota_of_process(&q);
+    m.enclave_max = las_in_gramine() && q.memory > ENCLAVE_OWN ? q.memory - ENCLAVE_OWN : q.memory;
+    m.enclave_max = m.enclave_max != 0 && m.enclave_max < m.enclave ? m.enclave : m.enclave_max;
+    m.sum_max = las_in_gramine() || o->arena_dir != NULL ? 0 : q.memory;
+    return m;
+}
+
 RESULT node_start(const struct node_options *o, struct node **ret, struct explain *why)
 {
     struct node *n = calloc(1, sizeof(*n));
@@ -336,6 +355,7 @@ RESULT node_start(const struct node_options *o, struct node **ret, struct explai
     n->self = o->self;
     n->rings = o->rings;
     n->started_ns = clock_now_ns();
+    n->memory = measure_memory(o);
     n->notify_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (arena_survive_faults() != OK) {
         (void)snprintf(why->text, sizeof(why->text), "cannot handle SIGBUS: %s", strerror(errno));

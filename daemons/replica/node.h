@@ -69,6 +69,7 @@ struct node {
     struct cluster cluster; /* in force; control thread */
     uint8_t self;
     uint64_t started_ns;
+    struct node_memory memory; /* The configuration may name more by now. */
     int notify_fd;
     const struct handover *rings;         /* split mode; else NULL */
     struct dpdk *dpdk;                    /* NULL: not used */

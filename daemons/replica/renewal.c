@@ -204,6 +204,13 @@ static json_t *store_json(const struct renewal_standing *s)
                      "host_limit", (json_int_t)s->host_limit);
 }
 
+static json_t *memory_json(const struct node_memory *m)
+{
+    return json_pack("{s:I,s:I,s:I,s:I}", "enclave", (json_int_t)m->enclave, "host",
+                     (json_int_t)m->host, "enclave_max", (json_int_t)m->enclave_max, "sum_max",
+                     (json_int_t)m->sum_max);
+}
+
 /* The answer to a member that wants to end: CAS-55. */
 static void take_leave(struct renewal *k, const json_t *answer)
 {
@@ -255,6 +262,7 @@ static struct polled poll_cas(struct renewal *k)
             (void)json_object_set_new(with.body, "is_blocked", json_boolean(k->tried.is_blocked));
         }
         (void)json_object_set_new(with.body, "store", store_json(&k->tried));
+        (void)json_object_set_new(with.body, "memory", memory_json(&k->tried.memory));
         disk_add_to_report(k->from.disk, with.body);
         if (k->tried.leaves) {
             (void)json_object_set_new(with.body, "leaves", json_true());

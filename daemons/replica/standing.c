@@ -32,7 +32,8 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
                                    .copied = t.groups_copied,
                                    .leaves = leaves,
                                    .leaving_mark = disk_leaving_mark(n->options.disk),
-                                   .copied_keys = t.keys};
+                                   .copied_keys = t.keys,
+                                   .memory = n->memory};
     uint64_t copies = 0, blocking = 0;
 
     for (uint32_t i = 0; i < n->shards_n; i++) {

@@ -161,11 +161,15 @@ void cas_on_config(struct cas_turn *t)
     }
 }
 
-/* Takes `next` over, with a text of its own. */
+/* Takes `next` over, with a text of its own, and commits `reg` with it. */
 static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char *text,
-                         const char *is_new)
+                         const char *is_new, struct config_register *reg)
 {
     struct cas *c = t->c;
+    const bool needs_restart = register_latest(reg)->host_memory > c->cluster.host_memory ||
+                               register_latest(reg)->enclave_memory > c->cluster.enclave_memory ||
+                               next->is_durable != c->policy->is_durable ||
+                               next->flush_ms != c->policy->flush_ms;
     struct cas_strictest strictest = c->strictest;
     char *copy = OPENSSL_strdup(text);
     struct cas_batch b;
@@ -177,7 +181,8 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
                     (unsigned long long)next->version, (unsigned long long)c->policy->version,
                     is_new[0] == '\0' ? "" : "; new evidence: ", is_new);
     cas_emergency_audit(c, next, &b);
-    if (copy == NULL || !cas_commit(t, &b)) {
+    if (copy == NULL ||
+        !(reg->version == c->reg.version ? cas_commit(t, &b) : cas_register_commit(t, reg, &b))) {
         cas_policy_free(next);
         cas_secret_free(copy);
         return;
@@ -187,12 +192,15 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     c->policy = next;
     c->policy_text = copy;
     c->strictest = strictest;
-    cas_answer(t, 200, json_pack("{s:I}", "policy", (json_int_t)next->version));
+    cas_answer(t, 200,
+               json_pack("{s:I,s:b}", "policy", (json_int_t)next->version, "needs_restart",
+                         needs_restart));
 }
 
 void cas_on_policy(struct cas_turn *t)
 {
     struct cas_succession s = {.now = t->c->policy, .strictest = &t->c->strictest};
+    struct config_register reg = t->c->reg;
     char is_new[CAS_NEW_EVIDENCE_LEN];
     struct cas_policy *next = NULL;
     struct explain why = {0};
@@ -217,12 +225,17 @@ void cas_on_policy(struct cas_turn *t)
     s.next = next;
     s.new_evidence = json_string_value(json_object_get(t->body, "new_evidence"));
     if (cas_policy_succeeds(&s, is_new, &why) != OK ||
-        cas_emergency_check(t->c, next, &why) != OK) {
+        cas_emergency_check(t->c, next, &why) != OK ||
+        cas_policy_has_effect(t->c, next, &why) != OK) {
         cas_refuse(t, 403, "POLICY", "%s", why.text);
         cas_policy_free(next);
         return;
     }
-    bring_policy(t, next, text, is_new);
+    if (cas_limits_propose(t, next, &reg)) {
+        bring_policy(t, next, text, is_new, &reg);
+    } else {
+        cas_policy_free(next);
+    }
 }
 
 void cas_on_policy_text(struct cas_turn *t)

@@ -33,6 +33,7 @@ struct cas_claim {
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
     uint64_t keys_lost, copied_keys;
+    struct node_memory memory;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
     uint8_t heir[EVIDENCE_KEY_HASH_LEN]; /* who wants its place, and since when */
@@ -293,6 +294,17 @@ void cas_on_issuer(struct cas_turn *t);
 const struct cas_machine *cas_machine_of_key(const struct cas_turn *t);
 void cas_on_enroll(struct cas_turn *t);
 void cas_on_place(struct cas_turn *t);
+
+/* cas_limits.c: GROW-2 */
+void cas_limits_hear(struct cas_claim *claim, const json_t *report);
+void cas_limits_describe(const struct cas *c, json_t *to);
+void cas_limits_describe_member(const struct cas_claim *claim, json_t *to); /* NULL is allowed */
+/* Proposes in `next` the limits that `policy` changes, if any. False: the answer is given. */
+bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
+                        struct config_register *next);
+/* GROW-4. POLICY: *why names the key. */
+RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
+                             struct explain *why);
 
 /* cas_level.c. Where these return false, the answer is given. */
 /* The levels that the request says its sender knows; one of release 0.1 says nothing. */

@@ -7,6 +7,7 @@
 #include "trusted/cas/cas_internal.h"
 
 #include "os/json_field.h"
+#include "trusted/register/growth.h"
 #include "trusted/register/keeping.h"
 
 #include <stdlib.h>
@@ -226,6 +227,7 @@ void cas_on_report(struct cas_turn *t)
     claim->misses = cas_number(t->body, "misses");
     claim->outlives_losses = true;
     cas_hear_keys(claim, t->body);
+    cas_limits_hear(claim, t->body);
     cas_troubles_hear_disk(t->c, claim->incarnation, t->body);
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
@@ -285,6 +287,7 @@ static json_t *standing_json(struct cas *c)
         json_t *member = member_json(c, i);
 
         cas_describe_member(c, &reach, i, member);
+        cas_limits_describe_member(claim, member);
         (void)json_array_append_new(members, member);
         lacks_voter |=
             (cluster_voters(&c->cluster) >> i & 1) != 0 && claim != NULL && cas_is_quiet(c, claim);
@@ -299,6 +302,7 @@ static json_t *standing_json(struct cas *c)
     (void)json_object_set_new(o, "losses_accepted", json_integer(r->losses_accepted));
     (void)json_object_set_new(o, "members", members);
     cas_level_describe(c, o);
+    cas_limits_describe(c, o);
     cas_seats_describe(c, o);
     cas_describe_state(c, &reach, o);
     if (lacks_voter && register_health(r) == REGISTER_HEALTH_WHOLE) {
@@ -390,6 +394,12 @@ static enum err order_factor(struct config_register *r, struct order *o, struct 
     return register_wish_factor(r, o->node, why);
 }
 
+static enum err order_split(struct config_register *r, struct order *o, struct explain *why)
+{
+    o->node = cas_number(o->body, "groups"); /* for the audit log */
+    return register_split(r, o->node, why);
+}
+
 /* Somebody whom the owner trusts with it has seen the process end. */
 static enum err order_lost(struct config_register *r, struct order *o, struct explain *why)
 {
@@ -464,6 +474,7 @@ static const struct {
     {"replace", order_replace}, {"factor", order_factor},
     {"lost", order_lost},       {"accept-loss", order_accept_loss},
     {"spare", order_spare},     {"replace-after", order_replace_after},
+    {"split", order_split},
 };
 
 void cas_on_member(struct cas_turn *t)
@@ -531,6 +542,9 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
     if (memcmp(ret->id, t->c->cluster.id, sizeof(ret->id)) != 0) {
         cas_refuse(t, 403, "POLICY", "the configuration is of another cluster");
         return false;
+    }
+    if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {
+        ret->groups_first = t->c->cluster.groups_first; /* Older clients may still be running. */
     }
     return true;
 }

@@ -2,6 +2,7 @@ cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/ca
 cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
     'group/cas_group_moves.c', 'group/cas_seats.c')
 cas_lib = static_library('cas', files(
+    '../register/growth.c',
     'cas.c',
     'cas_admin.c',
     'group/cas_admit.c',
@@ -27,12 +28,14 @@ cas_lib = static_library('cas', files(
     'cas_join.c',
     'cas_judge.c',
     'cas_level.c',
+    'cas_limits.c',
     'recovery/cas_line.c',
     'recovery/cas_missed.c',
     'cas_nonce.c',
     'recovery/cas_pack.c',
     'policy/cas_policy.c',
     'policy/cas_policy_backup.c',
+    'policy/cas_policy_effect.c',
     'policy/cas_policy_order.c',
     'cas_programs.c',
     'store/cas_records.c',

@@ -339,6 +339,7 @@ static enum err get_clients(struct schema *s, const struct raw *raw, struct cas_
     struct cas_client roles[CAS_CLIENT_ROLES_MAX] = {0};
 
     TRY(get_client_roles(s, raw, roles));
+    to->client_roles_n = raw->client_roles_count;
     for (s->nth = 0; s->nth < raw->clients_count; s->nth++) {
         const struct raw_client *from = &raw->clients[s->nth];
         struct cas_client *c = &to->client[to->clients_n];

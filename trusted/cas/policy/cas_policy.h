@@ -80,13 +80,13 @@ struct cas_policy {
     uint32_t certificate_s; /* lifetime of certificates */
     uint32_t level;         /* the lowest at which every CAS can read its text, LVL-8 */
     struct attest_roots software_roots;
-    struct cluster cluster; /* C(1) at founding; id, name and limits for ever */
+    struct cluster cluster; /* C(1) at founding; later only its limits count */
     struct cas_role role[CAS_ROLES_N];
     struct cas_backup_rules backup;
     bool is_durable;
     uint32_t flush_ms; /* 0: synchronous */
     struct cas_emergency emergency;
-    uint32_t clients_n, secrets_n;
+    uint32_t clients_n, client_roles_n, secrets_n;
     struct cas_client client[CAS_CLIENTS_MAX];
     struct cas_secret secret[CAS_SECRETS_MAX];
     struct gateway_users gateway; /* GW-16 */

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Limits of memory and values that a new policy changes (GROW-2). */
+#include "trusted/cas/cas_internal.h"
+
+#include "os/json_field.h"
+#include "trusted/register/growth.h"
+
+enum {
+    /* A coordinator holds a value as a request, in its operation, and in a message to each peer. */
+    VALUES_IN_ENCLAVE = 4,
+    VALUES_IN_HOST = 2, /* the old and the new one */
+};
+
+static unsigned long long mib(uint64_t bytes)
+{
+    return (bytes + (1 << 20) - 1) >> 20;
+}
+
+void cas_limits_hear(struct cas_claim *claim, const json_t *report)
+{
+    const json_t *memory = json_object_get(report, "memory");
+
+    claim->memory = (struct node_memory){.enclave = field_unsigned(memory, "enclave"),
+                                         .host = field_unsigned(memory, "host"),
+                                         .enclave_max = field_unsigned(memory, "enclave_max"),
+                                         .sum_max = field_unsigned(memory, "sum_max")};
+}
+
+void cas_limits_describe(const struct cas *c, json_t *to)
+{
+    field_set_unsigned(to, "host_memory", c->cluster.host_memory);
+    field_set_unsigned(to, "enclave_memory", c->cluster.enclave_memory);
+    field_set_unsigned(to, "value_max", c->cluster.value_max);
+}
+
+void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
+{
+    if (claim != NULL && claim->memory.enclave != 0) {
+        field_set_unsigned(to, "host_memory", claim->memory.host);
+        field_set_unsigned(to, "enclave_memory", claim->memory.enclave);
+    }
+}
+
+static RESULT check_raised(uint32_t node, const struct node_memory *m, const struct cluster *wanted,
+                           struct explain *why)
+{
+    if (m->enclave_max != 0 && wanted->enclave_memory > m->enclave_max) {
+        explain(
+            why,
+            "node %u could not start with an enclave_memory of %llu MiB: its machine or enclave "
+            "has room for %llu MiB; enlarge that first",
+            node, mib(wanted->enclave_memory), (unsigned long long)m->enclave_max >> 20);
+    } else if (m->sum_max != 0 && wanted->enclave_memory + wanted->host_memory > m->sum_max) {
+        explain(why,
+                "host_memory and enclave_memory add up to %llu MiB, and the machine of node %u has "
+                "%llu MiB: the kernel would kill the node when the store fills; enlarge the "
+                "machine first, or add machines",
+                mib(wanted->enclave_memory + wanted->host_memory), node,
+                (unsigned long long)m->sum_max >> 20);
+    } else {
+        return OK;
+    }
+    return ERR_POLICY;
+}
+
+/* A raise can be taken back until a node has used it. */
+static RESULT check_lowered(uint32_t node, const struct node_memory *m, const struct cluster *now,
+                            const struct cluster *wanted, struct explain *why)
+{
+    const bool is_host = wanted->host_memory < (m->host != 0 ? m->host : now->host_memory);
+
+    if (is_host || wanted->enclave_memory < (m->enclave != 0 ? m->enclave : now->enclave_memory)) {
+        explain(
+            why,
+            "%s cannot be lowered below what node %u runs with, because its data might not fit; "
+            "restore a backup into a smaller cluster",
+            is_host ? "host_memory" : "enclave_memory", node);
+        return ERR_POLICY;
+    }
+    return OK;
+}
+
+static RESULT check_value(uint32_t node, const struct node_memory *m, const struct cluster *wanted,
+                          struct explain *why)
+{
+    const uint64_t each = (uint64_t)wanted->value_max * wanted->shards;
+
+    if (m->enclave == 0) {
+        explain(why, "node %u has not reported its memory; try again when the cluster is whole",
+                node);
+    } else if (m->enclave < VALUES_IN_ENCLAVE * each || m->host < VALUES_IN_HOST * each) {
+        explain(why,
+                "this value_max needs %llu MiB of enclave_memory and %llu MiB of host_memory, and "
+                "node %u runs with %llu and %llu; raise those first, with 'avocado grow'",
+                mib(VALUES_IN_ENCLAVE * each), mib(VALUES_IN_HOST * each), node, mib(m->enclave),
+                mib(m->host));
+    } else {
+        return OK;
+    }
+    return ERR_POLICY;
+}
+
+static RESULT check(struct cas *c, const struct cluster *wanted, struct explain *why)
+{
+    const struct cluster *now = &c->cluster;
+
+    if (wanted->value_max < now->value_max) {
+        explain(why,
+                "value_max cannot be lowered from %u bytes, because longer values may be "
+                "stored; restore a backup into a new cluster",
+                now->value_max);
+        return ERR_POLICY;
+    }
+    if (wanted->value_max > now->value_max && now->level < LEVEL_0_3) {
+        explain(why, "value_max can be raised once every node runs release 0.3 or later; finish "
+                     "'avocado upgrade' first");
+        return ERR_POLICY;
+    }
+    if (wanted->enclave_memory > now->shards * ENCLAVE_MEMORY_SHARD_MAX) {
+        explain(why, "enclave_memory is at most 32 GiB for each of the %u workers", now->shards);
+        return ERR_POLICY;
+    }
+    for (uint32_t i = 0; i < now->members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, now->members[i].incarnation);
+        const struct node_memory m = claim == NULL ? (struct node_memory){0} : claim->memory;
+        const uint32_t node = now->members[i].node;
+
+        if (wanted->host_memory > now->host_memory ||
+            wanted->enclave_memory > now->enclave_memory) {
+            TRY(check_raised(node, &m, wanted, why));
+        }
+        if (claim != NULL && !register_is_lost(&c->reg, claim->incarnation)) {
+            TRY(check_lowered(node, &m, now, wanted, why));
+        }
+        TRY(wanted->value_max > now->value_max ? check_value(node, &m, wanted, why) : OK);
+    }
+    return OK;
+}
+
+/* A figure that was not edited may be stale: the cluster was founded again with another, or an
+ * earlier release has ignored its edit. It counts only if the request says so. */
+static struct cluster wanted_limits(const struct cas_turn *t, const struct cas_policy *next)
+{
+    const struct cluster *was = &t->c->policy->cluster, *is = &next->cluster;
+    const bool all = field_flag(t->body, "limits");
+    struct cluster c = t->c->cluster;
+
+    c.host_memory = all || is->host_memory != was->host_memory ? is->host_memory : c.host_memory;
+    c.enclave_memory =
+        all || is->enclave_memory != was->enclave_memory ? is->enclave_memory : c.enclave_memory;
+    c.value_max = all || is->value_max != was->value_max ? is->value_max : c.value_max;
+    return c;
+}
+
+bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
+                        struct config_register *next)
+{
+    const struct cluster wanted = wanted_limits(t, policy), *now = &t->c->cluster;
+    struct explain why = {0};
+    struct cluster *to;
+
+    if (wanted.host_memory == now->host_memory && wanted.enclave_memory == now->enclave_memory &&
+        wanted.value_max == now->value_max) {
+        return true;
+    }
+    if (!cas_is_founded(t)) {
+        return false;
+    }
+    if (check(t->c, &wanted, &why) != OK) {
+        cas_refuse(t, 409, "POLICY", "%s", why.text);
+        return false;
+    }
+    to = register_configure(next);
+    if (to == NULL) {
+        cas_refuse(t, 503, "WAIT", "the members are taking up a new configuration; try again");
+        return false;
+    }
+    to->host_memory = wanted.host_memory;
+    to->enclave_memory = wanted.enclave_memory;
+    to->value_max = wanted.value_max;
+    return true;
+}

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * GROW-4: an edit of the policy that would have no effect is refused. What the policy in force has
+ * already is let through, so that an upgrade can rewrite a policy of an earlier release.
+ */
+#include "trusted/cas/cas_internal.h"
+
+static bool same_members(const struct cluster *a, const struct cluster *b)
+{
+    bool same = a->members_n == b->members_n;
+
+    for (uint32_t i = 0; same && i < a->members_n; i++) {
+        const struct cluster_member *m = &a->members[i], *n = &b->members[i];
+
+        same = m->node == n->node && m->incarnation == n->incarnation &&
+               m->control_port == n->control_port && m->data_port == n->data_port &&
+               strcmp(m->address, n->address) == 0;
+    }
+    return same;
+}
+
+static bool same_groups(const struct cluster *a, const struct cluster *b)
+{
+    bool same = a->groups_n == b->groups_n;
+
+    for (uint32_t i = 0; same && i < a->groups_n; i++) {
+        same = a->groups[i].voters == b->groups[i].voters &&
+               a->groups[i].learners == b->groups[i].learners &&
+               a->groups[i].settle == b->groups[i].settle;
+    }
+    return same;
+}
+
+/* A key may also be set to what the cluster has. */
+static RESULT check_configuration(const struct cluster *was, const struct cluster *is,
+                                  const struct cluster *now, struct explain *why)
+{
+#define EDITED(field) (is->field != was->field && is->field != now->field)
+    static const char anew[] = "it is fixed for the life of the cluster; restore a backup into a "
+                               "new one";
+    static const char by_cas[] = "the CAS sets it";
+    const struct {
+        bool is_edited;
+        const char *key, *how;
+    } keys[] = {
+        {strcmp(is->name, was->name) != 0 && strcmp(is->name, now->name) != 0, "name", anew},
+        {EDITED(shards), "shards", anew},
+        {EDITED(datagram_bytes), "datagram_bytes", anew},
+        {EDITED(replication_factor), "replication_factor", "use 'avocado member factor'"},
+        {!same_members(is, was) && !same_members(is, now), "members", "use 'avocado member'"},
+        {!same_groups(is, was) && !same_groups(is, now), "groups", "use 'avocado grow --groups'"},
+        {EDITED(epoch), "epoch", by_cas},
+        {EDITED(level) && is->level != 0, "level", "'avocado upgrade' raises it"},
+        {EDITED(data_since), "data_since", by_cas},
+        {EDITED(returning.heirs), "return_successors", by_cas},
+    };
+#undef EDITED
+
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        if (keys[i].is_edited) {
+            explain(why, "configuration: an edit of `%s` would have no effect: %s", keys[i].key,
+                    keys[i].how);
+            return ERR_POLICY;
+        }
+    }
+    return OK;
+}
+
+static uint32_t times_listed(const struct cas_policy *p, const char *client)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < p->clients_n; i++) {
+        n += strcmp(p->client[i].name, client) == 0;
+    }
+    return n;
+}
+
+static RESULT check_clients(const struct cas *c, const struct cas_policy *next, struct explain *why)
+{
+    for (uint32_t i = 0; i < next->clients_n; i++) {
+        const char *name = next->client[i].name;
+        const uint32_t n = times_listed(next, name);
+
+        if (n > times_listed(c->policy, name) && (n > 1 || cas_is_revoked(c, name))) {
+            explain(why, "clients: the entry '%s' would have no effect: %s", name,
+                    n > 1 ? "only the first of a name counts; give one role all its rules"
+                          : "that name is revoked for good; choose another");
+            return ERR_POLICY;
+        }
+    }
+    return OK;
+}
+
+static uint32_t idle_secrets(const struct cas_policy *p)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < p->secrets_n; i++) {
+        const struct cas_secret *s = &p->secret[i];
+        bool is_idle = s->role == CAS_ROLE_CAS || !p->role[s->role].given;
+
+        for (uint32_t k = i + 1; k < p->secrets_n; k++) {
+            is_idle |= p->secret[k].role == s->role && strcmp(p->secret[k].name, s->name) == 0;
+        }
+        n += is_idle;
+    }
+    return n;
+}
+
+static uint32_t idle_executables(const struct cas_policy *p)
+{
+    uint32_t n = 0;
+
+    for (unsigned r = 0; r < CAS_ROLES_N; r++) {
+        n += p->role[r].las == CAS_LAS_FORBIDDEN ? p->role[r].executables_n : 0;
+    }
+    return n;
+}
+
+RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
+                             struct explain *why)
+{
+    const struct cas_policy *now = c->policy;
+    const struct {
+        bool is_idle;
+        const char *key, *reason;
+    } keys[] = {
+        {!next->is_durable && !now->is_durable && next->flush_ms != now->flush_ms &&
+             next->flush_ms != CAS_FLUSH_MAX_MS,
+         "flush_interval", "nothing is flushed without `durable: yes`"},
+        {next->clients_n == 0 && next->client_roles_n > now->client_roles_n, "client_roles",
+         "without `clients` every name has all rights; list the clients with their roles"},
+        {!next->role[CAS_ROLE_GATEWAY].given && next->gateway_text[0] != '\0' &&
+             strcmp(next->gateway_text, now->gateway_text) != 0,
+         "gateway",
+         "only gateways that attest get it; add the role `gateway`, or edit the gateway's own file "
+         "of users"},
+        {idle_secrets(next) > idle_secrets(now), "secrets",
+         "one is listed twice, or its recipients are not among `roles`"},
+        {idle_executables(next) > idle_executables(now) &&
+             next->role[CAS_ROLE_REPLICA].las == now->role[CAS_ROLE_REPLICA].las,
+         "executables", "only a LAS vouches for them, and that role has `las: forbidden`"},
+        {next->emergency.until_s != 0 && next->emergency.until_s <= c->clock.time_s &&
+             now->emergency.until_s <= c->clock.time_s &&
+             next->emergency.until_s != now->emergency.until_s,
+         "emergency", "`until` has passed"},
+    };
+
+    TRY(check_configuration(&now->cluster, &next->cluster, &c->cluster, why));
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        if (keys[i].is_idle) {
+            explain(why, "this edit of `%s` would have no effect: %s", keys[i].key, keys[i].reason);
+            return ERR_POLICY;
+        }
+    }
+    return check_clients(c, next, why);
+}
