@@ -100,6 +100,7 @@ struct swarm {
     bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
+    bool holds_level_1;    /* The level has not risen, so heirs serve at once. */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */
     uint8_t greed;         /* enum greed */
     bool is_greed_alone;   /* A majority always answers, so only greed could make a write fail. */

@@ -405,6 +405,9 @@ static void aim_blackouts(struct swarm *s, struct prng *p, enum level level)
     s->think_ns = 200 * us;
     s->fault_ns = 30 * ms;
     s->ops_n *= 3;
+    /* Accepted proposals outlast a return only at level 1, where two can go on before the third. */
+    s->holds_level_1 = true;
+    s->late_ns = 100 * ms;
 }
 
 /* Writes stand on one disk when the power fails, and clients mostly read afterwards. */

@@ -53,7 +53,9 @@ uint32_t releases_open(struct run *r)
     uint8_t level;
 
     s->prng.state = r->seed ^ 0x75706772616465;
-    level = r->swarm.upgrades ? draw_level(s, LEVEL_OLDEST, LEVEL_NEWEST) : LEVEL_NEWEST;
+    level = r->swarm.upgrades        ? draw_level(s, LEVEL_OLDEST, LEVEL_NEWEST)
+            : r->swarm.holds_level_1 ? LEVEL_0_2
+                                     : LEVEL_NEWEST;
     memset(s->installed, level, sizeof(s->installed));
     return level;
 }

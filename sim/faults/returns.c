@@ -341,7 +341,8 @@ static void delay(struct run *r, uint8_t host)
 }
 
 /* The host's last mark reaches one peer and not the keeper, and its disk then loses that mark. No
- * write is lost with it, so the history can still be judged. */
+ * write is lost with it, so the history can still be judged. The judge needs a return that ends,
+ * which level 1 lacks. */
 static void hide_mark(struct run *r, uint8_t host)
 {
     struct replicas *c = replicas_of(r);
@@ -403,7 +404,7 @@ void returns_before_cut(struct run *r, uint8_t host, bool spares_one)
         t->emptied = host;
     } else if (draw == 4) {
         stop_in_order(r);
-    } else if (draw == 5 && may_spoil(r, host)) {
+    } else if (draw == 5 && !r->swarm.holds_level_1 && may_spoil(r, host)) {
         hide_mark(r, host);
     } else if (draw >= 6 && t->copy_of.incarnation != 0 && may_spoil(r, COPIED) &&
                t->copy_of.mark < marks_get(&t->answered, registrar_node(COPIED))) {

@@ -76,7 +76,7 @@ foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'an
 endforeach
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
 first_seeds = {'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
-    'copy-loses-name': '984', 'rejoin-round': '7315'}
+    'copy-loses-name': '984', 'disk-forgets': '239', 'rejoin-round': '7315'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
