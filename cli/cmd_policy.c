@@ -117,9 +117,10 @@ static int set(const struct policy *p, const char *path)
         return CLI_OK;
     }
     (void)printf("policy %" PRId64 " is in force\n", field_number(a, "policy"));
-    if (field_flag(a, "needs_restart")) {
-        (void)puts("running nodes keep their memory and their use of disks until they restart: "
-                   "'avocado grow' restarts them one at a time");
+    if (field_is(a, "at_restart", "memory")) {
+        (void)puts("nodes get more memory when they restart: 'avocado grow' restarts them in turn");
+    } else if (field_is(a, "at_restart", "disks")) {
+        (void)puts("nodes use their disks as before until they restart: see 'avocado restart'");
     }
     json_decref(a);
     return CLI_OK;

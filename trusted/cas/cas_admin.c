@@ -166,10 +166,12 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
                          const char *is_new, struct config_register *reg)
 {
     struct cas *c = t->c;
-    const bool needs_restart = register_latest(reg)->host_memory > c->cluster.host_memory ||
-                               register_latest(reg)->enclave_memory > c->cluster.enclave_memory ||
-                               next->is_durable != c->policy->is_durable ||
-                               next->flush_ms != c->policy->flush_ms;
+    const bool has_more = register_latest(reg)->host_memory > c->cluster.host_memory ||
+                          register_latest(reg)->enclave_memory > c->cluster.enclave_memory;
+    const char *at_restart =
+        next->is_durable != c->policy->is_durable || next->flush_ms != c->policy->flush_ms ? "disks"
+        : has_more ? "memory"
+                   : NULL;
     struct cas_strictest strictest = c->strictest;
     char *copy = OPENSSL_strdup(text);
     struct cas_batch b;
@@ -192,9 +194,9 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     c->policy = next;
     c->policy_text = copy;
     c->strictest = strictest;
-    cas_answer(t, 200,
-               json_pack("{s:I,s:b}", "policy", (json_int_t)next->version, "needs_restart",
-                         needs_restart));
+    cas_answer(
+        t, 200,
+        json_pack("{s:I,s:s*}", "policy", (json_int_t)next->version, "at_restart", at_restart));
 }
 
 void cas_on_policy(struct cas_turn *t)

@@ -2,6 +2,7 @@
 /* What the owner is told of disks, and the orders about journals that are kept (DUR-12). */
 #include "trusted/cas/cas_disks.h"
 
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/register/keeping.h"
@@ -122,15 +123,18 @@ void cas_disks_describe(struct cas *c, json_t *to)
 
 static void give_key(struct cas_turn *t, const struct ledger_kept *k)
 {
+    char id[2 * CLUSTER_ID_LEN + 1];
     struct cas_batch b;
 
+    (void)hex_encode(t->c->cluster.id, CLUSTER_ID_LEN, id);
     cas_batch_start(t->c, &b);
     cas_batch_audit(&b, t->r->now_s, "journal", "owner", "reads journal %u of node %u", k->id,
                     k->node);
     if (cas_commit(t, &b)) {
         cas_answer(t, 200,
-                   json_pack("{s:o,s:I,s:i,s:I}", "key", cas_disks_key_json(k->key), "node",
-                             (json_int_t)k->node, "shards", (int)t->c->cluster.shards, "value_max",
+                   json_pack("{s:s,s:o,s:I,s:i,s:I}", "cluster", id, "key",
+                             cas_disks_key_json(k->key), "node", (json_int_t)k->node, "shards",
+                             (int)t->c->cluster.shards, "value_max",
                              (json_int_t)t->c->cluster.value_max));
     }
 }

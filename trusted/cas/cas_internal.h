@@ -302,6 +302,8 @@ void cas_limits_describe_member(const struct cas_claim *claim, json_t *to); /* N
 /* Proposes in `next` the limits that `policy` changes, if any. False: the answer is given. */
 bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
                         struct config_register *next);
+/* Whether all members have the memory for so many groups. POLICY */
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *why);
 /* GROW-4. POLICY: *why names the key. */
 RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
                              struct explain *why);

@@ -2,13 +2,15 @@
 /* Limits of memory and values that a new policy changes (GROW-2). */
 #include "trusted/cas/cas_internal.h"
 
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/register/growth.h"
 
 enum {
     /* A coordinator holds a value as a request, in its operation, and in a message to each peer. */
     VALUES_IN_ENCLAVE = 4,
-    VALUES_IN_HOST = 2, /* the old and the new one */
+    VALUES_IN_HOST = 2,          /* the old and the new one */
+    ENCLAVE_FOR_GROUP = 1 << 20, /* of which its machine and tables take up to half */
 };
 
 static unsigned long long mib(uint64_t bytes)
@@ -26,8 +28,37 @@ void cas_limits_hear(struct cas_claim *claim, const json_t *report)
                                          .sum_max = field_unsigned(memory, "sum_max")};
 }
 
+/* The programs that may take this role in software mode; NULL: the policy has wider rules. */
+static json_t *admitted(const struct cas *c, enum cas_role_kind kind)
+{
+    const struct cas_role *role = &c->policy->role[kind];
+    const struct attest_section *s = &role->evidence.section[ATTEST_SOFTWARE];
+    char hex[2 * MEASUREMENT_LEN + 1];
+    json_t *list = s->given ? NULL : json_array();
+
+    for (uint32_t i = 0; s->given && i < s->registers_n; i++) {
+        for (uint32_t k = 0; strcmp(s->reg[i].name, "mrenclave") == 0 && k < s->reg[i].n; k++) {
+            list = list == NULL ? json_array() : list;
+            (void)hex_encode(s->reg[i].allowed[k].b, MEASUREMENT_LEN, hex);
+            (void)json_array_append_new(list, json_string(hex));
+        }
+    }
+    for (uint32_t i = 0; list != NULL && s->given && i < role->executables_n; i++) {
+        (void)hex_encode(role->executable[i], MEASUREMENT_LEN, hex);
+        (void)json_array_append_new(list, json_string(hex));
+    }
+    return list;
+}
+
 void cas_limits_describe(const struct cas *c, json_t *to)
 {
+    if (c->policy->emergency.until_s <= c->clock.time_s) {
+        (void)json_object_set_new(to, "software_admitted",
+                                  json_pack("{s:o*,s:o*}", "replica", admitted(c, CAS_ROLE_REPLICA),
+                                            "las", admitted(c, CAS_ROLE_LAS)));
+    }
+    field_set_unsigned(to, "shards", c->cluster.shards);
+    field_set_unsigned(to, "groups", c->cluster.groups_n);
     field_set_unsigned(to, "host_memory", c->cluster.host_memory);
     field_set_unsigned(to, "enclave_memory", c->cluster.enclave_memory);
     field_set_unsigned(to, "value_max", c->cluster.value_max);
@@ -133,6 +164,30 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
             TRY(check_lowered(node, &m, now, wanted, why));
         }
         TRY(wanted->value_max > now->value_max ? check_value(node, &m, wanted, why) : OK);
+    }
+    return OK;
+}
+
+RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *why)
+{
+    const uint64_t need = (uint64_t)groups_n * ENCLAVE_FOR_GROUP;
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+        const uint64_t has = claim == NULL ? 0 : claim->memory.enclave;
+
+        if (has == 0 || claim->keys_lost != 0 || claim->leaves) {
+            explain(why, "node %u is not ready for a split; see 'avocado status'",
+                    c->cluster.members[i].node);
+            return ERR_POLICY;
+        }
+        if (has < need) {
+            explain(why,
+                    "%u groups need %llu MiB of enclave_memory, and node %u runs with %llu; choose "
+                    "fewer, or add --enclave-memory",
+                    groups_n, mib(need), c->cluster.members[i].node, mib(has));
+            return ERR_POLICY;
+        }
     }
     return OK;
 }

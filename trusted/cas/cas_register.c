@@ -397,7 +397,8 @@ static enum err order_factor(struct config_register *r, struct order *o, struct 
 static enum err order_split(struct config_register *r, struct order *o, struct explain *why)
 {
     o->node = cas_number(o->body, "groups"); /* for the audit log */
-    return register_split(r, o->node, why);
+    TRY(register_split(r, o->node, why));
+    return cas_limits_check_split(o->cas, o->node, why);
 }
 
 /* Somebody whom the owner trusts with it has seen the process end. */

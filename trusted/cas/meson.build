@@ -2,7 +2,6 @@ cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/ca
 cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
     'group/cas_group_moves.c', 'group/cas_seats.c')
 cas_lib = static_library('cas', files(
-    '../register/growth.c',
     'cas.c',
     'cas_admin.c',
     'group/cas_admit.c',

@@ -81,6 +81,7 @@ RESULT register_split(struct config_register *r, uint32_t groups_n, struct expla
     }
     c->groups_first = c->groups_first == 0 ? c->groups_n : c->groups_first;
     c->groups_n = groups_n;
+    register_plan(r);
     (void)register_configure(r);
     return OK;
 }
