@@ -135,7 +135,7 @@ static json_t *status_json(struct supervisor *s)
     if (!s->cas.is_up) {
         char what[sizeof(s->cas.why.text) + 96];
 
-        (void)snprintf(what, sizeof(what), "the cluster serves on, changes of members wait: %s",
+        (void)snprintf(what, sizeof(what), "nodes that run go on serving, but none can start: %s",
                        s->cas.why.text);
         (void)json_object_set_new(o, "what", json_string(what));
         (void)json_object_set_new(o, "health", json_string("waiting"));

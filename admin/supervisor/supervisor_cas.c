@@ -167,7 +167,7 @@ static void note(struct supervisor *s, enum err err, const struct explain *why)
         c->why.text[0] = '\0';
     } else {
         if ((was_up || c->why.text[0] == '\0') && s->now_ms > s->began_at_ms + PATIENT_MS) {
-            node_log("warning", "%s; the cluster serves on, changes of members wait", why->text);
+            node_log("warning", "%s; nodes that run go on serving, but none can start", why->text);
         }
         c->why = *why;
     }
