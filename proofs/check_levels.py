@@ -24,6 +24,8 @@ MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DE
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
                               "IGNORES_RECORDS", "WITNESS"],
+             "split.pml": ["DROPS_PROPOSALS", "ANSWERS_EARLY", "PARENT_SERVES", "KEEPS_SESSIONS", "USES_OLDER",
+                           "UNBOUND", "WITNESS"],
              "evictions.pml": ["EVICTS_ANYBODY", "OLD_COPY_COUNTS", "WITNESS"]}[SOURCE.name]
 
 

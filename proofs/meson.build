@@ -12,5 +12,6 @@ if not sanitized
     test('model-rmw', python, suite: 'proof', timeout: 300, args: [files('check_rmw.py')])
     test('model-quorum', python, suite: 'proof', timeout: 300, args: [files('check_quorum.py')])
     test('model-snapshot', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'snapshot.pml'])
+    test('model-split', python, suite: 'proof', timeout: 120, args: [files('check_levels.py'), 'split.pml'])
     test('model-txn', python, suite: 'proof', timeout: 300, args: [files('check_txn.py')])
 endif

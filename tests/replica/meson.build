@@ -16,6 +16,8 @@ foreach name : ['bundle', 'errand', 'follow', 'full', 'look', 'room', 'view']
 endforeach
 test('replica-groups', executable('test_replica_groups', 'test_replica_groups.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
+test('replica-split', executable('test_replica_split', 'test_replica_split.c', include_directories: root,
+    dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-collect', executable('test_replica_collect', 'test_replica_collect.c', include_directories: root,
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 test('replica-txn', executable('test_replica_txn', 'test_replica_txn.c', include_directories: root,

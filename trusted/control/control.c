@@ -111,13 +111,17 @@ static struct stream *stream_new(struct control *c)
 
 bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve)
 {
-    for (uint32_t i = 0; i < c->c.cluster->shards; i++) {
-        if (c->pools[i].free_n <= reserve) {
+    const struct cluster *k = c->c.cluster;
+
+    s->index_n =
+        control_is_bound_to_groups(c, s) && k->groups_n > k->shards ? k->groups_n : k->shards;
+    for (uint32_t i = 0; i < k->shards; i++) {
+        if (c->pools[i].free_n < reserve + s->index_n / k->shards) {
             return false;
         }
     }
-    for (uint32_t i = 0; i < c->c.cluster->shards; i++) {
-        s->index[i] = index_pool_take(&c->pools[i]);
+    for (uint32_t i = 0; i < s->index_n; i++) {
+        s->index[i] = index_pool_take(&c->pools[control_shard_of(c, s, i)]);
     }
     s->has_indices = true;
     return true;
@@ -125,18 +129,18 @@ bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve)
 
 static void close_sessions(struct control *c, struct stream *s)
 {
-    for (uint32_t i = 0; s->has_indices && i < c->c.cluster->shards; i++) {
+    for (uint32_t i = 0; s->has_indices && i < s->index_n; i++) {
         if (s->has_sessions) {
             struct queued *e = control_queue_add(c, CONTROL_ACT_SESSION_CLOSE);
 
             e->stream = s->id;
-            e->shard = i;
+            e->shard = control_shard_of(c, s, i);
             e->index = s->index[i];
             e->member = s->member;
             e->role = s->role;
             c->counters.sessions--;
         }
-        index_pool_give(&c->pools[i], s->index[i]);
+        index_pool_give(&c->pools[control_shard_of(c, s, i)], s->index[i]);
     }
     s->has_indices = s->has_sessions = false;
 }

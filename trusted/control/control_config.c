@@ -98,6 +98,24 @@ static void end_epoch(struct control *c)
     }
 }
 
+/* GROW-9. A client connects again at once, and then hears of the split before it asks anything. */
+static void end_clients(struct control *c)
+{
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        struct stream *s = c->streams[i];
+
+        if (s != NULL && s->has_sessions && s->role == ROLE_CLIENT) {
+            control_end(c, s);
+        }
+    }
+}
+
+bool control_is_bound_to_groups(const struct control *c, const struct stream *s)
+{
+    return c->cluster.groups_first != 0 && !s->is_dialed && s->role == ROLE_CLIENT &&
+           tls_level(s->tls) < LEVEL_0_3;
+}
+
 /* CTL-13: members that dial us would otherwise hear of the new epoch only when they dial again,
  * and our clients would wait for that long. */
 static void tell_dialers(struct control *c)
@@ -189,6 +207,9 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
     if (self == NO_MEMBER) {
         fence(c, &next);
         return OK;
+    }
+    if (next.groups_n != c->cluster.groups_n) {
+        end_clients(c);
     }
     move_members(c, &next);
     c->cluster = next;

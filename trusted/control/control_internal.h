@@ -78,6 +78,7 @@ struct stream {
     struct tls *tls;        /* accepted */
     struct frames frames;   /* accepted */
     struct dialer *dialer;  /* dialed */
+    uint32_t index_n;       /* sessions: one for each shard, or more (GROW-10) */
     uint32_t index[SHARDS_MAX];
 };
 
@@ -187,6 +188,14 @@ void control_end(struct control *c, struct stream *s);
 struct stream *control_stream(struct control *c, uint32_t id);
 void control_stream_free(struct control *c, struct stream *s);
 /* Takes an index of every shard for a stream; false when a pool would go below `reserve`. */
+/* The shard that has this session of the stream. */
+static inline uint32_t control_shard_of(const struct control *c, const struct stream *s, uint32_t i)
+{
+    return i * c->c.cluster->shards / s->index_n;
+}
+
+/* GROW-10: whether each session of this stream is for one group. */
+bool control_is_bound_to_groups(const struct control *c, const struct stream *s);
 bool control_take_indices(struct control *c, struct stream *s, uint32_t reserve);
 
 /* ---- control_config.c ---- */

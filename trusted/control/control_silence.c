@@ -56,10 +56,13 @@ void control_heard(struct control *c, uint64_t now_ns, uint32_t shard, const uin
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
 
-        if (s != NULL && s->has_sessions && s->role == ROLE_CLIENT) {
-            uint32_t place = s->index[shard] & PLACE_MASK;
+        for (uint32_t k = 0;
+             s != NULL && s->has_sessions && s->role == ROLE_CLIENT && k < s->index_n; k++) {
+            uint32_t place = s->index[k] & PLACE_MASK;
 
-            s->heard_ns = (places[place / 64] >> place % 64 & 1) != 0 ? c->now_ns : s->heard_ns;
+            if (control_shard_of(c, s, k) == shard && (places[place / 64] >> place % 64 & 1) != 0) {
+                s->heard_ns = c->now_ns;
+            }
         }
     }
 }
