@@ -3,7 +3,10 @@
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"
 
-enum { HEAD_LEN = 3 }; /* the mark, the group, and the client's account */
+enum {
+    HEAD_LEN = 3,    /* the mark, the group, and the client's account */
+    HEAP_SHARE = 16, /* Beyond this part of the heap under way, clients ask again later. */
+};
 
 /* Of the voters that are up, each of us takes another one first. */
 static bool choose_voter(const struct replica *r, uint32_t group, uint8_t *ret)
@@ -27,7 +30,7 @@ void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t grou
         replica_respond(r, e->request, &(struct client_response){.status = ERR_UNAVAILABLE});
         return;
     }
-    if (replica_errands_have_room(r)) {
+    if (r->errands.bytes < heap_limit(r->heap) / HEAP_SHARE) {
         errand = replica_errand_new(r, member, HEAD_LEN + e->body.n);
     }
     if (errand == NULL) {
