@@ -13,7 +13,7 @@
 /*
  * Every part (of a shard, of a group of slots) holds its own keys in order, at its own nodes: the
  * scan asks each for pages and always hands out the first key of all. One page per part is being
- * read, one more is under way. SCAN-7.
+ * read, one more is under way. With a limit each part is first asked for its share. SCAN-7.
  */
 
 enum {
@@ -49,6 +49,7 @@ static struct scan_ask question(const struct stream *t)
 {
     const struct avo_scan *s = t->scan;
     struct bytes bound = {.p = t->bound, .n = t->bound_n};
+    uint64_t wanted = t->share < s->left ? t->share : s->left;
 
     return (struct scan_ask){
         .down = s->down,
@@ -56,7 +57,7 @@ static struct scan_ask question(const struct stream *t)
         .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
         .versions = s->view != NULL,
         .own = scan_view_ticket(s->view),
-        .keys_max = (uint16_t)(s->left < BATCH_KEYS_MAX ? s->left : BATCH_KEYS_MAX),
+        .keys_max = (uint16_t)(wanted < BATCH_KEYS_MAX ? wanted : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,
         .low = s->down ? low(s) : bound,
         .high = s->down ? bound : high(s),
@@ -117,6 +118,8 @@ static void advance(struct stream *t)
         if (t->now.body == NULL) {
             if (t->ahead.body == NULL) {
                 if (!t->asked && t->status == AVO_OK) {
+                    /* A part that has used up its share may have all the other keys, too. */
+                    t->share = t->share == 0 ? t->scan->left : t->share;
                     ask(t);
                 }
                 return;
@@ -124,7 +127,8 @@ static void advance(struct stream *t)
             t->now = t->ahead;
             t->ahead = (struct page){0};
         }
-        if (!t->asked && t->ahead.body == NULL && t->now.m.more && t->scan->left > PREFETCH_ABOVE) {
+        if (!t->asked && t->ahead.body == NULL && t->now.m.more && t->share > 0 &&
+            t->scan->left > PREFETCH_ABOVE) {
             ask(t);
         }
         t->has_item = batch_list_next(&t->now.m.list, &t->item);
@@ -150,6 +154,7 @@ static void take_page(struct stream *t, struct bytes body)
         page_free(&p);
         return;
     }
+    t->share -= p.m.list.n < t->share ? p.m.list.n : t->share;
     t->bound_n = (uint16_t)p.m.next.n;
     if (p.m.more) {
         memcpy(t->bound, p.m.next.p, p.m.next.n);
@@ -248,11 +253,33 @@ static enum avo_status take_range(struct avo_scan *s, const struct avo_scan_opti
     return AVO_OK;
 }
 
+/*
+ * How many of the keys that are still wanted a part is asked for. Keys are hashed to parts, and the
+ * largest has one in max(shards, groups). Three standard deviations are added to that mean, so that
+ * few scans need a second round, and one key, which the merge reads ahead.
+ */
+static uint64_t share_of(const struct avo_scan *s)
+{
+    uint32_t shard = 0, group = 0;
+    uint64_t mean, margin = 1;
+
+    if (s->left > UINT32_MAX) {
+        return s->left;
+    }
+    (void)core_part(s->client->core, s->streams_n - 1, &shard, &group);
+    mean = s->left / ((shard > group ? shard : group) + 1) + 1;
+    while (margin * margin < 9 * mean) {
+        margin++;
+    }
+    return mean + margin + 1;
+}
+
 /* Behind the last key that was handed out, or at the beginning. */
 static void place_streams(struct avo_scan *s)
 {
     struct bytes bound = s->down ? high(s) : low(s);
     uint8_t after[BOUND_MAX];
+    uint64_t share = share_of(s);
     uint32_t shard, group;
 
     if (s->last_n != 0) {
@@ -261,7 +288,7 @@ static void place_streams(struct avo_scan *s)
         bound = (struct bytes){after, s->last_n + (s->down ? 0U : 1U)};
     }
     for (uint32_t i = 0; i < s->streams_n; i++) {
-        s->streams[i] = (struct stream){.scan = s, .bound_n = (uint16_t)bound.n};
+        s->streams[i] = (struct stream){.scan = s, .share = share, .bound_n = (uint16_t)bound.n};
         if (bound.n != 0) {
             memcpy(s->streams[i].bound, bound.p, bound.n);
         }

@@ -21,6 +21,7 @@ struct stream {
     bool asked;       /* a page is under way */
     bool is_prefetch; /* and nobody waits for it yet */
     uint64_t asked_ms;
+    uint64_t share;         /* keys that it is still expected to give */
     enum avo_status status; /* of the last page */
     uint16_t bound_n;
     uint8_t bound[BOUND_MAX]; /* from where the next page is asked: low, or high downwards */

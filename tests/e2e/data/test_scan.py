@@ -3,10 +3,12 @@
 
 import ctypes
 import json
+import re
+import struct
 import threading
 from collections import Counter
 
-from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase
+from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, total
 
 
 class Item(ctypes.Structure):
@@ -126,6 +128,57 @@ class Scan(ClusterCase):
         written = self.cluster.avocado("scan", "--prefix", "late:").stdout.split()
         self.assertEqual([k for k in written if ended[k] == UNAVAILABLE], [])
         self.run_ok("del", "--prefix", "late:", "--yes")
+
+
+def siphash(key, data):
+    """SipHash-2-4, by which keys get their slots."""
+    mask = (1 << 64) - 1
+    k = struct.unpack("<QQ", key)
+    v = [k[i % 2] ^ word for i, word in enumerate(struct.unpack(">4Q", b"somepseudorandomlygeneratedbytes"))]
+
+    def mix(rounds):
+        for a, b, bits, turn in ((0, 1, 13, 32), (2, 3, 16, 0), (0, 3, 21, 0), (2, 1, 17, 32)) * rounds:
+            v[a] = (v[a] + v[b]) & mask
+            v[b] = (v[b] << bits | v[b] >> 64 - bits) & mask ^ v[a]
+            v[a] = (v[a] << turn | v[a] >> 64 - turn) & mask
+
+    for word, in struct.iter_unpack("<Q", data + bytes(7 - len(data) % 8) + bytes([len(data)])):
+        v[3] ^= word
+        mix(2)
+        v[0] ^= word
+    v[2] ^= 0xff
+    mix(4)
+    return v[0] ^ v[1] ^ v[2] ^ v[3]
+
+
+class ShortScans(ClusterCase):
+    options = ("--groups", 16, "--workers", 1)
+
+    def load(self, keys):
+        self.expect(self.cluster.avocado("import", "-", stdin="".join(f"{k}\tv\n" for k in keys).encode()), OK)
+
+    def scan(self, *words):
+        """Returns the keys, and how many pages and keys the nodes have sent for them."""
+        before = self.cluster.status()[1]["nodes"]
+        keys = lines(self.expect(self.cluster.avocado("scan", *words), OK))
+        after = self.cluster.status()[1]["nodes"]
+        return keys, *(total(after, name) - total(before, name) for name in ("scans", "scan_keys"))
+
+    def test_each_group_is_asked_for_its_share(self):
+        keys = [f"even{i:05d}" for i in range(3000)]
+        self.load(keys)
+        for limit, most in (50, 300), (1000, 2200):  # Whole pages would be 800 and 3,000 keys.
+            got, pages, sent = self.scan("--prefix", "even", "--limit", limit)
+            self.assertEqual(got, keys[:limit])
+            self.assertIn(pages, range(16, 21))
+            self.assertIn(sent, range(limit, most))
+
+    def test_all_keys_lie_in_one_group(self):
+        cluster_id = bytes.fromhex(re.search(r"^cluster: (\w+)", self.cluster.yaml.read_text(), re.M)[1])
+        keys = [k for k in (f"skew{i:05d}" for i in range(3000)) if siphash(cluster_id, k.encode()) % 1024 < 64]
+        self.load(keys)
+        for words, want in ([], keys[:100]), (["--reverse"], keys[:-101:-1]):
+            self.assertEqual(self.scan("--prefix", "skew", "--limit", 100, *words), (want, 17, 100))
 
 
 class ScanUnderFire(Case):
