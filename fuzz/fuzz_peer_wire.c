@@ -56,6 +56,27 @@ static void page(struct bytes in)
     }
 }
 
+static void range(struct bytes in)
+{
+    static uint8_t to[1 << 16];
+    struct writer w = {.to = {to, sizeof(to)}};
+    struct copy_held held = {0};
+    struct copy_range_page p;
+    struct copy_range_ask m;
+    struct reader list;
+
+    if (in.n > sizeof(to) || copy_range_ask_decode(in, &m) != OK) {
+        return;
+    }
+    put_bytes(&w, m.held);
+    copy_range_ask_put_end(&w, &m);
+    CHECK(w.len == in.n && memcmp(to, in.p, in.n) == 0);
+    CHECK(copy_range_page_decode(in, &p) == OK && p.middle.n <= KEY_MAX);
+    for (list = (struct reader){.rest = m.held}; copy_held_get(&list, &held);) {
+        CHECK(held.key_len >= 1 && held.key_len <= KEY_MAX);
+    }
+}
+
 static void note(struct bytes in)
 {
     static uint8_t to[1 << 16];
@@ -74,5 +95,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ask((struct bytes){data, size});
     answer((struct bytes){data, size});
     page((struct bytes){data, size});
+    range((struct bytes){data, size});
     return 0;
 }

@@ -70,6 +70,7 @@ c_decl {
 #define COPY_LOSES_NAME 34
 #define COPIES_THE_DEAD 35
 #define LAZY_COUNTS 36
+#define COPY_ANY_TAG 37
 #define EVERYTHING 99 /* no bug: stops at a state in which all that can happen has happened */
 
 /* Said at run time, the same in all states: outside of the state vector. */
@@ -1023,6 +1024,18 @@ inline take_absent() {
 /* RMW-16: a record travels with the tag that it follows, and a dead one not at all. */
 #define IS_ALIVE(j) (r[j].base >= r[j].tag && r[j].a_op != 0)
 
+/* MEM-31: a question for a page says what the copier held when it was asked, and is stamped as above. */
+inline list_held() {
+    d_step { p_held == 0 && r[2].tag != 0 && r[2].epoch == 2 -> p_held = r[2].tag; p_held_gc = r[2].gc + 1 }
+}
+
+inline end_list() {
+    p_held = 0;
+    p_held_gc = 0
+}
+
+#define IS_LEFT_OUT(j) (p_held != 0 && (p_held >= r[j].tag || IS_PLANT(COPY_ANY_TAG)))
+
 inline copy_from(j) {
     d_step {
         r[2].epoch == r[j].epoch || IS_PLANT(SYNC_THEN_VOTE) ->
@@ -1030,7 +1043,11 @@ inline copy_from(j) {
         :: r[j].listed != 0 -> r[2].listed = r[j].listed; sealed = sealed | BIT(2) /* COL-9 */
         :: else
         fi;
-        apply(2, r[j].tag, r[j].val);
+        if
+        :: IS_LEFT_OUT(j) && p_held_gc >= r[2].gc
+        :: else -> apply(2, r[j].tag, r[j].val)
+        fi;
+        end_list();
         r[2].floor = (r[j].floor > r[2].floor -> r[j].floor : r[2].floor);
         r[2].gc = (r[j].gc > r[2].gc -> r[j].gc : r[2].gc);
         if
@@ -1061,7 +1078,7 @@ inline enter_epoch(j, e) {
 }
 
 proctype Restart() {
-    byte p_gc, p_ballot, p_op, p_name;
+    byte p_gc, p_ballot, p_op, p_name, p_held, p_held_gc;
     bit copied[2];
 
     d_step { forget(2); restarted = true };
@@ -1077,13 +1094,14 @@ proctype Restart() {
     :: r[2].epoch == 0 -> r[2].epoch = 2
     :: ask_absent()
     :: take_absent()
+    :: list_held()
     :: !copied[0] && r[2].epoch == 2 && r[0].epoch == 2 -> copy_from(0); copied[0] = true
     :: !copied[1] && r[2].epoch == 2 && r[1].epoch == 2 -> copy_from(1); copied[1] = true
     :: copied[0] && copied[1] -> break
     :: IS_PLANT(ONE_DONOR) && (copied[0] || copied[1]) && r[0].epoch == 2 && r[1].epoch == 2 -> break
     od;
     skip;
-    d_step { copied[0] = false; copied[1] = false };
+    d_step { copied[0] = false; copied[1] = false; end_list() };
     do
     :: enter_epoch(0, 3)
     :: enter_epoch(1, 3)

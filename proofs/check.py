@@ -38,6 +38,7 @@ HOLDS = {
     "offers, one after the other": ("o2 +o0 g1 +g2", False),
     "offers, four at once": ("o0 o1 g1 +g2", True),
     "restart": ("p0 g1 restart", False),
+    "restart, the copier holds an older value": ("p0 g1 restart first=9", False),
     "offer, restart": ("o0 g1 restart", False),
     "offers, restart": ("o0 o1 +g1 restart", True),
     "restart, a reader moves on": ("p0 g1 +g0 restart", True),
@@ -131,6 +132,7 @@ FINDS = {
     "name-stays": "s1 ~d0 ^s2 collect first=9 rounds=5",
     "copy-loses-name": "s0 ~s2 settle rounds=3",
     "copies-the-dead": "$s2 collect restart leftover",
+    "copy-any-tag": "p0 g1 restart first=9",
 }
 
 WITNESSES = {

@@ -215,6 +215,17 @@ static void draw_looks(struct swarm *s, const struct run_spec *spec)
     s->relays = s->lazy_ns != 0 && prng_chance(&prng, 1, 2);
 }
 
+/* MEM-31, MEM-32: half of the runs have pages and lists so short that a few keys fill them. */
+static void draw_copies(struct swarm *s, const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x636f70696573};
+
+    if (prng_chance(&prng, 1, 2) && !s->ballast) {
+        s->limits.copy_bytes = (uint32_t)PICK(&prng, 64, 200, 1000);
+        s->limits.copy_keys = (uint32_t)PICK(&prng, 1, 2, 3);
+    }
+}
+
 /* A sixth of the runs that ask for nothing has transactions beside whatever else was drawn. */
 static void draw_txns(struct swarm *s, const struct run_spec *spec)
 {
@@ -363,6 +374,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
         draw_zones(s, spec);
     }
     draw_txns(s, spec);
+    draw_copies(s, spec);
     restrict_to(s, spec);
     if (s->flush_ns != 0) { /* A put whose tag looks like a read-modify-write's is flushed. */
         s->limits.first_rmwc = 0;

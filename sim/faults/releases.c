@@ -23,6 +23,8 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_CLOCK:
     case PEER_COPY_NOTES:
         return LEVEL_0_2;
+    case PEER_COPY_RANGE:
+        return LEVEL_0_3;
     case PEER_QUERY:
     case PEER_READ:
     case PEER_APPLY:

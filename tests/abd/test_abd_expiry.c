@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Conditions (CLI-40) and keys that expire, on replicas whose clocks the test sets one by one. */
 #include "tests/abd/abd_world.h"
-#include "trusted/copy/copy.h"
+#include "tests/copy/pages.h"
 #include "trusted/wire/batch_wire.h"
 
 #include <setjmp.h>
@@ -340,27 +340,24 @@ static void test_anti_entropy_leaves_stopwatches_alone(void **state)
 static uint64_t left_after_copy(struct world *w, unsigned sources, const char *value)
 {
     struct world *to = OPEN(.n = 1);
-    struct peer_ask ask;
+    const struct copy_member own = copy_member_of(to, 0);
+    struct copy_budget budget = {0};
     uint64_t left_ms;
     struct copy c;
-    uint8_t peer;
+    struct page p;
 
     pass(to, ALL, 77777);
-    copy_begin(&c, to->nodes[0].store, to->nodes[0].abd, 7, 3);
-    for (peer = 0; peer < 3; peer++) {
-        copy_peer(&c, peer, (sources >> peer & 1) != 0);
+    copy_begin(&c, &own, &budget, 7, 3);
+    c.level = LEVEL_NEWEST;
+    for (uint8_t peer = 0; peer < 3; peer++) {
+        copy_peer(&c, peer, peer, (sources >> peer & 1) != 0);
     }
-    while (copy_next(&c, 0, &peer, &ask)) {
-        const struct world_node *n = &w->nodes[peer];
-        struct copy_page page;
-
-        assert_int_equal(
-            copy_page_make(&(struct copy_source){n->heap, n->store, n->abd}, &ask, &page), OK);
-        copy_on_answer(
-            &c, 0, peer,
-            &(struct peer_answer){.kind = PEER_PAGE, .value = page.entries, .last = page.last});
-        heap_free(n->heap, page.block, page.block_n);
+    while (copy_next(&c, 0, &p.question)) {
+        assert_int_equal(page_make(w, &p), OK);
+        page_take(w, &c, 0, &p);
     }
+    assert_in_range(c.bytes, 0, strlen(value) + VALUE_HEAD_LEN); /* The value came once. */
+    copy_end(&c);
     assert_true(is(GET(to, 0), OK, value));
     left_ms = TTL(to, 0);
     world_close(to);

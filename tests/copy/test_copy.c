@@ -10,11 +10,13 @@
 
 #include <cmocka.h>
 
-#include "tests/abd/abd_world.h"
+#include "tests/copy/pages.h"
 
 static const struct tag base = {.ts = 3, .writer = 9}, later = {.ts = 4, .writer = 9};
 
 enum { EPOCH = 2 };
+
+static uint32_t level; /* All tests run at two. */
 
 static uint64_t ballot(uint64_t epoch, uint64_t round)
 {
@@ -61,40 +63,32 @@ static bool has_accepted(struct world *w, uint8_t node, const char *key, struct 
 struct copier {
     struct world *w;
     struct copy copy;
+    struct copy_budget budget;
     uint64_t now_ns;
     uint32_t pages;
 };
 
 static void start(struct copier *c, struct world *w)
 {
+    const struct copy_member own = copy_member_of(w, 2);
+
     *c = (struct copier){.w = w};
-    copy_begin(&c->copy, w->nodes[2].store, w->nodes[2].abd, 0x3, 2);
-    copy_peer(&c->copy, 0, true);
-    copy_peer(&c->copy, 1, true);
+    copy_begin(&c->copy, &own, &c->budget, 0x3, 2);
+    c->copy.level = level;
+    copy_peer(&c->copy, 0, 0, true);
+    copy_peer(&c->copy, 1, 1, true);
 }
 
 /* One page. False: nothing can be asked. */
 static bool one_page(struct copier *c)
 {
-    struct copy_page page;
-    struct peer_ask ask;
-    uint8_t peer;
+    struct page p;
 
-    if (!copy_next(&c->copy, c->now_ns, &peer, &ask)) {
+    if (!copy_next(&c->copy, c->now_ns, &p.question)) {
         return false;
     }
-    {
-        const struct world_node *n = &c->w->nodes[peer];
-        const struct copy_source from = {n->heap, n->store, n->abd};
-        struct peer_answer answer = {.kind = PEER_PAGE};
-
-        assert_int_equal(copy_page_make(&from, &ask, &page), OK);
-        answer.last = page.last;
-        answer.value = page.entries;
-        assert_true(page.block_n <= COPY_PAGE_BYTES || page.entries.n <= page.block_n);
-        copy_on_answer(&c->copy, c->now_ns, peer, &answer);
-        heap_free(n->heap, page.block, page.block_n);
-    }
+    assert_int_equal(page_make(c->w, &p), OK);
+    page_take(c->w, &c->copy, c->now_ns, &p);
     c->pages++;
     return true;
 }
@@ -109,6 +103,7 @@ static void run(struct copier *c)
     }
     assert_true(copy_is_complete(&c->copy));
     assert_int_equal(c->copy.err, OK);
+    copy_end(&c->copy);
 }
 
 static void test_keys_and_what_was_accepted(void **state)
@@ -158,7 +153,7 @@ static void test_one_instant(void **state)
     world_plant(w, 0, "z", base, "last");
     accept_at(w, 0, accepted("k", base, 1, 1));
     start(&c, w);
-    copy_peer(&c.copy, 1, false);
+    copy_peer(&c.copy, 1, 1, false);
     while (!world_holds(w, 2, "k", "old")) {
         assert_true(one_page(&c));
     }
@@ -170,6 +165,7 @@ static void test_one_instant(void **state)
     assert_int_equal(c.copy.complete_n, 1);
     assert_true(world_holds(w, 2, "k", "newer"));
     assert_true(world_holds(w, 2, "z", "last"));
+    copy_end(&c.copy);
     world_close(w);
 }
 
@@ -268,6 +264,10 @@ int main(void)
         cmocka_unit_test(test_many),
         cmocka_unit_test(test_damaged),
     };
+    int failed = 0;
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    for (level = LEVEL_0_2; level <= LEVEL_0_3; level++) {
+        failed += cmocka_run_group_tests(tests, NULL, NULL);
+    }
+    return failed;
 }

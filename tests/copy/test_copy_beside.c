@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Copying beside operations that are under way and beside a collection (RMW-16, COL-9). */
 #include "tests/abd/collect_world.h"
-#include "trusted/copy/copy.h"
+#include "tests/copy/pages.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,12 +10,6 @@
 #include <cmocka.h>
 
 static const uint64_t ms = UINT64_C(1000000);
-
-/* A page on its way. */
-struct page {
-    uint8_t from;
-    struct copy_page page;
-};
 
 static void answer_all(struct world *w, uint8_t from)
 {
@@ -31,28 +25,29 @@ static void collector_asks_both(struct world *w)
 /* The copier asks `from`, and nobody else, for the next page, which is made at once. */
 static bool ask_page(struct world *w, struct copy *c, uint8_t from, struct page *ret)
 {
-    const struct world_node *n = &w->nodes[from];
-    const struct copy_source source = {n->heap, n->store, n->abd};
-    struct peer_ask ask;
-
     for (uint8_t i = 0; i < w->n; i++) {
-        copy_peer(c, i, i == from);
+        copy_peer(c, i, i, i == from);
     }
-    if (!copy_next(c, w->now_ns, &ret->from, &ask)) {
+    if (!copy_next(c, w->now_ns, &ret->question)) {
         return false;
     }
-    assert_int_equal(ret->from, from);
-    assert_int_equal(copy_page_make(&source, &ask, &ret->page), OK);
+    assert_int_equal(ret->question.peer, from);
+    assert_int_equal(page_make(w, ret), OK);
     return true;
 }
 
 static void take_page(struct world *w, struct copy *c, struct page *p)
 {
-    const struct peer_answer m = {
-        .kind = PEER_PAGE, .last = p->page.last, .value = p->page.entries};
+    page_take(w, c, w->now_ns, p);
+}
 
-    copy_on_answer(c, w->now_ns, p->from, &m);
-    heap_free(w->nodes[p->from].heap, p->page.block, p->page.block_n);
+static void begin(struct world *w, struct copy *c, uint8_t voters, uint8_t self)
+{
+    static struct copy_budget budget;
+    const struct copy_member own = copy_member_of(w, self);
+
+    copy_begin(c, &own, &budget, voters, self);
+    c->level = LEVEL_NEWEST;
 }
 
 /* Four voters copy from each other, as a configuration that is to settle tells them to, and serve
@@ -67,7 +62,7 @@ static void test_an_increment_that_is_copied_happens_once(void **state)
 
     (void)state;
     assert_non_null(c);
-    copy_begin(c, w->nodes[3].store, w->nodes[3].abd, 0xf, 3);
+    begin(w, c, 0xf, 3);
     assert_true(ask_page(w, c, 0, &p));
     take_page(w, c, &p); /* floor and list of collection */
 
@@ -94,7 +89,7 @@ static void test_an_increment_that_is_copied_happens_once(void **state)
     get = world_get(w, 1, "k", 1000);
     world_settle(w);
     assert_true(world_is(w, get, OK, "11")); /* 21: the ten have happened twice */
-    copy_stop(c);
+    copy_end(c);
     free(c);
     world_close(w);
 }
@@ -136,7 +131,7 @@ static void test_a_deleted_value_stays_away(void **state)
     answer_all(w, 0);
     assert_true(world_is(w, user, OK, NULL));
 
-    copy_begin(c, w->nodes[2].store, w->nodes[2].abd, 0x3, 2);
+    begin(w, c, 0x3, 2);
     assert_true(ask_page(w, c, 1, &p));
     take_page(w, c, &p); /* floor and list */
     until(w, COLLECT_LIST);
@@ -149,7 +144,7 @@ static void test_a_deleted_value_stays_away(void **state)
     collector_asks_both(w);
     assert_int_equal(records(w, 0) + records(w, 1) + records(w, 2), 0);
     for (int i = 0; i < 100 && !copy_is_complete(c); i++) {
-        if (ask_page(w, c, c->streams[1].complete ? 0 : 1, &p)) {
+        if (ask_page(w, c, c->streams[1].phase == COPY_COMPLETE ? 0 : 1, &p)) {
             take_page(w, c, &p);
         } else {
             world_tick(w, 2, 200 * ms);
@@ -165,6 +160,7 @@ static void test_a_deleted_value_stays_away(void **state)
     }
     assert_true(world_is(w, user, OK, NULL)); /* MISMATCH: "10" is back */
     world_settle(w);
+    copy_end(c);
     free(c);
     world_close(w);
 }

@@ -94,10 +94,50 @@ static void test_page_entries_refused(void **state)
     assert_false(copy_entry_get(&r, &got));
 }
 
+/* MEM-31 */
+static void test_range(void **state)
+{
+    static const uint8_t golden[] = {7, 0, 0, 0,   0,   0, 0, 0, 2,   0,   0, 0, 0, 0, 0, 0,
+                                     0, 2, 0, 'a', 'b', 7, 0, 0, 0,   0,   0, 0, 0, 2, 0, 0,
+                                     0, 0, 0, 0,   0,   1, 1, 0, 'c', 'z', 1, 0, 0, 1, 0, 0};
+    const struct tag tag = {.ts = 7, .writer = 2};
+    uint8_t to[sizeof(golden)];
+    struct writer w = {.to = {to, sizeof(to)}};
+    struct copy_range_ask m = {.high = {(const uint8_t *)"z", 1}, .room = 256};
+    struct copy_held held = {0};
+
+    (void)state;
+    copy_held_put(&w, &held, (struct bytes){(const uint8_t *)"ab", 2}, tag);
+    copy_held_put(&w, &held, (struct bytes){(const uint8_t *)"ac", 2}, tag);
+    copy_range_ask_put_end(&w, &m);
+    assert_true(!w.failed && w.len == sizeof(golden));
+    assert_memory_equal(to, golden, sizeof(golden));
+    assert_int_equal(copy_range_ask_decode((struct bytes){golden, sizeof(golden)}, &m), OK);
+    assert_true(m.room == 256 && m.high.n == 1 && m.held.n == 41);
+    for (size_t n = 1; n <= m.held.n; n++) {
+        uint8_t *copy = exact_copy(golden, n);
+        struct reader r = {.rest = {copy, n}};
+
+        held = (struct copy_held){0};
+        while (copy_held_get(&r, &held)) {
+        }
+        assert_int_equal(r.failed, n != 21 && n != 41);
+        free(copy);
+    }
+    assert_memory_equal(held.key, "ac", 2);
+    held = (struct copy_held){0}; /* The second item shares a byte with a key that is not there. */
+    assert_false(copy_held_get(&(struct reader){.rest = {golden + 21, 20}}, &held));
+    for (size_t n = 0; n <= COPY_TRAILER_LEN; n++) {
+        assert_int_equal(copy_range_ask_decode((struct bytes){golden + sizeof(golden) - n, n}, &m),
+                         ERR_MALFORMED);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page_entries),
+        cmocka_unit_test(test_range),
         cmocka_unit_test(test_page_entries_refused),
     };
 

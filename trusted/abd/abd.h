@@ -256,6 +256,9 @@ enum abd_plant {
     ABD_PLANT_TIME_AFTER_WRITE,
     ABD_PLANT_SNAPSHOT_RESTARTS,
     ABD_PLANT_COPIED_TIME_UNRECORDED,
+    ABD_PLANT_COPY_ANY_TAG,
+    ABD_PLANT_COPY_ENDS_AT_LIST,
+    ABD_PLANT_COPY_NO_TIMERS,
 };
 
 RESULT abd_init(const struct abd_config *c, struct abd **ret); /* ENCLAVE_MEMORY */
@@ -359,6 +362,9 @@ uint16_t abd_copy_number(struct abd *a);
 void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN]);
 /* store_apply, unless the key is being collected with this tag. */
 RESULT abd_copy_in(struct abd *a, const struct abd_copied *m, bool *ret_applied);
+/* Counts the sender as a witness of the time left, if its lease is held here. Of the value only the
+ * head is read. */
+void abd_copy_in_timer(struct abd *a, const struct abd_copied *m);
 
 /* ---- prefetching (STORE-28) ---- */
 

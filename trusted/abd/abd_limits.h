@@ -28,6 +28,8 @@ struct abd_limits {
     uint32_t collect_keys;     /* of one round, at most */
     uint32_t convoy_bytes;     /* of the values that the riders of one convoy see (RMW-23) */
     uint32_t notes_bytes;      /* at most, whatever the memory (ONCE-15) */
+    uint32_t copy_bytes;       /* of a page of a copy, unless its first entry is longer (MEM-32) */
+    uint32_t copy_keys;        /* that a question for a page lists, at most (MEM-31) */
 };
 
 enum { ABD_FLOORS = 1024 };
@@ -46,6 +48,8 @@ static const struct abd_limits ABD_LIMITS = {
     .collect_keys = BATCH_KEYS_MAX,
     .convoy_bytes = 32768,
     .notes_bytes = UINT32_MAX,
+    .copy_bytes = 32768,
+    .copy_keys = 1024,
 };
 
 #endif

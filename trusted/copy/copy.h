@@ -4,12 +4,14 @@
 
 /*
  * Copying a shard from other members: how a learner gets everything that a majority of the voters
- * holds (MEM-7). One stream per voter, page after page in the order of keys; what is newer than
- * one's own is kept, so order, repetition and concurrent writes do not matter. With a key comes
- * what the voter has accepted for its successor, as of one instant (RMW-16); first of all comes
- * what it has accepted for keys that do not exist, and before that what it knows of collection
- * (COL-9). The notes of named writes come last (ONCE-12).
- * It is complete once the streams of a majority are.
+ * holds (MEM-7). There is one stream for each voter; what is newer than one's own is kept, so
+ * order, repetition and concurrent writes do not matter. With a key comes what the voter has
+ * accepted for its successor, as of one instant (RMW-16); first of all comes what it has accepted
+ * for keys that do not exist, and before that what it knows of collection (COL-9). The notes of
+ * named writes come last (ONCE-12). The copy is complete once the streams of a majority are.
+ *
+ * From LEVEL_0_3 on a question lists what the asker holds, so that no value comes twice (MEM-31).
+ * The keys are copied in many ranges at once (MEM-32), from one voter after the other (MEM-33).
  *
  * Pure: no clock, no socket; the driver makes the calls and feeds the answers.
  */
@@ -20,7 +22,16 @@
 #include "trusted/wire/copy_wire.h"
 #include "trusted/wire/peer_wire.h"
 
-enum { COPY_PAGE_BYTES = 32 << 10 };
+enum { COPY_RANGES_MAX = 64 }; /* of one stream */
+
+/* One group of a member, at either end of a copy. */
+struct copy_member {
+    struct heap *heap;
+    struct store *store;
+    struct abd *abd;
+    const struct abd_limits *limits; /* NULL: ABD_LIMITS */
+    uint64_t plants;
+};
 
 /* ---- the voter that is copied from ---- */
 
@@ -32,39 +43,45 @@ struct copy_page {
     struct bytes damaged; /* a key whose value does not open here; empty: none. Lies in the page */
 };
 
-/* What a member can be copied from. */
-struct copy_source {
-    struct heap *heap;
-    struct store *store;
-    struct abd *abd;
-};
-
-/* The page that answers one of the questions COPY*. ENCLAVE_MEMORY; LOST: keys are missing
- * here. */
-RESULT copy_page_make(const struct copy_source *from, const struct peer_ask *ask,
+/* The page that answers one of the questions COPY*. ENCLAVE_MEMORY, MALFORMED; LOST: keys are
+ * missing here. */
+RESULT copy_page_make(const struct copy_member *from, const struct peer_ask *ask,
                       struct copy_page *ret);
 
 /* ---- the member that copies ---- */
 
+/* MEM-32: the bytes that all copies of a shard have under way. It begins zeroed. */
+struct copy_budget {
+    size_t used;
+    size_t asked_of[CLUSTER_MAX]; /* by member */
+    uint32_t questions;
+};
+
+enum copy_phase { COPY_GC, COPY_ABSENT, COPY_KEYS, COPY_NOTES, COPY_COMPLETE };
+
 struct copy_stream {
     bool wanted;     /* a voter, and not ourselves */
     uint8_t witness; /* a bit that stays with the voter when places change (EXP-6) */
-    bool up, asked, complete;
-    bool gc_done;     /* floor and list of collection are here; the absent ones are next */
-    bool absent_done; /* what was accepted for absent keys is here; the keys are next */
-    bool keys_done;   /* the notes are next; again.ts is their cursor */
-    bool behind;      /* a page held a value that did not open there and is not held here */
+    uint8_t member;  /* its place in the cluster, while it is up */
+    bool up;
+    bool leads;      /* It is this stream's turn to copy keys. */
+    bool has_failed; /* The last page was not taken, so one is asked for at a time. */
+    bool behind;     /* a page held a value that did not open there and is not held here */
+    enum copy_phase phase;
     uint64_t not_before_ns;
-    uint32_t stamp;   /* of the question (COL-3) */
-    struct tag again; /* not zero: the next page begins with this key itself, held with this tag */
-    uint16_t key_len, behind_len; /* where the next page begins; where to begin again if behind */
-    uint8_t key[KEY_MAX], behind_key[KEY_MAX];
+    uint64_t rtt_ns, answer_ns; /* the shortest time of an answer, and a moving average */
+    uint64_t progress_ns;       /* when it took its last page, or the lead */
+    uint32_t list_keys;         /* that its next question may list */
+    uint8_t ranges_n, asked_n;
+    struct copy_range *ranges[COPY_RANGES_MAX]; /* what is left of its phase; none: all of it */
+    uint16_t behind_len;
+    uint8_t behind_key[KEY_MAX]; /* after which to begin again if behind */
 };
 
 struct copy {
-    struct store *store;
-    struct abd *abd;
-    bool active;
+    struct copy_member own;
+    struct copy_budget *budget;
+    uint32_t level;   /* in force; the driver keeps it so */
     uint8_t need;     /* complete streams that make a majority */
     uint8_t majority; /* of the voters, without counting ourselves for one */
     uint16_t number;
@@ -74,23 +91,33 @@ struct copy {
     struct copy_stream streams[NODES_MAX];
 };
 
+/* The bytes of `ask` are good until the question has ended. */
+struct copy_question {
+    uint8_t peer;
+    uint32_t ticket;
+    struct peer_ask ask;
+};
+
 /* From the beginning, from a majority of `voters` (places); `self` counts for one if it is among
- * them. */
-void copy_begin(struct copy *c, struct store *store, struct abd *abd, uint8_t voters, uint8_t self);
+ * them. `budget` is borrowed. */
+void copy_begin(struct copy *c, const struct copy_member *own, struct copy_budget *budget,
+                uint8_t voters, uint8_t self);
 /* Right after copy_begin: from every one of these places instead, learners too. */
 void copy_from_all(struct copy *c, uint8_t places);
-/* A copy that is not active is complete: there is nothing to wait for. */
 bool copy_is_complete(const struct copy *c);
+/* copy_stop, and gives all memory back. */
+void copy_end(struct copy *c);
 
-/* The members at places a and b have changed places. */
+/* After copy_stop: the members at places a and b have changed places. */
 void copy_swap(struct copy *c, uint8_t a, uint8_t b);
-void copy_peer(struct copy *c, uint8_t peer, bool up);
-/* The next question that can be asked now; the key is good until its answer. False: none. */
-bool copy_next(struct copy *c, uint64_t now_ns, uint8_t *ret_peer, struct peer_ask *ret);
-void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, const struct peer_answer *m);
-void copy_on_failed(struct copy *c, uint64_t now_ns, uint8_t peer);
-/* Nothing that was asked will be answered: another configuration is about to come, or the copy ends
- * here, or the machines that it was begun with. All peers are down then. */
+void copy_peer(struct copy *c, uint8_t peer, uint8_t member, bool up);
+/* The next question that can be asked now. False: none. */
+bool copy_next(struct copy *c, uint64_t now_ns, struct copy_question *ret);
+/* The question has ended; `m` is NULL if it has no answer. A stale ticket does no harm. */
+void copy_on_answer(struct copy *c, uint64_t now_ns, uint8_t peer, uint32_t ticket,
+                    const struct peer_answer *m);
+/* Nothing that was asked will be answered: another configuration is about to come. All peers are
+ * down then. */
 void copy_stop(struct copy *c);
 /* When copy_next will have something without any event; UINT64_MAX: never. */
 uint64_t copy_deadline(const struct copy *c);

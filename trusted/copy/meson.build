@@ -1,5 +1,8 @@
 copy_sources = files(
     'copy.c',
+    'copy_lead.c',
+    'copy_page.c',
+    'copy_range.c',
 )
 copy_lib = static_library('copy', copy_sources,
     include_directories: root, c_args: pure_args)

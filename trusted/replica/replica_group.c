@@ -182,7 +182,7 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
         replica_step(g, &in);
     }
     if (g->copy != NULL) {
-        copy_peer(g->copy, place, up);
+        copy_peer(g->copy, place, member, up);
         replica_copy_on(g);
         note_deadline(g);
     }

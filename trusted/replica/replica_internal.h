@@ -84,8 +84,6 @@ struct replica_group {
     struct abd *abd;
     uint32_t places_n;                     /* of its operations and batches */
     struct replica_call *calls[NODES_MAX]; /* places_n each; NULL before the first session */
-    struct replica_call copy_calls[NODES_MAX];
-    uint64_t copy_serial;
     bool copies;
     bool is_paused;    /* by a return from disks (DUR-10) */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
@@ -185,6 +183,7 @@ struct replica {
     struct replica_access **access; /* of clients with rules, by slot; NULL: there was none yet */
     struct replica_totals left;
     uint64_t copied_keys, copied_bytes; /* by copies that ended */
+    struct copy_budget copy_budget;
     struct abd_out out; /* of the step under way; here because it is large for a stack */
     uint32_t datagram_bytes;
     uint32_t staged;                           /* members (bits) whose stage is not empty */

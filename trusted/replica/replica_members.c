@@ -73,10 +73,18 @@ static void copy_from_sources(struct replica_group *g)
     copy_from_all(g->copy, sources);
 }
 
+static struct copy_member copy_member_of(const struct replica_group *g)
+{
+    const struct replica *r = g->replica;
+
+    return (struct copy_member){r->heap, g->store, g->abd, r->abd_config.limits, r->plants};
+}
+
 RESULT replica_copy_begin(struct replica_group *g)
 {
     uint64_t plants = g->replica->plants;
     bool counts = !planted(plants, REPLICA_PLANT_SYNC_THEN_VOTE);
+    const struct copy_member own = copy_member_of(g);
 
     if (!g->copies || g->copy != NULL) {
         return OK;
@@ -85,7 +93,7 @@ RESULT replica_copy_begin(struct replica_group *g)
     if (g->copy == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
-    copy_begin(g->copy, g->store, g->abd,
+    copy_begin(g->copy, &own, &g->replica->copy_budget,
                counts ? g->voters : g->voters & (uint8_t) ~(1U << g->self), g->self);
     if (g->is_paused) {
         copy_from_sources(g);
@@ -94,7 +102,8 @@ RESULT replica_copy_begin(struct replica_group *g)
         g->copy->need = 1;
     }
     for (uint8_t i = 0; i < g->members_n; i++) {
-        copy_peer(g->copy, i, i != g->self && g->replica->member_up[g->member_at[i]]);
+        copy_peer(g->copy, i, g->member_at[i],
+                  i != g->self && g->replica->member_up[g->member_at[i]]);
     }
     return OK;
 }
@@ -102,7 +111,7 @@ RESULT replica_copy_begin(struct replica_group *g)
 void replica_copy_end(struct replica_group *g)
 {
     if (g->copy != NULL) {
-        copy_stop(g->copy);
+        copy_end(g->copy);
         g->replica->copied_keys += g->copy->keys;
         g->replica->copied_bytes += g->copy->bytes;
         heap_free(g->replica->heap, g->copy, sizeof(*g->copy));
@@ -163,7 +172,6 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
 
     carry_copy(g, l);
     replica_group_place(g, l);
-    memset(g->copy_calls, 0, sizeof(g->copy_calls));
     if (l->is_paused) {
         abd_return_end_operations(g->abd);
     }
@@ -242,7 +250,7 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
     struct peer_answer a = {.kind = PEER_PAGE};
     struct copy_page page = {0};
     struct replica *r = g->replica;
-    const struct copy_source from = {r->heap, g->store, g->abd};
+    const struct copy_member from = copy_member_of(g);
     enum err err;
 
     abd_set_time(g->abd, r->now_ns);
@@ -265,22 +273,20 @@ void replica_on_copy(struct replica_group *g, uint8_t place, const struct peer_a
 void replica_copy_on(struct replica_group *g)
 {
     struct replica *r = g->replica;
-    struct peer_ask ask;
-    uint8_t place;
+    struct copy_question m;
 
-    while (copy_next(g->copy, r->now_ns, &place, &ask)) {
-        struct replica_call *call = &g->copy_calls[place];
-        uint32_t session = r->member_session[g->member_at[place]];
-        struct rpc_question q = {.key = ask.key};
+    g->copy->level = r->members.level;
+    while (copy_next(g->copy, r->now_ns, &m)) {
+        uint32_t session = r->member_session[g->member_at[m.peer]];
+        struct rpc_question q = {.cookie = REPLICA_COPY_COOKIE | replica_wire_cookie(g, m.ticket),
+                                 .key = m.ask.key,
+                                 .value = m.ask.value};
+        struct rpc_call call; /* It is never cancelled: a copy ends after its sessions. */
 
-        call->cookie = q.cookie =
-            REPLICA_COPY_COOKIE |
-            replica_wire_cookie(g, ++g->copy_serial << 16 & REPLICA_COOKIE_MASK);
         q.head[0] = g->number;
-        q.head_len = (uint8_t)(1 + peer_ask_encode_head(&ask, q.head + 1));
-        if (session == 0 || rpc_call(r->rpc, r->now_ns, session, &q, &call->u.call) != OK) {
-            call->cookie = 0;
-            copy_on_failed(g->copy, r->now_ns, place);
+        q.head_len = (uint8_t)(1 + peer_ask_encode_head(&m.ask, q.head + 1));
+        if (session == 0 || rpc_call(r->rpc, r->now_ns, session, &q, &call) != OK) {
+            copy_on_answer(g->copy, r->now_ns, m.peer, m.ticket, NULL);
         }
     }
 }
@@ -288,17 +294,9 @@ void replica_copy_on(struct replica_group *g)
 void replica_on_page(struct replica_group *g, uint8_t place, uint64_t wire,
                      const struct peer_answer *m)
 {
-    struct replica *r = g->replica;
-
-    if (g->copy_calls[place].cookie != wire || g->copy == NULL) {
-        return;
+    if (g->copy != NULL) {
+        abd_set_time(g->abd, g->replica->now_ns);
+        copy_on_answer(g->copy, g->replica->now_ns, place, (uint32_t)wire, m);
+        replica_copy_on(g);
     }
-    g->copy_calls[place].cookie = 0;
-    if (m != NULL) {
-        abd_set_time(g->abd, r->now_ns);
-        copy_on_answer(g->copy, r->now_ns, place, m);
-    } else {
-        copy_on_failed(g->copy, r->now_ns, place);
-    }
-    replica_copy_on(g);
 }

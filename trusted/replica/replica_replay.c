@@ -63,7 +63,7 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
         struct replica_group *g;
         struct copy_entry e;
 
-        if (!copy_entry_get(entries, &e) || e.damaged) {
+        if (!copy_entry_get(entries, &e) || e.damaged || e.is_timer) {
             return ERR_MALFORMED;
         }
         g = voting_group(r, p->groups_n == r->members.groups_n

@@ -47,7 +47,7 @@ static void move_behind(struct disk_snapshot *s, const struct copy_page *page)
 /* False: memory is short, or the host has damaged something that has to be repaired first. */
 static bool put_page(struct replica_group *g, struct disk_snapshot *s)
 {
-    const struct copy_source from = {g->replica->heap, g->store, g->abd};
+    const struct copy_member from = {.heap = g->replica->heap, .store = g->store, .abd = g->abd};
     struct copy_page page;
 
     abd_set_time(g->abd, g->replica->now_ns);

@@ -14,6 +14,7 @@ store_sources = files(
     'store_index_remove.c',
     'store_index_sift.c',
     'store_memory.c',
+    'store_middle.c',
     'store_node.c',
     'store_reserve.c',
     'store_seal.c',

@@ -197,6 +197,12 @@ RESULT store_walk_head(struct store *s, struct store_walk *w, struct value_head 
 RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes key_to,
                   size_t *ret_key_len, struct store_entry *ret);
 
+/* Returns a bound strictly between `low` and `high` that divides the keys there roughly in half, or
+ * an empty one if they are too few. An empty `high` is above all keys. The bound lies in `to`. Only
+ * inner nodes of the index are read, so no cold leaf is opened. */
+struct bytes store_middle(struct store *s, struct bytes low, struct bytes high,
+                          uint8_t to[static KEY_MAX + 1]);
+
 /* STORE-29: whether a client's write may begin. What it needs beyond what its key has already must
  * leave room for what has to go on: copies, write-backs, deletes. BUSY: values are being moved
  * together, ask again in a while. ENCLAVE_MEMORY, HOST_MEMORY. store_apply itself does not ask. */

@@ -8,6 +8,7 @@ static uint8_t kind_of(const struct copy_entry *e)
     }
     return (uint8_t)((e->damaged     ? COPY_DAMAGED
                       : e->tombstone ? COPY_TOMBSTONE
+                      : e->is_timer  ? COPY_TIMER
                                      : COPY_VALUE) |
                      (e->follows ? COPY_FOLLOWS : 0));
 }
@@ -33,7 +34,8 @@ static bool is_legal(const struct copy_entry *e, uint8_t kind)
 {
     if ((kind & ~(COPY_HEADED | WIRE_NAMED)) != kind_of(e) ||
         (e->headed && !value_head_is_legal(e->value)) || e->key.n == 0 || e->key.n > KEY_MAX ||
-        e->value.n > VALUE_MAX || ((e->tombstone || e->damaged) && e->value.n != 0)) {
+        (e->is_timer && (e->headed || e->value.n != VALUE_HEAD_LEN)) || e->value.n > VALUE_MAX ||
+        ((e->tombstone || e->damaged) && e->value.n != 0)) {
         return false;
     }
     return e->accepted || !tag_is_zero(e->tag);
@@ -48,6 +50,7 @@ bool copy_entry_get(struct reader *r, struct copy_entry *ret)
 
     e.tombstone = what == COPY_TOMBSTONE || what == COPY_ACCEPTED_TOMBSTONE;
     e.damaged = what == COPY_DAMAGED;
+    e.is_timer = what == COPY_TIMER;
     e.accepted = what == COPY_ACCEPTED || what == COPY_ACCEPTED_TOMBSTONE;
     e.follows = (kind & COPY_FOLLOWS) != 0;
     e.headed = (kind & COPY_HEADED) != 0;
@@ -67,5 +70,92 @@ bool copy_entry_get(struct reader *r, struct copy_entry *ret)
         return false;
     }
     *ret = e;
+    return true;
+}
+
+/* ---- ranges ---- */
+
+static void put_trailer(struct writer *w, struct bytes key, uint32_t number)
+{
+    put_bytes(w, key);
+    put_u16(w, (uint16_t)key.n);
+    put_u32(w, number);
+}
+
+static RESULT split_trailer(struct bytes from, struct bytes *ret_front, struct bytes *ret_key,
+                            uint32_t *ret_number)
+{
+    struct reader r;
+    size_t key_len;
+
+    if (from.n < COPY_TRAILER_LEN) {
+        return ERR_MALFORMED;
+    }
+    from.n -= COPY_TRAILER_LEN;
+    r = (struct reader){.rest = {from.p + from.n, COPY_TRAILER_LEN}};
+    key_len = get_u16(&r);
+    if (key_len > KEY_MAX || key_len > from.n) {
+        return ERR_MALFORMED;
+    }
+    *ret_front = (struct bytes){from.p, from.n - key_len};
+    *ret_key = (struct bytes){from.p + ret_front->n, key_len};
+    *ret_number = get_u32(&r);
+    return OK;
+}
+
+void copy_range_ask_put_end(struct writer *w, const struct copy_range_ask *m)
+{
+    put_trailer(w, m->high, m->room);
+}
+
+void copy_range_page_put_end(struct writer *w, const struct copy_range_page *m)
+{
+    put_trailer(w, m->middle, m->need);
+}
+
+RESULT copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret)
+{
+    return split_trailer(from, &ret->held, &ret->high, &ret->room);
+}
+
+RESULT copy_range_page_decode(struct bytes from, struct copy_range_page *ret)
+{
+    return split_trailer(from, &ret->entries, &ret->middle, &ret->need);
+}
+
+void copy_held_put(struct writer *w, struct copy_held *last, struct bytes key, struct tag tag)
+{
+    size_t most = key.n < last->key_len ? key.n : last->key_len, shared = 0;
+
+    most = most < UINT8_MAX ? most : UINT8_MAX;
+    while (shared < most && key.p[shared] == last->key[shared]) {
+        shared++;
+    }
+    put_tag(w, tag);
+    put_u8(w, (uint8_t)shared);
+    put_u16(w, (uint16_t)(key.n - shared));
+    put_bytes(w, (struct bytes){key.p + shared, key.n - shared});
+    bytes_copy(last->key, key);
+    last->key_len = key.n;
+    last->tag = tag;
+}
+
+bool copy_held_get(struct reader *r, struct copy_held *last)
+{
+    struct bytes rest;
+    size_t shared;
+
+    if (r->rest.n == 0) {
+        return false;
+    }
+    last->tag = get_tag(r);
+    shared = get_u8(r);
+    rest = get_bytes(r, get_u16(r));
+    if (r->failed || shared > last->key_len || shared + rest.n - 1 >= KEY_MAX) {
+        r->failed = true;
+        return false;
+    }
+    bytes_copy(last->key + shared, rest);
+    last->key_len = shared + rest.n;
     return true;
 }

@@ -11,10 +11,19 @@
  *                                 | ballot u64 | op 13 | key | value
  *
  * With WIRE_NAMED in the kind, the name of a write follows it.
+ *
+ * PEER_COPY_RANGE asks for the keys after its own key and up to `high`, which is included; an empty
+ * one is above all keys. It lists what the asker holds there, in order, each key without the bytes
+ * that it shares with the one before. Its page ends with hints for the next questions.
+ *
+ *   range    held | high | high_len u16 | room u32
+ *   held     any number of: tag 16 | shared u8 | rest_len u16 | rest
+ *   page     entries | middle | middle_len u16 | need u32
  */
 
 #include "common/codec.h"
 #include "common/limits.h"
+#include "common/result.h"
 #include "trusted/wire/rmw_id.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
@@ -28,8 +37,9 @@ enum copy_kind {
      */
     COPY_ACCEPTED,
     COPY_ACCEPTED_TOMBSTONE,
-    /* With the first three: something was accepted there for the successor of this tag. It ends the
-     * page and is asked for by key and tag. */
+    COPY_TIMER, /* To PEER_COPY_RANGE: of a value that the asker holds, only the head (EXP-6). */
+    /* With the first three and TIMER: something was accepted there for the successor of this tag.
+     * It ends the page and is asked for by key and tag. */
     COPY_FOLLOWS = 8,
     COPY_HEADED = 16, /* With VALUE and ACCEPTED: the value begins with a head (value_head.h). */
 };
@@ -37,11 +47,13 @@ enum copy_kind {
 enum {
     COPY_ENTRY_HEAD_LEN = 1 + TAG_WIRE_LEN + 2 + 4,
     COPY_ACCEPTED_HEAD_LEN = COPY_ENTRY_HEAD_LEN + 8 + RMW_ID_LEN,
+    COPY_HELD_HEAD_LEN = TAG_WIRE_LEN + 1 + 2,
+    COPY_TRAILER_LEN = 2 + 4, /* and its key */
 };
 
 struct copy_entry {
     struct tag tag; /* zero only with `accepted`: the key never existed there */
-    bool tombstone, headed, damaged, follows;
+    bool tombstone, headed, damaged, follows, is_timer;
     bool accepted; /* and what comes with it; tombstone and value are of what was accepted */
     uint64_t ballot;
     struct rmw_id op;
@@ -54,5 +66,34 @@ struct copy_entry {
 void copy_entry_put_head(struct writer *w, const struct copy_entry *e);
 /* False: malformed. Call it while r->rest.n > 0. Views borrow from the reader's bytes. */
 bool copy_entry_get(struct reader *r, struct copy_entry *ret);
+
+struct copy_range_ask {
+    struct bytes held, high;
+    uint32_t room; /* for entries */
+};
+
+struct copy_range_page {
+    struct bytes entries;
+    struct bytes middle; /* divides the rest of the range; may be empty */
+    uint32_t need;       /* bytes of the entry that comes next; 0: not known */
+};
+
+/* These two write what follows `held` or `entries`. */
+void copy_range_ask_put_end(struct writer *w, const struct copy_range_ask *m);
+void copy_range_page_put_end(struct writer *w, const struct copy_range_page *m);
+/* MALFORMED. Views borrow from `from`. */
+RESULT copy_range_ask_decode(struct bytes from, struct copy_range_ask *ret);
+RESULT copy_range_page_decode(struct bytes from, struct copy_range_page *ret);
+
+/* The item of a list of held keys that was written or read last. It begins zeroed. */
+struct copy_held {
+    struct tag tag;
+    size_t key_len;
+    uint8_t key[KEY_MAX];
+};
+
+void copy_held_put(struct writer *w, struct copy_held *last, struct bytes key, struct tag tag);
+/* False: the list has ended, or r->failed says that it is malformed. */
+bool copy_held_get(struct reader *r, struct copy_held *last);
 
 #endif

@@ -61,6 +61,7 @@ enum {
     ROW(PEER_VERDICT, KEY | BODY, 0, 0)                                                            \
     ROW(PEER_CLOCK, TAG, 0, 0)                                                                     \
     ROW(PEER_COPY_NOTES, TAG | KEY, 0, 0)                                                          \
+    ROW(PEER_COPY_RANGE, TAG | KEY | BODY, 0, 0)                                                   \
     ROW(PEER_COPY, TAG | KEY, 0, 0)                                                                \
     ROW(PEER_COPY_ABSENT, TAG | KEY, 0, 0)                                                         \
     ROW(PEER_COPY_GC, TAG | KEY, 0, 0)
@@ -127,7 +128,8 @@ static bool cursor_is_legal(const struct peer_ask *m)
     if (m->key.n == 0) {
         return tag_is_zero(m->tag) || m->kind == PEER_COPY_NOTES;
     }
-    return m->kind == PEER_COPY || (m->kind == PEER_COPY_ABSENT && tag_is_zero(m->tag));
+    return m->kind == PEER_COPY || m->kind == PEER_COPY_RANGE ||
+           (m->kind == PEER_COPY_ABSENT && tag_is_zero(m->tag));
 }
 
 static bool ask_is_legal(const struct peer_ask *m, struct layout l, uint8_t flags)

@@ -33,6 +33,8 @@
  *                                                     not exist (RMW-16)
  *   COPY_GC  kind 22 | the same, zero tag, no key     what must be known before all else (COL-9)
  *   COPY_NOTES kind 23 | the same, no key, tag.ts is the cursor     ONCE-12
+ *   COPY_RANGE kind 24 | as COPY | range (copy_wire.h)    COPY up to a bound, without what the
+ *                                                         asker holds (MEM-31)
  *
  *   answers
  *   TAG      kind 1 | tag 16                                        to QUERY; to OFFER: no, this
@@ -49,7 +51,7 @@
  *   DECIDED  kind 15                                                to DIRECT
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
- *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY and COPY_ABSENT;
+ *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY, _ABSENT and _RANGE;
  *                                                                   to COPY_GC: collect_wire.h
  */
 
@@ -83,6 +85,7 @@ enum peer_ask_kind {
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
     PEER_COPY_NOTES,
+    PEER_COPY_RANGE, /* from LEVEL_0_3 on */
 };
 
 enum peer_answer_kind {
@@ -117,7 +120,7 @@ static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
 
 static inline bool peer_ask_is_copy(enum peer_ask_kind kind)
 {
-    return kind >= PEER_COPY && kind <= PEER_COPY_NOTES;
+    return kind >= PEER_COPY && kind <= PEER_COPY_RANGE;
 }
 
 /* From LEVEL_0_3 on, in the kind: what the answer rests on must be on the disk first (DUR-20). */

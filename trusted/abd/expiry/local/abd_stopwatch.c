@@ -202,17 +202,16 @@ static void tell_disk(const struct abd *a, const struct abd_copied *m, const str
     }
 }
 
-RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
 {
     const struct value_head sent = value_head_decode(m->value.p);
     struct value_head h;
     struct stopwatch *w = &h.watch;
     uint64_t ends_ms;
 
-    TRY(abd_keep_headed(a, m->key, m->tag, m->value, ret_applied));
     if (m->witness == 0 || !find_lease(a, m->key, value_lease(m->tag, &sent), &h) ||
         sent.watch.ends_ms >= abd_time_left(a, &h) || abd_has_plant(a, ABD_PLANT_COPY_RESTARTS)) {
-        return OK;
+        return;
     }
     if (w->copy != m->copy) {
         *w = (struct stopwatch){.ends_ms = w->ends_ms, .copy = m->copy};
@@ -226,5 +225,11 @@ RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_a
         tell_disk(a, m, w);
     }
     save(a, m->key, &h);
+}
+
+RESULT abd_copy_in_headed(struct abd *a, const struct abd_copied *m, bool *ret_applied)
+{
+    TRY(abd_keep_headed(a, m->key, m->tag, m->value, ret_applied));
+    abd_copy_in_timer(a, m);
     return OK;
 }
