@@ -61,6 +61,7 @@ admin_lib = static_library('admin', files(
     'supervisor/machine/machine_replica.c',
     'supervisor/machine/machine_run.c',
     'supervisor/machine/machine_seat.c',
+    'supervisor/machine/machine_zone.c',
     'supervisor/machine/recover_folder.c',
     'supervisor/machine/recover_keys.c',
     'upgrade/release.c',

@@ -8,6 +8,7 @@
 #include "admin/status_services.h"
 #include "admin/status_troubles.h"
 #include "admin/supervisor/backup_schedule.h"
+#include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
@@ -58,6 +59,78 @@ void status_health_print(const json_t *health)
     cli_print("%s: %s\n", field_text(health, "state"), field_text(health, "advice"));
 }
 
+static void print_zone_members(const json_t *zone)
+{
+    const json_t *nodes = json_object_get(zone, "nodes"), *member;
+    size_t i;
+
+    json_array_foreach(nodes, i, member)
+    {
+        cli_print("%s %lld",
+                  i > 0                        ? ","
+                  : json_array_size(nodes) > 1 ? " nodes"
+                                               : " node",
+                  (long long)json_integer_value(member));
+    }
+    json_array_foreach(json_object_get(zone, "cas_members"), i, member)
+    {
+        cli_print("%s CAS %s", i + json_array_size(nodes) > 0 ? "," : "",
+                  json_is_string(member) ? json_string_value(member) : "?");
+    }
+}
+
+void status_health_zones(const json_t *health)
+{
+    const json_t *none = json_object_get(health, "without_zone"), *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "zones"), i, each)
+    {
+        long long slots = field_number(each, "slots_at_risk");
+        bool stops_cas = field_flag(each, "cas_at_risk");
+
+        cli_print("zone %s:", field_text(each, "zone"));
+        print_zone_members(each);
+        if (slots != 0) {
+            cli_print("; ITS LOSS WOULD STOP %lld of %d slots%s\n", slots, SLOTS_N,
+                      stops_cas ? " and the CAS" : "");
+        } else {
+            cli_print("; its loss would stop %s\n", stops_cas ? "the CAS, but no slot" : "nothing");
+        }
+    }
+    if (json_array_size(json_object_get(none, "nodes")) != 0 ||
+        json_array_size(json_object_get(none, "cas_members")) != 0) {
+        cli_print("without a zone:");
+        print_zone_members(none);
+        cli_print("\n");
+    }
+    json_array_foreach(json_object_get(health, "zone_advice"), i, each)
+    {
+        cli_print("zones: %s\n", json_is_string(each) ? json_string_value(each) : "?");
+    }
+}
+
+void status_health_zones_json(const json_t *health, json_t *to)
+{
+    static const char *const keys[] = {"zones", "without_zone", "zone_advice"};
+    const json_t *member;
+    json_t *node;
+    size_t i, k;
+
+    for (i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        (void)json_object_set(to, keys[i], json_object_get(health, keys[i]));
+    }
+    json_array_foreach(json_object_get(to, "nodes"), i, node)
+    {
+        json_array_foreach(json_object_get(health, "nodes"), k, member)
+        {
+            if (field_number(member, "node") == field_number(node, "node")) {
+                (void)json_object_set(node, "zone", json_object_get(member, "zone"));
+            }
+        }
+    }
+}
+
 void status_health_protection(const json_t *health, bool a_node_says_software)
 {
     const struct protection p = protection_of(health, a_node_says_software);
@@ -92,6 +165,7 @@ int status_health_show(const struct cli *c, json_t *health)
     status_troubles_print_disks(health);
     status_troubles_print_ends(health);
     quorum_print(health);
+    status_health_zones(health);
     backup_print_age(health);
     status_services_emergency(health);
     status_services_collateral(health);

@@ -19,4 +19,9 @@ int status_health_for_owner(const struct cli *c, const struct owner *o);
 /* One line on the members' TEEs. */
 void status_health_protection(const json_t *health, bool a_node_says_software);
 
+/* What the loss of each zone would stop; nothing if no member has a zone. */
+void status_health_zones(const json_t *health);
+/* Copies the same into the JSON of a status. */
+void status_health_zones_json(const json_t *health, json_t *to);
+
 #endif

@@ -70,7 +70,7 @@ const struct cli_command cli_commands[] = {
      "Serves a page on loopback with the live state of the cluster.", cmd_console},
     {CLI_CLUSTER, "member",
      "list | add [N] | remove N | replace N [BY] | factor R | lost N | "
-     "replace-after SECONDS | accept-loss",
+     "zone MEMBER=ZONE... | replace-after SECONDS | accept-loss",
      "Lists, adds, removes or replaces nodes while the cluster serves.", cmd_member},
     {CLI_CLUSTER, "quorum", "[remove HOST:PORT | keys FILE [--need M]] [OPTION...]",
      "Shows or removes members of the CAS, or names its recovery keys.", cmd_quorum},

@@ -23,6 +23,7 @@ struct init {
     char *accepted; /* the rules of evidence that --accept stands for; heap */
     bool accepts_snp;
     struct machine_enclave in_enclave;
+    struct machine_zone zone;
     const char *holders;
     char *holders_pem; /* heap */
     uint64_t need;
@@ -82,6 +83,7 @@ static enum err check(const struct init *o, struct explain *why)
         return ERR_USAGE;
     }
     TRY(machine_check_cas_address(o->listen, o->address, why));
+    TRY(machine_check_zone(&o->zone, why));
     if (o->need != 0 && o->holders == NULL) {
         explain(why, "--recovery-need counts the keys of --recovery-keys");
     } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
@@ -174,6 +176,7 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
     TRY(machine_has(m, "ca/ca.crt") ? durable_check_policy(&o->cluster.durable, m->fd, why) : OK);
+    TRY(machine_set_zone(m, &o->zone, why));
     if (machine_is_supervised(m)) {
         return OK;
     }
@@ -199,6 +202,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
         TEXT_OPTION("listen", "HOST:PORT", &o.listen, "where the CAS serves"),
         TEXT_OPTION("address", "HOST:PORT", &o.address,
                     "where others reach it, if that differs (NAT, 0.0.0.0)"),
+        MACHINE_ZONE_OPTIONS(&o.zone),
         TEXT_OPTION("dir", "D", &o.dir,
                     "for its state and the owner's key (default ./avocado-data)"),
         FLAG_OPTION("foreground", &m.is_foreground,

@@ -19,6 +19,7 @@ struct join {
     const char *poll, *cpus, *arena_dir, *memory;
     const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
     struct machine_enclave in_enclave;
+    struct machine_zone zone;
     const char *for_cas[MACHINE_CAS_OPTIONS];
     uint64_t node, port, listen_port;
 };
@@ -119,6 +120,7 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
+    TRY(machine_set_zone(m, &o->zone, why));
     if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
         TRY(enroll(m, o, why));
     }
@@ -133,6 +135,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     json_t *wishes;
 
     TRY(https_peer_parse(o->cas, &at, why));
+    TRY(machine_check_zone(&o->zone, why));
     for (size_t i = 0; !m->is_cas && i < MACHINE_CAS_OPTIONS; i++) {
         if (o->for_cas[i] != NULL) {
             explain(why, "%s goes with --cas", machine_cas_options[i][0]);
@@ -153,6 +156,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
+    TRY(machine_set_zone(m, &o->zone, why));
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
 }
@@ -183,6 +187,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
         FLAG_OPTION("cas", &m.is_cas,
                     "as a member of the CAS; --listen and --address then take HOST:PORT"),
         TEXT_OPTION("dir", "D", &o.dir, "for this machine's key and logs (default ./avocado-data)"),
+        MACHINE_ZONE_OPTIONS(&o.zone),
         TEXT_OPTION("address", "HOST", &o.address,
                     "name or address at which nodes and clients reach this machine (default: "
                     "its address towards the CAS)"),

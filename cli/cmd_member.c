@@ -9,13 +9,14 @@
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"
+#include "trusted/register/register.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { WAIT_MS = 120000, PAUSE_MS = 50, ANSWER_MS = 5000 };
+enum { WAIT_MS = 120000, PAUSE_MS = 50, ANSWER_MS = 5000, ZONE_OPERANDS_MAX = 2 * CLUSTER_MAX };
 
 struct member {
     struct cli *cli;
@@ -26,6 +27,7 @@ struct member {
     int fd;            /* the folder of `avocado up`, whose supervisor carries the orders; or -1: */
     struct cas_link cas;
     const char *address; /* of a node that is started by hand */
+    const char *zone;
     uint64_t port, data_port;
 };
 
@@ -71,6 +73,7 @@ static void print_table(const json_t *a)
     if (json_object_get(a, "state") != NULL && !field_is(a, "state", "whole")) {
         status_health_print(a);
     }
+    status_health_zones(a);
 }
 
 static const char *yes_or_no(const json_t *member, const char *name)
@@ -104,6 +107,7 @@ static void print_members(const json_t *a)
         cli_print("%s\n", field_text(a, "what"));
     }
     status_health_print(a);
+    status_health_zones(a);
 }
 
 /* As supervisor_call, whoever carries the order. */
@@ -257,6 +261,12 @@ static int complete(struct member *m, json_t *q)
             m->cli, CLI_USAGE, "USAGE",
             "--address and ports go with add and replace, in a cluster of several machines");
     }
+    if (m->zone != NULL && !field_is(q, "do", "add") && !field_is(q, "do", "replace")) {
+        return cli_fail(
+            m->cli, CLI_USAGE, "USAGE",
+            "--zone goes with add and replace; 'avocado member zone N=NAME' changes one");
+    }
+    (void)json_object_set_new(q, "zone", json_string(m->zone));
     if (needs_place) {
         (void)json_object_update_new(q, json_pack("{s:s,s:i,s:i}", "address", m->address,
                                                   "control_port", (int)port, "data_port",
@@ -269,6 +279,37 @@ static int complete(struct member *m, json_t *q)
     m->no_wait |=
         needs_place || is_about_silence || (m->fd < 0 && field_is(q, "do", "accept-loss"));
     return CLI_OK;
+}
+
+/* MEMBER=ZONE, or MEMBER= for none. All are one order, so that no group moves twice. */
+static int order_zones(struct member *m, char **words, int n)
+{
+    json_t *q = json_pack("{s:s,s:{}}", "do", "zone", "zones"), *a;
+    json_t *zones = json_object_get(q, "zones");
+    int code = complete(m, q);
+    struct explain why;
+
+    for (int i = 0; code == CLI_OK && (i == 0 || i < n); i++) {
+        const char *equals = i < n ? strchr(words[i], '=') : NULL;
+        size_t len = equals == NULL ? 0 : (size_t)(equals - words[i]);
+
+        if (len != 0 && equals[1] != '\0' && register_check_zone(equals + 1, &why) != OK) {
+            code = cli_fail_err(m->cli, ERR_USAGE, why.text);
+        } else if (len == 0 || json_object_getn(zones, words[i], len) != NULL ||
+                   json_object_setn_new(zones, words[i], len,
+                                        equals[1] == '\0' ? json_null()
+                                                          : json_string(equals + 1)) != 0) {
+            code = cli_fail(m->cli, CLI_USAGE, "USAGE",
+                            "give MEMBER=ZONE once for each member, such as 'avocado member zone "
+                            "1=a 2=b 3=c 10.0.0.1:7000=a'");
+        }
+    }
+    if (code != CLI_OK) {
+        json_decref(q);
+        return code;
+    }
+    a = ask(m, q, &code);
+    return a == NULL ? code : follow(m, a);
 }
 
 static int order(struct member *m, char **words, int n)
@@ -328,6 +369,7 @@ int cmd_member(struct cli *c, int argc, char **argv)
                                       "give the order and do not wait until it is carried out"),
         TEXT_OPTION("address", "IP", &m.address,
                     "of the new node, in a cluster of several machines"),
+        TEXT_OPTION("zone", "NAME", &m.zone, "its availability zone"),
         {"port", "P", "its TCP port (default 7101)", OPTION_NUMBER, &m.port, 1, UINT16_MAX, NULL},
         {"data-port", "P", "its first UDP port (default: --port)", OPTION_NUMBER, &m.data_port, 1,
          UINT16_MAX, NULL},
@@ -338,8 +380,12 @@ int cmd_member(struct cli *c, int argc, char **argv)
     int rest, code;
 
     owner_options(&owner, specs);
-    if (!cli_parse(c, &(struct cli_line){"member", specs, 1, 3}, argc, argv, &rest, &code)) {
+    if (!cli_parse(c, &(struct cli_line){"member", specs, 1, ZONE_OPERANDS_MAX}, argc, argv, &rest,
+                   &code)) {
         return code;
+    }
+    if (m.zone != NULL && register_check_zone(m.zone, &why) != OK) {
+        return cli_fail_err(c, ERR_USAGE, why.text);
     }
     m.dir = owner_folder(&owner);
     if (m.dir != NULL && cluster_dir_probe(m.dir) == CLUSTER_DIR_PRESENT) {
@@ -352,7 +398,8 @@ int cmd_member(struct cli *c, int argc, char **argv)
     }
     code = m.fd >= 0 ? owner_check_cluster(c, m.dir) : owner_open(c, &owner, &m.cas);
     if (code == CLI_OK) {
-        code = order(&m, argv + rest, argc - rest);
+        code = strcmp(argv[rest], "zone") == 0 ? order_zones(&m, argv + rest + 1, argc - rest - 1)
+                                               : order(&m, argv + rest, argc - rest);
     }
     cas_link_close(&m.cas);
     cluster_dir_close(&d);

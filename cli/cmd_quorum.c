@@ -80,8 +80,9 @@ static int show(const struct cli *c, json_t *health)
                           : "ROLE       LIVE  ADDRESS");
     json_array_foreach(members, i, m)
     {
-        cli_print("%-10s %-5s %s\n", field_text(m, "role"), field_flag(m, "live") ? "yes" : "no",
-                  field_text(m, "address"));
+        cli_print("%-10s %-5s %s%s%s\n", field_text(m, "role"),
+                  field_flag(m, "live") ? "yes" : "no", field_text(m, "address"),
+                  field_text(m, "zone")[0] == '\0' ? "" : " in zone ", field_text(m, "zone"));
     }
     quorum_print(health);
     if (field_number(health, "recovery_keys") == 0) {

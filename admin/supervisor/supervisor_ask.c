@@ -101,12 +101,13 @@ static json_t *member_json(struct supervisor *s, const json_t *from)
 
 static json_t *status_json(struct supervisor *s)
 {
-    static const char *const told[] = {"health",      "state",           "advice",
-                                       "what",        "epoch",           "replication_factor",
-                                       "groups",      "groups_moving",   "copies_under_way",
-                                       "groups_lost", "losses_accepted", "level",
-                                       "level_held",  "absent",          "replace_after_s",
-                                       "cas_voters",  "cas_voters_live"};
+    static const char *const told[] = {"health",       "state",           "advice",
+                                       "what",         "epoch",           "replication_factor",
+                                       "groups",       "groups_moving",   "copies_under_way",
+                                       "groups_lost",  "losses_accepted", "level",
+                                       "level_held",   "absent",          "replace_after_s",
+                                       "cas_voters",   "cas_voters_live", "zones",
+                                       "without_zone", "zone_advice"};
     const json_t *standing = s->cas.standing, *m;
     json_t *o = json_object(), *members = json_array();
     uint32_t ended = 0;

@@ -313,6 +313,7 @@ static void print_table(const struct status *s)
     durable_print(s->health);
     status_troubles_print_ends(s->health);
     quorum_print(s->health);
+    status_health_zones(s->health);
     backup_print_age(s->health);
     status_services_emergency(s->health);
     status_services_collateral(s->health);
@@ -391,6 +392,7 @@ static void print_json(const struct status *s)
     (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));
     (void)json_object_set_new(object, "memory", memory); /* empty: there is room everywhere */
     (void)json_object_set_new(object, "nodes", nodes);
+    status_health_zones_json(s->health, object);
     status_services_json(&s->services, object);
     certificates_json(&s->certificates, s->now_s, object);
     if (s->why[0] != '\0') {
@@ -411,6 +413,7 @@ static void print_metrics(const struct status *s)
     metrics_nodes(&(struct metrics){.to = stdout}, nodes, s->n);
     status_services_metrics(s->health);
     metrics_protection(&(struct metrics){.to = stdout}, s->health);
+    metrics_zones(&(struct metrics){.to = stdout}, s->health);
 }
 
 static int show(struct cli *c, const char *path, const struct cluster_dir *d, struct view view)

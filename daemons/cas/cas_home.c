@@ -176,6 +176,21 @@ static json_t *read_invite(const struct cas_home *h)
     return secret;
 }
 
+/* QRM-19: a seat has its zone before it can count. NULL: there is none. */
+static json_t *read_zone(const struct cas_home *h)
+{
+    char path[PATH_MAX], *text = NULL;
+    json_t *zone = NULL;
+    struct explain why;
+    size_t n = 0;
+
+    if (file_read(beside(h, ".zone", path), FILE_PUBLIC, INVITE_MAX, &text, &n, &why) == OK) {
+        zone = json_stringn(text, strcspn(text, "\r\n"));
+    }
+    file_free(text, n);
+    return zone;
+}
+
 static enum err ask_for_seat(struct cas_home *h, const struct prove_options *o, json_t **ret,
                              struct explain *why)
 {
@@ -190,6 +205,7 @@ static enum err ask_for_seat(struct cas_home *h, const struct prove_options *o, 
         ask.body = json_pack("{s:s,s:s,s:o,s:[i,i]}", "seat", h->self.seat.hex, "address",
                              h->self.address, "invite", invite == NULL ? json_string("") : invite,
                              "levels", LEVEL_OLDEST, LEVEL_NEWEST);
+        (void)json_object_set_new(ask.body, "zone", read_zone(h));
         err = prove(o, &ask, ret, why);
         if (err == ERR_UNAVAILABLE && strcmp(said.text, why->text) != 0) {
             node_log("warning", "waiting to join the CAS: %s", why->text);

@@ -49,5 +49,6 @@ void cas_metrics(const struct metrics *m, const struct cas_traffic *t, json_t *h
         metrics_latency_json(t->requests.buckets, LATENCY_BUCKETS, t->requests.sum_us));
     metrics_section(m, "cas", health);
     metrics_protection(m, health);
+    metrics_zones(m, health);
     json_decref(health);
 }

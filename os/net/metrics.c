@@ -182,3 +182,26 @@ void metrics_protection(const struct metrics *m, const json_t *health)
         print_tee(&each, "cas", "cas", json_object_get(health, "cas_self"));
     }
 }
+
+void metrics_zones(const struct metrics *m, const json_t *health)
+{
+    struct family families[] = {{m, "avocado_zone_slots_at_risk",
+                                 "Slots that the loss of the zone would stop.", COUNTER_NOW, false},
+                                {m, "avocado_zone_cas_at_risk",
+                                 "1 if the loss of the zone would stop the CAS.", COUNTER_NOW,
+                                 false}};
+    const json_t *zone;
+    size_t i;
+
+    for (struct family *f = families; f < families + 2; f++) {
+        json_array_foreach(json_object_get(health, "zones"), i, zone)
+        {
+            char labels[2 * LABELS_MAX];
+
+            (void)snprintf(labels, sizeof(labels), "zone=\"%.64s\"", field_text(zone, "zone"));
+            if (strpbrk(field_text(zone, "zone"), "\"\\\n") == NULL) {
+                print_sample(f, labels, json_object_get(zone, f->name + strlen("avocado_zone_")));
+            }
+        }
+    }
+}

@@ -29,6 +29,8 @@ void metrics_section(const struct metrics *m, const char *section, const json_t 
 void metrics_nodes(const struct metrics *m, const struct metrics_node *nodes, size_t n);
 /* Writes from the health of the CAS whether the cluster is protected, and each member's TEE. */
 void metrics_protection(const struct metrics *m, const json_t *health);
+/* Writes from the same what the loss of each zone would stop. */
+void metrics_zones(const struct metrics *m, const json_t *health);
 /* The value of a counter of kind TIMES, from `n` buckets as in common/latency.h. */
 json_t *metrics_latency_json(const uint64_t *buckets, size_t n, uint64_t sum_us);
 

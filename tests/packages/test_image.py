@@ -45,6 +45,8 @@ class Image(ReleaseCase):
     def test_manifests_fit_the_schema(self):
         for (kind, _), manifest in OBJECTS.items():
             check(manifest, f"V1{kind}")
+        for manifest in yaml.safe_load_all((MANIFESTS / "zones/cas-members.yaml").read_text()):
+            check(manifest, f"V1{manifest['kind']}")
         pod = OBJECTS["StatefulSet", "avocado"]["spec"]["template"]["spec"]
         for tee in "snp", "tdx":
             patch = yaml.safe_load((MANIFESTS / tee / "runtime.yaml").read_text())
@@ -70,7 +72,9 @@ class Image(ReleaseCase):
         volume = self.dir / f"{name}-{number}"
         if not volume.exists():
             must("cp", "-a", self.root / "data", volume)
-        words = [word.replace("$(POD_IP)", address).replace("$(NAMESPACE)", "test") for word in container["args"]]
+        zone = "abc"[number % 3] if address else ""  # The pod of the CAS lacks the label.
+        words = [word.replace("$(POD_IP)", address).replace("$(NAMESPACE)", "test").replace("$(ZONE)", zone)
+                 for word in container["args"]]
         pod = self.enterContext(running(
             "nsenter", f"--target={self.network.pid}", "--net", "unshare", "--mount", "--pid", "--fork", "sh", "-ec",
             MOUNT, self.root, volume, *self.enter, self.entrypoint, *words, stdout=self.log, stderr=self.log))

@@ -175,6 +175,7 @@ static void release(struct cas *c)
     cas_secret_free(c->policy_text);
     json_decref(c->annex);
     json_decref(c->platform);
+    json_decref(c->seat_zones);
     free(c->cluster_text);
     free(c->cluster_signature);
     json_decref(c->pack);
@@ -330,7 +331,7 @@ static const struct route {
     {"POST", "/v1/unseat", cas_on_unseat},   {"POST", "/v1/holders", cas_on_holders},
     {"POST", "/v1/restart", cas_on_restart}, {"POST", "/v1/programs", cas_on_programs},
     {"POST", "/v1/journal", cas_on_journal}, {"GET", "/v1/gateway", cas_on_edition},
-    {"POST", "/v1/gateway", cas_on_gateway},
+    {"POST", "/v1/gateway", cas_on_gateway}, {"POST", "/v1/zone", cas_on_zone},
 };
 
 static const struct route *find_route(struct cas_turn *t)

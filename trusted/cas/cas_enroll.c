@@ -271,6 +271,10 @@ void cas_on_enroll(struct cas_turn *t)
         return;
     }
     cas_troubles_hear_end(t->c, m.place.node, t->body);
+    if (cas_zones_take_node(t->c, &next.reg, m.place.node, t->body, &why) != OK) {
+        cas_refuse(t, 400, "USAGE", "%s", why.text);
+        return;
+    }
     if (cas_fleet_set(&next.fleet, &m)) {
         err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);
@@ -285,6 +289,7 @@ void cas_on_enroll(struct cas_turn *t)
         next.reg.version != t->c->reg.version) {
         (void)snprintf(t->to->log, sizeof(t->to->log), "node %u is to start at %s, port %u",
                        m.place.node, m.place.address, (unsigned)m.place.control_port);
+        register_plan(&next.reg); /* its zone may have changed */
         cas_batch_start(t->c, &b);
         cas_batch_audit(&b, t->r->now_s, "enroll", who, "%s", t->to->log);
         if (!cas_change_commit(t, &next, &b)) {

@@ -155,6 +155,8 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     if (claim != NULL) {
         cas_tee_describe(&claim->tee, to);
     }
+    (void)json_object_set_new(
+        to, "zone", json_string(register_zone_of(&c->reg, c->cluster.members[place].node)));
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
     (void)json_object_set_new(to, "joined", json_boolean(claim != NULL));
     (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
@@ -205,6 +207,7 @@ void cas_describe_state(struct cas *c, const struct reach *r, json_t *to)
     (void)json_object_set_new(to, "vacancies", json_integer(cas_vacancies(c)));
     (void)json_object_set_new(to, "absent", absent);
     (void)json_object_set_new(to, "replace_after_s", json_integer(c->fleet.replace_after_s));
+    cas_zones_describe(c, r, to);
 }
 
 void cas_on_health(struct cas_turn *t)

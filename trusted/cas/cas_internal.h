@@ -9,6 +9,7 @@
 #include "trusted/cas/cas_fleet.h"
 #include "trusted/cas/cas_programs.h"
 #include "trusted/cas/cas_troubles.h"
+#include "trusted/cas/cas_zones.h"
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
@@ -111,6 +112,7 @@ struct cas {
     uint32_t former_n;
     struct cas_former former[CAS_FORMER_MAX];
     struct cas_seats seats;
+    json_t *seat_zones;                   /* cas_zones.h; may be NULL */
     struct cas_self self;                 /* not stored */
     struct cas_id present[CAS_SEATS_MAX]; /* the processes that answer; not stored */
     json_t *pack, *capsule;               /* may be NULL; the capsule is not stored */

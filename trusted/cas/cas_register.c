@@ -346,7 +346,7 @@ uint32_t cas_free_node(const struct cas *c)
 }
 
 /* A new node; 0: the lowest number that is free. */
-static enum err describe(const struct config_register *r, struct order *o, uint32_t node,
+static enum err describe(struct config_register *r, struct order *o, uint32_t node,
                          struct register_wish *ret, struct explain *why)
 {
     const struct cas_machine *absent = cas_fleet_find(o->fleet, node);
@@ -359,7 +359,8 @@ static enum err describe(const struct config_register *r, struct order *o, uint3
     }
     o->node = ret->node = node == 0 ? cas_free_node(o->cas) : node;
     o->changes_fleet = cas_fleet_forget(o->fleet, o->node); /* an absent machine of that number */
-    return OK;
+    TRY(json_object_get(o->body, "zone") == NULL ? OK : cas_zones_check_level(o->cas, why));
+    return cas_zones_take_node(o->cas, r, o->node, o->body, why);
 }
 
 static enum err order_add(struct config_register *r, struct order *o, struct explain *why)
@@ -490,6 +491,12 @@ void cas_on_member(struct cas_turn *t)
     enum err err;
 
     if (!cas_is_owner(t) || (what = cas_text(t, "do")) == NULL) {
+        return;
+    }
+    if (strcmp(what, "zone") == 0) {
+        if (cas_zones_order(t)) {
+            cas_answer(t, 200, standing_json(t->c));
+        }
         return;
     }
     while (i < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[i].name, what) != 0) {

@@ -1,6 +1,6 @@
 cas_store_sources = files('store/cas_anchor.c', 'store/cas_history.c', 'store/cas_store.c', 'store/cas_store_copy.c', 'store/cas_store_notes.c', 'store/cas_store_read.c', 'store/cas_store_rows.c')
 cas_group_sources = files('group/cas_group.c', 'group/cas_group_desk.c', 'group/cas_group_disks.c', 'group/cas_group_lead.c',
-    'group/cas_group_moves.c', 'group/cas_seats.c')
+    'group/cas_group_moves.c', 'group/cas_seats.c', 'group/cas_seats_zones.c')
 cas_lib = static_library('cas', files(
     'cas.c',
     'cas_admin.c',
@@ -42,6 +42,8 @@ cas_lib = static_library('cas', files(
     'cas_register.c',
     'cas_troubles.c',
     'cas_tee.c',
+    'cas_zones.c',
+    'cas_zones_describe.c',
     'policy/cas_strictest.c',
 ), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
     las_dep, pki_dep, register_dep, cyaml, jansson, openssl, sqlite])

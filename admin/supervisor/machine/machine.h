@@ -13,6 +13,7 @@
  *   machine_node.c    what it does for a node: address, enrolment, LAS, replica
  *   machine_replica.c the replica's options: evidence, I/O, ports
  *   machine_enclave.c the options for enclaves
+ *   machine_zone.c    tells the CAS of --zone
  *   machine_orders.c  down, restart and upgrade, given on this machine
  *   machine_programs.c  the last two, ordered from elsewhere
  */
@@ -55,7 +56,7 @@ struct machine {
     bool replica_runs, is_announced;
     char address[HOST_MAX_LEN + 1]; /* that the CAS was told last */
     int64_t incarnation;            /* of the replica that runs; 0: it has not joined yet */
-    uint64_t asked_at_ms;
+    uint64_t asked_at_ms, zone_at_ms;
     struct https_line *line; /* for the regular questions to the CAS */
     bool is_heir_refused;    /* recover.h */
     bool is_removed;
@@ -148,6 +149,25 @@ RESULT machine_enclave_wishes(const struct machine_enclave *e, json_t *wishes, s
 RESULT machine_check_enclave(const json_t *settings, struct explain *why);
 /* Makes the folder follow its settings. UNAVAILABLE, IO */
 RESULT machine_prepare_enclave(const struct machine *m, struct explain *why);
+
+struct machine_zone {
+    const char *name; /* NULL: the option was not given */
+    bool may_be_empty;
+};
+#define MACHINE_ZONE_OPTIONS(z)                                                                    \
+    TEXT_OPTION("zone", "NAME", &(z)->name,                                                        \
+                "its availability zone; may be changed while it runs"),                            \
+        FLAG_OPTION("allow-empty-zone", &(z)->may_be_empty, "take an empty --zone as not given")
+RESULT machine_check_zone(const struct machine_zone *zone, struct explain *why); /* USAGE */
+RESULT machine_set_zone(const struct machine *m, const struct machine_zone *zone,
+                        struct explain *why);
+/* The zone that the CAS has yet to store; NULL: none. */
+json_t *machine_new_zone(const struct machine *m);
+RESULT machine_zone_step(struct supervision *v, void *machine, struct explain *why);
+/* UNAVAILABLE while there is such a zone, unless the cluster's level permits none. In that case
+ * machine_warn_of_zone tells the user. */
+RESULT machine_await_zone(const struct machine *m, struct explain *why);
+void machine_warn_of_zone(const struct machine *m);
 
 /* The port that the replica binds, which behind NAT need not be the published one. */
 uint16_t machine_listen_port(const struct machine *m);

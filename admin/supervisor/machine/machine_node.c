@@ -203,6 +203,7 @@ RESULT machine_enroll(struct machine *m, const char *invite, bool *ret_may_start
         ask.body = json_pack("{s:s*,s:I,s:s,s:i,s:i,s:b}", "invite", invite, "node",
                              (json_int_t)machine_number(m), "address", address, "control_port",
                              (int)port, "data_port", (int)port, "runs", runs);
+        (void)json_object_set_new(ask.body, "zone", machine_new_zone(m));
         if (evidence != NULL) {
             (void)json_object_set_new(ask.body, "evidence",
                                       json_stringn(evidence, strcspn(evidence, ":")));

@@ -15,10 +15,11 @@ enum { LOOK_MS = 100, READY_MS = 60000 };
 
 static enum err announce(const struct machine *m, struct explain *why)
 {
-    enum err err = m->is_cas ? machine_cas_announce(m, why) : machine_node_announce(m, why);
-
+    TRY(machine_await_zone(m, why));
+    TRY(m->is_cas ? machine_cas_announce(m, why) : machine_node_announce(m, why));
     (void)fflush(stdout);
-    return err;
+    machine_warn_of_zone(m);
+    return OK;
 }
 
 /* In the foreground no command waits beside the supervisor, so it tells the user itself. */
@@ -41,6 +42,7 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     TRY(supervision_service(v, machine_number(m), &unused, why));
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
     supervision_add(v, machine_programs_step, m);
+    supervision_add(v, machine_zone_step, m);
     if (machine_has(m, "owner.key") || machine_has(m, RECOVER_HEIR)) {
         supervision_add(v, backup_duty, &backup_asked_ms);
     }

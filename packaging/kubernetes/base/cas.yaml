@@ -36,11 +36,16 @@ spec:
             - --listen=0.0.0.0:7000
             - --address=avocado-cas.$(NAMESPACE).svc:7000
             - --dir=/data/cas
+            - --zone=$(ZONE)
+            - --allow-empty-zone
             - --foreground
             - --host-memory=1G  # Of each node; its memory in nodes.yaml must be larger.
           env:
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
           ports:
             - {name: https, containerPort: 7000}
           resources:

@@ -59,10 +59,15 @@ spec:
             - --invite=/etc/avocado/invite
             - --address=$(POD_IP)
             - --dir=/data/node
+            - --zone=$(ZONE)
+            - --allow-empty-zone
             - --foreground
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
           ports:
             - {name: control, containerPort: 7101}
             - {name: data, containerPort: 7101, protocol: UDP}

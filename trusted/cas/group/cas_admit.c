@@ -97,8 +97,9 @@ void cas_seats_describe(const struct cas *c, json_t *to)
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         if (c->seats.at[i].id.hex[0] != '\0') {
             live += cas_id_is(&c->seats.at[i].voter, &c->present[i]);
-            (void)json_array_append_new(list, json_pack("{s:s,s:s,s:b}", "address",
-                                                        c->seats.at[i].address, "role",
+            (void)json_array_append_new(list, json_pack("{s:s,s:s,s:s,s:b}", "zone",
+                                                        cas_zone_of_seat(c, &c->seats.at[i].id),
+                                                        "address", c->seats.at[i].address, "role",
                                                         role_of(c, i), "live", is_live(c, i)));
             cas_tee_describe(tee_of(c, i), json_array_get(list, json_array_size(list) - 1));
         }
@@ -193,6 +194,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
     int place = cas_seats_find(&next, id);
     char who[96] = "cas";
     struct cas_batch b;
+    json_t *zones;
 
     if (cas_seats_taken(&next) == 0) {
         next.at[0] =
@@ -214,8 +216,14 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
     cas_seats_put(&b, &next);
     cas_fleet_put(&b, &fleet);
     cas_batch_audit(&b, t->r->now_s, "seat", who, "%s", t->to->log);
+    zones = cas_zones_take_seat(c, id, t->body, &b);
     if (!cas_commit(t, &b)) {
+        json_decref(zones);
         return false;
+    }
+    if (zones != NULL) {
+        json_decref(c->seat_zones);
+        c->seat_zones = zones;
     }
     c->seats = next;
     c->fleet = fleet;

@@ -200,6 +200,7 @@ static void change_seats(struct cas_group *g)
     struct cas_seats next = g->c->seats;
     struct cas_seats_step step;
 
+    a.zones = cas_seat_zones(g->c);
     gather(g, 1, true, a.ready);
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         a.overdue |=

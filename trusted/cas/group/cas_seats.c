@@ -112,20 +112,19 @@ static struct sets survey(const struct cas_seats *s, const struct cas_attendance
     return k;
 }
 
-/* Standbys that answer at the address of a counted seat that does not. */
-static uint32_t heirs(const struct cas_seats *s, const struct sets *k, uint32_t standbys)
+/* The seats of `candidates` that have the address of one of `others`. */
+static uint32_t at_address_of(const struct cas_seats *s, uint32_t candidates, uint32_t others)
 {
     uint32_t set = 0;
 
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
         for (int other = 0; other < CAS_SEATS_MAX; other++) {
-            if (((k->counted & ~k->ready) >> other & 1) != 0 &&
-                strcmp(s->at[other].address, s->at[i].address) == 0) {
+            if ((others >> other & 1) != 0 && strcmp(s->at[other].address, s->at[i].address) == 0) {
                 set |= 1U << i;
             }
         }
     }
-    return set & standbys;
+    return set & candidates;
 }
 
 static struct cas_seats_step give(struct cas_seats *s, const struct cas_attendance *a, uint32_t set)
@@ -160,12 +159,23 @@ static struct cas_seats_step demote(struct cas_seats *s, const struct cas_attend
 static struct cas_seats_step resize(struct cas_seats *s, const struct cas_attendance *a,
                                     const struct sets *k)
 {
-    uint32_t standbys = k->ready & ~k->counted & ~k->leaving, heir = heirs(s, k, standbys);
+    uint32_t standbys = k->ready & ~k->counted & ~k->leaving;
     uint32_t doomed = k->counted & (k->leaving | k->succeeded | a->overdue);
     uint32_t silent = k->counted & ~k->ready;
+    uint32_t heir = at_address_of(s, standbys, silent);
+    uint32_t eligible = standbys | (k->counted & ~doomed & ~at_address_of(s, silent, heir));
     int n = __builtin_popcount(k->counted);
     bool grows = n < CAS_SEATS_COUNTED && __builtin_popcount(standbys) > n % 2;
 
+    if (__builtin_popcount(eligible) >= 3 &&
+        placement_zones_with(&a->zones, eligible | k->counted, 2) != 0) {
+        int place = cas_seats_by_zones(a, k->counted, k->ready, eligible);
+
+        if (place == CAS_NO_SEAT) {
+            return (struct cas_seats_step){.resigns = !s->at[a->leader].counts};
+        }
+        return s->at[place].counts ? demote(s, a, 1U << place) : give(s, a, 1U << place);
+    }
     if (n % 2 == 0 && n > 2 && (doomed != 0 || !grows)) {
         return demote(s, a, doomed != 0 ? doomed : silent != 0 ? silent : k->counted);
     }

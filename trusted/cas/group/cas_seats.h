@@ -9,6 +9,7 @@
  */
 
 #include "trusted/cas/cas_tee.h"
+#include "trusted/register/placement.h"
 
 #include <jansson.h>
 
@@ -63,6 +64,7 @@ struct cas_attendance {
     enum cas_quorum quorum;
     struct cas_id ready[CAS_SEATS_MAX]; /* processes that answer and have caught up */
     uint32_t overdue;                   /* silent for longer than the owner permits */
+    struct placement_zones zones;
 };
 
 struct cas_seats_step {
@@ -72,6 +74,11 @@ struct cas_seats_step {
 };
 /* QRM-5, QRM-6: makes the next change. A quorum must hold `s` as it is. */
 struct cas_seats_step cas_seats_advance(struct cas_seats *s, const struct cas_attendance *a);
+
+/* QRM-19: the place that is to begin or cease to count next, on the way to the best three or five
+ * of the `eligible` seats; CAS_NO_SEAT: none. */
+int cas_seats_by_zones(const struct cas_attendance *a, uint32_t counted, uint32_t ready,
+                       uint32_t eligible);
 
 json_t *cas_seats_json(const struct cas_seats *s);
 bool cas_seats_read(struct cas_seats *s, const json_t *row);

@@ -210,6 +210,10 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
         c->pack = json_deep_copy(j);
         return c->pack == NULL ? ERR_IO : OK;
     }
+    if (strcmp(id, "zones") == 0) {
+        c->seat_zones = json_deep_copy(j);
+        return c->seat_zones == NULL ? ERR_IO : OK;
+    }
     if (strcmp(id, "line") == 0) {
         c->alone_from = field_unsigned(j, "alone_from");
         c->line_from = field_unsigned(j, "from");
