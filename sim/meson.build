@@ -58,6 +58,7 @@ sim_lib = static_library('sim', files(
     'txn/txn_snapshots.c',
     'check/undone.c',
     'world.c',
+    'zones/outage.c',
     'zones/trips.c',
     'zones/zones.c',
 ), include_directories: root, dependencies: [common_dep, jansson])

@@ -298,6 +298,7 @@ void registrar_turn(struct run *r)
         come_back(r, k);
     }
     if (!k->is_away) {
+        outage_turn(r);
         evictions_turn(r);
         registrar_progress(r);
     }

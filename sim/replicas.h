@@ -29,6 +29,7 @@
 #include "sim/registrar.h"
 #include "sim/run.h"
 #include "sim/shards.h"
+#include "sim/zones/outage.h"
 #include "trusted/replica/replica.h"
 #include "trusted/replica/replica_disk.h"
 
@@ -111,6 +112,7 @@ struct replicas {
     struct registrar keeper;
     struct releases releases;
     struct evictions evictions;
+    struct outage outage;
     struct greed_state greed;
     struct power_disk disks[NODES_MAX]; /* by host */
     struct power_gaps gaps;

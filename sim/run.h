@@ -103,6 +103,7 @@ struct swarm {
     bool ballast;          /* Host memory is full from the start (shortage.h). */
     bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
+    bool outages;          /* Whole zones are lost (outage.h). */
     bool upgrades;         /* Members are of different releases (releases.h). */
     bool holds_level_1;    /* The level has not risen, so heirs serve at once. */
     bool all_named;        /* No client is of release 0.1, and once.h judges the run. */

@@ -4,6 +4,7 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/faults/releases.h"
 #include "sim/pick.h"
+#include "sim/zones/outage.h"
 
 #include <string.h>
 
@@ -485,6 +486,7 @@ const struct aim aims[] = {
      aim_tears},
     {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
      aim_timers},
+    {"outages", "whole zones are lost while members change", true, aim_outages},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -17,6 +17,7 @@ enum sim_plant {
     SIM_PLANT_JOINS_BELOW,
     SIM_PLANT_EVICTS_ANYBODY,
     SIM_PLANT_SHORT_BLOCKS,
+    SIM_PLANT_ZONES_IGNORED,
 };
 
 struct plant {
