@@ -38,3 +38,5 @@ test('cas-recovery', executable('test_cas_recovery', 'test_cas_recovery.c', 'no_
 executable('bench_join', 'bench_join.c', include_directories: root, dependencies: [avocadod_dep, check_dep, threads])
 test('cas-tee', executable('test_cas_tee', 'test_cas_tee.c', include_directories: root,
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit')
+test('cas-seats', executable('test_cas_seats', 'test_cas_seats.c', dependencies: [cas_dep, https_dep, check_dep, cmocka]),
+    suite: 'unit')

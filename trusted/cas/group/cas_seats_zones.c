@@ -48,7 +48,7 @@ static uint32_t choose_target(const struct cas_attendance *a, uint32_t counted, 
     int best_rank = -1;
 
     for (uint32_t set = eligible; set != 0; set = (set - 1) & eligible) {
-        int r = RANK(7 - excess(&a->zones, set), size(set), size(set & ready), size(set & counted),
+        int r = RANK(7 - excess(&a->zones, set), size(set), size(set & counted), size(set & ready),
                      (int)(set >> a->leader & 1));
 
         if ((size(set) == 3 || size(set) == CAS_SEATS_COUNTED) && r >= best_rank) {
