@@ -36,6 +36,13 @@ groups:
         annotations:
           summary: Some keys lack a replica.
 
+      - alert: AvocadoZoneAtRisk
+        expr: max by (job, zone) (avocado_zone_slots_at_risk) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The loss of this zone would stop some keys.
+
       - alert: AvocadoNoMajority
         expr: >-
           min by (job) (avocado_node_slots_unserved) > 0 or max by (job) (avocado_cas_condition)

@@ -13,7 +13,7 @@ from watching import free_ports, get, running
 SHIPPED = INSTALLED / "usr/share/avocado/observability"
 RULES = (SHIPPED / "rules.yml").read_text()
 # A cluster without vendors' collateral, backups or disks has none of these; `avocado status` makes the last.
-OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|up$)")
+OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|up$)")
 # For each alert: series with a sample a minute that must raise it, and no other.
 TROUBLES = {
     "DaemonDown": {'up{job="avocado"}': "0"},
