@@ -8,17 +8,22 @@ enum {
     HEAP_SHARE = 16, /* Beyond this part of the heap under way, clients ask again later. */
 };
 
-/* Of the voters that are up, each of us takes another one first. */
+/* The choice changes every 134 ms, so that a client gets past a voter that only refuses. */
 static bool choose_voter(const struct replica *r, uint32_t group, uint8_t *ret)
 {
-    for (uint32_t i = 1; i < r->members.members_n; i++) {
-        *ret = (uint8_t)((r->members.self + group + i) % r->members.members_n);
-        if ((r->members.groups[group].voters >> *ret & 1) != 0 && r->member_up[*ret]) {
-            return true;
-        }
+    uint32_t up = 0;
+
+    for (uint8_t i = 0; i < r->members.members_n; i++) {
+        up |= (uint32_t)r->member_up[i] << i & r->members.groups[group].voters;
     }
-    *ret = (uint8_t)((r->members.self + group) % r->members.members_n);
-    return r->member_up[*ret] && (r->members.groups[group].voters >> *ret & 1) != 0;
+    if (up == 0) {
+        return false;
+    }
+    for (uint64_t n = ((r->now_ns >> 27) + group) % (uint32_t)__builtin_popcount(up); n > 0; n--) {
+        up &= up - 1;
+    }
+    *ret = (uint8_t)__builtin_ctz(up);
+    return true;
 }
 
 void replica_forward(struct replica *r, const struct rpc_event *e, uint32_t group)

@@ -52,7 +52,8 @@ void replica_relay(struct replica_group *g, const struct rpc_event *e)
     struct replica_errand *errand = NULL;
     uint8_t member;
 
-    if (can_relay(g, &member) && may_read_all(r, e)) {
+    /* The partner would take the group that an older client names for the real one (GROW-10). */
+    if (can_relay(g, &member) && may_read_all(r, e) && replica_only_group(e->user) == 0) {
         errand = replica_errand_new(r, member, 1 + e->body.n);
     }
     if (errand == NULL) {
