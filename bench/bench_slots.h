@@ -57,7 +57,6 @@ struct state {
     char *text;        /* a unique value, for a history */
     int epoll;
     struct courtesy courtesy;
-    uint64_t woke_ns; /* when the last wait ended */
     uint32_t slots_n; /* of each client */
     uint64_t in_flight;
     /* On the stack these would be zeroed for each use. */

@@ -122,9 +122,7 @@ static void wait_ready(struct state *t, uint64_t timeout_ns)
     now_ns = clock_now_ns();
     now_ms = now_ns / 1000000;
     if (timeout_ns > 0) {
-        courtesy_worked(&t->courtesy, began - t->woke_ns);
         courtesy_waited(&t->courtesy, now_ns - began);
-        t->woke_ns = now_ns;
     }
     for (int i = 0; i < n; i++) {
         t->clients[events[i].data.u32].is_ready = true;

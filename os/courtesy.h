@@ -21,10 +21,6 @@ enum {
      * by waking us; an answer comes tens of microseconds earlier. */
     COURTESY_POLL_NS = 400000,
     COURTESY_GAP_MAX_NS = 1000000,
-    /* Where bursts of work are long, so are the waits between them, and the turns of others. All
-     * bounds then stretch with the thread's own work, up to four times (ADR 180). */
-    COURTESY_STRETCH_WORK_NS = 32768,
-    COURTESY_STRETCH_MAX = 4,
     /* After a wait this long it takes some twenty short ones until we look again. The few datagrams
      * with which an idle group keeps its time are not worth it. */
     COURTESY_REST_NS = 500000000,
@@ -39,25 +35,9 @@ enum {
 
 struct courtesy {
     struct trial trial;
-    uint32_t debt;    /* short turns */
-    uint64_t gap_ns;  /* smoothed time between having nothing to do and the next thing to do */
-    uint64_t work_ns; /* smoothed time between two waits; 0 if the thread does not tell */
+    uint32_t debt;   /* short turns */
+    uint64_t gap_ns; /* smoothed time between having nothing to do and the next thing to do */
 };
-
-static inline void courtesy_worked(struct courtesy *c, uint64_t ns)
-{
-    c->work_ns = (7 * c->work_ns + (ns < COURTESY_POLL_NS ? ns : COURTESY_POLL_NS)) / 8;
-}
-
-static inline uint64_t courtesy_stretched(const struct courtesy *c, uint64_t bound_ns)
-{
-    if (c->work_ns <= COURTESY_STRETCH_WORK_NS) {
-        return bound_ns;
-    }
-    uint64_t ns = bound_ns * c->work_ns / COURTESY_STRETCH_WORK_NS;
-
-    return ns < COURTESY_STRETCH_MAX * bound_ns ? ns : COURTESY_STRETCH_MAX * bound_ns;
-}
 
 static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
 {
@@ -67,7 +47,7 @@ static inline bool courtesy_pays(const struct courtesy *c, uint64_t now_ns)
 /* A wait has ended; say COURTESY_GAP_MAX_NS at the start. */
 static inline void courtesy_waited(struct courtesy *c, uint64_t ns)
 {
-    uint64_t most = courtesy_stretched(c, COURTESY_GAP_MAX_NS), counted = ns < most ? ns : most;
+    uint64_t counted = ns < COURTESY_GAP_MAX_NS ? ns : COURTESY_GAP_MAX_NS;
 
     c->gap_ns = ns < COURTESY_REST_NS ? (7 * c->gap_ns + counted) / 8 : COURTESY_GAP_RESTED_NS;
 }
@@ -76,9 +56,7 @@ static inline void courtesy_waited(struct courtesy *c, uint64_t ns)
  * turns are long. */
 static inline uint64_t courtesy_patience(const struct courtesy *c, uint64_t now_ns)
 {
-    const uint64_t poll_ns = courtesy_stretched(c, COURTESY_POLL_NS);
-
-    return courtesy_pays(c, now_ns) && c->gap_ns < poll_ns ? poll_ns : 0;
+    return courtesy_pays(c, now_ns) && c->gap_ns < COURTESY_POLL_NS ? COURTESY_POLL_NS : 0;
 }
 
 /* Gives the core away once. */
@@ -88,7 +66,7 @@ static inline void courtesy_yield(struct courtesy *c)
 
     (void)sched_yield();
     now = clock_now_ns();
-    if (now - began <= courtesy_stretched(c, COURTESY_LONG_NS)) {
+    if (now - began <= COURTESY_LONG_NS) {
         c->debt -= c->debt > 0;
         trial_well(&c->trial, now);
     } else if (c->debt + COURTESY_LONG_COSTS <= COURTESY_DEBT_MAX) {
