@@ -6,7 +6,6 @@
 #include "os/clock.h"
 #include "os/patience.h"
 
-#include <sched.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/timerfd.h>
@@ -35,13 +34,6 @@ static uint64_t day_offset_ns(void)
     return clock_wall_ns() - clock_now_ns();
 }
 
-static uint32_t processors(void)
-{
-    cpu_set_t allowed;
-
-    return sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? (uint32_t)CPU_COUNT(&allowed) : 0;
-}
-
 /* ---- nodes ---- */
 
 /* CLI-4: the first WELCOME decides the sizes. The region is address space; pages come with use. */
@@ -58,7 +50,7 @@ static enum err start_core(struct avo_client *c, const struct control_message *w
         .inner_max = INNER_MAX,
         .day_offset_ns = day_offset_ns(),
         .prefer = c->options.coordinator,
-        .processors = processors(),
+        .probes = true,
         .looks = true,
         .seed = prng_u64(&c->env.prng),
     };

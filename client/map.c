@@ -96,19 +96,9 @@ static bool is_member(const struct cluster *k, uint32_t node)
     return false;
 }
 
-static bool is_one_machine(const struct cluster *k)
-{
-    for (uint32_t i = 1; i < k->members_n; i++) {
-        if (strcmp(k->members[i].address, k->members[0].address) != 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
 {
-    struct core_map map = {.groups_n = k->groups_n, .is_one_machine = is_one_machine(k)};
+    struct core_map map = {.groups_n = k->groups_n};
     uint32_t places[CLUSTER_MAX];
 
     for (uint32_t i = 0; i < c->profile.members_n; i++) {

@@ -3,8 +3,8 @@
 #define COMMON_HEDGE_H
 
 /*
- * How long to wait for those who were asked before others are asked as well. About speed only,
- * never about what is true.
+ * How long to wait for those who were asked, beyond their round trip, before others are asked as
+ * well. About speed only, never about what is true.
  *
  * The delay follows the tail of the answers without remembering any of them: time is cut into
  * windows as long as the delay itself. A window in which somebody was late makes it longer by a
@@ -26,6 +26,12 @@ struct hedge {
     uint64_t window_at_ns;
     bool late; /* somebody was, in this window */
 };
+
+/* The delay counts from here on. Long paths vary more than short ones. */
+static inline uint64_t hedge_floor_ns(uint64_t round_trip_ns)
+{
+    return round_trip_ns + round_trip_ns / 8;
+}
 
 /* After each answer, and after `late` was set. */
 static inline void hedge_window(struct hedge *h, uint64_t now_ns)

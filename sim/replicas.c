@@ -442,6 +442,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
                                      r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : 16,
                                  .prefer = prefer,
                                  .looks = prefer == 0 && r->swarm.looks,
+                                 .probes = prefer == 0 && r->swarm.looks,
                                  .always_relays = r->swarm.relays,
                                  .day_offset_ns = 1000 * ms * (end % 3U), /* Clocks disagree. */
                                  .inner_max = has_txns ? r->swarm.txn.inner_max : 0,

@@ -4,7 +4,6 @@
 #include "client/core/core_internal.h"
 #include "common/check.h"
 #include "common/prefetch.h"
-#include "common/slots.h"
 
 _Static_assert(RPC_SESSIONS_MAX >= CLUSTER_MAX * SHARDS_MAX, "a session per node and shard");
 
@@ -64,6 +63,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
     c->map = (struct core_map){.groups_n = 1, .at = {places_below(first_n)}};
     c->start = c->spill ? (uint32_t)prng_below(&c->prng, first_n) : k->prefer - 1;
+    core_find_near(c);
     if (!allocate(c) || rpc_init(&rpc, &c->rpc) != OK) {
         core_fini(c);
         return ERR_ENCLAVE_MEMORY;
@@ -137,6 +137,7 @@ static void scatter(struct core *c, struct session *s)
 static void hedge_all(struct core *c, uint32_t index)
 {
     core_look_down(c, index);
+    core_probe_down(c, index);
     for (uint32_t i = 0; i < c->ops_n; i++) {
         struct op *o = &c->ops[i];
 
@@ -215,7 +216,11 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
 static ALWAYS_INLINE void on_event(struct core *c, const struct rpc_event *e)
 {
     if (e->kind == RPC_EVENT_RESPONSE || e->kind == RPC_EVENT_FAILED) {
-        ((e->cookie >> 24 & LOOK_COOKIE) != 0 ? core_look_ended : core_ended)(c, e);
+        const uint32_t call = (uint32_t)e->cookie >> 24;
+
+        (call < PROBE_COOKIE  ? core_ended
+         : call < LOOK_COOKIE ? core_probe_ended
+                              : core_look_ended)(c, e);
     } else {
         on_session_event(c, e);
     }
@@ -329,29 +334,9 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
     hear(c, now_ns);
     c->map = *m;
     c->has_map = true;
-    core_find_homes(c);
+    core_find_near(c);
     core_look_scatter(c);
     unpark(c);
-}
-
-uint32_t core_groups(const struct core *c)
-{
-    return c->map.groups_n;
-}
-
-uint32_t core_parts(const struct core *c)
-{
-    return c->config.shards_n + c->map.groups_n - 1;
-}
-
-bool core_part(const struct core *c, uint32_t part, uint32_t *ret_shard, uint32_t *ret_group)
-{
-    return slot_part_is(part, c->config.shards_n, c->map.groups_n, ret_shard, ret_group);
-}
-
-uint32_t core_part_of(const struct core *c, struct bytes key)
-{
-    return slot_part(slot_of(c->config.cluster, key), c->config.shards_n, c->map.groups_n);
 }
 
 uint32_t core_take_lost(struct core *c)
@@ -369,23 +354,12 @@ void core_set_shards(struct core *c, uint32_t shards_n)
         CHECK(!c->sessions[i].open);
     }
     c->config.shards_n = shards_n;
-    core_find_homes(c);
     for (uint32_t i = 0; i < c->ops_n; i++) {
         if (c->ops[i].block != NULL) {
             core_route(c, &c->ops[i]);
         }
     }
     core_look_scatter(c);
-}
-
-uint32_t core_shards(const struct core *c)
-{
-    return c->config.shards_n;
-}
-
-uint32_t core_value_max(const struct core *c)
-{
-    return c->config.value_max;
 }
 
 /* ---- operations ---- */
@@ -500,6 +474,9 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
         return ERR_FULL;
     }
     hear(c, now_ns);
+    if (c->now_ns >= c->speed.probe_at_ns) {
+        core_probe_all(c);
+    }
     (void)op_list_pop(&c->free);
     /* Its answer did not touch the rest of an operation, which has left the caches by now. */
     if (c->ops_n > CORE_DEEP && c->free.n > 1) {
@@ -541,7 +518,6 @@ bool core_transmit(struct core *c, uint64_t now_ns, struct mbytes to, struct abi
         return false;
     }
     c->sent++;
-    c->is_deep = c->in_flight >= CORE_DEEP;
     return true;
 }
 

@@ -42,7 +42,7 @@ struct core_config {
     uint32_t inner_max;      /* operations of transactions, beside those */
     uint64_t day_offset_ns;  /* the time of day less now_ns (TXN-13) */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
-    uint32_t processors;     /* that this process may run on; 0: unknown */
+    bool probes;             /* It measures the round trips to the nodes (CLI-34). */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
     bool always_relays;      /* for tests: whatever crowd the replicas report (ABD-26) */
     uint64_t seed;           /* jitter, that draw and lanes; never keys */
@@ -133,7 +133,6 @@ void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say);
 struct core_map {
     uint32_t groups_n;
     uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
-    bool is_one_machine;     /* All nodes have one address, so they share their processors. */
 };
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 /* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
@@ -215,6 +214,8 @@ uint32_t core_in_flight(const struct core *c);
 /* Operations on one key, batches: ended and not yet taken. */
 uint32_t core_done(const struct core *c);
 uint32_t core_done_batches(const struct core *c);
+/* The longest round trip to the nearest majority of any group; 0: unknown. */
+uint64_t core_round_trip_ns(const struct core *c);
 /* How long answers take at present. */
 uint64_t core_rtt_ns(const struct core *c);
 const struct core_counters *core_counters(const struct core *c);

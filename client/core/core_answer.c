@@ -211,7 +211,7 @@ static NOINLINE bool note_refusal(struct core *c, const struct op *o, uint32_t p
     } else if (m->status == ERR_HOST_MEMORY) {
         c->are_disks_full = tag_compare_fields(m->tag, CLIENT_TAG_DISK_FULL) == 0;
     } else if (m->status == ERR_UNAVAILABLE && !op_is_read(o)) { /* CLI-33 */
-        core_speed_eject(c, place, (struct excess){OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS});
+        core_speed_note_failure(c, place);
     } else {
         return m->status == ERR_BUSY;
     }
@@ -241,6 +241,9 @@ void core_ended(struct core *c, const struct rpc_event *e)
     } else {
         if (m.status == OK || !note_refusal(c, o, call->place, &m)) {
             core_speed_note_call(c, o, call, m.value.n);
+        }
+        if (o->op == CLIENT_RMW && o->key_hash != 0 && o->naming != OP_ASKS_CLOCK) {
+            core_note_version(c, o, &m);
         }
         if (o->naming == OP_UNNAMED || !core_name_takes(c, o, &m)) {
             on_answer(c, o, &m);

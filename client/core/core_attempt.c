@@ -29,8 +29,8 @@ static uint32_t live_places(const struct op *o)
 
 /*
  * CLI-6: which coordinator is asked next: one that stands and is not in `avoid`, from the preferred
- * one on, and an ejected one last. With no preference of the user's, one with a free slot goes
- * before one without. False: there is none.
+ * one on. With no preference of the user's, far and ejected ones come last, and one with a free
+ * slot goes before one without. False: there is none.
  */
 static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, uint32_t avoid,
                             uint32_t *ret_place)
@@ -39,10 +39,16 @@ static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, 
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
     left &= o->op == CLIENT_VIEW ? bit(o->start) : left;
-    if (c->speed.outliers.ejected != 0) {
-        uint32_t able = core_places_able(c, shard, o->group) & left;
+    if (c->spill) {
+        const uint32_t able = core_places_able(c, shard, o->group) & left;
+        const uint32_t best = core_speed_prefer(c, able, 1);
+        const bool is_full = o->op != CLIENT_RMW && best != 0 &&
+                             !core_has_room(core_session(c, (uint32_t)__builtin_ctz(best), shard));
 
-        left &= ~able | core_speed_prefer(c, able, 1);
+        left &= ~able | best |
+                (is_full || o->is_contended
+                     ? c->speed.near[o->group].majority & ~c->speed.outliers.ejected
+                     : 0);
     }
     while (left != 0) { /* from the preferred place on, then from the first */
         uint32_t set = (left & ~below) != 0 ? left & ~below : left;
@@ -338,10 +344,10 @@ static NOINLINE void dispatch_elsewhere(struct core *c, struct op *o)
     const bool is_briefly_busy = o->cause == ERR_BUSY && o->attempts < BUSY_PAUSES;
     uint32_t place;
 
-    /* A coordinator that has only said "not yet" is still better than a slow one. But one that has
-     * lost its vote says so for good. */
+    /* A coordinator that has only said "not yet" is still better than a slow or far one. But one
+     * that has lost its vote says so for good. */
     if ((o->cause == OK || is_briefly_busy || o->cause == ERR_INTENT) &&
-        (c->map.at[o->group] & ~(o->tried | c->speed.outliers.ejected)) == 0) {
+        (c->speed.near[o->group].majority & ~(o->tried | c->speed.outliers.ejected)) == 0) {
         o->tried = 0;
     }
     if (!choose(c, o, o->shard, o->tried, &place)) {

@@ -62,13 +62,11 @@ struct core {
     uint32_t start; /* place that is asked first */
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
-    bool has_map, has_names, has_homes;
+    bool has_map, has_names;
     bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
     bool asks_for_flushes; /* DUR-20 */
-    bool is_deep;          /* It fills datagrams by itself, and gains nothing from a home. */
     struct core_map map;
-    uint8_t homes[PARTS_MAX]; /* places */
     uint64_t sent;            /* datagrams that left */
     uint64_t now_ns;          /* the latest time heard of */
     struct session *sessions; /* nodes_n times SHARDS_MAX */
@@ -150,15 +148,13 @@ static inline bool core_has_room(const struct session *s)
 
 /* core_route.c */
 
-static inline uint8_t core_first_place(const struct core *c, uint32_t shard, uint32_t group)
+static inline uint32_t core_majority(const struct core *c, uint32_t group)
 {
-    return c->has_homes && !c->is_deep ? c->homes[shard + group] : (uint8_t)c->start;
+    return (uint32_t)__builtin_popcount(c->map.at[group]) / 2 + 1;
 }
 
-/* The map or the number of shards has changed. */
-void core_find_homes(struct core *c);
 /* Finds the part of the operation's key, and the place to ask first. */
-void core_route(const struct core *c, struct op *o);
+void core_route(struct core *c, struct op *o);
 /* As many as make a majority of the group, from the preferred one on; those that are ejected
  * come last. Returns how many, 0: there are not enough. */
 uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
@@ -166,12 +162,29 @@ uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
 /* Whether this replica is to ask the second one in our place. */
 bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
 
+/* core_probe.c */
+
+/* The map or a round trip has changed. */
+void core_find_near(struct core *c);
+/* Call when an operation is submitted after speed.probe_at_ns. */
+void core_probe_all(struct core *c);
+/* A RESPONSE or FAILED event whose cookie has PROBE_COOKIE. */
+void core_probe_ended(struct core *c, const struct rpc_event *e);
+/* The session went silent. */
+void core_probe_down(struct core *c, uint32_t index);
+
+/* core_shared.c: for operations that have a key_hash */
+
+bool core_is_contended(struct core *c, const struct op *o);
+void core_note_version(struct core *c, const struct op *o, const struct client_response *m);
+
 /* core_speed.c */
 
 /* The voters whose sessions stand, and that are not about to end. */
 uint32_t core_places_able(const struct core *c, uint32_t shard, uint32_t group);
 void core_speed_judge(struct core *c, const struct timed *what, uint64_t took_ns);
-void core_speed_eject(struct core *c, uint32_t place, struct excess excess);
+/* The coordinator has found no majority for a write. */
+void core_speed_note_failure(struct core *c, uint32_t place);
 /* As outliers_prefer. */
 uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need);
 /* Another process may be at that place now. */

@@ -9,14 +9,9 @@ enum {
     LOOK_POOR = LOOK_ALL / 5 * 2, /* more fail: only some gets look, to see whether it got better */
     LOOK_SOME = 16,
     LOOK_SMOOTH = 64,
-    LOOK_DIRECT = 16,      /* So many are not relayed after a relay has failed or was late. */
-    LOOK_VALUE_GUESS = 64, /* until it is known how long values are */
-    LOOK_VALUE_SMOOTH = 8,
-    LOOK_SPARE_BYTES = 256,
+    LOOK_DIRECT = 16, /* So many are not relayed after a relay has failed or was late. */
     LOOK_KEYS_PER_DELAY = 16,
 };
-
-static const uint64_t LOOK_HEDGE_NS = UINT64_C(2000000); /* at first */
 
 _Static_assert((int)CORE_CALLS_MAX <= (int)LOOK_COOKIE, "kept apart");
 _Static_assert((int)MESSAGE_HEAD_MAX >= (int)CLIENT_REQUEST_HEAD_LEN + (int)LOOK_ASK_HEAD_LEN,
@@ -27,60 +22,6 @@ _Static_assert((int)MESSAGE_HEAD_MAX >= (int)CLIENT_REQUEST_HEAD_LEN + (int)LOOK
 static bool is_under_way(const struct look *l)
 {
     return (l->generation & 1) != 0;
-}
-
-RESULT core_look_init(struct core *c)
-{
-    struct looks *k = &c->looks;
-
-    k->hedge.delay_ns = LOOK_HEDGE_NS;
-    k->gathered_due_ns = UINT64_MAX;
-    k->value_bytes = LOOK_VALUE_ITEM_LEN + LOOK_VALUE_GUESS;
-    if (!c->config.looks) {
-        return OK;
-    }
-    k->pool_n = c->config.in_flight_max + c->config.inner_max;
-    k->pool_n = k->pool_n < LOOKS_MAX ? k->pool_n : LOOKS_MAX;
-    k->pool = heap_zalloc(c->config.heap, k->pool_n * sizeof(*k->pool));
-    if (k->pool == NULL) {
-        return ERR_ENCLAVE_MEMORY;
-    }
-    for (uint32_t i = 0; i < k->pool_n; i++) {
-        k->pool[i].next = k->free;
-        k->free = &k->pool[i];
-    }
-    return OK;
-}
-
-static void free_body(struct core *c, struct look *l)
-{
-    if (l->body != l->body_inline) {
-        heap_free(c->config.heap, l->body, l->body_n);
-    }
-    l->body = NULL;
-}
-
-void core_look_fini(struct core *c)
-{
-    struct looks *k = &c->looks;
-
-    for (uint32_t i = 0; k->pool != NULL && i < k->pool_n; i++) {
-        free_body(c, &k->pool[i]);
-    }
-    heap_free(c->config.heap, k->spare, LOOK_SPARE_BYTES);
-    heap_free(c->config.heap, k->pool, k->pool_n * sizeof(*k->pool));
-}
-
-void core_look_values_give(struct core *c, struct look_values *v)
-{
-    if (v == NULL || --v->users != 0) {
-        return;
-    }
-    if (c->looks.spare == NULL && v->n == LOOK_SPARE_BYTES) {
-        c->looks.spare = v;
-    } else {
-        heap_free(c->config.heap, v, v->n);
-    }
 }
 
 static void drop_call(struct core *c, struct look_call *call)
@@ -105,7 +46,7 @@ static void end(struct core *c, struct look *l)
             drop_call(c, &l->calls[i]);
         }
     }
-    free_body(c, l);
+    look_free_body(c->config.heap, l);
     looks_remove(k, l);
     l->generation++;
     l->next = k->free;
@@ -271,6 +212,19 @@ static uint64_t patience_of(const struct looks *k, uint32_t keys_n)
     return ns < HEDGE_MAX_NS ? ns : HEDGE_MAX_NS;
 }
 
+/* When its answers can be here at the earliest. */
+static uint64_t expected_at(const struct core *c, const struct look *l)
+{
+    uint64_t ns = 0;
+
+    for (uint32_t i = 0; i < l->calls_n; i++) {
+        const uint64_t trip_ns = c->speed.peers[l->calls[i].place].round_trip.ns;
+
+        ns = l->is_relayed ? ns + trip_ns : trip_ns > ns ? trip_ns : ns;
+    }
+    return c->now_ns + hedge_floor_ns(ns);
+}
+
 /* False: it cannot be asked now. */
 static bool begin(struct core *c, struct op_list *from)
 {
@@ -307,15 +261,16 @@ static bool begin(struct core *c, struct op_list *from)
     l->body = body;
     l->body_n = body_n;
     l->began_ns = core_speed_clock(c);
-    l->ends_at_ns = c->now_ns + patience_of(k, keys_n);
-    take_keys(c, l, from);
-    l->due_at_ns = c->now_ns + k->hedge.delay_ns;
-    l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
-    c->counters.looked += keys_n;
-    looks_enter(k, l);
     for (uint32_t i = 0; i < calls_n; i++) {
         l->calls[i] = (struct look_call){.place = places[i]};
     }
+    l->due_at_ns = expected_at(c, l);
+    l->ends_at_ns = l->due_at_ns + patience_of(k, keys_n);
+    l->due_at_ns += k->hedge.delay_ns;
+    take_keys(c, l, from);
+    l->due_at_ns = l->ends_at_ns < l->due_at_ns ? l->ends_at_ns : l->due_at_ns;
+    c->counters.looked += keys_n;
+    looks_enter(k, l);
     for (uint32_t i = 0; i < (l->is_relayed ? 1 : calls_n); i++) {
         if (ask(c, l, i) != OK) {
             give_up(c, l);
@@ -341,25 +296,6 @@ void core_look_flush(struct core *c)
 }
 
 /* ---- answers ---- */
-
-/* The answer's values, once for all operations. NULL: there are none, or no room. */
-static struct look_values *keep(struct core *c, struct bytes body)
-{
-    size_t n = sizeof(struct look_values) + body.n;
-    struct look_values *v = c->looks.spare;
-
-    n = n < LOOK_SPARE_BYTES ? LOOK_SPARE_BYTES : n;
-    if (v != NULL && n == LOOK_SPARE_BYTES) {
-        c->looks.spare = NULL;
-    } else {
-        v = heap_alloc(c->config.heap, n);
-    }
-    if (v != NULL) {
-        *v = (struct look_values){.users = 1, .n = n};
-        memcpy(v->bytes, body.p, body.n);
-    }
-    return v;
-}
 
 /* One more says what it holds of the operation's key. */
 static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
@@ -440,32 +376,6 @@ static void note_time(struct core *c, const struct look *l, uint8_t place)
     hedge_window(&c->looks.hedge, c->now_ns);
 }
 
-/* Values lie in `body`, of which operations get a copy that they share. */
-static void lend_values(struct core *c, struct look *l, struct bytes body)
-{
-    struct look_item *items = c->looks.items;
-    struct look_values *v = keep(c, body);
-    uint32_t mean = (uint32_t)(body.n / l->keys_n), *smooth = &c->looks.value_bytes;
-
-    *smooth = *smooth - *smooth / LOOK_VALUE_SMOOTH + mean / LOOK_VALUE_SMOOTH;
-    *smooth = *smooth < LOOK_VALUE_ITEM_LEN ? LOOK_VALUE_ITEM_LEN : *smooth;
-    for (uint32_t i = 0; i < l->keys_n; i++) {
-        struct op *o = l->ops[i];
-
-        if (v == NULL) {
-            items[i] = (struct look_item){.state = LOOK_ASK};
-        } else if (o != NULL && items[i].state == LOOK_LIVE) {
-            o->value = (struct bytes){
-                .p =
-                    v->bytes + (items[i].value.p == NULL ? 0 : (size_t)(items[i].value.p - body.p)),
-                .n = items[i].value.n};
-            o->values = v;
-            v->users++;
-        }
-    }
-    core_look_values_give(c, v);
-}
-
 /* False: it is none. */
 static bool take_shown(struct core *c, struct look *l, uint32_t call, struct bytes shown)
 {
@@ -479,7 +389,7 @@ static bool take_shown(struct core *c, struct look *l, uint32_t call, struct byt
     take_witness(c, l);
     note_time(c, l, l->calls[call].place);
     if (values) {
-        lend_values(c, l, shown);
+        core_look_lend_values(c, l, shown);
     }
     for (uint32_t i = 0; i < l->keys_n; i++) {
         if (l->ops[i] != NULL) {

@@ -107,6 +107,14 @@ static inline void looks_remove(struct looks *k, const struct look *l)
     *(l->next == NULL ? &k->last : &l->next->prev) = l->prev;
 }
 
+static inline void look_free_body(struct heap *heap, struct look *l)
+{
+    if (l->body != l->body_inline) {
+        heap_free(heap, l->body, l->body_n);
+    }
+    l->body = NULL;
+}
+
 RESULT core_look_init(struct core *c); /* ENCLAVE_MEMORY */
 void core_look_fini(struct core *c);
 
@@ -124,6 +132,8 @@ void core_look_leave(struct core *c, struct op *o);
 void core_look_ended(struct core *c, const struct rpc_event *e);
 void core_look_tick(struct core *c);
 uint64_t core_look_deadline(const struct core *c);
+/* Values lie in `body`, of which the look's operations get a copy that they share. */
+void core_look_lend_values(struct core *c, struct look *l, struct bytes body);
 void core_look_values_give(struct core *c, struct look_values *v); /* NULL is allowed */
 
 #endif

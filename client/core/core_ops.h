@@ -116,6 +116,8 @@ struct op {
     uint32_t no_room;               /* places that have answered FULL for its lane (bits) */
     uint32_t item_at;               /* MPUT that repeats: where the item stands in its body, */
     uint16_t item;                  /* and its number */
+    bool is_contended;              /* CLI-35 */
+    uint32_t key_hash;              /* 0 unless its key is watched for contention */
     uint64_t met_ticket, met_at_ns; /* the last intent that it has met, and since when */
     uint64_t blocked_at_ns;         /* when it met the first */
     uint8_t key_inline[CORE_KEY_INLINE];

@@ -14,40 +14,46 @@ uint32_t core_places_able(const struct core *c, uint32_t shard, uint32_t group)
     return able;
 }
 
-void core_speed_eject(struct core *c, uint32_t place, struct excess excess)
+/* A coordinator that the user has named is not left for its speed. */
+static bool may_eject(const struct core *c)
 {
-    /* A coordinator that the user has named is not left for its speed. */
-    if (c->spill && !planted(c->plants, CORE_PLANT_KEEPS_SLOW)) {
-        outliers_eject(&c->speed.outliers, c->speed.ejections, place, excess, c->now_ns);
+    return c->spill && !planted(c->plants, CORE_PLANT_KEEPS_SLOW);
+}
+
+void core_speed_note_failure(struct core *c, uint32_t place)
+{
+    const struct excess excess = {OUTLIER_EXCESS_NS, OUTLIER_EXCESS_NS, SPEED_KINDS};
+
+    if (may_eject(c)) {
+        outliers_eject(&c->speed.outliers, c->speed.peers, place, excess, c->now_ns);
     }
 }
 
 void core_speed_judge(struct core *c, const struct timed *what, uint64_t took_ns)
 {
-    struct speed *s = &c->speed;
-    struct answer_time *times = s->times[what->kind];
-    uint32_t others = core_places_able(c, what->shard, what->group) & ~(UINT32_C(1) << what->place);
-    uint32_t voters_n = (uint32_t)__builtin_popcount(c->map.at[what->group]);
-    uint32_t need = what->kind == SPEED_LOOK ? voters_n / 2 + 1 : 1;
-    struct excess excess =
-        answer_time_judge(&times[what->place], took_ns,
-                          answer_time_best(times, s->ejections, others, need, c->now_ns));
+    const struct comparison k = {
+        c->speed.times[what->kind], what->kind, core_places_able(c, what->shard, what->group),
+        what->kind == SPEED_LOOK ? core_majority(c, what->group) : 1, c->now_ns};
 
-    if (excess.sum_ns != 0) {
-        core_speed_eject(c, what->place, excess);
+    if (may_eject(c)) {
+        outliers_judge(&c->speed.outliers, c->speed.peers, &k, what->place, took_ns);
     }
 }
 
 uint32_t core_speed_prefer(struct core *c, uint32_t places, uint32_t need)
 {
-    outliers_advance(&c->speed.outliers, c->speed.ejections, c->now_ns);
-    return outliers_prefer(&c->speed.outliers, c->speed.ejections, places, need);
+    outliers_advance(&c->speed.outliers, c->speed.peers, c->now_ns);
+    return outliers_prefer(&c->speed.outliers, c->speed.peers, places, need);
 }
 
+/* Its round trip stands until the next probe, for most new sessions only bring new keys. */
 void core_speed_forget(struct core *c, uint32_t place)
 {
-    c->speed.ejections[place] = (struct ejection){0};
+    struct peer_speed *p = &c->speed.peers[place];
+
+    p->until_ns = p->length_ns = p->round_trip.window_ns = 0;
     c->speed.outliers.ejected &= ~(UINT32_C(1) << place);
+    c->speed.probe_at_ns = c->speed.probe_pause_ns = 0;
     for (size_t kind = 0; kind < SPEED_KINDS; kind++) {
         c->speed.times[kind][place] = (struct answer_time){0};
     }

@@ -2,20 +2,52 @@
 #ifndef CLIENT_CORE_CORE_SPEED_H
 #define CLIENT_CORE_CORE_SPEED_H
 
-/* What a client knows of the speed of the replicas (CLI-33). Only client/core*.c include this. */
+/* What a client knows of the speed of the replicas (CLI-33, CLI-34), and of the keys that others
+ * write too (CLI-35). Only client/core*.c include this. */
 
 #include "common/limits.h"
 #include "common/outliers.h"
+#include "trusted/rpc/rpc.h"
 
 /* Only requests of one kind are compared. A replica that is ejected for one is so for all. */
 enum speed_kind { SPEED_LOOK, SPEED_READ, SPEED_WRITE, SPEED_RMW, SPEED_KINDS };
+
+enum {
+    PROBE_COOKIE = 0x40, /* in the byte of a cookie that says which call it is */
+    SHARED_KEYS = 256,
+};
+
+struct probe {
+    struct rpc_call call;
+    uint64_t sent_at_ns, absent_ns;
+};
+
+/* A group's voters that are not far beside the nearest one, and beside the nearest majority. */
+struct near {
+    uint32_t one, majority;
+    uint64_t majority_ns; /* the round trip to that majority; 0: unknown */
+};
+
+/* A key that read-modify-writes of this client have met of late. */
+struct shared_key {
+    uint64_t since_ns; /* `foreign_n` is counted from then on. */
+    uint32_t hash;
+    uint32_t life, rmwc; /* of the last version that was seen */
+    int16_t foreign_n;   /* versions that others have made */
+    uint8_t heat;        /* It counts as contended for so many more periods. */
+};
 
 struct speed {
     struct outliers outliers;
     uint64_t absent_ns; /* that the application has let pass when the core was due to be called */
     uint64_t called_at; /* core.sent + 1 while a call has not left */
+    uint64_t probe_at_ns, probe_pause_ns;
+    uint32_t probed; /* places with a probe under way */
+    struct near near[GROUPS_MAX];
     struct answer_time times[SPEED_KINDS][CLUSTER_MAX]; /* by place */
-    struct ejection ejections[CLUSTER_MAX];
+    struct peer_speed peers[CLUSTER_MAX];
+    struct probe probes[CLUSTER_MAX];
+    struct shared_key shared[SHARED_KEYS];
 };
 
 struct timed {

@@ -10,6 +10,9 @@ enum { SETTLE_LATER_MAX = 32 };
 /* TXN-8: keys that come and go all the time are a conflict in the end. */
 enum { VALIDATIONS_MAX = 8 };
 
+/* TXN-13: an intent stands for about so many round trips. */
+enum { COMMIT_TRIPS = 8 };
+
 /* 0: nothing more is to be asked. */
 uint32_t txn_time_left(const struct txn *t)
 {
@@ -184,7 +187,9 @@ bool txn_need_record(struct txn *t)
 void txn_name_intent(const struct txn *t, struct txn_step *step)
 {
     /* TXN-13. Each key adds a little, for the time that it takes to place. */
-    uint64_t ms = TXN_PATIENCE_MS_MIN + 2 * (t->txns->now_ns - t->born_at_ns) / MS + t->keys_n / 8;
+    const uint64_t ns = 2 * (t->txns->now_ns - t->born_at_ns) +
+                        COMMIT_TRIPS * core_round_trip_ns(t->txns->config.core);
+    const uint64_t ms = TXN_PATIENCE_MS_MIN + ns / MS + t->keys_n / 8;
 
     step->notice = t->notice;
     step->notice.patience_ms = (uint16_t)(ms < TXN_PATIENCE_MS_MAX ? ms : TXN_PATIENCE_MS_MAX);

@@ -52,21 +52,15 @@ static void test_two_who_agree_are_enough(void **state)
     world_close(w);
 }
 
-static void place_nodes(struct world *w, bool is_one_machine)
-{
-    core_set_map(w->core, w->now_ns,
-                 &(struct core_map){.groups_n = 1, .at = {7}, .is_one_machine = is_one_machine});
-}
-
-/* The nodes (bits) that any of twelve clients without a preference looks at. */
-static unsigned nodes_asked(bool is_one_machine)
+/* CLI-6 */
+static void test_clients_spread_over_equal_nodes(void **state)
 {
     unsigned asked = 0;
 
+    (void)state;
     for (uint64_t seed = 1; seed <= 12; seed++) {
         struct world *w = world_open(&(struct world_setup){.seed = seed, .looks = true});
 
-        place_nodes(w, is_one_machine);
         world_get(w, "k", 1000);
         assert_int_equal(world_one(w, 1000).status, ERR_NOT_FOUND);
         for (unsigned i = 0; i < 3; i++) {
@@ -74,52 +68,7 @@ static unsigned nodes_asked(bool is_one_machine)
         }
         world_close(w);
     }
-    return asked;
-}
-
-/* CLI-6 */
-static void test_clients_meet_at_a_home_only_on_one_machine(void **state)
-{
-    (void)state;
-    assert_int_equal(__builtin_popcount(nodes_asked(true)), 2);
-    assert_int_equal(__builtin_popcount(nodes_asked(false)), 3);
-}
-
-/* The nodes (bits) that any of twelve clients writes through while it has 64 puts in flight. */
-static unsigned coordinators_of_deep_queues(uint32_t processors, bool is_one_machine)
-{
-    unsigned asked = 0;
-
-    for (uint64_t seed = 1; seed <= 12; seed++) {
-        struct world *w = world_open(&(struct world_setup){.seed = seed, .processors = processors});
-
-        place_nodes(w, is_one_machine);
-        for (unsigned burst = 0; burst < 2; burst++) { /* The first one shows it to be deep. */
-            for (unsigned i = 0; i < 3; i++) {
-                w->nodes[i].writes = 0;
-            }
-            for (unsigned i = 0; i < 64; i++) {
-                world_put(w, "k", "value", 1000);
-            }
-            for (unsigned i = 0; i < 64; i++) {
-                assert_int_equal(world_one(w, 1000).status, OK);
-            }
-        }
-        for (unsigned i = 0; i < 3; i++) {
-            asked |= (unsigned)(w->nodes[i].writes > 32) << i;
-        }
-        world_close(w);
-    }
-    return asked;
-}
-
-/* CLI-6 */
-static void test_deep_queues_avoid_the_node_that_shares_a_processor_with_its_partner(void **state)
-{
-    (void)state;
-    assert_int_equal(coordinators_of_deep_queues(2, true), 3);
-    assert_int_equal(coordinators_of_deep_queues(4, true), 7);
-    assert_int_equal(coordinators_of_deep_queues(2, false), 7);
+    assert_int_equal(asked, 7);
 }
 
 static void test_absent_deleted_and_empty(void **state)
@@ -559,8 +508,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_two_who_agree_are_enough),
-        cmocka_unit_test(test_clients_meet_at_a_home_only_on_one_machine),
-        cmocka_unit_test(test_deep_queues_avoid_the_node_that_shares_a_processor_with_its_partner),
+        cmocka_unit_test(test_clients_spread_over_equal_nodes),
         cmocka_unit_test(test_absent_deleted_and_empty),
         cmocka_unit_test(test_gets_of_one_moment_share_a_look),
         cmocka_unit_test(test_long_values_travel_in_several_looks),

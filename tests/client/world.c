@@ -435,7 +435,6 @@ struct world *world_open(const struct world_setup *s)
         .value_max = value_max,
         .in_flight_max = s->in_flight_max == 0 ? 64 : s->in_flight_max,
         .prefer = s->prefer,
-        .processors = s->processors,
         .looks = s->looks,
         .seed = s->seed,
         .cluster = {1, 2, 3},

@@ -107,7 +107,6 @@ struct world_setup {
     uint32_t in_flight_max; /* 0: 64 */
     uint32_t value_max;     /* 0: 2 MiB */
     size_t region_bytes;    /* 0: 64 MiB */
-    uint32_t processors;    /* 0: unknown */
     uint64_t seed;
     bool no_sessions;
     bool looks; /* CLI-19; nodes know each other */

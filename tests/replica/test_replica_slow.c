@@ -19,7 +19,6 @@ static const char *const load_names[] = {"puts", "gets", "increments", "transact
 static bool tries_all;
 
 struct story {
-    bool is_one_machine;
     unsigned node;
     uint64_t flush_ns, frozen_ns; /* of that node; frozen of every 500 ms */
     uint64_t replica_plant;
@@ -93,7 +92,6 @@ static void load_for(struct disk_world *x, struct client *clients, uint64_t ns)
 /* The disk turns slow under a running load. */
 static void measure(const struct story *s, uint64_t ret[static LOADS])
 {
-    const struct core_map map = {.groups_n = 1, .at = {7}, .is_one_machine = s->is_one_machine};
     struct disk_world *x =
         disk_world_open((const uint64_t[]){1 << 30, 1 << 30, 1 << 30}, MS, s->replica_plant);
     struct client clients[CLIENTS] = {0};
@@ -101,7 +99,6 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
     x->hop_ns = 250 * US;
     for (unsigned i = 0; i < CLIENTS; i++) {
         clients[i].user = world_user(x->w, LEVEL_NEWEST, NULL);
-        core_set_map(clients[i].user->core, x->w->c.now_ns, &map);
         core_plant(clients[i].user->core, s->client_plant);
     }
     load_for(x, clients, 1500 * MS);
@@ -122,15 +119,15 @@ static void measure(const struct story *s, uint64_t ret[static LOADS])
 /* Returns the least share of its throughput that a load keeps, in percent. */
 static uint64_t kept_percent(struct story s)
 {
-    static uint64_t healthy[2][LOADS];
-    uint64_t *base = healthy[s.is_one_machine], slow[LOADS], least = UINT64_MAX;
+    static uint64_t base[LOADS];
+    uint64_t slow[LOADS], least = UINT64_MAX;
 
     if (base[0] == 0) {
-        measure(&(struct story){.is_one_machine = s.is_one_machine, .flush_ns = MS}, base);
+        measure(&(struct story){.flush_ns = MS}, base);
     }
     measure(&s, slow);
-    print_message("node %u, flush %u ms, frozen %u ms%s%s:", s.node, (unsigned)(s.flush_ns / MS),
-                  (unsigned)(s.frozen_ns / MS), s.is_one_machine ? ", one machine" : "",
+    print_message("node %u, flush %u ms, frozen %u ms%s:", s.node, (unsigned)(s.flush_ns / MS),
+                  (unsigned)(s.frozen_ns / MS),
                   s.replica_plant + s.client_plant != 0 ? ", with a bug" : "");
     for (unsigned i = 0; i < LOADS; i++) {
         uint64_t percent = 100 * slow[i] / base[i];
@@ -142,16 +139,14 @@ static uint64_t kept_percent(struct story s)
     return least;
 }
 
-static uint64_t least_kept_percent(bool is_one_machine)
+static uint64_t least_kept_percent(void)
 {
     static const uint64_t kinds[][2] = {{1, 400}, {30, 0}, {3, 0}, {200, 0}};
     uint64_t least = UINT64_MAX;
 
     for (unsigned i = 0; i < (tries_all ? 12U : 1U); i++) {
-        uint64_t percent = kept_percent((struct story){.is_one_machine = is_one_machine,
-                                                       .node = i % 3,
-                                                       .flush_ns = kinds[i / 3][0] * MS,
-                                                       .frozen_ns = kinds[i / 3][1] * MS});
+        uint64_t percent = kept_percent((struct story){
+            .node = i % 3, .flush_ns = kinds[i / 3][0] * MS, .frozen_ns = kinds[i / 3][1] * MS});
 
         least = percent < least ? percent : least;
     }
@@ -161,15 +156,7 @@ static uint64_t least_kept_percent(bool is_one_machine)
 static void test_one_slow_disk_costs_at_most_a_fifth(void **state)
 {
     (void)state;
-    assert_in_range(least_kept_percent(false), 80, 1000);
-}
-
-/* On one machine all clients ask one coordinator. If its partner is the slow one, increments take a
- * round more until the clients try the other replicas, which is after these seconds. */
-static void test_on_one_machine_it_costs_a_third_at_first(void **state)
-{
-    (void)state;
-    assert_in_range(least_kept_percent(true), 66, 1000);
+    assert_in_range(least_kept_percent(), 80, 1000);
 }
 
 static void test_clients_and_replicas_must_both_leave_it(void **state)
@@ -185,7 +172,6 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_slow_disk_costs_at_most_a_fifth),
-        cmocka_unit_test(test_on_one_machine_it_costs_a_third_at_first),
         cmocka_unit_test(test_clients_and_replicas_must_both_leave_it),
     };
 

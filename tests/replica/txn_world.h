@@ -54,6 +54,7 @@ static inline struct user *world_user(struct world *w, uint32_t level, const cha
                             .in_flight_max = 1,
                             .inner_max = 512,
                             .looks = true,
+                            .probes = true,
                             .seed = self};
 
     *u = (struct user){.world = w, .memory = cluster_map(USER_HEAP)};

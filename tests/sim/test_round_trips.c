@@ -78,6 +78,48 @@ static void print_row(struct layout l)
     (void)putchar('\n');
 }
 
+/* Two clients in each zone keep so many operations in flight on so many keys. */
+static struct trips_result contend(uint64_t rtt_ns, enum trips_op op, uint32_t keys_n,
+                                   uint32_t depth)
+{
+    struct swarm s = trips_swarm(3, rtt_ns);
+    struct trips_load load = {op, 300, keys_n, depth, .timeout_ms = 30000};
+    struct trips_result r;
+    struct trips *t;
+
+    s.clients_n = 6;
+    for (uint8_t i = 0; i < s.clients_n; i++) {
+        s.zones.of_client[i] = i % 3;
+    }
+    t = trips_open(&s, 1);
+    (void)trips_load(t, load);
+    load.ops_n = 600;
+    r = trips_load(t, load);
+    trips_close(t);
+    return r;
+}
+
+static void print_contention(void)
+{
+    static const uint32_t shapes[][2] = {{1, 1}, {1, 2}, {5, 1}, {11, 4}, {101, 4}, {1001, 4}};
+
+    (void)puts(
+        "\n RTT keys depth | operations in 100 round trips, p50 and p90 of increment and transfer");
+    for (unsigned i = 0; i < 12; i++) {
+        const uint64_t rtt_ns = (i < 6 ? 1 : 10) * MS;
+        const uint32_t *shape = shapes[i % 6];
+
+        (void)printf("%4u %4u %5u", (unsigned)(rtt_ns / MS), shape[0], shape[1]);
+        for (unsigned op = TRIPS_INCR; op < OPS; op++) {
+            const struct trips_result r = contend(rtt_ns, op, shape[0] + op - TRIPS_INCR, shape[1]);
+
+            (void)printf(" | %6.0f %6.1f %6.1f", 6e4 * (double)rtt_ns / (double)r.total_ns,
+                         (double)r.p50_ns / (double)rtt_ns, (double)r.p90_ns / (double)rtt_ns);
+        }
+        (void)putchar('\n');
+    }
+}
+
 static int print_table(void)
 {
     static const uint32_t rtts_ms[] = {1, 10, 20, 100};
@@ -93,6 +135,7 @@ static int print_table(void)
                                       i % 4 < 2 ? 0 : 100, (uint8_t)(1 + i % 2), i});
         }
     }
+    print_contention();
     return 0;
 }
 

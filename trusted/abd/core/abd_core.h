@@ -113,7 +113,9 @@ struct abd_pace {
     struct hedge hedge; /* the others are asked after so long */
     struct outliers outliers;
     struct answer_time times[NODES_MAX];
-    struct ejection ejections[NODES_MAX];
+    struct peer_speed peers[NODES_MAX];
+    uint64_t round_trip_ns; /* to the nearest majority; 0: unknown */
+    uint8_t far;            /* voters that are not needed for that */
 };
 
 /* COL-3: the work that a barrier of collection waits for. */
@@ -318,7 +320,19 @@ void abd_pace_forget(struct abd *a);
 void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer);
 /* The chosen ones have not answered in time. */
 void abd_pace_late(struct abd *a, const struct abd_round *r, uint8_t answered);
-/* Members that are up and fast; now and then all that are up. */
+/* A peer has answered a question that takes it no time (CLI-34). */
+void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns);
+
+/* Rivals miss each other only if their random pauses differ by about a round trip. */
+static inline uint64_t abd_pace_pause_bound(const struct abd *a, uint64_t first_ns,
+                                            uint32_t doublings)
+{
+    return (first_ns << doublings) + (doublings < 4 ? doublings : 4) * a->pace.round_trip_ns;
+}
+
+/* How long a round waits for these peers before it asks the others. */
+uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen);
+/* The voters that are up, near and not ejected; others too if those are too few. */
 uint8_t abd_pace_preferred(struct abd *a);
 
 #endif

@@ -22,14 +22,32 @@ void abd_pace_forget(struct abd *a)
 static NOINLINE void judge(struct abd *a, uint8_t peer, uint64_t took_ns)
 {
     struct abd_pace *p = &a->pace;
-    uint32_t others = a->up & a->quorum.voters & ~(unsigned)abd_bit(peer);
-    struct excess excess = answer_time_judge(
-        &p->times[peer], took_ns,
-        answer_time_best(p->times, p->ejections, others, a->quorum.need - 1U, a->now_ns));
+    const struct comparison k = {p->times, 0, a->up & a->quorum.voters, a->quorum.need - 1U,
+                                 a->now_ns};
 
-    if (excess.sum_ns != 0 && !abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) {
-        outliers_eject(&p->outliers, p->ejections, peer, excess, a->now_ns);
+    if (!abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) {
+        outliers_judge(&p->outliers, p->peers, &k, peer, took_ns);
     }
+}
+
+/* CLI-34 */
+void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns)
+{
+    struct abd_pace *p = &a->pace;
+    const uint32_t peers = a->quorum.voters & ~(unsigned)a->self_bit;
+
+    round_trip_add(&p->peers[peer].round_trip, took_ns, a->now_ns);
+    p->round_trip_ns = outliers_round_trip(p->peers, peers, a->quorum.need - 1U);
+    p->far = (uint8_t)(peers & ~outliers_near(p->peers, peers, a->quorum.need - 1U));
+}
+
+uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen)
+{
+    const uint64_t delay_ns = a->pace.hedge.delay_ns;
+
+    return delay_ns == HEDGE_NEVER
+               ? delay_ns
+               : hedge_floor_ns(outliers_farthest(a->pace.peers, chosen)) + delay_ns;
 }
 
 static void note_time(struct abd *a, const struct abd_round *r, uint8_t peer)
@@ -44,6 +62,7 @@ static void note_time(struct abd *a, const struct abd_round *r, uint8_t peer)
 void abd_pace_answered(struct abd *a, const struct abd_round *r, uint8_t peer)
 {
     if ((r->first & abd_bit(peer)) != 0) {
+        round_trip_bound(&a->pace.peers[peer].round_trip, a->now_ns - r->began_ns + 1);
         note_time(a, r, peer);
         hedge_window(&a->pace.hedge, a->now_ns);
     }
@@ -64,13 +83,13 @@ static NOINLINE uint8_t without_outliers(struct abd *a, uint8_t up)
 {
     struct abd_pace *p = &a->pace;
 
-    outliers_advance(&p->outliers, p->ejections, a->now_ns);
-    return (uint8_t)outliers_prefer(&p->outliers, p->ejections, up, a->quorum.need - 1U);
+    outliers_advance(&p->outliers, p->peers, a->now_ns);
+    return (uint8_t)outliers_prefer(&p->outliers, p->peers, up, a->quorum.need - 1U);
 }
 
 uint8_t abd_pace_preferred(struct abd *a)
 {
     uint8_t up = a->up & a->quorum.voters;
 
-    return a->pace.outliers.ejected == 0 ? up : without_outliers(a, up);
+    return (a->pace.outliers.ejected | a->pace.far) == 0 ? up : without_outliers(a, up);
 }

@@ -171,7 +171,7 @@ void abd_round_narrow(struct abd *a, struct abd_round *r, uint8_t chosen)
     r->chosen = chosen;
     r->wide = a->config.hedge_ns == 0;
     if (!r->wide && chosen != 0) {
-        abd_round_set_alarm(a, r, ABD_ALARM_HEDGE, a->pace.hedge.delay_ns);
+        abd_round_set_alarm(a, r, ABD_ALARM_HEDGE, abd_pace_patience(a, chosen));
     }
 }
 

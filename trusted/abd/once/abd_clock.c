@@ -122,6 +122,7 @@ void abd_clock_on_marks(struct abd *a, struct abd_op *op, uint8_t bit, const str
         abd_no_vote(a, op, bit, out);
         return;
     }
+    abd_pace_probed(a, (uint8_t)peer, a->now_ns - c->asked_ns);
     c->heard[ABD_MARK_OWN][peer] = marks.own;
     c->heard[ABD_MARK_READY][peer] = marks.ready;
     c->heard[ABD_MARK_BARRED][peer] = lesser(marks.ready, marks.barred);

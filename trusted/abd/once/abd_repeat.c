@@ -77,7 +77,8 @@ static uint64_t pause_before_claim(struct abd *a, const struct abd_op *op)
 
     doublings = doublings < ABD_PAUSE_DOUBLINGS_MAX ? doublings : ABD_PAUSE_DOUBLINGS_MAX;
     doublings = doublings > op->repeat->claims_n ? doublings : op->repeat->claims_n;
-    return doublings > 1 ? prng_below(&a->prng, ABD_PAUSE_NS << doublings) : 0;
+    return doublings > 1 ? prng_below(&a->prng, abd_pace_pause_bound(a, ABD_PAUSE_NS, doublings))
+                         : 0;
 }
 
 static void go_to(struct abd *a, struct abd_op *op, enum step step, struct abd_out *out)

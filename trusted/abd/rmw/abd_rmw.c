@@ -81,7 +81,7 @@ static uint32_t count_pause(const struct abd *a, struct abd_rmw *rmw)
 void abd_rmw_pause(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     uint8_t tries = op->rmw->tries;
-    uint64_t most_ns = ABD_PAUSE_NS << count_pause(a, op->rmw);
+    uint64_t most_ns = abd_pace_pause_bound(a, ABD_PAUSE_NS, count_pause(a, op->rmw));
 
     abd_op_enter(a, op, ABD_PHASE_WAIT, out);
     abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,

@@ -4,7 +4,7 @@
 
 enum {
     AGREE_MS = 50,    /* Stopwatches that differ by more are worth waiting for another one, */
-    PATIENCE_MS = 50, /* but for no longer than this. */
+    PATIENCE_MS = 50, /* but for no longer than this and a round trip. */
     REREADS_MAX = 3,  /* A key that is replaced more often than that has a fresh lease. */
 };
 
@@ -67,7 +67,8 @@ static void count(struct abd *a, struct abd_op *op, uint8_t bit, uint64_t left_m
     if (verdict == 0 || (least != 0 && verdict - least <= AGREE_MS) || op->round.outstanding == 0) {
         conclude(a, op, out);
     } else if (op->round.alarm != ABD_ALARM_PAUSE) {
-        abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE, PATIENCE_MS * ABD_MS);
+        abd_round_set_alarm(a, &op->round, ABD_ALARM_PAUSE,
+                            PATIENCE_MS * ABD_MS + a->pace.round_trip_ns);
     }
 }
 

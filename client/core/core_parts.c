@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+/* How the keys are divided, as far as the client knows. */
+#include "client/core/core_internal.h"
+#include "common/slots.h"
+
+uint32_t core_groups(const struct core *c)
+{
+    return c->map.groups_n;
+}
+
+uint32_t core_parts(const struct core *c)
+{
+    return c->config.shards_n + c->map.groups_n - 1;
+}
+
+bool core_part(const struct core *c, uint32_t part, uint32_t *ret_shard, uint32_t *ret_group)
+{
+    return slot_part_is(part, c->config.shards_n, c->map.groups_n, ret_shard, ret_group);
+}
+
+uint32_t core_part_of(const struct core *c, struct bytes key)
+{
+    return slot_part(slot_of(c->config.cluster, key), c->config.shards_n, c->map.groups_n);
+}
+
+uint32_t core_shards(const struct core *c)
+{
+    return c->config.shards_n;
+}
+
+uint32_t core_value_max(const struct core *c)
+{
+    return c->config.value_max;
+}

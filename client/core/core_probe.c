@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Measures the round trip to each node while the client is in use (CLI-34). A probe reads the
+ * group's clock, which a replica answers at once and to any client. */
+#include "client/core/core_internal.h"
+
+/* The first samples are taken beside handshakes and may be too long, so more follow soon. */
+static const uint64_t PAUSE_MIN_NS = UINT64_C(4000000), PAUSE_MAX_NS = UINT64_C(1000000000);
+/* Stands for the round trip until the first probe is answered. */
+static const uint64_t UNANSWERED_NS = UINT64_C(125000000);
+
+_Static_assert((int)CORE_CALLS_MAX <= (int)PROBE_COOKIE && (int)PROBE_COOKIE < (int)LOOK_COOKIE,
+               "kept apart");
+
+void core_find_near(struct core *c)
+{
+    for (uint32_t group = 0; group < c->map.groups_n; group++) {
+        const uint32_t voters = c->map.at[group], need = core_majority(c, group);
+
+        c->speed.near[group] = (struct near){outliers_near(c->speed.peers, voters, 1),
+                                             outliers_near(c->speed.peers, voters, need),
+                                             outliers_round_trip(c->speed.peers, voters, need)};
+    }
+}
+
+static void probe(struct core *c, uint32_t place, uint32_t shard, uint32_t group)
+{
+    const struct client_request m = {.op = CLIENT_CLOCK, .timeout_ms = 1, .group = (uint8_t)group};
+    struct rpc_question q = {.cookie = (uint64_t)PROBE_COOKIE << 24 | place};
+    struct round_trip *trip = &c->speed.peers[place].round_trip;
+    struct probe *p = &c->speed.probes[place];
+    struct session *s = core_session(c, place, shard);
+
+    q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
+    if (core_has_room(s) && rpc_call(c->rpc, c->now_ns, s->index, &q, &p->call) == OK) {
+        p->sent_at_ns = c->now_ns;
+        p->absent_ns = c->speed.absent_ns;
+        trip->ns = trip->ns == 0 ? UNANSWERED_NS : trip->ns;
+        c->speed.probed |= UINT32_C(1) << place;
+        s->in_rpc++;
+    }
+}
+
+void core_probe_all(struct core *c)
+{
+    struct speed *s = &c->speed;
+    uint32_t done = s->probed;
+
+    if (!c->config.probes || !c->has_names || planted(c->plants, CORE_PLANT_KEEPS_SLOW)) {
+        s->probe_at_ns = c->now_ns + PAUSE_MAX_NS;
+        return;
+    }
+    s->probe_pause_ns = s->probe_pause_ns == 0 ? PAUSE_MIN_NS : 2 * s->probe_pause_ns;
+    s->probe_pause_ns = s->probe_pause_ns < PAUSE_MAX_NS ? s->probe_pause_ns : PAUSE_MAX_NS;
+    s->probe_at_ns = c->now_ns + s->probe_pause_ns;
+    for (uint32_t part = 0, shard, group; part < core_parts(c); part++) {
+        uint32_t left = core_part(c, part, &shard, &group) ? core_places_able(c, shard, group) : 0;
+
+        for (left &= ~done, done |= left; left != 0; left &= left - 1) {
+            probe(c, (uint32_t)__builtin_ctz(left), shard, group);
+        }
+    }
+    core_find_near(c);
+}
+
+static void end_probe(struct core *c, uint32_t place)
+{
+    const uint32_t index = c->speed.probes[place].call.session;
+    struct session *s = &c->sessions[index & ((1U << 20) - 1)];
+
+    c->speed.probed &= ~(UINT32_C(1) << place);
+    if (s->index == index && s->in_rpc > 0) {
+        s->in_rpc--;
+        core_pump(c, s);
+    }
+}
+
+/* A refusal tells the round trip as well as a reading does. */
+void core_probe_ended(struct core *c, const struct rpc_event *e)
+{
+    const uint32_t place = (uint32_t)e->cookie % CLUSTER_MAX;
+    const struct probe *p = &c->speed.probes[place];
+    struct round_trip *trip = &c->speed.peers[place].round_trip;
+    const uint64_t took_ns = c->now_ns - p->sent_at_ns;
+
+    if ((c->speed.probed >> place & 1) == 0) {
+        return;
+    }
+    /* An answer that has mostly waited for the application says nothing of the network. */
+    if (e->kind == RPC_EVENT_RESPONSE && c->speed.absent_ns - p->absent_ns <= took_ns / 2) {
+        round_trip_add(trip, took_ns, c->now_ns);
+        c->speed.probe_at_ns = trip->jumped_ns != 0 ? 0 : c->speed.probe_at_ns;
+        core_find_near(c);
+    }
+    end_probe(c, place);
+}
+
+void core_probe_down(struct core *c, uint32_t index)
+{
+    const uint32_t place = (index & ((1U << 20) - 1)) / SHARDS_MAX;
+    const struct rpc_call *call = &c->speed.probes[place].call;
+
+    if ((c->speed.probed >> place & 1) != 0 && call->session == index) {
+        rpc_cancel(c->rpc, call);
+        end_probe(c, place);
+    }
+}
+
+uint64_t core_round_trip_ns(const struct core *c)
+{
+    uint64_t ns = 0;
+
+    for (uint32_t group = 0; group < c->map.groups_n; group++) {
+        ns = c->speed.near[group].majority_ns > ns ? c->speed.near[group].majority_ns : ns;
+    }
+    return ns;
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Finds the keys that clients in other zones write too (CLI-35). Their read-modify-writes must meet
+ * at one coordinator, or each would outbid the others. The versions in the answers tell how many
+ * writes were not this client's, so replicas need not say anything.
+ */
+#include "client/core/core_internal.h"
+#include "common/slots.h"
+
+enum {
+    PERIOD_TRIPS = 8, /* A key is contended if others write it once in so many round trips. */
+    HEAT = 8,
+};
+
+static struct shared_key *entry_of(struct core *c, const struct op *o)
+{
+    return &c->speed.shared[o->key_hash / SLOTS_N % SHARED_KEYS];
+}
+
+bool core_is_contended(struct core *c, const struct op *o)
+{
+    const struct shared_key *k = entry_of(c, o);
+
+    return k->heat != 0 && k->hash == o->key_hash;
+}
+
+/* How many versions the operation itself has made. A step is followed by its settlement. */
+static int32_t own_versions(const struct op *o, enum err status)
+{
+    return status != OK ? 0 : o->rmw == CLIENT_RMW_TXN ? 2 : 1;
+}
+
+/* Answers may overtake each other, so only the sum over a period counts. */
+static void count(struct core *c, struct shared_key *k, int32_t foreign_n, uint64_t period_ns)
+{
+    foreign_n += k->foreign_n;
+    if (c->now_ns - k->since_ns < period_ns) {
+        foreign_n = foreign_n < INT16_MIN ? INT16_MIN : foreign_n;
+        k->foreign_n = (int16_t)(foreign_n < INT16_MAX ? foreign_n : INT16_MAX);
+        return;
+    }
+    if (foreign_n > 0 && (uint64_t)foreign_n * period_ns >= c->now_ns - k->since_ns) {
+        k->heat = HEAT;
+    } else if (k->heat != 0) {
+        k->heat--;
+    }
+    k->since_ns = c->now_ns;
+    k->foreign_n = 0;
+}
+
+void core_note_version(struct core *c, const struct op *o, const struct client_response *m)
+{
+    const uint32_t life = (uint32_t)m->tag.ts ^ m->tag.writer << 16;
+    struct shared_key *k = entry_of(c, o);
+    uint32_t step = m->tag.rmwc - k->rmwc;
+
+    if (tag_is_zero(m->tag) || (m->status != OK && m->status != ERR_MISMATCH)) {
+        return;
+    }
+    if (k->hash != o->key_hash && k->heat != 0) {
+        k->heat--;
+    } else if (k->hash != o->key_hash) {
+        *k = (struct shared_key){c->now_ns, o->key_hash, life, m->tag.rmwc, 0, 0};
+    } else {
+        if (k->life != life || step <= INT32_MAX) {
+            k->rmwc = m->tag.rmwc;
+        }
+        step = k->life != life || step > INT32_MAX ? 0 : step < INT16_MAX ? step : INT16_MAX;
+        k->life = life;
+        count(c, k, (int32_t)step - own_versions(o, m->status),
+              PERIOD_TRIPS * c->speed.near[o->group].majority_ns);
+    }
+}
