@@ -17,6 +17,7 @@ store_sources = files(
     'store_middle.c',
     'store_node.c',
     'store_reserve.c',
+    'store_sample.c',
     'store_seal.c',
     'store_slice.c',
     'store_tidy.c',

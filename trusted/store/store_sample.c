@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/store/store_sample.h"
+
+#include "trusted/store/store_core.h"
+#include "trusted/store/store_ref.h"
+#include "trusted/store/store_search.h"
+
+/* The key of entry i of an inner node. */
+static size_t write_separator(struct store_node *node, unsigned i, uint8_t *to)
+{
+    const struct store_cell cell = store_node_cell(node, i, STORE_CHILD_LEN);
+    const struct bytes prefix = store_node_prefix(node);
+
+    memcpy(to, prefix.p, prefix.n);
+    store_node_write_suffix(&cell, to + prefix.n);
+    return prefix.n + cell.suffix_len;
+}
+
+/* Turns a prefix into the first key above all that begin with it. Returns 0 if there is none. */
+static size_t end_of_prefix(uint8_t *key, size_t n)
+{
+    while (n > 0 && ++key[n - 1] == 0) {
+        n--;
+    }
+    return n;
+}
+
+void store_sample(struct store *s, struct bytes prefix, struct prng *prng, struct store_sample *ret)
+{
+    const struct store_index *x = s->index;
+    const struct bytes first = store_in_index(s, prefix);
+    uint8_t *low = ret->low_bytes, *high = ret->high_bytes;
+    size_t low_n = first.n, high_n = 0, skip = first.n - prefix.n;
+    uint32_t ref = x->root;
+    /* A bound of the prefix is compared only in the nodes to which it is routed. */
+    bool at_low = first.n != 0, at_high = false;
+
+    if (first.n != 0) {
+        memcpy(low, first.p, first.n);
+        memcpy(high, first.p, first.n);
+        high_n = end_of_prefix(high, first.n);
+        at_high = high_n != 0;
+    }
+    ret->weight = 1;
+    for (uint32_t level = 0; level < x->depth; level++) {
+        struct store_node *node = store_deref(x->heap, ref);
+        unsigned from = at_low ? store_node_route(node, (struct bytes){low, low_n}) : 0;
+        unsigned to = at_high ? store_node_route(node, (struct bytes){high, high_n}) : node->n;
+        unsigned at = from + (unsigned)prng_below(prng, to - from + 1);
+
+        ref = node->first;
+        if (at > 0) {
+            memcpy(&ref, store_node_payload(node, at - 1), sizeof(ref));
+        }
+        if (at > from) {
+            low_n = write_separator(node, at - 1, low);
+            at_low = false;
+        }
+        if (at < to) {
+            high_n = write_separator(node, at, high);
+            at_high = false;
+        }
+        ret->weight *= to - from + 1;
+    }
+    ret->low = (struct bytes){low + skip, low_n - skip};
+    ret->high = (struct bytes){high + skip, high_n - skip};
+    if (skip != 0 && low[0] != first.p[0]) { /* The leaf is the first one of the next part. */
+        high[1] = 0;
+        ret->high.n = 1;
+    }
+}
+
+uint64_t store_shortfall(const struct store *s, uint32_t share)
+{
+    const struct store_arena *a = s->arena;
+    uint64_t wanted = (store_arena_kept(a) + a->pages_limit / share) * STORE_PAGE;
+    uint64_t unused = store_arena_left(a) * STORE_PAGE + a->slots_free;
+
+    return wanted > unused ? wanted - unused : 0;
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_STORE_STORE_SAMPLE_H
+#define TRUSTED_STORE_STORE_SAMPLE_H
+
+/* What eviction needs of the store: random samples of its keys, and how full it is. */
+
+#include "common/prng.h"
+#include "trusted/store/store.h"
+
+/* Bounds for a walk over the keys of one leaf. */
+struct store_sample {
+    uint64_t weight; /* This leaf is drawn once in so many times. */
+    struct bytes low, high;
+    uint8_t low_bytes[BOUND_MAX + 1], high_bytes[BOUND_MAX + 1];
+};
+
+/* Draws a leaf among those that can hold keys with this prefix, and opens none. */
+void store_sample(struct store *s, struct bytes prefix, struct prng *prng,
+                  struct store_sample *ret);
+
+/* Host bytes that are missing for this share (1/n) of the arena to be free for clients' writes.
+ * Only the store's own accounts count, and nothing that the host says. */
+uint64_t store_shortfall(const struct store *s, uint32_t share);
+
+#endif
