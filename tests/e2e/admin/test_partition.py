@@ -33,12 +33,12 @@ class Partition(ApartCase):
         events = []
         for name, nodes in (("one of three is cut off", [2]), ("another one", [3]), ("two: nothing may complete", [1, 2])):
             for node in nodes:
-                self.net.cable(node, "down")
+                self.net.hosts[node].unplug()
             begin = time.monotonic_ns()
             time.sleep(0.5)
             events.append((name, begin, time.monotonic_ns()))
             for node in nodes:
-                self.net.cable(node, "up")
+                self.net.hosts[node].plug()
             time.sleep(0.4)
         self.eventually("it serves again when the cables are back",
                         lambda: max(self.served(history), default=0) > events[-1][2], 60)

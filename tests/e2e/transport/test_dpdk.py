@@ -13,7 +13,7 @@ import tempfile
 import unittest
 
 from cluster import BUILD, OK, UNAVAILABLE, USAGE, Case, Cluster, run, total
-from netns import ApartCase, ApartWorld, ip, namespaces_work
+from netns import ApartCase, ApartWorld, namespaces_work
 from world import digest
 
 HAS_DPDK = (BUILD / "avocado-dpdk.so").exists()
@@ -89,18 +89,13 @@ class XdpWorld(OwnStackWorld):
 
     def __init__(self, net):
         super().__init__(net)
-        for n in (1, 2, 3):
-            place = net.of(n)
-            mac = json.loads(ip("-n", place, "-j", "link", "show", "e0").stdout)[0]["address"]
-            ip("-n", place, "link", "add", "k0", "type", "veth", "peer", "name", "k1")
-            ip("-n", place, "addr", "del", f"10.77.{n}.2/30", "dev", "e0")
-            ip("-n", place, "link", "set", "k1", "address", mac)
-            for device in ("k0", "k1"):
-                ip("-n", place, "link", "set", device, "up")
-            ip("-n", place, "addr", "add", f"10.77.{n}.2/30", "dev", "k1")
-            ip("-n", place, "route", "add", "default", "via", f"10.77.{n}.1")
-            net.inside(n, lambda: whole_checksums("k1"))
-            net.inside(0, lambda n=n: whole_checksums(f"v{n}"))
+        for n, host in enumerate(net.hosts[1:], 1):
+            mac = json.loads(host.sh("ip -j link show e0"))[0]["address"]
+            host.sh(f"ip link add k0 type veth peer name k1; ip addr del 10.77.{n}.2/30 dev e0; ip link set k1 address {mac};"
+                    f" ip link set k0 up; ip link set k1 up; ip addr add 10.77.{n}.2/30 dev k1;"
+                    f" ip route add default via 10.77.{n}.1")
+            host.inside(lambda: whole_checksums("k1"))
+            net.lab.switch.inside(lambda: whole_checksums(host.port))
 
 
 class EnclaveWorld(OwnStackWorld):
@@ -123,8 +118,8 @@ class EnclaveWorld(OwnStackWorld):
 class OwnStack(ApartCase):
     def setUp(self):
         super().setUp()
-        for n in (1, 2, 3):  # trains would arrive whole: there is no NIC that cuts them up
-            ip("-n", self.net.of(0), "link", "set", f"v{n}", "gso_max_segs", 1)
+        for host in self.net.hosts[1:]:  # trains would arrive whole: there is no NIC that cuts them up
+            self.net.lab.switch.sh(f"ip link set {host.port} gso_max_segs 1")
 
     def history(self, world):
         """Neighbours behind a router, checksums that the kernel believes, and a linearizable history."""
