@@ -102,6 +102,7 @@ class Attestation(Experiment):
             "who speaks to it on this machine; directly, it makes evidence that the CAS judges: software evidence here, in the layout of an SGX quote. Hardware's "
             "evidence takes as long as its maker does on top of that, on a first join often a second and more with a vendor's service on the way; "
             "the last rows are what the CAS computes to judge quotes and reports of real machines, collateral included.")
+    targets = ("tests/cas/bench_join", "tests/evidence/bench_attest")
     cases = [("token of the LAS alone", "-", "las:las.sock", 20, 1), ("join with a token", "CAS", "las:las.sock", 1, 1),
              ("join with evidence", "CAS", "software:sw/platform", 1, 1), ("32 join at once with tokens", "CAS", "las:las.sock", 2, 32),
              ("32 join at once with evidence", "CAS", "software:sw/platform", 2, 32)]

@@ -117,7 +117,7 @@ class Byzantine(ReadRatio):
     name, title = "bft_smart", "Beside BFT-SMaRt"
     text = ("Writes of 64 bytes, 128 in flight. BFT-SMaRt has four replicas with MACs, of which one may lie, and needs "
             "no trusted hardware. Its own benchmark orders the requests of 128 clients, and neither stores nor encrypts "
-            "them. Avocado has three replicas, and either 8 clients with 16 writes each or 128 with one.")
+            "them. Avocado has three replicas, and either 8 clients with 16 writes each or 128 with one. BFT-SMaRt runs on loopback.")
 
     def runs(self, c: Context) -> int:
         return int(2 + 3 * c.repetitions)

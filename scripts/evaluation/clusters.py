@@ -16,19 +16,23 @@ from .experiments import Experiment, errors_note, median
 from .systems import Avocado
 
 
-def bench_with_cost(c, system, workload, **kw):
+def bench_with_cost(c, system, workload, before=lambda: None, after=lambda: None, **kw):
     """As c.bench, and in "cost" what one operation takes: processor time of the cluster and of the load, datagrams
-    and bytes that replicas send. The records must be there already."""
-    before, load = system.spent(), os.times()
+    and bytes that replicas send. The records must be there already. `before` and `after` are called around the run."""
+    sent = system.sent()
+    before()
+    cpu_s, load = system.cpu_s(), os.times()
     r = c.bench(system, workload, **kw)
-    now, after = os.times(), system.spent()
+    now, cpu_s = os.times(), system.cpu_s() - cpu_s
+    after()
+    sent = {k: n - sent[k] for k, n in system.sent().items()}
     # The warm-up is in the counters, too; it runs at the same speed.
     ops = max(1, r["ops"] * (1 + c.warmup / r["seconds"]))
-    r["cost"] = {"replicas_us": (after["cpu_s"] - before["cpu_s"]) / ops * 1e6,
+    r["cost"] = {"replicas_us": cpu_s / ops * 1e6,
                  "load_us": (now.children_user + now.children_system - load.children_user -
                              load.children_system) / ops * 1e6,
-                 "datagrams": (after["tx_packets"] - before["tx_packets"]) / ops,
-                 "bytes": (after["tx_bytes"] - before["tx_bytes"]) / ops}
+                 "datagrams": sent["tx_packets"] / ops,
+                 "bytes": sent["tx_bytes"] / ops}
     return r
 
 
@@ -76,19 +80,7 @@ class Replicas(Clusters):
     text = "One, three and five replicas on the same cores: each further one shares them."
 
     def ways(self, c):
-        return [(f"{n} replicas", {"up": ("--nodes", n, "--rf", n)}, {}) for n in (1, 3, 5)]
-
-
-class Nodes(Clusters):
-    name, title = "nodes", "Nodes, with three replicas of each key"
-    text = ("Keys are spread over 3 to 9 nodes. All of them share the cores of this machine, so throughput cannot grow; what can be seen is "
-            "whether an operation costs more when there are more nodes, which is what limits growth on machines of their own. The "
-            "operations in flight grow with the nodes, 43 for each. A multiple of three nodes makes sets that share keys with nobody "
-            "else; otherwise a node talks to more than two others, and datagrams are emptier.")
-
-    def ways(self, c):
-        return [(f"{n} nodes", {"up": ("--nodes", n, "--rf", 3)}, {"clients": 8, "depth": round(16 * n / 3)})
-                for n in ((3, 6, 9) if c.quick else (3, 5, 7, 9))]
+        return [(f"{n} replicas", {"nodes": n, "rf": n}, {}) for n in (1, 3, 5)]
 
 
 class Shards(Clusters):
@@ -96,7 +88,7 @@ class Shards(Clusters):
     text = "Each shard is a thread and a UDP port. More shards than cores bring nothing."
 
     def ways(self, c):
-        return [(f"{n} shards", {"up": ("--workers", n)}, {}) for n in (1, 2, 4)]
+        return [(f"{n} shards", {"init": ("--workers", n)}, {}) for n in (1, 2, 4)]
 
 
 class Protection(Clusters):
@@ -104,6 +96,7 @@ class Protection(Clusters):
     text = ("From nothing to everything, each step with those before it. The first two are programs that are made for this measurement (tests/unprotected), "
             "as no real one can be told not to encrypt. Software TEE: the enclave's memory is memfd_secret(2) memory, which the kernel itself does not map. "
             "Split mode: sockets in a process of their own, rings in shared memory between the two.")
+    targets = tuple(f"tests/unprotected/{name}" for name in ("avocadod-open", "avocadod-open-store", "bench-peers-open"))
     ordinary = ("--memory", "huge")  # locked, but mapped by the kernel as any other
 
     def programs(self, c, avocadod):
@@ -116,12 +109,12 @@ class Protection(Clusters):
         return folder
 
     def ways(self, c):
-        return [("nothing", {"up": self.ordinary, "programs": self.programs(c, "avocadod-open"),
+        return [("nothing", {"join": self.ordinary, "programs": self.programs(c, "avocadod-open"),
                              "load": c.build / "tests/unprotected/bench-peers-open"}, {}),
-                ("network", {"up": self.ordinary, "programs": self.programs(c, "avocadod-open-store")}, {}),
-                ("and store", {"up": self.ordinary}, {}),
-                ("software TEE", {"up": ("--memory", "secret")}, {}),
-                ("and split mode", {"up": ("--memory", "secret", "--io", "ring")}, {})]
+                ("network", {"join": self.ordinary, "programs": self.programs(c, "avocadod-open-store")}, {}),
+                ("and store", {"join": self.ordinary}, {}),
+                ("software TEE", {"join": ("--memory", "secret")}, {}),
+                ("and split mode", {"join": ("--memory", "secret", "--io", "ring")}, {})]
 
     def runs(self, c):
         return 5 * len(self.workloads) * c.repetitions
@@ -146,7 +139,7 @@ class WorkingSet(Experiment):
         out = {"budget_mib": self.budget_mib(c), "get": {}, "put": {}}
         for n in self.sizes(c):
             with ExitStack() as stack:
-                s = c.up(stack, Avocado, up=("--enclave-memory", f"{out['budget_mib']}M"))
+                s = c.up(stack, Avocado, init=("--enclave-memory", f"{out['budget_mib']}M"))
                 for w in ("get", "put"):
                     c.progress.step(f"{self.title}: {n:,} keys, {w}")
                     out[w].setdefault(str(n), []).append(c.bench(s, w, records=n))
@@ -201,4 +194,4 @@ class Kill(Experiment):
                 f"({json.dumps(r['errors_by_status'])}), the longest took {r['max_us'] / 1000:.0f} ms.</p>")
 
 
-ALL = [Replicas, Nodes, Shards, Protection, WorkingSet, Kill]
+ALL = [Replicas, Shards, Protection, WorkingSet, Kill]

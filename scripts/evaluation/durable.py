@@ -2,22 +2,24 @@
 """What it costs to keep data: durable mode beside other stores that flush, and backups."""
 
 import json
+import shutil
 import subprocess
 import threading
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from .experiments import Context, Experiment, ReadRatio, median
+from .experiments import Context, Experiment, ReadRatio, median, middle
 from .goals import Goal
 from .systems import Avocado, Etcd, Redis
+from .tables import Table
 
 
 class AvocadoEverySecond(Avocado):
     name, interval = "Avocado, flush every 1 s", "1s"
 
     def __init__(self, build: Path, folder: Path) -> None:
-        super().__init__(build, folder, up=("--flush-interval", self.interval))
+        super().__init__(build, folder, init=("--durable", "--flush-interval", self.interval))
 
 
 class AvocadoSynchronous(AvocadoEverySecond):
@@ -43,11 +45,12 @@ class Durable(ReadRatio):
     name, title = "durable", "Durable mode"
     text = ("Three nodes each, which share the disk of TMPDIR; 128 operations in flight. Synchronous Avocado and etcd "
             "answer when a majority has flushed. Redis answers when its primary alone has (always), or has not (everysec).")
+    page_rounds = 1
 
     def ratios(self, c: Context) -> list[tuple[str, int]]:
         return [("put", 0), ("b", 95)]
 
-    def factories(self) -> list[type]:
+    def factories(self, c: Context) -> list[type]:
         return [Avocado, AvocadoEverySecond, AvocadoSynchronous, RedisEverySecond, RedisAlways, EtcdOnDisk]
 
 
@@ -55,17 +58,18 @@ class Backup(Experiment):
     name, title = "backup", "Backup and restore"
     text = ("16-byte keys and 64-byte values, restored into a new cluster. The last column is the throughput of YCSB A "
             "while backups follow each other, as a share of that without them.")
+    page_rounds = 1
     columns = ("backup s", "backup MiB", "restore s", "restore MiB", "load beside")
 
     def sizes(self, c: Context) -> list[int]:
-        return [c.records, 10 * c.records]
+        return [c.records] if c.quick else [10 * c.records] if c.for_page else [c.records, 10 * c.records]
 
     def runs(self, c: Context) -> int:
         return len(self.sizes(c)) * int(c.repetitions)
 
     def command(self, system: Avocado, *words: Any) -> tuple[float, float]:
         """Seconds, and the peak of resident memory in MiB."""
-        done = subprocess.run(["time", "-f", "%M", system.build / "avocado", "--cluster", system.cluster, "--json", *words],
+        done = subprocess.run(system.words("time", "-f", "%M", "avocado", "--cluster", system.cluster, "--json", *words),
                               check=True, capture_output=True)
         return json.loads(done.stdout)["seconds"], int(done.stderr) / 1024
 
@@ -84,17 +88,16 @@ class Backup(Experiment):
             old = c.up(stack, Avocado)
             share = self.load_beside(c, old, records)
             backup = self.command(old, "backup", old.folder / "file")
+            key = shutil.copy(old.deployment.cas.dir / "cas/recovery.key", old.folder)
         with ExitStack() as stack:
-            restore = self.command(c.up(stack, Avocado), "restore", old.folder / "file", "--key", old.data / "recovery.key")
+            restore = self.command(c.up(stack, Avocado), "restore", old.folder / "file", "--key", key)
         return dict(zip(self.columns, (*backup, *restore, share)))
 
     def measure(self, c: Context) -> dict[str, list[dict[str, float]]]:
         return {f"{n:,}": [self.once(c, n) for _ in range(c.repetitions)] for n in self.sizes(c)}
 
-    def show(self, data: dict[str, list[dict[str, float]]]) -> str:
-        rows = "".join(f"<tr><th>{n}" + "".join(f"<td>{median([r[k] for r in runs])[0]:.2f}" for k in self.columns) + "</tr>"
-                       for n, runs in data.items())
-        return "<table><tr><th>records" + "".join(f"<th>{k}" for k in self.columns) + f"</tr>{rows}</table>"
+    def tables(self, data: dict[str, list[dict[str, float]]]) -> list[Table]:
+        return [Table(["records", *self.columns], [[n, *(middle(runs, k) for k in self.columns)] for n, runs in data.items()])]
 
     def goals(self, data: dict[str, list[dict[str, float]]]) -> list[Goal]:
         return [(f"restore of {n} records, s", median([r["restore s"] for r in runs])[0], "<=", 15)

@@ -9,18 +9,22 @@ from contextlib import ExitStack
 from typing import Any
 
 from . import plots
-from .experiments import Context, Experiment, errors_note, median
+from .experiments import Context, Experiment, median, middle
 from .systems import Avocado
+from .tables import Table
 
 RINGS = "Gramine, rings"
-WAYS = {"ordinary": (), "Gramine, sockets": ("--enclave", "--io", "udp"), RINGS: ("--enclave",)}
+WAYS: dict[str, dict[str, tuple[str, ...]]] = {
+    "ordinary": {},
+    "Gramine, sockets": {"init": ("--enclave",), "join": ("--enclave", "--io", "udp")},
+    RINGS: {"init": ("--enclave",), "join": ("--enclave",)}}
 SMALL = {"clients": 8, "depth": 64, "value_size": 64, "records": 10_000}
 LARGE = {"clients": 8, "depth": 4, "value_size": 65536, "records": 200}
 LOADS = {"get, 64 B": ("get", SMALL), "put, 64 B": ("put", SMALL), "get, 64 KiB": ("get", LARGE), "put, 64 KiB": ("put", LARGE)}
 # With the system's C library, Gramine catches each call by a signal. Its own C library has no such returns.
 EVENTS = {"raw_syscalls:sys_enter": 1, "syscalls:sys_enter_rt_sigreturn": -1}
 PATIENT = ("--timeout", 30)  # A way that is slow on this machine is a result, and no failure.
-SETTLE_S = 0.5  # of the load, before and after the count: its clients connect and leave
+SETTLE_S = 0.3  # of the load, before and after the count: its clients connect and leave
 
 
 def calls_per_second(pids: list[int], seconds: float) -> float | None:
@@ -44,6 +48,7 @@ class Enclave(Experiment):
             "Calls are the host's system calls of one replica with all its threads, for one operation of the cluster. In SGX "
             "nearly each of them is an exit from the enclave; under gramine-direct it costs far less. With rings a busy worker "
             "spins, so its throughput suffers most where workers share processors.")
+    page_rounds = 1
 
     def runs(self, c: Context) -> int:
         return len(WAYS) * len(LOADS) * c.repetitions
@@ -70,7 +75,7 @@ class Enclave(Experiment):
                     c.progress.note(f"{self.title}: {way} is left out: gramine-direct is not in PATH")
                     continue
                 with ExitStack() as stack:
-                    system = c.up(stack, Avocado, up=words)
+                    system = c.up(stack, Avocado, **words)
                     for name, (workload, load) in LOADS.items():
                         c.progress.step(f"{self.title}: {way}, {name}")
                         out[name].setdefault(way, []).append(self.run(c, system, workload, load))
@@ -80,21 +85,16 @@ class Enclave(Experiment):
         return [(f"host calls for a {name} in an enclave with rings", calls, "<=", 0.01)
                 for name, ways in data.items() if (calls := calls_per_operation(ways.get(RINGS, []))) is not None]
 
-    def show(self, data: dict[str, Any]) -> str:
-        def speed(runs: list[dict[str, Any]]) -> Any:
-            return median([r["ops_per_s"] for r in runs])
+    def plot(self, data: dict[str, Any]) -> str:
+        shares = {name: {way: [100 * v / max(middle(by_way["ordinary"]), 1) for v in median([r["ops_per_s"] for r in runs])]
+                         for way, runs in by_way.items()} for name, by_way in data.items()}
+        return str(plots.bars(shares, list(next(iter(data.values()))), "% of ordinary throughput"))
 
-        def cells(runs: list[dict[str, Any]]) -> str:
-            calls = calls_per_operation(runs)
-            return f"<td>{speed(runs)[0]:,.0f}<td>{'' if calls is None else f'{calls:.2g}'}"
-
+    def tables(self, data: dict[str, Any]) -> list[Table]:
         ways = list(next(iter(data.values())))
-        head = "".join(f"<th>{way}: operations per second<th>calls" for way in ways)
-        rows = "".join(f"<tr><th>{name}" + "".join(cells(by_way[way]) for way in ways) + "</tr>" for name, by_way in data.items())
-        shares = {name: {way: [100 * v / max(speed(by_way["ordinary"])[0], 1) for v in speed(by_way[way])] for way in ways}
-                  for name, by_way in data.items()}
-        return (plots.bars(shares, ways, "% of ordinary throughput") + f"<table><tr><th>{head}</tr>{rows}</table>" +
-                errors_note(data))
+        return [Table(["operations/s", *ways], [[name, *map(middle, by_way.values())] for name, by_way in data.items()]),
+                Table(["host calls for an operation", *ways],
+                      [[name, *map(calls_per_operation, by_way.values())] for name, by_way in data.items()])]
 
 
 ALL = [Enclave]

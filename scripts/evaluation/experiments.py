@@ -12,7 +12,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from . import plots
-from .systems import PEERS, Avocado, Missing, RedisAlone, RedisWait1, RedisWait16
+from .goals import failed_operations
+from .systems import PEERS, Avocado, Etcd, Missing, RedisAlone, RedisWait1, RedisWait16
+from .tables import Table
 
 READ_RATIOS = [("put", 0), ("a", 50), ("b", 95), ("get", 100)]
 
@@ -21,13 +23,17 @@ def median(values):
     return statistics.median(values), min(values), max(values)
 
 
+def middle(runs, field="ops_per_s"):
+    return statistics.median(r[field] for r in runs)
+
+
 class Context:
     """What all experiments share: where programs are, how long runs take, who tells the user."""
 
-    def __init__(self, build, folder, quick, progress):
-        self.build, self.folder, self.quick, self.progress = Path(build), Path(folder), quick, progress
-        self.seconds = 0.7 if quick else 2.0
-        self.warmup = 0.2 if quick else 0.5
+    def __init__(self, build, folder, quick, for_page=False):
+        self.build, self.folder, self.quick, self.for_page, self.progress = Path(build), Path(folder), quick, for_page, None
+        self.seconds = 0.7 if quick or for_page else 2.0
+        self.warmup = 0.2 if quick or for_page else 0.5
         self.repetitions = 1 if quick else 3
         self.records = 20_000 if quick else 100_000
         self.bft_smart = None  # its checkout
@@ -45,7 +51,7 @@ class Context:
     def bench(self, system, workload, records=None, value_size=64, clients=None, depth=None, rate=None,
               seconds=None, extra=()):
         """One run; its JSON. Loads the records if this system does not have them yet, with its own clients and depth."""
-        records = records or self.records
+        records = min(records or self.records, system.records_max)
         words = [system.load, "--cluster", system.cluster, "--records", records, "--key-size", 16, "--value-size", value_size,
                  "--uniform", "--quiet", "--json", "-"]
         if (records, value_size) not in system.loaded:
@@ -58,7 +64,7 @@ class Context:
         return self.run(system, words, 60 + 4 * (seconds or self.seconds))
 
     def run(self, system, words, patience_s):
-        done = subprocess.run([str(w) for w in words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=patience_s)
+        done = subprocess.run(system.words(*words), stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=patience_s)
         if done.returncode != 0:
             raise RuntimeError(f"{system.name}: {done.stderr.decode(errors='replace').strip()}")
         return json.loads(done.stdout)
@@ -66,6 +72,8 @@ class Context:
 
 class Experiment:
     name = title = text = ""
+    targets: tuple[str, ...] = ()  # of the build, beside those that all need
+    page_rounds = 3  # with --page, which has little time
 
     def runs(self, c):
         """How many runs it will be, about."""
@@ -75,27 +83,47 @@ class Experiment:
         """The raw figures, for JSON."""
         raise NotImplementedError
 
+    def tables(self, data):
+        """A list of tables.Table from them. An experiment of the manual's page must have some."""
+        return []
+
+    def plot(self, data):
+        return ""
+
     def show(self, data):
         """HTML from them."""
-        raise NotImplementedError
+        failed = failed_operations(data)
+        return (self.plot(data) + "".join(table.html() for table in self.tables(data)) +
+                (f"<p class='warn'>Failed operations: {failed}.</p>" if failed else ""))
 
     def goals(self, data):
         """A list of goals.Goal. What cannot be judged because a store is not installed is left out."""
         return []
 
 
-def repeat(c, experiment, cells):
-    """cells: [(series, x, callable)]. {series: {x: [result, ...]}}, interleaved."""
+def slow_systems(c):
+    """They are so far from the others that the page spends only one round on them."""
+    return (Etcd.name, RedisWait1.name) if c.for_page else ()
+
+
+def repeat(c, experiment, cells, once=()):
+    """cells: [(series, x, callable)]. {series: {x: [result, ...]}}, interleaved. The series in `once` get one round."""
     out = {}
     for n in range(c.repetitions):
         for series, x, run in cells:
+            if n > 0 and series in once:
+                continue
             c.progress.step(f"{experiment}: {series}, {x}" + (f", round {n + 1}" if c.repetitions > 1 else ""))
             out.setdefault(series, {}).setdefault(str(x), []).append(run())
     return out
 
 
-def all_systems(c, stack, factories=(Avocado, *PEERS)):
-    return [s for s in (c.up(stack, f) for f in factories) if s is not None]
+def usual_systems(c):
+    return [Avocado, RedisAlone, RedisWait1, Etcd] if c.for_page else [Avocado, *PEERS]
+
+
+def all_systems(c, stack, factories=None, **how):
+    return [s for s in (c.up(stack, f, **how) for f in factories or usual_systems(c)) if s is not None]
 
 
 def errors_note(data):
@@ -105,7 +133,7 @@ def errors_note(data):
 
 
 def median_ratio(ours, theirs, field="ops_per_s"):
-    return statistics.median(a[field] / b[field] for a, b in zip(ours, theirs))
+    return statistics.median(a[field] / max(b[field], 1e-9) for a, b in zip(ours, theirs))
 
 
 def ratio(ours, theirs):
@@ -125,18 +153,28 @@ class ReadRatio(Experiment):
     def ratios(self, c):
         return READ_RATIOS
 
-    def factories(self):
-        return [Avocado, *PEERS]
+    def factories(self, c):
+        return usual_systems(c)
 
     def runs(self, c):
-        return len(self.factories()) * len(self.ratios(c)) * c.repetitions
+        return len(self.factories(c)) * len(self.ratios(c)) * c.repetitions
 
     def measure(self, c):
         with ExitStack() as stack:
-            systems = all_systems(c, stack, self.factories())
+            systems = all_systems(c, stack, self.factories(c))
             return repeat(c, self.title, [
                 (s.name, share, lambda s=s, w=w: c.bench(s, w, **self.in_flight))
-                for w, share in self.ratios(c) for s in systems])
+                for w, share in self.ratios(c) for s in systems], once=slow_systems(c))
+
+    def shape(self):
+        return "{clients} × {depth}".format_map(self.in_flight or {"clients": Avocado.clients, "depth": Avocado.depth})
+
+    def tables(self, data):
+        ours = data[Avocado.name]
+        rows = [[name, *map(middle, by_share.values())] for name, by_share in data.items()]
+        if RedisAlone.name in data:
+            rows.append(["Avocado / Redis without WAIT", *(median_ratio(ours[x], data[RedisAlone.name][x]) for x in ours)])
+        return [Table([f"operations/s, {self.shape()}", *(f"{share} % reads" for share in ours)], rows)]
 
     def show(self, data):
         shares = list(next(iter(data.values())))
@@ -153,8 +191,7 @@ class ReadRatio(Experiment):
                 "</table>" + errors_note(data))
 
     def goals(self, data):
-        shape = "{clients} × {depth}".format_map(self.in_flight or {"clients": Avocado.clients, "depth": Avocado.depth})
-        return [(f"{shape}, {share} % reads: Avocado / {RedisAlone.name}",
+        return [(f"{self.shape()}, {share} % reads: Avocado / {RedisAlone.name}",
                  median_ratio(data[Avocado.name][share], runs), ">=", self.goal)
                 for share, runs in data.get(RedisAlone.name, {}).items()]
 
@@ -166,10 +203,10 @@ class Deep(ReadRatio):
     in_flight = {"clients": 50, "depth": 16}
 
     def ratios(self, c):
-        return [r for r in READ_RATIOS if r[1] in (0, 100)] if c.quick else READ_RATIOS
+        return [r for r in READ_RATIOS if r[1] in (0, 100)] if c.quick or c.for_page else READ_RATIOS
 
-    def factories(self):
-        return [Avocado, RedisAlone, RedisWait16, RedisWait1]
+    def factories(self, c):
+        return [Avocado, RedisAlone] + ([] if c.for_page else [RedisWait16, RedisWait1])
 
 
 class Deepest(Deep):
@@ -208,21 +245,19 @@ class Unloaded(Experiment):
     text = "One client, one operation at a time."
 
     def runs(self, c):
-        return (len(PEERS) + 1) * 2 * c.repetitions
+        return len(usual_systems(c)) * 2 * c.repetitions
 
     def measure(self, c):
         with ExitStack() as stack:
             systems = all_systems(c, stack)
             return repeat(c, self.title, [
-                (s.name, w, lambda s=s, w=w: c.bench(s, w, records=5000, clients=1, depth=1))
-                for w in ("get", "put") for s in systems])
+                (s.name, w, lambda s=s, w=w: c.bench(s, w, records=1000, clients=1, depth=1, seconds=c.seconds / 2))
+                for w in ("get", "put") for s in systems], once=(Etcd.name,) if c.for_page else ())
 
-    def show(self, data):
-        rows = "".join(f"<tr><th>{s}" + "".join(
-            f"<td>{median([r['p50_us'] for r in by_x[w]])[0]:,.0f}<td>{median([r['p99_us'] for r in by_x[w]])[0]:,.0f}"
-            for w in ("get", "put")) + "</tr>" for s, by_x in data.items())
-        return ("<table><tr><th>µs<th>get p50<th>get p99<th>put p50<th>put p99</tr>" + rows + "</table>" +
-                errors_note(data))
+    def tables(self, data):
+        return [Table(["one at a time, µs", "get p50", "get p99", "put p50", "put p99"],
+                      [[name, *(middle(by_x[w], p) for w in ("get", "put") for p in ("p50_us", "p99_us"))]
+                       for name, by_x in data.items()])]
 
     def goals(self, data):
         return [(f"lone {w}, p50: Avocado / {other.name}",

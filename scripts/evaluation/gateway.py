@@ -2,7 +2,6 @@
 """Redis clients through avocado-gateway, beside Redis itself."""
 
 import os
-import re
 import resource
 import secrets
 import socket
@@ -14,52 +13,45 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .experiments import Context, Experiment, all_systems, errors_note, median, median_ratio, repeat
+from lab.stores import certificate
+
+from .experiments import Context, Experiment, all_systems, median, median_ratio, middle, repeat
 from .goals import Goal
-from .processes import cpu_s
-from .systems import Avocado, RedisAlone, RedisWait16, System
+from .systems import Avocado, InLab, RedisAlone, RedisWait16
+from .tables import Table
 
 Figures = dict[str, Any]
 
 
 class Gateway(Avocado):
-    """Three replicas and one gateway, with TLS and a client certificate."""
+    """Three replicas, and one gateway beside the load, with TLS and a client certificate."""
     name, pipeline = "gateway", "ordered"
+    port, tls_port = 6379, 6380
 
-    def start(self) -> None:
-        super().start()
-        self.ca, key = self.certificate()
-        self.identity, users, address = (self.folder / name for name in ("client.pem", "users.yaml", "address"))
-        files = re.findall(r'(?:cert|key)_file: "?([^"\n]+)', (self.data / "client.yaml").read_text())
-        self.identity.write_text("".join((self.data / name).read_text() for name in files))
+    def deploy(self) -> None:
+        super().deploy()
+        self.ca, key = certificate([self.app])
+        self.identity, users = (self.app.dir / name for name in ("client.pem", "users.yaml"))
+        self.identity.write_text("".join((self.app.dir / name).read_text() for name in ("client.crt", "client.key")))
         self.password = secrets.token_hex(16)
         hashed = subprocess.check_output([self.build / "avocado-gateway", "--hash-password"], input=self.password, text=True)
         users.touch(0o600)
-        users.write_text(f"users: [{{user: default, client: d/client.yaml, pipeline: {self.pipeline}, "
+        users.write_text(f"users: [{{user: default, client: client.yaml, pipeline: {self.pipeline}, "
                          f"password_hash: {hashed.strip()}}}]\n")
-        self.spawn(self.build / "avocado-gateway", "--users", users, "--listen", "tls:0", "--listen", "0",
-                   "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional", "--address-file", address)
-        self.wait_for(address.exists, "the start")
-        self.port, self.tls_port = (int(line.rsplit(":", 1)[1]) for line in sorted(address.read_text().split()))
+        self.app.spawn("avocado-gateway", "--users", users, "--listen", f"tls:{self.tls_port}", "--listen", self.port,
+                       "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional")
         self.cluster = f"redis://127.0.0.1:{self.tls_port}?ca={self.ca}&identity={self.identity}"
-        self.wait_for(self.answers, "the first answer")
-
-    def stop(self) -> None:
-        System.stop(self)
-        super().stop()
+        self.wait_for_answer()
 
 
 class GatewayPerKey(Gateway):
     name, pipeline = "gateway, per-key", "per-key"
 
 
-def spent(system: System) -> dict[str, float]:
+def spent(system: InLab) -> dict[str, float]:
     """Seconds of processor time so far."""
-    own = sum(cpu_s(p.pid) for p in system.processes)
-    load = os.times().children_user + os.times().children_system
-    if isinstance(system, Avocado):
-        return {"gateway": own, "servers": sum(cpu_s(system.pid(node)) for node in (1, 2, 3)), "load": load}
-    return {"gateway": 0, "servers": own, "load": load}
+    return {"gateway": system.app.cpu_s("avocado-gateway"), "servers": system.cpu_s(),
+            "load": os.times().children_user + os.times().children_system}
 
 
 class Speed(Experiment):
@@ -69,13 +61,14 @@ class Speed(Experiment):
     points = {"SET, 50 × 16": ("put", 50, 16), "GET, 50 × 16": ("get", 50, 16),
               "SET, alone": ("put", 1, 1), "GET, alone": ("get", 1, 1)}
     systems = (Gateway, GatewayPerKey, RedisWait16, RedisAlone, Avocado)
+    page_rounds = 1
 
     def runs(self, c: Context) -> int:
         return int(len(self.points) * len(self.systems) * c.repetitions)
 
-    def run(self, c: Context, system: System, workload: str, clients: int, depth: int) -> Figures:
+    def run(self, c: Context, system: InLab, workload: str, clients: int, depth: int) -> Figures:
         before = spent(system)
-        r: Figures = c.bench(system, workload, clients=clients, depth=depth)
+        r: Figures = c.bench(system, workload, clients=clients, depth=depth, seconds=c.seconds / (2 if depth == 1 else 1))
         ops = max(1, r["ops"] * (1 + c.warmup / r["seconds"]))
         return r | {f"{who}_us": (now - before[who]) / ops * 1e6 for who, now in spent(system).items()}
 
@@ -88,16 +81,15 @@ class Speed(Experiment):
             figures: Figures = repeat(c, self.title, cells)
         return figures
 
-    def show(self, data: Figures) -> str:
-        def middle(name: str, x: str, field: str) -> float:
-            return float(median([r[field] for r in data[name][x]])[0])
+    def tables(self, data: Figures) -> list[Table]:
+        return [Table(["", "SET/s", "GET/s", "lone SET, µs", "lone GET, µs"],
+                      [[name, *(middle(runs, "p50_us" if "alone" in x else "ops_per_s") for x, runs in points.items())]
+                       for name, points in data.items()])]
 
-        out = "<table><tr><th><th>operations/s<th>median µs<th>CPU µs: gateway<th>servers<th>load</tr>"
-        for x in self.points:
-            for name in data:
-                out += f"<tr><th>{x}: {name}<td>{middle(name, x, 'ops_per_s'):,.0f}" + "".join(
-                    f"<td>{middle(name, x, f'{what}_us'):.1f}" for what in ("p50", "gateway", "servers", "load")) + "</tr>"
-        return out + "</table>" + str(errors_note(data))
+    def show(self, data: Figures) -> str:
+        parts = ("gateway", "servers", "load")
+        return str(super().show(data)) + Table(["processor time, µs", *parts], [
+            [f"{x}: {name}", *(middle(data[name][x], f"{part}_us") for part in parts)] for x in self.points for name in data]).html()
 
     def goals(self, data: Figures) -> list[Goal]:
         ours = data[Gateway.name]
@@ -130,10 +122,12 @@ class Idle(Experiment):
             context.set_ecdh_curve("prime256v1")  # Systems differ in their default, and P-384 would take minutes.
             if "certificate" in way:
                 context.load_cert_chain(g.identity)
-            before = resident_mib(g.processes[0].pid)
+            pid = g.app.pids("avocado-gateway")[0]
+            before = resident_mib(pid)
 
             def connect(_: int) -> None:
-                s = socket.create_connection(("127.0.0.1", g.tls_port if "TLS" in way else g.port), 30)
+                s = g.app.socket()
+                s.connect(("127.0.0.1", g.tls_port if "TLS" in way else g.port))
                 s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 s = stack.enter_context(context.wrap_socket(s, server_hostname="127.0.0.1") if "TLS" in way else s)
                 s.sendall(b"*2\r\n$4\r\nAUTH\r\n$32\r\n%s\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n" % g.password.encode())
@@ -143,7 +137,7 @@ class Idle(Experiment):
 
             with ThreadPoolExecutor(4) as pool:
                 list(pool.map(connect, range(n)))
-            after = resident_mib(g.processes[0].pid)
+            after = resident_mib(pid)
         return {"connections": n, "before_mib": before, "mib": after}
 
     def measure(self, c: Context) -> Figures:

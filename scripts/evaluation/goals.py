@@ -7,6 +7,7 @@ from typing import Any
 # What is compared, its figure, ">=" or "<=", and the bound.
 Goal = tuple[str, float, str, float]
 Row = tuple[str, str, str, str]
+CAVEAT = ", with failed operations"
 
 
 def number(value: float) -> str:
@@ -26,7 +27,7 @@ def rows(data: dict[str, Any], experiments: list[Any]) -> list[Row]:
         figures = data["experiments"].get(e.name)
         if figures is None or "failed" in figures:
             continue
-        caveat = ", with failed operations" if failed_operations(figures) else ""
+        caveat = CAVEAT if failed_operations(figures) else ""
         for what, figure, relation, bound in e.goals(figures):
             is_met = {">=": figure >= bound, "<=": figure <= bound}[relation]
             out.append((what, number(figure), f"{relation} {number(bound)}", ("met" if is_met else "MISSED") + caveat))

@@ -6,8 +6,9 @@ from functools import partial
 from statistics import median
 from typing import Any
 
-from .experiments import Context, Experiment, all_systems, errors_note, ratio, repeat
+from .experiments import Context, Experiment, all_systems, middle, repeat
 from .systems import Avocado, RedisAlone
+from .tables import Table
 
 Figures = dict[str, Any]
 
@@ -16,6 +17,7 @@ class HotKey(Experiment):
     name, title = "hot_key", "32 clients on one key"
     text = ("Each client has one operation in flight. A compare-and-set is a get and a conditional write, counted as "
             "one operation whether it wins or loses, and is compared with a plain SET.")
+    page_rounds = 1
     of_redis = {"incr": "incr", "cas": "put", "put": "put"}
 
     def runs(self, c: Context) -> int:
@@ -40,16 +42,10 @@ class HotKey(Experiment):
         failed = sum(r["errors"] for runs in data[Avocado.name].values() for r in runs)
         return [*goals, ("one key: failed or unknown", failed, "<=", 0)]
 
-    def show(self, data: Figures) -> str:
-        out = "<table><tr><th><th>operations/s<th>of them wrote<th>p99 ms<th>of Redis</tr>"
-        for name, by_workload in data.items():
-            for workload, runs in by_workload.items():
-                wrote = median(1 - r["lost_races"] / max(1, r["ops"]) for r in runs)
-                compares = name == Avocado.name and RedisAlone.name in data
-                out += (f"<tr><th>{name}: {workload}<td>{median(r['ops_per_s'] for r in runs):,.0f}<td>{wrote:.0%}"
-                        f"<td>{median(r['p99_us'] for r in runs) / 1000:.2f}"
-                        f"<td>{ratio(runs, data[RedisAlone.name][self.of_redis[workload]]) if compares else ''}</tr>")
-        return out + "</table>" + str(errors_note(data))
+    def tables(self, data: Figures) -> list[Table]:
+        return [Table(["32 clients on one key", "operations/s", "of them wrote, %", "p99, ms"],
+                      [[f"{name}: {workload}", middle(runs), median(100 - 100 * r["lost_races"] / max(1, r["ops"]) for r in runs),
+                        middle(runs, "p99_us") / 1000] for name, by_workload in data.items() for workload, runs in by_workload.items()])]
 
 
 ALL = [HotKey]

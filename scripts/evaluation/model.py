@@ -12,7 +12,7 @@ fitted to the depths. And it costs the same wherever it runs, and nothing else l
     min(N * C / cpu,  N * B / (8 * bytes))
 
 operations a second, where cpu and bytes are those of all replicas of an operation together. Keys are spread over the nodes, each
-key has three replicas, so the cost of an operation does not depend on N (the experiment with 3 to 9 nodes looks). The check: on this machine,
+key has three replicas, so the cost of an operation does not depend on N (the experiment scale_out checks that). The check: on this machine,
 where the load has its share of the cores, the same formula with N * C = the cores and the load's processor time added must give what was
 measured.
 """
@@ -38,6 +38,7 @@ class Counts(Experiment):
     text = ("Counted, not timed, so it is the same on every machine: a client and three replicas in one thread under callgrind (scripts/instructions). Of one operation: "
             "instructions that each end takes, messages, datagrams and bytes that it sends. The coordinator is the replica that "
             "the client asks; members are the other two together.")
+    targets = ("tests/replica/operation_cost",)
 
     def runs(self, c):
         return 1

@@ -5,8 +5,9 @@ import json
 import subprocess
 from typing import Any
 
-from .experiments import Context, Experiment, median, median_ratio
+from .experiments import Context, Experiment, median_ratio, middle
 from .goals import Goal
+from .tables import Table
 
 Figures = dict[str, list[dict[str, Any]]]
 BEYOND = "beyond the budget"
@@ -17,26 +18,25 @@ class Paging(Experiment):
     name, title = "paging", "A store beyond its budget"
     text = ("One store on one core, without the network, which would hide most of the difference. Keys are drawn by "
             "Zipf 0.99, and their index is five times the budget. A busy replica works in bursts.")
+    targets = ("tests/store/bench_paging",)
     works = ("gets", "gets in bursts", "updates in bursts")
 
     def runs(self, c: Context) -> int:
         return 1
 
     def measure(self, c: Context) -> Figures:
-        mib = 10 if c.quick else 94
+        mib = 10 if c.quick or c.for_page else 94
         keys = round(mib * KEYS_PER_MIB)
-        c.progress.step(f"{self.title}: {keys:,} keys in {mib} MiB" + ("" if c.quick else ", which takes a minute"))
+        c.progress.step(f"{self.title}: {keys:,} keys in {mib} MiB" + ("" if mib < 94 else ", which takes a minute"))
         lines = subprocess.check_output([c.build / "tests/store/bench_paging", str(keys), str(mib), str(c.repetitions)])
         out: Figures = {}
         for run in map(json.loads, lines.splitlines()):
             out.setdefault(run["store"], []).append(run)
         return out
 
-    def show(self, data: Figures) -> str:
-        rows = "".join(f"<tr><th>{store}<td>{runs[0]['keys']:,}" +
-                       "".join(f"<td>{median([r[work] for r in runs])[0]:,.0f}" for work in self.works) + "</tr>"
-                       for store, runs in data.items())
-        return f"<table><tr><th>operations/s<th>keys<th>{'<th>'.join(self.works)}</tr>{rows}</table>"
+    def tables(self, data: Figures) -> list[Table]:
+        return [Table(["operations/s", "keys", *self.works],
+                      [[store, runs[0]["keys"], *(middle(runs, work) for work in self.works)] for store, runs in data.items()])]
 
     def goals(self, data: Figures) -> list[Goal]:
         return [(f"Zipf {work}: {BEYOND} / {store}", median_ratio(data[BEYOND], runs, work), ">=", 0.7)

@@ -14,7 +14,7 @@ th:first-child{text-align:left}svg{width:100%}svg text{font-size:11px;fill:#555}
 
 def busy(data):
     load = data.get("load_before", 0)
-    others = "; <b>others were at work on them</b>" if load > 0.5 else ""
+    others = "; <b>others were at work on them</b>" if data.get("was_busy", load > 0.5) else ""
     return f"{others} (load average {load:.1f} before the first run)" if "load_before" in data else ""
 
 
@@ -23,8 +23,8 @@ def page(data, experiments):
            '<meta name="viewport" content="width=device-width, initial-scale=1">'
            f"<style>{STYLE}</style><h1>Avocado: evaluation</h1>",
            f"<p>{escape(data['machine'])}; {escape(data['date'])}; commit {escape(data['commit'])}. "
-           f"Servers and load share these cores, everything is on loopback{busy(data)}. {data['repetitions']} "
-           f"repetition{'s' if data['repetitions'] > 1 else ''} of {data['seconds']:g} s a point; bars are medians, "
+           f"Servers and load share these cores, each in a network namespace of its own{busy(data)}. Up to "
+           f"{data['repetitions']} repetition{'s' if data['repetitions'] > 1 else ''} of {data['seconds']:g} s a point; bars are medians, "
            "thin lines reach from the smallest to the largest. Compare figures within a plot, not with other machines.</p>",
            goals.as_html(goals.rows(data, experiments)),
            "<h2>What the others promise</h2><table>"]

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The stores under comparison, each with three nodes on loopback, in a folder of their own.
+"""The stores under comparison, each on machines of a network lab of its own, with the load on a further one.
 
 A system is a context manager: it starts its processes, waits until they answer, and ends those (and only
 those) that it started. `cluster` is what --cluster of bench-peers takes. `guarantee` says what a completed
 write and a read mean there, because figures without that mislead.
 """
 
-import json
-import os
 import random
 import shutil
 import signal
@@ -17,9 +15,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from .processes import cpu_s, descendants
+import lab
+from lab.stores import certificate
 
 START_S = 30
+OUTSIDE = "outside"  # The zone of an application that is as far from every server as these are from each other.
 
 
 class Missing(Exception):
@@ -40,11 +40,13 @@ def free_ports(n):
 
 
 class System:
+    """Processes on this machine itself."""
     name = ""        # in plots
     guarantee = ""
     cluster = ""     # set by start
     programs = ()    # that must be in $PATH
     package = ""     # where they come from
+    records_max = 1 << 30  # for a store that takes too long to load
     clients, depth = 8, 16  # that make its best throughput with 128 operations in flight
 
     def __init__(self, build, folder):
@@ -83,20 +85,15 @@ class System:
                 p.wait()
         self.processes = []
 
+    def words(self, *words):
+        """A command, for the machine of the load."""
+        return [str(w) for w in words]
+
     def spawn(self, *words):
         log = open(self.folder / f"{len(self.processes)}.log", "wb")
         with log:
             self.processes.append(subprocess.Popen([str(w) for w in words], stdout=log,
                                                    stderr=subprocess.STDOUT, cwd=self.folder))
-
-    def certificate(self):
-        """One certificate for all servers, which is its own CA."""
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
-                        "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", "key.pem", "-out", "ca.pem",
-                        "-days", "2", "-subj", "/CN=localhost", "-addext",
-                        "subjectAltName=DNS:localhost,IP:127.0.0.1"],
-                       cwd=self.folder, check=True, stderr=subprocess.DEVNULL)
-        return self.folder / "ca.pem", self.folder / "key.pem"
 
     def wait_for(self, ready, what):
         until = time.monotonic() + START_S
@@ -114,75 +111,76 @@ class System:
                          for f in sorted(self.folder.glob("*.log")))
         raise RuntimeError(f"{self.name}: {what} did not happen\n{logs}")
 
-    def answers(self):
-        """One get through the load generator itself."""
-        return subprocess.run([str(self.build / "bench/peers/bench-peers"), "--cluster", self.cluster, "--no-load",
-                               "--records", "1", "--clients", "1", "--seconds", "0.01", "--warmup", "0",
-                               "--workload", "get", "--timeout", "1", "--quiet", "--json", "-"],
-                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode == 0
+
+class InLab(System):
+    """`servers` lie in the zones a, b, c, a, and so on. The load runs on `app`."""
+
+    def __init__(self, build, folder, nodes=3, rf=3, app_zone=lab.ZONES[0]):
+        super().__init__(build, folder)
+        self.nodes, self.rf, self.app_zone, self.lab = nodes, rf, app_zone, None
+
+    def start(self):
+        self.lab = lab.Lab(self.build)
+        self.app, self.servers = self.lab.host(self.app_zone), self.lab.servers(self.nodes)
+        self.deploy()
+
+    def deploy(self):
+        raise NotImplementedError
+
+    def stop(self):
+        if self.lab is not None:
+            self.lab.close()
+
+    def words(self, *words):
+        return self.app.words(*words)
+
+    def wait_for_answer(self):
+        """Of one get through the load generator itself."""
+        lab.wait_for(lambda: lab.bench(self.app, self.cluster, "get", 0.01, no_load=True, records=1, warmup=0, timeout=1),
+                     f"{self.name} to answer", START_S)
+
+    def cpu_s(self):
+        """Of all processes on its servers so far."""
+        return sum(host.cpu_s() for host in self.servers)
 
 
-class Avocado(System):
+class Avocado(InLab):
     name = "Avocado"
     guarantee = ("linearizable reads and writes on every key; every datagram and stored value sealed with "
                  "AES-256-GCM; mutual authentication; survives the loss of any minority")
 
-    def __init__(self, build, folder, up=(), programs=None, load=None):
-        """`up`: words for `avocado up`. `programs`: a folder with others than those of the build; `load`: the generator."""
-        super().__init__(build, folder)
-        self.up, self.programs_dir = [str(w) for w in up], programs or self.build
+    def __init__(self, build, folder, init=(), join=(), programs=None, load=None, **where):
+        """`init`, `join`: words for these commands. `programs`: a folder with others than those of the build;
+        `load`: the generator."""
+        super().__init__(build, folder, **where)
+        self.init, self.join, self.programs_dir = init, join, programs or self.build
         self.load = load or self.load
 
-    def start(self):
-        self.data = self.folder / "d"
-        done = subprocess.run([str(self.programs_dir / "avocado"), "up", "--dir", str(self.data), *self.up],
-                              env=os.environ | {"AVOCADO_REDIS": "no"},
-                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        if done.returncode != 0:
-            raise RuntimeError(f"avocado up {' '.join(self.up)}: {done.stderr.strip()}")
-        self.cluster = str(self.data / "client.yaml")
-
-    def stop(self):
-        subprocess.run([str(self.programs_dir / "avocado"), "down", "--dir", str(self.data)],
-                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    def deploy(self):
+        self.deployment = lab.Cluster(self.servers, self.app, init=("--rf", self.rf, *self.init), join=self.join,
+                                      program=self.programs_dir / "avocado")
+        self.cluster = str(self.deployment.yaml)
 
     def pid(self, node):
-        return int((self.data / f"run/node-{node}.pid").read_text().split()[0])
+        """Of its replica. Gramine's processes are named `loader`."""
+        return self.servers[node - 1].pids("avocadod", "loader")[0]
 
-    def spent(self):
-        """By all its processes so far: seconds of processor time, datagrams and bytes that replicas sent."""
-        supervisor = int((self.data / "run/supervisor.pid").read_text().split()[0])
-        done = subprocess.run([str(self.build / "avocado"), "status", "--cluster", str(self.data / "client.yaml"), "--json"],
-                              stdout=subprocess.PIPE)
-        reports = [n["report"] for n in json.loads(done.stdout)["nodes"]]
-        rpc = [shard["rpc"] for r in reports for shard in r["shards"]]
-        return {"cpu_s": sum(map(cpu_s, descendants(supervisor))),
-                **{k: sum(r[k] for r in rpc) for k in ("tx_packets", "tx_bytes")}}
+    def sent(self):
+        """Datagrams and bytes that its replicas have sent so far."""
+        rpc = [shard["rpc"] for n in self.deployment.status()["nodes"] for shard in n["report"]["shards"]]
+        return {k: sum(r[k] for r in rpc) for k in ("tx_packets", "tx_bytes")}
 
 
-class Redis(System):
-    """Three nodes with TLS everywhere."""
+class Redis(InLab):
+    """A primary and its replicas, with TLS everywhere."""
     programs = ("redis-server",)
     package = "redis-server"
-    options = ""
+    waits, options = False, ""
     disk = ["--appendonly", "no"]
 
-    def start(self):
-        ca, key = self.certificate()
-        ports = free_ports(3)
-        for i, port in enumerate(ports):
-            (self.folder / str(i)).mkdir()
-            self.spawn("redis-server", "--port", 0, "--tls-port", port, "--bind", "127.0.0.1",
-                       "--tls-cert-file", ca, "--tls-key-file", key, "--tls-ca-cert-file", ca,
-                       "--tls-auth-clients", "no", "--tls-replication", "yes", "--save", "", *self.disk,
-                       "--dir", self.folder / str(i), "--repl-diskless-sync", "yes",
-                       "--repl-diskless-sync-delay", "0",
-                       *(["--replicaof", "127.0.0.1", ports[0]] if i > 0 else []))
-        self.cluster = f"redis://127.0.0.1:{ports[0]}?ca={ca}"
-        self.wait_for(self.answers, "the start")
-        self.wait_for(lambda: (self.folder / "0.log").read_text().count("succeeded") >= 2,
-                      "the replicas' first synchronisation")
-        self.cluster += self.options
+    def deploy(self):
+        self.deployment = lab.Redis(self.servers, self.disk)
+        self.cluster = self.deployment.url(wait=self.nodes // 2 if self.waits else 0) + self.options
 
 
 class RedisAlone(Redis):
@@ -195,61 +193,54 @@ class RedisWait1(Redis):
     name = "Redis TLS, WAIT 1 each"
     guarantee = ("WAIT 1 after every SET: one replica has received it. Not linearizable, and acknowledged "
                  "writes can be lost at failover (redis.io/commands/wait)")
-    options = "&wait=1"
+    waits = True
 
 
 class RedisWait16(Redis):
     name = "Redis TLS, WAIT 1 per 16"
     guarantee = "as WAIT 1 each, but 16 SETs of a connection wait together: less work for the same weak promise"
-    options = "&wait=1&every=16"
+    waits, options = True, "&every=16"
 
 
-class Memcached(System):
+class Memcached(InLab):
     name = "memcached TLS"
     guarantee = "no replication: a dead node's keys are gone; keys are spread over three nodes by the client"
     programs = ("memcached",)
     package = "memcached"
     clients, depth = 128, 1  # with TLS its pipelining hangs (bench/peers/peer_target.c)
 
-    def start(self):
-        ca, key = self.certificate()
-        ports = free_ports(3)
-        user = ["-u", "root"] if os.geteuid() == 0 else []
-        for port in ports:
-            self.spawn("memcached", *user, "-l", "127.0.0.1", "-p", port, "-m", 2048, "-t", 1, "-I", "8m", "-Z", "-o",
+    def deploy(self):
+        ca, key = certificate(self.servers)
+        for host in self.servers:
+            host.spawn("memcached", "-u", "root", "-l", host.ip, "-m", 2048, "-t", 1, "-I", "8m", "-Z", "-o",
                        f"ssl_chain_cert={ca},ssl_key={key}")
-        self.cluster = f"memcached://{','.join(f'127.0.0.1:{p}' for p in ports)}?ca={ca}"
-        self.wait_for(self.answers, "the start")
+        self.cluster = f"memcached://{','.join(f'{host.ip}:11211' for host in self.servers)}?ca={ca}"
+        self.wait_for_answer()
 
 
-class Etcd(System):
+class Etcd(InLab):
     name = "etcd TLS"
     guarantee = ("linearizable reads and writes, durable (Raft; its log is on a memory file system here). "
                  "Loaded over gRPC, as its own clients do")
     programs = ("etcd",)
     package = "etcd-server"
     on_disk = False
+    records_max = 10_000
 
-    def start(self):
-        ca, key = self.certificate()
-        ports, peers = free_ports(3), free_ports(3)
-        members = ",".join(f"e{i}=https://127.0.0.1:{p}" for i, p in enumerate(peers))
-        self.memory = Path("/dev/shm") / f"evaluate-etcd-{os.getpid()}"
-        for i in range(3):
-            self.spawn("etcd", "--name", f"e{i}", "--data-dir", (self.folder if self.on_disk else self.memory) / str(i),
-                       "--listen-client-urls", f"https://127.0.0.1:{ports[i]}",
-                       "--advertise-client-urls", f"https://127.0.0.1:{ports[i]}",
-                       "--listen-peer-urls", f"https://127.0.0.1:{peers[i]}",
-                       "--initial-advertise-peer-urls", f"https://127.0.0.1:{peers[i]}",
+    def deploy(self):
+        ca, key = certificate(self.servers)
+        members = ",".join(f"e{host.number}=https://{host.ip}:2380" for host in self.servers)
+        for host in self.servers:
+            host.sh("mkdir etcd" + ("" if self.on_disk else "; mount -t tmpfs none etcd"))
+            clients, peers = f"https://{host.ip}:2379", f"https://{host.ip}:2380"
+            host.spawn("etcd", "--name", f"e{host.number}", "--data-dir", "etcd/data",
+                       "--listen-client-urls", clients, "--advertise-client-urls", clients,
+                       "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
                        "--initial-cluster", members, "--cert-file", ca, "--key-file", key,
                        "--peer-cert-file", ca, "--peer-key-file", key, "--peer-trusted-ca-file", ca,
                        "--log-level", "error")
-        self.cluster = f"etcd://{','.join(f'127.0.0.1:{p}' for p in ports)}?ca={ca}"
-        self.wait_for(self.answers, "the start")
-
-    def stop(self):
-        super().stop()
-        shutil.rmtree(self.memory, ignore_errors=True)
+        self.cluster = f"etcd://{','.join(f'{host.ip}:2379' for host in self.servers)}?ca={ca}"
+        self.wait_for_answer()
 
 
 PEERS = [RedisAlone, RedisWait16, RedisWait1, Etcd, Memcached]

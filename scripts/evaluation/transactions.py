@@ -6,8 +6,9 @@ from functools import partial
 from typing import Any
 
 from . import plots
-from .experiments import Context, Experiment, all_systems, errors_note, median, repeat
+from .experiments import Context, Experiment, all_systems, median, repeat
 from .systems import Avocado, Etcd, System
+from .tables import Table
 
 Figures = dict[str, Any]
 TRANSFERS, CONTENDED, FOUR, GETS = "transfers", "transfers, 10 accounts", "reads of four keys", "gets"
@@ -19,11 +20,13 @@ class Transactions(Experiment):
             "or with 10 accounts one on each of 32. Only commits count, and "
             "every run of transfers ends by adding up all accounts. etcd reads all keys with one Txn and commits with "
             "a second; its read-only transaction is one Txn. The gets have as many keys in flight as the reads of four.")
+    page_rounds = 1
 
     def runs(self, c: Context) -> int:
         return int(2 * 4 * c.repetitions)
 
     def transfers(self, c: Context, system: System, records: int, clients: int, depth: int) -> Any:
+        records = min(records, system.records_max)
         loaded = ["--no-load"] if ("bank", records) in system.loaded else []
         system.loaded.add(("bank", records))
         return c.run(system, [system.load, "--cluster", system.cluster, "--workload", "bank", "--records", records,
@@ -57,17 +60,20 @@ class Transactions(Experiment):
             goals.append(("transfers / etcd's", speed(ours, TRANSFERS) / speed(Etcd.name, TRANSFERS), ">=", 10.0))
         return goals
 
-    def show(self, data: Figures) -> str:
+    def plot(self, data: Figures) -> str:
         groups = {what: {name: median([r["ops_per_s"] for r in data[name][what]]) for name in data}
                   for what in (TRANSFERS, CONTENDED, FOUR)}
-        rows = ["<table><tr><th><th>p99, ms<th>conflicts per commit<th>commits of the slowest client<th>of the fastest</tr>"]
-        for what in groups:
-            for name in data:
-                r = sorted(data[name][what], key=lambda run: float(run["ops_per_s"]))[len(data[name][what]) // 2]
-                conflicts, commits = r["transactions"]["conflicts"], r["transactions"]["commits_by_client"]
-                rows.append(f"<tr><th>{name}: {what}<td>{r['p99_us'] / 1000:.1f}<td>{conflicts / max(1, r['ops']):.2f}"
-                            f"<td>{min(commits):,}<td>{max(commits):,}</tr>")
-        return str(plots.bars(groups, list(data), "transactions per second") + "".join(rows) + "</table>" + errors_note(data))
+        return str(plots.bars(groups, list(data), "transactions per second"))
+
+    def tables(self, data: Figures) -> list[Table]:
+        def row(name: str, what: str) -> list[object]:
+            r = sorted(data[name][what], key=lambda run: float(run["ops_per_s"]))[len(data[name][what]) // 2]
+            commits = r["transactions"]["commits_by_client"]
+            return [f"{name}: {what}", r["ops_per_s"], r["p99_us"] / 1000, r["transactions"]["conflicts"] / max(1, r["ops"]),
+                    min(commits) / max(1, *commits)]
+
+        return [Table(["", "a second", "p99, ms", "conflicts per commit", "slowest client / fastest"],
+                      [row(name, what) for what in (TRANSFERS, CONTENDED, FOUR) for name in data])]
 
 
 ALL = [Transactions]

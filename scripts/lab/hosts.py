@@ -101,12 +101,10 @@ class Box:
         return subprocess.Popen(self.words(*words), stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
     def spawn(self, *words: object) -> Path:
-        """Starts a server that ends with the machine, and returns its log. It gets a session of its own, as Avocado's
-        daemons do, because the scheduler shares processors by session."""
+        """Starts a server that ends with the machine, and returns its log."""
         log = self.dir / f"{Path(str(words[0])).name}-{len(self.spawned)}.log"
         with open(log, "ab") as out:
-            self.spawned.append(subprocess.Popen(self.words(*words), stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-                                                 start_new_session=True))
+            self.spawned.append(subprocess.Popen(self.words(*words), stdin=subprocess.DEVNULL, stdout=out, stderr=out))
         return log
 
     def pids(self, *programs: str) -> list[int]:

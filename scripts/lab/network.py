@@ -164,6 +164,8 @@ class Lab:
         for who in (a, b):
             if isinstance(who, str) and who not in (*ZONES, *(h.zone for h in self.hosts)):
                 raise LabError(f"the lab has no zone '{who}'")
+        # The same rule again replaces the earlier one, so that the list stays short.
+        self.rules = [rule for rule in self.rules if (rule[0], *rule[2:]) != (field, a, b)]
         self.rules.append((field, float(value), a, b))
         self.configure()
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from .clients import Resp
-from .hosts import Host, Lacks, wait_for
+from .hosts import PATIENCE_S, Host, Lacks, wait_for
 
 
 class Cluster:
@@ -33,7 +33,7 @@ class Cluster:
         if host not in self.nodes:
             self.nodes.append(host)
         host.output(self.program, "join", self.address, "--invite", self.invite, "--node", self.nodes.index(host) + 1,
-                    *(("--zone", host.zone) if self.has_zones else ()), *self.join_words)
+                    *(("--zone", host.zone) if self.has_zones else ()), "--timeout", PATIENCE_S, *self.join_words)
 
     def avocado(self, *words: object, **how: Any) -> subprocess.CompletedProcess[bytes]:
         """A command of the client."""
@@ -80,16 +80,16 @@ class Redis:
             self.start(host)
         wait_for(self.is_replicated, "Redis' replicas")
 
-    def start(self, host: Host) -> None:
-        """Without data, which a replica copies from the primary."""
+    def start(self, host: Host) -> Path:
+        """Starts a server without data, which a replica copies from the primary. Returns its log."""
         folder = host.dir / f"redis-{self.port}-{len(host.spawned)}-{host.boots}"
         folder.mkdir()
-        host.spawn("redis-server", "--port", 0, "--tls-port", self.port, "--bind", host.ip, "--protected-mode", "no",
-                   "--tls-cert-file", self.ca, "--tls-key-file", self.key, "--tls-ca-cert-file", self.ca,
-                   "--tls-auth-clients", "no", "--tls-replication", "yes", "--save", "", "--dir", folder,
-                   "--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", 0,
-                   "--client-output-buffer-limit", "replica 0 0 0", *self.options,
-                   *(() if host is self.hosts[0] else ("--replicaof", self.hosts[0].ip, self.port)))
+        return host.spawn(
+            "redis-server", "--port", 0, "--tls-port", self.port, "--bind", host.ip, "--protected-mode", "no",
+            "--tls-cert-file", self.ca, "--tls-key-file", self.key, "--tls-ca-cert-file", self.ca, "--tls-auth-clients", "no",
+            "--tls-replication", "yes", "--save", "", "--dir", folder, "--repl-diskless-sync", "yes",
+            "--repl-diskless-sync-delay", 0, "--client-output-buffer-limit", "replica 0 0 0", *self.options,
+            *(() if host is self.hosts[0] else ("--replicaof", self.hosts[0].ip, self.port)))
 
     def connect(self, source: Host, server: Host | None = None) -> Resp:
         return Resp(source, (server or self.hosts[0]).ip, self.port, self.ca)

@@ -4,12 +4,15 @@
 import socket
 import subprocess
 import sys
+import tempfile
 import time
+import unittest
 from pathlib import Path
 
 from cluster import BUILD, OK, ROOT
 from hosts import HOSTS, HostsCase
-from lab import Cluster, tcp_flow
+from lab import Cluster, Lab, Lacks, Quotas, tcp_flow
+from lab.quota import parent_cgroup
 
 UDP_OVERHEAD = 28
 
@@ -72,3 +75,41 @@ class Paths(HostsCase):
             self.assertEqual([path.exists() for path in left], [True] * 5)
             owner.kill()
         self.eventually("its folder and its processes are gone", lambda: not any(path.exists() for path in left))
+
+    def test_a_quota_stops_a_busy_machine_and_is_removed_with_it(self):
+        try:
+            with Quotas() as quotas, Lab(BUILD) as lab:
+                host = lab.host()
+                host.spawn("sh", "-c", "while :; do :; done")
+                self.eventually("it computes", lambda: host.pids("sh"))
+                quotas.hold(host, 0.01)
+                group = quotas.groups[host]
+                self.eventually("it is throttled", lambda: "nr_throttled 0" not in (group / "cpu.stat").read_text())
+        except Lacks as why:
+            self.skipTest(str(why))
+        self.assertFalse(group.exists())
+
+
+class Cgroups(unittest.TestCase):
+    """The kernel has the cpu controller in only one version at a time, so these are folders that look like each."""
+
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def parent(self, cgroup, *mounts):
+        (self.top / "cgroup").write_text(cgroup)
+        (self.top / "mountinfo").write_text("".join(f"30 24 0:26 / {self.top / at} rw shared:4 - {rest}\n" for at, rest in mounts))
+        return parent_cgroup(self.top).relative_to(self.top).as_posix()
+
+    def test_version_1_beside_an_empty_version_2(self):
+        self.assertEqual(self.parent("3:cpuset:/\n2:cpu,cpuacct:/ci\n0::/\n", ("v2", "cgroup2 cgroup2 rw"),
+                                     ("set", "cgroup cgroup rw,cpuset"), ("cpu", "cgroup cgroup rw,cpu,cpuacct")), "cpu/ci")
+
+    def test_version_2_takes_the_nearest_cgroup_that_passes_the_controller_on(self):
+        for folder, controllers in (("v2", "cpu memory"), ("v2/user", "cpuset memory"), ("v2/user/shell", "")):
+            (self.top / folder).mkdir()
+            (self.top / folder / "cgroup.subtree_control").write_text(controllers)
+        self.assertEqual(self.parent("0::/user/shell\n", ("v2", "cgroup2 cgroup2 rw")), "v2")
+        (self.top / "v2/cgroup.subtree_control").write_text("memory")
+        with self.assertRaisesRegex(Lacks, "cpu controller"):
+            self.parent("0::/user/shell\n", ("v2", "cgroup2 cgroup2 rw"))

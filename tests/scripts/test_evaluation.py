@@ -3,10 +3,14 @@
 
 import html
 import json
+import os
 import re
+import runpy
+import signal
 import subprocess
 import sys
 import tempfile
+import types
 import unittest
 import xml.dom.minidom
 from pathlib import Path
@@ -14,18 +18,37 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
-from evaluation import ALL, clusters, durable, enclave, flames, gateway, paging, plots, transactions
+import check_docs
+from evaluation import ALL, clusters, durable, enclave, flames, gateway, manual, paging, plots, scale, transactions, transfers, zones
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
 
 def run(ops_per_s, errors=0, behind=0, rate=0):
-    return {"ops": ops_per_s, "ops_per_s": ops_per_s, "errors": errors, "p50_us": 100, "p99_us": 300,
+    return {"ops": ops_per_s, "ops_per_s": ops_per_s, "errors": errors, "p50_us": 100, "p90_us": 200, "p99_us": 300,
             "max_us": 5000, "lost_races": 0, "behind": behind, "errors_by_status": {}, "config": {"rate": rate},
             "cost": {"replicas_us": 7.25, "load_us": 3, "datagrams": 0.5, "bytes": 300}}
 
 
+def between_zones(name):
+    """None for other experiments."""
+    points = {
+        "zones": [f"{place}: {w}" for place in zones.Zones.places for w in (*zones.Zones.workloads, "busy get", "busy put")],
+        "round_trips": zones.RoundTrips.points,
+        "straggler": [f"{case}: {w}" for case in zones.Straggler.cases for w in zones.Straggler.workloads],
+        "loss": ["get, 1 %"], "long_values": [f"{how} {w}" for how in ("lone", "many") for w in ("get", "put")],
+        "bottleneck": [f"{load}, queue of 40 ms" for load in transfers.Bottleneck.loads], "rebuild": ["10 ms"]}.get(name)
+    at = run(123456) | {"p50_us": 41500, "mbit": 12.5, "flow_mbit": 80.1, "s": 2.5, "mb": 100, "keys": 1000000}
+    return points and {system: dict.fromkeys(points, [at]) for system in (zones.OURS, zones.THEIRS)}
+
+
 def made_up(name):
+    if figures := between_zones(name):
+        return figures
+    if name == "zone_loss":
+        return {"a": 100, "b": 87.5, "c": 100}
+    if name == "scale_out":
+        return {load: {str(n): [run(1000 * n)] for n in scale.ScaleOut.sizes} for load in scale.ScaleOut.loads}
     if name == "kill":
         rows = [{"seconds": t / 10, "ops_per_s": 1000 + t, "p99_us": 200 + t, "max_us": 400 + t} for t in range(60)]
         return {"killed_at_s": 2, "records": 1234567, "timeline": rows, "result": run(7654321)}
@@ -33,7 +56,7 @@ def made_up(name):
         at = {"ops_per_s": 100000, "cores": 2, "load_us": 5, "replicas_us": 15, "datagrams": 0.5, "bytes": 300}
         return {"get": {"16": [at], "128": [{**at, "replicas_us": 6, "datagrams": 0.1}]}}
     if name == "packets":
-        return {"get": {"udp": [run(1000)], "shm": [run(2000)]}}
+        return {"get": {"udp": [run(1000)], "ring": [run(2000)]}}
     if name == "enclave":
         return {"get": {"ordinary": [run(2000) | {"calls_per_s": None}], enclave.RINGS: [run(1000) | {"calls_per_s": 5}]}}
     if name == "idle":
@@ -124,7 +147,7 @@ class Page(unittest.TestCase):
         self.assertIn("<td>100,000<td>100,000</tr>", page)  # two cores, 20 us an operation
         self.assertIn("<td>1.60 M, by CPU", page)           # 24 cores, 15 us
         self.assertIn("get<td>3.75<td>22.5", page)          # the line through (0.5, 15) and (0.1, 6)
-        self.assertGreaterEqual(len(svgs), len(ALL) - 8)  # which are tables
+        self.assertGreaterEqual(len(svgs), len(ALL) - 17)  # which are tables
         for svg in svgs:
             xml.dom.minidom.parseString(svg)
             self.assertNotIn("nan", svg)
@@ -146,6 +169,48 @@ class Page(unittest.TestCase):
             "get": {"one": [run(100, errors=17)]}, "put": {"one": [run(100)]}}})
         self.assertIn("no such luck", page)
         self.assertIn("get at one: 17", page)
+
+
+class Manual(unittest.TestCase):
+    README = "Before.\n\nWith three replicas it\nwas slow.\n\nAfter.\n"
+
+    def written(self, **others):
+        """The page and the README."""
+        experiments = {name: made_up(name) for name in manual.experiment_names()}
+        for name in ("read_ratio", "deepest"):
+            experiments[name]["Redis TLS, no WAIT"] = {x: [run(15000, errors=1)] for x in experiments[name]["Avocado"]}
+        with tempfile.TemporaryDirectory() as d:
+            readme, page = Path(d, "README.md"), Path(d, manual.PAGE)
+            readme.write_text(self.README)
+            figures = Page().figures(Path(d, "f.json"), experiments | others)
+            subprocess.run([sys.executable, ROOT / "scripts/evaluate", "--show", figures, "--out", d, "--page", d], check=True,
+                           stdout=subprocess.DEVNULL)
+            self.assertEqual([*check_docs.long_lines(page, 100), *check_docs.long_lines(readme, 100)], [])
+            return page.read_text(), readme.read_text()
+
+    def test_the_page_and_the_readme_have_the_figures_of_the_run(self):
+        page, readme = self.written()
+        self.assertEqual(re.findall(r"^## (.*)", page, re.M)[0], "Between zones")
+        for line in ("| put from outside | 2.08 | 2.08 |", "| put from outside: round trips | 2 | ≤ 2 | met |",
+                     "| put from a zone: round trips | 2 | ≤ 1 | MISSED |", "| keys served without any one zone, % | 87.5 |",
+                     "| gets | 3,000 | 6,000 | 9,000 | 3 |", "**4 operations failed.**", "`c0ffee`"):
+            self.assertIn(line, page)
+        self.assertNotIn("{{", page)
+        self.assertRegex(" ".join(readme.split()), r"^Before\. With three .* 41\.5 ms.* 31,400 gets.* 2\.1 to 2\.1 times.* After\.$")
+
+    def test_a_failed_experiment_leaves_its_heading_and_the_others(self):
+        page, readme = self.written(zones={"failed": "no such luck"})
+        self.assertIn("The experiment `zones` failed", page)
+        self.assertIn("| put from outside | 2.08 |", page)
+        self.assertEqual(readme, self.README)
+
+    def test_an_experiment_that_raises_dies_or_hangs_is_reported(self):
+        evaluate = runpy.run_path(str(ROOT / "scripts/evaluate"))
+        for measure, limit_s, words in ((lambda c: 1 / 0, None, "division by zero"), (lambda c: os._exit(3), None, "code 3"),
+                                        (lambda c: signal.pause(), 0.1, "took more than 0.1 s")):
+            with tempfile.TemporaryDirectory() as d:
+                c = types.SimpleNamespace(folder=Path(d, "e"), progress=evaluate["Progress"](1))
+                self.assertIn(words, evaluate["in_child"](types.SimpleNamespace(name="e", measure=measure), c, limit_s)["failed"])
 
 
 class Plots(unittest.TestCase):
