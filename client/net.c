@@ -40,6 +40,7 @@ RESULT net_open(bool is_v6, struct net **ret)
     }
     udp_receiver_init(&n->receiver, n->fd, n->rx);
     udp_sender_init(&n->sender);
+    udp_forbid_fragments(n->fd);
     *ret = n;
     return OK;
 }

@@ -139,6 +139,7 @@ RESULT pktio_udp_open(const char *address, uint16_t port, const struct abi_regio
     u->tx_region = regions->tx;
     udp_receiver_init(&u->receiver, u->fd, regions->rx);
     udp_sender_init(&u->sender);
+    udp_forbid_fragments(u->fd);
     *ret = &u->base;
     return OK;
 }

@@ -90,6 +90,15 @@ uint32_t udp_receive(struct udp_receiver *r, int fd, struct udp_arrived *to, uin
 
 /* ---- out ---- */
 
+void udp_forbid_fragments(int fd)
+{
+    static const int v4 = IP_PMTUDISC_PROBE, v6 = IPV6_PMTUDISC_PROBE;
+
+    /* An IPv6 socket takes both, for it also sends to mapped IPv4 addresses. */
+    (void)setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &v4, sizeof(v4));
+    (void)setsockopt(fd, IPPROTO_IPV6, IPV6_MTU_DISCOVER, &v6, sizeof(v6));
+}
+
 void udp_sender_init(struct udp_sender *s)
 {
     memset(s, 0, sizeof(*s));
@@ -217,11 +226,14 @@ static void uncouple(struct udp_sender *s, int fd, struct udp_counters *counters
 {
     const struct msghdr *h = &s->msgs[s->at].msg_hdr;
 
-    note_refusal(s, h);
     for (size_t i = 0; i < h->msg_iovlen; i++) {
         ssize_t n = sendto(fd, h->msg_iov[i].iov_base, h->msg_iov[i].iov_len, MSG_DONTWAIT,
                            h->msg_name, h->msg_namelen);
 
+        /* A datagram that is too long even alone says nothing about trains. */
+        if (i == 0 && (n >= 0 || errno != EMSGSIZE)) {
+            note_refusal(s, h);
+        }
         counters->tx_calls++;
         s->sent += n >= 0;
         s->dropped += n < 0;

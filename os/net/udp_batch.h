@@ -104,6 +104,9 @@ struct udp_sender {
     uint32_t sent, dropped; /* datagrams, growing */
 };
 
+/* Datagrams leave whole or not at all, whatever ICMP has said: sessions find the path's MTU by
+ * themselves, and a probe that IP cuts up would mislead them (RFC 8899 §4.5). */
+void udp_forbid_fragments(int fd);
 void udp_sender_init(struct udp_sender *s);
 /* Sends packets[0..n) and sets n to 0. False: the kernel takes no more now; the rest stays, call
  * again. A datagram that is refused for another reason is dropped and counted. */

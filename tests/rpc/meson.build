@@ -1,6 +1,6 @@
-foreach name : ['rpc', 'rpc_congestion', 'rpc_ends', 'rpc_forged', 'rpc_keys', 'rpc_long', 'rpc_net', 'rpc_path', 'rpc_replay']
-    test(name, executable('test_' + name, ['test_@0@.c'.format(name), 'pair.c'],
-        include_directories: root, dependencies: [name == 'rpc_path' ? planted_dep : rpc_dep, check_dep, cmocka]),
+foreach name : ['rpc', 'rpc_congestion', 'rpc_ends', 'rpc_forged', 'rpc_keys', 'rpc_long', 'rpc_mtu', 'rpc_net', 'rpc_path', 'rpc_replay']
+    test(name, executable('test_' + name, ['test_@0@.c'.format(name), 'pair.c', 'link.c'],
+        include_directories: root, dependencies: [name in ['rpc_congestion', 'rpc_mtu', 'rpc_path'] ? planted_dep : rpc_dep, check_dep, cmocka]),
         suite: 'unit')
 endforeach
 executable('bench_rpc', 'bench_rpc.c', include_directories: root,

@@ -102,7 +102,7 @@ static void a_lost_request_is_sent_again(void **state)
     p.now_ns += MS;
     (void)pair_carry_event(&p, &p.b, &p.a, RPC_EVENT_RESPONSE);
     assert_int_equal(rpc_counters(p.a.rpc)->retransmits, 1);
-    assert_int_equal(srtt_ns(p.a.rpc), 0); /* Karn: it was sent twice */
+    assert_int_equal(srtt_ns(p.a.rpc), MS); /* of a PING; the request was sent twice (Karn) */
     pair_stop(&p);
 }
 

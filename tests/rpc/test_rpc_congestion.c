@@ -1,160 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /* RPC-25: a link with a rate and a queue of limited depth between two endpoints, in virtual time.
  */
-#include "tests/rpc/pair.h"
+#include "tests/rpc/link.h"
 
-#include <stdlib.h>
-#include <string.h>
+enum { MIB = 1 << 20 };
 
-enum { QUEUE = 4096, VALUE = 1 << 20 };
-
-struct packet {
-    uint64_t at_ns; /* when it arrives */
-    size_t n;
-    uint8_t bytes[DATAGRAM_DEFAULT];
-};
-
-/* One direction. Bytes leave at `rate`; what would wait longer than `depth_ns` is dropped. */
-struct wire {
-    uint64_t rate; /* bytes a second */
-    uint64_t delay_ns, depth_ns;
-    uint64_t free_ns; /* when the last byte has left */
-    uint64_t sent, dropped, queued_top_ns;
-    uint32_t head, tail;
-    struct packet *queue;
-};
-
-struct net {
-    struct pair p;
-    struct wire ab, ba;
-    uint64_t done, bytes;
-    uint32_t in_flight;
-    size_t ask_n, answer_n;
-    uint64_t first_ns, slowest_ns;
-};
-
-static uint8_t body[VALUE];
-
-static void put(struct net *n, struct wire *w, const uint8_t *d, size_t len)
+static struct net *slow_net(uint64_t rate, uint64_t depth_ns, size_t ask_n, size_t answer_n)
 {
-    struct packet *p = &w->queue[w->tail % QUEUE];
-    uint64_t now = n->p.now_ns;
-    uint64_t start = w->free_ns > now ? w->free_ns : now;
-
-    w->sent++;
-    if (start - now > w->depth_ns || w->tail - w->head == QUEUE) {
-        w->dropped++;
-        return;
-    }
-    w->queued_top_ns = start - now > w->queued_top_ns ? start - now : w->queued_top_ns;
-    w->free_ns = start + len * UINT64_C(1000000000) / w->rate;
-    p->at_ns = w->free_ns + w->delay_ns;
-    p->n = len;
-    memcpy(p->bytes, d, len);
-    w->tail++;
-}
-
-static void send_all(struct net *n, struct end *from, struct wire *w)
-{
-    uint8_t d[DATAGRAM_MAX];
-    size_t len;
-
-    while (pair_take(&n->p, from, d, &len)) {
-        put(n, w, d, len);
-    }
-}
-
-static void ask(struct net *n)
-{
-    struct rpc_question q = {
-        .cookie = n->p.now_ns, .head_len = 8, .value = {.p = body, .n = n->ask_n - 8}};
-    struct rpc_call call;
-
-    assert_int_equal(rpc_call(n->p.a.rpc, n->p.now_ns, n->p.a.index, &q, &call), OK);
-    n->in_flight++;
-}
-
-static void take(struct net *n, struct end *e)
-{
-    struct rpc_event event;
-
-    while (rpc_next(e->rpc, &event)) {
-        if (event.kind == RPC_EVENT_REQUEST) {
-            pair_answer(e, event.request, n->answer_n, 7);
-        } else {
-            assert_int_equal(event.kind, RPC_EVENT_RESPONSE);
-            n->done++;
-            n->in_flight--;
-            n->bytes += n->ask_n + n->answer_n;
-        }
-    }
-}
-
-static bool deliver(struct net *n, struct wire *w, struct end *to)
-{
-    struct packet *p = &w->queue[w->head % QUEUE];
-
-    if (w->head == w->tail || p->at_ns > n->p.now_ns) {
-        return false;
-    }
-    w->head++;
-    assert_int_equal(pair_give(&n->p, to, p->bytes, p->n), OK);
-    take(n, to);
-    return true;
-}
-
-/* `depth` calls in flight for so long. */
-static void run(struct net *n, uint32_t depth, uint64_t ns)
-{
-    uint64_t end = n->p.now_ns + ns;
-
-    while (n->p.now_ns < end) {
-        while (n->in_flight < depth) {
-            ask(n);
-        }
-        while (deliver(n, &n->ab, &n->p.b) || deliver(n, &n->ba, &n->p.a)) {
-        }
-        if (rpc_deadline(n->p.a.rpc) <= n->p.now_ns) {
-            rpc_tick(n->p.a.rpc, n->p.now_ns);
-        }
-        if (rpc_deadline(n->p.b.rpc) <= n->p.now_ns) {
-            rpc_tick(n->p.b.rpc, n->p.now_ns);
-        }
-        send_all(n, &n->p.a, &n->ab);
-        send_all(n, &n->p.b, &n->ba);
-        n->p.now_ns += 5000;
-    }
-}
-
-static struct net *net_open(uint64_t rate, uint64_t depth_ns, size_t ask_n, size_t answer_n)
-{
-    struct net *n = calloc(1, sizeof(*n));
-    struct wire w = {.rate = rate, .delay_ns = 20000, .depth_ns = depth_ns};
-
-    assert_non_null(n);
-    pair_start(&n->p, &(struct pair_options){.slots = RPC_SLOTS_PEER,
-                                             .replay_bits = REPLAY_BITS_PEER,
-                                             .message_max = 2 << 20,
-                                             .heap_bytes = 128 << 20});
-    n->ab = n->ba = w;
-    n->ab.queue = calloc(QUEUE, sizeof(struct packet));
-    n->ba.queue = calloc(QUEUE, sizeof(struct packet));
-    assert_true(n->ab.queue != NULL && n->ba.queue != NULL);
-    n->ask_n = ask_n;
-    n->answer_n = answer_n;
-    return n;
-}
-
-static void net_close(struct net *n)
-{
-    rpc_session_close(n->p.a.rpc, n->p.a.index, false);
-    rpc_session_close(n->p.b.rpc, n->p.b.index, false);
-    free(n->ab.queue);
-    free(n->ba.queue);
-    while (rpc_next(n->p.a.rpc, &(struct rpc_event){0})) {
-    }
-    pair_stop(&n->p);
-    free(n);
+    return net_open(&(struct net_options){
+        .rate = rate, .rtt_ns = 40000, .depth_ns = depth_ns, .ask_n = ask_n, .answer_n = answer_n});
 }
 
 static uint64_t rate_of(const struct net *n, uint64_t bytes, uint64_t ns)
@@ -167,14 +21,14 @@ static uint64_t rate_of(const struct net *n, uint64_t bytes, uint64_t ns)
  * wants to see there; nothing is lost. */
 static void a_slow_link_is_filled_and_not_flooded(void **state)
 {
-    struct net *n = net_open(125000000, 100 * MS, 100 << 10, 16);
+    struct net *n = slow_net(125000000, 100 * MS, 100 << 10, 16);
     uint64_t before;
 
     (void)state;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     before = n->bytes;
     n->ab.queued_top_ns = 0;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     assert_int_equal(n->ab.dropped, 0);
     assert_true(n->ab.queued_top_ns < 12 * MS);
     assert_true(rate_of(n, n->bytes - before, 500 * MS) > 100000000);
@@ -184,14 +38,14 @@ static void a_slow_link_is_filled_and_not_flooded(void **state)
 /* The same towards the asker. */
 static void long_answers_keep_to_the_rate_too(void **state)
 {
-    struct net *n = net_open(125000000, 100 * MS, 64, 100 << 10);
+    struct net *n = slow_net(125000000, 100 * MS, 64, 100 << 10);
     uint64_t before;
 
     (void)state;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     before = n->bytes;
     n->ba.queued_top_ns = 0;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     assert_int_equal(n->ba.dropped, 0);
     assert_true(n->ba.queued_top_ns < 12 * MS);
     assert_true(rate_of(n, n->bytes - before, 500 * MS) > 100000000);
@@ -201,10 +55,10 @@ static void long_answers_keep_to_the_rate_too(void **state)
 /* A queue too shallow for the target: loss tells what time does not, and little is lost. */
 static void a_shallow_queue_is_respected(void **state)
 {
-    struct net *n = net_open(125000000, MS, 100 << 10, 16);
+    struct net *n = slow_net(125000000, MS, 100 << 10, 16);
 
     (void)state;
-    run(n, 64, 1000 * MS);
+    net_run(n, 64, 1000 * MS);
     assert_true(n->ab.dropped > 0);
     assert_true(n->ab.dropped * 20 < n->ab.sent);
     assert_true(rate_of(n, n->bytes, 1000 * MS) > 80000000);
@@ -214,12 +68,12 @@ static void a_shallow_queue_is_respected(void **state)
 /* Many small requests are a flood like any other. */
 static void small_requests_are_bounded_by_the_window(void **state)
 {
-    struct net *n = net_open(12500000, 50 * MS, 300, 16);
+    struct net *n = slow_net(12500000, 50 * MS, 300, 16);
 
     (void)state;
-    run(n, 4000, 500 * MS); /* 1.2 MB, ten times what the queue holds */
+    net_run(n, 4000, 500 * MS); /* 1.2 MB, ten times what the queue holds */
     n->ab.dropped = n->ab.sent = 0;
-    run(n, 4000, 500 * MS);
+    net_run(n, 4000, 500 * MS);
     assert_true(n->ab.dropped * 100 < n->ab.sent);
     assert_true(rate_of(n, n->bytes, 1000 * MS) > 9000000);
     net_close(n);
@@ -228,10 +82,10 @@ static void small_requests_are_bounded_by_the_window(void **state)
 /* A fast link: the window is never in the way. */
 static void an_idle_link_is_not_throttled(void **state)
 {
-    struct net *n = net_open(UINT64_C(5000000000), 100 * MS, 300, 16);
+    struct net *n = slow_net(UINT64_C(5000000000), 100 * MS, 300, 16);
 
     (void)state;
-    run(n, 1000, 20 * MS);
+    net_run(n, 1000, 20 * MS);
     assert_int_equal(rpc_counters(n->p.a.rpc)->window_cuts, 0);
     assert_int_equal(rpc_counters(n->p.a.rpc)->retransmits, 0);
     assert_int_equal(n->ab.dropped, 0);
@@ -241,17 +95,165 @@ static void an_idle_link_is_not_throttled(void **state)
 /* The link becomes ten times as fast: soon all of it is used. */
 static void more_room_is_found(void **state)
 {
-    struct net *n = net_open(12500000, 100 * MS, 100 << 10, 16);
+    struct net *n = slow_net(12500000, 100 * MS, 100 << 10, 16);
     uint64_t before;
 
     (void)state;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     n->ab.rate *= 10;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     before = n->bytes;
-    run(n, 64, 500 * MS);
+    net_run(n, 64, 500 * MS);
     assert_true(rate_of(n, n->bytes - before, 500 * MS) > 100000000);
     net_close(n);
+}
+
+static struct net *far_net(size_t ask_n, size_t answer_n, struct pair_options pair)
+{
+    return net_open(&(struct net_options){.rate = 1250000000,
+                                          .rtt_ns = 10 * MS,
+                                          .depth_ns = 100 * MS,
+                                          .ask_n = ask_n,
+                                          .answer_n = answer_n,
+                                          .pair = pair});
+}
+
+/* RPC-22: only the window limits a message, unless the peer is of an older release. */
+static void a_mebibyte_takes_one_round_trip_on_a_warm_session(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        struct net *n = far_net(i == 1 ? 16 : MIB, i == 1 ? MIB : 16,
+                                (struct pair_options){.is_old = i == 2, .finds_mtu = true});
+
+        assert_true(net_call(n) > 40 * MS);
+        (void)net_call(n);
+        assert_in_range(net_call(n) / MS, i == 2 ? 130 : 10, i == 2 ? 140 : 11);
+        net_close(n);
+    }
+}
+
+/* RPC-29. With loss, messages stay in reassembly while later ones begin. */
+static void no_more_is_begun_than_the_receiver_holds(void **state)
+{
+    (void)state;
+    for (int has_plant = 0; has_plant < 2; has_plant++) {
+        struct net *n = far_net(10000, 16, (struct pair_options){.message_max = 10000});
+
+        rpc_plant(n->p.a.rpc, has_plant ? RPC_PLANT_BEGINS_ALL : 0);
+        net_run(n, 64, 100 * MS);
+        n->ab.loss = 100;
+        net_run(n, 64, 200 * MS);
+        net_wait(n, 0);
+        assert_int_equal(rpc_counters(n->p.b.rpc)->frames_refused != 0, has_plant);
+        net_close(n);
+    }
+}
+
+/* RPC-24: requests that were given up half-way do not keep the receiver's memory from others. */
+static void cancelled_requests_make_room(void **state)
+{
+    struct net *n = far_net(100000, 16, (struct pair_options){.message_max = 100000});
+    static uint8_t lost[DATAGRAM_MAX];
+    struct rpc_call calls[12];
+
+    (void)state;
+    for (int i = 0; i < 12; i++) {
+        calls[i] = net_ask(n);
+    }
+    for (int i = 0; i < 6; i++) {
+        assert_true(pair_carry_quiet(&n->p, &n->p.a, &n->p.b) > 0);
+        rpc_cancel(n->p.a.rpc, &calls[i]);
+        n->in_flight--;
+        for (int k = 0; k < 2; k++) { /* CANCEL is in one of these, and is lost. */
+            assert_true(pair_take(&n->p, &n->p.a, lost, &(size_t){0}));
+        }
+    }
+    net_wait(n, 0);
+    assert_true(rpc_counters(n->p.b.rpc)->frames_refused > 0);
+    assert_true(heap_used(n->p.b.heap) < n->p.b.heap_at_start + 100000);
+    net_close(n);
+}
+
+/* RPC-19, RPC-25: behind mebibytes on a slow link, others wait for the short queue alone. */
+static void short_and_medium_messages_overtake(void **state)
+{
+    struct net *n = slow_net(12500000, 100 * MS, MIB, 16);
+
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        (void)net_ask(n);
+    }
+    net_run(n, 0, 100 * MS);
+    for (n->ask_n = 64; n->ask_n < 10000; n->ask_n *= 8) {
+        assert_true(net_call(n) < 12 * MS);
+    }
+    net_close(n);
+}
+
+/* Requests whose answers are late, on a session that sends next to nothing. */
+static void an_unused_window_is_not_cut(void **state)
+{
+    struct net *n = far_net(4000, 16, (struct pair_options){0});
+    uint32_t window = net_info(&n->p.a).window;
+
+    (void)state;
+    (void)net_call(n);
+    n->ab.delay_ns += 30 * MS;
+    n->ab.loss = 100;
+    net_run(n, 2, 2000 * MS);
+    assert_true(net_info(&n->p.a).retransmits > 0);
+    assert_int_equal(net_info(&n->p.a).window, window);
+    net_close(n);
+}
+
+/* RPC-23: the receiver is not scheduled for ten round trips, with a mebibyte on its way. */
+static void a_pause_is_no_loss(void **state)
+{
+    struct net *n = far_net(MIB, 16, (struct pair_options){0});
+
+    (void)state;
+    (void)net_call(n);
+    (void)net_call(n);
+    n->ab.free_ns = n->p.now_ns + 90 * MS;
+    assert_true(net_call(n) >= 100 * MS);
+    assert_in_range(net_info(&n->p.a).retransmits, 1, 4);
+    net_close(n);
+}
+
+/* Percent of a link of 50 Mbit/s beside a TCP flow, which must get the rest. */
+static uint64_t share_beside_tcp(uint64_t depth_ns, bool is_first, unsigned plants)
+{
+    struct net *n = net_open(&(struct net_options){.rate = 6250000,
+                                                   .rtt_ns = 2 * MS,
+                                                   .depth_ns = depth_ns,
+                                                   .ask_n = 100 << 10,
+                                                   .answer_n = 16});
+    uint64_t ours, theirs;
+
+    rpc_plant(n->p.a.rpc, plants);
+    net_run(n, is_first ? 4 : 0, 100 * MS);
+    n->tcp.is_on = true;
+    net_run(n, 0, 1000 * MS);
+    n->bytes = n->tcp.bytes = 0;
+    net_run(n, 4, 7000 * MS);
+    ours = n->bytes / (7 * 62500);
+    theirs = n->tcp.bytes / (7 * 62500);
+    print_message("queue of %u ms: %u %%, TCP %u %%\n", (unsigned)(depth_ns / MS), (unsigned)ours,
+                  (unsigned)theirs);
+    assert_true(theirs >= 30 && ours + theirs >= 90);
+    net_close(n);
+    return ours;
+}
+
+/* A second TCP flow would get half. */
+static void the_link_is_shared_with_tcp(void **state)
+{
+    (void)state;
+    assert_true(share_beside_tcp(40 * MS, true, RPC_PLANT_ALWAYS_YIELDS) < 15);
+    for (int i = 0; i < 4; i++) {
+        assert_true(share_beside_tcp(i < 2 ? 4 * MS : 40 * MS, i % 2 == 0, 0) >= 25);
+    }
 }
 
 int main(void)
@@ -263,6 +265,13 @@ int main(void)
         cmocka_unit_test(small_requests_are_bounded_by_the_window),
         cmocka_unit_test(an_idle_link_is_not_throttled),
         cmocka_unit_test(more_room_is_found),
+        cmocka_unit_test(a_mebibyte_takes_one_round_trip_on_a_warm_session),
+        cmocka_unit_test(no_more_is_begun_than_the_receiver_holds),
+        cmocka_unit_test(cancelled_requests_make_room),
+        cmocka_unit_test(short_and_medium_messages_overtake),
+        cmocka_unit_test(an_unused_window_is_not_cut),
+        cmocka_unit_test(a_pause_is_no_loss),
+        cmocka_unit_test(the_link_is_shared_with_tcp),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

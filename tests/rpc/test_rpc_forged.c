@@ -344,40 +344,20 @@ static void fragments_that_contradict_are_ignored(void **state)
     assert_int_equal(inject(&s, &f), OK);
     pair_quiet(&s.pair.b);
     assert_ignored(&s, piece(5, 10001, 1000, 1000), &c->frames_refused); /* another total */
-    assert_ignored(&s, piece(5, 10000, 0, 999), &c->frames_refused);     /* another size */
-    assert_ignored(&s, piece(5, 10000, 0, 1001), &c->frames_refused);
-    assert_ignored(&s, piece(5, 10000, 500, 1000), &c->frames_refused); /* between two */
-    assert_ignored(&s, piece(5, 10000, 9500, 500), &c->frames_refused);
-    assert_ignored(&s, piece(5, 10000, 8000, 2000), &c->frames_refused);
     assert_ignored(&s, piece(4, 10000, 0, 1000), &c->frames_stale);
     f = (struct rpc_frame){.kind = RPC_FRAME_REQUEST, .slot = 2, .seq = 5};
-    assert_ignored(&s, f, &c->frames_refused); /* the same call in two forms */
-    /* further ahead than can be told of */
-    f = piece(6, 100000, 0, 100);
-    assert_int_equal(inject(&s, &f), OK);
-    pair_quiet(&s.pair.b);
-    assert_ignored(&s, piece(6, 100000, 6500, 100), &c->frames_refused);
-    /* the last one first, of a size that cannot be */
-    f = piece(7, 10000, 7000, 3000);
-    assert_int_equal(inject(&s, &f), OK);
-    pair_quiet(&s.pair.b);
-    assert_ignored(&s, piece(7, 10000, 0, 2000), &c->frames_refused);
-    assert_ignored(&s, piece(7, 10000, 0, 3000), &c->frames_refused);
-    assert_ignored(&s, piece(7, 10000, 9999, 1), &c->frames_refused);
-    /* a first fragment that lies nowhere fixes nothing: the message still arrives */
-    f = piece(8, 2000, 500, 1000);
-    assert_int_equal(inject(&s, &f), OK);
-    pair_quiet(&s.pair.b);
-    f = piece(8, 2000, 0, 400);
-    assert_int_equal(inject(&s, &f), OK);
-    pair_quiet(&s.pair.b);
-    for (uint32_t offset = 400; offset < 2000; offset += 400) {
-        f = piece(8, 2000, offset, 400);
+    assert_ignored(&s, f, &c->frames_stale); /* the same call in its short form */
+    /* More gaps than an acknowledgement can tell of, and fragments that overlap. */
+    for (uint32_t offset = 10; offset < 2000; offset += 20) {
+        f = piece(8, 2000, offset, 10);
         assert_int_equal(inject(&s, &f), OK);
-        if (offset < 1600) {
-            pair_quiet(&s.pair.b);
-        }
+        pair_quiet(&s.pair.b);
     }
+    f = piece(8, 2000, 0, 1000);
+    assert_int_equal(inject(&s, &f), OK);
+    pair_quiet(&s.pair.b);
+    f = piece(8, 2000, 995, 1005);
+    assert_int_equal(inject(&s, &f), OK);
     assert_int_equal(pair_expect(&s.pair.b, RPC_EVENT_REQUEST).body.n, 2000);
     pair_stop(&s.pair);
 }
@@ -424,7 +404,7 @@ static void lies_about_our_calls_are_survived(void **state)
 
     (void)state;
     number = 0;
-    pair_start(&s.pair, &(struct pair_options){.message_max = 100000});
+    pair_start(&s.pair, &(struct pair_options){.message_max = 100000, .is_old = true});
     c = rpc_counters(s.pair.b.rpc);
     assert_int_equal(rpc_call(s.pair.b.rpc, s.pair.now_ns, s.pair.b.index, &q, &call), OK);
     assert_true(pair_take(&s.pair, &s.pair.b, sent[0].p, &n)); /* one fragment is out */

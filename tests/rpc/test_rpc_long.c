@@ -242,9 +242,7 @@ static void everything_lost_is_sent_again_in_time(void **state)
     assert_int_equal(lost, 33); /* the window of 32 datagrams, not the message */
     p.now_ns = rpc_deadline(p.a.rpc);
     rpc_tick(p.a.rpc, p.now_ns);
-    for (lost = 0; pair_take(&p, &p.a, datagram, &n); lost++) {
-    }
-    assert_int_equal(lost, 16); /* half */
+    assert_int_equal(pair_lose(&p, &p.a), 2); /* a probe and a PING, not the window once more */
     p.now_ns = rpc_deadline(p.a.rpc);
     rpc_tick(p.a.rpc, p.now_ns);
     (void)settle(&p, 200000, &last);

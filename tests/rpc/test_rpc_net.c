@@ -43,6 +43,7 @@ struct late_answer {
 };
 
 struct net {
+    uint64_t narrows, mtu[2]; /* how often a path's MTU changes; of the path to b, and to a */
     struct pair pair;
     struct prng prng;
     uint64_t loss, twice, damage, late, cancel, reopen; /* per thousand */
@@ -116,6 +117,9 @@ static void flush(struct net *n, struct end *from)
     size_t len;
 
     while (pair_take(&n->pair, from, p, &len)) {
+        if (len > n->mtu[to == &n->pair.a]) {
+            continue;
+        }
         if (!prng_chance(&n->prng, n->loss, 1000)) {
             send_packet(n, to, p, len);
         }
@@ -319,6 +323,9 @@ static void step(struct net *n)
         if (prng_chance(&n->prng, n->reopen, 1000)) {
             reopen(n);
         }
+        if (prng_chance(&n->prng, n->narrows, 1000)) {
+            n->mtu[prng_below(&n->prng, 2)] = 548 + prng_below(&n->prng, 1500);
+        }
         if (at > n->pair.now_ns + 100000) {
             at = n->pair.now_ns + 100000;
         }
@@ -359,6 +366,10 @@ static void net_start(struct net *n, uint64_t seed)
     o.slots = slots[prng_below(&n->prng, 4)];
     o.datagram_bytes = datagrams[prng_below(&n->prng, 3)];
     o.b_learns = prng_chance(&n->prng, 1, 2);
+    o.is_old = prng_chance(&n->prng, 1, 4);
+    o.finds_mtu = true;
+    n->narrows = o.is_old || prng_chance(&n->prng, 1, 2) ? 0 : prng_below(&n->prng, 20);
+    n->mtu[0] = n->mtu[1] = DATAGRAM_MAX;
     pair_start(&n->pair, &o);
 }
 

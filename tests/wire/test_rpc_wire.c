@@ -57,6 +57,16 @@ static const struct frame_case cases[] = {
     {{.kind = RPC_FRAME_PING, .bits = TOKEN_OF}, GOLDEN("\x07" TOKEN)},
     {{.kind = RPC_FRAME_PONG, .bits = TOKEN_OF}, GOLDEN("\x08" TOKEN)},
     {{.kind = RPC_FRAME_CLOSE, .code = 0x5a}, GOLDEN("\x09\x5a")},
+    {{.kind = RPC_FRAME_RANGE_ACK,
+      .slot = 0x0201,
+      .seq = 0x01020304,
+      .code = RPC_FRAME_REQ_FRAG,
+      .offset = 0x0102,
+      BODY("\x03\x01\x00\x00\x00\x02\x00\x00")},
+     GOLDEN("\x0a\x01\x02" SEQ "\x03\x02\x01\x00\x00\x01\x03\x01\x00\x00\x00\x02\x00\x00")},
+    {{.kind = RPC_FRAME_RANGE_ACK, .seq = 0x01020304, .code = RPC_FRAME_RSP_FRAG},
+     GOLDEN("\x0a\x00\x00" SEQ "\x04\x00\x00\x00\x00\x00")},
+    {{.kind = RPC_FRAME_CANCEL, .slot = 0x0201, .seq = 0x01020304}, GOLDEN("\x0b\x01\x02" SEQ)},
 };
 
 enum { CASES_N = sizeof(cases) / sizeof(cases[0]) };
@@ -145,7 +155,7 @@ static void impossible_frames_are_refused(void **state)
     for (int kind = 0; kind < 256; kind++) {
         uint8_t frame[32] = {(uint8_t)kind};
 
-        if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CLOSE) {
+        if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CANCEL) {
             refused(frame, sizeof(frame));
         }
     }

@@ -341,6 +341,7 @@ RESULT dialer_session(struct dialer *d, uint32_t shard, struct abi_addr host,
         .slots = is_replica ? RPC_SLOTS_PEER : RPC_SLOTS_CLIENT,
         .replay_bits = is_replica ? REPLAY_BITS_PEER : REPLAY_BITS_CLIENT,
         .addr = host,
+        .level = dialer_level(d),
     };
     struct tls_binding b = {.dialer_role = d->c.role, .shard = (uint16_t)shard};
     enum err err = OK;

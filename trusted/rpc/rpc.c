@@ -31,9 +31,7 @@ RESULT rpc_init(const struct rpc_config *c, struct rpc **ret)
     }
     r->prng.state = c->seed;
     rpc_path_init(r, c->seed);
-    r->body_max = c->datagram_bytes - RPC_HEADER_LEN - AEAD_TAG_LEN;
-    r->small_max = r->body_max - RPC_MESSAGE_FRAME_LEN;
-    r->frag = r->body_max - RPC_FRAG_FRAME_LEN;
+    r->small_max = c->datagram_bytes - RPC_OVERHEAD - RPC_MESSAGE_FRAME_LEN;
     link_init(&r->dirty);
     link_init(&r->active);
     link_init(&r->notices);
@@ -42,6 +40,14 @@ RESULT rpc_init(const struct rpc_config *c, struct rpc **ret)
     r->sessions = (struct rpc_session **)(void *)(r + 1);
     *ret = r;
     return OK;
+}
+
+void rpc_raise_message_max(struct rpc *r, uint32_t message_max, uint32_t message_usual)
+{
+    CHECK(message_max >= r->config.message_max && message_max <= MESSAGE_MAX);
+    CHECK(message_usual >= r->config.message_usual);
+    r->config.message_max = message_max;
+    r->config.message_usual = message_usual;
 }
 
 static void drop_body(struct rpc *r)
@@ -91,7 +97,7 @@ RESULT rpc_receive(struct rpc *r, uint64_t now_ns, struct bytes datagram, struct
         rpc_path_heard(r, s, &from, datagram.n);
     }
     s->heard_ns = now_ns;
-    if (s->down || s->tosend.head != RPC_NIL || !link_empty(&s->ready)) {
+    if (s->down || s->tosend.head != RPC_NIL || rpc_out_is_ready(&s->sending)) {
         rpc_session_resume(r, s);
     }
     return OK;
@@ -101,12 +107,10 @@ static bool ping(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f
 {
     if (f->kind == RPC_FRAME_PING) {
         s->pong_token = f->bits;
-        s->pong_due = true;
+        s->due |= RPC_DUE_PONG;
         rpc_session_dirty(r, s);
-    } else if (f->bits == s->ping_token) {
-        rpc_path_answered(r, s);
     } else {
-        r->counters.frames_stale++;
+        rpc_path_pong(r, s, f->bits);
     }
     return false;
 }
@@ -125,6 +129,7 @@ static bool take_frame(struct rpc *r, struct rpc_session *s, const struct rpc_fr
     case RPC_FRAME_RSP_FRAG:
         return rpc_ask_fragment(r, s, f, ret);
     case RPC_FRAME_FRAG_ACK:
+    case RPC_FRAME_RANGE_ACK:
         if (f->code == RPC_FRAME_REQ_FRAG) {
             rpc_ask_acked(r, s, f);
         } else {
@@ -133,6 +138,9 @@ static bool take_frame(struct rpc *r, struct rpc_session *s, const struct rpc_fr
         return false;
     case RPC_FRAME_WORKING:
         rpc_ask_working(r, s, f);
+        return false;
+    case RPC_FRAME_CANCEL:
+        rpc_answer_cancelled(r, s, f);
         return false;
     case RPC_FRAME_PING:
     case RPC_FRAME_PONG:
@@ -232,6 +240,7 @@ bool rpc_session_info(const struct rpc *r, uint32_t *cursor, struct rpc_session_
                 .rto_ns = rpc_session_rto(s),
                 .window = s->window,
                 .flight = s->flight,
+                .mtu = s->mtu.bytes,
                 .rx_packets = s->rx_packets,
                 .rx_bytes = s->rx_bytes,
                 .tx_packets = s->keys->send_number,

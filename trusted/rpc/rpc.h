@@ -37,7 +37,7 @@ struct rpc_config {
     struct heap *heap;
     struct aead *aead;       /* borrowed, this thread's */
     uint32_t sessions_max;   /* at most RPC_SESSIONS_MAX */
-    uint32_t datagram_bytes; /* largest datagram we send, DATAGRAM_MIN..DATAGRAM_MAX */
+    uint32_t datagram_bytes; /* largest datagram we try, DATAGRAM_MIN..DATAGRAM_MAX */
     uint32_t message_max;    /* largest request or response accepted, at most MESSAGE_MAX */
     uint32_t
         message_usual;    /* the unit of bounds on memory, at least a third of that; 0: the same */
@@ -58,6 +58,8 @@ struct rpc_session_params {
     uint32_t replay_bits; /* REPLAY_BITS_PEER or REPLAY_BITS_CLIENT */
     struct abi_addr addr; /* where to send; family 0: learn it from the first authentic datagram */
     uint64_t user;        /* comes back in events */
+    uint32_t level;       /* the highest that both ends know (LVL-7) */
+    uint32_t mtu;         /* a size of datagrams that is known to pass; 0: find it */
 };
 
 enum rpc_event_kind {
@@ -121,6 +123,7 @@ struct rpc_session_info {
     uint64_t srtt_ns, rttvar_ns, base_rtt_ns; /* 0: no sample yet */
     uint64_t rto_ns;
     uint32_t window, flight; /* bytes */
+    uint32_t mtu;            /* the longest datagram that is sent at present */
     uint64_t rx_packets, rx_bytes, tx_packets, tx_bytes, retransmits, auth_failed;
     uint64_t heap_bytes; /* the session, its keys and its slots; not messages under way */
     uint64_t rtt[RPC_RTT_BUCKETS];
@@ -131,6 +134,8 @@ static const uint64_t RPC_DEAD_NS = UINT64_C(1000000000);
 
 RESULT rpc_init(const struct rpc_config *c, struct rpc **ret); /* ENCLAVE_MEMORY */
 void rpc_fini(struct rpc *r);                                  /* wipes all keys; NULL is allowed */
+/* Neither limit may fall. */
+void rpc_raise_message_max(struct rpc *r, uint32_t message_max, uint32_t message_usual);
 
 /* FULL: index slot out of range or taken. ENCLAVE_MEMORY. The secrets are copied; wipe yours. */
 RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session_params *p);
@@ -174,6 +179,10 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
 /* Ends a call without an event. A call that has ended is left alone. */
 void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 
+/* When the transfer of this call's long request or long answer last made progress, or a transfer
+ * that it waits behind (RPC-30). 0: never, or the call has ended. */
+uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call);
+
 /* False: its session has ended, or its slot has a newer request. */
 bool rpc_request_waits(const struct rpc *r, struct rpc_request q);
 /* Room for an answer of up to n bytes: write to ret->p, then rpc_reply_send. ENCLAVE_MEMORY,
@@ -214,6 +223,9 @@ bool rpc_session_info(const struct rpc *r, uint32_t *cursor, struct rpc_session_
 enum rpc_plant {
     RPC_PLANT_REPLAY_OFF = 1 << 0,    /* a datagram is accepted as often as it arrives */
     RPC_PLANT_TRUST_ADDRESS = 1 << 1, /* a new address is believed before it has answered */
+    RPC_PLANT_MTU_STAYS = 1 << 2,     /* a path that has become narrower is not noticed */
+    RPC_PLANT_BEGINS_ALL = 1 << 3,    /* more requests are begun than the receiver holds */
+    RPC_PLANT_ALWAYS_YIELDS = 1 << 4, /* the window is cut for any queue, also for another's */
 };
 void rpc_plant(struct rpc *r, unsigned plants);
 

@@ -35,6 +35,13 @@ static NOINLINE RESULT grow(struct rpc *r, struct rpc_session *s)
     return OK;
 }
 
+static NOINLINE void send_long(struct rpc *r, struct rpc_session *s, struct rpc_ask *a)
+{
+    a->state = RPC_ASK_SENDING;
+    a->flags |= RPC_ASK_LONG;
+    rpc_out_start(r, s, a->out, a->total);
+}
+
 RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct rpc_question *q,
                 struct rpc_call *ret)
 {
@@ -72,7 +79,7 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
     a->seq++;
     a->total = (uint32_t)total;
     a->tries = 0;
-    a->flags &= RPC_ASK_ACK_QUEUED;
+    a->flags &= (uint8_t) ~(RPC_ASK_WORKING | RPC_ASK_LONG);
     a->key = q->key;
     a->value = q->value;
     a->head_len = q->head_len;
@@ -80,8 +87,7 @@ RESULT rpc_call(struct rpc *r, uint64_t now_ns, uint32_t session, const struct r
     a->out = out;
     rpc_session_busy(r, s);
     if (out != NULL) {
-        a->state = RPC_ASK_SENDING;
-        rpc_out_start(r, s, out, a->total);
+        send_long(r, s, a);
     } else {
         a->state = RPC_ASK_QUEUED;
         rpc_ask_enqueue(s, &s->tosend, a, slot);
@@ -124,25 +130,48 @@ NOINLINE void rpc_ask_release(struct rpc *r, struct rpc_session *s, struct rpc_a
     }
 }
 
-static void leave_queue(const struct rpc *r, struct rpc_session *s, struct rpc_ask *a)
+static void leave_queue(struct rpc_session *s, struct rpc_ask *a)
 {
     if (a->state == RPC_ASK_WAITING) {
-        rpc_flight_sub(s, rpc_ask_bytes(r, a));
+        rpc_flight_sub(s, rpc_ask_bytes(a));
         rpc_ask_dequeue(s, &s->waiting, a);
     } else if (a->state == RPC_ASK_QUEUED) {
         rpc_ask_dequeue(s, &s->tosend, a);
     }
 }
 
+static void queue_ack(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
+{
+    if ((a->flags & RPC_ASK_ACK_QUEUED) == 0) {
+        a->flags |= RPC_ASK_ACK_QUEUED;
+        a->ack_next = RPC_NIL;
+        if (s->acks.tail == RPC_NIL) {
+            s->acks.head = slot;
+        } else {
+            ask_at(s, s->acks.tail)->ack_next = slot;
+        }
+        s->acks.tail = slot;
+    }
+    rpc_session_dirty(r, s);
+}
+
+static NOINLINE void say_cancel(struct rpc *r, struct rpc_session *s, uint16_t slot)
+{
+    if (s->has_ranges && !s->ended) {
+        ask_at(s, slot)->flags |= RPC_ASK_ABANDONED | RPC_ASK_CANCEL;
+        queue_ack(r, s, ask_at(s, slot), slot);
+    }
+}
+
 /*
- * RPC-24: a long request that was given up half-way holds memory at the answering end until its
- * slot carries a newer seq, so that slot is the first to be used again.
+ * RPC-24: a long request that was given up half-way holds memory at the answering end until that
+ * gets CANCEL or a newer seq, so its slot is the first to be used again.
  */
 static void finish(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
 {
     uint16_t *to = a->state == RPC_ASK_SENDING && a->out->next > 0 ? &s->abandoned : &s->free;
 
-    leave_queue(r, s, a);
+    leave_queue(s, a);
     if (a->out != NULL || a->in != NULL) {
         rpc_ask_release(r, s, a);
     }
@@ -182,23 +211,26 @@ void rpc_cancel(struct rpc *r, const struct rpc_call *call)
 
         if (a->state != RPC_ASK_FREE && a->seq == call->seq) {
             finish(r, s, a, call->slot);
+            if (s->abandoned == call->slot) {
+                say_cancel(r, s, call->slot);
+            }
         }
     }
 }
 
-static void queue_ack(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
+uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call)
 {
-    if ((a->flags & RPC_ASK_ACK_QUEUED) == 0) {
-        a->flags |= RPC_ASK_ACK_QUEUED;
-        a->ack_next = RPC_NIL;
-        if (s->acks.tail == RPC_NIL) {
-            s->acks.head = slot;
-        } else {
-            ask_at(s, s->acks.tail)->ack_next = slot;
-        }
-        s->acks.tail = slot;
+    const struct rpc_session *s = rpc_session_find(r, call->session);
+    const struct rpc_ask *a = s != NULL && call->slot < s->asks_n ? ask_at(s, call->slot) : NULL;
+    uint64_t out_ns, in_ns;
+
+    if (a == NULL || a->state == RPC_ASK_FREE || a->seq != call->seq) {
+        return 0;
     }
-    rpc_session_dirty(r, s);
+    out_ns =
+        (a->flags & RPC_ASK_LONG) != 0 && (a->out == NULL || !a->out->is_refused) ? s->acked_ns : 0;
+    in_ns = (a->flags & RPC_ASK_WORKING) != 0 ? s->received_ns : 0;
+    return out_ns > in_ns ? out_ns : in_ns;
 }
 
 /* RPC-23: a long answer that nobody needs any more is acknowledged whole, or it would be sent for
@@ -240,6 +272,8 @@ static void sample(struct rpc *r, struct rpc_session *s, const struct rpc_ask *a
 {
     if (a->tries == 1 && (a->flags & RPC_ASK_WORKING) == 0 && a->state == RPC_ASK_WAITING) {
         rpc_session_sample(r, s, r->now_ns - a->sent_ns);
+    } else if (a->out != NULL) {
+        rpc_out_arrived(r, s, a->out);
     }
 }
 
@@ -280,6 +314,8 @@ FLATTEN bool rpc_ask_response(struct rpc *r, struct rpc_session *s, const struct
 static void sent_whole(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
 {
     if (a->state == RPC_ASK_SENDING) {
+        a->flags &= (uint8_t)~RPC_ASK_ABANDONED;
+        rpc_out_arrived(r, s, a->out);
         rpc_out_close(r, s, a->out);
         a->out = NULL;
         a->state = RPC_ASK_WAITING;
@@ -293,8 +329,8 @@ static void sent_whole(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, 
 static void touch(struct rpc *r, struct rpc_session *s, struct rpc_ask *a, uint16_t slot)
 {
     sent_whole(r, s, a, slot);
-    leave_queue(r, s, a);
-    rpc_flight_add(s, rpc_ask_bytes(r, a));
+    leave_queue(s, a);
+    a->flags |= RPC_ASK_WORKING;
     a->state = RPC_ASK_WAITING;
     a->sent_ns = r->now_ns;
     a->tries = UINT8_MAX;
@@ -321,15 +357,18 @@ bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_fra
     if (a->in == NULL) {
         a->in = rpc_in_open(r, f->total);
         if (a->in == NULL) {
+            rpc_in_refuse(r, s, f);
             return false;
         }
+    }
+    if (rpc_ranges_missing(&a->in->got, f->offset, f->offset + (uint32_t)f->body.n) != 0) {
+        s->received_ns = r->now_ns;
     }
     switch (rpc_in_take(a->in, f)) {
     case RPC_IN_REFUSED:
         r->counters.frames_refused++;
         return false;
     case RPC_IN_TAKEN:
-    case RPC_IN_SEEN:
         a->flags |= RPC_ASK_ACK_PART;
         queue_ack(r, s, a, f->slot);
         return false;
@@ -359,6 +398,13 @@ void rpc_ask_acked(struct rpc *r, struct rpc_session *s, const struct rpc_frame 
         r->counters.frames_stale++;
     } else if (rpc_out_acked(r, s, a->out, f)) {
         sent_whole(r, s, a, f->slot);
+    } else if (a->out->is_refused) {
+        /* The receiver may be full of requests whose CANCEL was lost. */
+        for (uint32_t slot = 0; slot < s->asks_n; slot++) {
+            if ((ask_at(s, slot)->flags & RPC_ASK_ABANDONED) != 0) {
+                say_cancel(r, s, (uint16_t)slot);
+            }
+        }
     }
 }
 
@@ -368,7 +414,7 @@ void rpc_ask_working(struct rpc *r, struct rpc_session *s, const struct rpc_fram
 
     if (a != NULL) {
         if (a->state == RPC_ASK_WAITING) {
-            rpc_flight_sub(s, rpc_ask_bytes(r, a));
+            rpc_flight_sub(s, rpc_ask_bytes(a));
         }
         a->flags |= RPC_ASK_WORKING;
         sent_whole(r, s, a, f->slot);
@@ -379,10 +425,28 @@ void rpc_ask_send_again(struct rpc *r, struct rpc_session *s, uint16_t slot)
 {
     struct rpc_ask *a = ask_at(s, slot);
 
-    leave_queue(r, s, a);
+    leave_queue(s, a);
     a->state = RPC_ASK_QUEUED;
     rpc_ask_enqueue(s, &s->tosend, a, slot);
     rpc_session_dirty(r, s);
     r->counters.retransmits++;
     s->retransmits++;
+}
+
+void rpc_ask_split(struct rpc *r, struct rpc_session *s, uint16_t slot)
+{
+    struct rpc_ask *a = ask_at(s, slot);
+
+    leave_queue(s, a);
+    a->out = rpc_out_open(r, RPC_FRAME_REQ_FRAG, slot, a->seq);
+    if (a->out != NULL) {
+        send_long(r, s, a);
+        return;
+    }
+    /* Without memory it counts as sent and lost, and the time-out tries again. */
+    a->state = RPC_ASK_WAITING;
+    a->sent_ns = r->now_ns;
+    a->tries = UINT8_MAX;
+    rpc_flight_add(s, rpc_ask_bytes(a));
+    rpc_ask_enqueue(s, &s->waiting, a, slot);
 }

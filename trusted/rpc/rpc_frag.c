@@ -1,144 +1,93 @@
 // SPDX-License-Identifier: Apache-2.0
+/* Sending long messages: flow control, scheduling and loss recovery (RPC-19 to RPC-23). */
 #include "trusted/rpc/rpc_internal.h"
 
-/* ---- in: reassembly (RPC-20, RPC-21) ---- */
+enum { REORDER = 2 }; /* A gap is a loss when more than so many later fragments have arrived. */
 
-struct rpc_in *rpc_in_open(struct rpc *r, uint32_t total)
+static uint32_t least(uint32_t a, uint32_t b)
 {
-    struct rpc_in *in = heap_zalloc(r->heap, sizeof(*in));
-    uint8_t *block = heap_alloc_brief(r->heap, total);
-
-    if (in == NULL || block == NULL) {
-        heap_free(r->heap, in, sizeof(*in));
-        heap_free(r->heap, block, total);
-        r->counters.no_memory++;
-        return NULL;
-    }
-    in->block = block;
-    in->total = total;
-    return in;
+    return a < b ? a : b;
 }
 
-void rpc_in_close(struct rpc *r, struct rpc_in *in)
+static uint32_t frag_of(const struct rpc_session *s, const struct rpc_out *o)
 {
-    heap_free(r->heap, in->block, in->total);
-    heap_free(r->heap, in, sizeof(*in));
+    return o->frag != 0 ? o->frag : s->mtu.bytes - RPC_OVERHEAD - RPC_FRAG_FRAME_LEN;
 }
 
-struct bytes rpc_in_detach(struct rpc *r, struct rpc_in *in)
+static enum rpc_class class_of(const struct rpc_out *o)
 {
-    struct bytes body = {.p = in->block, .n = in->total};
-
-    r->body_block = in->block;
-    r->body_block_n = in->total;
-    heap_free(r->heap, in, sizeof(*in));
-    return body;
+    return o->total <= RPC_MEDIUM_MAX ? RPC_CLASS_MEDIUM : RPC_CLASS_BULK;
 }
 
-/* Fragments of the message, once the size of one is known. */
-static uint32_t in_count(const struct rpc_in *in)
-{
-    return (in->total - 1) / in->frag + 1;
-}
-
-/* RPC-21: the first fragment that is not the last fixes the size of all but the last. */
-static bool learn_size(struct rpc_in *in, const struct rpc_frame *f)
-{
-    uint32_t len = (uint32_t)f->body.n;
-
-    if (f->offset % len != 0) {
-        return false;
-    }
-    if (in->tail != 0 && (in->tail > len || (in->total - in->tail) % len != 0)) {
-        return false;
-    }
-    in->frag = len;
-    if (in->tail != 0 && in_count(in) - 1 < RPC_FRAGS_AHEAD) {
-        in->got |= UINT64_C(1) << (in_count(in) - 1);
-    }
-    return true;
-}
-
-/* The last fragment before all others: kept, its number is not known yet. */
-static enum rpc_in_verdict take_tail(struct rpc_in *in, const struct rpc_frame *f)
-{
-    if (in->tail != 0) {
-        return in->tail == f->body.n ? RPC_IN_SEEN : RPC_IN_REFUSED;
-    }
-    memcpy(in->block + f->offset, f->body.p, f->body.n);
-    in->tail = (uint32_t)f->body.n;
-    return f->offset == 0 ? RPC_IN_COMPLETE : RPC_IN_TAKEN;
-}
-
-enum rpc_in_verdict rpc_in_take(struct rpc_in *in, const struct rpc_frame *f)
-{
-    uint32_t len = (uint32_t)f->body.n;
-    bool last = f->offset + len == in->total;
-    uint32_t i;
-
-    if (f->total != in->total) {
-        return RPC_IN_REFUSED;
-    }
-    if (in->frag == 0) {
-        if (last) {
-            return take_tail(in, f);
-        }
-        if (!learn_size(in, f)) {
-            return RPC_IN_REFUSED;
-        }
-    }
-    if (f->offset % in->frag != 0 || len > in->frag || (!last && len != in->frag)) {
-        return RPC_IN_REFUSED;
-    }
-    i = f->offset / in->frag;
-    if (i < in->base || (i - in->base < RPC_FRAGS_AHEAD && (in->got >> (i - in->base) & 1) != 0)) {
-        return RPC_IN_SEEN;
-    }
-    if (i - in->base >= RPC_FRAGS_AHEAD) {
-        return RPC_IN_REFUSED;
-    }
-    memcpy(in->block + f->offset, f->body.p, len);
-    in->got |= UINT64_C(1) << (i - in->base);
-    while ((in->got & 1) != 0) {
-        in->got >>= 1;
-        in->base++;
-    }
-    return in->base == in_count(in) ? RPC_IN_COMPLETE : RPC_IN_TAKEN;
-}
-
-void rpc_in_ack(const struct rpc_in *in, struct rpc_frame *ack)
-{
-    ack->offset = in->base * in->frag; /* base < count: below total */
-    ack->bits = in->got >> 1;
-}
-
-/* ---- out: window, loss, retransmission (RPC-22, RPC-23) ---- */
-
-static uint64_t low_bits(uint32_t n)
-{
-    return n >= 64 ? UINT64_MAX : (UINT64_C(1) << n) - 1;
-}
-
-static uint32_t in_flight(const struct rpc_out *o)
-{
-    uint64_t sent = low_bits(o->next - o->base);
-
-    return (uint32_t)__builtin_popcountll(sent & ~o->acked & ~o->resend);
-}
+/* ---- which message goes next ---- */
 
 static bool can_send(const struct rpc_out *o)
 {
-    return o->resend != 0 || (o->next < o->count && o->next - o->base < RPC_FRAGS_AHEAD);
+    if (o->is_refused) {
+        return false;
+    }
+    return rpc_ranges_gap(&o->acked, o->resent).start < o->lost ||
+           (o->next < o->total &&
+            (o->frag == 0 || o->next - o->acked.upto < RPC_FRAGS_AHEAD * o->frag));
 }
 
-/* RPC-19, RPC-23: no order but this: a message that has begun goes on before one that has not: few
- * are in reassembly at a time. */
+/* RPC-19: a message that has begun goes before one that has not, so that few are in reassembly. */
 static void place(struct rpc_session *s, struct rpc_out *o)
 {
+    struct rpc_link *ready = &s->sending.ready[class_of(o)];
+
     if (!can_send(o)) {
         link_take(&o->ready);
     } else if (link_empty(&o->ready)) {
-        link_put(o->next == 0 ? &s->ready : s->ready.next, &o->ready);
+        link_put(o->next == 0 ? ready : ready->next, &o->ready);
+    }
+}
+
+/* RPC-29: neither class takes the whole of the receiver's limit from the other. */
+static bool may_admit(const struct rpc *r, const struct rpc_sending *q, const struct rpc_out *o)
+{
+    uint64_t unit = r->config.message_usual, limit = RPC_REASSEMBLY_FACTOR * unit;
+    uint64_t medium = q->admitted[RPC_CLASS_MEDIUM], bulk = q->admitted[RPC_CLASS_BULK];
+
+    if (medium + bulk == 0 || planted(r->plants, RPC_PLANT_BEGINS_ALL)) {
+        return true;
+    }
+    if (medium + bulk + o->total > limit) {
+        return false;
+    }
+    if (class_of(o) == RPC_CLASS_BULK) {
+        return bulk + o->total <= limit - unit;
+    }
+    return medium + o->total <= unit || link_empty(&q->held[RPC_CLASS_BULK]);
+}
+
+static void admit(struct rpc *r, struct rpc_session *s)
+{
+    struct rpc_sending *q = &s->sending;
+
+    for (int c = RPC_CLASSES - 1; c >= 0; c--) {
+        while (!link_empty(&q->held[c])) {
+            struct rpc_out *o = LINK_OWNER(q->held[c].next, struct rpc_out, ready);
+
+            if (!may_admit(r, q, o)) {
+                break;
+            }
+            link_take(&o->ready);
+            o->is_admitted = true;
+            q->admitted[c] += o->total;
+            place(s, o);
+        }
+    }
+}
+
+/* ---- life ---- */
+
+void rpc_sending_init(struct rpc_sending *q)
+{
+    link_init(&q->timers);
+    for (int c = 0; c < RPC_CLASSES; c++) {
+        link_init(&q->ready[c]);
+        link_init(&q->held[c]);
     }
 }
 
@@ -160,159 +109,292 @@ struct rpc_out *rpc_out_open(struct rpc *r, enum rpc_frame_kind kind, uint16_t s
 
 void rpc_out_start(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32_t total)
 {
-    CHECK(total > r->frag);
+    CHECK(total > 0);
     o->total = total;
-    o->frag = r->frag;
-    o->count = (total - 1) / r->frag + 1;
-    o->active_ns = r->now_ns;
-    place(s, o);
+    rpc_window_wake(r, s);
+    if (o->kind == RPC_FRAME_REQ_FRAG) {
+        link_put(&s->sending.held[class_of(o)], &o->ready);
+        admit(r, s);
+    } else {
+        place(s, o);
+    }
+}
+
+static void set_flight(struct rpc_session *s, struct rpc_out *o, uint32_t bytes)
+{
+    rpc_flight_sub(s, o->flight);
+    rpc_flight_add(s, bytes);
+    s->sending.flight += bytes - o->flight;
+    o->flight = bytes;
 }
 
 void rpc_out_close(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
-    rpc_flight_sub(s, in_flight(o) * o->frag);
+    set_flight(s, o, 0);
     link_take(&o->timer);
     link_take(&o->ready);
+    if (s->sending.probe == o) {
+        s->sending.probe = NULL;
+    }
+    if (o->is_admitted) {
+        s->sending.admitted[class_of(o)] -= o->total;
+    }
     heap_free(r->heap, o, sizeof(*o));
+    admit(r, s);
+    if (rpc_out_is_ready(&s->sending) && !s->ended) {
+        rpc_session_dirty(r, s);
+    }
 }
 
 static void touch(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
     o->active_ns = r->now_ns;
     link_take(&o->timer);
-    link_put(&s->timers, &o->timer);
+    link_put(&s->sending.timers, &o->timer);
 }
 
-/* Fragments with RPC_FRAG_REORDER later ones arrived are taken for lost, once per round. */
-static void find_losses(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
-{
-    uint32_t top;
-    uint64_t lost;
+/* ---- acknowledgements and loss (RPC-22, RPC-23) ---- */
 
-    if (o->acked >> RPC_FRAG_REORDER == 0) {
+/* After `acked`, `resent` or `lost` have changed. */
+static void recount(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
+{
+    set_flight(s, o,
+               rpc_ranges_missing(&o->acked, 0, o->resent) +
+                   rpc_ranges_missing(&o->acked, o->lost, o->next));
+    place(s, o);
+    rpc_session_dirty(r, s);
+}
+
+/* What is missing below `upto` is lost; with `again` also what was sent a second time. */
+static void lose(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32_t upto, bool again)
+{
+    uint32_t bytes = rpc_ranges_missing(&o->acked, o->lost, upto) +
+                     rpc_ranges_missing(&o->acked, 0, again ? o->resent : 0);
+    uint32_t fragments = (bytes + frag_of(s, o) - 1) / frag_of(s, o);
+
+    if (bytes == 0) {
         return;
     }
-    top = 63 - (uint32_t)__builtin_clzll(o->acked);
-    lost = low_bits(top - RPC_FRAG_REORDER + 1) & ~o->acked & ~o->resend & ~o->again;
-    if (lost != 0) {
-        o->resend |= lost;
-        o->again |= lost;
-        o->timed_ns = 0;
-        r->counters.retransmits += (uint64_t)__builtin_popcountll(lost);
-        s->retransmits += (uint64_t)__builtin_popcountll(lost);
-        rpc_window_lost(r, s);
-    }
+    o->lost = upto > o->lost ? upto : o->lost;
+    o->resent = again ? 0 : o->resent;
+    o->timed_ns = o->timed.start < o->lost ? 0 : o->timed_ns;
+    r->counters.retransmits += fragments;
+    s->retransmits += fragments;
+    rpc_window_lost(r, s);
 }
 
-static void slide(struct rpc_out *o, uint32_t n)
+static void find_losses(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
-    o->base += n;
-    o->acked = n >= 64 ? 0 : o->acked >> n;
-    o->resend = n >= 64 ? 0 : o->resend >> n;
-    o->again = n >= 64 ? 0 : o->again >> n;
+    uint32_t top = rpc_ranges_top(&o->acked), slack = REORDER * frag_of(s, o), upto = 0;
+
+    if (o->doubt != 0 && top >= o->doubt) {
+        lose(r, s, o, o->doubt, true);
+        o->doubt = 0;
+    }
+    for (uint32_t i = 0; i < o->acked.n && o->acked.at[i].start + slack < top; i++) {
+        upto = o->acked.at[i].start;
+    }
+    lose(r, s, o, upto, top > o->next_at_resend + slack);
 }
 
 /* RTT from one fragment at a time, sent once (Karn). */
 static void sample(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
-    uint32_t i = o->timed - o->base;
-
-    if (o->timed_ns != 0 && (o->timed < o->base || (o->acked >> i & 1) != 0)) {
+    if (o->timed_ns != 0) {
         rpc_session_sample(r, s, r->now_ns - o->timed_ns);
+        rpc_mtu_passed(r, s, RPC_OVERHEAD + RPC_FRAG_FRAME_LEN + o->timed.end - o->timed.start);
         o->timed_ns = 0;
     }
+}
+
+NOINLINE void rpc_out_arrived(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
+{
+    sample(r, s, o);
+    s->acked_ns = r->now_ns;
+}
+
+/* RPC-29: nothing of it has arrived, but that is no congestion. One probe a time-out asks again. */
+static void on_refusal(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
+{
+    o->is_refused = true;
+    o->lost = o->next;
+    o->resent = o->doubt = 0;
+    o->timed_ns = 0;
+    recount(r, s, o);
+}
+
+/* False: it tells of what was never sent. */
+static bool read_ack(const struct rpc_session *s, const struct rpc_out *o,
+                     const struct rpc_frame *ack, struct rpc_ranges *ret)
+{
+    if (o->next == 0 || (ack->kind == RPC_FRAME_RANGE_ACK) != s->has_ranges) {
+        return false;
+    }
+    if (s->has_ranges) {
+        rpc_ranges_of_ack(ack, ret);
+        return rpc_ranges_top(ret) <= o->next;
+    }
+    rpc_ranges_of_bitmap(ack, o->frag, o->next, ret);
+    return ack->offset <= o->next && ack->offset % o->frag == 0;
 }
 
 bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
                    const struct rpc_frame *ack)
 {
-    uint32_t base = ack->offset / o->frag;
-    uint32_t before = in_flight(o);
-    uint32_t after;
+    struct rpc_ranges acked;
 
     if (ack->offset == o->total) {
+        rpc_out_arrived(r, s, o);
         return true; /* or needed no more: the asker may have cancelled */
     }
-    if (base > o->next || ack->offset % o->frag != 0) {
-        r->counters.frames_refused++; /* of what was never sent */
+    if (!read_ack(s, o, ack, &acked)) {
+        r->counters.frames_refused++;
         return false;
     }
-    if (base < o->base) {
-        r->counters.frames_stale++;
+    /* The receiver's set only grows, so an acknowledgement that names no more is an old one. */
+    if (rpc_ranges_missing(&acked, 0, o->next) >= rpc_ranges_missing(&o->acked, 0, o->next)) {
+        if (s->has_ranges && rpc_ranges_top(&o->acked) == 0) {
+            on_refusal(r, s, o);
+        }
         return false;
     }
-    slide(o, base - o->base);
-    o->acked |= (ack->bits << 1) & low_bits(o->next - o->base);
-    o->resend &= ~o->acked;
-    sample(r, s, o);
+    o->acked = acked;
+    o->is_refused = false;
+    s->acked_ns = r->now_ns;
+    if (rpc_ranges_missing(&acked, o->timed.start, o->timed.end) == 0) {
+        sample(r, s, o);
+    }
     find_losses(r, s, o);
-    after = in_flight(o);
-    CHECK(after <= before);
-    rpc_flight_sub(s, (before - after) * o->frag);
-    if (after < before) {
-        touch(r, s, o);
-    }
-    place(s, o);
-    rpc_session_dirty(r, s);
+    touch(r, s, o);
+    recount(r, s, o);
     return false;
 }
 
-/* Nothing was heard of this message for a retransmission time: what is in flight counts as lost. */
+/* A host that was not scheduled for a while is the usual cause of a time-out, and the window may
+ * be megabytes. So a time-out alone declares nothing lost: it sends a probe and a PING. */
 void rpc_out_expire(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
 {
-    uint32_t lost = in_flight(o);
-
-    if (lost != 0) {
-        o->resend = low_bits(o->next - o->base) & ~o->acked;
-        o->timed_ns = 0;
-        rpc_flight_sub(s, lost * o->frag);
-        r->counters.retransmits += lost;
-        s->retransmits += lost;
+    touch(r, s, o);
+    if (o->flight == 0 && !o->is_refused) {
+        link_take(&o->timer);
+        return;
+    }
+    if (!o->is_refused) {
         rpc_session_back_off(r, s);
     }
-    o->again = 0;
-    touch(r, s, o);
-    place(s, o);
+    if (rpc_ranges_top(&o->acked) == o->next) {
+        lose(r, s, o, o->next, true);
+        rpc_mtu_suspect(r, s);
+        recount(r, s, o);
+        return;
+    }
+    if (o->doubt == 0 && !o->is_refused) {
+        o->doubt = o->next;
+        o->doubt_ping = s->pings + 1;
+    }
+    s->sending.probe = s->sending.probe == NULL ? o : s->sending.probe;
+    s->due |= RPC_DUE_PROBE;
     rpc_session_dirty(r, s);
 }
 
-static uint32_t fragment_len(const struct rpc_out *o, uint32_t i)
+void rpc_out_resolve(struct rpc *r, struct rpc_session *s)
 {
-    return i + 1 < o->count ? o->frag : o->total - i * o->frag;
-}
+    for (struct rpc_link *l = s->sending.timers.next; l != &s->sending.timers; l = l->next) {
+        struct rpc_out *o = LINK_OWNER(l, struct rpc_out, timer);
 
-bool rpc_out_next(struct rpc *r, struct rpc_session *s, size_t room, struct rpc_out **ret,
-                  struct rpc_frame *ret_frame)
-{
-    struct rpc_out *o;
-    uint32_t i;
+        if (o->doubt != 0 && !seq_newer(o->doubt_ping, s->ponged)) {
+            uint32_t flight = o->flight;
 
-    if (link_empty(&s->ready) || (s->flight != 0 && s->flight + r->frag > s->window)) {
-        return false;
-    }
-    o = LINK_OWNER(s->ready.next, struct rpc_out, ready);
-    i = o->resend != 0 ? o->base + (uint32_t)__builtin_ctzll(o->resend) : o->next;
-    if (RPC_FRAG_FRAME_LEN + fragment_len(o, i) > room) {
-        return false;
-    }
-    if (o->resend != 0) {
-        o->resend &= o->resend - 1;
-    } else {
-        o->next++;
-        if (o->timed_ns == 0) {
-            o->timed_ns = r->now_ns;
-            o->timed = i;
+            lose(r, s, o, o->doubt, true);
+            o->doubt = 0;
+            recount(r, s, o);
+            if (o->flight < flight) {
+                rpc_mtu_suspect(r, s);
+            }
         }
     }
-    rpc_flight_add(s, o->frag);
+}
+
+/* ---- fragments ---- */
+
+static struct rpc_frame frame_of(const struct rpc_out *o, struct rpc_range range)
+{
+    return (struct rpc_frame){.kind = (enum rpc_frame_kind)o->kind,
+                              .slot = o->slot,
+                              .seq = o->seq,
+                              .total = o->total,
+                              .offset = range.start,
+                              .body = {.n = range.end - range.start}};
+}
+
+/* The last fragment that was sent goes once more, outside the window (RFC 8985 §7). The PING that
+ * follows is short, and so passes also where the fragment is too long. */
+static bool next_probe(struct rpc *r, struct rpc_session *s, size_t room, struct rpc_frame *ret)
+{
+    struct rpc_out *o = s->sending.probe;
+
+    if (o != NULL) {
+        struct rpc_range range = {(o->next - 1) - (o->next - 1) % frag_of(s, o), o->next};
+
+        if (RPC_FRAG_FRAME_LEN + range.end - range.start > room) {
+            return false;
+        }
+        o->timed_ns = o->timed.end > range.start ? 0 : o->timed_ns;
+        r->counters.retransmits++;
+        s->retransmits++;
+        touch(r, s, o);
+        *ret = frame_of(o, range);
+    }
+    s->sending.probe = NULL;
+    s->due = (uint8_t)((s->due & ~RPC_DUE_PROBE) | RPC_DUE_PING);
+    return o != NULL;
+}
+
+static bool next_of(struct rpc *r, struct rpc_session *s, struct rpc_out *o, size_t room,
+                    struct rpc_frame *ret)
+{
+    struct rpc_range range = rpc_ranges_gap(&o->acked, o->resent);
+    bool is_again = range.start < o->lost;
+    uint32_t frag = frag_of(s, o), len;
+
+    range = is_again ? (struct rpc_range){range.start, least(range.end, o->lost)}
+                     : (struct rpc_range){o->next, o->total};
+    len = least(frag, range.end - range.start);
+    range.end = range.start + len;
+    if (RPC_FRAG_FRAME_LEN + len > room || (s->flight != 0 && s->flight + len > s->window)) {
+        return false;
+    }
+    if (is_again) {
+        o->resent = range.end;
+        o->next_at_resend = o->next;
+        o->doubt = 0;
+    } else {
+        o->next = range.end;
+        if (o->timed_ns == 0) {
+            o->timed_ns = r->now_ns;
+            o->timed = range;
+        }
+    }
+    o->frag = s->has_ranges ? 0 : frag;
+    set_flight(s, o, o->flight + len);
     touch(r, s, o);
     place(s, o);
-    *ret = o;
-    *ret_frame = (struct rpc_frame){.kind = (enum rpc_frame_kind)o->kind,
-                                    .slot = o->slot,
-                                    .seq = o->seq,
-                                    .total = o->total,
-                                    .offset = i * o->frag,
-                                    .body = {.n = fragment_len(o, i)}};
+    *ret = frame_of(o, range);
+    return true;
+}
+
+bool rpc_out_next(struct rpc *r, struct rpc_session *s, size_t room, struct rpc_frame *ret)
+{
+    struct rpc_sending *q = &s->sending;
+    int c = link_empty(&q->ready[q->turn]) ? !q->turn : q->turn;
+
+    if ((s->due & RPC_DUE_PROBE) != 0) {
+        return next_probe(r, s, room, ret);
+    }
+    if (link_empty(&q->ready[c]) ||
+        !next_of(r, s, LINK_OWNER(q->ready[c].next, struct rpc_out, ready), room, ret)) {
+        return false;
+    }
+    q->turn = !c;
     return true;
 }

@@ -12,7 +12,10 @@
  *   rpc_replay.c    packet numbers seen
  *   rpc_call.c      slots of the asking end
  *   rpc_serve.c     slots of the answering end
- *   rpc_frag.c      long messages, both ways
+ *   rpc_frag.c      long messages, out
+ *   rpc_reassembly.c  long messages, in
+ *   rpc_ranges.c    which bytes of one have arrived
+ *   rpc_mtu.c       how long a datagram may be
  *   rpc_transmit.c  frames into datagrams
  *   rpc_congestion.c  how much may be under way
  *   rpc_timer.c     round-trip time, retransmission, dead peers
@@ -23,6 +26,9 @@
 #include "common/prng.h"
 #include "common/siphash.h"
 #include "trusted/rpc/rpc.h"
+#include "trusted/rpc/rpc_congestion.h"
+#include "trusted/rpc/rpc_frag.h"
+#include "trusted/rpc/rpc_mtu.h"
 #include "trusted/rpc/rpc_replay.h"
 #include "trusted/wire/rpc_wire.h"
 
@@ -30,22 +36,13 @@ enum {
     RPC_NIL = 0xffff,     /* no slot */
     RPC_CHUNK_SLOTS = 64, /* slot records are allocated so many at a time */
 
-    RPC_FRAGS_AHEAD = 64,  /* fragments that a FRAG_ACK can tell of */
-    RPC_WINDOW_START = 32, /* full datagrams that may be under way at first */
-    RPC_WINDOW_MIN = 4,
-    RPC_WINDOW_STEP = 2,       /* one round trip more */
-    RPC_WINDOW_MAX = 4 << 20,  /* bytes: half of what a receiver's socket holds */
-    RPC_FRAG_REORDER = 3,      /* so many later fragments arrived: this one is lost */
-    RPC_ANSWERS_KEPT = 16,     /* times message_usual: bytes of long answers kept */
-    RPC_REASSEMBLY_FACTOR = 4, /* times message_usual: bytes of requests in reassembly */
+    RPC_ANSWERS_KEPT = 16, /* times message_usual: bytes of long answers kept */
+    RPC_OVERHEAD = RPC_HEADER_LEN + AEAD_TAG_LEN,
 };
 
 static const uint64_t RPC_RTO_START_NS = 10 * UINT64_C(1000000);
 static const uint64_t RPC_RTO_MIN_NS = UINT64_C(500000); /* above srtt */
 static const uint64_t RPC_RTO_MAX_NS = 250 * UINT64_C(1000000);
-/* What may be queued on the way: above it the window shrinks. Five replicas and clients that share
- * two cores see 4 ms at full load without any network (ADR 60). */
-static const uint64_t RPC_QUEUE_NS = 5 * UINT64_C(1000000);
 static const uint64_t RPC_LATELY_NS = 60 * UINT64_C(1000000000);
 static const uint64_t RPC_PING_NS = 250 * UINT64_C(1000000);
 
@@ -60,70 +57,9 @@ static const uint64_t RPC_AUTH_FAILURES_MAX = UINT64_C(1) << 36;
 
 _Static_assert((int)RPC_SLOTS_PEER < (int)RPC_NIL, "every slot has a number");
 
-/* Intrusive circular list. A link that is in no list points to itself. */
-struct rpc_link {
-    struct rpc_link *prev, *next;
-};
-
-static inline void link_init(struct rpc_link *l)
-{
-    l->prev = l->next = l;
-}
-
-static inline bool link_empty(const struct rpc_link *l)
-{
-    return l->next == l;
-}
-
-static inline void link_take(struct rpc_link *l)
-{
-    l->prev->next = l->next;
-    l->next->prev = l->prev;
-    link_init(l);
-}
-
-/* Before `at`: at the tail of the list whose head is `at`. */
-static inline void link_put(struct rpc_link *at, struct rpc_link *l)
-{
-    l->prev = at->prev;
-    l->next = at;
-    at->prev->next = l;
-    at->prev = l;
-}
-
-#define LINK_OWNER(l, type, member) ((type *)(void *)((char *)(l)-offsetof(type, member)))
-
 /* Slot numbers in a queue; the links are in the slots. */
 struct rpc_fifo {
     uint16_t head, tail;
-};
-
-/*
- * A long message on its way out (RPC-20..RPC-24). Fragment numbers count from zero; bit i of a mask
- * is fragment base + i.
- *
- *      0         base                 next                     count
- *      | arrived | sent, some arrived | never sent             |
- */
-struct rpc_out {
-    struct rpc_link timer; /* in session.timers, by time of last activity */
-    struct rpc_link ready; /* in session.ready while there is a fragment to send */
-    uint64_t active_ns;
-    uint64_t acked, resend, again; /* arrived; to be sent again; sent again in this round */
-    uint64_t timed_ns;             /* when fragment `timed` was sent, 0: none is timed */
-    uint32_t timed;
-    uint32_t total, frag, count, base, next;
-    uint32_t seq;
-    uint16_t slot;
-    uint8_t kind; /* RPC_FRAME_REQ_FRAG or RPC_FRAME_RSP_FRAG */
-};
-
-/* A long message on its way in. Bit i of `got` is fragment base + i. */
-struct rpc_in {
-    uint8_t *block; /* total bytes */
-    uint64_t got;
-    uint32_t total, frag, base; /* frag 0: not yet known */
-    uint32_t tail;              /* bytes of the last fragment, when it came before any other */
 };
 
 enum rpc_ask_state {
@@ -138,6 +74,9 @@ enum {
     RPC_ASK_ACK_QUEUED = 2, /* in asking.acks */
     RPC_ASK_ACK_DONE = 4,   /* say that (ack_seq, ack_total) arrived whole */
     RPC_ASK_ACK_PART = 8,   /* say what of `in` arrived */
+    RPC_ASK_LONG = 16,      /* it goes, or went, in fragments */
+    RPC_ASK_ABANDONED = 32, /* the peer may hold part of a cancelled request in this slot */
+    RPC_ASK_CANCEL = 64,    /* say that the rest of that will not come */
 };
 
 struct rpc_ask {
@@ -196,6 +135,22 @@ enum {
     RPC_NOTICE_CLOSED = 4,
 };
 
+/* What a session has to send or do at its next turn, besides calls and answers. */
+enum {
+    RPC_DUE_PING = 1,
+    RPC_DUE_PONG = 2,
+    RPC_DUE_REFUSAL = 4,
+    RPC_DUE_PROBE = 8,    /* sending.probe */
+    RPC_DUE_RESOLVE = 16, /* rpc_out_resolve, once the acknowledgements behind a PONG are taken */
+    RPC_DUE_MTU = 32,
+};
+
+struct rpc_refusal {
+    uint32_t seq;
+    uint16_t slot;
+    uint8_t of;
+};
+
 struct rpc_direction_key {
     struct aead_key key;
     uint8_t iv[AEAD_IV_LEN];
@@ -242,12 +197,12 @@ struct rpc_session {
     struct rpc_answer **answers; /* chunks */
     struct rpc_fifo answering;
 
-    struct rpc_link timers, ready; /* struct rpc_out */
-
     uint32_t flight, window; /* bytes under way; how many may be (RPC-25) */
     uint32_t flight_top;     /* the most since the last sample */
-    bool is_slow_start;
-    uint64_t cut_ns, base_ns, old_base_ns, base_at_ns;
+    struct rpc_mtu mtu;
+    struct rpc_sending sending;
+    struct rpc_congestion congestion;
+    uint64_t acked_ns, received_ns;  /* the last progress of our long messages; of long answers */
     uint64_t sampled_ns, fastest_ns; /* of this round trip; fastest 0: none yet */
 
     uint64_t reassembly; /* bytes of requests in reassembly */
@@ -260,8 +215,11 @@ struct rpc_session {
     uint32_t busy; /* calls, and long answers not yet acknowledged */
     uint64_t heard_ns, asked_ns, pinged_ns;
     uint64_t ping_token, pong_token;
-    uint8_t notices;
-    bool ping_due, pong_due, down, ended, turn;
+    uint32_t pings, ponged; /* numbers of the last PING, and of the highest that was answered */
+    struct rpc_refusal refusal;
+    uint8_t notices, due;
+    bool down, ended, turn;
+    bool has_ranges; /* both ends know RANGE_ACK and CANCEL */
 
     /* closing */
     uint32_t failed_at; /* slots below it have had their FAILED event */
@@ -276,9 +234,7 @@ struct rpc {
     struct rpc_config config;
     uint64_t now_ns;
     struct prng prng;
-    uint32_t body_max;  /* frame bytes of one datagram */
-    uint32_t small_max; /* largest message that is not fragmented */
-    uint32_t frag;      /* bytes of a fragment we send */
+    uint32_t small_max; /* largest message that is not fragmented, if the path allows */
     struct rpc_link dirty, active, notices, closing, former;
     struct rpc_counters counters;
     unsigned plants;
@@ -416,8 +372,9 @@ void rpc_path_move(struct rpc *r, struct rpc_session *s, const struct abi_addr *
 /* A datagram came while that is not proven. */
 void rpc_path_heard(struct rpc *r, struct rpc_session *s, const struct abi_addr *from,
                     size_t bytes);
-/* Our PING was answered. */
-void rpc_path_answered(struct rpc *r, struct rpc_session *s);
+/* The next PING. `bytes`: the size of its datagram if that is a probe of the MTU, else 0. */
+struct rpc_frame rpc_path_ping(const struct rpc *r, struct rpc_session *s, uint32_t bytes);
+void rpc_path_pong(struct rpc *r, struct rpc_session *s, uint64_t token);
 /* Nobody is there. */
 void rpc_path_lost(struct rpc_session *s);
 
@@ -443,14 +400,18 @@ static inline bool rpc_path_is_proven(const struct rpc_session *s)
 }
 
 /* Bytes of frames that fit the next datagram; 0: none may leave. */
-static inline size_t rpc_path_room(const struct rpc *r, const struct rpc_session *s)
+static inline size_t rpc_path_room(const struct rpc_session *s)
 {
-    const size_t around = RPC_HEADER_LEN + AEAD_TAG_LEN;
-
-    if (s->credit >= around + r->body_max) {
-        return r->body_max;
+    if (s->credit >= s->mtu.bytes) {
+        return s->mtu.bytes - RPC_OVERHEAD;
     }
-    return s->credit < around + (size_t)2 * RPC_PING_FRAME_LEN ? 0 : (size_t)s->credit - around;
+    return s->credit < RPC_OVERHEAD + 2 * RPC_PING_FRAME_LEN ? 0 : (size_t)s->credit - RPC_OVERHEAD;
+}
+
+/* Whether a REQUEST or RESPONSE with this body fits a datagram on the path as it is now. */
+static inline bool rpc_path_fits(const struct rpc_session *s, uint32_t bytes)
+{
+    return RPC_OVERHEAD + RPC_MESSAGE_FRAME_LEN + bytes <= s->mtu.bytes;
 }
 
 /* rpc_packet.c */
@@ -480,6 +441,8 @@ bool rpc_ask_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_fra
 void rpc_ask_acked(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
 void rpc_ask_working(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
 void rpc_ask_send_again(struct rpc *r, struct rpc_session *s, uint16_t slot);
+/* Takes a queued request that is too long for the path out of its queue, to go in fragments. */
+void rpc_ask_split(struct rpc *r, struct rpc_session *s, uint16_t slot);
 /* Ends every call of a closed session without touching queues; for rpc_session.c. */
 void rpc_ask_release(struct rpc *r, struct rpc_session *s, struct rpc_ask *a);
 void rpc_ask_gather(const struct rpc_ask *a, uint32_t offset, struct mbytes to);
@@ -490,37 +453,10 @@ bool rpc_answer_request(struct rpc *r, struct rpc_session *s, const struct rpc_f
 bool rpc_answer_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f,
                          struct rpc_event *ret);
 void rpc_answer_acked(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
+void rpc_answer_cancelled(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f);
+/* A kept answer is too long for the path, and goes in fragments. */
+void rpc_answer_split(struct rpc *r, struct rpc_session *s, uint16_t slot);
 void rpc_answer_release(struct rpc *r, struct rpc_session *s, struct rpc_answer *a);
-
-/* rpc_frag.c */
-enum rpc_in_verdict {
-    RPC_IN_TAKEN = 1,
-    RPC_IN_SEEN,
-    RPC_IN_COMPLETE,
-    RPC_IN_REFUSED,
-};
-/* NULL: out of memory (counted). */
-struct rpc_in *rpc_in_open(struct rpc *r, uint32_t total);
-void rpc_in_close(struct rpc *r, struct rpc_in *in);
-/* Frees `in` but hands its block over as the body of the event about to be returned. */
-struct bytes rpc_in_detach(struct rpc *r, struct rpc_in *in);
-enum rpc_in_verdict rpc_in_take(struct rpc_in *in, const struct rpc_frame *f);
-void rpc_in_ack(const struct rpc_in *in, struct rpc_frame *ack);
-
-struct rpc_out *rpc_out_open(struct rpc *r, enum rpc_frame_kind kind, uint16_t slot, uint32_t seq);
-void rpc_out_start(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint32_t total);
-void rpc_out_close(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
-bool rpc_out_acked(struct rpc *r, struct rpc_session *s, struct rpc_out *o,
-                   const struct rpc_frame *ack); /* true: it arrived whole */
-void rpc_out_expire(struct rpc *r, struct rpc_session *s, struct rpc_out *o);
-/* The next fragment of the first ready message, if the window and `room` have place for it. */
-bool rpc_out_next(struct rpc *r, struct rpc_session *s, size_t room, struct rpc_out **ret,
-                  struct rpc_frame *ret_frame);
-
-/* rpc_congestion.c */
-void rpc_window_init(const struct rpc *r, struct rpc_session *s);
-void rpc_window_sample(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns);
-void rpc_window_lost(struct rpc *r, struct rpc_session *s);
 
 static inline void rpc_flight_add(struct rpc_session *s, uint32_t bytes)
 {
@@ -536,9 +472,9 @@ static inline void rpc_flight_sub(struct rpc_session *s, uint32_t bytes)
 
 /* What a request that waits for its answer has under way: nothing when it is known to have arrived;
  * a long one counts by its fragments. */
-static inline uint32_t rpc_ask_bytes(const struct rpc *r, const struct rpc_ask *a)
+static inline uint32_t rpc_ask_bytes(const struct rpc_ask *a)
 {
-    bool arrived = a->total > r->small_max || (a->flags & RPC_ASK_WORKING) != 0;
+    bool arrived = (a->flags & (RPC_ASK_LONG | RPC_ASK_WORKING)) != 0;
 
     return arrived ? 0 : RPC_MESSAGE_FRAME_LEN + a->total;
 }
@@ -557,7 +493,8 @@ static inline void rpc_session_sample(struct rpc *r, struct rpc_session *s, uint
     if (s->fastest_ns == 0 || rtt_ns < s->fastest_ns) {
         s->fastest_ns = rtt_ns + 1;
     }
-    if (s->backoff != 0 || r->now_ns - s->sampled_ns >= s->srtt_ns) {
+    if (s->backoff != 0 || r->now_ns - s->sampled_ns >= s->srtt_ns ||
+        r->now_ns - s->sampled_ns >= rtt_ns) {
         rpc_session_measure(r, s, rtt_ns);
     }
 }

@@ -191,7 +191,7 @@ static void commit(struct rpc *r, struct rpc_session *s, const struct rpc_direct
     }
     /* A follower that only sends must still hear of the leader's step, and of a lost one again. */
     if (update_due(r, s) || (k->leads && k->send_phase != k->recv_phase && h->number % 64 == 0)) {
-        s->ping_due = true;
+        s->due |= RPC_DUE_PING;
         rpc_session_dirty(r, s);
     }
 }

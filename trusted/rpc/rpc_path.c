@@ -43,18 +43,44 @@ void rpc_path_heard(struct rpc *r, struct rpc_session *s, const struct abi_addr 
 {
     if (addr_same(from, &s->addr)) {
         s->credit += RPC_PATH_FACTOR * bytes;
-        s->ping_due = true; /* again with every datagram: each may be lost */
+        s->due |= RPC_DUE_PING; /* again with every datagram: each may be lost */
         rpc_session_dirty(r, s);
     }
 }
 
-void rpc_path_answered(struct rpc *r, struct rpc_session *s)
+/* On a proven path the token also carries the PING's number and the size of a probe. */
+struct rpc_frame rpc_path_ping(const struct rpc *r, struct rpc_session *s, uint32_t bytes)
 {
-    if (!rpc_path_is_proven(s)) {
+    struct rpc_frame f = {.kind = RPC_FRAME_PING, .bits = s->ping_token};
+
+    s->pinged_ns = r->now_ns;
+    if (rpc_path_is_proven(s)) {
+        f.bits ^= (uint64_t)bytes << 32 | ++s->pings;
+    }
+    return f;
+}
+
+void rpc_path_pong(struct rpc *r, struct rpc_session *s, uint64_t token)
+{
+    uint64_t bytes = (token ^ s->ping_token) >> 32;
+    uint32_t number = (uint32_t)(token ^ s->ping_token);
+
+    if (rpc_path_is_proven(s) && bytes <= DATAGRAM_MAX && !seq_newer(number, s->pings)) {
+        s->ponged = seq_newer(number, s->ponged) ? number : s->ponged;
+        s->due |= RPC_DUE_RESOLVE;
+        rpc_mtu_ponged(s, number);
+        rpc_mtu_passed(r, s, (uint32_t)bytes);
+        if (s->sampled_ns == 0 && number != 0 && number == s->pings) {
+            rpc_session_sample(r, s, r->now_ns - s->pinged_ns);
+        }
+    } else if (token == s->ping_token) {
         s->credit = RPC_CREDIT_FULL;
         s->proven = s->addr;
-        rpc_session_dirty(r, s); /* what waited for it */
+    } else {
+        r->counters.frames_stale++;
+        return;
     }
+    rpc_session_dirty(r, s); /* what waited for it */
 }
 
 void rpc_path_lost(struct rpc_session *s)

@@ -125,6 +125,9 @@ static NOINLINE void repeat(struct rpc *r, struct rpc_session *s, struct rpc_ans
         /* A long answer repeats itself until it is acknowledged. */
         want(r, s, a, slot, is_long ? RPC_WANT_WORKING : RPC_WANT_ANSWER);
         r->counters.duplicates_answered++;
+        if (!is_long) {
+            rpc_mtu_suspect(r, s); /* the only sign that a short answer was lost */
+        }
     } else {
         r->counters.frames_stale++; /* DONE: the answer arrived, this is a late copy */
     }
@@ -144,7 +147,7 @@ FLATTEN bool rpc_answer_request(struct rpc *r, struct rpc_session *s, const stru
         return false;
     case AGE_SAME:
         if (a->state == RPC_ANSWER_RECEIVING) {
-            r->counters.frames_refused++; /* one request has one form */
+            r->counters.frames_stale++; /* it was sent before the path became narrower */
         } else {
             repeat(r, s, a, f->slot);
         }
@@ -199,7 +202,6 @@ static bool take_fragment(struct rpc *r, struct rpc_session *s, struct rpc_answe
         r->counters.frames_refused++;
         return false;
     case RPC_IN_TAKEN:
-    case RPC_IN_SEEN:
         want(r, s, a, f->slot, RPC_WANT_ACK);
         return false;
     case RPC_IN_COMPLETE:
@@ -230,9 +232,13 @@ bool rpc_answer_fragment(struct rpc *r, struct rpc_session *s, const struct rpc_
         break;
     case AGE_NEW:
         if (!begin_receiving(r, s, a, f)) {
+            rpc_in_refuse(r, s, f);
             return false;
         }
         break;
+    }
+    if (a->request_total == 0) {
+        a->request_total = f->total; /* RPC-28: it came whole before the path became narrower */
     }
     if (a->request_total != f->total) {
         r->counters.frames_refused++;
@@ -267,6 +273,32 @@ void rpc_answer_acked(struct rpc *r, struct rpc_session *s, const struct rpc_fra
     }
 }
 
+void rpc_answer_cancelled(struct rpc *r, struct rpc_session *s, const struct rpc_frame *f)
+{
+    struct rpc_answer *a = slot_of(r, s, f->slot, 0);
+
+    if (a != NULL && !seq_newer(a->seq, f->seq) && a->state == RPC_ANSWER_RECEIVING) {
+        rpc_answer_release(r, s, a);
+        a->flags &= RPC_ANSWER_QUEUED;
+        a->state = RPC_ANSWER_DONE;
+    }
+}
+
+/* Without memory nothing is sent now, and the repeated request tries again. */
+void rpc_answer_split(struct rpc *r, struct rpc_session *s, uint16_t slot)
+{
+    struct rpc_answer *a = answer_at(s, slot);
+
+    CHECK(a->state == RPC_ANSWER_KEPT && (a->flags & RPC_ANSWER_BLOCK) != 0);
+    a->flags &= (uint8_t)~RPC_WANT_ANSWER;
+    a->u.block.out = rpc_out_open(r, RPC_FRAME_RSP_FRAG, slot, a->seq);
+    if (a->u.block.out != NULL) {
+        s->kept += a->u.block.n;
+        rpc_session_busy(r, s);
+        rpc_out_start(r, s, a->u.block.out, a->len);
+    }
+}
+
 /* The record of a request that still waits for its answer, or NULL. */
 static struct rpc_answer *find(const struct rpc *r, struct rpc_request q,
                                struct rpc_session **ret_session)
@@ -297,7 +329,8 @@ static uint64_t share_of(const struct rpc *r, const struct rpc_session *s)
 {
     uint64_t share = (uint64_t)r->config.answers_kept * r->config.message_usual;
 
-    return (share > r->config.message_max ? share : r->config.message_max) - s->kept;
+    share = share > r->config.message_max ? share : r->config.message_max;
+    return share > s->kept ? share - s->kept : 0;
 }
 
 size_t rpc_reply_share(const struct rpc *r, uint32_t session)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/level.h"
 #include "trusted/rpc/rpc_internal.h"
 
 void rpc_session_notice(struct rpc *r, struct rpc_session *s, uint8_t notice)
@@ -28,8 +29,7 @@ static void session_links(struct rpc_session *s)
     link_init(&s->active);
     link_init(&s->notice);
     link_init(&s->former);
-    link_init(&s->timers);
-    link_init(&s->ready);
+    rpc_sending_init(&s->sending);
     s->tosend = s->waiting = s->acks = s->answering =
         (struct rpc_fifo){.head = RPC_NIL, .tail = RPC_NIL};
     s->free = s->abandoned = RPC_NIL;
@@ -80,7 +80,9 @@ RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session
     s->addr = s->home = s->proven = p->addr;
     /* An address that we were given is one of the configuration. */
     s->credit = p->addr.family == 0 ? 0 : RPC_CREDIT_FULL;
-    rpc_window_init(r, s);
+    s->has_ranges = p->level >= LEVEL_0_3;
+    rpc_mtu_init(r, s, p->mtu);
+    rpc_window_reset(r, s);
     s->rto_ns = RPC_RTO_START_NS;
     s->heard_ns = now_ns;
     r->sessions[slot] = s;
@@ -93,7 +95,7 @@ void rpc_session_greet(struct rpc *r, uint32_t index)
     struct rpc_session *s = rpc_session_find(r, index);
 
     if (s != NULL && !s->ended) {
-        s->ping_due = true;
+        s->due |= RPC_DUE_PING;
         rpc_session_dirty(r, s);
     }
 }
@@ -148,7 +150,7 @@ static void seal_farewell(struct rpc *r, struct rpc_session *s)
     struct writer w = {.to = {.p = s->farewell + RPC_HEADER_LEN, .n = RPC_CLOSE_FRAME_LEN}};
     struct rpc_frame f = {.kind = RPC_FRAME_CLOSE};
 
-    if (s->ended || rpc_path_room(r, s) == 0) {
+    if (s->ended || rpc_path_room(s) == 0) {
         return;
     }
     rpc_frame_encode(&w, &f);

@@ -47,7 +47,7 @@ void rpc_session_measure(struct rpc *r, struct rpc_session *s, uint64_t rtt_ns)
     s->backoff = 0;
     r->latest_srtt_ns = s->srtt_ns;
     /* The fastest answer tells of the way; others waited for what they asked. */
-    rpc_window_sample(r, s, s->fastest_ns);
+    rpc_window_sample(r, s, s->fastest_ns, r->now_ns - rtt_ns);
     s->fastest_ns = 0;
 }
 
@@ -64,7 +64,6 @@ void rpc_session_back_off(struct rpc *r, struct rpc_session *s)
     s->jitter_ns = prng_below(&r->prng, rto / 8 + 1);
     if (r->now_ns - s->backed_off_ns >= rto) {
         s->backed_off_ns = r->now_ns;
-        rpc_window_lost(r, s);
         if (rto < RPC_RTO_MAX_NS) {
             s->backoff++;
         }
@@ -82,7 +81,7 @@ void rpc_session_resume(struct rpc *r, struct rpc_session *s)
             link_take(&s->active);
         }
     }
-    if (s->tosend.head != RPC_NIL || !link_empty(&s->ready)) {
+    if (s->tosend.head != RPC_NIL || rpc_out_is_ready(&s->sending)) {
         rpc_session_dirty(r, s); /* what waited for the address */
     }
 }
@@ -102,15 +101,32 @@ static uint64_t ping_at(const struct rpc_session *s)
 static void tick_peer(struct rpc *r, struct rpc_session *s)
 {
     if (r->now_ns >= ping_at(s)) {
-        s->ping_due = true;
+        s->due |= RPC_DUE_PING;
         s->pinged_ns = r->now_ns;
         rpc_session_dirty(r, s);
     }
     if (!s->down && r->now_ns >= silent_since(s) + RPC_DEAD_NS) {
         s->down = true;
+        rpc_window_reset(r, s);
         rpc_path_lost(s); /* RPC-11: a forged source address does not outlast the forger */
         r->counters.sessions_down++;
         rpc_session_notice(r, s, RPC_NOTICE_DOWN);
+    }
+}
+
+/* An answer that takes its time looks like a loss. So this cuts the window only if short requests
+ * are what fills it, and puts the MTU in doubt only the second time. */
+static void on_silence(struct rpc *r, struct rpc_session *s, const struct rpc_ask *a)
+{
+    rpc_session_back_off(r, s);
+    if (s->flight - s->sending.flight >= s->window / 2) {
+        rpc_window_lost(r, s);
+    }
+    if (s->sampled_ns == 0 && s->pings == 0) {
+        s->due |= RPC_DUE_PING; /* RPC-15: a distant peer's answers all come too late to be timed */
+    }
+    if (a->tries > 1) {
+        rpc_mtu_suspect(r, s);
     }
 }
 
@@ -124,7 +140,7 @@ static void tick_requests(struct rpc *r, struct rpc_session *s, uint64_t patienc
             return;
         }
         if ((a->flags & RPC_ASK_WORKING) == 0) {
-            rpc_session_back_off(r, s);
+            on_silence(r, s, a);
         }
         rpc_ask_send_again(r, s, slot);
     }
@@ -132,8 +148,8 @@ static void tick_requests(struct rpc *r, struct rpc_session *s, uint64_t patienc
 
 static void tick_fragments(struct rpc *r, struct rpc_session *s, uint64_t patience)
 {
-    while (!link_empty(&s->timers)) {
-        struct rpc_out *o = LINK_OWNER(s->timers.next, struct rpc_out, timer);
+    while (!link_empty(&s->sending.timers)) {
+        struct rpc_out *o = LINK_OWNER(s->sending.timers.next, struct rpc_out, timer);
 
         if (r->now_ns < o->active_ns + patience) {
             return;
@@ -172,8 +188,9 @@ static uint64_t session_deadline(const struct rpc_session *s)
     if (s->waiting.head != RPC_NIL) {
         at = least(at, ask_at(s, s->waiting.head)->sent_ns + patience);
     }
-    if (!link_empty(&s->timers)) {
-        at = least(at, LINK_OWNER(s->timers.next, struct rpc_out, timer)->active_ns + patience);
+    if (!link_empty(&s->sending.timers)) {
+        at = least(at,
+                   LINK_OWNER(s->sending.timers.next, struct rpc_out, timer)->active_ns + patience);
     }
     return at;
 }

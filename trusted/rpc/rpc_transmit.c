@@ -30,25 +30,37 @@ static uint8_t *begin_message(struct writer *w, enum rpc_frame_kind kind, uint16
     return head.to.p + RPC_MESSAGE_FRAME_LEN;
 }
 
-static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
+/* False: it does not fit. */
+static bool put_frame(struct writer *w, const struct rpc_frame *f)
 {
-    if (s->pong_due) {
-        struct rpc_frame f = {.kind = RPC_FRAME_PONG, .bits = s->pong_token};
+    struct writer rest = {.to = rest_of(w)};
 
-        rpc_frame_encode(w, &f);
-        s->pong_due = false;
-    }
-    if (s->ping_due) {
-        struct rpc_frame f = {.kind = RPC_FRAME_PING};
-
-        f.bits = s->ping_token;
-        rpc_frame_encode(w, &f);
-        s->ping_due = false;
-        s->pinged_ns = r->now_ns;
-    }
+    rpc_frame_encode(&rest, f);
+    w->len += rest.len;
+    return !rest.failed;
 }
 
-static void answer_ack(const struct rpc_answer *a, uint16_t slot, struct writer *w)
+static void control(struct rpc *r, struct rpc_session *s, struct writer *w)
+{
+    if ((s->due & RPC_DUE_PONG) != 0) {
+        rpc_frame_encode(w, &(struct rpc_frame){.kind = RPC_FRAME_PONG, .bits = s->pong_token});
+    }
+    if ((s->due & RPC_DUE_PING) != 0) {
+        struct rpc_frame f = rpc_path_ping(r, s, 0);
+
+        rpc_frame_encode(w, &f);
+    }
+    if ((s->due & RPC_DUE_REFUSAL) != 0) {
+        (void)put_frame(w, &(struct rpc_frame){.kind = RPC_FRAME_RANGE_ACK,
+                                               .slot = s->refusal.slot,
+                                               .seq = s->refusal.seq,
+                                               .code = s->refusal.of});
+    }
+    s->due &= (uint8_t) ~(RPC_DUE_PONG | RPC_DUE_PING | RPC_DUE_REFUSAL);
+}
+
+static bool answer_ack(const struct rpc_session *s, const struct rpc_answer *a, uint16_t slot,
+                       struct writer *w)
 {
     struct rpc_frame f = {.kind = RPC_FRAME_FRAG_ACK,
                           .slot = slot,
@@ -57,9 +69,9 @@ static void answer_ack(const struct rpc_answer *a, uint16_t slot, struct writer 
                           .offset = a->request_total};
 
     if (a->state == RPC_ANSWER_RECEIVING) {
-        rpc_in_ack(a->u.in, &f);
+        rpc_in_ack(s, a->u.in, &f);
     }
-    rpc_frame_encode(w, &f);
+    return put_frame(w, &f);
 }
 
 static void answer_body(const struct rpc_answer *a, uint16_t slot, struct writer *w)
@@ -71,15 +83,15 @@ static void answer_body(const struct rpc_answer *a, uint16_t slot, struct writer
 }
 
 /* Says how far a request has come. Returns the length; what does not fit stays wanted. */
-static NOINLINE size_t answer_news(struct rpc_answer *a, uint16_t slot, struct mbytes to)
+static NOINLINE size_t answer_news(const struct rpc_session *s, struct rpc_answer *a, uint16_t slot,
+                                   struct mbytes to)
 {
     struct writer w = {.to = to};
 
     if ((a->flags & RPC_WANT_ACK) != 0) {
-        if (RPC_ACK_FRAME_LEN > room_of(&w)) {
+        if (!answer_ack(s, a, slot, &w)) {
             return w.len;
         }
-        answer_ack(a, slot, &w);
         a->flags &= (uint8_t)~RPC_WANT_ACK;
     }
     if ((a->flags & RPC_WANT_WORKING) != 0) {
@@ -95,27 +107,32 @@ static NOINLINE size_t answer_news(struct rpc_answer *a, uint16_t slot, struct m
 }
 
 /* False: something did not fit and stays wanted. */
-static bool answer(struct rpc_answer *a, uint16_t slot, struct writer *w)
+static bool answer(struct rpc *r, struct rpc_session *s, struct rpc_answer *a, uint16_t slot,
+                   struct writer *w)
 {
     if ((a->flags & RPC_WANT_ANSWER) != 0) {
         if (RPC_MESSAGE_FRAME_LEN + a->len > room_of(w)) {
-            return false;
+            if (rpc_path_fits(s, a->len)) {
+                return false;
+            }
+            rpc_answer_split(r, s, slot);
+            return true;
         }
         answer_body(a, slot, w);
         a->flags &= (uint8_t) ~(RPC_WANT_ANSWER | RPC_WANT_WORKING | RPC_WANT_ACK);
         return true; /* an answer says that the request arrived, too */
     }
-    w->len += answer_news(a, slot, rest_of(w));
+    w->len += answer_news(s, a, slot, rest_of(w));
     return (a->flags & (RPC_WANT_ACK | RPC_WANT_WORKING)) == 0;
 }
 
-static bool answers(struct rpc_session *s, struct writer *w)
+static bool answers(struct rpc *r, struct rpc_session *s, struct writer *w)
 {
     while (s->answering.head != RPC_NIL) {
         uint16_t slot = s->answering.head;
         struct rpc_answer *a = answer_at(s, slot);
 
-        if (!answer(a, slot, w)) {
+        if (!answer(r, s, a, slot, w)) {
             return false;
         }
         a->flags &= (uint8_t)~RPC_ANSWER_QUEUED;
@@ -127,28 +144,41 @@ static bool answers(struct rpc_session *s, struct writer *w)
     return true;
 }
 
-/* Acknowledgements of long answers. */
+/* What the asking end has to say in one slot. False: something did not fit and stays due. */
+static bool ask_news(const struct rpc_session *s, struct rpc_ask *a, uint16_t slot,
+                     struct writer *w)
+{
+    struct rpc_frame f = {.kind = RPC_FRAME_FRAG_ACK,
+                          .slot = slot,
+                          .seq = a->ack_seq,
+                          .code = RPC_FRAME_RSP_FRAG,
+                          .offset = a->ack_total};
+
+    if ((a->flags & RPC_ASK_ACK_DONE) != 0 && put_frame(w, &f)) {
+        a->flags &= (uint8_t)~RPC_ASK_ACK_DONE;
+    }
+    f.seq = a->seq;
+    if ((a->flags & RPC_ASK_ACK_PART) != 0) {
+        rpc_in_ack(s, a->in, &f);
+        a->flags &= put_frame(w, &f) ? (uint8_t)~RPC_ASK_ACK_PART : UINT8_MAX;
+    }
+    f = (struct rpc_frame){
+        .kind = RPC_FRAME_CANCEL, .slot = slot, .seq = a->seq - (a->state != RPC_ASK_FREE)};
+    if ((a->flags & RPC_ASK_CANCEL) != 0 && put_frame(w, &f)) {
+        a->flags &= (uint8_t)~RPC_ASK_CANCEL;
+    }
+    return (a->flags & (RPC_ASK_ACK_DONE | RPC_ASK_ACK_PART | RPC_ASK_CANCEL)) == 0;
+}
+
 static bool acks(struct rpc_session *s, struct writer *w)
 {
     while (s->acks.head != RPC_NIL) {
-        uint16_t slot = s->acks.head;
-        struct rpc_ask *a = ask_at(s, slot);
-        struct rpc_frame f = {.kind = RPC_FRAME_FRAG_ACK, .slot = slot, .code = RPC_FRAME_RSP_FRAG};
+        struct rpc_ask *a = ask_at(s, s->acks.head);
 
-        if ((size_t)2 * RPC_ACK_FRAME_LEN > room_of(w)) {
+        if (!ask_news(s, a, s->acks.head, w)) {
             return false;
         }
-        if ((a->flags & RPC_ASK_ACK_DONE) != 0) {
-            f.seq = a->ack_seq;
-            f.offset = a->ack_total;
-            rpc_frame_encode(w, &f);
-        }
-        if ((a->flags & RPC_ASK_ACK_PART) != 0) {
-            f.seq = a->seq;
-            rpc_in_ack(a->in, &f);
-            rpc_frame_encode(w, &f);
-        }
-        a->flags &= (uint8_t) ~(RPC_ASK_ACK_DONE | RPC_ASK_ACK_PART | RPC_ASK_ACK_QUEUED);
+        a->flags &= (uint8_t)~RPC_ASK_ACK_QUEUED;
         s->acks.head = a->ack_next;
         if (a->ack_next == RPC_NIL) {
             s->acks.tail = RPC_NIL;
@@ -173,16 +203,16 @@ static void put_fragment(const struct rpc_session *s, const struct rpc_frame *f,
     }
 }
 
-/* RPC-13: a long request that had arrived whole is asked about again by its first fragment. */
-static NOINLINE size_t probe(const struct rpc *r, const struct rpc_session *s,
-                             const struct rpc_ask *a, uint16_t slot, struct mbytes to)
+/* RPC-13: a long request that had arrived whole is asked about again by its first byte. */
+static NOINLINE size_t probe(const struct rpc_session *s, const struct rpc_ask *a, uint16_t slot,
+                             struct mbytes to)
 {
     struct writer w = {.to = to};
     struct rpc_frame f = {.kind = RPC_FRAME_REQ_FRAG,
                           .slot = slot,
                           .seq = a->seq,
                           .total = a->total,
-                          .body = {.n = r->frag}};
+                          .body = {.n = 1}};
 
     if (RPC_FRAG_FRAME_LEN + f.body.n <= to.n) {
         put_fragment(s, &f, &w);
@@ -190,13 +220,13 @@ static NOINLINE size_t probe(const struct rpc *r, const struct rpc_session *s,
     return w.len;
 }
 
-static bool request(const struct rpc *r, const struct rpc_session *s, const struct rpc_ask *a,
-                    uint16_t slot, struct writer *w)
+static bool request(const struct rpc_session *s, const struct rpc_ask *a, uint16_t slot,
+                    struct writer *w)
 {
     uint8_t *to;
 
-    if (a->total > r->small_max) {
-        size_t n = probe(r, s, a, slot, rest_of(w));
+    if ((a->flags & RPC_ASK_LONG) != 0) {
+        size_t n = probe(s, a, slot, rest_of(w));
 
         w->len += n;
         return n != 0;
@@ -211,15 +241,37 @@ static bool request(const struct rpc *r, const struct rpc_session *s, const stru
     return true;
 }
 
+/* RPC-25: fragments may fill the window, but never so that a few short requests have to wait. */
+static bool may_request(const struct rpc_session *s, uint32_t bytes)
+{
+    return s->flight + bytes <= s->window ||
+           s->flight - s->sending.flight + bytes <= RPC_WINDOW_MIN * s->mtu.bytes ||
+           s->flight == s->sending.flight;
+}
+
+/* RPC-28: an older peer refuses the fragments of a request that it may have got whole. */
+static bool must_split(const struct rpc_session *s, const struct rpc_ask *a)
+{
+    return (a->flags & RPC_ASK_LONG) == 0 && !rpc_path_fits(s, a->total) &&
+           (s->has_ranges || a->tries == 0);
+}
+
 static bool requests(struct rpc *r, struct rpc_session *s, struct writer *w)
 {
     while (s->tosend.head != RPC_NIL) {
         uint16_t slot = s->tosend.head;
         struct rpc_ask *a = ask_at(s, slot);
-        uint32_t bytes = rpc_ask_bytes(r, a);
+        uint32_t bytes = rpc_ask_bytes(a);
 
-        if ((s->flight != 0 && s->flight + bytes > s->window) || !request(r, s, a, slot, w)) {
+        if (!may_request(s, bytes)) {
             return false;
+        }
+        if (!request(s, a, slot, w)) {
+            if (!must_split(s, a)) {
+                return false;
+            }
+            rpc_ask_split(r, s, slot);
+            continue;
         }
         rpc_flight_add(s, bytes);
         rpc_ask_pop(s, &s->tosend, a);
@@ -236,9 +288,8 @@ static bool requests(struct rpc *r, struct rpc_session *s, struct writer *w)
 static bool fragment(struct rpc *r, struct rpc_session *s, struct writer *w)
 {
     struct rpc_frame f;
-    struct rpc_out *o;
 
-    if (!rpc_out_next(r, s, room_of(w), &o, &f)) {
+    if (!rpc_out_next(r, s, room_of(w), &f)) {
         return false;
     }
     put_fragment(s, &f, w);
@@ -249,12 +300,18 @@ static NOINLINE size_t fill_any(struct rpc *r, struct rpc_session *s, struct mby
 {
     struct writer w = {.to = to};
 
+    if ((s->due & RPC_DUE_RESOLVE) != 0) {
+        s->due &= (uint8_t)~RPC_DUE_RESOLVE;
+        rpc_out_resolve(r, s);
+    }
     control(r, s, &w);
     s->turn = !s->turn;
-    if (s->turn && fragment(r, s, &w)) {
+    /* After a PONG the acknowledgements come first, or the peer would take them for lost. */
+    if (s->turn && w.len == 0 && fragment(r, s, &w)) {
         return w.len; /* it takes a whole datagram, the last one apart */
     }
-    if (answers(s, &w) && acks(s, &w) && requests(r, s, &w)) {
+    if (answers(r, s, &w) && acks(s, &w)) {
+        (void)requests(r, s, &w);
         while (fragment(r, s, &w)) {
         }
     }
@@ -264,7 +321,7 @@ static NOINLINE size_t fill_any(struct rpc *r, struct rpc_session *s, struct mby
 
 static bool has_only_messages(const struct rpc_session *s)
 {
-    return !s->pong_due && !s->ping_due && s->acks.head == RPC_NIL && link_empty(&s->ready);
+    return s->due == 0 && s->acks.head == RPC_NIL && !rpc_out_is_ready(&s->sending);
 }
 
 static bool has_more(const struct rpc_session *s)
@@ -280,11 +337,45 @@ static size_t fill(struct rpc *r, struct rpc_session *s, struct mbytes to)
     if (!has_only_messages(s)) {
         return fill_any(r, s, to);
     }
-    if (answers(s, &w)) {
+    if (answers(r, s, &w)) {
         (void)requests(r, s, &w);
     }
     CHECK(!w.failed);
     return w.len;
+}
+
+/*
+ * What is left when `fill` has found nothing: messages that it has just split; for an older peer
+ * those that keep a size from before the path became narrower (RPC-28); and last the probes of the
+ * MTU, because a peer answers only the last of the PINGs that it gets together.
+ */
+static NOINLINE size_t fill_last(struct rpc *r, struct rpc_session *s, struct mbytes to)
+{
+    struct writer w = {.to = {to.p, r->config.datagram_bytes - RPC_OVERHEAD}};
+
+    w.len = fill_any(r, s, to);
+    if (w.len != 0 || !rpc_path_is_proven(s)) {
+        s->mtu.unproven = w.len > s->mtu.unproven ? (uint32_t)w.len : s->mtu.unproven;
+        return w.len;
+    }
+    if (!s->has_ranges && !fragment(r, s, &w) && s->tosend.head != RPC_NIL) {
+        size_t n = RPC_MESSAGE_FRAME_LEN + ask_at(s, s->tosend.head)->total;
+
+        w.len = fill_any(r, s, (struct mbytes){to.p, n < w.to.n ? n : w.to.n});
+    }
+    if (w.len == 0 && (s->due & RPC_DUE_MTU) != 0) {
+        rpc_mtu_write(r, s, &w);
+    }
+    return w.len != 0 ? w.len : fill_any(r, s, to);
+}
+
+/* Another turn, after the others. A session that needs one has a use for longer datagrams. */
+static NOINLINE void take_turn_again(struct rpc *r, struct rpc_session *s)
+{
+    if (r->now_ns >= s->mtu.probe_at_ns && (s->due == 0 || rpc_out_is_ready(&s->sending))) {
+        s->due |= RPC_DUE_MTU;
+    }
+    rpc_session_dirty(r, s);
 }
 
 static NOINLINE FLATTEN bool transmit(struct rpc *r, struct mbytes to, struct abi_addr *ret_addr,
@@ -296,14 +387,19 @@ static NOINLINE FLATTEN bool transmit(struct rpc *r, struct mbytes to, struct ab
     }
     while (!link_empty(&r->dirty)) {
         struct rpc_session *s = LINK_OWNER(r->dirty.next, struct rpc_session, dirty);
-        size_t room = rpc_path_room(r, s), len;
+        size_t room = rpc_path_room(s), len;
 
         link_take(&s->dirty);
         /* RPC-11, RPC-26: without room it is dirty again once the peer was heard. */
         len = room == 0 ? 0 : fill(r, s, (struct mbytes){to.p + RPC_HEADER_LEN, room});
+        if (len != 0) {
+            s->mtu.unproven = len > s->mtu.unproven ? (uint32_t)len : s->mtu.unproven;
+        } else if (room != 0 && has_more(s)) {
+            len = fill_last(r, s, (struct mbytes){to.p + RPC_HEADER_LEN, room});
+        }
         if (len != 0 && rpc_packet_seal(r, s, to.p, len)) {
             if (has_more(s)) {
-                link_put(&r->dirty, &s->dirty); /* another turn, after the others */
+                take_turn_again(r, s);
             }
             *ret_addr = s->addr;
             *ret_len = RPC_HEADER_LEN + len + AEAD_TAG_LEN;

@@ -10,6 +10,28 @@ static bool fragment_fits(const struct rpc_frame *f)
            f->body.n <= f->total - f->offset;
 }
 
+/* RPC-22: the ranges rise, none is empty, and a gap lies before each. */
+static bool ranges_rise(const struct rpc_frame *f)
+{
+    struct reader r = {.rest = f->body};
+    uint32_t top = f->offset;
+
+    while (r.rest.n != 0) {
+        uint32_t start = get_u32(&r), end = get_u32(&r);
+
+        if (start <= top || end <= start) {
+            return false;
+        }
+        top = end;
+    }
+    return top <= MESSAGE_MAX && f->body.n <= RPC_RANGES_MAX * sizeof(struct rpc_range);
+}
+
+static bool names_call(enum rpc_frame_kind kind)
+{
+    return kind <= RPC_FRAME_WORKING || kind >= RPC_FRAME_RANGE_ACK;
+}
+
 static bool decode_fields(struct reader *r, struct rpc_frame *f)
 {
     switch (f->kind) {
@@ -25,6 +47,13 @@ static bool decode_fields(struct reader *r, struct rpc_frame *f)
         f->offset = get_u32(r);
         f->bits = get_u64(r);
         return f->code == RPC_FRAME_REQ_FRAG || f->code == RPC_FRAME_RSP_FRAG;
+    case RPC_FRAME_RANGE_ACK:
+        f->code = get_u8(r);
+        f->offset = get_u32(r);
+        f->body.n = get_u8(r) * sizeof(struct rpc_range);
+        f->body = get_bytes(r, f->body.n);
+        return (f->code == RPC_FRAME_REQ_FRAG || f->code == RPC_FRAME_RSP_FRAG) && ranges_rise(f);
+    case RPC_FRAME_CANCEL:
     case RPC_FRAME_WORKING:
     case RPC_FRAME_PING:
     case RPC_FRAME_PONG:
@@ -44,10 +73,10 @@ RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
     struct rpc_frame f = {.kind = (enum rpc_frame_kind)kind};
     bool good;
 
-    if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CLOSE) {
+    if (kind < RPC_FRAME_REQUEST || kind > RPC_FRAME_CANCEL) {
         return ERR_MALFORMED;
     }
-    if (kind <= RPC_FRAME_WORKING) {
+    if (names_call(f.kind)) {
         f.slot = get_u16(&at);
         f.seq = get_u32(&at);
     } else if (kind == RPC_FRAME_CLOSE) {
@@ -67,7 +96,7 @@ RESULT rpc_frame_decode_other(struct reader *r, struct rpc_frame *ret)
 static void encode_short(struct writer *w, const struct rpc_frame *f)
 {
     put_u8(w, (uint8_t)f->kind);
-    if (f->kind <= RPC_FRAME_WORKING) {
+    if (names_call(f->kind)) {
         put_u16(w, f->slot);
         put_u32(w, f->seq);
     }
@@ -75,6 +104,11 @@ static void encode_short(struct writer *w, const struct rpc_frame *f)
         put_u8(w, f->code);
         put_u32(w, f->offset);
         put_u64(w, f->bits);
+    } else if (f->kind == RPC_FRAME_RANGE_ACK) {
+        put_u8(w, f->code);
+        put_u32(w, f->offset);
+        put_u8(w, (uint8_t)(f->body.n / sizeof(struct rpc_range)));
+        put_bytes(w, f->body);
     } else if (f->kind == RPC_FRAME_PING || f->kind == RPC_FRAME_PONG) {
         put_u64(w, f->bits);
     } else if (f->kind == RPC_FRAME_CLOSE) {

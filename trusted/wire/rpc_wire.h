@@ -23,6 +23,9 @@
  *     PING      kind 7 | token u64
  *     PONG      kind 8 | token u64
  *     CLOSE     kind 9 | reason u8
+ *   and from level 2 on:
+ *     RANGE_ACK kind 10 | slot u16 | seq u32 | of u8 | upto u32 | n u8 | n (start u32, end u32)
+ *     CANCEL    kind 11 | slot u16 | seq u32           (the rest of this request will not come)
  */
 
 #include "common/check.h"
@@ -53,6 +56,8 @@ enum rpc_frame_kind {
     RPC_FRAME_PING,
     RPC_FRAME_PONG,
     RPC_FRAME_CLOSE,
+    RPC_FRAME_RANGE_ACK,
+    RPC_FRAME_CANCEL,
 };
 
 enum {
@@ -62,6 +67,12 @@ enum {
     RPC_WORKING_FRAME_LEN = 7,
     RPC_PING_FRAME_LEN = 9,
     RPC_CLOSE_FRAME_LEN = 2,
+    RPC_RANGES_MAX = 32, /* of a RANGE_ACK */
+};
+
+/* Bytes of a message, without `end`. The body of a RANGE_ACK is an array of these. */
+struct rpc_range {
+    uint32_t start, end;
 };
 
 /* One decoded frame; fields that its kind does not have are zero. `body` borrows from the input. */
@@ -70,9 +81,9 @@ struct rpc_frame {
     uint16_t slot;
     uint32_t seq;
     uint32_t total;  /* FRAG: bytes of the whole message */
-    uint32_t offset; /* FRAG: where `body` belongs. FRAG_ACK: all bytes below it arrived */
+    uint32_t offset; /* FRAG: where `body` belongs. Both ACKs: all bytes below it arrived */
     uint64_t bits;   /* FRAG_ACK: fragments after `offset` that arrived. PING, PONG: token */
-    uint8_t code;    /* CLOSE: reason. FRAG_ACK: the frame kind acknowledged */
+    uint8_t code;    /* CLOSE: reason. Both ACKs: the frame kind acknowledged */
     struct bytes body;
 };
 
