@@ -26,6 +26,7 @@ sim_lib = static_library('sim', files(
     'check/linear.c',
     'members.c',
     'check/once.c',
+    'faults/paths.c',
     'faults/plants.c',
     'faults/power.c',
     'process.c',

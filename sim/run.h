@@ -19,6 +19,7 @@
 #include "common/prng.h"
 #include "common/siphash.h"
 #include "sim/check/history.h"
+#include "sim/faults/paths.h"
 #include "sim/trace.h"
 #include "sim/txn/txn_load.h"
 #include "sim/world.h"
@@ -84,6 +85,7 @@ struct swarm {
     bool late_answers; /* level protocol: answers to calls that have ended are delivered */
     struct txn_swarm txn;
     struct zones zones;
+    struct paths paths;
     size_t client_heap_bytes; /* 0: CLIENT_HEAP */
     uint32_t in_flight_max;   /* of a client; 0: 16 */
 

@@ -248,6 +248,17 @@ static void draw_zones(struct swarm *s, const struct run_spec *spec)
     }
 }
 
+/* An eighth of them has narrow paths and bottlenecks. */
+static void draw_paths(struct swarm *s, const struct run_spec *spec)
+{
+    struct prng prng = {.state = spec->seed ^ 0x7061746873};
+
+    if (spec->level == LEVEL_REPLICA && spec->aim == NULL && !spec->collects &&
+        prng_chance(&prng, 1, 8)) {
+        paths_draw(s, &prng);
+    }
+}
+
 #define TRAIT(name, field)                                                                         \
     {                                                                                              \
         name, offsetof(struct swarm, field), sizeof(((struct swarm *)0)->field)                    \
@@ -259,6 +270,7 @@ const struct trait traits[] = {
     TRAIT("slow", slow),
     TRAIT("skew", skew),
     TRAIT("zones", zones),
+    TRAIT("paths", paths),
     TRAIT("partition", partition),
     TRAIT("pause", pause),
     TRAIT("crash", crash),
@@ -372,6 +384,7 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
     draw_focus(s, spec);
     if (!aim_draw(s, spec)) {
         draw_zones(s, spec);
+        draw_paths(s, spec);
     }
     draw_txns(s, spec);
     draw_copies(s, spec);

@@ -166,6 +166,23 @@ static void aim_answers(struct swarm *s, struct prng *p, enum level level)
     s->fault_ns = 50 * ms;
 }
 
+static void aim_paths(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    only_registers(s);
+    paths_draw(s, p);
+    s->ops_n = (s->ops_n + 1) / 2;
+    s->keys_n = 4;
+    s->batch_chance = (uint32_t)PICK(p, 0, 200);
+    s->value_max = (uint32_t)PICK(p, 1400, 20000);
+    s->datagram_bytes = (uint32_t)PICK(p, DATAGRAM_DEFAULT, DATAGRAM_MAX);
+    s->fault_ns = 50 * ms;
+    if (prng_chance(p, 1, 2)) {
+        members_move(s, p);
+    }
+}
+
 static void aim_leaving(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
@@ -487,6 +504,7 @@ const struct aim aims[] = {
     {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
      aim_timers},
     {"outages", "whole zones are lost while members change", true, aim_outages},
+    {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -104,8 +104,10 @@ static void remember(struct datagrams *s, uint64_t id)
 void datagrams_send(struct run *r, struct datagrams *s, uint8_t from, uint8_t to,
                     struct bytes bytes)
 {
-    uint64_t at_ns[RUN_COPIES_MAX];
-    uint32_t copies = run_send(r, s->host_of[from], s->host_of[to], at_ns);
+    uint64_t at_ns[RUN_COPIES_MAX], queued_ns;
+    uint32_t copies = paths_carry(r, s, from, to, bytes.n, &queued_ns)
+                          ? run_send(r, s->host_of[from], s->host_of[to], at_ns)
+                          : 0;
     struct datagram *d = malloc(sizeof(*d) + bytes.n);
 
     CHECK(d != NULL && to < s->ends_n);
@@ -117,7 +119,8 @@ void datagrams_send(struct run *r, struct datagrams *s, uint8_t from, uint8_t to
         struct datagram *copy = copy_of(d);
         uint8_t goes = meddle(r, s, copy);
 
-        world_push(&r->world, at_ns[i] + zones_delay_ns(r, from, to), s->kind, goes, 0, copy);
+        world_push(&r->world, at_ns[i] + queued_ns + zones_delay_ns(r, from, to), s->kind, goes, 0,
+                   copy);
     }
     attack(r, s, d);
     free(d);

@@ -33,6 +33,7 @@ struct datagrams {
     uint64_t said[DATAGRAMS_ENDS][DATAGRAMS_ENDS];  /* bytes to strangers */
     uint8_t *accepted;                              /* by id */
     size_t accepted_cap;
+    uint64_t period, free_ns[DATAGRAMS_ENDS]; /* paths.c: of the MTUs; when each link is idle */
 };
 
 /* `host_of` stays the caller's. */

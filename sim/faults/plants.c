@@ -116,6 +116,8 @@ const struct plant plants[] = {
      REPLICA_PLANT_ANSWERS_LATE, 0, false, true},
     {"replay-off", "a datagram is accepted as often as it arrives", REPLICA_PLANT_REPLAY_OFF, 0,
      false, true},
+    {"mtu-stays", "a path that has become narrower is not noticed", REPLICA_PLANT_MTU_STAYS, 0,
+     false, true},
     {"trust-address", "an address is believed before anybody has answered there",
      REPLICA_PLANT_TRUST_ADDRESS, 0, false, true},
     {"store-trusting", "a value from the host is taken though it does not authenticate",

@@ -4,6 +4,8 @@ test('serial', executable('test_serial', 'test_serial.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('long-values', executable('test_long_values', 'test_long_values.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.
@@ -72,7 +74,7 @@ foreach plant : [
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
 foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
-    'direct', 'convoys', 'repeats', 'ends']
+    'direct', 'convoys', 'repeats', 'paths', 'ends']
     test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -87,6 +89,7 @@ foreach aimed : [
     ['collection', 'stamps-only-rise', 'protocol', '200'],
     ['collection', 'rejoin-round', 'protocol', '30000'],
     ['answers', 'answers-late', 'replica', '1000'],
+    ['paths', 'mtu-stays', 'replica', '200'],
     ['leaving', 'leaver-votes', 'replica', '2000'],
     ['evictions', 'evicts-anybody', 'replica', '200'],
     ['upgrades', 'message-early', 'replica', '50'],

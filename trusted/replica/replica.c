@@ -287,6 +287,7 @@ void replica_plant(struct replica *r, uint64_t plants)
     }
     rpc_plant(r->rpc,
               (planted(plants, REPLICA_PLANT_REPLAY_OFF) ? RPC_PLANT_REPLAY_OFF : 0U) |
+                  (planted(plants, REPLICA_PLANT_MTU_STAYS) ? RPC_PLANT_MTU_STAYS : 0U) |
                   (planted(plants, REPLICA_PLANT_TRUST_ADDRESS) ? RPC_PLANT_TRUST_ADDRESS : 0U));
 }
 #endif
