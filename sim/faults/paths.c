@@ -2,6 +2,7 @@
 #include "sim/faults/paths.h"
 
 #include "sim/faults/datagrams.h"
+#include "sim/pick.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 

@@ -11,21 +11,10 @@ static const uint64_t MS = UINT64_C(1000000);
 
 enum { MIB = 1 << 20 };
 
-static struct swarm roomy(void)
-{
-    struct swarm s = trips_swarm(3, MS);
-
-    s.value_limit = MIB;
-    s.heap_bytes = s.client_heap_bytes = 64 << 20;
-    s.arena_bytes = 16 << 20;
-    s.in_flight_max = 32;
-    return s;
-}
-
 /* RPC-29 */
 static void many_long_puts_all_succeed(void **state)
 {
-    const struct swarm s = roomy();
+    const struct swarm s = trips_swarm(3, MS);
     struct trips *t = trips_open(&s, 1);
     struct trips_result r = trips_load(t, (struct trips_load){TRIPS_PUT, .ops_n = 32, .keys_n = 4,
                                                               .depth = 32, .value_bytes = MIB});

@@ -182,6 +182,8 @@ void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 /* When the transfer of this call's long request or long answer last made progress, or a transfer
  * that it waits behind (RPC-30). 0: never, or the call has ended. */
 uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call);
+/* The same for any transfer of a session that has calls. */
+uint64_t rpc_progress_ns(const struct rpc *r);
 
 /* False: its session has ended, or its slot has a newer request. */
 bool rpc_request_waits(const struct rpc *r, struct rpc_request q);
