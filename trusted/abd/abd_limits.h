@@ -19,7 +19,7 @@ struct abd_limits {
     uint32_t records_soft;   /* above this, old records are looked at for what can go, */
     uint32_t records_tidied; /* so many for each new one */
     uint32_t records_max;
-    uint32_t offer_bytes;      /* longer values are not sent twice (ABD-21) */
+    uint32_t offer_bytes;      /* longer values count as long (ABD-21, RMW-20) */
     uint32_t offer_level;      /* from which writes are offered (LVL-6, sim/faults/releases.h) */
     uint32_t rounds_max;       /* of the ballots of one configuration (RMW-4) */
     uint32_t first_stamp;      /* of a group's first barrier (COL-2) */

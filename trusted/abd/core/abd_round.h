@@ -15,7 +15,7 @@ enum abd_alarm {
     ABD_ALARM_HEDGE = 0, /* It has asked as few peers as it needs; the others follow. */
     ABD_ALARM_RETRY,     /* A call failed though the peer is up; it is made again. */
     ABD_ALARM_TAIL,      /* The client has its answer; the calls that are left are given up. */
-    ABD_ALARM_PAUSE,     /* A read-modify-write starts, or starts again. */
+    ABD_ALARM_PAUSE,     /* A read-modify-write starts, or starts again; a long offer is hedged. */
     ABD_ALARMS_N,
     ABD_ALARM_NONE = ABD_ALARMS_N,
 };

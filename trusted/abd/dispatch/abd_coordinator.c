@@ -171,7 +171,9 @@ void abd_nudge(struct abd *a, struct abd_op *op, struct abd_out *out)
     if (op->phase == ABD_PHASE_LEASE && abd_expiry_nudge(a, op, out)) {
         return;
     }
-    if (alarm == ABD_ALARM_PAUSE) {
+    if (alarm == ABD_ALARM_PAUSE && op->phase == ABD_PHASE_OFFER) {
+        abd_round_widen(a, &op->round);
+    } else if (alarm == ABD_ALARM_PAUSE) {
         (op->rmw != NULL ? abd_rmw_go : abd_repeat_go)(a, op, out);
         return;
     }

@@ -16,6 +16,7 @@
  */
 
 static const uint64_t TIGHT_NS = UINT64_C(1000000000);
+static const uint64_t LONG_NS_PER_BYTE = 100; /* 10 MB/s */
 
 /* ---- W2 ---- */
 
@@ -211,6 +212,24 @@ static bool is_all_up(const struct abd *a)
     return a->quorum.voters == a->all && (a->up | a->self_bit) == a->all;
 }
 
+static bool is_long(const struct abd *a, const struct abd_op *op)
+{
+    return op->vote.value_len > a->limits.offer_bytes;
+}
+
+/* The time that a long value takes to send says nothing of the peer, and a hedge would send it a
+ * second time over the same link. */
+static void allow_for_transfer(struct abd *a, struct abd_op *op)
+{
+    struct abd_round *r = &op->round;
+
+    r->first = 0;
+    if (r->alarm == ABD_ALARM_HEDGE && r->due_at_ns != ABD_NEVER) {
+        abd_round_set_alarm(a, r, ABD_ALARM_PAUSE,
+                            r->due_at_ns - a->now_ns + op->vote.value_len * LONG_NS_PER_BYTE);
+    }
+}
+
 /* `self`: this replica votes for it. */
 static NOINLINE void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *out)
 {
@@ -229,6 +248,9 @@ static NOINLINE void offer(struct abd *a, struct abd_op *op, bool self, struct a
     op->vote.holders = 0;
     abd_round_choose(a, &op->round, a->quorum);
     abd_pursue(a, op, out);
+    if (is_long(a, op)) {
+        allow_for_transfer(a, op);
+    }
     check_offered(a, op, out);
 }
 
@@ -242,11 +264,12 @@ void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
 /*
  * Where more than one peer has to take it, some may and others not, and then it would have no way
  * on. And not while somebody is down or learns: then the members are about to change, with which
- * all sessions end, and what is out is in doubt.
+ * all sessions end, and what is out is in doubt. A long value is out for longer, so it needs a name,
+ * by which doubt is resolved.
  */
 static bool may_offer(const struct abd *a, const struct abd_op *op)
 {
-    return abd_needs_one_peer(a) && is_all_up(a) && op->vote.value_len <= a->limits.offer_bytes &&
+    return abd_needs_one_peer(a) && is_all_up(a) && (!is_long(a, op) || is_named(&op->name)) &&
            a->now_ns >= a->reg.tight_until_ns && a->config.level >= a->limits.offer_level;
 }
 
@@ -284,7 +307,8 @@ void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
     err = err == OK ? abd_next_tag(a, abd_key(op), &op->vote.tag) : err;
     if (err != OK) {
         abd_finish(a, op, err, out);
-    } else if (a->once.blank_note != NULL && a->config.has_partner && a->config.hedge_ns != 0) {
+    } else if (a->once.blank_note != NULL && a->config.has_partner && a->config.hedge_ns != 0 &&
+               !is_long(a, op)) {
         offer_to_partner(a, op, out);
     } else {
         offer(a, op, true, out);
