@@ -148,6 +148,22 @@ static enum err check(struct avo_client *c, struct bytes text, struct bytes sig,
     return memcmp(ret->id, c->profile.cluster, sizeof(ret->id)) == 0 ? OK : ERR_POLICY;
 }
 
+/* GROW-9: nodes that have not split yet number the groups otherwise, and are not used again. */
+static void forget_former_groups(struct avo_client *c, uint64_t epoch, uint64_t now_ns)
+{
+    c->epoch = epoch > c->epoch ? epoch : c->epoch;
+    for (uint32_t place = 0; place < c->profile.members_n; place++) {
+        struct link *l = &c->links[place];
+
+        core_node_down(c->core, now_ns, place, true);
+        if (l->state == LINK_STANDING &&
+            !(l->awaits_config && dialer_welcome(l->dialer)->epoch >= epoch)) {
+            l->awaits_config = false;
+            link_drop(l, &c->env, now_ns, ERR_EPOCH, "the groups were split");
+        }
+    }
+}
+
 bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
 {
     struct bytes text, sig;
@@ -160,9 +176,10 @@ bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
         uint64_t generation = k.data_since == 0 ? 1 : k.data_since; /* CLI-32 */
 
         c->generation = generation > c->generation ? generation : c->generation;
-        if (c->map_epoch == 0 || k.groups_n == core_groups(c->core)) {
-            apply(c, &k, now_ns);
+        if (c->map_epoch == 0 ? k.groups_first != 0 : k.groups_n != core_groups(c->core)) {
+            forget_former_groups(c, k.epoch, now_ns);
         }
+        apply(c, &k, now_ns);
     }
     return true;
 }

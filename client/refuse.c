@@ -83,7 +83,7 @@ enum avo_status client_refuse_big(struct avo_client *c, size_t key_len, size_t v
     }
     (void)snprintf(c->last_error, sizeof(c->last_error),
                    "%s %zu bytes, and this cluster takes at most %zu (value_max, which "
-                   "`avocado up --value-max` sets when it founds one)",
+                   "`avocado grow --value-max` raises)",
                    what, value_len, avo_value_max(c));
     return AVO_TOO_BIG;
 }

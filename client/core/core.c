@@ -4,6 +4,7 @@
 #include "client/core/core_internal.h"
 #include "common/check.h"
 #include "common/prefetch.h"
+#include "common/slots.h"
 
 _Static_assert(RPC_SESSIONS_MAX >= CLUSTER_MAX * SHARDS_MAX, "a session per node and shard");
 
@@ -327,14 +328,34 @@ void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say)
     c->lost &= ~(UINT32_C(1) << place);
 }
 
+/* GROW-9. A batch goes to a child of its part; whoever made it notices, and asks anew. */
+static void split(struct core *c, uint32_t groups_before)
+{
+    for (struct op *o = c->ops; o < c->ops + c->ops_n; o++) {
+        if (o->block != NULL) {
+            const uint32_t of_shard = slot_first(o->shard, c->config.shards_n);
+            const uint32_t of_group = slot_first(o->group, groups_before);
+
+            o->group =
+                (uint8_t)slot_run(of_shard > of_group ? of_shard : of_group, c->map.groups_n);
+            core_route(c, o);
+        }
+    }
+}
+
 void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m)
 {
+    const uint32_t groups_before = c->map.groups_n;
+
     CHECK(m->groups_n >= 1 && m->groups_n <= GROUPS_MAX);
-    CHECK(!c->has_map || m->groups_n == c->map.groups_n);
+    CHECK(!c->has_map || m->groups_n == groups_before || core_sessions_up(c) == 0);
     hear(c, now_ns);
     c->map = *m;
     c->has_map = true;
     core_find_near(c);
+    if (m->groups_n != groups_before) {
+        split(c, groups_before);
+    }
     core_look_scatter(c);
     unpark(c);
 }

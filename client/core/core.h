@@ -129,7 +129,7 @@ bool core_node_idle(const struct core *c, uint32_t place);
 /* The node's control connection ended: so do its sessions. `say`: tell the node. */
 void core_node_down(struct core *c, uint64_t now_ns, uint32_t place, bool say);
 /* Which places hold the keys of which group of slots. Before the first map every key is taken to
- * be everywhere. The number of groups never changes after that (CHECK). */
+ * be everywhere. Before one with another number of groups all sessions must have ended (GROW-9). */
 struct core_map {
     uint32_t groups_n;
     uint32_t at[GROUPS_MAX]; /* places (bits) that may coordinate */
