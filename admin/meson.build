@@ -64,6 +64,7 @@ admin_lib = static_library('admin', files(
     'supervisor/machine/machine_zone.c',
     'supervisor/machine/recover_folder.c',
     'supervisor/machine/recover_keys.c',
+    'upgrade/comeback.c',
     'upgrade/release.c',
     'upgrade/roll.c',
     'upgrade/roll_local.c',

@@ -3,6 +3,7 @@
 
 #include "common/decimal.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,6 +39,65 @@ char *policy_edit_next(const char *policy)
         return NULL;
     }
     return text;
+}
+
+static const char *next_line(const char *at)
+{
+    at += strcspn(at, "\r\n");
+    return at + strspn(at, "\r\n");
+}
+
+/* The first line with a key in the block `configuration`; NULL: there is none. */
+static const char *find_configuration(const char *at)
+{
+    static const char key[] = "configuration:";
+
+    while (*at != '\0' && strncmp(at, key, strlen(key)) != 0) {
+        at = next_line(at);
+    }
+    if (*at == '\0' || at[strlen(key) + strspn(at + strlen(key), " ")] != '|') {
+        return NULL;
+    }
+    do {
+        at = next_line(at);
+    } while (*at == ' ' && strchr("#\r\n", at[strspn(at, " ")]) != NULL);
+    return *at == ' ' && isalpha((unsigned char)at[strspn(at, " ")]) ? at : NULL;
+}
+
+char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
+{
+    static const char *const units[] = {"", "KiB", "MiB", "GiB"};
+    const char *first = find_configuration(policy), *at = first, *rest;
+    const size_t depth = first == NULL ? 0 : strspn(first, " "), n = strlen(key);
+    char *text = NULL;
+    size_t unit = 0;
+    bool is_new;
+
+    if (first == NULL) {
+        return NULL;
+    }
+    while (*at == ' ' &&
+           (strspn(at, " ") != depth || strncmp(at + depth, key, n) != 0 || at[depth + n] != ':')) {
+        at = next_line(at);
+    }
+    is_new = *at != ' ';
+    at = is_new ? first : at;
+    rest = is_new ? first : at + depth + n + 1;
+    if (!is_new) { /* A comment behind the value stays. */
+        rest += strspn(rest, " ");
+        rest += strcspn(rest, " \r\n");
+    }
+    for (; unit < 3 && bytes % 1024 == 0; unit++) {
+        bytes /= 1024;
+    }
+    return asprintf(&text, "%.*s%*s%s: %" PRIu64 "%s%s%s", (int)(at - policy), policy, (int)depth,
+                    "", key, bytes, units[unit],
+                    !is_new                                 ? ""
+                    : first[strcspn(first, "\r\n")] == '\r' ? "\r\n"
+                                                            : "\n",
+                    rest) < 0
+               ? NULL
+               : text;
 }
 
 /* An item of a list, as offsets into the text. */

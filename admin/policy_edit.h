@@ -9,9 +9,13 @@
  */
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* The same policy with the next version; heap. NULL: it has no version, or out of memory. */
 char *policy_edit_next(const char *policy);
+/* A copy whose block `configuration` has this size under `key`; heap. NULL: that is not written as
+ * a block, or out of memory. */
+char *policy_edit_size(const char *policy, const char *key, uint64_t bytes);
 bool policy_edit_names(const char *policy, const char *measurement);
 /* A copy in which `added` follows `beside` in every list that has it; heap. NULL: out of memory. */
 char *policy_edit_add(const char *policy, const char *beside, const char *added);

@@ -76,6 +76,8 @@ const struct cli_command cli_commands[] = {
      "Shows or removes members of the CAS, or names its recovery keys.", cmd_quorum},
     {CLI_BACKUP, "journal", "[list | export ID FOLDER | discard ID | dismiss] [OPTION...]",
      "Manages journals that were kept. A return from disks did without them.", cmd_journal},
+    {CLI_CLUSTER, "grow", "[--host-memory N] [--enclave-memory N] [--value-max N] [--groups G]",
+     "Raises limits, or spreads the keys over all nodes. The cluster serves meanwhile.", cmd_grow},
     {CLI_CLUSTER, "restart", "[--dir D]",
      "Restarts the nodes one by one while the cluster serves. Nothing is lost.", cmd_restart},
     {CLI_CLUSTER, "upgrade", "[--dir D] --to FOLDER [--hold] | --back | --finish",

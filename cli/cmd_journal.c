@@ -64,9 +64,12 @@ static enum err export(const struct cas_link *cas, uint64_t id, const char *fold
     struct journal_source from = {.folder = folder}; struct journal_counts counts = {0};
     json_t *answer = NULL; const char * key; enum err err = ERR_MALFORMED;
 
-    TRY(order(cas, "key", id, &answer, why)); key = field_text(answer, "key");
+    TRY(order(cas, "key", id, &answer, why));
     from.shards = (uint32_t)field_unsigned(answer, "shards");
     from.value_max = (uint32_t)field_unsigned(answer, "value_max");
+    key = field_text(answer, "cluster"); /* A CAS that does not name it knows no splits. */
+    (void)!hex_decode(key, strlen(key), HEX_LOWER, from.cluster_id, sizeof(from.cluster_id));
+    key = field_text(answer, "key");
     explain(why, "the CAS has sent no key for journal %" PRIu64, id);
     if (hex_decode(key, strlen(key), HEX_LOWER, &from.key, sizeof(from.key))){
         err = journal_export(&from, stdout, &counts, why);}

@@ -4,7 +4,6 @@
  * serves: for whatever a process learns only when it starts.
  */
 #include "admin/supervisor/machine/machine.h"
-#include "admin/supervisor/supervisor_call.h"
 #include "admin/upgrade/roll.h"
 #include "os/json_field.h"
 
@@ -12,11 +11,8 @@ static int restart_all(struct roll *r)
 {
     json_t *result;
 
-    if (!roll_check(r)) {
+    if (!roll_check(r) || (r->is_local && !roll_prepare_local(r))) {
         return roll_report(r);
-    }
-    if (r->is_local) { /* Programs that were built anew are those to run: this admits them. */
-        json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
     }
     if (!(r->is_local ? roll_each(r, NULL, roll_signal, NULL) : roll_machines(r))) {
         return cli_fail(r->cli, r->trouble.code, r->trouble.name,

@@ -515,7 +515,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
         {"rf", "R", "nodes that keep each key: 1, 3, 5 or 7 (default 3; 1 if there are fewer)",
          OPTION_NUMBER, &w->factor, 1, NODES_MAX, NULL},
         {"groups", "G",
-         "groups of slots, for good: what moves between nodes (default 1 if every node keeps every "
+         "groups of slots: what moves between nodes (default 1 if every node keeps every "
          "key, 16 up to 12 nodes, else 64)",
          OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
         {"workers", "W", "worker threads, each with a shard, per node (default 1)", OPTION_NUMBER,

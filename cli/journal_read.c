@@ -2,6 +2,7 @@
 #include "cli/journal_read.h"
 
 #include "cli/data/records.h"
+#include "common/slots.h"
 #include "trusted/journal/journal.h"
 #include "trusted/wire/copy_wire.h"
 #include "trusted/wire/disk_wire.h"
@@ -25,6 +26,8 @@ struct reading {
     int fd[JOURNAL_FILES];
     int error;
     void *tree;
+    const uint8_t *cluster_id;
+    uint32_t groups_n;            /* after the last split */
     uint64_t life[UINT8_MAX + 1]; /* by group, in the shard that is being read */
     FILE *to;
     struct journal_counts counts;
@@ -72,6 +75,19 @@ static RESULT take(struct reading *r, uint8_t group, const struct copy_entry *e)
     return at == NULL ? ERR_FULL : OK;
 }
 
+/* GROW-11: the groups have other numbers from here on. */
+static void renumber(const void *node, VISIT visit, void *reading)
+{
+    struct item *item = *(struct item *const *)node;
+    const struct reading *r = reading;
+
+    if (visit == postorder || visit == leaf) {
+        item->entry.tombstone |= item->life != r->life[item->group];
+        item->group = (uint8_t)slot_run(slot_of(r->cluster_id, item->entry.key), r->groups_n);
+        item->life = 0;
+    }
+}
+
 static RESULT on_record(void *reading, struct bytes record)
 {
     struct reader rest = {.rest = record};
@@ -80,6 +96,11 @@ static RESULT on_record(void *reading, struct bytes record)
     struct reading *r = reading;
     struct copy_entry e;
 
+    if (kind == DISK_GROUPS && group != 0) {
+        r->groups_n = group;
+        twalk_r(r->tree, renumber, r);
+        memset(r->life, 0, sizeof(r->life));
+    }
     r->life[group] += kind == DISK_GROUP_EMPTY;
     while ((kind == DISK_ENTRIES || kind == DISK_PAGE || kind == DISK_DROP) && rest.rest.n > 0) {
         if (!copy_entry_get(&rest, &e) || (e.headed && !value_head_is_legal(e.value))) {
@@ -156,7 +177,8 @@ RESULT journal_export(const struct journal_source *from, FILE *to, struct journa
                       struct explain *why)
 {
     struct aead *aead = aead_open_impl(AEAD_OPENSSL);
-    struct reading r = {.to = to, .error = aead == NULL ? ENOMEM : 0};
+    struct reading r = {
+        .to = to, .cluster_id = from->cluster_id, .error = aead == NULL ? ENOMEM : 0};
     bool is_begun = false;
 
     for (uint32_t shard = 0; shard < from->shards && r.error == 0; shard++) {

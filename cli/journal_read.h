@@ -12,6 +12,7 @@
 struct journal_source {
     const char *folder;
     struct secret key;
+    uint8_t cluster_id[CLUSTER_ID_LEN];
     uint32_t shards, value_max;
 };
 

@@ -7,6 +7,7 @@ console_files = custom_target(output: 'console_files.c', capture: true,
 cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_backup.c',
     'cmd_down.c',
+    'cmd_grow.c',
     'cmd_init.c',
     'cmd_invite.c',
     'cmd_join.c',

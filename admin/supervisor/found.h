@@ -18,7 +18,7 @@
 struct found_wishes {
     uint64_t nodes, workers, base_port;
     uint64_t factor; /* replicas of each key */
-    uint64_t groups; /* of slots; fixed for the cluster's life */
+    uint64_t groups; /* of slots */
     bool is_vacant;  /* the members are seats for machines that join later, CAS-62 */
     uint64_t value_max, enclave_memory, host_memory;
     struct durable_wishes durable;

@@ -100,3 +100,20 @@ RESULT room_check(const struct quota *q, const struct room_wishes *w, struct clu
     }
     return check_host(q, w, c, q->memory_free - need, note, why);
 }
+
+/* Half the processors are left to the kernel's network stack. A power of two goes with any number
+ * of groups that is one (GROW-6), and the bundle of an enclave has threads for eight. */
+uint32_t room_workers(uint32_t processors, uint64_t enclave_memory, uint64_t host_memory,
+                      uint64_t value_max)
+{
+    const uint64_t enclave = enclave_memory == 0 ? ENCLAVE_MEMORY_DEFAULT : enclave_memory;
+    const uint64_t host = host_memory == 0 ? HOST_MEMORY_DEFAULT : host_memory;
+    const uint64_t value = value_max < VALUE_MAX_DEFAULT ? VALUE_MAX_DEFAULT : value_max;
+    uint32_t workers = 8;
+
+    while (workers > 1 && (workers > processors / 2 || enclave / workers < 8 * value ||
+                           host / workers < 32 * value)) {
+        workers /= 2;
+    }
+    return workers;
+}

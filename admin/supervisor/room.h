@@ -22,4 +22,8 @@ enum { ROOM_SIZE = 24 };
 /* "94 MiB", "1.5 GiB". */
 const char *room_size(uint64_t bytes, char to[static ROOM_SIZE]);
 
+/* The default for a node with so many processors and these limits (0: their defaults). */
+uint32_t room_workers(uint32_t processors, uint64_t enclave_memory, uint64_t host_memory,
+                      uint64_t value_max);
+
 #endif

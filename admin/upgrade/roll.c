@@ -244,7 +244,8 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
     for (bool is_first = true; r->poll(r, is_first, &why); is_first = false) {
         bool is_reached = r->status != NULL && goal(r, ctx, &why);
 
-        if (!check_no_loss(r)) {
+        if (r->is_refused || !check_no_loss(r)) {
+            r->is_refused = false;
             return false;
         }
         if (is_reached) {
@@ -284,9 +285,12 @@ bool roll_each(struct roll *r, const json_t *first, roll_restart restart, void *
 
     (void)json_array_extend(machines, json_object_get(r->status, "members"));
     for (size_t i = 0; good && i < json_array_size(machines); i++) {
-        /* The owner may have lowered the replication factor meanwhile. */
-        good =
-            check_settings(r) && restart(r, json_array_get(machines, i), ctx) && roll_wait_whole(r);
+        json_t *machine = json_array_get(machines, i);
+
+        if (r->is_due == NULL || r->is_due(r, roll_member(r, field_number(machine, "node")))) {
+            /* The owner may have lowered the replication factor meanwhile. */
+            good = check_settings(r) && restart(r, machine, ctx) && roll_wait_whole(r);
+        }
     }
     json_decref(machines);
     return good;

@@ -29,7 +29,10 @@ struct roll {
     bool (*poll)(struct roll *r, bool is_first, struct explain *why);
     json_t *status;        /* as /v1/members; NULL: there was no answer */
     struct release target; /* of an upgrade; without a folder: a restart */
-    int restarted;         /* nodes */
+    /* Whether a member is to be restarted; NULL: all are, and the machines of the CAS. */
+    bool (*is_due)(const struct roll *r, const json_t *member);
+    bool is_refused; /* A goal has described the trouble, and the wait ends. */
+    int restarted;   /* nodes */
     bool is_local;
     pid_t pids[3 + CLUSTER_MAX]; /* local: the processes when the wait began */
     char run[128];               /* remote: the supervisor that is ordered to restart */
@@ -74,6 +77,8 @@ typedef bool (*roll_restart)(struct roll *r, json_t *machine, void *ctx);
  * whole before and after each. */
 bool roll_each(struct roll *r, const json_t *first, roll_restart restart, void *ctx);
 
+/* Admits programs that were built anew, and refuses if a node could not come back. */
+bool roll_prepare_local(struct roll *r);
 /* The roll_restart of a local cluster. */
 bool roll_signal(struct roll *r, json_t *member, void *unused);
 /* Makes every machine of a remote cluster run r->target, or restarts it as it is. */

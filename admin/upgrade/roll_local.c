@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /* How a rolling restart sees and restarts the nodes of `avocado up`. */
+#include "admin/supervisor/enclave.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "admin/upgrade/comeback.h"
 #include "admin/upgrade/roll.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
+#include <libgen.h>
 #include <signal.h>
 #include <sys/pidfd.h>
 #include <unistd.h>
 
-enum { PAUSE_MS = 50, OPEN_TRIES = 5 };
+enum { PAUSE_MS = 50, OPEN_TRIES = 5, ANSWER_MS = 2000 };
 
 /* A program that ends as soon as it is started would be started again for ever. */
 static bool check_processes(struct roll *r, bool is_first)
@@ -74,6 +77,29 @@ int roll_open_local(struct roll *r, const char *command)
                         "%s", why.text);
     }
     return CLI_OK;
+}
+
+bool roll_prepare_local(struct roll *r)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/members", NULL, ANSWER_MS};
+    char link[64], program[PATH_MAX] = "";
+    struct comeback c = {.dir = r->folder.fd,
+                         .node = r->folder.cluster.members[0].node,
+                         .nodes_n = r->folder.cluster.members_n,
+                         .in_enclave = enclave_is_chosen(r->folder.fd),
+                         .shows_software = true};
+    struct explain why = {{0}};
+    json_t *health = NULL;
+    enum err err;
+
+    json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
+    (void)snprintf(link, sizeof(link), "/proc/%d/exe",
+                   (int)node_process_peek(r->folder.fd, NODE_SUPERVISOR).pid);
+    c.programs = readlink(link, program, sizeof(program) - 1) > 0 ? dirname(program) : NULL;
+    (void)!cas_link_call(&r->cas, &ask, &health, &why); /* The roll waits for a CAS that is away. */
+    err = comeback_check(&c, health, &why);
+    json_decref(health);
+    return err == OK || roll_fail(r, CLI_REFUSED, "POLICY", "%s", why.text);
 }
 
 static bool is_replaced(struct roll *r, void *former, struct explain *why)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* How a rolling restart sees and restarts machines through their CAS (CAS-69). What is done already
  * is read from there, so the command may be killed and given again, also on another machine. */
+#include "admin/upgrade/comeback.h"
 #include "admin/upgrade/roll.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
@@ -99,6 +100,10 @@ static bool is_restarted(struct roll *r, void *former, struct explain *why)
                       : field_flag(member, "joined") && field_number(member, "incarnation") !=
                                                             field_number(former, "incarnation");
 
+    if (!is_new && strstr(field_text(supervisor, "trouble"), COMEBACK_REFUSAL) != NULL) {
+        r->is_refused = true;
+        return roll_fail(r, CLI_REFUSED, "POLICY", "%s", field_text(supervisor, "trouble"));
+    }
     if (!field_is(supervisor, "trouble", "")) {
         explain(why, "its machine says: %s", field_text(supervisor, "trouble"));
     } else if (is_new) {
@@ -158,13 +163,14 @@ bool roll_machines(struct roll *r)
 
     json_array_foreach(json_object_get(r->heard, "supervisors"), i, one)
     {
-        if (field_number(one, "node") == 0) {
+        if (field_number(one, "node") == 0 && r->is_due == NULL) {
             (void)json_array_append(cas_machines, one);
         }
     }
-    if (good && (json_array_size(cas_machines) == 0 ||
-                 json_array_size(cas_machines) <
-                     json_array_size(json_object_get(r->status, "cas_members")))) {
+    if (good && r->is_due == NULL &&
+        (json_array_size(cas_machines) == 0 ||
+         json_array_size(cas_machines) <
+             json_array_size(json_object_get(r->status, "cas_members")))) {
         roll_tell(r,
                   "a CAS that is not named below has no supervisor of ours: restart it yourself\n");
     }

@@ -14,6 +14,8 @@ test('cas-time', executable('test_cas_time', 'test_cas_time.c', 'cas_world.c', '
     dependencies: [cas_dep, avocadod_dep, shard_dep, port_dep, check_dep, cmocka]), suite: 'plants', timeout: 300)
 test('cas-level', executable('test_cas_level', 'test_cas_level.c', 'cas_world.c', include_directories: root,
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('cas-limits', executable('test_cas_limits', 'test_cas_limits.c', 'cas_world.c', include_directories: root,
+    dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-policy', executable('test_cas_policy', 'test_cas_policy.c', 'cas_world.c', include_directories: root,
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('cas-register', executable('test_cas_register', 'test_cas_register.c', 'cas_world.c', include_directories: root,

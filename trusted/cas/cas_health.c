@@ -239,6 +239,7 @@ void cas_on_health(struct cas_turn *t)
     cas_disks_describe(c, o);
     cas_troubles_describe(c, &r, o);
     cas_level_describe(c, o);
+    cas_limits_describe(c, o);
     cas_emergency_describe(c, o);
     cas_seats_describe(c, o);
     cas_tee_summarize(&c->self.tee, o);

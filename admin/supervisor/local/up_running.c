@@ -15,6 +15,7 @@ enum { COMMAND_LINE_MAX = 64 << 10 };
 
 static const char by_members[] = "'avocado member add', 'remove' and 'factor' change that while it "
                                  "serves";
+static const char by_growing[] = "'avocado grow' raises that while it serves";
 static const char by_founding[] = "that is fixed while the cluster runs; 'avocado down' first, and "
                                   "all that is stored ends with it";
 
@@ -32,12 +33,12 @@ static int check_configuration(const struct up *u)
     } settings[] = {
         {"--nodes", by_members, w->nodes, c->members_n, false},
         {"--rf", by_members, w->factor, c->replication_factor, false},
-        {"--groups", by_founding, w->groups, c->groups_n, false},
+        {"--groups", by_growing, w->groups, c->groups_n, false},
         {"--workers", by_founding, w->workers, c->shards, false},
         {"--base-port", by_founding, w->base_port, c->members[0].data_port, false},
-        {"--value-max", by_founding, w->value_max, c->value_max, false},
-        {"--enclave-memory", by_founding, w->enclave_memory, c->enclave_memory, true},
-        {"--host-memory", by_founding, w->host_memory, c->host_memory, true},
+        {"--value-max", by_growing, w->value_max, c->value_max, false},
+        {"--enclave-memory", by_growing, w->enclave_memory, c->enclave_memory, true},
+        {"--host-memory", by_growing, w->host_memory, c->host_memory, true},
     };
 
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {

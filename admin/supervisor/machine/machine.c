@@ -153,8 +153,8 @@ static enum err take_wishes(struct machine *m, json_t *wishes, const char *const
         for (size_t i = 0; has_place && fixed[i] != NULL; i++) {
             if (strcmp(fixed[i], name) == 0) {
                 explain(why,
-                        "--%s is not as when %s was made, and counts only then; 'avocado member' "
-                        "and 'avocado policy' change a cluster that exists",
+                        "--%s is not as when %s was made, and counts only then; 'avocado grow', "
+                        "'avocado member' and 'avocado policy' change a cluster that exists",
                         name, m->path);
                 return ERR_USAGE;
             }

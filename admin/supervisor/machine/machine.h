@@ -110,6 +110,8 @@ RESULT machine_programs_step(struct supervision *v, void *machine, struct explai
 RESULT machine_programs_switch(const struct machine *m, struct explain *why);
 /* A replica's data ends with it, so it may stop only if the others are known to have it. POLICY */
 RESULT machine_check_spare(const struct machine *m, struct explain *why);
+/* GROW-12: whether its node could be started again with these programs (NULL: ours). POLICY */
+RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why);
 /* If the machine does its part, tells the user. UNAVAILABLE: not yet; LOST: not without the
  * owner. */
 RESULT machine_cas_announce(const struct machine *m, struct explain *why);
@@ -179,8 +181,8 @@ RESULT machine_notify(struct supervision *v, void *machine, struct explain *why)
 /* For machine_command. */
 int machine_supervise(struct machine *m, const void *unused);
 int machine_status(struct machine *m, const void *unused);
-int machine_down(struct machine *m, const void *at_once);    /* bool */
-int machine_restart(struct machine *m, const void *program); /* as for machine_start */
-int machine_upgrade(struct machine *m, const void *folder);  /* of the programs */
+int machine_down(struct machine *m, const void *at_once); /* bool */
+int machine_restart(struct machine *m, const void *unused);
+int machine_upgrade(struct machine *m, const void *folder); /* of the programs */
 
 #endif

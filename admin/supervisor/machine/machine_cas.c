@@ -5,6 +5,7 @@
 #include "admin/quorum.h"
 #include "admin/supervisor/enclave.h"
 #include "admin/supervisor/machine/recover.h"
+#include "admin/supervisor/room.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -185,6 +186,21 @@ static bool is_protected(const json_t *health)
     return field_flag(json_object_get(health, "cas_self"), "protected");
 }
 
+static void print_limits(const json_t *health)
+{
+    const int64_t workers = field_number(health, "shards");
+    char host[ROOM_SIZE], enclave[ROOM_SIZE];
+
+    cli_print("Fixed for the life of the cluster: %lld worker%s on each node (--workers).\n",
+              (long long)workers, workers == 1 ? "" : "s");
+    if (field_number(health, "host_memory") != 0) {
+        cli_print("Each node has %s for values and %s of enclave memory. 'avocado grow' raises "
+                  "those,\nand lets further machines hold a share of the keys.\n",
+                  room_size(field_unsigned(health, "host_memory"), host),
+                  room_size(field_unsigned(health, "enclave_memory"), enclave));
+    }
+}
+
 RESULT machine_cas_announce(const struct machine *m, struct explain *why)
 {
     json_t *health = NULL;
@@ -210,6 +226,7 @@ RESULT machine_cas_announce(const struct machine *m, struct explain *why)
                   is_protected(health) ? "" : " SOFTWARE, NOT PROTECTED.");
         enclave_print(m->fd);
         quorum_print(health);
+        print_limits(health);
         if (field_number(health, "vacancies") > 0 && machine_has(m, "invite")) {
             print_next_steps(m, health);
         }

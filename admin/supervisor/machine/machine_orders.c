@@ -4,6 +4,7 @@
 #include "admin/durable.h"
 #include "admin/status_health.h"
 #include "admin/supervisor/io_kind.h"
+#include "admin/upgrade/comeback.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
@@ -72,6 +73,34 @@ RESULT machine_check_spare(const struct machine *m, struct explain *why)
     return ERR_POLICY;
 }
 
+RESULT machine_check_return(const struct machine *m, const char *programs, struct explain *why)
+{
+    char own[PATH_MAX];
+    const struct comeback c = {
+        .dir = m->fd,
+        .programs = programs != NULL          ? programs
+                    : release_own_folder(own) ? own
+                                              : NULL,
+        .node = machine_number(m),
+        .nodes_n = 1,
+        .in_enclave = field_flag(m->settings, "in-enclave") && machine_text(m, "bundle") == NULL,
+        .shows_software = machine_text(m, "evidence") == NULL && machine_text(m, "las") == NULL &&
+                          machine_text(m, "bundle") == NULL};
+    json_t *health = NULL;
+    enum err err;
+
+    if (m->is_cas || node_process_peek(m->fd, c.node).state != NODE_ALIVE) {
+        return OK;
+    }
+    if (machine_check_replica(m->settings, why) != OK) {
+        return comeback_refuse(c.node, why);
+    }
+    (void)!machine_health(m, &health, why);
+    err = comeback_check(&c, health, why);
+    json_decref(health);
+    return err;
+}
+
 static enum err stop(const struct machine *m, bool at_once, struct explain *why)
 {
     struct node_process p = node_process_find(m->fd, NODE_SUPERVISOR);
@@ -109,6 +138,11 @@ int machine_down(struct machine *m, const void *at_once)
     enum err err = *(const bool *)at_once ? OK : machine_check_spare(m, &why);
     bool is_needed = err != OK;
 
+    if (!*(const bool *)at_once && (!is_needed || is_durable) &&
+        machine_check_return(m, NULL, &why) != OK) {
+        return cli_fail(m->cli, CLI_REFUSED, "POLICY",
+                        "%s. --accept-data-loss stops it all the same", why.text);
+    }
     err = is_needed && !is_durable ? err : stop(m, *(const bool *)at_once, &why);
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
@@ -128,14 +162,27 @@ static bool is_managed(const struct machine *m)
     return machine_has(m, "run/foreground") && machine_is_supervised(m);
 }
 
-int machine_restart(struct machine *m, const void *program)
+/* `programs`: their folder; NULL: that of this program. */
+static int restart_with(struct machine *m, const char *programs)
 {
+    char program[PATH_MAX + 16];
     struct explain why = {"this machine runs with --foreground: restart its unit or container, "
                           "while 'avocado status' says whole"};
     enum err err = is_managed(m) ? ERR_USAGE : machine_check_spare(m, &why);
 
+    err = err == OK ? machine_check_return(m, programs, &why) : err;
     err = err == OK ? stop(m, false, &why) : err;
-    return err == OK ? machine_start(m, program) : cli_fail_err(m->cli, err, why.text);
+    if (err != OK) {
+        return cli_fail_err(m->cli, err, why.text);
+    }
+    (void)snprintf(program, sizeof(program), "%s/avocado", programs == NULL ? "" : programs);
+    return machine_start(m, programs == NULL ? NULL : program);
+}
+
+int machine_restart(struct machine *m, const void *unused)
+{
+    (void)unused;
+    return restart_with(m, NULL);
 }
 
 /* ---- upgrades ---- */
@@ -163,7 +210,6 @@ static enum err check_target(const struct machine *m, const struct release *targ
 int machine_upgrade(struct machine *m, const void *folder)
 {
     struct explain why = {{0}};
-    char program[PATH_MAX + 16];
     struct release target;
     enum err err =
         release_inspect(folder, io_is_split(field_text(m->settings, "io")), &target, &why);
@@ -172,6 +218,5 @@ int machine_upgrade(struct machine *m, const void *folder)
     if (err != OK) {
         return cli_fail_err(m->cli, err, why.text);
     }
-    (void)snprintf(program, sizeof(program), "%s/avocado", target.folder);
-    return machine_restart(m, program);
+    return restart_with(m, target.folder);
 }

@@ -61,7 +61,8 @@ static enum err check_order(const struct machine *m, const json_t *order,
         explain(why, "release %s has no 'avocado init' and 'join'", target.version);
         return ERR_POLICY;
     }
-    return machine_check_spare(m, why);
+    TRY(machine_check_spare(m, why));
+    return machine_check_return(m, ret_folder, why);
 }
 
 static enum err report(struct machine *m, json_t **ret, struct explain *why)

@@ -1,0 +1,285 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * avocado grow: raises memory, value_max and the number of groups while the cluster serves. What is
+ * done already is read from the CAS, so the command may be killed and given again.
+ */
+#include "admin/policy_edit.h"
+#include "admin/supervisor/machine/machine.h"
+#include "admin/supervisor/room.h"
+#include "admin/upgrade/roll.h"
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { ANSWER_MS = 10000 };
+
+struct limits {
+    uint64_t host_memory, enclave_memory, value_max, groups;
+};
+
+struct growth {
+    struct roll roll; /* first: is_due finds the rest by it */
+    struct limits now, wanted;
+    uint32_t shards, nodes, factor;
+    bool has_due_nodes;
+};
+
+/* Takes `body` over. NULL: see the roll's trouble. */
+static json_t *ask(struct roll *r, const char *path, json_t *body)
+{
+    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+    struct explain why = {{0}};
+    json_t *answer = NULL;
+    enum err err = cas_link_call(&r->cas, &q, &answer, &why);
+
+    if (err != OK) {
+        (void)roll_fail(r,
+                        err == ERR_USAGE    ? CLI_USAGE
+                        : err == ERR_POLICY ? CLI_REFUSED
+                                            : CLI_UNAVAILABLE,
+                        err_name(err), "%s", why.text);
+    }
+    return err == OK ? answer : NULL;
+}
+
+static bool tell(struct roll *r, const char *path, json_t *body)
+{
+    json_t *answer = ask(r, path, body);
+
+    json_decref(answer);
+    return answer != NULL;
+}
+
+/* A member that has not reported its memory may be about to. */
+static bool is_due(const struct roll *r, const json_t *member)
+{
+    const struct limits *wanted = &((const struct growth *)r)->wanted;
+
+    return field_number(member, "host_memory") != 0 &&
+           (field_unsigned(member, "host_memory") < wanted->host_memory ||
+            field_unsigned(member, "enclave_memory") < wanted->enclave_memory);
+}
+
+static uint64_t or_else(uint64_t wish, uint64_t now)
+{
+    return wish != 0 ? wish : now;
+}
+
+static bool read_cluster(struct growth *g)
+{
+    json_t *cluster = ask(&g->roll, "/v1/members", NULL);
+    const json_t *members = json_object_get(cluster, "members");
+    const int64_t level = field_number(cluster, "level");
+    struct limits *w = &g->wanted;
+
+    if (cluster == NULL) {
+        return false;
+    }
+    g->now = (struct limits){
+        field_unsigned(cluster, "host_memory"), field_unsigned(cluster, "enclave_memory"),
+        field_unsigned(cluster, "value_max"), field_unsigned(cluster, "groups")};
+    *w =
+        (struct limits){or_else(w->host_memory, g->now.host_memory),
+                        or_else(w->enclave_memory, g->now.enclave_memory),
+                        or_else(w->value_max, g->now.value_max), or_else(w->groups, g->now.groups)};
+    g->shards = (uint32_t)field_number(cluster, "shards");
+    g->factor = (uint32_t)field_number(cluster, "replication_factor");
+    g->nodes = (uint32_t)json_array_size(members);
+    for (size_t i = 0; i < g->nodes; i++) {
+        g->has_due_nodes |= is_due(&g->roll, json_array_get(members, i));
+    }
+    json_decref(cluster);
+    if (g->nodes == 0) {
+        return roll_fail(&g->roll, CLI_UNAVAILABLE, "UNAVAILABLE",
+                         "the cluster is not founded yet: its machines have to run 'avocado join'");
+    }
+    return level >= LEVEL_0_3 ||
+           roll_fail(&g->roll, CLI_REFUSED, "POLICY",
+                     "a cluster can grow once all of it runs release 0.3 or later; finish 'avocado "
+                     "upgrade' first");
+}
+
+/* Writes these limits into the policy, from which the CAS puts them in force (GROW-2). */
+static bool set_limits(struct growth *g, uint64_t value_max)
+{
+    static const char *const keys[] = {"host_memory", "enclave_memory", "value_max"};
+    const uint64_t sizes[] = {g->wanted.host_memory, g->wanted.enclave_memory, value_max};
+    struct roll *r = &g->roll;
+    json_t *in_force = ask(r, "/v1/policy", NULL);
+    char *text;
+    bool good;
+
+    if (in_force == NULL) {
+        return false;
+    }
+    text = policy_edit_next(field_text(in_force, "text"));
+    json_decref(in_force);
+    for (size_t i = 0; text != NULL && i < sizeof(keys) / sizeof(keys[0]); i++) {
+        char *next = policy_edit_size(text, keys[i], sizes[i]);
+
+        free(text);
+        text = next;
+    }
+    if (text == NULL) {
+        return roll_fail(r, CLI_REFUSED, "POLICY",
+                         "the policy's `configuration` is not written as a block; change it with "
+                         "'avocado policy edit', and then say 'avocado grow'");
+    }
+    good = tell(r, "/v1/policy", json_pack("{s:s,s:b}", "policy", text, "limits", true));
+    if (good && r->folder.fd >= 0 &&
+        !replace_file(r->folder.fd, "policy.yaml", 0600, text, strlen(text))) {
+        cli_error("policy.yaml in %s cannot be written: %s", r->dir, strerror(errno));
+    }
+    free(text);
+    return good;
+}
+
+static bool has_epoch(struct roll *r, void *epoch, struct explain *why)
+{
+    explain(why, "the new configuration is on its way");
+    return field_number(r->status, "epoch") >= *(int64_t *)epoch && roll_is_whole(r, NULL, why);
+}
+
+/* The supervisor of a local cluster may still speak of the configuration before. */
+static bool wait_whole(struct roll *r)
+{
+    json_t *cluster = ask(r, "/v1/members", NULL);
+    int64_t epoch = field_number(cluster, "epoch");
+
+    json_decref(cluster);
+    return cluster != NULL && roll_wait(r, has_epoch, &epoch);
+}
+
+static bool raise_memory(struct growth *g)
+{
+    struct roll *r = &g->roll;
+
+    if (g->has_due_nodes && !roll_check(r)) {
+        return false;
+    }
+    if ((g->wanted.host_memory != g->now.host_memory ||
+         g->wanted.enclave_memory != g->now.enclave_memory) &&
+        !set_limits(g, g->now.value_max)) {
+        return false;
+    }
+    if (!wait_whole(r)) {
+        return false;
+    }
+    for (size_t i = 0; i < g->nodes; i++) {
+        if (is_due(r, json_array_get(json_object_get(r->status, "members"), i))) {
+            return r->is_local ? roll_prepare_local(r) && roll_each(r, NULL, roll_signal, NULL)
+                               : roll_machines(r);
+        }
+    }
+    return true;
+}
+
+static bool split(struct growth *g)
+{
+    return tell(&g->roll, "/v1/member",
+                json_pack("{s:s,s:I}", "do", "split", "groups", (json_int_t)g->wanted.groups));
+}
+
+static bool grow(struct growth *g)
+{
+    const struct limits *now = &g->now, *wanted = &g->wanted;
+    struct roll *r = &g->roll;
+
+    /* What can never be had is left to the CAS to refuse, before anything else is done. */
+    if ((wanted->value_max < now->value_max && !set_limits(g, wanted->value_max)) ||
+        (wanted->groups != now->groups &&
+         !cluster_split_fits((uint32_t)now->groups, (uint32_t)wanted->groups, g->shards) &&
+         !split(g)) ||
+        !raise_memory(g)) {
+        return false;
+    }
+    if (wanted->value_max != now->value_max &&
+        !(set_limits(g, wanted->value_max) && wait_whole(r))) {
+        return false;
+    }
+    if (wanted->groups == now->groups) {
+        return true;
+    }
+    if (!split(g)) {
+        return false;
+    }
+    roll_tell(r, "the keys are in %" PRIu64 " groups, which move to their nodes\n", wanted->groups);
+    return wait_whole(r);
+}
+
+static int report(const struct growth *g)
+{
+    const struct limits *w = &g->wanted;
+    const struct roll *r = &g->roll;
+    char host[ROOM_SIZE], enclave[ROOM_SIZE];
+
+    if (r->cli->json) {
+        cli_json_print(json_pack(
+            "{s:s,s:I,s:I,s:I,s:I,s:i}", "status", "OK", "host_memory", (json_int_t)w->host_memory,
+            "enclave_memory", (json_int_t)w->enclave_memory, "value_max", (json_int_t)w->value_max,
+            "groups", (json_int_t)w->groups, "restarted", r->restarted));
+        return CLI_OK;
+    }
+    if (r->restarted == 0 && memcmp(w, &g->now, sizeof(*w)) == 0) {
+        cli_print("nothing had to change\n");
+    }
+    cli_print("each of %u nodes has %s for values and %s of enclave memory\n"
+              "a value may have %" PRIu64 " bytes, and the keys are in %" PRIu64 " group%s\n",
+              g->nodes, room_size(w->host_memory, host), room_size(w->enclave_memory, enclave),
+              w->value_max, w->groups, w->groups == 1 ? "" : "s");
+    if (w->groups == 1 && g->nodes > g->factor) {
+        cli_print("with one group only %u nodes serve, and the others stand by: see --groups\n",
+                  g->factor);
+    }
+    return CLI_OK;
+}
+
+static int run(struct growth *g)
+{
+    struct roll *r = &g->roll;
+
+    if (!read_cluster(g)) {
+        return roll_report(r);
+    }
+    if (grow(g)) {
+        return report(g);
+    }
+    return r->restarted == 0 && r->trouble.code != CLI_UNAVAILABLE
+               ? roll_report(r)
+               : cli_fail(r->cli, r->trouble.code, r->trouble.name,
+                          "%s; %d nodes are restarted. The same command goes on from there",
+                          r->trouble.text, r->restarted);
+}
+
+int cmd_grow(struct cli *c, int argc, char **argv)
+{
+    const uint64_t mib = UINT64_C(1) << 20;
+    struct growth g = {.roll = {.cli = c, .folder = {.fd = -1}, .is_due = is_due}};
+    struct limits *w = &g.wanted;
+    struct option_spec specs[OWNER_OPTIONS + 5] = {
+        [OWNER_OPTIONS] = {"host-memory", "BYTES", "for the values of each node, e.g. 8G",
+                           OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
+        {"enclave-memory", "BYTES", "of each node, for its index and its clients", OPTION_BYTES,
+         &w->enclave_memory, 8 * mib, mib << 20, NULL},
+        {"value-max", "BYTES", "largest value", OPTION_BYTES, &w->value_max, 1, VALUE_MAX, NULL},
+        {"groups", "G", "split the keys into so many groups, which all nodes share, e.g. 16",
+         OPTION_NUMBER, &w->groups, 1, GROUPS_MAX, NULL},
+    };
+    struct owner owner = {0};
+    int rest, code;
+
+    owner_options(&owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"grow", specs, 0, 0}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    g.roll.dir = owner_folder(&owner);
+    code = g.roll.dir == NULL || machine_is_folder(g.roll.dir) ? roll_open_remote(&g.roll, &owner)
+                                                               : roll_open_local(&g.roll, "grow");
+    code = code == CLI_OK ? run(&g) : code;
+    roll_close(&g.roll);
+    return code;
+}
