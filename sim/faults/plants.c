@@ -145,6 +145,8 @@ const struct plant plants[] = {
      SIM_PLANT_NO_EPOCH_FENCE, 0, false, true},
     {"evicts-anybody", "a silent member is evicted whether or not a majority is left",
      SIM_PLANT_EVICTS_ANYBODY, 0, false, true},
+    {"zones-ignored", "groups are placed without regard to zones", SIM_PLANT_ZONES_IGNORED, 0,
+     false, true},
     {"message-early", "a member uses a message that it knows before all members know it",
      SIM_PLANT_MESSAGE_EARLY, 0, false, true},
     {"voters-raise", "the level rises when the voters know it, whatever the other members know",
