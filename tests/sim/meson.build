@@ -74,7 +74,7 @@ foreach plant : [
 endforeach
 # Each aim holds, and finds what ordinary draws miss: aim, plant, level, within so many seeds.
 foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'answers', 'leaving', 'full', 'evictions', 'upgrades', 'expiry',
-    'direct', 'convoys', 'repeats', 'paths', 'ends']
+    'direct', 'convoys', 'repeats', 'paths', 'ends', 'outages']
     test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
@@ -92,6 +92,7 @@ foreach aimed : [
     ['paths', 'mtu-stays', 'replica', '200'],
     ['leaving', 'leaver-votes', 'replica', '2000'],
     ['evictions', 'evicts-anybody', 'replica', '200'],
+    ['outages', 'zones-ignored', 'replica', '100'],
     ['upgrades', 'message-early', 'replica', '50'],
     ['upgrades', 'voters-raise', 'replica', '500'],
     ['upgrades', 'joins-below', 'replica', '200'],
