@@ -122,6 +122,7 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->level = k->level;
     c->factor = k->replication_factor;
     core_set_level(c->core, k->level);
+    core_raise_value_max(c->core, k->value_max);
 }
 
 enum err client_read_ca(struct avo_client *c, struct explain *why)

@@ -152,6 +152,8 @@ uint32_t core_take_lost(struct core *c);
 /* The number of shards changed. Only while no session stands (CHECK). */
 void core_set_shards(struct core *c, uint32_t shards_n);
 uint32_t core_shards(const struct core *c);
+/* GROW-3. A lower one changes nothing. */
+void core_raise_value_max(struct core *c, uint32_t value_max);
 uint32_t core_value_max(const struct core *c);
 uint32_t core_sessions_up(const struct core *c);
 /* Places (bits) whose sessions all stand and are not silent. */

@@ -28,6 +28,15 @@ uint32_t core_shards(const struct core *c)
     return c->config.shards_n;
 }
 
+void core_raise_value_max(struct core *c, uint32_t value_max)
+{
+    if (value_max > c->config.value_max) {
+        c->config.value_max = value_max;
+        rpc_raise_message_max(c->rpc, message_max_for(value_max + value_intent_extra(value_max)),
+                              message_max_for(value_max));
+    }
+}
+
 uint32_t core_value_max(const struct core *c)
 {
     return c->config.value_max;

@@ -147,7 +147,7 @@ static bool check_room(struct control *c, struct stream *s)
                    "needed%s",
                    c->clients_n,
                    c->c.clients_max < CONTROL_CLIENTS_MAX
-                       ? ", or found the cluster with more `enclave_memory`"
+                       ? ", or raise `enclave_memory` with 'avocado grow'"
                        : "");
     return false;
 }
@@ -256,8 +256,11 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
     memcpy(b.cluster, c->c.cluster->id, sizeof(b.cluster));
     memcpy(b.dialer_boot, hello->boot, sizeof(b.dialer_boot));
     memcpy(b.acceptor_boot, c->c.boot, sizeof(b.acceptor_boot));
-    for (uint32_t i = 0; i < c->c.cluster->shards && err == OK; i++) {
+    for (uint32_t i = 0; i < s->index_n && err == OK; i++) {
         b.shard = (uint16_t)i;
+        if (control_is_bound_to_groups(c, s)) {
+            p[i].user = 1 + i * c->c.cluster->groups_n / s->index_n;
+        }
         p[i].index = s->index[i];
         p[i].peer_index = hello->index[i];
         p[i].level = tls_level(s->tls);
@@ -274,8 +277,8 @@ static bool open_sessions(struct control *c, struct stream *s, const struct cont
         control_refuse(c, s, err, "keys cannot be made");
         return false;
     }
-    for (uint32_t i = 0; i < c->c.cluster->shards; i++) {
-        open_session(c, s, i, &p[i]);
+    for (uint32_t i = 0; i < s->index_n; i++) {
+        open_session(c, s, control_shard_of(c, s, i), &p[i]);
     }
     return true;
 }
@@ -291,13 +294,13 @@ static void welcome(struct control *c, struct stream *s)
         .incarnation = self->incarnation,
         .datagram_bytes = cluster->datagram_bytes,
         .value_max = cluster->value_max,
-        .shards_n = (uint16_t)cluster->shards,
+        .shards_n = (uint16_t)(s->has_indices ? s->index_n : cluster->shards),
     };
 
     memcpy(m.boot, c->c.boot, sizeof(m.boot));
-    for (uint32_t i = 0; i < cluster->shards; i++) {
+    for (uint32_t i = 0; i < m.shards_n; i++) {
         m.index[i] = s->index[i];
-        m.port[i] = (uint16_t)(self->data_port + i);
+        m.port[i] = (uint16_t)(self->data_port + i * cluster->shards / m.shards_n);
     }
     if (frames_send(s->tls, &m) != OK) {
         control_end(c, s);

@@ -121,6 +121,8 @@ void replica_raise_value_max(struct replica *r, uint32_t value_max)
         replica_space_widen(r, value_max - r->value_max);
     }
     r->value_max = r->abd_config.value_max = value_max;
+    rpc_raise_message_max(r->rpc, message_max_for(value_max + value_intent_extra(value_max)),
+                          message_max_for(value_max));
     for (uint32_t i = r->first_group; i < r->groups_end; i++) {
         if (r->groups[i] != NULL) {
             abd_raise_value_max(r->groups[i]->abd, value_max);
