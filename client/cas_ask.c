@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cas_ask.h"
 
+#include "client/follow/node_cache.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
 #include <cyaml/cyaml.h>
+#include <openssl/evp.h>
 
 #include <fcntl.h>
+#include <string.h>
 
-enum { CA_BYTES_MAX = 64 << 10 };
+enum { CA_BYTES_MAX = 64 << 10, SIGNATURE_TEXT_MAX = 128 };
 
 #define TEXT(key, type)                                                                            \
     CYAML_FIELD_STRING_PTR(#key, CYAML_FLAG_OPTIONAL, struct type, key, 0, CYAML_UNLIMITED)
@@ -18,6 +21,7 @@ static const cyaml_schema_field_t reply_fields[] = {
     TEXT(certificate, cas_reply),
     TEXT(ca, cas_reply),
     TEXT(cluster, cas_reply),
+    TEXT(signature, cas_reply),
     TEXT(cas_addresses, cas_reply),
     CYAML_FIELD_MAPPING("error", CYAML_FLAG_OPTIONAL, struct cas_reply, error, refusal_fields),
     CYAML_FIELD_END,
@@ -62,6 +66,24 @@ void client_release_sigpipe(const sigset_t *before)
     (void)pthread_sigmask(SIG_SETMASK, before, NULL);
 }
 
+static void keep_nodes(const struct profile *p, const struct cas_reply *r)
+{
+    size_t len = r->signature == NULL ? 0 : strlen(r->signature);
+    uint8_t signature[SIGNATURE_TEXT_MAX];
+    int n;
+
+    if (r->cluster == NULL || len < 4 || len > SIGNATURE_TEXT_MAX) {
+        return;
+    }
+    /* OpenSSL counts the padding as bytes. */
+    n = EVP_DecodeBlock(signature, (const uint8_t *)r->signature, (int)len) -
+        (r->signature[len - 1] == '=') - (r->signature[len - 2] == '=');
+    if (n > 0) {
+        node_cache_write(p, (struct bytes){(const uint8_t *)r->cluster, strlen(r->cluster)},
+                         (struct bytes){signature, (size_t)n});
+    }
+}
+
 RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
                       struct explain *why)
 {
@@ -96,6 +118,7 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
     } else {
         *ret = data;
         https_members_write((*ret)->cas_addresses, AT_FDCWD, p->ca_file);
+        keep_nodes(p, *ret);
     }
     https_answer_free(&a);
     return err;

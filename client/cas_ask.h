@@ -11,13 +11,14 @@
 
 /* Members that an answer lacks are NULL. */
 struct cas_reply {
-    char *certificate, *ca, *cluster, *cas_addresses;
+    char *certificate, *ca, *cluster, *signature, *cas_addresses;
     struct cas_refusal {
         char *message;
     } error;
 };
 
-/* Asks the CAS that the profile names, under its CA. UNAVAILABLE; AUTH; POLICY: it refuses. */
+/* Asks the CAS that the profile names, under its CA, and keeps the addresses in its answer.
+ * UNAVAILABLE; AUTH; POLICY: it refuses. */
 RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, struct cas_reply **ret,
                       struct explain *why);
 void cas_reply_free(struct cas_reply *r); /* NULL is allowed */

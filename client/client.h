@@ -50,6 +50,19 @@ struct client_stamp {
     struct file_stamp at[3];
 };
 
+/* follow.c */
+struct client_follow {
+    uint64_t at_ns;        /* when client_follow is due */
+    struct finder *finder; /* NULL: the CAS is not being asked for the nodes */
+    uint32_t doublings;    /* of the pause between two questions */
+    bool has_asked;        /* since the client last had its nodes */
+    bool is_cached;        /* node_cache.h has the addresses that are in use, or cannot have them */
+    /* By place, until a configuration has come: the address that is not being tried, and the link's
+     * failures when the two were last exchanged. */
+    struct profile_member other[CLUSTER_MAX];
+    uint32_t failures[CLUSTER_MAX];
+};
+
 struct avo_client {
     uint64_t life; /* life.h: of the process that opened it */
     struct profile profile;
@@ -60,8 +73,6 @@ struct avo_client {
     uint32_t moving; /* place whose connection goes over to a newer identity; CLUSTER_MAX: none */
     uint64_t move_by_ns;     /* patience ends */
     struct renewer *renewer; /* NULL: the profile names no CAS */
-    struct finder *finder;   /* NULL: the CAS is not being asked for the nodes */
-    uint64_t find_at_ns;     /* when client_find_nodes is due */
     char *ca_pem;            /* ca_file as it was last read */
     size_t ca_pem_len;
     uint64_t generation;  /* avo_generation */
@@ -93,6 +104,7 @@ struct avo_client {
     struct client_tie *ties;   /* who holds a pointer to us (calls.h) */
     uint32_t calls_n;
     struct client_watch *watch;
+    struct client_follow follow;
     char wait_text[4 * CORE_KEY_SHOWN + 96]; /* of client_wait_text */
     char last_error[640];
 };
@@ -102,9 +114,16 @@ struct avo_client {
  * False: the node has sent none. */
 bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns);
 
-/* CLI-22: while no node has answered yet, takes their addresses from the CAS. */
-void client_plan_finding(struct avo_client *c, uint64_t now_ns);
-void client_find_nodes(struct avo_client *c, uint64_t now_ns);
+/* Takes the members' addresses, and nothing else. The second also forgets all other nodes. */
+void client_add_nodes(struct avo_client *c, const struct cluster *k, uint64_t now_ns);
+void client_set_nodes(struct avo_client *c, const struct cluster *k, uint64_t now_ns);
+bool client_is_same_member(const struct profile_member *a, const struct profile_member *b);
+
+/* Before the first attempt to connect: takes the addresses that an earlier client has kept. */
+void client_recall_nodes(struct avo_client *c);
+/* After the links were served: asks the CAS if too few nodes answer, and takes its answer. */
+void client_follow(struct avo_client *c, uint64_t now_ns);
+
 enum err client_read_ca(struct avo_client *c, struct explain *why);
 enum err client_read_identity(const struct profile *p, struct identity **ret, struct explain *why);
 

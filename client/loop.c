@@ -211,6 +211,7 @@ static void serve_links(struct avo_client *c, uint64_t now_ns)
         }
         use_node(c, l, now_ns);
     }
+    client_follow(c, now_ns);
 }
 
 /* Sessions that ended by themselves: their connection goes too, and a new one brings new keys. */
@@ -228,7 +229,7 @@ static void renew_lost(struct avo_client *c, uint64_t now_ns)
 
 static uint64_t links_deadline(const struct avo_client *c)
 {
-    uint64_t at = UINT64_MAX;
+    uint64_t at = c->follow.at_ns;
 
     for (uint32_t place = 0; place < c->profile.members_n; place++) {
         at = c->links[place].wake_at_ns < at ? c->links[place].wake_at_ns : at;
@@ -298,7 +299,6 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
         serve_links(c, now_ns);
     }
     if (c->core == NULL) {
-        client_find_nodes(c, now_ns);
         return;
     }
     /* If all that is in flight leaves only now, no answer can have come. */
@@ -323,7 +323,7 @@ void client_serve(struct avo_client *c, uint64_t now_ns)
 uint64_t client_deadline(const struct avo_client *c)
 {
     uint64_t links = links_deadline(c), rotate = client_rotate_at(c);
-    uint64_t core = c->core == NULL ? c->find_at_ns : core_deadline(c->core);
+    uint64_t core = c->core == NULL ? UINT64_MAX : core_deadline(c->core);
     uint64_t net = c->clogged_at_ns == 0 ? UINT64_MAX : c->clogged_at_ns + CLOGGED_WAIT_MS * MS;
 
     core = links < core ? links : core;

@@ -3,15 +3,14 @@
  */
 #include "client/client.h"
 #include "client/embed.h"
+#include "client/follow/node_cache.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
 #include <stdio.h>
 
-static const uint64_t MS = UINT64_C(1000000);
-
-enum { CA_BYTES_MAX = 64 << 10, FINDER_POLL_MS = 10, FIND_PAUSE_MS = 1000 };
+enum { CA_BYTES_MAX = 64 << 10 };
 
 static uint32_t place_of(const struct avo_client *c, uint32_t node)
 {
@@ -36,7 +35,7 @@ static bool fill(struct profile_member *to, const struct cluster_member *m)
     return true;
 }
 
-static bool same_member(const struct profile_member *a, const struct profile_member *b)
+bool client_is_same_member(const struct profile_member *a, const struct profile_member *b)
 {
     return a->node == b->node && a->control_port == b->control_port &&
            a->host.family == b->host.family && memcmp(a->host.ip, b->host.ip, 16) == 0;
@@ -53,6 +52,7 @@ static void leave(struct avo_client *c, uint32_t place, uint64_t now_ns)
     link_init(&c->links[place], place);
     c->links[place].wake_at_ns = UINT64_MAX;
     c->profile.members[place] = (struct profile_member){0};
+    c->follow.is_cached = false;
 }
 
 /* A node that we know under that number and address stays where it is. */
@@ -64,7 +64,7 @@ static bool enter(struct avo_client *c, const struct cluster_member *m, uint64_t
     if (!fill(&p, m)) {
         return false;
     }
-    if (place < c->profile.members_n && same_member(&c->profile.members[place], &p)) {
+    if (place < c->profile.members_n && client_is_same_member(&c->profile.members[place], &p)) {
         if (c->map_epoch != 0) { /* CLI-12: a new configuration often means that a node is back. */
             link_retry(&c->links[place], now_ns);
         }
@@ -83,6 +83,7 @@ static bool enter(struct avo_client *c, const struct cluster_member *m, uint64_t
     }
     c->profile.members[place] = p;
     link_init(&c->links[place], place);
+    c->follow.is_cached = false;
     return true;
 }
 
@@ -96,23 +97,36 @@ static bool is_member(const struct cluster *k, uint32_t node)
     return false;
 }
 
-static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
+void client_add_nodes(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
 {
-    struct core_map map = {.groups_n = k->groups_n};
-    uint32_t places[CLUSTER_MAX];
+    for (uint32_t i = 0; i < k->members_n; i++) {
+        (void)enter(c, &k->members[i], now_ns);
+    }
+}
 
+void client_set_nodes(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
+{
     for (uint32_t i = 0; i < c->profile.members_n; i++) {
         if (c->profile.members[i].node != 0 && !is_member(k, c->profile.members[i].node)) {
             leave(c, i, now_ns);
         }
     }
+    client_add_nodes(c, k, now_ns);
+    memset(c->follow.other, 0, sizeof(c->follow.other));
+}
+
+static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns)
+{
+    struct core_map map = {.groups_n = k->groups_n};
+    uint32_t places[CLUSTER_MAX];
+
+    client_set_nodes(c, k, now_ns);
     for (uint32_t i = 0; i < k->members_n; i++) {
-        places[i] = enter(c, &k->members[i], now_ns) ? place_of(c, k->members[i].node)
-                                                     : (uint32_t)CLUSTER_MAX;
+        places[i] = place_of(c, k->members[i].node);
     }
     for (uint32_t g = 0; g < k->groups_n; g++) {
         for (uint32_t i = 0; i < k->members_n; i++) {
-            if ((k->groups[g].voters >> i & 1) != 0 && places[i] < CLUSTER_MAX) {
+            if ((k->groups[g].voters >> i & 1) != 0 && places[i] < c->profile.members_n) {
                 map.at[g] |= UINT32_C(1) << places[i];
             }
         }
@@ -181,35 +195,12 @@ bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
             forget_former_groups(c, k.epoch, now_ns);
         }
         apply(c, &k, now_ns);
+        if (!c->follow.is_cached) {
+            node_cache_write(&c->profile, text, sig);
+            c->follow.is_cached = true;
+        }
     }
     return true;
-}
-
-/* The nodes get the first third of connect_ms, and the CAS the second. */
-void client_plan_finding(struct avo_client *c, uint64_t now_ns)
-{
-    c->find_at_ns =
-        c->profile.cas[0] == '\0' ? UINT64_MAX : now_ns + c->options.connect_ms * MS / 3;
-}
-
-void client_find_nodes(struct avo_client *c, uint64_t now_ns)
-{
-    if (now_ns < c->find_at_ns) {
-        return;
-    }
-    if (c->finder == NULL) {
-        c->finder = finder_start(&c->profile, c->options.connect_ms / 3);
-    } else if (finder_has_ended(c->finder)) {
-        const struct cluster *k = finder_result(c->finder);
-
-        for (uint32_t i = 0; i < k->members_n; i++) {
-            (void)enter(c, &k->members[i], now_ns);
-        }
-        finder_free(c->finder, false);
-        c->finder = NULL;
-    }
-    c->find_at_ns =
-        now_ns + MS * (c->finder != NULL ? FINDER_POLL_MS : c->options.connect_ms + FIND_PAUSE_MS);
 }
 
 bool client_take_papers(struct avo_client *c, const struct client_papers *papers)
@@ -226,8 +217,8 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
     c->ca_pem_len = strlen(ca_pem);
     memcpy(c->profile.cluster, k->id, sizeof(k->id));
     memcpy(c->profile.name, k->name, sizeof(k->name));
-    for (uint32_t i = 0; k->epoch > c->map_epoch && i < k->members_n; i++) {
-        (void)enter(c, &k->members[i], clock_now_ns());
+    if (k->epoch > c->map_epoch) {
+        client_set_nodes(c, k, clock_now_ns());
     }
     return true;
 }

@@ -86,6 +86,7 @@ static enum avo_status open_files(struct avo_client *c, const char *path, struct
                 path, c->profile.members_n);
         return AVO_USAGE;
     }
+    client_recall_nodes(c);
     return AVO_OK;
 }
 
@@ -146,7 +147,6 @@ static enum avo_status start(struct avo_client *c, enum avo_status status, struc
     if (status != AVO_OK) {
         return client_lacks_descriptors(why) ? AVO_NO_MEMORY : status;
     }
-    client_plan_finding(c, clock_now_ns());
     if (c->options.no_wait != 0) {
         client_serve(c, clock_now_ns());
         return AVO_OK;
@@ -164,6 +164,7 @@ static struct avo_client *new_client(void)
     c->life = life_now();
     c->epoll = -1;
     c->timer = -1;
+    c->follow.at_ns = UINT64_MAX;
     for (uint32_t i = 0; i < CLUSTER_MAX; i++) {
         link_init(&c->links[i], i);
     }
@@ -268,7 +269,7 @@ AVO_API void avo_close(struct avo_client *c)
     client_untie_all(c);
     relay_stop(c->watch == NULL ? NULL : c->watch->relay, !life_goes_on(c->life));
     renewer_stop(c->renewer, !life_goes_on(c->life));
-    finder_free(c->finder, !life_goes_on(c->life));
+    finder_free(c->follow.finder, !life_goes_on(c->life));
     close_descriptors(c); /* of which a child has copies: the parent keeps its own */
     if (life_goes_on(c->life) || life_was_alone()) {
         for (uint32_t i = 0; i < CLUSTER_MAX; i++) {

@@ -17,6 +17,16 @@ static bool is_refused(const struct link *l)
     return l->err == ERR_AUTH || l->err == ERR_POLICY;
 }
 
+static uint32_t nodes_known(const struct avo_client *c)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < c->profile.members_n; i++) {
+        n += c->profile.members[i].node != 0;
+    }
+    return n;
+}
+
 /* How many nodes were reached and said no, or showed a certificate that is not theirs. */
 static uint32_t refusals(const struct avo_client *c)
 {
@@ -116,7 +126,10 @@ static bool all_rest(const struct avo_client *c)
 /* A reason why no node lets us in that waiting will not remove; AVO_OK: none is known. */
 static enum avo_status obstacle(const struct avo_client *c, bool is_late, struct explain *why)
 {
-    if (refusals(c) == c->profile.members_n || (refusals(c) > 0 && is_late)) {
+    /* CLI-22: another cluster may be at the addresses that our nodes have left. */
+    bool may_have_moved = c->profile.cas[0] != '\0' && !c->follow.has_asked;
+
+    if ((refusals(c) == nodes_known(c) && !may_have_moved) || (refusals(c) > 0 && is_late)) {
         explain(why, "%s; compare the identity in the client's files with the cluster",
                 client_first_why(c));
         return AVO_REFUSED;
@@ -158,12 +171,12 @@ enum avo_status client_connect(struct avo_client *c, uint32_t timeout_ms, struct
         client_wait(c, now_ns, until_ns);
     }
     if (timeout_ms == 0) {
-        explain(why, "none of the %u nodes of cluster '%s' has answered yet (%s)",
-                c->profile.members_n, c->profile.name, client_first_why(c));
+        explain(why, "none of the %u nodes of cluster '%s' has answered yet (%s)", nodes_known(c),
+                c->profile.name, client_first_why(c));
     } else {
         explain(why,
                 "none of the %u nodes of cluster '%s' answered within %u ms (%s); is it running?",
-                c->profile.members_n, c->profile.name, timeout_ms, client_first_why(c));
+                nodes_known(c), c->profile.name, timeout_ms, client_first_why(c));
     }
     return AVO_UNAVAILABLE;
 }

@@ -5,11 +5,27 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Changes whenever a gateway would get other users or certificates. */
+static json_int_t digest_of_addresses(const struct cluster *k)
+{
+    uint8_t hash[SHA256_LEN] = {0};
+    uint32_t digest;
+
+    for (const struct cluster_member *m = k->members; m < k->members + k->members_n; m++) {
+        char text[HOST_MAX_LEN + 24];
+        int n = snprintf(text, sizeof(text), "%u %s %u", m->node, m->address, m->control_port);
+        const struct bytes parts[] = {{hash, sizeof(hash)}, {(const uint8_t *)text, (size_t)n}};
+
+        sha256(parts, 2, hash);
+    }
+    memcpy(&digest, hash, sizeof(digest));
+    return digest;
+}
+
+/* Changes whenever a gateway would get other users, certificates or addresses of nodes. */
 static json_t *edition(const struct cas *c)
 {
-    return json_pack("[I,I,I]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
-                     (json_int_t)c->revoked_n);
+    return json_pack("[I,I,I,I]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
+                     (json_int_t)c->revoked_n, digest_of_addresses(&c->cluster));
 }
 
 void cas_on_edition(struct cas_turn *t)

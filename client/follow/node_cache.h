@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_NODE_CACHE_H
+#define CLIENT_NODE_CACHE_H
+
+/*
+ * CLI-50: the newest signed configuration that a client has seen, kept for the addresses in it. The
+ * file is CA_FILE.nodes, or CLUSTER_ID.nodes in $AVOCADO_CACHE_DIR: the signature in hex on the
+ * first line, then the configuration. It is only a hint, so no failure here is an error. Profiles
+ * that name no CAS have none.
+ */
+
+#include "client/profile.h"
+
+/* False unless the file is there, of this cluster, and signed by the profile's CA. */
+bool node_cache_read(const struct profile *p, struct cluster *ret);
+/* Does nothing if the configuration would not be read back, or the file has one that is as new. */
+void node_cache_write(const struct profile *p, struct bytes text, struct bytes signature);
+
+#endif
