@@ -324,6 +324,9 @@ const char *members_want(struct run *r)
         return register_health(k) == REGISTER_HEALTH_MAJORITY_LOST ? "a majority is lost"
                                                                    : "not every wished node votes";
     }
+    if (k->current.groups_n != run_groups(r)) {
+        return "the groups are not split";
+    }
     for (uint32_t i = 0; i < k->current.members_n; i++) {
         uint8_t p = process_find(c, k->current.members[i].incarnation);
 

@@ -48,6 +48,7 @@ sim_lib = static_library('sim', files(
     'shrink.c',
     'spec.c',
     'swarm.c',
+    'faults/splits.c',
     'faults/tamper.c',
     'check/timers.c',
     'trace.c',

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
+#include "sim/faults/splits.h"
 #include "sim/replicas.h"
 
 #include <stdlib.h>
@@ -49,6 +50,7 @@ static struct replica_members members_of(const struct run *r, uint64_t epoch, ui
         .members_n = (uint8_t)c->members_n,
         .level = releases_level(r, c, incarnation),
         .groups_n = c->groups_n,
+        .groups_first = c->groups_first,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
 
     for (uint32_t i = 0; i < c->members_n; i++) {
@@ -191,6 +193,9 @@ void process_configure(struct run *r, uint8_t process, uint64_t epoch)
         return;
     }
     releases_check(r, process);
+    if (cluster->groups_n != registrar_config(r, e->epoch)->groups_n) {
+        splits_end_sessions(r, process);
+    }
     m = members_of(r, epoch, e->incarnation);
     trace_event(&r->trace, r->world.now_ns, "configure", process, epoch,
                 (uint8_t)m.groups[0].voters);

@@ -2,6 +2,7 @@
 #include "sim/registrar.h"
 
 #include "common/check.h"
+#include "sim/faults/splits.h"
 #include "sim/replicas.h"
 
 #include <inttypes.h>
@@ -300,6 +301,7 @@ void registrar_turn(struct run *r)
     if (!k->is_away) {
         outage_turn(r);
         evictions_turn(r);
+        splits_turn(r);
         registrar_progress(r);
     }
     if (!k->is_away) {
@@ -325,7 +327,8 @@ void registrar_open(struct run *r, uint8_t nodes_n)
     struct registrar *k = keeper_of(r);
     struct cluster first = {.name = "simulated",
                             .replication_factor = r->swarm.groups_n == 0 ? nodes_n : GROUP_FACTOR,
-                            .groups_n = r->swarm.groups_n,
+                            .groups_n = r->swarm.groups_first != 0 ? r->swarm.groups_first
+                                                                   : r->swarm.groups_n,
                             .level = releases_open(r),
                             .shards = run_shards(r),
                             .datagram_bytes = r->swarm.datagram_bytes,

@@ -6,6 +6,7 @@
 #include "sim/check/once.h"
 #include "sim/check/undone.h"
 #include "sim/faults/plants.h"
+#include "sim/faults/splits.h"
 
 #include <stdlib.h>
 
@@ -21,13 +22,17 @@ uint8_t replicas_own_first(const struct replicas *c)
 void replicas_take_map(struct run *r, uint8_t client, uint64_t epoch)
 {
     struct end *e = &replicas_of(r)->ends[client];
-    struct core_map map = {.groups_n = r->swarm.groups_n};
+    struct core_map map = {.groups_n = 0};
     const struct cluster *k;
 
     if (r->swarm.groups_n == 0 || epoch <= e->epoch) {
         return;
     }
     k = registrar_config(r, epoch);
+    map.groups_n = k->groups_n;
+    if (e->epoch != 0 && k->groups_n != core_groups(e->core)) {
+        splits_end_sessions(r, client);
+    }
     for (uint32_t g = 0; g < map.groups_n; g++) {
         for (uint32_t i = 0; i < k->members_n; i++) {
             map.at[g] |= (k->groups[g].voters >> i & 1) << registrar_host(k->members[i].node);
@@ -212,7 +217,9 @@ static void on_submit(struct run *r, struct replicas *c, size_t op)
         once_interrupt(r, end);
     }
     core_set_level(c->ends[end].core, once_client_level(r, end));
-    err = core_submit(c->ends[end].core, r->world.now_ns, &q);
+    err = splits_address(r, c->ends[end].core, &q)
+              ? core_submit(c->ends[end].core, r->world.now_ns, &q)
+              : ERR_UNAVAILABLE;
     free(value);
     if (err != OK) {
         run_answer(r, op, err, (struct bytes){0});
@@ -369,10 +376,12 @@ static struct replica *member_at(const struct replicas *c, uint8_t host)
 static struct store *store_of(struct run *r, uint8_t host, uint32_t group)
 {
     const struct replicas *c = r->cluster;
+    const struct end *e = member_at(c, host) == NULL ? NULL : &c->ends[c->runs[host]];
 
-    return member_at(c, host) == NULL
-               ? NULL
-               : replica_group_store(shards_of_group(r, &c->ends[c->runs[host]], group), group);
+    return e == NULL ? NULL
+                     : replica_group_store(
+                           shards_of_group(r, e, group),
+                           splits_group(r, group, registrar_config(r, e->epoch)->groups_n));
 }
 
 static struct heap *heap_of(struct run *r, uint8_t host)

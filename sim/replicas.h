@@ -165,6 +165,8 @@ struct secret sessions_secret(const struct run *r, uint8_t from, uint8_t to, uin
  * each may have a session with the other. */
 void sessions_open(struct run *r, uint8_t a, uint8_t b);
 /* The session between two processes ends, and comes back. */
+/* `end` closes its session with `peer`, if it has one, and they connect again. */
+void sessions_end(struct run *r, uint8_t end, uint8_t peer, uint64_t within_ns);
 void sessions_reset(struct run *r, uint8_t a, uint8_t b);
 /* An endpoint has gone: the others hear of it, or not. */
 void sessions_drop(struct run *r, uint8_t end, bool told);

@@ -74,12 +74,13 @@ struct swarm {
     uint8_t nodes_n, hosts_n; /* the first members; where members can be */
     /* level replica: groups of slots, of GROUP_FACTOR nodes each; 0: every node holds everything */
     uint8_t groups_n;
-    bool dynamic;     /* the keeper starts lost members again */
-    bool tight;       /* memory may run out */
-    bool looks;       /* clients ask a majority themselves (CLI-19) */
-    bool relays;      /* and have the first ask the second (ABD-26) */
-    uint64_t lazy_ns; /* as in replica.h */
-    bool diverge;     /* a key has different values under one tag from the start */
+    uint8_t groups_first; /* They begin as so many, and are split (splits.h); 0: they are not. */
+    bool dynamic;         /* the keeper starts lost members again */
+    bool tight;           /* memory may run out */
+    bool looks;           /* clients ask a majority themselves (CLI-19) */
+    bool relays;          /* and have the first ask the second (ABD-26) */
+    uint64_t lazy_ns;     /* as in replica.h */
+    bool diverge;         /* a key has different values under one tag from the start */
     /* level protocol: a repeated question is executed again, not answered from memory */
     bool execute_again;
     bool late_answers; /* level protocol: answers to calls that have ended are delivered */

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
+#include "sim/faults/splits.h"
 #include "sim/replicas.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/wire/rpc_wire.h"
@@ -240,7 +241,7 @@ void sessions_open(struct run *r, uint8_t a, uint8_t b)
         return;
     } else if (!process->is_ghost && until > r->world.now_ns) {
         world_push(&r->world, until, EVENT_OPEN, a, b, NULL);
-    } else {
+    } else if (splits_admit(r, is_process(a) ? b : a, is_process(a) ? a : b)) {
         open_both(r, a, b, 0, 0);
     }
 }
@@ -294,6 +295,17 @@ void sessions_reset(struct run *r, uint8_t a, uint8_t b)
     }
     world_push(&r->world, r->world.now_ns + prng_below(&r->faults, 200 * ms), EVENT_OPEN, a, b,
                NULL);
+}
+
+void sessions_end(struct run *r, uint8_t end, uint8_t peer, uint64_t within_ns)
+{
+    struct replicas *c = replicas_of(r);
+
+    if (*half_of(c, end, peer)) {
+        close_end(r, end, peer);
+        world_push(&r->world, r->world.now_ns + prng_below(&r->faults, within_ns), EVENT_OPEN, end,
+                   peer, NULL);
+    }
 }
 
 void sessions_drop(struct run *r, uint8_t end, bool told)

@@ -3,6 +3,7 @@
 
 #include "sim/faults/aims_internal.h"
 #include "sim/faults/releases.h"
+#include "sim/faults/splits.h"
 #include "sim/pick.h"
 #include "sim/zones/outage.h"
 
@@ -505,6 +506,7 @@ const struct aim aims[] = {
      aim_timers},
     {"outages", "whole zones are lost while members change", true, aim_outages},
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
+    {"splits", "groups are split beside the faults of other aims", true, aim_splits},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/faults.h"
+#include "sim/faults/splits.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
 
@@ -123,7 +124,8 @@ static void judge_end(struct run *r, const struct cluster *was, bool has_lost_ol
                   "a cut may have taken writes, and the generation has not risen");
     }
     t->spans = grow(t->spans, t->spans_n, &t->spans_cap, sizeof(*t->spans));
-    t->spans[t->spans_n++] = (struct returns_span){r->world.now_ns, was->returning.groups};
+    t->spans[t->spans_n++] = (struct returns_span){
+        r->world.now_ns, splits_widen(r, was->returning.groups, was->groups_n)};
 }
 
 bool returns_step(struct run *r)

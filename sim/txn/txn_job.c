@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sim/txn/txn_job.h"
 
+#include "sim/faults/splits.h"
 #include "sim/grow.h"
 #include "sim/shards.h"
 
@@ -26,7 +27,8 @@ static enum err submit(struct worker *w, struct core_request q)
     q.timeout_ms = w->job.timeout_ms;
     q.user = w->user;
     q.shard = run_shard_of_group(w->run, q.group);
-    return core_submit(w->client->core, now_of(w), &q);
+    return splits_address(w->run, w->client->core, &q) ? core_submit(w->client->core, now_of(w), &q)
+                                                       : ERR_UNAVAILABLE;
 }
 
 /* Logs the present action, which writes, and returns the number that it adds. */

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "sim/faults/splits.h"
+
+#include "sim/faults/aims.h"
+#include "sim/pick.h"
+#include "sim/replicas.h"
+#include "trusted/register/growth.h"
+
+static const uint64_t ms = UINT64_C(1000000);
+
+uint64_t splits_widen(const struct run *r, uint64_t groups, uint32_t groups_n)
+{
+    uint64_t all = 0;
+
+    for (uint32_t g = 0; g < run_groups(r); g++) {
+        all |= (groups >> splits_group(r, g, groups_n) & 1) << g;
+    }
+    return all;
+}
+
+void splits_turn(struct run *r)
+{
+    struct config_register *reg = &replicas_of(r)->keeper.reg;
+    const uint32_t now = reg->current.groups_n;
+    struct explain why;
+
+    if (now < run_groups(r) && (r->healed || prng_chance(&r->faults, 1, 2)) &&
+        register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r), &why) == OK) {
+        trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
+    }
+}
+
+void splits_end_sessions(struct run *r, uint8_t end)
+{
+    const struct replicas *c = replicas_of(r);
+
+    for (uint8_t other = 0; other < c->ends_n; other++) {
+        if (is_process(other) != is_process(end)) {
+            sessions_end(r, end, other, 20 * ms);
+        }
+    }
+}
+
+bool splits_admit(struct run *r, uint8_t client, uint8_t process)
+{
+    const struct replicas *c = replicas_of(r);
+    const uint64_t epoch = c->ends[process].epoch;
+
+    if (r->swarm.groups_first == 0) {
+        return true;
+    }
+    replicas_take_map(r, client, epoch);
+    if (registrar_config(r, epoch)->groups_n == core_groups(c->ends[client].core)) {
+        return true;
+    }
+    world_push(&r->world, r->world.now_ns + 20 * ms, EVENT_OPEN, process, client, NULL);
+    return false;
+}
+
+bool splits_address(const struct run *r, const struct core *core, struct core_request *q)
+{
+    if (r->swarm.groups_first == 0 || core_groups(core) == run_groups(r)) {
+        return true;
+    }
+    q->group = splits_group(r, q->group, core_groups(core));
+    return q->op != CLIENT_SCAN;
+}
+
+/* Splits are added to what one of these aims does. */
+void aim_splits(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const beside[] = {"votes",  "votes",   "full",     "full", "power",
+                                         "power",  "repeats", "ends",     "txns", "collection",
+                                         "expiry", "flushes", "snapshots"};
+
+    aim_find(beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))])->draw(s, p, level);
+    s->groups_first = (uint8_t)PICK(p, 1, 1, 2);
+    s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
+    s->hosts_n = s->hosts_n < s->nodes_n + 1 && s->change != 0 ? s->nodes_n + 1 : s->hosts_n;
+    s->dynamic = true;
+    s->upgrades = s->holds_level_1 = false;
+}
