@@ -176,7 +176,9 @@ void core_probe_down(struct core *c, uint32_t index);
 /* core_shared.c: for operations that have a key_hash */
 
 bool core_is_contended(struct core *c, const struct op *o);
-void core_note_version(struct core *c, const struct op *o, const struct client_response *m);
+/* Returns whether the key has turned out to be contended since the operation was routed. Its time
+ * then says nothing of its coordinator. */
+bool core_note_version(struct core *c, const struct op *o, const struct client_response *m);
 
 /* core_speed.c */
 
@@ -219,11 +221,17 @@ static inline void core_speed_note_call(struct core *c, const struct op *o,
     enum speed_kind kind = o->op == CLIENT_RMW ? SPEED_RMW
                            : op_is_read(o)     ? SPEED_READ
                                                : SPEED_WRITE;
+    uint64_t took_ns = core_speed_clock(c) - call->began_ns;
 
+    if (o->is_contended) { /* It waits for its turn, and would wait longer elsewhere. */
+        const uint64_t turn_ns = CONTENDED_TRIPS * c->speed.near[o->group].majority_ns;
+
+        kind = SPEED_CONTENDED;
+        took_ns = took_ns > turn_ns ? took_ns - turn_ns : 0;
+    }
     if (o->value_len + answer_len <= CORE_TIMED_BYTES && o->op != CLIENT_SCAN &&
         o->op != CLIENT_VIEW && o->naming != OP_ASKS_CLOCK) {
-        core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group},
-                        core_speed_clock(c) - call->began_ns);
+        core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group}, took_ns);
     }
 }
 

@@ -52,7 +52,7 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
         return;
     }
     near = &c->speed.near[o->group];
-    if (near->one != near->majority) {
+    if (near->majority_ns > ROUND_TRIP_SLACK_NS) { /* Otherwise none of them is far. */
         o->key_hash = hash;
         o->is_contended = core_is_contended(c, o);
     }

@@ -7,10 +7,9 @@
 #include "client/core/core_internal.h"
 #include "common/slots.h"
 
-enum {
-    PERIOD_TRIPS = 8, /* A key is contended if others write it once in so many round trips. */
-    HEAT = 8,
-};
+/* Two coordinators that meet at a key lose many round trips, and the detour that avoids it costs
+ * one. So a key is contended if others write it once in four periods. */
+enum { PERIODS_PER_WRITE = 4, HEAT = 16 };
 
 static struct shared_key *entry_of(struct core *c, const struct op *o)
 {
@@ -39,7 +38,8 @@ static void count(struct core *c, struct shared_key *k, int32_t foreign_n, uint6
         k->foreign_n = (int16_t)(foreign_n < INT16_MAX ? foreign_n : INT16_MAX);
         return;
     }
-    if (foreign_n > 0 && (uint64_t)foreign_n * period_ns >= c->now_ns - k->since_ns) {
+    if (foreign_n > 0 &&
+        (uint64_t)foreign_n * PERIODS_PER_WRITE * period_ns >= c->now_ns - k->since_ns) {
         k->heat = HEAT;
     } else if (k->heat != 0) {
         k->heat--;
@@ -48,14 +48,14 @@ static void count(struct core *c, struct shared_key *k, int32_t foreign_n, uint6
     k->foreign_n = 0;
 }
 
-void core_note_version(struct core *c, const struct op *o, const struct client_response *m)
+bool core_note_version(struct core *c, const struct op *o, const struct client_response *m)
 {
     const uint32_t life = (uint32_t)m->tag.ts ^ m->tag.writer << 16;
     struct shared_key *k = entry_of(c, o);
     uint32_t step = m->tag.rmwc - k->rmwc;
 
     if (tag_is_zero(m->tag) || (m->status != OK && m->status != ERR_MISMATCH)) {
-        return;
+        return false;
     }
     if (k->hash != o->key_hash && k->heat != 0) {
         k->heat--;
@@ -68,6 +68,7 @@ void core_note_version(struct core *c, const struct op *o, const struct client_r
         step = k->life != life || step > INT32_MAX ? 0 : step < INT16_MAX ? step : INT16_MAX;
         k->life = life;
         count(c, k, (int32_t)step - own_versions(o, m->status),
-              PERIOD_TRIPS * c->speed.near[o->group].majority_ns);
+              CONTENDED_TRIPS * c->speed.near[o->group].majority_ns);
     }
+    return !o->is_contended && core_is_contended(c, o);
 }

@@ -10,11 +10,12 @@
 #include "trusted/rpc/rpc.h"
 
 /* Only requests of one kind are compared. A replica that is ejected for one is so for all. */
-enum speed_kind { SPEED_LOOK, SPEED_READ, SPEED_WRITE, SPEED_RMW, SPEED_KINDS };
+enum speed_kind { SPEED_LOOK, SPEED_READ, SPEED_WRITE, SPEED_RMW, SPEED_CONTENDED, SPEED_KINDS };
 
 enum {
     PROBE_COOKIE = 0x40, /* in the byte of a cookie that says which call it is */
     SHARED_KEYS = 256,
+    CONTENDED_TRIPS = 8, /* A turn at a contended key may take so many round trips. */
 };
 
 struct probe {

@@ -150,6 +150,9 @@ static void begin(struct trips *t, size_t user)
     uint8_t key[4];
 
     *w = (struct worker){.began_ns = t->r->world.now_ns, .number = t->begun_n++, .is_busy = true};
+    if (t->load.draws_keys) {
+        w->number = (uint32_t)prng_below(&t->r->work, t->load.keys_n);
+    }
     if (t->load.op == TRIPS_TRANSFER) {
         begin_transfer(t, user);
         return;

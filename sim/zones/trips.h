@@ -37,6 +37,7 @@ struct trips_load {
     uint32_t keys_n;     /* They are used in turn; 0: 32. */
     uint32_t depth;      /* Operations that each client keeps in flight; 0: 1. */
     uint32_t timeout_ms; /* 0: 5,000 */
+    bool draws_keys;     /* at random, instead of in turn */
     size_t value_bytes;  /* of a put */
     uint64_t pause_ns;   /* after each operation */
 };
