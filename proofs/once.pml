@@ -10,7 +10,8 @@
  *
  * RMW makes the write a read-modify-write. PUT, RIVAL, READER, REPEAT, REPEAT2 and SETTLE name the
  * replica at which a plain put, an unnamed read-modify-write, a get, a repetition and a settlement
- * run. END lets time run out. A tag is ts << 5 | process << 2 | rmwc.
+ * run. END lets time run out. PLANS makes a put take the rounds that it has with five replicas.
+ * A tag is ts << 5 | process << 2 | rmwc.
  */
 #define LATE 8
 #define MAX(x, y) ((x) > (y) -> (x) : (y))
@@ -102,6 +103,29 @@ inline offer(by)
     atomic { keep(me, tag, true); observe(tag); goto out }
 }
 
+/* ONCE-19. With five replicas one peer may accept the first plan while another denies it, so here
+ * the coordinator may go on to a second plan whatever its peer has said. */
+inline offer_plan(by)
+{
+    atomic { tag = MINT(MAX(held[me], other)); take_plan(me, by, OPEN, tag) }
+    atomic {
+        choose(); other = held[peer]; ok = other <= tag;
+#ifdef PLAN_UNCHECKED
+        ok = true;
+#endif
+        if :: ok -> take_plan(peer, by, OPEN, tag) :: else fi
+    }
+    if
+    :: ok
+    :: atomic { tag = MINT(MAX(MAX(held[me], other), tag)); take_plan(me, by, OPEN, tag) }
+#ifndef SECOND_PLAN_UNTOLD
+        atomic { choose(); take_plan(peer, by, OPEN, tag) }
+#endif
+    fi;
+    atomic { keep(me, tag, true) }
+    atomic { choose(); keep(peer, tag, true); observe(tag); goto out }
+}
+
 inline prepare(r)
 {
     need(held[r] == tag && b > ballot[r]); ballot[r] = b;
@@ -139,6 +163,8 @@ inline attempt()
     atomic { tag = held[me]; is_named = true }
     prepare_round();
     accept_round()
+#elif defined(PLANS)
+    offer_plan(c)
 #else
     offer(c)
 #endif
@@ -206,6 +232,11 @@ proctype repetition(byte me; bool has_client)
 #ifdef RMW
         prepare_round();
         if :: is_named -> accept_round() :: else fi
+#elif defined(PLANS)
+        atomic { take_plan(me, c, OPEN, tag) }
+        atomic { choose(); take_plan(peer, c, OPEN, tag) }
+        atomic { keep(me, tag, true) }
+        atomic { choose(); keep(peer, tag, true); observe(tag); goto out }
 #else
         atomic { take_plan(me, c, OPEN, tag) }
         atomic { choose(); take_plan(peer, c, OPEN, tag); keep(peer, tag, true) }

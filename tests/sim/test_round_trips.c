@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Counts the round trips of lone operations between zones, in virtual time. With the argument
- * "table" it prints them for many layouts instead. */
+ * "table" or "contention" it prints figures instead. */
 #include "sim/zones/trips.h"
 
 #include <setjmp.h>
@@ -50,15 +50,103 @@ static struct trips_result lone(struct trips *t, struct layout l, enum trips_op 
     return r;
 }
 
+static const uint32_t rtts_ms[] = {1, 20, 100};
+
+/* In tenths of a round trip, for the slowest of all. */
+static uint64_t trips_of(struct layout l, enum trips_op op)
+{
+    struct trips *t = open_layout(l);
+    const struct trips_result r = lone(t, l, op, 64);
+
+    trips_close(t);
+    return trips_tenths(l.nodes_n == 3 ? r.most_ns : r.p90_ns, l.rtt_ms * MS);
+}
+
+static void test_with_a_replica_in_its_zone_a_client_needs_one_round_trip(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < 9; i++) {
+        const struct layout l = {3, i % 3, rtts_ms[i / 3], .seed = i / 2U};
+
+        assert_int_equal(trips_of(l, TRIPS_GET), 10);
+        assert_int_equal(trips_of(l, TRIPS_PUT), 10);
+        assert_int_equal(trips_of(l, TRIPS_INCR), 10);
+        assert_int_equal(trips_of(l, TRIPS_TRANSFER), 40);
+    }
+}
+
 static void test_from_outside_a_get_takes_one_and_a_write_two(void **state)
 {
-    const struct layout l = {.nodes_n = 3, .client_zone = ZONE_OUTSIDE, .rtt_ms = 1};
+    (void)state;
+    for (uint8_t i = 0; i < 3; i++) {
+        const struct layout l = {3, ZONE_OUTSIDE, rtts_ms[i], .seed = i};
+
+        assert_int_equal(trips_of(l, TRIPS_GET), 10);
+        assert_int_equal(trips_of(l, TRIPS_PUT), 20);
+        assert_int_equal(trips_of(l, TRIPS_INCR), 20);
+        assert_int_equal(trips_of(l, TRIPS_TRANSFER), 60);
+    }
+}
+
+/* ONCE-19 */
+static void test_five_replicas_take_two_rounds_for_a_put(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < 3; i++) {
+        assert_int_equal(
+            trips_of((struct layout){5, ZONE_OUTSIDE, .rtt_ms = rtts_ms[i]}, TRIPS_GET), 10);
+        assert_int_equal(
+            trips_of((struct layout){5, ZONE_OUTSIDE, .rtt_ms = rtts_ms[i]}, TRIPS_PUT), 30);
+        assert_int_equal(trips_of((struct layout){5, i, .rtt_ms = rtts_ms[i]}, TRIPS_PUT), 20);
+    }
+}
+
+/* CLI-34. Each node is the odd one in turn, and the client is outside or in a zone. */
+static void test_nobody_waits_for_one_far_or_slow_replica(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < 24; i++) {
+        const bool is_far = i / 3 % 2 == 0;
+        const uint8_t zone = (uint8_t)(i / 6 % 2 == 0 ? ZONE_OUTSIDE : (i + is_far) % 3);
+        const struct layout l = {i < 12 ? 3 : 5,  zone,  1, is_far ? 20 : 0,
+                                 is_far ? 0 : 20, i % 3, i};
+
+        assert_in_range(trips_of(l, TRIPS_GET), 10, 20);
+        assert_in_range(trips_of(l, TRIPS_PUT), 10, 40);
+        assert_in_range(trips_of(l, TRIPS_INCR), 10, 40);
+        assert_in_range(trips_of(l, TRIPS_TRANSFER), 40, 100);
+    }
+}
+
+static void test_a_coordinator_that_turns_slow_is_left_and_tried_again(void **state)
+{
+    const struct layout l = {3, 0, .rtt_ms = 1};
+    const struct trips_load load = {TRIPS_PUT, 100, .pause_ns = 20 * MS};
     struct trips *t = open_layout(l);
 
     (void)state;
-    assert_int_equal(trips_tenths(lone(t, l, TRIPS_GET, 64).p50_ns, MS), 10);
-    assert_int_equal(trips_tenths(lone(t, l, TRIPS_PUT, 64).p50_ns, MS), 20);
-    assert_int_equal(trips_tenths(lone(t, l, TRIPS_INCR, 0).p50_ns, MS), 20);
+    (void)trips_load(t, load);
+    trips_run(t)->swarm.zones.late_ns[0] = 100 * MS;
+    for (unsigned i = 0; i < 10; i++) {
+        assert_in_range(trips_tenths(trips_load(t, load).p90_ns, MS), 20, 60);
+    }
+    trips_run(t)->swarm.zones.late_ns[0] = 0;
+    (void)trips_load(t, load);
+    assert_int_equal(trips_tenths(trips_load(t, load).most_ns, MS), 10);
+    trips_close(t);
+}
+
+static void test_timers_follow_a_round_trip_that_grows(void **state)
+{
+    const struct layout l = {3, ZONE_OUTSIDE, .rtt_ms = 1};
+    struct trips *t = open_layout(l);
+
+    (void)state;
+    (void)lone(t, l, TRIPS_GET, 64);
+    zones_init(&trips_run(t)->swarm.zones, 3, 50 * MS);
+    (void)trips_load(t, (struct trips_load){TRIPS_INCR, .ops_n = 20});
+    assert_int_equal(trips_tenths(lone(t, l, TRIPS_INCR, 0).p90_ns, 50 * MS), 20);
+    assert_int_equal(trips_tenths(lone(t, l, TRIPS_GET, 64).p90_ns, 50 * MS), 10);
     trips_close(t);
 }
 
@@ -83,7 +171,8 @@ static struct trips_result contend(uint64_t rtt_ns, enum trips_op op, uint32_t k
                                    uint32_t depth)
 {
     struct swarm s = trips_swarm(3, rtt_ns);
-    struct trips_load load = {op, 300, keys_n, depth, .timeout_ms = 30000};
+    struct trips_load load = {op,    op == TRIPS_INCR ? 300 : 60, keys_n,
+                              depth, .timeout_ms = 30000,         .draws_keys = true};
     struct trips_result r;
     struct trips *t;
 
@@ -93,7 +182,7 @@ static struct trips_result contend(uint64_t rtt_ns, enum trips_op op, uint32_t k
     }
     t = trips_open(&s, 1);
     (void)trips_load(t, load);
-    load.ops_n = 600;
+    load.ops_n *= 2;
     r = trips_load(t, load);
     trips_close(t);
     return r;
@@ -113,7 +202,8 @@ static void print_contention(void)
         for (unsigned op = TRIPS_INCR; op < OPS; op++) {
             const struct trips_result r = contend(rtt_ns, op, shape[0] + op - TRIPS_INCR, shape[1]);
 
-            (void)printf(" | %6.0f %6.1f %6.1f", 6e4 * (double)rtt_ns / (double)r.total_ns,
+            (void)printf(" | %6.0f %6.1f %6.1f",
+                         (op == TRIPS_INCR ? 6e4 : 12e3) * (double)rtt_ns / (double)r.total_ns,
                          (double)r.p50_ns / (double)rtt_ns, (double)r.p90_ns / (double)rtt_ns);
         }
         (void)putchar('\n');
@@ -122,29 +212,35 @@ static void print_contention(void)
 
 static int print_table(void)
 {
-    static const uint32_t rtts_ms[] = {1, 10, 20, 100};
-
     (void)puts("nodes client   RTT  far late | round trips (p50, p90, most) of get, put, increment "
                "and transfer");
     for (uint8_t nodes_n = 3; nodes_n <= 5; nodes_n += 2) {
-        for (unsigned i = 0; i < 8; i++) {
-            print_row((struct layout){nodes_n, i < 4 ? ZONE_OUTSIDE : 0, .rtt_ms = rtts_ms[i % 4]});
+        for (unsigned i = 0; i < 6; i++) {
+            print_row((struct layout){nodes_n, i < 3 ? ZONE_OUTSIDE : 0, .rtt_ms = rtts_ms[i % 3]});
         }
         for (uint8_t i = 0; i < 8; i++) {
             print_row((struct layout){nodes_n, i < 4 ? ZONE_OUTSIDE : 0, 1, i % 4 < 2 ? 20 : 0,
                                       i % 4 < 2 ? 0 : 100, (uint8_t)(1 + i % 2), i});
         }
     }
-    print_contention();
     return 0;
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_with_a_replica_in_its_zone_a_client_needs_one_round_trip),
         cmocka_unit_test(test_from_outside_a_get_takes_one_and_a_write_two),
+        cmocka_unit_test(test_five_replicas_take_two_rounds_for_a_put),
+        cmocka_unit_test(test_nobody_waits_for_one_far_or_slow_replica),
+        cmocka_unit_test(test_a_coordinator_that_turns_slow_is_left_and_tried_again),
+        cmocka_unit_test(test_timers_follow_a_round_trip_that_grows),
     };
 
+    if (argc == 2 && strcmp(argv[1], "contention") == 0) {
+        print_contention();
+        return 0;
+    }
     return argc == 2 && strcmp(argv[1], "table") == 0 ? print_table()
                                                       : cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -104,10 +104,36 @@ static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store
     return abd_pass_end(a, note, &ask->name, ask->tag, applied);
 }
 
+static RESULT accept_plan(struct abd *a, const struct peer_ask *ask)
+{
+    const struct write_plan p = {.kind = PLAN_PUT,
+                                 .claim = ask->name.claim,
+                                 .tag = ask->tag,
+                                 .form = (uint8_t)FORM_OF(ask),
+                                 .has_data = true};
+
+    TRY(abd_check_value(a, ask->key, ask->tag, FORM_OF(ask), ask->value));
+    return abd_plan_accept(a, &ask->name, ask->key, &p, ask->value);
+}
+
+/* ONCE-19: as take_offer, but the store is left alone. */
+static NOINLINE RESULT take_offered_plan(struct abd *a, const struct peer_ask *ask,
+                                         struct store_entry *ret_held)
+{
+    TRY(abd_find(a, ask->key, ret_held));
+    if (ask->tag.ts <= abd_seen_tag(a, ret_held->tag).ts &&
+        !abd_has_plant(a, ABD_PLANT_PLAN_UNCHECKED)) {
+        return ERR_MISMATCH;
+    }
+    return accept_plan(a, ask);
+}
+
 void abd_on_offer(struct abd *a, const struct abd_in *in, struct abd_out *out)
 {
     struct store_entry e = {0};
-    enum err err = take_offer(a, in->ask, &e, out);
+    enum err err = in->ask->name.use == NAME_PLAN && is_named(&in->ask->name)
+                       ? take_offered_plan(a, in->ask, &e)
+                       : take_offer(a, in->ask, &e, out);
 
     if (err == OK || (err == ERR_MISMATCH && abd_has_plant(a, ABD_PLANT_OFFER_UNCHECKED))) {
         out->answer = (struct peer_answer){.kind = PEER_APPLIED};
@@ -124,14 +150,7 @@ static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, st
     bool applied;
 
     if (ask->name.use == NAME_PLAN) {
-        const struct write_plan p = {.kind = PLAN_PUT,
-                                     .claim = ask->name.claim,
-                                     .tag = ask->tag,
-                                     .form = (uint8_t)FORM_OF(ask),
-                                     .has_data = true};
-
-        TRY(abd_check_value(a, ask->key, ask->tag, FORM_OF(ask), ask->value));
-        return abd_plan_accept(a, &ask->name, ask->key, &p, ask->value);
+        return accept_plan(a, ask);
     }
     TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &n));
     TRY(abd_take_in(a, ask, &applied, out));

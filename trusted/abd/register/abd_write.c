@@ -13,10 +13,13 @@
  * all who were asked have said no.
  *
  * A named write is never stored here first (ONCE-3). After W1 it is offered, too, as a sure one.
+ * Where it needs more than one peer, they first take only its plan, which answers W1 too (ONCE-19).
  */
 
 static const uint64_t TIGHT_NS = UINT64_C(1000000000);
 static const uint64_t LONG_NS_PER_BYTE = 100; /* 10 MB/s */
+
+static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *out);
 
 /* ---- W2 ---- */
 
@@ -37,11 +40,12 @@ static NOINLINE void mint(struct abd *a, struct abd_op *op, struct abd_out *out)
         err = abd_next_tag(a, abd_key(op), &op->vote.tag);
     }
     if (err != OK) {
-        abd_finish(a, op, err, out);
+        abd_finish(a, op, op->doubt ? ERR_INDETERMINATE : err, out);
         return;
     }
     if (is_named(&op->name)) {
-        abd_write_propose(a, op, out);
+        op->is_sure = true;
+        offer(a, op, true, out);
         return;
     }
     err = abd_mint(a, abd_key(op), FORM_OF(&op->vote),
@@ -71,6 +75,7 @@ static enum err hold_here(struct abd *a, struct abd_op *op, struct abd_out *out)
 static void check_queried(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.voted)) {
+        op->doubt = false; /* A query leaves nothing behind. */
         mint(a, op, out);
     }
 }
@@ -193,12 +198,21 @@ NOINLINE void abd_write_give_up(struct abd *a, struct abd_op *op, enum err why, 
     abd_finish(a, op, why, out);
 }
 
+/* ONCE-19: the first plan has put nothing into a store, and the second one outranks it. Until that
+ * stands at a majority a settlement may still finish the first, so the doubt remains. */
+static bool may_take_second_tag(const struct abd *a, const struct abd_op *op)
+{
+    return nobody_may_hold_it(a, op) ||
+           (is_named(&op->name) && op->vote.origin.use == NAME_PLAN && !op->is_sure);
+}
+
 /* Self votes for the offer if it holds nothing greater, as it did when the tag was given out. */
 static void check_offered(struct abd *a, struct abd_op *op, struct abd_out *out)
 {
     if (abd_is_quorum(a->quorum, op->vote.holders | (op->vote.voted & a->self_bit))) {
         taken(a, op, out);
-    } else if (abd_is_quorum(a->quorum, op->vote.voted) && nobody_may_hold_it(a, op)) {
+    } else if (abd_is_quorum(a->quorum, op->vote.voted) && may_take_second_tag(a, op)) {
+        op->doubt = !nobody_may_hold_it(a, op);
         op->vote.tag = op->vote.own;
         mint(a, op, out);
     } else if (op->round.outstanding == 0 &&
@@ -237,7 +251,7 @@ static NOINLINE void offer(struct abd *a, struct abd_op *op, bool self, struct a
         enum err err = abd_attempt_plan(a, op);
 
         if (err != OK) {
-            abd_finish(a, op, err, out);
+            abd_finish(a, op, op->doubt ? ERR_INDETERMINATE : err, out);
             return;
         }
         op->vote.origin.use = abd_needs_one_peer(a) ? NAME_TAKE : NAME_PLAN;
@@ -261,16 +275,22 @@ void abd_write_propose(struct abd *a, struct abd_op *op, struct abd_out *out)
     offer(a, op, true, out);
 }
 
+static bool offers_plan(const struct abd *a, const struct abd_op *op)
+{
+    return a->quorum.need > 2 && is_named(&op->name) && a->config.level >= LEVEL_0_3;
+}
+
 /*
- * Where more than one peer has to take it, some may and others not, and then it would have no way
+ * Where more than one peer has to take it, some may and others not, and then only a plan has a way
  * on. And not while somebody is down or learns: then the members are about to change, with which
- * all sessions end, and what is out is in doubt. A long value is out for longer, so it needs a name,
- * by which doubt is resolved.
+ * all sessions end, and what is out is in doubt. A long value is out for longer, so it needs a
+ * name, by which doubt is resolved.
  */
 static bool may_offer(const struct abd *a, const struct abd_op *op)
 {
-    return abd_needs_one_peer(a) && is_all_up(a) && (!is_long(a, op) || is_named(&op->name)) &&
-           a->now_ns >= a->reg.tight_until_ns && a->config.level >= a->limits.offer_level;
+    return (abd_needs_one_peer(a) || offers_plan(a, op)) && is_all_up(a) &&
+           (!is_long(a, op) || is_named(&op->name)) && a->now_ns >= a->reg.tight_until_ns &&
+           a->config.level >= a->limits.offer_level;
 }
 
 /* What `offer` comes to for the first attempt of a named write, which nearly every put is. */
@@ -307,8 +327,8 @@ void abd_write_start(struct abd *a, struct abd_op *op, struct abd_out *out)
     err = err == OK ? abd_next_tag(a, abd_key(op), &op->vote.tag) : err;
     if (err != OK) {
         abd_finish(a, op, err, out);
-    } else if (a->once.blank_note != NULL && a->config.has_partner && a->config.hedge_ns != 0 &&
-               !is_long(a, op)) {
+    } else if (a->once.blank_note != NULL && abd_needs_one_peer(a) && a->config.has_partner &&
+               a->config.hedge_ns != 0 && !is_long(a, op)) {
         offer_to_partner(a, op, out);
     } else {
         offer(a, op, true, out);
