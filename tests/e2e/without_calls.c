@@ -38,7 +38,7 @@ int main(int argc, char **argv)
     for (size_t i = 0; !failed && i < sizeof(limited) / sizeof(limited[0]); i++) {
         failed = seccomp_rule_add(filter, SCMP_ACT_ERRNO(limited[i].error),
                                   seccomp_syscall_resolve_name(limited[i].call), 1,
-                                  SCMP_CMP(limited[i].argument, SCMP_CMP_EQ, limited[i].value));
+                                  SCMP_CMP(limited[i].argument, SCMP_CMP_EQ, limited[i].value, 0));
     }
     if (failed || seccomp_load(filter) != 0) {
         errx(2, "no command, or the filter cannot be installed");
