@@ -280,7 +280,8 @@ json_t *node_report(const struct node *n, const struct control *control)
         (void)json_array_append_new(shards, shard_json(n, i));
     }
     ADD_FIELDS(o, {"node", m->node}, {"incarnation", m->incarnation}, {"epoch", c->epoch},
-               {"level", c->level}, {"installed", t.installed}, {"members", c->members_n},
+               {"level", c->level}, {"evicts", c->eviction.mode != EVICTION_NONE},
+               {"installed", t.installed}, {"members", c->members_n},
                {"voters", (uint64_t)__builtin_popcount(cluster_voters(c))},
                {"members_up", (uint64_t)__builtin_popcount(up)}, {"copied_keys", t.keys},
                {"shedding", t.shedding}, {"groups_copied", t.groups_copied},

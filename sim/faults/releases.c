@@ -24,6 +24,7 @@ static uint32_t level_of(const struct run *r, enum peer_ask_kind kind)
     case PEER_COPY_NOTES:
         return LEVEL_0_2;
     case PEER_COPY_RANGE:
+    case PEER_REAP:
         return LEVEL_0_3;
     case PEER_QUERY:
     case PEER_READ:

@@ -27,6 +27,7 @@
  * docs/internals/protocol/rmw.md.
  */
 
+#include "common/eviction.h"
 #include "common/level.h"
 #include "common/plant.h"
 #include "trusted/abd/abd_limits.h"
@@ -71,6 +72,7 @@ struct abd_config {
     uint64_t reap_ns;
     /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */
     uint64_t clock_ns;
+    uint32_t groups_n;  /* that share heap and store; 0 counts as 1 */
     size_t notes_bytes; /* ONCE-15 */
     bool has_partner;   /* ABD-24 */
     uint64_t seed;
@@ -210,6 +212,13 @@ enum abd_plant {
     ABD_PLANT_COPY_ONE_WITNESS,
     ABD_PLANT_COPY_RESTARTS,
     ABD_PLANT_NO_REAPER,
+    ABD_PLANT_FIXED_PACE,
+    ABD_PLANT_NO_THROTTLE,
+    ABD_PLANT_REAP_UNJUDGED,
+    ABD_PLANT_REAP_OVERRULES,
+    ABD_PLANT_EVICTS_ANY_PREFIX,
+    ABD_PLANT_EVICTS_INTENTS,
+    ABD_PLANT_NO_EVICTION,
     ABD_PLANT_DOUBT_STANDS,
     ABD_PLANT_COPY_LOSES_NAME,
     ABD_PLANT_PROMISE_FORGOTTEN,
@@ -273,6 +282,9 @@ void abd_step(struct abd *a, const struct abd_in *in, struct abd_out *out);
 
 /* Looks and copies read stopwatches outside a step: tell the time before. */
 void abd_set_time(struct abd *a, uint64_t now_ns);
+
+/* The policy of the configuration that comes into force with the next step. It is copied. */
+void abd_set_eviction(struct abd *a, const struct eviction *policy);
 
 /* When to step with ABD_IN_TIMER; UINT64_MAX: never. */
 uint64_t abd_deadline(const struct abd *a);

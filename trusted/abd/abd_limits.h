@@ -13,6 +13,11 @@
 
 #include <stdint.h>
 
+static inline uint64_t lesser(uint64_t x, uint64_t y)
+{
+    return x < y ? x : y;
+}
+
 struct abd_limits {
     uint64_t ts_jump;        /* a larger step of ts is refused (ABD-17) */
     uint32_t floors;         /* promises that were forgotten share so many (RMW-5) */

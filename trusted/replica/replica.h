@@ -40,6 +40,7 @@ struct replica_members {
         uint32_t heirs, sources;
         uint64_t groups;
     } returning; /* as struct cluster_return */
+    struct eviction eviction;
 };
 
 enum { REPLICA_LAZY_NS = 500000 };

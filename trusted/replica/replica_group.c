@@ -328,6 +328,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     c.past = r->past[g->number];
     c.seed ^= (uint64_t)g->number << 8;
     c.reap_ns = (uint64_t)ABD_REAP_NS * share;
+    c.groups_n = share;
     c.notes_bytes = heap_limit(r->heap) / 16 / share; /* ONCE-15 */
     if (share > 1) {
         c.ops_max =
@@ -337,6 +338,7 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
     }
     g->places_n = c.ops_max + BATCHES_MAX;
     TRY(abd_init(&c, &g->abd));
+    abd_set_eviction(g->abd, &r->members.eviction);
     if (PLANTS_BUILT) {
         replica_group_plant(g);
     }

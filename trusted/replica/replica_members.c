@@ -170,6 +170,7 @@ static void change_group(struct replica_group *g, const struct replica_layout *l
                                         g->replica->members.level};
     struct abd_in in = {.kind = ABD_IN_RECONFIGURE, .members = &members};
 
+    abd_set_eviction(g->abd, &r->members.eviction);
     carry_copy(g, l);
     replica_group_place(g, l);
     if (l->is_paused) {

@@ -92,7 +92,7 @@ RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool
     uint16_t n = get_u16(r);
     struct reader items = *r;
 
-    if (n > BATCH_KEYS_MAX || (n == 0 && !may_be_empty)) {
+    if (n > batch_keys_max(fields) || (n == 0 && !may_be_empty)) {
         return ERR_MALFORMED;
     }
     for (uint16_t i = 0; i < n; i++) {

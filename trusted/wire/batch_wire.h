@@ -97,11 +97,21 @@ struct batch_list {
     struct reader rest;
 };
 
+/* From LEVEL_0_3 on, a round of collection takes more keys than other batches (COL-4). */
+enum { BATCH_COLLECT_MAX = 4 * BATCH_KEYS_MAX };
+
+static inline unsigned batch_keys_max(unsigned fields)
+{
+    return fields == BATCH_LOOK || fields == BATCH_LOOKED || fields == BATCH_STATES
+               ? BATCH_COLLECT_MAX
+               : BATCH_KEYS_MAX;
+}
+
 /* What an item takes on the wire. */
 size_t batch_item_len(unsigned fields, const struct batch_item *m);
 void batch_item_put(struct writer *w, unsigned fields, const struct batch_item *m);
 
-/* n u16 | items, to the end of `r`: 1..BATCH_KEYS_MAX of them, or none if `may_be_empty`; keys of 1
+/* n u16 | items, to the end of `r`: 1..batch_keys_max of them, or none if `may_be_empty`; keys of 1
  * to KEY_MAX bytes, values of at most VALUE_MAX, states below `states_n`. The list borrows. */
 RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool may_be_empty,
                       struct batch_list *ret);

@@ -56,6 +56,7 @@ enum {
     ROW(PEER_LOOK, BODY, 0, 0)                                                                     \
     ROW(PEER_PUSH, BODY, 0, 0)                                                                     \
     ROW(PEER_COLLECT, BODY, 0, 0)                                                                  \
+    ROW(PEER_REAP, BODY, 0, 0)                                                                     \
     ROW(PEER_LEASE, TAG | KEY, 0, 0)                                                               \
     ROW(PEER_CLAIM, NAME | KEY, 0, 0)                                                              \
     ROW(PEER_VERDICT, KEY | BODY, 0, 0)                                                            \
@@ -81,6 +82,7 @@ enum {
     ROW(PEER_TAGGED, BODY, 0, 0)                                                                   \
     ROW(PEER_LOOKED, BODY, 0, 0)                                                                   \
     ROW(PEER_PUSHED, BODY, 0, 0)                                                                   \
+    ROW(PEER_REAPED, BODY, 0, 0)                                                                   \
     ROW(PEER_COLLECTED, BODY, 0, 0)                                                                \
     ROW(PEER_PAGE, FLAGS | ENTRIES, PEER_FLAG_LAST, 0)
 

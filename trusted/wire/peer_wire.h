@@ -25,6 +25,7 @@
  *   VERDICT  kind 15 | key_len u16 | key | note                     note_wire.h
  *   CLOCK    kind 16 | tag 16, whose ts is the agreed time          ONCE-9
  *   DIRECT   kind 17 | as ACCEPT                                    RMW-20
+ *   REAP     kind 18 | body                                         reap_wire.h
  *   COPY     kind 20 | tag 16 | key_len u16 | key     the page of entries after this key; none:
  *                                                     from the beginning (MEM-7). A tag that is not
  *                                                     zero: from this key on, which the asker holds
@@ -49,6 +50,7 @@
  *   NOTE     kind 7 | tag 16 | note             to CLAIM; if it is outbid, INSTANCE says so
  *   MARKS    kind 14 | clock                                        to CLOCK
  *   DECIDED  kind 15                                                to DIRECT
+ *   REAPED   kind 16 | body                                         reap_wire.h
  *   batch    kind 8 to 12 | body                                    batch_wire.h
  *   COLLECTED kind 13 | body                                        collect_wire.h
  *   PAGE     kind 20 | flags u8 | entries (copy_wire.h)             to COPY, _ABSENT and _RANGE;
@@ -81,6 +83,7 @@ enum peer_ask_kind {
     PEER_VERDICT,
     PEER_CLOCK,
     PEER_DIRECT,
+    PEER_REAP, /* From LEVEL_0_3 on. It is of several keys, too. */
     PEER_COPY = 20,
     PEER_COPY_ABSENT,
     PEER_COPY_GC,
@@ -105,6 +108,7 @@ enum peer_answer_kind {
     PEER_COLLECTED,
     PEER_MARKS,
     PEER_DECIDED,
+    PEER_REAPED,
     PEER_PAGE = 20,
 };
 
@@ -115,7 +119,7 @@ static inline bool peer_ask_is_write(enum peer_ask_kind kind)
 
 static inline bool peer_ask_is_batch(enum peer_ask_kind kind)
 {
-    return kind >= PEER_RANGE && kind <= PEER_COLLECT;
+    return (kind >= PEER_RANGE && kind <= PEER_COLLECT) || kind == PEER_REAP;
 }
 
 static inline bool peer_ask_is_copy(enum peer_ask_kind kind)

@@ -138,7 +138,8 @@ void abd_batch_fini(struct abd *a)
 static const enum peer_ask_kind questions[] = {
     [BATCH_RANGE_ROUND] = PEER_RANGE,     [BATCH_TAGS_ROUND] = PEER_TAGS,
     [BATCH_LOOK_ROUND] = PEER_LOOK,       [BATCH_PUSH_ROUND] = PEER_PUSH,
-    [BATCH_COLLECT_ROUND] = PEER_COLLECT,
+    [BATCH_COLLECT_ROUND] = PEER_COLLECT, [BATCH_PREPARE_ROUND] = PEER_REAP,
+    [BATCH_ACCEPT_ROUND] = PEER_REAP,
 };
 
 /* PUSH goes to those who lack something that is not decided. */

@@ -3,7 +3,7 @@
 #define TRUSTED_ABD_BATCH_ABD_BATCH_H
 
 #include "trusted/abd/register/abd_register.h"
-#include "trusted/wire/batch_wire.h"
+#include "trusted/wire/reap_wire.h"
 
 /*
  * Batches: several keys in one round, each by the rules of a single one. Clauses SCAN-n:
@@ -18,7 +18,9 @@
  *                       +--> answered --calls left--> TAIL --> FREE
  *
  * SYNC is a scan without a client, between this replica and one other (abd_sync.c). COLLECT is an
- * MGET of tombstones from everybody, and then steps of its own (abd_collect.c).
+ * MGET of tombstones from everybody, and then steps of its own (abd_collect.c). EXPIRE and EVICT
+ * delete their keys by PREPARE, ACCEPT and PUSH (abd_reap.c), as a read does with those that are
+ * due.
  */
 enum abd_batch_phase {
     BATCH_FREE = 0,
@@ -27,7 +29,9 @@ enum abd_batch_phase {
     BATCH_LOOK_ROUND,
     BATCH_PUSH_ROUND,
     BATCH_COLLECT_ROUND, /* a step of a collection */
-    BATCH_CHECKING,      /* asks nobody: waits for the checks of leases (EXP-4) */
+    BATCH_PREPARE_ROUND,
+    BATCH_ACCEPT_ROUND,
+    BATCH_CHECKING, /* asks nobody: waits for the checks of leases (EXP-4) */
 };
 
 enum abd_batch_kind {
@@ -36,6 +40,8 @@ enum abd_batch_kind {
     BATCH_KIND_MPUT,
     BATCH_KIND_SYNC,
     BATCH_KIND_COLLECT,
+    BATCH_KIND_EXPIRE,
+    BATCH_KIND_EVICT,
 };
 
 /* What a question or an answer may take besides names, unless one key alone needs more. */
@@ -50,16 +56,18 @@ struct abd_buffer {
 struct abd_item {
     struct abd_vote vote;
     union {
-        uint64_t print;  /* SYNC: of the value that stands here */
+        uint64_t print;  /* SYNC: of the value that stands here; PREPARE, ACCEPT: the ballot */
         uint64_t ttl_ms; /* SCAN: after its check */
     };
     uint32_t key_at, value_at;
+    uint32_t size; /* EXPIRE, EVICT: abd_key_size */
     uint16_t key_len;
-    uint8_t status;     /* enum err; once closed */
-    bool closed;        /* decided: `status` says how */
-    bool asked;         /* in the body of the round under way */
-    bool is_overtaken;  /* Somebody has refused it with REPLAY. */
-    bool was_tombstone; /* SCAN, SYNC: of `own` */
+    uint8_t status;       /* enum err; once closed */
+    bool closed;          /* decided: `status` says how */
+    bool asked;           /* in the body of the round under way */
+    bool is_overtaken;    /* Somebody has refused it with REPLAY. */
+    bool is_first_ballot; /* PREPARE: the instance had no record here before. */
+    bool was_tombstone;   /* SCAN, SYNC: of `own` */
 };
 
 struct abd_batch {
@@ -80,6 +88,8 @@ struct abd_batch {
     struct write_name name;         /* MPUT; its use is that of the PUSH under way */
     uint32_t intent_at;             /* the first item that holds an intent, plus 1 */
     uint8_t notice[TXN_NOTICE_LEN]; /* of that intent */
+    struct rmw_id op;               /* PREPARE, ACCEPT */
+    bool has_reaped, has_failed;
     /* SCAN, SYNC */
     uint64_t own;
     bool down, values, ttls, versions, records, more;
@@ -169,6 +179,24 @@ bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *
 /* The check of an item has ended. The batch with this cookie may have gone meanwhile. */
 void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
                        const struct client_response *answer, struct abd_out *out);
+
+/* ---- abd_reap.c: from level 2 on ---- */
+
+/* Deletes the items that are `asked`, all of which are closed, if a majority agrees. It goes on
+ * with abd_batch_finish, and those that were deleted have the status NOT_FOUND then. */
+void abd_reap(struct abd *a, struct abd_batch *b, struct abd_out *out);
+bool abd_reap_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const struct peer_answer *m,
+                     struct abd_out *out);
+/* Ends a round that a majority has answered. */
+void abd_reap_go_on(struct abd *a, struct abd_batch *b, struct abd_out *out);
+/* Takes back this replica's promises that have led to nothing. */
+void abd_reap_give_up(struct abd *a, struct abd_batch *b);
+void abd_on_reap(struct abd *a, const struct abd_in *in, struct abd_out *out);
+
+static inline bool abd_is_reaping(const struct abd_batch *b)
+{
+    return b->phase == BATCH_PREPARE_ROUND || b->phase == BATCH_ACCEPT_ROUND;
+}
 
 /* ---- abd_sync.c: anti-entropy ---- */
 

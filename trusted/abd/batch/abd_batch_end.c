@@ -33,6 +33,14 @@ void abd_batch_fail(struct abd *a, struct abd_batch *b, enum err why, struct abd
         abd_collect_failed(a, b, out);
         return;
     }
+    if (b->kind >= BATCH_KIND_EXPIRE) {
+        b->has_failed = true;
+        abd_batch_finish(a, b, out);
+        return;
+    }
+    if (abd_is_reaping(b)) {
+        abd_reap_give_up(a, b);
+    }
     abd_reply_now(a, b->user, why, out);
     batch_end(a, b, out);
 }
@@ -132,6 +140,9 @@ void abd_batch_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
         abd_sync_finish(a, b, out);
     } else if (b->kind == BATCH_KIND_COLLECT) {
         abd_collect_established(a, b, out);
+    } else if (b->kind >= BATCH_KIND_EXPIRE) {
+        abd_reclaim_ended(a, b, out);
+        batch_end(a, b, out);
     } else if (b->kind == BATCH_KIND_MGET) {
         finish_mget(a, b, out);
     } else {

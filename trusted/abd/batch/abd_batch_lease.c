@@ -27,8 +27,30 @@ static bool needs_check(struct abd *a, const struct abd_batch *b, struct abd_ite
              (b->ttls || ((b->versions || m->vote.value_len != 0) && !take_version(a, b, m)))));
 }
 
+/* EXP-8: marks the keys that are due. Returns true if they are enough for a batch. */
+static bool choose_due(const struct abd *a, struct abd_batch *b)
+{
+    enum { DUE_MIN = 3 };
+    size_t bytes = 0;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < b->items_n; i++) {
+        struct abd_item *m = &b->items[i];
+
+        m->asked = m->status == OK && m->vote.due && n < BATCH_KEYS_MAX && bytes < BATCH_BYTES / 2;
+        bytes += m->asked ? m->key_len : 0;
+        n += m->asked;
+    }
+    return n >= DUE_MIN && a->now_ns < b->expires_at_ns;
+}
+
 bool abd_batch_check_leases(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
+    if (!b->has_reaped && a->config.level >= LEVEL_0_3 && (a->quorum.voters & a->self_bit) != 0 &&
+        choose_due(a, b)) {
+        abd_reap(a, b, out);
+        return true;
+    }
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
         struct abd_op *op;

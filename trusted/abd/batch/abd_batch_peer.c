@@ -211,6 +211,9 @@ static void put_looked(struct abd *a, struct bytes key, struct tag asked,
     bool damaged = c >= 0 && e->damaged;
     size_t at = w->len;
 
+    if (!e->tombstone && !tag_is_zero(e->tag)) {
+        abd_note_use(a, key);
+    }
     if (c < 0) {
         m.state = PEER_HOLDS_OLDER;
     } else if (c > 0) {
@@ -262,7 +265,7 @@ static RESULT looked_bytes(struct abd *a, struct batch_list list, uint16_t *ret_
 
         TRY(abd_find(a, m.key, &e));
         len = tag_compare(e.tag, m.tag) > 0 && !e.damaged ? e.value_len : 0;
-        if (*ret_bytes > 0 && *ret_bytes + len > BATCH_BYTES) {
+        if (*ret_bytes > 0 && *ret_bytes + len > BATCH_BYTES / (list.n > BATCH_KEYS_MAX ? 4 : 1)) {
             break;
         }
         *ret_bytes += len;

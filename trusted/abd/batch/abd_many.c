@@ -43,18 +43,20 @@ static unsigned fields_of(const struct abd_batch *b)
 RESULT abd_many_write_list(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     unsigned fields = fields_of(b);
-    size_t bytes = 2, names = 0;
+    size_t bytes = 2, names = 0, n_max = BATCH_KEYS_MAX;
     uint16_t n = 0;
     struct writer w = {0};
 
+    if (b->kind == BATCH_KIND_COLLECT) {
+        n_max = batch_keys_max(fields);
+    }
     for (uint32_t i = 0; i < b->items_n; i++) {
         struct abd_item *m = &b->items[i];
         struct batch_item wire = wire_of(b, m);
         size_t len = batch_item_len(fields, &wire);
 
         names += m->closed ? 0 : name_len(&wire.name);
-        m->asked =
-            !m->closed && n < BATCH_KEYS_MAX && (n == 0 || bytes + len <= LIST_BYTES + names);
+        m->asked = !m->closed && n < n_max && (n == 0 || bytes + len <= LIST_BYTES + names);
         if (m->asked) {
             bytes += len;
             n++;

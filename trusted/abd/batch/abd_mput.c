@@ -10,7 +10,8 @@ static RESULT mint(struct abd *a, struct abd_batch *b, uint32_t number, struct a
     struct write_plan plan = {
         .kind = PLAN_PUT, .form = (uint8_t)FORM_OF(&m->vote), .has_data = true};
 
-    TRY(store_admit(a->store, key, m->vote.tombstone, m->vote.value_len));
+    TRY(abd_admit(a, store_admit(a->store, key, m->vote.tombstone, m->vote.value_len), false,
+                  m->vote.value_len, b->expires_at_ns));
     m->vote.holders = b->name.use == NAME_TAKE ? 0 : a->self_bit;
     if (!is_named(&b->name)) {
         return abd_mint(a, key, FORM_OF(&m->vote), value, &m->vote.tag, out);

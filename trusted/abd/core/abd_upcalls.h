@@ -42,4 +42,8 @@ void abd_collect_established(struct abd *a, struct abd_batch *b, struct abd_out 
 /* The batch has failed, and the members may have to be told to go back (COL-8). */
 void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out);
 
+/* ---- A batch of expiry or eviction has ended, in any way. The caller then gives it up. ---- */
+
+void abd_reclaim_ended(struct abd *a, struct abd_batch *b, struct abd_out *out);
+
 #endif

@@ -142,8 +142,8 @@ static bool serve(struct abd *a, struct abd_out *out)
         abd_clock_serve(a, out);
         return true;
     }
-    if (a->expiry.reaper.at_ns <= a->now_ns) {
-        abd_reaper_step(a, out);
+    if (a->expiry.at_ns <= a->now_ns) {
+        abd_reclaim_step(a, out);
         return true;
     }
     if (abd_sync_deadline(a) <= a->now_ns) {
@@ -200,7 +200,7 @@ uint64_t abd_deadline(const struct abd *a)
         at = a->batch.sync.at_ns;
     }
     at = a->once.clock.due_ns < at ? a->once.clock.due_ns : at;
-    at = a->expiry.reaper.at_ns < at ? a->expiry.reaper.at_ns : at;
+    at = a->expiry.at_ns < at ? a->expiry.at_ns : at;
     if (a->batch.n != 0 || a->sweeping || (a->config.collect_ns != 0 && a->gc.collect.at_ns < at)) {
         return rare_deadline(a, at);
     }
@@ -236,7 +236,7 @@ RESULT abd_init(const struct abd_config *c, struct abd **ret)
     abd_pace_init(a);
     abd_sync_init(a);
     abd_collect_init(a);
-    abd_reaper_init(a);
+    abd_reclaim_init(a);
     if (abd_pool_init(a) != OK) {
         abd_fini(a);
         return ERR_ENCLAVE_MEMORY;
@@ -252,6 +252,7 @@ void abd_fini(struct abd *a)
         abd_pool_fini(a);
         abd_rmw_fini(a);
         abd_gc_fini(a);
+        abd_reclaim_fini(a);
         notes_fini(&a->once.notes);
         abd_quota_review(a);
         heap_free(a->heap, a, sizeof(*a));

@@ -55,6 +55,7 @@ static const struct question {
     [PEER_TAGS] = {abd_on_tags, .has_key = false},
     [PEER_LOOK] = {abd_on_look, .has_key = false},
     [PEER_PUSH] = {abd_on_push, .has_key = false},
+    [PEER_REAP] = {abd_on_reap, .has_key = false},
     [PEER_COLLECT] = {abd_gc_on_ask, .passes_barriers = true},
 };
 

@@ -15,6 +15,8 @@ static const struct {
     [BATCH_LOOK_ROUND] = {PEER_LOOKED, PEER_LOOKED, abd_many_answer},
     [BATCH_PUSH_ROUND] = {PEER_PUSHED, PEER_PUSHED, abd_many_answer},
     [BATCH_COLLECT_ROUND] = {PEER_COLLECTED, PEER_COLLECTED, abd_collect_answer},
+    [BATCH_PREPARE_ROUND] = {PEER_REAPED, PEER_REAPED, abd_reap_answer},
+    [BATCH_ACCEPT_ROUND] = {PEER_REAPED, PEER_REAPED, abd_reap_answer},
 };
 
 /* Returns false if the call has brought no vote. */
@@ -64,6 +66,10 @@ static void expire(struct abd *a, struct abd_batch *b, struct abd_out *out)
         abd_batch_drop(a, b, out);
         return;
     }
+    if (abd_is_reaping(b) && !b->stale && abd_is_quorum(b->quorum, b->answered | a->self_bit)) {
+        abd_reap_go_on(a, b, out); /* It was only waiting for further timers. */
+        return;
+    }
     if (!pushed && b->phase != BATCH_CHECKING && !(is_scan && b->phase == BATCH_LOOK_ROUND)) {
         abd_batch_fail(a, b, ERR_UNAVAILABLE, out);
         return;
@@ -90,6 +96,9 @@ bool abd_batch_serve(struct abd *a, struct abd_out *out)
             return true;
         }
         abd_round_on_alarm(a, &b->round, b->answered);
+        if (abd_is_reaping(b)) {
+            abd_round_widen(a, &b->round);
+        }
         abd_batch_pursue(a, b, out);
         if (b->kind == BATCH_KIND_COLLECT) {
             abd_collect_poll(a, b, out);

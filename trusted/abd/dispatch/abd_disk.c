@@ -13,7 +13,10 @@ void abd_disk_watch(struct abd *a, const struct abd_disk_calls *calls, void *ctx
 
 bool abd_disk_has_timers(const struct abd *a)
 {
-    return a->expiry.reaper.walking || a->expiry.reaper.soonest_ms != ABD_NEVER;
+    const struct abd_reaper *r = &a->expiry.reaper;
+
+    return r->walking || r->soonest_ms != ABD_NEVER ||
+           (a->expiry.wheel.n | r->keys_n | r->checks_n) != 0;
 }
 
 uint64_t abd_disk_time_left(struct abd *a, struct bytes key, struct tag lease)

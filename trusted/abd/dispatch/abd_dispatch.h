@@ -7,6 +7,7 @@
 #include "trusted/abd/expiry/abd_expiry.h"
 #include "trusted/abd/gc/abd_gc.h"
 #include "trusted/abd/once/abd_once.h"
+#include "trusted/abd/reclaim/abd_reclaim.h"
 
 /* ---- abd_answer.c: what peers ask ---- */
 

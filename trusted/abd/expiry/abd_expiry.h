@@ -10,18 +10,10 @@
 
 #include "trusted/abd/rmw/abd_rmw.h"
 
-/* ---- abd_expiry.c: reads ---- */
-
 /* A get has read a value with a lease, and goes on as a read-modify-write to have it judged. */
 void abd_expiry_take_get(struct abd *a, struct abd_op *op, struct abd_out *out);
 /* Such a get without a client. It begins in a later step. BUSY, ENCLAVE_MEMORY. */
 RESULT abd_expiry_check(struct abd *a, struct bytes key, enum abd_asker asker, uint64_t until_ns,
                         struct abd_out *out, struct abd_op **ret);
-
-/* ---- abd_reaper.c: expired keys that nobody asks for ---- */
-
-void abd_reaper_init(struct abd *a);
-void abd_reaper_step(struct abd *a, struct abd_out *out);
-void abd_reaper_checked(struct abd *a, enum err status);
 
 #endif

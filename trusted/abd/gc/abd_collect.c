@@ -17,8 +17,12 @@
 static const uint64_t STEP_NS = UINT64_C(5000000000);
 static const uint64_t POLL_NS = UINT64_C(1000000);
 enum {
-    WALK_KEYS = BATCH_KEYS_MAX, /* keys that one step walks over */
-    KEYS_BYTES = BATCH_BYTES / 4,
+    WALK_MIN = BATCH_KEYS_MAX, /* keys that one step walks over */
+    WALK_MAX = 16 * BATCH_KEYS_MAX,
+    KEYS_BYTES = BATCH_BYTES / 4, /* of a round; twice as many with a long list */
+    LONG_LIST_HEAP = 4 << 20,     /* that a group needs for long lists */
+    BACKLOG_MIN = 1024,           /* tombstones, */
+    BACKLOG_SHARE = 16,           /* which are this part of the keys */
     CATCH_UP = 8,   /* how much sooner the next round comes after one that dropped something */
     BARREN_MAX = 6, /* doublings of the time after one that could not */
     REST = 500,     /* how much later it looks by itself when there was no tombstone */
@@ -61,6 +65,25 @@ uint64_t abd_collect_deadline(const struct abd *a)
         return ABD_NEVER;
     }
     return a->gc.collect.at_ns;
+}
+
+/* The most keys that a round of this level can have. */
+static uint32_t list_max(const struct abd *a)
+{
+    return a->limits.collect_keys *
+           (a->config.level >= LEVEL_0_3 ? BATCH_COLLECT_MAX / BATCH_KEYS_MAX : 1);
+}
+
+/* COL-4: while tombstones pile up, one round follows the other. */
+static uint64_t catch_up_ns(const struct abd *a)
+{
+    struct store_stats s;
+
+    store_stats(a->store, &s);
+    return s.tombstones > BACKLOG_MIN + s.keys / BACKLOG_SHARE &&
+                   !abd_has_plant(a, ABD_PLANT_FIXED_PACE)
+               ? ABD_SYNC_MIN_NS
+               : a->config.collect_ns / CATCH_UP;
 }
 
 static void next_round_at(struct abd *a, uint64_t after_ns)
@@ -180,7 +203,7 @@ void abd_collect_established(struct abd *a, struct abd_batch *b, struct abd_out 
     }
     b->items_n = n;
     if (n == 0 && !a->gc.collect.resolve) {
-        next_round_at(a, a->config.collect_ns / CATCH_UP);
+        next_round_at(a, catch_up_ns(a));
         abd_batch_drop(a, b, out);
         return;
     }
@@ -214,7 +237,7 @@ static RESULT adopt_key(struct abd *a, struct abd_batch *b, const struct batch_i
     if (at < n && bytes_equal(item_key(b, &b->items[at]), m->key)) {
         return tag_compare(b->items[at].vote.tag, m->tag) == 0 ? OK : ERR_EPOCH;
     }
-    if (n == a->limits.collect_keys) {
+    if (n == list_max(a)) {
         return ERR_EPOCH;
     }
     TRY(abd_batch_add(a, b, m->key, out, &i));
@@ -321,13 +344,13 @@ static uint64_t next_round_after(struct abd *a, const struct abd_batch *b)
         return a->config.collect_ns;
     }
     c->barren = dropped ? 0 : (uint8_t)(c->barren + (c->barren < BARREN_MAX));
-    return dropped ? a->config.collect_ns / CATCH_UP : a->config.collect_ns << c->barren;
+    return dropped ? catch_up_ns(a) : a->config.collect_ns << c->barren;
 }
 
 static void finished(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
-    uint32_t most = a->limits.collect_keys;
+    uint32_t most = abd_heap_share(a) >= LONG_LIST_HEAP ? list_max(a) : a->limits.collect_keys;
 
     a->counters.collections++;
     c->resolve = false;
@@ -446,17 +469,19 @@ void abd_collect_failed(struct abd *a, struct abd_batch *b, struct abd_out *out)
 /* ---- the beginning ---- */
 
 /* COL-4: some tombstones from where the last walk ended. */
-static RESULT gather(struct abd *a, struct abd_batch *b, struct abd_out *out)
+static RESULT gather(struct abd *a, struct abd_batch *b, uint64_t tombstones, struct abd_out *out)
 {
     struct abd_collect *c = &a->gc.collect;
+    const uint64_t walk_n = tombstones < WALK_MIN ? WALK_MIN : lesser(tombstones, WALK_MAX);
+    const size_t bytes_max = c->keys > BATCH_KEYS_MAX ? 2 * KEYS_BYTES : KEYS_BYTES;
     struct store_walk w;
     struct abd_item *i;
     size_t bytes = 0;
     enum err err;
 
     store_walk_begin((struct bytes){c->low, c->low_n}, (struct bytes){0}, false, &w);
-    for (int walked = 0; (err = store_walk_next(a->store, &w)) == OK; walked++) {
-        if (walked == WALK_KEYS || b->items_n == c->keys || bytes > KEYS_BYTES) {
+    for (uint64_t walked = 0; (err = store_walk_next(a->store, &w)) == OK; walked++) {
+        if (walked == walk_n || b->items_n == c->keys || bytes > bytes_max) {
             break;
         }
         if (w.entry.tombstone) {
@@ -493,7 +518,7 @@ void abd_collect_begin(struct abd *a, struct abd_out *out)
     abd_flight_leave(a, b->gc); /* it does not wait for itself */
     b->quorum.voters = a->all;
     b->quorum.need = a->config.members_n;
-    err = gather(a, b, out);
+    err = gather(a, b, stats.tombstones, out);
     if (err == OK && b->items_n != 0 && !abd_has_plant(a, ABD_PLANT_EARLY_DROP)) {
         err = abd_many_read(a, b, out);
     } else if (err == OK) {

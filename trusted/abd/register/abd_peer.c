@@ -49,6 +49,9 @@ void abd_on_read(struct abd *a, const struct abd_in *in, struct abd_out *out)
         abd_refuse(out, err);
         return;
     }
+    if (!tag_is_zero(e.tag)) {
+        abd_note_use(a, ask->key);
+    }
     out->answer = (struct peer_answer){.kind = PEER_HOLDS, .tag = e.tag};
     out->answer.due = e.headed && abd_is_due(a, ask->key);
     if (c < 0) {

@@ -9,6 +9,7 @@
 
 #include "trusted/abd/core/abd_upcalls.h"
 #include "trusted/abd/expiry/local/abd_stopwatch.h"
+#include "trusted/abd/expiry/local/abd_throttle.h"
 #include "trusted/abd/gc/local/abd_listed.h"
 #include "trusted/abd/once/local/abd_plan.h"
 
@@ -37,7 +38,7 @@ static inline RESULT abd_keep(struct abd *a, struct store_write *w, struct abd_o
     if (abd_has_plant(a, ABD_PLANT_NO_CARRY) && (w->tag.writer & TAG_CREATED) == 0) {
         w->tag.writer %= TAG_LAP;
     }
-    if (w->form == VALUE_PLAIN && a->gc.listed_n == 0) {
+    if (w->form == VALUE_PLAIN && a->gc.listed_n == 0 && a->expiry.evictor == NULL) {
         abd_note_tag(a, w->tag);
         a->reg.has_news = true;
         if (store_write(a->store, w) == OK) {

@@ -64,6 +64,9 @@ NOINLINE RESULT abd_keep_any(struct abd *a, struct store_write *w, struct abd_ou
         err = w->form == VALUE_HEADED ? abd_keep_headed(a, w->key, w->tag, w->value, &w->applied)
                                       : store_write(a->store, w);
     } while ((err == ERR_ENCLAVE_MEMORY || err == ERR_HOST_MEMORY) && abd_relieve(a, out));
+    if (a->expiry.evictor != NULL && err == OK && w->applied && w->form != VALUE_TOMBSTONE) {
+        abd_note_write(a, w->key);
+    }
     return err;
 }
 
@@ -175,6 +178,7 @@ void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes
     } else {
         *ret = (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE, .tag = e.tag};
         *ret_len = values ? e.value_len : 0;
+        abd_note_use(a, key);
         if (e.headed) {
             *ret_len = abd_show_headed(a, key, values, room, e, ret);
         }

@@ -13,6 +13,9 @@ RESULT abd_vote_read_own(struct abd *a, struct abd_vote *v, struct bytes key, st
         return err;
     }
     CHECK(err == OK || err == ERR_NOT_FOUND || err == ERR_INTEGRITY);
+    if (err == OK && !e.tombstone) {
+        abd_note_use(a, key);
+    }
     v->own = v->tag = e.tag;
     v->origin = abd_origin(a, key, e.tag);
     v->tombstone = e.tombstone;

@@ -25,8 +25,10 @@ static void offer(struct abd *a, struct abd_op *op, bool self, struct abd_out *o
 
 static enum err admit(struct abd *a, const struct abd_op *op)
 {
-    return store_admit(a->store, abd_key(op), op->vote.tombstone,
-                       op->vote.tombstone ? 0 : op->vote.value_len);
+    size_t len = op->vote.tombstone ? 0 : op->vote.value_len;
+    enum err verdict = store_admit(a->store, abd_key(op), op->vote.tombstone, len);
+
+    return abd_admit(a, verdict, op->vote.headed, len, op->expires_at_ns);
 }
 
 /* ABD-4 */

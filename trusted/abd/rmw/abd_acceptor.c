@@ -172,7 +172,9 @@ static RESULT on_question(struct abd *a, uint8_t from, const struct peer_ask *as
     if (is_named(&ret->name) && !is_same_write(&ret->name, &ask->name)) {
         abd_plan_hurry(a, &ret->name, ask->key);
     }
-    ret->due = e.headed && from != a->config.self && abd_is_due(a, ask->key);
+    /* An operation without an owner is of a batch, which has looked at the timer itself. */
+    ret->due = e.headed && from != a->config.self && ask->op.owner != RMW_ORPHAN &&
+               abd_is_due(a, ask->key);
     return OK;
 }
 

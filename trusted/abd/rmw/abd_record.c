@@ -127,6 +127,15 @@ struct record *record_find(const struct abd *a, struct bytes key, uint32_t hash)
     return r;
 }
 
+void record_withdraw(struct abd *a, struct bytes key, struct tag base, uint64_t ballot)
+{
+    struct record *r = record_find(a, key, abd_key_hash(a, key));
+
+    if (r != NULL && r->promised == ballot && r->ballot == 0 && tag_compare(r->base, base) == 0) {
+        record_drop(a, r);
+    }
+}
+
 static uint64_t *floor_of(const struct abd *a, uint32_t hash)
 {
     return &a->rmw.acceptor->floors[hash / ABD_RECORD_HEADS % a->limits.floors];

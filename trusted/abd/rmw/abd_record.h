@@ -33,6 +33,9 @@ struct record *record_find(const struct abd *a, struct bytes key, uint32_t hash)
 RESULT record_open(struct abd *a, struct bytes key, uint32_t hash, struct tag base,
                    struct record **ret);
 void record_drop(struct abd *a, struct record *r);
+/* EXP-8: takes back the first promise of an instance, which this replica has made to itself for a
+ * ballot under which it has proposed nothing. */
+void record_withdraw(struct abd *a, struct bytes key, struct tag base, uint64_t ballot);
 /* Accepts the proposal, and the plan of its name. REPLAY, ENCLAVE_MEMORY. */
 RESULT record_accept(struct abd *a, struct record *r, const struct peer_ask *ask,
                      struct abd_out *out);

@@ -94,7 +94,9 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
     rmw->own.headed = headed;
     rmw->own.name = name_of_proposal(op);
     if (!result->is_admitted) {
-        TRY(store_admit(a->store, abd_key(op), result->tombstone, len));
+        enum err verdict = store_admit(a->store, abd_key(op), result->tombstone, len);
+
+        TRY(abd_admit(a, verdict, h->ttl_ms != 0 && rmw->was_absent, len, op->expires_at_ns));
     }
     return abd_rmw_set_value(a, &rmw->own, parts, out);
 }

@@ -2,36 +2,7 @@
 /* The stopwatch that this replica keeps for each lease that it holds. */
 #include "trusted/abd/expiry/local/abd_stopwatch.h"
 
-enum {
-    SHORT_VALUE = 4096,
-    REST_MS = 100, /* between two passes of the reaper */
-    /* A shard counts at most 10 s between two looks at the host's clock. */
-    SLEEP_MS_MAX = 5000,
-};
-
-uint64_t abd_reaper_next_ns(const struct abd *a)
-{
-    uint64_t now_ms = abd_timer_now(a), at_ms = a->expiry.reaper.soonest_ms;
-
-    if (at_ms == ABD_NEVER || a->config.reap_ns == 0 || abd_has_plant(a, ABD_PLANT_NO_REAPER)) {
-        return ABD_NEVER;
-    }
-    at_ms = at_ms > now_ms + REST_MS ? at_ms : now_ms + REST_MS;
-    at_ms = at_ms < now_ms + SLEEP_MS_MAX ? at_ms : now_ms + SLEEP_MS_MAX;
-    return (at_ms - a->expiry.replayed_ms) * ABD_MS;
-}
-
-void abd_reaper_note(struct abd *a, uint64_t at_ms)
-{
-    struct abd_reaper *r = &a->expiry.reaper;
-
-    if (at_ms < r->soonest_ms) {
-        r->soonest_ms = at_ms;
-        if (!r->walking && abd_reaper_next_ns(a) < r->at_ns) {
-            r->at_ns = abd_reaper_next_ns(a);
-        }
-    }
-}
+enum { SHORT_VALUE = 4096 };
 
 /* Rounded up, so that no lease is shorter than it says. */
 static uint64_t end_after(const struct abd *a, uint64_t ms)
@@ -93,22 +64,29 @@ RESULT abd_keep_headed(struct abd *a, struct bytes key, struct tag tag, struct b
                        bool *ret_applied)
 {
     struct value_head h = value_head_decode(value.p), held;
+    bool is_known = false; /* to the reaper */
 
     if (h.ttl_ms != 0 && h.since != tag.rmwc && find_lease(a, key, value_lease(tag, &h), &held) &&
         !abd_has_plant(a, ABD_PLANT_LEASE_RESTARTS)) {
         h.watch = held.watch; /* EXP-5 */
+        is_known = abd_time_left(a, &h) != 0;
     } else if (!abd_has_plant(a, ABD_PLANT_FOREIGN_STOPWATCH) || h.watch.ends_ms == 0) {
         h.watch = start(a, &h); /* EXP-1 */
     }
-    abd_reaper_note(a, h.watch.ends_ms);
-    return store_apply_headed(a->store, key, tag, &h, value, ret_applied);
+    TRY(store_apply_headed(a->store, key, tag, &h, value, ret_applied));
+    if (*ret_applied && !is_known) {
+        abd_timer_add(a, key, tag, &h, abd_key_size(key, value.n));
+    }
+    return OK;
 }
 
 /* If the value does not open, the store marks it, and its repair starts the stopwatch anew. */
 static void save(struct abd *a, struct bytes key, const struct value_head *h)
 {
-    if (store_set_head(a->store, key, h) == OK) {
-        abd_reaper_note(a, h->watch.ends_ms);
+    struct store_entry e;
+
+    if (store_set_head(a->store, key, h) == OK && store_find(a->store, key, &e) == OK) {
+        abd_timer_add(a, key, e.tag, h, abd_key_size(key, e.value_len));
     }
 }
 

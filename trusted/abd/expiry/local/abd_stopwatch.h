@@ -4,13 +4,7 @@
 
 /* The half of expiry that lies below the register, and sends nothing: the timers of leases. */
 
-#include "trusted/abd/core/abd_core.h"
-
-/* The time by which timers run, in milliseconds. */
-static inline uint64_t abd_timer_now(const struct abd *a)
-{
-    return a->now_ns / ABD_MS + a->expiry.replayed_ms;
-}
+#include "trusted/abd/expiry/local/abd_timers.h"
 
 uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 /* Whether the stopwatch of the key has run out here. False without one, or if it does not open. */
@@ -31,9 +25,5 @@ void abd_restart_stopwatch(struct abd *a, struct bytes key);
 /* abd_show for a value with a head, which stands in `room` if `values`. Returns its length. */
 uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mbytes room,
                          struct store_entry e, struct look_item *ret);
-/* A stopwatch runs out at this time. */
-void abd_reaper_note(struct abd *a, uint64_t at_ms);
-/* When the next pass of the reaper begins. */
-uint64_t abd_reaper_next_ns(const struct abd *a);
 
 #endif

@@ -9,11 +9,6 @@
 
 enum { ABD_READING_AHEAD_MS = 5000 }; /* A host cannot tell clients a time that is further ahead. */
 
-static inline uint64_t lesser(uint64_t x, uint64_t y)
-{
-    return x < y ? x : y;
-}
-
 static inline void raise_to(uint64_t *mark, uint64_t to)
 {
     *mark = to > *mark ? to : *mark;

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+/* EVI-5: chooses victims while memory is short, and has them deleted in batches. */
+#include "trusted/abd/reclaim/abd_reclaim.h"
+
+enum {
+    VICTIM_SHARE = 8,  /* Victims come from this part of the keys with the lowest ranks. */
+    EXTRA_SHARE = 512, /* of host memory is freed beyond what is missing, so that batches fill */
+    INDEX_SHARE = 64,  /* of the keys are evicted at a time for enclave memory */
+    STEP_COST = 4096,
+    RETRY_NS = 1000000,
+    FUTILE_MS = 1000,
+    FUTILE_PAUSE_MS = 100,
+    SMALL_VALUE = 4, /* It stands in the index, and only collection frees anything (STORE-25). */
+};
+
+/* What this step should delete. */
+struct goal {
+    uint64_t bytes, keys;
+};
+
+static bool can_collect(const struct abd *a)
+{
+    return (uint8_t)(a->up | a->self_bit) == a->all;
+}
+
+/* A tombstone takes as much of the index as its key did. So for the index, nothing more is evicted
+ * until the last victims have been collected, or the whole cache would go. */
+static struct goal goal_of(const struct abd *a, const struct store_stats *s)
+{
+    const struct abd_evictor *v = a->expiry.evictor;
+    uint64_t missing = store_shortfall(a->store, ABD_FREE_SHARE);
+    uint64_t keys = s->keys / INDEX_SHARE + 1;
+    uint64_t pending = s->tombstones + (uint64_t)v->batches_n * BATCH_KEYS_MAX;
+    uint64_t coming = v->bytes;
+    struct goal g = {0};
+
+    if (s->pages_cold != 0 && can_collect(a)) {
+        coming += s->tombstones * ABD_KEY_OVERHEAD;
+    }
+    if (missing != 0 || (v->need != 0 && !v->is_index_full)) {
+        g.bytes = (missing + s->arena_limit / EXTRA_SHARE) / abd_groups_n(a) + v->need;
+        g.bytes -= lesser(g.bytes, coming);
+    }
+    if (v->is_index_full && can_collect(a)) {
+        g.keys = keys - lesser(keys, pending);
+    }
+    return g;
+}
+
+static bool has_victim(const struct abd_batch *b, const struct store_walk *w)
+{
+    for (uint32_t i = 0; i < b->items_n; i++) {
+        if (b->items[i].vote.tag.ts == w->entry.tag.ts &&
+            bytes_equal(item_key(b, &b->items[i]), w->key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void choose(struct abd *a, struct abd_batch *b, struct goal g, struct abd_out *out)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+    uint64_t limit = abd_rank_limit(a, VICTIM_SHARE), rank, bytes = 0;
+    struct abd_sampler s;
+    const struct store_walk *w = &s.walk;
+    bool has_candidates = false;
+
+    s.cost = 0;
+    s.in_leaf = false;
+    while ((bytes < g.bytes || b->items_n < g.keys) && abd_reclaim_has_room(b) &&
+           abd_sample_next(a, &s, STEP_COST, &rank)) {
+        if (w->entry.value_len <= SMALL_VALUE && !can_collect(a)) {
+            continue;
+        }
+        has_candidates = true; /* If none is below the limit, the next step has a newer one. */
+        if (rank > limit || has_victim(b, w)) {
+            continue;
+        }
+        if (abd_reclaim_add(a, b, w->key, &w->entry, out) != OK) {
+            break;
+        }
+        bytes += b->items[b->items_n - 1].size;
+    }
+    v->bytes += bytes;
+    v->futile_keys = has_candidates ? 0 : v->futile_keys + s.cost + 1;
+}
+
+static void pause_for(struct abd *a, uint64_t ns)
+{
+    a->expiry.evictor->not_before_ns = a->now_ns + ns;
+    abd_evictor_wake(a);
+}
+
+/* Writers are refused from now on, and each of them has eviction tried again. */
+static void give_up(struct abd *a)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+
+    v->is_futile = true;
+    v->is_index_full = false;
+    v->need = 0;
+    v->not_before_ns = a->now_ns + FUTILE_PAUSE_MS * ABD_MS;
+    v->at_ns = ABD_NEVER;
+}
+
+void abd_evict_step(struct abd *a, struct abd_out *out)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+    struct store_stats stats;
+    struct abd_batch *b;
+    struct goal g;
+
+    store_stats(a->store, &stats);
+    g = goal_of(a, &stats);
+    v->at_ns = ABD_NEVER;
+    if (a->config.level < LEVEL_0_3 || abd_has_plant(a, ABD_PLANT_NO_EVICTION) ||
+        (v->is_index_full && !can_collect(a) && g.bytes == 0)) {
+        give_up(a);
+        return;
+    }
+    if (g.bytes == 0 && g.keys == 0) {
+        v->need = 0;
+        v->is_index_full = v->is_index_full && v->batches_n != 0;
+        return;
+    }
+    if (v->batches_n >= abd_reclaim_batches_max(a)) {
+        return;
+    }
+    b = abd_reclaim_open(a, BATCH_KIND_EVICT, out);
+    if (b == NULL) {
+        pause_for(a, RETRY_NS);
+        return;
+    }
+    choose(a, b, g, out);
+    pause_for(a, ABD_AT_ONCE_NS);
+    if (b->items_n != 0) {
+        v->batches_n++;
+        abd_reap(a, b, out);
+        return;
+    }
+    abd_batch_drop(a, b, out);
+    if (v->futile_keys > 2 * (stats.keys + stats.tombstones)) {
+        if (v->batches_n == 0) {
+            give_up(a);
+        }
+        v->at_ns = ABD_NEVER;
+    }
+}
+
+void abd_evict_ended(struct abd *a, const struct abd_batch *b)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+    uint64_t freed = 0;
+
+    if (v == NULL || v->batches_n == 0) { /* Eviction was switched off meanwhile. */
+        return;
+    }
+    v->batches_n--;
+    for (uint32_t i = 0; i < b->items_n; i++) {
+        const struct abd_item *m = &b->items[i];
+
+        v->bytes -= lesser(v->bytes, m->size);
+        if (m->vote.tombstone) {
+            freed += m->size;
+        } else if ((m->vote.refused & ~a->self_bit) !=
+                   0) { /* EVI-4: another replica has served its readers. */
+            a->counters.evictions_vetoed++;
+            abd_note_use(a, item_key(b, m));
+        }
+    }
+    if (freed != 0) {
+        v->need = 0; /* A writer that still finds no room asks again. */
+        v->failing_ns = 0;
+        v->is_futile = false;
+        abd_evictor_wake(a);
+        return;
+    }
+    v->failing_ns = v->failing_ns == 0 ? a->now_ns : v->failing_ns;
+    if (a->now_ns - v->failing_ns > FUTILE_MS * ABD_MS && !b->has_failed) {
+        give_up(a);
+    } else {
+        pause_for(a, ABD_AT_ONCE_NS + prng_below(&a->prng, RETRY_NS)); /* Rivals miss each other. */
+    }
+}
