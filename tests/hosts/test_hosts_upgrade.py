@@ -6,7 +6,7 @@ import os
 import shutil
 import unittest
 
-from cluster import BUILD, OK, REFUSED, UNAVAILABLE
+from cluster import BUILD, OK, REFUSED
 from hosts import HOSTS, PATIENCE_S, HostsCase
 
 
@@ -67,7 +67,7 @@ class Upgrades(UpgradeCase):
         self.assertEqual({m["program"] for m in self.members()["members"]}, {measured(new)})
         self.assertFalse(self.members()["level_held"])
         self.nothing_is_lost()
-        self.expect(b.avocado("restart"), UNAVAILABLE, "refuse")  # the former programs
+        self.expect(b.avocado("restart"), REFUSED, "could not come back")  # the former programs
         self.assertIsNone(unit.poll())
         a.sh(f"kill -INT {a.pid('supervisor')}")
         self.succeeds(unit)

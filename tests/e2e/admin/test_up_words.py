@@ -31,7 +31,7 @@ class Words(Case):
             self.expect(up("--nodes", "3", "--host-memory", "1G", "--restart", "no"), OK)
             self.expect(up("--nodes", "6"), USAGE, "--nodes: the cluster in", "runs with 3",
                         "'avocado member add'")
-            self.expect(up("--host-memory", "100G"), USAGE, "runs with 1 GiB", "'avocado down' first")
+            self.expect(up("--host-memory", "100G"), USAGE, "runs with 1 GiB", "'avocado grow' raises")
             self.expect(up("--io", "ring"), USAGE, "--io ring", "runs with udp")
             self.expect(up("--restart", "yes"), USAGE, "runs with no")
 
