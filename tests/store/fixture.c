@@ -48,6 +48,21 @@ void fixture_open(struct fixture *f, const struct fixture_options *o)
     }
 }
 
+void fixture_evict_all(struct fixture *f)
+{
+    enum { BLOCK = 4096 };
+    void *taken = NULL, *next;
+
+    while ((next = heap_alloc(f->heap, BLOCK)) != NULL) {
+        memcpy(next, &taken, sizeof(taken));
+        taken = next;
+    }
+    for (; taken != NULL; taken = next) {
+        memcpy(&next, taken, sizeof(next));
+        heap_free(f->heap, taken, BLOCK);
+    }
+}
+
 bool fixture_close(struct fixture *f)
 {
     bool all_back;

@@ -30,6 +30,9 @@ void fixture_open(struct fixture *f, const struct fixture_options *o);
 /* False when the store did not give everything back to the heap. */
 bool fixture_close(struct fixture *f);
 
+/* Pages out all of the index that can go, by taking the whole heap for a moment. */
+void fixture_evict_all(struct fixture *f);
+
 struct model_entry {
     struct tag tag;
     bool tombstone;

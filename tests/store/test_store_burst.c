@@ -192,8 +192,7 @@ static void open_cold(struct fixture *f)
 {
     fixture_open(f, &(struct fixture_options){HEAP, ARENA, 0, 9, 0});
     fill(f->store, 60000);
-    while (store_relieve(f->store)) {
-    }
+    fixture_evict_all(f);
 }
 
 static void a_key_costs_one_page_at_most_and_none_once_it_is_remembered(void **state)
@@ -261,8 +260,7 @@ static void leaves_may_go_out_between_two_reads(void **state)
     fill(f.store, 60000);
     begin_burst(f.store, &b, 0, 919);
     check_read(f.store, &b, 0, VALUE_ROOM);
-    while (store_relieve(f.store)) {
-    }
+    fixture_evict_all(&f);
     store_stats(f.store, &stats);
     assert_true(stats.pages_cold > 1000);
     for (uint32_t at = 1; at < BURST; at++) {

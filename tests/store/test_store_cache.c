@@ -85,9 +85,9 @@ static void what_is_found_is_never_old(void **state)
             break;
         case 2:
             if (prng_chance(&p, 1, 100) && w.c.chunks_n < CHUNKS) {
-                assert_true(store_cache_grow(&w.c));
+                assert_true(store_cache_grow(&w.c, 0));
             } else if (prng_chance(&p, 1, 200) && w.c.chunks_n > 0) {
-                store_cache_shrink(&w.c);
+                store_cache_shrink(&w.c, NULL);
             }
             break;
         default:
@@ -117,7 +117,7 @@ static void what_is_used_once_displaces_nothing(void **state)
     (void)state;
     open_world(&w);
     for (unsigned i = 0; i < 8; i++) {
-        assert_true(store_cache_grow(&w.c));
+        assert_true(store_cache_grow(&w.c, 0));
     }
     capacity = (unsigned)(store_cache_bytes(&w.c) / 43);
     for (uint32_t once = 1 << 20; once < (1 << 20) + capacity * 20; once++) {
@@ -147,7 +147,7 @@ static void a_cache_without_memory_finds_nothing(void **state)
     put(&w, k, &r);
     store_cache_changed(&w.c, key_of(&w, &k), &r);
     assert_null(store_cache_get(&w.c, key_of(&w, &k)));
-    while (store_cache_grow(&w.c)) {
+    while (store_cache_grow(&w.c, 0)) {
     }
     assert_true(store_cache_bytes(&w.c) > HEAP / 2);
     put(&w, k, &r);

@@ -115,8 +115,7 @@ static void open_hot(uint32_t len)
 
 static void give_all_memory_back(void)
 {
-    while (store_relieve(w.f.store)) {
-    }
+    fixture_evict_all(&w.f);
     assert_int_equal(stats().cache_bytes, 0);
 }
 

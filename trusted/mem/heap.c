@@ -6,37 +6,25 @@
 
 #include <string.h>
 
-/*
- * Under AddressSanitizer everything that is not handed out is poisoned, to the byte that was asked
- * for. Only the two functions that touch the links inside free blocks are exempt.
- */
 #ifdef HEAP_ASAN
 #include <sanitizer/asan_interface.h>
-#define RAW __attribute__((no_sanitize("address"), noinline))
 #else
 #define ASAN_POISON_MEMORY_REGION(p, n) ((void)sizeof(p), (void)sizeof(n))
 #define ASAN_UNPOISON_MEMORY_REGION(p, n) ((void)sizeof(p), (void)sizeof(n))
-#define RAW
 #endif
-
-/* What a free block holds. The mark makes a double free likely to be looked at; the walk that
- * follows makes it certain, so bytes of a user that look like a mark do no harm. */
-struct free_block {
-    uint64_t next; /* place of the next free block; 0: the last */
-    uint64_t mark;
-};
 
 enum { REGION_MIN = 1 << 20, REGION_ALIGN = 64 };
 
 _Static_assert(HEAP_SLAB_PAGES_MAX *HEAP_PAGE / HEAP_MOVABLE_MIN <= HEAP_MOVABLE_SLAB,
                "all blocks of a slab fit the caller's array");
 
-static const uint64_t FREE_MARK = UINT64_C(0x9f6e2d51c3b80a47);
-
-static uint64_t mark_of(const void *block)
-{
-    return FREE_MARK ^ (uint64_t)(uintptr_t)block;
-}
+/* What an allocation may do when it needs new pages. */
+enum mode {
+    MODE_OWNER, /* It takes any that are free. */
+    MODE_EVICT, /* Movable blocks make room. */
+    MODE_BRIEF, /* It takes free ones but HEAP_FLOOR, for a block that goes soon. */
+    MODE_BRIEF_EVICT,
+};
 
 /* Without a branch: sizes come in no order that a processor could learn. Below 128 the shift is 4
  * and the class m / 16; above, m >> shift is 8..15, eight classes to each power of two. */
@@ -88,7 +76,8 @@ static void class_init(struct heap_class *k, uint32_t bytes)
 static struct heap *begin(void *region, size_t region_bytes)
 {
     struct heap *h = region;
-    size_t head = (sizeof(*h) + REGION_ALIGN - 1) & ~(size_t)(REGION_ALIGN - 1);
+    size_t maps = (region_bytes / HEAP_PAGE / 64 + 1) * sizeof(struct heap_map);
+    size_t head = (sizeof(*h) + maps + REGION_ALIGN - 1) & ~(size_t)(REGION_ALIGN - 1);
     size_t pages_n, table;
 
     CHECK((uintptr_t)region % REGION_ALIGN == 0);
@@ -97,6 +86,7 @@ static struct heap *begin(void *region, size_t region_bytes)
     table = (pages_n * sizeof(struct heap_page) + REGION_ALIGN - 1) & ~(size_t)(REGION_ALIGN - 1);
     ASAN_UNPOISON_MEMORY_REGION(region, region_bytes);
     memset(region, 0, head + table);
+    h->maps = (void *)(h + 1);
     h->pages = (void *)((uint8_t *)region + head);
     h->base = (uint8_t *)region + head + table;
     h->pages_n = (uint32_t)pages_n;
@@ -153,12 +143,12 @@ static void slab_unlist(struct heap *h, struct heap_class *k, uint32_t slab)
 }
 
 /* Gives the kept empty slabs back to the pages: true if there was any. */
-static bool reclaim_from(struct heap *h, struct heap_class *classes)
+static bool reclaim(struct heap *h)
 {
     bool any = false;
 
     for (uint32_t c = 0; c < HEAP_CLASSES; c++) {
-        struct heap_class *k = &classes[c];
+        struct heap_class *k = &h->classes[c];
 
         if (k->empty != HEAP_NONE) {
             heap_runs_give(h, k->empty, k->shape[0].pages);
@@ -169,26 +159,28 @@ static bool reclaim_from(struct heap *h, struct heap_class *classes)
     return any;
 }
 
-static bool reclaim(struct heap *h)
+static size_t free_pages(const struct heap *h)
 {
-    bool any = reclaim_from(h, h->classes);
-
-    return reclaim_from(h, h->movable) || any;
+    return (h->gauge.limit - h->gauge.held) / HEAP_PAGE;
 }
 
-static uint32_t take_run(struct heap *h, uint32_t pages)
+static uint32_t take_run(struct heap *h, uint32_t pages, enum mode mode)
 {
-    uint32_t page = heap_runs_take(h, pages);
+    const bool has_owner = h->evict != NULL && mode != MODE_OWNER;
+    const bool is_low = has_owner && free_pages(h) < (size_t)pages + HEAP_FLOOR;
+    uint32_t page = is_low ? HEAP_NONE : heap_runs_take(h, pages);
 
-    if (page == HEAP_NONE && reclaim(h)) {
+    if (page != HEAP_NONE || (is_low && mode == MODE_BRIEF)) {
+        return page;
+    }
+    if (reclaim(h) && !is_low) {
+        page = heap_runs_take(h, pages);
+    }
+    if (page == HEAP_NONE && has_owner && mode != MODE_BRIEF) {
+        heap_make_room(h, pages + HEAP_FLOOR);
         page = heap_runs_take(h, pages);
     }
     return page;
-}
-
-static const struct heap_shape *slab_shape(const struct heap_class *k, const struct heap_page *s)
-{
-    return &k->shape[s->aux / HEAP_SHORT];
 }
 
 static bool is_movable(const struct heap *h, const struct heap_class *k)
@@ -202,100 +194,68 @@ static void hold(struct heap *h, const struct heap_class *k, size_t more)
     h->held_movable += is_movable(h, k) ? more : 0;
 }
 
-static NOINLINE uint32_t slab_make(struct heap *h, const struct heap_class *k, bool brief)
+/* The pages from `slab` on become a listed slab without used blocks. */
+static void slab_open(struct heap *h, struct heap_class *k, uint32_t slab, bool is_short)
 {
-    bool movable = is_movable(h, k);
-    uint8_t aux = (uint8_t)(k - (movable ? h->movable : h->classes));
-    uint32_t slab = brief ? HEAP_NONE : take_run(h, k->shape[0].pages);
+    const bool movable = is_movable(h, k);
+    const uint32_t pages = k->shape[is_short].pages;
 
-    if (slab == HEAP_NONE) {
-        aux |= HEAP_SHORT;
-        slab = heap_runs_take(h, k->shape[1].pages);
-        if (slab == HEAP_NONE) {
-            return HEAP_NONE;
-        }
-    }
-    h->pages[slab] = (struct heap_page){.kind = movable ? HEAP_MOVABLE : HEAP_SLAB, .aux = aux};
-    for (uint32_t i = 1; i < slab_shape(k, &h->pages[slab])->pages; i++) {
+    h->pages[slab] = (struct heap_page){
+        .kind = movable ? HEAP_MOVABLE : HEAP_SLAB,
+        .aux = (uint8_t)((k - (movable ? h->movable : h->classes)) | (is_short ? HEAP_SHORT : 0))};
+    for (uint32_t i = 1; i < pages; i++) {
         h->pages[slab + i] = (struct heap_page){.kind = HEAP_TAIL, .aux = (uint8_t)i};
     }
-    return slab;
-}
-
-/* A slab without used blocks, listed; HEAP_NONE when there is no memory for it. `brief`: a new one
- * is to be short. */
-static NOINLINE uint32_t slab_open(struct heap *h, struct heap_class *k, bool brief)
-{
-    uint32_t slab = k->empty;
-
-    if (slab != HEAP_NONE) {
-        k->empty = HEAP_NONE;
-    } else {
-        slab = slab_make(h, k, brief);
-        if (slab == HEAP_NONE) {
-            return HEAP_NONE;
-        }
-    }
-    hold(h, k, (size_t)slab_shape(k, &h->pages[slab])->pages * HEAP_PAGE);
+    hold(h, k, (size_t)pages * HEAP_PAGE);
     slab_list(h, k, slab);
-    return slab;
 }
 
 static NOINLINE void slab_close(struct heap *h, struct heap_class *k, uint32_t slab)
 {
-    const struct heap_shape *shape = slab_shape(k, &h->pages[slab]);
+    const struct heap_shape *shape = heap_slab_shape(k, &h->pages[slab]);
 
     slab_unlist(h, k, slab);
     hold(h, k, (size_t)0 - (size_t)shape->pages * HEAP_PAGE);
-    h->pages[slab].free = 0;
-    h->pages[slab].fresh = 0;
-    if (k->empty == HEAP_NONE && shape == &k->shape[0]) {
+    if (k->empty == HEAP_NONE && shape == &k->shape[0] && !is_movable(h, k)) {
         k->empty = slab;
     } else {
         heap_runs_give(h, slab, shape->pages);
     }
 }
 
-/* A block's place is its offset in the slab in units of 16 bytes, plus one: found without a
- * division in both directions. */
-static uint8_t *block_at(uint8_t *slab, uint32_t place)
+HEAP_RAW static void pop_free(struct heap_page *s, const struct heap_shape *shape, uint8_t *block)
 {
-    return slab + (size_t)(place - 1) * 16;
-}
-
-RAW static void pop_free(struct heap_page *s, const struct heap_shape *shape, uint8_t *block)
-{
-    struct free_block *b = (void *)block;
+    struct heap_free_block *b = (void *)block;
 
     /* The link lies where a user may have written after a free: it must be one of our own. */
-    CHECK(b->mark == mark_of(b) && b->next <= (uint64_t)shape->pages * (HEAP_PAGE / 16));
+    CHECK(b->mark == heap_mark_of(b) && b->next <= (uint64_t)shape->pages * (HEAP_PAGE / 16));
     s->free = (uint16_t)b->next;
     b->mark = 0;
 }
 
 /* A block that was never in the list may lie where one was that was: its mark would have push_free
  * look for it. */
-RAW static void unmark(uint8_t *block)
+HEAP_RAW static void unmark(uint8_t *block)
 {
-    struct free_block *b = (void *)block;
+    struct heap_free_block *b = (void *)block;
 
     b->mark = 0;
 }
 
-RAW static void push_free(struct heap_page *s, uint8_t *slab, uint32_t place)
+HEAP_RAW static void push_free(struct heap_page *s, uint8_t *slab, uint32_t place)
 {
-    struct free_block *b = (void *)block_at(slab, place);
+    struct heap_free_block *b = (void *)heap_block_at(slab, place);
 
-    if (__builtin_expect(b->mark == mark_of(b), 0)) {
+    if (__builtin_expect(b->mark == heap_mark_of(b), 0)) {
         for (uint32_t f = s->free; f != 0;) {
-            const struct free_block *other = (void *)block_at(slab, f);
+            const struct heap_free_block *other = (void *)heap_block_at(slab, f);
 
             CHECK(f != place); /* freed twice */
             f = (uint32_t)other->next;
         }
     }
     b->next = s->free;
-    b->mark = mark_of(b);
+    b->mark = heap_mark_of(b);
     s->free = (uint16_t)place;
 }
 
@@ -307,7 +267,7 @@ static void count_used(struct heap *h, size_t n)
     }
 }
 
-static NOINLINE void *alloc_large(struct heap *h, size_t n)
+static NOINLINE void *alloc_large(struct heap *h, size_t n, enum mode mode)
 {
     size_t pages = (n - 1) / HEAP_PAGE + 1;
     uint32_t page;
@@ -315,12 +275,14 @@ static NOINLINE void *alloc_large(struct heap *h, size_t n)
     if (pages > h->pages_n) {
         return NULL;
     }
-    page = take_run(h, (uint32_t)pages);
+    page = take_run(h, (uint32_t)pages, mode);
     if (page == HEAP_NONE) {
         return NULL;
     }
     h->pages[page].kind = HEAP_LARGE;
     h->pages[page].len = (uint32_t)pages;
+    h->pages[page].aux = mode >= MODE_BRIEF;
+    h->held_brief += h->pages[page].aux * pages * HEAP_PAGE;
     h->gauge.held += pages * HEAP_PAGE;
     count_used(h, pages * HEAP_PAGE);
     return heap_page_at(h, page);
@@ -331,11 +293,11 @@ static inline void *take_block(struct heap *h, struct heap_class *k)
 {
     const uint32_t slab = k->partial;
     struct heap_page *s = &h->pages[slab];
-    const struct heap_shape shape = *slab_shape(k, s);
+    const struct heap_shape shape = *heap_slab_shape(k, s);
     uint8_t *block;
 
     if (s->free != 0) {
-        block = block_at(heap_page_at(h, slab), s->free);
+        block = heap_block_at(heap_page_at(h, slab), s->free);
         pop_free(s, &shape, block);
     } else {
         block = heap_page_at(h, slab) + (size_t)s->fresh * k->bytes;
@@ -349,101 +311,84 @@ static inline void *take_block(struct heap *h, struct heap_class *k)
     return block;
 }
 
-static NOINLINE void *take_from_new_slab(struct heap *h, struct heap_class *k)
+static NOINLINE void *take_from_new_slab(struct heap *h, struct heap_class *k, enum mode mode)
 {
-    /* In the part that is set aside, room for others matters more. */
-    return slab_open(h, k, h->is_aside) == HEAP_NONE ? NULL : take_block(h, k);
+    uint32_t slab = k->empty;
+    bool is_short;
+
+    k->empty = HEAP_NONE;
+    /* In the part that is set aside, room for others matters more than long slabs. */
+    if (slab == HEAP_NONE && !h->is_aside) {
+        slab = take_run(h, k->shape[0].pages, mode);
+    }
+    is_short = slab == HEAP_NONE;
+    if (is_short && (slab = take_run(h, k->shape[1].pages, mode)) == HEAP_NONE) {
+        return NULL;
+    }
+    slab_open(h, k, slab, is_short);
+    return take_block(h, k);
 }
 
-static inline void *alloc_small(struct heap *h, struct heap_class *k)
-{
-    return k->partial != HEAP_NONE ? take_block(h, k) : take_from_new_slab(h, k);
-}
-
-FLATTEN void *heap_alloc(struct heap *h, size_t n)
+static inline void *alloc(struct heap *h, size_t n, enum mode mode)
 {
     void *p;
 
     CHECK(n != 0);
-    p = n <= HEAP_SMALL_MAX ? alloc_small(h, &h->classes[class_of(n)]) : alloc_large(h, n);
+    if (n <= HEAP_SMALL_MAX) {
+        struct heap_class *k = &h->classes[class_of(n)];
+
+        p = k->partial != HEAP_NONE ? take_block(h, k) : take_from_new_slab(h, k, mode);
+    } else {
+        p = alloc_large(h, n, mode);
+    }
     if (p != NULL) {
         ASAN_UNPOISON_MEMORY_REGION(p, n);
     }
     return p;
+}
+
+FLATTEN void *heap_alloc(struct heap *h, size_t n)
+{
+    return alloc(h, n, MODE_EVICT);
+}
+
+void *heap_alloc_own(struct heap *h, size_t n)
+{
+    return alloc(h, n, MODE_OWNER);
+}
+
+static bool open_movable(struct heap *h, struct heap_class *k, bool is_short, size_t spare)
+{
+    const uint32_t keep = (uint32_t)((spare + HEAP_PAGE - 1) / HEAP_PAGE);
+    const uint32_t pages = k->shape[is_short].pages;
+    uint32_t slab;
+
+    if (free_pages(h) < (size_t)keep + pages) {
+        return false;
+    }
+    slab = heap_runs_take_movable(h, pages, keep);
+    if (slab == HEAP_NONE && reclaim(h)) {
+        slab = heap_runs_take_movable(h, pages, keep);
+    }
+    if (slab != HEAP_NONE) {
+        slab_open(h, k, slab, is_short);
+    }
+    return slab != HEAP_NONE;
 }
 
 void *heap_alloc_movable(struct heap *h, size_t n, size_t spare)
 {
     CHECK(n >= HEAP_MOVABLE_MIN && n <= HEAP_MOVABLE_MAX);
     struct heap_class *k = &h->movable[class_of(n)];
-    size_t pages = (h->gauge.limit - h->gauge.held) / HEAP_PAGE;
-    size_t keep = (spare + HEAP_PAGE - 1) / HEAP_PAGE;
     void *p;
 
-    if (k->partial == HEAP_NONE && pages < keep + k->shape[0].pages &&
-        (pages < keep + k->shape[1].pages || slab_open(h, k, true) == HEAP_NONE)) {
+    if (k->partial == HEAP_NONE && !open_movable(h, k, false, spare) &&
+        !open_movable(h, k, true, spare)) {
         return NULL;
     }
-    p = alloc_small(h, k);
-    if (p != NULL) {
-        ASAN_UNPOISON_MEMORY_REGION(p, n);
-    }
+    p = take_block(h, k);
+    ASAN_UNPOISON_MEMORY_REGION(p, n);
     return p;
-}
-
-/* The numbers of the slab's free blocks, as bits. */
-RAW static void find_free(const struct heap *h, const struct heap_class *k, uint32_t slab,
-                          uint64_t free[static HEAP_MOVABLE_SLAB / 64])
-{
-    const struct heap_page *s = &h->pages[slab];
-
-    for (uint32_t f = s->free; f != 0;) {
-        const struct free_block *b = (void *)block_at(heap_page_at(h, slab), f);
-        uint32_t i = (uint32_t)((uint64_t)(f - 1) * 16 * k->recip >> 32);
-
-        CHECK(i < s->fresh && b->mark == mark_of(b));
-        free[i / 64] |= UINT64_C(1) << (i % 64);
-        f = (uint32_t)b->next;
-    }
-}
-
-uint32_t heap_movable(const struct heap *h, size_t n, uint32_t *page,
-                      void *ret[static HEAP_MOVABLE_SLAB])
-{
-    const struct heap_class *want = n == 0 ? NULL : &h->movable[class_of(n)];
-
-    for (uint32_t at = *page; at < h->pages_n;) {
-        const struct heap_page *s = &h->pages[at];
-        uint32_t slab = at;
-        uint64_t free[HEAP_MOVABLE_SLAB / 64] = {0};
-        uint32_t found = 0;
-
-        if (s->kind == HEAP_FREE || s->kind == HEAP_LARGE) {
-            at += s->len;
-            continue;
-        }
-        if (s->kind != HEAP_SLAB && s->kind != HEAP_MOVABLE) {
-            at++; /* inside of one whose first page is behind us */
-            continue;
-        }
-        const struct heap_class *k =
-            (s->kind == HEAP_MOVABLE ? h->movable : h->classes) + s->aux % HEAP_SHORT;
-
-        at += slab_shape(k, s)->pages;
-        if (s->kind != HEAP_MOVABLE || s->used == 0 || (want != NULL && k != want)) {
-            continue;
-        }
-        find_free(h, k, slab, free);
-        for (uint32_t i = 0; i < s->fresh; i++) {
-            if ((free[i / 64] >> (i % 64) & 1) == 0) {
-                ret[found++] = heap_page_at(h, slab) + (size_t)i * k->bytes;
-            }
-        }
-        *page = at;
-        return found;
-    }
-    *page = 0;
-    return 0;
 }
 
 void *heap_zalloc(struct heap *h, size_t n)
@@ -463,6 +408,7 @@ static NOINLINE void free_large(struct heap *h, uint32_t page, size_t off, size_
 
     CHECK(e->kind == HEAP_LARGE && e->len == pages && off % HEAP_PAGE == 0);
     h->used -= pages * HEAP_PAGE;
+    h->held_brief -= e->aux * pages * HEAP_PAGE;
     h->gauge.held -= pages * HEAP_PAGE;
     heap_runs_give(h, page, (uint32_t)pages);
 }
@@ -480,7 +426,7 @@ static void free_small(struct heap *h, uint32_t page, size_t off, size_t n)
     i = (uint32_t)((uint64_t)inside * k->recip >> 32);
     CHECK(i * k->bytes == inside && i < s->fresh && s->used != 0);
     push_free(s, heap_page_at(h, slab), inside / 16 + 1);
-    if (s->used == slab_shape(k, s)->blocks) {
+    if (s->used == heap_slab_shape(k, s)->blocks) {
         slab_list(h, k, slab);
     }
     s->used--;
@@ -551,11 +497,18 @@ size_t heap_aside(const struct heap *h)
     return h->aside_n;
 }
 
-void *heap_alloc_brief(struct heap *h, size_t n)
+static NOINLINE void *alloc_brief_slowly(struct heap *h, size_t n)
 {
-    void *p = heap_alloc(h, n);
+    void *p = h->aside == NULL ? NULL : heap_alloc(h->aside, n);
 
-    return p != NULL || h->aside == NULL ? p : heap_alloc(h->aside, n);
+    return p != NULL ? p : alloc(h, n, MODE_BRIEF_EVICT);
+}
+
+FLATTEN void *heap_alloc_brief(struct heap *h, size_t n)
+{
+    void *p = alloc(h, n, MODE_BRIEF);
+
+    return p != NULL ? p : alloc_brief_slowly(h, n);
 }
 
 enum err heap_shortage(const struct heap *h)
@@ -573,11 +526,6 @@ size_t heap_used(const struct heap *h)
 size_t heap_peak(const struct heap *h)
 {
     return h->aside == NULL ? h->peak : h->peak - h->aside_n + h->aside->peak;
-}
-
-size_t heap_held_movable(const struct heap *h)
-{
-    return h->held_movable;
 }
 
 size_t heap_block_bytes(size_t n)

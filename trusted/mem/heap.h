@@ -13,6 +13,7 @@
 
 #include "common/result.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,7 +32,7 @@ RESULT heap_init(void *region, size_t region_bytes, struct heap **ret);
 void heap_fini(struct heap *h);
 
 /* At least n bytes (n >= 1), 16-byte aligned, 64-byte aligned from n = 512 on; contents undefined;
- * NULL when the budget is used up. O(1) up to 32 KiB. */
+ * NULL when the budget is used up, and evicting movable blocks does not help. */
 void *heap_alloc(struct heap *h, size_t n);
 /* As heap_alloc, zero-filled. */
 void *heap_zalloc(struct heap *h, size_t n);
@@ -48,22 +49,33 @@ void heap_free(struct heap *h, void *p, size_t n);
  * such room. */
 RESULT heap_set_aside(struct heap *h, size_t n);
 size_t heap_aside(const struct heap *h);
-/* As heap_alloc. */
+/* As heap_alloc, but it tries that part before it evicts anything. */
 void *heap_alloc_brief(struct heap *h, size_t n);
 /* Why it gave nothing: BUSY if others have blocks in that part, and so will give them back. */
 enum err heap_shortage(const struct heap *h);
 
 /*
  * Blocks that their owner can move or give up at any time, HEAP_MOVABLE_MIN bytes or more. They lie
- * apart from all others, and their owner can ask what lies together: to free whole pages, which
- * then serve any size, or to look at all blocks in turn.
+ * above all others, so that evicting them yields long runs of pages (STORE-34). Their owner can ask
+ * what lies together: to free whole pages, which then serve any size, or to look at all in turn.
  */
 enum { HEAP_MOVABLE_MIN = 256, HEAP_MOVABLE_MAX = 8192, HEAP_MOVABLE_SLAB = 256 };
 
-/* As heap_alloc, but takes fresh pages only if `spare` bytes of them are left for others then. */
+/* From now on an allocation that finds no room calls `evict` for the movable blocks of n bytes that
+ * are in its way. That frees the block, or leaves one that is in use; it returns false if it can
+ * free none at present. NULL: there is no owner. */
+void heap_set_owner(struct heap *h, bool (*evict)(void *owner, void *block, size_t n), void *owner);
+/* As heap_alloc, for the owner's blocks that are not movable. It evicts nothing. */
+void *heap_alloc_own(struct heap *h, size_t n);
+/* Free bytes below all movable blocks. */
+size_t heap_free_low(const struct heap *h);
+/* Evicts the lowest slab of movable blocks. False: there is none, or it stays. */
+bool heap_evict_lowest(struct heap *h);
+/* As heap_alloc_own, but takes fresh pages only if `spare` bytes are left below them for others. */
 void *heap_alloc_movable(struct heap *h, size_t n, size_t spare);
 /* The blocks of the first slab of movable blocks at or after page *page, written to `ret`; *page
- * becomes the page behind that slab. `n` not 0: only slabs of blocks that hold n bytes. Returns how
+ * becomes the page behind that slab. Only slabs of blocks that hold n bytes count; with `n` 0, all
+ * of blocks below HEAP_MOVABLE_MAX. Returns how
  * many blocks; 0: no such slab up to the end of the region, and *page is 0. */
 uint32_t heap_movable(const struct heap *h, size_t n, uint32_t *page,
                       void *ret[static HEAP_MOVABLE_SLAB]);
@@ -87,6 +99,8 @@ static inline size_t heap_held(const struct heap *h)
 
 /* The part of it that is pages of movable blocks. */
 size_t heap_held_movable(const struct heap *h);
+/* The part of it that will stay: neither movable, nor set aside, nor long blocks that go soon. */
+size_t heap_held_lasting(const struct heap *h);
 /* What one block of n bytes really takes. */
 size_t heap_block_bytes(size_t n);
 

@@ -1,138 +1,160 @@
 // SPDX-License-Identifier: Apache-2.0
+/* Which pages are free. Runs are found in the order of their addresses, so that movable blocks
+ * gather at the top of the heap and all others at its bottom (STORE-34). */
 #include "trusted/mem/heap_internal.h"
 
 #include "common/check.h"
 
-/* Lengths of one bin above HEAP_BINS_EXACT lie within an eighth of a power of two. */
-static uint32_t bin_of(uint32_t len)
-{
-    uint32_t e;
+enum { WORD = 64 };
 
-    if (len < HEAP_BINS_EXACT) {
-        return len;
-    }
-    e = 31 - (uint32_t)__builtin_clz(len);
-    return HEAP_BINS_EXACT + (e - 5) * 8 + (len >> (e - 3) & 7);
+enum wanted { FREE, FREE_OR_MOVABLE, MOVABLE };
+
+static uint64_t word_of(const struct heap *h, uint32_t word, enum wanted wanted)
+{
+    return (wanted == MOVABLE ? 0 : h->maps[word].free) |
+           (wanted == FREE ? 0 : h->maps[word].movable);
 }
 
-static void list(struct heap *h, uint32_t page, uint32_t len)
+/* The first page in [from, to) that is wanted, or that is not; `to` if there is none. */
+static uint32_t next(const struct heap *h, uint32_t from, uint32_t to, enum wanted wanted, bool is)
 {
-    uint32_t bin = bin_of(len);
-    struct heap_page *first = &h->pages[page];
+    for (; from < to; from += WORD - from % WORD) {
+        uint64_t bits = (word_of(h, from / WORD, wanted) ^ (is ? 0 : UINT64_MAX)) >> from % WORD;
 
-    /* The last before the first: in a run of one page they are the same, and it is FREE. */
-    h->pages[page + len - 1].kind = HEAP_END;
-    h->pages[page + len - 1].len = len;
-    first->kind = HEAP_FREE;
-    first->len = len;
-    first->prev = HEAP_NONE;
-    first->next = h->bins[bin];
-    if (first->next != HEAP_NONE) {
-        h->pages[first->next].prev = page;
-    }
-    h->bins[bin] = page;
-    h->bins_used[bin / 64] |= UINT64_C(1) << bin % 64;
-}
-
-static void unlist(struct heap *h, uint32_t page)
-{
-    struct heap_page *first = &h->pages[page];
-    uint32_t bin = bin_of(first->len);
-
-    if (first->next != HEAP_NONE) {
-        h->pages[first->next].prev = first->prev;
-    }
-    if (first->prev != HEAP_NONE) {
-        h->pages[first->prev].next = first->next;
-    } else {
-        h->bins[bin] = first->next;
-        if (first->next == HEAP_NONE) {
-            h->bins_used[bin / 64] &= ~(UINT64_C(1) << bin % 64);
+        if (bits != 0) {
+            from += (uint32_t)__builtin_ctzll(bits);
+            break;
         }
     }
-    h->pages[page + first->len - 1].kind = HEAP_INNER;
-    first->kind = HEAP_INNER;
+    return from < to ? from : to;
 }
 
-/* The first bin at or above `bin` that is not empty; HEAP_BINS if there is none. */
-static uint32_t next_bin(const struct heap *h, uint32_t bin)
+/* The page behind the last one in [from, to) that is free, or that is not; `from` if none. */
+static uint32_t previous(const struct heap *h, uint32_t from, uint32_t to, bool is_free)
 {
-    uint64_t word;
+    for (; to > from; to = (to - 1) / WORD * WORD) {
+        uint64_t bits = (h->maps[(to - 1) / WORD].free ^ (is_free ? 0 : UINT64_MAX))
+                        << (WORD - 1 - (to - 1) % WORD);
 
-    if (bin >= HEAP_BINS) {
-        return HEAP_BINS;
+        if (bits != 0) {
+            to -= (uint32_t)__builtin_clzll(bits);
+            break;
+        }
     }
-    word = h->bins_used[bin / 64] & ~UINT64_C(0) << bin % 64;
-    for (uint32_t i = bin / 64;;) {
-        if (word != 0) {
-            return i * 64 + (uint32_t)__builtin_ctzll(word);
-        }
-        if (++i == HEAP_BINS / 64) {
-            return HEAP_BINS;
-        }
-        word = h->bins_used[i];
+    return to > from ? to : from;
+}
+
+/* The pages of [from, to) that lie in the word of `from`. */
+static uint64_t mask_of(uint32_t from, uint32_t to)
+{
+    uint32_t n = to - from < WORD ? to - from : WORD;
+
+    return UINT64_MAX >> (WORD - n) << from % WORD;
+}
+
+static uint32_t count_free(const struct heap *h, uint32_t from, uint32_t to)
+{
+    uint32_t n = 0;
+
+    for (; from < to; from += WORD - from % WORD) {
+        n += (uint32_t)__builtin_popcountll(h->maps[from / WORD].free & mask_of(from, to));
+    }
+    return n;
+}
+
+static void flip(struct heap *h, uint32_t page, uint32_t len, bool is_free, bool is_movable)
+{
+    for (uint32_t at = page; at < page + len; at += WORD - at % WORD) {
+        struct heap_map *m = &h->maps[at / WORD];
+        uint64_t mask = mask_of(at, page + len);
+
+        CHECK((m->free & mask) == (is_free ? mask : 0));
+        m->free ^= mask;
+        m->movable ^= is_movable ? mask : 0;
     }
 }
 
-static uint32_t find(const struct heap *h, uint32_t len)
+static uint32_t lowest(const struct heap *h, uint32_t from, uint32_t len, enum wanted wanted)
 {
-    uint32_t own = bin_of(len);
-    uint32_t bin = next_bin(h, own < HEAP_BINS_EXACT ? own : own + 1);
+    for (;;) {
+        uint32_t page = next(h, from, h->pages_n, wanted, true);
 
-    if (bin < HEAP_BINS) {
-        return h->bins[bin]; /* any run of a higher bin is long enough */
-    }
-    /* Lengths of its own bin differ: the only search there is, and only when all else is gone. */
-    for (uint32_t page = h->bins[own]; page != HEAP_NONE; page = h->pages[page].next) {
-        if (h->pages[page].len >= len) {
+        if (len > h->pages_n - page) {
+            return HEAP_NONE;
+        }
+        from = next(h, page, page + len, wanted, false);
+        if (from == page + len) {
             return page;
         }
     }
-    return HEAP_NONE;
 }
 
 void heap_runs_init(struct heap *h)
 {
-    for (uint32_t i = 0; i < HEAP_BINS; i++) {
-        h->bins[i] = HEAP_NONE;
-    }
-    list(h, 0, h->pages_n);
+    h->border = h->high = h->free_low = h->pages_n;
+    flip(h, 0, h->pages_n, false, false);
 }
 
 uint32_t heap_runs_take(struct heap *h, uint32_t len)
 {
-    uint32_t page = find(h, len);
+    uint32_t page;
 
+    h->low = next(h, h->low, h->pages_n, FREE, true);
+    page = lowest(h, h->low, len, FREE);
     if (page != HEAP_NONE) {
-        uint32_t had = h->pages[page].len;
-
-        unlist(h, page);
-        if (had > len) {
-            list(h, page + len, had - len);
-        }
+        flip(h, page, len, true, false);
+        h->free_low -= page < h->border ? len : 0;
     }
+    return page;
+}
+
+uint32_t heap_runs_take_movable(struct heap *h, uint32_t len, uint32_t spare)
+{
+    uint32_t end = h->high = previous(h, 0, h->high, true);
+    uint32_t page;
+
+    while (end >= len && (page = previous(h, end - len, end, false)) != end - len) {
+        end = previous(h, 0, page, true);
+    }
+    if (end < len) {
+        return HEAP_NONE;
+    }
+    page = end - len;
+    if (page < h->border) {
+        uint32_t left = h->free_low - count_free(h, page, h->border);
+
+        if (left < spare) {
+            return HEAP_NONE;
+        }
+        h->border = page;
+        h->free_low = left;
+    }
+    flip(h, page, len, true, true);
     return page;
 }
 
 void heap_runs_give(struct heap *h, uint32_t page, uint32_t len)
 {
     CHECK(len != 0 && page < h->pages_n && len <= h->pages_n - page);
+    flip(h, page, len, false, h->pages[page].kind == HEAP_MOVABLE);
     for (uint32_t i = 0; i < len && i < HEAP_SLAB_PAGES_MAX; i++) {
         h->pages[page + i].kind = HEAP_INNER;
     }
-    if (page + len < h->pages_n && h->pages[page + len].kind == HEAP_FREE) {
-        uint32_t after = page + len;
-
-        len += h->pages[after].len;
-        unlist(h, after);
+    h->low = page < h->low ? page : h->low;
+    h->high = page + len > h->high ? page + len : h->high;
+    h->free_low += page < h->border ? len : 0;
+    if (page == h->border) {
+        h->border = heap_runs_next_movable(h, page);
+        h->free_low += count_free(h, page, h->border);
     }
-    if (page != 0 && (h->pages[page - 1].kind == HEAP_END ||
-                      (h->pages[page - 1].kind == HEAP_FREE && h->pages[page - 1].len == 1))) {
-        uint32_t before = page - h->pages[page - 1].len;
+}
 
-        len += h->pages[before].len;
-        unlist(h, before);
-        page = before;
-    }
-    list(h, page, len);
+uint32_t heap_runs_next_movable(const struct heap *h, uint32_t from)
+{
+    return next(h, from, h->pages_n, MOVABLE, true);
+}
+
+uint32_t heap_runs_window(const struct heap *h, uint32_t from, uint32_t len)
+{
+    return lowest(h, from, len, FREE_OR_MOVABLE);
 }

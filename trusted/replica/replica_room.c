@@ -9,30 +9,17 @@ enum {
     OLD_VALUE_ROOM = 110, /* an old value may have grown since it was looked at */
     BLOCKING_MS = 100,
     WATCH_MS = 300,
-    RELIEF = 32, /* times that parts of the index are paged out for one answer */
 };
 
 _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN + (int)CLIENT_NUMBER_MAX <= (int)RPC_SMALL_REPLY,
                "there is always room for a number");
-
-/* The index gives way; what others hold for a while, they give back. */
-static __attribute__((noinline)) enum err
-begin_without_room(struct replica *r, struct rpc_request to, size_t n, struct mbytes *ret)
-{
-    enum err err = ERR_ENCLAVE_MEMORY;
-
-    for (int i = 0; i < RELIEF && err == ERR_ENCLAVE_MEMORY && store_relieve(r->store); i++) {
-        err = rpc_reply_begin(r->rpc, to, n, ret);
-    }
-    return err == ERR_ENCLAVE_MEMORY ? heap_shortage(r->heap) : err;
-}
 
 /* Room for an answer. */
 static inline enum err begin(struct replica *r, struct rpc_request to, size_t n, struct mbytes *ret)
 {
     enum err err = rpc_reply_begin(r->rpc, to, n, ret);
 
-    return __builtin_expect(err == ERR_ENCLAVE_MEMORY, 0) ? begin_without_room(r, to, n, ret) : err;
+    return __builtin_expect(err == ERR_ENCLAVE_MEMORY, 0) ? heap_shortage(r->heap) : err;
 }
 
 static enum err reserve(struct replica *r, const struct rpc_event *e, size_t n)

@@ -2,10 +2,7 @@
 /* What a read view shows: the items of keys, its undo log, and pages of the live store. */
 #include "trusted/replica/replica_internal.h"
 
-enum {
-    LOG_READ_BYTES = 256 << 10,
-    RELIEF = 32, /* times that parts of the index are paged out for one block */
-};
+enum { LOG_READ_BYTES = 256 << 10 };
 
 static uint8_t stage_of(struct bytes key)
 {
@@ -30,16 +27,6 @@ bool view_needs(const struct view *v, struct bytes key)
     }
     return is_ahead(v, (struct view_position){stage_of(key), key}) &&
            (stage_of(key) == VIEW_RECORDS || is_in_range(v, key));
-}
-
-static void *allocate(struct replica *r, void *(*from)(struct heap *, size_t), size_t n)
-{
-    void *block = from(r->heap, n);
-
-    for (int i = 0; block == NULL && i < RELIEF && store_relieve(r->store); i++) {
-        block = from(r->heap, n);
-    }
-    return block;
 }
 
 /* ---- items ---- */
@@ -123,7 +110,7 @@ RESULT view_log(struct view *v, struct bytes key, const struct store_entry *held
     struct replica *r = v->group->replica;
     size_t block_bytes = sizeof(struct view_entry) + item_room(v, key, held), len = 0;
     /* Not a brief block: a reader that stalls must not take the room of operations. */
-    struct view_entry *entry = allocate(r, heap_alloc, block_bytes);
+    struct view_entry *entry = heap_alloc(r->heap, block_bytes);
     enum err err =
         entry == NULL ? ERR_ENCLAVE_MEMORY : write_item(v, key, *held, NULL, entry->item, &len);
 
@@ -234,7 +221,7 @@ static RESULT answer(const struct view *v, struct rpc_request to, size_t page_by
     struct batch_writer w = {.to.n = VIEW_BATCH_HEAD_LEN + *room, .len = VIEW_BATCH_HEAD_LEN};
     enum err err = OK;
 
-    w.to.p = allocate(r, heap_alloc_brief, w.to.n);
+    w.to.p = heap_alloc_brief(r->heap, w.to.n);
     if (w.to.p == NULL) {
         replica_respond(r, to, &(struct client_response){.status = ERR_BUSY});
         return OK;

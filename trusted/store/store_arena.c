@@ -4,6 +4,8 @@
 #include "common/check.h"
 #include "trusted/store/store_ref.h"
 
+#include <string.h>
+
 /* Slots of one class in one span. */
 struct span {
     uint32_t next; /* references, among the class's spans that have a free slot */
@@ -234,10 +236,11 @@ static RESULT add_span(struct store_arena *a, unsigned class_, uint32_t block)
     if (!place_span(a, &number)) {
         return ERR_HOST_MEMORY;
     }
-    s = heap_zalloc(a->heap, span_bytes(block));
+    s = heap_alloc_own(a->heap, span_bytes(block));
     if (s == NULL) {
         return ERR_ENCLAVE_MEMORY;
     }
+    memset(s, 0, span_bytes(block));
     s->number = number;
     s->block = (uint16_t)block;
     s->class_ = (uint8_t)class_;

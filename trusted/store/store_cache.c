@@ -48,7 +48,7 @@ void store_cache_init(struct store_cache *c, struct heap *heap,
 void store_cache_fini(struct store_cache *c)
 {
     while (c->chunks_n > 0) {
-        store_cache_shrink(c);
+        store_cache_shrink(c, NULL);
     }
 }
 
@@ -298,12 +298,12 @@ static void divide(struct store_cache *c, uint32_t from, uint32_t to)
 static bool have_table(struct store_cache *c)
 {
     if (c->chunks == NULL) {
-        c->chunks = heap_zalloc(c->heap, c->chunks_max * sizeof(*c->chunks));
+        c->chunks = heap_alloc_own(c->heap, c->chunks_max * sizeof(*c->chunks));
     }
     return c->chunks != NULL;
 }
 
-bool store_cache_grow(struct store_cache *c)
+bool store_cache_grow(struct store_cache *c, size_t spare)
 {
     uint32_t n = c->chunks_n;
     void *chunk;
@@ -311,10 +311,11 @@ bool store_cache_grow(struct store_cache *c)
     if (n == c->chunks_max || !have_table(c)) {
         return false;
     }
-    chunk = heap_zalloc(c->heap, STORE_CACHE_CHUNK);
+    chunk = heap_alloc_movable(c->heap, STORE_CACHE_CHUNK, spare);
     if (chunk == NULL) {
         return false;
     }
+    memset(chunk, 0, STORE_CACHE_CHUNK);
     c->chunks[n] = store_ref(c->heap, chunk);
     c->chunks_n++;
     c->turned_away = 0;
@@ -324,11 +325,23 @@ bool store_cache_grow(struct store_cache *c)
     return true;
 }
 
-void store_cache_shrink(struct store_cache *c)
+void store_cache_shrink(struct store_cache *c, void *chunk)
 {
     CHECK(c->chunks_n > 0);
     c->chunks_n--;
-    heap_free(c->heap, store_deref(c->heap, c->chunks[c->chunks_n]), STORE_CACHE_CHUNK);
+    void *last = store_deref(c->heap, c->chunks[c->chunks_n]);
+
+    if (chunk != NULL && chunk != last) {
+        uint32_t i = 0;
+
+        while (store_deref(c->heap, c->chunks[i]) != chunk) {
+            i++;
+            CHECK(i < c->chunks_n);
+        }
+        memcpy(last, chunk, STORE_CACHE_CHUNK);
+        c->chunks[i] = c->chunks[c->chunks_n];
+    }
+    heap_free(c->heap, chunk != NULL ? chunk : last, STORE_CACHE_CHUNK);
     if (c->chunks_n == 0) {
         heap_free(c->heap, c->chunks, c->chunks_max * sizeof(*c->chunks));
         c->chunks = NULL;

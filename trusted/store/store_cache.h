@@ -21,7 +21,7 @@
 #include <stdbool.h>
 
 enum {
-    STORE_CACHE_CHUNK = 8 << 10, /* bytes: two pages of the heap, found wherever a slab was */
+    STORE_CACHE_CHUNK = HEAP_MOVABLE_MAX, /* bytes: two pages of the heap, and longer than a leaf */
     STORE_CACHE_WAYS = 6,
 };
 
@@ -102,10 +102,11 @@ static inline void store_cache_end_loan(struct store_cache *c, struct store_cach
 /* The next loan in the chunk that goes first, from *cursor on, which begins at 0. NULL: no more. */
 struct store_cached *store_cache_next_loan(const struct store_cache *c, uint32_t *cursor);
 
-/* One chunk more. False: the heap has none. */
-bool store_cache_grow(struct store_cache *c);
-/* Gives one chunk back, and all at the last one. Its loans must have been given back. */
-void store_cache_shrink(struct store_cache *c);
+/* One chunk more. False: the heap has none beside `spare` bytes. */
+bool store_cache_grow(struct store_cache *c, size_t spare);
+/* Gives the newest chunk up, and all memory with the last one. Its loans must have been given back.
+ * Unless `chunk` is NULL, that is the block that is freed: what it held moves to the other. */
+void store_cache_shrink(struct store_cache *c, void *chunk);
 /* Bytes of the heap. */
 size_t store_cache_bytes(const struct store_cache *c);
 

@@ -289,6 +289,7 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
     }
     x->root = store_ref(heap, root);
     store_change_settle(&c);
+    heap_set_owner(heap, store_index_evict, x);
     return OK;
 }
 
@@ -311,6 +312,7 @@ static void discard_below(struct store_index *x, uint32_t ref, uint32_t inner_le
 
 void store_index_fini(struct store_index *x)
 {
+    heap_set_owner(x->heap, NULL, NULL);
     if (x->root != 0) {
         discard_below(x, x->root, x->depth);
     }

@@ -204,11 +204,11 @@ uint32_t store_index_fetch_sifted(const struct store_index *x, const struct stor
                                   uint32_t i, uint32_t asked);
 /* Pages leaves out until the heap's reserve is whole again, a bounded number of them. */
 void store_index_balance(struct store_index *x);
-/* False if that can wait. The cache outgrows its share only slowly, so every 16th write looks. */
+/* False if that can wait. A paged index grows only slowly, so every 16th write looks. */
 static inline bool store_index_may_be_short(const struct store_index *x)
 {
     return heap_limit(x->heap) - heap_held(x->heap) < x->pager.reserve ||
-           (x->cache.chunks_n > 0 && x->hints.writes % 16 == 0);
+           ((x->cache.chunks_n | x->pager.cold) != 0 && x->hints.writes % 16 == 0);
 }
 /* There is little memory left that more keys could take; `can_page`: the host's is not short. With
  * `most`, half as little. */

@@ -8,7 +8,7 @@ struct store_node *store_change_build(struct store_change *c, bool leaf, size_t 
     struct store_node *node;
 
     if (!leaf) {
-        node = heap_alloc(c->index->heap, block);
+        node = heap_alloc_own(c->index->heap, block);
     } else if (c->shrinks) {
         node = store_leaf_alloc_briefly(c->index, block);
     } else {

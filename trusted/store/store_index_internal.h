@@ -173,11 +173,13 @@ void store_loan_recall(struct store_index *x, struct store_node *leaf, uint8_t *
 void store_loans_recall(struct store_index *x, struct store_node *leaf);
 /* The cache gives a record back. This disturbs no lookup and no walk that is under way. */
 void store_loan_return(struct store_index *x, struct store_cached *loan);
-/* Gives up one chunk of the cache. */
-void store_index_shrink_cache(struct store_index *x);
+/* Gives up one chunk of the cache, as store_cache_shrink does. */
+void store_index_shrink_cache(struct store_index *x, void *chunk);
 
 /* ---- store_index_page.c ---- */
 
+/* For heap_set_owner. A walk goes on where it was. */
+bool store_index_evict(void *index, void *block, size_t n);
 /* A block for a leaf of n bytes; others are paged out for it. NULL: none could. */
 void *store_leaf_alloc(struct store_index *x, size_t n);
 /* The same from the heap's reserve, and nothing makes way. */

@@ -90,12 +90,12 @@ void store_loan_return(struct store_index *x, struct store_cached *loan)
     (void)store_leaf_changed(x, leaf);
 }
 
-void store_index_shrink_cache(struct store_index *x)
+void store_index_shrink_cache(struct store_index *x, void *chunk)
 {
     uint32_t cursor = 0;
 
     for (struct store_cached *loan; (loan = store_cache_next_loan(&x->cache, &cursor)) != NULL;) {
         store_loan_return(x, loan);
     }
-    store_cache_shrink(&x->cache);
+    store_cache_shrink(&x->cache, chunk);
 }

@@ -142,10 +142,11 @@ static bool seal(struct store_index *x, struct store_node *leaf)
     struct store_cold *cold;
 
     if (leaf->first == 0) {
-        cold = heap_zalloc(x->heap, sizeof(*cold));
+        cold = heap_alloc_own(x->heap, sizeof(*cold));
         if (cold == NULL) {
             return false;
         }
+        *cold = (struct store_cold){0};
         x->bytes += sizeof(*cold);
         leaf->first = store_ref(x->heap, cold);
         leaf->dirty = 1;
@@ -189,6 +190,21 @@ static enum outcome page_out(struct store_index *x, struct store_node *leaf)
     x->bytes -= leaf->block;
     store_index_discard(x, leaf);
     return GONE;
+}
+
+bool store_index_evict(void *index, void *block, size_t n)
+{
+    struct store_index *x = index;
+
+    if (n == STORE_CACHE_CHUNK) {
+        store_index_shrink_cache(x, block);
+    } else if (page_out(x, block) == NO_MEMORY) {
+        if (x->cache.chunks_n > 0) { /* Giving that up takes no memory. */
+            store_index_shrink_cache(x, NULL);
+        }
+        return false;
+    }
+    return true;
 }
 
 /* ---- the hand ---- */
@@ -252,7 +268,7 @@ static void *make_frame(struct store_index *x, size_t n)
     }
     p->effort = frame != NULL ? p->effort : 0;
     while (frame == NULL && x->cache.chunks_n > 0) { /* a leaf that is needed comes first */
-        store_index_shrink_cache(x);
+        store_index_shrink_cache(x, NULL);
         frame = heap_alloc_movable(x->heap, n, p->reserve);
     }
     return frame;
@@ -270,14 +286,7 @@ void *store_leaf_alloc_briefly(struct store_index *x, size_t n)
     return heap_alloc_movable(x->heap, n, 0);
 }
 
-/* Bytes of the heap that are neither leaves nor cached records, nor set aside. */
-static size_t others_of(const struct store_index *x)
-{
-    return heap_held(x->heap) - heap_held_movable(x->heap) - store_cache_bytes(&x->cache) -
-           heap_aside(x->heap);
-}
-
-/* What there is for all of them. */
+/* What there is for leaves, cached records and all that stays. */
 static size_t room_of(const struct store_index *x)
 {
     return heap_limit(x->heap) - heap_aside(x->heap) - x->pager.reserve;
@@ -287,7 +296,7 @@ bool store_leaf_cramped(const struct store_index *x)
 {
     size_t room = room_of(x);
 
-    return x->pager.cold > 0 && others_of(x) > room - room / RESIDENT_MIN_SHARE;
+    return x->pager.cold > 0 && heap_held_lasting(x->heap) > room - room / RESIDENT_MIN_SHARE;
 }
 
 bool store_index_is_tight(const struct store_index *x, bool can_page, bool most)
@@ -296,7 +305,8 @@ bool store_index_is_tight(const struct store_index *x, bool can_page, bool most)
     size_t spare = room / (most ? 2 * SPARE_SHARE : SPARE_SHARE);
     size_t free = heap_limit(x->heap) - heap_held(x->heap) + store_cache_bytes(&x->cache);
 
-    if (x->pager.cold > 0 && others_of(x) > room - room / RESIDENT_MIN_SHARE - spare) {
+    if (x->pager.cold > 0 &&
+        heap_held_lasting(x->heap) > room - room / RESIDENT_MIN_SHARE - spare) {
         return true;
     }
     return !can_page && free < x->pager.reserve + spare;
@@ -308,7 +318,7 @@ bool store_index_is_tight(const struct store_index *x, bool can_page, bool most)
 static size_t cache_max(const struct store_index *x)
 {
     size_t room = room_of(x);
-    size_t others = others_of(x);
+    size_t others = heap_held_lasting(x->heap);
 
     return others >= room ? 0 : (room - others) / CACHE_SHARE_DEN * CACHE_SHARE_NUM;
 }
@@ -329,7 +339,8 @@ static void grow_cache(struct store_index *x)
 {
     struct store_pager *p = &x->pager;
 
-    if (free_bytes(x) >= p->reserve + STORE_CACHE_CHUNK && store_cache_grow(&x->cache)) {
+    if (free_bytes(x) >= p->reserve + STORE_CACHE_CHUNK &&
+        store_cache_grow(&x->cache, p->reserve)) {
         p->effort = 0;
         return;
     }
@@ -356,9 +367,13 @@ void store_leaf_remember(struct store_index *x, const struct store_hash *key,
 void store_index_balance(struct store_index *x)
 {
     if (x->cache.chunks_n > 0 && store_cache_bytes(&x->cache) > cache_max(x)) {
-        store_index_shrink_cache(x);
+        store_index_shrink_cache(x, NULL);
     } else if (free_bytes(x) < x->pager.reserve) {
-        (void)sweep(x, 0, &x->pager.hand, true);
+        if (!heap_evict_lowest(x->heap)) {
+            (void)sweep(x, 0, &x->pager.hand, true);
+        }
+    } else if (x->pager.cold > 0 && heap_free_low(x->heap) < x->pager.reserve / 2) {
+        (void)heap_evict_lowest(x->heap); /* Or blocks that stay would come to lie among leaves. */
     }
 }
 
@@ -376,7 +391,7 @@ bool store_index_relieve(struct store_index *x)
         turns += s == SWEEP_TURN;
     }
     if (free_bytes(x) == before && x->cache.chunks_n > 0) {
-        store_index_shrink_cache(x);
+        store_index_shrink_cache(x, NULL);
     }
     return free_bytes(x) > before;
 }
@@ -456,9 +471,7 @@ struct store_node *store_leaf_open_aside(struct store_index *x, uint32_t ref)
 /* Copies are of use for a moment only: they get a small part of what leaves and records have. */
 static size_t copies_max(const struct store_index *x)
 {
-    size_t leaves = heap_held_movable(x->heap) + store_cache_bytes(&x->cache);
-
-    return leaves / COPIES_SHARE / STORE_COPY_MAX;
+    return heap_held_movable(x->heap) / COPIES_SHARE / STORE_COPY_MAX;
 }
 
 struct store_node *store_leaf_prefetch(struct store_index *x, uint32_t ref, unsigned i)
@@ -474,7 +487,7 @@ struct store_node *store_leaf_prefetch(struct store_index *x, uint32_t ref, unsi
         return NULL;
     }
     if (p->copies[1 + i] == NULL && i < copies_max(x)) {
-        p->copies[1 + i] = heap_alloc(x->heap, STORE_COPY_MAX);
+        p->copies[1 + i] = heap_alloc_own(x->heap, STORE_COPY_MAX);
     }
     /* If it does not open, that is for the lookup itself to find out. */
     return p->copies[1 + i] == NULL ? NULL : open_copy(x, ref & ~STORE_REF_COLD, 1 + i);
@@ -502,11 +515,12 @@ static bool used_again(struct store_index *x, struct store_cold *cold)
     struct store_pager *p = &x->pager;
     uint8_t now = (uint8_t)(1 + p->period % UINT8_MAX);
     uint8_t before = (uint8_t)(1 + (p->period + UINT8_MAX - 1) % UINT8_MAX);
+    size_t leaves = heap_held_movable(x->heap) - (size_t)x->cache.chunks_n * STORE_CACHE_CHUNK;
     bool again = cold->seen == now || cold->seen == before;
 
     cold->seen = now;
     p->uses++;
-    if (p->uses > PERIOD_MIN && p->uses > heap_held_movable(x->heap) / STORE_PAGE_SOFT / 2) {
+    if (p->uses > PERIOD_MIN && p->uses > leaves / STORE_PAGE_SOFT / 2) {
         p->uses = 0;
         p->period++;
     }

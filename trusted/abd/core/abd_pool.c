@@ -83,9 +83,6 @@ static ALWAYS_INLINE void timer_leave(struct abd *a, struct abd_op *op)
 
 /* ---- memory ---- */
 
-/* Times that parts of the index are paged out for one block; a long one may need many pages. */
-enum { RELIEF_MIN = 16, RELIEF_SHARE = 2048 };
-
 NOINLINE bool abd_relieve(struct abd *a, struct abd_out *out)
 {
     struct abd_op *op;
@@ -105,19 +102,18 @@ NOINLINE bool abd_relieve(struct abd *a, struct abd_out *out)
 
 static NOINLINE void *alloc_with_relief(struct abd *a, size_t n, struct abd_out *out)
 {
-    size_t tries = RELIEF_MIN + n / RELIEF_SHARE;
-    void *p;
+    void *p = NULL;
 
-    do {
+    while (p == NULL && abd_relieve(a, out)) {
         p = heap_alloc_brief(a->heap, n);
-    } while (p == NULL && (abd_relieve(a, out) || (tries-- > 0 && store_relieve(a->store))));
+    }
     out->starved = out->starved || p == NULL;
     return p;
 }
 
 void *abd_alloc(struct abd *a, size_t n, struct abd_out *out)
 {
-    void *p = heap_alloc(a->heap, n);
+    void *p = heap_alloc_brief(a->heap, n);
 
     return p != NULL ? p : alloc_with_relief(a, n, out);
 }
