@@ -55,8 +55,16 @@ void alarms_check(struct alarms *a, const struct node *n)
         uint64_t damaged = news(&a->integrity[i], r->store.integrity_failures);
         uint64_t lost = news(&a->lost[i], r->store.pages_lost);
         uint64_t faults = news(&a->faults[i], arena_faults(&n->shards[i].arena));
+        uint64_t failures = news(&a->failures[i], r->store.heap_failures);
         char nodes[ALARM_NODES_TEXT];
 
+        if (failures != 0) { /* STORE-37 */
+            node_log("warning",
+                     "ENCLAVE MEMORY: shard %u: %" PRIu64 " allocations failed; what needed them "
+                     "is tried again, or refused to its client: if this goes on, raise "
+                     "`enclave_memory`",
+                     i, failures);
+        }
         if (diverged != 0) {
             alarm_nodes(&n->cluster, r->abd.diverged_from, nodes);
             node_log("error",

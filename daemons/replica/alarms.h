@@ -8,8 +8,8 @@
 #include "daemons/replica/node.h"
 
 struct alarms {
-    uint64_t divergences[SHARDS_MAX], integrity[SHARDS_MAX], lost[SHARDS_MAX],
-        faults[SHARDS_MAX]; /* told */
+    uint64_t divergences[SHARDS_MAX], integrity[SHARDS_MAX], lost[SHARDS_MAX], faults[SHARDS_MAX],
+        failures[SHARDS_MAX]; /* told */
 };
 
 /* After the shards have reported. */

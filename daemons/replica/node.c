@@ -19,6 +19,8 @@
 enum {
     POST_RETRY_US = 50,
     SPARE_STEP = 2 << 20,
+    SPARE_MIN = 16 << 20,
+    ARENA_PER_ENCLAVE_BYTE = 160,
     REFUSAL_LOOKS = 500,
     REFUSAL_LOOK_US = 20000,
     STACK_BYTES = 1 << 20, /* of a shard's thread; the pure rooms use a few KiB of it */
@@ -90,12 +92,29 @@ static RESULT open_memory(struct node_shard *s, const struct node_options *o, st
     return OK;
 }
 
-/* Replayed values lie otherwise than they did, so a store that was full may need more room. */
-static uint64_t arena_spare(const struct node *n)
+static uint64_t lesser(uint64_t a, uint64_t b)
 {
-    uint64_t half = n->cluster.host_memory / n->cluster.shards / 2;
+    return a < b ? a : b;
+}
 
-    return disk_is_inherited(n->options.disk) ? (half / SPARE_STEP + 1) * SPARE_STEP : 0;
+/*
+ * An arena is longer than its shard's share of host_memory, which costs only address space. Returns
+ * by how much: for what the shard borrows from others (STORE-36), and *ret_spare for what must not
+ * be refused (STORE-29). The tables for both take a 32nd of its enclave memory at most, but a
+ * journal always gets the room that release 0.2 gave it.
+ */
+static uint64_t arena_extra(const struct node *n, uint64_t share, uint64_t *ret_spare)
+{
+    const struct cluster *c = &n->cluster;
+    const uint64_t tables_allow = c->enclave_memory / c->shards * ARENA_PER_ENCLAVE_BYTE;
+    const uint64_t replay = disk_is_inherited(n->options.disk) ? share / 2 : 0;
+    const uint64_t most = tables_allow > replay ? tables_allow : replay;
+    const uint64_t spare = lesser(share / 2 + SPARE_MIN + 4 * (uint64_t)c->value_max, most);
+    const uint64_t borrowed =
+        lesser(lesser(share + 16 * (uint64_t)c->value_max, (c->shards - 1) * share), most - spare);
+
+    *ret_spare = (spare / SPARE_STEP + 1) * SPARE_STEP;
+    return *ret_spare + (borrowed + SPARE_STEP - 1) / SPARE_STEP * SPARE_STEP;
 }
 
 /* RING-11 */
@@ -104,14 +123,17 @@ static bool is_arena_the_hosts(const struct node *n)
     return n->rings != NULL && n->rings->is_enclave;
 }
 
-static RESULT open_arena(struct node *n, uint32_t i, struct explain *why)
+static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct explain *why)
 {
     const struct node_options *o = &n->options;
     uint64_t bytes = (o->cluster->host_memory / o->cluster->shards) & ~(uint64_t)4095;
     struct arena *a = &n->shards[i].arena;
+    uint64_t spare;
     enum err err;
 
-    bytes += arena_spare(n);
+    n->pool.bytes = bytes * o->cluster->shards;
+    bytes += arena_extra(n, bytes, &spare);
+    *ret_most = lesser(bytes - spare, n->pool.bytes);
     err = is_arena_the_hosts(n) ? arena_map_file(n->rings->arena[i], bytes, a)
                                 : arena_map(o->arena_dir, i, bytes, a);
     if (err != OK) {
@@ -256,7 +278,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .datagram_bytes = c->datagram_bytes,
         .value_max = c->value_max,
         .sessions_max = RPC_SESSIONS_MAX,
-        .arena_spare = arena_spare(n),
+        .pool = &n->pool,
         .hedge_ns = HEDGE_NS,
         .level_may_rise = n->options.renewal != NULL,
         .sync_ns = n->options.sync_pages == 0 ? 0 : SECOND_NS / n->options.sync_pages,
@@ -267,7 +289,7 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
     memcpy(config.cluster_id, c->id, sizeof(config.cluster_id));
     config.absence_key = n->absence_key;
     TRY(open_memory(s, &n->options, why));
-    TRY(open_arena(n, i, why));
+    TRY(open_arena(n, i, &config.arena_most, why));
     TRY(open_io(n, i, why));
     config.memory = s->memory;
     config.memory_bytes = s->memory_bytes;

@@ -253,6 +253,7 @@ static void on_notify(evutil_socket_t fd, short what, void *arg)
         if (shard_report(sh->shard, &sh->report, &sh->host)) {
             s->reports_missing--;
             control_heard(s->control, clock_now_ns(), i, sh->report.heard.places);
+            control_unopened(s->control, clock_now_ns(), i, shard_unopened(sh->shard)->places);
         }
     }
     if (s->reports_missing == 0 && s->is_round) {

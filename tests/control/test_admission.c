@@ -531,16 +531,54 @@ static void test_sessions_max(void **state)
     identity_free(alice);
 }
 
+/* STORE-37: at the end that dials and at the one that accepts. */
+static void test_a_session_without_memory_is_dialled_again(void **state)
+{
+    struct net *n = net_open(0);
+
+    (void)state;
+    net_start(n, 0, 1);
+    net_start(n, 1, 2);
+    net_pass(n, 500 * NET_MS);
+    for (int node = 0; node < 2; node++) {
+        const uint32_t index = net_session(n, node, (uint8_t)(1 - node), 1)->a.params.index;
+        const uint32_t slot = index % RPC_SESSIONS_MAX;
+        struct rpc_heard unopened = {0};
+
+        unopened.places[slot / 64] = UINT64_C(1) << slot % 64;
+        control_unopened(n->nodes[node], n->now_ns, 1, unopened.places);
+        net_drain(n, node);
+        assert_int_equal(net_member_sessions(n, node), 0);
+        net_pass(n, 2 * CONTROL_REDIAL_MAX_NS);
+        assert_int_equal(net_member_sessions(n, node), n->cluster.shards);
+        assert_int_not_equal(net_session(n, node, (uint8_t)(1 - node), 1)->a.params.index, index);
+    }
+    assert_non_null(strstr(n->log, "worker 1 had no enclave memory for the session"));
+    net_close(n);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_roles),        TEST(test_wrong_cluster), TEST(test_incarnations),
-        TEST(test_epochs),       TEST(test_clone_dials),   TEST(test_clone_is_dialed),
-        TEST(test_directions),   TEST(test_shards),        TEST(test_dialer),
-        TEST(test_false_node),   TEST(test_time_goes_on),  TEST(test_crowd),
-        TEST(test_no_hello),     TEST(test_garbage),       TEST(test_nonsense),
-        TEST(test_sessions_max), TEST(test_watchers),
+        cmocka_unit_test(test_a_session_without_memory_is_dialled_again),
+        TEST(test_roles),
+        TEST(test_wrong_cluster),
+        TEST(test_incarnations),
+        TEST(test_epochs),
+        TEST(test_clone_dials),
+        TEST(test_clone_is_dialed),
+        TEST(test_directions),
+        TEST(test_shards),
+        TEST(test_dialer),
+        TEST(test_false_node),
+        TEST(test_time_goes_on),
+        TEST(test_crowd),
+        TEST(test_no_hello),
+        TEST(test_garbage),
+        TEST(test_nonsense),
+        TEST(test_sessions_max),
+        TEST(test_watchers),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,7 +11,7 @@ test('replica', executable('test_replica', 'test_replica.c', include_directories
     dependencies: [replica_dep, check_dep, cmocka]), suite: 'unit')
 foreach name : ['bundle', 'errand', 'follow', 'full', 'look', 'room', 'view']
     test('replica-' + name, executable('test_replica_' + name, 'test_replica_@0@.c'.format(name), include_directories: root,
-        dependencies: [name == 'room' ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
+        dependencies: [name in ['full', 'room'] ? planted_dep : replica_dep, check_dep, cmocka]), timeout: 120,
         suite: name == 'full' ? ['unit', 'slow'] : 'unit')
 endforeach
 test('replica-groups', executable('test_replica_groups', 'test_replica_groups.c', include_directories: root,

@@ -276,9 +276,41 @@ static void test_deletes_make_room_for_any_size(void **state)
     close_ctx(x);
 }
 
+/* Batches of 64 KiB through all three coordinators at once. Returns the most that a node holds. */
+static uint64_t fill_at_once(uint64_t limit, uint64_t plants)
+{
+    struct ctx *x = open_with(16, 32);
+    uint64_t most = 0;
+
+    for (int n = 0; n < CLUSTER_NODES; n++) {
+        store_share(replica_store(x->c.nodes[n].replica), limit, limit);
+        replica_plant(x->c.nodes[n].replica, plants);
+    }
+    (void)fill(x, (struct what){'v', 0, 1000, BATCH_LIVE});
+    for (int n = 0; n < CLUSTER_NODES; n++) {
+        struct store_stats s;
+
+        store_stats(replica_store(x->c.nodes[n].replica), &s);
+        most = s.arena_live > most ? s.arena_live : most;
+    }
+    close_ctx(x);
+    return most;
+}
+
+/* STORE-29 */
+static void test_writes_under_way_do_not_pass_the_limit(void **state)
+{
+    const uint64_t limit = 2 * MIB + MIB / 4;
+
+    (void)state;
+    assert_in_range(fill_at_once(limit, 0), limit / 8 * 7, limit + 3 * 2 * BATCH_BYTES);
+    assert_true(fill_at_once(limit, STORE_PLANT_ALL_AT_ONCE) > limit + 3 * 2 * BATCH_BYTES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_writes_under_way_do_not_pass_the_limit),
         cmocka_unit_test(test_deletes_and_scans_go_on),
         cmocka_unit_test(test_deletes_make_room_for_any_size),
     };

@@ -196,9 +196,40 @@ static void test_the_command_ring_says_when_it_is_full(void **state)
     assert_true(shard_post(x->shard, &c));
 }
 
+/* STORE-37 */
+static void test_a_session_without_memory_is_reported(void **state)
+{
+    enum { SMALL = 4 << 20 };
+    struct ctx *x = *state;
+    struct shard_command c = {.kind = SHARD_SESSION_OPEN,
+                              .peer = REPLICA_PEER_CLIENT,
+                              .params = {.slots = RPC_SLOTS_PEER, .replay_bits = REPLAY_BITS_PEER}};
+    struct shard_host_counters host;
+    struct replica_report r = {0};
+    uint32_t slot = 0;
+
+    shard_close(x->shard);
+    x->config.members =
+        &(struct replica_members){.members_n = 1, .groups_n = 1, .groups = {{.voters = 1}}};
+    x->config.memory_bytes = SMALL;
+    x->config.sessions_max = RPC_SESSIONS_MAX;
+    assert_int_equal(shard_open(&x->config, &x->shard), OK);
+    while (r.store.heap_failures == 0) {
+        c.params.index = 1U << 20 | ++slot;
+        assert_true(slot < RPC_SESSIONS_MAX && shard_post(x->shard, &c));
+        report(x, &r, &host);
+        assert_int_equal(shard_unopened(x->shard)->places[slot / 64] >> slot % 64,
+                         r.store.heap_failures != 0);
+    }
+    assert_int_equal(r.rpc.sessions, slot - 1);
+    report(x, &r, &host);
+    assert_int_equal(shard_unopened(x->shard)->places[slot / 64], 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_a_session_without_memory_is_reported, setup, teardown),
         cmocka_unit_test_setup_teardown(test_impossible_descriptors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_too_many_packets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_impossible_times, setup, teardown),

@@ -3,7 +3,7 @@
  * classes. STORE-7, STORE-9. */
 #include "common/limits.h"
 #include "tests/store/fixture.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_seal.h"
 
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 enum { HEAP_BYTES = 4 << 20, LIVE_MAX = 4096 };
 
 struct place {
-    uint32_t at;
+    struct store_place at;
     uint32_t padded;
 };
 
@@ -39,7 +39,7 @@ static void open_arena(struct arena_fixture *f, uint64_t bytes)
     memset(f->region, 0, HEAP_BYTES);
     assert_int_equal(heap_init(f->region, HEAP_BYTES, &f->heap), OK);
     f->heap_before = heap_used(f->heap);
-    assert_int_equal(store_arena_init(&f->arena, f->heap, NULL, bytes), OK);
+    assert_int_equal(store_arena_init(&f->arena, f->heap, f->shadow, bytes), OK);
 }
 
 static void close_arena(struct arena_fixture *f)
@@ -51,12 +51,18 @@ static void close_arena(struct arena_fixture *f)
     free(f->shadow);
 }
 
-static void mark(struct arena_fixture *f, uint32_t at, uint32_t block, uint8_t was)
+static void mark(struct arena_fixture *f, struct store_place place, uint32_t block, uint8_t was)
 {
-    assert_true(at + (size_t)block / STORE_UNIT <= f->units);
-    for (uint32_t i = 0; i < block / STORE_UNIT; i++) {
-        assert_int_equal(f->shadow[at + i], was);
-        f->shadow[at + i] = !was;
+    const uint32_t *extents;
+    uint8_t *at = store_arena_locate(&f->arena, place, &extents);
+    struct store_cursor c = store_cursor_at(at, extents);
+
+    for (size_t left = block, n; (n = left) > 0; left -= n) {
+        const size_t unit = (size_t)(store_cursor_next(&c, &n) - f->arena.base) / STORE_UNIT;
+
+        assert_true(unit + n / STORE_UNIT <= f->units);
+        assert_null(memchr(f->shadow + unit, !was, n / STORE_UNIT));
+        memset(f->shadow + unit, !was, n / STORE_UNIT);
     }
 }
 
@@ -194,8 +200,8 @@ static void reuse(struct arena_fixture *f, struct place *p, uint32_t padded)
 {
     uint32_t was = store_seal_block(p->padded);
 
-    assert_true(store_arena_reuse(&f->arena, p->at, was, store_seal_block(padded)));
     mark(f, p->at, was, 1);
+    assert_true(store_arena_reuse(&f->arena, p->at, was, store_seal_block(padded)));
     p->padded = padded;
     mark(f, p->at, store_seal_block(padded), 0);
 }
@@ -226,10 +232,34 @@ static void reuse_shrinks_in_place(void **state)
     assert_int_equal(f.arena.pages_taken, 0);
 
     /* A slot holds any smaller block; it is still one slot when it is given back. */
-    assert_int_equal(take(&f, 8192, &run), OK);
+    assert_int_equal(take(&f, STORE_PADDED_SLOT_MAX, &run), OK);
     reuse(&f, &run, 16);
     give(&f, run);
     assert_int_equal(f.arena.pages_taken, 0);
+    close_arena(&f);
+}
+
+/* STORE-35 */
+static void a_long_value_uses_the_holes(void **state)
+{
+    static struct place live[LIVE_MAX];
+    struct arena_fixture f;
+    struct place big, small;
+    uint32_t n;
+
+    (void)state;
+    open_arena(&f, 2 << 20);
+    (void)fill_with(&f, 12288, live, &n);
+    for (uint32_t i = 0; i < n; i += 2) {
+        give(&f, live[i]);
+    }
+    assert_int_equal(take(&f, 16, &small), OK); /* There is no span for its class. */
+    assert_int_equal(take(&f, 15 << 16, &big), OK);
+    assert_true(big.at.is_scattered);
+    reuse(&f, &big, 20480);
+    assert_int_equal(f.arena.pages_taken, n / 2 * 13 + 1 + 21);
+    give(&f, big);
+    assert_int_equal(take(&f, 15 << 16, &big), OK); /* Its list goes with the arena. */
     close_arena(&f);
 }
 
@@ -279,6 +309,23 @@ static void host_release(struct host *h, struct store_arena *a)
     }
 }
 
+static bool is_backed(const struct host *h, const struct store_arena *a, struct store_place place,
+                      uint32_t block)
+{
+    const uint32_t *extents;
+    uint8_t *at = store_arena_locate(a, place, &extents);
+    struct store_cursor c = store_cursor_at(at, extents);
+
+    for (size_t left = block, n; (n = left < STORE_PAGE ? left : STORE_PAGE) > 0; left -= n) {
+        const size_t offset = (size_t)(store_cursor_next(&c, &n) - a->base);
+
+        if (!h->has_memory[offset / STORE_SPAN] || !h->has_memory[(offset + n - 1) / STORE_SPAN]) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* STORE-33: values come and go in waves, under a host that has less memory than the arena. */
 static void test_only_reserved_memory_is_handed_out(void **state)
 {
@@ -306,10 +353,7 @@ static void test_only_reserved_memory_is_handed_out(void **state)
             host_release(&host, &f.arena);
         } else if (live_n < LIVE_MAX && store_arena_is_backed(&f.arena, p.padded, block)) {
             assert_int_equal(store_arena_take(&f.arena, p.padded, block, &p.at), OK);
-            for (uint64_t at = 0; at < block; at += STORE_PAGE) {
-                assert_true(host.has_memory[((uint64_t)p.at * STORE_UNIT + at) / STORE_SPAN]);
-            }
-            assert_true(host.has_memory[((uint64_t)p.at * STORE_UNIT + block - 1) / STORE_SPAN]);
+            assert_true(is_backed(&host, &f.arena, p.at, block));
             live[live_n++] = p;
         } else {
             refused++;
@@ -328,6 +372,7 @@ int main(void)
         cmocka_unit_test(memory_moves_between_classes),
         cmocka_unit_test(a_value_may_take_the_whole_arena),
         cmocka_unit_test(reuse_shrinks_in_place),
+        cmocka_unit_test(a_long_value_uses_the_holes),
         cmocka_unit_test(an_arena_of_nothing_refuses),
         cmocka_unit_test(test_only_reserved_memory_is_handed_out),
     };

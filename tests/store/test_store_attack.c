@@ -3,7 +3,7 @@
  * that was not written under this key and this tag. STORE-4 to STORE-8, STORE-10, STORE-14. */
 #include "common/limits.h"
 #include "tests/store/fixture.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_seal.h"
 
 #include <setjmp.h>

@@ -3,7 +3,7 @@
  * of it, and that it goes back to the host. STORE-7, STORE-9, STORE-24, STORE-25. */
 #include "common/limits.h"
 #include "tests/store/fixture.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_seal.h"
 
 #include <setjmp.h>
@@ -32,7 +32,8 @@ struct churn {
     struct store_arena arena;
     struct prng prng;
     struct item {
-        uint32_t place, len;
+        struct store_place place;
+        uint32_t len;
     } * live;
     uint32_t n, max;
     uint64_t bytes; /* of values */
@@ -67,7 +68,7 @@ static uint32_t block_of(uint32_t len)
 
 static void put(struct churn *c, uint32_t len)
 {
-    uint32_t place;
+    struct store_place place;
 
     if (store_arena_take(&c->arena, store_padded(len), block_of(len), &place) != OK) {
         c->refused++;
@@ -140,9 +141,9 @@ static void tidy(struct churn *c)
     for (uint32_t i = 0; i < c->n; i++) {
         struct item *x = &c->live[i];
         uint32_t block = block_of(x->len);
-        uint32_t place;
+        struct store_place place;
 
-        if (store_arena_is_draining(&c->arena, x->place) &&
+        if (store_arena_is_draining(&c->arena, x->place, block) &&
             store_arena_take_tight(&c->arena, store_padded(x->len), block, &place) == OK) {
             store_arena_give(&c->arena, x->place, block);
             x->place = place;

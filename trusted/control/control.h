@@ -120,6 +120,9 @@ void control_report(struct control *c, uint32_t stream, struct bytes text);
 /* Which sessions of a shard were heard lately (bit: place of their index, as rpc_heard says): say
  * so every minute or sooner, or clients are taken for silent. */
 void control_heard(struct control *c, uint64_t now_ns, uint32_t shard, const uint64_t *places);
+/* Which sessions of a shard found no memory, named likewise. Their streams are ended, so that they
+ * are dialled again (STORE-37). */
+void control_unopened(struct control *c, uint64_t now_ns, uint32_t shard, const uint64_t *places);
 void control_tick(struct control *c, uint64_t now_ns);
 uint64_t control_deadline(const struct control *c);
 

@@ -66,3 +66,19 @@ void control_heard(struct control *c, uint64_t now_ns, uint32_t shard, const uin
         }
     }
 }
+
+void control_unopened(struct control *c, uint64_t now_ns, uint32_t shard, const uint64_t *places)
+{
+    CHECK(shard < c->c.cluster->shards);
+    control_set_time(c, now_ns);
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        struct stream *s = c->streams[i];
+        uint32_t place = s == NULL ? 0 : s->index[shard] & PLACE_MASK;
+
+        if (s != NULL && s->has_sessions && (places[place / 64] >> place % 64 & 1) != 0) {
+            control_refuse(c, s, ERR_FULL,
+                           "worker %u had no enclave memory for the session; it is tried again",
+                           shard);
+        }
+    }
+}

@@ -114,7 +114,6 @@ bool copy_next(struct copy *c, uint64_t now_ns, struct copy_question *ret)
         if (err == ERR_ENCLAVE_MEMORY && s->asked_n == 0) {
             c->err = err;
             s->not_before_ns = now_ns + COPY_RETRY_NS;
-            (void)store_relieve(c->own.store);
         }
     }
     return false;

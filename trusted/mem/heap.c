@@ -267,17 +267,21 @@ static void count_used(struct heap *h, size_t n)
     }
 }
 
+/* Only the last attempt counts. */
+static void *fail(struct heap *h, enum mode mode)
+{
+    h->failures += mode == MODE_EVICT || mode == MODE_BRIEF_EVICT;
+    return NULL;
+}
+
 static NOINLINE void *alloc_large(struct heap *h, size_t n, enum mode mode)
 {
     size_t pages = (n - 1) / HEAP_PAGE + 1;
     uint32_t page;
 
-    if (pages > h->pages_n) {
-        return NULL;
-    }
-    page = take_run(h, (uint32_t)pages, mode);
+    page = pages > h->pages_n ? HEAP_NONE : take_run(h, (uint32_t)pages, mode);
     if (page == HEAP_NONE) {
-        return NULL;
+        return fail(h, mode);
     }
     h->pages[page].kind = HEAP_LARGE;
     h->pages[page].len = (uint32_t)pages;
@@ -323,7 +327,7 @@ static NOINLINE void *take_from_new_slab(struct heap *h, struct heap_class *k, e
     }
     is_short = slab == HEAP_NONE;
     if (is_short && (slab = take_run(h, k->shape[1].pages, mode)) == HEAP_NONE) {
-        return NULL;
+        return fail(h, mode);
     }
     slab_open(h, k, slab, is_short);
     return take_block(h, k);
@@ -526,6 +530,11 @@ size_t heap_used(const struct heap *h)
 size_t heap_peak(const struct heap *h)
 {
     return h->aside == NULL ? h->peak : h->peak - h->aside_n + h->aside->peak;
+}
+
+uint64_t heap_failures(const struct heap *h)
+{
+    return h->failures;
 }
 
 size_t heap_block_bytes(size_t n)

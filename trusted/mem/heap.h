@@ -84,6 +84,8 @@ uint32_t heap_movable(const struct heap *h, size_t n, uint32_t *page,
  * limit. What is used depends on the live blocks alone, not on their history. */
 size_t heap_used(const struct heap *h);
 size_t heap_peak(const struct heap *h);
+/* How often heap_alloc, heap_zalloc or heap_alloc_brief has returned NULL. */
+uint64_t heap_failures(const struct heap *h);
 static inline size_t heap_limit(const struct heap *h)
 {
     return ((const struct heap_gauge *)(const void *)h)->limit;
@@ -99,7 +101,7 @@ static inline size_t heap_held(const struct heap *h)
 
 /* The part of it that is pages of movable blocks. */
 size_t heap_held_movable(const struct heap *h);
-/* The part of it that will stay: neither movable, nor set aside, nor long blocks that go soon. */
+/* About the part of it that stays: neither movable, nor set aside, nor long blocks that go soon. */
 size_t heap_held_lasting(const struct heap *h);
 /* What one block of n bytes really takes. */
 size_t heap_block_bytes(size_t n);

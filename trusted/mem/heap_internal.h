@@ -107,6 +107,7 @@ struct heap {
     struct heap_page *pages;
     uint32_t pages_n;
     size_t used, peak, held_movable, held_brief;
+    uint64_t failures;
     size_t overhead; /* of them: our own tables */
     bool is_aside;
     struct heap_map *maps;

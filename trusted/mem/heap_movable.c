@@ -113,9 +113,15 @@ size_t heap_free_low(const struct heap *h)
     return (size_t)h->free_low * HEAP_PAGE;
 }
 
+/* Blocks that go seldom free whole pages, and yet others of their size can come. So a quarter of
+ * the free blocks between used ones does not count, up to a sixteenth of the heap. */
 size_t heap_held_lasting(const struct heap *h)
 {
-    return h->gauge.held - h->held_movable - h->held_brief - h->aside_n;
+    const size_t held = h->gauge.held - h->held_movable - h->held_brief - h->aside_n;
+    const size_t most = held < h->gauge.limit / 16 ? held : h->gauge.limit / 16;
+    const size_t reusable = (h->gauge.held - h->used) / 4;
+
+    return held - (reusable < most ? reusable : most);
 }
 
 size_t heap_held_movable(const struct heap *h)

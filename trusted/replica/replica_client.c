@@ -19,6 +19,7 @@ static bool pending_take(struct replica *r, const struct replica_pending *p, uin
     if (r->space != NULL) {
         replica_space_count_pending(r, p->bytes);
     }
+    r->pending_bytes += p->bytes;
     *ret_user = i;
     return true;
 }
@@ -31,6 +32,7 @@ struct rpc_request replica_pending_give(struct replica *r, uint64_t user)
     if (r->space != NULL) {
         replica_space_count_pending(r, -(int64_t)r->pending[user].bytes);
     }
+    r->pending_bytes -= r->pending[user].bytes;
     r->pending[user].group = GROUPS_MAX;
     r->pending_places[--r->pending_n] = (uint16_t)user;
     return r->pending[user].request;
@@ -168,6 +170,9 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
 
     if (r->space != NULL && err == OK) {
         err = replica_space_admit(g, m);
+    }
+    if (err == OK && r->pending_bytes > REPLICA_PENDING_FREE && !p.is_read) {
+        err = replica_room_admit(g, m);
     }
     if (err == OK && m->op != CLIENT_PUT) { /* The answer to a put fits its slot. */
         err = replica_room_take(g, e, m);

@@ -309,7 +309,8 @@ void replica_group_plant(struct replica_group *g)
     uint64_t plants = g->replica->plants;
 
     abd_plant(g->abd, plants);
-    store_plant(g->store, planted(plants, REPLICA_PLANT_STORE_TRUSTING) ? STORE_PLANT_TRUSTING : 0);
+    store_plant(g->store, planted(plants, REPLICA_PLANT_STORE_TRUSTING) ? STORE_PLANT_TRUSTING
+                                                                        : (unsigned)plants);
 }
 #endif
 

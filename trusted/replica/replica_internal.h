@@ -36,7 +36,8 @@ enum {
     REPLICA_ASKS_AHEAD = 2 * STORE_AHEAD,
     REPLICA_NOWHERE = 0xff,
     REPLICA_GROUP_OPS_MIN = 512,
-    REPLICA_SHED_STEP = 64, /* keys that one step forgets */
+    REPLICA_SHED_STEP = 64,          /* keys that one step forgets */
+    REPLICA_PENDING_FREE = 64 << 10, /* bytes of requests that may always be under way */
     REPLICA_SHEDDING_MAX = 2 * GROUPS_MAX,
 };
 
@@ -174,7 +175,8 @@ struct replica {
     struct replica_pending *pending;  /* OPS_MAX */
     uint16_t pending_places[OPS_MAX]; /* The free ones stand from pending_n on. */
     uint32_t pending_n;
-    bool is_leaving; /* MEM-14 */
+    uint64_t pending_bytes; /* of their requests */
+    bool is_leaving;        /* MEM-14 */
     uint64_t leaving_at_ns;
     uint64_t requests_leaving;
     struct latency reads, writes;
@@ -285,6 +287,8 @@ void replica_respond_no_space(struct replica_group *g, struct rpc_request to,
                               struct client_response m);
 /* The reply of an ABD machine to a request that waits. */
 void replica_respond_pending(struct replica *r, const struct abd_out *out);
+/* BUSY: the writes under way may use up host memory, so this one has to wait for them. */
+RESULT replica_room_admit(const struct replica_group *g, const struct client_request *m);
 /* Before anything is done: takes room for what a write answers, and sets m->old_max. BUSY: the
  * client has to take other answers first; ENCLAVE_MEMORY. */
 enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,

@@ -69,6 +69,22 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
     return OK;
 }
 
+/* STORE-29: a write is admitted before it is stored, and the other coordinators may have as much
+ * under way. Deletes of one key and the steps that end transactions are short, and never wait. */
+RESULT replica_room_admit(const struct replica_group *g, const struct client_request *m)
+{
+    struct store_entry held;
+
+    if (m->value.n <= TXN_PLACE_LEN ||
+        g->replica->pending_bytes * g->members_n <= store_headroom(g->store)) {
+        return OK;
+    }
+    return m->op == CLIENT_PUT && store_find(g->store, m->key, &held) == OK &&
+                   held.value_len >= m->value.n
+               ? OK
+               : ERR_BUSY;
+}
+
 /* A status and nothing else: that always fits. Apart, for it is rare and answers are not. */
 static __attribute__((noinline)) void respond_status(struct replica *r, struct rpc_request to,
                                                      enum err status)

@@ -4,11 +4,15 @@
 #include "common/check.h"
 #include "common/copy_in.h"
 #include "trusted/crypto/entropy.h"
+#include "trusted/wire/rpc_wire.h"
 
 #include <stdatomic.h>
 
 enum {
     COMMANDS_N = 256, /* power of two */
+    CHARGE_STEPS =
+        256, /* A shard tells the others when it has changed by this part of its share. */
+    TIDY_URGENT_STEPS = 16,
 };
 
 /* What two threads write lies on lines of their own: padding is the point.
@@ -43,11 +47,23 @@ struct shard {
     uint64_t host_ns; /* the time, as the host said it last */
     uint64_t trim_ns; /* no host memory is given back before, */
     uint64_t tidy_ns; /* and no value moved */
+    struct shard_pool *pool;
+    uint64_t charged, others; /* what we have added to the pool's sum, and the other shards */
+    uint64_t charge_step;
+    struct rpc_heard unopened, report_unopened;
 
     /* One packet each way in enclave memory: the host cannot change what we look at. */
     _Alignas(64) uint8_t rx_private[DATAGRAM_MAX];
     _Alignas(64) uint8_t tx_private[DATAGRAM_MAX];
 };
+
+static void note_unopened(struct shard *s, uint32_t index, bool has_failed)
+{
+    const uint32_t slot = index % (1U << RPC_INDEX_SLOT_BITS) % RPC_SESSIONS_MAX;
+
+    s->unopened.places[slot / 64] &= ~(UINT64_C(1) << slot % 64);
+    s->unopened.places[slot / 64] |= (uint64_t)has_failed << slot % 64;
+}
 
 static void run_command(struct shard *s, struct shard_command *c)
 {
@@ -57,15 +73,13 @@ static void run_command(struct shard *s, struct shard_command *c)
     switch (c->kind) {
     case SHARD_SESSION_OPEN:
         err = replica_session_open(s->replica, s->now_ns, &peer, &c->params);
-        if (err != OK) {
-            /* The stream believes in a session that is not there: its datagrams will be counted
-             * as unknown, and the peer gives up and dials again. */
-            s->host.bad_descriptors += err == ERR_BOUNDARY;
-        }
+        s->host.bad_descriptors += err == ERR_BOUNDARY;
+        note_unopened(s, c->params.index, err == ERR_ENCLAVE_MEMORY);
         wipe(&c->params, sizeof(c->params));
         break;
     case SHARD_SESSION_CLOSE:
         replica_session_close(s->replica, s->now_ns, c->index);
+        note_unopened(s, c->index, false);
         break;
     case SHARD_RECONFIGURE:
         replica_reconfigure(s->replica, s->now_ns, &s->members);
@@ -78,6 +92,8 @@ static void run_command(struct shard *s, struct shard_command *c)
         replica_report(s->replica, &s->report);
         hot_keys_take(replica_hot_keys(s->replica), s->now_ns, c->hot);
         s->report_host = s->host;
+        s->report_unopened = s->unopened;
+        s->unopened = (struct rpc_heard){0};
         atomic_fetch_add_explicit(&s->report_done, 1, memory_order_release);
         s->notify = true;
         break;
@@ -188,9 +204,42 @@ static uint64_t to_host_time(const struct shard *s, uint64_t at_ns)
 }
 
 /* Giving memory back costs the host some 50 us for each piece, moving values together us some 10 us
- * a step: at most 200 MiB/s, and a hundredth of our time. */
+ * a step: at most 200 MiB/s, and a hundredth of our time; near the limit, about half of it. */
 static const uint64_t TRIM_PAUSE_NS = 10000000;
 static const uint64_t TIDY_PAUSE_NS = 1000000;
+static const uint64_t TIDY_URGENT_PAUSE_NS = 200000;
+
+static NOINLINE void tidy(struct shard *s, struct store *store)
+{
+    const bool is_urgent = store_tidy_is_urgent(store);
+
+    for (unsigned i = 0; i < (is_urgent ? TIDY_URGENT_STEPS : 1); i++) {
+        store_tidy(store);
+    }
+    s->tidy_ns = s->now_ns + (is_urgent ? TIDY_URGENT_PAUSE_NS : TIDY_PAUSE_NS);
+}
+
+/* STORE-36: the store may have what the other shards leave. The sum changes seldom, so that reading
+ * it costs nothing. */
+static void take_limit(struct shard *s)
+{
+    const uint64_t sum = atomic_load_explicit(&s->pool->charged, memory_order_relaxed);
+    const uint64_t others = sum - s->charged;
+
+    if (others != s->others) {
+        s->others = others;
+        store_limit(replica_store(s->replica),
+                    s->pool->bytes > others ? s->pool->bytes - others : 0);
+    }
+}
+
+static void charge_pool(struct shard *s, uint64_t charge)
+{
+    if (charge > s->charged + s->charge_step || charge + s->charge_step < s->charged) {
+        atomic_fetch_add_explicit(&s->pool->charged, charge - s->charged, memory_order_relaxed);
+        s->charged = charge;
+    }
+}
 
 /* Host memory that is not needed any more; returns when to be called again for more of it. */
 static uint64_t give_memory(struct shard *s, struct abi_poll *io)
@@ -198,11 +247,13 @@ static uint64_t give_memory(struct shard *s, struct abi_poll *io)
     struct store *store = replica_store(s->replica);
     uint64_t again = UINT64_MAX;
 
+    if (s->pool != NULL) {
+        charge_pool(s, store_charge(store));
+    }
     io->idle_off = io->idle_len = 0;
     if (store_tidy_is_wanted(store)) {
         if (s->now_ns >= s->tidy_ns) {
-            store_tidy(store);
-            s->tidy_ns = s->now_ns + TIDY_PAUSE_NS;
+            tidy(s, store);
         }
         again = s->tidy_ns;
     }
@@ -274,6 +325,9 @@ void shard_poll(struct shard *s, struct abi_poll *io)
 
     advance_clock(s, *(const volatile uint64_t *)&io->now_ns);
     store_may_grow(replica_store(s->replica), *(const volatile uint32_t *)&io->no_growth == 0);
+    if (s->pool != NULL) {
+        take_limit(s);
+    }
     run_commands(s);
     take_packets(s, io);
     if (replica_deadline(s->replica) <= s->now_ns) {
@@ -321,6 +375,11 @@ bool shard_report(struct shard *s, struct replica_report *ret, struct shard_host
     *ret = s->report;
     *ret_host = s->report_host;
     return true;
+}
+
+const struct rpc_heard *shard_unopened(const struct shard *s)
+{
+    return &s->report_unopened;
 }
 
 const char *shard_aead_name(const struct shard *s)
@@ -385,8 +444,10 @@ static RESULT init_replica(struct shard *s, const struct shard_config *c)
     entropy_fill(&r.seed, sizeof(r.seed));
     err = replica_init(&r, &s->replica);
     wipe(&r, sizeof(r));
-    if (err == OK) {
-        store_limit(replica_store(s->replica), c->regions.arena_bytes - c->arena_spare);
+    if (err == OK && c->pool != NULL) {
+        store_share(replica_store(s->replica), c->pool->bytes / c->shards_n, c->arena_most);
+        s->pool = c->shards_n > 1 ? c->pool : NULL;
+        s->charge_step = c->pool->bytes / c->shards_n / CHARGE_STEPS;
     }
     if (err == OK && c->reserve != NULL) {
         store_reserve_with(replica_store(s->replica), c->reserve, c->host);

@@ -16,6 +16,12 @@
 
 struct shard;
 
+/* STORE-36: the host memory of a node, which its shards share. It lies in enclave memory. */
+struct shard_pool {
+    uint64_t bytes;
+    _Atomic uint64_t charged;
+};
+
 struct shard_config {
     uint32_t shard;
     uint32_t incarnation;
@@ -32,7 +38,8 @@ struct shard_config {
     void *
         memory; /* enclave memory of this shard, 64-byte aligned, zero-filled; stays the caller's */
     size_t memory_bytes;
-    uint64_t arena_spare;       /* bytes of the arena that clients cannot fill */
+    struct shard_pool *pool;    /* borrowed; NULL: the limit is the whole arena */
+    uint64_t arena_most;        /* bytes of the pool that it may use; the rest is spare */
     struct abi_regions regions; /* host memory; must lie outside `memory` */
     bool (*reserve)(void *host, uint64_t off, uint64_t len); /* store_reserve_with; or NULL */
     void *host;
@@ -74,6 +81,9 @@ void shard_poll(struct shard *s, struct abi_poll *io);
 /* Control thread. False: the ring is full, or a RECONFIGURE waits already; try again after the
  * shard was polled. */
 bool shard_post(struct shard *s, const struct shard_command *c);
+/* Control thread, between a report and the next SHARD_REPORT: the sessions that found no memory
+ * before that report, as rpc_heard names sessions. Their connections must be made anew. */
+const struct rpc_heard *shard_unopened(const struct shard *s);
 /* Control thread. True once per answered SHARD_REPORT; post the next one only after that. */
 bool shard_report(struct shard *s, struct replica_report *ret,
                   struct shard_host_counters *ret_host);

@@ -181,27 +181,28 @@ static uint32_t block_of(const struct store_record *r)
 
 /* Finds room for the new value, a long one, before anything changes (STORE-11). `was` is what the
  * key is held with, NULL for a new key. *ret_kept: the new value goes where the old one lies. */
-static RESULT find_room(struct store *s, const struct store_record *was, uint32_t len,
-                        uint32_t *ret_place, bool *ret_kept)
+static RESULT find_room(struct store *s, const struct store_record *was, struct store_record *r,
+                        bool *ret_kept)
 {
-    uint32_t padded = store_padded(len);
+    uint32_t padded = store_padded(store_record_len(r));
     uint32_t block = store_seal_block(padded);
     bool holds = was != NULL && store_record_is_outside(was);
-    enum err err;
+    struct store_place place = {0};
 
     /* Sealing cannot fail, so nothing is lost by writing over the old value. */
-    if (holds && padded == store_padded(store_record_len(was))) {
-        *ret_place = was->place;
-        *ret_kept = true;
-        return OK;
+    *ret_kept = holds && padded == store_padded(store_record_len(was));
+    if (!*ret_kept) {
+        enum err err = store_arena_take(s->arena, padded, block, &place);
+
+        *ret_kept = err != OK && holds &&
+                    store_arena_reuse(s->arena, store_record_place(was), block_of(was), block);
+        if (err != OK && !*ret_kept) {
+            return err;
+        }
+        s->index->longest = block > s->index->longest ? block : s->index->longest;
     }
-    err = store_arena_take(s->arena, padded, block, ret_place);
-    if (err != OK && holds && store_arena_reuse(s->arena, was->place, block_of(was), block)) {
-        *ret_place = was->place;
-        *ret_kept = true;
-        return OK;
-    }
-    return err;
+    store_record_set_place(r, *ret_kept ? store_record_place(was) : place);
+    return OK;
 }
 
 static void count(struct store *s, struct bytes key, const struct store_record *r, bool held)
@@ -237,9 +238,9 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
         was = store_record_load(payload);
     }
     if (store_record_is_outside(r)) {
-        TRY(find_room(s, payload == NULL ? NULL : &was, store_record_len(r), &r->place, &kept));
+        TRY(find_room(s, payload == NULL ? NULL : &was, r, &kept));
         store_seal_put(s->sealer, &binding, value, store_padded(store_record_len(r)),
-                       store_arena_at(s->arena, r->place));
+                       store_locate(s, r, &binding));
     } else if (head == NULL && value.n > 0) { /* A value with a head is always outside. */
         memcpy(&r->place, value.p, store_record_len(r));
     }
@@ -247,7 +248,7 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
         enum err err = store_index_insert(s->index, store_in_index(s, key), r);
 
         if (err != OK && store_record_is_outside(r)) {
-            store_arena_give(s->arena, r->place, block_of(r));
+            store_arena_give(s->arena, store_record_place(r), block_of(r));
         }
         if (err != OK) {
             return err;
@@ -255,7 +256,7 @@ static RESULT keep(struct store *s, struct bytes key, struct store_record *r, st
     } else {
         store_index_save(s->index, store_in_index(s, key), payload, r);
         if (!kept && store_record_is_outside(&was)) {
-            store_arena_give(s->arena, was.place, block_of(&was));
+            store_arena_give(s->arena, store_record_place(&was), block_of(&was));
         }
         count(s, key, &was, false);
     }
@@ -305,7 +306,7 @@ static NOINLINE void tell_watcher(struct store *s, const struct store_write *w)
 static void overwrite_headed(struct store *s, const struct store_write *w, const uint8_t *head,
                              uint8_t *payload)
 {
-    const struct store_binding binding = {w->tag, w->key, (uint32_t)w->value.n, head};
+    const struct store_binding binding = {w->tag, w->key, (uint32_t)w->value.n, head, NULL};
 
     memcpy(payload, &w->tag, sizeof(w->tag));
     store_seal_put(s->sealer, &binding, w->value, store_padded(binding.value_len),
@@ -403,7 +404,7 @@ RESULT store_repair(struct store *s, struct bytes key, struct tag tag, struct by
         struct store_binding binding = store_binding_of(&r, key);
 
         store_seal_put(s->sealer, &binding, value, store_padded(store_record_len(&r)),
-                       store_arena_at(s->arena, r.place));
+                       store_locate(s, &r, &binding));
         r.value &= ~(uint32_t)STORE_DAMAGED;
         store_index_save(s->index, store_in_index(s, key), payload, &r);
         store_counter(s)->damaged--;
@@ -468,7 +469,7 @@ bool store_forget(struct store *s, struct bytes key)
     r = store_record_load(payload);
     store_index_remove(s->index, key);
     if (store_record_is_outside(&r)) {
-        store_arena_give(s->arena, r.place, block_of(&r));
+        store_arena_give(s->arena, store_record_place(&r), block_of(&r));
     }
     count(s, (struct bytes){key.p + s->is_part, key.n - s->is_part}, &r, false);
     return true;
@@ -582,8 +583,17 @@ RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes 
 }
 
 #ifdef AVOCADO_PLANTS
+static bool evict_nothing(void *owner, void *block, size_t n)
+{
+    (void)owner, (void)block, (void)n;
+    return false;
+}
+
 void store_plant(struct store *s, unsigned plants)
 {
-    s->plants = plants;
+    s->plants = s->arena->plants = plants;
+    if (planted(plants, STORE_PLANT_NO_EVICTION)) {
+        heap_set_owner(s->heap, evict_nothing, NULL);
+    }
 }
 #endif

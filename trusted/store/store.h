@@ -25,6 +25,7 @@
 #include "common/result.h"
 #include "trusted/crypto/aead.h"
 #include "trusted/mem/heap.h"
+#include "trusted/store/store_plant.h"
 #include "trusted/store/store_write.h"
 #include "trusted/wire/tag.h"
 #include "trusted/wire/value_head.h"
@@ -56,12 +57,14 @@ struct store_stats {
     uint64_t value_bytes; /* plaintext bytes of live values */
     uint64_t key_bytes;   /* of all keys, also deleted ones */
     uint64_t arena_used;  /* host bytes taken: padding and partly filled spans included */
+    uint64_t arena_live;  /* of them, those that hold something */
     uint64_t arena_limit;
     uint64_t arena_resident; /* host bytes that the host must have memory for: used, or kept for the
                                 next values */
     uint64_t arena_returned; /* host bytes given back so far */
     uint64_t values_moved;   /* values moved so that more can be given back */
     uint64_t index_bytes;    /* enclave bytes of the index, slack included */
+    uint64_t heap_failures;  /* of all who share the heap */
     uint64_t damaged;        /* entries whose value waits for repair */
     uint64_t integrity_failures;
     uint64_t repairs;
@@ -203,18 +206,31 @@ RESULT store_next(struct store *s, struct bytes from, bool after, struct mbytes 
 struct bytes store_middle(struct store *s, struct bytes low, struct bytes high,
                           uint8_t to[static KEY_MAX + 1]);
 
-/* STORE-29: whether a client's write may begin. What it needs beyond what its key has already must
- * leave room for what has to go on: copies, write-backs, deletes. BUSY: values are being moved
- * together, ask again in a while. ENCLAVE_MEMORY, HOST_MEMORY. store_apply itself does not ask. */
-RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t value_len);
-/* Admits writes as if the arena had only so many bytes; store_apply may use the rest. */
-void store_limit(struct store *s, uint64_t arena_bytes);
+/* What a write is for decides how much of the reserve it may use (STORE-29). */
+enum store_need {
+    STORE_NEED_WRITE,
+    STORE_NEED_DELETE, /* a tombstone, or what a transaction needs to delete or to read */
+    STORE_NEED_TTL,    /* a time to live for a value that is there */
+    STORE_NEED_PEER,   /* a write that another coordinator has admitted */
+};
+
+/* Whether a client's write may begin. What it needs beyond what its key has already must leave room
+ * for what has to go on: copies, write-backs, deletes. BUSY: values are being moved together, ask
+ * again in a while. ENCLAVE_MEMORY, HOST_MEMORY. store_apply itself does not ask. */
+RESULT store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len);
+/* How many bytes of admitted writes may be under way without passing the limit. */
+uint64_t store_headroom(const struct store *s);
+
+/* STORE-36: the store has `share_bytes` of a node's host memory, and may get up to `most_bytes` of
+ * it. The rest of its arena is spare. At first all three are the whole arena. */
+void store_share(struct store *s, uint64_t share_bytes, uint64_t most_bytes);
+/* What it may use at present, and what it needs of that for what it holds. */
+void store_limit(struct store *s, uint64_t bytes);
+uint64_t store_charge(const struct store *s);
 
 /* Enclave memory for others: pages parts of the index out, a few, when the reserve is not whole;
  * cheap when it is. What allocates blocks that last calls this now and then. */
 void store_balance(struct store *s);
-/* The same whatever the reserve; a walk goes on where it was. False: there is no more to be had. */
-bool store_relieve(struct store *s);
 
 /* Host memory that holds nothing any more and is worth giving back: *ret_len bytes at *ret_off of
  * the arena, which the host may take away before the next call. False: none. STORE-24. */
@@ -224,6 +240,7 @@ bool store_has_idle(const struct store *s);
 /* One step of moving values together in host memory, some microseconds, so that more of it can be
  * given back; ends a walk. STORE-27. Whether there is anything to do is cheap to ask. */
 bool store_tidy_is_wanted(struct store *s);
+bool store_tidy_is_urgent(const struct store *s); /* Writers are about to wait for it. */
 void store_tidy(struct store *s);
 /* What the host says of itself: that it has, or has no, memory for parts of the arena that hold
  * nothing yet. While it has none, what would need them is refused (HOST_MEMORY). It has at first.
@@ -237,9 +254,6 @@ void store_reserve_with(struct store *s, bool (*reserve)(void *host, uint64_t of
 void store_stats(const struct store *s, struct store_stats *ret);
 
 /* How the simulator proves that it finds bugs; only it and tests call this. 0 in production. */
-enum store_plant {
-    STORE_PLANT_TRUSTING = 1 << 0, /* a value that does not authenticate is taken for good */
-};
 void store_plant(struct store *s, unsigned plants);
 
 #endif

@@ -295,24 +295,16 @@ static void divide(struct store_cache *c, uint32_t from, uint32_t to)
     }
 }
 
-static bool have_table(struct store_cache *c)
-{
-    if (c->chunks == NULL) {
-        c->chunks = heap_alloc_own(c->heap, c->chunks_max * sizeof(*c->chunks));
-    }
-    return c->chunks != NULL;
-}
-
 bool store_cache_grow(struct store_cache *c, size_t spare)
 {
     uint32_t n = c->chunks_n;
-    void *chunk;
+    void *chunk = n == c->chunks_max ? NULL : heap_alloc_movable(c->heap, STORE_CACHE_CHUNK, spare);
 
-    if (n == c->chunks_max || !have_table(c)) {
-        return false;
+    if (chunk != NULL && n == 0) {
+        c->chunks = heap_alloc_own(c->heap, c->chunks_max * sizeof(*c->chunks));
     }
-    chunk = heap_alloc_movable(c->heap, STORE_CACHE_CHUNK, spare);
-    if (chunk == NULL) {
+    if (chunk == NULL || c->chunks == NULL) {
+        heap_free(c->heap, chunk, STORE_CACHE_CHUNK);
         return false;
     }
     memset(chunk, 0, STORE_CACHE_CHUNK);

@@ -7,8 +7,8 @@
 #include "common/check.h"
 #include "common/plant.h"
 #include "common/slot_range.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store.h"
-#include "trusted/store/store_arena.h"
 #include "trusted/store/store_index.h"
 #include "trusted/store/store_seal.h"
 #include "trusted/store/store_tidy.h"
@@ -92,6 +92,13 @@ static inline struct store_binding store_binding_of(const struct store_record *r
         .tag = store_tag_of(r), .key = key, .value_len = store_record_len(r)};
 }
 
+/* Returns the address of the record's value, and completes its binding. */
+static inline uint8_t *store_locate(const struct store *s, const struct store_record *r,
+                                    struct store_binding *b)
+{
+    return store_arena_locate(s->arena, store_record_place(r), &b->extents);
+}
+
 static inline struct store_entry store_entry_of(const struct store_record *r)
 {
     return (struct store_entry){
@@ -125,9 +132,9 @@ static inline RESULT store_read_value(struct store *s, const struct store_record
         return ERR_INTEGRITY;
     }
     struct store_binding binding = store_binding_of(r, key);
+    const uint8_t *sealed = store_locate(s, r, &binding);
 
-    if (store_seal_get(s->sealer, &binding, store_padded(len), store_arena_at(s->arena, r->place),
-                       to) != OK &&
+    if (store_seal_get(s->sealer, &binding, store_padded(len), sealed, to) != OK &&
         !planted(s->plants, STORE_PLANT_TRUSTING)) {
         ret->damaged = true;
         return ERR_INTEGRITY;

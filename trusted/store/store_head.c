@@ -15,10 +15,10 @@ static RESULT check_headed(const struct store_record *r)
 static RESULT open_head(struct store *s, const struct store_record *r, struct bytes key,
                         struct value_head *ret)
 {
-    const struct store_binding binding = store_binding_of(r, key);
+    struct store_binding binding = store_binding_of(r, key);
 
     return store_seal_get_head(s->sealer, &binding, store_padded(binding.value_len),
-                               store_arena_at(s->arena, r->place), ret);
+                               store_locate(s, r, &binding), ret);
 }
 
 static RESULT note_damage(struct store *s, struct bytes key, const struct store_record *r)
@@ -71,7 +71,7 @@ RESULT store_set_head(struct store *s, struct bytes key, const struct value_head
     binding = store_binding_of(&r, key);
     binding.head = bytes;
     if (store_seal_again(s->sealer, &binding, store_padded(binding.value_len),
-                         store_arena_at(s->arena, r.place)) != OK) {
+                         store_locate(s, &r, &binding)) != OK) {
         return note_damage(s, key, &r);
     }
     return OK;

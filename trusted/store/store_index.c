@@ -276,7 +276,7 @@ RESULT store_index_init(struct store_index *x, struct heap *heap, struct store_a
     struct store_change c = {.index = x};
 
     x->heap = heap;
-    x->root = x->depth = 0;
+    x->root = x->depth = x->inserted_at = x->longest = 0;
     x->bytes = 0;
     x->pager =
         (struct store_pager){.arena = arena, .sealer = sealer, .reserve = reserve, .period = 1};

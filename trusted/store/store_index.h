@@ -99,7 +99,9 @@ struct store_index {
     uint64_t reshapes;      /* It rises whenever a key comes or goes, or a node goes. */
     struct store_path path; /* of the last seek; here, for on the stack it would be cleared first */
     struct store_hints hints;
-    bool lost; /* the last call met a leaf that the host destroyed: see below */
+    uint32_t inserted_at; /* where in its leaf the last new key went */
+    uint32_t longest;     /* bytes of the longest value so far */
+    bool lost;            /* the last call met a leaf that the host destroyed: see below */
     struct store_pager pager;
     struct store_cache cache; /* records in cold leaves */
 };
@@ -213,9 +215,12 @@ static inline bool store_index_may_be_short(const struct store_index *x)
 /* There is little memory left that more keys could take; `can_page`: the host's is not short. With
  * `most`, half as little. */
 bool store_index_is_tight(const struct store_index *x, bool can_page, bool most);
-/* Pages some out, or gives up remembered records, for others who need memory; a walk goes on where
- * it was. False: there is nothing more to give. */
-bool store_index_relieve(struct store_index *x);
+/* In thousandths, how near a paged index is to that, in enclave memory. */
+unsigned store_index_fill(const struct store_index *x);
+/* The place in host memory of the leaf that a walk stands in, and its length; NULL: it has none. */
+uint32_t *store_index_page_here(const struct store_index *x, uint32_t *ret_len);
+/* For heap_set_owner. A walk goes on where it was. */
+bool store_index_evict(void *index, void *block, size_t n);
 /* Adds the key that the last call, a store_index_seek, did not find. ENCLAVE_MEMORY: nothing
  * changed. LOST: likewise, its leaf was needed inside and did not open. */
 RESULT store_index_insert(struct store_index *x, struct bytes key,

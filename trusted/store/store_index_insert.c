@@ -38,6 +38,7 @@ struct overfull {
     struct store_node *node;
     bool leaf;
     const struct addition *add;
+    bool is_ascending; /* The entry comes right behind the one that was added last. */
 };
 
 /* Suffix length of entry i, counted with the addition. */
@@ -71,7 +72,8 @@ static struct bytes suffix_of(const struct overfull *o, unsigned i, uint8_t *to,
 }
 
 /* The number of entries for the left half: bytes alike on both sides, neither side empty. In a leaf
- * entry `cut` goes right; in an inner node it goes up. */
+ * entry `cut` goes right; in an inner node it goes up. Ascending keys never come back to the left
+ * half, so that gets three quarters: a copy then takes no more nodes than random insertions did. */
 static unsigned choose_cut(const struct overfull *o)
 {
     unsigned n = o->node->n + 1U;
@@ -83,6 +85,10 @@ static unsigned choose_cut(const struct overfull *o)
         total += store_node_cost(payload_len(o->leaf), suffix_len_of(o, i));
     }
     while (cut < n && left < total / 2) {
+        left += store_node_cost(payload_len(o->leaf), suffix_len_of(o, cut));
+        cut++;
+    }
+    while (o->is_ascending && cut < o->add->at && left < total / 4 * 3) {
         left += store_node_cost(payload_len(o->leaf), suffix_len_of(o, cut));
         cut++;
     }
@@ -145,6 +151,7 @@ static bool split(struct store_change *c, const struct store_path *path, uint32_
         .node = path->level[level].node,
         .leaf = level == c->index->depth,
         .add = add,
+        .is_ascending = path->level[c->index->depth].at == c->index->inserted_at + 1,
     };
     uint8_t bound[STORE_KEY_MAX];
     uint8_t middle[STORE_KEY_MAX];
@@ -216,6 +223,14 @@ static bool add_root(struct store_change *c, const struct addition *add)
     return true;
 }
 
+/* STORE-29: a longer leaf takes no memory that cannot be paged out, as one more leaf does. */
+static size_t bytes_max(const struct store_index *x, const struct store_node *node, bool leaf)
+{
+    return node->n < STORE_NODE_ENTRIES || (leaf && store_index_is_tight(x, true, true))
+               ? STORE_NODE_MAX
+               : store_index_soft(x, leaf);
+}
+
 /* The leaf is full: it moves to a longer block or is cut, and so on upwards. */
 static RESULT make_room(struct store_index *x, struct addition *add)
 {
@@ -234,7 +249,7 @@ static RESULT make_room(struct store_index *x, struct addition *add)
             insert_into(x, node, leaf, add);
             break;
         }
-        if (need <= (node->n < STORE_NODE_ENTRIES ? STORE_NODE_MAX : store_index_soft(x, leaf))) {
+        if (need <= bytes_max(x, node, leaf)) {
             struct store_node *copy = grow(&c, leaf, node, cost);
 
             if (copy == NULL) {
@@ -275,12 +290,14 @@ RESULT store_index_insert(struct store_index *x, struct bytes key,
         .key = key,
         .payload = {(const uint8_t *)record, sizeof(*record)},
     };
+    enum err err;
 
     x->reshapes++;
     if (store_node_used(leaf) + store_node_cost(add.payload.n, key.n - leaf->prefix_len) <=
         leaf->block) {
         insert_into(x, leaf, true, &add);
         (void)store_leaf_changed(x, leaf);
+        x->inserted_at = add.at;
         return OK;
     }
     if (!store_leaf_stays(leaf)) { /* a longer one moves, and that is done inside */
@@ -292,5 +309,7 @@ RESULT store_index_insert(struct store_index *x, struct bytes key,
             return ERR_ENCLAVE_MEMORY;
         }
     }
-    return make_room(x, &add);
+    err = make_room(x, &add);
+    x->inserted_at = x->path.level[x->depth].at;
+    return err;
 }

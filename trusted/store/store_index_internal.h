@@ -178,8 +178,6 @@ void store_index_shrink_cache(struct store_index *x, void *chunk);
 
 /* ---- store_index_page.c ---- */
 
-/* For heap_set_owner. A walk goes on where it was. */
-bool store_index_evict(void *index, void *block, size_t n);
 /* A block for a leaf of n bytes; others are paged out for it. NULL: none could. */
 void *store_leaf_alloc(struct store_index *x, size_t n);
 /* The same from the heap's reserve, and nothing makes way. */
@@ -204,8 +202,6 @@ static inline bool store_leaf_is_lost(const struct store_index *x, uint32_t ref)
 /* Opens a cold leaf for announced lookup `i`. NULL: not now. */
 struct store_node *store_leaf_prefetch(struct store_index *x, uint32_t ref, unsigned i);
 void store_pager_fini(struct store_index *x);
-/* Memory is so full of what cannot be paged out that there must not be more of it. */
-bool store_leaf_cramped(const struct store_index *x);
 /* What the leaf holds has changed. False: it is a copy; the cold leaf has changed with it. */
 bool store_leaf_changed(struct store_index *x, struct store_node *leaf);
 /* False: it is a copy. */
@@ -226,6 +222,23 @@ static inline struct store_node *go_down(struct store_index *x, struct store_nod
     }
     return enter(x, ref, lines);
 }
+
+/* ---- store_index_limit.c ---- */
+
+/* Bytes of the heap that there are for leaves, cached records and all that stays. */
+static inline size_t store_index_room(const struct store_index *x)
+{
+    return heap_limit(x->heap) - heap_aside(x->heap) - x->pager.reserve;
+}
+
+/* Bytes of the heap's pages that hold leaves. */
+static inline size_t store_index_leaf_bytes(const struct store_index *x)
+{
+    return heap_held_movable(x->heap) - (size_t)x->cache.chunks_n * STORE_CACHE_CHUNK;
+}
+
+/* Memory is so full of what cannot be paged out that there must not be more of it. */
+bool store_leaf_cramped(const struct store_index *x);
 
 /* ---- store_index_change.c ---- */
 

@@ -14,11 +14,6 @@
  */
 
 enum {
-    /* Of the heap beside the reserve: when the rest is full of what cannot be paged out, there must
-     * not be more of it. */
-    RESIDENT_MIN_SHARE = 8,
-    /* Of the same, what clients' new keys leave for copies, write-backs and deletes (STORE-29). */
-    SPARE_SHARE = 32,
     /* Of what leaves and cached records have together, an eighth is for leaves. */
     CACHE_SHARE_NUM = 7,
     CACHE_SHARE_DEN = 8,
@@ -104,14 +99,14 @@ static bool find_place(struct store_index *x, struct store_cold *cold, uint16_t 
 {
     struct store_arena *a = x->pager.arena;
     uint32_t padded = store_padded(block);
-    uint32_t place;
+    struct store_place place;
 
     if (cold->block == 0 || store_padded(cold->block) != padded) {
         if (store_arena_take(a, padded, store_seal_block(padded), &place) != OK) {
             return false;
         }
         store_pager_release(x, cold);
-        cold->place = place;
+        cold->place = place.at;
     }
     cold->block = block;
     return true;
@@ -120,9 +115,18 @@ static bool find_place(struct store_index *x, struct store_cold *cold, uint16_t 
 void store_pager_release(struct store_index *x, struct store_cold *cold)
 {
     if (cold->block != 0) {
-        store_arena_give(x->pager.arena, cold->place, store_seal_block(store_padded(cold->block)));
+        store_arena_give(x->pager.arena, (struct store_place){.at = cold->place},
+                         store_seal_block(store_padded(cold->block)));
         cold->block = 0;
     }
+}
+
+uint32_t *store_index_page_here(const struct store_index *x, uint32_t *ret_len)
+{
+    const uint32_t ref = x->path.level[x->depth].node->first;
+
+    *ret_len = ref == 0 ? 0 : cold_at(x, ref)->block;
+    return *ret_len == 0 ? NULL : &cold_at(x, ref)->place;
 }
 
 void store_pager_forget(struct store_index *x, uint32_t ref)
@@ -286,39 +290,13 @@ void *store_leaf_alloc_briefly(struct store_index *x, size_t n)
     return heap_alloc_movable(x->heap, n, 0);
 }
 
-/* What there is for leaves, cached records and all that stays. */
-static size_t room_of(const struct store_index *x)
-{
-    return heap_limit(x->heap) - heap_aside(x->heap) - x->pager.reserve;
-}
-
-bool store_leaf_cramped(const struct store_index *x)
-{
-    size_t room = room_of(x);
-
-    return x->pager.cold > 0 && heap_held_lasting(x->heap) > room - room / RESIDENT_MIN_SHARE;
-}
-
-bool store_index_is_tight(const struct store_index *x, bool can_page, bool most)
-{
-    size_t room = room_of(x);
-    size_t spare = room / (most ? 2 * SPARE_SHARE : SPARE_SHARE);
-    size_t free = heap_limit(x->heap) - heap_held(x->heap) + store_cache_bytes(&x->cache);
-
-    if (x->pager.cold > 0 &&
-        heap_held_lasting(x->heap) > room - room / RESIDENT_MIN_SHARE - spare) {
-        return true;
-    }
-    return !can_page && free < x->pager.reserve + spare;
-}
-
 /* ---- cached records ---- */
 
 /* Bytes of chunks that there may be. */
 static size_t cache_max(const struct store_index *x)
 {
-    size_t room = room_of(x);
-    size_t others = heap_held_lasting(x->heap);
+    size_t room = store_index_room(x);
+    size_t others = heap_held(x->heap) - heap_held_movable(x->heap) - heap_aside(x->heap);
 
     return others >= room ? 0 : (room - others) / CACHE_SHARE_DEN * CACHE_SHARE_NUM;
 }
@@ -375,25 +353,6 @@ void store_index_balance(struct store_index *x)
     } else if (x->pager.cold > 0 && heap_free_low(x->heap) < x->pager.reserve / 2) {
         (void)heap_evict_lowest(x->heap); /* Or blocks that stay would come to lie among leaves. */
     }
-}
-
-bool store_index_relieve(struct store_index *x)
-{
-    size_t before = free_bytes(x);
-    unsigned turns = 0;
-
-    while (turns < 2 && free_bytes(x) == before) {
-        enum sweep s = sweep(x, 0, &x->pager.hand, true);
-
-        if (s == SWEEP_FULL) {
-            break;
-        }
-        turns += s == SWEEP_TURN;
-    }
-    if (free_bytes(x) == before && x->cache.chunks_n > 0) {
-        store_index_shrink_cache(x, NULL);
-    }
-    return free_bytes(x) > before;
 }
 
 /* ---- in ---- */
@@ -515,12 +474,11 @@ static bool used_again(struct store_index *x, struct store_cold *cold)
     struct store_pager *p = &x->pager;
     uint8_t now = (uint8_t)(1 + p->period % UINT8_MAX);
     uint8_t before = (uint8_t)(1 + (p->period + UINT8_MAX - 1) % UINT8_MAX);
-    size_t leaves = heap_held_movable(x->heap) - (size_t)x->cache.chunks_n * STORE_CACHE_CHUNK;
     bool again = cold->seen == now || cold->seen == before;
 
     cold->seen = now;
     p->uses++;
-    if (p->uses > PERIOD_MIN && p->uses > leaves / STORE_PAGE_SOFT / 2) {
+    if (p->uses > PERIOD_MIN && p->uses > store_index_leaf_bytes(x) / STORE_PAGE_SOFT / 2) {
         p->uses = 0;
         p->period++;
     }

@@ -11,16 +11,25 @@
  * the neighbour's prefix. Joining builds a node whose prefix is that of the wider range.
  */
 
+/* Each leaf takes memory that cannot be paged out. When that is short, leaves may be twice as long,
+ * so that removals give it back in proportion. */
+static size_t soft_of(const struct store_index *x, bool leaf)
+{
+    enum { SHORT_FILL = 750 };
+
+    return store_index_soft(x, leaf) * (leaf && store_index_fill(x) >= SHORT_FILL ? 2 : 1);
+}
+
 /* A node that uses less looks for a neighbour to join. */
 static size_t join_below(const struct store_index *x, bool leaf)
 {
-    return store_index_soft(x, leaf) / 3;
+    return soft_of(x, leaf) / 3;
 }
 
 /* With room for the next insertions. */
 static size_t joined_max(const struct store_index *x, bool leaf)
 {
-    return store_index_soft(x, leaf) - store_index_soft(x, leaf) / 8;
+    return soft_of(x, leaf) / 8 * 7;
 }
 
 /* Two neighbours below one parent, about to become one node. */

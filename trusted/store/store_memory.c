@@ -15,25 +15,71 @@ static bool has_plenty(const struct store *s, size_t value_len)
 {
     const struct store_arena *a = s->arena;
 
-    return s->index->pager.cold == 0 && a->pages_limit > a->pages_taken + a->pages_limit / 4 +
-                                                             STORE_SPAN / STORE_PAGE +
-                                                             value_len / 512;
+    return s->index->pager.cold == 0 &&
+           a->spans_soft > store_arena_used(a) + a->spans_soft / 4 + 1 + value_len / (1 << 15);
 }
 
-RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t value_len)
+static uint64_t clients_max(const struct store_arena *a)
 {
-    if (has_plenty(s, value_len) && !is_host_in_doubt(s->arena)) {
-        return OK;
+    return (a->pages_limit - a->pages_kept) * STORE_PAGE;
+}
+
+/* STORE-29: how many live bytes there may be after a write. */
+static uint64_t live_max(const struct store_arena *a, enum store_need need)
+{
+    const uint64_t reserve = a->pages_kept + a->pages_spare;
+
+    switch (need) {
+    case STORE_NEED_WRITE:
+        break;
+    case STORE_NEED_PEER:
+        return (a->pages_limit + a->pages_spare / 8) * STORE_PAGE;
+    case STORE_NEED_TTL:
+        return (a->pages_n - reserve / 2) * STORE_PAGE;
+    case STORE_NEED_DELETE:
+        return (a->pages_n - reserve / 4) * STORE_PAGE;
     }
+    /* However long the value is, it is taken while an eighth is free. */
+    return store_arena_live(a) < a->pages_limit * STORE_PAGE / 8 * 7
+               ? clients_max(a) + a->pages_spare / 8 * STORE_PAGE
+               : clients_max(a);
+}
+
+/* Whether a block finds a place as the values lie now. Clients do not outrun compaction. */
+static bool has_place(struct store_arena *a, enum store_need need, uint32_t padded, uint32_t block)
+{
+    const uint64_t pages = store_arena_fresh_pages(a, padded, block);
+    const uint64_t left = (a->pages_kept + a->pages_spare) / 4;
+    const uint64_t used = padded > STORE_PADDED_SLOT_MAX
+                              ? a->pages_taken / (STORE_SPAN / STORE_PAGE)
+                              : store_arena_used(a);
+
+    if (need == STORE_NEED_PEER || pages == 0) {
+        return true;
+    }
+    if (need == STORE_NEED_WRITE &&
+        used > a->spans_soft + a->pages_spare / 8 / (STORE_SPAN / STORE_PAGE)) {
+        return false;
+    }
+    /* What deletes takes a few pages where there is no span, and the host's margin, too. */
+    if (need != STORE_NEED_WRITE) {
+        return store_arena_left(a) > block / STORE_PAGE + (a->may_grow ? left : 0);
+    }
+    return a->pages_taken + pages + left <= a->pages_n &&
+           (!is_host_in_doubt(a) || store_arena_is_backed(a, padded, block));
+}
+
+static NOINLINE RESULT admit(struct store *s, struct bytes key, enum store_need need,
+                             size_t value_len)
+{
     struct store_arena *a = s->arena;
-    uint64_t kept = store_arena_kept(a) / (tombstone ? 2 : 1);
-    uint32_t padded = value_len <= STORE_SMALL_MAX ? 0 : store_padded((uint32_t)value_len);
-    bool arena =
-        padded == 0 ||
-        (store_arena_has_room(a, padded, store_seal_block(padded), kept) &&
-         (!is_host_in_doubt(a) || store_arena_is_backed(a, padded, store_seal_block(padded))));
-    bool can_page = store_arena_left(a) > kept && store_arena_has_margin(a, 0);
-    bool index = !store_index_is_tight(s->index, can_page, tombstone);
+    const uint32_t padded = value_len <= STORE_SMALL_MAX ? 0 : store_padded((uint32_t)value_len);
+    const uint32_t block = store_seal_block(padded);
+    const uint64_t live = store_arena_live(a), most = live_max(a, need);
+    const bool is_within = live + block <= most;
+    const bool can_page = live < most && store_arena_has_margin(a, 0);
+    bool arena = padded == 0 || (is_within && has_place(a, need, padded, block));
+    bool index = !store_index_is_tight(s->index, can_page, need != STORE_NEED_WRITE);
     struct store_record was;
 
     if (index && arena) {
@@ -47,10 +93,34 @@ RESULT store_admit(struct store *s, struct bytes key, bool tombstone, size_t val
     if ((index && arena) || s->index->lost) {
         return OK;
     }
-    if (store_tidy_is_wanted(s)) {
+    if (index && is_within && store_tidy_is_wanted(s)) {
         return ERR_BUSY;
     }
     return !arena || !can_page ? ERR_HOST_MEMORY : ERR_ENCLAVE_MEMORY;
+}
+
+RESULT store_admit(struct store *s, struct bytes key, enum store_need need, size_t value_len)
+{
+    if (has_plenty(s, value_len) && !is_host_in_doubt(s->arena)) {
+        return OK;
+    }
+    return admit(s, key, planted(s->plants, STORE_PLANT_NO_RESERVE) ? STORE_NEED_WRITE : need,
+                 value_len);
+}
+
+uint64_t store_headroom(const struct store *s)
+{
+    const uint64_t live = store_arena_live(s->arena), most = clients_max(s->arena);
+
+    if (planted(s->plants, STORE_PLANT_ALL_AT_ONCE)) {
+        return UINT64_MAX;
+    }
+    return s->arena->pages_kept * STORE_PAGE + (live < most ? most - live : 0);
+}
+
+uint64_t store_charge(const struct store *s)
+{
+    return store_arena_live(s->arena) + store_arena_live(s->arena) / (STORE_KEPT_SHARE - 1);
 }
 
 void store_guard(struct store *s, bool (*allows)(void *ctx, const struct store_write *w), void *ctx)
@@ -64,11 +134,21 @@ bool store_allows(const struct store *s, const struct store_write *w)
     return s->core->allows == NULL || s->core->allows(s->core->allows_ctx, w);
 }
 
-void store_limit(struct store *s, uint64_t arena_bytes)
+void store_share(struct store *s, uint64_t share_bytes, uint64_t most_bytes)
 {
-    if (arena_bytes / STORE_PAGE < s->arena->pages_n) {
-        s->arena->pages_limit = arena_bytes / STORE_PAGE;
-    }
+    struct store_arena *a = s->arena;
+
+    a->pages_share = share_bytes / STORE_PAGE < a->pages_n ? share_bytes / STORE_PAGE : a->pages_n;
+    a->pages_spare =
+        most_bytes / STORE_PAGE < a->pages_n ? a->pages_n - most_bytes / STORE_PAGE : 0;
+    store_limit(s, most_bytes);
+}
+
+void store_limit(struct store *s, uint64_t bytes)
+{
+    const uint64_t most = s->arena->pages_n - s->arena->pages_spare;
+
+    store_arena_limit(s->arena, bytes / STORE_PAGE < most ? bytes / STORE_PAGE : most);
 }
 
 void store_balance(struct store *s)
@@ -76,9 +156,9 @@ void store_balance(struct store *s)
     store_index_balance(s->index);
 }
 
-bool store_relieve(struct store *s)
+bool store_tidy_is_urgent(const struct store *s)
 {
-    return store_index_relieve(s->index);
+    return store_arena_is_over(s->arena);
 }
 
 bool store_tidy_is_wanted(struct store *s)
@@ -124,10 +204,12 @@ void store_stats(const struct store *s, struct store_stats *ret)
         .key_bytes = s->key_bytes,
         .value_bytes = s->value_bytes - s->txn_records * TXN_RECORD_LEN,
         .arena_used = s->arena->pages_taken * STORE_PAGE,
-        .arena_limit = s->arena->pages_limit * STORE_PAGE,
+        .arena_limit = s->arena->pages_share * STORE_PAGE,
+        .arena_live = store_arena_live(s->arena),
         .arena_resident = (uint64_t)s->arena->touched_n * STORE_SPAN,
         .arena_returned = s->arena->returned,
         .values_moved = s->core->tidier.moved,
+        .heap_failures = heap_failures(s->heap),
         .index_bytes = s->index->bytes,
         .pages_cold = s->index->pager.cold,
         .pages_lost = s->index->pager.lost,

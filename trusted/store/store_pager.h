@@ -17,7 +17,7 @@
 #include "common/limits.h"
 #include "common/result.h"
 #include "trusted/mem/heap.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_node.h"
 #include "trusted/store/store_seal.h"
 

@@ -2,6 +2,7 @@
 #ifndef TRUSTED_STORE_STORE_RECORD_H
 #define TRUSTED_STORE_STORE_RECORD_H
 
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_node.h"
 
 #include <stdbool.h>
@@ -23,7 +24,8 @@ enum {
     STORE_DAMAGED = 1 << 26,
     STORE_HEADED = 1 << 27,
     STORE_LENT = 1 << 28, /* The cache has the record, and its place holds the hash (STORE-31). */
-    STORE_SMALL_MAX = 4,  /* bytes of a value that has its own place in the record */
+    STORE_SCATTERED = 1 << 29, /* as in struct store_place */
+    STORE_SMALL_MAX = 4,       /* bytes of a value that has its own place in the record */
 };
 
 static inline struct store_record store_record_load(const uint8_t *payload)
@@ -45,6 +47,17 @@ static inline uint32_t store_record_len(const struct store_record *r)
 static inline bool store_record_is_outside(const struct store_record *r)
 {
     return store_record_len(r) > STORE_SMALL_MAX;
+}
+
+static inline struct store_place store_record_place(const struct store_record *r)
+{
+    return (struct store_place){r->place, (r->value & STORE_SCATTERED) != 0};
+}
+
+static inline void store_record_set_place(struct store_record *r, struct store_place place)
+{
+    r->place = place.at;
+    r->value = (r->value & ~(uint32_t)STORE_SCATTERED) | (place.is_scattered ? STORE_SCATTERED : 0);
 }
 
 _Static_assert(sizeof(struct store_record) == STORE_RECORD_LEN, "no padding");

@@ -73,8 +73,7 @@ void store_sample(struct store *s, struct bytes prefix, struct prng *prng, struc
 uint64_t store_shortfall(const struct store *s, uint32_t share)
 {
     const struct store_arena *a = s->arena;
-    uint64_t wanted = (store_arena_kept(a) + a->pages_limit / share) * STORE_PAGE;
-    uint64_t unused = store_arena_left(a) * STORE_PAGE + a->slots_free;
+    uint64_t wanted = store_arena_live(a) + (a->pages_kept + a->pages_limit / share) * STORE_PAGE;
 
-    return wanted > unused ? wanted - unused : 0;
+    return wanted > a->pages_limit * STORE_PAGE ? wanted - a->pages_limit * STORE_PAGE : 0;
 }

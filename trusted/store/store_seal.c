@@ -5,7 +5,7 @@
 #include "common/codec.h"
 #include "common/copy_in.h"
 #include "trusted/crypto/kdf.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 
 enum { LINE = 64, ERA_SHIFT = 32 };
 
@@ -72,16 +72,51 @@ static void encode_nonce(uint64_t counter, uint32_t chunk, uint8_t ret[static AE
     memcpy(ret + sizeof(counter), &chunk, sizeof(chunk));
 }
 
-/* Seals one chunk under the current counter, and returns where the next begins. Not straight into
- * host memory: the authenticator is computed over the ciphertext, and the host could have it
+static void write_out(struct store_cursor *to, const void *from, size_t n)
+{
+    for (size_t at = 0, len; (len = n - at) > 0; at += len) {
+        uint8_t *piece = store_cursor_next(to, &len);
+
+        memcpy(piece, (const uint8_t *)from + at, len);
+    }
+}
+
+static void read_in(void *to, struct store_cursor *from, size_t n)
+{
+    for (size_t at = 0, len; (len = n - at) > 0; at += len) {
+        const uint8_t *piece = store_cursor_next(from, &len);
+
+        copy_in((uint8_t *)to + at, piece, len);
+    }
+}
+
+/* The counter that a value was sealed with stands behind its chunks. */
+static uint64_t read_counter(struct store_cursor value, uint32_t padded)
+{
+    uint64_t counter;
+
+    for (size_t left = store_seal_block(padded) - sizeof(counter), len; (len = left) > 0;
+         left -= len) {
+        (void)store_cursor_next(&value, &len);
+    }
+    read_in(&counter, &value, sizeof(counter));
+    return counter;
+}
+
+static struct store_cursor cursor_of(const struct store_binding *b, const uint8_t *at)
+{
+    return store_cursor_at((uint8_t *)(uintptr_t)at, b->extents);
+}
+
+/* Seals one chunk under the current counter into s->chunk, and returns its length. Not straight
+ * into host memory: the authenticator is computed over the ciphertext, and the host could have it
  * computed over bytes of its own. */
-static inline uint8_t *seal_chunk(struct store_sealer *s, struct bytes aad, uint32_t chunk,
-                                  struct bytes plain, uint8_t *to)
+static inline size_t seal_chunk(struct store_sealer *s, struct bytes aad, uint32_t chunk,
+                                struct bytes plain)
 {
     encode_nonce(s->counter, chunk, s->nonce);
     aead_seal(s->aead, &s->key, s->nonce, aad, plain, s->chunk);
-    memcpy(to, s->chunk, plain.n + AEAD_TAG_LEN);
-    return to + plain.n + AEAD_TAG_LEN;
+    return plain.n + AEAD_TAG_LEN;
 }
 
 /* The n bytes that are sealed of a piece of a value. It is copied only if they differ from it. */
@@ -99,22 +134,22 @@ static inline struct bytes pad(struct store_sealer *s, struct bytes piece, const
     return (struct bytes){s->chunk, n};
 }
 
-__attribute__((noinline)) static uint8_t *seal_chunks(struct store_sealer *s,
-                                                      const struct store_binding *b,
-                                                      struct bytes value, uint32_t left,
-                                                      uint8_t *to)
+static NOINLINE void seal_chunks(struct store_sealer *s, const struct store_binding *b,
+                                 struct bytes value, uint32_t left, uint8_t *at)
 {
     const struct bytes aad = encode_aad(s, b);
+    struct store_cursor to = cursor_of(b, at);
 
     for (uint32_t chunk = 0; left > 0; chunk++) {
         uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
         struct bytes piece = {value.p, value.n < n ? value.n : n};
 
-        to = seal_chunk(s, aad, chunk, pad(s, piece, chunk == 0 ? b->head : NULL, n), to);
+        write_out(&to, s->chunk,
+                  seal_chunk(s, aad, chunk, pad(s, piece, chunk == 0 ? b->head : NULL, n)));
         value = (struct bytes){value.p + piece.n, value.n - piece.n};
         left -= n;
     }
-    return to;
+    write_out(&to, &s->counter, sizeof(s->counter));
 }
 
 static void begin_seal(struct store_sealer *s, uint32_t padded, const uint8_t *to)
@@ -132,55 +167,54 @@ void store_seal_put(struct store_sealer *s, const struct store_binding *b, struc
 {
     CHECK(value.n == b->value_len && value.n <= padded);
     begin_seal(s, padded, to);
-    to = padded <= STORE_CHUNK
-             ? seal_chunk(s, encode_aad(s, b), 0, pad(s, value, b->head, padded), to)
-             : seal_chunks(s, b, value, padded, to);
-    memcpy(to, &s->counter, sizeof(s->counter));
+    if (padded > STORE_CHUNK || b->extents != NULL) {
+        seal_chunks(s, b, value, padded, to);
+        return;
+    }
+    memcpy(to, s->chunk, seal_chunk(s, encode_aad(s, b), 0, pad(s, value, b->head, padded)));
+    memcpy(to + padded + AEAD_TAG_LEN, &s->counter, sizeof(s->counter));
 }
 
 FLATTEN void store_seal_write(struct store_sealer *s, const struct store_write *w, uint8_t *to)
 {
     CHECK(w->value.n - 1 < STORE_CHUNK);
-    const struct store_binding b = {w->tag, w->key, (uint32_t)w->value.n, NULL};
+    const struct store_binding b = {w->tag, w->key, (uint32_t)w->value.n, NULL, NULL};
     const uint32_t padded = store_padded(b.value_len);
     const struct bytes aad = encode_aad(s, &b);
 
     begin_seal(s, padded, to);
     memcpy(to + padded + AEAD_TAG_LEN, &s->counter, sizeof(s->counter));
-    (void)seal_chunk(s, aad, 0, pad(s, w->value, NULL, padded), to);
+    memcpy(to, s->chunk, seal_chunk(s, aad, 0, pad(s, w->value, NULL, padded)));
 }
 
-/* Opens one chunk of n bytes under s->nonce. INTEGRITY: `to` is zeroed. */
-static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, const uint8_t *from,
-                                uint32_t n, uint8_t *to)
+/* Opens the chunk of n bytes in s->chunk under s->nonce. INTEGRITY: `to` is zeroed. */
+static inline RESULT open_chunk(struct store_sealer *s, struct bytes aad, uint32_t n, uint8_t *to)
 {
     const struct bytes sealed = {s->chunk, n + AEAD_TAG_LEN};
 
-    copy_in(s->chunk, from, sealed.n);
     return aead_open(s->aead, &s->key, s->nonce, aad, sealed, to) == OK ? OK : ERR_INTEGRITY;
 }
 
-__attribute__((noinline)) static RESULT open_chunks(struct store_sealer *s,
-                                                    const struct store_binding *b, uint32_t padded,
-                                                    const uint8_t *from, struct mbytes to)
+static NOINLINE RESULT open_chunks(struct store_sealer *s, const struct store_binding *b,
+                                   uint32_t padded, const uint8_t *value, struct mbytes to)
 {
     const struct bytes aad = encode_aad(s, b);
-    uint64_t counter;
+    struct store_cursor from = cursor_of(b, value);
+    const uint64_t counter = read_counter(from, padded);
 
-    copy_in(&counter, from + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(counter));
     for (uint32_t chunk = 0, at = 0; at < padded; chunk++) {
         uint32_t n = padded - at < STORE_CHUNK ? padded - at : STORE_CHUNK;
         bool direct = at + n <= to.n; /* else the padding does not fit */
 
         encode_nonce(counter, chunk, s->nonce);
-        if (open_chunk(s, aad, from, n, direct ? to.p + at : s->chunk) != OK) {
+        read_in(s->chunk, &from, n + AEAD_TAG_LEN);
+        if (open_chunk(s, aad, n, direct ? to.p + at : s->chunk) != OK) {
             memset(to.p, 0, b->value_len);
             return ERR_INTEGRITY;
         }
         if (!direct && at < b->value_len) {
             memcpy(to.p + at, s->chunk, b->value_len - at);
         }
-        from += n + AEAD_TAG_LEN;
         at += n;
     }
     return OK;
@@ -190,25 +224,26 @@ FLATTEN RESULT store_seal_get(struct store_sealer *s, const struct store_binding
                               uint32_t padded, const uint8_t *from, struct mbytes to)
 {
     CHECK(b->value_len <= to.n && b->value_len <= padded);
-    if (padded > STORE_CHUNK || padded > to.n) {
+    if (padded > STORE_CHUNK || padded > to.n || b->extents != NULL) {
         return open_chunks(s, b, padded, from, to);
     }
     __builtin_prefetch(from);
     __builtin_prefetch(from + LINE);
     copy_in(s->nonce, from + padded + AEAD_TAG_LEN, STORE_COUNTER_LEN);
     memset(s->nonce + STORE_COUNTER_LEN, 0, AEAD_IV_LEN - STORE_COUNTER_LEN);
-    return open_chunk(s, encode_aad(s, b), from, padded, to.p);
+    copy_in(s->chunk, from, padded + AEAD_TAG_LEN);
+    return open_chunk(s, encode_aad(s, b), padded, to.p);
 }
 
 RESULT store_seal_get_head(struct store_sealer *s, const struct store_binding *b, uint32_t padded,
                            const uint8_t *from, struct value_head *ret)
 {
-    uint64_t counter;
+    struct store_cursor value = cursor_of(b, from);
+    const uint32_t n = padded < STORE_CHUNK ? padded : STORE_CHUNK;
 
-    copy_in(&counter, from + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(counter));
-    encode_nonce(counter, 0, s->nonce);
-    TRY(open_chunk(s, encode_aad(s, b), from, padded < STORE_CHUNK ? padded : STORE_CHUNK,
-                   s->chunk));
+    encode_nonce(read_counter(value, padded), 0, s->nonce);
+    read_in(s->chunk, &value, n + AEAD_TAG_LEN);
+    TRY(open_chunk(s, encode_aad(s, b), n, s->chunk));
     *ret = value_head_decode(s->chunk);
     return OK;
 }
@@ -217,23 +252,24 @@ RESULT store_seal_again(struct store_sealer *s, const struct store_binding *b, u
                         uint8_t *at)
 {
     struct bytes aad = encode_aad(s, b);
-    uint64_t former;
+    struct store_cursor from = cursor_of(b, at), to = from;
+    const uint64_t former = read_counter(from, padded);
 
     CHECK(s->counter < UINT64_MAX);
     s->counter++;
-    copy_in(&former, at + store_seal_block(padded) - STORE_COUNTER_LEN, sizeof(former));
     for (uint32_t chunk = 0, left = padded; left > 0; chunk++) {
         uint32_t n = left < STORE_CHUNK ? left : STORE_CHUNK;
 
         encode_nonce(former, chunk, s->nonce);
-        TRY(open_chunk(s, aad, at, n, s->chunk));
+        read_in(s->chunk, &from, n + AEAD_TAG_LEN);
+        TRY(open_chunk(s, aad, n, s->chunk));
         if (chunk == 0) {
             memcpy(s->chunk, b->head, VALUE_HEAD_LEN);
         }
-        at = seal_chunk(s, aad, chunk, (struct bytes){s->chunk, n}, at);
+        write_out(&to, s->chunk, seal_chunk(s, aad, chunk, (struct bytes){s->chunk, n}));
         left -= n;
     }
-    memcpy(at, &s->counter, sizeof(s->counter));
+    write_out(&to, &s->counter, sizeof(s->counter));
     return OK;
 }
 

@@ -46,7 +46,8 @@ struct store_binding {
     struct tag tag;
     struct bytes key;
     uint32_t value_len;
-    const uint8_t *head; /* NULL, or sealed in the place of the first VALUE_HEAD_LEN bytes */
+    const uint8_t *head;     /* NULL, or sealed in the place of the first VALUE_HEAD_LEN bytes */
+    const uint32_t *extents; /* with the address of the value, as store_cursor_at takes them */
 };
 
 /* `master` is borrowed; the key is derived from it. */

@@ -3,14 +3,14 @@
 #define TRUSTED_STORE_STORE_TIDY_H
 
 /*
- * Moves sealed values out of spans that are nearly empty, so that spans become free (STORE-27). A
- * value is bound to its key and tag, not to its place, so it is moved as it lies, unopened. Which
- * key a slot belongs to is known to nobody but the index: a pass walks over all keys, a few at a
- * time.
+ * Moves sealed values and pages of the index out of spans that are nearly empty, so that spans
+ * become free (STORE-27). A value is bound to its key and tag, not to its place, so it is moved as
+ * it lies, unopened. Which key a slot belongs to is known to nobody but the index: a pass walks
+ * over all keys, a few at a time.
  */
 
 #include "common/limits.h"
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 #include "trusted/store/store_index.h"
 
 enum {
@@ -21,13 +21,13 @@ enum {
 struct store_tidier {
     bool active;
     uint64_t moved;  /* values so far */
-    uint64_t began;  /* the same, when the pass began */
-    uint64_t futile; /* the fewest free bytes in slots since a pass that could move nothing */
+    uint64_t began;  /* spans that had been drained when the pass began */
+    uint64_t futile; /* the least waste since a pass that has emptied no span */
     size_t key_len;
     uint8_t key[STORE_KEY_MAX]; /* where the pass stands */
 };
 
-/* Whether there is work for store_tidy_step; cheap. After a pass that could move nothing there
+/* Whether there is work for store_tidy_step; cheap. After a pass that has emptied no span there
  * is none until a quarter more is free than was then or since. */
 bool store_tidy_wanted(struct store_tidier *t, const struct store_arena *a);
 /* One step of a pass, the first one of a new pass if need be. Ends a walk over the index. */

@@ -3,9 +3,10 @@
 
 import json
 
-from cluster import OK, Case, Cluster, ClusterCase
+from cluster import OK, UNAVAILABLE, Case, Cluster, ClusterCase, total
+from gateway import Gateway
 
-KIB = 1 << 10
+KIB, MIB = 1 << 10, 1 << 20
 
 
 class LongValues(ClusterCase):
@@ -36,6 +37,35 @@ class Full(Case):
             status = json.loads(c.avocado("status", "--json").stdout)
             self.assertEqual({m["node"] for m in status["memory"] if m["memory"] == "host"}, {1, 2, 3})
             self.assertIn(b"of its host memory", c.avocado("status").stdout)
+
+    def test_every_key_can_get_a_time_to_live_and_a_node_comes_back(self):
+        """Values of 1,000 bytes take an eighth more then, which is beyond the limit (STORE-29)."""
+        with Cluster("--host-memory", "8M", "--durable", restart=True) as c, \
+                Gateway(c, pipeline="per-key") as gateway, gateway.connect() as redis:
+            done = c.avocado("import", "--timeout", "60", "-", stdin=table("k", range(12000), "v" * 1000))
+            self.expect(done, UNAVAILABLE, "memory is used up")
+            self.assertLess(total(c.shards(1), "host_live"), 8.5 * MIB)
+            exported = self.expect(c.avocado("export", "--timeout", "60"), OK).stdout
+            keys = [line.split(b"\t")[0].decode() for line in exported.splitlines() if line.startswith(b"k")]
+            self.assertGreater(len(keys) * 1000, 0.85 * 8 * MIB)
+            for at in range(0, len(keys), 500):
+                self.assertEqual(set(redis.pipeline(*(f"EXPIRE {k} 3600" for k in keys[at:at + 500]))), {1})
+            epoch = c.members()["epoch"]
+            c.kill(2)
+            self.eventually("it votes again", lambda: c.members()["epoch"] > epoch and c.whole(), seconds=90)
+            self.assertEqual(redis("SET", "more", "v" * 1000).code, "OOM")
+            self.assertEqual(redis("DEL", *keys[:1000]), 1000)
+
+    def test_workers_share_host_memory(self):
+        """Each of four has room for two values of the longest kind, and keys do not come in turns (STORE-36)."""
+        with Cluster("--host-memory", "10M", "--workers", "4") as c, Gateway(c) as gateway, \
+                gateway.connect() as redis:
+            n = 0
+            while (reply := redis("SET", f"k{n}", b"v" * MIB)) == "OK":
+                n += 1
+            self.assertEqual(reply.code, "OOM")
+            self.assertIn(n, (9, 10, 11))
+            self.assertEqual(redis("DEL", *(f"k{i}" for i in range(n))), n)
 
     def test_who_is_away_does_not_keep_writers_out(self):
         """Deleted keys are kept until every member has heard of it (COL-4); one that does not come back is

@@ -308,6 +308,10 @@ bool abd_relieve(struct abd *a, struct abd_out *out);
 void *abd_alloc(struct abd *a, size_t n, struct abd_out *out);
 /* For longer. */
 void *abd_alloc_lasting(struct abd *a, size_t n, struct abd_out *out);
+#ifdef ALLOC_SITE_FAILS /* The simulator fails each caller by itself. */
+#define abd_alloc(a, n, out)                                                                       \
+    (ALLOC_SITE_FAILS() ? (out)->starved = true, NULL : abd_alloc(a, n, out))
+#endif
 /* Keeps what the output lends until the next step. */
 void abd_lend(struct abd *a, void *p, size_t n);
 

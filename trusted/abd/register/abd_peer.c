@@ -79,6 +79,26 @@ void abd_on_query(struct abd *a, const struct abd_in *in, struct abd_out *out)
     }
 }
 
+static NOINLINE RESULT refuse_unless_held(struct abd *a, const struct peer_ask *ask, enum err why)
+{
+    struct store_entry e;
+
+    TRY(abd_find(a, ask->key, &e));
+    return tag_compare(e.tag, ask->tag) < 0 ? why : OK;
+}
+
+/* STORE-29: a coordinator that lacks keys admits more than the others have room for. So the first
+ * attempt of a put must leave the reserve here too. Whatever completes a write may use it. */
+static RESULT admit_first_attempt(struct abd *a, const struct peer_ask *ask)
+{
+    if (ask->name.use == NAME_ORIGIN || ask->name.claim != 0 || ask->tombstone) {
+        return OK;
+    }
+    enum err err = store_admit(a->store, ask->key, STORE_NEED_PEER, ask->value.n);
+
+    return err == OK ? OK : refuse_unless_held(a, ask, err);
+}
+
 /* ABD-21: taken if it is above everything that stands or stood here, floor included; what is held
  * already was taken before. MISMATCH: it is denied, and *ret_held says why. */
 static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store_entry *ret_held,
@@ -95,6 +115,7 @@ static RESULT take_offer(struct abd *a, const struct peer_ask *ask, struct store
         }
     }
     if (is_named(&ask->name)) {
+        TRY(admit_first_attempt(a, ask));
         TRY(abd_pass_begin(a, &ask->name, ask->key, ask->tag, &note));
     }
     TRY(abd_take_in(a, ask, &applied, out));
@@ -152,6 +173,7 @@ static NOINLINE RESULT apply_named(struct abd *a, const struct peer_ask *ask, st
     struct abd_note *n;
     bool applied;
 
+    TRY(admit_first_attempt(a, ask));
     if (ask->name.use == NAME_PLAN) {
         return accept_plan(a, ask);
     }

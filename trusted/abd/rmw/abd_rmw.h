@@ -83,6 +83,7 @@ struct abd_eval_in {
 struct abd_eval {
     bool tombstone;
     bool is_admitted; /* even by a full store (TXN-6) */
+    enum store_need need;
     struct bytes parts[2];
     uint8_t text_len; /* INCR: the new value; APPEND: its length; in decimal */
     uint8_t text[CLIENT_NUMBER_MAX];

@@ -94,7 +94,8 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
     rmw->own.headed = headed;
     rmw->own.name = name_of_proposal(op);
     if (!result->is_admitted) {
-        enum err verdict = store_admit(a->store, abd_key(op), result->tombstone, len);
+        enum store_need need = result->tombstone ? STORE_NEED_DELETE : result->need;
+        enum err verdict = store_admit(a->store, abd_key(op), need, len);
 
         TRY(abd_admit(a, verdict, h->ttl_ms != 0 && rmw->was_absent, len, op->expires_at_ns));
     }
@@ -131,6 +132,7 @@ enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
     }
     if (err == OK && !is_txn) {
         h = next_head(op);
+        result.need = rmw->request.rmw == CLIENT_RMW_EXPIRE ? STORE_NEED_TTL : STORE_NEED_WRITE;
     }
     return err == OK ? set_proposal(a, op, &result, &h, out) : err;
 }

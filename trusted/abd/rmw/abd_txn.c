@@ -50,6 +50,8 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
             (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms, .undone = h.undone + 1};
         ret->parts[0] = in.value;
     }
+    ret->need =
+        m->kind == TXN_HOLD || (m->flags & TXN_DELETES) != 0 ? STORE_NEED_DELETE : STORE_NEED_WRITE;
     ret_head->is_intent = true;
     ret_head->was_absent = in.absent;
     ret->parts[1] = in.request->value;
@@ -223,6 +225,7 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
         return err;
     }
     ret->is_admitted = m.kind != TXN_OPEN;
+    ret->need = STORE_NEED_DELETE;
     return m.kind == TXN_SETTLE ? settle(a, op, &m, ret, ret_head)
                                 : change_record(a, abd_key(op), in, &m, ret);
 }

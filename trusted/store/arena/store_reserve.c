@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Spans that the host must allocate before they are touched (STORE-33). */
-#include "trusted/store/store_arena.h"
+#include "trusted/store/arena/store_arena.h"
 
 enum { STEP = 8 }; /* spans of the margin that are asked for together */
 
