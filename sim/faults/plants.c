@@ -40,6 +40,8 @@ const struct plant plants[] = {
      ABD_PLANT_REJOIN_ROUND, 0, true, true},
     {"offer-unchecked", "an offered write is said to be taken whatever the replica holds",
      ABD_PLANT_OFFER_UNCHECKED, 0, true, true},
+    {"plan-unchecked", "an offered plan is accepted whatever the replica holds",
+     ABD_PLANT_PLAN_UNCHECKED, 0, false, true},
     {"offer-twice", "a denied write gets a second tag although somebody may hold the first",
      ABD_PLANT_OFFER_TWICE, 0, true, true},
     {"doubt-stands", "an offered write that ends in doubt is kept by its coordinator",

@@ -273,6 +273,7 @@ struct trips *trips_open(const struct swarm *s, uint64_t seed)
         const struct end *e = client_at(t, i);
 
         CHECK(txns_init(&(struct txns_config){e->core, e->heap, {(uint8_t)i}}, &t->txns[i]) == OK);
+        core_set_level(e->core, LEVEL_NEWEST);
         if (s->groups_n == 0) {
             core_set_map(e->core, t->r->world.now_ns, &map);
         }

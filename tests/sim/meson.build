@@ -116,6 +116,7 @@ foreach aimed : [
     ['timers', 'copied-time-unrecorded', 'replica', '3000'],
     ['disks', 'space-no-snapshot', 'replica', '300'],
     ['disks', 'space-no-deletes', 'replica', '300'],
+    ['repeats', 'plan-unchecked', 'replica', '3000'],
     ['repeats', 'no-promise', 'replica', '3000'],
     ['repeats', 'nameless-copies', 'replica', '3000'],
     ['repeats', 'covered-is-done', 'replica', '3000'],
