@@ -174,7 +174,7 @@ class ShortScans(ClusterCase):
             self.assertIn(sent, range(limit, most))
 
     def test_all_keys_lie_in_one_group(self):
-        cluster_id = bytes.fromhex(re.search(r"^cluster: (\w+)", self.cluster.yaml.read_text(), re.M)[1])
+        cluster_id = bytes.fromhex(re.search(r'^cluster: "(\w+)', self.cluster.yaml.read_text(), re.M)[1])
         keys = [k for k in (f"skew{i:05d}" for i in range(3000)) if siphash(cluster_id, k.encode()) % 1024 < 64]
         self.load(keys)
         for words, want in ([], keys[:100]), (["--reverse"], keys[:-101:-1]):
