@@ -14,8 +14,9 @@ static void ask(struct bytes in)
     if (look_ask_decode(in, &m) != OK) {
         return;
     }
-    look_ask_encode_head((m.values ? LOOK_FLAG_VALUES : 0U) | (m.relay ? LOOK_FLAG_RELAY : 0U), m.n,
-                         head);
+    look_ask_encode_head((m.values ? LOOK_FLAG_VALUES : 0U) | (m.relay ? LOOK_FLAG_RELAY : 0U) |
+                             (m.may_be_long ? LOOK_FLAG_LONG : 0U),
+                         m.n, head);
     CHECK(memcmp(head, in.p, sizeof(head)) == 0);
     for (uint32_t i = 0; i < m.n; i++) {
         CHECK(m.keys[i].p == in.p + n + 2);

@@ -140,7 +140,8 @@ static RESULT ask(struct core *c, struct look *l, uint32_t i)
 
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
     look_ask_encode_head((i == 0 && l->wants_values ? LOOK_FLAG_VALUES : 0U) |
-                             (l->is_relayed ? LOOK_FLAG_RELAY : 0U),
+                             (l->is_relayed ? LOOK_FLAG_RELAY : 0U) |
+                             (l->keys_n == 1 && c->names_all ? LOOK_FLAG_LONG : 0U),
                          l->keys_n, q.head + q.head_len);
     q.head_len += LOOK_ASK_HEAD_LEN;
     q.cookie = (uint64_t)l->generation << 32 | (uint64_t)(LOOK_COOKIE | i) << 24 |
@@ -387,7 +388,9 @@ static bool take_shown(struct core *c, struct look *l, uint32_t call, struct byt
         return false;
     }
     take_witness(c, l);
-    note_time(c, l, l->calls[call].place);
+    if (shown.n <= LOOK_BODY_MAX) { /* or its time is that of the transfer */
+        note_time(c, l, l->calls[call].place);
+    }
     if (values) {
         core_look_lend_values(c, l, shown);
     }
@@ -479,12 +482,32 @@ static void note_late(struct core *c, const struct look *l)
     hedge_window(&c->looks.hedge, c->now_ns);
 }
 
+/* ABD-27: a long value that is arriving is waited for as a coordinator's answer would be. */
+static bool waits_for_transfer(struct core *c, struct look *l)
+{
+    struct op *o = l->ops[0];
+    uint64_t at_ns =
+        l->keys_n == 1 && l->calls[0].live ? rpc_call_progress_ns(c->rpc, &l->calls[0].call) : 0;
+
+    if (at_ns == 0) {
+        return false;
+    }
+    at_ns = at_ns + o->share_ns < o->deadline_at_ns ? at_ns + o->share_ns : o->deadline_at_ns;
+    if (at_ns <= c->now_ns) {
+        return false;
+    }
+    l->ends_at_ns = at_ns;
+    return true;
+}
+
 void core_look_tick(struct core *c)
 {
     struct look *l;
 
     while ((l = c->looks.first) != NULL && l->due_at_ns <= c->now_ns) {
-        note_late(c, l);
+        if (!waits_for_transfer(c, l)) {
+            note_late(c, l);
+        }
         if (l->ends_at_ns <= c->now_ns) {
             c->counters.look_late += l->left_n;
             give_up(c, l);

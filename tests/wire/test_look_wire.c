@@ -41,11 +41,12 @@ static void test_questions_that_are_none(void **state)
     for (size_t n = 0; n < 9; n++) { /* every prefix */
         refuse_ask((const char *)ASK, n);
     }
-    refuse_ask("\x01\x01\x00\x01\x00kx", 7);   /* bytes behind it */
-    refuse_ask("\x04\x01\x00\x01\x00k", 6);    /* another flag */
-    refuse_ask("\x01\x00\x00", 3);             /* no key */
-    refuse_ask("\x01\x01\x00\x00\x00", 5);     /* an empty key */
-    refuse_ask("\x01\x01\x00\xff\xff\x00", 6); /* longer than there is */
+    refuse_ask("\x01\x01\x00\x01\x00kx", 7);         /* bytes behind it */
+    refuse_ask("\x08\x01\x00\x01\x00k", 6);          /* another flag */
+    refuse_ask("\x05\x02\x00\x01\x00k\x01\x00l", 9); /* two long values */
+    refuse_ask("\x01\x00\x00", 3);                   /* no key */
+    refuse_ask("\x01\x01\x00\x00\x00", 5);           /* an empty key */
+    refuse_ask("\x01\x01\x00\xff\xff\x00", 6);       /* longer than there is */
     for (size_t i = 0; i < 65; i++) {
         many[3 + 3 * i] = 1;
     }

@@ -54,14 +54,15 @@ size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_W
 }
 
 /* Puts the items one behind the other, room kept for what must be said of those to come. */
-static size_t fill(struct replica_group *g, const struct rpc_event *e, const struct look_ask *ask,
-                   bool knows_intents)
+static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
+                                 bool knows_intents, struct mbytes to, enum look_state *ret_last)
 {
     struct replica *r = g->replica;
+    const struct look_ask *ask = &r->look_ask;
     size_t head = ask->values ? LOOK_VALUE_ITEM_LEN : LOOK_ITEM_LEN;
-    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, r->look);
+    size_t at = r->relayed.n == 0 ? 0 : look_relayed_encode(r->relayed, to.p);
 
-    at += replica_introduce(g, r->look + at);
+    at += replica_introduce(g, to.p + at);
     store_burst_begin(g->store, &r->look_burst, ask->keys, ask->n, ask->values);
     for (uint32_t i = 0; i < ask->n; i++) {
         size_t later = (ask->n - i) * head; /* this one's head included */
@@ -69,16 +70,46 @@ static size_t fill(struct replica_group *g, const struct rpc_event *e, const str
         uint32_t value_len = 0;
 
         if (replica_access_may_read(r, e->user, e->session, ask->keys[i])) {
-            struct mbytes room = {.p = r->look + at + head, .n = sizeof(r->look) - at - later};
+            struct mbytes room = {.p = to.p + at + head, .n = to.n - at - later};
 
             abd_show(g->abd, &r->look_burst, i, room, &item, &value_len);
         }
         if (item.state == LOOK_INTENT && !knows_intents) {
             item = (struct look_item){.state = LOOK_ASK};
         }
-        at += look_item_encode_head(&item, ask->values, value_len, r->look + at) + value_len;
+        at += look_item_encode_head(&item, ask->values, value_len, to.p + at) + value_len;
+        *ret_last = item.state;
     }
     return at;
+}
+
+/* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or there
+ * is no room for it now, which a coordinator will say. */
+static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
+                                 bool knows_intents, struct client_response answer)
+{
+    enum { BESIDE_VALUE = 2 + LOOK_RELAYED_MAX + LOOK_WITNESS_MAX + LOOK_VALUE_ITEM_LEN };
+    struct replica *r = g->replica;
+    struct store_entry held;
+    enum look_state state;
+    struct mbytes to;
+
+    if (!replica_access_may_read(r, e->user, e->session, r->look_ask.keys[0]) ||
+        store_find(g->store, r->look_ask.keys[0], &held) != OK) {
+        return false;
+    }
+    to.n = BESIDE_VALUE + (size_t)held.value_len;
+    if (to.n <= sizeof(r->look) || to.n > rpc_reply_share(r->rpc, e->session)) {
+        return false;
+    }
+    to.p = heap_alloc_brief(r->heap, to.n);
+    if (to.p == NULL) {
+        return false;
+    }
+    answer.value = (struct bytes){to.p, fill(g, e, knows_intents, to, &state)};
+    replica_respond(r, e->request, &answer);
+    heap_free(r->heap, to.p, to.n);
+    return true;
 }
 
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
@@ -86,6 +117,7 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
 {
     struct replica *r = g->replica;
     struct client_response answer = {.status = OK};
+    enum look_state last = LOOK_ABSENT;
 
     if (look_ask_decode(m->value, &r->look_ask) != OK) {
         replica_refuse_client(r, e->request, ERR_MALFORMED);
@@ -114,6 +146,10 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);
     }
-    answer.value = (struct bytes){.p = r->look, .n = fill(g, e, &r->look_ask, m->knows_intents)};
-    replica_respond(r, e->request, &answer);
+    answer.value = (struct bytes){
+        r->look, fill(g, e, m->knows_intents, (struct mbytes){r->look, sizeof(r->look)}, &last)};
+    if (last != LOOK_ASK || !r->look_ask.may_be_long || !r->look_ask.values ||
+        !answer_long(g, e, m->knows_intents, answer)) {
+        replica_respond(r, e->request, &answer);
+    }
 }
