@@ -221,6 +221,8 @@ bool roll_is_whole(struct roll *r, void *unused, struct explain *why)
 
 /* ---- waiting ---- */
 
+enum { FURTHER_VOTERS = NODES_MAX / 2 };
+
 static int64_t keys_copied(const struct roll *r)
 {
     const json_t *m;
@@ -237,7 +239,7 @@ static int64_t keys_copied(const struct roll *r)
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
 {
     const uint64_t patience_ms = r->cli->timeout_ms == 0 ? STILL_MS : r->cli->timeout_ms;
-    uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms;
+    uint64_t moved_ms = clock_now_ms(), told_ms = moved_ms, copying_ms = 0;
     struct explain why = {{0}}, told = {{0}};
     int64_t copied = 0;
 
@@ -252,11 +254,14 @@ bool roll_wait(struct roll *r, roll_goal goal, void *ctx)
             return true;
         }
         if (keys_copied(r) != copied) {
+            /* Afterwards the keys are compared with each further voter, and no count rises
+             * (MEM-33). That takes less than copying them did. */
+            copying_ms = copied == 0 ? 0 : copying_ms + (clock_now_ms() - moved_ms);
             copied = keys_copied(r);
             moved_ms = clock_now_ms();
             explain(&why, "%" PRId64 " keys are copied", copied);
         }
-        if (clock_now_ms() - moved_ms > patience_ms) {
+        if (clock_now_ms() - moved_ms > patience_ms + FURTHER_VOTERS * copying_ms) {
             return roll_fail(r, CLI_UNAVAILABLE, "TIMEOUT",
                              "the cluster was not whole in time (%s)", why.text);
         }

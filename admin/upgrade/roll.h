@@ -65,7 +65,8 @@ bool roll_check(struct roll *r);
 /* Returns true once something is so; until then *why says what is missing. */
 typedef bool (*roll_goal)(struct roll *r, void *ctx, struct explain *why);
 /* Waits for the goal, with r->status kept fresh. Gives up when a majority is lost, when a node has
- * lost keys, or when nothing has been copied for --timeout. */
+ * lost keys, or when nothing has been copied for --timeout and the time that comparing the keys
+ * with further voters may take. */
 bool roll_wait(struct roll *r, roll_goal goal, void *ctx);
 /* The goal that every member is up, has copied, and reaches all others. */
 bool roll_is_whole(struct roll *r, void *unused, struct explain *why);
