@@ -83,8 +83,8 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
     return at;
 }
 
-/* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or there
- * is no room for it now, which a coordinator will say. */
+/* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
+ * there is no room for it now, which a coordinator will say. */
 static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
                                  bool knows_intents, struct client_response answer)
 {
