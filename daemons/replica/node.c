@@ -92,11 +92,6 @@ static RESULT open_memory(struct node_shard *s, const struct node_options *o, st
     return OK;
 }
 
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /*
  * An arena is longer than its shard's share of host_memory, which costs only address space. Returns
  * by how much: for what the shard borrows from others (STORE-36), and *ret_spare for what must not
