@@ -206,7 +206,7 @@ static void test_another_configuration_shows(void **state)
 static void test_malformed_looks(void **state)
 {
     static const char *const BODIES[] = {"\x01", "\x01\x00\x00", "\x01\x01\x00\x05\x00k",
-                                         "\x05\x01\x00\x01\x00k"};
+                                         "\x09\x01\x00\x01\x00k"};
     static const size_t LENGTHS[] = {1, 3, 6, 6};
     struct ctx *x = *state;
 

@@ -4,6 +4,8 @@ test('serial', executable('test_serial', 'test_serial.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
 test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('long-rounds', executable('test_long_rounds', 'test_long_rounds.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('long-values', executable('test_long_values', 'test_long_values.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
@@ -103,6 +105,7 @@ foreach aimed : [
     ['returns', 'late-loads', 'replica', '3000'],
     ['returns', 'cut-untold', 'replica', '3000'],
     ['returns', 'return-from-majority', 'replica', '3000'],
+    ['returns', 'copy-any-tag', 'replica', '3000'],
     ['returns', 'return-keeps-proposals', 'replica', '3000'],
     ['flushes', 'rmw-unflushed', 'replica', '3000'],
     ['flushes', 'own-vote-unflushed', 'replica', '3000'],
@@ -142,6 +145,7 @@ foreach aimed : [
     ['expiry', 'lease-restarts', 'protocol', '3000'],
     ['expiry', 'copy-one-witness', 'replica', '3000'],
     ['expiry', 'copy-restarts', 'replica', '3000'],
+    ['expiry', 'copy-no-timers', 'replica', '3000'],
     ['expiry', 'no-reaper', 'protocol', '3000'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
