@@ -100,10 +100,12 @@ void ballast_check(struct run *r)
     struct store_entry e;
 
     for (uint8_t node = 0; r->ballast_n != 0 && node < r->swarm.hosts_n; node++) {
-        struct store *store = r->ops->serves(r, node, 0) ? r->ops->store(r, node, 0) : NULL;
+        for (uint32_t i = 0; i < r->ballast_n; i++) {
+            const struct bytes key = ballast_key(i, name);
+            const uint32_t group = r->swarm.groups_first == 0 ? 0 : run_group_of(r, key);
 
-        for (uint32_t i = 0; store != NULL && i < r->ballast_n; i++) {
-            if (store_find(store, ballast_key(i, name), &e) != OK) {
+            if (r->ops->serves(r, node, group) &&
+                store_find(r->ops->store(r, node, group), key, &e) != OK) {
                 run_fault(r, VERDICT_WRONG, "host %u votes without the key %s", node, name);
             }
         }

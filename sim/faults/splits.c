@@ -39,6 +39,9 @@ void splits_end_sessions(struct run *r, uint8_t end)
             sessions_end(r, end, other, 20 * ms);
         }
     }
+    for (uint8_t host = 0; !is_process(end) && host < c->hosts_n; host++) {
+        core_node_down(c->ends[end].core, r->world.now_ns, host, false); /* of ended processes */
+    }
 }
 
 bool splits_admit(struct run *r, uint8_t client, uint8_t process)
@@ -48,6 +51,9 @@ bool splits_admit(struct run *r, uint8_t client, uint8_t process)
 
     if (r->swarm.groups_first == 0) {
         return true;
+    }
+    if (r->healed && c->runs[c->ends[process].host] != process) {
+        return false; /* Clients have left the copies and sleepers for good. */
     }
     replicas_take_map(r, client, epoch);
     if (registrar_config(r, epoch)->groups_n == core_groups(c->ends[client].core)) {
@@ -74,7 +80,7 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
                                          "expiry", "flushes", "snapshots"};
 
     aim_find(beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))])->draw(s, p, level);
-    s->groups_first = (uint8_t)PICK(p, 1, 1, 2);
+    s->groups_first = s->ballast ? 1 : (uint8_t)PICK(p, 1, 1, 2);
     s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
     s->hosts_n = s->hosts_n < s->nodes_n + 1 && s->change != 0 ? s->nodes_n + 1 : s->hosts_n;
     s->dynamic = true;

@@ -422,7 +422,9 @@ static bool try_snapshot(struct run *r)
 {
     struct txn_load *l = r->txn;
 
-    if (l->tries_n != 0 && l->snapshots.failure != OK && !may_stay_broken(r) && !r->swarm.tight) {
+    /* A split, which may come late, ends the views. */
+    if (l->tries_n != 0 && l->snapshots.failure != OK && !may_stay_broken(r) && !r->swarm.tight &&
+        r->swarm.groups_first == 0) {
         run_fault(r, VERDICT_NOT_LIVE, "a snapshot ended %s after the network healed",
                   err_name(l->snapshots.failure));
     }
