@@ -1,0 +1,30 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A cluster that an earlier release has founded grows under that release's running clients. GROW-10"""
+
+import subprocess
+
+from cluster import HANG_S, OK, run
+from releases import NEW, OLD, Load, OldCluster, ReleaseCase
+
+
+class Growth(ReleaseCase):
+    def test_running_clients_follow_a_split(self):
+        with OldCluster() as c:
+            table, history = self.fill(c), c.base / "history"
+            self.expect(c.upgrade("--to", NEW), OK)
+            for _ in range(3):
+                self.expect(c.member("add"), OK)
+            # It stands still in the middle of its scan, for nobody reads the pipe.
+            words = [OLD / "avocado", "--cluster", c.yaml, "--timeout", "50", "scan", "--prefix", "row/", "--values"]
+            with subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0) as scan, \
+                    Load(c, OLD, "--workload", "mix", "--rate", 500, "--history", history):
+                first = scan.stdout.read(1)
+                self.await_load(c)
+                self.expect(run("avocado", "grow", "--dir", c.dir, "--groups", 8, timeout=3 * HANG_S), OK)
+                self.await_load(c)
+                self.assertEqual(first + scan.communicate(timeout=HANG_S)[0], table.read_bytes())
+            self.expect(run("avocado-sim", "--check-history", history), OK, "linearizable")
+            self.expect(c.avocado("import", table, programs=OLD), OK)
+            self.expect(c.avocado("check", table, programs=OLD), OK)
+            self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
+                             table.read_bytes())
