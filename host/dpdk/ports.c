@@ -218,7 +218,6 @@ static RESULT describe_link(const struct dpdk *d, struct dpdk_port *p, uint32_t 
                             char why[static DPDK_WHY])
 {
     const struct dpdk_port_options *o = p->o;
-    const uint32_t heads = FRAME_IP6_LEN + FRAME_UDP_LEN;
     struct rte_ether_addr mac;
 
     p->link = (struct link_config){.mtu = mtu,
@@ -237,14 +236,6 @@ static RESULT describe_link(const struct dpdk *d, struct dpdk_port *p, uint32_t 
         return ERR_IO;
     }
     memcpy(p->link.mac.b, mac.addr_bytes, FRAME_MAC_LEN);
-    if (mtu < d->node.datagram_bytes + heads) {
-        (void)snprintf(
-            why, DPDK_WHY,
-            "port %s carries %u bytes, datagrams of this cluster have up to %u and %u of "
-            "headers; give the port mtu=%u if it can, or lower `datagram_bytes`",
-            o->device, mtu, d->node.datagram_bytes, heads, d->node.datagram_bytes + heads);
-        return ERR_IO;
-    }
     return OK;
 }
 

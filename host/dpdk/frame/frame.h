@@ -7,7 +7,7 @@
  * one. Ethernet II, ARP (RFC 826), IPv4 (RFC 791), IPv6 (RFC 8200) with neighbour discovery (RFC
  * 4861), UDP (RFC 768). Bytes in, bytes out; no state, no clock.
  *
- * Fragments are refused: the RPC layer cuts what it sends to fit `datagram_bytes`, so nobody honest
+ * Fragments are refused: the RPC layer cuts what it sends to fit the path's MTU, so nobody honest
  * sends any, and to put them together again is a classic of denial of service. Nothing here is
  * trusted: whoever can send frames can forge them, and the AEAD decides.
  */
