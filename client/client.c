@@ -38,7 +38,8 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
     enum avo_status status = status_of(done->status);
     const char *op = done->op == CLIENT_CLOCK ? "id of a write" : status_op_name(op_of(done));
 
-    if (status == AVO_UNAVAILABLE && core_sessions_up(c->core) == 0) {
+    if (status == AVO_UNAVAILABLE && core_sessions_up(c->core) == 0 &&
+        client_wait_text(c) == NULL) {
         (void)snprintf(c->last_error, sizeof(c->last_error), "%s: %s: %s", op,
                        avo_status_text(status), client_first_why(c));
     } else if (status == AVO_TOO_BIG && done->op == CLIENT_RMW) { /* by an append */
@@ -71,7 +72,15 @@ static void explain_status(struct avo_client *c, const struct core_completion *d
                        client_status_text(c, status), has_cause ? " (" : "",
                        has_cause ? err_text(done->cause) : "", has_cause ? ")" : "",
                        status == AVO_INDETERMINATE ? advice : "");
+        if (status == AVO_INDETERMINATE) {
+            client_name_silent_udp(c);
+        }
     }
+}
+
+void client_extend_timeouts(struct avo_client *c)
+{
+    c->extends_timeouts = true;
 }
 
 bool client_is_dead(struct avo_client *c)

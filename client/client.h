@@ -84,6 +84,7 @@ struct avo_client {
     struct core *core;       /* NULL until the first WELCOME */
     struct txns *txns;       /* NULL until the first transaction */
     bool awaits_txn;         /* A snapshot has said AVO_BUSY, and wants news of its commit. */
+    bool extends_timeouts;   /* as in core_config */
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */
     uint64_t map_epoch;      /* of the configuration that the core goes by; 0: none yet */
@@ -165,6 +166,8 @@ enum avo_status client_submit_expecting(struct avo_client *c, struct core_reques
 bool client_is_dead(struct avo_client *c);
 /* The failure to tell about when no node can be reached: one line. */
 const char *client_first_why(const struct avo_client *c);
+/* Adds to last_error a UDP port that does not answer, if there is one. */
+void client_name_silent_udp(struct avo_client *c);
 /* Returns `status`; `what` is the reason. */
 enum avo_status client_refuse(struct avo_client *c, enum avo_status status, const char *what);
 /* The same, for a key or a value beyond the limits; `expect_len` bytes of the value are a

@@ -21,6 +21,10 @@ enum avo_status client_open_with(const struct client_papers *papers,
 /* Connections move to the new identity as in CLI-17. False: out of memory. */
 bool client_take_papers(struct avo_client *c, const struct client_papers *papers);
 
+/* Lets a given timeout_ms leave time for long values, as the default does (CLI-1). Call it after an
+ * opening with no_wait, before anything else. */
+void client_extend_timeouts(struct avo_client *c);
+
 /* No node is connected, and some refuse this identity: it is revoked, or has expired. */
 bool client_is_refused(const struct avo_client *c);
 /* How many replicas keep each key; 0 until a node has answered. */
@@ -36,6 +40,23 @@ bool client_are_disks_full(const struct avo_client *c);
 const char *client_wait_text(struct avo_client *c);
 /* As avo_status_text, but it says that, and whether disks or memory are full. */
 const char *client_status_text(struct avo_client *c, enum avo_status status);
+
+/* The UDP ports of a node that do not answer, although its control connection stands. */
+struct udp_silence {
+    uint32_t node;
+    const char *address; /* good until the client is served again */
+    uint16_t first_port, last_port;
+    bool has_answered; /* earlier on */
+};
+
+bool client_udp_silent_at(const struct avo_client *c, size_t place, struct udp_silence *ret);
+void udp_silence_explain(const struct udp_silence *s, struct explain *why);
+/* Whether there is such a node; `why` tells of the first. */
+bool client_udp_is_silent(const struct avo_client *c, struct explain *why);
+/* Sends a datagram to each port that has never answered. False: there is none. */
+bool client_udp_greet(struct avo_client *c);
+/* Greets until all have answered and the nodes at `places` (bits) are connected or have failed. */
+void client_udp_check(struct avo_client *c, uint32_t places, uint32_t timeout_ms);
 
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);

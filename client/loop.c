@@ -47,6 +47,7 @@ static enum err start_core(struct avo_client *c, const struct control_message *w
         .datagram_bytes = welcome->datagram_bytes,
         .value_max = welcome->value_max,
         .in_flight_max = c->options.in_flight_max,
+        .extends_timeouts = c->extends_timeouts,
         .inner_max = INNER_MAX,
         .day_offset_ns = day_offset_ns(),
         .prefer = c->options.coordinator,

@@ -11,6 +11,8 @@ client_core_sources = files(
     'core/core_ops.c',
     'core/core_parts.c',
     'core/core_probe.c',
+    'core/core_progress.c',
+    'core/core_reach.c',
     'core/core_route.c',
     'core/core_shared.c',
     'core/core_speed.c',
@@ -58,6 +60,7 @@ client_lib = static_library('client', files(
     'scan/scan_view.c',
     'status.c',
     'txn/transaction.c',
+    'udp_check.c',
     'write_id.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.

@@ -213,6 +213,7 @@ AVO_API enum avo_status avo_open(const char *path, const struct avo_options *opt
         status = AVO_NO_MEMORY;
         goto out;
     }
+    c->extends_timeouts = options == NULL || options->timeout_ms == 0;
     status = check_options(options, &c->options, &line);
     if (status == AVO_OK) {
         status = start(c, open_files(c, path, &line), &line);

@@ -226,7 +226,12 @@ static enum avo_status refuse_minority(struct avo_client *c)
         if ((places >> i & 1) != 0) {
             reached++;
         } else if (c->links[i].state == LINK_STANDING || c->links[i].err == OK) {
+            struct udp_silence udp;
+
             explain(&missing, "node %u does not answer", node);
+            if (client_udp_silent_at(c, i, &udp) && !udp.has_answered) {
+                udp_silence_explain(&udp, &missing);
+            }
         } else {
             missing = c->links[i].why;
         }

@@ -38,9 +38,15 @@ const char *client_wait_text(struct avo_client *c)
 {
     const struct core_wait *w =
         c->core == NULL || core_sessions_up(c->core) == 0 ? NULL : core_last_wait(c->core);
+    struct explain why;
 
     if (w != NULL && w->cause == ERR_INTENT) {
         return describe_held(c, w);
+    }
+    if ((w == NULL || w->cause != ERR_FULL) && client_udp_is_silent(c, &why)) {
+        (void)snprintf(c->wait_text, sizeof(c->wait_text), "%s: %.200s",
+                       avo_status_text(AVO_UNAVAILABLE), why.text);
+        return c->wait_text;
     }
     return w != NULL && w->cause == ERR_FULL
                ? "the nodes have no memory to deduplicate more writes, nothing was done; "

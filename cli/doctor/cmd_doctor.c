@@ -2,6 +2,8 @@
 /* avocado doctor: what this machine offers, and what is missing for what. */
 #include "admin/cli.h"
 #include "cli/doctor/doctor.h"
+#include "cli/status/status_udp.h"
+#include "os/json_field.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -99,6 +101,33 @@ static void print_json(const struct doctor_sheet *s, bool good)
     cli_json_print(object);
 }
 
+/* Only where this machine is the client of a cluster. */
+static void examine_udp(const char *path, struct doctor_sheet *to)
+{
+    enum { TIMEOUT_MS = 1000 };
+    struct doctor_check *c;
+    json_t *findings;
+
+    if (access(path, R_OK) != 0) {
+        return;
+    }
+    c = doctor_add(to, "udp-to-nodes", 0);
+    findings = json_array();
+    if (!status_udp_try(path, UINT32_MAX, TIMEOUT_MS, findings)) {
+        doctor_text(c->found, sizeof(c->found), "not tried: no node connects by TCP");
+        doctor_advise(c, DOCTOR_WORSE, "'avocado status' says why");
+    } else if (json_array_size(findings) == 0) {
+        doctor_text(c->found, sizeof(c->found), "all that connect by TCP answer");
+    } else {
+        const json_t *first = json_array_get(findings, 0);
+
+        doctor_text(c->found, sizeof(c->found), "UDP is blocked to %zu of them, first to %s",
+                    json_array_size(findings), field_text(first, "address"));
+        doctor_advise(c, DOCTOR_MISSING, field_text(first, "text"));
+    }
+    json_decref(findings);
+}
+
 int cmd_doctor(struct cli *c, int argc, char **argv)
 {
     const char *wanted = NULL, *dir = NULL;
@@ -134,6 +163,7 @@ int cmd_doctor(struct cli *c, int argc, char **argv)
     }
     doctor_examine(root, &sheet);
     doctor_examine_disk(dir, &sheet);
+    examine_udp(cli_cluster_path(c), &sheet);
     (void)close(root);
     good = doctor_is_ready(&sheet, mode);
     if (c->json) {

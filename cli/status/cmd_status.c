@@ -16,6 +16,7 @@
 #include "admin/supervisor/node_process.h"
 #include "cli/status/status_connections.h"
 #include "cli/status/status_memory.h"
+#include "cli/status/status_udp.h"
 #include "client/profile.h"
 #include "common/decimal.h"
 #include "os/clock.h"
@@ -59,6 +60,7 @@ struct status {
     const char *folder; /* of the cluster on this machine; NULL: there is none */
     bool is_folder_full;
     json_t *health; /* of the CAS; NULL: not known */
+    json_t *udp;    /* status_udp.h */
     struct certificates certificates;
     uint64_t now_s; /* by this machine's clock, as their dates */
 };
@@ -135,6 +137,25 @@ static void ask_all(struct status *s, struct avo_client *client, uint64_t until_
         if (r != NULL && !r->report.is_up) {
             node_report_ask(client, i, (int)(left > ASK_MS_MAX ? ASK_MS_MAX : left), &r->report);
             certificates_add(&s->certificates, &r->report, s->now_s);
+        }
+    }
+}
+
+static void check_udp(struct status *s, const struct avo_client *client, const char *path,
+                      uint32_t timeout_ms)
+{
+    uint32_t places = 0;
+
+    for (size_t i = 0; i < avo_nodes(client); i++) {
+        const struct row *r =
+            client_node_at(client, i) == 0 ? NULL : row_of(s, client_node_at(client, i));
+
+        places |= r != NULL && r->report.is_up ? UINT32_C(1) << i : 0;
+    }
+    (void)status_udp_try(path, places, timeout_ms, s->udp);
+    for (uint32_t i = 0; i < s->n; i++) {
+        for (uint32_t k = 0; k < s->n; k++) {
+            status_udp_among(&s->rows[i].report, &s->rows[k].report, s->udp);
         }
     }
 }
@@ -309,6 +330,7 @@ static void print_table(const struct status *s)
                      SLOTS_N);
     }
     print_condition(s);
+    status_udp_print(s->udp);
     status_services_print(&s->services, any != NULL);
     durable_print(s->health);
     status_troubles_print_ends(s->health);
@@ -391,6 +413,7 @@ static void print_json(const struct status *s)
                               json_boolean(field_flag(s->health, "protected")));
     (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));
     (void)json_object_set_new(object, "memory", memory); /* empty: there is room everywhere */
+    (void)json_object_set(object, "udp_blocked", s->udp);
     (void)json_object_set_new(object, "nodes", nodes);
     status_health_zones_json(s->health, object);
     status_services_json(&s->services, object);
@@ -446,6 +469,10 @@ static int show(struct cli *c, const char *path, const struct cluster_dir *d, st
         json_decref(s.health);
         return cli_fail_status(c, status, s.why);
     }
+    s.udp = json_array();
+    if (status == AVO_OK && !view.metrics) {
+        check_udp(&s, client, path, options.connect_ms);
+    }
     if (c->json) {
         print_json(&s);
     } else if (view.metrics) {
@@ -459,6 +486,7 @@ static int show(struct cli *c, const char *path, const struct cluster_dir *d, st
     }
     status_services_free(&s.services);
     json_decref(s.health);
+    json_decref(s.udp);
     avo_close(client);
     return majority ? CLI_OK : CLI_UNAVAILABLE;
 }

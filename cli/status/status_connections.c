@@ -31,10 +31,13 @@ static void print_one(uint64_t node, uint64_t shard, const json_t *c)
 {
     const char *address = json_string_value(json_object_get(c, "address"));
     const json_t *rtt = json_object_get(c, "rtt");
-    char peer[32] = "client", p50[24] = "-", p99[24] = "-", srtt[24] = "-";
+    char peer[32] = "client", p50[24] = "-", p99[24] = "-", srtt[24] = "-", mtu[24] = "-";
 
     if (json_object_get(c, "node") != NULL) {
         (void)snprintf(peer, sizeof(peer), "node %" PRIu64, field_unsigned(c, "node"));
+    }
+    if (field_unsigned(c, "mtu") != 0) { /* Older releases do not say. */
+        (void)snprintf(mtu, sizeof(mtu), "%" PRIu64, field_unsigned(c, "mtu"));
     }
     if (field_unsigned(c, "srtt_us") != 0) {
         (void)snprintf(srtt, sizeof(srtt), "%" PRIu64, field_unsigned(c, "srtt_us"));
@@ -42,18 +45,18 @@ static void print_one(uint64_t node, uint64_t shard, const json_t *c)
         (void)snprintf(p99, sizeof(p99), "<%" PRIu64, rtt_percentile_us(rtt, 99));
     }
     (void)printf("%-5" PRIu64 "%-6" PRIu64 "%-9s%-22s%-6s%8s%8s%8s%9" PRIu64 "%12" PRIu64
-                 "%12" PRIu64 "%8" PRIu64 "\n",
+                 "%12" PRIu64 "%8" PRIu64 "%6s\n",
                  node, shard, peer, address == NULL ? "" : address,
                  field_flag(c, "down") ? "down" : "up", srtt, p50, p99,
                  field_unsigned(c, "window") / 1024, field_unsigned(c, "rx_packets"),
-                 field_unsigned(c, "tx_packets"), field_unsigned(c, "retransmits"));
+                 field_unsigned(c, "tx_packets"), field_unsigned(c, "retransmits"), mtu);
 }
 
 void status_connections_head(void)
 {
-    (void)printf("\n%-5s%-6s%-9s%-22s%-6s%8s%8s%8s%9s%12s%12s%8s\n", "NODE", "SHARD", "PEER",
+    (void)printf("\n%-5s%-6s%-9s%-22s%-6s%8s%8s%8s%9s%12s%12s%8s%6s\n", "NODE", "SHARD", "PEER",
                  "ADDRESS", "STATE", "RTT us", "P50", "P99", "WIN KiB", "RECEIVED", "SENT",
-                 "RESENT");
+                 "RESENT", "MTU");
 }
 
 void status_connections(const struct node_report *r)

@@ -2,6 +2,7 @@
 #include "client/core/core.h"
 
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
 #include "common/check.h"
 #include "common/prefetch.h"
 #include "common/slots.h"
@@ -507,6 +508,9 @@ RESULT core_submit(struct core *c, uint64_t now_ns, const struct core_request *q
     core_route(c, o);
     count_in(c, o, q->inner);
     core_name_begin(c, o, q->name);
+    if (block != o->key_inline) {
+        core_progress_begin(c, o);
+    }
     c->counters.submitted++;
     if (o->op != CLIENT_GET || !core_look_gather(c, o)) {
         core_dispatch(c, o);

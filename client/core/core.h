@@ -43,6 +43,7 @@ struct core_config {
     uint64_t day_offset_ns;  /* the time of day less now_ns (TXN-13) */
     uint32_t prefer;         /* place of the coordinator to ask first + 1; 0: drawn from the seed */
     bool probes;             /* It measures the round trips to the nodes (CLI-34). */
+    bool extends_timeouts;   /* They count from the last progress of a long value (CLI-1). */
     bool looks;              /* gets ask a majority themselves (CLI-19) */
     bool always_relays;      /* for tests: whatever crowd the replicas report (ABD-26) */
     uint64_t seed;           /* jitter, that draw and lanes; never keys */
@@ -102,6 +103,7 @@ struct core_counters {
     uint64_t submitted, completed, hedges, retries, busy, failed_over, indeterminate, unavailable;
     uint64_t repeated;       /* writes (ONCE-7) */
     uint64_t intents_helped; /* TXN-5 */
+    uint64_t held_bytes;     /* at present, of the keys and values that are not inline */
     uint64_t answers_malformed, answers_stale;
     uint64_t looked, look_differed, look_late; /* gets (CLI-19) */
 };
@@ -210,6 +212,9 @@ enum core_plant {
     CORE_PLANT_DROPS_NAME,
 };
 void core_plant(struct core *c, unsigned plants);
+
+/* The time that a write of so many bytes gets on top of its timeout. */
+uint64_t core_allowance_ns(const struct core *c, size_t bytes, uint64_t timeout_ns);
 
 /* Submitted and not yet taken. */
 uint32_t core_in_flight(const struct core *c);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
 #include "common/check.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -160,6 +161,7 @@ static void set_alarm(struct core *c, struct op *o, uint64_t at_ns)
 void core_free_block(struct core *c, struct op *o)
 {
     if (o->block != o->key_inline) {
+        c->counters.held_bytes -= o->block == NULL ? 0 : (size_t)o->key_len + o->value_len;
         heap_free(c->config.heap, o->block, (size_t)o->key_len + o->value_len);
     }
     o->block = NULL;
@@ -429,6 +431,8 @@ void core_hedge(struct core *c, struct op *o)
 
 void core_alarm(struct core *c, struct op *o)
 {
+    uint64_t patient_until_ns = core_progress_alarm(c, o);
+
     if (c->now_ns >= o->deadline_at_ns) {
         expire(c, o);
         return;
@@ -442,7 +446,11 @@ void core_alarm(struct core *c, struct op *o)
         core_lane_alarm(c, o);
         return;
     case OP_CALLED:
-        core_hedge(c, o);
+        if (c->now_ns < patient_until_ns) {
+            set_alarm(c, o, patient_until_ns);
+        } else {
+            core_hedge(c, o);
+        }
         return;
     case OP_WAITING:
     case OP_PARKED:

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
 #include "common/check.h"
 
 enum {
@@ -492,6 +493,7 @@ static bool waits_for_transfer(struct core *c, struct look *l)
     if (at_ns == 0) {
         return false;
     }
+    (void)core_progress_alarm(c, o);
     at_ns = at_ns + o->share_ns < o->deadline_at_ns ? at_ns + o->share_ns : o->deadline_at_ns;
     if (at_ns <= c->now_ns) {
         return false;

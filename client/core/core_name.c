@@ -2,6 +2,7 @@
 /* Gives writes their names, and repeats those whose outcome is unknown.
  * docs/internals/protocol/once.md */
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
 #include "common/check.h"
 #include "trusted/wire/batch_wire.h"
 
@@ -283,6 +284,9 @@ static NOINLINE void take_reading(struct core *c, struct op *o, const struct cli
     names->clock_ms = m->tag.ts;
     names->read_at_ns = c->now_ns;
     names->good_until_ns = c->now_ns + READING_LASTS_NS;
+    if (m->status != OK) {
+        core_progress_retry(c, o);
+    }
     if (m->status == OK || o->cause != ERR_TIMEOUT) {
         o->cause = m->status == OK ? o->cause : ERR_TIMEOUT;
         ask_same_again(c, o);

@@ -106,6 +106,7 @@ struct op {
     bool is_read, is_help, was_helped;
 
     uint64_t share_ns;
+    uint64_t began_ns; /* 0 until core_progress.c has looked at the deadline */
     struct op_call calls[CORE_CALLS_MAX];
     uint32_t tried; /* places that were asked and have not answered well (bits) */
     uint32_t expect_len;

@@ -42,7 +42,8 @@ static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8
     }
     if (err == ERR_INDETERMINATE) {
         more = "all of it or none; read a key that it wrote before you try again";
-    } else if (err == ERR_UNAVAILABLE && core_sessions_up(c->core) == 0) {
+    } else if (err == ERR_UNAVAILABLE && core_sessions_up(c->core) == 0 &&
+               client_wait_text(c) == NULL) {
         more = client_first_why(c);
     }
     (void)snprintf(c->last_error, sizeof(c->last_error), "%s%s%s%s",

@@ -471,7 +471,9 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
         txn_spoil(t, ERR_USAGE);
         return t->failure != OK ? t->failure : ERR_USAGE;
     }
-    t->deadline_at_ns = now_ns + t->timeout_ms * MS;
+    t->deadline_at_ns =
+        now_ns + t->timeout_ms * MS +
+        core_allowance_ns(t->txns->config.core, t->written_bytes, t->timeout_ms * MS);
     t->end = (struct event){.txn = t, .m = {.kind = TXN_ENDED, .user = user}};
     t->owes_end = true;
     t->events_n++;

@@ -44,6 +44,7 @@ static enum err open_client(struct account *a, const struct grant *grant, struct
         explain(why, "user %s: %s", a->user.name, line.text);
         return status == AVO_REFUSED ? ERR_POLICY : ERR_USAGE;
     }
+    client_extend_timeouts(a->client);
     a->readable =
         event_new(a->gateway->base, avo_fd(a->client), EV_READ | EV_PERSIST, on_readable, a);
     if (avo_fd(a->client) < 0 || a->readable == NULL || event_add(a->readable, NULL) != 0) {
@@ -149,12 +150,31 @@ static void check_readiness(struct account *a)
     }
 }
 
+/* Readiness is judged by TCP until a request fails, so this tries UDP before there is one. The
+ * first tick may only have come before the first answer. */
+static void check_udp(struct account *a)
+{
+    enum { LOGGED_AT = 2 };
+    struct explain why;
+
+    (void)client_udp_greet(a->client);
+    if (!client_udp_is_silent(a->client, &why)) {
+        if (a->udp_silent_ticks >= LOGGED_AT && a->readiness == AVO_OK) {
+            node_log("info", "user %s gets answers by UDP again", a->user.name);
+        }
+        a->udp_silent_ticks = 0;
+    } else if (++a->udp_silent_ticks == LOGGED_AT) {
+        node_log("warning", "user %s gets %s", a->user.name, why.text);
+    }
+}
+
 void accounts_tick(struct gateway *g)
 {
     for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
         next = TAILQ_NEXT(a, link);
         if (!a->is_retired) {
             check_readiness(a);
+            check_udp(a);
         } else if (a->user.references == 0) {
             account_free(a);
         }

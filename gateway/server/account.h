@@ -25,6 +25,7 @@ struct account {
     bool is_granted, is_retired;
     enum avo_status readiness, readiness_logged;
     uint64_t opened_ms;
+    uint32_t udp_silent_ticks;
     bool knows_password;
     uint64_t password_print[2];
 };

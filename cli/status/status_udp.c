@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/status/status_udp.h"
+
+#include "admin/cli.h"
+#include "client/embed.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+#include <inttypes.h>
+
+bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json_t *findings)
+{
+    const struct avo_options options = {.connect_ms = timeout_ms, .in_flight_max = 1};
+    struct avo_client *client;
+    struct udp_silence s;
+    struct explain why;
+
+    if (avo_open(path, &options, &client, why.text, sizeof(why.text)) != AVO_OK) {
+        return false;
+    }
+    client_udp_check(client, places, timeout_ms);
+    for (size_t place = 0; place < avo_nodes(client); place++) {
+        if (client_udp_silent_at(client, place, &s)) {
+            udp_silence_explain(&s, &why);
+            (void)json_array_append_new(
+                findings,
+                json_pack("{s:I,s:o,s:s}", "node", (json_int_t)s.node, "address",
+                          json_sprintf(strchr(s.address, ':') != NULL ? "[%s]:%u" : "%s:%u",
+                                       s.address, s.first_port),
+                          "text", why.text));
+        }
+    }
+    avo_close(client);
+    return true;
+}
+
+void status_udp_among(const struct node_report *from, const struct node_report *running,
+                      json_t *findings)
+{
+    const json_t *shard, *c;
+    struct explain why;
+    size_t i, k;
+
+    json_array_foreach(json_object_get(from->json, "shards"), i, shard)
+    {
+        json_array_foreach(json_object_get(shard, "connections"), k, c)
+        {
+            if (running->is_up && field_unsigned(c, "node") == running->node &&
+                field_flag(c, "down")) {
+                explain(&why,
+                        "node %" PRIu64 " gets no answer from node %" PRIu64
+                        " on UDP %s, although TCP connects; let UDP pass there and back",
+                        from->node, running->node, field_text(c, "address"));
+                (void)json_array_append_new(
+                    findings, json_pack("{s:I,s:I,s:s,s:s}", "node", (json_int_t)running->node,
+                                        "from_node", (json_int_t)from->node, "address",
+                                        field_text(c, "address"), "text", why.text));
+                return;
+            }
+        }
+    }
+}
+
+void status_udp_print(const json_t *findings)
+{
+    const json_t *f;
+    size_t i;
+
+    json_array_foreach(findings, i, f)
+    {
+        cli_print("UDP BLOCKED: %s%s.\n",
+                  json_object_get(f, "from_node") == NULL ? "this machine gets " : "",
+                  field_text(f, "text"));
+    }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/core/core_progress.h"
+
+#include "client/core/core_internal.h"
+
+static const uint64_t LIMIT_NS = CLIENT_TIMEOUT_MS_MAX * UINT64_C(1000000);
+
+enum { LONG_BYTES = 16 << 10, NS_PER_BYTE = 1000 };
+
+static uint64_t timeout_of(const struct op *o)
+{
+    return o->share_ns * CORE_CALLS_MAX;
+}
+
+/* The steps of a commit keep to the deadline of their transaction. */
+static bool may_extend(const struct core *c, const struct op *o)
+{
+    return c->config.extends_timeouts && o->rmw != CLIENT_RMW_TXN && !o->is_help;
+}
+
+static void extend(struct op *o, uint64_t at_ns)
+{
+    if (o->began_ns == 0) {
+        o->began_ns = o->deadline_at_ns - timeout_of(o);
+    }
+    at_ns = at_ns < o->began_ns + LIMIT_NS ? at_ns : o->began_ns + LIMIT_NS;
+    o->deadline_at_ns = at_ns > o->deadline_at_ns ? at_ns : o->deadline_at_ns;
+}
+
+uint64_t core_allowance_ns(const struct core *c, size_t bytes, uint64_t timeout_ns)
+{
+    uint64_t ns = (c->counters.held_bytes + bytes) * NS_PER_BYTE;
+
+    if (!c->config.extends_timeouts || bytes <= LONG_BYTES) {
+        return 0;
+    }
+    return ns < LIMIT_NS - timeout_ns ? ns : LIMIT_NS - timeout_ns;
+}
+
+/* The coordinator's timeout and the end of a write (ONCE-2) are fixed before the value leaves, and
+ * the client does not see it travel among the replicas. So this time is given in advance. */
+void core_progress_begin(struct core *c, struct op *o)
+{
+    size_t bytes = (size_t)o->key_len + o->value_len;
+
+    if (!op_is_read(o) && may_extend(c, o)) {
+        extend(o, o->deadline_at_ns + core_allowance_ns(c, bytes, timeout_of(o)));
+    }
+    c->counters.held_bytes += bytes;
+}
+
+/* A coordinator gets half of the time that is left, and must have the value before that is over. */
+void core_progress_retry(const struct core *c, struct op *o)
+{
+    if (o->value_len > LONG_BYTES && may_extend(c, o) && o->began_ns != 0) {
+        extend(o, c->now_ns + 3 * (c->now_ns - o->began_ns));
+    }
+}
+
+static uint64_t later(uint64_t a_ns, uint64_t b_ns)
+{
+    return a_ns > b_ns ? a_ns : b_ns;
+}
+
+/* Of the operation's own calls. 0: none has made any. */
+static uint64_t own_progress_ns(const struct core *c, const struct op *o)
+{
+    uint64_t at_ns = 0;
+
+    for (uint32_t i = 0; i < CORE_CALLS_MAX; i++) {
+        at_ns =
+            later(at_ns, o->calls[i].live ? rpc_call_progress_ns(c->rpc, &o->calls[i].call) : 0);
+    }
+    for (uint32_t i = 0; o->look != NULL && i < o->look->calls_n; i++) {
+        const struct look_call *call = &o->look->calls[i];
+
+        at_ns = later(at_ns, call->live ? rpc_call_progress_ns(c->rpc, &call->call) : 0);
+    }
+    return at_ns;
+}
+
+uint64_t core_progress_alarm(const struct core *c, struct op *o)
+{
+    bool is_queued = o->state == OP_WAITING || (op_is_read(o) && o->cause == ERR_BUSY);
+    uint64_t own_ns, any_ns;
+
+    if (!may_extend(c, o)) {
+        return 0;
+    }
+    own_ns = own_progress_ns(c, o);
+    any_ns = is_queued ? rpc_progress_ns(c->rpc) : own_ns;
+    if (any_ns != 0) {
+        extend(o, any_ns + timeout_of(o));
+    }
+    /* Asking another node would send the value a second time. */
+    return own_ns == 0 ? 0 : own_ns + (op_is_read(o) ? o->share_ns : timeout_of(o) / 8 * 5);
+}

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLIENT_CORE_CORE_PROGRESS_H
+#define CLIENT_CORE_CORE_PROGRESS_H
+
+/* Deadlines that leave time for long values (CLI-1, RPC-30), if core_config.extends_timeouts. */
+
+#include "client/core/core_ops.h"
+
+/* A new operation whose key and value are not inline. */
+void core_progress_begin(struct core *c, struct op *o);
+/* A write has reached its coordinator too late (ONCE-2), and is sent again. */
+void core_progress_retry(const struct core *c, struct op *o);
+/* Moves the deadline after progress. Returns until when no other node is to be asked. */
+uint64_t core_progress_alarm(const struct core *c, struct op *o);
+
+#endif
