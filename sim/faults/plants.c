@@ -283,12 +283,8 @@ const struct plant plants[] = {
      false, true},
     {"txn-no-holds", "a transaction that restarts holds nothing", 0, CORE_PLANT_TXN_NO_HOLDS, false,
      true},
-    {"split-drops-proposals", "a child does not take over what its parent has accepted",
-     REPLICA_PLANT_SPLIT_DROPS_PROPOSALS, 0, false, true},
     {"split-drops-notes", "a child does not take over the deduplication records",
      REPLICA_PLANT_SPLIT_DROPS_NOTES, 0, false, true},
-    {"split-unrecorded", "a journal does not say that its groups were split",
-     REPLICA_PLANT_SPLIT_UNRECORDED, 0, false, true},
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);

@@ -84,5 +84,6 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
     s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
     s->hosts_n = s->hosts_n < s->nodes_n + 1 && s->change != 0 ? s->nodes_n + 1 : s->hosts_n;
     s->dynamic = true;
+    s->leave = 0; /* Two that are leaving could both get a vote in a group that moves (MEM-14). */
     s->upgrades = s->holds_level_1 = false;
 }

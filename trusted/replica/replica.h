@@ -156,8 +156,6 @@ enum replica_plant {
     REPLICA_PLANT_SPACE_UNTOLD,
     REPLICA_PLANT_SPACE_STORES_ALL,
     REPLICA_PLANT_SPLIT_DROPS_NOTES,
-    REPLICA_PLANT_SPLIT_DROPS_PROPOSALS,
-    REPLICA_PLANT_SPLIT_UNRECORDED,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

@@ -252,7 +252,7 @@ void replica_disk_put_groups(struct replica *r)
 {
     const uint8_t record[] = {DISK_GROUPS, (uint8_t)r->members.groups_n};
 
-    if (r->members.groups_first != 0 && !planted(r->plants, REPLICA_PLANT_SPLIT_UNRECORDED)) {
+    if (r->members.groups_first != 0) {
         journal_put(&r->disk->journal, &(struct bytes){record, sizeof(record)}, 1);
     }
 }

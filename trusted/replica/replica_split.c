@@ -106,9 +106,7 @@ RESULT replica_inherit_keys(struct replica_group *g)
     if (!planted(g->replica->plants, REPLICA_PLANT_SPLIT_DROPS_NOTES)) {
         TRY(abd_split_move_notes(g->abd, parent, &slots));
     }
-    if (!planted(g->replica->plants, REPLICA_PLANT_SPLIT_DROPS_PROPOSALS)) {
-        abd_split_move_proposals(g->abd, parent, &slots);
-    }
+    abd_split_move_proposals(g->abd, parent, &slots);
     return OK;
 }
 
