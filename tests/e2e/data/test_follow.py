@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients find nodes that have all moved: from the CAS (CLI-22), and without it from their cache (CLI-50)."""
 
+import contextlib
+import json
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPSConnection
 
 from cluster import BUILD, OK, ROOT, UNAVAILABLE, Case, run
 from test_returns import Machines, free_ports, kill_all
@@ -39,13 +43,22 @@ class Follow(Case):
             idle.stdin.write(b"\n")
             self.assertEqual(idle.stdout.readline(), b"v\n")
 
+        def edition():
+            """An attested gateway fetches the addresses when this changes."""
+            tls = ssl.create_default_context(cafile=app / "ca.crt")
+            with contextlib.closing(HTTPSConnection(m.address, context=tls)) as cas:
+                cas.request("GET", "/v1/gateway")
+                return json.load(cas.getresponse())["edition"]
+
         idle_reads()
+        before = edition()
         for node in 1, 2, 3:
             kill_all(m.folder(node))
         m.ports[1:4] = [port for port in free_ports(9) if port not in m.ports][:3]
         for done in m.joins.map(m.join, (1, 2, 3)):
             self.expect(done, OK)
         idle_reads()
+        self.assertNotEqual(edition(), before)
 
         cache_dir.mkdir()
         self.expect(self.get(stale, AVOCADO_CACHE_DIR=str(m.base / "missing")), OK)
