@@ -12,7 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPSConnection
 
 from cluster import BUILD, OK, ROOT, UNAVAILABLE, Case, run
-from test_returns import Machines, free_ports, kill_all
+from machines import Machines
+from power import kill_all
+from world import free_ports
 
 IDLE = """import avocado_kv, sys
 with avocado_kv.Client(sys.argv[1], timeout=40) as c:
