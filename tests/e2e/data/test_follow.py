@@ -48,6 +48,7 @@ class Follow(Case):
         def edition():
             """An attested gateway fetches the addresses when this changes."""
             tls = ssl.create_default_context(cafile=app / "ca.crt")
+            tls.check_hostname = False  # Python sends no server name for an IP address.
             with contextlib.closing(HTTPSConnection(m.address, context=tls)) as cas:
                 cas.request("GET", "/v1/gateway")
                 return json.load(cas.getresponse())["edition"]
