@@ -269,6 +269,20 @@ static bool says_software(const struct status *s)
     return does;
 }
 
+static void print_divergences(const struct status *s)
+{
+    for (uint32_t i = 0; i < s->n; i++) {
+        const struct node_report *p = &s->rows[i].report;
+
+        if (p->is_up && p->divergences != 0) {
+            (void)printf("DIVERGENCE: node %s has met %" PRIu64
+                         " keys with other values under equal "
+                         "tags at node %s: replace the node that differs from the others.\n",
+                         s->rows[i].node, p->divergences, p->diverged_from);
+        }
+    }
+}
+
 static void print_table(const struct status *s)
 {
     const struct node_report *any = NULL;
@@ -316,16 +330,7 @@ static void print_table(const struct status *s)
     backup_print_age(s->health);
     status_services_emergency(s->health);
     status_services_collateral(s->health);
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct node_report *p = &s->rows[i].report;
-
-        if (p->is_up && p->divergences != 0) {
-            (void)printf("DIVERGENCE: node %s has met %" PRIu64
-                         " keys with other values under equal "
-                         "tags at node %s: replace the node that differs from the others.\n",
-                         s->rows[i].node, p->divergences, p->diverged_from);
-        }
-    }
+    print_divergences(s);
     if (any != NULL) {
         status_health_protection(s->health, says_software(s));
     }
