@@ -41,7 +41,11 @@ uint32_t once_client_level(const struct run *r, uint8_t end)
         return LEVEL_0_1;
     }
     /* Members of level 0 refuse names, and are then asked without. */
-    return replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ? LEVEL_0_2 : LEVEL_NEWEST;
+    if (r->swarm.holds_level_1 ||
+        (r->swarm.upgrades && replicas_of(r)->keeper.reg.current.level < LEVEL_0_3)) {
+        return LEVEL_0_2;
+    }
+    return LEVEL_NEWEST;
 }
 
 void once_interrupt(struct run *r, uint8_t end)
