@@ -193,7 +193,6 @@ class Members(Case):
                 [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "a", "--records", "500",
                  "--seconds", "3", "--clients", "1", "--depth", "2", "--history", history],
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-            first_damage = time.monotonic()
             hostile("memory", c.pid(2))
             self.expect(c.avocado("check", "--coordinator", 2, "-", stdin=some), OK)
             self.eventually("it is a new member", lambda: self.incarnations(c)[2] > before[2])
@@ -206,11 +205,10 @@ class Members(Case):
 
             hostile("memory", c.pid(3))  # the next within seconds: reported, not obeyed
             self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
-            self.eventually("it is noticed", lambda: self.node_lost_keys(c, 3) > 0 or self.incarnations(c)[3] > before[3])
-            listed, after = c.member("list"), self.incarnations(c)[3]
-            if time.monotonic() - first_damage < 9:  # The pause of 10 s may have passed on a busy machine.
-                self.expect(listed, OK, "keys lost to its host")
-                self.assertEqual(after, before[3])
+            self.eventually("it is noticed", lambda: self.node_lost_keys(c, 3) > 0)
+            self.expect(c.member("list"), OK, "keys lost to its host")
+            self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
+            self.assertEqual(self.incarnations(c)[3], before[3])
 
     def test_three_five_three(self):
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:
