@@ -72,7 +72,7 @@ static json_t *connection_json(const struct cluster *c, const struct replica_ses
                {"window", i->window}, {"in_flight", i->flight}, {"rx_packets", i->rx_packets},
                {"rx_bytes", i->rx_bytes}, {"tx_packets", i->tx_packets}, {"tx_bytes", i->tx_bytes},
                {"retransmits", i->retransmits}, {"auth_failed", i->auth_failed},
-               {"enclave_bytes", i->heap_bytes});
+               {"enclave_bytes", i->heap_bytes}, {"mtu", i->mtu});
     (void)json_object_set_new(o, "rtt", rtt_json(i->rtt));
     return o;
 }
