@@ -193,8 +193,7 @@ static RESULT open_dpdk(struct node *n, struct explain *why)
     const struct cluster *c = &n->cluster;
     const struct dpdk_node node = {.address = c->members[n->self].address,
                                    .port = c->members[n->self].data_port,
-                                   .shards = c->shards,
-                                   .datagram_bytes = c->datagram_bytes};
+                                   .shards = c->shards};
     char what[DPDK_WHY];
     enum err err = OK;
 

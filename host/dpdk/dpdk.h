@@ -68,7 +68,6 @@ struct dpdk_node {
     const char *address; /* of the kernel's socket: IPv4 or IPv6 literal */
     uint16_t port;       /* UDP port of the first shard */
     uint32_t shards;
-    uint32_t datagram_bytes; /* the longest that is sent */
 };
 
 /* False in the replica for enclaves, which has no links in shared memory either. */

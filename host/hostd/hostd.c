@@ -198,10 +198,8 @@ static RESULT refuse_dpdk(const char *why)
 
 static RESULT start_dpdk(struct hostd *d)
 {
-    const struct dpdk_node node = {.address = d->o.address,
-                                   .port = (uint16_t)d->o.data_port,
-                                   .shards = d->o.shards,
-                                   .datagram_bytes = DATAGRAM_DEFAULT};
+    const struct dpdk_node node = {
+        .address = d->o.address, .port = (uint16_t)d->o.data_port, .shards = d->o.shards};
     char why[DPDK_WHY];
 
     if (d->o.io != IO_DPDK || dpdk_open(&d->o.dpdk, &node, &d->dpdk, why) == OK) {

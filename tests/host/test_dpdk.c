@@ -74,8 +74,7 @@ static void open_dpdk(void)
     struct dpdk_options o = {.eal = "--no-huge -m 128 --no-pci --no-shconf --no-telemetry "
                                     "--log-level=*:error --vdev=net_af_packet0,iface=vb,"
                                     "framesz=9216,blocksz=36864,framecnt=256"};
-    const struct dpdk_node node = {
-        .address = "10.9.0.2", .port = PORT, .shards = SHARDS, .datagram_bytes = 8192};
+    const struct dpdk_node node = {.address = "10.9.0.2", .port = PORT, .shards = SHARDS};
     char why[DPDK_WHY] = "";
 
     if (dpdk_port_parse("net_af_packet0,ip=10.9.0.2/24,ip=fd0a::2/64,mtu=9000", &o, why) != OK ||
