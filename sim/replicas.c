@@ -447,6 +447,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
                                  .shards_n = run_shards(r),
                                  .datagram_bytes = r->swarm.datagram_bytes,
                                  .value_max = r->swarm.value_limit,
+                                 .extends_timeouts = r->swarm.paths.extends_timeouts,
                                  .in_flight_max =
                                      r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : 16,
                                  .prefer = prefer,

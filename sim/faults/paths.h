@@ -10,11 +10,14 @@
 
 struct paths {
     /* Each direction between two endpoints drops what is longer than its MTU, which is drawn from
-     * this range, anew in each period. When the network heals, the paths stay as narrow as they are. */
+     * this range, anew in each period. When the network heals, the paths stay as narrow as they
+     * are. */
     uint32_t mtu_min, mtu_max;
     uint64_t period_ns; /* 0: an MTU never changes. */
-    /* Each endpoint sends at this rate, and drops what would wait longer, until the network heals. */
+    /* Each endpoint sends at this rate, and drops what would wait longer, until the network
+     * heals. */
     uint64_t bytes_per_s, queue_ns;
+    bool extends_timeouts; /* Clients do, as the gateway does (CLI-1). */
 };
 
 struct run;
