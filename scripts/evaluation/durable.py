@@ -86,6 +86,7 @@ class Backup(Experiment):
         c.progress.step(f"{self.title}: {records:,} records")
         with ExitStack() as stack:
             old = c.up(stack, Avocado)
+            shutil.copy(old.deployment.cas.dir / "cas/recovery.pub", old.app.dir)
             share = self.load_beside(c, old, records)
             backup = self.command(old, "backup", old.folder / "file")
             key = shutil.copy(old.deployment.cas.dir / "cas/recovery.key", old.folder)

@@ -144,9 +144,8 @@ def ratio(ours, theirs):
 
 class ReadRatio(Experiment):
     name, title = "read_ratio", "Throughput by share of reads"
-    text = ("16-byte keys, 64-byte values, drawn uniformly, 128 operations in flight. Read the guarantees first: "
-            "only Avocado and etcd are linearizable, and only Avocado and etcd survive the loss of a node "
-            "without losing acknowledged writes.")
+    text = ("16-byte keys and 64-byte values, with 128 operations in flight. Only Avocado and etcd are linearizable, "
+            "and survive the loss of a node without losing acknowledged writes.")
     in_flight = {}  # clients and depth, where they are not the system's own
     goal = 1.5  # times Redis without WAIT
 
@@ -243,6 +242,7 @@ class ValueSize(Experiment):
 class Unloaded(Experiment):
     name, title = "unloaded", "Latency without load"
     text = "One client, one operation at a time."
+    page_rounds = 1
 
     def runs(self, c):
         return len(usual_systems(c)) * 2 * c.repetitions
@@ -252,7 +252,7 @@ class Unloaded(Experiment):
             systems = all_systems(c, stack)
             return repeat(c, self.title, [
                 (s.name, w, lambda s=s, w=w: c.bench(s, w, records=1000, clients=1, depth=1, seconds=c.seconds / 2))
-                for w in ("get", "put") for s in systems], once=(Etcd.name,) if c.for_page else ())
+                for w in ("get", "put") for s in systems])
 
     def tables(self, data):
         return [Table(["one at a time, µs", "get p50", "get p99", "put p50", "put p99"],

@@ -15,7 +15,7 @@ Figures = dict[str, Any]
 
 class HotKey(Experiment):
     name, title = "hot_key", "32 clients on one key"
-    text = ("Each client has one operation in flight. A compare-and-set is a get and a conditional write, counted as "
+    text = ("32 clients use one key, each with one operation in flight. A compare-and-set is a get and a conditional write, counted as "
             "one operation whether it wins or loses, and is compared with a plain SET.")
     page_rounds = 1
     of_redis = {"incr": "incr", "cas": "put", "put": "put"}

@@ -47,7 +47,8 @@ class ScaleOut(Experiment):
             for s in systems.values():
                 c.bench(s, "get", seconds=0.05)
             figures: Figures = repeat(c, self.title, [(name, n, partial(self.once, c, quotas, s, *load))
-                                                      for name, load in self.loads.items() for n, s in systems.items()])
+                                                      for name, load in self.loads.items() for n, s in systems.items()],
+                                      once=("short scans",) if c.for_page else ())
         return figures
 
     def gain(self, data: Figures, load: str) -> float:

@@ -162,8 +162,8 @@ class Avocado(InLab):
         self.cluster = str(self.deployment.yaml)
 
     def pid(self, node):
-        """Of its replica. Gramine's processes are named `loader`."""
-        return self.servers[node - 1].pids("avocadod", "loader")[0]
+        """Of its replica. Gramine's processes are named `exe`."""
+        return self.servers[node - 1].pids("avocadod", "exe")[0]
 
     def sent(self):
         """Datagrams and bytes that its replicas have sent so far."""

@@ -152,8 +152,6 @@ class Rebuild(Experiment):
         with ExitStack() as stack:
             systems = rivals(c, stack)
             for s in systems:
-                if isinstance(s, Redis):
-                    s.cluster = s.deployment.url()  # Loading with WAIT would take long.
                 fill(s, records=self.keys(c), clients=8, depth=128, threads=2)
             figures: Figures = repeat(c, self.title, [(s.name, f"{rtt_ms} ms", partial(self.once, c, s, rtt_ms))
                                                       for rtt_ms in self.rtts_ms for s in systems])

@@ -9,30 +9,41 @@ from lab import ZONES, Host, bench, wait_for
 
 from .experiments import Context, Experiment, all_systems, middle, repeat
 from .goals import Goal
-from .systems import OUTSIDE, Avocado, InLab, RedisWait1
+from .systems import OUTSIDE, Avocado, InLab, Redis
 from .tables import Table
 
 Figures = dict[str, Any]
-OURS, THEIRS = Avocado.name, RedisWait1.name
 RECORDS = 100
+
+
+class RedisWaiting(Redis):
+    name, waits = "Redis, WAIT", True
+
+
+OURS, THEIRS = Avocado.name, RedisWaiting.name
 
 
 def rivals(c: Context, stack: ExitStack, **how: Any) -> list[InLab]:
     """Avocado and, if it is installed, Redis. Each has a lab of its own, and gets the same rules."""
-    return list(all_systems(c, stack, (Avocado, RedisWait1), **how))
+    return list(all_systems(c, stack, (Avocado, RedisWaiting), **how))
+
+
+def target(system: InLab, options: Figures) -> str:
+    """WAIT blocks its connection for a round trip, so a pipeline gets one for each half of its SETs."""
+    return str(system.cluster) + (f"&every={max(1, options.get('depth', 1) // 2)}" if system.name == THEIRS else "")
 
 
 def fill(system: InLab, workload: str = "get", **options: Any) -> None:
     """Do this before the network gets slow."""
     options = {"records": RECORDS, "warmup": 0, "timeout": 30, **options}
-    bench(system.app, system.cluster, workload, 0.01, **options)
+    bench(system.app, target(system, options), workload, 0.01, **options)
 
 
 def run(c: Context, system: InLab, workload: str, rtt_ms: float = 0, app: Host | None = None, **options: Any) -> Figures:
     """On records that are there. The run and its warm-up last for a number of round trips at least."""
     options = {"records": RECORDS, "warmup": f"{max(c.warmup, 8 * rtt_ms / 1000):.3f}", "no_load": True, **options}
-    return bench(app or system.app, system.cluster, workload, max(options.pop("seconds", c.seconds), 10 * rtt_ms / 1000),
-                 **options)
+    seconds = max(options.pop("seconds", c.seconds), 10 * rtt_ms / 1000)
+    return bench(app or system.app, target(system, options), workload, seconds, **options)
 
 
 def worst(data: Figures, name: str, point: str, field: str) -> float | None:
@@ -48,7 +59,7 @@ def scaled(value: float | None, unit: float) -> float | None:
 class Zones(Experiment):
     name, title = "zones", "Three zones, 1 ms apart"
     text = ("One node in each zone. The application is in the zone of Redis' primary, or in another one. "
-            "Redis waits for one replica after each write.")
+            "Times are medians of lone operations; rates are of 8 clients with 16 in flight each.")
     page_rounds = 1
     workloads = ("get", "put", "incr")
     places = {"beside the primary": ZONES[0], "in another zone": ZONES[1]}
@@ -80,7 +91,7 @@ class Zones(Experiment):
 class RoundTrips(Experiment):
     name, title = "round_trips", "Round trips of one operation"
     text = ("The median time of a lone operation, divided by the round trip between zones. From a zone it is the worst of "
-            "the three zones. Redis waits for a majority after each write.")
+            "the three zones.")
     page_rounds = 1
     # Its replicas, where the application is, the workload, the round trip in ms, and the goal.
     points = {"get from a zone": (3, ZONES, "get", 20, 1),
@@ -185,7 +196,7 @@ class Loss(Experiment):
 
     def once(self, c: Context, system: InLab, workload: str, percent: int) -> Figures:
         system.lab.loss(percent)
-        return run(c, system, workload, clients=16, timeout=30)
+        return run(c, system, workload, clients=16, timeout=30, seconds=2 * c.seconds)
 
     def measure(self, c: Context) -> Figures:
         with ExitStack() as stack:

@@ -152,6 +152,7 @@ class Host(Box):
         (self.dir / "etc").mkdir(parents=True)
         shutil.copy("/etc/ld.so.cache", self.dir / "etc")
         (self.dir / "etc/nsswitch.conf").write_text("hosts: files\n")
+        (self.dir / "etc/resolv.conf").touch()  # Gramine does not start without it.
         (self.dir / "etc/passwd").write_text("root:x:0:0::/:/bin/sh\n")
         os.link(lab.dir / "hosts", self.dir / "etc/hosts")
 
@@ -163,6 +164,9 @@ class Host(Box):
                         "up", "type", "veth", "peer", "name", "e0", "address", f"02:77:00:00:00:{self.number:02x}",
                         "netns", str(self.holder_pid)], check=True)
         self.sh(f"ip link set lo up; ip addr add {self.ip}/24 dev e0; ip link set e0 up; mount --bind etc /etc")
+        # What its programs leave in shared memory ends with the machine.
+        if not any(folder.resolve().is_relative_to("/dev/shm") for folder in (self.dir, self.build)):
+            self.sh("mount -t tmpfs none /dev/shm")
         self.plug()
 
     def plug(self) -> None:
