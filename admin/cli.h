@@ -131,6 +131,7 @@ int cmd_recover(struct cli *c, int argc, char **argv);
 int cmd_invite(struct cli *c, int argc, char **argv);
 int cmd_down(struct cli *c, int argc, char **argv);
 int cmd_grow(struct cli *c, int argc, char **argv);
+int cmd_eviction(struct cli *c, int argc, char **argv);
 int cmd_restart(struct cli *c, int argc, char **argv);
 int cmd_upgrade(struct cli *c, int argc, char **argv);
 int cmd_status(struct cli *c, int argc, char **argv);

@@ -81,6 +81,7 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
     r.copied_keys = field_unsigned(o, "copied_keys");
     r.members = field_unsigned(o, "members");
     r.members_up = field_unsigned(o, "members_up");
+    r.evicts = field_unsigned(o, "evicts") != 0;
     r.uptime_s = field_unsigned(o, "uptime_s");
     r.certificate_issued = field_unsigned(o, "certificate_issued");
     r.certificate_until = field_unsigned(o, "certificate_until");
@@ -93,6 +94,9 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
         r.enclave_used += field_unsigned(shard, "enclave_used");
         r.enclave_limit += field_unsigned(shard, "enclave_limit");
         r.host_used += counter(shard, "store", "host_used");
+        r.evicted += counter(shard, "abd", "evicted");
+        r.is_eviction_blocked |= counter(shard, "abd", "eviction_blocked") != 0;
+        r.overdue += counter(shard, "abd", "expiry_overdue");
         r.divergences += counter(shard, "abd", "divergences");
         add_nodes(json_object_get(shard, "diverged_from"), r.diverged_from,
                   sizeof(r.diverged_from));
@@ -153,4 +157,10 @@ void node_report_free(struct node_report *r)
 {
     json_decref(r->json);
     r->json = NULL;
+}
+
+bool node_report_is_short_of_host_memory(const struct node_report *r)
+{
+    return node_report_percent(r->host_used, r->host_limit) >= NODE_REPORT_SHORT &&
+           (!r->evicts || r->is_eviction_blocked);
 }

@@ -26,7 +26,9 @@ struct node_report {
     uint64_t keys, value_bytes, enclave_used, enclave_limit, host_used, host_limit, ops;
     uint64_t tombstones;                            /* deleted keys that it still knows */
     uint64_t certificate_issued, certificate_until; /* Unix time */
-    uint64_t keys_lost;     /* that it held in pages which its host destroyed (STORE-18) */
+    uint64_t keys_lost;        /* that it held in pages which its host destroyed (STORE-18) */
+    uint64_t evicted, overdue; /* keys that it has had evicted; that have expired and wait */
+    bool evicts, is_eviction_blocked;
     uint64_t divergences;   /* keys that were met with other values under equal tags */
     char diverged_from[64]; /* nodes, with commas between */
     json_t *json;           /* the whole report, or NULL */
@@ -40,7 +42,10 @@ void node_report_ask(struct avo_client *client, size_t place, int timeout_ms,
 bool node_report_parse(const char *text, struct node_report *ret);
 /* Percent of memory from which on users are warned. */
 enum { NODE_REPORT_SHORT = 80 };
+
 unsigned node_report_percent(uint64_t used, uint64_t limit);
+/* A cache is meant to be full, and is short of memory only if it finds nothing to evict. */
+bool node_report_is_short_of_host_memory(const struct node_report *r);
 /* Host memory is short, and much of what the node knows is deleted keys: they are forgotten when
  * every member has heard of it (COL-4). */
 bool node_report_is_held_up(const struct node_report *r);

@@ -64,13 +64,28 @@ static const char *find_configuration(const char *at)
     return *at == ' ' && isalpha((unsigned char)at[strspn(at, " ")]) ? at : NULL;
 }
 
-char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
+/* Of a scalar on one line, without the comment behind it. */
+static size_t value_length(const char *at)
 {
-    static const char *const units[] = {"", "KiB", "MiB", "GiB"};
+    const size_t line = strcspn(at, "\r\n");
+    const char *quote =
+        line > 0 && (*at == '"' || *at == '\'') ? memchr(at + 1, *at, line - 1) : NULL;
+    size_t n = 0;
+
+    if (quote != NULL) {
+        return (size_t)(quote - at) + 1;
+    }
+    while (n < line && (at[n] != ' ' || strchr("#\r\n", at[n + strspn(at + n, " ")]) == NULL)) {
+        n++;
+    }
+    return n;
+}
+
+char *policy_edit_setting(const char *policy, const char *key, const char *value)
+{
     const char *first = find_configuration(policy), *at = first, *rest;
     const size_t depth = first == NULL ? 0 : strspn(first, " "), n = strlen(key);
     char *text = NULL;
-    size_t unit = 0;
     bool is_new;
 
     if (first == NULL) {
@@ -85,19 +100,29 @@ char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
     rest = is_new ? first : at + depth + n + 1;
     if (!is_new) { /* A comment behind the value stays. */
         rest += strspn(rest, " ");
-        rest += strcspn(rest, " \r\n");
+        rest += value_length(rest);
     }
-    for (; unit < 3 && bytes % 1024 == 0; unit++) {
-        bytes /= 1024;
-    }
-    return asprintf(&text, "%.*s%*s%s: %" PRIu64 "%s%s%s", (int)(at - policy), policy, (int)depth,
-                    "", key, bytes, units[unit],
+    return asprintf(&text, "%.*s%*s%s: %s%s%s", (int)(at - policy), policy, (int)depth, "", key,
+                    value,
                     !is_new                                 ? ""
                     : first[strcspn(first, "\r\n")] == '\r' ? "\r\n"
                                                             : "\n",
                     rest) < 0
                ? NULL
                : text;
+}
+
+char *policy_edit_size(const char *policy, const char *key, uint64_t bytes)
+{
+    static const char *const units[] = {"", "KiB", "MiB", "GiB"};
+    size_t unit = 0;
+    char value[32];
+
+    for (; unit < 3 && bytes % 1024 == 0; unit++) {
+        bytes /= 1024;
+    }
+    (void)snprintf(value, sizeof(value), "%" PRIu64 "%s", bytes, units[unit]);
+    return policy_edit_setting(policy, key, value);
 }
 
 /* An item of a list, as offsets into the text. */

@@ -16,6 +16,8 @@ char *policy_edit_next(const char *policy);
 /* A copy whose block `configuration` has this size under `key`; heap. NULL: that is not written as
  * a block, or out of memory. */
 char *policy_edit_size(const char *policy, const char *key, uint64_t bytes);
+/* The same for any scalar, which is written as it is given. */
+char *policy_edit_setting(const char *policy, const char *key, const char *value);
 bool policy_edit_names(const char *policy, const char *measurement);
 /* A copy in which `added` follows `beside` in every list that has it; heap. NULL: out of memory. */
 char *policy_edit_add(const char *policy, const char *beside, const char *added);

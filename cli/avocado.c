@@ -80,6 +80,10 @@ const struct cli_command cli_commands[] = {
      "Raises limits, or spreads the keys over all nodes. The cluster serves meanwhile.", cmd_grow},
     {CLI_CLUSTER, "restart", "[--dir D]",
      "Restarts the nodes one by one while the cluster serves. Nothing is lost.", cmd_restart},
+    {CLI_CLUSTER, "eviction", "[--dir D] [POLICY [PREFIX...]]",
+     "Shows or sets which keys a full store deletes. POLICY is noeviction, allkeys-lru, "
+     "volatile-lru or volatile-ttl; with prefixes, only such keys are evicted.",
+     cmd_eviction},
     {CLI_CLUSTER, "upgrade", "[--dir D] --to FOLDER [--hold] | --back | --finish",
      "Exchanges the programs node by node while the cluster serves. Nothing is lost.", cmd_upgrade},
     {CLI_CLUSTER, "ready", "[--dir D]",

@@ -35,19 +35,13 @@ struct init {
 };
 
 /* Options that count only for the founding, in the order of wishes_of. */
-static const char *const fixed[] = {"nodes",
-                                    "rf",
-                                    "groups",
-                                    "workers",
-                                    "value-max",
-                                    "enclave-memory",
-                                    "host-memory",
-                                    "certificate-lifetime",
-                                    "replace-after",
-                                    "accept",
-                                    "recovery-keys",
-                                    "recovery-need",
-                                    NULL};
+static const char *const fixed[] = {"nodes",         "rf",
+                                    "groups",        "workers",
+                                    "value-max",     "enclave-memory",
+                                    "host-memory",   "certificate-lifetime",
+                                    "replace-after", "accept",
+                                    "recovery-keys", "recovery-need",
+                                    "eviction",      NULL};
 
 static json_t *wishes_of(const struct init *o)
 {
@@ -62,6 +56,9 @@ static json_t *wishes_of(const struct init *o)
         if (numbers[i] != 0) {
             field_set_unsigned(wishes, fixed[i], numbers[i]);
         }
+    }
+    if (w->eviction != NULL) {
+        (void)json_object_set_new(wishes, "eviction", json_string(w->eviction));
     }
     machine_cas_wishes(o->for_cas, wishes);
     if (o->holders != NULL) {
@@ -85,6 +82,7 @@ static enum err check(const struct init *o, struct explain *why)
         return ERR_USAGE;
     }
     TRY(machine_check_cas_address(o->listen, o->address, why));
+    TRY(found_eviction(w, &(struct eviction){0}, why));
     TRY(machine_check_zone(&o->zone, why));
     if (o->need != 0 && o->holders == NULL) {
         explain(why, "--recovery-need counts the keys of --recovery-keys");
@@ -245,6 +243,7 @@ int cmd_init(struct cli *c, int argc, char **argv)
          &o.replace_ms, 0, year_ms, &o.has_replace},
         {"certificate-lifetime", "TIME", "of nodes and clients (default 30d)", OPTION_MS,
          &o.certificate_ms, 10000, year_ms, NULL},
+        EVICTION_OPTION(w),
         DURABLE_OPTIONS(&w->durable),
         {"nodes", "N", "machines that found the cluster (default: --rf)", OPTION_NUMBER, &w->nodes,
          1, CLUSTER_MAX, NULL},

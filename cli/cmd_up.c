@@ -550,6 +550,7 @@ int cmd_up(struct cli *c, int argc, char **argv)
          OPTION_BYTES, &w->host_memory, 8 * mib, mib << 24, NULL},
         FLAG_OPTION("enclave", &u->in_enclave,
                     "run replicas, CAS and gateway under Gramine: in SGX if there is any"),
+        EVICTION_OPTION(w),
         DURABLE_OPTIONS(&w->durable),
         FLAG_OPTION("accept-data-loss", &u->accept_data_loss,
                     "found anew although all replicas lost their memory"),

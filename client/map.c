@@ -135,6 +135,8 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->map_epoch = k->epoch;
     c->level = k->level;
     c->factor = k->replication_factor;
+    c->profile.host_memory = k->host_memory;
+    c->profile.eviction = k->eviction;
     core_set_level(c->core, k->level);
     core_raise_value_max(c->core, k->value_max);
 }
@@ -221,6 +223,12 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
         client_set_nodes(c, k, clock_now_ns());
     }
     return true;
+}
+
+const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory)
+{
+    *ret_host_memory = c->profile.host_memory;
+    return &c->profile.eviction;
 }
 
 uint32_t client_replication_factor(const struct avo_client *c)

@@ -35,6 +35,9 @@ struct profile {
     char cas[PROFILE_CAS_MAX]; /* HOST:PORT; "": not named */
     uint32_t members_n;
     struct profile_member members[CLUSTER_MAX]; /* ascending by node: the place is the cluster's */
+    /* An open client takes these from the cluster's configuration. */
+    uint64_t host_memory;
+    struct eviction eviction;
 };
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
@@ -51,5 +54,13 @@ uint32_t client_node_at(const struct avo_client *c, size_t place);
 const struct profile_member *client_member_at(const struct avo_client *c, size_t place);
 /* Whether avo_node_report asks that node for its hot keys (ACL-6). Release 0.1 would hang up. */
 void client_want_hot_keys(struct avo_client *c, size_t place, bool wants);
+
+/* The eviction policy, valid as long as the client, and a node's memory for values. */
+const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory);
+
+struct avo_scan;
+/* For an upward scan that waits after pages without keys: it has handed out every key below the
+ * result, which is valid until the scan's next call. Empty: it waits for another reason. */
+struct bytes client_scan_position(const struct avo_scan *s);
 
 #endif

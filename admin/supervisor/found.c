@@ -6,6 +6,7 @@
 #include "common/hex.h"
 #include "os/net/ports.h"
 #include "trusted/attest/attest.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/pki/wrap.h"
 #include "trusted/register/placement.h"
 
@@ -114,6 +115,15 @@ static void place_groups(struct cluster *c)
     }
 }
 
+RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why)
+{
+    const char *permitted = w->eviction == NULL ? NULL : eviction_parse(w->eviction, ret);
+
+    return permitted == NULL ? OK
+                             : fail(ERR_USAGE, why, "--eviction '%.80s': permitted are %s",
+                                    w->eviction, permitted);
+}
+
 RESULT found_describe(const struct found_wishes *w, const struct cluster *previous,
                       struct cluster *ret, uint16_t *ret_cas_port, struct explain *why)
 {
@@ -123,6 +133,7 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
         memcpy(c.id, previous->id, sizeof(c.id));
         memcpy(c.name, previous->name, sizeof(c.name));
         c.epoch = previous->epoch + 1;
+        c.eviction = previous->eviction;
     } else if (getrandom(c.id, sizeof(c.id), 0) != (ssize_t)sizeof(c.id)) {
         return fail(ERR_IO, why, "the kernel gives no random bytes");
     } else {
@@ -150,6 +161,7 @@ RESULT found_describe(const struct found_wishes *w, const struct cluster *previo
     for (uint32_t i = 0; i < c.members_n; i++) {
         c.members[i].node = c.members[i].incarnation = i + 1; /* the CAS gives others */
     }
+    TRY(found_eviction(w, &c.eviction, why));
     place_groups(&c);
     TRY(choose_ports(w, previous, &c, why));
     *ret_cas_port = (uint16_t)(c.members[0].data_port + c.members_n * c.shards);
@@ -268,11 +280,23 @@ static char *format_roles(const struct found_measured *m, const char *accepted)
     return n < 0 ? NULL : roles;
 }
 
+/* In a policy, which people edit, the marker of a level (LVL-2) would look like a comment. */
+static char *format_for_policy(const struct cluster *c)
+{
+    static const char marker[] = "#@2 ";
+    char *yaml = cluster_format(c), *at = yaml == NULL ? NULL : strstr(yaml, "#@2 eviction:");
+
+    if (at != NULL) {
+        memmove(at, at + strlen(marker), strlen(at + strlen(marker)) + 1);
+    }
+    return yaml;
+}
+
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,
                    uint64_t certificate_s, const char *accepted)
 {
     struct attest_roots roots = {0};
-    char pin[2 * ATTEST_PIN_LEN + 1], *policy = NULL, *yaml = cluster_format(c);
+    char pin[2 * ATTEST_PIN_LEN + 1], *policy = NULL, *yaml = format_for_policy(c);
     char *block = yaml == NULL ? NULL : indent(yaml, 2), *roles = format_roles(m, accepted);
     unsigned long long life_s = or_else(certificate_s, UINT64_C(366) * DAY_S);
     bool in_days = life_s % DAY_S == 0;

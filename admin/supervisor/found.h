@@ -21,8 +21,18 @@ struct found_wishes {
     uint64_t groups; /* of slots */
     bool is_vacant;  /* the members are seats for machines that join later, CAS-62 */
     uint64_t value_max, enclave_memory, host_memory;
+    const char *eviction; /* as eviction_parse takes it */
     struct durable_wishes durable;
 };
+
+#define EVICTION_OPTION(w)                                                                         \
+    TEXT_OPTION(                                                                                   \
+        "eviction", "POLICY", &(w)->eviction,                                                      \
+        "when memory is full: noeviction (default), allkeys-lru, volatile-lru or volatile-ttl; "   \
+        "'allkeys-lru cache:' evicts only keys with that prefix")
+
+/* Leaves *ret as it is if no policy is wanted. USAGE */
+RESULT found_eviction(const struct found_wishes *w, struct eviction *ret, struct explain *why);
 
 /* The members that are wanted, at free ports. `previous`: the last configuration, or NULL.
  * *ret_cas_port: for the CAS of a first founding. USAGE, IO */

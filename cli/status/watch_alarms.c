@@ -28,7 +28,7 @@ static bool was_tampered_with(const struct watch_node *n)
 
 static bool is_short_of_memory(const struct watch_node *n)
 {
-    return node_report_percent(n->report.host_used, n->report.host_limit) >= NODE_REPORT_SHORT;
+    return node_report_is_short_of_host_memory(&n->report);
 }
 
 static bool disk_is(const struct watch_node *n, const char *state)

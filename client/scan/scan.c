@@ -160,6 +160,7 @@ static void take_page(struct stream *t, struct bytes body)
         memcpy(t->bound, p.m.next.p, p.m.next.n);
     }
     scan_view_page(t->scan->view, (uint32_t)(t - t->scan->streams), &p.m);
+    t->was_empty = p.m.list.n == 0;
     t->ahead = p;
 }
 
@@ -499,6 +500,25 @@ struct stream *scan_peek(struct avo_scan *s, uint64_t until_ns, enum avo_status 
         client_run(s->client, &s->ready, until_ns);
     } while (s->ready);
     return NULL;
+}
+
+struct bytes client_scan_position(const struct avo_scan *s)
+{
+    struct bytes least = {0};
+
+    for (uint32_t i = 0; i < s->streams_n; i++) {
+        const struct stream *t = &s->streams[i];
+        const struct bytes at = t->has_item ? t->item.key : (struct bytes){t->bound, t->bound_n};
+
+        if (t->ended) {
+            continue;
+        }
+        if (!t->has_item && (!t->was_empty || t->ahead.body != NULL)) {
+            return (struct bytes){0};
+        }
+        least = least.n == 0 || bytes_compare(at, least) < 0 ? at : least;
+    }
+    return least;
 }
 
 AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret, int timeout_ms)

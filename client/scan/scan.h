@@ -18,6 +18,7 @@ struct stream {
     struct page now, ahead; /* `ahead` has arrived before it was needed */
     struct batch_item item; /* the next one of `now`, when `has_item` */
     bool has_item, ended;
+    bool was_empty;   /* The last page had no key. */
     bool asked;       /* a page is under way */
     bool is_prefetch; /* and nobody waits for it yet */
     uint64_t asked_ms;

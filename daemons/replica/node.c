@@ -216,6 +216,7 @@ static struct replica_members members_of(const struct node *n)
         .self = n->self,
         .members_n = (uint8_t)c->members_n,
         .value_max = c->value_max,
+        .eviction = c->eviction,
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};

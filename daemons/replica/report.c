@@ -9,6 +9,7 @@
 #include "os/json_field.h"
 #include "os/net/metrics.h"
 #include "trusted/config/condition.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/port/port.h"
 
 #include <jansson.h>
@@ -274,6 +275,7 @@ json_t *node_report(const struct node *n, const struct control *control)
     uint32_t up = control_members_up(control);
     json_t *o = json_object();
     json_t *shards = json_array();
+    char eviction[EVICTION_TEXT_MAX];
 
     for (uint32_t i = 0; i < n->shards_n; i++) {
         up &= n->shards[i].report.members_up;
@@ -287,6 +289,7 @@ json_t *node_report(const struct node *n, const struct control *control)
                {"shedding", t.shedding}, {"groups_copied", t.groups_copied},
                {"uptime_s", (clock_now_ns() - n->started_ns) / 1000000000U});
     (void)json_object_set_new(o, "cluster", json_string(c->name));
+    (void)json_object_set_new(o, "eviction", json_string(eviction_format(&c->eviction, eviction)));
     (void)json_object_set_new(o, "version", json_string(AVOCADO_VERSION));
     (void)json_object_set_new(o, "io",
                               json_string(n->rings != NULL     ? "ring"

@@ -12,6 +12,7 @@
  */
 
 #include "client/avocado.h"
+#include "common/eviction.h"
 #include "common/limits.h"
 #include "common/siphash.h"
 #include "gateway/resp/buffer.h"
@@ -78,8 +79,10 @@ struct user {
     struct access access;
     struct gateway_habits habits;
     size_t value_max;
-    uint32_t replicas;     /* of each key; 0 until the cluster has answered */
-    bool are_disks_full;   /* That is what AVO_HOST_MEMORY means at present. */
+    uint32_t replicas;               /* of each key; 0 until the cluster has answered */
+    uint64_t host_memory;            /* of a node; likewise */
+    const struct eviction *eviction; /* NULL until then */
+    bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
     size_t references;     /* by sessions */
     STAILQ_HEAD(, ask) asks;
@@ -130,6 +133,9 @@ struct session *engine_next_woken(struct engine *e);
 void ask_finish(struct ask *a, const struct avo_result *result);
 /* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan. */
 void scan_found(struct scan *s, struct bytes key);
+/* The scan waits, and has found every key below `position`. Returns true if the page is to end
+ * there, with scan_finish(AVO_NOT_FOUND). */
+bool scan_may_end(struct scan *s, struct bytes position);
 void scan_finish(struct scan *s, enum avo_status status);
 /* For a login that was taken from its queue. NULL: name and password do not belong together. */
 void login_finish(struct login *l, struct user *user);

@@ -24,8 +24,24 @@ static void put_clients(struct buffer *to, const struct session *s)
     }
 }
 
+static const char *eviction_of(const struct user *u)
+{
+    return eviction_name(u->eviction == NULL ? EVICTION_NONE : u->eviction->mode);
+}
+
 static void put_memory(struct buffer *to, const struct session *s)
 {
+    const struct eviction *e = s->user->eviction;
+
+    put_number(to, "maxmemory", s->user->host_memory);
+    buffer_format(to, "maxmemory_policy:%s\r\n", eviction_of(s->user));
+    if (e != NULL && e->prefixes_n != 0) {
+        buffer_format(to, "avocado_eviction_prefixes:%s", e->prefixes[0]);
+        for (unsigned i = 1; i < e->prefixes_n; i++) {
+            buffer_format(to, " %s", e->prefixes[i]);
+        }
+        buffer_format(to, "\r\n");
+    }
     put_number(to, "used_memory",
                session_may_see_status(s) ? s->engine->allocator.used : s->memory.used);
 }
@@ -56,7 +72,7 @@ static const struct section {
      "\r\nredis_mode:standalone\r\narch_bits:64\r\n",
      put_server},
     {"clients", "# Clients\r\nblocked_clients:0\r\n", put_clients},
-    {"memory", "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n", put_memory},
+    {"memory", "# Memory\r\n", put_memory},
     {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:0\r\n", NULL},
     {"stats", "# Stats\r\n", put_stats},
     {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n", NULL},
@@ -96,8 +112,6 @@ static const struct setting {
 } settings[] = {
     {"appendonly", "no"},
     {"databases", "1"},
-    {"maxmemory", "0"},
-    {"maxmemory-policy", "noeviction"},
     {"notify-keyspace-events", ""},
     {"replica-read-only", "yes"},
     {"save", ""},
@@ -119,8 +133,20 @@ static bool wants_setting(const struct call *c, const char *name)
 void cmd_config_get(struct call *c)
 {
     struct reply pairs = {.buffer.memory = &c->session->memory};
+    const struct user *u = c->session->user;
+    uint8_t room[WORD_INTEGER_MAX];
     size_t n = 0;
 
+    if (wants_setting(c, "maxmemory")) {
+        reply_text(&pairs, "maxmemory");
+        reply_bulk(&pairs, word_from_integer((int64_t)u->host_memory, room));
+        n++;
+    }
+    if (wants_setting(c, "maxmemory-policy")) {
+        reply_text(&pairs, "maxmemory-policy");
+        reply_text(&pairs, eviction_of(u));
+        n++;
+    }
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         if (wants_setting(c, settings[i].name)) {
             reply_text(&pairs, settings[i].name);

@@ -2,7 +2,7 @@
 /* SCAN. Clients need cursors that are numbers, so a table says where each one stands (GW-10). */
 #include "gateway/commands/handlers.h"
 
-enum { COUNT_DEFAULT = 100, COUNT_MAX = 1000 };
+enum { COUNT_DEFAULT = 100, COUNT_MAX = 1000, PAGE_MS = 20 };
 
 struct cursor {
     uint64_t number, user;
@@ -204,6 +204,21 @@ void scan_found(struct scan *s, struct bytes key)
         reply_bulk(&p->keys, key);
         p->found++;
     }
+}
+
+/* Expired and deleted keys take time and fill no page. SCAN may answer with fewer keys. */
+bool scan_may_end(struct scan *s, struct bytes position)
+{
+    struct page *p = (struct page *)s;
+
+    if (p->call->session->engine->now_ms < s->since_ms + PAGE_MS || position.n == 0 ||
+        p->seen > p->count || position.n > KEY_MAX) {
+        return false;
+    }
+    memcpy(p->position, position.p, position.n);
+    p->position_n = position.n;
+    p->seen = p->count + 1;
+    return true;
 }
 
 void scan_finish(struct scan *s, enum avo_status status)

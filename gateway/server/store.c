@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Carries the engine's requests to libavocado, and the results back. */
+#include "client/profile.h"
 #include "gateway/server/account.h"
 
 enum {
@@ -106,6 +107,7 @@ static void collect(struct account *a)
     a->user.replicas = client_replication_factor(a->client);
     if (is_connected(a)) {
         a->user.value_max = avo_value_max(a->client);
+        a->user.eviction = client_eviction(a->client, &a->user.host_memory);
     } else {
         a->user.wait_text = NULL;
     }
@@ -127,6 +129,10 @@ static enum avo_status step_scan(struct account *a, struct scan *s)
     }
     while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
         scan_found(s, (struct bytes){entry.key, entry.key_len});
+    }
+    if (status == AVO_BUSY && s->handle != NULL &&
+        scan_may_end(s, client_scan_position(s->handle))) {
+        return AVO_NOT_FOUND;
     }
     return status;
 }

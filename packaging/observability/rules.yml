@@ -79,7 +79,9 @@ groups:
           summary: Node {{ $labels.node }} receives datagrams that do not authenticate.
 
       - alert: AvocadoMemoryShort
-        expr: avocado:host_memory:ratio > 0.8
+        expr: >-
+          avocado:host_memory:ratio > 0.8 unless
+          (avocado_node_evicts == 1 unless max without (shard) (avocado_abd_eviction_blocked) > 0)
         for: 5m
         labels: {severity: warning}
         annotations:

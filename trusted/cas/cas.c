@@ -101,6 +101,10 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     c->ca_step.at_s = f->now_s;
     c->clock = (struct cas_clock){.time_s = f->now_s, .kept_s = f->now_s, .born_s = f->now_s};
     TRY(cas_emergency_check(c, c->policy, why));
+    if (c->policy->cluster.eviction.mode != EVICTION_NONE && f->level < LEVEL_0_3) {
+        explain(why, "eviction needs format level %d", LEVEL_0_3);
+        return ERR_POLICY;
+    }
     c->policy->cluster.level = f->level;
     TRY(register_found(&c->reg, &c->policy->cluster, why));
     c->cluster = *register_latest(&c->reg);

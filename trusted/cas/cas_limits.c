@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Limits of memory and values that a new policy changes (GROW-2). */
+/* Limits of memory and values that a new policy changes (GROW-2), and its eviction (EVI-1). */
 #include "trusted/cas/cas_internal.h"
 
 #include "common/hex.h"
 #include "os/json_field.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/register/growth.h"
 
 enum {
@@ -52,6 +53,8 @@ static json_t *admitted(const struct cas *c, enum cas_role_kind kind)
 
 void cas_limits_describe(const struct cas *c, json_t *to)
 {
+    char eviction[EVICTION_TEXT_MAX];
+
     if (c->policy->emergency.until_s <= c->clock.time_s) {
         (void)json_object_set_new(to, "software_admitted",
                                   json_pack("{s:o*,s:o*}", "replica", admitted(c, CAS_ROLE_REPLICA),
@@ -62,10 +65,13 @@ void cas_limits_describe(const struct cas *c, json_t *to)
     field_set_unsigned(to, "host_memory", c->cluster.host_memory);
     field_set_unsigned(to, "enclave_memory", c->cluster.enclave_memory);
     field_set_unsigned(to, "value_max", c->cluster.value_max);
+    (void)json_object_set_new(to, "eviction",
+                              json_string(eviction_format(&c->cluster.eviction, eviction)));
 }
 
 void cas_limits_describe_member(const struct cas_claim *claim, json_t *to)
 {
+    field_set_unsigned(to, "installed", claim == NULL ? 0 : claim->installed);
     if (claim != NULL && claim->memory.enclave != 0) {
         field_set_unsigned(to, "host_memory", claim->memory.host);
         field_set_unsigned(to, "enclave_memory", claim->memory.enclave);
@@ -204,6 +210,9 @@ static struct cluster wanted_limits(const struct cas_turn *t, const struct cas_p
     c.enclave_memory =
         all || is->enclave_memory != was->enclave_memory ? is->enclave_memory : c.enclave_memory;
     c.value_max = all || is->value_max != was->value_max ? is->value_max : c.value_max;
+    if (field_flag(t->body, "eviction") || !eviction_equal(&is->eviction, &was->eviction)) {
+        c.eviction = is->eviction;
+    }
     return c;
 }
 
@@ -215,7 +224,7 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
     struct cluster *to;
 
     if (wanted.host_memory == now->host_memory && wanted.enclave_memory == now->enclave_memory &&
-        wanted.value_max == now->value_max) {
+        wanted.value_max == now->value_max && eviction_equal(&wanted.eviction, &now->eviction)) {
         return true;
     }
     if (!cas_is_founded(t)) {
@@ -233,5 +242,6 @@ bool cas_limits_propose(struct cas_turn *t, const struct cas_policy *policy,
     to->host_memory = wanted.host_memory;
     to->enclave_memory = wanted.enclave_memory;
     to->value_max = wanted.value_max;
+    to->eviction = wanted.eviction;
     return true;
 }

@@ -551,6 +551,10 @@ static bool read_beginning(struct cas_turn *t, struct cluster *ret)
         cas_refuse(t, 403, "POLICY", "the configuration is of another cluster");
         return false;
     }
+    if (ret->eviction.mode != EVICTION_NONE && t->c->cluster.level < LEVEL_0_3) {
+        cas_refuse(t, 409, "LEVEL", "eviction needs release 0.3; finish 'avocado upgrade' first");
+        return false;
+    }
     if (ret->groups_n == t->c->cluster.groups_n && ret->shards == t->c->cluster.shards) {
         ret->groups_first = t->c->cluster.groups_first; /* Older clients may still be running. */
     }

@@ -2,6 +2,7 @@
 #include "trusted/config/cluster.h"
 
 #include "common/hex.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 
@@ -228,7 +229,7 @@ static bool format_groups(FILE *f, const struct cluster *c)
 char *cluster_format(const struct cluster *c)
 {
     char hex[2 * CLUSTER_ID_LEN + 1];
-    char value_max[32], enclave[32], host[32];
+    char value_max[32], enclave[32], host[32], eviction[EVICTION_TEXT_MAX];
     char *text = NULL;
     size_t n = 0;
     FILE *f = open_memstream(&text, &n);
@@ -270,6 +271,10 @@ char *cluster_format(const struct cluster *c)
                 "#@%d return_successors: %u\n#@%d return_sources: %u\n#@%d return_groups: %llu\n",
                 LEVEL_0_3, c->returning.heirs, LEVEL_0_3, c->returning.sources, LEVEL_0_3,
                 (unsigned long long)c->returning.groups) < 0;
+    }
+    if (c->eviction.mode != EVICTION_NONE) {
+        failed |= fprintf(f, "#@%d eviction: \"%s\"\n", LEVEL_0_3,
+                          eviction_format(&c->eviction, eviction)) < 0;
     }
     failed |= fclose(f) != 0;
     if (failed) {

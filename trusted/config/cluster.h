@@ -11,6 +11,7 @@
  */
 
 #include "common/bytes.h"
+#include "common/eviction.h"
 #include "common/level.h"
 #include "common/limits.h"
 #include "common/result.h"
@@ -67,6 +68,7 @@ struct cluster {
     uint32_t groups_first; /* before the first split, as older clients still see it; 0: no split */
     struct cluster_group groups[GROUPS_MAX];
     struct cluster_return returning;
+    struct eviction eviction; /* from level 2 on */
 };
 
 /* The memory that a node runs with, and with how much it could start again; 0: unknown. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/decimal.h"
 #include "trusted/config/cluster.h"
+#include "trusted/config/eviction_text.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
 
@@ -21,7 +22,7 @@ struct raw_group {
 struct raw {
     char *version, *cluster, *name, *epoch, *replication_factor, *shards;
     char *datagram_bytes, *value_max, *enclave_memory, *host_memory, *level, *data_since;
-    char *return_successors, *return_sources, *return_groups, *split_groups;
+    char *return_successors, *return_sources, *return_groups, *split_groups, *eviction;
     struct raw_member *members;
     struct raw_group *groups;
     uint32_t members_count, groups_count;
@@ -68,6 +69,7 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT(return_sources, CYAML_FLAG_OPTIONAL, raw),
     TEXT(return_groups, CYAML_FLAG_OPTIONAL, raw),
     TEXT(split_groups, CYAML_FLAG_OPTIONAL, raw),
+    TEXT(eviction, CYAML_FLAG_OPTIONAL, raw),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("groups", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw, groups,
@@ -328,6 +330,13 @@ static enum err get_return(const struct schema *s, const struct raw *r, struct c
                              &to->groups);
 }
 
+static enum err get_eviction(const struct schema *s, const char *text, struct eviction *ret)
+{
+    const char *permitted = text == NULL ? NULL : eviction_parse(text, ret);
+
+    return permitted == NULL ? OK : schema_refuse(s, "eviction", text, permitted);
+}
+
 static enum err get_cluster(struct schema *s, const struct raw *r, struct cluster *ret)
 {
     const uint64_t mib = UINT64_C(1) << 20;
@@ -373,6 +382,7 @@ static enum err get_cluster(struct schema *s, const struct raw *r, struct cluste
     TRY(get_groups(s, r, &c));
     TRY(get_split(s, r, &c));
     TRY(get_return(s, r, &c));
+    TRY(get_eviction(s, r->eviction, &c.eviction));
     *ret = c;
     return OK;
 }

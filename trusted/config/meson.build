@@ -3,6 +3,7 @@ config_lib = static_library('config', files(
     'cluster.c',
     'cluster_parse.c',
     'condition.c',
+    'eviction_text.c',
     'explain.c',
     'file.c',
     'gateway_users.c',

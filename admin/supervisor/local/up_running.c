@@ -4,6 +4,7 @@
 #include "admin/supervisor/local/up.h"
 #include "admin/supervisor/room.h"
 #include "os/slurp.h"
+#include "trusted/config/eviction_text.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -20,6 +21,23 @@ static const char by_founding[] = "that is fixed while the cluster runs; 'avocad
                                   "all that is stored ends with it";
 
 static const char by_restoring[] = "a durable cluster keeps that; restore a backup into a new one";
+
+static int check_eviction(const struct up *u)
+{
+    struct eviction wanted = u->folder.cluster.eviction;
+    struct explain why = {{0}};
+    char now[EVICTION_TEXT_MAX];
+
+    if (found_eviction(&u->wishes, &wanted, &why) != OK) {
+        return cli_fail(u->cli, CLI_USAGE, "USAGE", "%s", why.text);
+    }
+    return eviction_equal(&wanted, &u->folder.cluster.eviction)
+               ? CLI_OK
+               : cli_fail(u->cli, CLI_USAGE, "USAGE",
+                          "--eviction: the cluster in %s runs with '%s'; 'avocado eviction' "
+                          "changes that while it serves",
+                          u->folder.path, eviction_format(&u->folder.cluster.eviction, now));
+}
 
 /* What the cluster was founded with. */
 static int check_configuration(const struct up *u)
@@ -58,7 +76,7 @@ static int check_configuration(const struct up *u)
                             ? by_restoring
                             : settings[i].how);
     }
-    return CLI_OK;
+    return check_eviction(u);
 }
 
 /* The word behind an option among the words of a command line; NULL: it is not there. */

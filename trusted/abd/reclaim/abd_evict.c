@@ -35,7 +35,7 @@ static struct goal goal_of(const struct abd *a, const struct store_stats *s)
     struct goal g = {0};
 
     if (s->pages_cold != 0 && can_collect(a)) {
-        coming += s->tombstones * ABD_KEY_OVERHEAD;
+        coming += s->tombstones * (ABD_KEY_OVERHEAD + s->key_bytes / (s->keys + s->tombstones + 1));
     }
     if (missing != 0 || (v->need != 0 && !v->is_index_full)) {
         g.bytes = (missing + s->arena_limit / EXTRA_SHARE) / abd_groups_n(a) + v->need;
@@ -101,7 +101,8 @@ static void give_up(struct abd *a)
     v->is_index_full = false;
     v->need = 0;
     v->not_before_ns = a->now_ns + FUTILE_PAUSE_MS * ABD_MS;
-    v->at_ns = ABD_NEVER;
+    v->at_ns = a->now_ns + FUTILE_MS * ABD_MS;
+    abd_expiry_wake(a, a->now_ns); /* for the counter */
 }
 
 void abd_evict_step(struct abd *a, struct abd_out *out)
@@ -121,6 +122,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     }
     if (g.bytes == 0 && g.keys == 0) {
         v->need = 0;
+        v->is_futile = false;
         v->is_index_full = v->is_index_full && v->batches_n != 0;
         return;
     }
@@ -141,10 +143,10 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     }
     abd_batch_drop(a, b, out);
     if (v->futile_keys > 2 * (stats.keys + stats.tombstones)) {
+        v->at_ns = ABD_NEVER;
         if (v->batches_n == 0) {
             give_up(a);
         }
-        v->at_ns = ABD_NEVER;
     }
 }
 

@@ -44,6 +44,7 @@ void abd_reclaim_step(struct abd *a, struct abd_out *out)
     }
     a->counters.expiry_overdue = abd_wheel_overdue(a) + abd_walk_overdue(a).n +
                                  a->expiry.reaper.keys_n + a->expiry.reaper.checks_n;
+    a->counters.eviction_blocked = a->expiry.evictor != NULL && a->expiry.evictor->is_futile;
     at_ns = lesser(abd_reaper_deadline(a), evictor_deadline(a));
     a->expiry.at_ns = at_ns > soonest_ns ? at_ns : soonest_ns;
 }

@@ -449,6 +449,10 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
     if (cluster_parse(raw->configuration, strlen(raw->configuration), &to->cluster, &why) != OK) {
         return inner(s, "configuration", &why);
     }
+    if (to->cluster.eviction.mode != EVICTION_NONE ||
+        strstr(raw->configuration, eviction_name(EVICTION_NONE)) != NULL) {
+        to->level = LEVEL_0_3;
+    }
     for (s->nth = 0; s->nth < raw->roles_count; s->nth++) {
         TRY(get_role(s, &raw->roles[s->nth], to));
     }

@@ -79,6 +79,7 @@ void abd_set_eviction(struct abd *a, const struct eviction *policy)
     a->expiry.policy = *policy;
     if (policy->mode == EVICTION_NONE) {
         abd_evictor_fini(a);
+        a->counters.eviction_blocked = 0;
     } else if (abd_evictor_need(a)) {
         a->expiry.evictor->samples_n = a->expiry.evictor->keys = 0;
         a->expiry.evictor->futile_keys = a->expiry.evictor->failing_ns = 0;
@@ -145,8 +146,10 @@ void abd_note_use_slowly(struct abd *a, struct bytes key)
 
 void abd_note_write(struct abd *a, struct bytes key)
 {
+    const struct abd_evictor *v = a->expiry.evictor;
+
     abd_note_use_slowly(a, key);
-    if (a->expiry.evictor->at_ns == ABD_NEVER && store_shortfall(a->store, ABD_FREE_SHARE) != 0) {
+    if ((v->at_ns == ABD_NEVER || v->is_futile) && store_shortfall(a->store, ABD_FREE_SHARE) != 0) {
         abd_evictor_wake(a);
     }
 }

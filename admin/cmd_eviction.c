@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado eviction: shows the eviction policy, or changes it while the cluster serves. */
+#include "admin/cas_link.h"
+#include "admin/cli.h"
+#include "admin/owner.h"
+#include "admin/policy_edit.h"
+#include "os/clock.h"
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "trusted/config/eviction_text.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { ANSWER_MS = 10000, WAIT_MS = 30000, POLL_US = 50000 };
+
+struct change {
+    struct owner owner;
+    struct cas_link cas;
+    struct explain why;
+};
+
+/* Takes `body` over. */
+static RESULT ask(struct change *x, const char *path, json_t *body, json_t **ret)
+{
+    const struct cas_link_ask q = {body == NULL ? "GET" : "POST", path, body, ANSWER_MS};
+
+    *ret = NULL;
+    return cas_link_call(&x->cas, &q, ret, &x->why);
+}
+
+static RESULT read_words(int argc, char **argv, struct eviction *ret, struct explain *why)
+{
+    char text[2 * EVICTION_TEXT_MAX] = "";
+    const char *permitted = NULL;
+    size_t n = 0;
+
+    for (int i = 0; i < argc && permitted == NULL; i++) {
+        if (argv[i][0] == '\0' || (i > 0 && strchr(argv[i], ' ') != NULL) ||
+            strlen(argv[i]) + 2 > sizeof(text) - n) {
+            permitted = "at most 8 prefixes of 1 to 63 bytes without blanks";
+        } else {
+            n += (size_t)snprintf(text + n, sizeof(text) - n, i == 0 ? "%s" : " %s", argv[i]);
+        }
+    }
+    permitted = permitted != NULL ? permitted : eviction_parse(text, ret);
+    if (permitted != NULL) {
+        explain(why, "this is no eviction policy: permitted are %s", permitted);
+        return ERR_USAGE;
+    }
+    return OK;
+}
+
+static void keep_copy(const struct change *x, const char *policy)
+{
+    const char *dir = owner_folder(&x->owner);
+    char path[PATH_MAX];
+
+    if (dir != NULL) {
+        (void)snprintf(path, sizeof(path), "%s/policy.yaml", dir);
+        if (!replace_file(AT_FDCWD, path, 0600, policy, strlen(policy))) {
+            cli_error("%s cannot be written: %s", path, strerror(errno));
+        }
+    }
+}
+
+static RESULT write_policy(struct change *x, const char *eviction)
+{
+    char quoted[EVICTION_TEXT_MAX + 2], *next, *text;
+    json_t *answer;
+    enum err err;
+
+    TRY(ask(x, "/v1/policy", NULL, &answer));
+    (void)snprintf(quoted, sizeof(quoted), "\"%s\"", eviction);
+    next = policy_edit_next(field_text(answer, "text"));
+    text = next == NULL ? NULL : policy_edit_setting(next, "eviction", quoted);
+    json_decref(answer);
+    free(next);
+    if (text == NULL) {
+        explain(&x->why, "the policy's `configuration` is not written as a block; add the key "
+                         "`eviction` to it with 'avocado policy edit'");
+        return ERR_POLICY;
+    }
+    err = ask(x, "/v1/policy", json_pack("{s:s,s:b}", "policy", text, "eviction", true), &answer);
+    if (err == OK) {
+        keep_copy(x, text);
+    }
+    json_decref(answer);
+    free(text);
+    return err;
+}
+
+/* A majority must agree with each victim, so a policy is in force once most members have it. */
+static size_t count_behind(const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    size_t n = 0;
+
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *m = json_array_get(members, i);
+
+        n +=
+            !field_flag(m, "lost") && field_number(m, "installed") < field_number(cluster, "epoch");
+    }
+    return n;
+}
+
+/* A member that is down would be waited for in vain; a few seconds do for those that are up. */
+static RESULT wait_for_members(struct change *x, uint64_t timeout_ms)
+{
+    enum { STRAGGLER_MS = 3000 };
+    const uint64_t began_ms = clock_now_ms();
+
+    for (;;) {
+        uint64_t waited_ms = clock_now_ms() - began_ms;
+        json_t *cluster;
+        size_t behind, spare;
+
+        TRY(ask(x, "/v1/members", NULL, &cluster));
+        behind = count_behind(cluster);
+        spare = (size_t)field_number(cluster, "replication_factor") / 2;
+        json_decref(cluster);
+        if (behind == 0 || (behind <= spare && waited_ms > STRAGGLER_MS)) {
+            return OK;
+        }
+        if (waited_ms > timeout_ms) {
+            explain(&x->why,
+                    "the CAS has the new policy, but %zu nodes have not taken it up yet; "
+                    "see 'avocado status'",
+                    behind);
+            return ERR_UNAVAILABLE;
+        }
+        (void)usleep(POLL_US);
+    }
+}
+
+static int report(struct cli *c, const struct eviction *e)
+{
+    static const char *const meanings[EVICTION_MODES_N] = {
+        "a full store refuses writes", "a full store deletes the least recently used keys",
+        "a full store deletes the least recently used keys that have a time to live",
+        "a full store deletes the keys whose time to live ends soonest"};
+    char text[EVICTION_TEXT_MAX];
+
+    if (c->json) {
+        cli_json_print(
+            json_pack("{s:s,s:s}", "status", "OK", "eviction", eviction_format(e, text)));
+    } else {
+        cli_print("%s\n%s%s\n", eviction_format(e, text), meanings[e->mode],
+                  e->prefixes_n != 0 ? ", among those with these prefixes" : "");
+    }
+    return CLI_OK;
+}
+
+static RESULT run(struct change *x, const struct cli *c, bool sets, struct eviction *e)
+{
+    struct eviction now = {0};
+    char text[EVICTION_TEXT_MAX];
+    json_t *cluster;
+    int64_t level;
+
+    TRY(ask(x, "/v1/members", NULL, &cluster));
+    level = field_number(cluster, "level");
+    (void)eviction_parse(field_text(cluster, "eviction"), &now); /* An older CAS names none. */
+    json_decref(cluster);
+    if (!sets) {
+        *e = now;
+        return OK;
+    }
+    if (!eviction_equal(e, &now)) {
+        if (level < LEVEL_0_3) {
+            explain(&x->why, "eviction needs release 0.3 or later on every machine; finish "
+                             "'avocado upgrade' first");
+            return ERR_POLICY;
+        }
+        TRY(write_policy(x, eviction_format(e, text)));
+    }
+    return level < LEVEL_0_3 ? OK
+                             : wait_for_members(x, c->timeout_ms == 0 ? WAIT_MS : c->timeout_ms);
+}
+
+int cmd_eviction(struct cli *c, int argc, char **argv)
+{
+    struct option_spec specs[OWNER_OPTIONS + 1] = {{0}};
+    struct eviction e = {0};
+    struct change x = {0};
+    int rest, code;
+    enum err err;
+
+    owner_options(&x.owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"eviction", specs, 0, 2 * EVICTION_PREFIXES_MAX}, argc,
+                   argv, &rest, &code)) {
+        return code;
+    }
+    err = rest == argc ? OK : read_words(argc - rest, argv + rest, &e, &x.why);
+    if (err == OK) {
+        code = owner_open(c, &x.owner, &x.cas);
+        if (code != CLI_OK) {
+            return code;
+        }
+        err = run(&x, c, rest != argc, &e);
+        cas_link_close(&x.cas);
+    }
+    return err == OK ? report(c, &e) : cli_fail_err(c, err, x.why.text);
+}
