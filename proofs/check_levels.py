@@ -21,6 +21,7 @@ MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DE
                            "WITNESS"],
              "orphans.pml": ["NO_PROOF", "PROOF_OF_ANY_RECORD", "PROOF_OF_ANY_NUMBER", "READERS_FORCE", "ENDLESS",
                              "WITNESS"],
+             "reap.pml": ["UNJUDGED", "OVERRULES", "WITHDRAWS_ANY", "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
                               "IGNORES_RECORDS", "WITNESS"],

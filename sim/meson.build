@@ -12,6 +12,7 @@ sim_lib = static_library('sim', files(
     'faults/aims.c',
     'faults/aims_flush.c',
     'faults/aims_txn.c',
+    'faults/cache.c',
     'batches.c',
     'faults/datagrams.c',
     'faults/disks.c',

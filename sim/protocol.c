@@ -97,6 +97,7 @@ static void open_node(struct run *r, struct protocol *c, uint8_t i)
     CHECK(store_init(&store, &n->store) == OK);
     abd.store = n->store;
     CHECK(abd_init(&abd, &n->abd) == OK);
+    abd_set_eviction(n->abd, &s->eviction);
     abd_plant(n->abd, r->plants);
     store_plant(n->store, r->plants == REPLICA_PLANT_STORE_TRUSTING ? STORE_PLANT_TRUSTING : 0);
 }

@@ -330,6 +330,7 @@ static bool is_fine(struct run *r, const struct history_op *o)
 
     return o->status == OK || (o->op == CLIENT_GET && o->status == ERR_NOT_FOUND) ||
            (r->swarm.tight && memory) ||
+           (r->swarm.is_cache && o->op != CLIENT_GET && o->status == ERR_BUSY) || /* EXP-9 */
            (o->op == CLIENT_RMW && r->swarm.rmws_may_fail && (memory || o->status == ERR_BUSY)) ||
            (o->op == CLIENT_RMW && o->status == ERR_UNAVAILABLE && waits_for_the_dead(r)) ||
            (r->swarm.tampered_n != 0 && o->client != FINAL_CLIENT + 1 &&

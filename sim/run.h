@@ -15,6 +15,7 @@
  *                   broken
  */
 
+#include "common/eviction.h"
 #include "common/limits.h"
 #include "common/prng.h"
 #include "common/siphash.h"
@@ -92,6 +93,7 @@ struct swarm {
 
     /* Only aims (aims.h) draw what follows. */
     struct abd_limits limits;
+    struct eviction eviction;
     uint32_t value_limit;          /* The longest value that the cluster takes. */
     uint32_t answers_kept;         /* As in rpc.h. */
     uint32_t leave, squeeze, away; /* Weights of more faults. */
@@ -104,6 +106,7 @@ struct swarm {
     bool scattered;        /* Each client prefers another coordinator, whatever the key. */
     bool one_client;       /* All operations share one client's sessions. */
     bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool is_cache;         /* Stores are full and paged from the start (cache.h). */
     bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
     bool outages;          /* Whole zones are lost (outage.h). */
@@ -218,6 +221,7 @@ struct run {
     uint32_t crashes_n;
     struct squeeze squeezes[NODES_MAX];
     uint32_t ballast_n;
+    uint32_t kept_n, fillers_n; /* cache.h */
 
     /* clients */
     struct txn_load *txn; /* NULL: there are no transactions */

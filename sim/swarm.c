@@ -396,6 +396,10 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
         s->heap_bytes = s->tight ? (size_t)1 << 20 : (size_t)4 << 20;
         s->arena_bytes = s->tight ? (size_t)1 << 17 : (size_t)1 << 20;
     }
+    if (s->is_cache) {
+        s->heap_bytes = (size_t)1 << 20;
+        s->arena_bytes = (size_t)1 << 20;
+    }
     if (s->tight && s->ballast) {
         s->arena_bytes = (size_t)3
                          << 16; /* A span each for ballast, for clients, and in reserve. */

@@ -284,9 +284,12 @@ static void terms_to_linear(const struct history_op *o, struct linear_op *ret)
 static struct linear_lease lease_of(const struct history *h, const struct history_op *o)
 {
     bool amends = o->rmw == CLIENT_RMW_INCR || o->rmw == CLIENT_RMW_APPEND;
+    bool is_evictable = (h->evictable >> o->key & 1) != 0;
 
     return (struct linear_lease){
-        .ttl_ns = h->ends_early ? o->terms.ttl_ms != 0 : o->terms.ttl_ms * 1000000,
+        .ttl_ns = h->ends_early || is_evictable
+                      ? o->terms.ttl_ms != 0 || (is_evictable && h->evicts_all)
+                      : o->terms.ttl_ms * 1000000,
         .late_ns = h->late_ns,
         .keeps = (o->terms.flags & (CLIENT_KEEP_TTL | CLIENT_TTL_IF_NEW)) != 0 ||
                  (amends && o->terms.ttl_ms == 0)};

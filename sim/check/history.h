@@ -55,8 +55,10 @@ struct history {
     struct history_op *ops;
     size_t n, cap;
     uint64_t clock;
-    uint64_t late_ns; /* as in struct linear_lease */
-    bool ends_early;  /* A majority of clocks may lie, and so end a lease at any time. */
+    uint64_t late_ns;   /* as in struct linear_lease */
+    uint32_t evictable; /* Bit = key: it may go at any time if it has a lease, */
+    bool evicts_all;    /* or also without. */
+    bool ends_early;    /* A majority of clocks may lie, and so end a lease at any time. */
 };
 
 void history_init(struct history *h);

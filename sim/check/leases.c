@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "sim/batches.h"
+#include "sim/faults/cache.h"
 #include "sim/pick.h"
 #include "trusted/store/store.h"
 
@@ -37,6 +38,7 @@ void leases_sow(struct run *r)
               store_apply_headed(store, sown_key, (struct tag){.ts = 1, .writer = 1}, &head,
                                  (struct bytes){value, sizeof(value)}, &applied) == OK);
     }
+    cache_sow(r);
 }
 
 static void draw_condition(struct run *r, struct history_op *op)
@@ -62,6 +64,7 @@ void leases_draw(struct run *r, struct history_op *op)
     struct prng *p = &r->work;
     uint64_t ttl_ms;
 
+    cache_press(r);
     if (r->swarm.ttl_ms_max == 0 || prng_chance(p, 1, 5) ||
         (r->swarm.late_ms != 0 && r->world.now_ns / MS < MEET_MS)) {
         return;
@@ -121,5 +124,5 @@ const char *leases_want(struct run *r)
             }
         }
     }
-    return NULL;
+    return cache_wants(r);
 }

@@ -2,6 +2,7 @@
 #include "sim/faults/aims.h"
 
 #include "sim/faults/aims_internal.h"
+#include "sim/faults/cache.h"
 #include "sim/faults/releases.h"
 #include "sim/faults/splits.h"
 #include "sim/pick.h"
@@ -309,6 +310,14 @@ static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+static void aim_caches(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_expiry(s, p, level);
+    if (level == LEVEL_PROTOCOL) { /* Sessions would find no room beside the sown keys. */
+        cache_draw(s, p);
+    }
+}
+
 static void aim_power(struct swarm *s, struct prng *p, enum level level)
 {
     (void)level;
@@ -507,6 +516,7 @@ const struct aim aims[] = {
     {"outages", "whole zones are lost while members change", true, aim_outages},
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
     {"splits", "groups are split beside the faults of other aims", true, aim_splits},
+    {"caches", "keys expire and are evicted in stores that are full and paged", false, aim_caches},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);
