@@ -65,6 +65,7 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/screen.c',
     'status/status_connections.c',
     'status/status_memory.c',
+    'status/status_print.c',
     'status/status_udp.c',
     'status/watch.c',
     'status/watch_alarms.c',
