@@ -256,12 +256,13 @@ class Case(unittest.TestCase):
         return done
 
     def eventually(self, what, check, seconds=20):
-        """Polls until check() is true; a bound on progress, not a measurement."""
+        """Polls until check() is true, and returns its result; a bound on progress, not a measurement."""
         until = time.monotonic() + seconds
-        while not check():
+        while not (result := check()):
             if time.monotonic() > until:
                 self.fail(f"not within {seconds} s: {what}")
             time.sleep(0.05)
+        return result
 
     def ends(self, process, seconds=20):
         """Waits for the end of a process; `process` is its pidfd, opened while it certainly ran."""

@@ -39,7 +39,9 @@ class Disks(Case):
         self.eventually(words, lambda: (words in run("avocado", "status", "--dir", c.dir).stdout.decode()) == says, 60)
 
     def disk(self, c, node):
-        return next(row["report"]["disk"] for row in c.status()[1]["nodes"] if row["node"] == node)
+        """Status waits a second for a node, and one that is flushing to a slow disk may take longer."""
+        return self.eventually("its report", lambda: next(
+            (row["report"]["disk"] for row in c.status()[1]["nodes"] if row["node"] == node and row["up"]), None), 60)
 
     def fill(self, c):
         self.expect(c.avocado("import", "-", stdin=records(0, 3000)), UNAVAILABLE, "disks are full")
@@ -102,7 +104,9 @@ class Disks(Case):
             self.status_says(c, "SLOW DISK: node 2")
             self.assertIn("SLOW DISK", (c.dir / "log/node-2.log").read_text())
             self.assertGreater(self.disk(c, 2)["stalled_ms"], 500)
-            self.expect(c.avocado("status", "--metrics"), OK, 'avocado_disk_flush_seconds_count{node="2"}')
+            self.eventually("its flushes are a metric", lambda: b'avocado_disk_flush_seconds_count{node="2"}'
+                            in c.avocado("status", "--metrics").stdout, 60)
+            self.set_disks(2)
             coordinated = [total(c.shards(node), "rmws") for node in (1, 2, 3)]
             self.assertLess(coordinated[1], sum(coordinated) / 10, coordinated)
 
