@@ -23,6 +23,7 @@ fuzz_targets = {
     'client_wire': wire_dep,
     'look_wire': wire_dep,
     'bundle_wire': wire_dep,
+    'node_cache': client_dep,
     'peer_wire': wire_dep,
     'ring': ring_fuzz_dep,
     'rpc_frames': wire_dep,

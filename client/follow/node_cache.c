@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FILE_MAX = 64 << 10, SIGNATURE_MAX = 128 };
+enum { FILE_MAX = 64 << 10 };
 
 static bool path_of(const struct profile *p, char to[static PATH_MAX])
 {
@@ -36,22 +36,32 @@ static bool is_ours(const struct profile *p, struct bytes text, struct bytes sig
     return is;
 }
 
+bool node_cache_parse(struct bytes file, struct node_cache *ret)
+{
+    const uint8_t *end = memchr(file.p, '\n', file.n);
+    const size_t digits = end == NULL ? 0 : (size_t)(end - file.p);
+
+    if (end == NULL || digits > 2 * sizeof(ret->signature)) {
+        return false;
+    }
+    ret->signature_len = digits / 2;
+    ret->text = (struct bytes){end + 1, file.n - digits - 1};
+    return hex_decode((const char *)file.p, digits, HEX_LOWER, ret->signature, digits / 2);
+}
+
 bool node_cache_read(const struct profile *p, struct cluster *ret)
 {
     char path[PATH_MAX], *file = NULL;
-    uint8_t signature[SIGNATURE_MAX];
+    struct node_cache cache;
     struct explain why;
-    size_t n = 0, digits;
+    size_t n = 0;
     bool is_good;
 
     if (!path_of(p, path) || file_read(path, FILE_PUBLIC, FILE_MAX, &file, &n, &why) != OK) {
         return false;
     }
-    digits = hex_span(file, HEX_LOWER);
-    is_good = file[digits] == '\n' && digits <= 2 * sizeof(signature) &&
-              hex_decode(file, digits, HEX_LOWER, signature, digits / 2) &&
-              is_ours(p, (struct bytes){(uint8_t *)file + digits + 1, n - digits - 1},
-                      (struct bytes){signature, digits / 2}, ret);
+    is_good = node_cache_parse((struct bytes){(uint8_t *)file, n}, &cache) &&
+              is_ours(p, cache.text, (struct bytes){cache.signature, cache.signature_len}, ret);
     file_free(file, n);
     return is_good;
 }
@@ -64,7 +74,8 @@ void node_cache_write(const struct profile *p, struct bytes text, struct bytes s
     struct cluster next, kept;
     char path[PATH_MAX], *file;
 
-    if (signature.n > SIGNATURE_MAX || !path_of(p, path) || !is_ours(p, text, signature, &next) ||
+    if (signature.n > NODE_CACHE_SIGNATURE_MAX || !path_of(p, path) ||
+        !is_ours(p, text, signature, &next) ||
         (node_cache_read(p, &kept) && kept.epoch >= next.epoch) ||
         (file = malloc(head + text.n)) == NULL) {
         return;
