@@ -383,6 +383,9 @@ static enum err decide_twice(bool first_arrives)
 static void a_lost_record_leaves_doubt_only_after_a_commit(void **state)
 {
     (void)state;
+    /* Lost probes would silence all its sessions at once, and leave it no other coordinator. */
+    w->omits_probes = true;
+    owner = world_user(w, LEVEL_0_2, NULL);
     assert_int_equal(decide_twice(false), OK);
     world_pass(w, 5);
     assert_int_equal(decide_twice(true), ERR_INDETERMINATE);

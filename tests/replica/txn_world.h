@@ -27,6 +27,7 @@ struct world {
     struct test_cluster c;
     struct user users[USERS_MAX];
     uint8_t users_n;
+    bool omits_probes; /* in the clients that are opened from now on */
 };
 
 static inline struct world *world_open(uint64_t arena_bytes)
@@ -54,7 +55,7 @@ static inline struct user *world_user(struct world *w, uint32_t level, const cha
                             .in_flight_max = 1,
                             .inner_max = 512,
                             .looks = true,
-                            .probes = true,
+                            .probes = !w->omits_probes,
                             .seed = self};
 
     *u = (struct user){.world = w, .memory = cluster_map(USER_HEAP)};
