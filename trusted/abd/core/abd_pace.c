@@ -38,7 +38,9 @@ void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns)
 
     round_trip_add(&p->peers[peer].round_trip, took_ns, a->now_ns);
     p->round_trip_ns = outliers_round_trip(p->peers, peers, a->quorum.need - 1U);
-    p->far = (uint8_t)(peers & ~outliers_near(p->peers, peers, a->quorum.need - 1U));
+    if (!abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) { /* A slow disk also delays these answers. */
+        p->far = (uint8_t)(peers & ~outliers_near(p->peers, peers, a->quorum.need - 1U));
+    }
 }
 
 uint64_t abd_pace_patience(const struct abd *a, uint8_t chosen)
