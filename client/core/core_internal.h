@@ -176,6 +176,14 @@ void core_probe_down(struct core *c, uint32_t index);
 /* core_shared.c: for operations that have a key_hash */
 
 bool core_is_contended(struct core *c, const struct op *o);
+/* The coordinator on which all zones agree. */
+uint8_t core_meeting_place(const struct core *c, const struct op *o);
+/* Returns when its call is overdue: at `at_ns`, or sooner if it may starve beside a rival. */
+uint64_t core_starves_at(const struct core *c, const struct op *o, uint64_t at_ns);
+/* Its call is overdue. If it may starve, its key is contended from now on. */
+void core_note_overdue(struct core *c, struct op *o);
+/* The ejected places that operations on contended keys avoid. */
+uint32_t core_ejected_for_contended(const struct core *c, const struct op *o);
 /* Returns whether the key has turned out to be contended since the operation was routed. Its time
  * then says nothing of its coordinator. */
 bool core_note_version(struct core *c, const struct op *o, const struct client_response *m);
@@ -224,7 +232,7 @@ static inline void core_speed_note_call(struct core *c, const struct op *o,
     uint64_t took_ns = core_speed_clock(c) - call->began_ns;
 
     if (o->is_contended) { /* It waits for its turn, and would wait longer elsewhere. */
-        const uint64_t turn_ns = CONTENDED_TRIPS * c->speed.near[o->group].majority_ns;
+        const uint64_t turn_ns = RIVAL_TRIPS * c->speed.near[o->group].majority_ns;
 
         kind = SPEED_CONTENDED;
         took_ns = took_ns > turn_ns ? took_ns - turn_ns : 0;

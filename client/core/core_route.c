@@ -36,6 +36,22 @@ static uint8_t first_place(const struct core *c, uint32_t group)
     return c->spill ? next_place(c->speed.near[group].one, c->start) : (uint8_t)c->start;
 }
 
+/* RMW-14: clients that are equally near to the replicas ask the same one. */
+static uint8_t hashed_place(const struct core *c, uint32_t group, uint32_t slot, uint32_t among)
+{
+    const uint32_t places = c->map.at[group];
+
+    return places == 0
+               ? 0
+               : next_place(among, nth_place(places,
+                                             slot_run(slot, (uint32_t)__builtin_popcount(places))));
+}
+
+uint8_t core_meeting_place(const struct core *c, const struct op *o)
+{
+    return hashed_place(c, o->group, o->key_hash % SLOTS_N, c->speed.near[o->group].majority);
+}
+
 static NOINLINE void route_by_slot(struct core *c, struct op *o)
 {
     const uint32_t hash =
@@ -56,9 +72,7 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
         o->key_hash = hash;
         o->is_contended = core_is_contended(c, o);
     }
-    /* RMW-14: clients that are equally near to the replicas ask the same one. */
-    o->start = next_place(o->is_contended ? near->majority : near->one,
-                          nth_place(places, slot_run(slot, (uint32_t)__builtin_popcount(places))));
+    o->start = hashed_place(c, o->group, slot, o->is_contended ? near->majority : near->one);
 }
 
 void core_route(struct core *c, struct op *o)

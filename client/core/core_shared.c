@@ -72,3 +72,50 @@ bool core_note_version(struct core *c, const struct op *o, const struct client_r
     }
     return !o->is_contended && core_is_contended(c, o);
 }
+
+/* A coordinator that is a round trip behind a busy one may never win an instance. The write can be
+ * repeated at that one unless its answer is an old value, which may be lost then (ONCE-4). */
+static bool may_starve(const struct core *c, const struct op *o)
+{
+    return o->key_hash != 0 && !o->is_contended && o->naming == OP_FIRST &&
+           o->rmw != CLIENT_RMW_TXN && o->value_len <= CORE_TIMED_BYTES &&
+           rmw_rule_of(o->rmw, &o->terms).result != RMW_RESULT_OLD_VALUE &&
+           o->calls[0].place != core_meeting_place(c, o);
+}
+
+/* The mean keeps slow disks and long queues from turning every write into two. */
+uint64_t core_starves_at(const struct core *c, const struct op *o, uint64_t at_ns)
+{
+    const uint64_t trip_ns = c->speed.near[o->group].majority_ns;
+    const uint64_t mean_ns = c->speed.times[SPEED_RMW][o->calls[0].place].mean_ns;
+    const uint64_t ns = HEDGE_MAX_NS + CONTENDED_TRIPS * (mean_ns > trip_ns ? mean_ns : trip_ns);
+
+    return mean_ns != 0 && c->now_ns + ns < at_ns && may_starve(c, o) ? c->now_ns + ns : at_ns;
+}
+
+void core_note_overdue(struct core *c, struct op *o)
+{
+    if (may_starve(c, o)) {
+        *entry_of(c, o) =
+            (struct shared_key){.since_ns = c->now_ns, .hash = o->key_hash, .heat = HEAT};
+        o->is_contended = true;
+        o->start = core_meeting_place(c, o);
+    }
+}
+
+/* A replica is also ejected for the rounds that it has lost to rivals, and clients would never meet
+ * if each then avoided its own. So an ejection that rivals can explain does not count here. */
+uint32_t core_ejected_for_contended(const struct core *c, const struct op *o)
+{
+    const uint64_t rival_ns = HEDGE_MAX_NS + RIVAL_TRIPS * c->speed.near[o->group].majority_ns;
+    uint32_t ejected = c->speed.outliers.ejected;
+
+    for (uint32_t left = ejected; left != 0; left &= left - 1) {
+        const struct excess *e = &c->speed.peers[__builtin_ctz(left)].excess;
+
+        if (e->kind == SPEED_RMW && e->took_ns <= rival_ns) {
+            ejected &= ~(left & ~(left - 1));
+        }
+    }
+    return ejected;
+}

@@ -16,6 +16,7 @@ enum {
     PROBE_COOKIE = 0x40, /* in the byte of a cookie that says which call it is */
     SHARED_KEYS = 256,
     CONTENDED_TRIPS = 8, /* A turn at a contended key may take so many round trips. */
+    RIVAL_TRIPS = 32,    /* It may take so many while clients have not met at one coordinator. */
 };
 
 struct probe {

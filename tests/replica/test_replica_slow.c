@@ -12,10 +12,11 @@
 
 #include <cmocka.h>
 
-enum load { PUTS, GETS, INCREMENTS, TRANSACTIONS, LOADS };
+enum load { PUTS, GETS, INCREMENTS, TRANSACTIONS, ONE_COUNTER, LOADS };
 enum { CLIENTS = 2 * LOADS, KEYS = 30, SECONDS = 8 };
 
-static const char *const load_names[] = {"puts", "gets", "increments", "transactions"};
+static const char *const load_names[] = {"puts", "gets", "increments", "transactions",
+                                         "one counter"};
 static bool tries_all;
 
 struct story {
@@ -41,7 +42,7 @@ static void submit(struct client *c, unsigned number, uint64_t now_ns)
     /* The gets read what another client puts. */
     (void)snprintf(key, sizeof(key), "a%u/%u", load == GETS ? number - 1 : number,
                    (unsigned)(c->done_n % KEYS));
-    q.key = text(key);
+    q.key = text(load == ONE_COUNTER ? "counter" : key);
     c->is_waiting = true;
     if (load == TRANSACTIONS) {
         c->txn = user_begin(c->user, NULL);
@@ -53,8 +54,8 @@ static void submit(struct client *c, unsigned number, uint64_t now_ns)
         return;
     }
     q.op = load == PUTS ? CLIENT_PUT : load == GETS ? CLIENT_GET : CLIENT_RMW;
-    q.rmw = load == INCREMENTS ? CLIENT_RMW_INCR : 0;
-    q.delta = load == INCREMENTS;
+    q.rmw = q.op == CLIENT_RMW ? CLIENT_RMW_INCR : 0;
+    q.delta = q.op == CLIENT_RMW;
     q.value = load == PUTS ? q.key : (struct bytes){0};
     assert_int_equal(core_submit(c->user->core, now_ns, &q), OK);
 }
@@ -133,7 +134,12 @@ static uint64_t kept_percent(struct story s)
         uint64_t percent = 100 * slow[i] / base[i];
 
         print_message(" %s %u %% of %u", load_names[i], (unsigned)percent, (unsigned)base[i]);
-        least = percent < least ? percent : least;
+        if (i != ONE_COUNTER) {
+            least = percent < least ? percent : least;
+        } else if (s.replica_plant + s.client_plant == 0) {
+            /* Its coordinator needs two rounds if its partner is the slow one (RMW-20). */
+            assert_in_range(percent, 45, 1000);
+        }
     }
     print_message("\n");
     return least;

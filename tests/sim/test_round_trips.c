@@ -166,26 +166,62 @@ static void print_row(struct layout l)
     (void)putchar('\n');
 }
 
-/* Two clients in each zone keep so many operations in flight on so many keys. */
-static struct trips_result contend(uint64_t rtt_ns, enum trips_op op, uint32_t keys_n,
-                                   uint32_t depth)
+/* Two clients in each zone. */
+static struct trips *open_rivals(uint64_t rtt_ns, uint64_t seed)
 {
     struct swarm s = trips_swarm(3, rtt_ns);
-    struct trips_load load = {op,    op == TRIPS_INCR ? 300 : 60, keys_n,
-                              depth, .timeout_ms = 30000,         .draws_keys = true};
-    struct trips_result r;
-    struct trips *t;
 
     s.clients_n = 6;
     for (uint8_t i = 0; i < s.clients_n; i++) {
         s.zones.of_client[i] = i % 3;
     }
-    t = trips_open(&s, 1);
-    (void)trips_load(t, load);
-    load.ops_n *= 2;
+    return trips_open(&s, seed);
+}
+
+/* Each client keeps `depth` operations in flight. The first load lets them find each other. */
+static struct trips_result contend(struct trips *t, enum trips_op op, uint32_t keys_n,
+                                   uint32_t depth)
+{
+    const struct trips_load load = {op,    op == TRIPS_INCR ? 1000 : 120, keys_n,
+                                    depth, .timeout_ms = 30000,           .draws_keys = true};
+    struct trips_result r = trips_load(t, load);
+
+    assert_int_equal(r.failed_n, 0);
     r = trips_load(t, load);
-    trips_close(t);
+    assert_int_equal(r.failed_n, 0);
     return r;
+}
+
+/* CLI-35. The limits are nine tenths of the rate of clients that always meet by the hash. */
+static void test_zones_meet_at_the_coordinator_of_a_contended_key(void **state)
+{
+    static const struct {
+        uint32_t keys_n, depth, trips_max;
+    } shapes[] = {{1, 2, 278}, {5, 1, 396}, {11, 4, 125}};
+
+    (void)state;
+    for (unsigned i = 0; i < 6; i++) {
+        const uint64_t rtt_ns = (i < 3 ? 1 : 10) * MS;
+        struct trips *t = open_rivals(rtt_ns, 2);
+        const struct trips_result r =
+            contend(t, TRIPS_INCR, shapes[i % 3].keys_n, shapes[i % 3].depth);
+
+        assert_in_range(r.total_ns / rtt_ns, 1, shapes[i % 3].trips_max);
+        trips_close(t);
+    }
+}
+
+static void test_a_contended_key_leaves_a_replica_that_turns_slow(void **state)
+{
+    (void)state;
+    for (unsigned node = 0; node < 3; node++) {
+        struct trips *t = open_rivals(MS, node);
+
+        (void)contend(t, TRIPS_INCR, 1, 1);
+        trips_run(t)->swarm.zones.late_ns[node] = 100 * MS;
+        assert_in_range(contend(t, TRIPS_INCR, 1, 1).p90_ns, MS, 10 * MS);
+        trips_close(t);
+    }
 }
 
 static void print_contention(void)
@@ -193,18 +229,21 @@ static void print_contention(void)
     static const uint32_t shapes[][2] = {{1, 1}, {1, 2}, {5, 1}, {11, 4}, {101, 4}, {1001, 4}};
 
     (void)puts(
-        "\n RTT keys depth | operations in 100 round trips, p50 and p90 of increment and transfer");
+        "\n RTT keys depth | operations in 100 round trips, p50, p90 and most of increment and transfer");
     for (unsigned i = 0; i < 12; i++) {
         const uint64_t rtt_ns = (i < 6 ? 1 : 10) * MS;
         const uint32_t *shape = shapes[i % 6];
 
         (void)printf("%4u %4u %5u", (unsigned)(rtt_ns / MS), shape[0], shape[1]);
         for (unsigned op = TRIPS_INCR; op < OPS; op++) {
-            const struct trips_result r = contend(rtt_ns, op, shape[0] + op - TRIPS_INCR, shape[1]);
+            struct trips *t = open_rivals(rtt_ns, 1);
+            const struct trips_result r = contend(t, op, shape[0] + op - TRIPS_INCR, shape[1]);
 
-            (void)printf(" | %6.0f %6.1f %6.1f",
-                         (op == TRIPS_INCR ? 6e4 : 12e3) * (double)rtt_ns / (double)r.total_ns,
-                         (double)r.p50_ns / (double)rtt_ns, (double)r.p90_ns / (double)rtt_ns);
+            (void)printf(" | %6.0f %6.1f %6.1f %6.1f",
+                         (op == TRIPS_INCR ? 1e5 : 12e3) * (double)rtt_ns / (double)r.total_ns,
+                         (double)r.p50_ns / (double)rtt_ns, (double)r.p90_ns / (double)rtt_ns,
+                         (double)r.most_ns / (double)rtt_ns);
+            trips_close(t);
         }
         (void)putchar('\n');
     }
@@ -234,6 +273,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_five_replicas_take_two_rounds_for_a_put),
         cmocka_unit_test(test_nobody_waits_for_one_far_or_slow_replica),
         cmocka_unit_test(test_a_coordinator_that_turns_slow_is_left_and_tried_again),
+        cmocka_unit_test(test_zones_meet_at_the_coordinator_of_a_contended_key),
+        cmocka_unit_test(test_a_contended_key_leaves_a_replica_that_turns_slow),
         cmocka_unit_test(test_timers_follow_a_round_trip_that_grows),
     };
 
