@@ -3,6 +3,7 @@
 
 #include "os/address.h"
 #include "os/clock.h"
+#include "os/net/tcp_mss.h"
 #include "trusted/crypto/entropy.h"
 
 #include <errno.h>
@@ -30,7 +31,11 @@ bool node_link_open(struct node_link *l, const struct identity *owner,
         return false;
     }
     l->fd = socket(a.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    return l->fd >= 0 && setsockopt(l->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0 &&
+    if (l->fd < 0) {
+        return false;
+    }
+    tcp_limit_mss(l->fd);
+    return setsockopt(l->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0 &&
            (connect(l->fd, &a.any, a.len) == 0 || errno == EINPROGRESS);
 }
 

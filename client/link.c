@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/link.h"
 
+#include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
 
 #include <errno.h>
@@ -107,6 +108,7 @@ static void tune(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &silence_ms, sizeof(silence_ms));
+    tcp_limit_mss(fd);
 }
 
 static int connect_to(int fd, const struct profile_member *m)

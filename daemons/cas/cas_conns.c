@@ -2,6 +2,7 @@
 #include "daemons/cas/cas_conns.h"
 
 #include "os/address.h"
+#include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
 
 #include <event2/bufferevent_ssl.h>
@@ -161,6 +162,7 @@ static struct evconnlistener *listen_at(struct event_base *base, const char *add
         NULL) { /* what is accepted inherits it: an answer follows the session tickets */
         (void)setsockopt(evconnlistener_get_fd(listener), IPPROTO_TCP, TCP_NODELAY, &on,
                          sizeof(on));
+        tcp_limit_mss(evconnlistener_get_fd(listener));
     }
     return listener;
 }

@@ -4,6 +4,7 @@
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/net/probe.h"
+#include "os/net/tcp_mss.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -155,6 +156,7 @@ static void tune(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unheard_ms, sizeof(unheard_ms));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &repeats, sizeof(repeats));
+    tcp_limit_mss(fd);
 }
 
 static struct conn *conn_new(struct tcp *t, evutil_socket_t fd)

@@ -3,6 +3,7 @@
 
 #include "common/limits.h"
 #include "os/address.h"
+#include "os/net/tcp_mss.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -40,6 +41,7 @@ static int open_bound(const char *address, uint16_t port, int type)
         /* Connections of a former process may linger; accepted ones inherit the keep-alive. */
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
         (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+        tcp_limit_mss(fd);
     }
     if (fd < 0 || bind(fd, &a->any, a->len) != 0 ||
         (type == SOCK_STREAM && listen(fd, BACKLOG) != 0)) {

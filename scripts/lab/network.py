@@ -51,6 +51,7 @@ class Route:
     rtt_ms: float = 0
     loss_percent: float = 0
     mtu: float = 0
+    clamps_tcp: float = 0
     blocks_udp: float = 0
 
 
@@ -128,8 +129,9 @@ class Lab:
     def loss(self, percent: float, a: Who = None, b: Who = None) -> None:
         self.add_rule("loss_percent", percent, a, b)
 
-    def mtu(self, size: int, a: Who = None, b: Who = None) -> None:
-        """Longer IP packets vanish without ICMP; 0 lifts the limit. New TCP connections are clamped, as tunnels do it."""
+    def mtu(self, size: int, a: Who = None, b: Who = None, clamps_tcp: bool = True) -> None:
+        """Longer IP packets vanish without ICMP; 0 lifts the limit. Most tunnels clamp the MSS of new TCP connections."""
+        self.add_rule("clamps_tcp", clamps_tcp, a, b)
         self.add_rule("mtu", size, a, b)
 
     def block_udp(self, a: Who = None, b: Who = None, blocked: bool = True) -> None:
@@ -225,7 +227,7 @@ class Lab:
         """Loss and queues apply to single packets, so senders must then cut up their GSO batches. TCP is Linux's usual
         cubic, whatever this machine prefers."""
         is_by_packet = self.links or any(0 < r.loss_percent < 100 for r in routes) or not CARRIES_BATCHES
-        mtu = min((int(r.mtu) for r in routes if r.mtu), default=0)
+        mtu = min((int(r.mtu) for r in routes if r.mtu and r.clamps_tcp), default=0)
         script = (f"ip link set e0 gso_max_segs {1 if is_by_packet else 65535}; "
                   f"ip route change 10.77.0.0/24 dev e0 congctl cubic advmss {mtu and mtu - IP_AND_TCP_HEADERS} # {host.port}")
         if self.tuned.get(host) != script:

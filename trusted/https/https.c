@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "os/address.h"
 #include "os/clock.h"
+#include "os/net/tcp_mss.h"
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
 #include "trusted/https/http_answer.h"
@@ -77,6 +78,7 @@ static bool connect_one(struct call *c, const struct address *a, int *ret_errno)
     }
     /* A question is two writes; the second must not wait for the other end's delayed ACK. */
     (void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    tcp_limit_mss(c->fd);
     if (connect(c->fd, &a->any, a->len) == 0) {
         return true;
     }
