@@ -31,15 +31,17 @@ static bool can_send(const struct rpc_out *o)
             (o->frag == 0 || o->next - o->acked.upto < RPC_FRAGS_AHEAD * o->frag));
 }
 
-/* RPC-19: a message that has begun goes before one that has not, so that few are in reassembly. */
+/* RPC-19: a message that has begun goes before one that has not, so that few are in reassembly. A
+ * peer without ranges drops in silence what it cannot hold, so there it must have taken a part. */
 static void place(struct rpc_session *s, struct rpc_out *o)
 {
     struct rpc_link *ready = &s->sending.ready[class_of(o)];
+    bool has_begun = (s->has_ranges ? o->next : rpc_ranges_top(&o->acked)) != 0;
 
     if (!can_send(o)) {
         link_take(&o->ready);
     } else if (link_empty(&o->ready)) {
-        link_put(o->next == 0 ? ready : ready->next, &o->ready);
+        link_put(has_begun ? ready->next : ready, &o->ready);
     }
 }
 
