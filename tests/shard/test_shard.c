@@ -213,6 +213,7 @@ static void test_a_session_without_memory_is_reported(void **state)
         &(struct replica_members){.members_n = 1, .groups_n = 1, .groups = {{.voters = 1}}};
     x->config.memory_bytes = SMALL;
     x->config.sessions_max = RPC_SESSIONS_MAX;
+    c.params.send.b[0] = 1; /* The two directions need different secrets. */
     assert_int_equal(shard_open(&x->config, &x->shard), OK);
     while (r.store.heap_failures == 0) {
         c.params.index = 1U << 20 | ++slot;
