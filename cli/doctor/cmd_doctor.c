@@ -113,7 +113,7 @@ static void examine_udp(const char *path, struct doctor_sheet *to)
     }
     c = doctor_add(to, "udp-to-nodes", 0);
     findings = json_array();
-    if (!status_udp_try(path, UINT32_MAX, TIMEOUT_MS, findings)) {
+    if (!status_udp_examine(path, TIMEOUT_MS, findings)) {
         doctor_text(c->found, sizeof(c->found), "not tried: no node connects by TCP");
         doctor_advise(c, DOCTOR_WORSE, "'avocado status' says why");
     } else if (json_array_size(findings) == 0) {
@@ -121,7 +121,7 @@ static void examine_udp(const char *path, struct doctor_sheet *to)
     } else {
         const json_t *first = json_array_get(findings, 0);
 
-        doctor_text(c->found, sizeof(c->found), "UDP is blocked to %zu of them, first to %s",
+        doctor_text(c->found, sizeof(c->found), "UDP is blocked on %zu paths, first to %s",
                     json_array_size(findings), field_text(first, "address"));
         doctor_advise(c, DOCTOR_MISSING, field_text(first, "text"));
     }

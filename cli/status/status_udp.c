@@ -3,12 +3,17 @@
 
 #include "admin/cli.h"
 #include "client/embed.h"
+#include "client/profile.h"
+#include "common/limits.h"
+#include "os/clock.h"
 #include "os/json_field.h"
 #include "trusted/config/explain.h"
 
 #include <inttypes.h>
 
-bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json_t *findings)
+/* Returns the client, or NULL. */
+static struct avo_client *try_nodes(const char *path, uint32_t places, uint32_t timeout_ms,
+                                    json_t *findings)
 {
     const struct avo_options options = {.connect_ms = timeout_ms, .in_flight_max = 1};
     struct avo_client *client;
@@ -16,7 +21,7 @@ bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json
     struct explain why;
 
     if (avo_open(path, &options, &client, why.text, sizeof(why.text)) != AVO_OK) {
-        return false;
+        return NULL;
     }
     client_udp_check(client, places, timeout_ms);
     for (size_t place = 0; place < avo_nodes(client); place++) {
@@ -29,6 +34,16 @@ bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json
                                        s.address, s.first_port),
                           "text", why.text));
         }
+    }
+    return client;
+}
+
+bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json_t *findings)
+{
+    struct avo_client *client = try_nodes(path, places, timeout_ms, findings);
+
+    if (client == NULL) {
+        return false;
     }
     avo_close(client);
     return true;
@@ -59,6 +74,30 @@ void status_udp_among(const struct node_report *from, const struct node_report *
             }
         }
     }
+}
+
+bool status_udp_examine(const char *path, uint32_t timeout_ms, json_t *findings)
+{
+    struct avo_client *client = try_nodes(path, UINT32_MAX, timeout_ms, findings);
+    const uint64_t until_ms = clock_now_ms() + timeout_ms;
+    struct node_report reports[CLUSTER_MAX] = {0};
+
+    if (client == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < avo_nodes(client) && clock_now_ms() < until_ms; i++) {
+        if (client_node_at(client, i) != 0) {
+            node_report_ask(client, i, (int)timeout_ms / 2, &reports[i]);
+        }
+    }
+    for (size_t i = 0; i < CLUSTER_MAX; i++) {
+        for (size_t k = 0; k < CLUSTER_MAX; k++) {
+            status_udp_among(&reports[i], &reports[k], findings);
+        }
+        node_report_free(&reports[i]);
+    }
+    avo_close(client);
+    return true;
 }
 
 void status_udp_print(const json_t *findings)

@@ -14,6 +14,8 @@ bool status_udp_try(const char *path, uint32_t places, uint32_t timeout_ms, json
 /* Appends the members that `from` gets no datagram from, if they are among the running ones. */
 void status_udp_among(const struct node_report *from, const struct node_report *running,
                       json_t *findings);
+/* Both, for a caller that has no reports. Nodes that refuse theirs add nothing. */
+bool status_udp_examine(const char *path, uint32_t timeout_ms, json_t *findings);
 void status_udp_print(const json_t *findings);
 
 #endif
