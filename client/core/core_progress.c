@@ -5,7 +5,9 @@
 
 static const uint64_t LIMIT_NS = CLIENT_TIMEOUT_MS_MAX * UINT64_C(1000000);
 
-enum { LONG_BYTES = 16 << 10, NS_PER_BYTE = 1000 };
+/* A coordinator gets half of the time, and sends a value to two replicas. This suffices for that
+ * at 8 Mbit/s. */
+enum { LONG_BYTES = 16 << 10, NS_PER_BYTE = 4000 };
 
 static uint64_t timeout_of(const struct op *o)
 {
@@ -89,7 +91,8 @@ uint64_t core_progress_alarm(const struct core *c, struct op *o)
     }
     own_ns = own_progress_ns(c, o);
     any_ns = is_queued ? rpc_progress_ns(c->rpc) : own_ns;
-    if (any_ns != 0) {
+    /* A repetition keeps the end of the first attempt, and is refused after it (ONCE-2). */
+    if (any_ns != 0 && o->naming != OP_REPEATS) {
         extend(o, any_ns + timeout_of(o));
     }
     /* Asking another node would send the value a second time. */

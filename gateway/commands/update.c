@@ -8,6 +8,7 @@
 
 /* A restarted transaction holds its keys, at two writes each. Readers first try without. */
 enum { PLAIN_READINGS = 4 };
+enum { LONG_BYTES = 16 << 10, PROGRESS_MS_MAX = 60000 };
 
 struct update {
     STAILQ_ENTRY(update) link;
@@ -16,7 +17,7 @@ struct update {
     struct cells cells;
     struct update_steps steps;
     struct store_txn txn;
-    uint64_t since_ms;
+    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
     unsigned attempts;
     bool stands;
     /* The asks of one step are under way together. */
@@ -38,11 +39,23 @@ static void load(const struct update *u, struct keyed_cell *k, const struct avo_
     cell_init(&k->cell, u->cells.memory, u->call->session->user->value_max, result);
 }
 
+/* The time that long values take is no waiting, but a command still ends within a minute. */
+static void note_progress(struct update *u, uint64_t at_ms)
+{
+    if (at_ms > u->since_ms && at_ms - u->began_ms < PROGRESS_MS_MAX) {
+        u->since_ms = at_ms;
+    }
+}
+
 static void on_answer(struct ask *a, const struct avo_result *result)
 {
     struct update *u = a->call->update;
     enum avo_status status = result->status;
 
+    if (!result_is_failure(result) &&
+        u->bytes_read + result->value_len + a->request.value_len > LONG_BYTES) {
+        note_progress(u, a->call->session->engine->now_ms);
+    }
     if (!result_is_failure(result) && a->kind == ASK_REQUEST && a->request.op == AVO_GET) {
         u->bytes_read += result->value_len;
         status = u->bytes_read > SESSION_BYTES_MAX ? AVO_NO_MEMORY : AVO_OK;
@@ -79,6 +92,7 @@ static void release(struct update *u)
     if (u->queue != NULL) {
         STAILQ_REMOVE_HEAD(u->queue, link);
         if (!STAILQ_EMPTY(u->queue)) {
+            note_progress(STAILQ_FIRST(u->queue), u->since_ms);
             read_keys(STAILQ_FIRST(u->queue));
         }
     }
@@ -194,7 +208,8 @@ void update_cells(struct call *c, struct cells *cells, struct update_steps steps
         }
         return;
     }
-    *u = (struct update){.call = c, .cells = *cells, .steps = steps, .since_ms = s->engine->now_ms};
+    *u = (struct update){.call = c, .cells = *cells, .steps = steps};
+    u->began_ms = u->since_ms = s->engine->now_ms;
     c->update = u;
     c->pending++;
     if (steps.may_write && !is_plain_write(cells)) {

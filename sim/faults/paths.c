@@ -3,6 +3,7 @@
 
 #include "sim/faults/datagrams.h"
 #include "sim/pick.h"
+#include "sim/replicas.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 
@@ -38,7 +39,8 @@ bool paths_carry(struct run *r, struct datagrams *s, uint8_t from, uint8_t to, s
     if (o->mtu_max != 0 && bytes > mtu_of(r, s, from, to)) {
         return false;
     }
-    if (o->bytes_per_s == 0 || r->healed) {
+    if (o->bytes_per_s == 0 || (r->healed && !o->is_lasting) ||
+        (o->spares_members && from < FIRST_CLIENT && to < FIRST_CLIENT)) {
         return true;
     }
     if (wait_ns > o->queue_ns) {

@@ -14,9 +14,10 @@ struct paths {
      * are. */
     uint32_t mtu_min, mtu_max;
     uint64_t period_ns; /* 0: an MTU never changes. */
-    /* Each endpoint sends at this rate, and drops what would wait longer, until the network
-     * heals. */
+    /* Each endpoint sends at this rate, and drops what would wait longer. */
     uint64_t bytes_per_s, queue_ns;
+    bool is_lasting;       /* Otherwise that ends when the network heals. */
+    bool spares_members;   /* It applies only from and to clients. */
     bool extends_timeouts; /* Clients do, as the gateway does (CLI-1). */
 };
 

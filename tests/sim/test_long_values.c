@@ -25,30 +25,54 @@ static void many_long_puts_all_succeed(void **state)
     trips_close(t);
 }
 
-/* CLI-1: at 4 Mbit/s each hop takes a value two seconds, and the timeout is the gateway's. */
+static struct trips *open_slow(uint64_t mbit_per_s, bool spares_members, bool extends_timeouts)
+{
+    struct swarm s = trips_swarm(3, MS);
+
+    s.paths = (struct paths){.bytes_per_s = mbit_per_s * 125000,
+                             .queue_ns = 40 * MS,
+                             .is_lasting = true,
+                             .spares_members = spares_members,
+                             .extends_timeouts = extends_timeouts};
+    return trips_open(&s, 1);
+}
+
+/* Two values at once, with the gateway's timeout. */
+static struct trips_result transfer(struct trips *t, enum trips_op op)
+{
+    return trips_load(t, (struct trips_load){op, .ops_n = 2, .keys_n = 2, .depth = 2,
+                                             .timeout_ms = 900, .value_bytes = MIB / 2});
+}
+
+/* CLI-1: the client's link has 1 Mbit/s, or every link has 8. */
 static void a_transfer_that_makes_progress_does_not_time_out(void **state)
 {
-    struct trips_load put = {TRIPS_PUT,  .ops_n = 2,        .keys_n = 2,
-                             .depth = 2, .timeout_ms = 900, .value_bytes = MIB / 2};
-    struct trips_load get = {TRIPS_GET, .ops_n = 2, .keys_n = 2, .depth = 2, .timeout_ms = 900};
-
     (void)state;
-    for (int extends = 0; extends < 2; extends++) {
-        struct swarm s = trips_swarm(3, MS);
-        struct trips *t;
+    for (int is_client = 0; is_client < 2; is_client++) {
+        struct trips *t = open_slow(is_client ? 1 : 8, is_client, false);
+        struct trips_result r;
 
-        s.paths =
-            (struct paths){.bytes_per_s = 500000, .queue_ns = 40 * MS, .extends_timeouts = extends};
-        t = trips_open(&s, 1);
-        assert_int_equal(trips_load(t, put).failed_n, extends ? 0 : 2);
-        if (extends) {
-            struct trips_result r = trips_load(t, get);
-
-            assert_int_equal(r.failed_n, 0);
-            assert_true(r.most_ns > 900 * MS);
-        }
+        assert_int_equal(transfer(t, TRIPS_PUT).failed_n, 2);
+        trips_close(t);
+        t = open_slow(is_client ? 1 : 8, is_client, true);
+        r = transfer(t, TRIPS_PUT);
+        assert_int_equal(r.failed_n, 0);
+        r = transfer(t, TRIPS_GET);
+        assert_int_equal(r.failed_n, 0);
+        assert_true(!is_client || r.least_ns > 900 * MS);
         trips_close(t);
     }
+}
+
+/* Repetitions make progress too, but cannot succeed after the write's end. */
+static void a_put_that_is_too_slow_among_the_replicas_ends(void **state)
+{
+    struct trips *t = open_slow(2, false, true);
+    struct trips_result r = transfer(t, TRIPS_PUT);
+
+    (void)state;
+    assert_in_range(r.most_ns / MS, 0, 30000);
+    trips_close(t);
 }
 
 int main(void)
@@ -56,6 +80,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(many_long_puts_all_succeed),
         cmocka_unit_test(a_transfer_that_makes_progress_does_not_time_out),
+        cmocka_unit_test(a_put_that_is_too_slow_among_the_replicas_ends),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
