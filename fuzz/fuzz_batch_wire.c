@@ -2,6 +2,7 @@
 /* Bodies of several keys: whatever decodes encodes to the very same bytes. */
 #include "common/check.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/reap_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -53,6 +54,17 @@ static void page(struct bytes in, bool is_listed)
     }
 }
 
+static void reap(struct bytes in)
+{
+    struct writer w = {.to = {to, sizeof(to)}};
+    struct reap_ask m;
+
+    if (reap_ask_decode(in, &m) == OK) {
+        reap_ask_put_head(&w, &m, m.list.n);
+        again(m.list, &w, in);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const unsigned lists[] = {BATCH_MGET,   BATCH_VALUES, BATCH_MPUT,   BATCH_STATES,
@@ -69,5 +81,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ask(in, true);
     page(in, false);
     page(in, true);
+    reap(in);
     return 0;
 }

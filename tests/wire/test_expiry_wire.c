@@ -3,6 +3,7 @@
 #include "tests/wire/wire_test.h"
 #include "trusted/wire/client_wire.h"
 #include "trusted/wire/peer_wire.h"
+#include "trusted/wire/reap_wire.h"
 
 #define NO_TAG "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
 #define TTL_BYTES "\x38\x37\x36\x35\x34\x33\x32\x31"
@@ -73,12 +74,37 @@ static void test_response_with_ttl(void **state)
     assert_int_equal(client_response_decode((struct bytes){b, sizeof(b) - 2}, &m), ERR_MALFORMED);
 }
 
+/* EXP-8 */
+static void test_reap(void **state)
+{
+    uint8_t b[] = "\x02\x07\0\0\0" TTL_BYTES "\x01\0" NO_TAG TTL_BYTES "\x01\0k";
+    uint8_t again[sizeof(b) - 1];
+    struct writer w = {.to = {again, sizeof(again)}};
+    struct batch_item item;
+    struct reap_ask m;
+
+    (void)state;
+    assert_int_equal(reap_ask_decode((struct bytes){b, sizeof(again)}, &m), OK);
+    assert_true(m.step == REAP_PREPARE_EVICTED && m.op.writer == 7 && m.op.number == TTL_OF);
+    assert_true(batch_list_next(&m.list, &item) && item.print == TTL_OF);
+    assert_bytes(item.key, LITERAL("k"));
+    reap_ask_put_head(&w, &m, 1);
+    batch_item_put(&w, REAP_ITEMS, &item);
+    assert_bytes((struct bytes){again, w.len}, (struct bytes){b, sizeof(again)});
+    for (size_t n = 0; n <= sizeof(b); n++) {
+        assert_true(n == sizeof(again) || reap_ask_decode((struct bytes){b, n}, &m) != OK);
+    }
+    b[0] = REAP_STEPS_END;
+    assert_int_equal(reap_ask_decode((struct bytes){b, sizeof(again)}, &m), ERR_MALFORMED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_headed_value),
         cmocka_unit_test(test_request_with_terms),
         cmocka_unit_test(test_response_with_ttl),
+        cmocka_unit_test(test_reap),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

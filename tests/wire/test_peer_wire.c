@@ -360,7 +360,7 @@ static void test_unknown_kinds(void **state)
                 ask_refused(b, n);
             }
         }
-        if ((kind == 0 || kind > PEER_DECIDED) && kind != PEER_PAGE) {
+        if ((kind == 0 || kind > PEER_DECIDED) && kind != PEER_PAGE && kind != PEER_REAPED) {
             for (size_t n = 1; n <= sizeof(b); n++) {
                 answer_refused(b, n);
             }

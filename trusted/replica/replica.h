@@ -164,14 +164,16 @@ struct store *replica_store(struct replica *r);
  * not. The replica's; good until the next configuration. NULL: nothing, it is no member. */
 struct store *replica_group_store(struct replica *r, uint32_t group);
 
-/* `params.user` of a client is 0, or 1 + the one group that the session is for (GROW-10). An older session with the same member is closed first. */
+/* `params.user` of a client is 0, or 1 + the one group that the session is for (GROW-10). An older
+ * session with the same member is closed first. */
 RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct replica_peer *peer,
                             const struct rpc_session_params *params);
 void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index);
 
 /* Goes over to another configuration (MEM-4): leaves the old one for good, ends all sessions with
  * members, and begins rounds again. Sessions with the new members come after. Older ones, and the
- * one in force, change nothing. Before one with more groups, all sessions with clients must have been closed (GROW-9). */
+ * one in force, change nothing. Before one with more groups, all sessions with clients must have
+ * been closed (GROW-9). */
 void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replica_members *m);
 
 /* From now on clients are told CLOSED, which means that nothing was done and that others should be

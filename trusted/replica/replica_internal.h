@@ -156,8 +156,8 @@ struct replica {
     struct replica_group *only;               /* if it is one */
     struct replica_group *groups[GROUPS_MAX]; /* NULL: not here */
     struct abd_past past[GROUPS_MAX];         /* of groups that were left */
-    /* GROW-7, by child: the retired group that it has yet to take over from; and a bit if it was left
-     * meanwhile, so that its keys are only to be forgotten. */
+    /* GROW-7, by child: the retired group that it has yet to take over from; and a bit if it was
+     * left meanwhile, so that its keys are only to be forgotten. */
     struct replica_group *parents[GROUPS_MAX];
     uint64_t left_children;
     uint64_t groups_at_ns; /* nothing is due in any group before */
