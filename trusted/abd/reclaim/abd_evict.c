@@ -8,8 +8,10 @@ enum {
     INDEX_SHARE = 64,  /* of the keys are evicted at a time for enclave memory */
     STEP_COST = 4096,
     RETRY_NS = 1000000,
-    FUTILE_MS = 1000,
+    BACKOFF_SHARE = 4, /* of the time without success passes before the next attempt */
+    FUTILE_MS = 500,
     FUTILE_PAUSE_MS = 100,
+    RECHECK_MS = 1000,
     SMALL_VALUE = 4, /* It stands in the index, and only collection frees anything (STORE-25). */
 };
 
@@ -101,8 +103,21 @@ static void give_up(struct abd *a)
     v->is_index_full = false;
     v->need = 0;
     v->not_before_ns = a->now_ns + FUTILE_PAUSE_MS * ABD_MS;
-    v->at_ns = a->now_ns + FUTILE_MS * ABD_MS;
+    v->at_ns = a->now_ns + RECHECK_MS * ABD_MS;
     abd_expiry_wake(a, a->now_ns); /* for the counter */
+}
+
+/* An attempt has evicted nothing. */
+static void back_off(struct abd *a, uint64_t least_ns)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+
+    v->failing_ns = v->failing_ns == 0 ? a->now_ns : v->failing_ns;
+    if (a->now_ns - v->failing_ns > FUTILE_MS * ABD_MS) {
+        give_up(a);
+    } else {
+        pause_for(a, least_ns + (a->now_ns - v->failing_ns) / BACKOFF_SHARE);
+    }
 }
 
 void abd_evict_step(struct abd *a, struct abd_out *out)
@@ -121,7 +136,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
         return;
     }
     if (g.bytes == 0 && g.keys == 0) {
-        v->need = 0;
+        v->need = v->failing_ns = 0;
         v->is_futile = false;
         v->is_index_full = v->is_index_full && v->batches_n != 0;
         return;
@@ -131,22 +146,24 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     }
     b = abd_reclaim_open(a, BATCH_KIND_EVICT, out);
     if (b == NULL) {
-        pause_for(a, RETRY_NS);
+        back_off(a, RETRY_NS);
         return;
     }
     choose(a, b, g, out);
-    pause_for(a, ABD_AT_ONCE_NS);
     if (b->items_n != 0) {
+        pause_for(a, ABD_AT_ONCE_NS);
         v->batches_n++;
         abd_reap(a, b, out);
         return;
     }
     abd_batch_drop(a, b, out);
+    if (v->batches_n != 0) { /* The end of one wakes the evictor. */
+        return;
+    }
     if (v->futile_keys > 2 * (stats.keys + stats.tombstones)) {
-        v->at_ns = ABD_NEVER;
-        if (v->batches_n == 0) {
-            give_up(a);
-        }
+        give_up(a);
+    } else {
+        back_off(a, ABD_AT_ONCE_NS);
     }
 }
 
@@ -165,8 +182,8 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
         v->bytes -= lesser(v->bytes, m->size);
         if (m->vote.tombstone) {
             freed += m->size;
-        } else if ((m->vote.refused & ~a->self_bit) !=
-                   0) { /* EVI-4: another replica has served its readers. */
+        } else if ((m->vote.refused & ~a->self_bit) != 0) {
+            /* EVI-4: another replica has served its readers. */
             a->counters.evictions_vetoed++;
             abd_note_use(a, item_key(b, m));
         }
@@ -178,10 +195,5 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
         abd_evictor_wake(a);
         return;
     }
-    v->failing_ns = v->failing_ns == 0 ? a->now_ns : v->failing_ns;
-    if (a->now_ns - v->failing_ns > FUTILE_MS * ABD_MS && !b->has_failed) {
-        give_up(a);
-    } else {
-        pause_for(a, ABD_AT_ONCE_NS + prng_below(&a->prng, RETRY_NS)); /* Rivals miss each other. */
-    }
+    back_off(a, ABD_AT_ONCE_NS + prng_below(&a->prng, RETRY_NS)); /* Rivals miss each other. */
 }
