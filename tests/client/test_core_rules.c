@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "client/core/core_internal.h"
 #include "tests/client/world.h"
 
 /* CLI-6 to CLI-11: who is asked, when, and what may be said of the outcome. */
@@ -456,6 +457,36 @@ static void test_shards_may_change_between_connections(void **state)
     world_close(w);
 }
 
+/* Nine nodes are founded with these groups. A node that most clients ask would limit them all. */
+static void test_clients_spread_over_the_voters_of_each_group(void **state)
+{
+    enum { NODES = 9, GROUPS = 3, CLIENTS = 300, SHARE = CLIENTS * GROUPS / NODES };
+    const struct core_map map = {.groups_n = GROUPS, .at = {07, 070, 0700}};
+    struct world *w = world_open(&(struct world_setup){.no_sessions = true});
+    struct core_config config = w->core->config;
+    uint32_t asked[NODES] = {0};
+
+    (void)state;
+    config.nodes_n = NODES;
+    for (config.seed = 1; config.seed <= CLIENTS; config.seed++) {
+        struct core *c;
+
+        assert_int_equal(core_init(&config, &c), OK);
+        core_set_map(c, w->now_ns, &map);
+        for (uint32_t group = 0; group < GROUPS; group++) {
+            struct op o = {.op = CLIENT_SCAN, .group = (uint8_t)group};
+
+            core_route(c, &o);
+            asked[o.start]++;
+        }
+        core_fini(c);
+    }
+    for (uint32_t node = 0; node < NODES; node++) {
+        assert_in_range(asked[node], SHARE * 3 / 4, SHARE * 5 / 4);
+    }
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -482,6 +513,7 @@ int main(void)
         cmocka_unit_test(test_loss_is_not_the_users_business),
         cmocka_unit_test(test_sessions_are_replaced),
         cmocka_unit_test(test_shards_may_change_between_connections),
+        cmocka_unit_test(test_clients_spread_over_the_voters_of_each_group),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
