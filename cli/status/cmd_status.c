@@ -6,6 +6,7 @@
 #include "admin/node_report.h"
 #include "admin/status_health.h"
 #include "admin/status_services.h"
+#include "admin/status_troubles.h"
 #include "admin/supervisor/folder_space.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/node_process.h"
