@@ -75,7 +75,7 @@ static void edit(struct fixture *f, const char *was, const char *now)
     assert_non_null(at);
     world_ask(
         &f->w, &f->owner, "POST", "/v1/policy",
-        json_pack("{s:o}", "policy",
+        json_pack("{s:s,s:o}", "new_evidence", "snp", "policy",
                   json_sprintf("%.*s%s%s", (int)(at - policy), policy, now, at + strlen(was))));
     free(policy);
 }
@@ -132,6 +132,8 @@ static void test_edits_without_effect_are_refused(void **state)
          "avocado grow"},
         {"\nroles:", "\ndurable: no\nflush_interval: 0\nroles:", "`durable: yes`"},
         {"\nclients:\n", "\nclients:\n  - client: twice\n  - client: twice\n", "only the first"},
+        {"  - role: las\n", "      snp:\n        collateral_max_age: 1d\n  - role: las\n",
+         "`collateral_max_age`"},
     };
     struct fixture *f = *state;
 

@@ -341,6 +341,7 @@ static enum err get_tcb_rules(const struct judge *j, const struct attest_raw_sec
                       "a number and d, h or s, as 14d");
     }
     if (j->kind == ATTEST_SNP) {
+        to->unused_age_s = to->max_age_s;
         to->max_age_s = 0; /* ATT-36: AMD issues nothing that the window applies to */
     }
     if (raw->vmpl_max != NULL) {

@@ -97,10 +97,11 @@ struct attest_tcb_rules {
     uint32_t statuses;                        /* bit (1 << enum attest_tcb) */
     uint32_t products;                        /* bit (1 << enum attest_product) */
     uint32_t flags_required, flags_forbidden; /* bit (1 << enum attest_flag) */
-    uint64_t max_age_s;   /* of collateral since its issue; 0: only its own dates count */
-    uint64_t bits_set;    /* bits of the TD attributes or the guest policy that must be set */
-    uint64_t bits_clear;  /* ... that must be clear */
-    uint64_t mitigations; /* bits of AMD's mitigation vectors that must be set */
+    uint64_t max_age_s;    /* of collateral since its issue; 0: only its own dates count */
+    uint64_t unused_age_s; /* the same in a section where it has no effect, ATT-36 */
+    uint64_t bits_set;     /* bits of the TD attributes or the guest policy that must be set */
+    uint64_t bits_clear;   /* ... that must be clear */
+    uint64_t mitigations;  /* bits of AMD's mitigation vectors that must be set */
     struct attest_minimums minimums[ATTEST_PRODUCTS_N];
     struct attest_advisories advisories_allowed, advisories_forbidden;
 };

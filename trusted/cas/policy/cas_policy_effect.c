@@ -118,6 +118,46 @@ static uint32_t idle_executables(const struct cas_policy *p)
     return n;
 }
 
+/* Roles that would take the token of a LAS, although no LAS can join. */
+static uint32_t idle_tokens(const struct cas_policy *p)
+{
+    uint32_t n = 0;
+
+    for (unsigned r = 0; !p->role[CAS_ROLE_LAS].given && r < CAS_ROLES_N; r++) {
+        n += p->role[r].las != CAS_LAS_FORBIDDEN;
+    }
+    return n;
+}
+
+static bool sets_unused_age(const struct cas_policy *now, const struct cas_policy *next)
+{
+    for (unsigned r = 0; r < CAS_ROLES_N; r++) {
+        const uint64_t age_s = next->role[r].evidence.section[ATTEST_SNP].tcb.unused_age_s;
+
+        if (age_s != 0 && age_s != now->role[r].evidence.section[ATTEST_SNP].tcb.unused_age_s) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool takes_software(const struct cas_policy *p)
+{
+    bool takes = false;
+
+    for (unsigned r = 0; r < CAS_ROLES_N; r++) {
+        takes |= p->role[r].evidence.section[ATTEST_SOFTWARE].given;
+    }
+    return takes;
+}
+
+/* Without the role `cas`, a CAS in software mode admits its own program under these roots. */
+static bool adds_idle_roots(const struct cas *c, const struct cas_policy *next)
+{
+    return next->software_roots.n > c->policy->software_roots.n && !takes_software(next) &&
+           (next->role[CAS_ROLE_CAS].given || c->self.software[0] == '\0');
+}
+
 RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
                              struct explain *why)
 {
@@ -141,6 +181,11 @@ RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
         {idle_executables(next) > idle_executables(now) &&
              next->role[CAS_ROLE_REPLICA].las == now->role[CAS_ROLE_REPLICA].las,
          "executables", "only a LAS vouches for them, and that role has `las: forbidden`"},
+        {idle_tokens(next) > idle_tokens(now) && !now->role[CAS_ROLE_LAS].given, "las",
+         "no LAS can join without the role `las`"},
+        {adds_idle_roots(c, next), "software_roots", "no role has a section `software`"},
+        {sets_unused_age(now, next), "collateral_max_age",
+         "under `snp` there is only AMD's yearly list; use `crl: required`"},
         {next->emergency.until_s != 0 && next->emergency.until_s <= c->clock.time_s &&
              now->emergency.until_s <= c->clock.time_s &&
              next->emergency.until_s != now->emergency.until_s,
