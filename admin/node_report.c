@@ -94,6 +94,7 @@ bool node_report_parse(const char *json_text, struct node_report *ret)
         r.enclave_used += field_unsigned(shard, "enclave_used");
         r.enclave_limit += field_unsigned(shard, "enclave_limit");
         r.host_used += counter(shard, "store", "host_used");
+        r.host_live += counter(shard, "store", "host_live");
         r.evicted += counter(shard, "abd", "evicted");
         r.is_eviction_blocked |= counter(shard, "abd", "eviction_blocked") != 0;
         r.overdue += counter(shard, "abd", "expiry_overdue");

@@ -75,6 +75,7 @@ static bool read_cluster(struct growth *g)
     const json_t *members = json_object_get(cluster, "members");
     const int64_t level = field_number(cluster, "level");
     struct limits *w = &g->wanted;
+    bool all_report = true;
 
     if (cluster == NULL) {
         return false;
@@ -91,13 +92,16 @@ static bool read_cluster(struct growth *g)
     g->nodes = (uint32_t)json_array_size(members);
     for (size_t i = 0; i < g->nodes; i++) {
         g->has_due_nodes |= is_due(&g->roll, json_array_get(members, i));
+        all_report &= field_number(json_array_get(members, i), "host_memory") != 0;
     }
     json_decref(cluster);
     if (g->nodes == 0) {
         return roll_fail(&g->roll, CLI_UNAVAILABLE, "UNAVAILABLE",
                          "the cluster is not founded yet: its machines have to run 'avocado join'");
     }
+    /* Memory needs no new format, so it can rise while an upgrade holds the level. */
     return level >= LEVEL_0_3 ||
+           (all_report && w->value_max == g->now.value_max && w->groups == g->now.groups) ||
            roll_fail(&g->roll, CLI_REFUSED, "POLICY",
                      "a cluster can grow once all of it runs release 0.3 or later; finish 'avocado "
                      "upgrade' first");
@@ -154,11 +158,29 @@ static bool wait_whole(struct roll *r)
     return cluster != NULL && roll_wait(r, has_epoch, &epoch);
 }
 
+/* The CAS knows the machine of each node, but not that the nodes of `avocado up` share one. */
+static bool check_shared_machine(struct growth *g)
+{
+    const uint64_t need = g->nodes * g->wanted.enclave_memory;
+    char each[ROOM_SIZE], all[ROOM_SIZE];
+    struct quota q;
+
+    quota_of_process(&q);
+    if (!g->roll.is_local || q.memory == 0 || g->wanted.enclave_memory <= g->now.enclave_memory ||
+        need <= q.memory) {
+        return true;
+    }
+    return roll_fail(&g->roll, CLI_REFUSED, "POLICY",
+                     "%u nodes with %s of enclave memory each could not start on this "
+                     "machine, which has %s; ask for less",
+                     g->nodes, room_size(g->wanted.enclave_memory, each), room_size(q.memory, all));
+}
+
 static bool raise_memory(struct growth *g)
 {
     struct roll *r = &g->roll;
 
-    if (g->has_due_nodes && !roll_check(r)) {
+    if (!check_shared_machine(g) || (g->has_due_nodes && !roll_check(r))) {
         return false;
     }
     if ((g->wanted.host_memory != g->now.host_memory ||

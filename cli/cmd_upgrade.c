@@ -113,6 +113,16 @@ static int conclude(struct upgrade *u, bool holds)
     return CLI_OK;
 }
 
+/* The upgrade itself admits the programs. It also goes on without a supervisor, to mend a run that
+ * has failed, so the fill is checked only if one answers. */
+static bool check_comeback(struct roll *r)
+{
+    struct explain unused;
+
+    (void)r->poll(r, true, &unused);
+    return roll_check_local(r, NULL) && roll_check_fill(r);
+}
+
 static int run_local(struct upgrade *u, const struct wishes *w)
 {
     struct roll *r = &u->roll;
@@ -139,7 +149,7 @@ static int run_local(struct upgrade *u, const struct wishes *w)
         return roll_report(r);
     }
     cas_answers = upgrade_ask_level(u);
-    if (!upgrade_check_level(u)) {
+    if (!upgrade_check_level(u) || !check_comeback(r)) {
         return roll_report(r);
     }
     roll_tell(r, "%s to release %s in %s\n", u->goes_back ? "going back" : "upgrading",
@@ -188,8 +198,8 @@ static int run_remote(struct upgrade *u, const struct wishes *w)
                                                                         : roll_report(r);
     }
     if (!inspect_target(u, w->to) || !roll_check(r) || !upgrade_ask_level(u) ||
-        !upgrade_check_level(u) || !upgrade_list_programs(u) || !upgrade_hold_level(u) ||
-        !upgrade_admit(u)) {
+        !upgrade_check_level(u) || !roll_check_fill(r) || !upgrade_list_programs(u) ||
+        !upgrade_hold_level(u) || !upgrade_admit(u)) {
         return roll_report(r);
     }
     if (w->no_wait) {

@@ -3,9 +3,14 @@
 
 #include "admin/supervisor/folder_space.h"
 #include "admin/upgrade/release.h"
+#include "common/hex.h"
 #include "os/json_field.h"
 #include "os/quota.h"
+#include "os/slurp.h"
+#include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
+
+enum { CHAIN_MAX = 16 << 10 };
 
 RESULT comeback_refuse(uint32_t node, struct explain *why)
 {
@@ -30,6 +35,44 @@ static bool is_admitted(const json_t *health, const char *role, const char *meas
     return list == NULL;
 }
 
+/* The root is the last certificate of the platform's chain. */
+static bool is_root_admitted(int dir, const json_t *health)
+{
+    char chain[CHAIN_MAX], pin[2 * ATTEST_PIN_LEN + 1];
+    struct attest_roots roots = {0};
+    const char *root = chain;
+
+    if (slurp_into(dir, "sw/platform/pck_chain.pem", chain, sizeof(chain)) <= 0) {
+        return false;
+    }
+    for (const char *next; (next = strstr(root + 1, "-----BEGIN")) != NULL;) {
+        root = next;
+    }
+    if (attest_roots_add(&roots, (struct bytes){(const uint8_t *)root, strlen(root)}) != OK) {
+        return false;
+    }
+    (void)hex_encode(roots.pin[0], ATTEST_PIN_LEN, pin);
+    return is_admitted(health, "roots", pin);
+}
+
+/* A node in an enclave shows evidence of its own, and any other the token of its LAS. */
+static enum err check_evidence(const struct comeback *c, const json_t *health, struct explain *why)
+{
+    const json_t *rules = json_object_get(health, "software_admitted");
+
+    if (json_is_false(json_object_get(rules, c->in_enclave ? "without_las" : "with_las"))) {
+        explain(why,
+                "the policy has `las: %s` for replicas; change that with 'avocado policy edit'",
+                c->in_enclave ? "required" : "forbidden");
+    } else if (!is_root_admitted(c->dir, health)) {
+        explain(why, "sw/platform/pck_chain.pem is damaged, or its root is not among the policy's "
+                     "`software_roots`; see 'avocado policy show'");
+    } else {
+        return OK;
+    }
+    return ERR_POLICY;
+}
+
 static enum err check_programs(const struct comeback *c, const json_t *health, struct explain *why)
 {
     struct release r;
@@ -42,7 +85,7 @@ static enum err check_programs(const struct comeback *c, const json_t *health, s
         return ERR_POLICY;
     }
     if (c->shows_software && !(is_admitted(health, "replica", r.measured.avocadod) &&
-                               is_admitted(health, "las", r.measured.las))) {
+                               (c->in_enclave || is_admitted(health, "las", r.measured.las)))) {
         explain(why,
                 "the policy does not admit the programs in %s; admit them with 'avocado upgrade' "
                 "or 'avocado policy edit'",
@@ -77,6 +120,7 @@ static enum err check_machine(const struct comeback *c, const json_t *health, st
 RESULT comeback_check(const struct comeback *c, const json_t *health, struct explain *why)
 {
     return (c->programs == NULL || check_programs(c, health, why) == OK) &&
+                   (!c->shows_software || check_evidence(c, health, why) == OK) &&
                    check_machine(c, health, why) == OK
                ? OK
                : comeback_refuse(c->node, why);

@@ -5,6 +5,7 @@
 #include "admin/node_link.h"
 #include "admin/owner_identity.h"
 #include "admin/supervisor/supervision.h"
+#include "admin/upgrade/comeback.h"
 #include "client/profile.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -16,6 +17,7 @@
 #include <unistd.h>
 
 enum { STILL_MS = 300000, MENTION_MS = 4000, ASK_MS = 2000, LOCAL_MS = 50, REMOTE_MS = 400 };
+enum { FORMER_FILL_PERCENT = 90 };
 
 void roll_close(struct roll *r)
 {
@@ -97,7 +99,7 @@ static enum err certify_owner(struct roll *r, struct explain *why)
     return err;
 }
 
-/* Enters the node's lost keys in its entry. False unless it answers, and reaches all others. */
+/* Enters the node's lost keys and fill in its entry. False unless it answers and reaches all. */
 static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
 {
     struct cluster_member m = {.node = (uint32_t)field_number(entry, "node"),
@@ -118,6 +120,8 @@ static bool ask_node(struct roll *r, json_t *entry, struct explain *why)
         return false;
     }
     field_set_unsigned(entry, "keys_lost", n.keys_lost);
+    field_set_unsigned(entry, "host_percent",
+                       n.host_limit == 0 ? 0 : n.host_live * 100 / n.host_limit);
     explain(why, "node %u does not reach all others", m.node);
     return n.installed == (uint64_t)field_number(r->status, "epoch") && n.members_up == n.members;
 }
@@ -191,6 +195,36 @@ bool roll_check(struct roll *r)
     }
     (void)ask_nodes(r, &why); /* A node that is down may yet come back. */
     return check_settings(r) && check_no_loss(r);
+}
+
+/* GROW-12: before 0.3 a node copies only into what is free of host_memory, with no reserve. A node
+ * that does not answer has nothing to lose. */
+bool roll_check_fill(struct roll *r)
+{
+    struct explain unused;
+    json_t *m;
+    size_t i;
+
+    json_array_foreach(json_object_get(r->status, "members"), i, m)
+    {
+        const json_int_t newest =
+            json_integer_value(json_array_get(json_object_get(m, "levels"), 1));
+
+        if (r->target.levels.newest >= LEVEL_0_3 || newest < LEVEL_0_3) {
+            continue;
+        }
+        (void)ask_node(r, m, &unused);
+        if (field_number(m, "host_percent") > FORMER_FILL_PERCENT) {
+            return roll_fail(
+                r, CLI_REFUSED, "POLICY",
+                "node %" PRId64 " keeps running, because " COMEBACK_REFUSAL ": %" PRId64
+                " %% of its host memory is used, and release %s may fail to rebuild a node "
+                "above %d %%; delete keys, or raise the memory with 'avocado grow'",
+                field_number(m, "node"), field_number(m, "host_percent"), r->target.version,
+                FORMER_FILL_PERCENT);
+        }
+    }
+    return true;
 }
 
 bool roll_is_whole(struct roll *r, void *unused, struct explain *why)

@@ -62,6 +62,9 @@ json_t *roll_member(const struct roll *r, int64_t node);
 /* Refuses at once a cluster in which a restart would lose data however long one waited. */
 bool roll_check(struct roll *r);
 
+/* Refuses to take a node back to r->target if that release could not copy its keys. */
+bool roll_check_fill(struct roll *r);
+
 /* Returns true once something is so; until then *why says what is missing. */
 typedef bool (*roll_goal)(struct roll *r, void *ctx, struct explain *why);
 /* Waits for the goal, with r->status kept fresh. Gives up when a majority is lost, when a node has
@@ -78,7 +81,9 @@ typedef bool (*roll_restart)(struct roll *r, json_t *machine, void *ctx);
  * whole before and after each. */
 bool roll_each(struct roll *r, const json_t *first, roll_restart restart, void *ctx);
 
-/* Admits programs that were built anew, and refuses if a node could not come back. */
+/* Refuses if a node could not come back. `programs`: as in struct comeback. */
+bool roll_check_local(struct roll *r, const char *programs);
+/* Admits programs that were built anew, and then checks with those. */
 bool roll_prepare_local(struct roll *r);
 /* The roll_restart of a local cluster. */
 bool roll_signal(struct roll *r, json_t *member, void *unused);

@@ -79,27 +79,34 @@ int roll_open_local(struct roll *r, const char *command)
     return CLI_OK;
 }
 
-bool roll_prepare_local(struct roll *r)
+bool roll_check_local(struct roll *r, const char *programs)
 {
     const struct cas_link_ask ask = {"GET", "/v1/members", NULL, ANSWER_MS};
-    char link[64], program[PATH_MAX] = "";
-    struct comeback c = {.dir = r->folder.fd,
-                         .node = r->folder.cluster.members[0].node,
-                         .nodes_n = r->folder.cluster.members_n,
-                         .in_enclave = enclave_is_chosen(r->folder.fd),
-                         .shows_software = true};
+    const struct comeback c = {.dir = r->folder.fd,
+                               .programs = programs,
+                               .node = r->folder.cluster.members[0].node,
+                               .nodes_n = r->folder.cluster.members_n,
+                               .in_enclave = enclave_is_chosen(r->folder.fd),
+                               .shows_software = true};
     struct explain why = {{0}};
     json_t *health = NULL;
     enum err err;
 
-    json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
-    (void)snprintf(link, sizeof(link), "/proc/%d/exe",
-                   (int)node_process_peek(r->folder.fd, NODE_SUPERVISOR).pid);
-    c.programs = readlink(link, program, sizeof(program) - 1) > 0 ? dirname(program) : NULL;
     (void)!cas_link_call(&r->cas, &ask, &health, &why); /* The roll waits for a CAS that is away. */
     err = comeback_check(&c, health, &why);
     json_decref(health);
     return err == OK || roll_fail(r, CLI_REFUSED, "POLICY", "%s", why.text);
+}
+
+bool roll_prepare_local(struct roll *r)
+{
+    char link[64], program[PATH_MAX] = "";
+
+    json_decref(supervisor_call(r->folder.fd, json_pack("{s:s}", "do", "measure")));
+    (void)snprintf(link, sizeof(link), "/proc/%d/exe",
+                   (int)node_process_peek(r->folder.fd, NODE_SUPERVISOR).pid);
+    return roll_check_local(r, readlink(link, program, sizeof(program) - 1) > 0 ? dirname(program)
+                                                                                : NULL);
 }
 
 static bool is_replaced(struct roll *r, void *former, struct explain *why)

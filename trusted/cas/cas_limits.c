@@ -51,14 +51,28 @@ static json_t *admitted(const struct cas *c, enum cas_role_kind kind)
     return list;
 }
 
+static json_t *software_admitted(const struct cas *c)
+{
+    const struct attest_roots *roots = &c->policy->software_roots;
+    const enum cas_las_rule las = c->policy->role[CAS_ROLE_REPLICA].las;
+    char hex[2 * ATTEST_PIN_LEN + 1];
+    json_t *pins = json_array();
+
+    for (uint32_t i = 0; i < roots->n; i++) {
+        (void)hex_encode(roots->pin[i], ATTEST_PIN_LEN, hex);
+        (void)json_array_append_new(pins, json_string(hex));
+    }
+    return json_pack("{s:o*,s:o*,s:o*,s:b,s:b}", "replica", admitted(c, CAS_ROLE_REPLICA), "las",
+                     admitted(c, CAS_ROLE_LAS), "roots", pins, "with_las", las != CAS_LAS_FORBIDDEN,
+                     "without_las", las != CAS_LAS_REQUIRED);
+}
+
 void cas_limits_describe(const struct cas *c, json_t *to)
 {
     char eviction[EVICTION_TEXT_MAX];
 
     if (c->policy->emergency.until_s <= c->clock.time_s) {
-        (void)json_object_set_new(to, "software_admitted",
-                                  json_pack("{s:o*,s:o*}", "replica", admitted(c, CAS_ROLE_REPLICA),
-                                            "las", admitted(c, CAS_ROLE_LAS)));
+        (void)json_object_set_new(to, "software_admitted", software_admitted(c));
     }
     field_set_unsigned(to, "shards", c->cluster.shards);
     field_set_unsigned(to, "groups", c->cluster.groups_n);

@@ -3,8 +3,11 @@
 
 import json
 import os
+import re
 import subprocess
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import BUILD, HANG_S, OK, REFUSED, USAGE, Case, Cluster, run, total
 from gateway import Gateway
@@ -57,7 +60,7 @@ class Local(Case):
             self.expect(c.avocado("import", "-", stdin=ROWS), OK)
             self.expect(c.member("add"), OK)
             history = c.base / "history"
-            with Load(c, BUILD, "--workload", "mix", "--rate", 500, "--history", history) as load:
+            with Load(c, BUILD, "--workload", "mix", "--rate", 500, "--timeout", 30, "--history", history) as load:
                 self.expect(grow(c, "--groups", 4), OK, "4 groups")
                 self.expect(grow(c, "--groups", 6), USAGE, "possible: 8 12")
                 self.expect(grow(c, "--groups", 8), OK)
@@ -93,13 +96,67 @@ class Local(Case):
             self.expect(c.up(), OK)
             self.assertEqual(c.avocado("scan", "--values").stdout, ROWS.split(b"\n", 1)[1])
 
+    @LONG
+    def test_the_power_fails_while_groups_move(self):
+        with Cluster("--durable", "--flush-interval", 0, "--groups", 1, nodes=5, restart=True) as c:
+            self.expect(c.avocado("import", "-", stdin=ROWS), OK)
+            self.expect(c.avocado("put", "--ttl", "1h", "lease", "x"), OK)
+            with subprocess.Popen([BUILD / "avocado", "grow", "--dir", c.dir, "--groups", "8"],
+                                  stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as first:
+                self.assertIn(b"8 groups", first.stdout.readline())
+                self.expect(c.avocado("del", "--timeout", 30, "row/00000"), OK)
+                kill_all(c.dir)
+                first.kill()
+            self.expect(run("avocado", "up", "--dir", c.dir, timeout=3 * HANG_S), OK)
+            self.expect(grow(c, "--groups", 8), OK, "8 groups")
+            self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values").stdout, ROWS.split(b"\n", 1)[1])
+            self.assertEqual(c.avocado("get", "lease").stdout, b"x")
+
+    @LONG
+    def test_redis_clients_and_backups_across_a_split(self):
+        with Cluster("--groups", 1, "--workers", 2, nodes=4, restart=True) as c, Gateway(c) as gateway:
+            redis, payer, stop = gateway.connect(), gateway.connect(), threading.Event()
+
+            def pay():
+                answers = []
+                while not stop.wait(0.01):
+                    answers.append(payer.pipeline("MULTI", "DECR ada", "INCR bob", "EXEC")[-1])
+                return answers
+
+            self.expect(c.avocado("import", "-", stdin=ROWS), OK)
+            self.assertEqual(redis("SET", "long", "x", "EX", 3600), "OK")
+            cursor, keys = redis("SCAN", 0, "MATCH", "row/*", "COUNT", 100)
+            with ThreadPoolExecutor(1) as pool:
+                payments = pool.submit(pay)
+                self.assertEqual(redis("SET", "short", "x", "EX", 2), "OK")
+                done = grow(c, "--groups", 8)
+                stop.set()
+            self.expect(done, OK)
+            paid = len(payments.result())
+            self.assertEqual(payments.result(), [[-i, i] for i in range(1, paid + 1)])
+            while cursor != b"0":
+                cursor, more = redis("SCAN", cursor, "MATCH", "row/*", "COUNT", 1000)
+                keys += more
+            self.assertEqual(sorted(keys), [row.split(b"\t")[0] for row in ROWS.splitlines()])
+            self.assertTrue(3000 < redis("TTL", "long") <= 3600)
+            self.eventually("a key has expired", lambda: redis("EXISTS", "short") == 0)
+            self.expect(c.avocado("backup", c.base / "backup"), OK)
+            with Cluster(nodes=1) as other:
+                self.expect(other.avocado("restore", c.base / "backup", "--key", c.dir / "recovery.key"), OK)
+                self.assertEqual(other.avocado("scan", "--values").stdout, c.avocado("scan", "--values").stdout)
+
     def test_no_restart_of_a_node_that_could_not_come_back(self):
         with Cluster(restart=True) as c:
             pids = [c.pid(node) for node in (1, 2, 3)]
             admitted = (c.dir / "measured").read_text().split()[0]
             self.expect(edit(c.dir, "name: \"avocado", "name: \"other"), REFUSED, "`name` would have no effect")
-            self.expect(edit(c.dir, admitted, "0" * 63 + "a"), OK)
-            self.expect(run("avocado", "restart", "--dir", c.dir), REFUSED, "could not come back", "does not admit")
+            root = re.search(r'software_roots: \["(\w+)', (c.dir / "policy.yaml").read_text())[1]
+            for old, new, reason in ((root, "0" * 63 + "b", "`software_roots`"),
+                                     ("las: allowed", "las: forbidden", "`las: forbidden`"),
+                                     (admitted, "0" * 63 + "a", "does not admit")):
+                self.expect(edit(c.dir, old, new), OK)
+                self.expect(run("avocado", "restart", "--dir", c.dir), REFUSED, "could not come back", reason)
+                self.expect(edit(c.dir, new, old), OK)
             self.assertEqual([c.pid(node) for node in (1, 2, 3)], pids)
 
 

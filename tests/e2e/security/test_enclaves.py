@@ -126,6 +126,16 @@ class Scenes:
             self.expect_all_enclosed(c)
             self.assertEqual(c.avocado("get", "a").stdout, b"1")
 
+    @unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "it waits long: AVOCADO_LONG=1 runs it")
+    def test_a_cluster_grows(self):
+        with self.cluster("--host-memory", "16M") as c:
+            self.expect(c.avocado("put", "a", "1"), OK)
+            self.expect(run("avocado", "grow", "--dir", c.dir, "--host-memory", "64M", "--enclave-memory", "100M",
+                            "--groups", 4, env=self.env, timeout=SLOW_S), OK, "64 MiB for values", "4 groups")
+            self.expect_all_enclosed(c)
+            self.assertEqual(total(c.status()[1]["nodes"][0]["report"], "host_limit"), 64 << 20)
+            self.assertEqual(c.avocado("get", "a").stdout, b"1")
+
     def test_machines_with_a_cas_by_quorum(self):
         base, cas = self.folder(), f"localhost:{free_ports(1)[0]}"  # a name of /etc/hosts
 
