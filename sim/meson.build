@@ -3,7 +3,8 @@
 planted_deps = [common_dep, mem_dep, crypto_dep, wire_dep, journal_dep, access_dep, config_dep]
 planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources, copy_sources,
     replica_sources, client_core_sources, snapshot_sources, ledger_sources,
-    include_directories: root, c_args: '-DAVOCADO_PLANTS', dependencies: planted_deps)
+    include_directories: root, dependencies: planted_deps,
+    c_args: ['-DAVOCADO_PLANTS', '-include', 'sim/faults/alloc_sites.h'])
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
 
 # The simulator's parts are a library, so that its own tests can reach them.
@@ -11,7 +12,9 @@ sim_deps = [register_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
     'faults/aims_flush.c',
+    'faults/aims_memory.c',
     'faults/aims_txn.c',
+    'faults/allocations.c',
     'faults/cache.c',
     'batches.c',
     'faults/datagrams.c',
@@ -28,6 +31,7 @@ sim_lib = static_library('sim', files(
     'members.c',
     'check/once.c',
     'faults/paths.c',
+    'faults/paged.c',
     'faults/plants.c',
     'faults/power.c',
     'process.c',

@@ -445,6 +445,7 @@ void run_step(struct run *r)
     CHECK(world_pop(&r->world, &e));
     handle(r, &e);
     free(e.p);
+    shortage_compact(r);
 }
 
 static bool is_over(const struct run *r)
@@ -537,6 +538,7 @@ struct run *run_begin(const struct run_spec *spec, const struct swarm *swarm)
     world_init(&r->world);
     trace_init(&r->trace, spec->verbose);
     history_init(&r->history);
+    allocations_begin(r);
     r->ops->open(r);
     return r;
 }

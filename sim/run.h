@@ -106,6 +106,8 @@ struct swarm {
     bool scattered;        /* Each client prefers another coordinator, whatever the key. */
     bool one_client;       /* All operations share one client's sessions. */
     bool ballast;          /* Host memory is full from the start (shortage.h). */
+    bool paged;            /* The same with a paged index and spare memory (paged.h). */
+    uint32_t failing_site; /* The n-th allocation site that is reached fails (allocations.h). */
     bool is_cache;         /* Stores are full and paged from the start (cache.h). */
     bool bad_disks;        /* Disks fill and stall (disks.h). */
     bool evicts;           /* The keeper evicts members that it does not hear (evictions.h). */
@@ -220,7 +222,7 @@ struct run {
     uint64_t stopped_at_ns[NODES_MAX], stopped_until_ns[NODES_MAX]; /* it stands */
     uint32_t crashes_n;
     struct squeeze squeezes[NODES_MAX];
-    uint32_t ballast_n;
+    uint32_t ballast_n, paged_n[4];
     uint32_t kept_n, fillers_n; /* cache.h */
 
     /* clients */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Who has a session with whom: the control channel, as a model. */
 #include "common/check.h"
+#include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
-#include "sim/faults/shortage.h"
 #include "sim/faults/splits.h"
 #include "sim/replicas.h"
 #include "trusted/crypto/kdf.h"
@@ -97,8 +97,8 @@ static struct rpc_session_params params_of(struct run *r, uint8_t end, uint8_t p
     return p;
 }
 
-/* `place`: of a member among the members; 0 for a client. */
-static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
+/* `place`: of a member among the members; 0 for a client. False: there was no memory. */
+static bool open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
 {
     struct replicas *c = replicas_of(r);
     bool members = is_process(end) && is_process(peer);
@@ -108,19 +108,19 @@ static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
         const struct access rules = txn_load_rights(r, peer);
         const struct replica_peer who = {members ? REPLICA_PEER_MEMBER : REPLICA_PEER_CLIENT,
                                          members ? place : peer, &rules};
-        /* The model of the control channel knows no handshake that fails for want of memory. */
-        bool squeezed = squeeze_release(r, c->ends[end].heap);
+        enum err err = OK;
 
-        for (uint32_t s = 0; s < run_shards(r); s++) {
+        for (uint32_t s = 0; s < run_shards(r) && err == OK; s++) {
             const struct rpc_session_params p = params_of(r, end, peer, s);
 
-            CHECK(replica_session_open(shards_at(&c->ends[end], s), replicas_clock(r, end), &who,
-                                       &p) == OK);
+            err =
+                replica_session_open(shards_at(&c->ends[end], s), replicas_clock(r, end), &who, &p);
         }
-        if (squeezed) {
-            squeeze_begin(r, c->ends[end].host);
+        CHECK(err == OK || err == ERR_ENCLAVE_MEMORY);
+        if (err != OK && r->swarm.paged && r->swarm.squeeze == 0 && r->swarm.failing_site == 0) {
+            run_fault(r, VERDICT_NOT_LIVE, "a paged index leaves no memory for a session");
         }
-        return;
+        return err == OK;
     }
     for (uint8_t other = 0; other < processes_n; other++) { /* one session for each host */
         if (other != peer && c->ends[other].host == c->ends[peer].host) {
@@ -130,10 +130,15 @@ static void open_end(struct run *r, uint8_t end, uint8_t peer, uint8_t place)
     for (uint32_t s = 0; s < run_shards(r); s++) {
         const struct rpc_session_params p = params_of(r, end, peer, s);
 
+        allocations_pause(true);
         CHECK(core_session_up(c->ends[end].core, r->world.now_ns, c->ends[peer].host, s, &p) == OK);
+        allocations_pause(false);
     }
     replicas_take_map(r, end, c->ends[peer].epoch);
+    return true;
 }
+
+static const uint64_t REOPEN_NS = 250000000;
 
 /* A new handshake between two endpoints: whatever session there was ends at both. */
 static void open_both(struct run *r, uint8_t a, uint8_t b, uint8_t place_of_a, uint8_t place_of_b)
@@ -147,8 +152,11 @@ static void open_both(struct run *r, uint8_t a, uint8_t b, uint8_t place_of_a, u
     bond->generation = c->generation;
     bond->opened_n++;
     trace_event(&r->trace, r->world.now_ns, "session", a, b, bond->generation);
-    open_end(r, a, b, place_of_b);
-    open_end(r, b, a, place_of_a);
+    if (!open_end(r, a, b, place_of_b) || !open_end(r, b, a, place_of_a)) { /* STORE-37 */
+        close_end(r, a, b);
+        close_end(r, b, a);
+        world_push(&r->world, r->world.now_ns + REOPEN_NS, EVENT_OPEN, a, b, NULL);
+    }
     replicas_pump(r, a);
     replicas_pump(r, b);
 }

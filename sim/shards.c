@@ -2,6 +2,8 @@
 #include "sim/shards.h"
 
 #include "common/check.h"
+#include "sim/faults/allocations.h"
+#include "sim/faults/paged.h"
 #include "sim/replicas.h"
 
 struct replica *shards_at(const struct end *e, uint32_t shard)
@@ -28,7 +30,10 @@ void shards_init(const struct run *r, struct end *e, const struct replica_config
         }
         c.arena = e->arena.now + c.shard * c.arena_bytes;
         c.seed = config->seed + ((uint64_t)c.shard << 32);
-        CHECK(replica_init(&c, c.shard == 0 ? &e->replica : &e->second) == OK);
+        while (replica_init(&c, c.shard == 0 ? &e->replica : &e->second) != OK) {
+            CHECK(allocations_met()->failed_n != 0);
+        }
+        paged_share(r, replica_store(shards_at(e, c.shard)));
         replica_plant(shards_at(e, c.shard), r->plants);
     }
 }

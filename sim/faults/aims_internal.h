@@ -19,6 +19,9 @@ void aim_rights(struct swarm *s, struct prng *p, enum level level);
 void aim_greed(struct swarm *s, struct prng *p, enum level level);
 void aim_contention(struct swarm *s, struct prng *p, enum level level);
 
+void aim_paged(struct swarm *s, struct prng *p, enum level level);
+void aim_allocations(struct swarm *s, struct prng *p, enum level level);
+
 void aim_flushes(struct swarm *s, struct prng *p, enum level level);
 void aim_tears(struct swarm *s, struct prng *p, enum level level);
 void aim_timers(struct swarm *s, struct prng *p, enum level level);

@@ -2,6 +2,7 @@
 #include "sim/faults/shortage.h"
 
 #include "common/check.h"
+#include "sim/faults/paged.h"
 #include "trusted/mem/heap.h"
 #include "trusted/store/store.h"
 
@@ -63,6 +64,19 @@ bool squeeze_release(struct run *r, const struct heap *heap)
 
 /* ---- host memory ---- */
 
+void shortage_compact(struct run *r)
+{
+    for (uint8_t node = 0; r->swarm.tight && node < r->swarm.hosts_n; node++) {
+        for (uint32_t group = 0; r->ops->heap(r, node) != NULL && group < run_groups(r); group++) {
+            struct store *store = r->ops->store(r, node, group);
+
+            for (bool more = store != NULL; more && store_tidy_is_wanted(store); more = r->healed) {
+                store_tidy(store);
+            }
+        }
+    }
+}
+
 enum { BALLAST_BYTES = 900, BALLAST_WRITER = 901, BALLAST_KEY_MAX = 20 };
 
 static struct bytes ballast_key(uint32_t i, char to[static BALLAST_KEY_MAX])
@@ -79,12 +93,13 @@ void ballast_sow(struct run *r)
     char name[BALLAST_KEY_MAX];
     bool applied;
 
+    paged_sow(r);
     for (; r->swarm.ballast && r->swarm.tight; r->ballast_n++) {
         struct bytes key = ballast_key(r->ballast_n, name);
         /* The first opens a span for the shortest values of clients; longer ones are refused. */
         size_t n = r->ballast_n == 0 ? HISTORY_VALUE_MIN : sizeof(value);
 
-        if (store_admit(r->ops->store(r, 0, 0), key, false, n) != OK) {
+        if (store_admit(r->ops->store(r, 0, 0), key, STORE_NEED_WRITE, n) != OK) {
             return;
         }
         for (uint8_t node = 0; node < r->swarm.nodes_n; node++) {
@@ -99,6 +114,7 @@ void ballast_check(struct run *r)
     char name[BALLAST_KEY_MAX];
     struct store_entry e;
 
+    paged_check(r);
     for (uint8_t node = 0; r->ballast_n != 0 && node < r->swarm.hosts_n; node++) {
         for (uint32_t i = 0; i < r->ballast_n; i++) {
             const struct bytes key = ballast_key(i, name);

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The aims about memory that is full, paged, or refused. */
+#include "sim/faults/aims_internal.h"
+#include "sim/pick.h"
+
+static const uint64_t ms = UINT64_C(1000000);
+
+void aim_paged(struct swarm *s, struct prng *p, enum level level)
+{
+    (void)level;
+    aims_crowd(s, p);
+    s->keys_n = (uint32_t)PICK(p, 2, 4);
+    s->rmw_chance = (uint32_t)PICK(p, 0, 500);
+    s->delete_chance = 400;
+    s->batch_chance = 0;
+    s->ops_n = (s->ops_n + 3) / 4;
+    s->datagram_bytes = DATAGRAM_MAX;
+    s->loss = (uint32_t)PICK(p, 0, 20);
+    s->think_ns = PICK(p, 16 * ms, 64 * ms);
+    s->fault_ns = PICK(p, 100 * ms, 300 * ms);
+    s->collect_ns = PICK(p, 0, 20 * ms);
+    s->tight = s->paged = s->dynamic = true;
+    s->restart = (uint32_t)PICK(p, 0, 2);
+    s->change = 4;
+    s->hosts_n = 5;
+    s->heap_bytes = (size_t)4 << 20;
+    s->arena_bytes = (size_t)4 << 20;
+}
+
+void aim_allocations(struct swarm *s, struct prng *p, enum level level)
+{
+    static const char *const worlds[] = {"votes",   "collection", "answers", "expiry", "power",
+                                         "repeats", "convoys",    "txns",    "rights", "snapshots",
+                                         "paged",   "upgrades",   "ballots", "offers"};
+
+    aim_find(worlds[prng_below(p, sizeof(worlds) / sizeof(worlds[0]))])->draw(s, p, level);
+    if (!s->paged && s->txn.clients_n == 0 && s->value_max <= 40 && prng_chance(p, 1, 2)) {
+        s->batch_chance = s->ttl_ms_max == 0 ? 200 : s->batch_chance;
+        s->value_max = 3000;
+    }
+    s->late_ms = 0;
+    s->failing_site = 1 + (uint32_t)prng_below(p, 56);
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_FAULTS_PAGED_H
+#define SIM_FAULTS_PAGED_H
+
+/*
+ * The stores of the aim `paged`. Before the clients begin, long keys page the index out, and values
+ * of changing lengths fill host memory to its limit. Half of each arena is spare.
+ */
+
+#include "sim/run.h"
+
+/* For a store that holds nothing yet. */
+void paged_share(const struct run *r, struct store *store);
+/* The run fails if a store refuses a value while less than 85 % of its limit is live. */
+void paged_sow(struct run *r);
+/* The run fails unless every voter holds all of those keys with their values, and no get or delete
+ * was refused for memory. */
+void paged_check(struct run *r);
+
+#endif
