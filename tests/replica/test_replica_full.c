@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Three replicas that are full, with nobody else at work: deletes, reads and scans go on, and what
  * was deleted makes room for values of any size (STORE-12). */
+#define CLUSTER_CONFIGURE(config, node) ((config)->clock_ns = ABD_CLOCK_NS)
 #include "tests/replica/cluster.h"
 #include "trusted/wire/batch_wire.h"
 
@@ -26,6 +27,7 @@ struct request {
     uint8_t node;
     bool ended;
     enum err status;
+    struct tag tag;
     size_t len;
     uint8_t body[BODY];
     uint8_t value[BODY];
@@ -34,6 +36,9 @@ struct request {
 struct ctx {
     struct test_cluster c;
     struct request requests[TOGETHER];
+    bool has_names;
+    uint16_t last_number;
+    uint64_t clock_ahead_ms; /* of the group's clock */
 };
 
 static void on_done(void *self, const struct rpc_event *e)
@@ -45,6 +50,7 @@ static void on_done(void *self, const struct rpc_event *e)
     assert_int_equal(client_response_decode(e->body, &r), OK);
     q->ended = true;
     q->status = r.status;
+    q->tag = r.tag;
     q->len = r.value.n;
     assert_true(r.value.n <= sizeof(q->value));
     if (r.value.n != 0) {
@@ -64,6 +70,14 @@ static struct ctx *open_with(size_t heap_mib, size_t arena_mib)
     x->c.on_done = on_done;
     x->c.self = x;
     return x;
+}
+
+/* The rest of each arena is spare, as on a node. */
+static void set_limit(struct ctx *x, uint64_t limit)
+{
+    for (int n = 0; n < CLUSTER_NODES; n++) {
+        store_share(replica_store(x->c.nodes[n].replica), limit, limit);
+    }
 }
 
 static void close_ctx(struct ctx *x)
@@ -97,6 +111,12 @@ static bool submit(struct ctx *x, unsigned n)
         if (!q->ended || q->status == ERR_BUSY) {
             q->ended = false;
             q->m.timeout_ms = 3000;
+            if (x->has_names) {
+                q->m.name = (struct write_name){
+                    .lane = (uint64_t)(i + 1) << 32 | 1,
+                    .number = ++x->last_number,
+                    .end_ms = x->clock_ahead_ms + x->c.now_ns / 1000000 + 3000 + WRITE_GRACE_MS};
+            }
             assert_int_equal(cluster_submit(&x->c, q->node, &q->m, i), OK);
             any = true;
         }
@@ -114,19 +134,28 @@ static bool all_ended(const struct ctx *x, unsigned n)
     return true;
 }
 
+/* Waits for the first n requests, which were submitted. */
+static void finish(struct ctx *x, unsigned n)
+{
+    int tries = 0;
+
+    do {
+        cluster_settle(&x->c);
+        while (!all_ended(x, n)) {
+            pause_all(x);
+        }
+        pause_all(x);
+    } while (++tries < TRIES && submit(x, n));
+}
+
 /* The first n requests, all at once, to their ends. */
 static void run(struct ctx *x, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
         x->requests[i].ended = false;
     }
-    for (int tries = 0; tries < TRIES && submit(x, n); tries++) {
-        cluster_settle(&x->c);
-        while (!all_ended(x, n)) {
-            pause_all(x);
-        }
-        pause_all(x);
-    }
+    assert_true(submit(x, n));
+    finish(x, n);
 }
 
 /* "<kind><number>", filled up to `n` bytes. */
@@ -261,10 +290,12 @@ static void test_deletes_make_room_for_any_size(void **state)
     const struct what was = {'v', 0, 1000, BATCH_LIVE};
     const struct what gone = {'v', 0, 0, BATCH_TOMBSTONE};
     const struct what other = {'w', 0, 900, BATCH_LIVE};
-    struct ctx *x = open_with(16, 32);
-    unsigned held = fill(x, was), deleted = 0;
+    struct ctx *x = open_with(16, 48);
+    unsigned held, deleted = 0;
 
     (void)state;
+    set_limit(x, (uint64_t)32 * MIB);
+    held = fill(x, was);
     assert_int_equal(write_all(x, other, 0, 1), 0);
     for (unsigned i = 0; i < held; i += ROUND) {
         deleted += write_all(x, gone, i, 4);
@@ -276,41 +307,95 @@ static void test_deletes_make_room_for_any_size(void **state)
     close_ctx(x);
 }
 
-/* Batches of 64 KiB through all three coordinators at once. Returns the most that a node holds. */
+/* From now on requests have names, and so are stored last at their coordinator (ONCE-3). */
+static void use_names(struct ctx *x)
+{
+    cluster_pass(&x->c, 1000000000);
+    x->requests[0].m = (struct client_request){.op = CLIENT_CLOCK};
+    run(x, 1);
+    assert_int_equal(x->requests[0].status, OK);
+    x->clock_ahead_ms = x->requests[0].tag.ts - x->c.now_ns / 1000000;
+    x->has_names = true;
+}
+
+/* A mebibyte of batches waits at node 0 for its peers. Returns what it holds in the end. */
 static uint64_t fill_at_once(uint64_t limit, uint64_t plants)
 {
     struct ctx *x = open_with(16, 32);
-    uint64_t most = 0;
+    struct store_stats s;
 
-    for (int n = 0; n < CLUSTER_NODES; n++) {
-        store_share(replica_store(x->c.nodes[n].replica), limit, limit);
-        replica_plant(x->c.nodes[n].replica, plants);
+    set_limit(x, limit);
+    replica_plant(x->c.nodes[0].replica, plants);
+    use_names(x);
+    for (unsigned i = 0; i < TOGETHER; i++) {
+        (void)write_batch(&x->requests[i], (struct what){'v', 0, 1000, BATCH_LIVE}, i * PER_BATCH,
+                          (i + 1) * PER_BATCH, 1);
+        x->requests[i].ended = false;
     }
-    (void)fill(x, (struct what){'v', 0, 1000, BATCH_LIVE});
-    for (int n = 0; n < CLUSTER_NODES; n++) {
-        struct store_stats s;
-
-        store_stats(replica_store(x->c.nodes[n].replica), &s);
-        most = s.arena_live > most ? s.arena_live : most;
-    }
+    x->c.nodes[1].dead = x->c.nodes[2].dead = true;
+    assert_true(submit(x, TOGETHER));
+    cluster_pass(&x->c, 20000000);
+    x->c.nodes[1].dead = x->c.nodes[2].dead = false;
+    finish(x, TOGETHER);
+    store_stats(replica_store(x->c.nodes[0].replica), &s);
     close_ctx(x);
-    return most;
+    return s.arena_live;
 }
 
 /* STORE-29 */
 static void test_writes_under_way_do_not_pass_the_limit(void **state)
 {
-    const uint64_t limit = 2 * MIB + MIB / 4;
+    const uint64_t limit = MIB / 2;
 
     (void)state;
-    assert_in_range(fill_at_once(limit, 0), limit / 8 * 7, limit + 3 * 2 * BATCH_BYTES);
-    assert_true(fill_at_once(limit, STORE_PLANT_ALL_AT_ONCE) > limit + 3 * 2 * BATCH_BYTES);
+    assert_in_range(fill_at_once(limit, 0), limit / 8 * 7, limit + 2 * BATCH_BYTES);
+    assert_true(fill_at_once(limit, STORE_PLANT_ALL_AT_ONCE) > limit + 2 * BATCH_BYTES);
+}
+
+/* Writes into one store alone until it would refuse a peer, as if the others had missed it all. */
+static void fill_alone(struct store *s)
+{
+    static const uint8_t value[1000];
+    uint8_t key[KEY_MAX];
+    bool applied;
+
+    for (unsigned i = 0; store_admit(s, key_of('f', i, 0, key), STORE_NEED_PEER, 1000) == OK; i++) {
+        assert_int_equal(store_apply(s, key_of('f', i, 0, key), (struct tag){1, 100, 0}, false,
+                                     (struct bytes){value, sizeof(value)}, &applied),
+                         OK);
+    }
+}
+
+/* ONCE-14: an unknown outcome would be repeated, and a repetition may use the reserve. */
+static void test_a_coordinator_that_lags_passes_the_refusal_on(void **state)
+{
+    struct ctx *x = open_with(16, 32);
+    struct request *q = &x->requests[0];
+    struct store_stats s;
+
+    (void)state;
+    set_limit(x, (uint64_t)2 * MIB);
+    fill_alone(replica_store(x->c.nodes[1].replica));
+    fill_alone(replica_store(x->c.nodes[2].replica));
+    use_names(x);
+    (void)write_batch(q, (struct what){'v', 0, 1000, BATCH_LIVE}, 0, PER_BATCH, 1);
+    run(x, 1);
+    assert_int_equal(q->status, OK);
+    assert_int_equal(q->len, 2 + PER_BATCH);
+    for (size_t at = 2; at < q->len; at++) {
+        assert_int_equal(q->value[at], ERR_HOST_MEMORY);
+    }
+    cluster_pass(&x->c, 10000000000); /* No settlement may finish what was refused. */
+    store_stats(replica_store(x->c.nodes[0].replica), &s);
+    assert_int_equal(s.keys, 0);
+    close_ctx(x);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_writes_under_way_do_not_pass_the_limit),
+        cmocka_unit_test(test_a_coordinator_that_lags_passes_the_refusal_on),
         cmocka_unit_test(test_deletes_and_scans_go_on),
         cmocka_unit_test(test_deletes_make_room_for_any_size),
     };

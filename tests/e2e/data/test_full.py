@@ -31,7 +31,7 @@ class Full(Case):
             self.expect(c.avocado("status"), OK)
             self.assertEqual(json.loads(c.avocado("status", "--json").stdout)["memory"], [])
             lines = "".join(f"{i:08}{'x' * 92}\tv\n" for i in range(800000)).encode()
-            self.assertNotEqual(c.avocado("import", "--timeout", "60", "-", stdin=lines, timeout=300).returncode, OK)
+            self.expect(c.avocado("import", "--timeout", "60", "-", stdin=lines), UNAVAILABLE, "memory is used up")
             c.kill(2)
             self.eventually("it votes again", c.whole, seconds=90)
             status = json.loads(c.avocado("status", "--json").stdout)

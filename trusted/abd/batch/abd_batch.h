@@ -63,6 +63,7 @@ struct abd_item {
     uint32_t size; /* EXPIRE, EVICT: abd_key_size */
     uint16_t key_len;
     uint8_t status;       /* enum err; once closed */
+    uint8_t no_room;      /* PUSH: these have refused it for lack of memory */
     bool closed;          /* decided: `status` says how */
     bool asked;           /* in the body of the round under way */
     bool is_overtaken;    /* Somebody has refused it with REPLAY. */

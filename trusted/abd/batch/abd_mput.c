@@ -41,6 +41,14 @@ void abd_mput_mint(struct abd *a, struct abd_batch *b, struct abd_out *out)
     }
 }
 
+/* ONCE-14: every peer that was asked has refused the item for lack of memory, and was asked once.
+ * So only this replica has its plan. A repetition would finish that plan from the reserve. */
+static bool is_refused_by_all(const struct abd_batch *b, const struct abd_item *m)
+{
+    return m->no_room == b->round.asked && b->round.repeated == 0 &&
+           abd_vote_is_hopeless(&m->vote, b->quorum);
+}
+
 bool abd_mput_is_planning(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
     bool waits = false;
@@ -51,7 +59,10 @@ bool abd_mput_is_planning(struct abd *a, struct abd_batch *b, struct abd_out *ou
         if (m->closed) {
             continue;
         }
-        if (b->name.use == NAME_TAKE) {
+        if (is_refused_by_all(b, m)) {
+            close_item(m,
+                       b->refused_by == ERR_ENCLAVE_MEMORY ? ERR_ENCLAVE_MEMORY : ERR_HOST_MEMORY);
+        } else if (b->name.use == NAME_TAKE) {
             if (m->vote.holders != 0 && m->vote.origin.use == NAME_TAKE) {
                 abd_item_hold_here(a, b, m, out);
             }

@@ -149,6 +149,7 @@ static NOINLINE RESULT take_offered_plan(struct abd *a, const struct peer_ask *a
         !abd_has_plant(a, ABD_PLANT_PLAN_UNCHECKED)) {
         return ERR_MISMATCH;
     }
+    TRY(admit_first_attempt(a, ask));
     return accept_plan(a, ask);
 }
 
