@@ -9,7 +9,7 @@
 
 enum {
     BATCH = 4096, /* keys that are deleted together */
-    TRIES = 3,    /* a delete may be repeated */
+    TRIES = 3,    /* in a row that delete nothing */
 };
 
 struct batch {
@@ -47,10 +47,12 @@ static enum avo_status collect(struct avo_scan *scan, struct batch *b)
     return AVO_OK;
 }
 
+/* The keys that were not deleted stay in the batch. */
 static enum avo_status delete_once(struct avo_client *client, struct batch *b)
 {
     struct avo_batch *batch = NULL;
     enum avo_status worst = avo_mput(client, b->items, b->n, &batch);
+    size_t left = 0;
 
     if (worst != AVO_OK) {
         return worst;
@@ -58,8 +60,14 @@ static enum avo_status delete_once(struct avo_client *client, struct batch *b)
     (void)avo_batch_wait(batch, -1);
     avo_batch_free(batch);
     for (size_t i = 0; i < b->n; i++) {
-        worst = b->items[i].status == AVO_OK ? worst : b->items[i].status;
+        if (b->items[i].status == AVO_OK) {
+            free((void *)(uintptr_t)b->items[i].key);
+        } else {
+            worst = b->items[i].status;
+            b->items[left++] = b->items[i];
+        }
     }
+    b->n = left;
     return worst;
 }
 
@@ -67,8 +75,12 @@ static enum avo_status delete_batch(struct avo_client *client, struct batch *b)
 {
     enum avo_status status = AVO_OK;
 
-    for (int i = 0; i < TRIES && b->n > 0; i++) {
+    /* Nodes that are short of memory take a batch key by key, which can outlast one timeout. */
+    for (int futile = 0; futile < TRIES && b->n > 0;) {
+        const size_t before = b->n;
+
         status = delete_once(client, b);
+        futile = b->n < before ? 0 : futile + 1;
         if (status != AVO_INDETERMINATE && status != AVO_UNAVAILABLE) {
             break;
         }
@@ -89,10 +101,10 @@ static enum avo_status go_through(struct avo_client *client, const struct text *
         enum avo_status deleted;
 
         status = collect(scan, b);
+        *ret_n += b->n;
         deleted = deletes ? delete_batch(client, b) : AVO_OK;
-        if (deleted == AVO_OK) {
-            *ret_n += b->n;
-        } else {
+        if (deleted != AVO_OK) {
+            *ret_n -= b->n;
             status = deleted;
         }
         clear(b);
