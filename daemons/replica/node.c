@@ -133,10 +133,12 @@ static RESULT open_arena(struct node *n, uint32_t i, uint64_t *ret_most, struct 
                                 : arena_map(o->arena_dir, i, bytes, a);
     if (err != OK) {
         (void)snprintf(why->text, sizeof(why->text),
-                       "cannot map %llu bytes of host memory%s%s: %s; lower `host_memory`%s",
-                       (unsigned long long)bytes, o->arena_dir == NULL ? "" : " in ",
-                       o->arena_dir == NULL ? "" : o->arena_dir, strerror(errno),
-                       o->arena_dir == NULL ? "" : " or choose another folder");
+                       "cannot map %llu bytes of host memory (with the reserve for deletes, %llu "
+                       "of address space)%s%s: %s; lower `host_memory`%s",
+                       (unsigned long long)n->pool.bytes,
+                       (unsigned long long)bytes * o->cluster->shards,
+                       o->arena_dir == NULL ? "" : " in ", o->arena_dir == NULL ? "" : o->arena_dir,
+                       strerror(errno), o->arena_dir == NULL ? "" : " or choose another folder");
         return ERR_HOST_MEMORY;
     }
     return OK;
