@@ -50,12 +50,16 @@ void fixture_open(struct fixture *f, const struct fixture_options *o)
 
 void fixture_evict_all(struct fixture *f)
 {
-    enum { BLOCK = 4096 };
+    enum { BLOCK = 4096, POLLS = 16 };
     void *taken = NULL, *next;
 
     while ((next = heap_alloc(f->heap, BLOCK)) != NULL) {
         memcpy(next, &taken, sizeof(taken));
         taken = next;
+    }
+    /* What lies where no such block fits goes as it does between a shard's polls. */
+    for (unsigned i = 0; i < POLLS; i++) {
+        store_balance(f->store);
     }
     for (; taken != NULL; taken = next) {
         memcpy(&next, taken, sizeof(next));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef TRUSTED_STORE_STORE_ARENA_H
-#define TRUSTED_STORE_STORE_ARENA_H
+#ifndef TRUSTED_STORE_ARENA_STORE_ARENA_H
+#define TRUSTED_STORE_ARENA_STORE_ARENA_H
 
 /*
  * Allocator of host memory whose whole state lies in the enclave heap: what the host does to the
@@ -11,10 +11,9 @@
  *           | page 1 KiB | page | ... 64 of them           runs of pages, which may cross spans
  *
  * Blocks of up to STORE_SLOT_MAX bytes share spans by class and take O(1); larger ones take runs of
- * pages, found by a scan of 64 pages a step that begins where the last one ended, or else a
- * list of extents. A span whose
- * last slot is given back becomes 64 free pages again. Nothing here remembers one block's size:
- * the caller gives it back.
+ * pages, found by a scan of 64 pages a step that begins where the last one ended, or else a list of
+ * extents. A span whose last slot is given back becomes 64 free pages again. Nothing here remembers
+ * one block's size: the caller gives it back.
  */
 
 #include "common/plant.h"
