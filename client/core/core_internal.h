@@ -159,8 +159,8 @@ void core_route(struct core *c, struct op *o);
  * come last. Returns how many, 0: there are not enough. */
 uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
                           uint8_t to[static LOOK_CALLS_MAX]);
-/* Whether this replica is to ask the second one in our place. */
-bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n);
+/* Whether the first replica is to ask the second one in our place. */
+bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[static 2]);
 
 /* core_probe.c */
 

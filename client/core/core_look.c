@@ -259,7 +259,7 @@ static bool begin(struct core *c, struct op_list *from)
     l->calls_n = calls_n;
     l->answered_n = 0;
     l->torn = l->wants_values = l->needs_flush = false;
-    l->is_relayed = calls_n == 2 && core_look_relays(c, core_session(c, places[0], shard), keys_n);
+    l->is_relayed = calls_n == 2 && core_look_relays(c, shard, places);
     l->body = body;
     l->body_n = body_n;
     l->began_ns = core_speed_clock(c);

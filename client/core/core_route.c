@@ -7,11 +7,8 @@
 enum {
     /* Every 64th quorum read is not relayed, so that the replicas are timed. */
     LOOK_PROBE = 64,
-    /* A relay pays from these crowds on. Beside writes it adds no datagram of its own. */
-    RELAY_CROWD = 2 * LOOK_CROWD_ONE,
-    RELAY_CROWD_BESIDE_WRITES = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
-    /* A larger look pays for its own datagrams, and would only wait for a second round trip. */
-    RELAY_KEYS_MAX = 32,
+    /* A relay that takes a further round trip pays from this crowd on. */
+    RELAY_CROWD = LOOK_CROWD_ONE + LOOK_CROWD_ONE / 4,
 };
 
 /* Places are in the order of nodes, as a rule, for every client. */
@@ -126,8 +123,20 @@ uint32_t core_look_choose(struct core *c, uint32_t shard, uint32_t group,
     return n == need ? n : 0;
 }
 
-bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n)
+/* The way through a replica in the client's zone is no longer than the direct one. */
+static bool is_on_the_way(const struct core *c, uint32_t first, uint32_t second)
 {
+    const uint64_t ns = c->speed.peers[first].round_trip.ns;
+
+    return ns != 0 && ns < ROUND_TRIP_SLACK_NS &&
+           round_trip_is_far(c->speed.peers[second].round_trip.ns, ns);
+}
+
+/* Beside writes a relay adds no datagram, and saves those to the second replica (ABD-26). */
+bool core_look_relays(struct core *c, uint32_t shard, const uint8_t places[static 2])
+{
+    const struct session *s = core_session(c, places[0], shard);
+
     if (c->looks.direct_n > 0) {
         c->looks.direct_n--;
         return false;
@@ -137,8 +146,8 @@ bool core_look_relays(struct core *c, const struct session *s, uint32_t keys_n)
         return false;
     }
     return c->config.always_relays ||
-           (s->called_at == c->sent + 1 ? s->crowd >= RELAY_CROWD_BESIDE_WRITES
-                                        : s->crowd >= RELAY_CROWD && keys_n <= RELAY_KEYS_MAX);
+           (s->called_at == c->sent + 1 &&
+            (s->crowd >= RELAY_CROWD || is_on_the_way(c, places[0], places[1])));
 }
 
 /* ---- who can be asked at the moment ---- */

@@ -158,7 +158,7 @@ static void begin(struct trips *t, size_t user)
         return;
     }
     q.key = key_of(t, w->number, key);
-    if (t->load.op == TRIPS_PUT) {
+    if (t->load.op == TRIPS_PUT && (!t->load.is_half_gets || t->begun_n % 2 == 0)) {
         q.op = CLIENT_PUT;
         q.value = (struct bytes){t->value, t->load.value_bytes};
     } else if (t->load.op == TRIPS_INCR) {

@@ -150,6 +150,29 @@ static void test_timers_follow_a_round_trip_that_grows(void **state)
     trips_close(t);
 }
 
+static struct trips_result mix(uint8_t zone)
+{
+    struct trips *t = open_layout((struct layout){3, zone, .rtt_ms = 1});
+    const struct trips_load load = {TRIPS_PUT, 1600, 1000, 16, .is_half_gets = true};
+    struct trips_result r = trips_load(t, load);
+
+    assert_int_equal(r.failed_n, 0);
+    r = trips_load(t, load);
+    trips_close(t);
+    return r;
+}
+
+/* ABD-26. Without relays these 1,600 operations take 4,100 datagrams from a zone. */
+static void test_gets_travel_with_writes_where_that_is_no_detour(void **state)
+{
+    const struct trips_result inside = mix(0);
+
+    (void)state;
+    assert_in_range(inside.datagrams, 1, 1200);
+    assert_int_equal(trips_tenths(inside.p90_ns, MS), 10);
+    assert_int_equal(trips_tenths(mix(ZONE_OUTSIDE).p50_ns, MS), 10);
+}
+
 static void print_row(struct layout l)
 {
     (void)printf("%5u %-7s %4u %4u %4u", l.nodes_n,
@@ -228,8 +251,8 @@ static void print_contention(void)
 {
     static const uint32_t shapes[][2] = {{1, 1}, {1, 2}, {5, 1}, {11, 4}, {101, 4}, {1001, 4}};
 
-    (void)puts(
-        "\n RTT keys depth | operations in 100 round trips, p50, p90 and most of increment and transfer");
+    (void)puts("RTT keys depth | operations in 100 round trips, p50, p90 and most of increment and "
+               "transfer");
     for (unsigned i = 0; i < 12; i++) {
         const uint64_t rtt_ns = (i < 6 ? 1 : 10) * MS;
         const uint32_t *shape = shapes[i % 6];
@@ -275,6 +298,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_coordinator_that_turns_slow_is_left_and_tried_again),
         cmocka_unit_test(test_zones_meet_at_the_coordinator_of_a_contended_key),
         cmocka_unit_test(test_a_contended_key_leaves_a_replica_that_turns_slow),
+        cmocka_unit_test(test_gets_travel_with_writes_where_that_is_no_detour),
         cmocka_unit_test(test_timers_follow_a_round_trip_that_grows),
     };
 
