@@ -32,7 +32,7 @@ class Context:
 
     def __init__(self, build, folder, quick, for_page=False):
         self.build, self.folder, self.quick, self.for_page, self.progress = Path(build), Path(folder), quick, for_page, None
-        self.seconds = 0.7 if quick or for_page else 2.0
+        self.seconds = 0.7 if quick else 0.6 if for_page else 2.0
         self.warmup = 0.2 if quick or for_page else 0.5
         self.repetitions = 1 if quick else 3
         self.records = 20_000 if quick else 100_000

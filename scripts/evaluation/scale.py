@@ -17,6 +17,7 @@ from .tables import Table
 Figures = dict[str, Any]
 SHARE, PERIOD_US = 0.1, 10_000  # The kernel's least quota is 1 ms.
 CLIENTS = 4
+WARMUP_S = 0.5  # The clients' handshakes come out of the quota too.
 
 
 class ScaleOut(Experiment):
@@ -25,7 +26,7 @@ class ScaleOut(Experiment):
             f"replicas. {CLIENTS} clients keep the same number of operations in flight for each node.")
     sizes = (3, 6, 9)
     # The workload, and each client's operations in flight for three nodes.
-    loads = {"gets": ("get", 128), "puts": ("put", 128), "short scans": ("e", 4)}
+    loads = {"gets": ("get", 256), "puts": ("put", 128), "short scans": ("e", 4)}
     page_rounds = 3
 
     def runs(self, c: Context) -> int:
@@ -42,6 +43,7 @@ class ScaleOut(Experiment):
         return figures
 
     def measure(self, c: Context) -> Figures:
+        c.warmup = max(c.warmup, WARMUP_S)
         with Quotas() as quotas, ExitStack() as stack:
             systems = {n: c.up(stack, Avocado, nodes=n, init=("--workers", 1)) for n in self.sizes}
             for s in systems.values():
