@@ -133,13 +133,17 @@ static bool may_lead(struct udp_sender *s, const struct udp_departing *p)
     return false;
 }
 
-/* A train is joined by what has the length of its first datagram; a shorter one ends it. */
+/* A train is joined by what has the length of its first datagram; a shorter one ends it. But a
+ * kernel that forwards to a narrower link drops a train whole, so the short PINGs that are to find
+ * that out (RPC-27) do not travel behind long datagrams. */
 static bool joins(const struct mmsghdr *m, uint32_t bytes, const struct udp_departing *p)
 {
+    enum { PINGS_BYTES = 50, ANY_PATH_BYTES = 548 }; /* with a PING and a PONG; within 576 of IP */
     const struct msghdr *h = &m->msg_hdr;
     size_t first = h->msg_iov[0].iov_len;
 
-    return h->msg_iov[h->msg_iovlen - 1].iov_len == first && p->len <= first &&
+    return (p->len > PINGS_BYTES || first <= ANY_PATH_BYTES) &&
+           h->msg_iov[h->msg_iovlen - 1].iov_len == first && p->len <= first &&
            bytes + p->len <= UDP_TRAIN_MAX && h->msg_namelen == p->name_len &&
            memcmp(h->msg_name, &p->name, p->name_len) == 0;
 }

@@ -107,6 +107,22 @@ static void equal_lengths_travel_together(void **state)
     end_close(c);
 }
 
+/* RPC-27 */
+static void a_ping_does_not_share_the_fate_of_long_datagrams(void **state)
+{
+    struct end *a = end_open(), *b = end_open();
+
+    (void)state;
+    queue(a, b, 1, 1400);
+    queue(a, b, 2, 41);
+    assert_true(udp_send(&a->sender, a->fd, &a->counters));
+    assert_int_equal(a->counters.tx_trains, 0);
+    expect(b, a, 1, 1400);
+    expect(b, a, 2, 41);
+    end_close(a);
+    end_close(b);
+}
+
 /* Full batches of every kind of length; the receiver takes them apart in pieces of any size. */
 static void batches_arrive_whole_and_in_order(void **state)
 {
@@ -201,6 +217,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(equal_lengths_travel_together),
+        cmocka_unit_test(a_ping_does_not_share_the_fate_of_long_datagrams),
         cmocka_unit_test(batches_arrive_whole_and_in_order),
         cmocka_unit_test(refused_trains_go_one_by_one),
         cmocka_unit_test(what_has_no_way_is_dropped_alone),
