@@ -25,6 +25,24 @@ static void many_long_puts_all_succeed(void **state)
     trips_close(t);
 }
 
+/* STORE-30: a worker has memory for a few such values at a time, and the others wait. */
+static void long_values_wait_for_small_memory(void **state)
+{
+    struct swarm s = trips_swarm(3, MS);
+    struct trips_load load = {TRIPS_PUT, .ops_n = 24, .keys_n = 24, .depth = 12,
+                              .value_bytes = MIB};
+    struct trips *t;
+
+    (void)state;
+    s.heap_bytes = 8 * MIB;
+    s.clients_n = 2;
+    t = trips_open(&s, 1);
+    assert_int_equal(trips_load(t, load).failed_n, 0);
+    load.op = TRIPS_GET;
+    assert_int_equal(trips_load(t, load).failed_n, 0);
+    trips_close(t);
+}
+
 static struct trips *open_slow(uint64_t mbit_per_s, bool spares_members, bool extends_timeouts)
 {
     struct swarm s = trips_swarm(3, MS);
@@ -79,6 +97,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(many_long_puts_all_succeed),
+        cmocka_unit_test(long_values_wait_for_small_memory),
         cmocka_unit_test(a_transfer_that_makes_progress_does_not_time_out),
         cmocka_unit_test(a_put_that_is_too_slow_among_the_replicas_ends),
     };

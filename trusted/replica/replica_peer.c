@@ -14,7 +14,7 @@ static NOINLINE void answer_alone(struct replica *r, const struct replica_asker 
 
     err = rpc_reply_begin(r->rpc, to->request, peer_answer_len(a), &room);
     if (err == ERR_ENCLAVE_MEMORY || err == ERR_BUSY) { /* RPC-24: the peer asks again. */
-        a = err == ERR_BUSY ? &busy : &no_memory;
+        a = err == ERR_BUSY || rpc_has_bulk(r->rpc) ? &busy : &no_memory;
         err = rpc_reply_begin(r->rpc, to->request, peer_answer_len(a), &room);
     }
     if (err == OK) {

@@ -14,12 +14,18 @@ enum {
 _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN + (int)CLIENT_NUMBER_MAX <= (int)RPC_SMALL_REPLY,
                "there is always room for a number");
 
+/* STORE-30: long values may not fit into the part that is set aside, but their memory comes back. */
+static NOINLINE enum err shortage(const struct replica *r)
+{
+    return r->pending_n != 0 || rpc_has_bulk(r->rpc) ? ERR_BUSY : heap_shortage(r->heap);
+}
+
 /* Room for an answer. */
 static inline enum err begin(struct replica *r, struct rpc_request to, size_t n, struct mbytes *ret)
 {
     enum err err = rpc_reply_begin(r->rpc, to, n, ret);
 
-    return __builtin_expect(err == ERR_ENCLAVE_MEMORY, 0) ? heap_shortage(r->heap) : err;
+    return __builtin_expect(err == ERR_ENCLAVE_MEMORY, 0) ? shortage(r) : err;
 }
 
 static enum err reserve(struct replica *r, const struct rpc_event *e, size_t n)
@@ -155,7 +161,7 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
     bool wrote = m->status == OK && !p->is_read && !planted(r->plants, REPLICA_PLANT_ANSWERS_LATE);
 
     if (m->status == ERR_ENCLAVE_MEMORY && out->starved) {
-        respond_status(r, to, heap_shortage(r->heap));
+        respond_status(r, to, shortage(r));
     } else if (m->status == ERR_HOST_MEMORY && r->groups[group] != NULL) {
         replica_respond_no_space(r->groups[group], to, *m);
     } else if (m->status == ERR_INTENT && !p->knows_intents) {

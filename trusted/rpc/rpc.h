@@ -184,6 +184,8 @@ void rpc_cancel(struct rpc *r, const struct rpc_call *call);
 uint64_t rpc_call_progress_ns(const struct rpc *r, const struct rpc_call *call);
 /* The same for any transfer of a session that has calls. */
 uint64_t rpc_progress_ns(const struct rpc *r);
+/* Whether messages of over 64 KiB are on their way in or out, and so hold memory for a while. */
+bool rpc_has_bulk(const struct rpc *r);
 
 /* False: its session has ended, or its slot has a newer request. */
 bool rpc_request_waits(const struct rpc *r, struct rpc_request q);

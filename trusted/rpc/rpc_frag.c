@@ -113,6 +113,7 @@ void rpc_out_start(struct rpc *r, struct rpc_session *s, struct rpc_out *o, uint
 {
     CHECK(total > 0);
     o->total = total;
+    r->bulk_n += total > RPC_MEDIUM_MAX;
     rpc_window_wake(r, s);
     if (o->kind == RPC_FRAME_REQ_FRAG) {
         link_put(&s->sending.held[class_of(o)], &o->ready);
@@ -141,11 +142,17 @@ void rpc_out_close(struct rpc *r, struct rpc_session *s, struct rpc_out *o)
     if (o->is_admitted) {
         s->sending.admitted[class_of(o)] -= o->total;
     }
+    r->bulk_n -= o->total > RPC_MEDIUM_MAX;
     heap_free(r->heap, o, sizeof(*o));
     admit(r, s);
     if (rpc_out_is_ready(&s->sending) && !s->ended) {
         rpc_session_dirty(r, s);
     }
+}
+
+bool rpc_has_bulk(const struct rpc *r)
+{
+    return r->bulk_n != 0;
 }
 
 static void touch(struct rpc *r, struct rpc_session *s, struct rpc_out *o)

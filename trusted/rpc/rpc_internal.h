@@ -241,6 +241,7 @@ struct rpc {
     uint8_t token_key[SIPHASH_KEY_LEN];
     uint64_t tokens;
     uint64_t latest_srtt_ns; /* of the session that was measured last */
+    uint32_t bulk_n;         /* messages above RPC_MEDIUM_MAX, in either direction */
 
     /* The datagram that rpc_next takes apart, and the body of the event it returned last. */
     struct rpc_session *rx_session;

@@ -15,11 +15,13 @@ struct rpc_in *rpc_in_open(struct rpc *r, uint32_t total)
     }
     in->block = block;
     in->total = total;
+    r->bulk_n += total > RPC_MEDIUM_MAX;
     return in;
 }
 
 void rpc_in_close(struct rpc *r, struct rpc_in *in)
 {
+    r->bulk_n -= in->total > RPC_MEDIUM_MAX;
     heap_free(r->heap, in->block, in->total);
     heap_free(r->heap, in, sizeof(*in));
 }
@@ -28,6 +30,7 @@ struct bytes rpc_in_detach(struct rpc *r, struct rpc_in *in)
 {
     struct bytes body = {.p = in->block, .n = in->total};
 
+    r->bulk_n -= in->total > RPC_MEDIUM_MAX;
     r->body_block = in->block;
     r->body_block_n = in->total;
     heap_free(r->heap, in, sizeof(*in));
