@@ -14,7 +14,7 @@ enum {
 _Static_assert((int)CLIENT_RESPONSE_HEAD_LEN + (int)CLIENT_NUMBER_MAX <= (int)RPC_SMALL_REPLY,
                "there is always room for a number");
 
-/* STORE-30: long values may not fit into the part that is set aside, but their memory comes back. */
+/* STORE-30: long values may not fit the part that is set aside, but their memory comes back. */
 static NOINLINE enum err shortage(const struct replica *r)
 {
     return r->pending_n != 0 || rpc_has_bulk(r->rpc) ? ERR_BUSY : heap_shortage(r->heap);
