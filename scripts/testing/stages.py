@@ -17,14 +17,19 @@ WAITING_JOBS = min(3 * CORES, 8)
 MAIN_FEATURES = "@tests/e2e/quick.txt"
 SANITIZERS = {"ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1"}
 FUZZ_SECONDS = 60
+# meson gives each test a session of its own. Where the kernel schedules by session (autogroup in sched(7)), the
+# test's nice value has no effect on other programs, so the session needs one too.
+NICE_SESSION = """sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh"""
 
 
 def meson(job: Job, build: Path, *selection: str, env: dict[str, str] | None = None) -> None:
     # A timeout is only there to end a test that hangs; in the background a test may get little of a processor.
-    patience = 30 if job.stage.in_background else 5
-    job.tests(build / f"meson-logs/{job.stage.name}.json", "meson", "test", "-C", build, "--no-rebuild",
-              "--num-processes", CORES, "--logbase", job.stage.name, "--timeout-multiplier", patience, *selection,
-              env=SANITIZERS | (env or {}))
+    patience = 60 if job.stage.in_background else 5
+    wrapper = ["--wrapper", NICE_SESSION] if job.stage.in_background else []
+    log = job.stage.name + ("-sh" if wrapper else "")  # meson adds the wrapper's name
+    job.tests(build / f"meson-logs/{log}.json", "meson", "test", "-C", build, "--no-rebuild",
+              "--num-processes", CORES, "--logbase", job.stage.name, "--timeout-multiplier", patience, *wrapper,
+              *selection, env=SANITIZERS | (env or {}))
 
 
 def processes(job: Job, build: Path, *selection: Word, jobs: int = WAITING_JOBS, python: str = sys.executable,
