@@ -2,6 +2,7 @@
 /* Which keys a full store gives up, under each policy. */
 #include "common/prng.h"
 #include "tests/abd/reclaim_world.h"
+#include "trusted/store/store_sample.h"
 
 enum { ARENA = 2 << 20, VALUE = 1000, FITS = 1500 /* and about 1,800 at most */ };
 
@@ -208,6 +209,61 @@ static void test_hit_rate(void **state)
     world_close(w);
 }
 
+/* Keys of 150 bytes, in no order. */
+static struct bytes long_key(uint32_t i)
+{
+    char prefix[144] = "";
+
+    memset(prefix, 'p', sizeof(prefix) - 1);
+    memcpy(prefix, key_of("", (uint32_t)(i * UINT64_C(6180339) % 10000000)).p, 7);
+    return key_of(prefix, i);
+}
+
+/* Writes past the protocol, which is quicker. Returns which memory has run short. */
+static enum err fill_index(struct store *s, uint32_t *ret_n)
+{
+    bool applied;
+
+    for (*ret_n = 0;; ++*ret_n) {
+        const struct bytes key = long_key(*ret_n);
+
+        while (store_tidy_is_wanted(s)) {
+            store_tidy(s);
+        }
+        store_balance(s);
+        TRY(store_admit(s, key, STORE_NEED_WRITE, 0));
+        if (store_enclave_fill(s) > 800) {
+            return ERR_ENCLAVE_MEMORY;
+        }
+        assert_int_equal(store_apply(s, key, (struct tag){.ts = 1, .writer = 1}, false,
+                                     (struct bytes){0}, &applied),
+                         OK);
+    }
+}
+
+/* EVI-5, EVI-6: empty values take no memory of their own, so only collection frees anything. */
+static void test_the_index_fills_memory(void **state)
+{
+    (void)state;
+    for (int is_enclave = 0; is_enclave < 2; is_enclave++) {
+        const size_t limit = is_enclave ? 64 << 20 : 4 << 20;
+        struct world *w = OPEN(0, .n = 1, .heap_bytes = 3 << 19, .arena_bytes = 2 * limit);
+        uint32_t full;
+
+        store_share(w->nodes[0].store, limit, limit);
+        set_policy(w, (struct eviction){.mode = EVICTION_ALLKEYS_LRU});
+        assert_int_equal(fill_index(w->nodes[0].store, &full),
+                         is_enclave ? ERR_ENCLAVE_MEMORY : ERR_HOST_MEMORY);
+        for (uint32_t i = full; i < full + (is_enclave ? 20000 : 1000); i++) {
+            assert_int_equal(put(w, long_key(i), 0, 0), OK);
+            pass_ns(w, MS / 10);
+            assert_true(stats_of(w, 0).keys > full / 4 * 3);
+        }
+        assert_true(world_counters(w, 0)->evicted > 0);
+        world_close(w);
+    }
+}
+
 /* EVI-5 */
 static void test_sizes_change(void **state)
 {
@@ -230,6 +286,7 @@ int main(void)
         cmocka_unit_test(test_transactions_are_left_alone),
         cmocka_unit_test(test_reads_count_at_every_proposer),
         cmocka_unit_test(test_hit_rate),
+        cmocka_unit_test(test_the_index_fills_memory),
         cmocka_unit_test(test_sizes_change),
     };
 

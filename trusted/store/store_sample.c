@@ -77,3 +77,8 @@ uint64_t store_shortfall(const struct store *s, uint32_t share)
 
     return wanted > a->pages_limit * STORE_PAGE ? wanted - a->pages_limit * STORE_PAGE : 0;
 }
+
+unsigned store_enclave_fill(const struct store *s)
+{
+    return store_index_fill(s->index);
+}

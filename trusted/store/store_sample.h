@@ -21,5 +21,8 @@ void store_sample(struct store *s, struct bytes prefix, struct prng *prng,
 /* Host bytes that are missing for this share (1/n) of the arena to be free for clients' writes.
  * Only the store's own accounts count, and nothing that the host says. */
 uint64_t store_shortfall(const struct store *s, uint32_t share);
+/* In thousandths, how much of its enclave memory the part of a paged index has used that cannot be
+ * paged out. At 1,000 new keys are refused. */
+unsigned store_enclave_fill(const struct store *s);
 
 #endif

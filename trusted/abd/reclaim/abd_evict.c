@@ -5,7 +5,7 @@
 enum {
     VICTIM_SHARE = 8,  /* Victims come from this part of the keys with the lowest ranks. */
     EXTRA_SHARE = 512, /* of host memory is freed beyond what is missing, so that batches fill */
-    INDEX_SHARE = 64,  /* of the keys are evicted at a time for enclave memory */
+    FILL_SPAN = 600,   /* The limit of keys would reach zero so far above ABD_FILL_HIGH. */
     STEP_COST = 4096,
     RETRY_NS = 1000000,
     BACKOFF_SHARE = 4, /* of the time without success passes before the next attempt */
@@ -25,16 +25,32 @@ static bool can_collect(const struct abd *a)
     return (uint8_t)(a->up | a->self_bit) == a->all;
 }
 
-/* A tombstone takes as much of the index as its key did. So for the index, nothing more is evicted
- * until the last victims have been collected, or the whole cache would go. */
-static struct goal goal_of(const struct abd *a, const struct store_stats *s)
+/* EVI-6. Leaves are joined only once they are nearly empty, so evicting until the index shrinks
+ * would take most of the cache. It is kept from growing instead. */
+static uint64_t excess_keys(struct abd *a, const struct store_stats *s)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+    const unsigned fill = store_enclave_fill(a->store);
+    const uint64_t keys = s->keys - lesser(s->keys, v->victims_n);
+    uint64_t most;
+
+    if (fill < ABD_FILL_HIGH) {
+        v->keys_max = 0;
+        return 0;
+    }
+    v->keys_max = v->keys_max == 0 ? keys : v->keys_max;
+    most = v->keys_max - v->keys_max * lesser(fill - ABD_FILL_HIGH, FILL_SPAN / 2) / FILL_SPAN;
+    return keys > most && can_collect(a) ? keys - most + most / EXTRA_SHARE : 0;
+}
+
+/* A tombstone takes as much of the index as its key did, so those that are about to be collected
+ * count as freed. Otherwise the whole cache would go meanwhile. */
+static struct goal goal_of(struct abd *a, const struct store_stats *s)
 {
     const struct abd_evictor *v = a->expiry.evictor;
     uint64_t missing = store_shortfall(a->store, ABD_FREE_SHARE);
-    uint64_t keys = s->keys / INDEX_SHARE + 1;
-    uint64_t pending = s->tombstones + (uint64_t)v->batches_n * BATCH_KEYS_MAX;
     uint64_t coming = v->bytes;
-    struct goal g = {0};
+    struct goal g = {.keys = excess_keys(a, s)};
 
     if (s->pages_cold != 0 && can_collect(a)) {
         coming += s->tombstones * (ABD_KEY_OVERHEAD + s->key_bytes / (s->keys + s->tombstones + 1));
@@ -42,9 +58,6 @@ static struct goal goal_of(const struct abd *a, const struct store_stats *s)
     if (missing != 0 || (v->need != 0 && !v->is_index_full)) {
         g.bytes = (missing + s->arena_limit / EXTRA_SHARE) / abd_groups_n(a) + v->need;
         g.bytes -= lesser(g.bytes, coming);
-    }
-    if (v->is_index_full && can_collect(a)) {
-        g.keys = keys - lesser(keys, pending);
     }
     return g;
 }
@@ -131,14 +144,14 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     g = goal_of(a, &stats);
     v->at_ns = ABD_NEVER;
     if (a->config.level < LEVEL_0_3 || abd_has_plant(a, ABD_PLANT_NO_EVICTION) ||
-        (v->is_index_full && !can_collect(a) && g.bytes == 0)) {
+        (v->is_index_full && g.bytes == 0 && g.keys == 0 && v->batches_n == 0 &&
+         (stats.tombstones == 0 || !can_collect(a)))) {
         give_up(a);
         return;
     }
     if (g.bytes == 0 && g.keys == 0) {
         v->need = v->failing_ns = 0;
-        v->is_futile = false;
-        v->is_index_full = v->is_index_full && v->batches_n != 0;
+        v->is_futile = v->is_index_full = false;
         return;
     }
     if (v->batches_n >= abd_reclaim_batches_max(a)) {
@@ -153,6 +166,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
     if (b->items_n != 0) {
         pause_for(a, ABD_AT_ONCE_NS);
         v->batches_n++;
+        v->victims_n += b->items_n;
         abd_reap(a, b, out);
         return;
     }
@@ -176,6 +190,7 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
         return;
     }
     v->batches_n--;
+    v->victims_n -= (uint32_t)lesser(v->victims_n, b->items_n);
     for (uint32_t i = 0; i < b->items_n; i++) {
         const struct abd_item *m = &b->items[i];
 

@@ -149,7 +149,9 @@ void abd_note_write(struct abd *a, struct bytes key)
     const struct abd_evictor *v = a->expiry.evictor;
 
     abd_note_use_slowly(a, key);
-    if ((v->at_ns == ABD_NEVER || v->is_futile) && store_shortfall(a->store, ABD_FREE_SHARE) != 0) {
+    if ((v->at_ns == ABD_NEVER || v->is_futile) &&
+        (store_shortfall(a->store, ABD_FREE_SHARE) != 0 ||
+         store_enclave_fill(a->store) >= ABD_FILL_HIGH)) {
         abd_evictor_wake(a);
     }
 }

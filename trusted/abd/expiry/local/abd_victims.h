@@ -13,6 +13,7 @@
 enum {
     ABD_RANK_SAMPLES = 256,
     ABD_FREE_SHARE = 32, /* Eviction keeps this part of host memory free (EVI-5). */
+    ABD_FILL_HIGH = 850, /* From this store_enclave_fill on it limits the keys (EVI-6). */
 };
 
 struct abd_evictor {
@@ -21,10 +22,11 @@ struct abd_evictor {
     uint64_t not_before_ns; /* the end of its pause */
     uint64_t need;          /* bytes that refused writes have asked for */
     uint64_t bytes;         /* of the victims under way */
+    uint64_t keys_max;      /* The group had so many when the index became full; 0: it is not. */
     uint64_t futile_keys;   /* were sampled in a row without a victim */
     uint64_t failing_ns;    /* Since then no batch has evicted anything; 0: the last one has. */
-    uint32_t batches_n;
-    bool is_index_full; /* A write was refused for want of enclave memory. */
+    uint32_t batches_n, victims_n; /* under way */
+    bool is_index_full; /* A write was refused for want of enclave memory since the last step. */
     bool is_futile;     /* Nothing can be evicted, so writers are refused at once. */
     /* EVI-3 */
     struct {
