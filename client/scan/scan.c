@@ -408,6 +408,20 @@ AVO_API void avo_scan_close(struct avo_scan *s)
 
 /* ---- next ---- */
 
+/* Whether all streams that wait are among expired or deleted keys, and beyond this key already. */
+static bool have_passed(const struct avo_scan *s, struct bytes key)
+{
+    for (uint32_t i = 0; i < s->streams_n; i++) {
+        const struct stream *t = &s->streams[i];
+        const int c = bytes_compare(key, (struct bytes){t->bound, t->bound_n});
+
+        if (!t->ended && !t->has_item && !(t->asked && t->was_empty && (c >= 0) == s->down)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* The stream whose key comes first. NULL: some have to be waited for, or have failed (*ret), or all
  * have ended (*ret is NOT_FOUND). */
 static struct stream *first(struct avo_scan *s, enum avo_status *ret)
@@ -439,7 +453,7 @@ static struct stream *first(struct avo_scan *s, enum avo_status *ret)
             best = t;
         }
     }
-    if (waits) {
+    if (waits && (best == NULL || s->view != NULL || !have_passed(s, best->item.key))) {
         *ret = *ret == AVO_NOT_FOUND ? AVO_BUSY : *ret;
         return NULL;
     }

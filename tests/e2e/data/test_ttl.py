@@ -7,6 +7,7 @@ import tempfile
 import time
 
 from cluster import BUILD, NOT_FOUND, OK, USAGE, Case, Cluster, ClusterCase, run
+from gateway import Gateway
 
 
 class Terms(ClusterCase):
@@ -81,6 +82,24 @@ class Replicas(Case):
                 sum(shard["store"]["keys"] for shard in c.shards(node)) == 1 for node in (1, 2, 3)), 60)
             self.expect(run("avocado", "restart", "--dir", c.dir), OK)
             self.assertIn(json.loads(c.avocado("--json", "get", "stays").stdout)["ttl_ms"], range(3000000, 3599000))
+
+
+class Backlog(Case):
+    def test_a_scan_finds_each_key_among_deleted_ones(self):
+        """With a node away the tombstones stay, so a cursor that does not advance would never end (GW-10)."""
+        with Cluster("--groups", "4") as c, Gateway(c) as gateway, gateway.connect() as redis:
+            live = sorted(f"k{i:05}!".encode() for i in (0, 1, 2, 3, 15000, 15001, 29999))
+            self.expect(c.avocado("import", "-", stdin=b"".join(b"k%05d\tv\n" % i for i in range(30000))), OK)
+            c.kill(3)
+            self.expect(c.avocado("del", "--prefix", "k", "--yes", "--timeout", "50"), OK)
+            self.assertEqual({redis("SET", key, "v") for key in live}, {"OK"})
+            cursor, found = b"0", []
+            for _ in range(1000):
+                cursor, keys = redis("SCAN", cursor, "COUNT", 2)
+                found += keys
+                if cursor == b"0":
+                    break
+            self.assertEqual((cursor, found), (b"0", live))
 
 
 class Histories(Case):
