@@ -43,6 +43,37 @@ class Eviction(Case):
             self.policy(cluster, "allkeys-lru", "page:", "more:")
             self.assertEqual([redis("SET", f"more:{i}", VALUE) for i in range(100)], ["OK"] * 100)
 
+    def test_a_durable_cache_beside_a_ledger(self):
+        """With several workers and groups, through the loss of a node and of the power."""
+        with Cluster("--host-memory", "8M", "--workers", "2", "--groups", "4", "--durable", restart=True) as cluster, \
+                Gateway(cluster, timeout_ms=50000) as gateway, gateway.connect() as redis:
+            def pages():
+                return self.expect(cluster.avocado("scan", "--prefix", "page:", "--snapshot"), OK).stdout.split()
+
+            def transfer_and_write(numbers):
+                for i in numbers:
+                    self.assertEqual(redis.pipeline("MULTI", "DECR ada", "INCR bob", "EXEC")[-1], [-i - 1, i + 1])
+                    self.assertEqual(redis("MSET", f"page:{i}", VALUE, f"page:{i}a", VALUE), "OK")
+                    self.assertEqual({redis("SET", f"page:{i}-{j}", VALUE, "EX", 3600) for j in range(8)}, {"OK"})
+                    self.assertEqual(redis("GET", "page:0"), VALUE)
+
+            self.policy(cluster, "allkeys-lru", "page:")
+            self.assertEqual(redis("SET", "lock", "me", "NX", "EX", 3600), "OK")
+            transfer_and_write(range(60))
+            cluster.pause(3)
+            transfer_and_write(range(60, 80))
+            epoch = cluster.members()["epoch"]
+            cluster.kill(3)
+            self.eventually("it votes again", lambda: cluster.members()["epoch"] > epoch and cluster.whole(), 90)
+            self.assertEqual(redis("DEL", *(f"page:{i}-{j}" for i in range(76, 80) for j in range(8))), 32)
+            before = pages()  # Eviction has no more to do.
+            self.assertIn(len(before), range(250, 400))
+            self.expect(cluster.down(), OK)
+            self.expect(cluster.up(), OK)
+            self.assertEqual(pages(), before)
+            transfer_and_write(range(80, 100))
+            self.assertEqual(redis.pipeline("GET lock", "GET ada", "GET bob"), [b"me", b"-100", b"100"])
+
     def test_the_policy_outlasts_the_data(self):
         with Cluster(nodes=1) as cluster:
             self.policy(cluster, "volatile-ttl", "#a")
