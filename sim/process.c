@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A process of a replica, from its start until all its memory is lost. */
 #include "common/check.h"
+#include "sim/faults/cache.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/splits.h"
@@ -49,6 +50,7 @@ static struct replica_members members_of(const struct run *r, uint64_t epoch, ui
         .self = place_of(c, incarnation),
         .members_n = (uint8_t)c->members_n,
         .level = releases_level(r, c, incarnation),
+        .eviction = r->swarm.eviction,
         .groups_n = c->groups_n,
         .groups_first = c->groups_first,
         .returning = {c->returning.heirs, c->returning.sources, c->returning.groups}};
@@ -131,6 +133,7 @@ uint8_t process_start(struct run *r, const struct birth *b)
     }
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
+    cache_share(r, replica_store(e->replica));
     if (!power_attach(r, process)) {
         process_end(r, process, false);
         return NOBODY;

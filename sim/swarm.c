@@ -397,8 +397,8 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
         s->arena_bytes = s->tight ? (size_t)1 << 17 : (size_t)1 << 20;
     }
     if (s->is_cache) {
-        s->heap_bytes = (size_t)1 << 20;
-        s->arena_bytes = (size_t)1 << 20;
+        s->heap_bytes = (size_t)(spec->level == LEVEL_PROTOCOL ? 1 : 4) << 20;
+        s->arena_bytes = (size_t)(spec->level == LEVEL_PROTOCOL ? 2 : 4) << 20;
     }
     if (s->tight && s->ballast) {
         s->arena_bytes = (size_t)3

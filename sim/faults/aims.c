@@ -313,9 +313,7 @@ static void aim_expiry(struct swarm *s, struct prng *p, enum level level)
 static void aim_caches(struct swarm *s, struct prng *p, enum level level)
 {
     aim_expiry(s, p, level);
-    if (level == LEVEL_PROTOCOL) { /* Sessions would find no room beside the sown keys. */
-        cache_draw(s, p);
-    }
+    cache_draw(s, p);
 }
 
 static void aim_power(struct swarm *s, struct prng *p, enum level level)

@@ -39,6 +39,14 @@ void cache_draw(struct swarm *s, struct prng *p)
     s->keys_n = (uint32_t)PICK(p, 2, 4, KEYS_MAX);
     s->collect_ns = PICK(p, 5000000, 20000000);
     s->sync_ns = 0;
+    s->datagram_bytes = DATAGRAM_MAX;
+}
+
+void cache_share(const struct run *r, struct store *store)
+{
+    if (r->swarm.is_cache) {
+        store_share(store, r->swarm.arena_bytes / 2, r->swarm.arena_bytes / 2);
+    }
 }
 
 static bool sow_one(struct run *r, bool is_filler, uint32_t i)

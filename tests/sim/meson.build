@@ -80,6 +80,8 @@ foreach aim : ['power', 'disks', 'votes', 'offers', 'ballots', 'collection', 'an
     test('sim-clean-aim-' + aim, avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aim, '--seeds', '30', '--twice', '15'])
 endforeach
+test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
+    args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
 first_seeds = {'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
     'copy-loses-name': '984', 'disk-forgets': '239', 'rejoin-round': '7315'}
