@@ -292,6 +292,12 @@ const struct plant plants[] = {
      true},
     {"split-drops-notes", "a child does not take over the deduplication records",
      REPLICA_PLANT_SPLIT_DROPS_NOTES, 0, false, true},
+    {"split-drops-state", "a child takes over no proposals, clock or state of collection",
+     REPLICA_PLANT_SPLIT_DROPS_STATE, 0, false, true},
+    {"split-shares-keys", "a child walks over and forgets the keys of its siblings too",
+     REPLICA_PLANT_SPLIT_SHARES_KEYS, 0, false, true},
+    {"split-replays-by-number", "a replay gives the entries from before a split to one child",
+     REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER, 0, false, true},
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);

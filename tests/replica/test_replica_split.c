@@ -118,32 +118,68 @@ static void release(struct heap *heap, void **list)
     }
 }
 
-/* Node 0 goes over alone, and before it has the memory it is told to leave child 0. */
-static void test_a_child_without_memory_takes_over_later(void **state)
+/* The configuration after a split of each group into so many. */
+static struct replica_members divided(const struct ctx *x, uint32_t factor)
+{
+    struct replica_members m = x->members;
+
+    m.groups_first = GROUPS;
+    m.groups_n = factor * GROUPS;
+    for (uint32_t g = m.groups_n; g-- > 0;) {
+        m.groups[g] = m.groups[g / factor];
+    }
+    m.epoch++;
+    return m;
+}
+
+static void test_children_take_the_memory_of_their_parent(void **state)
 {
     struct ctx *x = *state;
     struct cluster_node *n = &x->c.nodes[0];
-    const uint64_t keys = report(x, 0).store.keys;
+    const struct replica_members m = divided(x, 2);
     void **taken = exhaust(n->heap);
-    struct replica_members m = x->members;
 
-    for (uint32_t g = CHILDREN; g-- > 0;) {
-        m.groups[g] = m.groups[g / 2];
-    }
-    m.groups_first = GROUPS;
-    m.groups_n = CHILDREN;
-    m.epoch++;
     replica_reconfigure(n->replica, x->c.now_ns, &m);
-    assert_int_equal(report(x, 0).groups_voting, 0);
+    assert_int_equal(report(x, 0).groups_voting, 0xf3);
+    release(n->heap, taken);
+}
+
+/* Node 0 goes over alone, and before it has the memory it is told to leave the last child. */
+static void test_a_child_without_memory_takes_over_later(void **state)
+{
+    enum { FACTOR = 8, LAST = FACTOR * GROUPS - 1 };
+    struct ctx *x = *state;
+    struct cluster_node *n = &x->c.nodes[0];
+    const uint64_t keys = report(x, 0).store.keys;
+    struct replica_members m = divided(x, FACTOR);
+    void **taken = exhaust(n->heap);
+    uint32_t of_last = 0;
+    char text[16];
+
+    for (uint32_t i = 0; i < KEYS; i++) {
+        of_last += slot_run(slot_of(cluster_id, key_of(i, text)), m.groups_n) == LAST;
+    }
+    assert_true(of_last > 0);
+    replica_reconfigure(n->replica, x->c.now_ns, &m);
+    assert_int_equal(report(x, 0).groups_voting >> LAST, 0);
     assert_int_equal(report(x, 0).copy_err, ERR_ENCLAVE_MEMORY);
-    m.groups[0].voters = 14;
+    m.groups[LAST].voters = 14;
     m.epoch++;
     replica_reconfigure(n->replica, x->c.now_ns, &m);
     release(n->heap, taken);
     cluster_pass(&x->c, 2 * (uint64_t)GROUPS_CHANGE_NS);
-    assert_int_equal(report(x, 0).groups_voting, 0xf2);
-    assert_int_equal(report(x, 0).store.keys, keys - keys_of_child(0));
-    assert_int_equal(walk(x, 0, 1), keys_of_child(1));
+    assert_int_equal(report(x, 0).groups_voting, 0x7fff00ff);
+    assert_int_equal(report(x, 0).store.keys, keys - of_last);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        const struct bytes key = key_of(i, text);
+        const uint32_t child = slot_run(slot_of(cluster_id, key), m.groups_n);
+        struct store *s = replica_group_store(n->replica, child == LAST ? LAST - 1 : child);
+
+        if (s != NULL) {
+            assert_int_equal(store_find(s, key, &(struct store_entry){0}),
+                             child == LAST ? ERR_NOT_FOUND : OK);
+        }
+    }
 }
 
 /* Gives the client's session with node 0 to one group, as for a client of an earlier release. */
@@ -217,6 +253,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_children_have_their_keys_and_no_others, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_child_moves_and_its_memory_comes_back, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_children_take_the_memory_of_their_parent, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_child_without_memory_takes_over_later, setup,
                                         teardown),

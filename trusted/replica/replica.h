@@ -156,6 +156,9 @@ enum replica_plant {
     REPLICA_PLANT_SPACE_UNTOLD,
     REPLICA_PLANT_SPACE_STORES_ALL,
     REPLICA_PLANT_SPLIT_DROPS_NOTES,
+    REPLICA_PLANT_SPLIT_DROPS_STATE,
+    REPLICA_PLANT_SPLIT_SHARES_KEYS,
+    REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

@@ -58,6 +58,8 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
                              struct reader *entries)
 {
     const struct replica *r = p->replica;
+    const bool is_current = p->groups_n == r->members.groups_n ||
+                            planted(r->plants, REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER);
 
     while (entries->rest.n > 0) {
         struct replica_group *g;
@@ -66,9 +68,8 @@ static RESULT replay_entries(struct disk_replay *p, uint32_t number, enum disk_r
         if (!copy_entry_get(entries, &e) || e.damaged || e.is_timer) {
             return ERR_MALFORMED;
         }
-        g = voting_group(r, p->groups_n == r->members.groups_n
-                                ? number
-                                : slot_run(slot_of(r->cluster_id, e.key), r->members.groups_n));
+        g = voting_group(
+            r, is_current ? number : slot_run(slot_of(r->cluster_id, e.key), r->members.groups_n));
         if (g != NULL) {
             abd_set_time(g->abd, r->now_ns);
             /* The record was written up to a millisecond later than the journal says. */

@@ -19,6 +19,14 @@ void replica_find_groups(struct replica *r)
     r->groups_end = slot_run(slot_first(r->shard + 1, r->shards_n) - 1, r->members.groups_n) + 1;
 }
 
+static void free_calls(struct replica_group *g)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        heap_free(g->replica->heap, g->calls[i], g->places_n * sizeof(*g->calls[i]));
+        g->calls[i] = NULL;
+    }
+}
+
 void replica_split(struct replica *r, const struct replica_members *m)
 {
     const uint32_t factor = m->groups_n / r->members.groups_n;
@@ -33,6 +41,7 @@ void replica_split(struct replica *r, const struct replica_members *m)
                 replica_disk_put_gc(g);
             }
             replica_group_retire(g);
+            free_calls(g);
             r->parents[i] = g;
         }
     }
@@ -80,8 +89,11 @@ RESULT replica_inherit_store(struct replica_group *g)
 {
     struct replica *r = g->replica;
     const struct replica_group *parent = r->parents[g->number];
-    const struct slot_range slots = replica_slots(r, g->number);
+    struct slot_range slots = replica_slots(r, g->number);
 
+    if (planted(r->plants, REPLICA_PLANT_SPLIT_SHARES_KEYS)) {
+        slots.first = 0;
+    }
     TRY(store_open_slice(parent == NULL ? r->store : parent->store, &slots, &g->store));
     g->part = parent == NULL ? REPLICA_NOWHERE : parent->part;
     if (g->part != REPLICA_NOWHERE) {
@@ -95,6 +107,9 @@ RESULT replica_inherit_state(struct replica_group *g)
     const struct slot_range slots = replica_slots(g->replica, g->number);
 
     abd_set_time(g->abd, g->replica->now_ns);
+    if (planted(g->replica->plants, REPLICA_PLANT_SPLIT_DROPS_STATE)) {
+        return OK;
+    }
     return abd_split_copy_state(g->abd, g->replica->parents[g->number]->abd, &slots);
 }
 
@@ -106,7 +121,9 @@ RESULT replica_inherit_keys(struct replica_group *g)
     if (!planted(g->replica->plants, REPLICA_PLANT_SPLIT_DROPS_NOTES)) {
         TRY(abd_split_move_notes(g->abd, parent, &slots));
     }
-    abd_split_move_proposals(g->abd, parent, &slots);
+    if (!planted(g->replica->plants, REPLICA_PLANT_SPLIT_DROPS_STATE)) {
+        abd_split_move_proposals(g->abd, parent, &slots);
+    }
     return OK;
 }
 

@@ -28,6 +28,11 @@ void abd_split_retire(struct abd *parent, uint64_t now_ns, struct abd_out *scrat
     abd_gc_reconfigure(parent, scratch);
     abd_acceptor_reconfigure(parent);
     clear(parent, scratch);
+    /* A small heap has no room for the children's operations beside the parent's. */
+    abd_pool_fini(parent);
+    parent->ops = NULL;
+    parent->timers = parent->places = NULL;
+    parent->used_n = 0;
 }
 
 RESULT abd_split_gc_page(struct bytes page, const struct slot_range *slots, struct writer *to)
