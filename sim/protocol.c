@@ -85,7 +85,6 @@ static void open_node(struct run *r, struct protocol *c, uint8_t i)
                              .reap_ns = ABD_REAP_NS,
                              .seed = r->seed + i};
     const uint64_t seed[2] = {r->seed, i};
-    struct bytes part = {.p = (const uint8_t *)seed, .n = sizeof(seed)};
 
     n->region = heap_pages_take(s->heap_bytes);
     tamper_arena_open(&n->arena, s->arena_bytes);
@@ -93,7 +92,7 @@ static void open_node(struct run *r, struct protocol *c, uint8_t i)
     n->timer_at_ns = UINT64_MAX;
     CHECK(heap_init(n->region, s->heap_bytes, &n->heap) == OK);
     n->heap_used = heap_used(n->heap);
-    sha256(&part, 1, store.master.b);
+    sha256(&(struct bytes){(const uint8_t *)seed, sizeof(seed)}, 1, store.master.b);
     store.heap = abd.heap = n->heap;
     CHECK(store_init(&store, &n->store) == OK);
     cache_share(r, n->store);

@@ -150,6 +150,10 @@ foreach aimed : [
     ['expiry', 'copy-restarts', 'replica', '3000'],
     ['expiry', 'copy-no-timers', 'replica', '3000'],
     ['expiry', 'no-reaper', 'protocol', '3000'],
+    ['expiry', 'reap-unjudged', 'protocol', '3000'],
+    ['expiry', 'reap-overrules', 'protocol', '3000'],
+    ['caches', 'evicts-any-prefix', 'protocol', '300'],
+    ['caches', 'no-eviction', 'protocol', '300'],
 ]
     test('sim-aim-@0@-finds-@1@'.format(aimed[0], aimed[1]), python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', aimed[0], '--plant', aimed[1],
