@@ -3,7 +3,7 @@
 
 import subprocess
 
-from cluster import HANG_S, OK, run
+from cluster import HANG_S, OK, REFUSED, run
 from releases import NEW, OLD, Load, OldCluster, ReleaseCase
 
 
@@ -28,3 +28,15 @@ class Growth(ReleaseCase):
             self.expect(c.avocado("check", table, programs=OLD), OK)
             self.assertEqual(c.avocado("scan", "--prefix", "row/", "--values", programs=OLD).stdout,
                              table.read_bytes())
+
+
+class Eviction(ReleaseCase):
+    def test_it_waits_for_the_level_and_serves_older_clients(self):
+        with OldCluster("--host-memory", "8M") as c:
+            words = ("avocado", "eviction", "--dir", c.dir, "allkeys-lru", "page:")
+            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
+            self.expect(run(*words), REFUSED, "finish 'avocado upgrade' first")
+            self.expect(c.upgrade("--finish"), OK)
+            self.expect(run(*words), OK)
+            pages = b"".join(b"page:%d\t%s\n" % (i, b"v" * 20000) for i in range(800))
+            self.expect(c.avocado("import", "--timeout", "50", "-", stdin=pages, programs=OLD), OK)
