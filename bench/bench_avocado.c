@@ -19,13 +19,24 @@ static enum avo_status look(struct bench *b, char *why, size_t why_size)
     return status;
 }
 
+/* A scan has a page in flight for each group and shard, and each page counts as an operation. */
+static uint32_t in_flight_max_for(const struct bench *b, uint32_t operations)
+{
+    enum { PAGES_PER_SCAN = 128, LIBRARY_MAX = 1 << 16 };
+
+    if (b->workload.mix->percent[BENCH_SCAN] == 0) {
+        return operations;
+    }
+    return operations < LIBRARY_MAX / PAGES_PER_SCAN ? operations * PAGES_PER_SCAN : LIBRARY_MAX;
+}
+
 static enum avo_status open_client(const struct bench *b, uint64_t number, uint32_t in_flight,
                                    void **ret, char *why, size_t why_size)
 {
     struct avo_options options = {
         .timeout_ms = (uint32_t)b->timeout_ms,
         .connect_ms = (uint32_t)b->timeout_ms,
-        .in_flight_max = in_flight,
+        .in_flight_max = in_flight_max_for(b, in_flight),
         .coordinator = (uint32_t)(b->is_spread ? number % b->nodes_n + 1 : b->coordinator),
     };
     struct avo_client *c = NULL;

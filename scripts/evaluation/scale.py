@@ -26,7 +26,7 @@ class ScaleOut(Experiment):
             f"replicas. {CLIENTS} clients keep the same number of operations in flight for each node.")
     sizes = (3, 6, 9)
     # The workload, and each client's operations in flight for three nodes.
-    loads = {"gets": ("get", 256), "puts": ("put", 128), "short scans": ("e", 4)}
+    loads = {"gets": ("get", 256), "puts": ("put", 128), "short scans": ("e", 2)}
     page_rounds = 3
 
     def runs(self, c: Context) -> int:

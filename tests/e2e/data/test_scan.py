@@ -8,7 +8,7 @@ import struct
 import threading
 from collections import Counter
 
-from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, total
+from cluster import BUILD, INDETERMINATE, NOT_FOUND, OK, UNAVAILABLE, USAGE, Case, Cluster, ClusterCase, run, total
 
 
 class Item(ctypes.Structure):
@@ -172,6 +172,11 @@ class ShortScans(ClusterCase):
             self.assertEqual(got, keys[:limit])
             self.assertIn(pages, range(16, 21))
             self.assertIn(sent, range(limit, most))
+
+    def test_the_load_generator_has_room_for_the_pages_of_its_scans(self):
+        done = run("avocado-bench", "--cluster", self.cluster.yaml, "--workload", "e", "--records", 1000, "--clients", 1,
+                   "--depth", 16, "--seconds", 0.3, "--warmup", 0, "--timeout", 30, "--quiet", "--json", "-")
+        self.assertEqual(json.loads(self.expect(done, OK).stdout)["errors_by_status"], {})
 
     def test_all_keys_lie_in_one_group(self):
         cluster_id = bytes.fromhex(re.search(r'^cluster: "(\w+)', self.cluster.yaml.read_text(), re.M)[1])
