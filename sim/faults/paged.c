@@ -111,16 +111,19 @@ void paged_sow(struct run *r)
     }
 }
 
-static bool holds_all(struct store *s, enum phase phase, uint32_t n)
+static bool holds_all(struct run *r, uint8_t node, enum phase phase)
 {
     static uint8_t value[VALUE_LEN_MAX];
     uint8_t name[LONG_KEY];
     struct store_entry e;
 
-    for (uint32_t i = 0; i < n; i++) {
-        if (stays(phase, i) &&
-            (store_read(s, key_of(phase, i, name), (struct mbytes){value, sizeof(value)}, &e) !=
-                 OK ||
+    for (uint32_t i = 0; i < r->paged_n[phase]; i++) {
+        const struct bytes key = key_of(phase, i, name);
+        const uint32_t group = r->swarm.groups_first == 0 ? 0 : run_group_of(r, key);
+
+        if (stays(phase, i) && r->ops->serves(r, node, group) &&
+            (store_read(r->ops->store(r, node, group), key, (struct mbytes){value, sizeof(value)},
+                        &e) != OK ||
              !bytes_equal((struct bytes){value, e.value_len}, value_of(phase, i)))) {
             return false;
         }
@@ -131,8 +134,8 @@ static bool holds_all(struct store *s, enum phase phase, uint32_t n)
 void paged_check(struct run *r)
 {
     for (uint8_t node = 0; r->swarm.paged && node < r->swarm.hosts_n; node++) {
-        for (enum phase phase = KEYS; phase < PHASES && r->ops->serves(r, node, 0); phase++) {
-            if (!holds_all(r->ops->store(r, node, 0), phase, r->paged_n[phase])) {
+        for (enum phase phase = KEYS; phase < PHASES; phase++) {
+            if (!holds_all(r, node, phase)) {
                 run_fault(r, VERDICT_WRONG, "host %u votes without a value of %u bytes", node,
                           LENGTHS[phase]);
             }

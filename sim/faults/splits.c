@@ -2,6 +2,7 @@
 #include "sim/faults/splits.h"
 
 #include "sim/faults/aims.h"
+#include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
 #include "trusted/register/growth.h"
@@ -22,9 +23,11 @@ void splits_turn(struct run *r)
 {
     struct config_register *reg = &replicas_of(r)->keeper.reg;
     const uint32_t now = reg->current.groups_n;
+    /* A split at the very beginning finds nothing to hand over. */
+    const bool is_due = r->started_n >= r->swarm.ops_n * (r->seed % 4) / 4;
     struct explain why;
 
-    if (now < run_groups(r) && (r->healed || prng_chance(&r->faults, 1, 2)) &&
+    if (now < run_groups(r) && (r->healed || (is_due && prng_chance(&r->faults, 1, 2))) &&
         register_split(reg, prng_chance(&r->faults, 1, 2) ? 2 * now : run_groups(r), &why) == OK) {
         trace_event(&r->trace, r->world.now_ns, "split", now, reg->current.groups_n, 0);
     }
@@ -75,14 +78,21 @@ bool splits_address(const struct run *r, const struct core *core, struct core_re
 /* Splits are added to what one of these aims does. */
 void aim_splits(struct swarm *s, struct prng *p, enum level level)
 {
-    static const char *const beside[] = {"votes",  "votes",   "full",     "full", "power",
-                                         "power",  "repeats", "ends",     "txns", "collection",
-                                         "expiry", "flushes", "snapshots"};
+    static const char *const beside[] = {"votes",  "votes",   "full",      "full",   "power",
+                                         "power",  "repeats", "ends",      "txns",   "collection",
+                                         "expiry", "flushes", "snapshots", "outages"};
 
-    aim_find(beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))])->draw(s, p, level);
-    s->groups_first = s->ballast ? 1 : (uint8_t)PICK(p, 1, 1, 2);
+    if (prng_chance(p, 1, 12)) {
+        aim_paged(s, p, level);
+    } else {
+        aim_find(beside[prng_below(p, sizeof(beside) / sizeof(beside[0]))])->draw(s, p, level);
+    }
+    s->groups_first = s->ballast || s->paged ? 1 : (uint8_t)PICK(p, 1, 1, 2);
     s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
     s->hosts_n = s->hosts_n < s->nodes_n + 1 && s->change != 0 ? s->nodes_n + 1 : s->hosts_n;
+    if (s->true_clocks_n != 0 && s->true_clocks_n < s->hosts_n) {
+        s->true_clocks_n = s->hosts_n - 1; /* Two wrong clocks could be a majority of a group. */
+    }
     s->dynamic = true;
     s->leave = 0; /* Two that are leaving could both get a vote in a group that moves (MEM-14). */
     s->upgrades = s->holds_level_1 = false;

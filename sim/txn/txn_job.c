@@ -120,7 +120,10 @@ static enum err begin_batch(struct worker *w)
  * shows the transaction's own writes in place of what the page says. */
 static void log_item(struct worker *w, uint32_t key, const struct batch_item *item)
 {
-    CHECK((w->unread >> key & 1) != 0);
+    if ((w->unread >> key & 1) == 0) {
+        run_fault(w->run, VERDICT_WRONG, "a scan lists key %u twice, or outside its range", key);
+        return;
+    }
     w->unread &= ~(1U << key);
     if (w->txn == NULL) {
         size_t entry = txn_log_begin(w->run, w->log, "item", w->call_ns);

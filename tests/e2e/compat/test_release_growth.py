@@ -17,7 +17,7 @@ class Growth(ReleaseCase):
             # It stands still in the middle of its scan, for nobody reads the pipe.
             words = [OLD / "avocado", "--cluster", c.yaml, "--timeout", "50", "scan", "--prefix", "row/", "--values"]
             with subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0) as scan, \
-                    Load(c, OLD, "--workload", "mix", "--rate", 500, "--history", history):
+                    Load(c, OLD, "--workload", "mix", "--rate", 500, "--timeout", 30, "--history", history):
                 first = scan.stdout.read(1)
                 self.await_load(c)
                 self.expect(run("avocado", "grow", "--dir", c.dir, "--groups", 8, timeout=3 * HANG_S), OK)
