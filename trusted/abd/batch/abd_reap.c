@@ -208,7 +208,8 @@ static bool begin_round(struct abd *a, struct abd_batch *b, enum abd_batch_phase
     /* The time that a batch takes says nothing about its peer, so this is no hedge (ABD-15). */
     b->round.began_ns = ABD_NEVER;
     if (b->round.alarm == ABD_ALARM_HEDGE) {
-        abd_round_set_alarm(a, &b->round, ABD_ALARM_PAUSE, PATIENCE_MS * ABD_MS);
+        abd_round_set_alarm(a, &b->round, ABD_ALARM_PAUSE,
+                            PATIENCE_MS * ABD_MS + a->pace.round_trip_ns);
     }
     abd_need_flush(a, (struct bytes){0});
     abd_batch_pursue(a, b, out);
@@ -323,7 +324,7 @@ bool abd_reap_answer(struct abd *a, struct abd_batch *b, uint8_t bit, const stru
         return true;
     }
     if (b->kind == BATCH_KIND_EXPIRE && needs_more_timers(a, b)) {
-        b->expires_at_ns = a->now_ns + PATIENCE_MS * ABD_MS;
+        b->expires_at_ns = a->now_ns + PATIENCE_MS * ABD_MS + a->pace.round_trip_ns;
         abd_round_widen(a, &b->round);
         abd_batch_pursue(a, b, out);
     } else {
