@@ -178,12 +178,15 @@ void abd_timer_add(struct abd *a, struct bytes key, struct tag tag, const struct
                    uint32_t size)
 {
     struct abd_wheel *w = &a->expiry.wheel;
-    uint64_t at_ms;
+    uint64_t at_ms = h->watch.ends_ms;
 
     if (h->ttl_ms == 0) {
         return;
     }
-    at_ms = abd_turn_ms(a, tag, h);
+    /* Most long timers end after the next pass has begun, and then their turn does not matter. */
+    if (h->ttl_ms <= SHORT_TTL_MS || at_ms < a->expiry.reaper.soonest_ms) {
+        at_ms = abd_turn_ms(a, tag, h);
+    }
     if (h->ttl_ms <= SHORT_TTL_MS) {
         w->key_size = size;
         if (!is_off(a) && enqueue(a, key, tag, at_ms)) {
