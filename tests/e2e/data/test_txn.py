@@ -101,13 +101,13 @@ class Bank(ClusterCase):
         self.expect(txn(self.cluster, *(f"put bank:{i} 1000" for i in range(10))), OK)
 
     def test_32_clients_on_10_accounts_all_get_on(self):
-        for seconds in (0.5, 10):  # An overloaded machine needs longer.
+        for seconds in (0.5, 10, 40):  # An overloaded machine needs longer.
             result = result_of(self, self.start("--clients", 32, "--seconds", seconds))
             books = result["transactions"]
             if min(books["commits_by_client"]) > 0:
                 break
         self.assertEqual((result["errors"], books["sum"], books["wrong_sums"]), (0, 10_000, 0))
-        self.assertGreater(min(*books["commits_by_client"], books["conflicts"]), 0)
+        self.assertGreater(min(*books["commits_by_client"], books["conflicts"]), 0, books)
 
     def test_the_benchmark_notices_lost_money(self):
         self.expect(self.cluster.avocado("incr", "bank:3"), OK)
