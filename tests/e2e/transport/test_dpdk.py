@@ -74,6 +74,12 @@ class OwnStackWorld(ApartWorld):
         return [*super().replica_args(node, *proof), *self.dpdk_args(node)]
 
 
+class NarrowWorld(OwnStackWorld):
+    """Its ports carry less than datagram_bytes."""
+
+    port = "net_af_packet0,mtu=1280"
+
+
 class XdpWorld(OwnStackWorld):
     """avocado-hostd has every frame of e0, as of a NIC that the kernel does not see; what is not its own goes on to the
     kernel through a second device: before the replica has joined, too, for the CAS is behind it."""
@@ -121,14 +127,14 @@ class OwnStack(ApartCase):
         for host in self.net.hosts[1:]:  # trains would arrive whole: there is no NIC that cuts them up
             self.net.lab.switch.sh(f"ip link set {host.port} gso_max_segs 1")
 
-    def history(self, world):
+    def history(self, world, *load):
         """Neighbours behind a router, checksums that the kernel believes, and a linearizable history."""
         self.enter(world)
         w = self.world
         self.serving()
         history = w.dir / "h.jsonl"
         bench = self.bench("--workload", "mix", "--records", 20, "--seconds", 1.5, "--warmup", 0, "--clients", 3,
-                           "--depth", 4, "--history", history)
+                           "--depth", 4, "--history", history, *load)
         out, err = bench.communicate(timeout=60)
         self.assertEqual(bench.returncode, OK, err.decode())
         self.assertGreater(json.loads(out)["ops"], 200)
@@ -138,6 +144,9 @@ class OwnStack(ApartCase):
 
     def test_beside_the_kernel(self):
         self.history(OwnStackWorld)
+
+    def test_a_narrow_port(self):
+        self.history(NarrowWorld, "--value-size", 3000)
 
     def test_before_the_kernel(self):
         self.history(XdpWorld)
