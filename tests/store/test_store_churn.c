@@ -369,7 +369,7 @@ static void a_host_without_memory_refuses_growth_only(void **state)
     while (put_key(&f, n + 1 + more, 1, 3000) == OK) {
         more++;
     }
-    assert_true(more < STORE_SPAN / 3000);
+    assert_true(more < 2 * STORE_SPAN / 3000); /* the rests of the last slots' span and the run's */
     assert_int_equal(put_key(&f, n + 1 + more, 1, 3000), ERR_HOST_MEMORY);
     assert_int_equal(put_key(&f, n + 1 + more, 1, 99000), ERR_HOST_MEMORY);
     assert_int_equal(stats_of(&f).arena_resident, s.arena_resident);
@@ -383,6 +383,19 @@ static void a_host_without_memory_refuses_growth_only(void **state)
     store_may_grow(f.store, true);
     for (unsigned i = 0; i < n; i++) {
         assert_int_equal(put_key(&f, 10000 + i, 1, 3000), OK);
+    }
+    assert_true(fixture_close(&f));
+}
+
+/* STORE-35 */
+static void the_last_span_serves_every_class(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    fixture_open(&f, &(struct fixture_options){4 << 20, (uint64_t)4 * STORE_SPAN, 0, 1, 0});
+    for (unsigned i = 1; i <= 16; i++) {
+        assert_int_equal(put_key(&f, i, 1, (size_t)16 * i), OK);
     }
     assert_true(fixture_close(&f));
 }
@@ -424,6 +437,7 @@ int main(void)
         cmocka_unit_test(memory_goes_back_to_the_host),
         cmocka_unit_test(scattered_values_come_together),
         cmocka_unit_test(a_host_without_memory_refuses_growth_only),
+        cmocka_unit_test(the_last_span_serves_every_class),
         cmocka_unit_test(small_values_take_no_host_memory),
     };
 
