@@ -30,6 +30,7 @@ sim_lib = static_library('sim', files(
     'check/linear.c',
     'members.c',
     'check/once.c',
+    'check/verdict.c',
     'faults/paths.c',
     'faults/paged.c',
     'faults/plants.c',

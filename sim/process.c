@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A process of a replica, from its start until all its memory is lost. */
 #include "common/check.h"
+#include "sim/faults/allocations.h"
 #include "sim/faults/cache.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
@@ -108,6 +109,7 @@ uint8_t process_start(struct run *r, const struct birth *b)
     uint32_t boot = ++c->boots;
     struct replica_members members;
     struct replica_config config;
+    bool is_attached;
 
     if (process == NOBODY) {
         return NOBODY;
@@ -134,7 +136,10 @@ uint8_t process_start(struct run *r, const struct birth *b)
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
     cache_share(r, replica_store(e->replica));
-    if (!power_attach(r, process)) {
+    allocations_pause(true);
+    is_attached = power_attach(r, process);
+    allocations_pause(false);
+    if (!is_attached) {
         process_end(r, process, false);
         return NOBODY;
     }

@@ -5,6 +5,7 @@
 #include "sim/batches.h"
 #include "sim/check/once.h"
 #include "sim/check/undone.h"
+#include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/splits.h"
 
@@ -465,7 +466,9 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
                        r->swarm.client_heap_bytes != 0 ? r->swarm.client_heap_bytes : CLIENT_HEAP);
     c->host_of[end] = RUN_CLIENT;
     config.heap = e->heap;
+    allocations_pause(true);
     CHECK(core_init(&config, &e->core) == OK);
+    allocations_pause(false);
     core_set_level(e->core, once_client_level(r, end));
     core_plant(e->core, r->client_plants);
 }

@@ -5,7 +5,6 @@
 #include "common/slots.h"
 #include "sim/batches.h"
 #include "sim/check/leases.h"
-#include "sim/check/once.h"
 #include "sim/entropy.h"
 #include "sim/faults/faults.h"
 #include "sim/faults/shortage.h"
@@ -476,30 +475,6 @@ static void loop(struct run *r)
     }
 }
 
-static void judge(struct run *r)
-{
-    static const char *const kinds[] = {"", "read", "write", "exchange", "addition", "append"};
-    struct linear_op worst = {0};
-    uint32_t key = 0;
-
-    switch (history_check(&r->history, r->swarm.keys_n, &key, &worst)) {
-    case LINEAR_YES:
-        break;
-    case LINEAR_NO:
-        r->verdict = VERDICT_HELD; /* says more than whatever was found on the way */
-        run_fault(r, VERDICT_WRONG,
-                  "key %u is NOT LINEARIZABLE: no order gets past the %s of value #%" PRIu64, key,
-                  kinds[worst.kind], worst.value);
-        break;
-    case LINEAR_GAVE_UP:
-        r->undecided = true; /* too many operations of unknown outcome at once */
-        break;
-    }
-    if ((r->verdict == VERDICT_WRONG || r->undecided) && r->trace.verbose) {
-        history_print(&r->history, key, stdout);
-    }
-}
-
 static void summarize(const struct run *r, struct run_result *ret)
 {
     *ret = (struct run_result){.verdict = r->verdict,
@@ -557,14 +532,6 @@ void run_end(struct run *r)
     history_fini(&r->history);
     world_fini(&r->world);
     free(r);
-}
-
-enum verdict run_judge(struct run *r)
-{
-    r->ops->close(r);
-    once_judge(r);
-    judge(r);
-    return r->verdict;
 }
 
 void run_once(const struct run_spec *spec, struct run_result *ret)

@@ -220,7 +220,7 @@ static void draw_copies(struct swarm *s, const struct run_spec *spec)
 {
     struct prng prng = {.state = spec->seed ^ 0x636f70696573};
 
-    if (prng_chance(&prng, 1, 2) && !s->ballast && !s->is_cache) {
+    if (prng_chance(&prng, 1, 2) && !s->ballast && !s->is_cache && !s->paged) {
         s->limits.copy_bytes = (uint32_t)PICK(&prng, 64, 200, 1000);
         s->limits.copy_keys = (uint32_t)PICK(&prng, 1, 2, 3);
     }

@@ -16,7 +16,7 @@ static struct {
 
 void allocations_begin(struct run *r)
 {
-    state.run = r->swarm.failing_site != 0 ? r : NULL;
+    state.run = r->swarm.failing_site != 0 || state.is_forced ? r : NULL;
     state.prng = (struct prng){r->seed};
     state.is_paused = false;
     state.met = (struct allocations){.failing = state.forced};

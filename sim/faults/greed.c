@@ -2,6 +2,7 @@
 #include "sim/faults/greed.h"
 
 #include "common/check.h"
+#include "sim/faults/allocations.h"
 #include "sim/replicas.h"
 #include "trusted/wire/batch_wire.h"
 
@@ -148,7 +149,7 @@ static void judge(struct run *r, const struct core_completion *done)
     }
     if (!done->has_end) {
         run_fault(r, VERDICT_WRONG, "a greedy client has cost a write of another its request id");
-    } else if (status != OK && r->swarm.is_greed_alone) {
+    } else if (status != OK && r->swarm.is_greed_alone && allocations_met()->failed_n == 0) {
         run_fault(r, VERDICT_NOT_LIVE, "a write ended %s (%s) beside a greedy client",
                   err_name(status), err_name(done->cause));
     }

@@ -8,6 +8,8 @@ test('long-rounds', executable('test_long_rounds', 'test_long_rounds.c', include
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('long-values', executable('test_long_values', 'test_long_values.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
+test('alloc-sites', executable('test_alloc_sites', 'test_alloc_sites.c', include_directories: root,
+    dependencies: [sim_dep, check_dep]), suite: ['unit', 'slow'], timeout: 600)
 test('txn-history', python, suite: 'unit', timeout: 120, args: [files('test_txn_history.py'), avocado_sim])
 
 # The simulator on the product's own archives, which have no plants, must do exactly the same.
@@ -140,6 +142,10 @@ foreach aimed : [
     ['greed', 'no-reserve', 'replica', '500'],
     ['greed', 'one-account', 'replica', '500'],
     ['greed', 'ids-share-pool', 'replica', '500'],
+    ['paged', 'no-extents', 'replica', '200'],
+    ['paged', 'index-stays', 'replica', '200'],
+    ['paged', 'deletes-unreserved', 'replica', '200'],
+    ['paged', 'move-forgets', 'replica', '200'],
     ['full', 'copy-skips', 'replica', '2000'],
     ['expiry', 'foreign-stopwatch', 'protocol', '3000'],
     ['expiry', 'one-clock', 'protocol', '3000'],
@@ -176,6 +182,8 @@ foreach aimed : [
     ['duels', '10', []],
     ['rights', '10', ['orphans-stay', 'absence-unbound', 'readers-force', 'endless']],
     ['greed', '10', []],
+    ['paged', '3', []],
+    ['allocations', '8', []],
     ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
 ]
