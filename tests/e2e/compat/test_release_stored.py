@@ -86,6 +86,19 @@ class Data(ReleaseCase):
                 self.expect(c.avocado("incr", "count"), OK, "9")
                 self.eventually("all nodes run this build", lambda: c.versions() == [version(NEW)] * 3)
 
+    def test_a_store_that_the_release_has_filled(self):
+        with OldCluster("--durable", "--host-memory", "8M", "--workers", 2) as c:
+            lines = b"".join(b"k%04d\t%s\n" % (i, b"v" * (1000 + i % 3 * 5500)) for i in range(2500))
+            self.assertNotEqual(c.avocado("import", "--timeout", 20, "-", stdin=lines, programs=OLD).returncode, OK)
+            self.expect(run("avocado", "down", "--dir", c.dir, programs=OLD), OK)
+            c.programs = NEW
+            self.expect(c.up(), OK)
+            held = self.expect(c.avocado("scan", "--values", "--timeout", 60), OK).stdout.splitlines()
+            self.assertGreater(len(held), 1000)
+            self.assertTrue(set(held) <= set(lines.splitlines()))
+            keys = [line[:5] for line in held]
+            self.expect(c.avocado("txn", "--timeout", 60, stdin=b"".join(b"del %s\n" % k for k in keys[:50])), OK)
+
     def test_backups_and_an_export(self):
         with OldCluster(nodes=1) as old, Cluster(nodes=1) as new:
             full, since, own, export = (old.base / name for name in ("full", "since", "own", "export"))

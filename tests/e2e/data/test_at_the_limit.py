@@ -87,12 +87,15 @@ class Load:
 
 
 def memory_of(c):
-    """Of node 1, which is never restarted."""
-    shards = c.shards(1)
+    """Of node 1, which is never restarted; `least_live` and `most_index` are over all nodes."""
+    nodes = {row["node"]: row["report"]["shards"] for row in c.status()[1]["nodes"] if row.get("report")}
+    shards = nodes[1]
     pages = int(Path(f"/proc/{c.pid(1)}/statm").read_text().split()[1])
     sums = {name: total(shards, name) for name in
             ("host_live", "host_resident", "enclave_used", "index_bytes", "cache_bytes", "pages_cold")}
     return sums | {"process": pages * os.sysconf("SC_PAGE_SIZE"),
+                   "least_live": min(total(s, "host_live") for s in nodes.values()),
+                   "most_index": max(total(s, "index_bytes") for s in nodes.values()),
                    "beside_index": sums["enclave_used"] - sums["index_bytes"] - sums["cache_bytes"]}
 
 
@@ -116,9 +119,13 @@ class AtTheLimit(Case):
         sizes, began = SIZES[number % len(SIZES)], time.monotonic()
         load.fill(sizes)
         memory = memory_of(c)
+        if seconds != 0:
+            print(number, memory, flush=True)
         self.assertGreater(memory["pages_cold"], 0)
         self.assertGreater(memory["host_live"], 0.85 * HOST_MEMORY, sizes)
-        self.assertLess(memory["host_live"], HOST_MEMORY + 2 * MIB, sizes)
+        # One node may have paged out leaves that take no host memory at the others.
+        self.assertLess(memory["least_live"], HOST_MEMORY + 2 * MIB, sizes)
+        self.assertLess(memory["host_live"], HOST_MEMORY + 2 * MIB + memory["most_index"], memory)
         is_over = self.disturb(c, number)
         while time.monotonic() < began + seconds or not is_over():
             self.assertLess(time.monotonic(), began + seconds + 180, "the members do not settle")
@@ -146,6 +153,7 @@ class AtTheLimit(Case):
         load, memory = self.keep_full(3 * third, 60 * float(os.environ["AVOCADO_CAMPAIGN"]) / (3 * third))
         print(f"\n{load.commands} commands; at a refusal at least "
               f"{100 * min(m['host_live'] for m in memory) // HOST_MEMORY} % was live")
+        print(f"the emptiest node held at most {max(m['least_live'] for m in memory) / MIB:.1f} MiB")
         for name in ("host_resident", "beside_index", "process"):
             most = [max(m[name] for m in memory[at:at + third]) for at in (0, third, 2 * third)]
             print(f"{name} in each third, at most:", *(f"{n / MIB:.1f} MiB" for n in most))

@@ -56,6 +56,24 @@ class Full(Case):
             self.assertEqual(redis("SET", "more", "v" * 1000).code, "OOM")
             self.assertEqual(redis("DEL", *keys[:1000]), 1000)
 
+    def test_it_is_read_whole_and_returns_from_its_disks(self):
+        """Node 3 has missed the filling, so readers must write back to nodes that are full."""
+        with Cluster("--host-memory", "8M", "--workers", "2", "--durable") as c:
+            c.pause(3)
+            lines = table("k", range(2500), "v" * 4000)
+            self.expect(c.avocado("import", "--timeout", "60", "-", stdin=lines), UNAVAILABLE, "memory is used up")
+            c.resume(3)
+            lines = table("more", range(2500), "v" * 4000)
+            self.expect(c.avocado("import", "--timeout", "60", "-", stdin=lines), UNAVAILABLE, "memory is used up")
+            exported = self.expect(c.avocado("export", "--timeout", "60"), OK).stdout
+            self.assertGreater(len(exported), 0.85 * 8 * MIB)
+            self.expect(c.avocado("backup", "--timeout", "60", c.base / "backup"), OK, "records of one instant")
+            self.expect(c.down(), OK)
+            self.expect(c.up(), OK)
+            self.assertTrue(self.expect(c.avocado("export", "--timeout", "60"), OK).stdout == exported)
+            self.expect(c.avocado("del", "--timeout", "60", "--prefix", "k0000", "--yes"), OK)
+            self.eventually("there is room again", lambda: c.avocado("put", "new", "v" * 4000).returncode == OK)
+
     def test_workers_share_host_memory(self):
         """Each of four has room for two values of the longest kind, and keys do not come in turns (STORE-36)."""
         with Cluster("--host-memory", "10M", "--workers", "4") as c, Gateway(c) as gateway, \
