@@ -8,8 +8,8 @@ enum {
     FILL_SPAN = 600,   /* The limit of keys would reach zero so far above ABD_FILL_HIGH. */
     STEP_COST = 4096,
     RETRY_NS = 1000000,
-    BACKOFF_SHARE = 4, /* of the time without success passes before the next attempt */
-    FUTILE_MS = 500,
+    BACKOFF_NS = 100000, /* times the square of the failures */
+    FAILURES_MAX = 24,   /* Their pauses add up to half a second. */
     FUTILE_PAUSE_MS = 100,
     RECHECK_MS = 1000,
     SMALL_VALUE = 4, /* It stands in the index, and only collection frees anything (STORE-25). */
@@ -120,16 +120,17 @@ static void give_up(struct abd *a)
     abd_expiry_wake(a, a->now_ns); /* for the counter */
 }
 
-/* An attempt has evicted nothing. */
+/* An attempt has evicted nothing. Attempts are counted rather than timed, so that a replica that
+ * has stood still does not give up. */
 static void back_off(struct abd *a, uint64_t least_ns)
 {
     struct abd_evictor *v = a->expiry.evictor;
 
-    v->failing_ns = v->failing_ns == 0 ? a->now_ns : v->failing_ns;
-    if (a->now_ns - v->failing_ns > FUTILE_MS * ABD_MS) {
+    if (v->failures_n == FAILURES_MAX) {
         give_up(a);
     } else {
-        pause_for(a, least_ns + (a->now_ns - v->failing_ns) / BACKOFF_SHARE);
+        v->failures_n++;
+        pause_for(a, least_ns + v->failures_n * v->failures_n * BACKOFF_NS);
     }
 }
 
@@ -150,7 +151,7 @@ void abd_evict_step(struct abd *a, struct abd_out *out)
         return;
     }
     if (g.bytes == 0 && g.keys == 0) {
-        v->need = v->failing_ns = 0;
+        v->need = v->failures_n = 0;
         v->is_futile = v->is_index_full = false;
         return;
     }
@@ -205,7 +206,7 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
     }
     if (freed != 0) {
         v->need = 0; /* A writer that still finds no room asks again. */
-        v->failing_ns = 0;
+        v->failures_n = 0;
         v->is_futile = false;
         abd_evictor_wake(a);
         return;

@@ -82,7 +82,7 @@ void abd_set_eviction(struct abd *a, const struct eviction *policy)
         a->counters.eviction_blocked = 0;
     } else if (abd_evictor_need(a)) {
         a->expiry.evictor->samples_n = a->expiry.evictor->keys = 0;
-        a->expiry.evictor->futile_keys = a->expiry.evictor->failing_ns = 0;
+        a->expiry.evictor->futile_keys = a->expiry.evictor->failures_n = 0;
         a->expiry.evictor->is_futile = false;
         abd_evictor_wake(a);
     } else {

@@ -24,7 +24,7 @@ struct abd_evictor {
     uint64_t bytes;         /* of the victims under way */
     uint64_t keys_max;      /* The group had so many when the index became full; 0: it is not. */
     uint64_t futile_keys;   /* were sampled in a row without a victim */
-    uint64_t failing_ns;    /* Since then no batch has evicted anything; 0: the last one has. */
+    uint64_t failures_n;    /* attempts in a row that have evicted nothing */
     uint32_t batches_n, victims_n; /* under way */
     bool is_index_full; /* A write was refused for want of enclave memory since the last step. */
     bool is_futile;     /* Nothing can be evicted, so writers are refused at once. */
