@@ -2,6 +2,7 @@
 /* avocado eviction: shows the eviction policy, or changes it while the cluster serves. */
 #include "admin/cas_link.h"
 #include "admin/cli.h"
+#include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/policy_edit.h"
 #include "os/clock.h"
@@ -138,6 +139,26 @@ static RESULT wait_for_members(struct change *x, uint64_t timeout_ms)
     }
 }
 
+/* After 'avocado down', 'avocado up' takes the policy from the configuration in the folder, which
+ * the supervisor writes a moment later, if one runs. */
+static void wait_for_folder(const struct change *x, const struct eviction *e)
+{
+    const uint64_t until_ms = clock_now_ms() + ANSWER_MS;
+    const char *dir = owner_folder(&x->owner);
+    struct explain why = {{0}};
+    struct cluster_dir d;
+
+    while (dir != NULL && clock_now_ms() < until_ms && cluster_dir_look(dir, &d, &why) == OK) {
+        const bool is_behind = d.cluster.epoch != 0 && !eviction_equal(&d.cluster.eviction, e);
+
+        cluster_dir_close(&d);
+        if (!is_behind) {
+            return;
+        }
+        (void)usleep(POLL_US);
+    }
+}
+
 static int report(struct cli *c, const struct eviction *e)
 {
     static const char *const meanings[EVICTION_MODES_N] = {
@@ -178,6 +199,7 @@ static RESULT run(struct change *x, const struct cli *c, bool sets, struct evict
             return ERR_POLICY;
         }
         TRY(write_policy(x, eviction_format(e, text)));
+        wait_for_folder(x, e);
     }
     return level < LEVEL_0_3 ? OK
                              : wait_for_members(x, c->timeout_ms == 0 ? WAIT_MS : c->timeout_ms);
