@@ -85,7 +85,8 @@ endforeach
 test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
     args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
+first_seeds = {'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
+    'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
     'copy-loses-name': '984', 'disk-forgets': '239', 'rejoin-round': '7315'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
@@ -98,6 +99,9 @@ foreach aimed : [
     ['paths', 'mtu-stays', 'replica', '200'],
     ['leaving', 'leaver-votes', 'replica', '2000'],
     ['splits', 'split-drops-notes', 'replica', '2000'],
+    ['splits', 'split-drops-state', 'replica', '3000'],
+    ['splits', 'split-shares-keys', 'replica', '2000'],
+    ['splits', 'split-replays-by-number', 'replica', '2000'],
     ['evictions', 'evicts-anybody', 'replica', '200'],
     ['outages', 'zones-ignored', 'replica', '100'],
     ['upgrades', 'message-early', 'replica', '50'],
