@@ -37,7 +37,9 @@ void abd_pace_probed(struct abd *a, uint8_t peer, uint64_t took_ns)
     const uint32_t peers = a->quorum.voters & ~(unsigned)a->self_bit;
 
     round_trip_add(&p->peers[peer].round_trip, took_ns, a->now_ns);
-    p->round_trip_ns = outliers_round_trip(p->peers, peers, a->quorum.need - 1U);
+    if (!abd_has_plant(a, ABD_PLANT_SHORT_PAUSES)) { /* Pauses grow with it (RMW-14). */
+        p->round_trip_ns = outliers_round_trip(p->peers, peers, a->quorum.need - 1U);
+    }
     if (!abd_has_plant(a, ABD_PLANT_KEEPS_SLOW)) { /* A slow disk also delays these answers. */
         p->far = (uint8_t)(peers & ~outliers_near(p->peers, peers, a->quorum.need - 1U));
     }
