@@ -174,19 +174,12 @@ static bool enqueue(struct abd *a, struct bytes key, struct tag tag, uint64_t at
     return true;
 }
 
-void abd_timer_add(struct abd *a, struct bytes key, struct tag tag, const struct value_head *h,
-                   uint32_t size)
+static NOINLINE void add_with_turn(struct abd *a, struct bytes key, struct tag tag,
+                                   const struct value_head *h, uint32_t size)
 {
     struct abd_wheel *w = &a->expiry.wheel;
-    uint64_t at_ms = h->watch.ends_ms;
+    const uint64_t at_ms = abd_turn_ms(a, tag, h);
 
-    if (h->ttl_ms == 0) {
-        return;
-    }
-    /* Most long timers end after the next pass has begun, and then their turn does not matter. */
-    if (h->ttl_ms <= SHORT_TTL_MS || at_ms < a->expiry.reaper.soonest_ms) {
-        at_ms = abd_turn_ms(a, tag, h);
-    }
     if (h->ttl_ms <= SHORT_TTL_MS) {
         w->key_size = size;
         if (!is_off(a) && enqueue(a, key, tag, at_ms)) {
@@ -196,6 +189,21 @@ void abd_timer_add(struct abd *a, struct bytes key, struct tag tag, const struct
     }
     add_to(a->expiry.reaper.classes, h->ttl_ms, h->watch.ends_ms, size);
     count_for_next_pass(a, h->ttl_ms, h->watch.ends_ms, at_ms, size);
+}
+
+void abd_timer_add(struct abd *a, struct bytes key, struct tag tag, const struct value_head *h,
+                   uint32_t size)
+{
+    struct abd_reaper *r = &a->expiry.reaper;
+    const uint64_t ttl_ms = h->ttl_ms, ends_ms = h->watch.ends_ms;
+
+    /* Most long timers end after the next pass has begun, and then their turn does not matter. */
+    if (ttl_ms > SHORT_TTL_MS && ends_ms + GRACE_MS >= r->soonest_ms) {
+        add_to(r->classes, ttl_ms, ends_ms, size);
+        add_to(r->recount, ttl_ms, ends_ms, size);
+    } else if (ttl_ms != 0) {
+        add_with_turn(a, key, tag, h, size);
+    }
 }
 
 bool abd_wheel_peek(struct abd *a, struct bytes *ret_key, uint32_t *ret_ts)
