@@ -27,10 +27,10 @@ def table(prefix, keys, value):
 class Full(Case):
     def test_a_lost_member_is_replaced(self):
         """What the new one copies has room there, though clients have filled the old ones (STORE-29)."""
-        with Cluster("--enclave-memory", "16M", "--host-memory", "64M", restart=True) as c:
+        with Cluster("--enclave-memory", "16M", "--host-memory", "16M", restart=True) as c:
             self.expect(c.avocado("status"), OK)
             self.assertEqual(json.loads(c.avocado("status", "--json").stdout)["memory"], [])
-            lines = "".join(f"{i:08}{'x' * 92}\tv\n" for i in range(800000)).encode()
+            lines = "".join(f"{i:08}{'x' * 92}\tv\n" for i in range(400000)).encode()
             self.expect(c.avocado("import", "--timeout", "60", "-", stdin=lines), UNAVAILABLE, "memory is used up")
             c.kill(2)
             self.eventually("it votes again", c.whole, seconds=90)
