@@ -387,19 +387,6 @@ static void a_host_without_memory_refuses_growth_only(void **state)
     assert_true(fixture_close(&f));
 }
 
-/* STORE-35 */
-static void the_last_span_serves_every_class(void **state)
-{
-    struct fixture f;
-
-    (void)state;
-    fixture_open(&f, &(struct fixture_options){4 << 20, (uint64_t)4 * STORE_SPAN, 0, 1, 0});
-    for (unsigned i = 1; i <= 16; i++) {
-        assert_int_equal(put_key(&f, i, 1, (size_t)16 * i), OK);
-    }
-    assert_true(fixture_close(&f));
-}
-
 /* STORE-25: from and to every kind of value. */
 static void small_values_take_no_host_memory(void **state)
 {
@@ -437,7 +424,6 @@ int main(void)
         cmocka_unit_test(memory_goes_back_to_the_host),
         cmocka_unit_test(scattered_values_come_together),
         cmocka_unit_test(a_host_without_memory_refuses_growth_only),
-        cmocka_unit_test(the_last_span_serves_every_class),
         cmocka_unit_test(small_values_take_no_host_memory),
     };
 

@@ -211,10 +211,7 @@ static RESULT take(struct store_arena *a, uint32_t padded, uint32_t block, struc
         return take_pages(a, block, !planted(a->plants, STORE_PLANT_NO_EXTENTS), ret);
     }
     if (a->partial[class_of(padded)] == 0) {
-        /* The last span stays pages, which serve deletes and records of every class. */
-        const bool is_last = a->pages_n - a->pages_taken < 2 * (uint64_t)SPAN_PAGES;
-
-        err = is_last ? ERR_HOST_MEMORY : add_span(a, class_of(padded), block);
+        err = add_span(a, class_of(padded), block);
     }
     if (err != OK) { /* Holes are better than a refusal. */
         return take_pages(a, block, false, ret) == OK ? OK : err;
