@@ -157,6 +157,8 @@ static void test_splits(void **state)
     report_all(f, 8, 1024);
     split(f, 64);
     world_expect(&f->w, "POLICY", "64 groups need");
+    split(f, 8);
+    world_expect(&f->w, "POLICY", "8 groups need 11 MiB");
     split(f, 4);
     world_expect(&f->w, "OK", "");
     split(f, 8);

@@ -10,8 +10,9 @@
 enum {
     /* A coordinator holds a value as a request, in its operation, and in a message to each peer. */
     VALUES_IN_ENCLAVE = 4,
-    VALUES_IN_HOST = 2,          /* the old and the new one */
-    ENCLAVE_FOR_GROUP = 1 << 20, /* of which its machine and tables take up to half */
+    VALUES_IN_HOST = 2,           /* the old and the new one */
+    ENCLAVE_FOR_GROUP = 1 << 20,  /* of which its machine and tables take up to half */
+    ENCLAVE_FOR_WORKER = 3 << 20, /* its sessions, reserves and least index */
 };
 
 static unsigned long long mib(uint64_t bytes)
@@ -190,7 +191,9 @@ static RESULT check(struct cas *c, const struct cluster *wanted, struct explain 
 
 RESULT cas_limits_check_split(struct cas *c, uint32_t groups_n, struct explain *why)
 {
-    const uint64_t need = (uint64_t)groups_n * ENCLAVE_FOR_GROUP;
+    const uint64_t shards = c->cluster.shards;
+    const uint64_t need =
+        shards * ENCLAVE_FOR_WORKER + (groups_n > shards ? groups_n : shards) * ENCLAVE_FOR_GROUP;
 
     for (uint32_t i = 0; i < c->cluster.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);

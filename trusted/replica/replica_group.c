@@ -337,8 +337,13 @@ static RESULT open_abd(struct replica_group *g, const struct replica_layout *l)
         c.sync_ns *= share;
         c.collect_ns *= share; /* COL-11 */
     }
+    /* GROW-7: no member serves a child that waits, so it makes do with fewer operations. */
+    for (enum err err; (err = abd_init(&c, &g->abd)) != OK; c.ops_max /= 2) {
+        if (r->parents[g->number] == NULL || c.ops_max / 2 < REPLICA_GROUP_OPS_MIN) {
+            return err;
+        }
+    }
     g->places_n = c.ops_max + BATCHES_MAX;
-    TRY(abd_init(&c, &g->abd));
     abd_set_eviction(g->abd, &r->members.eviction);
     if (PLANTS_BUILT) {
         replica_group_plant(g);
