@@ -103,9 +103,8 @@ static struct rebuild *begin(struct world *w, uint64_t rtt_ns, const struct abd_
 
 static void ask_all(struct rebuild *r)
 {
-    struct flight *f;
-
-    while (f = &r->flights[r->flights_n], copy_next(&r->copy, r->now_ns, &f->page.question)) {
+    for (struct flight *f = &r->flights[r->flights_n];
+         copy_next(&r->copy, r->now_ns, &f->page.question); f++) {
         f->page.page = (struct copy_page){0};
         f->err =
             prng_below(&r->prng, 100) < r->loss_percent ? ERR_CLOSED : page_make(r->w, &f->page);
