@@ -29,6 +29,8 @@ void client_extend_timeouts(struct avo_client *c);
 bool client_is_refused(const struct avo_client *c);
 /* How many replicas keep each key; 0 until a node has answered. */
 uint32_t client_replication_factor(const struct avo_client *c);
+/* The longest round trip to the nearest majority of any key (CLI-34); 0: unknown. */
+uint64_t client_round_trip_ns(const struct avo_client *c);
 
 /* When the last entry of a scan with AVO_SCAN_TTL expires, on clock_now_ms; 0: never. The time
  * counts from when its page was asked for, so a slow reader does not prolong it. */

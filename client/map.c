@@ -236,6 +236,11 @@ uint32_t client_replication_factor(const struct avo_client *c)
     return c->factor;
 }
 
+uint64_t client_round_trip_ns(const struct avo_client *c)
+{
+    return c->core == NULL ? 0 : core_round_trip_ns(c->core);
+}
+
 const struct profile_member *client_member_at(const struct avo_client *c, size_t place)
 {
     return &c->profile.members[place];

@@ -30,19 +30,25 @@ struct rig *rig_new(void)
     r->user.name = "default";
     r->user.value_max = RIG_VALUE_MAX;
     r->user.replicas = 3;
+    r->user.habits.timeout_ms = 900;
+    r->user.round_trip_us = 1000;
     engine_add_user(&r->engine, &r->user);
-    session_init(&r->sessions[0], &r->engine);
-    session_init(&r->sessions[1], &r->engine);
+    for (size_t i = 0; i < RIG_SESSIONS; i++) {
+        session_init(&r->sessions[i], &r->engine);
+    }
     return r;
 }
 
 void rig_free(struct rig *r)
 {
-    session_stop(&r->sessions[0]);
-    session_stop(&r->sessions[1]);
+    for (size_t i = 0; i < RIG_SESSIONS; i++) {
+        session_stop(&r->sessions[i]);
+        session_wake(&r->sessions[i]);
+    }
     rig_answer_all(r);
-    session_fini(&r->sessions[0]);
-    session_fini(&r->sessions[1]);
+    for (size_t i = 0; i < RIG_SESSIONS; i++) {
+        session_fini(&r->sessions[i]);
+    }
     engine_fini(&r->engine);
     CHECK(r->engine.allocator.used == 0 && r->user.references == 0);
     for (size_t i = 0; i < r->keys_n; i++) {
@@ -76,6 +82,7 @@ void rig_advance(struct rig *r)
     struct session *s;
     struct login *l;
 
+    engine_start_batches(&r->engine);
     while ((s = engine_next_woken(&r->engine)) != NULL) {
         session_advance(s);
         if ((l = STAILQ_FIRST(&r->engine.logins)) != NULL) {
@@ -84,6 +91,9 @@ void rig_advance(struct rig *r)
         }
         if (!TAILQ_EMPTY(&r->user.scans)) {
             serve_scan(r, TAILQ_FIRST(&r->user.scans));
+        }
+        if (TAILQ_EMPTY(&r->engine.woken)) {
+            engine_start_batches(&r->engine);
         }
     }
 }
@@ -138,6 +148,7 @@ struct rig_txn {
 
 static enum avo_status commit(struct rig *r, const struct rig_txn *t)
 {
+    r->commits++;
     /* The gets come first. */
     for (const struct avo_request *q = t->requests; q < t->requests + t->n; q++) {
         if (serve_request(r, q).version.ts != q->version.ts && q->op == AVO_GET) {
@@ -166,28 +177,67 @@ static struct avo_result serve_in_txn(struct rig *r, const struct ask *a)
     return result;
 }
 
-void rig_answer(struct rig *r, enum avo_status fault)
+static void answer(struct rig *r, struct ask *a, enum avo_status fault)
 {
     struct avo_result result = {.status = fault};
-    struct ask *a = STAILQ_FIRST(&r->user.asks);
 
-    CHECK(a != NULL);
-    for (size_t n = rig_asks(r); n > 1; n--) {
-        STAILQ_REMOVE_HEAD(&r->user.asks, link);
-        STAILQ_INSERT_TAIL(&r->user.asks, a, link);
-        a = STAILQ_FIRST(&r->user.asks);
-        CHECK(a != NULL);
-    }
-    STAILQ_REMOVE_HEAD(&r->user.asks, link);
+    STAILQ_REMOVE(&r->user.asks, a, ask, link);
     if (a->kind == ASK_RESTART || a->kind == ASK_END) {
         free(a->txn->handle);
         a->txn->handle = NULL;
+    }
+    if (a->kind != ASK_REQUEST && a->kind != ASK_COMMIT) {
         result.status = AVO_OK;
     } else if (fault == AVO_OK) {
         result = a->txn != NULL ? serve_in_txn(r, a) : serve_request(r, &a->request);
     }
     ask_finish(a, &result);
+}
+
+void rig_answer(struct rig *r, enum avo_status fault)
+{
+    struct ask *a = STAILQ_FIRST(&r->user.asks);
+
+    CHECK(a != NULL);
+    while (STAILQ_NEXT(a, link) != NULL) {
+        a = STAILQ_NEXT(a, link);
+    }
+    answer(r, a, fault);
     rig_advance(r);
+}
+
+static void answer_local_asks(struct rig *r)
+{
+    for (struct ask *a = STAILQ_FIRST(&r->user.asks); a != NULL;) {
+        if (a->txn != NULL && a->kind != ASK_COMMIT &&
+            (a->kind != ASK_REQUEST || a->request.op != AVO_GET)) {
+            answer(r, a, AVO_OK);
+            a = STAILQ_FIRST(&r->user.asks);
+        } else {
+            a = STAILQ_NEXT(a, link);
+        }
+    }
+}
+
+void rig_answer_round(struct rig *r)
+{
+    answer_local_asks(r);
+    for (size_t n = rig_asks(r); n > 0; n--) {
+        answer(r, STAILQ_FIRST(&r->user.asks), AVO_OK);
+    }
+    rig_advance(r);
+    answer_local_asks(r);
+}
+
+void rig_put(struct rig *r, const char *key, const char *value)
+{
+    const struct avo_request q = {.op = AVO_PUT,
+                                  .key = key,
+                                  .key_len = strlen(key),
+                                  .value = value,
+                                  .value_len = strlen(value)};
+
+    CHECK(serve_request(r, &q).status == AVO_OK);
 }
 
 void rig_answer_all(struct rig *r)

@@ -7,20 +7,20 @@
 #include "gateway/commands/cell.h"
 #include "gateway/commands/session.h"
 
-enum { RIG_KEYS_MAX = 256, RIG_VALUE_MAX = 100 };
+enum { RIG_KEYS_MAX = 256, RIG_VALUE_MAX = 100, RIG_SESSIONS = 4 };
 
 struct rig {
     struct engine engine;
-    struct user user;           /* its password is "secret" */
-    struct session sessions[2]; /* not logged in */
+    struct user user;                      /* its password is "secret" */
+    struct session sessions[RIG_SESSIONS]; /* not logged in */
     struct allocator store_allocator;
     struct memory store_memory;
     size_t keys_n;
     struct rig_key {
         struct buffer name;
         struct cell cell;
-    } keys[RIG_KEYS_MAX]; /* sorted */
-    uint64_t writes;
+    } keys[RIG_KEYS_MAX];     /* sorted */
+    uint64_t writes, commits; /* of keys; of transactions */
 };
 
 struct rig *rig_new(void);
@@ -32,6 +32,10 @@ void rig_advance(struct rig *r);
 size_t rig_asks(const struct rig *r);
 /* Answers the newest ask, so that what may overtake does: from the store, or with `fault`. */
 void rig_answer(struct rig *r, enum avo_status fault);
+/* Answers the asks that are there, and the writes that a transaction only buffers. */
+void rig_answer_round(struct rig *r);
+/* Puts a value as another client of the store would. */
+void rig_put(struct rig *r, const char *key, const char *value);
 void rig_answer_all(struct rig *r);
 
 #endif

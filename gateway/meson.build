@@ -1,13 +1,15 @@
 # The pure rooms: the Redis protocol, and the commands.
-gateway_lib = static_library('gateway', files(
+gateway_sources = files(
     'resp/buffer.c',
     'resp/parser.c',
     'resp/reply.c',
     'resp/word.c',
+    'commands/batch.c',
     'commands/call.c',
     'commands/cell.c',
-    'commands/cells.c',
     'commands/client.c',
+    'commands/commit.c',
+    'commands/dates.c',
     'commands/describe.c',
     'commands/dispatch.c',
     'commands/each_key.c',
@@ -17,6 +19,8 @@ gateway_lib = static_library('gateway', files(
     'commands/handshake.c',
     'commands/info.c',
     'commands/keys.c',
+    'commands/locks.c',
+    'commands/pipeline.c',
     'commands/pubsub.c',
     'commands/scan.c',
     'commands/scripts.c',
@@ -24,8 +28,8 @@ gateway_lib = static_library('gateway', files(
     'commands/strings.c',
     'commands/table.c',
     'commands/transaction.c',
-    'commands/update.c',
-), include_directories: root, c_args: pure_args)
+)
+gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args)
 gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
     dependencies: [common_dep, access_dep])
 

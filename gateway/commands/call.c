@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/batch.h"
+#include "gateway/commands/dates.h"
 #include "gateway/commands/handlers.h"
 
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
@@ -11,10 +13,11 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     if (c == NULL) {
         return NULL;
     }
-    memset(c, 0, offsetof(struct call, ask));
+    memset(c, 0, offsetof(struct call, only_use));
     c->session = s;
     c->kind = event->kind;
     c->size = size;
+    c->request_bytes = length;
     c->argc = argc;
     c->reply.buffer.memory = &s->memory;
     if (argc > 0) {
@@ -27,23 +30,46 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     return c;
 }
 
-void call_free(struct call *c)
+void call_release(struct call *c)
+{
+    struct memory *m = &c->session->memory;
+
+    if (c->is_shared) {
+        c->is_shared = false;
+        return;
+    }
+    if (c->multi != NULL) {
+        transaction_free(c);
+    }
+    if (c->uses_n > 1) {
+        memory_give(m, c->uses, c->uses_n * sizeof(*c->uses));
+    }
+    buffer_clear(&c->reply.buffer);
+    memory_give(m, c, c->size);
+}
+
+size_t call_evaluate(struct call *c)
 {
     buffer_clear(&c->reply.buffer);
-    memory_give(&c->session->memory, c, c->size);
+    c->is_on_copies = true;
+    c->command->run(c);
+    c->is_on_copies = false;
+    return buffer_length(&c->reply.buffer);
 }
 
 void call_settle(struct call *c)
 {
+    struct session *s = c->session;
+
     if (c->pending > 0) {
         return;
     }
-    c->is_done = true;
-    for (struct call *twin = c->twin; twin != NULL; twin = twin->twin) {
-        buffer_append(&twin->reply.buffer, buffer_bytes(&c->reply.buffer));
-        twin->is_done = true;
+    if (c->is_step) {
+        pipeline_end(c, 0);
     }
-    session_wake(c->session);
+    c->is_done = true;
+    s->barrier = s->barrier == c ? NULL : s->barrier;
+    session_wake(s);
 }
 
 /* ---- the store ---- */
@@ -58,26 +84,35 @@ struct avo_request *call_request(struct call *c, enum avo_op op)
 
 static void go_on(struct ask *a, const struct avo_result *result)
 {
+    struct call *c = a->call;
+    struct engine *e = c->session->engine;
+
     if (result_is_failure(result)) {
-        call_fail(a->call, result->status);
-    } else {
-        a->call->then(a->call, result);
+        call_fail(c, result->status);
+        return;
     }
+    if (result->status == AVO_OK && a->request.ttl_ms != 0) {
+        if (c->is_on_copies) {
+            cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
+        } else if (c->keeps_date) {
+            dates_keep(e, siphash(e->secret, call_key(c, 0)), c->date_ms, a->since_ms);
+        }
+    }
+    c->then(c, result);
 }
 
 void call_ask(struct call *c, call_then *then)
 {
     c->then = then;
     c->ask.done = go_on;
-    call_send(c, &c->ask);
+    call_send(c, 0, &c->ask);
 }
 
-void call_send(struct call *c, struct ask *a)
+void call_send(struct call *c, size_t i, struct ask *a)
 {
     a->call = c;
-    if (c->cells != NULL) {
-        struct bytes key = {a->request.key, a->request.key_len};
-        struct avo_result result = cell_serve(cells_find(c->cells, key), &a->request);
+    if (c->is_on_copies) {
+        struct avo_result result = cell_serve(call_cell(c, i), &a->request);
 
         a->done(a, &result);
         return;
@@ -93,8 +128,12 @@ void ask_finish(struct ask *a, const struct avo_result *result)
 {
     struct call *c = a->call;
 
+    if (c == NULL) {
+        a->done(a, result);
+        return;
+    }
     c->pending--;
-    if (a->kind == ASK_REQUEST && (result->status == AVO_OK || result->status == AVO_MISMATCH)) {
+    if (result->status == AVO_OK || result->status == AVO_MISMATCH) {
         transaction_saw_key(c->session, (struct bytes){a->request.key, a->request.key_len});
     }
     a->done(a, result);
@@ -132,6 +171,8 @@ static const char *const errors[] = {
         "OOM The gateway has no memory for this command or its reply; nothing was done",
     [AVO_NOT_NUMBER] = "ERR value is not an integer or out of range",
     [AVO_OVERFLOW] = "ERR increment or decrement would overflow",
+    [AVO_CONFLICT] = ("UNAVAILABLE Contention: other clients changed these keys during every "
+                      "attempt; nothing was done"),
 };
 
 void call_fail(struct call *c, enum avo_status status)
@@ -142,7 +183,8 @@ void call_fail(struct call *c, enum avo_status status)
     if ((size_t)status >= sizeof(errors) / sizeof(errors[0]) || errors[status] == NULL) {
         status = AVO_INDETERMINATE;
     }
-    if (status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_INDETERMINATE) {
+    if (status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_CONFLICT ||
+        status == AVO_INDETERMINATE) {
         s->doomed_up_to = s->received; /* GW-7 */
         counters->commands_indeterminate += status == AVO_INDETERMINATE;
         counters->commands_unavailable += status != AVO_INDETERMINATE;

@@ -41,6 +41,13 @@ static void set_ttl(struct cell *cell, uint64_t ttl_ms)
 {
     cell->ttl_ms = ttl_ms;
     cell->has_new_ttl = true;
+    cell_set_date(cell, 0, false);
+}
+
+void cell_set_date(struct cell *cell, int64_t date_ms, bool is_kept)
+{
+    cell->date_ms = date_ms;
+    cell->keeps_date = is_kept;
 }
 
 void cell_set(struct cell *cell, struct bytes value)

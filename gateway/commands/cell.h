@@ -12,6 +12,8 @@ struct cell {
     bool exists;
     struct buffer value;
     uint64_t ttl_ms;        /* 0: for ever */
+    int64_t date_ms;        /* when that ends, on the gateway's clock; 0: unknown */
+    bool keeps_date;        /* the date is to read back as it is (GW-20) */
     struct avo_tag version; /* as it was read */
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;
@@ -34,6 +36,8 @@ void cell_set(struct cell *cell, struct bytes value); /* keeps the time to live 
 void cell_delete(struct cell *cell);
 /* Zero or less deletes the key, as in Redis. */
 void cell_expire(struct cell *cell, int64_t ttl_ms);
+/* Says when the time to live ends that was just set. */
+void cell_set_date(struct cell *cell, int64_t date_ms, bool is_kept);
 enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_sum);
 
 /* The result is valid until the next change. */

@@ -92,8 +92,8 @@ static void describe(struct buffer *to, const struct session *s)
         "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
         (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000, is_listener(s) ? "P" : "N",
         s->channels_n, s->patterns_n,
-        s->transaction.is_open ? (long long)s->transaction.queued_n : -1, buffer_length(&s->input),
-        s->calls_bytes, buffer_length(&s->output), s->memory.used,
+        s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
+        buffer_length(&s->input), s->calls_bytes, buffer_length(&s->output), s->memory.used,
         s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
     buffer_append(to, buffer_bytes(&s->library_name));
     buffer_append(to, word_of(" lib-ver="));

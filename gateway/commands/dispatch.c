@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
+#include "gateway/commands/batch.h"
 #include "gateway/commands/handlers.h"
 
 static void refuse_unknown(struct call *c)
@@ -82,13 +83,12 @@ static bool has_good_keys(struct call *c)
     return true;
 }
 
-/* GW-7, GW-9 */
-static bool may_take_effect(struct call *c)
+bool call_may_take_effect(struct call *c)
 {
     struct session *s = c->session;
 
     if ((c->command->flags & ACCESS_RIGHTS) == 0 ||
-        (s->last_words == NULL && c->ends_at > s->doomed_up_to)) {
+        (s->last_words == NULL && c->ends_at > s->doomed_up_to && !s->is_stopped)) {
         return true;
     }
     s->engine->counters.commands_unavailable++;
@@ -98,13 +98,90 @@ static bool may_take_effect(struct call *c)
     return false;
 }
 
-/* GW-5 */
-static bool needs_transaction(const struct call *c)
+/* ---- steps, GW-5 ---- */
+
+static enum cell_need need_of(const struct call *c)
+{
+    const struct command *command = c->command;
+
+    if ((command->flags & COMMAND_READS_TTL) != 0 || (command->run == cmd_expire && c->argc > 3) ||
+        (command->run == cmd_getex && c->argc == 3)) {
+        return NEED_TTL;
+    }
+    return (command->flags & COMMAND_READ) != 0 || (command->run == cmd_set && set_may_read(c))
+               ? NEED_VALUE
+               : NEED_NOTHING;
+}
+
+bool step_init(struct call *c, size_t n)
+{
+    c->uses = n == 1 ? &c->only_use : memory_take(&c->session->memory, n * sizeof(*c->uses));
+    return c->uses != NULL;
+}
+
+void step_add_keys(struct call *c, struct call *of)
+{
+    const enum cell_need need = need_of(of);
+
+    of->uses = c->uses + c->uses_n;
+    for (size_t i = 0; i < of->keys.n; i++) {
+        c->uses[c->uses_n++] = (struct key_use){.key = call_key(of, i), .need = need};
+    }
+    c->writes |= (of->command->flags & COMMAND_WRITE) != 0;
+}
+
+void step_submit(struct call *c)
+{
+    const struct key_use *unreadable = NULL;
+    bool is_blind = true;
+
+    c->has_one_key = true;
+    for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+        c->has_one_key = c->has_one_key && (u == c->uses || bytes_equal(u->key, c->uses->key));
+        is_blind = is_blind && u->need == NEED_NOTHING;
+        if (unreadable == NULL && c->writes && !session_may(c->session, ACCESS_READ, u->key)) {
+            unreadable = u;
+        }
+    }
+    /* TXN-15: a transaction needs the right to read even the keys that it only writes. */
+    c->runs_alone |= unreadable != NULL;
+    if (unreadable == NULL || c->is_direct || (c->has_one_key && is_blind) ||
+        call_may(c, ACCESS_READ, unreadable->key)) {
+        pipeline_add(c);
+    }
+}
+
+static void submit_command(struct call *c)
 {
     unsigned flags = c->command->flags;
+    bool is_divided =
+        c->keys.n > 1 && (flags & COMMAND_DIVISIBLE) != 0 && c->session->user->habits.one_by_one;
 
-    return c->keys.n > 1 && (flags & COMMAND_CONTROL) == 0 &&
-           ((flags & COMMAND_DIVISIBLE) == 0 || !c->session->user->habits.one_by_one);
+    if (step_init(c, c->keys.n)) {
+        step_add_keys(c, c);
+        c->is_direct = is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
+                                      c->uses->need != NEED_TTL);
+        c->runs_alone = is_divided;
+        step_submit(c);
+    }
+}
+
+/* ---- order, GW-4 ---- */
+
+/* Refusals, steps and queued commands change nothing when they are dispatched. */
+bool call_is_barrier(const struct call *c)
+{
+    const struct session *s = c->session;
+    unsigned flags = c->command == NULL ? COMMAND_EARLY : c->command->flags;
+
+    if ((flags & COMMAND_EARLY) != 0 ||
+        (s->transaction.is_open && (flags & COMMAND_CONTROL) == 0)) {
+        return false;
+    }
+    if (c->command->run == cmd_exec) {
+        return transaction_is_barrier(s);
+    }
+    return c->keys.n == 0 || (flags & COMMAND_ALONE) != 0;
 }
 
 void dispatch(struct call *c)
@@ -113,12 +190,12 @@ void dispatch(struct call *c)
 
     c->reply.resp3 = s->resp3;
     s->engine->counters.commands += c->stage == CALL_DIRECT;
-    if (!is_well_formed(c) || !fits_session(c) || !has_good_keys(c) || !may_take_effect(c)) {
+    if (!is_well_formed(c) || !fits_session(c) || !has_good_keys(c) || !call_may_take_effect(c)) {
         transaction_saw_refusal(c);
     } else if (s->transaction.is_open && (c->command->flags & COMMAND_CONTROL) == 0) {
         transaction_queue(c);
-    } else if (needs_transaction(c)) {
-        update_call(c);
+    } else if (c->keys.n > 0 && (c->command->flags & COMMAND_ALONE) == 0) {
+        submit_command(c);
     } else {
         c->command->run(c);
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Commands of several keys. They run on cells, unless there is one key or the user has chosen
+/* Commands of several keys. They run on copies, unless there is one key or the user has chosen
  * `one-by-one`: then the keys go to the store in waves. */
 #include "gateway/commands/call.h"
 
@@ -35,7 +35,7 @@ static void on_part(struct ask *a, const struct avo_result *result)
     } else if (e->reply == EACH_VALUE) {
         reply_null(&p->reply);
     }
-    if (a->call->cells == NULL && a->call->pending == 0) {
+    if (!a->call->is_on_copies && a->call->pending == 0) {
         go_on(a->call, e);
     }
 }
@@ -46,7 +46,7 @@ static bool fits_wave(const struct call *c, const struct each *e)
     if (e->next == c->keys.n || e->wave_n == WAVE_MAX) {
         return false;
     }
-    for (size_t i = e->next - e->wave_n; i < e->next; i++) {
+    for (size_t i = e->next - e->wave_n; i < e->next && !c->is_on_copies; i++) {
         if (bytes_equal(call_key(c, i), call_key(c, e->next))) {
             return false;
         }
@@ -69,7 +69,7 @@ static void send_wave(struct call *c, struct each *e)
             p->ask.request.value = key[1].p;
             p->ask.request.value_len = key[1].n;
         }
-        call_send(c, &p->ask);
+        call_send(c, e->next - 1, &p->ask);
     }
 }
 
@@ -86,10 +86,10 @@ static void end(struct call *c, struct each *e)
     memory_give(&c->session->memory, e, e->size);
 }
 
-/* A cell answers at once, so in a transaction this loop runs through all waves. */
+/* A cell answers at once, so on copies this loop runs through all waves. */
 static void go_on(struct call *c, struct each *e)
 {
-    while (c->cells != NULL || c->pending == 0) {
+    while (c->is_on_copies || c->pending == 0) {
         for (size_t i = 0; i < e->wave_n; i++) {
             buffer_move(&c->reply.buffer, &e->parts[i].reply.buffer);
         }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/dates.h"
 #include "gateway/commands/handlers.h"
 
 void engine_init(struct engine *e)
@@ -8,6 +9,8 @@ void engine_init(struct engine *e)
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);
+    TAILQ_INIT(&e->batches);
+    e->locks.memory = &e->memory;
     cursors_init(e);
 }
 
@@ -15,6 +18,8 @@ void engine_fini(struct engine *e)
 {
     CHECK(LIST_EMPTY(&e->sessions));
     cursors_fini(e);
+    locks_fini(&e->locks);
+    dates_fini(e);
 }
 
 void engine_add_user(struct engine *e, struct user *u)
@@ -22,9 +27,6 @@ void engine_add_user(struct engine *e, struct user *u)
     u->id = ++e->users_made;
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
-    for (size_t i = 0; i < USER_UPDATE_BUCKETS; i++) {
-        STAILQ_INIT(&u->updates[i]);
-    }
 }
 
 struct session *engine_next_woken(struct engine *e)

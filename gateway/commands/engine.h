@@ -8,13 +8,16 @@
  * docs/internals/protocol/gateway.md
  *
  * Whoever drives it sets the time, then calls session_receive, ask_finish, scan_finish or
- * login_finish, and then session_advance for every session that engine_next_woken returns.
+ * login_finish, then session_advance for every session that engine_next_woken returns, and then
+ * engine_start_batches.
  */
 
 #include "client/avocado.h"
 #include "common/eviction.h"
 #include "common/limits.h"
+#include "common/plant.h"
 #include "common/siphash.h"
+#include "gateway/commands/locks.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/access/access.h"
 #include "trusted/config/gateway_habits.h"
@@ -29,7 +32,18 @@ enum {
     ENGINE_CURSORS = 16384,
     ENGINE_SCRIPTS = 256,
     ENGINE_CHANNEL_BUCKETS = 4096,
-    USER_UPDATE_BUCKETS = 256,
+};
+
+/* Simulator only. */
+enum gateway_plant {
+    GATEWAY_PLANT_OVERTAKES = 1,
+    GATEWAY_PLANT_READS_UNCHECKED,
+    GATEWAY_PLANT_WRITES_BLIND,
+    GATEWAY_PLANT_SPLIT_REORDERS,
+    GATEWAY_PLANT_DOUBT_SPLITS,
+    GATEWAY_PLANT_DOUBT_DENIED,
+    GATEWAY_PLANT_WATCH_STALE,
+    GATEWAY_PLANT_NO_LOCKS,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -40,7 +54,8 @@ struct store_txn {
 enum ask_kind {
     ASK_REQUEST, /* in a transaction: a get, put or delete without condition */
     ASK_COMMIT,
-    /* These two never fail. */
+    /* These never fail. */
+    ASK_ABORT,   /* makes the gets that are under way end soon */
     ASK_RESTART, /* empties the transaction, which keeps its age */
     ASK_END,
 };
@@ -48,7 +63,7 @@ enum ask_kind {
 /* One request for the store. */
 struct ask {
     STAILQ_ENTRY(ask) link;
-    struct call *call;
+    struct call *call; /* NULL: it is a batch's */
     void (*done)(struct ask *a, const struct avo_result *result);
     uint64_t since_ms; /* it ends AVO_BUSY if it cannot start within the user's timeout of this */
     struct store_txn *txn; /* or NULL */
@@ -81,19 +96,20 @@ struct user {
     size_t value_max;
     uint32_t replicas;               /* of each key; 0 until the cluster has answered */
     uint64_t host_memory;            /* of a node; likewise */
+    uint64_t round_trip_us;          /* to a majority; likewise */
     const struct eviction *eviction; /* NULL until then */
     bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
-    size_t references;     /* by sessions */
+    size_t references;     /* by sessions and batches */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
-    STAILQ_HEAD(updates, update) updates[USER_UPDATE_BUCKETS];
 };
 
 struct engine_counters {
     uint64_t connections, connections_accepted, connections_refused, connections_dropped;
     uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
+    uint64_t batches, batched_commands, batches_split;
 };
 
 struct engine {
@@ -102,6 +118,7 @@ struct engine {
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
     uint8_t secret[SIPHASH_KEY_LEN];
     uint32_t pid, connections_max;
+    unsigned plants;
     /* Kept up to date by the driver. */
     uint64_t now_ms; /* monotonic */
     int64_t unix_us;
@@ -109,11 +126,17 @@ struct engine {
 
     struct engine_counters counters;
     struct logins logins;
-    struct memory memory; /* of the cursors */
+    struct memory memory; /* of what belongs to no session */
     uint64_t began_ms, users_made, next_cursor, scripts_loaded;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;
+    size_t pipelines_n;          /* sessions that have had more than one step to do */
+    TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
+    uint64_t batches_made;
+    bool are_batches_due; /* engine_start_batches has something to do */
+    struct locks locks;
+    struct date *dates;
     LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
     struct cursor *cursors[ENGINE_CURSORS];
     struct loaded_script {
@@ -128,6 +151,8 @@ void engine_fini(struct engine *e); /* after all sessions */
 void engine_add_user(struct engine *e, struct user *u);
 /* The next session to which something has happened, or NULL. */
 struct session *engine_next_woken(struct engine *e);
+/* Starts the batches whose keys are free. Until then the steps of other sessions can join them. */
+void engine_start_batches(struct engine *e);
 
 /* For an ask that was taken from its queue. The result is not needed afterwards. */
 void ask_finish(struct ask *a, const struct avo_result *result);

@@ -79,8 +79,6 @@ static void run(struct call *c, const struct script *script)
     if (c->keys.n == 0 || c->argc < 3 + c->keys.n + script->arguments) {
         reply_error(&c->reply, "ERR This script takes a key, and arguments: %zu",
                     script->arguments);
-    } else if (c->cells == NULL) {
-        update_call(c);
     } else {
         (void)script->evaluate(c, call_cell(c, 0));
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The EXPIRE and TTL families. The store knows durations; dates are converted here. */
+#include "gateway/commands/dates.h"
 #include "gateway/commands/handlers.h"
 
 enum { IF_NONE = 1, IF_SOME = 2, IF_GREATER = 4, IF_LESS = 8 };
@@ -12,13 +13,15 @@ static bool refuse_time(struct call *c)
 
 static bool to_duration(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
 {
-    int64_t now_ms = c->session->engine->unix_us / 1000, date_ms;
+    int64_t now_ms = dates_now_ms(c->session->engine), date_ms;
 
     if (__builtin_mul_overflow(given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1, &date_ms) ||
         __builtin_add_overflow(date_ms, (unit & COMMAND_UNIX_TIME) != 0 ? 0 : now_ms, &date_ms)) {
         return refuse_time(c);
     }
     *ret_ms = date_ms > now_ms ? date_ms - now_ms : 0;
+    c->date_ms = date_ms;
+    c->keeps_date = (unit & COMMAND_UNIX_TIME) != 0;
     return true;
 }
 
@@ -28,6 +31,25 @@ bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_
 
     return call_integer(c, word, &given) &&
            (given > 0 ? to_duration(c, given, unit, ret_ms) : refuse_time(c));
+}
+
+int64_t expiry_date(const struct call *c, const struct cell *cell)
+{
+    int64_t date_ms = cell->date_ms;
+
+    if (date_ms == 0 &&
+        __builtin_add_overflow(dates_now_ms(c->session->engine), cell->ttl_ms, &date_ms)) {
+        return INT64_MAX;
+    }
+    return date_ms;
+}
+
+void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms)
+{
+    int64_t now_ms = dates_now_ms(c->session->engine);
+
+    cell_expire(cell, date_ms > now_ms ? date_ms - now_ms : 0);
+    cell_set_date(cell, date_ms, cell->exists);
 }
 
 static bool read_expire(struct call *c, unsigned *ret_conditions, int64_t *ret_ms)
@@ -62,16 +84,18 @@ static bool read_expire(struct call *c, unsigned *ret_conditions, int64_t *ret_m
 static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
 {
     struct cell *cell = call_cell(c, 0);
-    int64_t left = cell_pttl(cell);
+    int64_t date_ms = expiry_date(c, cell);
     unsigned met = IF_NONE | IF_LESS;
     bool applies;
 
-    if (left >= 0) {
-        met = IF_SOME | (ms > left ? IF_GREATER : 0U) | (ms < left ? IF_LESS : 0U);
+    if (cell->ttl_ms != 0) {
+        met = IF_SOME | (c->date_ms > date_ms ? IF_GREATER : 0U) |
+              (c->date_ms < date_ms ? IF_LESS : 0U);
     }
     applies = cell->exists && (wanted & ~met) == 0;
     if (applies) {
         cell_expire(cell, ms);
+        cell_set_date(cell, c->date_ms, c->keeps_date && cell->exists);
     }
     reply_integer(&c->reply, applies);
 }
@@ -84,9 +108,7 @@ void cmd_expire(struct call *c)
     if (!read_expire(c, &conditions, &ms)) {
         return;
     }
-    if (conditions != 0 && c->cells == NULL) {
-        update_call(c);
-    } else if (conditions != 0) {
+    if (conditions != 0) {
         expire_on_condition(c, conditions, ms);
     } else if (ms <= 0) {
         cmd_del(c);
@@ -98,9 +120,7 @@ void cmd_expire(struct call *c)
 
 void cmd_persist(struct call *c)
 {
-    if (c->cells == NULL) {
-        update_call(c);
-    } else if (call_cell(c, 0)->ttl_ms == 0) {
+    if (call_cell(c, 0)->ttl_ms == 0) {
         reply_integer(&c->reply, 0);
     } else {
         (void)call_request(c, AVO_EXPIRE);
@@ -108,24 +128,21 @@ void cmd_persist(struct call *c)
     }
 }
 
-static void then_ttl(struct call *c, const struct avo_result *result)
-{
-    unsigned unit = c->command->flags;
-    int64_t ms = (int64_t)result->ttl_ms;
-
-    if (result->status != AVO_OK || ms == 0) {
-        reply_integer(&c->reply, result->status == AVO_OK ? -1 : -2);
-        return;
-    }
-    if ((unit & COMMAND_UNIX_TIME) != 0 &&
-        __builtin_add_overflow(ms, c->session->engine->unix_us / 1000, &ms)) {
-        ms = INT64_MAX;
-    }
-    reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
-}
-
 void cmd_ttl(struct call *c)
 {
-    call_request(c, AVO_GET)->flags = AVO_RETURN_TTL;
-    call_ask(c, then_ttl);
+    const struct cell *cell = call_cell(c, 0);
+    unsigned unit = c->command->flags;
+    int64_t ms = cell_pttl(cell);
+
+    if (ms < 0) {
+        reply_integer(&c->reply, ms);
+        return;
+    }
+    ms = expiry_date(c, cell);
+    if ((unit & COMMAND_UNIX_TIME) == 0) {
+        int64_t now_ms = dates_now_ms(c->session->engine);
+
+        ms = ms > now_ms ? ms - now_ms : 1; /* The store still has the key. */
+    }
+    reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
 }

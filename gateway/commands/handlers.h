@@ -21,6 +21,10 @@ command_handler cmd_expire, cmd_persist, cmd_ttl;
 /* Reads the positive time of SET and its kin as milliseconds from now, which are zero for a
  * date that has passed. `unit` has COMMAND_SECONDS and COMMAND_UNIX_TIME. False: it has replied. */
 bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms);
+/* When a key with a time to live ends, in Unix milliseconds. */
+int64_t expiry_date(const struct call *c, const struct cell *cell);
+/* A date that has passed deletes the key. */
+void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
 
 /* scan.c */
 command_handler cmd_scan;
@@ -29,9 +33,13 @@ void cursors_fini(struct engine *e);
 
 /* transaction.c */
 command_handler cmd_discard, cmd_exec, cmd_multi, cmd_unwatch, cmd_watch;
-/* Answers QUEUED. When that reply is out, the session hands the call to transaction_keep. */
 void transaction_queue(struct call *c);
-void transaction_keep(struct call *c);
+/* Whether the session's EXEC would be one (call_is_barrier). */
+bool transaction_is_barrier(const struct session *s);
+/* For an EXEC that is a step: as call_evaluate; after the commit; when it is freed. */
+size_t transaction_evaluate(struct call *exec);
+void transaction_answer(struct call *exec);
+void transaction_free(struct call *exec);
 void transaction_discard(struct session *s);
 void transaction_saw_refusal(struct call *c);
 /* The session has learned that this key exists. */

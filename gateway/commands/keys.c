@@ -33,12 +33,13 @@ void cmd_delex(struct call *c)
     }
 }
 
-static void copy_cell(struct cell *to, const struct cell *from)
+/* GW-20: the time is counted from the date, so that one move after another adds nothing to it. */
+static void copy_cell(const struct call *c, struct cell *to, const struct cell *from)
 {
     cell_delete(to);
     cell_set(to, buffer_bytes(&from->value));
     if (from->ttl_ms != 0) {
-        cell_expire(to, cell_pttl(from));
+        expiry_set_date(c, to, expiry_date(c, from));
     }
 }
 
@@ -52,7 +53,7 @@ static void rename_key(struct call *c, bool replaces)
         return;
     }
     if (moves) {
-        copy_cell(to, from);
+        copy_cell(c, to, from);
         cell_delete(from);
     }
     if (replaces) {
@@ -105,7 +106,7 @@ void cmd_copy(struct call *c)
     if (from == to) {
         reply_error(&c->reply, "ERR source and destination objects are the same");
     } else if (from->exists && (replaces || !to->exists)) {
-        copy_cell(to, from);
+        copy_cell(c, to, from);
         reply_integer(&c->reply, 1);
     } else {
         reply_integer(&c->reply, 0);

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/batch.h"
 #include "gateway/commands/handlers.h"
 
 enum {
     /* GW-8: how far a session reads ahead of the store. */
-    CALLS_MAX = 256,
-    CALLS_BYTES_MAX = 1 << 20,
-    STARTED_MAX = 64,
+    CALLS_MAX = 4096,
+    CALLS_BYTES_MAX = 4 << 20,
     READ_MAX = 64 << 10,
     ARGUMENT_SLACK = 64 << 10,
     MEMORY_MAX = 6 * SESSION_BYTES_MAX,
@@ -28,7 +28,8 @@ void session_init(struct session *s, struct engine *e)
     s->input = s->output = s->held = empty;
     s->name = s->library_name = s->library_version = empty;
     STAILQ_INIT(&s->calls);
-    STAILQ_INIT(&s->transaction.queued);
+    TAILQ_INIT(&s->ready);
+    TAILQ_INIT(&s->transaction.multi.queued);
     LIST_INSERT_HEAD(&e->sessions, s, link);
     e->counters.connections++;
 }
@@ -182,70 +183,35 @@ static void read_calls(struct session *s)
 
 /* ---- the order of effect, GW-4 ---- */
 
-/* Each call is compared with all that are under way, and keys mostly differ at their ends. */
-static bool may_share_key(const struct call *a, const struct call *b)
+static bool has_room_for_reply(const struct session *s)
 {
-    struct bytes x = call_key(a, 0), y = call_key(b, 0);
-
-    return a->keys.n != 1 || b->keys.n != 1 ||
-           (x.n == y.n && (x.n == 0 || x.p[x.n - 1] == y.p[y.n - 1]) && bytes_equal(x, y));
+    return buffer_length(&s->output) < (s->user == NULL ? ANONYMOUS_OUTPUT : SESSION_BYTES_MAX);
 }
 
-static bool must_follow(const struct call *c, const struct call *earlier)
+static bool dispatch_next(struct session *s)
 {
-    enum gateway_pipeline mode = c->session->user->habits.pipeline;
-    unsigned flags = c->command->flags | earlier->command->flags;
+    struct call *c = s->waiting;
 
-    return mode == PIPELINE_SERIAL || (flags & COMMAND_CONTROL) != 0 || earlier->keys.n == 0 ||
-           (mode == PIPELINE_ORDERED && (flags & COMMAND_WRITE) != 0) || may_share_key(c, earlier);
-}
-
-/* A GET that began after another GET of its key had arrived is a linearizable answer to both. */
-static bool answers_both(const struct call *c, const struct call *earlier)
-{
-    return c->command->run == cmd_get && earlier->command == c->command &&
-           c->ends_at <= earlier->started_at && may_share_key(c, earlier);
-}
-
-/* The first unfinished call that has to take effect before c, or NULL. */
-static struct call *find_obstacle(const struct call *c)
-{
-    for (struct call *e = STAILQ_FIRST(&c->session->calls); e != c; e = STAILQ_NEXT(e, link)) {
-        if (!e->is_done && must_follow(c, e)) {
-            return e;
-        }
-    }
-    return NULL;
-}
-
-static bool start_next(struct session *s)
-{
-    size_t output_max = s->user == NULL ? ANONYMOUS_OUTPUT : SESSION_BYTES_MAX;
-    struct call *c = s->waiting, *obstacle = NULL;
-
-    if (c == NULL || s->started_n == STARTED_MAX || buffer_length(&s->output) >= output_max) {
+    if (c == NULL || s->barrier != NULL) {
         return false;
     }
-    if (s->started_n > 0) {
-        if (c->keys.n == 0 || s->user == NULL || c->is_done) {
+    if (!c->is_done && call_is_barrier(c)) {
+        if (s->started_n > 0) {
             return false;
         }
-        obstacle = find_obstacle(c);
-        if (obstacle != NULL && !answers_both(c, obstacle)) {
-            return false;
-        }
+        s->barrier = c;
     }
     s->waiting = STAILQ_NEXT(c, link);
     s->started_n++;
-    c->started_at = s->received;
-    if (obstacle != NULL) {
-        s->engine->counters.commands++;
-        c->twin = obstacle->twin;
-        obstacle->twin = c;
-    } else if (!c->is_done) {
+    if (!c->is_done) {
         dispatch(c);
     }
     return true;
+}
+
+bool session_has_backlog(const struct session *s)
+{
+    return s->waiting != NULL || !TAILQ_EMPTY(&s->ready);
 }
 
 /* ---- from calls to bytes ---- */
@@ -271,15 +237,18 @@ static void retire_calls(struct session *s)
         s->calls_n--;
         s->calls_bytes -= c->size;
         note_reply(s, c);
-        buffer_move(&s->output, &c->reply.buffer);
-        if (c->stage == CALL_QUEUED) {
-            transaction_keep(c);
-            continue;
+        if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
+            struct reply queued = {.buffer = s->output};
+
+            reply_status(&queued, "QUEUED");
+            s->output = queued.buffer;
+        } else {
+            buffer_move(&s->output, &c->reply.buffer);
         }
         if (c->stage == CALL_AWAITED && --s->awaited_n == 0) {
             buffer_move(&s->output, &s->held);
         }
-        call_free(c);
+        call_release(c);
     }
 }
 
@@ -291,26 +260,27 @@ void session_advance(struct session *s)
         if (s->memory.failed) {
             session_stop(s);
         }
-    } while (start_next(s));
+    } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_next(s) || pipeline_start(s)));
 }
 
-void session_splice(struct session *s, struct call *exec)
+void session_splice(struct call *exec, struct multi *m)
 {
-    struct transaction *t = &s->transaction;
+    struct session *s = exec->session;
     struct call *before = exec, *c;
 
-    while ((c = STAILQ_FIRST(&t->queued)) != NULL) {
-        STAILQ_REMOVE_HEAD(&t->queued, link);
+    while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
+        TAILQ_REMOVE(&m->queued, c, step_link);
         STAILQ_INSERT_AFTER(&s->calls, before, c, link);
         c->stage = CALL_AWAITED;
+        c->is_done = m->has_evaluated && c->keys.n > 0;
         c->ends_at = exec->ends_at;
         c->is_first_of_write = c->is_last_of_write = false;
+        s->calls_n++;
+        s->calls_bytes += c->size;
+        s->awaited_n++;
         before = c;
     }
     s->waiting = STAILQ_NEXT(exec, link);
-    s->calls_n += t->queued_n;
-    s->calls_bytes += t->queued_bytes;
-    s->awaited_n = t->queued_n;
 }
 
 /* ---- the end ---- */
@@ -332,11 +302,12 @@ void session_stop(struct session *s)
             STAILQ_INSERT_TAIL(&s->calls, c, link);
         } else {
             s->calls_bytes -= c->size;
-            call_free(c);
+            call_release(c);
         }
     }
     s->calls_n = s->started_n;
     s->waiting = NULL;
+    s->is_stopped = true;
     s->has_input_ended = true;
     buffer_clear(&s->input);
 }

@@ -14,14 +14,22 @@ enum {
 };
 
 STAILQ_HEAD(calls, call);
+TAILQ_HEAD(steps, call);
 
-struct transaction {
-    bool is_open, is_spoiled;
-    struct calls queued;
+/* What an EXEC takes over from its connection. */
+struct multi {
+    struct steps queued;
     size_t queued_n, queued_bytes;
     SLIST_HEAD(, watch) watches;
     size_t watches_n;
-    bool has_changed; /* a watched key has, or a WATCH has failed */
+    bool has_changed;   /* a watched key has, or a WATCH has failed */
+    bool has_keyless;   /* a queued command has no keys */
+    bool has_evaluated; /* the queued commands with keys have their replies */
+};
+
+struct transaction {
+    bool is_open, is_spoiled;
+    struct multi multi;
 };
 
 struct session {
@@ -48,15 +56,21 @@ struct session {
 
     struct buffer input;
     struct resp_parser parser;
-    bool has_input_ended;
+    bool has_input_ended, is_stopped;
     uint64_t received;      /* bytes, ever */
     uint64_t doomed_up_to;  /* GW-7: commands within so many bytes do not reach the store */
     const char *last_words; /* GW-9: no command reaches the store any more, and this is why */
 
     struct calls calls;   /* in order of arrival, until their replies are in the output */
-    struct call *waiting; /* the first that has not started */
+    struct call *waiting; /* the first that has not been dispatched */
+    struct call *barrier; /* under way, and nothing is dispatched before it is done */
     size_t calls_n, calls_bytes, started_n;
     size_t replies_n; /* since the output was last empty */
+
+    struct steps ready;        /* dispatched, and not yet running (batch.h) */
+    size_t steps_n, running_n; /* ready or running; running */
+    size_t window;             /* pipeline.c; 0: the largest */
+    bool is_pipelining;
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */
@@ -77,6 +91,8 @@ void session_receive(struct session *s, struct bytes input);
 /* Runs what may run, and moves finished replies to the output. */
 void session_advance(struct session *s);
 void session_wake(struct session *s);
+/* Commands have arrived that have not started. */
+bool session_has_backlog(const struct session *s);
 
 /* No more bytes come. The whole commands that have arrived still run. */
 void session_end_input(struct session *s);
@@ -92,7 +108,7 @@ bool session_is_over(const struct session *s);
 void session_set_user(struct session *s, struct user *user);
 bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);
-/* Puts the queued commands of the transaction into the pipeline, directly behind EXEC. */
-void session_splice(struct session *s, struct call *exec);
+/* Puts the queued commands into the pipeline, directly behind their EXEC, which is its barrier. */
+void session_splice(struct call *exec, struct multi *m);
 
 #endif

@@ -158,6 +158,8 @@ void cmd_getex(struct call *c)
         cmd_get(c);
     } else if (o.expires && o.ttl_ms <= 0) {
         cmd_getdel(c);
+    } else if (!o.expires && call_cell(c, 0)->ttl_ms == 0) {
+        cmd_get(c); /* PERSIST changes nothing, so no WATCH may notice it. */
     } else {
         struct avo_request *q = call_request(c, AVO_EXPIRE);
 
@@ -238,10 +240,6 @@ void cmd_msetnx(struct call *c)
 {
     bool are_absent = true;
 
-    if (c->keys.n == 1) {
-        cmd_setnx(c);
-        return;
-    }
     if (!values_fit(c)) {
         return;
     }

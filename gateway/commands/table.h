@@ -18,17 +18,20 @@ enum command_flag {
     COMMAND_NO_AUTH = 1 << 4,    /* allowed before login */
     COMMAND_SUBSCRIBED = 1 << 5, /* allowed on a RESP2 connection that has subscribed */
     COMMAND_NO_MULTI = 1 << 6,   /* refused after MULTI */
-    COMMAND_CONTROL = 1 << 7,    /* not queued by MULTI, and never runs beside another command */
+    COMMAND_CONTROL = 1 << 7,    /* not queued by MULTI */
     COMMAND_PUBSUB = 1 << 8,
     COMMAND_CONTAINER = 1 << 9, /* has subcommands */
     /* For handlers that serve a family of commands. */
     COMMAND_SECONDS = 1 << 10,
     COMMAND_UNIX_TIME = 1 << 11,
     COMMAND_PATTERNS = 1 << 12,
-    /* For transactions. */
+    /* For batches. */
     COMMAND_READS_TTL = 1 << 13,   /* its cells must know their time to live */
     COMMAND_DIVISIBLE = 1 << 14,   /* can run key by key */
     COMMAND_KEEPS_FIRST = 1 << 15, /* only reads its first key */
+    COMMAND_DIRECT = 1 << 16,      /* with one key it is one request of the store (call.h) */
+    COMMAND_ALONE = 1 << 17,       /* it has keys, but asks the store itself and joins no batch */
+    COMMAND_EARLY = 1 << 18,       /* it may run before the commands ahead of it have ended */
 };
 
 enum command_keys {

@@ -10,22 +10,21 @@ struct watch {
     struct bytes key; /* its bytes follow */
 };
 
-static void unwatch(struct session *s)
+static void unwatch(struct session *s, struct multi *m)
 {
-    struct transaction *t = &s->transaction;
     struct watch *w;
 
-    while ((w = SLIST_FIRST(&t->watches)) != NULL) {
-        SLIST_REMOVE_HEAD(&t->watches, link);
+    while ((w = SLIST_FIRST(&m->watches)) != NULL) {
+        SLIST_REMOVE_HEAD(&m->watches, link);
         memory_give(&s->memory, w, sizeof(*w) + w->key.n);
     }
-    t->watches_n = 0;
-    t->has_changed = false;
+    m->watches_n = 0;
+    m->has_changed = false;
 }
 
-static const struct watch *find_watch(const struct transaction *t, struct bytes key)
+static const struct watch *find_watch(const struct multi *m, struct bytes key)
 {
-    const struct watch *w = SLIST_FIRST(&t->watches);
+    const struct watch *w = SLIST_FIRST(&m->watches);
 
     while (w != NULL && !bytes_equal(w->key, key)) {
         w = SLIST_NEXT(w, link);
@@ -33,41 +32,41 @@ static const struct watch *find_watch(const struct transaction *t, struct bytes 
     return w;
 }
 
-void transaction_discard(struct session *s)
+static void empty(struct session *s, struct multi *m)
 {
-    struct transaction *t = &s->transaction;
     struct call *c;
 
-    while ((c = STAILQ_FIRST(&t->queued)) != NULL) {
-        STAILQ_REMOVE_HEAD(&t->queued, link);
-        call_free(c);
+    while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
+        TAILQ_REMOVE(&m->queued, c, step_link);
+        call_release(c);
     }
-    t->queued_n = t->queued_bytes = 0;
-    t->is_open = t->is_spoiled = false;
-    unwatch(s);
+    unwatch(s, m);
+    *m = (struct multi){0};
+    TAILQ_INIT(&m->queued);
+}
+
+void transaction_discard(struct session *s)
+{
+    empty(s, &s->transaction.multi);
+    s->transaction.is_open = s->transaction.is_spoiled = false;
 }
 
 void transaction_queue(struct call *c)
 {
     struct transaction *t = &c->session->transaction;
+    struct multi *m = &t->multi;
 
-    if (t->queued_bytes + c->size > SESSION_BYTES_MAX) {
+    if (m->queued_bytes + c->request_bytes > SESSION_BYTES_MAX) {
         t->is_spoiled = true;
         call_fail(c, AVO_NO_MEMORY);
         return;
     }
     c->stage = CALL_QUEUED;
-    reply_status(&c->reply, "QUEUED");
-}
-
-void transaction_keep(struct call *c)
-{
-    struct transaction *t = &c->session->transaction;
-
-    c->is_done = false;
-    STAILQ_INSERT_TAIL(&t->queued, c, link);
-    t->queued_n++;
-    t->queued_bytes += c->size;
+    c->is_shared = true;
+    TAILQ_INSERT_TAIL(&m->queued, c, step_link);
+    m->queued_n++;
+    m->queued_bytes += c->request_bytes;
+    m->has_keyless |= c->keys.n == 0;
 }
 
 /* A client may have sent its EXEC before it sees the error, so a failed WATCH fails that EXEC. */
@@ -81,7 +80,7 @@ void transaction_saw_refusal(struct call *c)
     } else if (t->is_open) {
         t->is_spoiled = true;
     } else if (run == cmd_watch) {
-        t->has_changed = true;
+        t->multi.has_changed = true;
     }
 }
 
@@ -89,36 +88,36 @@ void transaction_saw_refusal(struct call *c)
  * this session saw it in between. */
 void transaction_saw_key(struct session *s, struct bytes key)
 {
-    struct transaction *t = &s->transaction;
-    const struct watch *w = t->is_open ? NULL : find_watch(t, key);
+    struct multi *m = &s->transaction.multi;
+    const struct watch *w = find_watch(m, key);
 
     if (w != NULL && w->was_absent) {
-        t->has_changed = true;
+        m->has_changed = true;
     }
 }
 
 static void on_watched(struct ask *a, const struct avo_result *result)
 {
-    struct transaction *t = &a->call->session->transaction;
+    struct multi *m = &a->call->session->transaction.multi;
     struct watch *w = (struct watch *)a;
 
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
-    if (result_is_failure(result) && !t->has_changed) {
-        t->has_changed = true;
+    if (result_is_failure(result) && !m->has_changed) {
+        m->has_changed = true;
         call_fail(a->call, result->status);
     }
 }
 
 static void watch_key(struct call *c, struct bytes key)
 {
-    struct transaction *t = &c->session->transaction;
-    struct watch *w = t->watches_n < AVO_TXN_KEYS_MAX
+    struct multi *m = &c->session->transaction.multi;
+    struct watch *w = m->watches_n < AVO_TXN_KEYS_MAX
                           ? memory_take(&c->session->memory, sizeof(*w) + key.n)
                           : NULL;
 
     if (w == NULL) {
-        t->has_changed = true;
+        m->has_changed = true;
         buffer_clear(&c->reply.buffer);
         reply_error(&c->reply, "ERR A connection may watch %d keys", AVO_TXN_KEYS_MAX);
         return;
@@ -127,9 +126,9 @@ static void watch_key(struct call *c, struct bytes key)
     w->key = (struct bytes){memcpy(w + 1, key.p, key.n), key.n};
     w->ask.request = (struct avo_request){.op = AVO_GET, .key = w->key.p, .key_len = key.n};
     w->ask.done = on_watched;
-    SLIST_INSERT_HEAD(&t->watches, w, link);
-    t->watches_n++;
-    call_send(c, &w->ask);
+    SLIST_INSERT_HEAD(&m->watches, w, link);
+    m->watches_n++;
+    call_send(c, 0, &w->ask);
 }
 
 void cmd_watch(struct call *c)
@@ -141,8 +140,8 @@ void cmd_watch(struct call *c)
         return;
     }
     reply_ok(&c->reply); /* a failure replaces it */
-    for (size_t i = 0; i < c->keys.n && !t->has_changed; i++) {
-        if (find_watch(t, call_key(c, i)) == NULL) {
+    for (size_t i = 0; i < c->keys.n && !t->multi.has_changed; i++) {
+        if (find_watch(&t->multi, call_key(c, i)) == NULL) {
             watch_key(c, call_key(c, i));
         }
     }
@@ -150,7 +149,7 @@ void cmd_watch(struct call *c)
 
 void cmd_unwatch(struct call *c)
 {
-    unwatch(c->session);
+    unwatch(c->session, &c->session->transaction.multi);
     reply_ok(&c->reply);
 }
 
@@ -174,81 +173,128 @@ void cmd_discard(struct call *c)
     reply_ok(&c->reply);
 }
 
+/* ---- EXEC ---- */
+
+static bool has_changed(const struct engine *e, const struct watch *w, const struct cell *cell)
+{
+    if ((cell->has_new_value || cell->has_new_ttl) &&
+        !planted(e->plants, GATEWAY_PLANT_WATCH_STALE)) {
+        return true; /* by an earlier step of the batch */
+    }
+    return w->was_absent ? cell->existed : !cell_has_version(cell, w->version);
+}
+
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
-static bool evaluate(struct call *exec)
+size_t transaction_evaluate(struct call *exec)
 {
-    struct transaction *t = &exec->session->transaction;
+    struct multi *m = exec->multi;
+    const struct key_use *use = exec->uses;
     size_t reply_bytes = 0;
     const struct watch *w;
     struct call *c;
 
-    SLIST_FOREACH(w, &t->watches, link)
+    m->has_evaluated = false;
+    SLIST_FOREACH(w, &m->watches, link)
     {
-        const struct cell *cell = cells_find(exec->cells, w->key);
-
-        if (w->was_absent ? cell->exists : !cell_has_version(cell, w->version)) {
-            reply_null_array(&exec->reply);
-            return false;
+        if (has_changed(exec->session->engine, w, use++->cell)) {
+            return 0;
         }
     }
-    STAILQ_FOREACH (c, &t->queued, link) {
-        if (c->keys.n == 0) {
-            continue;
-        }
-        buffer_clear(&c->reply.buffer);
-        c->cells = exec->cells;
-        c->command->run(c);
-        c->cells = NULL;
-        c->is_done = true;
-        reply_bytes += buffer_length(&c->reply.buffer);
-        if (reply_bytes > SESSION_BYTES_MAX) {
-            call_fail(exec, AVO_NO_MEMORY);
-            return false;
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        if (c->keys.n > 0 && reply_bytes <= SESSION_BYTES_MAX) {
+            reply_bytes += call_evaluate(c);
         }
     }
-    return true;
+    m->has_evaluated = true;
+    return reply_bytes;
 }
 
-static void end(struct call *exec, bool stands)
+void transaction_answer(struct call *exec)
 {
-    if (stands) {
-        reply_array(&exec->reply, exec->session->transaction.queued_n);
-        session_splice(exec->session, exec);
+    struct multi *m = exec->multi;
+    struct call *c;
+
+    if (!m->has_evaluated) {
+        reply_null_array(&exec->reply);
+        return;
     }
-    transaction_discard(exec->session);
+    reply_array(&exec->reply, m->queued_n);
+    if (m->has_keyless) {
+        session_splice(exec, m);
+    }
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        buffer_move(&exec->reply.buffer, &c->reply.buffer);
+    }
+}
+
+void transaction_free(struct call *exec)
+{
+    empty(exec->session, exec->multi);
+    memory_give(&exec->session->memory, exec->multi, sizeof(*exec->multi));
+}
+
+/* An EXEC with watches must learn what the commands before it have seen. One whose commands may go
+ * back into the pipeline must be the last in it. */
+bool transaction_is_barrier(const struct session *s)
+{
+    const struct multi *m = &s->transaction.multi;
+
+    return m->watches_n > 0 || m->has_keyless || (s->user != NULL && s->user->habits.one_by_one);
+}
+
+/* The step takes the queued commands and the watches over. */
+static void submit(struct call *exec, size_t uses_n)
+{
+    struct multi *from = &exec->session->transaction.multi;
+    struct multi *m = memory_take(&exec->session->memory, sizeof(*m));
+    const struct watch *w;
+    struct call *c;
+
+    if (m == NULL) {
+        return;
+    }
+    *m = *from;
+    TAILQ_INIT(&m->queued);
+    TAILQ_CONCAT(&m->queued, &from->queued, step_link);
+    SLIST_INIT(&from->watches);
+    exec->multi = m;
+    exec->request_bytes += m->queued_bytes;
+    if (!step_init(exec, uses_n)) {
+        return;
+    }
+    SLIST_FOREACH(w, &m->watches, link)
+    {
+        exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VALUE};
+    }
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        step_add_keys(exec, c);
+    }
+    step_submit(exec);
 }
 
 static void execute(struct call *exec)
 {
-    struct session *s = exec->session;
-    const struct transaction *t = &s->transaction;
-    struct update_steps steps = {.evaluate = evaluate, .end = end};
-    size_t mentions = t->watches_n;
-    const struct watch *w;
+    struct multi *m = &exec->session->transaction.multi;
+    struct bytes first = {0};
+    size_t uses_n = m->watches_n;
+    bool has_several = false;
     const struct call *c;
-    struct cells cells;
 
-    STAILQ_FOREACH (c, &t->queued, link) {
-        mentions += c->keys.n;
-        steps.may_write |= (c->command->flags & COMMAND_WRITE) != 0;
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        for (size_t i = 0; i < c->keys.n; i++, uses_n++) {
+            first = first.n == 0 ? call_key(c, i) : first;
+            has_several = has_several || !bytes_equal(first, call_key(c, i));
+        }
     }
-    if (mentions == 0 || !cells_init(&cells, &s->memory, mentions)) {
-        end(exec, mentions == 0);
+    if (uses_n > 0 &&
+        !(exec->session->user->habits.one_by_one && m->watches_n == 0 && has_several)) {
+        submit(exec, uses_n);
         return;
     }
-    SLIST_FOREACH(w, &t->watches, link)
-    {
-        cells_add(&cells, w->key, NEED_VALUE);
-    }
-    STAILQ_FOREACH (c, &t->queued, link) {
-        update_add_keys(&cells, c);
-    }
-    if (s->user->habits.one_by_one && t->watches_n == 0 && cells.n > 1) {
-        cells_fini(&cells);
-        end(exec, true);
-    } else {
-        update_cells(exec, &cells, steps);
+    reply_array(&exec->reply, m->queued_n);
+    if (m->queued_n > 0) {
+        session_splice(exec, m);
     }
 }
 
@@ -258,13 +304,14 @@ void cmd_exec(struct call *c)
 
     if (!t->is_open) {
         reply_error(&c->reply, "ERR EXEC without MULTI");
-    } else if (t->is_spoiled) {
+        return;
+    }
+    if (t->is_spoiled) {
         reply_error(&c->reply, "EXECABORT Transaction discarded because of previous errors.");
-        end(c, false);
-    } else if (t->has_changed) {
+    } else if (t->multi.has_changed) {
         reply_null_array(&c->reply);
-        end(c, false);
     } else {
         execute(c);
     }
+    transaction_discard(c->session);
 }

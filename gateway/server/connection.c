@@ -187,7 +187,7 @@ static void send_output(struct connection *c)
            (result = stream_write(&c->stream, buffer_bytes(&s->output), &n)) == STREAM_DONE) {
         buffer_drop(&s->output, n);
         c->sent_ms = s->engine->now_ms;
-        if (s->waiting != NULL) {
+        if (session_has_backlog(s)) {
             session_wake(s); /* it may have been waiting for room in the output */
         }
     }
@@ -323,7 +323,7 @@ bool connections_advance(struct gateway *g)
     bool any = false;
 
     TAILQ_FOREACH (s, &g->engine.woken, woken_link) {
-        if (s->waiting != NULL && !is_memory_used_up(g)) {
+        if (session_has_backlog(s) && !is_memory_used_up(g)) {
             session_advance(s);
             any = true;
         }

@@ -147,6 +147,9 @@ static bool on_metrics(void *arg, const struct metrics *m)
     PUT_COUNTER(commands_unavailable);
     PUT_COUNTER(commands_indeterminate);
     PUT_COUNTER(updates_repeated);
+    PUT_COUNTER(batches);
+    PUT_COUNTER(batched_commands);
+    PUT_COUNTER(batches_split);
     PUT_COUNTER(logins_failed);
     PUT_COUNTER(protocol_errors);
     PUT("buffer_bytes", g->engine.allocator.used);

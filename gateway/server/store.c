@@ -22,7 +22,7 @@ static bool is_overdue(const struct account *a, uint64_t since_ms)
 
 static bool is_tidying(const struct ask *ask)
 {
-    return ask->kind == ASK_RESTART || ask->kind == ASK_END;
+    return ask->kind == ASK_ABORT || ask->kind == ASK_RESTART || ask->kind == ASK_END;
 }
 
 /* A transaction keeps its writes in this process until the commit. */
@@ -34,7 +34,9 @@ static bool ends_at_once(const struct ask *ask)
 
 static void tidy(const struct ask *ask)
 {
-    if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
+    if (ask->kind == ASK_ABORT) {
+        (void)avo_txn_abort(ask->txn->handle);
+    } else if (ask->kind == ASK_END || avo_txn_restart(ask->txn->handle) != AVO_OK) {
         avo_txn_free(ask->txn->handle);
         ask->txn->handle = NULL;
     }
@@ -107,6 +109,7 @@ static void collect(struct account *a)
     a->user.replicas = client_replication_factor(a->client);
     if (is_connected(a)) {
         a->user.value_max = avo_value_max(a->client);
+        a->user.round_trip_us = client_round_trip_ns(a->client) / 1000;
         a->user.eviction = client_eviction(a->client, &a->user.host_memory);
     } else {
         a->user.wait_text = NULL;
@@ -162,6 +165,7 @@ void accounts_serve(struct gateway *g)
 {
     struct account *a;
 
+    engine_start_batches(&g->engine);
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (a->is_due || !STAILQ_EMPTY(&a->user.asks)) {
             start_asks(a);
@@ -179,6 +183,9 @@ enum backlog accounts_backlog(const struct gateway *g)
     enum backlog backlog = BACKLOG_NONE;
     const struct account *a;
 
+    if (g->engine.are_batches_due) {
+        return BACKLOG_NOW;
+    }
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (a->is_due || (!a->is_blocked && !STAILQ_EMPTY(&a->user.asks))) {
             return BACKLOG_NOW;

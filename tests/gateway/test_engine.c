@@ -1,90 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The pure rooms of the gateway, over a store that answers when and how the test says. */
-#include "fuzz/gateway_rig.h"
-#include "gateway/commands/call.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-static struct rig *rig;
-static struct session *me, *other;
-
-static int set_up(void **state)
-{
-    (void)state;
-    rig = rig_new();
-    me = &rig->sessions[0];
-    other = &rig->sessions[1];
-    session_vouch(me, &rig->user, &rig->user.access);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    rig_free(rig);
-    return 0;
-}
+/* The pure rooms of the gateway. */
+#include "tests/gateway/talk.h"
 
 static void start_over(void)
 {
     (void)tear_down(NULL);
     (void)set_up(NULL);
 }
-
-/* Sends "set a 1;get a" in one write. */
-static void say(struct session *s, const char *text)
-{
-    struct reply all = {.buffer.memory = &rig->store_memory}, words = all;
-
-    for (size_t argc = 1; *text != '\0'; argc++) {
-        size_t n = strcspn(text, " ;");
-
-        reply_bulk(&words, (struct bytes){(const uint8_t *)text, n});
-        if (text[n] != ' ') {
-            reply_array(&all, argc);
-            buffer_move(&all.buffer, &words.buffer);
-            argc = 0;
-        }
-        text += n + (text[n] != '\0');
-    }
-    session_receive(s, buffer_bytes(&all.buffer));
-    buffer_clear(&all.buffer);
-    rig_advance(rig);
-}
-
-/* Lets the store answer, and takes the first word of each line of the replies. */
-static const char *heard(struct session *s)
-{
-    static char text[8192];
-    struct bytes output;
-    bool skips = false;
-    size_t n = 0;
-
-    rig_answer_all(rig);
-    output = buffer_bytes(&s->output);
-    for (size_t i = 0; i + 1 < output.n; i++) {
-        skips = output.p[i] != '\n' && (skips || output.p[i] == ' ' || output.p[i] == '\r');
-        if (!skips) {
-            text[n++] = (char)(output.p[i] == '\n' ? ' ' : output.p[i]);
-        }
-    }
-    text[n] = '\0';
-    buffer_clear(&s->output);
-    return text;
-}
-
-#define HEARS(s, replies) assert_string_equal(heard(s), replies)
-#define TALK(s, text, replies)                                                                     \
-    do {                                                                                           \
-        say(s, text);                                                                              \
-        HEARS(s, replies);                                                                         \
-    } while (0)
-#define TEST(name) static void name(void **state __attribute__((unused)))
 
 static void expect_at_every_split(const char *input, const char *replies, bool ends)
 {
@@ -169,47 +91,15 @@ TEST(a_reply_is_in_the_protocol_of_its_command) /* GW-3 */
     TALK(me, "mget a;config get save;reset;mget a", "*1 _ %1 $4 save $0  +RESET *1 $-1");
 }
 
-TEST(pipelines_keep_their_order_of_effect) /* GW-4 */
-{
-    static const struct {
-        const char *text;
-        size_t under_way[3]; /* ordered, serial, per key */
-    } cases[] = {
-        {"get a;get b;ttl c", {3, 1, 3}},      {"set a 1;set b 1", {1, 1, 2}},
-        {"get a;set b 1", {1, 1, 2}},          {"set a 1;get b", {1, 1, 2}},
-        {"set a 1;get a", {1, 1, 1}},          {"get a;ttl a", {1, 1, 1}},
-        {"watch a;get b", {1, 1, 1}},          {"mset a 1 b 1;get b", {2, 2, 2}},
-        {"multi;get a;exec;get b", {1, 1, 1}},
-    };
-
-    for (size_t i = 0; i < 3 * (sizeof(cases) / sizeof(cases[0])); i++) {
-        start_over();
-        rig->user.habits.pipeline = (enum gateway_pipeline)(i % 3);
-        say(me, cases[i / 3].text);
-        assert_int_equal(rig_asks(rig), cases[i / 3].under_way[i % 3]);
-    }
-    start_over();
-    TALK(me, "mset a 1 b 2 a 3;get a;get b;del a a b", "+OK $1 3 $1 2 :2");
-}
-
-TEST(a_get_shares_no_read_that_began_before_it_came)
-{
-    say(me, "get a;get a");
-    say(me, "get a");
-    rig_answer(rig, AVO_OK);
-    TALK(other, "auth secret;set a new", "+OK +OK");
-    HEARS(me, "$-1 $-1 $3 new");
-}
-
 TEST(a_transaction_that_is_overtaken_runs_again_and_publishes_once) /* GW-5 */
 {
-    TALK(other, "auth secret;set n 1 px 700", "+OK +OK");
+    TALK(other, "auth secret;set n 1", "+OK +OK");
     say(me, "hello 3;subscribe news");
     (void)heard(me);
-    say(me, "multi;publish news x;incr n;exec;pttl n");
+    say(me, "multi;publish news x;incr n;exec");
     rig_answer(rig, AVO_OK);
-    TALK(other, "incrby n 10", ":11");
-    HEARS(me, "+OK +QUEUED +QUEUED *2 :1 :12 >3 $7 message $4 news $1 x :700");
+    rig_put(rig, "n", "11");
+    HEARS(me, "+OK +QUEUED +QUEUED *2 :1 :12 >3 $7 message $4 news $1 x");
 }
 
 TEST(watch_fails_whenever_the_client_may_have_seen_another_state)
@@ -231,15 +121,17 @@ TEST(several_keys_are_read_and_written_at_one_instant)
     TALK(other, "auth secret;mset a 1 b 1", "+OK +OK");
     say(me, "mget a b");
     rig_answer(rig, AVO_OK);
-    TALK(other, "mset a 2 b 2", "+OK");
+    rig_put(rig, "a", "2");
+    rig_put(rig, "b", "2");
     HEARS(me, "*2 $1 2 $1 2");
 
     TALK(me, "watch new;multi;incr new;incr b", "+OK +OK +QUEUED +QUEUED");
     say(me, "exec");
     rig_answer(rig, AVO_OK);
-    TALK(other, "set b 10 px 70", "+OK");
+    rig_put(rig, "b", "10");
     HEARS(me, "*2 :1 :11");
-    TALK(me, "rename b c;copy c d;pttl d;msetnx b 1 c 1;exists b", "+OK :1 :70 :0 :0");
+    TALK(me, "pexpire b 70;rename b c;copy c d;pttl d;msetnx b 1 c 1;exists b",
+         ":1 +OK :1 :70 :0 :0");
 }
 
 TEST(one_by_one_gives_up_atomicity_only_without_watch)
@@ -267,10 +159,10 @@ TEST(no_error_makes_a_client_write_twice) /* GW-6, GW-7 */
         {"incr a;incr b", 1, AVO_UNAVAILABLE, ":1 -UNAVAILABLE"},
         {"set a 1;publish c a;ping", 0, AVO_INDETERMINATE, "-INDETERMINATE -UNAVAILABLE +PONG"},
         {"mset a 1 b 1", 2, AVO_INDETERMINATE, "-INDETERMINATE"},
-        {"mset a 1 b 1;exists a b", 1, AVO_TOO_BIG, "-ERR :0"},
-        {"mset a 1 b 1;exists a b", 2, AVO_HOST_MEMORY, "-OOM :0"},
+        {"mset a 1 b 1;exists a", 1, AVO_TOO_BIG, "-ERR :0"},
+        {"mset a 1 b 1;exists a", 2, AVO_HOST_MEMORY, "-OOM :0"},
         {"multi;incr a;exec", 1, AVO_INDETERMINATE, "+OK +QUEUED -INDETERMINATE"},
-        {"get a;multi;incr a;exec", 0, AVO_BUSY, "-UNAVAILABLE +OK -UNAVAILABLE -UNAVAILABLE"},
+        {"get b;multi;incr a;exec", 0, AVO_BUSY, "-UNAVAILABLE +OK +QUEUED -UNAVAILABLE"},
         {"set a 1;incr b", 0, AVO_HOST_MEMORY, "-OOM :1"},
     };
 
@@ -368,7 +260,7 @@ TEST(memory_may_run_out_anywhere)
         start_over();
         rig->engine.allocator.limit = limit;
         say(me, "mset a 1 b 2;watch a d;multi;append a x;rename a b;mget a b;exec;"
-                "scan 0 count 1;subscribe c");
+                "set a 1 pxat 1900000000000;incr b;incr c;get d;scan 0 count 1;subscribe c");
         rig_answer_all(rig);
         failed = me->memory.failed;
         assert_int_equal(me->calls_n, 0);
@@ -384,8 +276,6 @@ int main(void)
         CASE(an_oversized_argument_is_skipped_without_memory),
         CASE(every_row_of_the_table_is_found),
         CASE(a_reply_is_in_the_protocol_of_its_command),
-        CASE(pipelines_keep_their_order_of_effect),
-        CASE(a_get_shares_no_read_that_began_before_it_came),
         CASE(a_transaction_that_is_overtaken_runs_again_and_publishes_once),
         CASE(watch_fails_whenever_the_client_may_have_seen_another_state),
         CASE(several_keys_are_read_and_written_at_one_instant),

@@ -109,7 +109,8 @@ class Ends(Case):
             self.eventually("it serves", lambda: r("DEL", "n") == 0)  # It now knows the time, too.
             for node in (1, 2, 3):
                 c.pause(node)
-            first, *others = (reply.code for reply in r.pipeline("INCR n", *["INCR later"] * 500))
+            first, *others = (reply.code for reply in r.pipeline("INCR n", "WAIT 0 0", *["INCR later"] * 500)
+                              if isinstance(reply, Error))
             self.assertEqual((first, set(others)), ("INDETERMINATE", {"UNAVAILABLE"}))
             self.assertIn(r("GET", "n").code, NOTHING_DONE)
             self.assertIn(r("SCAN", 0).code, NOTHING_DONE)

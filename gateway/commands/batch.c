@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+/* GW-18: steps that want the same keys gather in one batch while the batch before it commits. A
+ * batch takes all its locks at once, and waits only for older ones and those under way. */
+#include "gateway/commands/batch.h"
+
+enum { MEMORY_MAX = 6 * SESSION_BYTES_MAX };
+
+static uint64_t hash_of(const struct engine *e, struct bytes key)
+{
+    return siphash(e->secret, key);
+}
+
+bool batch_is_ahead(struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    const struct lock *l;
+    const struct copy *k;
+
+    if (e->locks.n == 0) {
+        return false;
+    }
+    l = locks_find(&e->locks, c->uses->key, hash_of(e, c->uses->key));
+    if (l == NULL) {
+        return false;
+    }
+    /* Such writes do not queue behind each other, or a busy key would never return to them. */
+    TAILQ_FOREACH (k, &l->waiters, lock_link) {
+        if (!k->batch->is_optional) {
+            return true;
+        }
+    }
+    return !TAILQ_EMPTY(&l->holders) && !TAILQ_FIRST(&l->holders)->batch->is_optional;
+}
+
+/* ---- gathering ---- */
+
+static bool takes(const struct batch *b, const struct user *user, const struct sequence *q)
+{
+    return b->user == user && b->writes == q->writes && !b->is_closed &&
+           b->steps_n + q->n <= BATCH_STEPS_MAX && b->copies_n + q->keys_n <= BATCH_COPIES_MAX &&
+           b->bytes + q->bytes <= batch_bytes_max(user);
+}
+
+static struct batch *find_at(const struct lock *l, const struct user *user,
+                             const struct sequence *q)
+{
+    const struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies);
+
+    while (k != NULL && !takes(k->batch, user, q)) {
+        k = TAILQ_PREV(k, copies, lock_link);
+    }
+    return k == NULL ? NULL : k->batch;
+}
+
+/* Returns a batch that waits for one of the keys and has room, or NULL. Sets the keys' hashes. */
+static struct batch *find_batch(const struct session *s, const struct sequence *q)
+{
+    const struct engine *e = s->engine;
+    struct call *c = TAILQ_FIRST(&s->ready);
+    const bool may_join = !c->runs_apart && !TAILQ_EMPTY(&e->batches);
+    struct batch *b = NULL;
+
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            u->hash = hash_of(e, u->key);
+            if (b == NULL && may_join) {
+                b = find_at(locks_find(&e->locks, u->key, u->hash), s->user, q);
+            }
+        }
+    }
+    return b;
+}
+
+static struct batch *new_batch(const struct session *s, const struct sequence *q)
+{
+    struct engine *e = s->engine;
+    struct batch *b = memory_take(&e->memory, sizeof(*b));
+
+    if (b == NULL) {
+        return NULL;
+    }
+    *b = (struct batch){.engine = e,
+                        .user = s->user,
+                        .memory = {.allocator = &e->allocator, .limit = MEMORY_MAX},
+                        .number = e->batches_made++,
+                        .writes = q->writes,
+                        .is_closed = TAILQ_FIRST(&s->ready)->runs_apart,
+                        .is_optional = true,
+                        .since_ms = e->now_ms};
+    b->user->references++;
+    TAILQ_INIT(&b->steps);
+    TAILQ_INSERT_TAIL(&e->batches, b, link);
+    e->are_batches_due = true;
+    return b;
+}
+
+/* NULL: the batch has failed. */
+static struct copy *copy_for(struct batch *b, const struct key_use *u)
+{
+    struct lock *l = locks_take(&b->engine->locks, u->key, u->hash);
+    struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies), *before;
+
+    while (k != NULL && k->batch->number > b->number) {
+        k = TAILQ_PREV(k, copies, lock_link);
+    }
+    if (k != NULL && k->batch == b) {
+        return k;
+    }
+    before = k;
+    k = l == NULL || b->copies_n == AVO_TXN_KEYS_MAX ? NULL : memory_take(&b->memory, sizeof(*k));
+    if (k == NULL) {
+        b->failure = b->copies_n == AVO_TXN_KEYS_MAX ? AVO_TOO_BIG : AVO_NO_MEMORY;
+        if (l != NULL) {
+            locks_give(&b->engine->locks, l);
+        }
+        return NULL;
+    }
+    k->batch = b;
+    k->next = b->copies;
+    k->lock = l;
+    k->need = NEED_NOTHING;
+    cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
+    if (before == NULL) { /* The waiters are sorted by age. */
+        TAILQ_INSERT_HEAD(&l->waiters, k, lock_link);
+    } else {
+        TAILQ_INSERT_AFTER(&l->waiters, before, k, lock_link);
+    }
+    b->copies = k;
+    b->copies_n++;
+    return k;
+}
+
+static void add_step(struct batch *b, struct call *c)
+{
+    for (struct key_use *u = c->uses; u < c->uses + c->uses_n && b->failure == AVO_OK; u++) {
+        struct copy *k = copy_for(b, u);
+
+        if (k != NULL) {
+            k->need = u->need > k->need ? u->need : k->need;
+            u->cell = &k->cell;
+        }
+    }
+    b->has_atomic |= c->writes ? !c->is_direct : !c->has_one_key;
+    b->is_optional &= c->is_direct;
+    TAILQ_INSERT_TAIL(&b->steps, c, step_link);
+    b->steps_n++;
+}
+
+void batch_add(struct session *s, const struct sequence *q)
+{
+    struct batch *b = find_batch(s, q);
+
+    b = b != NULL ? b : new_batch(s, q);
+    for (size_t i = 0; i < q->n; i++) {
+        struct call *c = TAILQ_FIRST(&s->ready);
+
+        TAILQ_REMOVE(&s->ready, c, step_link);
+        if (b == NULL) {
+            call_fail(c, AVO_NO_MEMORY);
+            pipeline_end(c, 0);
+            call_settle(c);
+        } else {
+            add_step(b, c);
+        }
+    }
+    if (b != NULL) {
+        b->bytes += q->bytes;
+        b->is_optional &= q->n == 1;
+    }
+}
+
+/* ---- locking ---- */
+
+static bool may_lock(const struct copy *k)
+{
+    const struct copy *other = TAILQ_FIRST(&k->lock->holders);
+
+    if (other != NULL && (other->batch->writes || k->batch->writes)) {
+        return false;
+    }
+    for (other = TAILQ_FIRST(&k->lock->waiters); other != k; other = TAILQ_NEXT(other, lock_link)) {
+        if (other->batch->writes || k->batch->writes) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool try_to_lock(struct batch *b)
+{
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (!may_lock(k) && !planted(b->engine->plants, GATEWAY_PLANT_NO_LOCKS)) {
+            return false;
+        }
+    }
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        TAILQ_REMOVE(&k->lock->waiters, k, lock_link);
+        TAILQ_INSERT_TAIL(&k->lock->holders, k, lock_link);
+    }
+    return true;
+}
+
+void engine_start_batches(struct engine *e)
+{
+    while (e->are_batches_due) {
+        e->are_batches_due = false;
+        for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
+            next = TAILQ_NEXT(b, link);
+            if (try_to_lock(b)) {
+                TAILQ_REMOVE(&e->batches, b, link);
+                commit_begin(b);
+            }
+        }
+    }
+}
+
+void batch_unlock(struct batch *b, bool has_succeeded)
+{
+    struct engine *e = b->engine;
+
+    for (struct copy *k = b->copies, *next; k != NULL; k = next) {
+        const struct copy *waiter;
+
+        next = k->next;
+        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+        /* A queue that moves uses up nobody's time. Behind a failure the time has run. */
+        TAILQ_FOREACH (waiter, &k->lock->waiters, lock_link) {
+            waiter->batch->since_ms = has_succeeded ? e->now_ms : waiter->batch->since_ms;
+            e->are_batches_due = true;
+        }
+        locks_give(&e->locks, k->lock);
+        cell_fini(&k->cell);
+        memory_give(&b->memory, k, sizeof(*k));
+    }
+    b->copies = NULL;
+}
+
+void batch_free(struct batch *b)
+{
+    CHECK(b->memory.used == 0);
+    b->user->references--;
+    memory_give(&b->engine->memory, b, sizeof(*b));
+}

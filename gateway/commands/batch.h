@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_BATCH_H
+#define GATEWAY_COMMANDS_BATCH_H
+
+/*
+ * Group commit. A step is a command with keys, or an EXEC. A batch is steps of one user, of any
+ * connections, that run in order on private copies of their keys and are committed together.
+ *
+ *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
+ *   batch.c      which batch they join, and when it has its keys (GW-18)
+ *   commit.c     read, evaluate, commit, and what follows a failure (GW-5, GW-19)
+ */
+
+#include "gateway/commands/call.h"
+
+/* What a batch of several steps may grow to. One step may be as large as a transaction. */
+enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
+
+/* A batch's copy of one key, and its place at the lock of that key. */
+struct copy {
+    struct ask ask; /* first, so that the ask leads back to the copy */
+    struct batch *batch;
+    struct copy *next;
+    struct lock *lock;
+    TAILQ_ENTRY(copy) lock_link;
+    enum cell_need need;
+    struct cell cell;
+};
+
+/* Consecutive steps of one connection, which start together. */
+struct sequence {
+    size_t n, keys_n, bytes; /* A key counts as often as it is named. */
+    bool writes;
+};
+
+struct batch {
+    struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
+    TAILQ_ENTRY(batch) link;
+    struct engine *engine;
+    struct user *user;
+    struct memory memory;
+    uint64_t number; /* The lower goes first. */
+    struct steps steps;
+    struct copy *copies;
+    size_t steps_n, copies_n, bytes;
+    bool writes;
+    bool is_closed;   /* no other connection may join */
+    bool is_optional; /* each step could have gone to the store by itself */
+    bool has_atomic;  /* a step could meet a conflict even by itself */
+
+    struct store_txn txn;
+    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
+    uint64_t asked_ms;           /* when its reads or its writes left */
+    unsigned conflicts;
+    /* The asks of one phase are under way together. */
+    size_t awaited, bytes_read;
+    enum avo_status failure;
+    void (*next)(struct batch *b);
+};
+
+static inline size_t batch_bytes_max(const struct user *u)
+{
+    return u->value_max < BATCH_BYTES_MAX ? u->value_max : BATCH_BYTES_MAX;
+}
+
+/* ---- pipeline.c ---- */
+
+/* Puts a step behind those of its connection that have not started. */
+void pipeline_add(struct call *c);
+/* Starts the next steps if they may. False: nothing has changed. */
+bool pipeline_start(struct session *s);
+/* For a step that has its reply. `bytes_read`: its share of what its batch has read. */
+void pipeline_end(struct call *c, size_t bytes_read);
+/* Returns the steps of a batch that did nothing to their connections, to run in smaller ones. */
+void pipeline_take_back(struct steps *steps);
+
+/* ---- batch.c ---- */
+
+/* Whether a write that needs no batch has to let one go first. */
+bool batch_is_ahead(struct call *c);
+/* Moves the session's next steps into a batch. */
+void batch_add(struct session *s, const struct sequence *q);
+/* Frees the copies, and lets the batches go on that wait for them. */
+void batch_unlock(struct batch *b, bool has_succeeded);
+void batch_free(struct batch *b);
+
+/* ---- commit.c ---- */
+
+void commit_begin(struct batch *b);
+
+#endif

@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * GW-5: a batch reads its keys, runs its steps on the copies, and writes the result if no key has
+ * changed. One key takes a conditional write, and several a transaction of the store.
+ */
+#include "gateway/commands/batch.h"
+#include "gateway/commands/dates.h"
+#include "gateway/commands/handlers.h"
+
+enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
+enum { SHARED_BYTES_MAX = 32 << 20 };
+/* GW-19: a batch is split after so many conflicts while it held its keys. */
+enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
+
+static void read_keys(struct batch *b);
+
+static bool has_plant(const struct batch *b, enum gateway_plant plant)
+{
+    return planted(b->engine->plants, plant);
+}
+
+/* A restarted transaction holds the keys that it reads (TXN-14), at two writes each. Readers and
+ * batches of one key have cheap attempts, and make more of them first. */
+static unsigned conflicts_before_holding(const struct batch *b)
+{
+    return !b->writes ? 4 : b->copies_n == 1 ? 3 : 1;
+}
+
+/* Only a transaction that has had an attempt can be restarted. */
+static bool is_transaction(const struct batch *b)
+{
+    return b->copies_n > 1 || b->conflicts + 1 >= conflicts_before_holding(b);
+}
+
+/* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
+static size_t bytes_max(const struct batch *b)
+{
+    return b->steps_n == 1 ? SESSION_BYTES_MAX : SHARED_BYTES_MAX;
+}
+
+/* ---- asks ---- */
+
+static void send_ask(struct batch *b, struct ask *a, enum ask_kind kind)
+{
+    a->call = NULL;
+    a->txn = kind != ASK_REQUEST || is_transaction(b) ? &b->txn : NULL;
+    a->kind = kind;
+    a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
+    STAILQ_INSERT_TAIL(&b->user->asks, a, link);
+    b->awaited++;
+}
+
+static void note_answer(struct batch *b, enum avo_status status)
+{
+    b->failure = b->failure == AVO_OK ? status : b->failure;
+    if (--b->awaited == 0) {
+        b->next(b);
+    }
+}
+
+static void on_txn_answer(struct ask *a, const struct avo_result *result)
+{
+    note_answer((struct batch *)a, result->status);
+}
+
+static void ask_txn(struct batch *b, enum ask_kind kind)
+{
+    b->ask.done = on_txn_answer;
+    send_ask(b, &b->ask, kind);
+}
+
+static void ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo_result *result))
+{
+    k->ask.request.key = k->lock->key.p;
+    k->ask.request.key_len = k->lock->key.n;
+    k->ask.done = done;
+    send_ask(k->batch, &k->ask, ASK_REQUEST);
+}
+
+static void when_answered(struct batch *b, void (*next)(struct batch *b))
+{
+    b->next = next;
+    if (b->awaited == 0) {
+        next(b);
+    }
+}
+
+/* The time that long values and many keys take is no waiting, for a minute and a few attempts. */
+static void note_bytes(struct batch *b, size_t n)
+{
+    if (n + KEY_BYTES * b->copies_n > LONG_BYTES && b->conflicts < PROGRESS_ATTEMPTS &&
+        b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
+        b->since_ms = b->engine->now_ms;
+    }
+}
+
+/* ---- the end ---- */
+
+static void fail_step(const struct batch *b, struct call *c)
+{
+    enum avo_status status = b->failure;
+
+    if (status == AVO_INDETERMINATE && (!c->writes || has_plant(b, GATEWAY_PLANT_DOUBT_DENIED))) {
+        status = AVO_UNAVAILABLE; /* Its reply may rest on writes that never happened. */
+    }
+    if (status == AVO_TOO_BIG && b->copies_n > 1) {
+        call_fail_too_large(c);
+    } else {
+        call_fail(c, status);
+    }
+}
+
+static void answer_steps(struct batch *b)
+{
+    struct call *c;
+
+    while ((c = TAILQ_FIRST(&b->steps)) != NULL) {
+        TAILQ_REMOVE(&b->steps, c, step_link);
+        if (b->failure != AVO_OK) {
+            fail_step(b, c);
+        } else if (c->multi != NULL) {
+            transaction_answer(c);
+        }
+        pipeline_end(c, b->bytes_read / b->steps_n);
+        call_settle(c);
+    }
+}
+
+static void leave(struct batch *b, bool has_succeeded)
+{
+    batch_unlock(b, has_succeeded);
+    if (b->txn.handle != NULL) {
+        ask_txn(b, ASK_END);
+    }
+    when_answered(b, batch_free);
+}
+
+/* GW-19. Anything else is a failure of the store, which smaller batches would meet too. */
+static bool may_be_due_to_one_step(enum avo_status status)
+{
+    return status != AVO_UNAVAILABLE && status != AVO_BUSY && status != AVO_INDETERMINATE;
+}
+
+static bool may_try_again(const struct batch *b, bool can_split)
+{
+    unsigned held = b->has_atomic ? HELD_CONFLICTS_ATOMIC : HELD_CONFLICTS_DIRECT;
+
+    if (b->engine->now_ms - b->since_ms > b->user->habits.timeout_ms) {
+        return false;
+    }
+    if (b->is_optional || (!b->writes && !b->has_atomic)) {
+        /* Holding costs more than these steps do by themselves. The first conflict of a reader may
+         * be with writes that had left before it took its locks. */
+        return !b->writes && b->conflicts == 1;
+    }
+    return !can_split || b->conflicts < conflicts_before_holding(b) + held;
+}
+
+static void conclude(struct batch *b)
+{
+    const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
+
+    if (b->failure == AVO_CONFLICT) {
+        b->engine->counters.updates_repeated++;
+        b->conflicts++;
+        if (may_try_again(b, can_split)) {
+            if (b->txn.handle != NULL) {
+                ask_txn(b, b->conflicts >= conflicts_before_holding(b) ? ASK_RESTART : ASK_END);
+            }
+            b->failure = AVO_OK;
+            when_answered(b, read_keys);
+            return;
+        }
+    } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
+        b->failure = AVO_CONFLICT; /* Its attempts have used the time up. */
+    }
+    if (b->failure == AVO_OK) {
+        for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+            if (k->cell.has_new_ttl && k->cell.keeps_date) {
+                dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
+            }
+        }
+        b->engine->counters.batches++;
+        b->engine->counters.batched_commands += b->steps_n;
+    } else if (can_split &&
+               (may_be_due_to_one_step(b->failure) || has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
+        b->engine->counters.batches_split++;
+        pipeline_take_back(&b->steps);
+        leave(b, true);
+        return;
+    }
+    answer_steps(b);
+    leave(b, b->failure == AVO_OK);
+}
+
+/* ---- writing ---- */
+
+static void commit(struct batch *b)
+{
+    if (b->failure == AVO_OK && b->txn.handle != NULL &&
+        (b->writes || !has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
+        ask_txn(b, ASK_COMMIT);
+    }
+    when_answered(b, conclude);
+}
+
+static void on_written(struct ask *a, const struct avo_result *result)
+{
+    struct batch *b = ((struct copy *)a)->batch;
+    bool has_changed = result->status == AVO_NOT_FOUND || result->status == AVO_MISMATCH;
+
+    if (!result_is_failure(result)) {
+        note_bytes(b, a->request.value_len);
+    }
+    note_answer(b, has_changed ? AVO_CONFLICT : result->status);
+}
+
+static void write_keys(struct batch *b)
+{
+    const bool is_checked_later = is_transaction(b) || has_plant(b, GATEWAY_PLANT_WRITES_BLIND);
+
+    for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+        if (is_checked_later || k->need == NEED_NOTHING
+                ? cell_write_request(&k->cell, &k->ask.request)
+                : cell_commit_request(&k->cell, &k->ask.request)) {
+            ask_key(k, on_written);
+        }
+    }
+    when_answered(b, commit);
+}
+
+/* ---- evaluating ---- */
+
+static void note_keys_seen(const struct call *c)
+{
+    for (size_t i = 0; c->session->transaction.multi.watches_n > 0 && i < c->uses_n; i++) {
+        if (c->uses[i].cell->exists) {
+            transaction_saw_key(c->session, c->uses[i].key);
+        }
+    }
+}
+
+static void evaluate(struct batch *b)
+{
+    size_t reply_bytes = 0;
+
+    b->asked_ms = b->engine->now_ms;
+    for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
+         c = TAILQ_NEXT(c, step_link)) {
+        note_keys_seen(c);
+        reply_bytes += c->multi != NULL ? transaction_evaluate(c) : call_evaluate(c);
+        note_keys_seen(c);
+        if (reply_bytes > bytes_max(b) || c->session->memory.failed || b->memory.failed) {
+            b->failure = AVO_NO_MEMORY;
+        }
+    }
+    write_keys(b);
+}
+
+/* ---- reading ---- */
+
+static void load(struct copy *k, const struct avo_result *result)
+{
+    const struct batch *b = k->batch;
+
+    cell_fini(&k->cell);
+    cell_init(&k->cell, &k->batch->memory, b->user->value_max, result);
+    if (k->cell.ttl_ms != 0) {
+        k->cell.date_ms = dates_find(b->engine, k->lock->hash, k->cell.ttl_ms, b->asked_ms);
+    }
+}
+
+static void on_read(struct ask *a, const struct avo_result *result)
+{
+    struct copy *k = (struct copy *)a;
+    struct batch *b = k->batch;
+    enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
+
+    if (status == AVO_OK && b->failure == AVO_OK) {
+        b->bytes_read += result->value_len;
+        note_bytes(b, b->bytes_read);
+        if (b->bytes_read <= bytes_max(b)) {
+            load(k, result);
+        } else {
+            status = AVO_NO_MEMORY;
+            ask_txn(b, ASK_ABORT);
+        }
+    }
+    note_answer(b, status);
+}
+
+static void read_keys(struct batch *b)
+{
+    b->bytes_read = 0;
+    b->asked_ms = b->engine->now_ms;
+    for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+        if (k->need == NEED_NOTHING) {
+            load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
+        } else {
+            k->ask.request = (struct avo_request){
+                .op = AVO_GET, .flags = k->need == NEED_TTL ? AVO_RETURN_TTL : 0};
+            ask_key(k, on_read);
+        }
+    }
+    when_answered(b, evaluate);
+}
+
+void commit_begin(struct batch *b)
+{
+    b->began_ms = b->engine->now_ms;
+    read_keys(b);
+}

@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Which commands the gateway commits together, at what cost, and what follows when that fails. */
+#include "tests/gateway/talk.h"
+
+static int set_up_all(void **state)
+{
+    (void)set_up(state);
+    rig->user.value_max = 1 << 20;
+    for (size_t i = 1; i < RIG_SESSIONS; i++) {
+        session_vouch(&rig->sessions[i], &rig->user, &rig->user.access);
+    }
+    return 0;
+}
+
+static void start_all_over(void)
+{
+    (void)tear_down(NULL);
+    (void)set_up_all(NULL);
+}
+
+/* The commands n times, each `#` in them as the number of the turn. */
+static const char *times(int n, const char *text_of_one)
+{
+    static char text[16384];
+    size_t at = 0;
+
+    for (int i = 0; i < n; i++) {
+        for (const char *p = text_of_one; *p != '\0'; p++) {
+            at += (size_t)(*p == '#' ? snprintf(text + at, sizeof(text) - at, "%d", i)
+                                     : snprintf(text + at, sizeof(text) - at, "%c", *p));
+        }
+    }
+    text[at - 1] = '\0';
+    return text;
+}
+
+/* How often the store has to answer until the session has all its replies. */
+static unsigned rounds(struct session *s)
+{
+    unsigned n = 0;
+
+    for (; s->calls_n > 0; n++) {
+        assert_true(n < 1000);
+        rig_answer_round(rig);
+    }
+    return n;
+}
+
+static void pass(uint64_t ms)
+{
+    rig->engine.now_ms += ms;
+    rig->engine.unix_us += (int64_t)ms * 1000;
+}
+
+TEST(a_pipeline_takes_a_few_rounds) /* GW-4 */
+{
+    static const struct {
+        const char *text;
+        unsigned rounds, commits;
+    } cases[] = {
+        {"set k# v;", 1, 1},
+        {"set k v#;", 1, 0},
+        {"incr k;", 2, 0},
+        {"get k;", 1, 0},
+        {"get k#;", 2, 1},
+        {"set a# v;ping;get b#;nonsense;", 2, 1},
+        {"multi;set k# v;incr n;exec;", 2, 1},
+        {"incr k#;expire k# 9 nx;", 2, 1},
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        start_all_over();
+        say(me, times(100, cases[i].text));
+        assert_int_equal(rounds(me), cases[i].rounds);
+        assert_int_equal(rig->commits, cases[i].commits);
+    }
+}
+
+TEST(a_command_by_itself_is_one_request)
+{
+    static const char *const all[] = {"get a",      "set a 1",  "set a 1 nx", "incr a",
+                                      "expire a 9", "getdel a", "del a",      "ttl a"};
+
+    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
+        say(me, all[i]);
+        say(other, all[i]);
+        assert_in_range(rig_asks(rig), 1, 2);
+        assert_int_equal(rounds(me) + rounds(other), 1);
+    }
+}
+
+TEST(each_command_keeps_its_reply_and_its_error) /* GW-5 */
+{
+    TALK(me, "set a x;incr a;incr b;set c 1 ex 0;get c;append a y;ping;del a a b;get a;set a 1 nx",
+         "+OK -ERR :1 -ERR $-1 :2 +PONG :2 $-1 +OK");
+    assert_int_equal(rig->commits, 1);
+    TALK(me, "multi;incr a;discard;multi;incr a;nonsense;exec;multi;incr a;get b;exec;get a",
+         "+OK +QUEUED +OK +OK +QUEUED -ERR -EXECABORT +OK +QUEUED +QUEUED *2 :2 $-1 $1 2");
+}
+
+TEST(reads_of_a_pipeline_do_not_go_back_in_time)
+{
+    for (int n = 0; n < 4; n++) {
+        start_all_over();
+        say(me, n % 2 == 0 ? "get flag;get data" : "get flag;get data;get x;get y");
+        for (size_t left = n < 2 ? 1 : 3; left > 0 && rig_asks(rig) > 0; left--) {
+            rig_answer(rig, AVO_OK);
+        }
+        rig_put(rig, "data", "1");
+        rig_put(rig, "flag", "1");
+        assert_memory_not_equal(heard(me), "$1 1 $-1", 8);
+    }
+}
+
+TEST(the_habits_of_a_user_choose_what_runs_together)
+{
+    static const struct {
+        const char *text;
+        unsigned rounds[3]; /* ordered, serial, per key */
+    } cases[] = {
+        {"set a 1;set b 1", {2, 2, 1}},
+        {"get a;get b;get c", {2, 3, 1}},
+        {"set a 1;set b 1;set c 1;set d 1;set e 1", {1, 5, 1}},
+        {"incr a;incr a;incr a;incr b", {3, 4, 2}},
+        {"watch a;get b", {2, 2, 2}},
+    };
+
+    for (size_t i = 0; i < 3 * (sizeof(cases) / sizeof(cases[0])); i++) {
+        start_all_over();
+        rig->user.habits.pipeline = (enum gateway_pipeline)(i % 3);
+        say(me, cases[i / 3].text);
+        assert_int_equal(rounds(me), cases[i / 3].rounds[i % 3]);
+    }
+}
+
+TEST(pipelines_that_fill_the_round_trip_need_no_transaction)
+{
+    rig->user.round_trip_us = 10;
+    say(&rig->sessions[3], "set x 1;set y 1");
+    say(other, "set p 1;set q 1");
+    say(me, times(10, "set k# v;"));
+    assert_int_equal(rig_asks(rig), 3);
+}
+
+TEST(connections_that_share_a_key_commit_together) /* GW-18 */
+{
+    for (int own_first = 0; own_first < 2; own_first++) {
+        start_all_over();
+        for (size_t i = 0; i < RIG_SESSIONS; i++) {
+            char text[64];
+
+            (void)snprintf(text, sizeof(text), "multi;set %c%zu v;incr m;exec",
+                           own_first ? 'a' : 'z', i);
+            say(&rig->sessions[i], text);
+        }
+        HEARS(&rig->sessions[3], "+OK +QUEUED +QUEUED *2 +OK :4");
+        HEARS(other, "+OK +QUEUED +QUEUED *2 +OK :2");
+        assert_int_equal(rig->commits, 2);
+        assert_int_equal(rig->engine.counters.updates_repeated, 0);
+    }
+}
+
+TEST(writes_wait_for_a_reader_and_readers_not_for_each_other)
+{
+    say(me, "mget a b");
+    say(&rig->sessions[2], "mget b a");
+    assert_int_equal(rig_asks(rig), 4);
+    rig_answer_round(rig);
+    say(other, "set a 1");
+    say(&rig->sessions[3], "mget a b");
+    assert_int_equal(rounds(me) + rounds(&rig->sessions[2]), 1);
+    HEARS(&rig->sessions[3], "*2 $1 1 $-1");
+    assert_int_equal(rig->engine.counters.updates_repeated, 0);
+}
+
+TEST(a_watch_notices_a_write_in_its_own_batch)
+{
+    struct session *third = &rig->sessions[2];
+
+    TALK(me, "set a 1;watch a", "+OK +OK");
+    TALK(other, "watch a", "+OK");
+    say(third, "mget a b");
+    say(me, "multi;incr a;exec");
+    say(other, "multi;incr a;exec");
+    HEARS(me, "+OK +QUEUED *1 :2");
+    HEARS(other, "+OK +QUEUED *-1");
+}
+
+TEST(an_unknown_outcome_is_told_to_the_writes_of_the_batch) /* GW-6 */
+{
+    struct session *third = &rig->sessions[2];
+
+    TALK(me, "set done 1", "+OK");
+    say(third, "mget a b");
+    say(me, "set a 1;get a;ping;set b 1;set c 1;set d 1;time;set later 1");
+    say(other, "set a 2");
+    (void)rounds(third);
+    rig_answer_round(rig);
+    rig_answer(rig, AVO_INDETERMINATE);
+    say(third, "set a 3");
+    assert_memory_equal(heard(me), "-INDETERMINATE -UNAVAILABLE +PONG -INDETERMINATE -INDET", 55);
+    HEARS(other, "-INDETERMINATE");
+    HEARS(third, "*2 $-1 $-1 +OK");
+    TALK(me, "get later", "$-1");
+}
+
+TEST(the_error_of_one_command_fails_no_other) /* GW-19 */
+{
+    say(me, "incr a;incr b;incr c;incr d;incr a");
+    rig_answer(rig, AVO_INTEGRITY);
+    HEARS(me, ":1 :1 :1 :1 :2");
+
+    start_all_over();
+    assert_int_equal(access_add(&rig->user.access, "write:"), OK);
+    TALK(me, "set a 1;set b 1;set c 1;set d 1;set d 2", "+OK +OK +OK +OK +OK");
+    assert_int_equal(rig->commits, 0);
+}
+
+/* Returns the rounds that it took. */
+static unsigned overwrite_until_done(const char *key)
+{
+    unsigned n = 0;
+
+    for (; me->calls_n > 0; n++) {
+        assert_true(n < 1000);
+        rig_answer_round(rig);
+        rig_put(rig, key, "0");
+        pass(10);
+    }
+    return n;
+}
+
+TEST(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside)
+{
+    say(me, times(30, "incr hot;incr k#;"));
+    assert_in_range(overwrite_until_done("hot"), 60, 100);
+    assert_null(strchr(heard(me), '-'));
+    say(me, times(30, "get hot;get k#;"));
+    assert_in_range(overwrite_until_done("hot"), 30, 80);
+    assert_string_equal(heard(me), times(30, "$1 0 $1 1 "));
+}
+
+TEST(contention_is_called_contention)
+{
+    say(me, "rename hot cold");
+    assert_in_range(overwrite_until_done("hot"), 90, 94);
+    assert_memory_equal(buffer_bytes(&me->output).p, "-UNAVAILABLE Contention", 23);
+}
+
+/* The rig's store has no clock, so the test says what is left of a key. */
+static void leave(const char *key, uint64_t ttl_ms)
+{
+    for (struct rig_key *k = rig->keys; k < rig->keys + rig->keys_n; k++) {
+        k->cell.ttl_ms = word_is(buffer_bytes(&k->name), key) ? ttl_ms : k->cell.ttl_ms;
+    }
+}
+
+TEST(a_date_reads_back_as_it_was_given) /* GW-20 */
+{
+    TALK(me, "set a 1 pxat 1800000009000", "+OK");
+    TALK(me, "set b 1;pexpireat b 1800000009000", "+OK :1");
+    pass(1000);
+    leave("a", 8007);
+    leave("b", 8007);
+    TALK(me, "pexpiretime a;pexpireat a 1800000009000 lt;pttl b", ":1800000009000 :0 :8000");
+    TALK(me, "copy b c", ":1");
+    leave("c", 8004);
+    TALK(me, "pexpiretime c", ":1800000009000");
+    leave("a", 9000); /* by another gateway */
+    TALK(me, "pexpiretime a", ":1800000010000");
+}
+
+TEST(moving_a_key_does_not_prolong_it)
+{
+    unsigned moves = 0;
+
+    TALK(me, "set a 1 px 200", "+OK");
+    do { /* Each timer starts when its commit is over, and no time passes between the moves. */
+        say(me, moves++ % 2 == 0 ? "rename a b" : "rename b a");
+        rig_answer_round(rig);
+        pass(10);
+    } while (strcmp(heard(me), "+OK") == 0 && moves < 100);
+    assert_in_range(moves, 20, 22);
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_all, tear_down)
+    const struct CMUnitTest tests[] = {
+        CASE(a_pipeline_takes_a_few_rounds),
+        CASE(a_command_by_itself_is_one_request),
+        CASE(each_command_keeps_its_reply_and_its_error),
+        CASE(reads_of_a_pipeline_do_not_go_back_in_time),
+        CASE(the_habits_of_a_user_choose_what_runs_together),
+        CASE(pipelines_that_fill_the_round_trip_need_no_transaction),
+        CASE(connections_that_share_a_key_commit_together),
+        CASE(writes_wait_for_a_reader_and_readers_not_for_each_other),
+        CASE(a_watch_notices_a_write_in_its_own_batch),
+        CASE(an_unknown_outcome_is_told_to_the_writes_of_the_batch),
+        CASE(the_error_of_one_command_fails_no_other),
+        CASE(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside),
+        CASE(contention_is_called_contention),
+        CASE(a_date_reads_back_as_it_was_given),
+        CASE(moving_a_key_does_not_prolong_it),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
