@@ -33,17 +33,25 @@ RESULT invite_read(const char *word, struct invite *ret, struct explain *why)
     return good ? OK : ERR_USAGE;
 }
 
+void invite_compose(json_t *answer)
+{
+    char pin[INVITE_PIN_LEN + 1];
+
+    if (json_object_get(answer, "secret") != NULL) {
+        (void)json_object_set_new(answer, "invite",
+                                  json_sprintf("%s%s-%s", prefix,
+                                               invite_pin_of(field_text(answer, "ca"), pin),
+                                               field_text(answer, "secret")));
+    }
+    (void)json_object_del(answer, "ca");
+    (void)json_object_del(answer, "secret");
+}
+
 RESULT invite_make(const struct cas_link *owner, json_t *order, json_t **ret, struct explain *why)
 {
     const struct cas_link_ask ask = {"POST", "/v1/invite", order, ANSWER_MS};
-    char pin[INVITE_PIN_LEN + 1];
 
     TRY(cas_link_call(owner, &ask, ret, why));
-    (void)json_object_set_new(*ret, "invite",
-                              json_sprintf("%s%s-%s", prefix,
-                                           invite_pin_of(field_text(*ret, "ca"), pin),
-                                           field_text(*ret, "secret")));
-    (void)json_object_del(*ret, "ca");
-    (void)json_object_del(*ret, "secret");
+    invite_compose(*ret);
     return OK;
 }

@@ -90,13 +90,18 @@ const struct cli_command cli_commands[] = {
      "Tells a probe whether this machine's node may vote. Exit code 0 if so, else 3.", cmd_ready},
     {CLI_CLUSTER, "supervise", "[--dir D] [--restart yes|no]",
      "Keeps this machine's processes running; 'up' starts it.", cmd_supervise},
+    {CLI_ACCESS, "client",
+     "add NAME [RULE...] | list | show NAME | grant NAME [RULE...] | rotate NAME | revoke NAME",
+     "Adds, lists and revokes clients, and sets what they may do. A RULE is RIGHTS:PREFIX, as "
+     "read,scan:orders/. 'grant' replaces a client's rules, and 'rotate' its keys and password.",
+     cmd_client},
     {CLI_ACCESS, "login", "HOST:PORT --invite FILE|TEXT [--out client.yaml] [--client NAME]",
      "Gets a client its key and a certificate, which then renews itself.", cmd_login},
     {CLI_ACCESS, "invite", "[new | list | revoke ID] [OPTION...]",
      "Makes, lists or revokes invites for machines and clients.", cmd_invite},
     {CLI_ACCESS, "policy",
      "new [SW] | show | edit | set FILE | revoke CLIENT | audit | explain FILE",
-     "Shows or changes the policy, revokes clients, prints the audit log. 'explain' tells which "
+     "Shows or changes the policy, and prints the audit log. 'explain' tells which "
      "of its rules some evidence meets.",
      cmd_policy},
     {CLI_ACCESS, "renew", "[--cluster FILE | --dir D] [--cas HOST:PORT]",

@@ -3,6 +3,7 @@
 #include "admin/invite.h"
 #include "admin/owner.h"
 #include "os/json_field.h"
+#include "trusted/control/identity.h"
 
 #include <stdio.h>
 
@@ -97,6 +98,9 @@ int cmd_invite(struct cli *c, int argc, char **argv)
         (w.client != NULL || (strcmp(w.whom, "machines") != 0 && strcmp(w.whom, "cas") != 0))) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "--for %s: must be clients, or without --client machines or cas", w.whom);
+    }
+    if (w.client != NULL && !identity_is_name(w.client)) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--client '%.80s': " IDENTITY_NAME_RULE, w.client);
     }
     code = owner_open(c, &owner, &cas);
     if (code == CLI_OK) {

@@ -10,6 +10,7 @@
 #include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
+#include "trusted/control/identity.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -81,14 +82,18 @@ static void keep_copy(const struct policy *p, const uint8_t *text, size_t n)
 static int set(const struct policy *p, const char *path)
 {
     struct explain why = {{0}};
+    enum slurp_result got;
     uint64_t bad_line;
     uint8_t *text = NULL;
     size_t n = 0;
     json_t *a;
     int code;
 
-    if (slurp_at(AT_FDCWD, path, POLICY_MAX, &text, &n) != SLURP_OK) {
-        return cli_fail(p->cli, CLI_USAGE, "IO", "%s cannot be read: %s", path, strerror(errno));
+    got = slurp_at(AT_FDCWD, path, POLICY_MAX, &text, &n);
+    if (got != SLURP_OK) {
+        return cli_fail(p->cli, CLI_USAGE, "IO", "%s cannot be read: %s", path,
+                        got == SLURP_TOO_BIG ? "it is too large; a policy has at most 480 KiB"
+                                             : strerror(errno));
     }
     if (utf_decode(&text, &n, &why) != OK) {
         free(text);
@@ -229,13 +234,23 @@ static int print_new(const struct policy *p, const char *root)
 static int revoke_client(const struct policy *p, const char *name)
 {
     int code;
-    json_t *a = ask(p, "POST", "/v1/revoke", json_pack("{s:s}", "name", name), &code);
+    json_t *a;
 
+    if (!identity_is_name(name)) {
+        return cli_fail(p->cli, CLI_USAGE, "USAGE",
+                        "'%.80s' is no name of a client: " IDENTITY_NAME_RULE, name);
+    }
+    a = ask(p, "POST", "/v1/revoke", json_pack("{s:s}", "name", name), &code);
+    if (field_flag(a, "unused")) {
+        cli_error("no certificate was ever issued to '%s', so this only keeps the name from being "
+                  "used; check its spelling with 'avocado client list'",
+                  name);
+    }
     if (a != NULL && p->cli->json) {
         cli_json_print(a);
     } else if (a != NULL) {
         cli_print("%s is revoked: no certificate is renewed, and sessions end within 10 "
-                  "s; the name cannot be used again\n",
+                  "s\n",
                   name);
         json_decref(a);
     }

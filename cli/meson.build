@@ -24,6 +24,9 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'cmd_upgrade.c',
     'help.c',
     'journal_read.c',
+    'access/client_change.c',
+    'access/client_show.c',
+    'access/cmd_client.c',
     'attest/attest_explain.c',
     'attest/attest_explain_verdict.c',
     'attest/attest_sheet.c',
@@ -70,8 +73,8 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/watch.c',
     'status/watch_alarms.c',
     'status/watch_view.c',
-), c_args: libdir_arg, dependencies: [admin_dep, journal_dep, dl])
-cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, journal_dep, dl])
+), c_args: libdir_arg, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt')])
+cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt')])
 
 programs += {
     'avocado': {

@@ -80,7 +80,7 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
     unsigned char der[SPKI_MAX], base64[2 * SPKI_MAX], *at = der;
     int n = i2d_PUBKEY(r->next, NULL);
     struct identity_name name;
-    char body[3 * SPKI_MAX];
+    char body[4 * SPKI_MAX];
 
     if (n <= 0 || n > SPKI_MAX || i2d_PUBKEY(r->next, &at) != n ||
         identity_name_of(r->cert, &name) != OK) {
@@ -89,8 +89,9 @@ static enum err order(const struct renew *r, const struct renew_order *o, struct
         return ERR_USAGE;
     }
     (void)EVP_EncodeBlock(base64, der, n);
-    n = snprintf(body, sizeof(body), "{\"key\":\"%s\",\"name\":\"%s\"}", base64, name.client);
-    if (o->owner_key != NULL) {
+    n = snprintf(body, sizeof(body), "{\"key\":\"%s\",\"name\":\"%s%s%.64s\"}", base64, name.client,
+                 o->invite == NULL ? "" : "\",\"invite\":\"", o->invite == NULL ? "" : o->invite);
+    if (o->owner_key != NULL || o->invite != NULL) {
         ask = (struct https_ask){"POST",        "/v1/client", {0},
                                  o->owner_cert, o->owner_key, o->timeout_ms};
     }
@@ -143,7 +144,7 @@ static enum err renew_locked(struct renew *r, const struct renew_order *o, struc
 
     r->cert = read_cert(p->cert_file);
     r->key = read_key(p->key_file);
-    r->next = read_key(r->next_file);
+    r->next = o->invite != NULL ? NULL : read_key(r->next_file); /* It may have leaked, too. */
     if (r->cert == NULL || r->key == NULL) {
         explain(why, "%s cannot be read, or is no %s in PEM",
                 r->cert == NULL ? p->cert_file : p->key_file,

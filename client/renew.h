@@ -17,6 +17,7 @@ struct renew_order {
     /* The owner's key certifies a client also after its certificate has ended. NULL: none. */
     EVP_PKEY *owner_key;
     X509 *owner_cert;
+    const char *invite; /* So does the secret of an invite, also after a revocation. NULL: none. */
 };
 
 /* Asks p->cas. BUSY: another process is at it; USAGE, IO: the files; else as the CAS answers. */

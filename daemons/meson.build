@@ -1,6 +1,7 @@
 # How a daemon attests itself; the gateway links it, too.
 enroll_deps = [control_dep, evidence_dep, https_dep, las_dep, pki_dep, port_dep, os_net_dep, jansson, openssl, threads]
 enroll_lib = static_library('enroll', files(
+    'enroll/acl_json.c',
     'enroll/las_address.c',
     'enroll/las_ask.c',
     'enroll/las_enclave.c',

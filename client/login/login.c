@@ -6,6 +6,7 @@
 #include "client/login/client_yaml.h"
 #include "client/renew.h"
 #include "client/status.h"
+#include "os/json_field.h"
 #include "os/replace.h"
 #include "trusted/config/file.h"
 #include "trusted/crypto/entropy.h"
@@ -43,45 +44,82 @@ static enum err write_beside(const struct login *l, const char *name, mode_t mod
 
 /* ---- a login that is there ---- */
 
-static enum err check_identity(struct login *l, const struct profile *p, const char *ca,
-                               struct explain *why)
+/* Its certificate may have ended. */
+static enum err read_identity(struct login *l, const struct profile *p, const char *ca,
+                              struct identity **ret, struct explain *why)
 {
-    struct identity *id = NULL;
+    const uint64_t until_s = renew_dates_of(p).until_s, now_s = (uint64_t)time(NULL);
     char *cert = NULL, *key = NULL;
     size_t cert_n = 0, key_n = 0;
     enum err err = file_read(p->cert_file, FILE_PUBLIC, PEM_MAX, &cert, &cert_n, why);
 
     err = err == OK ? file_read(p->key_file, FILE_SECRET, PEM_MAX, &key, &key_n, why) : err;
-    err = err == OK ? identity_from_pem(ca, cert, key, (uint64_t)time(NULL), &id, why) : err;
     if (err == OK) {
-        memcpy(l->name, identity_self(id)->client, sizeof(l->name));
+        err = identity_from_pem(ca, cert, key, until_s > now_s ? now_s : until_s - 1, ret, why);
+    }
+    if (err == OK) {
+        memcpy(l->name, identity_self(*ret)->client, sizeof(l->name));
     }
     if (err == OK && l->client != NULL && strcmp(l->client, l->name) != 0) {
         explain(why, "it is of client %s", l->name);
         err = ERR_USAGE;
     }
-    identity_free(id);
     file_free(cert, cert_n);
     file_free(key, key_n);
     return err;
 }
 
-/* Logging in again, as at each start of a container, uses no invite up. After evidence, the client
- * trusts exactly the CAs that were attested. */
+/* POLICY: the CAS says that this certificate has ended or is revoked. */
+static enum err ask_standing(const struct login *l, const char *ca, const struct identity *id,
+                             struct explain *why)
+{
+    const struct cas_ask ask = {.method = "GET",
+                                .path = "/v1/config",
+                                .cert = identity_certificate(id),
+                                .key = SSL_CTX_get0_privatekey(identity_ssl_ctx(id)),
+                                .timeout_ms = l->timeout_ms,
+                                .refused = ""};
+    struct https_peer cas;
+    json_t *answer = NULL;
+    enum err err;
+
+    TRY(https_peer_parse(l->cas, &cas, why));
+    cas.ca_pem = ca;
+    err = cas_call(&cas, &ask, &answer, why);
+    json_decref(answer);
+    return err;
+}
+
+/* Logging in again, as at each start of a container, uses the invite only to replace a key that the
+ * CAS refuses. After evidence, the client trusts exactly the CAs that were attested. */
 static enum err resume(struct login *l, const char *ca, struct explain *why)
 {
+    struct identity *id = NULL;
     struct explain flaw;
     struct profile p;
+    bool is_refused;
 
-    if (profile_load(l->path, &p, &flaw) != OK || check_identity(l, &p, ca, &flaw) != OK) {
+    if (profile_load(l->path, &p, &flaw) != OK || read_identity(l, &p, ca, &id, &flaw) != OK) {
         explain(why,
                 "%s is there already and is not overwritten, but is no such login (%.200s); "
                 "name a client.yaml in another folder",
                 l->path, flaw.text);
+        identity_free(id);
         return ERR_USAGE;
     }
-    return l->proof == NULL || file_holds(p.ca_file, ca) ? OK
-                                                         : renew_replace(p.ca_file, 0644, ca, why);
+    is_refused = identity_until(id) < (uint64_t)time(NULL);
+    explain(why, "the certificate of %s has ended; log in with an invite", l->path);
+    is_refused = is_refused || ask_standing(l, ca, id, why) == ERR_POLICY;
+    identity_free(id);
+    if (l->proof != NULL && !file_holds(p.ca_file, ca)) {
+        TRY(renew_replace(p.ca_file, 0644, ca, why));
+    }
+    if (!is_refused || l->invite == NULL) {
+        return is_refused ? ERR_POLICY : OK;
+    }
+    (void)snprintf(p.cas, sizeof(p.cas), "%s", l->cas);
+    return renew_files(
+        &p, &(struct renew_order){.timeout_ms = l->timeout_ms, .invite = l->invite->secret}, why);
 }
 
 /* ---- a new login ---- */
@@ -119,8 +157,8 @@ static enum err order(const struct login *l, const char *ca, EVP_PKEY *key, json
     cas.ca_pem = ca;
     n = i2d_PUBKEY(key, &der);
     spki = n <= 0 ? NULL : evidence_base64((struct bytes){der, (size_t)n});
-    ask.body =
-        json_pack("{s:s,s:s,s:s}", "name", l->name, "key", spki, "invite", l->invite->secret);
+    ask.body = json_pack("{s:s,s:s,s:s,s:b}", "name", l->name, "key", spki, "invite",
+                         l->invite->secret, "any_name", l->client == NULL);
     OPENSSL_free(der);
     free(spki);
     return cas_call(&cas, &ask, ret, why);
@@ -190,6 +228,9 @@ static enum err enroll(struct login *l, const char *ca, struct explain *why)
     }
     err = order(l, ca, key, &answer, why);
     err = err == OK ? write_answer(l, ca, key_pem, answer, why) : err;
+    if (json_is_string(json_object_get(answer, "name"))) { /* that of the invite */
+        (void)snprintf(l->name, sizeof(l->name), "%s", field_text(answer, "name"));
+    }
     OPENSSL_clear_free(key_pem, strlen(key_pem));
     EVP_PKEY_free(key);
     json_decref(answer);
@@ -223,10 +264,12 @@ RESULT login_run(struct login *l, struct explain *why)
     char *ca = NULL;
     enum err err = ERR_AUTH;
 
-    if (strlen(l->path) >= PROFILE_PATH_MAX - sizeof("client.key") ||
-        (l->client != NULL && strlen(l->client) > NAME_MAX_LEN)) {
-        explain(why, "the path is too long, or the client's name has more than %d bytes",
-                NAME_MAX_LEN);
+    if (strlen(l->path) >= PROFILE_PATH_MAX - sizeof("client.key")) {
+        explain(why, "the path is too long");
+        return ERR_USAGE;
+    }
+    if (l->client != NULL && !identity_is_name(l->client)) {
+        explain(why, "'%.80s' is no name of a client: " IDENTITY_NAME_RULE, l->client);
         return ERR_USAGE;
     }
     l->timeout_ms = l->timeout_ms == 0 ? ANSWER_MS : l->timeout_ms;

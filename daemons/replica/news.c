@@ -58,8 +58,8 @@ void news_take(struct renewal *r, struct control *control, struct identity **in_
     if (news->identity != NULL) {
         set_identity(control, news, in_use);
     }
-    if (news->has_revoked) {
-        control_set_revoked(control, clock_now_ns(), &news->revoked);
+    if (news->acl != NULL) {
+        control_set_acl(control, clock_now_ns(), news->acl);
     }
     renewal_trust_free(&news->trust);
     free(news);

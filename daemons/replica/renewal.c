@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/replica/renewal.h"
 
+#include "daemons/enroll/acl_json.h"
 #include "daemons/replica/renewal_time.h"
 #include "daemons/replica/witness.h"
 #include "os/clock.h"
@@ -30,8 +31,10 @@ struct renewal {
     void *stack;
     int fd;
     struct renewal_time time;
-    bool is_away;                  /* the CAS did not answer last time */
-    bool has_looked;               /* we have had a list of names */
+    bool is_away; /* the CAS did not answer last time */
+    /* Of the access list that we have from GET /v1/acl; policy 0: we have none. */
+    uint64_t acl_version, acl_policy;
+    bool has_revoked;              /* We have the list of a CAS without that route. */
     uint64_t epoch;                /* of the configuration that we had last */
     struct renewal_standing tried; /* what we told last */
     struct witness witness;
@@ -52,18 +55,6 @@ static uint64_t now_s(void)
     return clock_now_ms() / 1000;
 }
 
-static void read_revoked(const json_t *list, struct control_revoked *ret)
-{
-    ret->n = 0;
-    for (size_t i = 0; i < json_array_size(list) && ret->n < CONTROL_REVOKED_MAX; i++) {
-        const char *name = json_string_value(json_array_get(list, i));
-
-        if (name != NULL && strlen(name) <= NAME_MAX_LEN) {
-            memcpy(ret->name[ret->n++], name, strlen(name) + 1);
-        }
-    }
-}
-
 void renewal_trust_free(struct renewal_trust *t)
 {
     free(t->ca_pem);
@@ -82,31 +73,38 @@ static struct renewal_trust read_trust(const json_t *answer)
     return t;
 }
 
-/* An identity with the answer that brought it, or names. */
-static void publish(struct renewal *k, struct identity *identity, const json_t *answer,
-                    const json_t *revoked)
+/* An identity with the answer that brought it. */
+static void publish(struct renewal *k, struct identity *identity, const json_t *answer)
 {
-    struct renewal_trust trust = {0}, former_trust = {0};
-    struct identity *former = NULL;
+    struct renewal_trust trust = read_trust(answer), former_trust;
+    struct identity *former;
 
-    if (identity != NULL) {
-        trust = read_trust(answer);
-    }
     (void)pthread_mutex_lock(&k->lock);
-    if (identity != NULL) {
-        former = k->news.identity;
-        former_trust = k->news.trust;
-        k->news.identity = identity;
-        k->news.trust = trust;
-    }
-    if (revoked != NULL) {
-        k->news.has_revoked = true;
-        read_revoked(revoked, &k->news.revoked);
-    }
+    former = k->news.identity;
+    former_trust = k->news.trust;
+    k->news.identity = identity;
+    k->news.trust = trust;
     (void)pthread_mutex_unlock(&k->lock);
     identity_free(former); /* renewed twice before anybody looked */
     renewal_trust_free(&former_trust);
     (void)eventfd_write(k->fd, 1);
+}
+
+/* False for NULL. */
+static bool publish_acl(struct renewal *k, struct acl *list)
+{
+    struct acl *former;
+
+    if (list == NULL) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&k->lock);
+    former = k->news.acl;
+    k->news.acl = list;
+    (void)pthread_mutex_unlock(&k->lock);
+    acl_free(former);
+    (void)eventfd_write(k->fd, 1);
+    return true;
 }
 
 /* The CAS that does not answer is worth one line, and one when it does again. */
@@ -151,7 +149,7 @@ static enum err ask(struct renewal *k, const struct prove_ask *with, json_t **re
     return prove_call(&o, &a, ret, why);
 }
 
-/* What is in every answer: who is revoked, and the configuration. */
+/* What is in every answer: the state, and the configuration. */
 static void take(struct renewal *k, const json_t *answer)
 {
     uint64_t version = 0, epoch = (uint64_t)field_number(answer, "epoch");
@@ -160,11 +158,12 @@ static void take(struct renewal *k, const json_t *answer)
 
     renewal_time_hear(&k->time, answer);
     join_read_state(answer, &version, k->from.state_mark);
-    if (version != k->from.state_version || !k->has_looked) {
-        k->has_looked = true;
-        k->from.state_version = version;
-        publish(k, NULL, NULL, json_object_get(answer, "revoked"));
+    if (json_object_get(answer, "acl") == NULL && json_object_get(answer, "revoked") != NULL &&
+        (version != k->from.state_version || !k->has_revoked)) {
+        k->has_revoked = publish_acl(k, acl_from_revoked(json_object_get(answer, "revoked")));
+        k->acl_version = k->acl_policy = 0;
     }
+    k->from.state_version = version;
     witness_hear(&k->witness, &k->from, answer);
     if (epoch <= k->epoch || join_read_config(answer, &config, &why) != OK) {
         return;
@@ -183,7 +182,33 @@ struct polled {
     bool other_cas; /* the CAs that are trusted are other ones than we have, */
     bool changes;   /* or about to change */
     bool was_heard; /* the CAS answered */
+    bool has_new_acl;
 };
+
+/* ACL-7. A CAS of release 0.2 may have changed the policy without a new version. True: the list is
+ * another one now. */
+static bool update_acl(struct renewal *k, const json_t *news)
+{
+    const uint64_t policy = field_unsigned(news, "policy");
+    struct explain why = {{0}};
+    json_t *answer = NULL;
+    bool is_taken;
+
+    /* The answer that dismisses a former member has no "revoked". */
+    if (json_object_get(news, "acl") == NULL || json_object_get(news, "revoked") == NULL ||
+        (field_unsigned(news, "acl") == k->acl_version && policy == k->acl_policy)) {
+        return false;
+    }
+    note(k, ask(k, &(struct prove_ask){.method = "GET", .path = "/v1/acl"}, &answer, &why), &why);
+    is_taken = answer != NULL && publish_acl(k, acl_from_json(answer));
+    if (is_taken) {
+        k->acl_version = field_unsigned(answer, "version");
+        k->acl_policy = policy;
+        k->has_revoked = false;
+    }
+    json_decref(answer);
+    return is_taken;
+}
 
 /* A set of groups as the list of their numbers. */
 static json_t *group_list(uint64_t groups)
@@ -257,6 +282,7 @@ static struct polled poll_cas(struct renewal *k)
             json_pack("{s:I,s:o,s:[i,i]}", "installed", (json_int_t)k->tried.installed, "copied",
                       group_list(k->tried.copied), "levels", LEVEL_OLDEST, LEVEL_NEWEST);
         (void)json_object_set_new(with.body, "misses", json_integer(k->tried.misses));
+        field_set_unsigned(with.body, "acl", k->acl_version);
         if (k->tried.has_records || k->tried.is_blocked) {
             (void)json_object_set_new(with.body, "has_records", json_boolean(k->tried.has_records));
             (void)json_object_set_new(with.body, "is_blocked", json_boolean(k->tried.is_blocked));
@@ -286,6 +312,7 @@ static struct polled poll_cas(struct renewal *k)
         disk_take_answer(k->from.disk, answer);
         found.other_cas = (uint64_t)field_number(answer, "ca_step") != k->from.ca_step;
         found.changes = field_flag(answer, "ca_changes");
+        found.has_new_acl = update_acl(k, answer);
         json_decref(answer);
     }
     return found;
@@ -324,7 +351,7 @@ static void renew(struct renewal *k)
     note(k, err, &why);
     if (err == OK) {
         take(k, answer);
-        publish(k, next.identity, answer, NULL);
+        publish(k, next.identity, answer);
         trust_for_calls(k, answer);
         X509_free(k->from.cert);
         EVP_PKEY_free(k->from.key);
@@ -382,6 +409,8 @@ static void *keep(void *arg)
             renewal_time_is_due(&k->time, now_s())) {
             renew(k);
             found = poll_cas(k); /* so that the CAS knows */
+        } else if (found.has_new_acl) {
+            found = poll_cas(k); /* The owner's command waits to hear of it. */
         }
         period_s = found.changes ? 1 : calm_s;
         left_s = k->time.due_up_s > now_s() ? k->time.due_up_s - now_s() : period_s;
@@ -437,6 +466,7 @@ static void renewal_free(struct renewal *k)
         (void)close(k->fd);
     }
     identity_free(k->news.identity);
+    acl_free(k->news.acl);
     renewal_trust_free(&k->news.trust);
     cluster_signed_free(&k->news.config);
     witness_close(&k->witness);
@@ -496,7 +526,7 @@ void renewal_take(struct renewal *k, struct renewal_news *ret)
     *ret = k->news;
     k->news.identity = NULL;
     k->news.trust = (struct renewal_trust){0};
-    k->news.has_revoked = false;
+    k->news.acl = NULL;
     k->news.config = (struct cluster_signed){0};
     (void)pthread_mutex_unlock(&k->lock);
 }

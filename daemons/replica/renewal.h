@@ -5,7 +5,7 @@
 /*
  * What a replica that joined through the CAS keeps asking it, in a thread of its own: its
  * certificate is renewed at half of its life and whenever the CAs that are trusted change, the
- * names of revoked clients and newer configurations are fetched, the CAS is told how far we are,
+ * access list and newer configurations are fetched, the CAS is told how far we are,
  * and the highest state version that we have seen, so that it notices when it was rolled back.
  * Nobody waits for any of it. CAS-23, CAS-36, CAS-39, CAS-41, CAS-51
  */
@@ -45,10 +45,9 @@ void renewal_trust_free(struct renewal_trust *t);
 
 /* What is new since the last time; the taker's. */
 struct renewal_news {
-    struct identity *identity;  /* NULL: none */
-    struct renewal_trust trust; /* with an identity */
-    bool has_revoked;           /* the whole list follows */
-    struct control_revoked revoked;
+    struct identity *identity;    /* NULL: none */
+    struct renewal_trust trust;   /* with an identity */
+    struct acl *acl;              /* NULL: none */
     struct cluster_signed config; /* text.n == 0: none; the taker's */
 };
 

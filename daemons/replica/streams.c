@@ -321,6 +321,11 @@ static void act(struct server *s, struct control_action *a)
     case CONTROL_ACT_SESSION_CLOSE:
         node_post(s->node, a->shard, &c);
         break;
+    case CONTROL_ACT_SESSION_RULES:
+        c.kind = SHARD_SESSION_RULES;
+        c.access = a->access;
+        node_post(s->node, a->shard, &c);
+        break;
     case CONTROL_ACT_RECONFIGURE:
         s->node->cluster = *control_cluster(s->control);
         s->node->self = control_self(s->control);

@@ -42,3 +42,9 @@ test('cas-tee', executable('test_cas_tee', 'test_cas_tee.c', include_directories
     dependencies: [cas_dep, https_dep, check_dep, cmocka]), suite: 'unit')
 test('cas-seats', executable('test_cas_seats', 'test_cas_seats.c', dependencies: [cas_dep, https_dep, check_dep, cmocka]),
     suite: 'unit')
+cas_acl = executable('test_cas_acl', 'test_cas_acl.c', 'acl_world.c', 'cas_world.c', 'no_flush.c',
+    dependencies: [cas_dep, enroll_dep, check_dep, cmocka])
+test('cas-acl', cas_acl, suite: 'unit', timeout: 120)
+test('cas-acl-full', cas_acl, args: 'full', suite: ['unit', 'slow'], timeout: 300)
+test('cas-years', executable('test_cas_years', 'test_cas_years.c', 'acl_world.c', 'cas_world.c', 'no_flush.c',
+    dependencies: [cas_dep, enroll_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 600)

@@ -32,7 +32,8 @@ static uint64_t told(const char *key)
 
 static bool revoke_client(unsigned number)
 {
-    return order("/v1/revoke", json_pack("{s:o}", "name", json_sprintf("c%u", number)));
+    return order("/v1/revoke",
+                 json_pack("{s:o,s:b}", "name", json_sprintf("c%u", number), "force", true));
 }
 
 static void expect_group(unsigned members, unsigned voters, unsigned live)

@@ -51,7 +51,8 @@ static void expect(bool holds, const char *otherwise)
 static void revoke_some(void)
 {
     for (unsigned n = 1 + draw(3); n > 0; n--) {
-        expect(order("/v1/revoke", json_pack("{s:o}", "name", json_sprintf("c%u", ++run.revoked))),
+        expect(order("/v1/revoke", json_pack("{s:o,s:b}", "name",
+                                             json_sprintf("c%u", ++run.revoked), "force", true)),
                "a majority of the members does not serve");
     }
 }

@@ -172,6 +172,8 @@ static void act(struct node *n, struct control_action *a)
     case CONTROL_ACT_SESSION_CLOSE:
         rpc_session_close(n->shards[a->shard].rpc, a->index, true);
         return;
+    case CONTROL_ACT_SESSION_RULES:
+        return;
     case CONTROL_ACT_REPORT:
         control_report(n->control, a->stream,
                        (struct bytes){(const uint8_t *)report, sizeof(report) - 1});

@@ -139,6 +139,20 @@ static void on_session_close(struct net *n, int node, const struct control_actio
     fail_msg("a session is closed that was not opened");
 }
 
+static void on_session_rules(struct net *n, int node, const struct control_action *a)
+{
+    for (uint32_t i = 0; i < n->sessions_n; i++) {
+        struct net_session *s = &n->sessions[i];
+
+        if (s->node == node && s->a.shard == a->shard && s->a.index == a->index) {
+            assert_true(s->is_open);
+            s->a.access = a->access;
+            return;
+        }
+    }
+    fail_msg("rules for a session that was not opened");
+}
+
 static void act(struct net *n, int node, const struct control_action *a)
 {
     bool is_dialer = false;
@@ -165,6 +179,9 @@ static void act(struct net *n, int node, const struct control_action *a)
         break;
     case CONTROL_ACT_SESSION_CLOSE:
         on_session_close(n, node, a);
+        break;
+    case CONTROL_ACT_SESSION_RULES:
+        on_session_rules(n, node, a);
         break;
     case CONTROL_ACT_REPORT:
         n->reports_asked++;

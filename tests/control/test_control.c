@@ -453,42 +453,6 @@ static void test_members_outlive_their_certificates(void **state)
     net_close(n);
 }
 
-/* CTL-12 */
-static void test_revoked(void **state)
-{
-    static struct control_revoked names = {2, {"mallory", "alice"}};
-    struct net *n = mesh(0);
-    struct identity *alice = client_identity(n, "alice"), *bob = client_identity(n, "bob");
-    struct dialer_config k = net_client(n, alice, 1), good = net_client(n, bob, 1);
-    struct net_conn *a = net_dial(n, &k, 1), *b = net_dial(n, &good, 1), *again = NULL;
-
-    (void)state;
-    net_run(n);
-    assert_int_equal(net_sessions(n, 1), 8);
-    control_set_revoked(n->nodes[1], n->now_ns, &names);
-    net_drain(n, 1);
-    net_run(n);
-    assert_int_equal(net_sessions(n, 1), 6);
-    assert_non_null(strstr(n->log, "refused client alice: its name is revoked"));
-    again = net_dial(n, &k, 1);
-    net_run(n);
-    assert_int_equal(again->client_err, ERR_POLICY);
-    assert_says(&again->client_why, "its name is revoked");
-    assert_int_equal(net_sessions(n, 1), 6);
-    assert_mesh(n);
-    names.n = 1; /* and taken back */
-    control_set_revoked(n->nodes[1], n->now_ns, &names);
-    again = net_dial(n, &k, 1);
-    net_run(n);
-    assert_true(dialer_ready(again->client));
-    net_hang_up(n, again);
-    net_hang_up(n, a);
-    net_hang_up(n, b);
-    identity_free(alice);
-    identity_free(bob);
-    net_close(n);
-}
-
 /* CTL-14: a client's sessions end with its certificate; a member's do not. */
 static void test_ended(void **state)
 {
@@ -561,21 +525,13 @@ static void test_silent_client(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_mesh),
-        cmocka_unit_test(test_client),
-        cmocka_unit_test(test_report),
-        cmocka_unit_test(test_lost),
-        cmocka_unit_test(test_rules),
-        cmocka_unit_test(test_keys_end),
-        cmocka_unit_test(test_redial),
-        cmocka_unit_test(test_deadline),
-        cmocka_unit_test(test_clock),
-        cmocka_unit_test(test_init),
-        cmocka_unit_test(test_renewed),
-        cmocka_unit_test(test_members_outlive_their_certificates),
-        cmocka_unit_test(test_revoked),
-        cmocka_unit_test(test_ended),
-        cmocka_unit_test(test_silent_client),
+        cmocka_unit_test(test_mesh),    cmocka_unit_test(test_client),
+        cmocka_unit_test(test_report),  cmocka_unit_test(test_lost),
+        cmocka_unit_test(test_rules),   cmocka_unit_test(test_keys_end),
+        cmocka_unit_test(test_redial),  cmocka_unit_test(test_deadline),
+        cmocka_unit_test(test_clock),   cmocka_unit_test(test_init),
+        cmocka_unit_test(test_renewed), cmocka_unit_test(test_members_outlive_their_certificates),
+        cmocka_unit_test(test_ended),   cmocka_unit_test(test_silent_client),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

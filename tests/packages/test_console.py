@@ -3,6 +3,7 @@
 
 from browser import chromium
 from cluster import HANG_S, OK, Case, Cluster, run
+from emergency import emergency_policy
 from released import RELEASE
 from watching import console
 
@@ -15,7 +16,8 @@ class Console(Case):
             self.eventually(f"{selector} shows {text}", lambda: meanwhile() and text in page.text(selector), HANG_S)
 
         with chromium() as page, Cluster() as c:
-            self.expect(run("avocado", "policy", "revoke", MARKUP, "--dir", c.dir), OK)
+            (c.dir / "next.yaml").write_text(emergency_policy(c, MARKUP.replace('"', '\\"')))
+            self.expect(run("avocado", "policy", "set", c.dir / "next.yaml", "--dir", c.dir), OK)
             with console(c, "--keys") as url:
                 page.call("/url", url=url)
                 shows("#state", "whole")

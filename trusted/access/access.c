@@ -40,13 +40,18 @@ static bool is_plain(char c)
            (c != '\0' && strchr("._~-/", c) != NULL);
 }
 
+static bool is_literal(char c, const char *also)
+{
+    return is_plain(c) || (c != '\0' && strchr(also, c) != NULL);
+}
+
 /* The next byte of a prefix; -1: none that is spelled as it must be. */
-static int take_byte(const char **text)
+static int take_byte(const char **text, const char *literals)
 {
     const char *p = *text;
     int high, low;
 
-    if (is_plain(*p)) {
+    if (is_literal(*p, literals)) {
         *text = p + 1;
         return (uint8_t)*p;
     }
@@ -69,7 +74,7 @@ static size_t prefixes_n(const struct access *a)
     return n;
 }
 
-RESULT access_add(struct access *a, const char *text)
+static enum err add(struct access *a, const char *text, const char *literals)
 {
     size_t at = prefixes_n(a), n = 0;
     unsigned rights = take_rights(&text);
@@ -79,7 +84,7 @@ RESULT access_add(struct access *a, const char *text)
         return ERR_MALFORMED;
     }
     while (*text != '\0') {
-        int byte = take_byte(&text);
+        int byte = take_byte(&text, literals);
 
         if (byte < 0) {
             return ERR_MALFORMED;
@@ -95,6 +100,16 @@ RESULT access_add(struct access *a, const char *text)
     memcpy(a->prefix + at, prefix, n);
     a->rule[a->rules_n++] = (struct access_rule){.rights = (uint8_t)rights, .prefix_n = (uint8_t)n};
     return OK;
+}
+
+RESULT access_add(struct access *a, const char *text)
+{
+    return add(a, text, "");
+}
+
+RESULT access_add_typed(struct access *a, const char *text)
+{
+    return add(a, text, ACCESS_TYPED);
 }
 
 void access_rights_format(unsigned rights, char to[static ACCESS_RIGHTS_TEXT])
@@ -115,7 +130,8 @@ void access_rights_format(unsigned rights, char to[static ACCESS_RIGHTS_TEXT])
     to[n] = '\0';
 }
 
-size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_RULE_TEXT])
+static size_t format(const struct access *a, unsigned i, const char *literals,
+                     char to[static ACCESS_RULE_TEXT])
 {
     static const char digits[] = "0123456789ABCDEF";
     const uint8_t *p = a->prefix;
@@ -129,7 +145,7 @@ size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_R
     n = strlen(to);
     to[n++] = ':';
     for (unsigned k = 0; k < a->rule[i].prefix_n; k++) {
-        if (is_plain((char)p[k])) {
+        if (is_literal((char)p[k], literals)) {
             to[n++] = (char)p[k];
         } else {
             to[n++] = '%';
@@ -139,6 +155,16 @@ size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_R
     }
     to[n] = '\0';
     return n;
+}
+
+size_t access_format(const struct access *a, unsigned i, char to[static ACCESS_RULE_TEXT])
+{
+    return format(a, i, "", to);
+}
+
+size_t access_format_typed(const struct access *a, unsigned i, char to[static ACCESS_RULE_TEXT])
+{
+    return format(a, i, ACCESS_TYPED, to);
 }
 
 /* ---- judgement ---- */

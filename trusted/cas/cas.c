@@ -172,6 +172,7 @@ static void release(struct cas *c)
     for (uint32_t i = 0; i < c->las_n; i++) {
         free(c->las[i].spki);
     }
+    free(c->clients.record);
     cas_policy_free(c->policy);
     pki_pair_free(&c->ca);
     pki_pair_free(&c->ca_other);
@@ -319,23 +320,43 @@ static const struct route {
     const char *method, *path;
     void (*on)(struct cas_turn *t);
 } routes[] = {
-    {"GET", "/v1/health", cas_on_health},    {"POST", "/v1/challenge", cas_on_challenge},
-    {"POST", "/v1/join", cas_on_join},       {"POST", "/v1/las", cas_on_las},
-    {"POST", "/v1/renew", cas_on_renew},     {"GET", "/v1/config", cas_on_config},
-    {"POST", "/v1/policy", cas_on_policy},   {"POST", "/v1/client", cas_on_client},
-    {"POST", "/v1/revoke", cas_on_revoke},   {"POST", "/v1/epoch", cas_on_epoch},
-    {"GET", "/v1/audit", cas_on_audit},      {"POST", "/v1/report", cas_on_report},
-    {"GET", "/v1/members", cas_on_members},  {"POST", "/v1/member", cas_on_member},
-    {"POST", "/v1/ca", cas_on_ca},           {"GET", "/v1/policy", cas_on_policy_text},
-    {"POST", "/v1/level", cas_on_level},     {"GET", "/v1/ready", cas_on_health},
-    {"POST", "/v1/invite", cas_on_invite},   {"GET", "/v1/invite", cas_on_invites},
-    {"GET", "/v1/issuer", cas_on_issuer},    {"POST", "/v1/enroll", cas_on_enroll},
-    {"POST", "/v1/place", cas_on_place},     {"POST", "/v1/backup", cas_on_backup},
-    {"POST", "/v1/seat", cas_on_seat},       {"POST", "/v1/seat-files", cas_on_seat_files},
-    {"POST", "/v1/unseat", cas_on_unseat},   {"POST", "/v1/holders", cas_on_holders},
-    {"POST", "/v1/restart", cas_on_restart}, {"POST", "/v1/programs", cas_on_programs},
-    {"POST", "/v1/journal", cas_on_journal}, {"GET", "/v1/gateway", cas_on_edition},
-    {"POST", "/v1/gateway", cas_on_gateway}, {"POST", "/v1/zone", cas_on_zone},
+    {"GET", "/v1/health", cas_on_health},
+    {"POST", "/v1/challenge", cas_on_challenge},
+    {"POST", "/v1/join", cas_on_join},
+    {"POST", "/v1/las", cas_on_las},
+    {"POST", "/v1/renew", cas_on_renew},
+    {"GET", "/v1/config", cas_on_config},
+    {"POST", "/v1/policy", cas_on_policy},
+    {"POST", "/v1/client", cas_on_client},
+    {"POST", "/v1/revoke", cas_on_revoke},
+    {"POST", "/v1/epoch", cas_on_epoch},
+    {"GET", "/v1/audit", cas_on_audit},
+    {"POST", "/v1/report", cas_on_report},
+    {"GET", "/v1/members", cas_on_members},
+    {"POST", "/v1/member", cas_on_member},
+    {"POST", "/v1/ca", cas_on_ca},
+    {"GET", "/v1/policy", cas_on_policy_text},
+    {"POST", "/v1/level", cas_on_level},
+    {"GET", "/v1/ready", cas_on_health},
+    {"POST", "/v1/invite", cas_on_invite},
+    {"GET", "/v1/invite", cas_on_invites},
+    {"GET", "/v1/issuer", cas_on_issuer},
+    {"POST", "/v1/enroll", cas_on_enroll},
+    {"POST", "/v1/place", cas_on_place},
+    {"POST", "/v1/backup", cas_on_backup},
+    {"POST", "/v1/seat", cas_on_seat},
+    {"POST", "/v1/seat-files", cas_on_seat_files},
+    {"POST", "/v1/unseat", cas_on_unseat},
+    {"POST", "/v1/holders", cas_on_holders},
+    {"POST", "/v1/restart", cas_on_restart},
+    {"POST", "/v1/programs", cas_on_programs},
+    {"POST", "/v1/journal", cas_on_journal},
+    {"GET", "/v1/gateway", cas_on_edition},
+    {"POST", "/v1/gateway", cas_on_gateway},
+    {"POST", "/v1/zone", cas_on_zone},
+    {"GET", "/v1/acl", cas_on_acl},
+    {"GET", "/v1/clients", cas_on_clients},
+    {"POST", "/v1/clients", cas_on_client_order},
 };
 
 static const struct route *find_route(struct cas_turn *t)

@@ -12,16 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-bool cas_is_revoked(const struct cas *c, const char *name)
-{
-    for (uint32_t i = 0; i < c->revoked_n; i++) {
-        if (strcmp(c->revoked[i].name, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool cas_is_current(struct cas_turn *t)
 {
     const struct cluster *cluster = &t->c->cluster;
@@ -35,11 +25,7 @@ bool cas_is_current(struct cas_turn *t)
         return false;
     }
     if (t->name.role != ROLE_REPLICA) {
-        if (cas_is_revoked(t->c, t->name.client)) {
-            cas_refuse(t, 403, "REVOKED", "'%s' is revoked", t->name.client);
-            return false;
-        }
-        return true;
+        return cas_acl_admits(t);
     }
     for (uint32_t i = 0; i < cluster->members_n; i++) {
         if (cluster->members[i].node == t->name.node &&
@@ -53,8 +39,7 @@ bool cas_is_current(struct cas_turn *t)
     return false;
 }
 
-/* The public key in the request, or NULL and an answer. */
-static EVP_PKEY *read_key(struct cas_turn *t)
+EVP_PKEY *cas_read_key(struct cas_turn *t)
 {
     const char *text = cas_text(t, "key");
     const unsigned char *at = NULL;
@@ -87,20 +72,21 @@ void cas_on_renew(struct cas_turn *t)
     EVP_PKEY *key = NULL;
     json_t *body = NULL;
 
-    if (!cas_is_current(t) || (key = read_key(t)) == NULL) {
+    if (!cas_is_current(t) || (key = cas_read_key(t)) == NULL) {
         return;
     }
-    if (name.role == ROLE_SERVICE) {
-        cas_refuse(t, 403, "ROLE", "a LAS proves itself again instead");
+    if (name.role == ROLE_SERVICE || name.acl_version == CAS_ACL_EXEMPT) {
+        cas_refuse(t, 403, "ROLE", "a LAS or an attested gateway proves itself again instead");
         EVP_PKEY_free(key);
         return;
     }
     if (name.role == ROLE_CLIENT &&
-        !cas_policy_client(t->c->policy, name.client, &name.access)) { /* as the policy is now */
+        cas_rules_of(t->c, name.client, &name.access) == CAS_RULES_NONE) {
         cas_refuse(t, 403, "CLIENT", "the policy names no client '%s' any more", name.client);
         EVP_PKEY_free(key);
         return;
     }
+    name.acl_version = 0;
     body = cas_public(t->c);
     if (cas_issue(t, &name, key, body) && cas_former_follow(t, key)) {
         cas_answer(t, 200, body);
@@ -174,10 +160,12 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
                    : NULL;
     struct cas_strictest strictest = c->strictest;
     char *copy = OPENSSL_strdup(text);
+    uint64_t acl_version;
     struct cas_batch b;
 
     cas_strictest_take(&strictest, next);
     cas_batch_start(c, &b);
+    acl_version = cas_acl_advance(c, &b);
     cas_put_policy(&b, text, &strictest);
     cas_batch_audit(&b, t->r->now_s, "policy", "owner", "version %llu follows version %llu%s%s",
                     (unsigned long long)next->version, (unsigned long long)c->policy->version,
@@ -194,6 +182,7 @@ static void bring_policy(struct cas_turn *t, struct cas_policy *next, const char
     c->policy = next;
     c->policy_text = copy;
     c->strictest = strictest;
+    c->clients.version = acl_version;
     cas_answer(
         t, 200,
         json_pack("{s:I,s:s*}", "policy", (json_int_t)next->version, "at_restart", at_restart));
@@ -216,11 +205,12 @@ void cas_on_policy(struct cas_turn *t)
         return;
     }
     if (next->level > t->c->cluster.level) { /* LVL-8 */
-        cas_refuse(t, 409, "LEVEL",
-                   "a CAS of level %u, to which the cluster may still go back, could not read this "
-                   "policy; finish the upgrade first, or keep to the keys of that release, "
-                   "with hashes in lower case",
-                   t->c->cluster.level);
+        cas_refuse(
+            t, 409, "LEVEL",
+            "a CAS of level %u, to which the cluster may still go back, could not read this "
+            "policy; finish the upgrade first, or keep to the keys of that release, "
+            "with hashes in lower case, 64 clients at most, and %%3A for a colon in a prefix",
+            t->c->cluster.level);
         cas_policy_free(next);
         return;
     }
@@ -247,86 +237,6 @@ void cas_on_policy_text(struct cas_turn *t)
                    json_pack("{s:I,s:s}", "policy", (json_int_t)t->c->policy->version, "text",
                              t->c->policy_text));
     }
-}
-
-void cas_on_client(struct cas_turn *t)
-{
-    bool is_invited = json_object_get(t->body, "invite") != NULL;
-    struct cas_fleet fleet = t->c->fleet;
-    const char *text = NULL;
-    struct identity_name name = {.role = ROLE_CLIENT};
-    char who[96] = "owner";
-    EVP_PKEY *key = NULL;
-    json_t *body = NULL;
-    struct cas_batch b;
-
-    if ((!is_invited && !cas_is_owner(t)) || (text = cas_text(t, "name")) == NULL ||
-        (is_invited && !cas_invite_use(t, &fleet, text, who)) || !cas_is_founded(t) ||
-        (key = read_key(t)) == NULL) {
-        return;
-    }
-    if (!cas_policy_client(t->c->policy, text, &name.access) || cas_is_revoked(t->c, text) ||
-        strlen(text) > NAME_MAX_LEN) {
-        cas_refuse(t, 403, "CLIENT",
-                   "the policy names no client '%.64s', or it is revoked: a revoked name is "
-                   "never given out again",
-                   text);
-        EVP_PKEY_free(key);
-        return;
-    }
-    (void)snprintf(name.client, sizeof(name.client), "%s", text);
-    memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
-    body = cas_public(t->c);
-    if (!cas_issue(t, &name, key, body)) {
-        json_decref(body);
-        EVP_PKEY_free(key);
-        return;
-    }
-    cas_batch_start(t->c, &b);
-    cas_batch_audit(&b, t->r->now_s, "client", who, "a certificate for client %s", name.client);
-    if (is_invited) {
-        cas_fleet_put(&b, &fleet);
-    } else {
-        cas_former_pardon(t->c, &b, key);
-    }
-    if (cas_commit(t, &b)) {
-        t->c->fleet = fleet;
-        cas_answer(t, 200, body);
-    } else {
-        json_decref(body);
-    }
-    EVP_PKEY_free(key);
-}
-
-void cas_on_revoke(struct cas_turn *t)
-{
-    const char *name = NULL;
-    struct cas *c = t->c;
-    struct cas_batch b;
-
-    if (!cas_is_owner(t) || (name = cas_text(t, "name")) == NULL) {
-        return;
-    }
-    if (name[0] == '\0' || strlen(name) > NAME_MAX_LEN) {
-        cas_refuse(t, 400, "MALFORMED", "a name has 1 to %d bytes", NAME_MAX_LEN);
-        return;
-    }
-    if (!cas_is_revoked(c, name)) {
-        if (c->revoked_n == CAS_REVOKED_MAX) {
-            cas_refuse(t, 409, "FULL", "%d names are revoked already; replace the CA instead",
-                       CAS_REVOKED_MAX);
-            return;
-        }
-        cas_batch_start(c, &b);
-        cas_batch_put(&b, "revoked", name, json_pack("{s:I}", "at", (json_int_t)t->r->now_s));
-        cas_batch_audit(&b, t->r->now_s, "revoke", "owner", "%s", name);
-        if (!cas_commit(t, &b)) {
-            return;
-        }
-        (void)snprintf(c->revoked[c->revoked_n].name, sizeof(c->revoked[0].name), "%s", name);
-        c->revoked[c->revoked_n++].at_s = t->r->now_s;
-    }
-    cas_answer(t, 200, json_pack("{s:s}", "revoked", name));
 }
 
 struct audit {

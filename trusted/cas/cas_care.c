@@ -24,7 +24,8 @@ const struct cluster *cas_cluster(const struct cas *c)
 RESULT cas_caretaker_identity(const struct cas *c, uint64_t now_s, struct identity **ret,
                               struct explain *why)
 {
-    struct identity_name name = {.role = ROLE_CLIENT, .client = "cas-caretaker"};
+    struct identity_name name = {
+        .role = ROLE_CLIENT, .client = "cas-caretaker", .acl_version = CAS_ACL_EXEMPT};
     struct pki_pair pair = {0};
     enum err err;
 

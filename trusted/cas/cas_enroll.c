@@ -233,7 +233,7 @@ static bool admit(struct cas_turn *t, struct cas_fleet *next, struct register_wi
         return false;
     }
     w->node = w->node == 0 ? choose_node(t->c, w) : w->node;
-    if (!cas_invite_use(t, next, NULL, ret_who)) {
+    if (!cas_invite_use_for_machine(t, next, ret_who)) {
         return false;
     }
     if (!can_prove(t)) {
@@ -255,7 +255,7 @@ void cas_on_enroll(struct cas_turn *t)
     struct cas_change next = cas_change_start(t->c);
     const struct cas_machine *known;
     struct cas_machine m;
-    struct explain why = {"too many machines are absent; forget some with 'avocado member remove'"};
+    struct explain why = {"the cluster has too many machines; see 'avocado member remove'"};
     struct cas_batch b;
     enum err err = ERR_FULL;
     char who[96];
@@ -275,7 +275,8 @@ void cas_on_enroll(struct cas_turn *t)
         cas_refuse(t, 400, "USAGE", "%s", why.text);
         return;
     }
-    if (cas_fleet_set(&next.fleet, &m)) {
+    m.enrolled_s = t->c->clock.time_s;
+    if (cas_change_set_machine(&next, &m)) {
         err = cas_vacancies(t->c) > 0 ? take_seat(&next, &m.place, &why)
                                       : take_place(t, &next.reg, &m.place, &why);
     }

@@ -72,6 +72,7 @@ void cas_fleet_put(struct cas_batch *b, const struct cas_fleet *f)
 
         (void)hex_encode(f->machine[i].key_hash, EVIDENCE_KEY_HASH_LEN, hex);
         b->failed |= json_object_set_new(m, "key", json_string(hex)) != 0;
+        field_set_unsigned(m, "at", f->machine[i].enrolled_s);
         b->failed |= json_array_append_new(machines, m) != 0;
     }
     for (uint32_t i = 0; i < f->invites_n; i++) {
@@ -107,6 +108,7 @@ bool cas_fleet_read(struct cas_fleet *f, const json_t *row)
         const json_t *j = json_array_get(machines, f->machines_n);
         struct cas_machine *m = &f->machine[f->machines_n++];
 
+        m->enrolled_s = field_unsigned(j, "at");
         good = cas_place_read(j, 1, &m->place) && read_hash(json_object_get(j, "key"), m->key_hash);
     }
     while (good && f->invites_n < json_array_size(invites)) {
@@ -134,6 +136,31 @@ struct cas_change cas_change_start(const struct cas *c)
     next.reg = c->reg;
     next.fleet = c->fleet;
     return next;
+}
+
+static bool is_absent(const struct config_register *r, uint32_t node)
+{
+    return register_wish_find(r, node) == NULL && cas_find_member(&r->current, node) == NULL &&
+           cas_find_member(register_latest(r), node) == NULL;
+}
+
+bool cas_change_set_machine(struct cas_change *next, const struct cas_machine *m)
+{
+    const struct cas_machine *oldest = NULL;
+
+    if (cas_fleet_set(&next->fleet, m)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < next->fleet.machines_n; i++) {
+        const struct cas_machine *other = &next->fleet.machine[i];
+
+        if (is_absent(&next->reg, other->place.node) &&
+            (oldest == NULL || other->enrolled_s < oldest->enrolled_s)) {
+            oldest = other;
+        }
+    }
+    return oldest != NULL && cas_fleet_forget(&next->fleet, oldest->place.node) &&
+           cas_fleet_set(&next->fleet, m);
 }
 
 bool cas_change_commit(struct cas_turn *t, struct cas_change *next, struct cas_batch *b)

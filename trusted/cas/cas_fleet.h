@@ -19,6 +19,7 @@ enum {
 struct cas_machine {
     struct register_wish place;
     uint8_t key_hash[EVIDENCE_KEY_HASH_LEN]; /* zeros: it is run by hand and has no key */
+    uint64_t enrolled_s;
 };
 
 struct cas_invite {

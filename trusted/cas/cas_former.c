@@ -122,11 +122,12 @@ static bool follow_again(struct cas_turn *t, const struct cas_former *was,
         memcmp(f->key_hash, f->next, sizeof(f->next)) == 0) {
         cas_refuse(t, 403, "FORMER_KEY",
                    "the key of %s was renewed at %s, for another key than this one; if nobody of "
-                   "yours did that, revoke the name; else ask the owner for a certificate",
+                   "yours did that, it was stolen; 'avocado client rotate' gives a new one",
                    cas_who(t, who), attest_time_format(was->at_s, when));
         return false;
     }
     cas_batch_start(t->c, &b);
+    cas_note_certificate(t->c, t->name.client, &b);
     audit(t, &b, f, ", which another key has followed already");
     if (!cas_commit(t, &b)) {
         return false;
@@ -174,6 +175,7 @@ bool cas_former_follow(struct cas_turn *t, EVP_PKEY *next)
         return memcmp(was->next, f.next, sizeof(f.next)) == 0 || follow_again(t, was, &f);
     }
     cas_batch_start(t->c, &b);
+    cas_note_certificate(t->c, t->name.client, &b);
     audit(t, &b, &f, "");
     return memcmp(f.key_hash, f.next, sizeof(f.next)) != 0 ? remember(t, &b, &f)
                                                            : cas_commit(t, &b);

@@ -25,12 +25,14 @@ static json_int_t digest_of_addresses(const struct cluster *k)
 static json_t *edition(const struct cas *c)
 {
     return json_pack("[I,I,I,I]", (json_int_t)c->policy->version, (json_int_t)c->ca_step.n,
-                     (json_int_t)c->revoked_n, digest_of_addresses(&c->cluster));
+                     (json_int_t)c->clients.version, digest_of_addresses(&c->cluster));
 }
 
 void cas_on_edition(struct cas_turn *t)
 {
-    cas_answer(t, 200, json_pack("{s:o}", "edition", edition(t->c)));
+    cas_answer(
+        t, 200,
+        json_pack("{s:o,s:I}", "edition", edition(t->c), "acl", (json_int_t)t->c->clients.version));
 }
 
 static bool names_host(struct cas_turn *t, const char *host)
@@ -75,7 +77,8 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
         (void)snprintf(name.client, sizeof(name.client), "%.*s", NAME_MAX_LEN,
                        p->gateway.users[i].client);
         memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
-        if (cas_policy_client(p, name.client, &name.access) && !cas_is_revoked(t->c, name.client)) {
+        if (cas_rules_of(t->c, name.client, &name.access) != CAS_RULES_NONE &&
+            !cas_is_revoked(t->c, name.client)) {
             good = cas_issue(t, &name, X509_get0_pubkey(t->r->peer), issued);
             (void)json_object_set(clients, name.client, json_object_get(issued, "certificate"));
         }
@@ -83,6 +86,21 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
     json_decref(issued);
     (void)json_object_set_new(to, "clients", clients);
     return good;
+}
+
+/* The access list, and the client through which the gateway serves its users. */
+static bool add_acl(struct cas_turn *t, json_t *to)
+{
+    struct identity_name name = {
+        .role = ROLE_CLIENT, .client = "cas-gateway", .acl_version = CAS_ACL_EXEMPT};
+    json_t *list = cas_acl_json(t->c, true);
+
+    memcpy(name.cluster, t->c->cluster.id, sizeof(name.cluster));
+    if (json_object_set_new(to, "access_list", list) != 0) {
+        cas_answer(t, 503, NULL);
+        return false;
+    }
+    return !cas_acl_has_users(t->c) || cas_issue(t, &name, X509_get0_pubkey(t->r->peer), list);
 }
 
 static bool audit(struct cas_turn *t, const char *host, const char *by)
@@ -106,7 +124,8 @@ void cas_on_gateway(struct cas_turn *t)
         return;
     }
     body = cas_public(t->c);
-    if (!certify_host(t, host, body) || !certify_clients(t, body) || !audit(t, host, by)) {
+    if (!certify_host(t, host, body) || !certify_clients(t, body) || !add_acl(t, body) ||
+        !audit(t, host, by)) {
         json_decref(body);
         return;
     }

@@ -128,7 +128,8 @@ bool cas_heal(struct cas_turn *t)
         }
         if (cas_fleet_find(&next.fleet, node) == NULL) {
             /* If there is no room, the owner has to add the node when it is back. */
-            (void)cas_fleet_set(&next.fleet, &(struct cas_machine){.place = *wish});
+            (void)cas_change_set_machine(
+                &next, &(struct cas_machine){.place = *wish, .enrolled_s = c->clock.time_s});
         }
         (void)snprintf(t->to->log, sizeof(t->to->log),
                        "node %u was silent for more than %u s: the others take over", node,

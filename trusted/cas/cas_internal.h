@@ -10,6 +10,7 @@
 #include "trusted/cas/cas_programs.h"
 #include "trusted/cas/cas_troubles.h"
 #include "trusted/cas/cas_zones.h"
+#include "trusted/cas/clients/cas_clients.h"
 #include "trusted/cas/group/cas_box.h"
 #include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
@@ -34,6 +35,7 @@ struct cas_claim {
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
     uint64_t keys_lost, copied_keys;
+    uint64_t acl_version; /* of the access list that it enforces */
     struct node_memory memory;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
@@ -55,11 +57,6 @@ struct cas_las {
     uint8_t *spki; /* heap */
     size_t spki_n;
     uint64_t until_s;
-};
-
-struct cas_revoked {
-    char name[NAME_MAX_LEN + 1];
-    uint64_t at_s;
 };
 
 /* A client's key that another one has followed, CAS-42. */
@@ -106,9 +103,9 @@ struct cas {
     struct cas_clock clock;
     uint64_t backup_at_s, backup_tried_s; /* clock.time_s; only the first is stored */
     uint8_t owner_hash[EVIDENCE_KEY_HASH_LEN];
-    uint32_t las_n, revoked_n;
+    uint32_t las_n;
     struct cas_las las[CAS_LAS_MAX];
-    struct cas_revoked revoked[CAS_REVOKED_MAX];
+    struct cas_clients clients;
     uint32_t former_n;
     struct cas_former former[CAS_FORMER_MAX];
     struct cas_seats seats;
@@ -245,6 +242,8 @@ struct cas_change {
     struct cas_fleet fleet;
 };
 struct cas_change cas_change_start(const struct cas *c);
+/* cas_fleet_set; a full fleet first forgets the absent machine that was enrolled longest ago. */
+bool cas_change_set_machine(struct cas_change *next, const struct cas_machine *m);
 bool cas_change_commit(struct cas_turn *t, struct cas_change *next, struct cas_batch *b);
 /* The member of the configuration to hand out that is the node; NULL: none. */
 const struct cluster_member *cas_find_member(const struct cluster *c, json_int_t node);
@@ -280,9 +279,15 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
 void cas_on_health(struct cas_turn *t);
 
 /* cas_invite.c, cas_enroll.c. Where these return false, the answer is given. */
-/* Counts a use of the request's invite in `next`, for a client or (NULL) a machine. */
-bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *client,
-                    char ret_who[static 96]);
+/* These count a use of the request's invite in `next`. */
+bool cas_invite_use_for_machine(struct cas_turn *t, struct cas_fleet *next,
+                                char ret_who[static 96]);
+/* Returns the name to certify, or NULL. */
+const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next, const char *name,
+                                      char ret_who[static 96]);
+void cas_invite_hash(const char *secret, uint8_t ret[static SHA256_LEN]);
+/* Drops the invites that name this client. False: there were none. */
+bool cas_invite_drop_for(struct cas_fleet *f, const char *client);
 bool cas_invite_use_for_cas(struct cas_turn *t, struct cas_fleet *next, char ret_who[static 96]);
 /* How many machines the founding still waits for. */
 uint32_t cas_vacancies(const struct cas *c);
@@ -412,8 +417,6 @@ void cas_on_edition(struct cas_turn *t);
 void cas_on_renew(struct cas_turn *t);
 void cas_on_config(struct cas_turn *t);
 void cas_on_policy(struct cas_turn *t);
-void cas_on_client(struct cas_turn *t);
-void cas_on_revoke(struct cas_turn *t);
 void cas_on_epoch(struct cas_turn *t);
 void cas_on_report(struct cas_turn *t);
 void cas_on_member(struct cas_turn *t);
@@ -425,7 +428,8 @@ void cas_on_policy_text(struct cas_turn *t);
 bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *key, json_t *to);
 /* Configuration, CA, versions: what every member of the cluster may know. */
 json_t *cas_public(const struct cas *c);
-bool cas_is_revoked(const struct cas *c, const char *name);
+/* The public key in the request, or NULL and an answer. */
+EVP_PKEY *cas_read_key(struct cas_turn *t);
 
 /* cas_care.c: of a report. */
 void cas_care_hear(const struct cas_turn *t);

@@ -10,9 +10,9 @@
 
 enum { SECRET_BYTES = 16, ID_BYTES = 4, PLATFORM_MAX = 64 << 10 };
 
-static void hash_secret(const char *text, uint8_t ret[static SHA256_LEN])
+void cas_invite_hash(const char *secret, uint8_t ret[static SHA256_LEN])
 {
-    sha256(&(struct bytes){(const uint8_t *)text, strlen(text)}, 1, ret);
+    sha256(&(struct bytes){(const uint8_t *)secret, strlen(secret)}, 1, ret);
 }
 
 static const char *id_of(const struct cas_invite *v, char to[static 2 * ID_BYTES + 1])
@@ -26,24 +26,14 @@ static bool is_good(const struct cas *c, const struct cas_invite *v)
     return v->uses > 0 && cas_clock_dated(&c->clock) < v->until_s;
 }
 
-static bool covers(struct cas_turn *t, const struct cas_invite *v, const char *client)
+static bool is_for(struct cas_turn *t, bool is, const char *whom)
 {
-    if (client == NULL ? !v->for_machines : !v->for_clients) {
+    if (!is) {
         cas_refuse(t, 403, "INVITE",
                    "this invite is not for %s; the owner makes another with 'avocado invite'",
-                   client == NULL ? "machines" : "clients");
-        return false;
+                   whom);
     }
-    /* Where names carry rights, whoever chose his name would choose his rights. */
-    if (client != NULL && (v->client[0] != '\0' || t->c->policy->clients_n > 0) &&
-        strcmp(v->client, client) != 0) {
-        cas_refuse(t, 403, "INVITE",
-                   "this invite is not for client '%.64s'; log in with the --client that the "
-                   "owner gave to 'avocado invite'",
-                   client);
-        return false;
-    }
-    return true;
+    return is;
 }
 
 /* NULL: the answer is given. */
@@ -57,7 +47,7 @@ static const struct cas_invite *use(struct cas_turn *t, struct cas_fleet *next,
     if (secret == NULL) {
         return NULL;
     }
-    hash_secret(secret, hash);
+    cas_invite_hash(secret, hash);
     for (uint32_t i = 0; i < next->invites_n; i++) {
         struct cas_invite *v = &next->invite[i];
 
@@ -73,12 +63,48 @@ static const struct cas_invite *use(struct cas_turn *t, struct cas_fleet *next,
     return NULL;
 }
 
-bool cas_invite_use(struct cas_turn *t, struct cas_fleet *next, const char *client,
-                    char ret_who[static 96])
+bool cas_invite_use_for_machine(struct cas_turn *t, struct cas_fleet *next, char ret_who[static 96])
 {
     const struct cas_invite *v = use(t, next, ret_who);
 
-    return v != NULL && covers(t, v, client);
+    return v != NULL && is_for(t, v->for_machines, "machines");
+}
+
+/* Where names carry rights, a client that chose its name would choose its rights. */
+const char *cas_invite_use_for_client(struct cas_turn *t, struct cas_fleet *next, const char *name,
+                                      char ret_who[static 96])
+{
+    const struct cas_invite *v = use(t, next, ret_who);
+    const struct cas_record *r = cas_record_find(t->c, name);
+
+    if (v == NULL || !is_for(t, v->for_clients, "clients")) {
+        return NULL;
+    }
+    if (v->client[0] != '\0' && (field_flag(t->body, "any_name") || strcmp(v->client, name) == 0)) {
+        return v->client;
+    }
+    if (v->client[0] == '\0' && t->c->policy->clients_n == 0 &&
+        (r == NULL || !cas_record_is_added(r))) {
+        return name;
+    }
+    cas_refuse(t, 403, "INVITE",
+               "this invite is not for client '%.64s'; the owner makes one with 'avocado invite "
+               "--client NAME', or with 'avocado client add'",
+               name);
+    return NULL;
+}
+
+bool cas_invite_drop_for(struct cas_fleet *f, const char *client)
+{
+    const uint32_t before = f->invites_n;
+
+    f->invites_n = 0;
+    for (uint32_t i = 0; i < before; i++) {
+        if (strcmp(f->invite[i].client, client) != 0) {
+            f->invite[f->invites_n++] = f->invite[i];
+        }
+    }
+    return f->invites_n != before;
 }
 
 bool cas_invite_use_for_cas(struct cas_turn *t, struct cas_fleet *next, char ret_who[static 96])
@@ -173,7 +199,7 @@ static bool read_invite(struct cas_turn *t, struct cas_invite *v)
                    NAME_MAX_LEN, PLATFORM_MAX);
         return false;
     }
-    return true;
+    return v->client[0] == '\0' || cas_name_may_log_in(t, client, &(struct access){0});
 }
 
 static void make_invite(struct cas_turn *t, struct cas_invite *v)
@@ -191,7 +217,7 @@ static void make_invite(struct cas_turn *t, struct cas_invite *v)
     }
     entropy_fill(bytes, sizeof(bytes));
     (void)hex_encode(bytes, sizeof(bytes), secret);
-    hash_secret(secret, v->hash);
+    cas_invite_hash(secret, v->hash);
     next.fleet.invite[next.fleet.invites_n++] = *v;
     cas_batch_start(t->c, &b);
     cas_batch_audit(&b, t->r->now_s, "invite", "owner", "%s, %u uses until %s", id_of(v, id),

@@ -22,10 +22,14 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
 {
     uint32_t lifetime_s = t->c->policy->certificate_s;
     struct pki_dates dates = {cas_clock_dated(&t->c->clock), lifetime_s};
+    struct identity_name stamped = *name;
     struct explain why = {0};
     char *pem = NULL;
 
-    if (to == NULL || pki_issue_for(&t->c->ca, name, &dates, key, &pem, &why) != OK) {
+    if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {
+        stamped.acl_version = t->c->clients.version;
+    }
+    if (to == NULL || pki_issue_for(&t->c->ca, &stamped, &dates, key, &pem, &why) != OK) {
         cas_refuse(t, 400, "CERTIFICATE", "%s", to == NULL ? "out of memory" : why.text);
         return false;
     }
@@ -37,23 +41,21 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
 
 json_t *cas_public(const struct cas *c)
 {
-    json_t *revoked = json_array();
     uint8_t mark[CAS_MARK_LEN];
     char hex[2 * CAS_MARK_LEN + 1];
+    json_t *all;
 
     cas_store_mark(c->store, mark);
     (void)hex_encode(mark, sizeof(mark), hex);
-    for (uint32_t i = 0; i < c->revoked_n; i++) {
-        (void)json_array_append_new(revoked, json_string(c->revoked[i].name));
-    }
-    return json_pack("{s:s,s:I,s:b,s:s,s:s,s:I,s:I,s:I,s:s,s:i,s:I,s:I,s:o}", "ca", c->ca_bundle,
-                     "ca_step", (json_int_t)c->ca_step.n, "ca_changes",
-                     c->ca_other.cert_pem != NULL, "cluster", c->cluster_text, "signature",
-                     c->cluster_signature, "epoch", (json_int_t)c->cluster.epoch, "policy",
-                     (json_int_t)c->policy->version, "state_version",
-                     (json_int_t)cas_store_version(c->store), "state_mark", hex, "look_s",
-                     (int)cas_poll_s(c), "time", (json_int_t)c->clock.time_s, "date",
-                     (json_int_t)cas_clock_dated(&c->clock), "revoked", revoked);
+    all = json_pack("{s:s,s:I,s:b,s:s,s:s,s:I,s:I,s:I,s:s,s:i,s:I,s:I}", "ca", c->ca_bundle,
+                    "ca_step", (json_int_t)c->ca_step.n, "ca_changes", c->ca_other.cert_pem != NULL,
+                    "cluster", c->cluster_text, "signature", c->cluster_signature, "epoch",
+                    (json_int_t)c->cluster.epoch, "policy", (json_int_t)c->policy->version,
+                    "state_version", (json_int_t)cas_store_version(c->store), "state_mark", hex,
+                    "look_s", (int)cas_poll_s(c), "time", (json_int_t)c->clock.time_s, "date",
+                    (json_int_t)cas_clock_dated(&c->clock));
+    cas_acl_describe(c, all);
+    return all;
 }
 
 static void add_secrets(const struct cas *c, enum cas_role_kind role, json_t *to)
@@ -250,17 +252,24 @@ void cas_on_join(struct cas_turn *t)
     join_replica(t);
 }
 
-/* A place for a LAS: the one it had, else a new one. */
+static uint32_t las_max(const struct cas *c)
+{
+    return c->cluster.level < LEVEL_0_3 ? CAS_OLD_LAS_MAX : CAS_LAS_MAX;
+}
+
+/* A place for a LAS: the one it had, else that of a registration that has ended, else a new one. */
 static struct cas_las *las_place(struct cas_turn *t, const char *name)
 {
     struct cas *c = t->c;
+    struct cas_las *place = c->las_n < las_max(c) ? &c->las[c->las_n] : NULL;
 
     for (uint32_t i = 0; i < c->las_n; i++) {
         if (strcmp(c->las[i].name, name) == 0) {
             return &c->las[i];
         }
+        place = c->las[i].until_s < c->clock.time_s ? &c->las[i] : place;
     }
-    return c->las_n < CAS_LAS_MAX ? &c->las[c->las_n] : NULL;
+    return place;
 }
 
 static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind, const char *by)
@@ -272,7 +281,11 @@ static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(t->r->peer), &der);
 
     if (place == NULL || n <= 0) {
-        cas_refuse(t, 409, "FULL", "there are %d machines with a LAS already", CAS_LAS_MAX);
+        cas_refuse(t, 409, "FULL",
+                   "%u machines have a LAS that is registered; a registration ends one "
+                   "certificate_lifetime after its LAS",
+                   las_max(t->c));
+        OPENSSL_free(der);
         return false;
     }
     (void)snprintf(next.name, sizeof(next.name), "%s", name);
@@ -287,6 +300,9 @@ static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind
     }
     OPENSSL_free(der);
     cas_batch_start(t->c, &b);
+    if (place->name[0] != '\0' && strcmp(place->name, name) != 0) {
+        cas_batch_put(&b, "las", place->name, NULL);
+    }
     cas_put_las(&b, &next);
     cas_batch_audit(&b, t->r->now_s, "las", name, "attested for %u s by %s",
                     (unsigned)(next.until_s - cas_clock_dated(&t->c->clock)), by);
@@ -311,7 +327,7 @@ void cas_on_las(struct cas_turn *t)
     if (name == NULL) {
         return;
     }
-    if (strncmp(name, "las.", 4) != 0 || strlen(name) < 5 || strlen(name) > NAME_MAX_LEN ||
+    if (strncmp(name, "las.", 4) != 0 || strlen(name) < 5 || !identity_is_name(name) ||
         cas_is_revoked(t->c, name)) {
         cas_refuse(t, 400, "NAME",
                    "'%.64s' is no name of a LAS, or is revoked: permitted is las.NAME", name);

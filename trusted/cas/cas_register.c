@@ -226,6 +226,7 @@ void cas_on_report(struct cas_turn *t)
     claim->copied = groups_of(json_object_get(t->body, "copied"));
     claim->misses = cas_number(t->body, "misses");
     claim->outlives_losses = true;
+    claim->acl_version = field_unsigned(t->body, "acl");
     cas_hear_keys(claim, t->body);
     cas_limits_hear(claim, t->body);
     cas_troubles_hear_disk(t->c, claim->incarnation, t->body);

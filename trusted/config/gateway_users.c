@@ -84,11 +84,17 @@ static enum err get_name(const struct schema *s, const char *text, struct gatewa
     return OK;
 }
 
+bool gateway_is_password_hash(const char *text)
+{
+    return strncmp(text, "$y$", 3) == 0 && strlen(strrchr(text, '$') + 1) == DIGEST_LEN &&
+           strlen(text) <= GATEWAY_HASH_LEN && strspn(text, ALPHANUMERIC "./$") == strlen(text);
+}
+
 /* The complaint does not repeat the text, which may be the password itself. */
 static enum err get_hash(const struct schema *s, const char *text, struct gateway_user *u)
 {
-    if (strncmp(text, "$y$", 3) != 0 || strlen(strrchr(text, '$') + 1) != DIGEST_LEN ||
-        !copy_text(u->password_hash, sizeof(u->password_hash), text, ALPHANUMERIC "./$")) {
+    if (!gateway_is_password_hash(text) ||
+        !copy_text(u->password_hash, sizeof(u->password_hash), text, NULL)) {
         return schema_refuse(s, "password_hash", "something else",
                              "what 'avocado-gateway --hash-password' prints");
     }

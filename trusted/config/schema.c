@@ -53,17 +53,6 @@ static const char *after(const char *text, const char *prefix)
     return strncmp(text, prefix, n) == 0 ? text + n : NULL;
 }
 
-/* The last mention of a key: of two, the one too many. */
-static unsigned last_line(const struct yaml_scan *scan, const char *key)
-{
-    unsigned line = 0;
-
-    for (uint32_t i = 0; i < scan->keys_n; i++) {
-        line = strncmp(scan->keys[i].name, key, YAML_KEY_LEN) == 0 ? scan->keys[i].line : line;
-    }
-    return line;
-}
-
 /* libcyaml's complaint as our one line. */
 static void translate(const struct schema *s, const struct complaint *c, cyaml_err_t err)
 {
@@ -72,7 +61,7 @@ static void translate(const struct schema *s, const struct complaint *c, cyaml_e
 
     if (key != NULL) {
         explain(why, "line %u: %s: unknown key; remove it or correct its spelling",
-                last_line(&s->scan, key), key);
+                yaml_scan_last_line(&s->scan, key), key);
         return;
     }
     key = after(c->text, "Missing required mapping field: ");
@@ -115,7 +104,7 @@ RESULT schema_load(struct schema *s, const char *text, size_t n, const cyaml_sch
     void *raw = NULL;
     cyaml_err_t err;
 
-    TRY(yaml_scan(text, n, &s->scan, s->why));
+    TRY((s->may_be_long ? yaml_scan_long : yaml_scan)(text, n, &s->scan, s->why));
     err = cyaml_load_data((const uint8_t *)text, n, &config, kind, &raw, NULL);
     if (err != CYAML_OK || raw == NULL) {
         translate(s, &complaint, err);

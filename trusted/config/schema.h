@@ -16,6 +16,7 @@
 struct schema {
     const char *manual; /* where the schema is described */
     struct explain *why;
+    bool may_be_long;      /* It may have more than YAML_KEYS_MAX keys. */
     struct yaml_scan scan; /* filled by schema_load */
     uint32_t nth;          /* of several mappings in a list, the one being judged: 0, 1, ... */
 };

@@ -6,8 +6,16 @@
 #include <string.h>
 #include <yaml.h>
 
+struct search {
+    const char *key;
+    uint32_t nth;
+    uint32_t seen, nth_line, last_line;
+};
+
 struct walk {
-    struct yaml_scan *scan;
+    struct yaml_scan *scan; /* NULL in a search */
+    struct search *search;
+    bool may_be_long, is_long;
     struct explain *why;
     uint32_t documents, depth;
     struct {
@@ -34,6 +42,34 @@ static void step_over(struct walk *w)
     }
 }
 
+static void consider(struct search *s, const char *key, uint32_t line)
+{
+    if (strncmp(key, s->key, YAML_KEY_LEN) == 0) {
+        s->nth_line = s->seen++ == s->nth ? line : s->nth_line;
+        s->last_line = line;
+    }
+}
+
+static enum err on_key(struct walk *w, const yaml_event_t *e)
+{
+    const char *text = (const char *)e->data.scalar.value;
+    size_t n = e->data.scalar.length < YAML_KEY_LEN ? e->data.scalar.length : YAML_KEY_LEN;
+    struct yaml_scan *s = w->scan;
+
+    if (w->search != NULL) {
+        consider(w->search, text, line_of(e->start_mark));
+    } else if (s->keys_n < YAML_KEYS_MAX) {
+        memcpy(s->keys[s->keys_n].name, text, n);
+        s->keys[s->keys_n].name[n] = '\0';
+        s->keys[s->keys_n++].line = line_of(e->start_mark);
+    } else if (w->may_be_long) {
+        w->is_long = true;
+    } else {
+        return refuse(w, e->start_mark, "too many keys; is it the right file?");
+    }
+    return OK;
+}
+
 static enum err on_scalar(struct walk *w, const yaml_event_t *e)
 {
     const char *text = (const char *)e->data.scalar.value;
@@ -46,17 +82,7 @@ static enum err on_scalar(struct walk *w, const yaml_event_t *e)
         return refuse(w, e->start_mark, "a zero byte inside a value is not permitted; remove it");
     }
     if (w->level[w->depth].key_is_next) {
-        struct yaml_scan *s = w->scan;
-
-        if (s->keys_n == YAML_KEYS_MAX) {
-            return refuse(w, e->start_mark, "too many keys; is it the right file?");
-        }
-        if (n > YAML_KEY_LEN) {
-            n = YAML_KEY_LEN;
-        }
-        memcpy(s->keys[s->keys_n].name, text, n);
-        s->keys[s->keys_n].name[n] = '\0';
-        s->keys[s->keys_n++].line = line_of(e->start_mark);
+        TRY(on_key(w, e));
     }
     step_over(w);
     return OK;
@@ -130,10 +156,9 @@ static enum err refuse_text(const yaml_parser_t *p, const char *text, size_t n, 
     return ERR_MALFORMED;
 }
 
-RESULT yaml_scan(const char *text, size_t n, struct yaml_scan *ret, struct explain *why)
+static enum err walk(struct walk *w, const char *text, size_t n)
 {
-    struct yaml_scan scan = {0};
-    struct walk w = {.scan = &scan, .why = why};
+    struct explain *why = w->why;
     enum err err = OK;
     bool at_end = false;
     yaml_parser_t parser;
@@ -151,26 +176,60 @@ RESULT yaml_scan(const char *text, size_t n, struct yaml_scan *ret, struct expla
             break;
         }
         at_end = event.type == YAML_STREAM_END_EVENT;
-        err = on_event(&w, &event);
+        err = on_event(w, &event);
         yaml_event_delete(&event);
     }
     yaml_parser_delete(&parser);
-    if (err == OK && w.documents == 0) {
+    if (err == OK && w->documents == 0) {
         explain(why, "the file is empty");
         err = ERR_MALFORMED;
-    }
-    if (err == OK) {
-        *ret = scan;
     }
     return err;
 }
 
+static enum err scan_keys(struct walk w, const char *text, size_t n, struct yaml_scan *ret)
+{
+    struct yaml_scan scan = {0};
+
+    w.scan = &scan;
+    TRY(walk(&w, text, n));
+    scan.long_text = w.is_long ? text : NULL;
+    scan.long_n = w.is_long ? n : 0;
+    *ret = scan;
+    return OK;
+}
+
+RESULT yaml_scan(const char *text, size_t n, struct yaml_scan *ret, struct explain *why)
+{
+    return scan_keys((struct walk){.why = why}, text, n, ret);
+}
+
+RESULT yaml_scan_long(const char *text, size_t n, struct yaml_scan *ret, struct explain *why)
+{
+    return scan_keys((struct walk){.why = why, .may_be_long = true}, text, n, ret);
+}
+
+static struct search search(const struct yaml_scan *s, const char *key, uint32_t nth)
+{
+    struct search found = {.key = key, .nth = nth};
+    struct explain unused;
+
+    if (s->long_text != NULL) {
+        (void)walk(&(struct walk){.search = &found, .why = &unused}, s->long_text, s->long_n);
+        return found;
+    }
+    for (uint32_t i = 0; i < s->keys_n; i++) {
+        consider(&found, s->keys[i].name, s->keys[i].line);
+    }
+    return found;
+}
+
 uint32_t yaml_scan_line(const struct yaml_scan *s, const char *key, uint32_t nth)
 {
-    for (uint32_t i = 0; i < s->keys_n; i++) {
-        if (strncmp(s->keys[i].name, key, YAML_KEY_LEN) == 0 && nth-- == 0) {
-            return s->keys[i].line;
-        }
-    }
-    return 0;
+    return search(s, key, nth).nth_line;
+}
+
+uint32_t yaml_scan_last_line(const struct yaml_scan *s, const char *key)
+{
+    return search(s, key, 0).last_line;
 }

@@ -22,10 +22,17 @@ struct yaml_scan {
         char name[YAML_KEY_LEN + 1]; /* cut off */
         uint32_t line;               /* from 1 */
     } keys[YAML_KEYS_MAX];
+    /* Borrowed, of a text with more keys than these; its lines are found by reading it again. */
+    const char *long_text;
+    size_t long_n;
 };
 
 /* MALFORMED; *why says what and where. */
 RESULT yaml_scan(const char *text, size_t n, struct yaml_scan *ret, struct explain *why);
+/* The same for a text that may have any number of keys. */
+RESULT yaml_scan_long(const char *text, size_t n, struct yaml_scan *ret, struct explain *why);
+/* The line of the last mention of a key; 0 when there is none. */
+uint32_t yaml_scan_last_line(const struct yaml_scan *s, const char *key);
 /* The line of the nth (from 0) mention of a key; 0 when there is none. */
 uint32_t yaml_scan_line(const struct yaml_scan *s, const char *key, uint32_t nth);
 

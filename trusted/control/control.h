@@ -17,6 +17,7 @@
 
 #include "common/marks.h"
 #include "trusted/config/cluster.h"
+#include "trusted/control/acl.h"
 #include "trusted/control/identity.h"
 #include "trusted/rpc/rpc.h"
 
@@ -30,7 +31,6 @@ enum {
         CONTROL_STREAMS_MAX - CONTROL_UNPROVEN_MAX - CONTROL_WATCHERS_MAX - 4 * CLUSTER_MAX,
     CONTROL_WRITE_MAX = 16384,
     CONTROL_REPORT_MAX = CONTROL_MESSAGE_MAX - 1, /* longest text of control_report */
-    CONTROL_REVOKED_MAX = 256,
 };
 /* Pauses between dials double from redial_ns up to this. */
 static const uint64_t CONTROL_REDIAL_MAX_NS = UINT64_C(5000000000);
@@ -54,11 +54,6 @@ struct control_config {
     uint32_t index_key; /* of the host: how it knows indexes of ours (CTL-7); 0: it does not */
 };
 
-struct control_revoked {
-    uint32_t n;
-    char name[CONTROL_REVOKED_MAX][NAME_MAX_LEN + 1];
-};
-
 enum control_action_kind {
     /* Send `bytes` on `stream`, in order, all of them. Who does not read is closed by the driver:
      * control_closed() once more than 4 * CONTROL_MESSAGE_MAX bytes wait. */
@@ -69,6 +64,7 @@ enum control_action_kind {
      * tells the peer. */
     CONTROL_ACT_SESSION_OPEN,
     CONTROL_ACT_SESSION_CLOSE, /* shard `shard`: close session `index` */
+    CONTROL_ACT_SESSION_RULES, /* shard `shard`: session `index` has the rules `access` now */
     /* A newer configuration is in force: control_cluster(). Sessions with members were closed by
      * the actions before, new ones open by actions after this one. */
     CONTROL_ACT_RECONFIGURE,
@@ -133,9 +129,9 @@ RESULT control_set_identity(struct control *c, uint64_t now_ns, const struct ide
 /* The certificates of the CAs that are trusted from now on, for configurations of others, and their
  * signature of the configuration in force (`text`: ignored if it is another). Copied. CTL-11 */
 void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text, struct bytes sig);
-/* Clients of these names are refused from now on, and those that are connected lose their sessions.
- * All names that are revoked; copied. CTL-12 */
-void control_set_revoked(struct control *c, uint64_t now_ns, const struct control_revoked *all);
+/* Clients are judged by this list from now on, also those that are connected. Takes it over.
+ * CTL-12 */
+void control_set_acl(struct control *c, uint64_t now_ns, struct acl *list);
 
 /* DUR-6: sends the mark of our journal to the members that lack it, from level 2 on. */
 void control_tell_mark(struct control *c, uint64_t mark);

@@ -17,16 +17,6 @@ void control_name(const struct identity_name *n, char to[static 96])
     }
 }
 
-bool control_is_revoked(const struct control *c, const struct identity_name *n)
-{
-    for (uint32_t i = 0; i < c->revoked.n; i++) {
-        if (strcmp(c->revoked.name[i], n->client) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static uint8_t place_of(const struct cluster *cluster, uint32_t node)
 {
     for (uint8_t i = 0; i < cluster->members_n; i++) {
@@ -154,8 +144,10 @@ static bool check_room(struct control *c, struct stream *s)
 
 static bool check_client(struct control *c, struct stream *s, const struct control_message *hello)
 {
-    if (control_is_revoked(c, tls_peer(s->tls))) {
-        control_refuse(c, s, ERR_POLICY, CONTROL_REVOKED_TEXT);
+    const char *refusal = acl_judge(c->acl, tls_peer(s->tls), &(struct access){0});
+
+    if (refusal != NULL) {
+        control_refuse(c, s, ERR_POLICY, "%s", refusal);
         return false;
     }
     if (hello->epoch != 0 && hello->epoch != c->c.cluster->epoch) {
@@ -194,7 +186,7 @@ static void open_session(struct control *c, struct stream *s, uint32_t shard,
     e->member = s->member;
     e->role = s->role;
     if (s->role == ROLE_CLIENT) {
-        e->access = tls_peer(s->tls)->access;
+        (void)acl_judge(c->acl, tls_peer(s->tls), &e->access);
         e->member = account_of(tls_peer(s->tls)->client);
     }
     e->params = *p;

@@ -9,7 +9,7 @@
  *   control.c          streams: bytes in and out, time, dialing
  *   control_admit.c    who may have sessions: the checks after a handshake, CTL-3 and CTL-4
  *   control_config.c   another configuration, CTL-13
- *   control_names.c    our renewed certificate, revoked names, CTL-11 and CTL-12
+ *   control_names.c    our renewed certificate, the access list, CTL-11 and CTL-12
  *   control_queue.c    actions that wait for control_next, and the bound on log lines
  *   index_pool.c       connection indices of one shard
  *
@@ -143,7 +143,7 @@ struct control {
     bool has_time;
     uint64_t first_ns, now_ns;
     uint64_t first_s; /* Unix time at first_ns: that of the identity's loading */
-    struct control_revoked revoked;
+    struct acl *acl;  /* NULL until the CAS has told one */
     struct marks marks;
     struct queue queue;
     uint32_t log_tokens, log_left_out;
@@ -232,7 +232,5 @@ void control_admit(struct control *c, struct stream *s, const struct control_mes
 void control_admit_dialed(struct control *c, struct stream *s);
 /* "node 2 (incarnation 12)", "client alice" */
 void control_name(const struct identity_name *n, char to[static 96]);
-#define CONTROL_REVOKED_TEXT "its name is revoked; ask the cluster's owner for another"
-bool control_is_revoked(const struct control *c, const struct identity_name *n);
 
 #endif

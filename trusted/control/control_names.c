@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Names while the node runs: our own renewed, those of clients revoked. CTL-11, CTL-12 */
+/* Names while the node runs: our own renewed, those of clients judged anew. CTL-11, CTL-12 */
 #include "trusted/control/control_internal.h"
 
 #include "common/check.h"
@@ -59,17 +59,41 @@ void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text
     }
 }
 
-void control_set_revoked(struct control *c, uint64_t now_ns, const struct control_revoked *all)
+static void judge_again(struct control *c, struct stream *s, const struct acl *former)
 {
-    CHECK(all->n <= CONTROL_REVOKED_MAX);
+    struct access before, now;
+    const char *refusal = acl_judge(c->acl, tls_peer(s->tls), &now);
+
+    if (refusal != NULL) {
+        control_refuse(c, s, ERR_POLICY, "%s", refusal);
+        return;
+    }
+    (void)acl_judge(former, tls_peer(s->tls), &before);
+    if (!s->has_sessions || memcmp(&before, &now, sizeof(now)) == 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < s->index_n; i++) {
+        struct queued *e = control_queue_add(c, CONTROL_ACT_SESSION_RULES);
+
+        e->stream = s->id;
+        e->shard = control_shard_of(c, s, i);
+        e->index = s->index[i];
+        e->access = now;
+    }
+}
+
+void control_set_acl(struct control *c, uint64_t now_ns, struct acl *list)
+{
+    struct acl *former = c->acl;
+
     control_set_time(c, now_ns);
-    c->revoked = *all;
+    c->acl = list;
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
 
-        if (s != NULL && s->phase == STREAM_LIVE && s->role == ROLE_CLIENT &&
-            control_is_revoked(c, tls_peer(s->tls))) {
-            control_refuse(c, s, ERR_POLICY, CONTROL_REVOKED_TEXT);
+        if (s != NULL && s->phase == STREAM_LIVE && s->role == ROLE_CLIENT) {
+            judge_again(c, s, former);
         }
     }
+    acl_free(former);
 }

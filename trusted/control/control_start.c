@@ -110,6 +110,7 @@ void control_fini(struct control *c)
         index_pool_fini(&c->pools[i]);
     }
     control_queue_fini(c);
+    acl_free(c->acl);
     free(c->config);
     free(c->ca_pem);
     OPENSSL_cleanse(c, sizeof(*c));

@@ -28,7 +28,11 @@ struct identity_name {
     uint64_t epoch;                /* REPLICA */
     char client[NAME_MAX_LEN + 1]; /* CLIENT, SERVICE: letters, digits, '.', '_', '-' */
     struct access access;          /* CLIENT: what it may do */
+    uint64_t acl_version; /* CLIENT: of the access list that gave these rules, ACL-7; 0: none */
 };
+
+#define IDENTITY_NAME_RULE "a name has 1 to 63 letters, digits, '.', '_' and '-'"
+bool identity_is_name(const char *text); /* of a client or a service */
 
 struct identity; /* own certificate, key, trust anchor, and the SSL_CTX made of them */
 

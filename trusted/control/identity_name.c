@@ -31,12 +31,12 @@ static const char *read_number(const char *p, uint64_t max, uint64_t *ret)
     return p == NULL || *p == '0' ? NULL : decimal_prefix(p, max, ret);
 }
 
-static bool is_client_name(const char *p)
+bool identity_is_name(const char *text)
 {
-    size_t n = strlen(p);
+    size_t n = strlen(text);
 
     for (size_t i = 0; i < n; i++) {
-        char c = p[i];
+        char c = text[i];
 
         if ((c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '.' &&
             c != '_' && c != '-') {
@@ -72,7 +72,7 @@ RESULT identity_name_parse(const char *uri, struct identity_name *ret)
     if (client != NULL || service != NULL) {
         n.role = client != NULL ? ROLE_CLIENT : ROLE_SERVICE;
         client = client != NULL ? client : service;
-        if (!is_client_name(client)) {
+        if (!identity_is_name(client)) {
             return ERR_MALFORMED;
         }
         memcpy(n.client, client, strlen(client) + 1);
@@ -141,7 +141,12 @@ RESULT identity_name_of(X509 *cert, struct identity_name *ret)
     int critical = -1; /* -2: the extension is there twice, and NULL comes back */
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, &critical, NULL);
     enum err err = names == NULL ? ERR_MALFORMED : read_names(names, ret);
+    char version[24];
 
     GENERAL_NAMES_free(names);
+    if (err == OK && X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_serialNumber,
+                                               version, sizeof(version)) > 0) {
+        ret->acl_version = decimal_after(version, "");
+    }
     return err;
 }

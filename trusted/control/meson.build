@@ -1,4 +1,5 @@
 control_of_replicas = files(
+    'acl.c',
     'control.c',
     'control_admit.c',
     'control_config.c',

@@ -155,14 +155,19 @@ static void readable_name(const struct identity_name *n, char to[static 96])
     }
 }
 
-/* notBefore is the CA's, so the subject says when the certificate was issued. */
-static bool add_issued(X509 *cert, uint64_t now_s)
+static bool add_number(X509 *cert, int attribute, uint64_t number)
 {
     char text[24];
 
-    (void)snprintf(text, sizeof(text), "%llu", (unsigned long long)now_s);
-    return X509_NAME_add_entry_by_NID(X509_get_subject_name(cert), NID_dnQualifier, MBSTRING_ASC,
+    (void)snprintf(text, sizeof(text), "%llu", (unsigned long long)number);
+    return X509_NAME_add_entry_by_NID(X509_get_subject_name(cert), attribute, MBSTRING_ASC,
                                       (const unsigned char *)text, -1, -1, 0) == 1;
+}
+
+/* notBefore is the CA's, so the subject says when the certificate was issued. */
+static bool add_issued(X509 *cert, uint64_t now_s)
+{
+    return add_number(cert, NID_dnQualifier, now_s);
 }
 
 /* The certificate of `key` under that name. */
@@ -186,6 +191,7 @@ static enum err issue(const struct pki_pair *ca, const struct identity_name *nam
         !pki_cert_extend(cert, ca_cert, NID_subject_key_identifier, "hash") ||
         !pki_cert_extend(cert, ca_cert, NID_authority_key_identifier, "keyid:always") ||
         !add_names(cert, name) || !add_issued(cert, dates->now_s) ||
+        (name->acl_version != 0 && !add_number(cert, NID_serialNumber, name->acl_version)) ||
         X509_sign(cert, ca_key, EVP_sha256()) == 0) {
         err = pki_refuse(why, "a certificate cannot be made");
         X509_free(cert);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What clients whose certificates have rules may ask. docs/internals/protocol/access.md */
+#include "trusted/replica/replica_access.h"
+
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"
@@ -28,6 +30,16 @@ RESULT replica_access_keep(struct replica *r, uint32_t session, const struct acc
         replica_access_drop(r, r->access[slot]->session);
     }
     r->access[slot] = copy;
+    return OK;
+}
+
+/* A session stays marked when its rules are lifted, for its requests under way are. */
+RESULT replica_session_set_rules(struct replica *r, uint32_t index, const struct access *rules)
+{
+    if (rpc_session_mark(r->rpc, index, 0)) {
+        TRY(replica_access_keep(r, index, rules));
+        (void)rpc_session_mark(r->rpc, index, REPLICA_HAS_RULES);
+    }
     return OK;
 }
 

@@ -142,6 +142,8 @@ RESULT rpc_session_open(struct rpc *r, uint64_t now_ns, const struct rpc_session
 /* Calls in flight end with FAILED(CLOSED) events; wipes keys. With `say` a CLOSE frame is sent as
  * the very next datagram. Unknown index: nothing happens. */
 void rpc_session_close(struct rpc *r, uint32_t index, bool say);
+/* Sets these bits in the `user` of the session's further events. False: it is unknown. */
+bool rpc_session_mark(struct rpc *r, uint32_t index, uint64_t bits);
 
 /* Says a word (PING), so that the peer knows that we have the session; and whether one came. */
 void rpc_session_greet(struct rpc *r, uint32_t index);

@@ -157,6 +157,16 @@ static void seal_farewell(struct rpc *r, struct rpc_session *s)
     s->farewell_due = rpc_packet_seal(r, s, s->farewell, w.len);
 }
 
+bool rpc_session_mark(struct rpc *r, uint32_t index, uint64_t bits)
+{
+    struct rpc_session *s = rpc_session_find(r, index);
+
+    if (s != NULL) {
+        s->user |= bits;
+    }
+    return s != NULL;
+}
+
 void rpc_session_close(struct rpc *r, uint32_t index, bool say)
 {
     struct rpc_session *s = rpc_session_find(r, index);

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/copy_in.h"
 #include "trusted/crypto/entropy.h"
+#include "trusted/replica/replica_access.h"
 #include "trusted/wire/rpc_wire.h"
 
 #include <stdatomic.h>
@@ -80,6 +81,12 @@ static void run_command(struct shard *s, struct shard_command *c)
     case SHARD_SESSION_CLOSE:
         replica_session_close(s->replica, s->now_ns, c->index);
         note_unopened(s, c->index, false);
+        break;
+    case SHARD_SESSION_RULES:
+        if (replica_session_set_rules(s->replica, c->index, &c->access) != OK) {
+            replica_session_close(s->replica, s->now_ns, c->index);
+            note_unopened(s, c->index, true);
+        }
         break;
     case SHARD_RECONFIGURE:
         replica_reconfigure(s->replica, s->now_ns, &s->members);

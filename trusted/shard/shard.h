@@ -48,6 +48,7 @@ struct shard_config {
 enum shard_command_kind {
     SHARD_SESSION_OPEN = 1,
     SHARD_SESSION_CLOSE,
+    SHARD_SESSION_RULES,
     SHARD_RECONFIGURE, /* after the sessions with members were closed, before new ones open */
     SHARD_LEAVE,       /* replica_leave */
     SHARD_REPORT,      /* then abi_poll.notify is set and shard_report gives it */
@@ -57,8 +58,8 @@ struct shard_command {
     enum shard_command_kind kind;
     enum replica_peer_kind peer;           /* SESSION_OPEN */
     uint8_t member;                        /* SESSION_OPEN: as in struct replica_peer */
-    struct access access;                  /* SESSION_OPEN of a client */
-    uint32_t index;                        /* SESSION_CLOSE */
+    struct access access;                  /* SESSION_OPEN of a client, SESSION_RULES */
+    uint32_t index;                        /* SESSION_CLOSE, SESSION_RULES */
     const struct replica_members *members; /* RECONFIGURE; copied */
     struct hot_keys *hot;                  /* REPORT: filled before it is given, unless NULL */
     struct rpc_session_params params;      /* SESSION_OPEN; wiped inside once used, wipe yours */

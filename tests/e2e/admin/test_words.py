@@ -10,6 +10,7 @@ import textwrap
 from pathlib import Path
 
 from cluster import BUILD, OK, ROOT, USAGE, Case, Cluster, ClusterCase, on_terminal, run
+from emergency import emergency_policy
 
 COMMANDS = [line.split()[0] for line in run("avocado", "--help").stdout.decode().splitlines()
             if line.startswith("  ") and line[2].isalpha()]
@@ -66,10 +67,14 @@ class Policy(ClusterCase):
             file.write_bytes(b"version: 1\0")
             self.expect(self.policy("set", file), USAGE, "p.yaml is no text: it has zero bytes")
 
-    def test_no_name_looks_like_an_entry_of_the_log(self):
-        self.expect(self.policy("revoke", b"x\n2026-01-01T00:00:00Z  policy\x1b[2J"), OK)
-        log = self.expect(self.policy("audit"), OK, r"x\n2026-01-01T00:00:00Z  policy\x1b[2J").stdout
-        self.assertNotIn(b"\x1b", log)
+    def test_no_text_looks_like_an_entry_of_the_log(self):
+        forged = r"x\n2026-01-01T00:00:00Z  policy\x1b[2J"
+        refused = self.expect(self.policy("revoke", forged.encode().decode("unicode_escape")), USAGE, "is no name")
+        with Cluster(nodes=1) as c:
+            (c.dir / "next.yaml").write_text(emergency_policy(c, forged))
+            self.expect(run("avocado", "policy", "set", c.dir / "next.yaml", "--dir", c.dir), OK)
+            log = self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, forged).stdout
+        self.assertNotIn(b"\x1b", log + refused.stderr)
 
     def test_a_number_with_an_end_of_line(self):
         c = self.cluster

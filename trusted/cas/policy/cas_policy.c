@@ -9,10 +9,15 @@
 
 #include <openssl/crypto.h>
 
+#include <stdlib.h>
+
 enum {
     CERTIFICATE_MIN_S = 10,
-    CERTIFICATE_MAX_S = 366 * 86400,
     CERTIFICATE_DEFAULT_S = 86400,
+    /* What release 0.2 reads, LVL-8. */
+    OLD_TEXT_MAX = 256 << 10,
+    OLD_CLIENTS_MAX = 64,
+    OLD_CLIENT_ROLES_MAX = 16,
 };
 
 struct raw_list {
@@ -194,7 +199,7 @@ bool cas_policy_read_time(const char *text, uint32_t *ret_s)
         if (rest[0] == units[i].unit && rest[1] == '\0') {
             s *= units[i].s;
             *ret_s = (uint32_t)s;
-            return s >= CERTIFICATE_MIN_S && s <= CERTIFICATE_MAX_S;
+            return s >= CERTIFICATE_MIN_S && s <= CAS_CERTIFICATE_MAX_S;
         }
     }
     return false;
@@ -280,77 +285,103 @@ static enum err get_name(struct schema *s, const char *key, const char *text,
     return OK;
 }
 
-/* A role of clients; `ret` names it and holds its rules. */
-static enum err get_client_role(struct schema *s, const struct raw_client_role *raw,
-                                struct cas_client *ret)
+/* CAS_NO_CLIENT_ROLE: there is none. */
+static uint32_t find_client_role(const struct cas_policy *p, const char *name)
 {
-    struct cas_client r = {0};
+    for (uint32_t i = 0; i < p->client_roles_n; i++) {
+        if (strcmp(p->client_role[i].name, name) == 0) {
+            return i;
+        }
+    }
+    return CAS_NO_CLIENT_ROLE;
+}
 
-    TRY(get_name(s, "client_role", raw->client_role, r.name));
+static enum err add_client_role(struct schema *s, const struct raw_client_role *raw,
+                                struct cas_policy *to)
+{
+    struct cas_client_role *r = &to->client_role[to->client_roles_n];
+
+    if (to->client_roles_n == CAS_CLIENT_ROLES_MAX) {
+        return schema_refuse(s, "client_role", raw->client_role, "at most 4096 roles");
+    }
+    if (find_client_role(to, raw->client_role) != CAS_NO_CLIENT_ROLE) {
+        return schema_refuse(s, "client_role", raw->client_role, "each role once");
+    }
+    TRY(get_name(s, "client_role", raw->client_role, r->name));
     if (raw->may.n == 0) {
         return schema_refuse(s, "client_role", raw->client_role, "a role with rules under `may`");
     }
     for (uint32_t i = 0; i < raw->may.n; i++) {
-        if (access_add(&r.access, raw->may.v[i]) != OK) {
-            return schema_refuse(
-                s, "may", raw->may.v[i],
-                "up to 8 rules RIGHTS:PREFIX, as read,scan:orders/, with 200 bytes "
-                "of prefixes in all (docs/reference/policy.md)");
+        if (access_add_typed(&r->access, raw->may.v[i]) != OK) {
+            return schema_refuse(s, "may", raw->may.v[i],
+                                 ACCESS_RULES_PERMITTED " (docs/reference/policy.md)");
+        }
+        if (access_add(&(struct access){0}, raw->may.v[i]) != OK) {
+            to->level = LEVEL_0_3;
         }
     }
-    *ret = r;
+    to->client_roles_n++;
     return OK;
 }
 
-static enum err get_client_roles(struct schema *s, const struct raw *raw, struct cas_client *to)
+/* The index of the name, or where it would be inserted. */
+static uint32_t client_index(const struct cas_policy *p, const char *name)
 {
-    for (s->nth = 0; s->nth < raw->client_roles_count; s->nth++) {
-        const struct raw_client_role *from = &raw->client_roles[s->nth];
+    uint32_t low = 0, high = p->clients_n;
 
-        if (s->nth == CAS_CLIENT_ROLES_MAX) {
-            return schema_refuse(s, "client_role", from->client_role, "at most 16 roles");
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (strcmp(p->client[middle].name, name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
-        for (uint32_t i = 0; i < s->nth; i++) {
-            if (strcmp(to[i].name, from->client_role) == 0) {
-                return schema_refuse(s, "client_role", from->client_role, "each role once");
-            }
-        }
-        TRY(get_client_role(s, from, &to[s->nth]));
     }
-    return OK;
+    return low;
 }
 
-/* What the role of a client permits; none: everything. */
-static enum err get_access(const struct schema *s, const struct raw *raw,
-                           const struct cas_client *roles, const char *role, struct access *ret)
+static enum err add_client(struct schema *s, const struct raw_client *raw, struct cas_policy *to)
 {
-    for (uint32_t i = 0; role != NULL && i < raw->client_roles_count; i++) {
-        if (strcmp(roles[i].name, role) == 0) {
-            *ret = roles[i].access;
-            return OK;
-        }
+    struct cas_client c = {.role = CAS_NO_CLIENT_ROLE, .mentions = 1};
+    uint32_t i = client_index(to, raw->client);
+
+    if (s->nth == CAS_CLIENTS_MAX) {
+        return schema_refuse(s, "client", raw->client, "at most 10000 clients");
     }
-    return role == NULL ? OK
-                        : schema_refuse(s, "client", role, "a client_role that client_roles names");
+    TRY(get_name(s, "client", raw->client, c.name));
+    if (raw->client_role != NULL &&
+        (c.role = find_client_role(to, raw->client_role)) == CAS_NO_CLIENT_ROLE) {
+        return schema_refuse(s, "client", raw->client_role,
+                             "a client_role that client_roles names");
+    }
+    if (cas_policy_find_client(to, c.name) != NULL) {
+        to->client[i].mentions++;
+        return OK;
+    }
+    memmove(&to->client[i + 1], &to->client[i], (to->clients_n++ - i) * sizeof(c));
+    to->client[i] = c;
+    return OK;
 }
 
 static enum err get_clients(struct schema *s, const struct raw *raw, struct cas_policy *to)
 {
-    struct cas_client roles[CAS_CLIENT_ROLES_MAX] = {0};
-
-    TRY(get_client_roles(s, raw, roles));
-    to->client_roles_n = raw->client_roles_count;
-    for (s->nth = 0; s->nth < raw->clients_count; s->nth++) {
-        const struct raw_client *from = &raw->clients[s->nth];
-        struct cas_client *c = &to->client[to->clients_n];
-
-        if (to->clients_n == CAS_CLIENTS_MAX) {
-            return schema_refuse(s, "client", from->client, "at most 64 clients");
-        }
-        TRY(get_name(s, "client", from->client, c->name));
-        TRY(get_access(s, raw, roles, from->client_role, &c->access));
-        to->clients_n++;
+    to->client_role = calloc(raw->client_roles_count + 1, sizeof(*to->client_role));
+    to->client = calloc(raw->clients_count + 1, sizeof(*to->client));
+    if (to->client_role == NULL || to->client == NULL) {
+        explain(s->why, "out of memory");
+        return ERR_MALFORMED;
     }
+    for (s->nth = 0; s->nth < raw->client_roles_count; s->nth++) {
+        TRY(add_client_role(s, &raw->client_roles[s->nth], to));
+    }
+    for (s->nth = 0; s->nth < raw->clients_count; s->nth++) {
+        TRY(add_client(s, &raw->clients[s->nth], to));
+    }
+    if (raw->clients_count > OLD_CLIENTS_MAX || raw->client_roles_count > OLD_CLIENT_ROLES_MAX) {
+        to->level = LEVEL_0_3;
+    }
+    to->has_empty_clients = to->clients_n == 0 && yaml_scan_line(&s->scan, "clients", 0) != 0;
     return OK;
 }
 
@@ -470,7 +501,7 @@ static enum err get_policy(struct schema *s, const struct raw *raw, struct cas_p
 
 RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, struct explain *why)
 {
-    struct schema s = {.manual = "docs/reference/policy.md", .why = why};
+    struct schema s = {.manual = "docs/reference/policy.md", .why = why, .may_be_long = true};
     struct cas_policy *p = NULL;
     void *raw = NULL;
     enum err err = OK;
@@ -486,6 +517,7 @@ RESULT cas_policy_parse(const char *yaml, size_t n, struct cas_policy **ret, str
         err = ERR_MALFORMED;
     } else {
         err = get_policy(&s, raw, p);
+        p->level = n > OLD_TEXT_MAX || s.scan.long_text != NULL ? LEVEL_0_3 : p->level;
     }
     schema_free(&policy_schema, raw);
     if (err != OK) {
@@ -505,19 +537,39 @@ const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
     return now_s < p->emergency.until_s && rules->section[kind].given ? rules : NULL;
 }
 
+const struct cas_client *cas_policy_find_client(const struct cas_policy *p, const char *name)
+{
+    uint32_t i = client_index(p, name);
+
+    return i < p->clients_n && strcmp(p->client[i].name, name) == 0 ? &p->client[i] : NULL;
+}
+
 bool cas_policy_client(const struct cas_policy *p, const char *name, struct access *ret)
 {
-    for (uint32_t i = 0; i < p->clients_n; i++) {
-        if (strcmp(p->client[i].name, name) == 0) {
-            *ret = p->client[i].access;
+    const struct cas_client *c = cas_policy_find_client(p, name);
+
+    *ret = (struct access){0};
+    if (c != NULL && c->role != CAS_NO_CLIENT_ROLE) {
+        *ret = p->client_role[c->role].access;
+    }
+    return c != NULL || p->clients_n == 0;
+}
+
+bool cas_policy_mentions(const struct cas_policy *p, const char *name)
+{
+    for (uint32_t i = 0; i < p->gateway.users_n; i++) {
+        if (strcmp(p->gateway.users[i].client, name) == 0) {
             return true;
         }
     }
-    *ret = (struct access){0};
-    return p->clients_n == 0;
+    return cas_policy_find_client(p, name) != NULL;
 }
 
 void cas_policy_free(struct cas_policy *p)
 {
+    if (p != NULL) {
+        free(p->client);
+        free(p->client_role);
+    }
     OPENSSL_clear_free(p, sizeof(*p));
 }

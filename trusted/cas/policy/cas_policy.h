@@ -14,10 +14,11 @@
 #include "trusted/evidence/measure.h"
 
 enum {
-    CAS_POLICY_TEXT_MAX = 256 << 10,
+    CAS_POLICY_TEXT_MAX = 480 << 10, /* With every byte escaped it still fits a row. */
+    CAS_CERTIFICATE_MAX_S = 366 * 86400,
     CAS_EXECUTABLES_MAX = 16,
-    CAS_CLIENTS_MAX = 64,
-    CAS_CLIENT_ROLES_MAX = 16,
+    CAS_CLIENTS_MAX = 10000,
+    CAS_CLIENT_ROLES_MAX = 4096,
     CAS_SECRETS_MAX = 16,
     CAS_SECRET_LEN = 512,
     CAS_BACKUP_TEXT_LEN = 1024,
@@ -51,7 +52,14 @@ struct cas_role {
 
 struct cas_client { /* who may get a client's certificate */
     char name[NAME_MAX_LEN + 1];
-    struct access access; /* of its role; none: everything */
+    uint32_t role;     /* an index of cas_policy.client_role, or CAS_NO_CLIENT_ROLE: everything */
+    uint32_t mentions; /* Only the first counts. */
+};
+#define CAS_NO_CLIENT_ROLE UINT32_MAX
+
+struct cas_client_role {
+    char name[NAME_MAX_LEN + 1];
+    struct access access;
 };
 
 struct cas_secret {
@@ -87,7 +95,9 @@ struct cas_policy {
     uint32_t flush_ms; /* 0: synchronous */
     struct cas_emergency emergency;
     uint32_t clients_n, client_roles_n, secrets_n;
-    struct cas_client client[CAS_CLIENTS_MAX];
+    bool has_empty_clients;              /* `clients: []`, which admits every name */
+    struct cas_client *client;           /* heap, in the order of strcmp */
+    struct cas_client_role *client_role; /* heap */
     struct cas_secret secret[CAS_SECRETS_MAX];
     struct gateway_users gateway; /* GW-16 */
     char gateway_text[GATEWAY_TEXT_MAX + 1];
@@ -105,6 +115,9 @@ const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
 
 /* CAS-38: may this name have a client's certificate? *ret is what it may do. */
 bool cas_policy_client(const struct cas_policy *p, const char *name, struct access *ret);
+const struct cas_client *cas_policy_find_client(const struct cas_policy *p, const char *name);
+/* It is among the clients, or a user of the gateway acts as it. */
+bool cas_policy_mentions(const struct cas_policy *p, const char *name);
 
 /* The strictest rules that were ever in force. Their `products` are all that were ever accepted,
  * so none means that the role never accepted the kind. */

@@ -66,26 +66,31 @@ static RESULT check_configuration(const struct cluster *was, const struct cluste
     return OK;
 }
 
-static uint32_t times_listed(const struct cas_policy *p, const char *client)
+/* Why a further mention of this client has no effect; NULL: it has. */
+static const char *idle_client(const struct cas *c, const struct cas_client *client)
 {
-    uint32_t n = 0;
+    const struct cas_record *r = cas_record_find(c, client->name);
 
-    for (uint32_t i = 0; i < p->clients_n; i++) {
-        n += strcmp(p->client[i].name, client) == 0;
+    if (client->mentions > 1) {
+        return "only the first of a name counts; give one role all its rules";
     }
-    return n;
+    if (r != NULL && r->is_revoked) {
+        return "that name is revoked; bring it back with 'avocado client add' instead";
+    }
+    return r != NULL && r->has_rules
+               ? "it has its rules from 'avocado client', and stays a client without an entry"
+               : NULL;
 }
 
 static RESULT check_clients(const struct cas *c, const struct cas_policy *next, struct explain *why)
 {
     for (uint32_t i = 0; i < next->clients_n; i++) {
-        const char *name = next->client[i].name;
-        const uint32_t n = times_listed(next, name);
+        const struct cas_client *is = &next->client[i];
+        const struct cas_client *was = cas_policy_find_client(c->policy, is->name);
 
-        if (n > times_listed(c->policy, name) && (n > 1 || cas_is_revoked(c, name))) {
-            explain(why, "clients: the entry '%s' would have no effect: %s", name,
-                    n > 1 ? "only the first of a name counts; give one role all its rules"
-                          : "that name is revoked for good; choose another");
+        if (is->mentions > (was == NULL ? 0 : was->mentions) && idle_client(c, is) != NULL) {
+            explain(why, "clients: the entry '%s' would have no effect: %s", is->name,
+                    idle_client(c, is));
             return ERR_POLICY;
         }
     }
@@ -171,6 +176,9 @@ RESULT cas_policy_has_effect(const struct cas *c, const struct cas_policy *next,
          "flush_interval", "nothing is flushed without `durable: yes`"},
         {next->clients_n == 0 && next->client_roles_n > now->client_roles_n, "client_roles",
          "without `clients` every name has all rights; list the clients with their roles"},
+        {next->has_empty_clients && !now->has_empty_clients, "clients",
+         "an empty list admits every name, as no list does; to admit only the clients that you "
+         "add, list the client `owner`"},
         {!next->role[CAS_ROLE_GATEWAY].given && next->gateway_text[0] != '\0' &&
              strcmp(next->gateway_text, now->gateway_text) != 0,
          "gateway",

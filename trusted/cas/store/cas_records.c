@@ -243,6 +243,10 @@ static enum err read_meta(struct load *l, const char *id, const json_t *j)
         l->c->ca_other.key_pem = key[0] == '\0' ? NULL : OPENSSL_strdup(key);
         return l->c->ca_other.cert_pem == NULL ? ERR_IO : OK;
     }
+    if (strcmp(id, "acl") == 0) {
+        l->c->clients.version = field_unsigned(j, "version");
+        return OK;
+    }
     if (strcmp(id, "clock") == 0) {
         cas_clock_take(&l->c->clock, j);
         return OK;
@@ -318,19 +322,6 @@ static enum err read_las(struct load *l, const char *name, const json_t *j)
     return las->spki == NULL ? ERR_MALFORMED : OK;
 }
 
-static enum err read_revoked(struct load *l, const char *name, const json_t *j)
-{
-    struct cas_revoked *r = &l->c->revoked[l->c->revoked_n];
-
-    if (l->c->revoked_n == CAS_REVOKED_MAX) {
-        return ERR_FULL;
-    }
-    (void)snprintf(r->name, sizeof(r->name), "%.63s", name);
-    r->at_s = (uint64_t)field_number(j, "at");
-    l->c->revoked_n++;
-    return OK;
-}
-
 /* CAS-25: the chain is followed at every start. */
 static enum err read_audit(struct load *l, json_t *j)
 {
@@ -401,8 +392,8 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
     if (strcmp(row->table, "las") == 0) {
         return read_las(l, row->id, j);
     }
-    if (strcmp(row->table, "revoked") == 0) {
-        return read_revoked(l, row->id, j);
+    if (strcmp(row->table, "client") == 0 || strcmp(row->table, "revoked") == 0) {
+        return cas_record_read(l->c, row->table, row->id, j) ? OK : ERR_MALFORMED;
     }
     if (strcmp(row->table, "backup") == 0) {
         l->c->backup_at_s = (uint64_t)field_number(j, "at");

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_ACCESS_CLIENT_H
+#define CLI_ACCESS_CLIENT_H
+
+/* What the parts of `avocado client` share. */
+
+#include "admin/owner.h"
+#include "trusted/access/access.h"
+
+struct client_command {
+    struct cli *cli;
+    struct owner owner;
+    struct cas_link cas;
+    const char *order, *name;
+    struct access rules;
+    bool has_all_rights, wants_password, is_gateway, is_no_gateway, force;
+    const char *password_file, *out;
+};
+
+/* ---- client_show.c ---- */
+
+/* Takes `body` over. NULL: the failure is reported, and *ret_code is what to return. */
+json_t *client_ask(const struct client_command *k, const char *path, json_t *body, int *ret_code);
+/* The same for {"client": the client or null, "nodes": what each enforces}. */
+json_t *client_look_up(const struct client_command *k, int *ret_code);
+/* Of a client as the CAS describes it: "everything", or its rules. */
+void client_print_rules(const json_t *client);
+/* These return exit codes. */
+int client_list(struct client_command *k);
+int client_show(struct client_command *k);
+
+/* ---- client_change.c: add, grant, rotate and revoke ---- */
+
+int client_change(struct client_command *k);
+
+#endif

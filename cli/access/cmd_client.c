@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado client: who may use the cluster, and for what. This file reads the command line. */
+#include "cli/access/client.h"
+#include "trusted/control/identity.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum takes { TAKES_RULES = 1, TAKES_PASSWORD = 2, TAKES_OUT = 4, TAKES_FORCE = 8 };
+
+static const struct order {
+    const char *name;
+    unsigned takes;
+    int (*run)(struct client_command *k);
+} orders[] = {
+    {"list", 0, client_list},
+    {"show", 0, client_show},
+    {"add", TAKES_RULES | TAKES_PASSWORD | TAKES_OUT, client_change},
+    {"grant", TAKES_RULES | TAKES_PASSWORD | TAKES_FORCE, client_change},
+    {"rotate", TAKES_PASSWORD | TAKES_OUT | TAKES_FORCE, client_change},
+    {"revoke", TAKES_FORCE, client_change},
+};
+
+/* NULL, or what is wrong. */
+static const char *add_rule(struct access *to, const char *rule)
+{
+    const enum err err = access_add_typed(to, rule);
+
+    if (err == ERR_TOO_BIG) {
+        return "a client has up to 8 rules, with 200 bytes of prefixes in all";
+    }
+    if (err != OK && strpbrk(rule, "*?[") != NULL) {
+        return "a prefix is no pattern: 'user:' covers every key that begins so";
+    }
+    return err == OK ? NULL
+                     : "a rule is RIGHTS:PREFIX, with rights of read,write,scan,status in this "
+                       "order; in a prefix write %XX for bytes other than letters, digits and "
+                       "._~-/" ACCESS_TYPED;
+}
+
+static const char *take_prefix(void *rules, const char *prefix)
+{
+    char rule[ACCESS_RULE_TEXT + 4];
+
+    if (prefix[0] == '\0') { /* An unset variable of a script must not grant every key. */
+        return "it is empty; for every key give the rule read,write,scan: or --all";
+    }
+    (void)snprintf(rule, sizeof(rule), "read,write,scan:%s", prefix);
+    return add_rule(rules, rule);
+}
+
+/* NULL if the options fit the order and each other. */
+static const char *misfit(const struct client_command *k, const struct order *o)
+{
+    const bool has_rules = k->rules.rules_n > 0 || k->has_all_rights;
+    const bool has_role = k->is_gateway || k->is_no_gateway;
+    const bool has_password = k->wants_password || k->password_file != NULL;
+
+    if ((has_rules || has_role) && (o->takes & TAKES_RULES) == 0) {
+        return "only 'add' and 'grant' take rules, --prefix, --all and --gateway";
+    }
+    if (has_password && (o->takes & TAKES_PASSWORD) == 0) {
+        return "only 'add', 'grant' and 'rotate' take a password";
+    }
+    if (k->out != NULL && (o->takes & TAKES_OUT) == 0) {
+        return "only 'add' and 'rotate' take --out";
+    }
+    if (k->force && (o->takes & TAKES_FORCE) == 0) {
+        return "only 'grant', 'rotate' and 'revoke' take --force";
+    }
+    if ((k->rules.rules_n > 0 && k->has_all_rights) || (k->is_gateway && k->is_no_gateway) ||
+        (k->wants_password && k->password_file != NULL)) {
+        return "give only one of --all and rules, of --gateway and --no-gateway, and of --password "
+               "and --password-file";
+    }
+    if (strcmp(o->name, "grant") == 0 && !has_rules && !has_role && !has_password) {
+        return "say what to grant: --prefix PREFIX, rules, --all, --password or --gateway";
+    }
+    return NULL;
+}
+
+static int read_operands(struct client_command *k, const struct order *o, char **words, int n)
+{
+    const char *wrong;
+
+    if ((n == 0) != (o->run == client_list) || (n > 1 && (o->takes & TAKES_RULES) == 0)) {
+        return cli_fail(k->cli, CLI_USAGE, "USAGE", "'client %s' takes %s", o->name,
+                        o->run == client_list ? "no name" : "one name");
+    }
+    if (n > 0 && !identity_is_name(words[0])) {
+        return cli_fail(k->cli, CLI_USAGE, "USAGE",
+                        "'%.80s' is no name of a client: " IDENTITY_NAME_RULE, words[0]);
+    }
+    for (int i = 1; i < n; i++) {
+        /* The word is not repeated if it may be a password. */
+        if (k->wants_password && strchr(words[i], ':') == NULL) {
+            return cli_fail(k->cli, CLI_USAGE, "USAGE",
+                            "--password takes no value but makes one up; to choose your own, use "
+                            "--password-file");
+        }
+        wrong = add_rule(&k->rules, words[i]);
+        if (wrong != NULL) {
+            return cli_fail(k->cli, CLI_USAGE, "USAGE", "'%.80s': %s", words[i], wrong);
+        }
+    }
+    k->order = o->name;
+    k->name = n == 0 ? NULL : words[0];
+    wrong = misfit(k, o);
+    return wrong == NULL ? CLI_OK : cli_fail(k->cli, CLI_USAGE, "USAGE", "%s", wrong);
+}
+
+int cmd_client(struct cli *c, int argc, char **argv)
+{
+    struct client_command k = {.cli = c};
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = CALL_OPTION("prefix", "PREFIX", take_prefix, &k.rules,
+                                      "it may read, write and scan these keys; may be repeated"),
+        FLAG_OPTION("all", &k.has_all_rights, "it may do everything"),
+        FLAG_OPTION("password", &k.wants_password, "make up a password for gateways, and print it"),
+        TEXT_OPTION("password-file", "FILE", &k.password_file,
+                    "take the password from this file; '-' is standard input"),
+        TEXT_OPTION(
+            "out", "FILE", &k.out,
+            "write its client.yaml, key and certificate here instead of printing an invite"),
+        FLAG_OPTION("gateway", &k.is_gateway,
+                    "a gateway that runs as this client serves the other clients"),
+        FLAG_OPTION("no-gateway", &k.is_no_gateway, "take that back"),
+        FLAG_OPTION("force", &k.force, "accept a name of which the CAS has no record"),
+        {0},
+    };
+    const struct order *o = orders, *end = orders + sizeof(orders) / sizeof(orders[0]);
+    int rest, code;
+
+    owner_options(&k.owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"client", specs, 1, INT_MAX}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    while (o < end && strcmp(o->name, argv[rest]) != 0) {
+        o++;
+    }
+    if (o == end) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "'%.32s' is none of add, list, show, grant, rotate and revoke", argv[rest]);
+    }
+    code = read_operands(&k, o, argv + rest + 1, argc - rest - 1);
+    code = code == CLI_OK ? owner_open(c, &k.owner, &k.cas) : code;
+    code = code == CLI_OK ? o->run(&k) : code;
+    cas_link_close(&k.cas);
+    return code;
+}

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef DAEMONS_ENROLL_ACL_JSON_H
+#define DAEMONS_ENROLL_ACL_JSON_H
+
+/* Reads the access list from the answers of the CAS. ACL-7 */
+
+#include "trusted/control/acl.h"
+
+#include <jansson.h>
+
+/* From the answer to GET /v1/acl. NULL: it is malformed, or there is no memory. */
+struct acl *acl_from_json(const json_t *answer);
+/* From the names that a CAS of release 0.2 or earlier lists as "revoked". NULL: no memory. */
+struct acl *acl_from_revoked(const json_t *names);
+
+#endif

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""avocado client: each change of access is one command, and reaches open sessions. ACL-7 to ACL-9"""
+
+import json
+import shutil
+
+from cluster import NOT_FOUND, OK, REFUSED, USAGE, ClusterCase, run
+from gateway import Gateway
+
+
+class ClientsCase(ClusterCase):
+    def client(self, *words, **kw):
+        return run("avocado", "client", *words, "--dir", self.cluster.dir, **kw)
+
+    def ordered(self, *words, **kw):
+        return json.loads(self.expect(self.client(*words, "--json", **kw), OK).stdout)
+
+    def added(self, name, *words):
+        yaml = self.cluster.base / name / "client.yaml"
+        self.ordered("add", name, *words, "--out", yaml)
+        return yaml
+
+    def log_in(self, invite, yaml):
+        cas = (self.cluster.dir / "cas/address").read_text().strip()
+        return run("avocado", "login", cas, "--invite", invite, "--out", yaml)
+
+
+def put(yaml, key):
+    return run("avocado", "--cluster", yaml, "put", key, "x")
+
+
+class Certificates(ClientsCase):
+    def test_a_leaked_key_is_replaced_under_its_name(self):
+        yaml, stolen = (self.cluster.base / name / "client.yaml" for name in ("web", "stolen"))
+        invite = self.ordered("add", "web", "--prefix", "web:", "read:prices:")["invite"]
+        self.expect(self.log_in(invite, yaml), OK, "Logged in as web")
+        self.expect(put(yaml, "web:1"), OK)
+        self.expect(put(yaml, "prices:1"), REFUSED)
+        self.expect(self.client("list"), OK, "read,write,scan:web: read:prices:")
+        shutil.copytree(yaml.parent, stolen.parent)
+
+        rotated = self.ordered("rotate", "web")
+        self.assertEqual(rotated["nodes_behind"], [])
+        self.expect(self.log_in(invite, yaml), REFUSED, "invite")
+        self.expect(self.log_in(rotated["invite"], yaml), OK, "Logged in as web")
+        self.expect(put(yaml, "web:1"), OK)
+        self.expect(put(stolen, "web:1"), REFUSED, "its key is revoked")
+        self.expect(run("avocado", "renew", "--cluster", stolen), REFUSED, "revoked")
+
+        self.expect(self.client("revoke", "web"), OK, "Every node enforces this")
+        self.expect(put(yaml, "web:1"), REFUSED, "its name is revoked")
+        self.expect(run("avocado", "invite", "--client", "web", "--dir", self.cluster.dir), REFUSED, "client add")
+        self.added("web", "--prefix", "web:")
+        self.expect(put(yaml, "web:1"), OK)
+
+    def test_rules_change_under_an_open_session(self):
+        """The gateway stands for an application that keeps its sessions."""
+        yaml = self.added("app", "--all")
+        with Gateway(self.cluster, users=[{"user": "default", "uid": "own", "client": yaml}]) as g, g.connect() as r:
+            self.assertEqual(r("SET", "b:1", 1), "OK")
+            self.expect(self.client("grant", "app", "--prefix", "a:"), OK, "This replaces: everything")
+            self.assertEqual([r("SET", "a:1", 1), r("SET", "b:1", 1).code], ["OK", "NOPERM"])
+            self.expect(put(yaml, "b:1"), REFUSED)
+            self.ordered("grant", "app", "--prefix", "b:")
+            self.eventually("the wider rules hold", lambda: r("SET", "b:1", 1) == "OK")
+
+    def test_mistakes_change_nothing(self):
+        before = self.ordered("list")
+        for order in ("revoke", "rotate"):
+            self.expect(self.client(order, "wbe"), REFUSED, "there is no client 'wbe'")
+        self.expect(self.client("show", "wbe"), NOT_FOUND)
+        self.expect(self.client("add", "owner", "--all"), REFUSED, "already")
+        for words, said in ((("add", "web-1\r", "--all"), "is no name"), (("add", "x"), "--prefix"),
+                            (("add", "x", "--prefix", ""), "empty"), (("add", "x", "--prefix", "x:*"), "no pattern"),
+                            (("add", "x", "write,read:x"), "in this order"), (("grant", "owner"), "what to grant"),
+                            (("add", "x", "--all", "--password", "hunter2"), "--password-file"),
+                            (("add", "x", "--all", "--password-file", "/dev/null"), "one line"),
+                            (("revoke", "owner", "--all"), "only 'add' and 'grant'")):
+            self.assertNotIn(b"hunter2", self.expect(self.client(*words), USAGE, said).stderr)
+        self.assertEqual(self.ordered("list"), before)
+
+    def test_the_folder_of_the_owner_gets_its_new_key(self):
+        old = (self.cluster.dir / "client.yaml").parent
+        before = {p: p.read_bytes() for p in old.rglob("client.key")}
+        self.assertNotIn("invite", self.ordered("rotate", "owner"))
+        self.assertNotEqual({p: p.read_bytes() for p in before}, before)
+        self.expect(self.cluster.avocado("put", "k", "v"), OK)

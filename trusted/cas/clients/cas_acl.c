@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The access list: what the policy and the records together say of each client. ACL-7, ACL-9 */
+#include "os/json_field.h"
+#include "trusted/cas/cas_internal.h"
+
+enum { VERSIONS_PER_S = 1000 };
+
+enum cas_rules_source cas_rules_of(const struct cas *c, const char *name, struct access *ret)
+{
+    const struct cas_record *r = cas_record_find(c, name);
+
+    if (r != NULL && r->has_rules) {
+        *ret = r->rules;
+        return CAS_RULES_OWN;
+    }
+    if (!cas_policy_client(c->policy, name, ret)) {
+        return CAS_RULES_NONE;
+    }
+    return c->policy->clients_n == 0 ? CAS_RULES_OPEN : CAS_RULES_POLICY;
+}
+
+bool cas_is_revoked(const struct cas *c, const char *name)
+{
+    const struct cas_record *r = cas_record_find(c, name);
+
+    return r != NULL && r->is_revoked;
+}
+
+static bool is_replaced(const struct cas *c, const struct identity_name *certificate)
+{
+    const struct cas_record *r = cas_record_find(c, certificate->client);
+
+    return r != NULL && certificate->role == ROLE_CLIENT && certificate->acl_version < r->since;
+}
+
+bool cas_acl_admits(struct cas_turn *t)
+{
+    if (cas_is_revoked(t->c, t->name.client)) {
+        cas_refuse(t, 403, "REVOKED", "'%s' is revoked", t->name.client);
+        return false;
+    }
+    if (is_replaced(t->c, &t->name)) {
+        cas_refuse(t, 403, "REVOKED",
+                   "this key of '%s' is revoked; log in again with a new invite from the owner",
+                   t->name.client);
+        return false;
+    }
+    return true;
+}
+
+/* The time is part of it so that, after a rollback of our state, the next version is still above
+ * those in the certificates of the lost history. */
+uint64_t cas_acl_advance(const struct cas *c, struct cas_batch *b)
+{
+    const uint64_t by_time = c->clock.time_s * VERSIONS_PER_S;
+    const uint64_t next = by_time > c->clients.version ? by_time : c->clients.version + 1;
+    json_t *row = json_pack("{s:I}", "version", (json_int_t)next);
+
+    b->failed |= row == NULL;
+    cas_batch_put(b, "meta", "acl", row);
+    return next;
+}
+
+void cas_acl_describe(const struct cas *c, json_t *to)
+{
+    json_t *revoked = json_array();
+
+    for (uint32_t i = 0; i < c->clients.n && json_array_size(revoked) < CAS_OLD_REVOKED_MAX; i++) {
+        if (c->clients.record[i].is_revoked) {
+            (void)json_array_append_new(revoked, json_string(c->clients.record[i].name));
+        }
+    }
+    (void)json_object_set_new(to, "revoked", revoked);
+    field_set_unsigned(to, "acl", c->clients.version);
+}
+
+static bool is_user(const struct cas_record *r)
+{
+    return r->has_rules || r->password_hash[0] != '\0';
+}
+
+bool cas_acl_has_users(const struct cas *c)
+{
+    for (uint32_t i = 0; i < c->clients.n; i++) {
+        if (is_user(&c->clients.record[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An entry that lacked a part would permit more, so the result is NULL unless it is complete. */
+static json_t *entry_of(const struct cas *c, const char *name, bool with_roles)
+{
+    const struct cas_client *listed = cas_policy_find_client(c->policy, name);
+    const struct cas_record *r = cas_record_find(c, name);
+    struct access rules;
+    const enum cas_rules_source source = cas_rules_of(c, name, &rules);
+    json_t *e;
+
+    /* The commands of the owner must not lose their client by an edit of the policy. */
+    if (cas_is_revoked(c, name) ||
+        (source == CAS_RULES_NONE && strcmp(name, CAS_OWNER_CLIENT) != 0)) {
+        return json_pack("{s:b}", "revoked", true);
+    }
+    if (source == CAS_RULES_POLICY && with_roles && listed->role != CAS_NO_CLIENT_ROLE) {
+        e = json_pack("{s:I}", "role", (json_int_t)listed->role);
+    } else if (source == CAS_RULES_POLICY || source == CAS_RULES_OWN) {
+        e = json_pack("{s:o}", "may", cas_rules_json(&rules));
+    } else {
+        e = json_object();
+    }
+    if (r != NULL && r->since != 0 &&
+        json_object_set_new(e, "since", json_integer((json_int_t)r->since)) != 0) {
+        json_decref(e);
+        return NULL;
+    }
+    return e;
+}
+
+json_t *cas_acl_json(const struct cas *c, bool with_users)
+{
+    const struct cas_policy *p = c->policy;
+    json_t *roles = json_array(), *clients = json_object();
+    json_t *users = with_users ? json_object() : NULL, *list;
+    int failed =
+        json_object_set_new(clients, CAS_OWNER_CLIENT, entry_of(c, CAS_OWNER_CLIENT, true));
+
+    for (uint32_t i = 0; i < p->client_roles_n; i++) {
+        failed |= json_array_append_new(roles, cas_rules_json(&p->client_role[i].access));
+    }
+    for (uint32_t i = 0; i < p->clients_n; i++) {
+        const char *name = p->client[i].name;
+
+        failed |= json_object_set_new(clients, name, entry_of(c, name, true));
+    }
+    for (uint32_t i = 0; i < c->clients.n; i++) {
+        const struct cas_record *r = &c->clients.record[i];
+
+        if (r->is_revoked || r->since != 0 || is_user(r)) {
+            failed |= json_object_set_new(clients, r->name, entry_of(c, r->name, true));
+        }
+        if (with_users && is_user(r)) {
+            failed |= json_object_set_new(users, r->name, json_string(r->password_hash));
+        }
+    }
+    list = json_pack("{s:I,s:b,s:o,s:o,s:o*}", "version", (json_int_t)c->clients.version, "closed",
+                     p->clients_n > 0, "roles", roles, "clients", clients, "users", users);
+    if (failed != 0) {
+        json_decref(list);
+        return NULL;
+    }
+    return list;
+}
+
+static bool is_gateway(const struct cas *c, const struct identity_name *certificate)
+{
+    const struct cas_record *r = cas_record_find(c, certificate->client);
+    const char *name = certificate->client;
+
+    if (cas_is_revoked(c, name) || is_replaced(c, certificate)) {
+        return false;
+    }
+    return strcmp(name, CAS_OWNER_CLIENT) == 0 ||
+           (r != NULL && r->is_gateway &&
+            cas_rules_of(c, name, &(struct access){0}) != CAS_RULES_NONE);
+}
+
+/* A revoked key gets its own entry too: a gateway that holds it must learn to refuse its copies. */
+void cas_on_acl(struct cas_turn *t)
+{
+    const struct cas *c = t->c;
+
+    if (!t->has_name || t->name.role != ROLE_CLIENT) {
+        if (!cas_is_current(t)) {
+            return;
+        }
+        if (t->name.role != ROLE_REPLICA) {
+            cas_refuse(t, 403, "ROLE", "a LAS has no use for the access list");
+            return;
+        }
+        cas_answer(t, 200, cas_acl_json(c, false));
+    } else if (is_gateway(c, &t->name)) {
+        cas_answer(t, 200, cas_acl_json(c, true));
+    } else {
+        cas_answer(t, 200,
+                   json_pack("{s:I,s:{s:o}}", "version", (json_int_t)c->clients.version, "clients",
+                             t->name.client, entry_of(c, t->name.client, false)));
+    }
+}
