@@ -4,39 +4,50 @@
 #include "client/follow/node_cache.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
+#include "trusted/https/json_pick.h"
 
-#include <cyaml/cyaml.h>
 #include <openssl/evp.h>
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { CA_BYTES_MAX = 64 << 10, SIGNATURE_TEXT_MAX = 128 };
 
-#define TEXT(key, type)                                                                            \
-    CYAML_FIELD_STRING_PTR(#key, CYAML_FLAG_OPTIONAL, struct type, key, 0, CYAML_UNLIMITED)
+/* NULL: it cannot be read. */
+static struct cas_reply *read_reply(const struct https_answer *a)
+{
+    struct cas_reply *r = malloc(sizeof(*r));
 
-static const cyaml_schema_field_t refusal_fields[] = {TEXT(message, cas_refusal), CYAML_FIELD_END};
-static const cyaml_schema_field_t reply_fields[] = {
-    TEXT(certificate, cas_reply),
-    TEXT(ca, cas_reply),
-    TEXT(cluster, cas_reply),
-    TEXT(signature, cas_reply),
-    TEXT(cas_addresses, cas_reply),
-    CYAML_FIELD_MAPPING("error", CYAML_FLAG_OPTIONAL, struct cas_reply, error, refusal_fields),
-    CYAML_FIELD_END,
-};
-static const cyaml_schema_value_t reply_schema = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct cas_reply, reply_fields),
-};
-static const cyaml_config_t reader = {.mem_fn = cyaml_mem,
-                                      .log_level = CYAML_LOG_ERROR,
-                                      .flags = CYAML_CFG_IGNORE_UNKNOWN_KEYS | CYAML_CFG_NO_ALIAS};
+    if (r != NULL) {
+        const struct json_pick picks[] = {
+            {NULL, "certificate", &r->certificate},
+            {NULL, "ca", &r->ca},
+            {NULL, "cluster", &r->cluster},
+            {NULL, "signature", &r->signature},
+            {NULL, "cas_addresses", &r->cas_addresses},
+            {"error", "message", &r->error.message},
+        };
+
+        if (json_pick((struct bytes){(const uint8_t *)a->body, a->body_n}, picks,
+                      sizeof(picks) / sizeof(picks[0])) == OK) {
+            return r;
+        }
+    }
+    free(r);
+    return NULL;
+}
 
 void cas_reply_free(struct cas_reply *r)
 {
     if (r != NULL) {
-        (void)cyaml_free(&reader, &reply_schema, r, 0);
+        free(r->certificate);
+        free(r->ca);
+        free(r->cluster);
+        free(r->signature);
+        free(r->cas_addresses);
+        free(r->error.message);
+        free(r);
     }
 }
 
@@ -90,7 +101,7 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
     struct https_answer a = {0};
     struct https_peer cas;
     sigset_t before;
-    void *data = NULL;
+    struct cas_reply *reply;
     char *ca = NULL;
     size_t ca_n = 0;
     enum err err;
@@ -104,19 +115,18 @@ RESULT client_ask_cas(const struct profile *p, const struct https_ask *ask, stru
     client_release_sigpipe(&before);
     file_free(ca, ca_n);
     TRY(err);
-    if (cyaml_load_data((const uint8_t *)a.body, a.body_n, &reader, &reply_schema, &data, NULL) !=
-            CYAML_OK ||
-        data == NULL) {
+    reply = read_reply(&a);
+    if (reply == NULL) {
         explain(why, "the answer of the CAS cannot be read; is it an avocado-cas?");
         err = ERR_MALFORMED;
     } else if (a.status != 200) {
-        const char *text = ((const struct cas_reply *)data)->error.message;
+        const char *text = reply->error.message;
 
         explain(why, "%s", text == NULL ? "the CAS refuses, and gives no reason" : text);
         err = a.status >= 500 ? ERR_UNAVAILABLE : ERR_POLICY;
-        cas_reply_free(data);
+        cas_reply_free(reply);
     } else {
-        *ret = data;
+        *ret = reply;
         https_members_write((*ret)->cas_addresses, AT_FDCWD, p->ca_file);
         keep_nodes(p, *ret);
     }

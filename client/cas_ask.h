@@ -2,7 +2,7 @@
 #ifndef CLIENT_CAS_ASK_H
 #define CLIENT_CAS_ASK_H
 
-/* What the library asks the CAS. Blocking. The answers are read as the YAML that JSON also is. */
+/* What the library asks the CAS. Blocking. */
 
 #include "client/profile.h"
 #include "trusted/https/https.h"
