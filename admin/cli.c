@@ -222,6 +222,9 @@ struct avo_client *cli_open(const struct cli *c, const struct avo_options *more,
         *ret_exit = cli_fail_status(c, status, why);
         return NULL;
     }
+    if (avo_renewal_warning(cli_cluster_path(c), why, sizeof(why)) != 0) {
+        cli_error("warning: %s", why);
+    }
     return client;
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/utf.h"
 
+#include "common/unicode.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,53 +63,10 @@ enum utf_mark utf_mark_of(const uint8_t *p, size_t n)
     return n >= 2 && memcmp(p, "\xfe\xff", 2) == 0 ? UTF_16BE : UTF_NO_MARK;
 }
 
-/* `to` has room for four bytes. */
-static size_t put_utf8(uint8_t *to, uint32_t c)
-{
-    size_t len = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
-
-    for (size_t i = len; i > 1; i--) {
-        to[i - 1] = (uint8_t)(0x80 | (c & 0x3f));
-        c >>= 6;
-    }
-    to[0] = (uint8_t)(len == 1 ? c : (0xf0U << (4 - len) & 0xff) | c);
-    return len;
-}
-
-static uint32_t unit_at(const uint8_t *p, bool is_big)
-{
-    return is_big ? (uint32_t)p[0] << 8 | p[1] : (uint32_t)p[1] << 8 | p[0];
-}
-
-static bool is_half(uint32_t unit, uint32_t first)
-{
-    return unit >= first && unit < first + 0x400;
-}
-
-/* Behind the mark. A unit of two bytes becomes three at most, a pair of them four. */
-static bool from_utf16(const uint8_t *p, size_t n, bool is_big, uint8_t *to, size_t *ret_n)
-{
-    size_t len = 0;
-
-    for (size_t i = 0; i < n; i += 2) {
-        uint32_t c = i + 1 < n ? unit_at(p + i, is_big) : 0xdc00;
-
-        if (is_half(c, 0xd800) && i + 3 < n && is_half(unit_at(p + i + 2, is_big), 0xdc00)) {
-            c = 0x10000 + ((c & 0x3ff) << 10) + (unit_at(p + i + 2, is_big) & 0x3ff);
-            i += 2;
-        }
-        if (c >= 0xd800 && c < 0xe000) { /* half a pair, or half a unit */
-            return false;
-        }
-        len += put_utf8(to + len, c);
-    }
-    *ret_n = len;
-    return true;
-}
-
 RESULT utf_decode(uint8_t **p, size_t *n, struct explain *why)
 {
     enum utf_mark mark = utf_mark_of(*p, *n);
+    const size_t width = mark == UTF_32 ? 4 : 2;
     uint8_t *to;
 
     if (mark == UTF_8) {
@@ -119,17 +78,14 @@ RESULT utf_decode(uint8_t **p, size_t *n, struct explain *why)
     if (mark == UTF_NO_MARK) {
         return OK;
     }
-    if (mark == UTF_32) {
-        explain(why, "is UTF-32; save it as UTF-8");
-        return ERR_MALFORMED;
-    }
     to = malloc(*n / 2 * 3 + 4);
     if (to == NULL) {
         explain(why, "this process is out of memory");
         return ERR_FULL;
     }
-    if (!from_utf16(*p + 2, *n - 2, mark == UTF_16BE, to, n)) {
-        explain(why, "begins as UTF-16, but is none; save it as UTF-8");
+    if (!unicode_to_utf8((struct bytes){*p + width, *n - width},
+                         (struct unicode_form){width, (*p)[0] != 0xff}, to, n)) {
+        explain(why, "begins as UTF-%zu, but is none; save it as UTF-8", 8 * width);
         free(to);
         return ERR_MALFORMED;
     }

@@ -2,7 +2,8 @@
 #ifndef ADMIN_UTF_H
 #define ADMIN_UTF_H
 
-/* Text as editors and spreadsheets save it: UTF-8, or UTF-16 behind a byte-order mark. */
+/* Text as editors and spreadsheets save it: UTF-8, or UTF-16 and UTF-32 behind a byte-order
+ * mark. */
 
 #include "trusted/config/explain.h"
 

@@ -5,11 +5,11 @@
  */
 #include "admin/cas_link.h"
 #include "admin/cli.h"
-#include "admin/utf.h"
 #include "client/renew.h"
 #include "os/replace.h"
-#include "os/slurp.h"
 #include "trusted/attest/attest.h"
+#include "trusted/config/explain.h"
+#include "trusted/config/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256, YAML_MAX = 64 << 10 };
+enum { ANSWER_MS = 10000, NODE_MS = 1000, WHY_MAX = 256 };
 
 struct renew {
     struct cli *cli;
@@ -74,30 +74,31 @@ static bool is_owners(struct renew *r)
     return is_owner;
 }
 
-/* CLI-21: client.yaml gets the line that names the CAS, in the place of a former one. */
+/* CLI-21: releases before 0.3 know only the comment, so client.yaml gets it in the place of a
+ * former one. A file that a tool has made JSON of would be none with a comment. */
 static enum err name_cas(const struct renew *r, struct explain *why)
 {
-    static const char key[] = "\n#@1 cas: ";
     char path[PATH_MAX], *text = NULL, *next = NULL;
+    const char *former;
     struct stat st;
     size_t n = 0;
-    bool good = realpath(r->yaml, path) != NULL && stat(path, &st) == 0 &&
-                slurp_at(AT_FDCWD, path, YAML_MAX, (uint8_t **)&text, &n) == SLURP_OK &&
-                utf_decode((uint8_t **)&text, &n, why) == OK;
+    int next_n;
+    bool good;
 
-    if (good) {
-        const char *former = strstr(text, key);
-        int next_n =
-            asprintf(&next, "%.*s%s%s%s", former == NULL ? (int)n : (int)(former - text), text, key,
-                     r->profile.cas, former == NULL ? "\n" : strchrnul(former + 1, '\n'));
-
-        good = next_n > 0 && replace_file(AT_FDCWD, path, (st.st_mode & 0777) | REPLACE_EXACT_MODE,
-                                          next, (size_t)next_n);
-    }
+    TRY(profile_keep_cas(r->profile.cert_file, r->profile.cas, why));
+    TRY(profile_read_text(r->yaml, &text, &n, why));
+    former = profile_cas_comment(text);
+    next_n = former != NULL   ? asprintf(&next, "%.*s%s%s", (int)(former - text), text,
+                                         r->profile.cas, former + strcspn(former, " \t\r\n"))
+             : text[0] != '{' ? asprintf(&next, "%s\n#@1 cas: %s\n", text, r->profile.cas)
+                              : asprintf(&next, "%s", text);
+    good = next_n > 0 && realpath(r->yaml, path) != NULL && stat(path, &st) == 0 &&
+           replace_file(AT_FDCWD, path, (st.st_mode & 0777) | REPLACE_EXACT_MODE, next,
+                        (size_t)next_n);
     explain(why, "the certificate is renewed, but %s cannot be written: %s", r->yaml,
             strerror(errno));
-    free(text);
-    free(next);
+    file_free(text, n);
+    free(next_n > 0 ? next : NULL);
     return good ? OK : ERR_IO;
 }
 
@@ -136,6 +137,11 @@ static int go(struct renew *r, const char *cas)
 
     if (err != OK) {
         return cli_fail(r->cli, exit_of(err), err_name(err), "%s", why.text);
+    }
+    if (r->is_auto && r->profile.has_cas_key) {
+        return cli_fail(
+            r->cli, CLI_USAGE, "USAGE",
+            "--auto would have no effect: the key 'cas' of %s counts; edit or remove it", r->yaml);
     }
     if (cas == NULL && is_owners(r)) {
         cas = r->owner.address;

@@ -107,6 +107,10 @@ struct avo_login_options {
 AVO_API enum avo_status avo_login(const char *path, const struct avo_login_options *options,
                                   char *why, size_t why_size);
 
+/* 1 if the certificate of `path` (client.yaml) is past half of its life and nothing will renew it;
+ * `why` then has a line for the log. Else 0. It only reads the files; call it now and then. */
+AVO_API int avo_renewal_warning(const char *path, char *why, size_t why_size);
+
 /* ---- asynchronous ---- */
 
 enum avo_op {

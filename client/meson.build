@@ -38,6 +38,8 @@ client_lib = static_library('client', files(
     'client.c',
     'client_blocking.c',
     'scan/cursor.c',
+    'files/cas_address.c',
+    'files/renewal_warning.c',
     'finder.c',
     'follow/follow.c',
     'life.c',

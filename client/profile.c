@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/profile.h"
 
+#include "client/files/cas_address.h"
+#include "common/unicode.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/config/schema.h"
-#include "trusted/https/https.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -17,7 +19,7 @@ struct raw_member {
 };
 
 struct raw {
-    char *cluster, *name, *ca_file, *cert_file, *key_file;
+    char *cluster, *name, *ca_file, *cert_file, *key_file, *cas;
     struct raw_member *members;
     uint32_t members_count;
 };
@@ -42,6 +44,7 @@ static const cyaml_schema_field_t profile_fields[] = {
     TEXT(ca_file, raw),
     TEXT(cert_file, raw),
     TEXT(key_file, raw),
+    CYAML_FIELD_STRING_PTR("cas", CYAML_FLAG_OPTIONAL, struct raw, cas, 0, CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("members", CYAML_FLAG_POINTER, struct raw, members, &member_schema, 0,
                          CYAML_UNLIMITED),
     CYAML_FIELD_END,
@@ -115,37 +118,70 @@ static enum err judge(struct schema *s, const char *file, const struct raw *r, s
     return OK;
 }
 
-static enum err get_cas(const char *text, struct profile *p, struct explain *why)
+/* YAML 1.2, section 5.2: a byte-order mark tells the encoding, or the zeros of a first character
+ * in ASCII do. The result has no mark. */
+static enum err to_utf8(char **text, size_t *n, struct explain *why)
 {
-    static const char key[] = "\n#@1 cas: ";
-    const char *at = strstr(text, key);
-    struct https_peer peer;
+    static const struct unicode_form forms[] = {{4, true}, {4, false}, {2, true}, {2, false}};
+    const struct bytes from = {(const uint8_t *)*text, *n};
 
-    if (at == NULL) {
-        return OK;
+    for (const struct unicode_form *f = forms; f < forms + sizeof(forms) / sizeof(forms[0]); f++) {
+        const uint32_t first = from.n < f->width ? 0 : unicode_unit(from.p, *f);
+        char *utf8;
+        size_t len;
+
+        if (first == 0 || (first >= 0x80 && first != 0xfeff)) {
+            continue;
+        }
+        utf8 = calloc(2, from.n);
+        if (utf8 == NULL || !unicode_to_utf8(from, *f, (uint8_t *)utf8, &len)) {
+            explain(why, "begins as UTF-%zu, but cannot be read so; save it as UTF-8",
+                    8 * f->width);
+            free(utf8);
+            return ERR_MALFORMED;
+        }
+        file_free(*text, *n);
+        *text = utf8;
+        *n = len;
+        break;
     }
-    at += strlen(key);
-    (void)snprintf(p->cas, sizeof(p->cas), "%.*s", (int)strcspn(at, " \r\n"), at);
-    return https_peer_parse(p->cas, &peer, why) == OK ? OK : ERR_MALFORMED;
+    if (strncmp(*text, "\xef\xbb\xbf", 3) == 0) {
+        *n -= 3;
+        memmove(*text, *text + 3, *n + 1);
+    }
+    return OK;
+}
+
+RESULT profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why)
+{
+    struct explain inner;
+
+    TRY(file_read(path, FILE_PUBLIC, PROFILE_BYTES_MAX, ret, ret_n, why));
+    if (to_utf8(ret, ret_n, &inner) != OK) {
+        explain(why, "%s: %s", path, inner.text);
+        file_free(*ret, *ret_n);
+        return ERR_MALFORMED;
+    }
+    return OK;
 }
 
 RESULT profile_load(const char *path, struct profile *ret, struct explain *why)
 {
     struct explain inner = {0};
-    struct schema s = {.manual = "libavocado(3)", .why = &inner};
+    struct schema s = {.manual = "libavocado(3)", .why = &inner, .may_have_tags = true};
     struct profile p = {0};
     void *raw = NULL;
     char *text;
     size_t n;
     enum err err;
 
-    TRY(file_read(path, FILE_PUBLIC, PROFILE_BYTES_MAX, &text, &n, why));
+    TRY(profile_read_text(path, &text, &n, why));
     err = schema_load(&s, text, n, &profile_schema, &raw);
     if (err == OK) {
         err = judge(&s, path, raw, &p);
+        err = err == OK ? cas_address_find(&p, ((struct raw *)raw)->cas, text, &inner) : err;
         schema_free(&profile_schema, raw);
     }
-    err = err == OK ? get_cas(text, &p, &inner) : err;
     file_free(text, n);
     if (err != OK) {
         explain(why, "%s: %s", path, inner.text);

@@ -10,7 +10,7 @@
  *   members:
  *     - {node: 1, address: 127.0.0.1, control_port: 7001}
  *
- * A line "#@1 cas: HOST:PORT" names the CAS (CLI-21); to release 0.1 it is a comment.
+ * The key `cas`, a comment "#@1 cas: HOST:PORT" or the file CERT_FILE.cas names the CAS (CLI-21).
  * Paths are relative to the folder of the file itself.
  */
 
@@ -33,6 +33,7 @@ struct profile {
     char cert_file[PROFILE_PATH_MAX];
     char key_file[PROFILE_PATH_MAX];
     char cas[PROFILE_CAS_MAX]; /* HOST:PORT; "": not named */
+    bool has_cas_key;
     uint32_t members_n;
     struct profile_member members[CLUSTER_MAX]; /* ascending by node: the place is the cluster's */
     /* An open client takes these from the cluster's configuration. */
@@ -42,6 +43,12 @@ struct profile {
 
 /* IO, TOO_BIG, MALFORMED; *why is one line for a person that names `path`. */
 RESULT profile_load(const char *path, struct profile *ret, struct explain *why);
+/* The file as UTF-8, whatever it was saved in; file_free gives it back. */
+RESULT profile_read_text(const char *path, char **ret, size_t *ret_n, struct explain *why);
+/* Where the address stands in that text's comment; NULL: it has none. */
+const char *profile_cas_comment(const char *text);
+/* Writes CERT_FILE.cas, which still names the CAS when a YAML tool has dropped the comment. IO */
+RESULT profile_keep_cas(const char *cert_file, const char *cas, struct explain *why);
 /* Makes its paths absolute, for a process may change its working directory before it renews. */
 void profile_anchor(struct profile *p);
 

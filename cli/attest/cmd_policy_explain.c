@@ -40,7 +40,7 @@ static enum err read_policy(const char *path, struct work *to, struct explain *w
     }
     TRY(utf_decode(&to->files.policy_text, &n, why));
     text = (const char *)to->files.policy_text;
-    TRY(yaml_scan_long(text, n, &scan, why));
+    TRY(yaml_scan_with((struct yaml_leeway){.may_be_long = true}, text, n, &scan, why));
     if (yaml_scan_line(&scan, "roles", 0) == 0) {
         to->in.policy = &to->alone;
         return attest_policy_parse(text, n, &to->alone, why);

@@ -195,10 +195,12 @@ static enum err write_answer(const struct login *l, const char *ca, const char *
                         beside(l, "ca.crt", path));
     err = write_beside(l, "client.key", 0600, key, why);
     err = err == OK ? write_beside(l, "client.crt", 0644, cert, why) : err;
+    err = err == OK ? profile_keep_cas(beside(l, "client.crt", path), l->cas, why) : err;
     err = err == OK ? renew_replace(l->path, 0644, yaml, why) : err;
     if (err != OK) { /* they are ours, and would only stop the next attempt */
         (void)unlink(beside(l, "client.key", path));
         (void)unlink(beside(l, "client.crt", path));
+        (void)unlink(beside(l, "client.crt.cas", path));
     }
     free(yaml);
     return err;

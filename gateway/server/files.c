@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Users and certificates from files, which are all read again when one of them changes. */
+#include "client/avocado.h"
 #include "client/profile.h"
 #include "gateway/server/account.h"
 #include "gateway/server/sources.h"
@@ -18,6 +19,7 @@ enum {
     WATCHED_MAX = 4 + 3 * (GATEWAY_USERS_MAX + 1),
     PEM_MAX = 64 << 10,
     RETRY_MS = 10000,
+    RENEWAL_CHECK_MS = 3600 * 1000,
 };
 
 struct files {
@@ -25,11 +27,12 @@ struct files {
     struct gateway_users users, parsed; /* the last that were good, and scratch */
     struct profile profile;             /* of the last user whose files were good */
     struct explain complaint;           /* empty if all was well */
-    uint64_t loaded_ms;
+    uint64_t loaded_ms, check_at_ms;
     size_t watched_n;
     struct {
         char path[PROFILE_PATH_MAX];
         struct file_stamp stamp;
+        bool is_profile;
     } watched[WATCHED_MAX];
 };
 
@@ -42,6 +45,7 @@ struct text {
 static void watch(struct files *f, const char *path)
 {
     (void)snprintf(f->watched[f->watched_n].path, PROFILE_PATH_MAX, "%s", path);
+    f->watched[f->watched_n].is_profile = false;
     (void)file_stamp(path, &f->watched[f->watched_n++].stamp);
 }
 
@@ -80,6 +84,7 @@ static enum err read_name(struct files *f, const char *path, struct identity_nam
     bool good;
 
     watch(f, path);
+    f->watched[f->watched_n - 1].is_profile = true;
     TRY(profile_load(path, &profile, why));
     watch(f, profile.key_file);
     TRY(read_text(f, profile.cert_file, FILE_PUBLIC, &pem, why));
@@ -209,10 +214,26 @@ static bool is_stale(const struct files *f)
     return f->complaint.text[0] != '\0' && f->gateway->engine.now_ms - f->loaded_ms > RETRY_MS;
 }
 
+static void check_renewals(struct files *f)
+{
+    struct explain why;
+
+    f->check_at_ms = f->gateway->engine.now_ms + RENEWAL_CHECK_MS;
+    for (size_t i = 0; i < f->watched_n; i++) {
+        if (f->watched[i].is_profile &&
+            avo_renewal_warning(f->watched[i].path, why.text, sizeof(why.text)) != 0) {
+            node_log("warning", "%s", why.text);
+        }
+    }
+}
+
 void files_tick(struct files *f)
 {
     struct explain why = {0};
 
+    if (f->gateway->engine.now_ms >= f->check_at_ms) {
+        check_renewals(f);
+    }
     if (!is_stale(f)) {
         return;
     }

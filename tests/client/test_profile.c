@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* CLI-13: what client.yaml may say, and how it is told what is wrong with it. */
@@ -159,12 +160,83 @@ static void test_no_file(void **state)
     assert_non_null(strstr(why.text, "No such file"));
 }
 
+/* CLI-21 */
+static void test_where_the_cas_is_named(void **state)
+{
+    static const char *const comments[] = {"#@1 cas: a:1\n" HEAD MEMBERS,
+                                           HEAD MEMBERS "  # @1 cas: a:1\r\n",
+                                           "\xef\xbb\xbf#@1 cas: a:1\n" HEAD MEMBERS};
+    char cert[128], beside[160];
+    struct explain why;
+    struct profile p;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(comments) / sizeof(comments[0]); i++) {
+        assert_int_equal(load(comments[i], &p, &why), OK);
+        assert_string_equal(p.cas, "a:1");
+    }
+    assert_int_equal(load(HEAD MEMBERS "# #@1 cas: a:1\n", &p, &why), OK);
+    assert_string_equal(p.cas, "");
+
+    (void)snprintf(cert, sizeof(cert), "%s/sub", folder);
+    assert_int_equal(mkdir(cert, 0700), 0);
+    assert_int_equal(profile_keep_cas(p.cert_file, "b:2", &why), OK);
+    assert_int_equal(load(HEAD MEMBERS, &p, &why), OK);
+    assert_string_equal(p.cas, "b:2");
+    assert_int_equal(load(comments[0], &p, &why), OK);
+    assert_string_equal(p.cas, "a:1");
+    assert_int_equal(load(HEAD MEMBERS "cas: '[::1]:3'\n#@1 cas: a:1\n", &p, &why), OK);
+    assert_string_equal(p.cas, "[::1]:3");
+    assert_int_equal(
+        load("%YAML 1.1\n--- !!map\n" HEAD MEMBERS "? !!str \"cas\"\n: ! c:4\n...\n", &p, &why),
+        OK);
+    assert_string_equal(p.cas, "c:4");
+    assert_int_equal(load(HEAD MEMBERS "cas: !vault c:4\n", &p, &why), ERR_MALFORMED);
+    assert_int_equal(load(HEAD MEMBERS "cas: none\n", &p, &why), OK);
+    assert_string_equal(p.cas, "");
+    assert_int_equal(load(HEAD MEMBERS "cas: host\n", &p, &why), ERR_MALFORMED);
+    assert_non_null(strstr(why.text, "cas: 'host' is no address"));
+    (void)snprintf(beside, sizeof(beside), "%s/client.pem.cas", cert);
+    assert_int_equal(unlink(beside), 0);
+    assert_int_equal(rmdir(cert), 0);
+}
+
+static void test_every_encoding_of_yaml(void **state)
+{
+    static const char text[] = HEAD MEMBERS "#@1 cas: a:1\n";
+    struct explain why;
+    struct profile p;
+
+    (void)state;
+    for (unsigned form = 0; form < 8; form++) {
+        const unsigned width = (form & 1) != 0 ? 4 : 2;
+        FILE *f = fopen(path, "w");
+
+        for (size_t i = (form & 2) != 0; i < sizeof(text); i++) {
+            const uint32_t c = i == 0 ? 0xfeff : (uint8_t)text[i - 1];
+
+            for (unsigned k = 0; k < width; k++) {
+                (void)fputc((int)(c >> 8 * ((form & 4) != 0 ? width - 1 - k : k) & 0xff), f);
+            }
+        }
+        assert_int_equal(fflush(f), 0);
+        assert_int_equal(profile_load(path, &p, &why), OK);
+        assert_string_equal(p.cas, "a:1");
+        (void)fputc('x', f);
+        assert_int_equal(fclose(f), 0);
+        assert_int_equal(profile_load(path, &p, &why), ERR_MALFORMED);
+        assert_non_null(strstr(why.text, "save it as UTF-8"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_good),
         cmocka_unit_test(test_refused),
         cmocka_unit_test(test_too_many_members),
+        cmocka_unit_test(test_where_the_cas_is_named),
+        cmocka_unit_test(test_every_encoding_of_yaml),
         cmocka_unit_test(test_no_file),
     };
 

@@ -104,7 +104,8 @@ RESULT schema_load(struct schema *s, const char *text, size_t n, const cyaml_sch
     void *raw = NULL;
     cyaml_err_t err;
 
-    TRY((s->may_be_long ? yaml_scan_long : yaml_scan)(text, n, &s->scan, s->why));
+    TRY(yaml_scan_with((struct yaml_leeway){s->may_be_long, s->may_have_tags}, text, n, &s->scan,
+                       s->why));
     err = cyaml_load_data((const uint8_t *)text, n, &config, kind, &raw, NULL);
     if (err != CYAML_OK || raw == NULL) {
         translate(s, &complaint, err);

@@ -17,6 +17,7 @@ struct schema {
     const char *manual; /* where the schema is described */
     struct explain *why;
     bool may_be_long;      /* It may have more than YAML_KEYS_MAX keys. */
+    bool may_have_tags;    /* See struct yaml_leeway. */
     struct yaml_scan scan; /* filled by schema_load */
     uint32_t nth;          /* of several mappings in a list, the one being judged: 0, 1, ... */
 };

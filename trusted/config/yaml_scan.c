@@ -15,7 +15,8 @@ struct search {
 struct walk {
     struct yaml_scan *scan; /* NULL in a search */
     struct search *search;
-    bool may_be_long, is_long;
+    struct yaml_leeway leeway;
+    bool is_long;
     struct explain *why;
     uint32_t documents, depth;
     struct {
@@ -62,7 +63,7 @@ static enum err on_key(struct walk *w, const yaml_event_t *e)
         memcpy(s->keys[s->keys_n].name, text, n);
         s->keys[s->keys_n].name[n] = '\0';
         s->keys[s->keys_n++].line = line_of(e->start_mark);
-    } else if (w->may_be_long) {
+    } else if (w->leeway.may_be_long) {
         w->is_long = true;
     } else {
         return refuse(w, e->start_mark, "too many keys; is it the right file?");
@@ -70,12 +71,25 @@ static enum err on_key(struct walk *w, const yaml_event_t *e)
     return OK;
 }
 
+static bool is_refused_tag(const struct walk *w, const yaml_char_t *tag)
+{
+    static const char *const ignored[] = {"!", YAML_STR_TAG, YAML_INT_TAG, YAML_SEQ_TAG,
+                                          YAML_MAP_TAG};
+
+    for (size_t i = 0; tag != NULL && i < sizeof(ignored) / sizeof(ignored[0]); i++) {
+        if (strcmp((const char *)tag, ignored[i]) == 0) {
+            return !w->leeway.may_have_tags;
+        }
+    }
+    return tag != NULL;
+}
+
 static enum err on_scalar(struct walk *w, const yaml_event_t *e)
 {
     const char *text = (const char *)e->data.scalar.value;
     size_t n = e->data.scalar.length;
 
-    if (e->data.scalar.anchor != NULL || e->data.scalar.tag != NULL) {
+    if (e->data.scalar.anchor != NULL || is_refused_tag(w, e->data.scalar.tag)) {
         return refuse(w, e->start_mark, "anchors and tags are not permitted; write the value out");
     }
     if (memchr(text, '\0', n) != NULL) {
@@ -95,7 +109,7 @@ static enum err on_open(struct walk *w, const yaml_event_t *e)
         is_mapping ? e->data.mapping_start.anchor : e->data.sequence_start.anchor;
     const yaml_char_t *tag = is_mapping ? e->data.mapping_start.tag : e->data.sequence_start.tag;
 
-    if (anchor != NULL || tag != NULL) {
+    if (anchor != NULL || is_refused_tag(w, tag)) {
         return refuse(w, e->start_mark, "anchors and tags are not permitted; write the value out");
     }
     if (w->level[w->depth].key_is_next) {
@@ -187,11 +201,12 @@ static enum err walk(struct walk *w, const char *text, size_t n)
     return err;
 }
 
-static enum err scan_keys(struct walk w, const char *text, size_t n, struct yaml_scan *ret)
+RESULT yaml_scan_with(struct yaml_leeway leeway, const char *text, size_t n, struct yaml_scan *ret,
+                      struct explain *why)
 {
     struct yaml_scan scan = {0};
+    struct walk w = {.scan = &scan, .leeway = leeway, .why = why};
 
-    w.scan = &scan;
     TRY(walk(&w, text, n));
     scan.long_text = w.is_long ? text : NULL;
     scan.long_n = w.is_long ? n : 0;
@@ -201,12 +216,7 @@ static enum err scan_keys(struct walk w, const char *text, size_t n, struct yaml
 
 RESULT yaml_scan(const char *text, size_t n, struct yaml_scan *ret, struct explain *why)
 {
-    return scan_keys((struct walk){.why = why}, text, n, ret);
-}
-
-RESULT yaml_scan_long(const char *text, size_t n, struct yaml_scan *ret, struct explain *why)
-{
-    return scan_keys((struct walk){.why = why, .may_be_long = true}, text, n, ret);
+    return yaml_scan_with((struct yaml_leeway){0}, text, n, ret, why);
 }
 
 static struct search search(const struct yaml_scan *s, const char *key, uint32_t nth)
