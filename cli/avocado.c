@@ -118,11 +118,11 @@ const struct cli_command cli_commands[] = {
      cmd_restore},
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot]",
      "Prints keys and values so that 'import' brings back every byte.", cmd_export},
-    {CLI_BACKUP, "import", "[--raw] [--coordinator N] FILE",
-     "Writes what 'export' or 'scan --values --json' printed. It also takes lines KEY<tab>VALUE; "
-     "'-' is standard input.",
+    {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE",
+     "Writes the records of an export, of CSV, TSV or JSON, or lines KEY<tab>VALUE. A file with a "
+     "fault or two meanings is refused before anything is written; '-' is standard input.",
      cmd_import},
-    {CLI_BACKUP, "check", "[--raw] [--coordinator N] FILE",
+    {CLI_BACKUP, "check", "[--format F] [--header] [OPTION...] FILE",
      "Compares the cluster with a file that 'import' takes. Exit code 1 if a key is missing or "
      "differs.",
      cmd_check},
