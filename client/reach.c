@@ -216,6 +216,9 @@ static enum avo_status refuse_minority(struct avo_client *c)
     uint32_t places = places_reached(c), nodes = 0, reached = 0;
     struct explain why, missing = {0};
 
+    if (any_failed_with(c, ERR_POLICY)) { /* A revocation reaches the nodes one after the other. */
+        return client_refuse(c, AVO_UNAVAILABLE, client_first_why(c));
+    }
     for (uint32_t i = 0; i < c->profile.members_n; i++) {
         uint32_t node = c->profile.members[i].node;
 

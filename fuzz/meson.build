@@ -6,6 +6,7 @@ ring_fuzz_dep = declare_dependency(include_directories: root, link_with: static_
 fuzz_targets = {
     'abd': abd_dep,
     'access': access_dep,
+    'acl': enroll_dep,
     'attest': cli_dep,
     'attest_policy': attest_dep,
     'evidence': evidence_dep,

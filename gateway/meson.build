@@ -35,9 +35,11 @@ gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: ro
 
 gateway_server = files(
     'server/account.c',
-    'server/attested.c',
+    'server/acl_poll.c',
+            'server/attested.c',
     'server/connection.c',
-    'server/files.c',
+    'server/directory.c',
+            'server/files.c',
     'server/gateway.c',
     'server/listener.c',
     'server/main.c',

@@ -2,12 +2,14 @@
 #include "gateway/server/account.h"
 
 #include "gateway/resp/word.h"
+#include "gateway/server/acl_poll.h"
+#include "gateway/server/directory.h"
 #include "os/log.h"
 
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { IN_FLIGHT_MAX = 2048, CONNECT_MS = 2000 };
+enum { IN_FLIGHT_MAX = 2048, CONNECT_MS = 2000, GUEST_IDLE_MS = 60000 };
 
 static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
@@ -19,7 +21,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
     a->is_due = true;
 }
 
-static void account_free(struct account *a)
+void account_free(struct account *a)
 {
     TAILQ_REMOVE(&a->gateway->accounts, a, link);
     if (a->readable != NULL) {
@@ -54,7 +56,8 @@ static enum err open_client(struct account *a, const struct grant *grant, struct
     return OK;
 }
 
-static enum err account_new(struct gateway *g, const struct grant *grant, struct explain *why)
+RESULT account_new(struct gateway *g, const struct grant *grant, struct account **ret,
+                   struct explain *why)
 {
     struct account *a = calloc(1, sizeof(*a));
     enum err err;
@@ -67,11 +70,11 @@ static enum err account_new(struct gateway *g, const struct grant *grant, struct
     a->gateway = g;
     a->description = *grant->description;
     a->identity = *grant->name;
+    (void)snprintf(a->path, sizeof(a->path), "%s", grant->path == NULL ? "" : grant->path);
     a->is_granted = a->is_due = true;
     a->readiness = a->readiness_logged = AVO_BUSY;
-    a->opened_ms = g->engine.now_ms;
+    a->opened_ms = a->used_ms = g->engine.now_ms;
     a->user.name = a->description.name;
-    a->user.access = a->identity.access;
     a->user.habits = a->description.habits;
     a->user.value_max = VALUE_MAX;
     engine_add_user(&g->engine, &a->user);
@@ -79,8 +82,21 @@ static enum err account_new(struct gateway *g, const struct grant *grant, struct
     err = open_client(a, grant, why);
     if (err != OK) {
         account_free(a);
+        return err;
     }
-    return err;
+    *ret = a;
+    return OK;
+}
+
+void account_judge(struct account *a)
+{
+    a->is_denied = directory_judge(a->gateway, &a->identity, &a->user.access) != NULL;
+}
+
+void account_retire(struct account *a)
+{
+    node_log("info", "user %s was changed or removed; its connections end", a->user.name);
+    a->is_retired = true;
 }
 
 static bool is_same_client(const struct identity_name *a, const struct identity_name *b)
@@ -91,10 +107,9 @@ static bool is_same_client(const struct identity_name *a, const struct identity_
 
 static bool fits(const struct account *a, const struct grant *grant)
 {
-    return !a->is_retired && gateway_user_equal(&a->description, grant->description) &&
-           (grant->name == NULL ||
-            (is_same_client(&a->identity, grant->name) &&
-             memcmp(&a->identity.access, &grant->name->access, sizeof(struct access)) == 0));
+    return !a->is_retired && !a->is_guest &&
+           gateway_user_equal(&a->description, grant->description) &&
+           (grant->name == NULL || is_same_client(&a->identity, grant->name));
 }
 
 RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct explain *why)
@@ -104,6 +119,8 @@ RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct expla
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (fits(a, grant)) {
             a->is_granted = true;
+            a->identity = grant->name == NULL ? a->identity : *grant->name;
+            account_judge(a);
             if (grant->path == NULL && !client_take_papers(a->client, &grant->papers)) {
                 explain(why, "out of memory");
                 return ERR_UNAVAILABLE;
@@ -111,24 +128,36 @@ RESULT accounts_grant(struct gateway *g, const struct grant *grant, struct expla
             return OK;
         }
     }
-    return grant->name == NULL ? OK : account_new(g, grant, why);
+    if (grant->name != NULL) {
+        TRY(account_new(g, grant, &a, why));
+        account_judge(a);
+    }
+    return OK;
+}
+
+void accounts_note_default(struct gateway *g)
+{
+    const struct account *a;
+
+    g->engine.default_has_password = directory_hash(g, word_of("default"))[0] != '\0';
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        g->engine.default_has_password |= !a->is_retired && strcmp(a->user.name, "default") == 0 &&
+                                          a->description.password_hash[0] != '\0';
+    }
 }
 
 void accounts_retire_others(struct gateway *g)
 {
     struct account *a;
 
-    g->engine.default_has_password = false;
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (!a->is_granted && !a->is_retired) {
-            node_log("info", "user %s was changed or removed; its connections end", a->user.name);
-            a->is_retired = true;
-        }
-        if (a->is_granted && strcmp(a->user.name, "default") == 0) {
-            g->engine.default_has_password = a->description.password_hash[0] != '\0';
+        if (!a->is_granted && !a->is_retired && !a->is_guest) {
+            account_retire(a);
         }
         a->is_granted = false;
     }
+    acl_poll_refresh(g->acl_poll);
+    accounts_note_default(g);
 }
 
 static void check_readiness(struct account *a)
@@ -170,8 +199,11 @@ static void check_udp(struct account *a)
 
 void accounts_tick(struct gateway *g)
 {
+    acl_poll_tick(g->acl_poll);
     for (struct account *a = TAILQ_FIRST(&g->accounts), *next; a != NULL; a = next) {
         next = TAILQ_NEXT(a, link);
+        a->used_ms = a->user.references > 0 ? g->engine.now_ms : a->used_ms;
+        a->is_retired |= a->is_guest && g->engine.now_ms - a->used_ms > GUEST_IDLE_MS;
         if (!a->is_retired) {
             check_readiness(a);
             check_udp(a);
@@ -187,11 +219,13 @@ void accounts_close(struct gateway *g)
         next = TAILQ_NEXT(a, link);
         account_free(a);
     }
+    acl_poll_free(g->acl_poll);
+    directory_free(g->directory);
 }
 
 bool account_is_open(const struct account *a)
 {
-    return !a->is_retired && a->readiness != AVO_REFUSED;
+    return !a->is_retired && !a->is_denied && a->readiness != AVO_REFUSED;
 }
 
 bool accounts_any_ready(const struct gateway *g)
@@ -206,16 +240,18 @@ bool accounts_any_ready(const struct gateway *g)
     return false;
 }
 
+/* A user of the gateway's own source goes before a guest. */
 struct account *account_by_name(const struct gateway *g, struct bytes name)
 {
-    struct account *a;
+    struct account *a, *found = NULL;
 
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (account_is_open(a) && bytes_equal(name, word_of(a->user.name))) {
-            break;
+        if (account_is_open(a) && a->description.password_hash[0] != '\0' &&
+            bytes_equal(name, word_of(a->user.name)) && (found == NULL || found->is_guest)) {
+            found = a;
         }
     }
-    return a;
+    return found;
 }
 
 /* A user that names the number goes before one that says `own`. */
@@ -239,7 +275,7 @@ struct account *account_by_certificate(const struct gateway *g, const struct ide
     struct account *a, *found = NULL;
 
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (account_is_open(a) && is_same_client(&a->identity, name) &&
+        if (account_is_open(a) && !a->is_guest && is_same_client(&a->identity, name) &&
             (found == NULL || strcmp(a->user.name, name->client) == 0)) {
             found = a;
         }

@@ -4,10 +4,12 @@
 
 /*
  * A user with a client of its own at the replicas, which therefore judge its rules too (GW-14). An
- * account never changes: when its description does, it retires and another takes its place.
+ * account changes only in its rules: when its description does, it retires and another takes its
+ * place.
  */
 
 #include "client/embed.h"
+#include "client/profile.h"
 #include "gateway/server/gateway.h"
 #include "trusted/config/gateway_users.h"
 #include "trusted/control/identity.h"
@@ -18,11 +20,16 @@ struct account {
     struct gateway *gateway;
     struct gateway_user description;
     struct identity_name identity;
+    char path[PROFILE_PATH_MAX]; /* of its client.yaml, if it has one */
     struct avo_client *client;
     struct event *readable;
     bool is_due;     /* the client has something to do */
     bool is_blocked; /* the client takes no more for now */
     bool is_granted, is_retired;
+    bool is_denied;       /* by the access list */
+    bool is_guest;        /* directory.h */
+    uint64_t guest_since; /* as in its entry of the access list */
+    uint64_t used_ms;
     enum avo_status readiness, readiness_logged;
     uint64_t opened_ms;
     uint32_t udp_silent_ticks;
@@ -44,11 +51,21 @@ void accounts_retire_others(struct gateway *g);
 void accounts_tick(struct gateway *g);
 void accounts_close(struct gateway *g);
 
-/* It is neither retired nor refused by the replicas. */
+RESULT account_new(struct gateway *g, const struct grant *grant, struct account **ret,
+                   struct explain *why);
+/* Its connections end, and then it is freed. */
+void account_retire(struct account *a);
+void account_free(struct account *a); /* one without connections */
+/* Applies the access list to one that is no guest. */
+void account_judge(struct account *a);
+/* Tells the engine whether the user `default` has a password. */
+void accounts_note_default(struct gateway *g);
+
+/* It is not retired, and neither the replicas nor the access list refuse it. */
 bool account_is_open(const struct account *a);
 bool accounts_any_ready(const struct gateway *g);
 /* These find open accounts only. */
-struct account *account_by_name(const struct gateway *g, struct bytes name);
+struct account *account_by_name(const struct gateway *g, struct bytes name); /* with a password */
 struct account *account_by_uid(const struct gateway *g, uint32_t uid);
 struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name);
 

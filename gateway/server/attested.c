@@ -5,7 +5,7 @@
  * when half of their life is over or the CAS has news.
  */
 #include "daemons/enroll/prove.h"
-#include "gateway/server/account.h"
+#include "gateway/server/directory.h"
 #include "gateway/server/sources.h"
 #include "gateway/server/stream.h"
 #include "gateway/server/worker.h"
@@ -29,13 +29,16 @@ struct attested {
     json_t *edition; /* of what is in force */
     uint64_t look_at_ms, renew_at_ms;
     struct explain complaint;
+    /* The identity for the users of `avocado client`, GW-17. */
+    char *own_cert_pem, *own_key_pem;
+    uint64_t own_time_s;
     /* The job. With OK and without an answer, nothing has changed. */
     bool must_prove;
     enum err err;
     struct explain why;
     json_t *answer;
     char *key_pem;
-    /* Scratch. */
+    /* Of the last answer. */
     struct gateway_users users;
     struct cluster cluster;
 };
@@ -103,6 +106,42 @@ static void trust(struct attested *a, const char *ca_pem)
     }
 }
 
+static enum err lend(void *source, struct grant *to, struct explain *why)
+{
+    const struct attested *a = source;
+
+    to->papers = (struct client_papers){.cluster = &a->cluster, .ca_pem = a->ca_pem};
+    return identity_from_pem(a->ca_pem, a->own_cert_pem, a->own_key_pem, a->own_time_s,
+                             &to->papers.identity, why);
+}
+
+static void forget_own(struct attested *a)
+{
+    OPENSSL_clear_free(a->own_key_pem, a->own_key_pem == NULL ? 0 : strlen(a->own_key_pem));
+    free(a->own_cert_pem);
+    a->own_cert_pem = a->own_key_pem = NULL;
+}
+
+/* A CAS before release 0.3 sends no list. */
+static enum err take_list(struct attested *a)
+{
+    json_t *list = json_object_get(a->answer, "access_list");
+    struct own_identity own = {.habits.timeout_ms = GATEWAY_TIMEOUT_MS, .lend = lend, .source = a};
+
+    forget_own(a);
+    memcpy(own.cluster, a->cluster.id, sizeof(own.cluster));
+    a->own_cert_pem = strdup(field_text(list, "certificate"));
+    a->own_key_pem = OPENSSL_strdup(a->key_pem);
+    a->own_time_s = field_unsigned(a->answer, "time");
+    if (a->own_cert_pem == NULL || a->own_key_pem == NULL ||
+        !directory_take(a->gateway, list, &own)) {
+        (void)directory_take(a->gateway, NULL, NULL);
+        explain(&a->why, "out of memory for the access list");
+        return ERR_POLICY; /* Without it revoked keys would get in. */
+    }
+    return OK;
+}
+
 static enum err take_answer(struct attested *a)
 {
     struct gateway *g = a->gateway;
@@ -126,6 +165,7 @@ static enum err take_answer(struct attested *a)
         err = one != OK ? one : err;
     }
     accounts_retire_others(g);
+    TRY(take_list(a));
     TRY(err);
     json_decref(a->edition);
     a->edition = json_incref(json_object_get(a->answer, "edition"));
@@ -162,6 +202,7 @@ static void on_asked(void *job)
         a->complaint.text[0] = '\0';
     } else if (a->err == ERR_POLICY) {
         complain_once(a, "nobody is served until the CAS accepts this gateway again");
+        (void)directory_take(a->gateway, NULL, NULL);
         accounts_retire_others(a->gateway);
         a->renew_at_ms = 0;
     } else {
@@ -227,6 +268,7 @@ void attested_stop(struct attested *a)
     if (a != NULL) {
         worker_fini(&a->worker);
         forget_answer(a);
+        forget_own(a);
         json_decref(a->edition);
         free(a->ca_pem);
         free(a);

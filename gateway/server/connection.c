@@ -2,7 +2,7 @@
 #include "gateway/server/connection.h"
 
 #include "gateway/commands/session.h"
-#include "gateway/server/account.h"
+#include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
 #include "gateway/server/stream.h"
 
@@ -52,6 +52,7 @@ struct connection {
     uint64_t sent_ms;    /* when output last moved, or there was none */
     uint64_t leaving_ms; /* since when it is to end at its next pause; 0: it stays */
     uint64_t certificate_until_s;
+    uint64_t directory_changes; /* when its certificate was last judged */
 };
 
 static void want(struct interest *i, bool on)
@@ -111,15 +112,38 @@ static void vouch_by_certificate(struct connection *c)
     X509 *cert = SSL_get0_peer_certificate(c->stream.ssl);
     struct identity_dates dates;
     struct identity_name name;
+    struct access rules;
     struct account *a;
 
-    if (cert != NULL && identity_name_of(cert, &name) == OK && identity_dates_of(cert, &dates)) {
-        c->certificate_until_s = dates.until_s;
+    if (cert == NULL || identity_name_of(cert, &name) != OK || !identity_dates_of(cert, &dates)) {
+        return;
+    }
+    c->certificate_until_s = dates.until_s;
+    c->directory_changes = c->gateway->directory_changes;
+    if (directory_judge(c->gateway, &name, &rules) == NULL) {
         a = account_by_certificate(c->gateway, &name);
+        a = a != NULL ? a : directory_account_of(c->gateway, &name);
         if (a != NULL) {
-            session_vouch(&c->session, &a->user, &name.access);
+            session_vouch(&c->session, &a->user, &rules);
         }
     }
+}
+
+/* GW-17: applies a new access list to the certificate that logged the connection in. */
+static bool is_certificate_revoked(struct connection *c)
+{
+    struct identity_name name;
+
+    if (c->stream.ssl == NULL || c->session.peer_user == NULL ||
+        c->directory_changes == c->gateway->directory_changes) {
+        return false;
+    }
+    if (identity_name_of(SSL_get0_peer_certificate(c->stream.ssl), &name) != OK ||
+        directory_judge(c->gateway, &name, &c->session.peer_access) != NULL) {
+        return true;
+    }
+    c->directory_changes = c->gateway->directory_changes;
+    return false;
 }
 
 static void vouch_by_uid(struct connection *c)
@@ -128,7 +152,7 @@ static void vouch_by_uid(struct connection *c)
     struct account *a = peer_uid(c->stream.fd, &uid) ? account_by_uid(c->gateway, uid) : NULL;
 
     if (a != NULL) {
-        session_vouch(&c->session, &a->user, &a->user.access);
+        session_vouch(&c->session, &a->user, &(struct access){0});
     }
 }
 
@@ -367,7 +391,7 @@ static void check_leaving(struct connection *c, uint64_t now_ms)
 {
     struct session *s = &c->session;
 
-    if (is_gone(s->user) || is_gone(s->peer_user)) {
+    if (is_gone(s->user) || is_gone(s->peer_user) || is_certificate_revoked(c)) {
         s->last_words = "This user was changed or removed, so connect again";
     } else if ((uint64_t)s->engine->unix_us / 1000000 > c->certificate_until_s) {
         s->last_words = "The client's certificate has expired, so connect again";

@@ -36,6 +36,9 @@ struct gateway {
     struct passwords *passwords;
     struct files *files;
     struct attested *attested;
+    struct acl_poll *acl_poll;   /* with files */
+    struct directory *directory; /* NULL until the CAS has told it */
+    uint64_t directory_changes;
     bool has_news; /* an event has come in this turn */
     bool is_ending;
     uint64_t next_complaint_ms;

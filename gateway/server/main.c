@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-gateway: lets Redis clients use an Avocado cluster. */
 #include "daemons/enroll/private.h"
+#include "gateway/server/acl_poll.h"
 #include "gateway/server/listener.h"
-#include "gateway/server/passwords.h"
 #include "gateway/server/sources.h"
 #include "os/begin.h"
 #include "os/enclave.h"
 #include "os/log.h"
 #include "os/options.h"
+#include "os/password.h"
+#include "trusted/config/gateway_users.h"
 
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -48,7 +50,7 @@ static int print_hash(void)
         return fail(EXIT_USAGE,
                     "expected a password on standard input: one line of 1 to 511 bytes");
     }
-    if (!password_hash(line, hash)) {
+    if (!password_hash(line, hash, sizeof(hash))) {
         return fail(EXIT_UNAVAILABLE, "libcrypt cannot compute yescrypt here");
     }
     return puts(hash) >= 0 && fflush(stdout) == 0 ? 0
@@ -170,6 +172,7 @@ static enum err run(struct gateway *g, struct explain *why)
         TRY(listener_open(g, g->options.listen[i], why));
     }
     TRY(g->options.cas != NULL ? attested_start(g, why) : files_start(g, why));
+    TRY(g->options.cas != NULL ? OK : acl_poll_start(g, why));
     node_log("info", "avocado-gateway %s, for up to %u connections", AVOCADO_VERSION,
              g->options.connections_max);
     private_warn();

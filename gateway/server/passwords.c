@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/passwords.h"
 
-#include "gateway/server/account.h"
+#include "gateway/server/acl_poll.h"
+#include "gateway/server/directory.h"
 #include "gateway/server/worker.h"
+#include "os/password.h"
 #include "trusted/crypto/entropy.h"
 
-#include <crypt.h>
 #include <stdlib.h>
 
 enum { WAIT_MS = 4000 };
@@ -23,21 +24,6 @@ struct passwords {
     struct crypt_data scratch;
 };
 
-static bool new_setting(char ret[static CRYPT_GENSALT_OUTPUT_SIZE])
-{
-    return crypt_gensalt_rn("$y$", 0, NULL, 0, ret, CRYPT_GENSALT_OUTPUT_SIZE) != NULL;
-}
-
-bool password_hash(const char *password, char ret[static GATEWAY_HASH_LEN + 1])
-{
-    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    struct crypt_data scratch = {0};
-    const char *hash =
-        new_setting(setting) ? crypt_rn(password, setting, &scratch, sizeof(scratch)) : NULL;
-
-    return hash != NULL && snprintf(ret, GATEWAY_HASH_LEN + 1, "%s", hash) <= GATEWAY_HASH_LEN;
-}
-
 static void compare(void *job)
 {
     struct passwords *p = job;
@@ -48,14 +34,27 @@ static void compare(void *job)
     OPENSSL_cleanse(p->password, sizeof(p->password));
 }
 
+/* "" if nobody logs in by password under that name. */
+static const char *hash_of(const struct gateway *g, struct bytes name)
+{
+    const struct account *a = account_by_name(g, name);
+
+    return a != NULL ? a->description.password_hash : directory_hash(g, name);
+}
+
 /* The user may have been changed while the hash was computed. */
 static void on_compared(void *job)
 {
     struct passwords *p = job;
     struct account *a = account_by_name(p->gateway, p->login->name);
 
-    if (!p->matches || a == NULL || strcmp(a->description.password_hash, p->hash) != 0) {
+    if (!p->matches || strcmp(hash_of(p->gateway, p->login->name), p->hash) != 0) {
         login_finish(p->login, NULL);
+        return;
+    }
+    a = a != NULL ? a : directory_account(p->gateway, p->login->name);
+    if (a == NULL) {
+        login_give_up(p->login);
         return;
     }
     a->knows_password = true;
@@ -81,14 +80,12 @@ static bool finish_if_known(const struct passwords *p, struct login *l)
 /* A login that cannot succeed takes the same work, so that its time does not tell why. */
 static bool start_job(struct passwords *p, struct login *l)
 {
-    const struct account *a = account_by_name(p->gateway, l->name);
-    bool is_possible = a != NULL && a->description.password_hash[0] != '\0' && l->password.n > 0 &&
-                       l->password.n <= PASSWORD_MAX &&
+    const char *hash = hash_of(p->gateway, l->name);
+    bool is_possible = hash[0] != '\0' && l->password.n > 0 && l->password.n <= PASSWORD_MAX &&
                        memchr(l->password.p, 0, l->password.n) == NULL;
 
     p->login = l;
-    (void)snprintf(p->hash, sizeof(p->hash), "%s",
-                   is_possible ? a->description.password_hash : p->decoy);
+    (void)snprintf(p->hash, sizeof(p->hash), "%s", is_possible ? hash : p->decoy);
     (void)snprintf(p->password, sizeof(p->password), "%.*s", is_possible ? (int)l->password.n : 0,
                    (const char *)l->password.p);
     return worker_start(&p->worker);
@@ -105,7 +102,9 @@ void passwords_serve(struct passwords *p)
             STAILQ_INSERT_TAIL(&p->waiting, l, link);
         }
     }
-    while (!p->worker.is_busy && (l = STAILQ_FIRST(&p->waiting)) != NULL) {
+    /* A password that `avocado client` has just printed works at once. */
+    while (!p->worker.is_busy && (l = STAILQ_FIRST(&p->waiting)) != NULL &&
+           acl_poll_is_fresh(p->gateway->acl_poll, l->since_ms)) {
         STAILQ_REMOVE_HEAD(&p->waiting, link);
         if (!finish_if_known(p, l) && (e->now_ms - l->since_ms > WAIT_MS || !start_job(p, l))) {
             login_give_up(l);
@@ -124,7 +123,7 @@ struct passwords *passwords_start(struct gateway *g)
     p->worker = (struct worker){.gateway = g, .work = compare, .done = on_compared, .job = p};
     STAILQ_INIT(&p->waiting);
     entropy_fill(p->print_key, sizeof(p->print_key));
-    if (!new_setting(p->decoy) || !worker_init(&p->worker)) {
+    if (!password_new_setting(p->decoy) || !worker_init(&p->worker)) {
         passwords_stop(p);
         return NULL;
     }

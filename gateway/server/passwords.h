@@ -5,17 +5,11 @@
 /* Checks passwords against their yescrypt hashes without holding up the loop (GW-13). */
 
 #include "gateway/server/gateway.h"
-#include "trusted/config/gateway_users.h"
-
-enum { PASSWORD_MAX = 511 }; /* what libcrypt takes */
 
 /* NULL: out of memory or descriptors. */
 struct passwords *passwords_start(struct gateway *g);
 /* Takes the logins that the engine has queued. */
 void passwords_serve(struct passwords *p);
 void passwords_stop(struct passwords *p); /* NULL is allowed */
-
-/* With a new salt. */
-bool password_hash(const char *password, char ret[static GATEWAY_HASH_LEN + 1]);
 
 #endif

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 enum {
@@ -228,8 +229,10 @@ static void live(unsigned step)
     }
 }
 
-static void test_five_years(void **state)
+static void test_years(void **state)
 {
+    /* Two years pass the limits that release 0.2 had on revocations, machines and LAS. */
+    const unsigned steps = getenv("AVOCADO_LONG") != NULL ? STEPS : 2 * YEAR;
     struct stat file;
 
     (void)state;
@@ -242,7 +245,7 @@ static void test_five_years(void **state)
     }
     owner_orders(&w, "add", "application", "write:");
     application = client_logs_in(&w);
-    for (unsigned step = 0; step < STEPS; step++) {
+    for (unsigned step = 0; step < steps; step++) {
         live(step);
     }
     assert_in_range(w.cas->las_n, 1, LIFE / MACHINE + 2);
@@ -255,7 +258,7 @@ static void test_five_years(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_five_years)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_years)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

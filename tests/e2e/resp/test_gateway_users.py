@@ -8,7 +8,7 @@ import subprocess
 import types
 import unittest
 
-from cluster import BUILD, REFUSED, USAGE, run
+from cluster import BUILD, HANG_S, REFUSED, USAGE, run
 from gateway import PATIENT_MS, Connection, Gateway, request, server_certificate, tls_context
 from rights import may_look_into_others
 from world import WorldCase, digest
@@ -167,6 +167,12 @@ class Attested(UsersCase):
         self.assertEqual(web.rest(), [])
         self.eventually("it has a new key", lambda: g.log.read_text().count("attested as") == 2)
         self.assertEqual(admin("GET", "a/1"), b"x")
+
+        added = {"order": "add", "name": "added", "may": ["read:a/"], "password_hash": hashed("own")}
+        self.assertNotIn("error", w.owner("/v1/clients", added))
+        self.eventually("it has the list", lambda: g.log.read_text().count("attested as") == 3, HANG_S)
+        self.assertEqual(admin.pipeline("auth added own", "del a/1")[1].code, "NOPERM")
+        self.eventually("the added user reads", lambda: admin("GET", "a/1") == b"x")
 
         policy = (w.dir / "policy.yaml").read_text().replace("policy: 1", "policy: 2")
         self.assertNotIn("error", w.owner("/v1/policy", {"policy": policy.replace(measurement, "ab" * 32)}))

@@ -5,7 +5,7 @@ import json
 import shutil
 
 from cluster import NOT_FOUND, OK, REFUSED, USAGE, ClusterCase, run
-from gateway import Gateway
+from gateway import Gateway, tls_context
 
 
 class ClientsCase(ClusterCase):
@@ -85,3 +85,65 @@ class Certificates(ClientsCase):
         self.assertNotIn("invite", self.ordered("rotate", "owner"))
         self.assertNotEqual({p: p.read_bytes() for p in before}, before)
         self.expect(self.cluster.avocado("put", "k", "v"), OK)
+
+
+class Gateways(ClientsCase):
+    def logged_in(self, gateway, *login):
+        r = self.enterContext(gateway.connect())
+        self.assertEqual(r("AUTH", *login), "OK")
+        return r
+
+    def test_a_user_with_a_password_and_a_prefix(self):
+        with Gateway(self.cluster) as g:
+            password = self.ordered("add", "shop", "--prefix", "shop:", "--password")["password"]
+            shop, owner = self.logged_in(g, "shop", password), self.enterContext(g.connect())
+            self.assertEqual([shop("SET", "shop:1", 1), owner("SET", "other", 1)], ["OK", "OK"])
+            for line in ("get other", "mset shop:1 2 other 2", "rename shop:1 other", "publish other x"):
+                self.assertEqual(shop(*line.split()).code, "NOPERM", line)
+            self.assertEqual(shop("SCAN", 0), [b"0", [b"shop:1"]])
+            self.assertNotIn(password, self.client("show", "shop").stdout.decode())
+
+            self.ordered("grant", "shop", "read:shop:")
+            self.eventually("it may not write", lambda: shop("SET", "shop:1", 1).startswith("NOPERM"))
+            self.assertEqual(shop("GET", "shop:1"), b"1")
+
+            rotated = self.ordered("rotate", "shop", "--password-file", "-", stdin=b"chosen one\r\n")
+            self.assertFalse({"password", "invite"} & set(rotated))
+            self.assertEqual(shop.rest(), [])
+            self.assertEqual(owner("AUTH", "shop", password).code, "WRONGPASS")
+            shop = self.logged_in(g, "shop", "chosen one")
+            self.ordered("revoke", "shop")
+            self.assertEqual(shop.rest(), [])
+            self.assertEqual(owner("AUTH", "shop", "chosen one").code, "WRONGPASS")
+
+    def test_only_a_named_gateway_gets_the_users(self):
+        yaml = self.added("edge", "--all")
+        password = self.ordered("add", "blog", "--prefix", "blog:", "--password")["password"]
+        with Gateway(self.cluster, tls=True, users=[{"user": "edge", "client": yaml}]) as g:
+            def answer():
+                with g.connect() as r:
+                    return r("AUTH", "blog", password)
+            self.assertEqual(answer().code, "WRONGPASS")
+            self.ordered("grant", "edge", "--gateway")
+            self.eventually("it logs in", lambda: answer() == "OK")
+            wiki = tls_context(g.cert, self.added("wiki", "--prefix", "wiki:"))
+
+            def by_certificate():
+                with g.connect(wiki) as r:
+                    return [r("SET", "wiki:1", 1), r("GET", "blog:1").code]
+            self.eventually("a certificate logs in", lambda: by_certificate() == ["OK", "NOPERM"])
+
+    def test_a_leaked_certificate_does_not_log_in(self):
+        yaml = self.added("api", "--all")
+        with Gateway(self.cluster, tls=True, users=[{"user": "api", "client": yaml}]) as g:
+            stolen = tls_context(g.cert, yaml)
+            thief = self.enterContext(g.connect(stolen))
+            self.assertEqual(thief("PING"), "PONG")
+            self.ordered("rotate", "api", "--out", yaml)
+            self.assertEqual(thief.rest(), [])
+
+            def answer(context):
+                with g.connect(context) as r:
+                    return r("SET", "k", 1)
+            self.eventually("the new key works", lambda: answer(tls_context(g.cert, yaml)) == "OK")
+            self.assertEqual(answer(stolen).code, "NOAUTH")

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/directory.h"
+
+#include "daemons/enroll/acl_json.h"
+#include "gateway/resp/word.h"
+#include "os/log.h"
+
+#include <stdlib.h>
+
+struct directory {
+    struct acl *list;
+    json_t *users; /* the hash of each one's password, or ""; may be NULL */
+    struct own_identity own;
+};
+
+void directory_free(struct directory *d)
+{
+    if (d != NULL) {
+        acl_free(d->list);
+        json_decref(d->users);
+        free(d);
+    }
+}
+
+const char *directory_judge(const struct gateway *g, const struct identity_name *certificate,
+                            struct access *ret)
+{
+    return acl_judge(g->directory == NULL ? NULL : g->directory->list, certificate, ret);
+}
+
+/* NULL: there is no such user. */
+static const struct acl_entry *find_user(const struct directory *d, struct bytes name,
+                                         const char **ret_hash)
+{
+    char text[NAME_MAX_LEN + 1];
+    const struct acl_entry *e;
+
+    if (d == NULL || name.n == 0 || name.n > NAME_MAX_LEN || memchr(name.p, 0, name.n) != NULL) {
+        return NULL;
+    }
+    memcpy(text, name.p, name.n);
+    text[name.n] = '\0';
+    e = acl_find(d->list, text);
+    *ret_hash = json_string_value(json_object_get(d->users, text));
+    return e == NULL || e->is_revoked || *ret_hash == NULL ? NULL : e;
+}
+
+const char *directory_hash(const struct gateway *g, struct bytes name)
+{
+    const char *hash;
+
+    return find_user(g->directory, name, &hash) == NULL ? "" : hash;
+}
+
+static void describe_guest(struct account *a, const struct acl_entry *e, const char *hash)
+{
+    a->knows_password &= strcmp(a->description.password_hash, hash) == 0;
+    (void)snprintf(a->description.password_hash, sizeof(a->description.password_hash), "%s", hash);
+    a->user.access = e->rules == NULL ? (struct access){0} : *e->rules;
+    a->guest_since = e->since;
+}
+
+static void update_guest(const struct directory *d, struct account *a)
+{
+    const char *hash;
+    const struct acl_entry *e = find_user(d, word_of(a->user.name), &hash);
+    struct grant grant = {0};
+    struct explain why;
+
+    if (e == NULL || e->since != a->guest_since || d->own.lend(d->own.source, &grant, &why) != OK ||
+        (grant.path == NULL && !client_take_papers(a->client, &grant.papers))) {
+        account_retire(a);
+    } else {
+        describe_guest(a, e, hash);
+    }
+}
+
+bool directory_take(struct gateway *g, json_t *list, const struct own_identity *own)
+{
+    struct directory *d = list == NULL ? NULL : calloc(1, sizeof(*d));
+    struct account *a;
+
+    if (list != NULL && (d == NULL || (d->list = acl_from_json(list)) == NULL)) {
+        free(d);
+        return false;
+    }
+    if (d != NULL && own != NULL) {
+        d->users = json_incref(json_object_get(list, "users"));
+        d->own = *own;
+    }
+    directory_free(g->directory);
+    g->directory = d;
+    g->directory_changes++;
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (!a->is_guest) {
+            account_judge(a);
+        } else if (!a->is_retired) {
+            update_guest(d, a);
+        }
+    }
+    accounts_note_default(g);
+    return true;
+}
+
+/* Closes an idle guest if there are too many. */
+static bool has_room(struct gateway *g)
+{
+    struct account *a, *idle = NULL;
+    unsigned n = 0;
+
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        n += a->is_guest;
+        idle = idle == NULL && a->is_guest && a->user.references == 0 ? a : idle;
+    }
+    if (n >= DIRECTORY_GUESTS_MAX && idle != NULL) {
+        account_free(idle);
+    }
+    return n < DIRECTORY_GUESTS_MAX || idle != NULL;
+}
+
+static struct account *open_guest(struct gateway *g, const struct acl_entry *e, const char *hash)
+{
+    const struct own_identity *own = &g->directory->own;
+    struct gateway_user user = {.uid = GATEWAY_UID_NONE, .habits = own->habits};
+    struct identity_name name = {.role = ROLE_CLIENT};
+    struct grant grant = {.description = &user, .name = &name};
+    struct explain why = {"128 users of 'avocado client' are logged in; start another gateway"};
+    struct account *a = NULL;
+
+    memcpy(user.name, e->name, sizeof(user.name));
+    memcpy(name.client, e->name, sizeof(name.client));
+    memcpy(name.cluster, own->cluster, sizeof(name.cluster));
+    if (!has_room(g) || own->lend(own->source, &grant, &why) != OK ||
+        account_new(g, &grant, &a, &why) != OK) {
+        gateway_complain(g, e->name, why.text);
+        return NULL;
+    }
+    a->is_guest = true;
+    describe_guest(a, e, hash);
+    return a;
+}
+
+struct account *directory_account(struct gateway *g, struct bytes name)
+{
+    const char *hash;
+    const struct acl_entry *e = find_user(g->directory, name, &hash);
+    struct account *a;
+
+    if (e == NULL) {
+        return NULL;
+    }
+    TAILQ_FOREACH (a, &g->accounts, link) {
+        if (a->is_guest && !a->is_retired && strcmp(a->user.name, e->name) == 0) {
+            return account_is_open(a) ? a : NULL;
+        }
+    }
+    return open_guest(g, e, hash);
+}
+
+struct account *directory_account_of(struct gateway *g, const struct identity_name *certificate)
+{
+    if (g->directory == NULL || certificate->role != ROLE_CLIENT ||
+        memcmp(certificate->cluster, g->directory->own.cluster, CLUSTER_ID_LEN) != 0) {
+        return NULL;
+    }
+    return directory_account(g, word_of(certificate->client));
+}
