@@ -6,6 +6,7 @@
 #include "admin/cli.h"
 #include "cli/data/transfer.h"
 
+#include "common/decimal.h"
 #include "common/limits.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -123,10 +124,10 @@ static int report(const struct import *i)
 
 /* ---- the command ---- */
 
-static enum err judge(struct import *i, const char *path, bool raw)
+static enum err judge(struct import *i, const char *path, const struct records_options *o)
 {
     struct explain why = {{0}};
-    enum err err = records_open(path, raw, &i->records, &i->judgement, &why);
+    enum err err = records_open(path, o, &i->records, &i->judgement, &why);
 
     if (err != OK) {
         (void)snprintf(i->fault, sizeof(i->fault), "%s; nothing was %s", why.text,
@@ -183,12 +184,68 @@ static int run(struct import *i, uint64_t coordinator)
     return report(i);
 }
 
+static const char *take_separator(void *to, const char *text)
+{
+    const bool is_tab = strcmp(text, "tab") == 0 || strcmp(text, "\\t") == 0;
+
+    if (!is_tab && (strlen(text) != 1 || strchr("\"\r\n", text[0]) != NULL)) {
+        return "must be 'tab', or one ASCII character that is no quote or line end";
+    }
+    *(uint8_t *)to = is_tab ? '\t' : (uint8_t)text[0];
+    return NULL;
+}
+
+static const char *take_columns(void *to, const char *text)
+{
+    uint32_t columns[COLUMN_KINDS] = {0};
+
+    for (size_t k = 0; k < COLUMN_KINDS; k++, text++) {
+        uint64_t number = 0;
+
+        text = decimal_prefix(text, CELLS_MAX, &number);
+        if (text == NULL || number == 0 || (*text != ',' && (*text != '\0' || k == COLUMN_KEY))) {
+            break;
+        }
+        columns[k] = (uint32_t)number;
+        if (*text == '\0') {
+            memcpy(to, columns, sizeof(columns));
+            return NULL;
+        }
+    }
+    return "must be two or three numbers from 1 to 256, as in 1,2";
+}
+
+/* NULL: none. */
+static const char *contradiction(const struct records_options *o)
+{
+    const bool is_lines = o->raw || (o->format != RECORDS_AUTO && o->format != RECORDS_CSV &&
+                                     o->format != RECORDS_TSV);
+
+    if (o->raw && (o->encoding != NULL || o->format > RECORDS_PLAIN)) {
+        return "--raw takes plain lines byte for byte, so it goes with no other format or encoding";
+    }
+    if (is_lines && records_options_name_table(o)) {
+        return "--separator, --header, --no-header and --columns are for CSV and TSV only";
+    }
+    return o->header && o->no_header ? "give --header or --no-header, not both" : NULL;
+}
+
 static int transfer(struct cli *c, const char *command, int argc, char **argv)
 {
     uint64_t coordinator = 0;
-    bool raw = false;
+    struct records_options o = {0};
     const struct option_spec specs[] = {
-        FLAG_OPTION("raw", &raw,
+        CHOICE_OPTION(
+            "format", RECORDS_FORMATS, &o.format,
+            "what the file is (default: as its first line says, if that is not ambiguous)"),
+        FLAG_OPTION("header", &o.header, "CSV, TSV: the first row names the columns"),
+        FLAG_OPTION("no-header", &o.no_header, "CSV, TSV: the first row is a record"),
+        CALL_OPTION("separator", "C", take_separator, &o.separator,
+                    "CSV: the character between cells"),
+        CALL_OPTION("columns", "KEY,VALUE[,TTL]", take_columns, o.columns,
+                    "CSV, TSV: read these columns, counted from 1, and ignore the others"),
+        TEXT_OPTION("encoding", "NAME", &o.encoding, "convert from this code page, such as CP1252"),
+        FLAG_OPTION("raw", &o.raw,
                     "every line is KEY<tab>VALUE byte for byte: keep a byte-order mark, and the CR "
                     "of Windows' line ends"),
         {"coordinator", "N", "prefer the Nth replica of client.yaml", OPTION_NUMBER, &coordinator,
@@ -202,6 +259,9 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){command, specs, 1, 1}, argc, argv, &rest, &code)) {
         return code;
     }
+    if (contradiction(&o) != NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "%s", contradiction(&o));
+    }
     i = calloc(1, sizeof(*i));
     if (i == NULL) {
         return cli_fail_status(c, AVO_NO_MEMORY, NULL);
@@ -209,11 +269,12 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
     i->cli = c;
     i->command = command;
     i->is_check = strcmp(command, "check") == 0;
-    err = judge(i, argv[rest], raw);
+    err = judge(i, argv[rest], &o);
     if (err == OK) {
         code = run(i, coordinator);
     } else {
-        code = err == ERR_IO ? cli_fail(c, CLI_USAGE, "USAGE", "%s", i->fault) : report(i);
+        code = err == ERR_IO || err == ERR_USAGE ? cli_fail(c, CLI_USAGE, "USAGE", "%s", i->fault)
+                                                 : report(i);
     }
     records_close(&i->records);
     free(i);

@@ -37,6 +37,7 @@ static enum err keep(struct lines *l, bool raw, struct explain *why)
     if (raw) {
         return OK;
     }
+    l->has_mark = utf_mark_of(l->kept, l->kept_n) != UTF_NO_MARK;
     if (!is_all && utf_mark_of(l->kept, l->kept_n) > UTF_8) {
         explain(why, "is UTF-16 and longer than %d MiB; save it as UTF-8", LINES_KEPT_MAX >> 20);
         return ERR_TOO_BIG;
@@ -71,12 +72,40 @@ RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain 
     if (mark > UTF_8) {
         return keep(ret, raw, why);
     }
+    ret->has_mark = mark == UTF_8;
     ret->from = ret->at = (uint64_t)from + (mark == UTF_8 ? 3 : 0);
+    return OK;
+}
+
+RESULT lines_set_encoding(struct lines *l, const char *name, struct explain *why)
+{
+    char newline[] = "\n", converted[8] = "", *from = newline, *to = converted;
+    size_t from_n = 1, to_n = sizeof(converted) - 1;
+
+    if (l->has_mark) {
+        return OK;
+    }
+    l->converter = iconv_open("UTF-8", name);
+    l->converts = (intptr_t)l->converter != -1;
+    if (!l->converts) {
+        explain(why, "this system knows no encoding '%.40s'; 'iconv -l' lists them", name);
+        return ERR_USAGE;
+    }
+    (void)iconv(l->converter, &from, &from_n, &to, &to_n);
+    if (strcmp(converted, newline) != 0) {
+        explain(why, "%.40s has other line ends than ASCII; convert it with 'iconv -t UTF-8'",
+                name);
+        return ERR_USAGE;
+    }
     return OK;
 }
 
 void lines_close(struct lines *l)
 {
+    if (l->converts) {
+        (void)iconv_close(l->converter);
+    }
+    free(l->converted);
     if (l->is_ours) {
         (void)close(l->fd);
     }
@@ -146,11 +175,35 @@ static enum err make_room(struct lines *l, struct explain *why)
     return OK;
 }
 
-static void hand_over(struct lines *l, size_t n, bool is_ended, struct line *ret)
+static enum err convert(struct lines *l, struct line *line, struct explain *why)
+{
+    size_t from_n = line->n, to_n = 4 * line->n + 16;
+    char *from = (char *)line->p, *to = realloc(l->converted, to_n);
+
+    if (to == NULL) {
+        explain(why, "this process is out of memory");
+        return ERR_FULL;
+    }
+    l->converted = (uint8_t *)to;
+    /* The second call gives out a letter that was held back for an accent to follow. */
+    if (iconv(l->converter, &from, &from_n, &to, &to_n) == (size_t)-1 ||
+        iconv(l->converter, NULL, NULL, &to, &to_n) == (size_t)-1) {
+        explain(why, "line %llu is not in the encoding that --encoding names",
+                (unsigned long long)line->number);
+        return ERR_MALFORMED;
+    }
+    line->p = l->converted;
+    line->n = (size_t)((uint8_t *)to - l->converted);
+    return OK;
+}
+
+static enum err hand_over(struct lines *l, size_t n, bool is_ended, struct line *ret,
+                          struct explain *why)
 {
     *ret = (struct line){l->buffer + l->next, n, ++l->number, is_ended};
     l->next += n + (is_ended ? 1 : 0);
     l->searched = 0;
+    return l->converts ? convert(l, ret, why) : OK;
 }
 
 RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
@@ -163,8 +216,7 @@ RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
         ssize_t got;
 
         if (newline != NULL) {
-            hand_over(l, (size_t)(newline - l->buffer) - l->next, true, ret);
-            return OK;
+            return hand_over(l, (size_t)(newline - l->buffer) - l->next, true, ret, why);
         }
         l->searched = n;
         TRY(make_room(l, why));
@@ -176,8 +228,7 @@ RESULT lines_next(struct lines *l, struct line *ret, struct explain *why)
             if (n == 0 || (l->has_more && !l->is_second)) { /* the second reading has the rest */
                 return ERR_NOT_FOUND;
             }
-            hand_over(l, n, false, ret);
-            return OK;
+            return hand_over(l, n, false, ret, why);
         }
         l->end += (size_t)got;
     }

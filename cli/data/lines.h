@@ -10,6 +10,7 @@
 
 #include "trusted/config/explain.h"
 
+#include <iconv.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,12 +35,17 @@ struct lines {
     uint8_t *buffer;
     size_t cap, next, end, searched; /* of the buffer: unread bytes, and how many have no newline */
     uint64_t number;
+    bool has_mark, converts;
+    iconv_t converter;
+    uint8_t *converted; /* the last line */
 };
 
 /* `path`: "-" is standard input. A byte-order mark is obeyed and goes away, unless `raw`. IO,
  * MALFORMED, TOO_BIG, FULL; *why does not name the file. */
 RESULT lines_open(const char *path, bool raw, struct lines *ret, struct explain *why);
-/* NOT_FOUND: there are no more. IO, TOO_BIG, FULL. */
+/* Lines are converted from this encoding to UTF-8, unless the file has a byte-order mark. USAGE. */
+RESULT lines_set_encoding(struct lines *l, const char *name, struct explain *why);
+/* NOT_FOUND: there are no more. IO, MALFORMED, TOO_BIG, FULL. */
 RESULT lines_next(struct lines *l, struct line *ret, struct explain *why);
 /* The second reading, from the first line on. */
 void lines_again(struct lines *l);

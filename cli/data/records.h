@@ -3,25 +3,46 @@
 #define CLI_DATA_RECORDS_H
 
 /*
- * Files of records, in three forms; the first line tells which:
+ * Files of records. Unless the caller names the format, the first line tells it:
  *
- *   plain   KEY<tab>VALUE, any bytes but newlines, and tabs in a key: for scripts and spreadsheets
- *   export  "#avocado export 1", then KEY<tab>VALUE with what is no plain text escaped (escape.h),
- *           and <tab>ttl_ms=N behind the value of a key that expires,
- *           then "#end N": any bytes at all, and a file that was cut is noticed
- *   JSON    an object a line, as `avocado scan --values --json` prints them
+ *   plain     KEY<tab>VALUE, any bytes but newlines, and tabs in a key: for scripts
+ *   csv, tsv  a table as spreadsheets save it (cells.h)
+ *   export    "#avocado export 1", then KEY<tab>VALUE with escapes (escape.h), and <tab>ttl_ms=N
+ *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed
+ *   json      an object a line, as `avocado scan --values --json` prints them
  *
- * A plain line has a tab, and neither "#avocado" nor "{" with a line of JSON has one, so no plain
- * file can be taken for another form. The first reading judges all of the file, so that a file with
- * a fault is refused before anything is done with it; the second hands out the records.
+ * The first reading judges all of the file, so that one with a fault, or with two meanings, is
+ * refused before anything is done with it (ADR 260). The second hands out the records.
  */
 
+#include "cli/data/cells.h"
 #include "cli/data/lines.h"
 
 #include <jansson.h>
 #include <stdio.h>
 
-enum records_form { RECORDS_PLAIN, RECORDS_EXPORT, RECORDS_JSON };
+#define RECORDS_FORMATS "auto|plain|csv|tsv|export|json"
+enum records_format {
+    RECORDS_AUTO,
+    RECORDS_PLAIN,
+    RECORDS_CSV,
+    RECORDS_TSV,
+    RECORDS_EXPORT,
+    RECORDS_JSON
+};
+
+enum { COLUMN_KEY, COLUMN_VALUE, COLUMN_TTL, COLUMN_KINDS };
+
+/* What the user says of the file; zeros leave it to the file. */
+struct records_options {
+    enum records_format format;
+    bool raw;             /* plain, and every byte as it stands there */
+    const char *encoding; /* a name that iconv knows */
+    /* Each of these says that the file is a table. */
+    uint8_t separator;
+    bool header, no_header;
+    uint32_t columns[COLUMN_KINDS]; /* from 1; other columns are ignored */
+};
 
 struct record {
     const void *key, *value; /* stay until the next call */
@@ -33,18 +54,28 @@ struct record {
 struct records {
     struct lines lines;
     const char *name; /* of the file, for messages */
-    enum records_form form;
-    bool raw;       /* plain, and every byte as it stands there */
-    bool is_known;  /* the form is */
-    bool is_judged; /* this is the second reading */
-    bool drops_cr;  /* lines end as Windows writes them */
-    bool is_open;   /* an export whose last line has not come */
-    uint64_t n;     /* records since the first line of an export, or the last one of JSON */
+    struct records_options options;
+    enum records_format format; /* AUTO until the first line */
+    bool is_judged;             /* this is the second reading */
+    bool drops_cr;              /* plain lines end as Windows writes them */
+    uint64_t n; /* records since the first line of an export, or the last one of JSON */
+
+    /* Tables and exports */
+    struct cells cells;
+    uint64_t row_line; /* where the row begins */
+    uint64_t rows_n;
+    uint32_t columns[COLUMN_KINDS];
+    uint64_t header_line; /* of a first row that was taken for a header */
+    uint64_t titles_line; /* of one that was not, but may be one */
+    bool is_open;         /* an export whose last line has not come */
+    uint64_t saved_line;  /* the first line of an export that a spreadsheet has saved */
+
+    /* JSON */
     json_t *object; /* of the last record, as `owned` */
     void *owned[2];
 };
 
-enum { RECORDS_NOTES = 3 };
+enum { RECORDS_NOTES = 2 };
 
 /* What the first reading found. */
 struct records_judgement {
@@ -54,19 +85,21 @@ struct records_judgement {
     char notes[RECORDS_NOTES][256]; /* what may not be meant so, though it can be read; "" */
 };
 
+bool records_options_name_table(const struct records_options *o);
+
 /* Reads all of `path` ("-": standard input) and judges it. Anything but OK: nothing is open, and
  * *why names the file, the line and what is permitted. */
-RESULT records_open(const char *path, bool raw, struct records *ret,
+RESULT records_open(const char *path, const struct records_options *o, struct records *ret,
                     struct records_judgement *ret_judgement, struct explain *why);
 /* The next record of the second reading. NOT_FOUND: there are no more. */
 RESULT records_next(struct records *r, struct record *ret, struct explain *why);
 void records_close(struct records *r);
 
-/* Writing the form `export`. */
+/* Writing an export. No cell of it is a formula to a spreadsheet. */
 void records_write_first(FILE *to);
 void records_write(FILE *to, const struct record *r);
 void records_write_last(FILE *to, uint64_t n);
-/* Whether the record comes back when it is written as it is, as KEY<tab>VALUE. */
+/* Whether the record comes back from the plain format when it is written as it is. */
 bool records_is_plain(const struct record *r);
 
 #endif

@@ -29,7 +29,7 @@ static void write_file(const void *p, size_t n)
 }
 
 /* What is read of the file: "key=value;" for each, in escaped form; or the reason of a refusal. */
-static const char *read_as(const void *p, size_t n, bool raw)
+static const char *read_as(const void *p, size_t n, struct records_options o)
 {
     static char out[4096];
     struct records r;
@@ -39,7 +39,7 @@ static const char *read_as(const void *p, size_t n, bool raw)
     write_file(p, n);
     why.text[0] = '\0';
     memset(out, 0, sizeof(out));
-    if (records_open(path, raw, &r, &judged, &why) != OK) {
+    if (records_open(path, &o, &r, &judged, &why) != OK) {
         (void)unlink(path);
         assert_memory_equal(why.text, path, strlen(path)); /* the file is named */
         return why.text + strlen(path);
@@ -49,6 +49,9 @@ static const char *read_as(const void *p, size_t n, bool raw)
         escape_write(to, one.key, one.key_len, ESCAPE_FILE);
         (void)fputc('=', to);
         escape_write(to, one.value, one.value_len, ESCAPE_FILE);
+        if (one.ttl_ms != 0) {
+            (void)fprintf(to, "@%llu", (unsigned long long)one.ttl_ms);
+        }
         (void)fputc(';', to);
     }
     assert_int_equal(fclose(to), 0);
@@ -57,7 +60,8 @@ static const char *read_as(const void *p, size_t n, bool raw)
     return out;
 }
 
-#define READ(text) read_as(text, sizeof(text) - 1, false)
+#define READ(text) read_as(text, sizeof(text) - 1, (struct records_options){0})
+#define READ_WITH(text, ...) read_as(text, sizeof(text) - 1, (struct records_options){__VA_ARGS__})
 
 static void refused(const char *said, const char *line, const char *cause)
 {
@@ -82,7 +86,7 @@ static void test_as_people_save_them(void **state)
     assert_string_equal(READ("\xfe\xff"
                              "\0a\0\t\xd8\x3d\xde\x00\0\n"),
                         "a=\xf0\x9f\x98\x80;");
-    assert_string_equal(READ("a\t1\tand more\nempty\t\n"), "a=1\\tand more;empty=;");
+    assert_string_equal(READ("a\t1\nempty\t\n"), "a=1;empty=;");
     assert_string_equal(READ(""), "");
 }
 
@@ -107,8 +111,8 @@ static void test_raw_keeps_every_byte(void **state)
                                "a\tx\r\nb\ty\n{\t\r";
 
     (void)state;
-    assert_string_equal(read_as(text, sizeof(text) - 1, true), "\xef\xbb\xbf"
-                                                               "a=x\\r;b=y;{=\\r;");
+    assert_string_equal(READ_WITH(text, .raw = true), "\xef\xbb\xbf"
+                                                      "a=x\\r;b=y;{=\\r;");
 }
 
 static void test_what_may_not_be_meant_so_is_noted(void **state)
@@ -118,14 +122,123 @@ static void test_what_may_not_be_meant_so_is_noted(void **state)
     assert_non_null(strstr(judged.notes[0], "line 2: not UTF-8"));
     assert_string_equal(READ("a\t\xfc\x01\n"), "a=\\xfc\\x01;"); /* binary, so it is meant */
     assert_string_equal(judged.notes[0], "");
-    (void)READ("a\t\"say \"\"hi\"\"\"\n");
-    assert_non_null(strstr(judged.notes[1], "line 1: in quotes"));
-    (void)READ("a\t1\tx\nb\t2\t\n");
-    assert_non_null(strstr(judged.notes[2], "more than one tab"));
-    (void)READ("a\t1\tx\nb\t2\n");
-    assert_string_equal(judged.notes[2], "");
-    (void)READ("a\t\"\"\nb\t\"hi\"\nc\t\"a\\\"b\"\n"); /* JSON */
-    assert_string_equal(judged.notes[1], "");
+}
+
+static void test_csv(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("key,value\r\nuser:1,\"Lovelace, Ada\"\r\nuser:2,Bob\r\n"),
+                        "user:1=Lovelace, Ada;user:2=Bob;");
+    assert_non_null(strstr(judged.notes[0], "line 1: skipped as the header"));
+    assert_string_equal(
+        READ("a:1,\"say \"\"hi\"\"\n\nthen\r\ngo\",,\r\n,,,\r\nb,\"\",,\r\nc,5\" disk"),
+        "a:1=say \"hi\"\\n\\nthen\\r\\ngo;b=;c=5\" disk;");
+    assert_string_equal(READ("\xef\xbb\xbf\"a\";\"1,5\"\nb;2,5\n"), "a=1,5;b=2,5;");
+    assert_string_equal(READ("sep=|\r\na|1,5;6\r\n"), "a=1,5;6;");
+    assert_string_equal(READ("TTL_ms,Value,,Key\n60,x,,a\n,y,,b\n"), "a=x@60;b=y;");
+    assert_string_equal(READ_WITH("a,x,y,7\n", .columns = {1, 3, 4}), "a=y@7;");
+    assert_string_equal(READ_WITH("a:1,Z\xfcrich \x80\n", .encoding = "CP1252"),
+                        "a:1=Z\xc3\xbcrich \xe2\x82\xac;");
+    assert_string_equal(READ_WITH("\xef\xbb\xbfz,\xc3\xbc\n", .encoding = "CP1252"), "z=\xc3\xbc;");
+
+    refused(READ("a,1\nb,\"2\nc,3\n"), ", line 2: ", "none closes it");
+    refused(READ("a,\"1\n2\"\nb,\"2\"x\n"), ", line 3: ", "cell 2: text follows");
+    refused(READ("a,1\nb\n"), ", line 2: ", "ends after cell 1");
+    refused(READ("a,1\nb,Lovelace, Ada\n"), ", line 2: ", "--columns 1,2");
+    refused(READ("a,1\rb,\"2\n3\"\r"), ", line 1: ", "old Macs");
+    refused(READ("key,value,ttl_ms\na,1,1h\n"), ", line 2: ", "milliseconds");
+    refused(READ("key,value,ttl\na,1,60\n"), ", line 2: ", "cell 3 is neither");
+    refused(READ("a,1\nb,Z\xfcrich\n"), ", line 2: ", "--encoding");
+    refused(READ_WITH("a,1\n", .encoding = "UTF-16"), ": ", "other line ends");
+    refused(READ_WITH("a,1\n", .encoding = "none"), ": ", "iconv -l");
+    refused(READ_WITH("a,\xfc\n", .encoding = "UTF-8"), ": ", "line 1 is not in the encoding");
+}
+
+/* The refusal names flags, and each of them gives one of the meanings. */
+static void test_two_meanings(void **state)
+{
+    static const char quoted[] = "u:1\t\"Lovelace, Ada\"\r\nu:2\tBob\r\n",
+                      padded[] = "a\t1\t\nb\t2\t\n", titled[] = "key\tvalue\nu:1\tAda\n",
+                      words[] = "City,Country\nBern,CH\n",
+                      picked[] = "a\tx\\ny\nb\t2\tttl_ms=60000\n", both[] = "a;1,5\n";
+
+    (void)state;
+    refused(READ(quoted), ", line 1: ", "--format tsv to take the quotes off");
+    assert_string_equal(READ_WITH(quoted, .format = RECORDS_TSV), "u:1=Lovelace, Ada;u:2=Bob;");
+    assert_string_equal(READ_WITH(quoted, .format = RECORDS_PLAIN),
+                        "u:1=\"Lovelace, Ada\";u:2=Bob;");
+    refused(READ("a\t\"1\nb\t2\"\n"), ", line 1: ", "--format tsv");
+    refused(READ(padded), ", line 1: ", "more than one tab");
+    assert_string_equal(READ_WITH(padded, .format = RECORDS_TSV), "a=1;b=2;");
+    assert_string_equal(READ_WITH(padded, .format = RECORDS_PLAIN), "a=1\\t;b=2\\t;");
+    refused(READ(titled), ", line 1: ", "--header");
+    assert_string_equal(READ_WITH(titled, .header = true), "u:1=Ada;");
+    assert_string_equal(READ_WITH(titled, .format = RECORDS_PLAIN), "key=value;u:1=Ada;");
+    refused(READ(words), ", line 1: ", "--no-header");
+    assert_string_equal(READ_WITH(words, .header = true), "Bern=CH;");
+    assert_string_equal(READ_WITH(words, .no_header = true), "City=Country;Bern=CH;");
+    refused(READ(picked), ", line 2: ", "--format export");
+    refused(READ("a\tx\\ny\n"), ", line 1: ", "--format export");
+    assert_string_equal(READ_WITH(picked, .format = RECORDS_EXPORT), "a=x\\ny;b=2@60000;");
+    refused(READ(both), ", line 1: ", "--separator");
+    assert_string_equal(READ_WITH(both, .separator = ';'), "a=1,5;");
+    refused(READ("a,\"1\t2\"\n"), ", line 1: ", "--format csv");
+    assert_string_equal(READ_WITH("a,\"1\t2\"\n", .format = RECORDS_CSV), "a=1\\t2;");
+}
+
+/* No spreadsheet and no export could have written these. */
+static void test_lines_of_scripts_need_no_flag(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("key\tvalue\n"), "key=value;");
+    assert_string_equal(READ("a\t1\nkey\tvalue\n"), "a=1;key=value;");
+    assert_string_equal(READ("a\t\"hi\"\nb\t{\"x\":\"\\n\"}\n"), "a=\"hi\";b={\"x\":\"\\\\n\"};");
+    assert_string_equal(READ("a\t\"open\n"), "a=\"open;");
+    assert_string_equal(READ("a\tC:\\new\\dir\n"), "a=C:\\\\new\\\\dir;");
+    assert_string_equal(READ("a\t\x01\t\x02\n"), "a=\\x01\\t\\x02;");
+    assert_string_equal(READ("a,b;c\td,e\n{\"x\":1}\t\n"), "a,b;c=d,e;{\"x\":1}=;");
+}
+
+static void test_exports_that_a_spreadsheet_saved(void **state)
+{
+    (void)state;
+    assert_string_equal(READ("#avocado export 1\t\r\nnote\ttwo\\nlines\r\nnone\t\r\n#end 2\t\r\n"),
+                        "note=two\\nlines;none=;");
+    assert_non_null(strstr(judged.notes[0], "a spreadsheet has saved"));
+    assert_string_equal(READ("\"#avocado export 1\"\t\t\nj\t\"{\"\"a\"\":1}\"\t\n"
+                             "s\tabc\tttl_ms=35\n\"#end 2\"\t\t\n"),
+                        "j={\"a\":1};s=abc@35;");
+    assert_string_equal(READ("#avocado export 1;\na;\"1;2\"\n#end 1;\n"), "a=1;2;");
+    refused(READ("#avocado export 1,\na,1\n"), ": ", "the last line of the export is missing");
+}
+
+static void test_no_cell_is_a_formula(void **state)
+{
+    static const char *const cases[][2] = {
+        {"=1+2", "\\x3d1+2"},
+        {"+1", "\\x2b1"},
+        {"-1+A1", "\\x2d1+A1"},
+        {"@SUM(A1)", "\\x40SUM(A1)"},
+        {"  =1", "  \\x3d1"},
+        {"\"=1\"", "\\x22=1\""},
+        {"a,=1; \"=2", "a,\\x3d1; \"\\x3d2"},
+        {"\xef\xbc\x9dx", "\\xef\\xbc\\x9dx"},
+        {"-12.5", "-12.5"},
+        {"1,-2", "1,-2"},
+        {"a=b-c@d", "a=b-c@d"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const size_t n = strlen(cases[i][0]);
+        char got[128] = "", want[128];
+        FILE *to = fmemopen(got, sizeof(got), "w");
+
+        records_write(to, &(struct record){cases[i][0], cases[i][0], n, n, .ttl_ms = 0});
+        assert_int_equal(fclose(to), 0);
+        (void)snprintf(want, sizeof(want), "%s\t%s\n", cases[i][1], cases[i][1]);
+        assert_string_equal(got, want);
+    }
 }
 
 static void test_exports(void **state)
@@ -144,7 +257,7 @@ static void test_exports(void **state)
     refused(READ("#avocado export 1\nZ\xfcrich\t1\n#end 1\n"), ", line 2: ", "save it as UTF-8");
     assert_string_equal(READ("#avocado export 1\na\t\"say \"\"hi\"\"\"\n#end 1\n"),
                         "a=\"say \"\"hi\"\"\";");
-    assert_non_null(strstr(judged.notes[1], "line 2: in quotes"));
+    assert_non_null(strstr(judged.notes[0], "line 2: in quotes"));
 }
 
 static void test_json(void **state)
@@ -160,14 +273,21 @@ static void test_json(void **state)
     refused(READ("{\"key\":\"a\"}\n"), ", line 1: ", "--values");
     refused(READ("{\"status\":\"UNAVAILABLE\",\"error\":\"gone\"}\n"), ", line 1: ", "gone");
     refused(READ("{\n\"key\":\"a\"}\n"), ", line 1: ", "JSON");
+    refused(READ("[{\"key\":\"a\",\"value\":\"1\"}]\n"), ", line 1: ", "jq -c .[]");
+    refused(READ("{\"key\":\"n\",\"value\":12}\n"), ", line 1: ", "put it in quotes");
+    assert_string_equal(READ("{\"key\":\"a\",\t\"value\":\"x\",\"note\":1}\n"), "a=x;");
+    refused(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n"), ", line 1: ", "write ttl_ms");
+    assert_string_equal(
+        READ_WITH("{\"key\":\"a\",\"value\":\"x\",\"ttl\":60}\n", .format = RECORDS_JSON), "a=x;");
 }
 
 /* Any bytes come back from an export; from plain lines, if records_is_plain says so. */
 static void test_every_byte_comes_back(void **state)
 {
-    static const char *const pieces[] = {"\n",       "\r",           "\t",   "\\",      "\\n", "a",
-                                         "\xc3\xbc", "\xef\xbb\xbf", "\xff", "\xfe",    "#",   "{",
-                                         "\"",       "\x1b",         "\x7f", "\xc2\x9b"};
+    static const char *const pieces[] = {
+        "\n",           "\r",       "\t",   "\\", "\\n",         "a",  "\xc3\xbc",
+        "\xef\xbb\xbf", "\xff",     "\xfe", "#",  "{",           "\"", "\x1b",
+        "\x7f",         "\xc2\x9b", "=",    ",",  "\xef\xbc\x9d"};
     enum { PIECES = sizeof(pieces) / sizeof(pieces[0]) };
     unsigned seed = 1, plain = 0;
 
@@ -197,7 +317,9 @@ static void test_every_byte_comes_back(void **state)
         (void)fflush(to);
         write_file(file, (size_t)ftell(to));
         (void)fclose(to);
-        if (records_open(path, false, &r, &judged, &why) != OK ||
+        if (records_open(
+                path, &(struct records_options){.format = is_plain ? RECORDS_PLAIN : RECORDS_AUTO},
+                &r, &judged, &why) != OK ||
             records_next(&r, &got, &why) != OK) {
             fail_msg("%s", why.text);
         }
@@ -231,6 +353,11 @@ int main(void)
         cmocka_unit_test(test_refusals_name_line_and_cause),
         cmocka_unit_test(test_raw_keeps_every_byte),
         cmocka_unit_test(test_what_may_not_be_meant_so_is_noted),
+        cmocka_unit_test(test_csv),
+        cmocka_unit_test(test_two_meanings),
+        cmocka_unit_test(test_lines_of_scripts_need_no_flag),
+        cmocka_unit_test(test_exports_that_a_spreadsheet_saved),
+        cmocka_unit_test(test_no_cell_is_a_formula),
         cmocka_unit_test(test_exports),
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_every_byte_comes_back),

@@ -2,6 +2,8 @@
 """Files of records: what leaves the store comes back, and what people save is read right or refused
 before anything is written."""
 
+import csv
+import io
 import json
 import signal
 import tempfile
@@ -12,7 +14,7 @@ from cluster import NOT_FOUND, OK, USAGE, Case, Cluster, ClusterCase, on_termina
 # Any bytes at all: ends of lines, tabs, zero bytes, nothing, what is no UTF-8, orders to a terminal.
 HARD = {b"plain": b"text", b"a\tb": b"c", b"address": b"Main St 1\nadmin\troot", b"cr": b"5\r",
         b"empty": b"", b"\0zero": b"\0\0", b"\xff\xfe": b"\xef\xbb\xbf", b"\\n": b"\\x00\\",
-        "ü".encode(): b"\x1b[2J\xc2\x9b", b"#end 1": b'{"a": 1}'}
+        "ü".encode(): b"\x1b[2J\xc2\x9b", b"#end 1": b'{"a": 1}', b"=A1": b'"x", @y'}
 
 
 class Import(ClusterCase):
@@ -60,7 +62,7 @@ class Import(ClusterCase):
         with tempfile.TemporaryDirectory() as d:
             for name, text, cause in (
                 ("late.tsv", b"a\t1\n" * 2000 + b"bad\n", "late.tsv, line 2001: no tab"),
-                ("column.txt", b"#avocado export 1\na\t1\t\n#end 1\n", "line 2: a second tab"),
+                ("column.txt", b"#avocado export 1\na\t1\tx\n#end 1\n", "line 2: a second tab"),
                 ("mac.tsv", b"a\t1\rb\t2\r", "mac.tsv, line 1: lines end in CR"),
                 ("big.tsv", b"a\t1\nb\t" + b"x" * ((1 << 20) + 1), "line 2: the value has 1048577 bytes, "
                  "and this cluster takes at most 1048576"),
@@ -70,6 +72,23 @@ class Import(ClusterCase):
                 self.expect(c.avocado("import", file), USAGE, cause, "nothing was written")
                 self.expect(c.avocado("import", "-", stdin=text), USAGE, "standard input, line")
         self.assertEqual(self.content(), {})
+
+    def test_tables_as_spreadsheets_save_them(self):
+        c = self.cluster
+        rows = [["Customer", "Note", "Address"], ["ü", "", 'Main St 1, "A"\nBern;\tCH'], ["", "", ""], ["b", "x", ""]]
+        for separator, encoding, flags in (",", "utf-8-sig", []), ("\t", "utf-16", []), (";", "cp1252", ["--encoding", "CP1252"]):
+            text = io.StringIO()
+            csv.writer(text, delimiter=separator).writerows(rows)
+            file = text.getvalue().encode(encoding)
+            self.expect(c.avocado("import", "-", *flags, stdin=file), USAGE, "standard input, line", "nothing was written")
+            self.expect(c.avocado("import", "-", *flags, "--columns", "1,3", stdin=file), USAGE, "line 1", "--header")
+            self.assertEqual(self.content(), {})
+            self.expect(c.avocado("import", "-", *flags, "--columns", "1,3", "--header", stdin=file), OK, "2 records")
+            self.assertEqual(self.content(), {"ü".encode(): rows[1][2].encode(), b"b": b""})
+            self.setUp()
+        for flags in (["--raw", "--header"], ["--header", "--no-header"], ["--columns", "1"], ["--columns", "1,2,3,4"],
+                      ["--columns", "0,1"], ["--separator", '"'], ["--format", "xlsx"], ["--encoding", "none"]):
+            self.expect(c.avocado("import", "-", *flags, stdin=b"a\t1\n"), USAGE, flags[0].lstrip("-"))
 
     def test_an_empty_file_is_no_backup(self):
         c = self.cluster

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_DATA_RECORDS_INTERNAL_H
+#define CLI_DATA_RECORDS_INTERNAL_H
+
+/* The readers of the formats. Each answers OK with a record, NOT_FOUND for a line or row that holds
+ * none, or an error whose text does not name the place. */
+
+#include "cli/data/records.h"
+
+#include <string.h>
+
+static inline enum err records_fault(struct explain *why, const char *what)
+{
+    explain(why, "%s", what);
+    return ERR_MALFORMED;
+}
+
+/* The next two read the row in r->cells. */
+RESULT records_take_table(struct records *r, struct record *ret, struct explain *why);
+RESULT records_take_export(struct records *r, struct record *ret, struct explain *why);
+RESULT records_take_json(struct records *r, struct bytes line, struct record *ret,
+                         struct explain *why);
+
+/* Whether the line begins an export; if so, r->cells is set up for it. */
+bool records_begin_export(struct records *r, const struct line *first);
+RESULT records_end_export(const struct records *r, struct explain *why);
+/* Whether the cell is "ttl_ms=N". */
+bool records_export_ttl(struct bytes cell, uint64_t *ret);
+
+/* Whether the line is an object that `avocado scan --json` could have printed. */
+bool records_is_json(struct bytes line);
+void records_forget_json(struct records *r);
+
+/* What can only be said of all records together. An all-zero struct is empty. */
+struct survey {
+    uint64_t cr_line, lf_line; /* the first one that ends so, else 0; likewise below */
+    uint64_t foreign_line;     /* is no UTF-8 */
+    bool has_controls;         /* so it is no text */
+
+    /* Signs that plain lines are something else, and that they are not. */
+    struct cells cells;
+    uint64_t quoted_line, tabbed_line, ttl_line, escaped_line, titles_line;
+    bool is_no_table, is_no_export;
+};
+
+/* `l` is the record's line, without the CR that `has_cr` tells of. */
+void survey_add(struct survey *s, const struct records *r, const struct record *record,
+                const struct line *l, bool has_cr);
+/* MALFORMED: the file has two meanings, which show in *ret_line. */
+RESULT survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
+                    uint64_t *ret_line, struct explain *why);
+
+#endif

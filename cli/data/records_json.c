@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Reads records that are JSON objects, one in each line. */
+#include "admin/escape.h"
+#include "cli/data/records_internal.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <strings.h>
+
+static json_t *load(struct bytes line, json_error_t *error)
+{
+    return json_loadb((const char *)line.p, line.n, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, error);
+}
+
+static bool has_key(const json_t *object)
+{
+    return json_object_get(object, "key") != NULL || json_object_get(object, "key_hex") != NULL;
+}
+
+bool records_is_json(struct bytes line)
+{
+    json_t *object = load(line, NULL);
+    const bool is = has_key(object);
+
+    json_decref(object);
+    return is;
+}
+
+void records_forget_json(struct records *r)
+{
+    json_decref(r->object);
+    free(r->owned[0]);
+    free(r->owned[1]);
+    r->object = NULL;
+    r->owned[0] = r->owned[1] = NULL;
+}
+
+/* The string `name`, or the bytes of `name_hex`. */
+static enum err take_member(struct records *r, const char *name, void **owned, const void **ret,
+                            size_t *ret_n, struct explain *why)
+{
+    const json_t *text = json_object_get(r->object, name), *hex;
+    char hex_name[16];
+
+    if (json_is_string(text)) {
+        *ret = json_string_value(text);
+        *ret_n = json_string_length(text);
+        return OK;
+    }
+    (void)snprintf(hex_name, sizeof(hex_name), "%s_hex", name);
+    hex = json_object_get(r->object, hex_name);
+    *ret = *owned = json_is_string(hex) ? from_hex(json_string_value(hex), ret_n) : NULL;
+    if (*ret != NULL) {
+        return OK;
+    }
+    if (hex != NULL) {
+        explain(why, "%s must be a string of hexadecimal digits, two for a byte", hex_name);
+    } else if (text != NULL) {
+        explain(why, "the %s must be a string: put it in quotes, or use jq's tojson", name);
+    } else {
+        explain(why, "a key without a value: scan with --values");
+    }
+    return ERR_MALFORMED;
+}
+
+/* The last line of a scan. */
+static enum err take_end(struct records *r, struct explain *why)
+{
+    const char *status = json_string_value(json_object_get(r->object, "status"));
+    const char *error = json_string_value(json_object_get(r->object, "error"));
+    const json_t *count = json_object_get(r->object, "count");
+    uint64_t n = r->n;
+
+    if (status == NULL || (strcmp(status, "OK") == 0 && !json_is_integer(count))) {
+        return records_fault(why,
+                             "neither a record with key and value, nor the last line of a scan");
+    }
+    if (strcmp(status, "OK") != 0) {
+        explain(why, "the scan that wrote this ended with %s%s%s", status,
+                error == NULL ? "" : ": ", error == NULL ? "" : error);
+        return ERR_MALFORMED;
+    }
+    r->n = 0;
+    if ((uint64_t)json_integer_value(count) != n) {
+        explain(why,
+                "lines are missing or too many: the scan had %" JSON_INTEGER_FORMAT
+                " keys, and %" PRIu64 " stand above; if that is meant, remove this line",
+                json_integer_value(count), n);
+        return ERR_MALFORMED;
+    }
+    return ERR_NOT_FOUND;
+}
+
+/* Other members are ignored, but a key that was meant to expire must not stay for ever. */
+static enum err take_ttl(const struct records *r, uint64_t *ret, struct explain *why)
+{
+    const json_t *ttl = json_object_get(r->object, "ttl_ms");
+    const char *name;
+    json_t *member;
+
+    if (ttl != NULL && (!json_is_integer(ttl) || json_integer_value(ttl) < 0)) {
+        return records_fault(why, "ttl_ms must be a whole number of milliseconds, or 0 for no end");
+    }
+    *ret = (uint64_t)json_integer_value(ttl);
+    if (ttl != NULL || r->options.format == RECORDS_JSON) {
+        return OK;
+    }
+    json_object_foreach(r->object, name, member)
+    {
+        if (strncasecmp(name, "ttl", 3) == 0 || strncasecmp(name, "expir", 5) == 0) {
+            explain(why,
+                    "'%.40s' would be ignored, and the key would never expire; write ttl_ms, in "
+                    "milliseconds, or give --format json to ignore it",
+                    name);
+            return ERR_MALFORMED;
+        }
+    }
+    return OK;
+}
+
+RESULT records_take_json(struct records *r, struct bytes line, struct record *ret,
+                         struct explain *why)
+{
+    json_error_t error;
+
+    records_forget_json(r);
+    r->object = load(line, &error);
+    if (!json_is_object(r->object)) {
+        explain(why,
+                "no whole JSON object on this line (%s); 'jq -c .' puts each on a line, and "
+                "'jq -c .[]' those of an array",
+                r->object == NULL ? error.text : "another value");
+        return ERR_MALFORMED;
+    }
+    if (!has_key(r->object)) {
+        return take_end(r, why);
+    }
+    TRY(take_member(r, "key", &r->owned[0], &ret->key, &ret->key_len, why));
+    TRY(take_member(r, "value", &r->owned[1], &ret->value, &ret->value_len, why));
+    r->n++;
+    return take_ttl(r, &ret->ttl_ms, why);
+}

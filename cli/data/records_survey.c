@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Finds files that can be read in two ways. Plain lines may be a spreadsheet's TSV, or lines of an
+ * export. One line that neither could have written settles it for the whole file.
+ */
+#include "admin/escape.h"
+#include "admin/utf.h"
+#include "cli/data/records_internal.h"
+
+#include <inttypes.h>
+#include <strings.h>
+
+static void note_first(uint64_t *first, bool is_so, uint64_t line)
+{
+    *first = *first == 0 && is_so ? line : *first;
+}
+
+static bool is_common_title(const void *p, size_t n)
+{
+    static const char *const titles[] = {"key", "keys", "id", "name", "value", "values", "data"};
+
+    for (size_t i = 0; i < sizeof(titles) / sizeof(titles[0]); i++) {
+        if (n == strlen(titles[i]) && strncasecmp(p, titles[i], n) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_quotes(struct survey *s, const struct line *l)
+{
+    struct explain unused;
+    enum err err;
+
+    s->cells.separator = '\t';
+    err = cells_add_line(&s->cells, (struct bytes){l->p, l->n}, &unused);
+    s->is_no_table = (err != OK && err != ERR_BUSY) || s->cells.has_bare_quote;
+    note_first(&s->quoted_line, s->cells.has_quoted, l->number);
+}
+
+/* JSON has the same escapes, so those in a line with quotes are no sign of an export. */
+static void add_escapes(struct survey *s, const struct line *l, bool has_quote)
+{
+    for (size_t i = 0; i < l->n && !s->is_no_export; i++) {
+        uint8_t escape[4];
+        size_t n = i + 4 <= l->n && l->p[i + 1] == 'x' ? 4 : i + 2 <= l->n ? 2 : 1;
+
+        if (l->p[i] == '\\') {
+            memcpy(escape, l->p + i, n);
+            i += n - 1;
+            s->is_no_export = !unescape(escape, &n);
+        }
+    }
+    note_first(&s->escaped_line, !has_quote, l->number);
+}
+
+static void add_plain(struct survey *s, const struct record *record, const struct line *l)
+{
+    const uint8_t *tab = memchr(record->value, '\t', record->value_len), *end = l->p + l->n;
+    const bool has_quote = memchr(l->p, '"', l->n) != NULL;
+    uint64_t ttl_ms;
+
+    if (has_quote && !s->is_no_table) {
+        add_quotes(s, l);
+    }
+    if (memchr(l->p, '\\', l->n) != NULL) {
+        add_escapes(s, l, has_quote);
+    }
+    if (tab != NULL) {
+        note_first(&s->tabbed_line, true, l->number);
+        note_first(&s->ttl_line,
+                   records_export_ttl((struct bytes){tab + 1, (size_t)(end - tab - 1)}, &ttl_ms),
+                   l->number);
+    }
+}
+
+static void add_text(struct survey *s, const uint8_t *p, size_t n, uint64_t line)
+{
+    uint8_t high = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        s->has_controls = s->has_controls || (p[i] < ' ' && p[i] != '\t') || p[i] == 0x7f;
+        high |= p[i];
+    }
+    note_first(&s->foreign_line, high >= 0x80 && utf8_bad_line(p, n) != 0, line);
+}
+
+void survey_add(struct survey *s, const struct records *r, const struct record *record,
+                const struct line *l, bool has_cr)
+{
+    if (r->options.raw || r->format == RECORDS_JSON) {
+        return;
+    }
+    if (r->format == RECORDS_EXPORT) { /* A spreadsheet has doubled quotes, but padded no row. */
+        note_first(&s->quoted_line,
+                   r->saved_line == 0 && memmem(l->p, l->n, "\t\"", 2) != NULL &&
+                       memmem(l->p, l->n, "\"\"", 2) != NULL,
+                   record->line);
+        return;
+    }
+    add_text(s, record->key, record->key_len, record->line);
+    add_text(s, record->value, record->value_len, record->line);
+    if (r->format == RECORDS_PLAIN) {
+        note_first(&s->titles_line,
+                   s->cr_line + s->lf_line == 0 && is_common_title(record->key, record->key_len) &&
+                       is_common_title(record->value, record->value_len),
+                   l->number);
+        note_first(has_cr ? &s->cr_line : &s->lf_line, l->is_ended, l->number);
+        add_plain(s, record, l);
+    }
+}
+
+/* ---- the verdict ---- */
+
+struct doubt {
+    uint64_t line; /* 0: there is none */
+    const char *text;
+};
+
+static struct doubt doubt_of_plain(const struct survey *s, uint64_t records_n)
+{
+    const struct doubt doubts[] = {
+        {s->ttl_line, "it ends in ttl_ms=N, as lines of an export do; give --format export, or "
+                      "--format plain if that belongs to the value"},
+        {s->is_no_table || s->cells.state == CELL_QUOTED ? 0 : s->quoted_line,
+         "a cell in quotes, as spreadsheets save them; give --format tsv to take the quotes off, "
+         "or --format plain to keep them"},
+        {s->tabbed_line, "more than one tab; give --format tsv if they separate cells, or --format "
+                         "plain if all behind the first is the value"},
+        {records_n > 1 ? s->titles_line : 0,
+         "it looks like a header; give --header to skip it, or --format plain if it is a record"},
+        {s->is_no_export ? 0 : s->escaped_line,
+         "escapes such as \\n, as lines of an export have them; give --format export to undo them, "
+         "or --format plain to keep the backslashes"},
+    };
+
+    for (size_t i = 0; i < sizeof(doubts) / sizeof(doubts[0]); i++) {
+        if (doubts[i].line != 0) {
+            return doubts[i];
+        }
+    }
+    return (struct doubt){0};
+}
+
+static struct doubt doubt_of(const struct survey *s, const struct records *r, uint64_t records_n)
+{
+    if (r->format == RECORDS_PLAIN) { /* No spreadsheet or export has control characters. */
+        return r->options.format == RECORDS_AUTO && !s->has_controls ? doubt_of_plain(s, records_n)
+                                                                     : (struct doubt){0};
+    }
+    if (s->foreign_line != 0) {
+        return (struct doubt){s->foreign_line,
+                              "not UTF-8; save it so, or name its code page, as in "
+                              "--encoding CP1252 for Excel in Western Europe"};
+    }
+    return (struct doubt){records_n > 1 ? r->titles_line : 0,
+                          "it may be a header; give --header to skip it, or --no-header if it is a "
+                          "record"};
+}
+
+static void add_note(struct records_judgement *to, const struct records *r, uint64_t line,
+                     const char *text)
+{
+    char *note = to->notes[to->notes[0][0] != '\0'];
+
+    if (line != 0) {
+        (void)snprintf(note, sizeof(to->notes[0]), "%s, line %" PRIu64 ": %s", r->name, line, text);
+    }
+}
+
+RESULT survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
+                    uint64_t *ret_line, struct explain *why)
+{
+    const struct doubt doubt = doubt_of(s, r, to->n);
+
+    if (s->cr_line != 0 && s->lf_line != 0) {
+        explain(why,
+                "ends in CR LF, as Windows writes it, and line %" PRIu64
+                " in LF alone; make them alike, or give --raw if the CR belongs to the value",
+                s->lf_line);
+        *ret_line = s->cr_line;
+        return ERR_MALFORMED;
+    }
+    if (doubt.line != 0) {
+        *ret_line = doubt.line;
+        return records_fault(why, doubt.text);
+    }
+    if (to->n == 0 && r->format != RECORDS_EXPORT && r->format != RECORDS_JSON) {
+        (void)snprintf(to->notes[0], sizeof(to->notes[0]),
+                       "%s has no record in it, and no export of an empty store either, which has "
+                       "a first and a last line",
+                       r->name);
+    }
+    add_note(to, r, s->has_controls ? 0 : s->foreign_line,
+             "not UTF-8 but perhaps a code page of Windows; it is taken byte for byte (--encoding "
+             "CP1252 converts it)");
+    add_note(to, r, r->header_line, "skipped as the header");
+    add_note(to, r, r->saved_line,
+             "a spreadsheet has saved this export, and may have changed what it took for numbers "
+             "or dates");
+    add_note(to, r, r->format == RECORDS_EXPORT ? s->quoted_line : 0,
+             "in quotes, as spreadsheets write some cells; they are taken as part of the value");
+    return OK;
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Makes records of the rows of CSV and TSV: finds the header, and the columns that count. */
+#include "cli/data/records_internal.h"
+#include "common/decimal.h"
+
+#include <strings.h>
+
+/* The first column with this title, from 1; else 0. */
+static uint32_t column_named(const struct cells *c, const char *title)
+{
+    for (uint32_t i = 0; i < c->filled && i < CELLS_MAX; i++) {
+        const struct mbytes cell = cells_at(c, i);
+
+        if (cell.n == strlen(title) && strncasecmp((const char *)cell.p, title, cell.n) == 0) {
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+/* Titles are words. Most keys have a colon or a slash, or end in a number. */
+static bool may_be_title(struct mbytes cell)
+{
+    return cell.n != 0 && !decimal_is_digit(cell.p[0]) && !decimal_is_digit(cell.p[cell.n - 1]) &&
+           memchr(cell.p, ':', cell.n) == NULL && memchr(cell.p, '/', cell.n) == NULL;
+}
+
+/* Chooses the columns. True: the row is a header. */
+static bool take_first_row(struct records *r)
+{
+    const struct records_options *o = &r->options;
+    const struct cells *c = &r->cells;
+    const uint32_t titled[] = {column_named(c, "key"), column_named(c, "value"),
+                               column_named(c, "ttl_ms")};
+    const uint32_t usual[COLUMN_KINDS] = {1, 2};
+    const bool has_titles = !o->no_header && titled[COLUMN_KEY] != 0 && titled[COLUMN_VALUE] != 0;
+
+    memcpy(r->columns,
+           o->columns[COLUMN_KEY] != 0 ? o->columns
+           : has_titles                ? titled
+                                       : usual,
+           sizeof(r->columns));
+    if (o->header || o->no_header) {
+        return o->header;
+    }
+    if (has_titles) {
+        r->header_line = r->row_line;
+    } else if (may_be_title(cells_at(c, r->columns[COLUMN_KEY] - 1)) &&
+               may_be_title(cells_at(c, r->columns[COLUMN_VALUE] - 1))) {
+        r->titles_line = r->row_line;
+    }
+    return has_titles;
+}
+
+static enum err check_columns(const struct records *r, struct explain *why)
+{
+    const uint32_t key = r->columns[COLUMN_KEY], value = r->columns[COLUMN_VALUE];
+    const struct cells *c = &r->cells;
+
+    if (c->count < key || c->count < value) {
+        explain(why,
+                "the row ends after cell %zu, but key and value are cells %u and %u; correct it, "
+                "or give --separator",
+                c->count, key, value);
+        return ERR_MALFORMED;
+    }
+    for (size_t i = 1; i <= c->filled && r->options.columns[COLUMN_KEY] == 0; i++) {
+        if (i != key && i != value && i != r->columns[COLUMN_TTL] &&
+            (i == c->filled || cells_at(c, i - 1).n != 0)) {
+            explain(why,
+                    "cell %zu is neither key nor value; put a value that holds the separator in "
+                    "quotes, or give --columns %u,%u to ignore the other cells",
+                    i, key, value);
+            return ERR_MALFORMED;
+        }
+    }
+    return OK;
+}
+
+RESULT records_take_table(struct records *r, struct record *ret, struct explain *why)
+{
+    const struct cells *c = &r->cells;
+    struct mbytes key, value, ttl = {0};
+
+    if (r->rows_n++ == 0 && take_first_row(r)) {
+        return ERR_NOT_FOUND;
+    }
+    TRY(check_columns(r, why));
+    key = cells_at(c, r->columns[COLUMN_KEY] - 1);
+    value = cells_at(c, r->columns[COLUMN_VALUE] - 1);
+    if (r->columns[COLUMN_TTL] != 0) {
+        ttl = cells_at(c, r->columns[COLUMN_TTL] - 1);
+    }
+    if (ttl.n != 0 && !decimal_parse_bytes((struct bytes){ttl.p, ttl.n}, INT64_MAX, &ret->ttl_ms)) {
+        explain(why, "cell %u: the time to live must be a whole number of milliseconds, or empty",
+                r->columns[COLUMN_TTL]);
+        return ERR_MALFORMED;
+    }
+    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms};
+    return OK;
+}
