@@ -5,6 +5,7 @@ A program of redis_clients/ gets the two ports, the gateway's certificate and a 
 checks some calls, and then works and counts in the key rounds:NAME until the key `stop` exists.
 """
 
+import fcntl
 import filecmp
 import shutil
 import subprocess
@@ -25,6 +26,12 @@ def require(what, *probe):
 
 
 def install_modules():
+    with open(APPS / "package.json") as turn:  # Tests run side by side.
+        fcntl.flock(turn, fcntl.LOCK_EX)
+        install_unless_there()
+
+
+def install_unless_there():
     lock, installed = APPS / "package-lock.json", MODULES / "installed.json"
     if not (installed.exists() and filecmp.cmp(lock, installed, shallow=False)):
         MODULES.mkdir(exist_ok=True)
