@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Client of Avocado, a secure replicated key-value store. It needs libavocado.
+"""Client of Avocado, a secure replicated key-value store.
 
     with avocado_kv.Client("avocado-data/client.yaml") as store:
         store.put("greeting", "hello", ttl=60)
@@ -8,9 +8,12 @@
 
 from ._asyncio import AsyncClient
 from ._client import Client
+from ._lock import AsyncLock, Lock
+from ._login import login
 from ._transaction import AsyncTransaction, Transaction
-from ._types import (Conflict, Entry, Error, If, Indeterminate, Mismatch, NotFound, PartlyWritten, Refused, Status,
-                     Unavailable, UsageError, Version)
+from ._types import (Conflict, Entry, Error, If, Indeterminate, LockLost, LockTimeout, Mismatch, NotFound, PartlyWritten,
+                     Refused, Status, Token, Unavailable, UsageError, Version)
 
-__all__ = ["AsyncClient", "AsyncTransaction", "Client", "Conflict", "Entry", "Error", "If", "Indeterminate", "Mismatch",
-           "NotFound", "PartlyWritten", "Refused", "Status", "Transaction", "Unavailable", "UsageError", "Version"]
+__all__ = ["AsyncClient", "AsyncLock", "AsyncTransaction", "Client", "Conflict", "Entry", "Error", "If", "Indeterminate",
+           "Lock", "LockLost", "LockTimeout", "Mismatch", "NotFound", "PartlyWritten", "Refused", "Status", "Token",
+           "Transaction", "Unavailable", "UsageError", "Version", "login"]

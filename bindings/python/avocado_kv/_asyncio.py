@@ -12,10 +12,11 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from . import _native as native
 from . import _operations as operations
 from ._handle import IN_FLIGHT_MAX, Handle, Within, scan_options
+from ._lock import AsyncLock
 from ._native import lib
-from ._operations import Operation
+from ._operations import Operation, to_seconds
 from ._transaction import AsyncTransaction
-from ._types import Data, Error, Status, error_of
+from ._types import Data, Duration, Error, Status, error_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -35,10 +36,12 @@ class AsyncClient:
     A write whose task is cancelled may still happen.
     """
 
-    def __init__(self, path: str | os.PathLike[str], *, timeout: float = 5, connect_timeout: float = 5) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._handle = Handle(path, timeout, connect_timeout, wait=False)
-        self._connect_timeout = connect_timeout
+    def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5,
+                 connect_timeout: Duration = 5) -> None:
+        self._attach(asyncio.get_running_loop(), Handle(path, timeout, connect_timeout, wait=False))
+
+    def _attach(self, loop: asyncio.AbstractEventLoop, handle: Handle) -> None:
+        self._loop, self._handle = loop, handle
         self._numbers = itertools.count()
         self._pending: dict[int, tuple[Operation[Any], asyncio.Future[Any]]] = {}
         self._results = (native.Result * IN_FLIGHT_MAX)()
@@ -49,6 +52,11 @@ class AsyncClient:
             self._fd = lib.avo_fd(c)
         self._loop.add_reader(self._fd, self._serve)
         self._schedule()
+
+    def _follow_fork(self) -> None:
+        """In a forked child the client moves to the loop that first uses it."""
+        if self._handle.is_inherited and self._handle.is_open:
+            self._attach(asyncio.get_running_loop(), self._handle.for_this_process())
 
     async def __aenter__(self) -> Self:
         return self
@@ -72,12 +80,14 @@ class AsyncClient:
     @property
     def generation(self) -> int:
         """Rises when the cluster has lost data. Read it after an operation."""
+        self._follow_fork()
         return self._handle.generation()
 
-    async def ready(self, timeout: float = 0) -> bool:
+    async def ready(self, timeout: Duration = 0) -> bool:
         """Whether a majority can be reached, now or within `timeout`."""
+        self._follow_fork()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
+            async with asyncio.timeout(to_seconds(timeout)):
                 while not self._handle.ready(0):
                     await self._next_turn()
                 self._schedule()
@@ -87,28 +97,35 @@ class AsyncClient:
 
     get = _method(operations.get)
     entry = _method(operations.entry)
+    exists = _method(operations.exists)
     put = _method(operations.put)
     swap = _method(operations.swap)
     delete = _method(operations.delete)
+    pop = _method(operations.pop)
     incr = _method(operations.incr)
     append = _method(operations.append)
     expire = _method(operations.expire)
     time_to_live = _method(operations.time_to_live)
 
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
-             values: bool = True) -> AsyncIterator[tuple[bytes, bytes]]:
+             values: bool = True, limit: int | None = None) -> AsyncIterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
-        return self._scan(scan_options(prefix, start, end, reverse, values), None)
+        return self._scan(scan_options(prefix, start, end, reverse, values, limit), None)
+
+    def lock(self, key: Data, *, ttl: Duration = 30, timeout: Duration | None = None, fence: Data | None = None) -> AsyncLock:
+        """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""
+        return AsyncLock(self, key, ttl, timeout, fence)
 
     def transaction(self, *, read_only: bool = False) -> AsyncTransaction:
         """For an `async with` block, which tries once and may raise Conflict."""
+        self._follow_fork()
         return AsyncTransaction(self, read_only)
 
     async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False) -> T:
         """Awaits `body` and commits, again after each conflict until the client's timeout. Returns its result."""
         return await self.transaction(read_only=read_only)._run(body)
 
-    async def _scan(self, options: native.ScanOptions, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
+    async def _scan(self, options: native.ScanOptions | None, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
         await self._connect()
         with contextlib.closing(self._handle.scan(options, 0, within)) as pairs:
             try:
@@ -121,13 +138,14 @@ class AsyncClient:
                         await asyncio.sleep(0)
                     yield pair
             finally:
-                if self._handle.is_open:
+                if self._handle.is_open and not self._handle.is_inherited:
                     self._schedule()
 
     async def _connect(self) -> None:
+        self._follow_fork()
         if asyncio.get_running_loop() is not self._loop:
             raise error_of(Status.USAGE, b"this client belongs to another event loop; open one in this loop")
-        if self.generation == 0 and not await self.ready(self._connect_timeout):
+        if self.generation == 0 and not await self.ready(self._handle.connect_timeout):
             with self._handle as c:
                 self._handle.check(lib.avo_ready(c, 0))
 
@@ -156,7 +174,7 @@ class AsyncClient:
         while numbers:
             if dropped := self._pending.pop(numbers.pop(), None):
                 dropped[1].cancel()
-        if self._handle.is_open:
+        if self._handle.is_open and not self._handle.is_inherited:
             self._wake()
             self._schedule()
 

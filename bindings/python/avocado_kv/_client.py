@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from ctypes import c_char_p, c_void_p, cast, create_string_buffer, string_at
 from typing import Concatenate, ParamSpec, Self, TypeVar
@@ -10,22 +11,23 @@ from typing import Concatenate, ParamSpec, Self, TypeVar
 from . import _native as native
 from . import _operations as operations
 from ._handle import Handle, scan_options
+from ._lock import Lock
 from ._native import lib
 from ._operations import Operation, to_bytes, to_ms
 from ._transaction import Transaction
-from ._types import Data, Error, PartlyWritten, Status, error_of
+from ._types import Data, Duration, Error, PartlyWritten, Status, error_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
 K = TypeVar("K", bound=Data)
 
+# By process, because a lock that is inherited may be held by a thread that is not.
+_reopening: dict[int, threading.Lock] = {}
+
 
 def _method(build: Callable[P, Operation[T]]) -> Callable[Concatenate["Client", P], T]:
     def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        operation, result = build(*args, **kwargs), native.Result()
-        with self._handle as c:
-            lib.avo_run(c, operation.request, result)
-            return operation.finish(result, lib.avo_last_error(c))
+        return self._run(build(*args, **kwargs))
     operations.describe(run, build)
     return run
 
@@ -35,14 +37,29 @@ def _failure(item: native.Item) -> Error:
 
 
 class Client:
-    """A connection with the cluster that `path`, a client.yaml, describes. Times are in seconds.
+    """A connection with the cluster that `path`, a client.yaml, describes; by default $AVOCADO_CLUSTER.
 
     With wait=False the cluster need not be up yet. Threads may share a client, and then take turns.
+    In a forked child it connects anew.
     """
 
-    def __init__(self, path: str | os.PathLike[str], *, timeout: float = 5, connect_timeout: float = 5,
+    def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5, connect_timeout: Duration = 5,
                  wait: bool = True) -> None:
-        self._handle = Handle(path, timeout, connect_timeout, wait)
+        self._opened = Handle(path, timeout, connect_timeout, wait)
+
+    @property
+    def _handle(self) -> Handle:
+        handle = self._opened
+        if handle.is_inherited:
+            with _reopening.setdefault(os.getpid(), threading.Lock()):
+                handle = self._opened = self._opened.for_this_process()
+        return handle
+
+    def _run(self, operation: Operation[T]) -> T:
+        result = native.Result()
+        with self._handle as c:
+            lib.avo_run(c, operation.request, result)
+            return operation.finish(result, lib.avo_last_error(c))
 
     def __enter__(self) -> Self:
         return self
@@ -51,18 +68,18 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        self._handle.close()
+        self._opened.close()
 
     @property
     def generation(self) -> int:
         """Rises when the cluster has lost data. Read it after an operation."""
         return self._handle.generation()
 
-    def ready(self, timeout: float = 0) -> bool:
+    def ready(self, timeout: Duration = 0) -> bool:
         """Whether a majority can be reached, now or within `timeout`."""
         return self._handle.ready(timeout)
 
-    def new_write_id(self, key: Data, life: float = 60) -> bytes:
+    def new_write_id(self, key: Data, life: Duration = 60) -> bytes:
         """An id for one write of this key. Within `life` seconds it takes effect once, however often it is given."""
         key, made = to_bytes(key), create_string_buffer(native.WRITE_ID_LEN)
         with self._handle as c:
@@ -71,18 +88,24 @@ class Client:
 
     get = _method(operations.get)
     entry = _method(operations.entry)
+    exists = _method(operations.exists)
     put = _method(operations.put)
     swap = _method(operations.swap)
     delete = _method(operations.delete)
+    pop = _method(operations.pop)
     incr = _method(operations.incr)
     append = _method(operations.append)
     expire = _method(operations.expire)
     time_to_live = _method(operations.time_to_live)
 
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
-             values: bool = True) -> Iterator[tuple[bytes, bytes]]:
+             values: bool = True, limit: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
-        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values), None)
+        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values, limit), None)
+
+    def lock(self, key: Data, *, ttl: Duration = 30, timeout: Duration | None = None, fence: Data | None = None) -> Lock:
+        """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""
+        return Lock(self, key, ttl, timeout, fence)
 
     def transaction(self, *, read_only: bool = False) -> Transaction:
         """For a `with` block, which tries once and may raise Conflict."""

@@ -3,6 +3,7 @@
 
 import ctypes
 from ctypes import POINTER, Structure, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
+from pathlib import Path
 from typing import Any
 
 GET, PUT, DELETE, INCR, APPEND, EXPIRE, COMMIT = 1, 2, 3, 18, 19, 22, 32
@@ -22,6 +23,11 @@ class Options(Structure):
     _fields_ = [("timeout_ms", c_uint32), ("connect_ms", c_uint32), ("in_flight_max", c_uint32),
                 ("coordinator", c_uint32), ("reports_only", c_uint32), ("no_wait", c_uint32),
                 ("reserved", c_uint32 * 2)]
+
+
+class LoginOptions(Structure):
+    _fields_ = [*((name, c_char_p) for name in ("cas", "invite", "client", "policy", "software_root")),
+                ("timeout_ms", c_uint32), ("reserved", c_uint32 * 9)]
 
 
 class Tag(Structure):
@@ -83,17 +89,32 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_txn_start_get": [c_int, c_void_p, POINTER(Request), c_uint64],
     "avo_txn_start_commit": [c_int, c_void_p, c_uint64],
 }
+# The first is an option of the build, and release 0.2 lacks the second.
+_OPTIONAL: dict[str, list[Any]] = {
+    "avo_login": [c_int, c_char_p, POINTER(LoginOptions), c_char_p, c_size_t],
+    "avo_renewal_warning": [c_int, c_char_p, c_char_p, c_size_t],
+}
+
+
+def _open_library() -> ctypes.CDLL:
+    """A wheel has the libraries in lib/. The loader finds each by its soname once it is loaded, so the order counts."""
+    folder = Path(__file__).with_name("lib")
+    if not folder.is_dir():
+        return ctypes.CDLL("libavocado.so.0")
+    for file in sorted(folder.glob("*.so*"), key=lambda f: (f.name.startswith("libavocado"), f.name.startswith("libcyaml"))):
+        ctypes.CDLL(str(file))
+    return ctypes.CDLL(str(folder / "libavocado.so.0"))
 
 
 def _load() -> ctypes.CDLL:
     try:
-        library = ctypes.CDLL("libavocado.so.0")
-        for name, types in _FUNCTIONS.items():
+        library = _open_library()
+        for name, types in (_FUNCTIONS | {n: t for n, t in _OPTIONAL.items() if hasattr(library, n)}).items():
             function = getattr(library, name)
             function.restype, function.argtypes = types[0], types[1:]
     except (OSError, AttributeError) as error:
-        raise ImportError(f"avocado_kv needs libavocado 0.2 or later ({error}); install it, "
-                          "or name its folder in LD_LIBRARY_PATH") from None
+        raise ImportError(f"avocado_kv needs libavocado 0.2 or later, and OpenSSL 3 ({error}); install the wheel, which "
+                          "carries libavocado, or name that library's folder in LD_LIBRARY_PATH") from None
     return library
 
 

@@ -6,10 +6,11 @@ import math
 from collections.abc import Callable
 from ctypes import string_at
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Generic, TypeVar
 
 from . import _native as native
-from ._types import Data, Entry, If, Mismatch, Status, Version, error_of
+from ._types import Data, Duration, Entry, If, Mismatch, Status, Version, error_of
 
 T = TypeVar("T")
 Condition = If | Version | Data | None
@@ -23,8 +24,13 @@ def to_bytes(data: Data) -> bytes:
     raise TypeError(f"keys and values are bytes or str, not {type(data).__name__}")
 
 
-def to_ms(name: str, seconds: float, most: int) -> int:
+def to_seconds(duration: Duration) -> float:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def to_ms(name: str, duration: Duration, most: int) -> int:
     """Rounds up, because 0 has a meaning of its own. Checks the range, because ctypes wraps silently."""
+    seconds = to_seconds(duration)
     if not 0 < seconds <= most:
         raise ValueError(f"{name} is {seconds}; it must be above 0 and at most {most} seconds")
     return math.ceil(seconds * 1000)
@@ -70,7 +76,7 @@ def describe(method: Callable[..., object], build: Callable[..., object]) -> Non
     setattr(method, "__signature__", inspect.Signature([first, *parameters]))
 
 
-def _request(op: int, key: Data, value: Data = b"", *, when: Condition = None, ttl: float | None = None,
+def _request(op: int, key: Data, value: Data = b"", *, when: Condition = None, ttl: Duration | None = None,
              flags: int = 0, write_id: bytes | None = None) -> native.Request:
     key, value = to_bytes(key), to_bytes(value)
     request = native.Request(op=op, flags=flags, key=key, key_len=len(key), value=value, value_len=len(value))
@@ -100,14 +106,19 @@ def entry(key: Data) -> Operation[Entry | None]:
     return Operation(_request(native.GET, key), lambda r: _entry(r) if r.status == Status.OK else None, may_be_absent=True)
 
 
-def put(key: Data, value: Data, *, when: Condition = None, ttl: float | None = None,
+def exists(key: Data) -> Operation[bool]:
+    """Whether there is such a key."""
+    return Operation(_request(native.GET, key), lambda r: bool(r.status == Status.OK), may_be_absent=True)
+
+
+def put(key: Data, value: Data, *, when: Condition = None, ttl: Duration | None = None,
         keep_ttl: bool = False, write_id: bytes | None = None) -> Operation[Version]:
     """Writes the value, for `ttl` seconds or for ever, and returns its version."""
     flags = native.KEEP_TTL if keep_ttl else 0
     return Operation(_request(native.PUT, key, value, when=when, write_id=write_id, ttl=ttl, flags=flags), _version)
 
 
-def swap(key: Data, value: Data, *, when: Condition = None, ttl: float | None = None,
+def swap(key: Data, value: Data, *, when: Condition = None, ttl: Duration | None = None,
          write_id: bytes | None = None) -> Operation[bytes | None]:
     """Writes the value, and returns the one before or None."""
     request = _request(native.PUT, key, value, when=when, write_id=write_id, ttl=ttl, flags=native.RETURN_OLD)
@@ -119,7 +130,12 @@ def delete(key: Data, *, when: Condition = None, write_id: bytes | None = None) 
     return Operation(_request(native.DELETE, key, when=when, write_id=write_id), lambda _: None)
 
 
-def incr(key: Data, delta: int = 1, *, when: Condition = None, ttl_if_new: float | None = None,
+def pop(key: Data, *, write_id: bytes | None = None) -> Operation[bytes | None]:
+    """Deletes the key, and returns its value or None. Of several callers, one gets the value."""
+    return Operation(_request(native.DELETE, key, write_id=write_id, flags=native.RETURN_OLD), _value, may_be_absent=True)
+
+
+def incr(key: Data, delta: int = 1, *, when: Condition = None, ttl_if_new: Duration | None = None,
          write_id: bytes | None = None) -> Operation[int]:
     """Adds to a decimal number, no key being 0, and returns the sum."""
     if not -2**63 <= delta < 2**63:
@@ -135,7 +151,7 @@ def append(key: Data, value: Data, *, when: Condition = None, write_id: bytes | 
     return Operation(_request(native.APPEND, key, value, when=when, write_id=write_id), _number)
 
 
-def expire(key: Data, ttl: float | None, *, when: Condition = None,
+def expire(key: Data, ttl: Duration | None, *, when: Condition = None,
            write_id: bytes | None = None) -> Operation[Version]:
     """Lets the key live for `ttl` seconds from now, or with None for ever. Returns its new version."""
     return Operation(_request(native.EXPIRE, key, when=when, write_id=write_id, ttl=ttl), _version)

@@ -12,7 +12,7 @@ from . import _operations as operations
 from ._handle import Handle, scan_options
 from ._native import lib
 from ._operations import Operation
-from ._types import Conflict, Data, Entry, Error, Status, error_of
+from ._types import Conflict, Data, Duration, Entry, Error, Status, error_of
 
 if TYPE_CHECKING:
     from ._asyncio import AsyncClient
@@ -28,7 +28,7 @@ class _Base:
         self._flags = native.TXN_READ_ONLY if read_only else 0
         self._pointer = c_void_p()
 
-    def put(self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False) -> None:
+    def put(self, key: Data, value: Data, *, ttl: Duration | None = None, keep_ttl: bool = False) -> None:
         """Writes the value at the commit, for `ttl` seconds or for ever."""
         self._request(operations.put(key, value, ttl=ttl, keep_ttl=keep_ttl))
 
@@ -37,6 +37,7 @@ class _Base:
         self._request(operations.delete(key))
 
     def _open(self) -> c_void_p:
+        self._handle.check_process()
         if not self._pointer:
             raise error_of(Status.USAGE, b"this transaction is not open; use it inside its with block or function")
         return self._pointer
@@ -90,10 +91,14 @@ class Transaction(_Base):
         """The value with its version, or None if there is no such key."""
         return self._request(operations.entry(key))
 
+    def exists(self, key: Data) -> bool:
+        """Whether there is such a key."""
+        return self._request(operations.exists(key))
+
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
-             values: bool = True) -> Iterator[tuple[bytes, bytes]]:
+             values: bool = True, limit: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """As Client.scan. The commit fails if the part that was read has changed."""
-        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values), self._open)
+        yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values, limit), self._open)
 
     def _commit(self) -> None:
         with self._handle:
@@ -151,10 +156,14 @@ class AsyncTransaction(_Base):
         """The value with its version, or None if there is no such key."""
         return await self._ask(operations.entry(key))
 
+    async def exists(self, key: Data) -> bool:
+        """Whether there is such a key."""
+        return await self._ask(operations.exists(key))
+
     def scan(self, prefix: Data = b"", *, start: Data = b"", end: Data = b"", reverse: bool = False,
-             values: bool = True) -> AsyncIterator[tuple[bytes, bytes]]:
+             values: bool = True, limit: int | None = None) -> AsyncIterator[tuple[bytes, bytes]]:
         """As AsyncClient.scan. The commit fails if the part that was read has changed."""
-        return self._client._scan(scan_options(prefix, start, end, reverse, values), self._open)
+        return self._client._scan(scan_options(prefix, start, end, reverse, values, limit), self._open)
 
     async def _ask(self, operation: Operation[T]) -> T:
         def start(_: c_void_p, request: native.Request, number: int) -> int:

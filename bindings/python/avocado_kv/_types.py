@@ -2,9 +2,11 @@
 """What calls take, return and raise."""
 
 import enum
+from datetime import timedelta
 from typing import NamedTuple
 
 Data = bytes | bytearray | memoryview | str
+Duration = float | timedelta  # A number counts seconds.
 
 
 class Status(enum.IntEnum):
@@ -46,6 +48,13 @@ class Entry(NamedTuple):
     version: Version
 
 
+class Token(NamedTuple):
+    """A fencing token. Compare it as a whole: the number begins anew when the cluster has lost data."""
+
+    generation: int
+    number: int
+
+
 class Error(Exception):
     """A call failed. Nothing was done, except with Indeterminate and PartlyWritten."""
 
@@ -58,7 +67,7 @@ class Error(Exception):
 
 
 class UsageError(Error):
-    """A wrong argument or file, or a client that is closed or belongs to another process."""
+    """A wrong argument or file, a client that is closed, or a transaction or scan of another process."""
 
 
 class Unavailable(Error):
@@ -91,6 +100,14 @@ class PartlyWritten(Error):
     """put_many wrote all keys but those in `failed`. Each of these has its own error."""
 
     failed: dict[bytes, Error]
+
+
+class LockTimeout(Error):
+    """Another held the lock until the timeout."""
+
+
+class LockLost(Error):
+    """The lock's lease has ended, so another may have held it meanwhile."""
 
 
 def error_of(status: int, message: bytes) -> Error:

@@ -2,6 +2,7 @@
 """bindings/python with real clusters."""
 
 import asyncio
+import contextlib
 import ctypes
 import importlib
 import math
@@ -9,10 +10,15 @@ import os
 import pickle
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
 import tomllib
+import traceback
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 from cluster import BUILD, HANG_S, OK, ROOT, Case, Cluster, ClusterCase
 from kills import under_kills
@@ -152,17 +158,119 @@ class Calls(ClusterCase):
         self.assertRaisesRegex(kv.UsageError, "closed", next, scan)
         self.assertRaisesRegex(kv.UsageError, "closed", s.get, "k")
 
-    def test_fork(self):
-        self.store.put("f", "1")
+    def in_child(self, body):
         if (child := os.fork()) == 0:
             try:
-                self.assertRaisesRegex(kv.UsageError, "fork", self.store.put, "f", "100")
-                self.store.close()
-                kv.Client(self.cluster.yaml, timeout=30, connect_timeout=30).incr("f")
-            finally:
+                signal.alarm(2 * HANG_S)
+                body()
                 os._exit(0)
-        os.waitpid(child, 0)
-        self.assertEqual(self.store.incr("f"), 3)
+            except BaseException:
+                traceback.print_exc()
+            finally:
+                os._exit(1)
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def test_fork(self):
+        def child():
+            os.chdir("/")
+            with ThreadPoolExecutor(4) as threads:
+                self.assertEqual(sorted(threads.map(s.incr, ["f"] * 4)), [2, 3, 4, 5])
+            self.assertEqual((s.get_many(["f"]), s.transact(lambda t: t.get("f"))), ([b"5"], b"5"))
+            self.assertRaisesRegex(kv.UsageError, "fork", txn.put, "f", "100")
+            self.assertRaisesRegex(kv.UsageError, "fork", next, scan)
+            self.assertRaisesRegex(kv.UsageError, "closed", self.store.get, "f")
+            lock.__exit__(None)
+            self.in_child(lambda: s.incr("f"))
+
+        async def main():
+            async with kv.AsyncClient(self.cluster.yaml, timeout=30, connect_timeout=30) as a:
+                await a.incr("f")
+                self.in_child(lambda: asyncio.run(a.incr("f")))
+                return await a.incr("f")
+
+        self.store.close()
+        with contextlib.chdir(self.cluster.dir):
+            s = self.enterContext(kv.Client(timeout=30, connect_timeout=30))
+        s.put("f", "1")
+        scan = s.scan("f")
+        next(scan)
+        with s.lock("forked", ttl=1000) as lock, s.transaction() as txn:
+            self.in_child(child)
+        self.assertEqual((s.incr("f"), run(main())), (7, 10))
+
+    def test_exists_pop_limits_and_timedelta(self):
+        async def main():
+            async with kv.AsyncClient(self.cluster.yaml, timeout=timedelta(seconds=30), connect_timeout=30) as a:
+                async with a.transaction() as t:
+                    return await a.exists("e:1"), await t.exists("e:0"), [key async for key, _ in a.scan("e:", limit=1)]
+
+        s = self.store
+        s.put_many({f"e:{i}": "" for i in range(5)})
+        self.assertEqual([s.exists("e:0"), s.pop("e:0"), s.pop("e:0"), s.exists("e:0")], [True, b"", None, False])
+        self.assertEqual([key for key, _ in s.scan("e:", limit=2, reverse=True)], [b"e:4", b"e:3"])
+        self.assertEqual(list(s.scan("e:", limit=0)), [])
+        self.assertRaises(ValueError, list, s.scan(limit=-1))
+        with s.transaction() as t:
+            t.put("e:9", "", ttl=timedelta(hours=1))
+            self.assertEqual((t.exists("e:9"), t.exists("e:0"), len(list(t.scan("e:", limit=3)))), (True, False, 3))
+        self.assertAlmostEqual(s.time_to_live("e:9"), 3600, delta=300)
+        self.assertRaises(ValueError, s.put, "k", "v", ttl=timedelta())
+        self.assertEqual(run(main()), (True, False, [b"e:1"]))
+
+    def test_a_lock_excludes_and_its_tokens_rise(self):
+        def work():
+            with s.lock("l", ttl=1000) as lock:
+                tokens.append(lock.token)
+                s.put("l:n", str(int(s.get("l:n") or 0) + 1))
+
+        async def main():
+            async def work():
+                async with a.lock("l", ttl=1000) as lock:
+                    tokens.append(lock.token)
+                    await a.put("l:n", str(int(await a.get("l:n") or 0) + 1))
+
+            async with kv.AsyncClient(self.cluster.yaml, timeout=30, connect_timeout=30) as a:
+                await asyncio.gather(*(work() for _ in range(5)), *(asyncio.to_thread(blocking) for _ in range(5)))
+
+        s, tokens, blocking = self.store, [], work
+        run(main())
+        self.assertEqual((s.get("l:n"), tokens), (b"10", sorted(set(tokens))))
+
+    def test_a_lock_that_was_lost_says_so(self):
+        s = self.store
+        first, second = s.lock("m", ttl=1000), s.lock("m", ttl=1000, timeout=0)
+        self.assertTrue(first.acquire())
+        self.assertRaises(kv.UsageError, first.acquire)
+        self.assertFalse(second.acquire())
+        self.assertRaises(kv.LockTimeout, second.__enter__)
+        self.assertRaises(kv.UsageError, second.release)
+        first.extend(0.001)
+        self.eventually("the lease ends", second.acquire)
+        self.assertGreater(second.token, first.token)
+        self.assertRaises(kv.LockLost, first.extend)
+        self.assertRaises(kv.LockLost, first.release)
+        second.release()
+        with self.assertRaises(kv.LockLost), first:
+            s.delete("m")
+        with self.assertRaises(KeyError), first:
+            s.delete("m")
+            raise KeyError
+        s.put("m:fence", "no number")
+        self.assertRaisesRegex(kv.Error, "number", first.acquire)
+        self.assertFalse(s.exists("m"))
+
+    def test_the_wheel_carries_its_libraries(self):
+        folder = self.cluster.base / "wheel"
+        folder.mkdir()
+        subprocess.run([sys.executable, "-B", PACKAGE / "wheel_backend.py", folder], check=True, capture_output=True,
+                       env={**os.environ, "AVOCADO_LIBRARY": str(BUILD / "client/libavocado.so.0")})
+        with zipfile.ZipFile(next(folder.glob("*.whl"))) as wheel:
+            wheel.extractall(folder)
+        program = "import avocado_kv as kv; kv.Client(timeout=30).put('w', ''); print(open('/proc/self/maps').read())"
+        done = subprocess.run([sys.executable, "-c", program], cwd=folder, capture_output=True,
+                              env={"AVOCADO_CLUSTER": str(self.cluster.yaml)})
+        mapped = re.findall(r"(?m) (/.*)/lib(?:avocado|c?yaml|jansson|IPSec_MB)[^/]*$", self.expect(done, OK).stdout.decode())
+        self.assertEqual(set(mapped), {str((folder / "avocado_kv/lib").resolve())})
 
     def test_more_tasks_than_fit_in_flight(self):
         async def keys_of(scan):
