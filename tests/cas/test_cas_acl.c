@@ -251,16 +251,17 @@ static unsigned fill(const char *order, unsigned from)
 /* ACL-10, QRM-21: a full CAS still revokes, its snapshot fits an answer, and room comes back. */
 static void test_a_full_registry(void **state)
 {
-    struct process web;
+    struct process shop;
     unsigned added;
 
     (void)state;
     start_at(LEVEL_NEWEST);
-    web = certified("web");
+    owner_orders(&w, "revoke", "web", NULL);
+    shop = ordered("add", "shop", "write:");
     added = fill("add", 0);
     assert_in_range(fill("revoke", added), 3000, 4000);
-    owner_orders(&w, "revoke", "web", NULL);
-    assert_false(writes(&web, "b"));
+    owner_orders(&w, "revoke", "shop", NULL);
+    assert_false(writes(&shop, "b"));
     w.query = "capsule=0";
     world_ask(&w, &node, "GET", "/v1/config", NULL);
     w.query = NULL;
@@ -270,7 +271,7 @@ static void test_a_full_registry(void **state)
     revoke_many(20);
     world_expect(&w, "OK", "");
     assert_true(cas_is_revoked(w.cas, "web")); /* The policy would admit it again. */
-    process_end(&web);
+    process_end(&shop);
 }
 
 int main(int argc, char **argv)
