@@ -140,10 +140,12 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     return result;
 }
 
+enum { TXN_REQUESTS_MAX = 2048 };
+
 /* What a transaction has asked for, with the versions that its gets have found. */
 struct rig_txn {
     size_t n;
-    struct avo_request requests[2 * AVO_TXN_KEYS_MAX];
+    struct avo_request requests[TXN_REQUESTS_MAX];
 };
 
 static enum avo_status commit(struct rig *r, const struct rig_txn *t)
@@ -169,6 +171,9 @@ static struct avo_result serve_in_txn(struct rig *r, const struct ask *a)
         return (struct avo_result){.status = commit(r, t)};
     }
     CHECK(a->request.op <= AVO_DELETE && a->request.when == AVO_ALWAYS);
+    if (t->n == TXN_REQUESTS_MAX) {
+        return (struct avo_result){.status = AVO_TOO_BIG};
+    }
     if (a->request.op == AVO_GET) {
         result = serve_request(r, &a->request);
     }

@@ -3,7 +3,7 @@
  * batch takes all its locks at once, and waits only for older ones and those under way. */
 #include "gateway/commands/batch.h"
 
-enum { MEMORY_MAX = 6 * SESSION_BYTES_MAX };
+enum { MEMORY_MAX = 6 * STEP_BYTES_MAX };
 
 static uint64_t hash_of(const struct engine *e, struct bytes key)
 {
@@ -214,7 +214,21 @@ void engine_start_batches(struct engine *e)
     }
 }
 
-void batch_unlock(struct batch *b, bool has_succeeded)
+void batch_yield(struct batch *b)
+{
+    struct engine *e = b->engine;
+
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+        TAILQ_INSERT_TAIL(&k->lock->waiters, k, lock_link);
+    }
+    b->number = e->batches_made++;
+    b->is_closed = true;
+    TAILQ_INSERT_TAIL(&e->batches, b, link);
+    e->are_batches_due = true;
+}
+
+void batch_unlock(struct batch *b, bool has_store_answered)
 {
     struct engine *e = b->engine;
 
@@ -223,9 +237,11 @@ void batch_unlock(struct batch *b, bool has_succeeded)
 
         next = k->next;
         TAILQ_REMOVE(&k->lock->holders, k, lock_link);
-        /* A queue that moves uses up nobody's time. Behind a failure the time has run. */
+        /* A queue that moves uses up nobody's time. Behind a silent store the time has run. */
         TAILQ_FOREACH (waiter, &k->lock->waiters, lock_link) {
-            waiter->batch->since_ms = has_succeeded ? e->now_ms : waiter->batch->since_ms;
+            if (has_store_answered && waiter->batch->conflicts == 0) {
+                waiter->batch->since_ms = e->now_ms;
+            }
             e->are_batches_due = true;
         }
         locks_give(&e->locks, k->lock);

@@ -80,8 +80,10 @@ void pipeline_take_back(struct steps *steps);
 bool batch_is_ahead(struct call *c);
 /* Moves the session's next steps into a batch. */
 void batch_add(struct session *s, const struct sequence *q);
+/* Lets the batches go first that wait for its keys. Then it begins again. */
+void batch_yield(struct batch *b);
 /* Frees the copies, and lets the batches go on that wait for them. */
-void batch_unlock(struct batch *b, bool has_succeeded);
+void batch_unlock(struct batch *b, bool has_store_answered);
 void batch_free(struct batch *b);
 
 /* ---- commit.c ---- */

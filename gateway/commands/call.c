@@ -167,13 +167,15 @@ static const char *const errors[] = {
     [AVO_ENCLAVE_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
     [AVO_HOST_MEMORY] = "OOM command not allowed when used memory > 'maxmemory'.",
     [AVO_BUSY] = "UNAVAILABLE The command did not get its turn in time; nothing was done",
-    [AVO_NO_MEMORY] =
-        "OOM The gateway has no memory for this command or its reply; nothing was done",
+    [AVO_NO_MEMORY] = ("OOM The gateway has no memory for this command, or it reads over 96 MiB; "
+                       "nothing was done"),
     [AVO_NOT_NUMBER] = "ERR value is not an integer or out of range",
     [AVO_OVERFLOW] = "ERR increment or decrement would overflow",
     [AVO_CONFLICT] = ("UNAVAILABLE Contention: other clients changed these keys during every "
                       "attempt; nothing was done"),
 };
+
+_Static_assert(STEP_BYTES_MAX == 96 << 20, "an error names it");
 
 void call_fail(struct call *c, enum avo_status status)
 {
@@ -211,7 +213,9 @@ void call_fail_syntax(struct call *c)
 
 void call_fail_arity(struct call *c)
 {
-    reply_error(&c->reply, "ERR wrong number of arguments for '%s' command", c->command->name);
+    reply_error(&c->reply, "%s wrong number of arguments for '%s' command",
+                c->command->run == cmd_exec ? "EXECABORT Transaction discarded because of:" : "ERR",
+                c->command->name);
 }
 
 void call_fail_too_large(struct call *c)

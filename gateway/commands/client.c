@@ -128,15 +128,41 @@ static bool passes_filter(const struct call *c, const struct session *s)
     return false;
 }
 
+/* False: it has replied. */
+static bool filter_is_good(struct call *c)
+{
+    static const char *const types[] = {"normal", "pubsub", "master", "replica", "slave"};
+    int64_t id;
+
+    if (c->argc == 4 && word_is(c->argv[2], "type")) {
+        for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
+            if (word_is(c->argv[3], types[i])) {
+                return true;
+            }
+        }
+        reply_error(&c->reply, "ERR Unknown client type '%.*s'", WORD_QUOTE(c->argv[3]));
+        return false;
+    }
+    if (c->argc != 2 && !(c->argc > 3 && c->argc <= 3 + IDS_MAX && word_is(c->argv[2], "id"))) {
+        call_fail_syntax(c);
+        return false;
+    }
+    for (size_t i = 3; i < c->argc; i++) {
+        if (!word_to_integer(c->argv[i], &id)) {
+            reply_error(&c->reply, "ERR Invalid client ID");
+            return false;
+        }
+    }
+    return true;
+}
+
 void cmd_client_list(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
     bool sees_all = session_may_see_status(c->session);
     const struct session *s;
 
-    if (c->argc != 2 && !(c->argc == 4 && word_is(c->argv[2], "type")) &&
-        !(c->argc > 3 && c->argc <= 3 + IDS_MAX && word_is(c->argv[2], "id"))) {
-        call_fail_syntax(c);
+    if (!filter_is_good(c)) {
         return;
     }
     LIST_FOREACH (s, &c->session->engine->sessions, link) {

@@ -8,6 +8,8 @@
 #include "gateway/commands/handlers.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
+/* GW-18: a batch that others keep from committing gives its locks up after so many attempts. */
+enum { TURN_READS = 2, TURN_WRITES = 4 };
 enum { SHARED_BYTES_MAX = 32 << 20 };
 /* GW-19: a batch is split after so many conflicts while it held its keys. */
 enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
@@ -19,11 +21,11 @@ static bool has_plant(const struct batch *b, enum gateway_plant plant)
     return planted(b->engine->plants, plant);
 }
 
-/* A restarted transaction holds the keys that it reads (TXN-14), at two writes each. Readers and
- * batches of one key have cheap attempts, and make more of them first. */
+/* A restarted transaction holds the keys that it reads (TXN-14). That takes two writes for each,
+ * and makes rivals wait, so a batch first makes attempts without. */
 static unsigned conflicts_before_holding(const struct batch *b)
 {
-    return !b->writes ? 4 : b->copies_n == 1 ? 3 : 1;
+    return b->writes ? 3 : 4;
 }
 
 /* Only a transaction that has had an attempt can be restarted. */
@@ -35,7 +37,7 @@ static bool is_transaction(const struct batch *b)
 /* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
 static size_t bytes_max(const struct batch *b)
 {
-    return b->steps_n == 1 ? SESSION_BYTES_MAX : SHARED_BYTES_MAX;
+    return b->steps_n == 1 ? STEP_BYTES_MAX : SHARED_BYTES_MAX;
 }
 
 /* ---- asks ---- */
@@ -96,6 +98,12 @@ static void note_bytes(struct batch *b, size_t n)
 
 /* ---- the end ---- */
 
+/* GW-19: any batch would meet these. All other failures may be due to one step. */
+static bool is_failure_of_store(enum avo_status status)
+{
+    return status == AVO_UNAVAILABLE || status == AVO_BUSY || status == AVO_INDETERMINATE;
+}
+
 static void fail_step(const struct batch *b, struct call *c)
 {
     enum avo_status status = b->failure;
@@ -126,19 +134,13 @@ static void answer_steps(struct batch *b)
     }
 }
 
-static void leave(struct batch *b, bool has_succeeded)
+static void leave(struct batch *b)
 {
-    batch_unlock(b, has_succeeded);
+    batch_unlock(b, !is_failure_of_store(b->failure));
     if (b->txn.handle != NULL) {
         ask_txn(b, ASK_END);
     }
     when_answered(b, batch_free);
-}
-
-/* GW-19. Anything else is a failure of the store, which smaller batches would meet too. */
-static bool may_be_due_to_one_step(enum avo_status status)
-{
-    return status != AVO_UNAVAILABLE && status != AVO_BUSY && status != AVO_INDETERMINATE;
 }
 
 static bool may_try_again(const struct batch *b, bool can_split)
@@ -168,7 +170,9 @@ static void conclude(struct batch *b)
                 ask_txn(b, b->conflicts >= conflicts_before_holding(b) ? ASK_RESTART : ASK_END);
             }
             b->failure = AVO_OK;
-            when_answered(b, read_keys);
+            when_answered(b, b->conflicts % (b->writes ? TURN_WRITES : TURN_READS) == 0
+                                 ? batch_yield
+                                 : read_keys);
             return;
         }
     } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
@@ -183,14 +187,14 @@ static void conclude(struct batch *b)
         b->engine->counters.batches++;
         b->engine->counters.batched_commands += b->steps_n;
     } else if (can_split &&
-               (may_be_due_to_one_step(b->failure) || has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
+               (!is_failure_of_store(b->failure) || has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
         b->engine->counters.batches_split++;
         pipeline_take_back(&b->steps);
-        leave(b, true);
+        leave(b);
         return;
     }
     answer_steps(b);
-    leave(b, b->failure == AVO_OK);
+    leave(b);
 }
 
 /* ---- writing ---- */
@@ -307,6 +311,6 @@ static void read_keys(struct batch *b)
 
 void commit_begin(struct batch *b)
 {
-    b->began_ms = b->engine->now_ms;
+    b->began_ms = b->conflicts == 0 ? b->engine->now_ms : b->began_ms;
     read_keys(b);
 }

@@ -94,7 +94,7 @@ static void go_on(struct call *c, struct each *e)
             buffer_move(&c->reply.buffer, &e->parts[i].reply.buffer);
         }
         e->wave_n = 0;
-        if (buffer_length(&c->reply.buffer) > SESSION_BYTES_MAX || c->session->memory.failed) {
+        if (buffer_length(&c->reply.buffer) > STEP_BYTES_MAX || c->session->memory.failed) {
             e->failure = AVO_NO_MEMORY;
         }
         if (e->failure != AVO_OK || e->next == c->keys.n) {

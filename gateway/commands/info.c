@@ -170,9 +170,14 @@ void cmd_time(struct call *c)
 /* Every write that was acknowledged stands at a majority, so there is nothing to wait for. */
 void cmd_wait(struct call *c)
 {
-    int64_t unused;
+    int64_t replicas, timeout_ms;
 
-    if (call_integer(c, c->argv[1], &unused) && call_integer(c, c->argv[2], &unused)) {
+    if (!call_integer(c, c->argv[1], &replicas) || !call_integer(c, c->argv[2], &timeout_ms)) {
+        return;
+    }
+    if (timeout_ms < 0) {
+        reply_error(&c->reply, "ERR timeout is negative");
+    } else {
         reply_integer(&c->reply, c->session->user->replicas / 2);
     }
 }

@@ -8,7 +8,7 @@ enum {
     CALLS_BYTES_MAX = 4 << 20,
     READ_MAX = 64 << 10,
     ARGUMENT_SLACK = 64 << 10,
-    MEMORY_MAX = 6 * SESSION_BYTES_MAX,
+    MEMORY_MAX = 6 * STEP_BYTES_MAX,
     /* GW-12: before login. */
     ANONYMOUS_ARGUMENTS = 10,
     ANONYMOUS_ARGUMENT_BYTES = 4 << 10,
@@ -133,7 +133,7 @@ static struct resp_event next_event(struct session *s)
 
     if (s->user != NULL) {
         limits = (struct resp_limits){SESSION_ARGUMENTS_MAX, s->user->value_max + ARGUMENT_SLACK,
-                                      SESSION_BYTES_MAX};
+                                      STEP_BYTES_MAX};
     }
     event = resp_parse(&s->parser, &limits, buffer_bytes(&s->input));
     if (s->user == NULL && (s->parser.oversized || event.kind == RESP_OVERSIZED)) {

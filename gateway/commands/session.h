@@ -8,8 +8,12 @@
 #include "gateway/resp/parser.h"
 
 enum {
-    SESSION_BYTES_MAX = 64 << 20, /* of a request, a reply, a transaction, and unread replies */
-    SESSION_ARGUMENTS_MAX = 65536,
+    SESSION_BYTES_MAX = 64 << 20, /* of unread replies */
+    /* Of a request, of the commands of a MULTI, and of what either reads or replies. */
+    STEP_BYTES_MAX = 96 << 20,
+    SESSION_ARGUMENTS_MAX = 1 << 19,
+    SESSION_QUEUED_MAX = 1 << 18,
+    SESSION_WATCHES_MAX = 1024,
     SESSION_PEER_MAX = 56,
 };
 

@@ -147,11 +147,24 @@ void cmd_getdel(struct call *c)
     call_ask(c, then_value);
 }
 
+/* Redis judges the time only if the key exists. */
+static void then_null_if_absent(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_NOT_FOUND) {
+        buffer_clear(&c->reply.buffer);
+        reply_null(&c->reply);
+    }
+}
+
 void cmd_getex(struct call *c)
 {
     struct options o;
 
     if (!read_options(c, FOR_GETEX, &o)) {
+        if (o.expires) {
+            (void)call_request(c, AVO_GET);
+            call_ask(c, then_null_if_absent);
+        }
         return;
     }
     if (o.given[OPTION_TIME] == NULL) {

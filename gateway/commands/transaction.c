@@ -56,9 +56,10 @@ void transaction_queue(struct call *c)
     struct transaction *t = &c->session->transaction;
     struct multi *m = &t->multi;
 
-    if (m->queued_bytes + c->request_bytes > SESSION_BYTES_MAX) {
+    if (m->queued_n == SESSION_QUEUED_MAX || m->queued_bytes + c->request_bytes > STEP_BYTES_MAX) {
         t->is_spoiled = true;
-        call_fail(c, AVO_NO_MEMORY);
+        reply_error(&c->reply, "ERR A MULTI may have %d commands and %d MiB; split it",
+                    SESSION_QUEUED_MAX, STEP_BYTES_MAX >> 20);
         return;
     }
     c->stage = CALL_QUEUED;
@@ -112,14 +113,14 @@ static void on_watched(struct ask *a, const struct avo_result *result)
 static void watch_key(struct call *c, struct bytes key)
 {
     struct multi *m = &c->session->transaction.multi;
-    struct watch *w = m->watches_n < AVO_TXN_KEYS_MAX
+    struct watch *w = m->watches_n < SESSION_WATCHES_MAX
                           ? memory_take(&c->session->memory, sizeof(*w) + key.n)
                           : NULL;
 
     if (w == NULL) {
         m->has_changed = true;
         buffer_clear(&c->reply.buffer);
-        reply_error(&c->reply, "ERR A connection may watch %d keys", AVO_TXN_KEYS_MAX);
+        reply_error(&c->reply, "ERR A connection may watch %d keys", SESSION_WATCHES_MAX);
         return;
     }
     w->was_absent = false;
@@ -202,7 +203,7 @@ size_t transaction_evaluate(struct call *exec)
         }
     }
     TAILQ_FOREACH (c, &m->queued, step_link) {
-        if (c->keys.n > 0 && reply_bytes <= SESSION_BYTES_MAX) {
+        if (c->keys.n > 0 && reply_bytes <= STEP_BYTES_MAX) {
             reply_bytes += call_evaluate(c);
         }
     }

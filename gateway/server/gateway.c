@@ -202,6 +202,7 @@ static void serve(struct gateway *g, struct event *soon)
         connections_serve(g);
         passwords_serve(g->passwords);
     }
+    accounts_serve(g); /* The last batches free their transactions. */
 }
 
 RESULT gateway_run(struct gateway *g, struct explain *why)

@@ -233,7 +233,7 @@ static unsigned overwrite_until_done(const char *key)
 TEST(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside)
 {
     say(me, times(30, "incr hot;incr k#;"));
-    assert_in_range(overwrite_until_done("hot"), 60, 100);
+    assert_in_range(overwrite_until_done("hot"), 60, 130);
     assert_null(strchr(heard(me), '-'));
     say(me, times(30, "get hot;get k#;"));
     assert_in_range(overwrite_until_done("hot"), 30, 80);
@@ -245,6 +245,20 @@ TEST(contention_is_called_contention)
     say(me, "rename hot cold");
     assert_in_range(overwrite_until_done("hot"), 90, 94);
     assert_memory_equal(buffer_bytes(&me->output).p, "-UNAVAILABLE Contention", 23);
+}
+
+TEST(a_reader_that_starves_holds_no_writer_up)
+{
+    say(me, "mget hot warm");
+    say(other, "set warm 1");
+    for (unsigned n = 0; other->calls_n > 0; n++) {
+        assert_true(n < 6);
+        rig_answer_round(rig);
+        rig_put(rig, "hot", "0");
+    }
+    assert_int_equal(me->calls_n, 1);
+    HEARS(other, "+OK");
+    HEARS(me, "*2 $1 0 $1 1");
 }
 
 /* The rig's store has no clock, so the test says what is left of a key. */
@@ -300,6 +314,7 @@ int main(void)
         CASE(the_error_of_one_command_fails_no_other),
         CASE(a_pipeline_gets_through_while_a_key_is_overwritten_from_outside),
         CASE(contention_is_called_contention),
+        CASE(a_reader_that_starves_holds_no_writer_up),
         CASE(a_date_reads_back_as_it_was_given),
         CASE(moving_a_key_does_not_prolong_it),
     };

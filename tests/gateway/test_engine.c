@@ -38,7 +38,7 @@ TEST(nothing_runs_behind_a_malformed_request) /* GW-1, GW-2 */
                                       "*\r\n",
                                       "*1\n",
                                       "*1\rx",
-                                      "*65537\r\n",
+                                      "*524289\r\n",
                                       "*18446744073709551617\r\n",
                                       "*1\r\n:1\r\n",
                                       "*1\r\n$-1\r\n",

@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from cluster import HANG_S
-from gateway import Connection, GatewayCase
+from gateway import Connection, GatewayCase, request
 
 # Debian's redis-server is a link to this program of redis-tools, and a service that we do not want.
 SERVER = shutil.which("redis-server") or shutil.which("redis-check-rdb")
@@ -55,8 +55,7 @@ class Oracle(GatewayCase):
     def agree(self, words, got, wanted):
         if words[0] == "ttl" and isinstance(wanted, int) and wanted > 0:
             self.assertAlmostEqual(got, wanted, delta=1000)
-        elif not (words[0] == "getex" and wanted is None and str(got).startswith("ERR")):
-            # Redis looks at the time of a GETEX only if the key exists.
+        else:
             self.assertEqual(got, wanted, words)
 
     def both(self, *words):
@@ -77,6 +76,23 @@ class Oracle(GatewayCase):
                 self.both("exec")
             self.both("mget", *"abc")
             self.both("ttl", rng.choice("abc"))
+
+    def test_pipelines(self):
+        rng = random.Random(3)
+        for _ in range(30):
+            sent = [draw(rng, rng.choice(["x", "xyz"]), rng.choice(FORMS)) for _ in range(40)]
+            for server in (self.redis, self.oracle):
+                server.send(b"".join(request(*words) for words in sent))
+            for words in sent:
+                self.agree(words, self.redis.reply(), self.oracle.reply())
+
+    def test_dates_and_odd_arguments(self):
+        date = 4 * 10**12 + 123
+        for line in (f"set dated 1 pxat {date}", "pexpiretime dated", f"pexpireat dated {date} lt",
+                     "rename dated moved", "pexpiretime moved", f"pexpireat moved {date} gt",
+                     "exec x", "wait 0 -1", "client list type bad", "client list id x",
+                     "set lasting 1", "watch lasting", "getex lasting persist", "multi", "exec"):
+            self.both(*line.split())
 
     def test_patterns(self):
         rng = random.Random(2)
