@@ -8,6 +8,7 @@
 #include "sim/faults/allocations.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/splits.h"
+#include "sim/gateway/proxy.h"
 
 #include <stdlib.h>
 
@@ -121,6 +122,9 @@ void replicas_pump(struct run *r, uint8_t end)
     greed_serve(r, end);
     if (e->core != NULL) {
         while (core_take(e->core, &done)) {
+            if (proxy_takes_completion(&done)) {
+                continue;
+            }
             disks_check_outcome(r, done.op, done.status);
             history_note_tag(&r->history, done.user, done.tag);
             run_answer(r, (size_t)done.user, done.status, done.value);
@@ -442,6 +446,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     uint32_t prefer = end < own ? scattered : end - own + 1U;
     bool has_txns =
         (end >= FIRST_CLIENT + r->swarm.clients_n || r->swarm.txn.clients_n == 0) && end < own;
+    bool do_clocks_agree = r->swarm.txn.clients_n == 0 && r->swarm.true_clocks_n != 0;
     struct end *e = &c->ends[end];
     struct core_config config = {.aead = c->aead,
                                  .nodes_n = c->hosts_n,
@@ -455,7 +460,7 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
                                  .looks = prefer == 0 && r->swarm.looks,
                                  .probes = prefer == 0 && r->swarm.looks,
                                  .always_relays = r->swarm.relays,
-                                 .day_offset_ns = 1000 * ms * (end % 3U), /* Clocks disagree. */
+                                 .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
                                  .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
                                  .seed = r->seed + end + r->world.now_ns};
 

@@ -36,7 +36,7 @@ enum {
 
 /* Simulator only. */
 enum gateway_plant {
-    GATEWAY_PLANT_OVERTAKES = 1,
+    GATEWAY_PLANT_OVERTAKES = 0x100, /* beyond those of the client, whose word they share */
     GATEWAY_PLANT_READS_UNCHECKED,
     GATEWAY_PLANT_WRITES_BLIND,
     GATEWAY_PLANT_SPLIT_REORDERS,

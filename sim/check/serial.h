@@ -37,6 +37,8 @@ struct serial_txn {
     uint64_t call, ret; /* Transactions that touch at one instant count as concurrent. */
     const struct serial_step *steps;
     size_t steps_n;
+    size_t
+        follows; /* Unless 0: it comes after the SERIAL_OK one at this place + 1 of the history. */
 };
 
 enum { SERIAL_WHY_MAX = 2048 };

@@ -19,12 +19,13 @@ static const uint32_t NONE = UINT32_MAX;
 enum { NAME_MAX_LEN = 47 };
 
 /* Why one transaction precedes another. The label of such an edge is a step. */
-enum reason { WRITE_WRITE, WRITE_READ, READ_WRITE, REAL_TIME, REASONS_N };
+enum reason { WRITE_WRITE, WRITE_READ, READ_WRITE, REAL_TIME, SENT_FIRST, REASONS_N };
 
 struct txn {
     uint64_t name, call, ret;
     enum serial_status status;
     bool took_effect;
+    size_t follows;
 };
 
 struct step {
@@ -147,7 +148,7 @@ void serial_lists_add(struct serial_lists *h, const struct serial_txn *txn)
 
     CHECK(h->txns_n + h->steps_n + h->keys_n < NONE / 2 && (!ok || txn->call <= txn->ret));
     h->txns = grow(h->txns, place, &h->txns_cap, sizeof(*h->txns));
-    h->txns[place] = (struct txn){txn->name, txn->call, txn->ret, txn->status, ok};
+    h->txns[place] = (struct txn){txn->name, txn->call, txn->ret, txn->status, ok, txn->follows};
     for (size_t i = 0; i < txn->steps_n; i++) {
         CHECK(txn->steps[i].key < h->keys_n && txn->steps[i].kind != SERIAL_CLEAR);
         /* What a transaction reads need not fit together unless it commits. */
@@ -332,6 +333,9 @@ static void add_real_time(struct serial_lists *h)
     }
     for (uint32_t i = 0; i < h->txns_n; i++) {
         precedes(h, first + count_before(returns, n, h->txns[i].call), i, REAL_TIME, NONE);
+        if (h->txns[i].follows != 0) {
+            precedes(h, (uint32_t)h->txns[i].follows - 1, i, SENT_FIRST, NONE);
+        }
     }
     free(returns);
 }
@@ -340,6 +344,9 @@ static void add_real_time(struct serial_lists *h)
 
 static const char *name_of_cycle(const size_t edges_n[REASONS_N])
 {
+    if (edges_n[SENT_FIRST] != 0) {
+        return "order against that of a connection";
+    }
     if (edges_n[REAL_TIME] != 0) {
         return edges_n[READ_WRITE] != 0 ? "stale read or lost append" : "order against real time";
     }
@@ -351,11 +358,13 @@ static const char *name_of_cycle(const size_t edges_n[REASONS_N])
 
 static void explain_edge(struct serial_lists *h, uint32_t from, const struct graph_edge *e)
 {
-    const struct step *s = e->kind != REAL_TIME ? &h->steps[e->label] : NULL;
+    const struct step *s = e->kind < REAL_TIME ? &h->steps[e->label] : NULL;
     uint64_t later = h->txns[e->to].name;
 
     say(h, "\n  T%" PRIu64 " precedes T%" PRIu64 ": ", h->txns[from].name, later);
-    if (s == NULL) {
+    if (e->kind == SENT_FIRST) {
+        say(h, "it was sent first on their connection");
+    } else if (s == NULL) {
         say(h, "it returned before T%" PRIu64 " was called", later);
     } else if (e->kind != READ_WRITE) {
         say(h, "it appended %" PRId64 " to key %s, and T%" PRIu64 " %s that", s->number,

@@ -18,6 +18,7 @@ struct cell {
 
 struct candidate {
     const struct serial_txn *txn;
+    const struct candidate *follows;
     uint64_t *digests; /* Of each step that reads. */
     uint64_t ret;
     uint64_t optional; /* Its bit, if an order may leave it out. */
@@ -90,11 +91,16 @@ static enum serial_status infer(const struct serial_txn *txns, size_t n, const s
     return status == SERIAL_FAILED && emptied != 0 ? SERIAL_UNKNOWN : status;
 }
 
-static void add_candidate(struct search *s, const struct serial_txn *t, bool optional)
+static void add_candidate(struct search *s, const struct serial_txn *txns,
+                          const struct serial_txn *t, bool optional)
 {
     struct candidate *c = &s->candidates[s->n++];
 
     c->txn = t;
+    for (const struct candidate *e = c; t->follows != 0 && c->follows == NULL; e--) {
+        CHECK(e > s->candidates);
+        c->follows = e[-1].txn == &txns[t->follows - 1] ? e - 1 : NULL;
+    }
     c->ret = t->status == SERIAL_OK ? t->ret : LINEAR_NEVER;
     c->optional = optional ? UINT64_C(1) << s->optional_n++ % OPTIONAL_MAX : 0;
     c->digests = zeroed(t->steps_n, sizeof(*c->digests));
@@ -171,7 +177,8 @@ static bool advance(struct search *s, struct frame *f, uint64_t called_by, struc
         size_t place = f->next++ - (optional ? s->n : 0);
         struct candidate *c = &s->candidates[place];
 
-        if (c->taken || (c->optional != 0) != optional || c->txn->call > called_by) {
+        if (c->taken || (c->optional != 0) != optional || c->txn->call > called_by ||
+            (c->follows != NULL && !c->follows->taken)) {
             continue;
         }
         *to = *f;
@@ -232,7 +239,7 @@ enum linear_verdict serial_search(const struct serial_txn *txns, size_t n, uint6
         enum serial_status status = t->status == SERIAL_UNKNOWN ? infer(txns, n, t) : t->status;
 
         if (status != SERIAL_FAILED) {
-            add_candidate(&s, t, status == SERIAL_UNKNOWN);
+            add_candidate(&s, txns, t, status == SERIAL_UNKNOWN);
         }
     }
     verdict = explore(&s, frames, ret_stuck);

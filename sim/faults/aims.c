@@ -518,6 +518,8 @@ const struct aim aims[] = {
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
     {"splits", "groups are split beside the faults of other aims", true, aim_splits},
     {"caches", "keys expire and are evicted in stores that are full and paged", false, aim_caches},
+    {"gateways", "pipelines of Redis commands meet each other, transactions and faults", true,
+     aim_gateways},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -211,3 +211,21 @@ void aim_contention(struct swarm *s, struct prng *p, enum level level)
                                 .think_ns = 10 * us,
                                 .contends = true};
 }
+
+/* Several connections share each gateway, beside native clients of the same keys. */
+void aim_gateways(struct swarm *s, struct prng *p, enum level level)
+{
+    if (prng_chance(p, 2, 3)) {
+        aim_txns(s, p, level);
+    } else {
+        txns_without_faults(s, p);
+        s->txn.think_ns = 1 * ms;
+        s->txn.jobs_n /= 3;
+    }
+    s->txn.clients_n = (uint32_t)PICK(p, 2, 2, 3);
+    s->txn.workers_n = (uint32_t)PICK(p, 4, 6, 8);
+    s->txn.keys_n = (uint32_t)PICK(p, 2, 4, 8);
+    s->txn.jobs_n = (s->txn.jobs_n + 1) / 2;
+    s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
+    s->txn.has_old_client = false;
+}

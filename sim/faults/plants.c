@@ -2,6 +2,7 @@
 #include "sim/faults/plants.h"
 
 #include "client/snapshot/snapshot_reader.h"
+#include "gateway/commands/engine.h"
 #include "trusted/register/ledger.h"
 #include "trusted/replica/replica.h"
 
@@ -300,6 +301,21 @@ const struct plant plants[] = {
      true},
     {"split-drops-notes", "a child does not take over the deduplication records",
      REPLICA_PLANT_SPLIT_DROPS_NOTES, 0, false, true},
+    {"gateway-overtakes", "a command starts while the one before it is under way", 0,
+     GATEWAY_PLANT_OVERTAKES, false, true},
+    {"gateway-reads-unchecked", "a batch that only reads is not validated", 0,
+     GATEWAY_PLANT_READS_UNCHECKED, false, true},
+    {"gateway-writes-blind", "a batch of one key writes without a condition", 0,
+     GATEWAY_PLANT_WRITES_BLIND, false, true},
+    {"gateway-split-reorders", "the steps of a batch that is split return in another order", 0,
+     GATEWAY_PLANT_SPLIT_REORDERS, false, true},
+    {"gateway-doubt-splits", "a batch of unknown outcome runs again in parts", 0,
+     GATEWAY_PLANT_DOUBT_SPLITS, false, true},
+    {"gateway-doubt-denied",
+     "the writes of a batch of unknown outcome are told that nothing was done", 0,
+     GATEWAY_PLANT_DOUBT_DENIED, false, true},
+    {"gateway-watch-stale", "EXEC overlooks a write of its own batch to a watched key", 0,
+     GATEWAY_PLANT_WATCH_STALE, false, true},
     {"split-drops-state", "a child takes over no proposals, clock or state of collection",
      REPLICA_PLANT_SPLIT_DROPS_STATE, 0, false, true},
     {"split-shares-keys", "a child walks over and forgets the keys of its siblings too",

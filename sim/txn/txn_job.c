@@ -31,17 +31,15 @@ static enum err submit(struct worker *w, struct core_request q)
                                                        : ERR_UNAVAILABLE;
 }
 
-/* Logs the present action, which writes, and returns the number that it adds. */
-static int64_t log_write(struct worker *w)
+int64_t job_log_write(const struct worker *w, size_t entry, const struct action *a)
 {
-    const struct action *a = action_of(w);
     /* Where a majority of clocks may lie, a key may expire at once. */
     uint64_t ttl_ns = (uint64_t)a->ttl_ms * (w->run->swarm.true_clocks_n != 0 ? MS : 1);
 
     if (a->kind != ACTION_APPEND) {
-        txn_log_clear(w->log, w->entry, a->key);
+        txn_log_clear(w->log, entry, a->key);
     }
-    return a->kind == ACTION_DELETE ? 0 : txn_log_append(w->log, w->entry, a->key, ttl_ns);
+    return a->kind == ACTION_DELETE ? 0 : txn_log_append(w->log, entry, a->key, ttl_ns);
 }
 
 /* ---- scans and multi-gets ---- */
@@ -184,7 +182,7 @@ static enum err write_behind(struct worker *w, struct bytes old)
 {
     const struct action *a = action_of(w);
     struct sim_key key = job_key(a->key);
-    int64_t number = log_write(w);
+    int64_t number = job_log_write(w, w->entry, a);
     struct writer value = {.to = {zeroed(old.n + sizeof(number), 1), old.n + sizeof(number)}};
     struct txn_write write = {
         .key = bytes_of(&key), .is_delete = a->kind == ACTION_DELETE, .ttl_ms = a->ttl_ms};
@@ -295,7 +293,7 @@ static enum err begin_plain(struct worker *w)
     if (a->kind < ACTION_APPEND) {
         return a->kind == ACTION_GET ? submit(w, q) : begin_batch(w);
     }
-    number = log_write(w);
+    number = job_log_write(w, w->entry, a);
     txn_log_end(w->run, w->log, w->entry, ERR_INDETERMINATE); /* The client may vanish now. */
     q.op = a->kind == ACTION_DELETE ? CLIENT_DELETE : CLIENT_PUT;
     if (a->kind != ACTION_DELETE) {

@@ -36,6 +36,7 @@ struct txn_client {
     uint8_t end;
     struct core *core;
     struct txns *engine;
+    struct proxy *proxy; /* Its gateway, or NULL. */
     uint64_t stalled_until_ns, cut_until_ns;
     uint32_t cut_hosts; /* As bits. */
 };
@@ -49,6 +50,7 @@ struct worker {
     bool is_busy;
     enum err status; /* Of the job that has ended. */
 
+    struct pipeline *pipeline; /* Instead of a job (sim/gateway/pipelines.h). */
     struct txn *txn;
     size_t entry;
     uint32_t restarts_n, at;
@@ -71,6 +73,9 @@ void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_pl
               struct job *ret);
 /* A transaction that does the same to every key. */
 void job_for_all_keys(const struct swarm *s, enum action_kind kind, struct job *ret);
+
+/* Logs an action that writes, and returns the number that it adds. */
+int64_t job_log_write(const struct worker *w, size_t entry, const struct action *a);
 
 /* Each of these may end the job, which clears is_busy. */
 void job_start(struct worker *w);

@@ -2,6 +2,8 @@
 #include "sim/txn/txn_load.h"
 
 #include "sim/check/once.h"
+#include "sim/gateway/pipelines.h"
+#include "sim/gateway/proxy.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
 #include "sim/txn/txn_rights.h"
@@ -66,6 +68,24 @@ static void open_engine(struct run *r, struct txn_client *client)
     if (r->swarm.txn.clears_records) {
         txns_retire(client->engine);
     }
+    if (r->swarm.txn.gateway_chance != 0) {
+        client->proxy = proxy_open(&(struct proxy_config){
+            .core = e->core,
+            .txns = client->engine,
+            .now_ns = &r->world.now_ns,
+            .habits.timeout_ms =
+                client->end % 2 == 0 ? r->swarm.timeout_ms_max : r->swarm.timeout_ms_min,
+            .sessions_n = r->swarm.txn.workers_n,
+            .plants = r->client_plants});
+    }
+}
+
+static void close_engine(const struct txn_client *client)
+{
+    if (client->proxy != NULL) {
+        proxy_close(client->proxy);
+    }
+    txns_fini(client->engine);
 }
 
 /* Tells a client the level of the configuration in force, which some members may not have yet.
@@ -88,12 +108,13 @@ static void vanish(struct run *r, struct txn_client *client)
     trace_event(&r->trace, r->world.now_ns, "vanish", client->end, 0, 0);
     for (struct worker *w = l->workers; w < l->workers + r->swarm.txn.workers_n; w++) {
         if (w->client == client && w->is_busy) {
+            pipelines_drop(w);
             w->is_busy = false;
             schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
         }
     }
     txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
-    txns_fini(client->engine);
+    close_engine(client);
     replicas_replace_client(r, client->end);
     open_engine(r, client);
 }
@@ -211,10 +232,14 @@ static void next_job(struct run *r, struct worker *w)
         schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
     }
     once_interrupt(r, w->client->end);
-    if (!covers) {
-        job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+    if (has_txns && t->gateway_chance != 0 && prng_chance(&l->prng, t->gateway_chance, 1000)) {
+        pipelines_send(w, &l->prng);
+    } else {
+        if (!covers) {
+            job_draw(&r->swarm, &l->prng, w->user, !has_txns, &w->job);
+        }
+        job_start(w);
     }
-    job_start(w);
     after_step(r, w);
     replicas_pump(r, w->client->end);
 }
@@ -296,6 +321,19 @@ static struct worker *worker_of(struct run *r, uint64_t user)
     return &r->txn->workers[user];
 }
 
+static bool serve_gateway(struct run *r, const struct txn_client *client)
+{
+    if (client->proxy == NULL || !proxy_serve(client->proxy)) {
+        return false;
+    }
+    for (struct worker *w = r->txn->workers; w < r->txn->workers + r->swarm.txn.workers_n; w++) {
+        if (w->client == client && w->pipeline != NULL && pipelines_receive(w)) {
+            after_step(r, w);
+        }
+    }
+    return true;
+}
+
 bool txn_load_serve(struct run *r, uint8_t end)
 {
     struct txn_client *client = client_at(r, end);
@@ -312,7 +350,8 @@ bool txn_load_serve(struct run *r, uint8_t end)
                                        &done);
                 continue;
             }
-            if (txn_cheat_takes(r, &r->txn->rights, client, &done)) {
+            if (proxy_takes_completion(&done) ||
+                txn_cheat_takes(r, &r->txn->rights, client, &done)) {
                 continue;
             }
             if (r->swarm.txn.moves_token) { /* Time passes between the pages of a scan, too. */
@@ -323,7 +362,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
             job_on_completion(worker_of(r, done.user), &done);
             after_step(r, &r->txn->workers[done.user]);
         } else if (txns_take(client->engine, &event)) {
-            if (event.kind != TXN_SWEPT) {
+            if (event.kind != TXN_SWEPT && !proxy_takes_event(&event)) {
                 job_on_event(worker_of(r, event.user), &event);
                 after_step(r, &r->txn->workers[event.user]);
             }
@@ -332,7 +371,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
             if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
                 txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
             }
-        } else {
+        } else if (!serve_gateway(r, client)) {
             return serve_snapshot(r, client) || served;
         }
     }
@@ -516,7 +555,10 @@ void txn_load_close(struct run *r)
     txn_log_judge(r, &r->txn->log);
     txn_snapshots_close(r, &r->txn->snapshots, &r->txn->log);
     for (uint32_t i = 0; i < r->swarm.txn.clients_n; i++) {
-        txns_fini(r->txn->clients[i].engine);
+        close_engine(&r->txn->clients[i]);
+    }
+    for (uint32_t i = 0; i < r->swarm.txn.workers_n; i++) {
+        pipelines_drop(&r->txn->workers[i]);
     }
     txn_log_fini(&r->txn->log);
     free(r->txn->rights.attempts);

@@ -12,9 +12,9 @@ struct txn_entry {
     const char *what;
     enum err status;
     uint64_t call_ns, ret_ns;
-    size_t n;
+    size_t n, follows;
     struct serial_step steps[STEPS_MAX];
-    int64_t *lists[STEPS_MAX]; /* The steps borrow these. */
+    int64_t *lists[STEPS_MAX]; /* The steps borrow these, in any order. */
 };
 
 /* What is known of the list that ends with a number. */
@@ -114,6 +114,21 @@ int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t t
     return step.number;
 }
 
+void txn_log_move_last(struct txn_log *l, size_t entry, size_t place)
+{
+    struct txn_entry *e = &l->entries[entry];
+    const struct serial_step last = e->steps[e->n - 1];
+
+    CHECK(place < e->n);
+    memmove(e->steps + place + 1, e->steps + place, (e->n - 1 - place) * sizeof(last));
+    e->steps[place] = last;
+}
+
+void txn_log_follow(struct txn_log *l, size_t entry, size_t follows)
+{
+    l->entries[entry].follows = follows;
+}
+
 bool txn_log_has_written(const struct txn_log *l, size_t entry, uint32_t key)
 {
     const struct txn_entry *e = &l->entries[entry];
@@ -184,7 +199,8 @@ struct serial_txn *txn_log_history(const struct run *r, const struct txn_log *l)
     for (size_t i = 0; i < l->n; i++) {
         const struct txn_entry *e = &l->entries[i];
 
-        txns[i] = (struct serial_txn){i, status_of(r, e), e->call_ns, e->ret_ns, e->steps, e->n};
+        txns[i] = (struct serial_txn){i,    status_of(r, e), e->call_ns, e->ret_ns, e->steps,
+                                      e->n, e->follows};
     }
     return txns;
 }

@@ -28,6 +28,10 @@ void txn_log_check_ttl(struct run *r, const struct txn_log *l, size_t entry, boo
 void txn_log_clear(struct txn_log *l, size_t entry, uint32_t key);
 /* Returns the number to append. */
 int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t ttl_ns);
+/* Makes the last step of the entry the one at this place. */
+void txn_log_move_last(struct txn_log *l, size_t entry, size_t place);
+/* As `follows` in serial.h. */
+void txn_log_follow(struct txn_log *l, size_t entry, size_t follows);
 bool txn_log_has_written(const struct txn_log *l, size_t entry, uint32_t key);
 
 /* One for each entry; free it. */

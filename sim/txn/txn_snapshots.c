@@ -207,7 +207,7 @@ static bool is_state_at(const struct run *r, const struct serial_txn *all, size_
     at_ns += r->swarm.jump != 0 || r->swarm.stop != 0 ? UINT64_C(1) << 50 : 0;
     at_ns = at_ns > t->before_ns ? at_ns : t->before_ns;
     txns[kept++] =
-        (struct serial_txn){n, SERIAL_OK, at_ns + MS, at_ns + MS, t->reads, r->swarm.txn.keys_n};
+        (struct serial_txn){n, SERIAL_OK, at_ns + MS, at_ns + MS, t->reads, r->swarm.txn.keys_n, 0};
     verdict = serial_search(txns, kept, LINEAR_NEVER, &(uint64_t){0});
     free(txns);
     return verdict != LINEAR_NO;

@@ -20,6 +20,7 @@ struct worker {
 struct trips {
     struct run *r;
     struct txns *txns[TRIPS_CLIENTS_MAX];
+    struct proxy *proxies[TRIPS_CLIENTS_MAX];
     struct worker workers[TRIPS_CLIENTS_MAX * TRIPS_DEPTH_MAX];
     struct trips_load load;
     struct trips_result result;
@@ -187,10 +188,21 @@ static bool serve(struct trips *t, uint32_t client)
     for (; txns_step_is_due(x) || txns_have_event(x); has_acted = true) {
         txns_step(x, t->r->world.now_ns);
         while (txns_take(x, &e)) {
-            on_event(t, &e);
+            if (!proxy_takes_event(&e)) {
+                on_event(t, &e);
+            }
         }
     }
-    return has_acted;
+    return (t->proxies[client] != NULL && proxy_serve(t->proxies[client])) || has_acted;
+}
+
+static void serve_all(struct trips *t)
+{
+    for (uint32_t client = 0; client < t->r->swarm.clients_n; client++) {
+        while (serve(t, client)) {
+            replicas_pump(t->r, (uint8_t)(FIRST_CLIENT + client));
+        }
+    }
 }
 
 /* All that arrives at one moment is taken before the clients act, as a poll would take it. */
@@ -201,12 +213,23 @@ static void step(struct trips *t)
     do {
         run_step(t->r);
     } while (w->n > 0 && w->heap[0].at_ns == w->now_ns);
-    for (uint32_t client = 0; client < t->r->swarm.clients_n; client++) {
-        while (serve(t, client)) {
-            replicas_pump(t->r, (uint8_t)(FIRST_CLIENT + client));
-        }
-    }
+    serve_all(t);
     CHECK(t->r->verdict == VERDICT_HELD);
+}
+
+struct proxy *trips_gateway(struct trips *t, uint32_t client, struct proxy_config config)
+{
+    config.core = client_at(t, client)->core;
+    config.txns = t->txns[client];
+    config.now_ns = &t->r->world.now_ns;
+    t->proxies[client] = proxy_open(&config);
+    return t->proxies[client];
+}
+
+void trips_step(struct trips *t)
+{
+    serve_all(t);
+    step(t);
 }
 
 void trips_pass(struct trips *t, uint64_t ns)
@@ -290,6 +313,9 @@ struct run *trips_run(struct trips *t)
 void trips_close(struct trips *t)
 {
     for (uint32_t i = 0; i < t->r->swarm.clients_n; i++) {
+        if (t->proxies[i] != NULL) {
+            proxy_close(t->proxies[i]);
+        }
         txns_fini(t->txns[i]);
     }
     t->r->ops->close(t->r);

@@ -7,6 +7,7 @@
  * Computing takes no virtual time, so a latency divided by the round trip counts round trips.
  */
 
+#include "sim/gateway/proxy.h"
 #include "sim/run.h"
 
 enum { TRIPS_CLIENTS_MAX = 8, TRIPS_DEPTH_MAX = 64 };
@@ -21,6 +22,10 @@ struct trips *trips_open(const struct swarm *s, uint64_t seed);
 void trips_close(struct trips *t);
 /* Its zones may be changed at any time. */
 struct run *trips_run(struct trips *t);
+/* Puts a gateway on a client, in the place of trips_load. Its caller sends to it and reads from it
+ * between calls of trips_step, each of which lasts until something has arrived anywhere. */
+struct proxy *trips_gateway(struct trips *t, uint32_t client, struct proxy_config config);
+void trips_step(struct trips *t);
 void trips_pass(struct trips *t, uint64_t ns);
 
 enum trips_op {

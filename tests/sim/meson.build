@@ -2,6 +2,8 @@ test('linear', executable('test_linear', 'test_linear.c', include_directories: r
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit')
 test('serial', executable('test_serial', 'test_serial.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('gateway-round-trips', executable('test_gateway_trips', 'test_gateway_trips.c', include_directories: root,
+    dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('round-trips', executable('test_round_trips', 'test_round_trips.c', include_directories: root,
     dependencies: [sim_dep, check_dep, cmocka]), suite: 'sim', timeout: 300)
 test('long-rounds', executable('test_long_rounds', 'test_long_rounds.c', include_directories: root,
@@ -190,6 +192,7 @@ foreach aimed : [
     ['allocations', '8', []],
     ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
+    ['gateways', '15', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
@@ -204,6 +207,12 @@ foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new'
     test('sim-aim-snapshots-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'snapshots', '--plant', 'snapshot-' + plant,
             '--seed', first_seeds.get('snapshot-' + plant, '1'), '--seeds', '2000', '--twice', '1000'])
+endforeach
+foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders', 'doubt-splits', 'doubt-denied',
+    'watch-stale']
+    test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
+            '--seeds', '1000', '--twice', '1000'])
 endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])

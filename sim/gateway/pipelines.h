@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef SIM_GATEWAY_PIPELINES_H
+#define SIM_GATEWAY_PIPELINES_H
+
+/* A worker of txn_load.h as a Redis client. It sends several jobs in one pipeline to the gateway on
+ * its client. Each is an entry of the log, which must follow the last before it that succeeded. */
+
+#include "sim/txn/txn_job.h"
+
+void pipelines_send(struct worker *w, struct prng *p);
+/* Logs the replies that have come. Returns whether the pipeline has ended. */
+bool pipelines_receive(struct worker *w);
+/* Its gateway is gone, and the outcomes stay unknown. */
+void pipelines_drop(struct worker *w);
+
+#endif

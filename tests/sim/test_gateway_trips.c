@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Counts what pipelines and shared keys cost through gateways outside of three zones, in round
+ * trips of virtual time. It prints its figures. */
+#include "gateway/resp/word.h"
+#include "sim/zones/trips.h"
+
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static const uint64_t RTT_NS = UINT64_C(1000000);
+
+enum { GATEWAYS_MAX = 4, CONNECTIONS_MAX = 100, WORDS_MAX = 64 };
+
+/* Sends a pipeline, and another when all its replies have come. */
+struct connection {
+    struct proxy *gateway;
+    size_t session;
+    void (*write)(struct connection *c);
+    uint32_t owed_n, done_n, refused_n;
+    uint64_t sent_ns, longest_ns;
+};
+
+static struct world_of_test {
+    struct trips *trips;
+    struct proxy *gateways[GATEWAYS_MAX];
+    struct connection connections[CONNECTIONS_MAX];
+    uint32_t connections_n, numbers;
+    const char *prefix; /* of a connection's own keys */
+} w;
+
+static uint64_t now_ns(void)
+{
+    return trips_run(w.trips)->world.now_ns;
+}
+
+static void open_gateways(uint8_t n, unsigned plants)
+{
+    struct swarm s = trips_swarm(3, RTT_NS);
+
+    s.clients_n = n;
+    s.txn.inner_max = 2048;
+    s.true_clocks_n =
+        s.hosts_n; /* A gateway whose clock is ahead waits that much longer (TXN-13). */
+    w = (struct world_of_test){.trips = trips_open(&s, 1), .prefix = "key"};
+    for (uint32_t i = 0; i < n; i++) {
+        w.gateways[i] = trips_gateway(w.trips, i,
+                                      (struct proxy_config){.habits.timeout_ms = 900,
+                                                            .sessions_n = CONNECTIONS_MAX,
+                                                            .plants = plants});
+    }
+}
+
+static struct connection *add_connection(uint32_t gateway, void (*write)(struct connection *c))
+{
+    struct connection *c = &w.connections[w.connections_n];
+
+    *c = (struct connection){w.gateways[gateway], .session = w.connections_n++, .write = write};
+    return c;
+}
+
+__attribute__((format(printf, 2, 3))) static void command(struct connection *c, const char *format,
+                                                          ...)
+{
+    struct bytes words[WORDS_MAX];
+    char text[512];
+    size_t n = 0;
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    for (const char *p = text; *p != '\0'; p += strspn(p, " ")) {
+        words[n] = (struct bytes){(const uint8_t *)p, strcspn(p, " ")};
+        p += words[n++].n;
+    }
+    proxy_command(c->gateway, words, n);
+    c->owed_n++;
+}
+
+static void take_replies(struct connection *c)
+{
+    struct buffer *replies = proxy_replies(c->gateway, c->session);
+    struct proxy_reply reply;
+
+    while (buffer_length(replies) > 0 && proxy_parse(buffer_bytes(replies), &reply)) {
+        c->refused_n += reply.error.p != NULL;
+        buffer_drop(replies, reply.length);
+        if (--c->owed_n == 0) {
+            c->done_n++;
+            c->longest_ns =
+                now_ns() - c->sent_ns > c->longest_ns ? now_ns() - c->sent_ns : c->longest_ns;
+        }
+    }
+}
+
+/* Connections send for so many round trips, at least once. Then their last replies come. */
+static void run_for(uint64_t trips)
+{
+    const uint64_t until_ns = now_ns() + trips * RTT_NS;
+
+    for (struct connection *c = w.connections; c < w.connections + w.connections_n; c++) {
+        c->done_n = 0;
+        c->longest_ns = 0;
+    }
+    for (bool is_busy = true; is_busy;) {
+        is_busy = false;
+        for (struct connection *c = w.connections; c < w.connections + w.connections_n; c++) {
+            take_replies(c);
+            if (c->owed_n == 0 && (c->done_n == 0 || now_ns() < until_ns)) {
+                c->write(c);
+                c->sent_ns = now_ns();
+                proxy_send(c->gateway, c->session);
+            }
+            is_busy = is_busy || c->owed_n > 0;
+        }
+        if (is_busy) {
+            trips_step(w.trips);
+        }
+    }
+}
+
+struct sum {
+    uint32_t done_n, least_n, refused_n;
+    double longest; /* in round trips */
+};
+
+static struct sum sum_of(void (*write)(struct connection *c))
+{
+    struct sum s = {.least_n = UINT32_MAX};
+
+    for (const struct connection *c = w.connections; c < w.connections + w.connections_n; c++) {
+        double trips = (double)c->longest_ns / (double)RTT_NS;
+
+        if (c->write == write) {
+            s.done_n += c->done_n;
+            s.refused_n += c->refused_n;
+            s.least_n = c->done_n < s.least_n ? c->done_n : s.least_n;
+            s.longest = trips > s.longest ? trips : s.longest;
+        }
+    }
+    return s;
+}
+
+/* ---- pipelines ---- */
+
+static void sets(struct connection *c)
+{
+    for (int i = 0; i < 100; i++) {
+        command(c, "set key%d value", i);
+    }
+}
+
+static void increments_of_one(struct connection *c)
+{
+    for (int i = 0; i < 100; i++) {
+        command(c, "incr counter");
+    }
+}
+
+static void increments(struct connection *c)
+{
+    for (int i = 0; i < 100; i++) {
+        command(c, "incr counter%d", i);
+    }
+}
+
+static void gets(struct connection *c)
+{
+    for (int i = 0; i < 100; i++) {
+        command(c, "get key%d", i);
+    }
+}
+
+static void a_pipeline_takes_a_few_round_trips(void **state)
+{
+    static const struct {
+        const char *name;
+        void (*write)(struct connection *c);
+        double most;
+    } cases[] = {{"SETs", sets, 7.5},
+                 {"INCRs of one key", increments_of_one, 3.5},
+                 {"INCRs", increments, 8.5},
+                 {"GETs", gets, 2.5}};
+
+    (void)state;
+    open_gateways(1, 0);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct sum s;
+
+        w.connections_n = 0;
+        (void)add_connection(0, cases[i].write);
+        run_for(30); /* The first also reads the clock, and opens a record. */
+        trips_pass(w.trips, 10 * RTT_NS);
+        run_for(40);
+        s = sum_of(cases[i].write);
+        printf("100 %s: at most %.1f round trips\n", cases[i].name, s.longest);
+        assert_true(s.longest <= cases[i].most && s.refused_n == 0);
+    }
+    trips_close(w.trips);
+}
+
+/* ---- reads beside writes ---- */
+
+static void read_pages(struct connection *c)
+{
+    char keys[400];
+    int n = 0;
+
+    for (int i = 0; i < 50; i++) {
+        n += snprintf(keys + n, sizeof(keys) - (size_t)n, " page%d", i);
+    }
+    command(c, "mget%s", keys);
+}
+
+static void write_page(struct connection *c)
+{
+    command(c, "set %s%u text", w.prefix, w.numbers++ * 7 % 50);
+}
+
+static struct sum reads_beside(const char *prefix, uint32_t writers_n, unsigned plants)
+{
+    struct sum s;
+
+    open_gateways(1, plants);
+    w.prefix = "page";
+    for (uint32_t i = 0; i < writers_n; i++) {
+        (void)add_connection(0, write_page);
+    }
+    run_for(50);
+    w.prefix = prefix;
+    for (uint32_t i = 0; i < 4; i++) {
+        (void)add_connection(0, read_pages);
+    }
+    run_for(100);
+    s = sum_of(read_pages);
+    printf("MGET of 50 keys beside %u writers of %s keys%s: %u in 100 round trips, %u refused; "
+           "%u SETs\n",
+           writers_n, prefix, plants != 0 ? " without locks" : "", s.done_n, s.refused_n,
+           sum_of(write_page).done_n);
+    trips_close(w.trips);
+    return s;
+}
+
+static void reads_do_not_starve(void **state)
+{
+    const struct sum quiet = reads_beside("other", 4, 0);
+
+    (void)state;
+    for (uint32_t writers_n = 4; writers_n <= 64; writers_n *= 16) {
+        const struct sum busy = reads_beside("page", writers_n, 0);
+
+        assert_true(busy.refused_n == 0 && 100 * busy.done_n >= 45 * quiet.done_n);
+    }
+    assert_true(10 * reads_beside("page", 4, GATEWAY_PLANT_NO_LOCKS).done_n < quiet.done_n);
+}
+
+/* ---- transactions with shared keys ---- */
+
+static void enqueue(struct connection *c)
+{
+    command(c, "multi");
+    command(c, "set %s:%u 1", w.prefix, w.numbers++);
+    command(c, "incr q:a");
+    command(c, "incr q:b");
+    command(c, "exec");
+}
+
+static struct sum transactions_through(uint8_t gateways_n, const char *prefix)
+{
+    struct sum s;
+
+    open_gateways(gateways_n, 0);
+    w.prefix = prefix;
+    for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
+        (void)add_connection(i % gateways_n, enqueue);
+    }
+    run_for(300);
+    s = sum_of(enqueue);
+    printf("MULTI with a key %s:N and two shared ones through %u gateways: %u in 300 round trips, "
+           "at least %u for each client, %u refused, the longest %.0f round trips\n",
+           prefix, gateways_n, s.done_n, s.least_n, s.refused_n, s.longest);
+    for (uint32_t i = 0; i < gateways_n; i++) {
+        const struct engine_counters *n = proxy_counters(w.gateways[i]);
+
+        printf("  gateway %u: %" PRIu64 " batches, %" PRIu64 " conflicts, %" PRIu64 " split\n", i,
+               n->batches, n->updates_repeated, n->batches_split);
+    }
+    assert_int_equal(s.refused_n, 0);
+    trips_close(w.trips);
+    return s;
+}
+
+static void shared_keys_commit_together(void **state)
+{
+    const struct sum first = transactions_through(1, "job"), last = transactions_through(1, "work");
+    const struct sum four = transactions_through(GATEWAYS_MAX, "job");
+
+    (void)state;
+    assert_true(first.done_n >= 3000 && last.done_n >= 3000);
+    assert_true(four.least_n >= 3);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_pipeline_takes_a_few_round_trips),
+        cmocka_unit_test(reads_do_not_starve),
+        cmocka_unit_test(shared_keys_commit_together),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
