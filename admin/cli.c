@@ -2,6 +2,7 @@
 #include "admin/cli.h"
 
 #include "admin/cluster_dir.h"
+#include "admin/nearest.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 
@@ -12,8 +13,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-static const char default_cluster[] = "avocado-data/client.yaml";
 
 const struct cli_command *cli_command_named(const char *name)
 {
@@ -29,7 +28,7 @@ int cli_common_options(struct cli *c, struct option_spec to[static CLI_COMMON_OP
 {
     const struct option_spec specs[CLI_COMMON_OPTIONS] = {
         TEXT_OPTION("cluster", "FILE", &c->cluster,
-                    "client.yaml (else $AVOCADO_CLUSTER, else ./avocado-data/client.yaml)"),
+                    "client.yaml (else $AVOCADO_CLUSTER, or that in ./avocado-data or .)"),
         {"timeout", "TIME", "give up after so many seconds, or e.g. 500ms", OPTION_MS,
          &c->timeout_ms, 1, 600000, NULL},
         FLAG_OPTION("json", &c->json, "print one JSON object"),
@@ -199,7 +198,7 @@ const char *cli_cluster_path(const struct cli *c)
         return c->cluster;
     }
     return from_environment != NULL && from_environment[0] != '\0' ? from_environment
-                                                                   : default_cluster;
+                                                                   : cli_nearest_client();
 }
 
 struct avo_client *cli_open(const struct cli *c, const struct avo_options *more, int *ret_exit)

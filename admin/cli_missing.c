@@ -1,19 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Apart from cli.c, which needs the table of commands: programs without one ask, too. */
 #include "admin/cli.h"
+#include "admin/nearest.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
+static bool is_absent(const char *path)
+{
+    return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+const char *cli_nearest_dir(void)
+{
+    bool is_inside = access("ca/ca.crt", F_OK) == 0 &&
+                     (access("machine.json", F_OK) == 0 || access("owner.key", F_OK) == 0);
+
+    return is_inside && is_absent(cli_default_dir) ? "." : cli_default_dir;
+}
+
+const char *cli_nearest_client(void)
+{
+    static const char local[] = "avocado-data/client.yaml";
+
+    return is_absent(local) && access("client.yaml", F_OK) == 0 ? "client.yaml" : local;
+}
+
 bool cli_is_missing(const char *cluster, char *why, size_t why_size)
 {
-    if (access(cluster, F_OK) == 0 || errno != ENOENT) {
+    char settings[32];
+
+    if (!is_absent(cluster)) {
         return false;
     }
+    (void)snprintf(settings, sizeof(settings), "%s/machine.json", cli_nearest_dir());
     (void)snprintf(why, why_size,
-                   "there is no %s; found a cluster with 'avocado up', or name the client.yaml of "
-                   "one with --cluster or AVOCADO_CLUSTER",
-                   cluster);
+                   "there is no %s; %s, or name the client.yaml of one with --cluster or "
+                   "AVOCADO_CLUSTER",
+                   cluster,
+                   access(settings, F_OK) == 0
+                       ? "become a client of this machine's cluster with 'avocado login HOST:PORT "
+                         "--invite FILE'"
+                       : "found a cluster with 'avocado up'");
     return true;
 }

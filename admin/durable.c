@@ -59,35 +59,3 @@ void durable_print_losses(const json_t *health)
             (long long)field_number(health, "unflushed_generation"));
     }
 }
-
-void durable_print(const json_t *health)
-{
-    const char *counted = json_object_get(health, "disks_live") != NULL ? "disks_live" : "disks";
-    int64_t disks = field_number(health, counted), members = field_number(health, "members");
-
-    durable_print_losses(health);
-    if (field_number(health, "disks_kept") > 0) {
-        (void)printf(
-            "Journals that a return did without, and that are kept: %lld; see 'avocado journal "
-            "list'\n",
-            (long long)field_number(health, "disks_kept"));
-    }
-    if (field_number(health, "disks_refused") > 0) {
-        (void)printf("DISKS REFUSED: %" PRId64
-                     "; 'avocado policy audit' says why, docs/operate/recovery.md "
-                     "what to do\n",
-                     field_number(health, "disks_refused"));
-    }
-    if (field_number(health, "disks_loading") > 0) {
-        (void)printf("Nodes that have yet to return from their disks: %" PRId64 "\n",
-                     field_number(health, "disks_loading"));
-    }
-    if (field_flag(health, "durable")) {
-        (void)printf("Durable on %" PRId64 " of %" PRId64
-                     " nodes, with a flush interval of %" PRId64 " ms%s\n",
-                     disks, members, field_number(health, "flush_ms"),
-                     field_flag(health, "disks_outdated")
-                         ? "; NOT IN FORCE until every node was restarted"
-                         : "");
-    }
-}

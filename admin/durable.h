@@ -33,7 +33,5 @@ RESULT durable_check_policy(const struct durable_wishes *w, int dir, struct expl
 bool durable_has_disks(int dir);
 /* The lines about writes that a return may have lost. */
 void durable_print_losses(const json_t *health);
-/* The lines of `avocado status`, from the CAS's health. */
-void durable_print(const json_t *health);
 
 #endif

@@ -2,6 +2,8 @@
 #include "admin/owner.h"
 
 #include "admin/cluster_dir.h"
+#include "admin/nearest.h"
+#include "admin/owner_files.h"
 #include "client/profile.h"
 #include "os/slurp.h"
 
@@ -30,28 +32,32 @@ const char *owner_folder(const struct owner *o)
     if (o->files.key != NULL || o->files.address != NULL || o->files.ca != NULL) {
         return NULL;
     }
-    return o->dir == NULL ? cli_default_dir : o->dir;
+    return o->dir == NULL ? cli_nearest_dir() : o->dir;
+}
+
+bool owner_is_client_of(const char *yaml, const char *ca)
+{
+    char *ours = NULL, *theirs = NULL;
+    struct explain why;
+    struct profile p;
+    size_t n;
+    /* While the CA changes, one of the files has two certificates. */
+    bool is_same = slurp_at(AT_FDCWD, ca, CA_MAX, (uint8_t **)&ours, &n) == SLURP_OK && n > 0 &&
+                   profile_load(yaml, &p, &why) == OK &&
+                   slurp_at(AT_FDCWD, p.ca_file, CA_MAX, (uint8_t **)&theirs, &n) == SLURP_OK &&
+                   n > 0 && (strstr(ours, theirs) != NULL || strstr(theirs, ours) != NULL);
+
+    free(ours);
+    free(theirs);
+    return is_same;
 }
 
 int owner_check_cluster(const struct cli *c, const char *dir)
 {
-    char path[PATH_MAX], *ours = NULL, *theirs = NULL;
-    struct explain why;
-    struct profile p;
-    size_t n;
-    bool is_same;
+    char path[PATH_MAX];
 
     (void)snprintf(path, sizeof(path), "%s/ca/ca.crt", dir);
-    if (c->cluster == NULL || slurp_at(AT_FDCWD, path, CA_MAX, (uint8_t **)&ours, &n) != SLURP_OK) {
-        return CLI_OK;
-    }
-    /* While the CA changes, one of the files has two certificates. */
-    is_same = profile_load(c->cluster, &p, &why) == OK &&
-              slurp_at(AT_FDCWD, p.ca_file, CA_MAX, (uint8_t **)&theirs, &n) == SLURP_OK && n > 0 &&
-              (strstr(ours, theirs) != NULL || strstr(theirs, ours) != NULL);
-    free(ours);
-    free(theirs);
-    return is_same
+    return c->cluster == NULL || access(path, R_OK) != 0 || owner_is_client_of(c->cluster, path)
                ? CLI_OK
                : cli_fail(c, CLI_USAGE, "USAGE",
                           "--cluster %s is not of the cluster in %s, which this command would act "
@@ -83,21 +89,58 @@ static int open_folder(const struct cli *c, const char *dir, struct cas_link *re
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }
 
+static void find_beside_key(const char *key, struct owner_files *ret)
+{
+    const char *slash = strrchr(key, '/');
+    char dir[PATH_MAX] = ".";
+    int fd;
+
+    if (slash != NULL) {
+        (void)snprintf(dir, sizeof(dir), "%.*s", (int)(slash - key + 1), key);
+    }
+    fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && faccessat(fd, "ca/ca.crt", R_OK, 0) == 0) {
+        cas_link_address(fd, ret->address);
+        (void)snprintf(ret->ca, sizeof(ret->ca), "%s/ca/ca.crt", dir);
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
+bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret)
+{
+    const struct cas_link_files *f = &o->files;
+    struct explain why;
+    struct profile p;
+
+    memset(ret, 0, sizeof(*ret));
+    if (profile_load(cli_cluster_path(c), &p, &why) == OK) {
+        (void)snprintf(ret->address, sizeof(ret->address), "%.*s", CAS_ADDRESS_MAX - 1, p.cas);
+        (void)snprintf(ret->ca, sizeof(ret->ca), "%s", p.ca_file);
+    } else if (c->cluster == NULL && f->key != NULL) {
+        find_beside_key(f->key, ret);
+    }
+    if (f->address != NULL) {
+        (void)snprintf(ret->address, sizeof(ret->address), "%s", f->address);
+    }
+    if (f->ca != NULL) {
+        (void)snprintf(ret->ca, sizeof(ret->ca), "%s", f->ca);
+    }
+    return ret->address[0] != '\0' && ret->ca[0] != '\0';
+}
+
 int owner_open(const struct cli *c, const struct owner *o, struct cas_link *ret)
 {
     const char *dir = owner_folder(o);
-    struct cas_link_files f = o->files;
+    struct owner_files found;
+    const struct cas_link_files f = {found.address, found.ca, o->files.key};
     struct explain why = {{0}};
-    struct profile p;
 
     if (dir != NULL) {
         return owner_check_cluster(c, dir) == CLI_OK ? open_folder(c, dir, ret) : CLI_USAGE;
     }
-    if ((f.address == NULL || f.ca == NULL) && profile_load(cli_cluster_path(c), &p, &why) == OK) {
-        f.address = f.address == NULL && p.cas[0] != '\0' ? p.cas : f.address;
-        f.ca = f.ca == NULL ? p.ca_file : f.ca;
-    }
-    if (o->dir != NULL || f.key == NULL || f.address == NULL || f.ca == NULL) {
+    if (o->dir != NULL || f.key == NULL || !owner_find_files(c, o, &found)) {
         return cli_fail(c, CLI_USAGE, "USAGE",
                         "give --dir alone, or --owner-key with --cas and --ca, or with the "
                         "--cluster that 'avocado login' wrote");

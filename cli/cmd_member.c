@@ -6,6 +6,7 @@
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "cli/status/status_print.h"
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -17,10 +18,14 @@
 #include <unistd.h>
 
 enum { WAIT_MS = 120000, PAUSE_MS = 50, ANSWER_MS = 5000, ZONE_OPERANDS_MAX = 2 * CLUSTER_MAX };
+enum { SURVIVORS_MS = 15000 };
 
 struct member {
     struct cli *cli;
+    const struct owner *owner;
     const char *dir;
+    bool is_list;
+    char told[512]; /* the last line of progress */
     bool no_wait;
     bool accepts_loss; /* until that shows in what the supervisor says */
     char held_by[128]; /* nodes whose memory is what is left then */
@@ -31,83 +36,22 @@ struct member {
     uint64_t port, data_port;
 };
 
-static void print_table(const json_t *a)
+/* The view of `avocado status`, after what the CAS says of a change. Returns its exit code. */
+static int show(const struct member *m, const json_t *a)
 {
-    const json_t *m;
-    size_t i;
+    struct cli c = *m->cli;
+    struct owner owner = *m->owner;
 
-    (void)printf("%-5s %-12s %-22s %-8s %-7s %6s %10s\n", "NODE", "INCARNATION", "ADDRESS", "ROLE",
-                 "EPOCH", "SLOTS", "KEYS");
-    json_array_foreach(json_object_get(a, "members"), i, m)
-    {
-        bool lost = field_flag(m, "lost");
-        char address[80], now[80] = "";
-
-        (void)snprintf(address, sizeof(address), "%s:%" PRId64, field_text(m, "address"),
-                       field_number(m, "port"));
-        if (!lost && field_number(m, "slots_joining") != 0) {
-            (void)snprintf(now, sizeof(now), "  joining %" PRId64 ", %" PRId64 " keys copied",
-                           field_number(m, "slots_joining"), field_number(m, "copied_keys"));
-        } else if (!lost && field_number(m, "shedding") != 0) {
-            (void)snprintf(now, sizeof(now), "  forgetting %" PRId64 " keys",
-                           field_number(m, "shedding"));
-        } else if (!lost && field_number(a, "groups") == 1 &&
-                   strcmp(field_text(m, "role"), "learner") == 0) {
-            (void)snprintf(now, sizeof(now), "  standing by");
-        }
-        (void)printf("%-5" PRId64 " %-12" PRId64 " %-22s %-8s %-7" PRId64 " %6" PRId64 " %10" PRId64
-                     "%s",
-                     field_number(m, "node"), field_number(m, "incarnation"), address,
-                     lost ? "lost" : field_text(m, "role"), field_number(m, "epoch"),
-                     field_number(m, "slots"), field_number(m, "keys"), now);
-        if (!lost && field_number(m, "keys_lost") > 0) {
-            (void)printf("  %" PRId64 " keys lost to its host", field_number(m, "keys_lost"));
-        }
-        (void)printf("\n");
-    }
-    (void)printf("epoch %" PRId64 ", %s\n", field_number(a, "epoch"), field_text(a, "what"));
-    if (field_flag(a, "level_held")) {
-        (void)printf("level %" PRId64 " is held; see 'avocado upgrade --help'\n",
-                     field_number(a, "level"));
-    }
-    if (json_object_get(a, "state") != NULL && !field_is(a, "state", "whole")) {
-        status_health_print(a);
-    }
-    status_health_zones(a);
-}
-
-static const char *yes_or_no(const json_t *member, const char *name)
-{
-    return json_object_get(member, name) == NULL ? "?" : field_flag(member, name) ? "yes" : "no";
-}
-
-/* As the CAS sees them. Its advice names a node that has lost keys. */
-static void print_members(const json_t *a)
-{
-    const json_t *m;
-    size_t i;
-
-    (void)printf("%-5s %-12s %-28s %-8s %-5s %-5s %6s\n", "NODE", "INCARNATION", "ADDRESS", "ROLE",
-                 "LIVE", "READY", "SLOTS");
-    json_array_foreach(json_object_get(a, "members"), i, m)
-    {
-        bool stands_by = field_is(m, "role", "learner") && field_number(m, "slots_joining") == 0;
-        const char *role = stands_by ? "standby" : field_text(m, "role");
-        char address[80];
-
-        (void)snprintf(address, sizeof(address),
-                       strchr(field_text(m, "address"), ':') != NULL ? "[%s]:%d" : "%s:%d",
-                       field_text(m, "address"), (int)field_number(m, "port"));
-        cli_print("%-5" PRId64 " %-12" PRId64 " %-28s %-8s %-5s %-5s %6" PRId64 "\n",
-                  field_number(m, "node"), field_number(m, "incarnation"), address,
-                  field_flag(m, "lost") ? "lost" : role, yes_or_no(m, "live"),
-                  yes_or_no(m, "ready"), field_number(m, "slots"));
-    }
-    if (!field_is(a, "health", "whole") && !field_is(a, "what", field_text(a, "advice"))) {
+    if (!field_is(a, "health", "whole") && !field_is(a, "what", field_text(a, "advice")) &&
+        !field_is(a, "what", m->told)) {
         cli_print("%s\n", field_text(a, "what"));
     }
-    status_health_print(a);
-    status_health_zones(a);
+    if (m->dir != NULL) { /* The orders went there, whatever --cluster says. */
+        owner.dir = m->dir;
+        c.cluster = NULL;
+    }
+    c.timeout_ms = 0;
+    return status_show(&c, &owner);
 }
 
 /* As supervisor_call, whoever carries the order. */
@@ -181,13 +125,12 @@ static bool is_under_way(struct member *m, const json_t *a)
 static int follow(struct member *m, json_t *a)
 {
     uint64_t until = clock_now_ms() + (m->cli->timeout_ms == 0 ? WAIT_MS : m->cli->timeout_ms);
-    char last[512] = "";
     int code = CLI_OK;
 
     while (a != NULL && !m->no_wait && is_under_way(m, a)) {
-        if (!m->cli->json && !m->accepts_loss && strcmp(last, field_text(a, "what")) != 0) {
-            (void)snprintf(last, sizeof(last), "%s", field_text(a, "what"));
-            (void)printf("%s\n", last);
+        if (!m->cli->json && !m->accepts_loss && strcmp(m->told, field_text(a, "what")) != 0) {
+            (void)snprintf(m->told, sizeof(m->told), "%s", field_text(a, "what"));
+            (void)printf("%s\n", m->told);
             (void)fflush(stdout);
         }
         if (clock_now_ms() > until) {
@@ -203,15 +146,33 @@ static int follow(struct member *m, json_t *a)
         return code;
     }
     if (m->cli->json) {
+        code = m->is_list && !status_health_serves(a) ? CLI_UNAVAILABLE : CLI_OK;
         cli_json_print(a);
     } else {
-        (m->fd >= 0 ? print_table : print_members)(a);
+        int shown = show(m, a);
+
+        code = m->is_list ? shown : CLI_OK;
         if (m->held_by[0] != '\0') {
             (void)printf("the cluster goes on with what %s held\n", m->held_by);
         }
         json_decref(a);
     }
     return code;
+}
+
+/* The survivors take an accepted loss in with their next reports. Until then the CAS says `lost`;
+ * without survivors it says so until machines come. */
+static json_t *await_service(struct member *m, json_t *a, int *ret_code)
+{
+    uint64_t until = clock_now_ms() + SURVIVORS_MS;
+
+    while (a != NULL && !status_health_serves(a) && strcmp(m->held_by, "nobody") != 0 &&
+           clock_now_ms() < until) {
+        (void)usleep(PAUSE_MS * 1000);
+        json_decref(a);
+        a = ask(m, json_pack("{s:s}", "do", "status"), ret_code);
+    }
+    return a;
 }
 
 /* Who is left before a loss is accepted. */
@@ -323,7 +284,6 @@ static int order(struct member *m, char **words, int n)
     int numbers[2] = {0}, code;
     size_t k = 0;
     json_t *q, *a;
-    bool serves;
 
     while (k < sizeof(orders) / sizeof(orders[0]) && strcmp(orders[k].name, words[0]) != 0) {
         k++;
@@ -346,18 +306,17 @@ static int order(struct member *m, char **words, int n)
         json_decref(q);
         return code;
     }
-    m->no_wait = m->no_wait || k == 0;
+    m->is_list = k == 0;
+    m->no_wait |= m->is_list;
     m->accepts_loss = strcmp(orders[k].name, "accept-loss") == 0;
     if (m->accepts_loss) {
         note_survivors(m);
     }
     a = ask(m, q, &code);
-    if (a == NULL) {
-        return code;
+    if (a != NULL && m->accepts_loss && m->fd < 0) {
+        a = await_service(m, a, &code);
     }
-    serves = k != 0 || status_health_serves(a);
-    code = follow(m, a);
-    return serves ? code : CLI_UNAVAILABLE;
+    return a == NULL ? code : follow(m, a);
 }
 
 int cmd_member(struct cli *c, int argc, char **argv)
@@ -387,7 +346,12 @@ int cmd_member(struct cli *c, int argc, char **argv)
     if (m.zone != NULL && register_check_zone(m.zone, &why) != OK) {
         return cli_fail_err(c, ERR_USAGE, why.text);
     }
+    m.owner = &owner;
     m.dir = owner_folder(&owner);
+    if (m.dir != NULL && cluster_dir_probe(m.dir) != CLUSTER_DIR_PRESENT && argc - rest == 1 &&
+        strcmp(argv[rest], "list") == 0) {
+        return status_show(c, &owner); /* Looking takes no key. */
+    }
     if (m.dir != NULL && cluster_dir_probe(m.dir) == CLUSTER_DIR_PRESENT) {
         enum err err = cluster_dir_look(m.dir, &d, &why);
 

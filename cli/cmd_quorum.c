@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado quorum: the members of the CAS, and the keys that recover it. */
+#include "admin/cluster_dir.h"
 #include "admin/owner.h"
 #include "admin/quorum.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/utf.h"
+#include "cli/status/source.h"
+#include "cli/status/view.h"
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -17,14 +20,10 @@ enum { ANSWER_MS = 10000, KEYS_FILE_MAX = 64 << 10, HOLDERS_MAX = 9 };
 
 void quorum_print(const json_t *health)
 {
-    long long voters = field_number(health, "cas_voters"),
-              live = field_number(health, "cas_voters_live");
+    struct explain line;
 
-    if (json_array_size(json_object_get(health, "cas_members")) > 1) {
-        cli_print("CAS: %lld of %lld voting members answer%s\n", live, voters,
-                  2 * (live - 1) > voters ? ""
-                  : live < voters         ? "; it stops if another fails, see 'avocado quorum'"
-                                  : "; it takes three to bear a loss, see 'avocado join --cas'");
+    if (view_cas_voters(health, &line)) {
+        cli_print("CAS: %s\n", line.text);
     }
     if (field_flag(health, "cas_changes_lost")) {
         cli_print("CAS CHANGES LOST: it went on from an old disk ('avocado policy audit'). Check "
@@ -96,14 +95,22 @@ static int show(const struct cli *c, json_t *health)
     return CLI_OK;
 }
 
-static int show_from_machine(struct machine *m, const void *unused)
+/* The CAS tells its members to anybody, so any folder or client will do. */
+static int show_without_key(const struct cli *c, const struct owner *o)
 {
-    struct explain why;
-    json_t *health = NULL;
-    enum err err = machine_health(m, &health, &why);
+    static struct source from;
+    static struct survey s;
+    int code = source_find(c, o, &from);
 
-    (void)unused;
-    return err == OK ? show(m->cli, health) : cli_fail_err(m->cli, err, why.text);
+    if (code != CLI_OK) {
+        return code;
+    }
+    from.yaml[0] = '\0';
+    source_survey(&from, &(struct source_options){.timeout_ms = ANSWER_MS}, &s);
+    code = s.health != NULL ? show(c, json_incref(s.health))
+                            : cli_fail_err(c, ERR_UNAVAILABLE, s.cas_why.text);
+    survey_free(&s);
+    return code;
 }
 
 static enum err ask(const struct cas_link *cas, char **words, int n, uint64_t need, json_t **ret,
@@ -146,8 +153,9 @@ int cmd_quorum(struct cli *c, int argc, char **argv)
         return code;
     }
     if (rest == argc && need == 0 && owner_folder(&owner) != NULL &&
-        machine_is_folder(owner_folder(&owner))) {
-        return machine_command(c, owner_folder(&owner), show_from_machine, NULL);
+        (machine_is_folder(owner_folder(&owner)) ||
+         cluster_dir_probe(owner_folder(&owner)) != CLUSTER_DIR_PRESENT)) {
+        return show_without_key(c, &owner);
     }
     code = owner_open(c, &owner, &cas);
     if (code == CLI_OK) {

@@ -71,12 +71,14 @@ cli_lib = static_library('cli', console_files, port_secret, files(
     'status/cmd_status.c',
     'status/cmd_top.c',
     'status/screen.c',
+    'status/source.c',
     'status/status_connections.c',
-    'status/status_memory.c',
     'status/status_print.c',
     'status/status_udp.c',
+    'status/view.c',
+    'status/view_alarms.c',
+    'status/view_facts.c',
     'status/watch.c',
-    'status/watch_alarms.c',
     'status/watch_view.c',
 ), c_args: libdir_arg, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt')])
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: [admin_dep, journal_dep, dl, dependency('libxcrypt')])

@@ -62,20 +62,6 @@ RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why)
     return OK;
 }
 
-void backup_print_age(const json_t *health)
-{
-    const char *alarm = field_flag(health, "backup_overdue")
-                            ? "; BACKUP OVERDUE: see log/backup.log beside owner.key"
-                            : "";
-
-    if (field_number(health, "backup_at") != 0) {
-        cli_print("The last good backup is %" PRId64 " s old%s\n",
-                  field_number(health, "backup_age_s"), alarm);
-    } else if (field_number(health, "backup_every_s") != 0) {
-        cli_print("There is no good backup yet%s\n", alarm);
-    }
-}
-
 /* ---- one backup ---- */
 
 static enum err fail_file(const char *path, struct explain *why)

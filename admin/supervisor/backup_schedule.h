@@ -14,7 +14,4 @@ RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why);
 /* Takes one such backup now. Changes the working directory. Returns the exit code. */
 int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate);
 
-/* The line of `avocado status`, from the CAS's health. */
-void backup_print_age(const json_t *health);
-
 #endif

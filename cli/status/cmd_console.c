@@ -38,8 +38,7 @@ struct console {
 /* The link is made each time, because the cluster's CA may be replaced while the console runs. */
 static enum err fetch_audit(struct console *k, struct explain *why)
 {
-    const struct cas_link_files files = {k->watch.profile.cas, k->watch.profile.ca_file,
-                                         k->owner_key};
+    const struct cas_link_files files = {k->watch.source.cas, k->watch.source.ca, k->owner_key};
     char path[64];
     const struct cas_link_ask ask = {"GET", path, NULL, AUDIT_ASK_MS};
     struct cas_link cas;
@@ -57,7 +56,7 @@ static enum err fetch_audit(struct console *k, struct explain *why)
 
 static void refresh_audit(struct console *k)
 {
-    struct explain why = {"Only the owner sees it: start the console with --owner-key FILE."};
+    struct explain why = {"only the owner sees it; start the console with --owner-key FILE"};
     enum err err = k->owner_key[0] == '\0' ? ERR_USAGE : fetch_audit(k, &why);
 
     if (err == OK && field_number(k->audit, "entries") != k->audit_entries) {
@@ -193,16 +192,20 @@ static int serve(const struct cli *c, struct console *k, uint16_t port)
     return code;
 }
 
-/* The folder of `avocado up` has the owner's key beside client.yaml. */
+/* The folders of `up` and `init` have the owner's key; it may also lie beside client.yaml. */
 static int find_owner_key(const struct cli *c, struct console *k, const char *given)
 {
-    const char *path = k->watch.path, *slash = strrchr(path, '/');
+    const char *path = k->watch.source.yaml, *slash = strrchr(path, '/');
 
     if (given != NULL) {
         (void)snprintf(k->owner_key, sizeof(k->owner_key), "%s", given);
         return access(given, R_OK) == 0
                    ? CLI_OK
                    : cli_fail(c, CLI_USAGE, "USAGE", "--owner-key %s: %s", given, strerror(errno));
+    }
+    if (k->watch.source.owner_key[0] != '\0') {
+        memcpy(k->owner_key, k->watch.source.owner_key, sizeof(k->owner_key));
+        return CLI_OK;
     }
     (void)snprintf(k->owner_key, sizeof(k->owner_key), "%.*sowner.key",
                    slash == NULL ? 0 : (int)(slash - path + 1), path);

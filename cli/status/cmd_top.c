@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado top: the live state of a cluster in a terminal. */
 #include "cli/status/screen.h"
+#include "cli/status/status_print.h"
 #include "cli/status/watch.h"
 #include "os/json_field.h"
 
@@ -38,10 +39,16 @@ static struct cell duration(const json_t *o, const char *name)
     return scaled(json_object_get(o, name), (const char *const[]){"us", "ms", "s", NULL});
 }
 
-static unsigned percent(const json_t *node, const char *used, const char *limit)
+static struct cell share(const json_t *node, const char *used, const char *limit)
 {
-    return node_report_percent((uint64_t)field_number(node, used),
-                               (uint64_t)field_number(node, limit));
+    struct cell c = {"-"};
+
+    if (field_number(node, limit) != 0) {
+        (void)snprintf(
+            c.text, sizeof(c.text), "%u%%",
+            node_report_percent(field_unsigned(node, used), field_unsigned(node, limit)));
+    }
+    return c;
 }
 
 static void print_node(struct screen *s, const json_t *n)
@@ -50,34 +57,37 @@ static void print_node(struct screen *s, const json_t *n)
     char state[32];
 
     if (!field_flag(n, "up")) {
-        screen_line(s, SCREEN_BAD, "%4" PRId64 " no answer from %s", field_number(n, "node"),
-                    field_text(n, "address"));
+        screen_line(s, SCREEN_BAD, "%4" PRId64 " %-21s %s", field_number(n, "node"),
+                    field_text(n, "address"), status_node_state(n, state));
         return;
     }
-    if (json_object_get(n, "copied_percent") != NULL) {
-        (void)snprintf(state, sizeof(state), "copying %" PRId64 "%%",
-                       field_number(n, "copied_percent"));
-    } else {
-        (void)snprintf(state, sizeof(state), "%s", field_text(n, "state"));
-    }
     screen_line(s, field_flag(n, "slow") ? SCREEN_WARNING : SCREEN_PLAIN,
-                "%4" PRId64 " %-11s %7s %8s %6s %6s %6s %6u%% %3u%% %7s%s", field_number(n, "node"),
-                state, amount(load, "reads_per_s").text, amount(load, "writes_per_s").text,
-                duration(load, "write_p50_us").text, duration(load, "write_p99_us").text,
-                amount(n, "keys").text, percent(n, "enclave_used", "enclave_limit"),
-                percent(n, "host_used", "host_limit"), duration(n, "answers_us").text,
-                field_flag(n, "slow") ? " SLOW" : "");
+                "%4" PRId64 " %-21s %-11s %6s %7s %8s %6s %4s %7s %6s %7s%s",
+                field_number(n, "node"), field_text(n, "address"), status_node_state(n, state),
+                amount(n, "keys").text, amount(load, "reads_per_s").text,
+                amount(load, "writes_per_s").text, duration(load, "write_p99_us").text,
+                share(n, "host_used", "host_limit").text,
+                share(n, "enclave_used", "enclave_limit").text, duration(load, "write_p50_us").text,
+                duration(n, "answers_us").text, field_flag(n, "slow") ? " SLOW" : "");
 }
 
 static void print_alarm(struct screen *s, const json_t *a)
 {
-    const json_t *nodes = json_object_get(a, "nodes");
-    char *list = json_array_size(nodes) == 0 ? NULL : json_dumps(nodes, JSON_COMPACT | JSON_EMBED);
+    char line[2048];
 
-    screen_line(s, field_is(a, "severity", "critical") ? SCREEN_BAD : SCREEN_WARNING, "%s%s%s: %s",
-                field_text(a, "name"), list == NULL ? "" : ", node ", list == NULL ? "" : list,
-                field_text(a, "text"));
-    free(list);
+    screen_paragraph(s, field_is(a, "severity", "critical") ? SCREEN_BAD : SCREEN_WARNING,
+                     status_alarm_text(a, line, sizeof(line)));
+}
+
+static void print_fact(struct screen *s, const json_t *f)
+{
+    char line[2048];
+
+    (void)snprintf(line, sizeof(line), "%s: %s",
+                   json_is_string(f) ? "not shown" : field_text(f, "name"),
+                   json_is_string(f) ? json_string_value(f) : field_text(f, "text"));
+    screen_paragraph(s, json_is_false(json_object_get(f, "good")) ? SCREEN_WARNING : SCREEN_PLAIN,
+                     line);
 }
 
 static void print_hot_key(struct screen *s, const json_t *k)
@@ -101,23 +111,26 @@ static void print_view(struct screen *s, const json_t *v)
 {
     const json_t *load = json_object_get(v, "load");
     time_t at = field_number(v, "time_ms") / 1000;
-    char clock[16];
+    char clock[16], line[1024];
 
     (void)strftime(clock, sizeof(clock), "%T", localtime_r(&at, &(struct tm){0}));
     screen_begin(s);
-    screen_line(s, field_is(v, "state", "whole") ? SCREEN_GOOD : SCREEN_BAD, "%s %s, %s: %s", clock,
-                field_text(v, "cluster"), field_text(v, "state"), field_text(v, "advice"));
+    (void)snprintf(line, sizeof(line), "%s %s, %s: %s", clock, field_text(v, "cluster"),
+                   field_text(v, "state"), field_text(v, "advice"));
+    screen_paragraph(s, field_is(v, "state", "whole") ? SCREEN_GOOD : SCREEN_BAD, line);
     screen_line(s, SCREEN_PLAIN, "%s reads/s, %s writes/s (p50 %s, p99 %s), %s failed/s, %s keys",
                 amount(load, "reads_per_s").text, amount(load, "writes_per_s").text,
                 duration(load, "write_p50_us").text, duration(load, "write_p99_us").text,
                 amount(load, "failed_per_s").text, amount(v, "keys").text);
-    if (field_flag(v, "protected")) {
-        screen_line(s, SCREEN_GOOD, "PROTECTED: %s.", field_text(v, "protection"));
-    }
     print_list(s, NULL, json_object_get(v, "alarms"), print_alarm);
-    print_list(s, "NODE STATE       READS/s WRITES/s    P50    P99   KEYS ENCLAVE HOST ANSWERS",
+    print_list(s,
+               "NODE ADDRESS               STATE         KEYS READS/s WRITES/s    P99 HOST "
+               "ENCLAVE    P50 ANSWERS",
                json_object_get(v, "nodes"), print_node);
     print_list(s, "  OPS/s HOT KEY", json_object_get(v, "hot_keys"), print_hot_key);
+    screen_line(s, SCREEN_PLAIN, "%s", "");
+    print_list(s, NULL, json_object_get(v, "facts"), print_fact);
+    print_list(s, NULL, json_object_get(v, "not_shown"), print_fact);
     screen_end(s);
 }
 
@@ -136,7 +149,7 @@ static int run(const struct cli *c, struct watch *w, uint64_t count)
         }
         watch_look(w);
         view = watch_view(w);
-        serves = field_is(view, "state", "whole") || field_is(view, "state", "degraded");
+        serves = field_flag(view, "majority");
         if (c->json) {
             cli_json_print(view);
         } else {

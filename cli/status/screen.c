@@ -73,6 +73,7 @@ void screen_begin(struct screen *s)
     (void)ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
     (void)fputs(s->is_full ? "\033[H" : s->lines > 0 ? "\n" : "", stdout);
     s->rows = size.ws_row == 0 ? 24 : size.ws_row;
+    s->columns = size.ws_col == 0 ? 80 : size.ws_col;
     s->lines = 0;
 }
 
@@ -94,6 +95,21 @@ void screen_line(struct screen *s, enum screen_style style, const char *format, 
     }
     escape_write(stdout, text, strlen(text), ESCAPE_LINE);
     (void)puts(s->is_full ? "\033[m" : "");
+}
+
+void screen_paragraph(struct screen *s, enum screen_style style, const char *text)
+{
+    for (size_t indent = 0; text[0] != '\0'; indent = 2) {
+        size_t n = strlen(text);
+
+        if (s->is_full && indent + n > s->columns && s->columns > indent) {
+            const char *blank = memrchr(text, ' ', s->columns - indent + 1);
+
+            n = blank != NULL && blank > text ? (size_t)(blank - text) : s->columns - indent;
+        }
+        screen_line(s, style, "%*s%.*s", (int)indent, "", (int)n, text);
+        text += n + strspn(text + n, " ");
+    }
 }
 
 void screen_end(const struct screen *s)

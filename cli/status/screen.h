@@ -13,7 +13,7 @@ struct screen {
     bool is_full; /* It has taken the terminal over. */
     struct termios former;
     int signals;
-    unsigned rows, lines;
+    unsigned rows, columns, lines;
 };
 
 bool screen_is_terminal(void);
@@ -25,6 +25,8 @@ void screen_begin(struct screen *s);
 /* Control characters in the text are escaped. */
 __attribute__((format(printf, 3, 4))) void screen_line(struct screen *s, enum screen_style style,
                                                        const char *format, ...);
+/* The same, broken at blanks to the width of a terminal that is taken over. */
+void screen_paragraph(struct screen *s, enum screen_style style, const char *text);
 void screen_end(const struct screen *s);
 /* Waits for the time, a key or a new size. False: the user wants to end. */
 bool screen_wait(struct screen *s, int ms);

@@ -1,110 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/status_print.h"
 
-#include "admin/durable.h"
-#include "admin/protection.h"
-#include "admin/quorum.h"
-#include "admin/status_health.h"
-#include "admin/status_troubles.h"
-#include "admin/supervisor/backup_schedule.h"
-#include "cli/status/status_connections.h"
-#include "cli/status/status_memory.h"
-#include "cli/status/status_udp.h"
-#include "common/decimal.h"
+#include "common/slots.h"
 #include "os/json_field.h"
 #include "os/net/metrics.h"
-#include "trusted/config/condition.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
-static unsigned voting(const struct status *s)
+enum { CELL_MAX = 80, COLUMNS = 8, ZONE_COLUMN = 2, FIRST_NUMBER_COLUMN = 4 };
+
+/* ---- text ---- */
+
+const char *status_node_state(const json_t *node, char to[static 32])
 {
-    unsigned n = 0;
-
-    for (uint32_t i = 0; i < s->n; i++) {
-        n += s->rows[i].report.may_vote;
-    }
-    return n;
+    (void)snprintf(to, 32, json_object_get(node, "copied_percent") == NULL ? "%.16s" : "%.16s %d%%",
+                   field_text(node, "state"), (int)field_number(node, "copied_percent"));
+    return to;
 }
 
-uint64_t status_unserved(const struct status *s)
+const char *status_alarm_text(const json_t *alarm, char *to, size_t size)
 {
-    uint64_t least = SLOTS_N;
+    struct explain nodes;
+    bool has_nodes =
+        view_name_nodes(json_object_get(alarm, "nodes"), &nodes)[0] != '\0' &&
+        strstr(field_text(alarm, "name"), "PROTECT") == NULL; /* Its text names them. */
 
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct node_report *p = &s->rows[i].report;
-
-        least = p->is_up && p->slots_unserved < least ? p->slots_unserved : least;
-    }
-    return least;
-}
-
-/* MEM-18, by what the nodes say and by whom this client reaches. */
-static enum condition condition(const struct status *s)
-{
-    bool is_whole = true, all_ended = s->n > 0;
-
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct node_report *p = &s->rows[i].report;
-        const char *seen = field_text(p->json, "cluster_state"); /* release 0.1 does not say */
-
-        all_ended &= s->rows[i].process_is_known && s->rows[i].process != NODE_ALIVE;
-        if (p->may_vote) {
-            is_whole &=
-                voting(s) >= field_number(p->json, "voters") &&
-                (seen[0] == '\0' ? p->members_up == p->members : strcmp(seen, "whole") == 0);
-        }
-    }
-    if (status_unserved(s) != 0) {
-        return all_ended || field_is(s->health, "state", "lost") ? CONDITION_LOST
-                                                                 : CONDITION_NO_MAJORITY;
-    }
-    return is_whole && voting(s) > 0 ? CONDITION_WHOLE : CONDITION_DEGRADED;
-}
-
-/* The CAS knows more, such as whether there is a standby; but it may be some seconds behind. */
-static const char *advice(const struct status *s)
-{
-    enum condition k = condition(s);
-
-    if (k != CONDITION_WHOLE && s->is_folder_full) {
-        return "the disk of this folder is full; make space, and leave the running nodes alone";
-    }
-    if (k == CONDITION_LOST && s->health == NULL) {
-        return "no replica runs, and their data has ended with them; see 'avocado up --help'";
-    }
-    return field_is(s->health, "state", condition_name(k)) ? field_text(s->health, "advice")
-                                                           : condition_advice(k);
-}
-
-static void print_condition(const struct status *s)
-{
-    cli_print("%s: %s\n", condition_name(condition(s)), advice(s));
-    if (s->misses_cas) {
-        (void)puts("The CAS does not answer: until it does, no node starts or is replaced, "
-                   "and no certificate is renewed.");
-    }
-}
-
-static const char *state_of(const struct status_row *r)
-{
-    if (r->report.is_up) {
-        return r->report.state;
-    }
-    if (!r->process_is_known) {
-        return "no answer";
-    }
-    switch (r->process) {
-    case NODE_NONE:
-        return "stopped";
-    case NODE_DEAD:
-        return "lost";
-    case NODE_ALIVE:
-        break;
-    }
-    return "no answer";
+    (void)snprintf(to, size, "%s%s%s%s: %s", field_text(alarm, "name"), has_nodes ? " (" : "",
+                   has_nodes ? nodes.text : "", has_nodes ? ")" : "", field_text(alarm, "text"));
+    return to;
 }
 
 static const char *size_text(uint64_t bytes, char to[static 16])
@@ -120,184 +43,234 @@ static const char *size_text(uint64_t bytes, char to[static 16])
     return to;
 }
 
-static void print_swappable(const struct status *s)
+static void memory_cell(const json_t *n, const char *used, const char *limit, char *to)
 {
-    char nodes[256];
-    size_t at = 0;
+    char size[16];
 
-    for (uint32_t i = 0; i < s->n && at < sizeof(nodes); i++) {
-        if (node_report_is_swappable(&s->rows[i].report)) {
-            at += (size_t)snprintf(nodes + at, sizeof(nodes) - at, "%s%s", at == 0 ? "" : ", ",
-                                   s->rows[i].node);
-        }
-    }
-    if (at > 0) {
-        (void)printf("SWAPPABLE: enclave memory of node %s may be written to a disk; 'avocado "
-                     "doctor' there says what helps (locked-memory).\n",
-                     nodes);
+    if (field_number(n, limit) != 0) {
+        (void)snprintf(to, CELL_MAX, "%u%% of %s",
+                       node_report_percent(field_unsigned(n, used), field_unsigned(n, limit)),
+                       size_text(field_unsigned(n, limit), size));
     }
 }
 
-static bool says_software(const struct status *s)
+static void fill_row(const json_t *n, char row[static COLUMNS][CELL_MAX])
 {
-    bool does = false;
-
-    for (uint32_t i = 0; i < s->n; i++) {
-        does |= strcmp(s->rows[i].report.tee, "software") == 0;
+    for (int i = 0; i < COLUMNS; i++) {
+        memcpy(row[i], "-", 2);
     }
-    return does;
+    (void)snprintf(row[0], CELL_MAX, "%" PRId64, field_number(n, "node"));
+    if (!field_is(n, "address", "")) {
+        (void)snprintf(row[1], CELL_MAX, "%s", field_text(n, "address"));
+    }
+    if (!field_is(n, "zone", "")) {
+        (void)snprintf(row[ZONE_COLUMN], CELL_MAX, "%s", field_text(n, "zone"));
+    }
+    (void)status_node_state(n, row[3]);
+    if (json_object_get(n, "slots") != NULL) {
+        (void)snprintf(row[4], CELL_MAX,
+                       field_number(n, "slots_joining") == 0 ? "%" PRId64
+                                                             : "%" PRId64 " + %" PRId64,
+                       field_number(n, "slots"), field_number(n, "slots_joining"));
+    }
+    if (field_flag(n, "live") && json_object_get(n, "keys") != NULL) {
+        (void)snprintf(row[5], CELL_MAX, "%" PRId64, field_number(n, "keys"));
+        memory_cell(n, "enclave_used", "enclave_limit", row[6]);
+        memory_cell(n, "host_used", "host_limit", row[7]);
+    }
 }
 
-static void print_divergences(const struct status *s)
+static void print_table(const json_t *nodes)
 {
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct node_report *p = &s->rows[i].report;
+    char rows[CLUSTER_MAX + 1][COLUMNS][CELL_MAX] = {
+        {"NODE", "ADDRESS", "ZONE", "STATE", "SLOTS", "KEYS", "ENCLAVE MEMORY", "HOST MEMORY"}};
+    size_t n = json_array_size(nodes);
+    int widths[COLUMNS] = {0};
+    bool has_zones = false;
 
-        if (p->is_up && p->divergences != 0) {
-            (void)printf("DIVERGENCE: node %s has met %" PRIu64
-                         " keys with other values under equal "
-                         "tags at node %s: replace the node that differs from the others.\n",
-                         s->rows[i].node, p->divergences, p->diverged_from);
+    for (size_t i = 0; i <= n; i++) {
+        if (i > 0) {
+            fill_row(json_array_get(nodes, i - 1), rows[i]);
+            has_zones |= !field_is(json_array_get(nodes, i - 1), "zone", "");
         }
+        for (int k = 0; k < COLUMNS; k++) {
+            widths[k] = (int)strlen(rows[i][k]) > widths[k] ? (int)strlen(rows[i][k]) : widths[k];
+        }
+    }
+    for (size_t i = 0; n > 0 && i <= n; i++) {
+        const char *error = i == 0 ? "" : field_text(json_array_get(nodes, i - 1), "error");
+        bool explains = error[0] != '\0' && !field_flag(json_array_get(nodes, i - 1), "up");
+
+        for (int k = 0; k < (explains ? FIRST_NUMBER_COLUMN : COLUMNS); k++) {
+            if (k != ZONE_COLUMN || has_zones) {
+                cli_print("%s%*s", k == 0 ? "" : "  ",
+                          k < FIRST_NUMBER_COLUMN ? -widths[k] : widths[k], rows[i][k]);
+            }
+        }
+        cli_print("%s%s\n", explains ? "  " : "", explains ? error : "");
     }
 }
 
-void status_print_table(const struct status *s)
+static void print_majority(const json_t *view)
 {
-    const struct node_report *any = NULL;
+    int64_t unserved = field_number(view, "slots_unserved");
 
-    (void)printf("%-5s %-22s %-12s %-7s %11s %10s %22s %22s %12s\n", "NODE", "ADDRESS", "STATE",
-                 "MEMBERS", "SLOTS", "KEYS", "ENCLAVE MEMORY", "HOST MEMORY", "OPERATIONS");
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct status_row *r = &s->rows[i];
-        const struct node_report *p = &r->report;
-        char used[16], limit[16], memory[40], host[40], members[48], slots[48];
-
-        if (!p->is_up) {
-            (void)printf("%-5s %-22s %-12s %s\n", r->node, r->address, state_of(r), p->why);
-            continue;
-        }
-        any = p;
-        (void)snprintf(memory, sizeof(memory), "%s of %s", size_text(p->enclave_used, used),
-                       size_text(p->enclave_limit, limit));
-        (void)snprintf(host, sizeof(host), "%s of %s", size_text(p->host_used, used),
-                       size_text(p->host_limit, limit));
-        (void)snprintf(members, sizeof(members), "%" PRIu64 "/%" PRIu64, p->members_up, p->members);
-        (void)snprintf(slots, sizeof(slots), "%" PRIu64, p->slots);
-        if (p->slots_joining != 0 &&
-            !node_report_stands_by(p)) { /* copied now, and voted on after */
-            (void)snprintf(slots, sizeof(slots), "%" PRIu64 " + %" PRIu64, p->slots,
-                           p->slots_joining);
-        }
-        (void)printf("%-5s %-22s %-12s %-7s %11s %10" PRIu64 " %22s %22s %12" PRIu64 "\n", r->node,
-                     r->address, node_report_stands_by(p) ? "standby" : p->state, members, slots,
-                     p->keys, memory, host, p->ops);
+    if (field_is(view, "state", "unknown") || field_number(view, "members") == 0) {
+        return;
     }
-    (void)printf("%u of %u nodes may vote: ", voting(s), s->n);
-    if (status_unserved(s) == 0 || status_unserved(s) == SLOTS_N) {
-        (void)puts(status_unserved(s) == 0 ? "a majority, the cluster serves"
-                                           : "no majority, the cluster cannot serve");
+    cli_print("%" PRId64 " of %" PRId64 " nodes may vote: ", field_number(view, "voting"),
+              field_number(view, "members"));
+    if (unserved == 0 || unserved == SLOTS_N) {
+        cli_print("%s\n", unserved == 0 ? "a majority, the cluster serves"
+                                        : "no majority, the cluster cannot serve");
     } else {
-        (void)printf("%" PRIu64 " of %d slots have no majority and are not served\n",
-                     status_unserved(s), SLOTS_N);
-    }
-    print_condition(s);
-    status_udp_print(s->udp);
-    status_services_print(&s->services, any != NULL);
-    durable_print(s->health);
-    status_troubles_print_ends(s->health);
-    quorum_print(s->health);
-    status_health_zones(s->health);
-    backup_print_age(s->health);
-    status_services_emergency(s->health);
-    status_services_collateral(s->health);
-    print_divergences(s);
-    if (any != NULL) {
-        status_health_protection(s->health, says_software(s));
-    }
-    for (uint32_t i = 0; i < s->n; i++) {
-        status_memory_print(s->rows[i].node, &s->rows[i].report);
-        status_troubles_print_disk(s->rows[i].node,
-                                   json_object_get(s->rows[i].report.json, "disk"));
-    }
-    if (s->folder != NULL) {
-        status_troubles_print_folder(s->folder);
-    }
-    print_swappable(s);
-    certificates_print(&s->certificates, s->now_s);
-    if (s->connections) {
-        status_connections_head();
-        for (uint32_t i = 0; i < s->n; i++) {
-            status_connections(&s->rows[i].report);
-        }
+        cli_print("%" PRId64 " of %d slots have no majority and are not served\n", unserved,
+                  SLOTS_N);
     }
 }
 
-void status_print_json(const struct status *s)
+void status_print_text(const json_t *view)
 {
-    json_t *object = json_object(), *nodes = json_array(), *memory = json_array();
-    bool majority = status_unserved(s) == 0, is_diverged = false, is_swappable = false;
+    const json_t *each;
+    char line[2048];
+    size_t i;
 
-    for (uint32_t i = 0; i < s->n; i++) {
-        const struct status_row *r = &s->rows[i];
-        json_t *node = json_object();
-
-        field_set_unsigned(node, "node", decimal_after(r->node, ""));
-        if (r->address[0] != '\0') {
-            (void)json_object_set_new(node, "address", json_string(r->address));
-        }
-        (void)json_object_set_new(node, "up", json_boolean(r->report.is_up));
-        (void)json_object_set_new(node, "live", json_boolean(r->report.is_up));
-        (void)json_object_set_new(node, "ready", json_boolean(r->report.may_vote));
-        (void)json_object_set_new(node, "standby", json_boolean(node_report_stands_by(&r->report)));
-        (void)json_object_set_new(node, "state", json_string(state_of(r)));
-        if (r->report.json != NULL) {
-            (void)json_object_set(node, "report", r->report.json);
-        } else {
-            cli_json_bytes(node, "error", r->report.why, strlen(r->report.why));
-        }
-        status_memory_json(&r->report, memory);
-        is_diverged = is_diverged || r->report.divergences != 0;
-        (void)json_object_set_new(node, "tee",
-                                  json_string(protection_tee(s->health, decimal_after(r->node, ""),
-                                                             r->report.incarnation)));
-        is_swappable = is_swappable || node_report_is_swappable(&r->report);
-        (void)json_array_append_new(nodes, node);
+    print_table(json_object_get(view, "nodes"));
+    print_majority(view);
+    cli_print("%s: %s\n", field_text(view, "state"), field_text(view, "advice"));
+    json_array_foreach(json_object_get(view, "alarms"), i, each)
+    {
+        cli_print("%s\n", status_alarm_text(each, line, sizeof(line)));
     }
-    (void)json_object_set_new(object, "status", json_string(majority ? "OK" : "UNAVAILABLE"));
-    (void)json_object_set_new(object, "state", json_string(condition_name(condition(s))));
-    (void)json_object_set_new(object, "advice", json_string(advice(s)));
-    field_set_unsigned(object, "members", s->n);
-    field_set_unsigned(object, "voting", voting(s));
-    (void)json_object_set_new(object, "majority", json_boolean(majority));
-    field_set_unsigned(object, "slots_unserved", status_unserved(s));
-    (void)json_object_set_new(object, "diverged", json_boolean(is_diverged));
-    (void)json_object_set_new(object, "protected",
-                              json_boolean(field_flag(s->health, "protected")));
-    (void)json_object_set_new(object, "swappable", json_boolean(is_swappable));
-    (void)json_object_set_new(object, "memory", memory); /* empty: there is room everywhere */
-    (void)json_object_set(object, "udp_blocked", s->udp);
-    (void)json_object_set_new(object, "nodes", nodes);
-    status_health_zones_json(s->health, object);
-    status_services_json(&s->services, object);
-    certificates_json(&s->certificates, s->now_s, object);
-    if (s->why[0] != '\0') {
-        cli_json_bytes(object, "error", s->why, strlen(s->why));
+    json_array_foreach(json_object_get(view, "facts"), i, each)
+    {
+        cli_print("%s%s: %s\n", i == 0 ? "\n" : "", field_text(each, "name"),
+                  field_text(each, "text"));
     }
-    cli_json_print(object);
+    json_array_foreach(json_object_get(view, "not_shown"), i, each)
+    {
+        cli_print("not shown: %s\n", json_string_value(each));
+    }
 }
 
-void status_print_metrics(const struct status *s)
+/* ---- JSON: the health of the CAS, then the view, then the keys of earlier releases ---- */
+
+static bool has_alarm(const json_t *view, const char *name)
 {
+    const json_t *alarm;
+    size_t i;
+
+    json_array_foreach(json_object_get(view, "alarms"), i, alarm)
+    {
+        if (field_is(alarm, "name", name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_shortage(const json_t *n, json_t *to)
+{
+    unsigned enclave =
+        node_report_percent(field_unsigned(n, "enclave_used"), field_unsigned(n, "enclave_limit"));
+    json_int_t node = field_number(n, "node"), host = field_number(n, "memory_short_percent");
+    bool waits_for_enclave = field_is(n, "copy_waits_for", "ENCLAVE_MEMORY");
+
+    if (enclave >= NODE_REPORT_SHORT) {
+        (void)json_array_append_new(to, json_pack("{s:I,s:s,s:i}", "node", node, "memory",
+                                                  "enclave", "percent", (int)enclave));
+    }
+    if (host != 0) {
+        (void)json_array_append_new(
+            to, json_pack("{s:I,s:s,s:I}", "node", node, "memory", "host", "percent", host));
+    }
+    if (waits_for_enclave ||
+        (field_is(n, "copy_waits_for", "HOST_MEMORY") && !field_is(n, "disk", "full"))) {
+        (void)json_array_append_new(to, json_pack("{s:I,s:s}", "node", node, "waits_for",
+                                                  waits_for_enclave ? "enclave" : "host"));
+    }
+}
+
+static void add_services(const struct survey *s, json_t *to)
+{
+    json_t *cas = json_pack("{s:s,s:b,s:s,s:O*}", "address", s->cas, "up", s->health != NULL,
+                            "process", view_process_name(s->cas_process), "health", s->health);
+
+    if (s->health == NULL) {
+        cli_json_bytes(cas, "error", s->cas_why.text, strlen(s->cas_why.text));
+    }
+    (void)json_object_set_new(to, "cas", cas);
+    (void)json_object_set_new(to, "las",
+                              json_pack("{s:s,s:b,s:s}", "name", "las.local", "up",
+                                        s->las_process == NODE_ALIVE, "process",
+                                        view_process_name(s->las_process)));
+}
+
+void status_print_json(const struct survey *s, const json_t *view, const char *status,
+                       const char *error)
+{
+    json_t *o = s->health == NULL ? json_object() : json_deep_copy(s->health);
+    json_t *memory = json_array(), *node;
+    size_t i;
+
+    (void)json_object_update_new(o, json_deep_copy(view));
+    if (s->nodes_n == 0) { /* The CAS counts vacant places, too. */
+        (void)json_object_set(o, "members", json_object_get(s->health, "members"));
+    }
+    json_array_foreach(json_object_get(o, "nodes"), i, node)
+    {
+        const struct survey_node *asked = survey_find(s, (uint32_t)field_number(node, "node"));
+
+        (void)json_object_set(node, "report", asked == NULL ? NULL : asked->report.json);
+        if (field_flag(node, "standby")) { /* as in release 0.1 */
+            (void)json_object_set_new(node, "state", json_string("joining"));
+        }
+        add_shortage(node, memory);
+    }
+    (void)json_object_update_new(
+        o, json_pack("{s:s,s:b,s:b,s:b,s:b,s:o,s:O*}", "status", status, "diverged",
+                     has_alarm(view, "DIVERGENCE"), "protected", field_flag(s->health, "protected"),
+                     "swappable", has_alarm(view, "SWAPPABLE"), "certificates_end_soon",
+                     has_alarm(view, "YOUR CERTIFICATE ENDS") ||
+                         has_alarm(view, "CERTIFICATE NOT RENEWED"),
+                     "memory", memory, "udp_blocked", s->udp));
+    if (s->certificate.until_s != 0) {
+        field_set_unsigned(o, "certificate_until", s->certificate.until_s);
+    }
+    if (s->is_local) {
+        add_services(s, o);
+    }
+    if (error != NULL) {
+        cli_json_bytes(o, "error", error, strlen(error));
+    }
+    cli_json_print(o);
+}
+
+/* ---- metrics ---- */
+
+void status_print_metrics(const struct survey *s)
+{
+    const struct metrics m = {.to = stdout};
     struct metrics_node nodes[CLUSTER_MAX] = {0};
+    const json_t *members = json_object_get(s->health, "nodes");
+    size_t n = s->nodes_n > 0 ? s->nodes_n : json_array_size(members);
+    char names[CLUSTER_MAX][16];
 
+    n = n < CLUSTER_MAX ? n : CLUSTER_MAX;
     (void)puts("# HELP avocado_up 1 if the node answered.\n# TYPE avocado_up gauge");
-    for (uint32_t i = 0; i < s->n; i++) {
-        nodes[i] = (struct metrics_node){s->rows[i].node, s->rows[i].report.json};
-        (void)printf("avocado_up{node=\"%s\"} %d\n", nodes[i].node, nodes[i].report != NULL);
+    for (size_t i = 0; i < n; i++) {
+        (void)snprintf(names[i], sizeof(names[i]), "%u",
+                       s->nodes_n > 0 ? s->nodes[i].node
+                                      : (unsigned)field_number(json_array_get(members, i), "node"));
+        nodes[i] = (struct metrics_node){names[i], s->nodes[i].report.json};
+        (void)printf("avocado_up{node=\"%s\"} %d\n", names[i], nodes[i].report != NULL);
     }
-    metrics_nodes(&(struct metrics){.to = stdout}, nodes, s->n);
-    status_services_metrics(s->health);
-    metrics_protection(&(struct metrics){.to = stdout}, s->health);
-    metrics_zones(&(struct metrics){.to = stdout}, s->health);
+    metrics_nodes(&m, nodes, n);
+    if (s->health != NULL) {
+        (void)printf("# HELP avocado_emergency 1 while the policy's emergency rules are in force.\n"
+                     "# TYPE avocado_emergency gauge\navocado_emergency %d\n",
+                     !field_is(s->health, "emergency_until", ""));
+    }
+    metrics_protection(&m, s->health);
+    metrics_zones(&m, s->health);
 }

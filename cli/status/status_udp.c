@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/status_udp.h"
 
-#include "admin/cli.h"
 #include "client/embed.h"
 #include "client/profile.h"
 #include "common/limits.h"
@@ -98,17 +97,4 @@ bool status_udp_examine(const char *path, uint32_t timeout_ms, json_t *findings)
     }
     avo_close(client);
     return true;
-}
-
-void status_udp_print(const json_t *findings)
-{
-    const json_t *f;
-    size_t i;
-
-    json_array_foreach(findings, i, f)
-    {
-        cli_print("UDP BLOCKED: %s%s.\n",
-                  json_object_get(f, "from_node") == NULL ? "this machine gets " : "",
-                  field_text(f, "text"));
-    }
 }

@@ -16,6 +16,5 @@ void status_udp_among(const struct node_report *from, const struct node_report *
                       json_t *findings);
 /* Both, for a caller that has no reports. Nodes that refuse theirs add nothing. */
 bool status_udp_examine(const char *path, uint32_t timeout_ms, json_t *findings);
-void status_udp_print(const json_t *findings);
 
 #endif

@@ -2,11 +2,11 @@
 #include "cli/status/watch.h"
 
 #include "admin/protection.h"
+#include "cli/status/view.h"
 #include "common/latency.h"
 #include "common/slots.h"
 #include "os/clock.h"
 #include "os/json_field.h"
-#include "trusted/config/condition.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -27,19 +27,9 @@ static void set(json_t *to, const char *name, double value)
                               isfinite(value) ? json_integer(llround(value)) : json_null());
 }
 
-const struct watch_node *watch_find(const struct watch_look *look, uint32_t node)
+const struct survey_node *watch_before(const struct watch *w, const struct survey_node *n)
 {
-    for (size_t i = 0; i < look->nodes_n; i++) {
-        if (look->nodes[i].node == node) {
-            return &look->nodes[i];
-        }
-    }
-    return NULL;
-}
-
-const struct watch_node *watch_before(const struct watch *w, const struct watch_node *n)
-{
-    const struct watch_node *b = watch_find(&w->before, n->node);
+    const struct survey_node *b = survey_find(&w->before, n->node);
 
     return b != NULL && b->report.is_up && n->report.is_up &&
                    b->report.incarnation == n->report.incarnation
@@ -47,13 +37,13 @@ const struct watch_node *watch_before(const struct watch *w, const struct watch_
                : NULL;
 }
 
-static const json_t *shard_part(const struct watch_node *n, size_t shard, const char *section)
+static const json_t *shard_part(const struct survey_node *n, size_t shard, const char *section)
 {
     return json_object_get(json_array_get(json_object_get(n->report.json, "shards"), shard),
                            section);
 }
 
-double watch_counter(const struct watch_node *n, const char *section, const char *name)
+static double counter(const struct survey_node *n, const char *section, const char *name)
 {
     double sum = 0;
 
@@ -65,18 +55,18 @@ double watch_counter(const struct watch_node *n, const char *section, const char
 
 /* ---- load ---- */
 
-static double rate(const struct watch_node *n, const struct watch_node *before,
+static double rate(const struct survey_node *n, const struct survey_node *before,
                    const char *const *names)
 {
     double grown = 0;
 
     for (; *names != NULL; names++) {
-        grown += watch_counter(n, "abd", *names) - watch_counter(before, "abd", *names);
+        grown += counter(n, "abd", *names) - counter(before, "abd", *names);
     }
     return grown * 1000 / fmax(1, (double)(n->at_ms - before->at_ms));
 }
 
-static double writes_in_bucket(const struct watch_node *n, size_t bucket)
+static double writes_in_bucket(const struct survey_node *n, size_t bucket)
 {
     double sum = 0;
 
@@ -88,12 +78,12 @@ static double writes_in_bucket(const struct watch_node *n, size_t bucket)
     return sum;
 }
 
-static void add_load(struct load *to, const struct watch *w, const struct watch_node *n)
+static void add_load(struct load *to, const struct watch *w, const struct survey_node *n)
 {
     static const char *const reads[] = {"gets", "shown", "scans", "batch_gets", NULL};
     static const char *const writes[] = {"puts", "deletes", "rmws", "batch_puts", NULL};
     static const char *const failed[] = {"unavailable", "indeterminate", "busy", NULL};
-    const struct watch_node *before = watch_before(w, n);
+    const struct survey_node *before = watch_before(w, n);
 
     if (before == NULL) {
         return;
@@ -139,7 +129,7 @@ static json_t *load_json(const struct load *l)
 /* ---- who is slow ---- */
 
 /* The round trip from one node to the slowest shard of another. */
-static double round_trip_us(const struct watch_node *from, uint32_t to)
+static double round_trip_us(const struct survey_node *from, uint32_t to)
 {
     double most = nan("");
 
@@ -158,7 +148,7 @@ static double round_trip_us(const struct watch_node *from, uint32_t to)
 }
 
 /* To a slow node all others seem slow, so the best that any peer sees counts. */
-static double answers_us(const struct watch_look *look, const struct watch_node *n)
+static double answers_us(const struct survey *look, const struct survey_node *n)
 {
     double least = nan("");
 
@@ -180,90 +170,31 @@ static bool is_slow(double own_us, const double *all_us, size_t n)
 
 /* ---- nodes and cluster ---- */
 
-/* An estimate from the nodes that hold exactly the slots that they vote on. */
-static double keys_per_slot(const struct watch_look *look)
-{
-    double keys = 0, slots = 0;
-
-    for (size_t i = 0; i < look->nodes_n; i++) {
-        const struct node_report *r = &look->nodes[i].report;
-
-        if (r->slots_joining == 0) {
-            keys += (double)r->keys;
-            slots += (double)r->slots;
-        }
-    }
-    return slots > 0 ? keys / slots : nan("");
-}
-
-static json_t *node_json(const struct watch *w, const struct watch_node *n)
-{
-    const struct node_report *r = &n->report;
-    struct load load = {0};
-    json_t *o;
-
-    add_load(&load, w, n);
-    o = json_pack("{s:I,s:s,s:b,s:s,s:s,s:o}", "node", (json_int_t)n->node, "address", n->address,
-                  "up", r->is_up, "state",
-                  !r->is_up                  ? "no answer"
-                  : node_report_stands_by(r) ? "standby"
-                                             : field_text(r->json, "state"),
-                  "version", field_text(r->json, "version"), "load", load_json(&load));
-    (void)json_object_set_new(o, "tee",
-                              json_string(protection_tee(w->health, n->node, r->incarnation)));
-    if (!r->is_up) {
-        return o;
-    }
-    set(o, "keys", (double)r->keys);
-    set(o, "enclave_used", (double)r->enclave_used);
-    set(o, "enclave_limit", (double)r->enclave_limit);
-    set(o, "host_used", (double)r->host_used);
-    set(o, "host_limit", (double)r->host_limit);
-    if (field_flag(r->json, "copying")) {
-        double wanted = keys_per_slot(&w->now) * (double)(r->slots + r->slots_joining);
-
-        set(o, "copied_percent", wanted > 0 ? fmin(99, 100 * (double)r->keys / wanted) : 0);
-    }
-    return o;
-}
-
-static json_t *nodes_json(const struct watch *w)
+/* Adds to the nodes of the view what only a series of surveys, or only `top`, shows. */
+static void add_to_nodes(const struct watch *w, json_t *nodes)
 {
     double answers[CLUSTER_MAX] = {0};
-    json_t *list = json_array();
+    json_t *o;
+    size_t i;
 
-    for (size_t i = 0; i < w->now.nodes_n; i++) {
+    for (i = 0; i < w->now.nodes_n; i++) {
         answers[i] = answers_us(&w->now, &w->now.nodes[i]);
     }
-    for (size_t i = 0; i < w->now.nodes_n; i++) {
-        json_t *o = node_json(w, &w->now.nodes[i]);
+    json_array_foreach(nodes, i, o)
+    {
+        const struct survey_node *n = survey_find(&w->now, (uint32_t)field_number(o, "node"));
+        double own_us = n == NULL ? nan("") : answers[n - w->now.nodes];
+        struct load load = {0};
 
-        set(o, "answers_us", answers[i]);
-        (void)json_object_set_new(o, "slow",
-                                  json_boolean(is_slow(answers[i], answers, w->now.nodes_n)));
-        (void)json_array_append_new(list, o);
+        if (n != NULL) {
+            add_load(&load, w, n);
+        }
+        (void)json_object_update_new(
+            o, json_pack("{s:s,s:o,s:b}", "version",
+                         field_text(n == NULL ? NULL : n->report.json, "version"), "load",
+                         load_json(&load), "slow", is_slow(own_us, answers, w->now.nodes_n)));
+        set(o, "answers_us", own_us);
     }
-    return list;
-}
-
-/* MEM-18, by what the nodes say and by whom this client reaches. */
-static enum condition condition(const struct watch *w, const json_t *newest)
-{
-    bool serves = false, is_whole = true;
-    int64_t voting = 0;
-
-    for (size_t i = 0; i < w->now.nodes_n; i++) {
-        const struct node_report *r = &w->now.nodes[i].report;
-
-        serves |= r->is_up && r->slots_unserved == 0;
-        voting += r->may_vote;
-        is_whole &= !r->may_vote || !field_is(r->json, "cluster_state", "degraded");
-    }
-    if (!serves) {
-        return field_is(w->health, "state", "lost") ? CONDITION_LOST : CONDITION_NO_MAJORITY;
-    }
-    return is_whole && voting >= field_number(newest, "voters") ? CONDITION_WHOLE
-                                                                : CONDITION_DEGRADED;
 }
 
 /* ---- hot keys ---- */
@@ -286,7 +217,7 @@ static json_t *hot_key_json(const char *hex, double per_s)
     return o;
 }
 
-static json_t *hot_keys_json(const struct watch_look *look)
+static json_t *hot_keys_json(const struct survey *look)
 {
     json_t *rates = json_object(), *list = json_array(), *item;
     const char *hex;
@@ -320,10 +251,9 @@ static json_t *hot_keys_json(const struct watch_look *look)
 
 json_t *watch_view(const struct watch *w)
 {
-    const json_t *newest = NULL;
+    const json_t *newest = NULL, *health = w->now.health;
+    json_t *o = view_of(&w->now);
     struct load load = {0};
-    enum condition k;
-    json_t *o;
 
     for (size_t i = 0; i < w->now.nodes_n; i++) {
         const json_t *report = w->now.nodes[i].report.json;
@@ -331,17 +261,18 @@ json_t *watch_view(const struct watch *w)
         add_load(&load, w, &w->now.nodes[i]);
         newest = field_number(report, "epoch") > field_number(newest, "epoch") ? report : newest;
     }
-    k = condition(w, newest);
-    o = json_pack("{s:I,s:s,s:s,s:s,s:O?,s:o,s:o,s:O?,s:o}", "time_ms", (json_int_t)clock_wall_ms(),
-                  "cluster", w->profile.name, "state", condition_name(k), "advice",
-                  field_is(w->health, "state", condition_name(k)) ? field_text(w->health, "advice")
-                                                                  : condition_advice(k),
-                  "epoch", json_object_get(newest, "epoch"), "load", load_json(&load), "nodes",
-                  nodes_json(w), "groups", json_object_get(newest, "placement"), "alarms",
-                  watch_alarms(w));
-    (void)json_object_set_new(o, "protected", json_boolean(field_flag(w->health, "protected")));
-    (void)json_object_set_new(o, "protection", json_string(protection_of(w->health, false).detail));
-    set(o, "keys", keys_per_slot(&w->now) * SLOTS_N);
+    if (!field_flag(o, "majority")) { /* Refusals are quick, and would look like good news. */
+        memset(load.write_times, 0, sizeof(load.write_times));
+    }
+    add_to_nodes(w, json_object_get(o, "nodes"));
+    (void)json_object_update_new(
+        o, json_pack(
+               "{s:I,s:s,s:O?,s:o,s:O?,s:b,s:s}", "time_ms", (json_int_t)clock_wall_ms(), "cluster",
+               health != NULL ? field_text(health, "cluster") : w->source.profile.name, "epoch",
+               json_object_get(newest != NULL ? newest : health, "epoch"), "load", load_json(&load),
+               "groups", json_object_get(newest, "placement"), "protected",
+               field_flag(health, "protected"), "protection", protection_of(health, false).detail));
+    set(o, "keys", view_keys_per_slot(&w->now) * SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));
     }

@@ -223,10 +223,19 @@ static json_t *group_list(uint64_t groups)
 
 static json_t *store_json(const struct renewal_standing *s)
 {
-    return json_pack("{s:I,s:I,s:I,s:I,s:I,s:I}", "keys", (json_int_t)s->keys, "keys_lost",
-                     (json_int_t)s->keys_lost, "copied_keys", (json_int_t)s->copied_keys,
-                     "tombstones", (json_int_t)s->tombstones, "host_used", (json_int_t)s->host_used,
-                     "host_limit", (json_int_t)s->host_limit);
+    json_t *o = json_pack("{s:b,s:s*}", "eviction_blocked", s->is_eviction_blocked,
+                          "copy_waits_for", s->copy_err == OK ? NULL : err_name(s->copy_err));
+
+    field_set_unsigned(o, "keys", s->keys);
+    field_set_unsigned(o, "keys_lost", s->keys_lost);
+    field_set_unsigned(o, "copied_keys", s->copied_keys);
+    field_set_unsigned(o, "tombstones", s->tombstones);
+    field_set_unsigned(o, "host_used", s->host_used);
+    field_set_unsigned(o, "host_limit", s->host_limit);
+    field_set_unsigned(o, "enclave_used", s->enclave_used);
+    field_set_unsigned(o, "enclave_limit", s->enclave_limit);
+    field_set_unsigned(o, "groups_lacking", s->groups_lacking);
+    return o;
 }
 
 static json_t *memory_json(const struct node_memory *m)
@@ -373,6 +382,7 @@ static bool is_tried(const struct renewal *k)
            k->standing.leaves == k->tried.leaves && k->standing.misses == k->tried.misses &&
            k->standing.is_blocked == k->tried.is_blocked &&
            k->standing.leaving_mark == k->tried.leaving_mark &&
+           k->standing.groups_lacking == k->tried.groups_lacking &&
            k->standing.keys_lost == k->tried.keys_lost;
 }
 

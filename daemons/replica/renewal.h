@@ -24,7 +24,11 @@ struct renewal_standing {
     uint32_t misses;              /* places of the members that it cannot reach */
     bool has_records, is_blocked; /* TXN-18 */
     uint64_t keys, keys_lost, copied_keys, tombstones, host_used, host_limit; /* CAS-70 */
-    struct node_memory memory;                                                /* GROW-2 */
+    /* For the status that the CAS gives, CAS-64. */
+    uint64_t enclave_used, enclave_limit, groups_lacking;
+    enum err copy_err;
+    bool is_eviction_blocked;
+    struct node_memory memory; /* GROW-2 */
 };
 
 /* What the CAS says to a member that wants to end. */

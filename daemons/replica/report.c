@@ -198,14 +198,20 @@ static json_t *control_json(const struct control_counters *c)
 struct node_standing node_standing(const struct node *n)
 {
     struct node_standing t = {.installed = UINT64_MAX};
-    uint64_t copying = 0;
+    uint64_t copying = 0, voting = 0;
 
+    for (uint32_t g = 0; g < n->cluster.groups_n; g++) {
+        voting |= (uint64_t)(n->cluster.groups[g].voters >> n->self & 1) << g;
+    }
     for (uint32_t i = 0; i < n->shards_n; i++) {
         const struct replica_report *r = &n->shards[i].report;
 
         t.installed = r->epoch < t.installed ? r->epoch : t.installed;
         t.groups_copied |= r->groups_copied;
         copying |= r->groups_copying;
+        if (r->epoch == n->cluster.epoch && r->copy_err == ERR_ENCLAVE_MEMORY) {
+            t.groups_lacking |= voting & r->groups_copying & ~r->groups_voting;
+        }
         t.shedding += r->shedding;
         t.keys += r->copied_keys;
         t.err = r->copy_err != OK ? r->copy_err : t.err;
@@ -256,6 +262,17 @@ static void add_slots(json_t *o, const struct cluster *c, uint8_t self, uint32_t
                {"slots_unserved", unserved});
 }
 
+/* What `avocado status` needs to judge the cluster from the reports of several nodes. MEM-18 */
+static void add_reach(json_t *o, const struct cluster *c, uint32_t up, uint64_t lacking)
+{
+    (void)json_object_set_new(o, "placement", placement_json(c));
+    (void)json_object_set_new(o, "reaches", members_json(c, up));
+    (void)json_object_set_new(o, "returning", members_json(c, c->returning.heirs));
+    ADD_FIELDS(o, {"groups_returning", c->returning.groups}, {"groups_lacking", lacking},
+               {"slots_lacking", condition_slots_of(c, lacking)},
+               {"replication_factor", c->replication_factor});
+}
+
 /* Our certificate, and where new ones come from. */
 static void add_certificate(json_t *o, const struct node *n, const struct control *control)
 {
@@ -304,7 +321,7 @@ json_t *node_report(const struct node *n, const struct control *control)
         o, "cluster_state",
         json_string(condition_name(condition_of(c, &(struct reach){.live = up}))));
     add_slots(o, c, n->self, up);
-    (void)json_object_set_new(o, "placement", placement_json(c));
+    add_reach(o, c, up, t.groups_lacking);
     add_certificate(o, n, control);
     (void)json_object_set_new(o, "copying", json_boolean(t.copying));
     if (t.err != OK) {

@@ -33,6 +33,8 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
                                    .leaves = leaves,
                                    .leaving_mark = disk_leaving_mark(n->options.disk),
                                    .copied_keys = t.keys,
+                                   .groups_lacking = t.groups_lacking,
+                                   .copy_err = t.err,
                                    .memory = n->memory};
     uint64_t copies = 0, blocking = 0;
 
@@ -45,6 +47,9 @@ bool standing_tell(struct standing *s, const struct node *n, uint32_t up, bool l
         now.tombstones += store->tombstones;
         now.host_used += store->arena_used;
         now.host_limit += store->arena_limit;
+        now.enclave_used += n->shards[i].report.heap_used;
+        now.enclave_limit += n->shards[i].report.heap_limit;
+        now.is_eviction_blocked |= n->shards[i].report.abd.eviction_blocked != 0;
         blocking += n->shards[i].report.intents_blocking;
     }
     now.is_blocked = blocking != s->intents_blocking;

@@ -29,10 +29,10 @@ static json_t *connections(int from)
 }
 
 /* All of its puts took from 8 to 16 microseconds. A new node has copied a quarter of the keys. */
-static void add_report(struct watch_look *look, uint64_t at_ms, int puts, bool is_new)
+static void add_report(struct survey *look, uint64_t at_ms, int puts, bool is_new)
 {
     int node = (int)++look->nodes_n;
-    struct watch_node *n = &look->nodes[node - 1];
+    struct survey_node *n = &look->nodes[node - 1];
     json_t *shard = json_pack("{s:{s:i},s:{s:i},s:{s:{s:[i,i,i,i]}},s:o}", "abd", "puts", puts,
                               "store", "keys", is_new ? 256 : 1024, "latency", "write", "buckets",
                               0, 0, 0, puts, "connections", connections(node));

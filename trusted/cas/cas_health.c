@@ -29,7 +29,14 @@ struct reach cas_reach(struct cas *c)
         if (claim != NULL && claim->installed != 0 && !claim->leaves && !cas_is_quiet(c, claim) &&
             !register_is_lost(&c->reg, claim->incarnation)) {
             r.live |= UINT32_C(1) << i;
-            r.misses[i] = claim->installed == c->cluster.epoch ? claim->misses : 0;
+            if (claim->installed == c->cluster.epoch) {
+                uint64_t lacking = cas_troubles_lacking(c, i);
+
+                r.misses[i] = claim->misses;
+                for (uint32_t g = 0; g < c->cluster.groups_n; g++) {
+                    r.lacks[g] |= (uint32_t)(lacking >> g & 1) << i;
+                }
+            }
         }
     }
     return r;
@@ -99,13 +106,17 @@ void cas_watch(struct cas *c)
     memcpy(c->watch, next, sizeof(next));
 }
 
+static uint64_t silent_since_s(struct cas *c, uint32_t place)
+{
+    const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[place].incarnation);
+
+    return later(c->watch[place].since_s, claim == NULL ? 0 : claim->seen_s);
+}
+
 static bool is_overdue(struct cas *c, uint32_t place)
 {
-    const struct cluster_member *m = &c->cluster.members[place];
-    const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
-    uint64_t since_s = later(c->watch[place].since_s, claim == NULL ? 0 : claim->seen_s);
-
-    return c->fleet.replace_after_s != 0 && c->clock.steady_s > since_s + c->fleet.replace_after_s;
+    return c->fleet.replace_after_s != 0 &&
+           c->clock.steady_s > silent_since_s(c, place) + c->fleet.replace_after_s;
 }
 
 bool cas_heal(struct cas_turn *t)
@@ -146,9 +157,17 @@ bool cas_heal(struct cas_turn *t)
 void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, json_t *to)
 {
     uint32_t ready = condition_all_ready(&c->cluster, r);
-    uint32_t incarnation = c->cluster.members[place].incarnation;
+    const struct cluster_member *m = &c->cluster.members[place];
+    uint32_t incarnation = m->incarnation, slots, joining;
     const struct cas_claim *claim = cas_find_claim(c, incarnation);
 
+    register_slots(&c->reg, place, &slots, &joining);
+    (void)json_object_update_new(
+        to, json_pack("{s:I,s:s,s:s,s:i,s:i,s:b,s:i,s:i,s:b}", "node", (json_int_t)m->node, "role",
+                      cluster_role(&c->cluster, place), "address", m->address, "control_port",
+                      (int)m->control_port, "port", (int)m->data_port, "lost",
+                      register_is_lost(&c->reg, incarnation), "slots", (int)slots, "slots_joining",
+                      (int)joining, "copying", joining != 0));
     if (claim != NULL && claim->reports_keys) {
         (void)json_object_set_new(to, "keys_lost", json_integer((json_int_t)claim->keys_lost));
         (void)json_object_set_new(to, "copied_keys", json_integer((json_int_t)claim->copied_keys));
@@ -159,16 +178,92 @@ void cas_describe_member(struct cas *c, const struct reach *r, uint32_t place, j
     (void)json_object_set_new(
         to, "zone", json_string(register_zone_of(&c->reg, c->cluster.members[place].node)));
     (void)json_object_set_new(to, "incarnation", json_integer(incarnation));
+    (void)json_object_set_new(to, "returning",
+                              json_boolean((c->cluster.returning.heirs >> place & 1) != 0));
     (void)json_object_set_new(to, "joined", json_boolean(claim != NULL));
     (void)json_object_set_new(to, "replace", json_boolean(incarnation == c->to_replace));
     (void)json_object_set_new(to, "live", json_boolean((r->live >> place & 1) != 0));
     (void)json_object_set_new(to, "ready", json_boolean((ready >> place & 1) != 0));
-    cas_troubles_describe_member(c, c->cluster.members[place].node, to);
+    cas_troubles_describe_member(c, r, place, to);
+}
+
+static uint32_t first_node(const struct cas *c, uint32_t places)
+{
+    return c->cluster.members[__builtin_ctz(places)].node;
+}
+
+static void advise_on_silence(struct cas *c, const struct reach *r, uint32_t place,
+                              struct explain *to)
+{
+    const struct cluster_member *m = &c->cluster.members[place];
+    struct config_register probe = c->reg;
+    uint64_t due_s = silent_since_s(c, place) + c->fleet.replace_after_s + 1;
+
+    if (c->fleet.replace_after_s != 0 && register_evict(&probe, place, r->live)) {
+        explain(to,
+                "node %u is silent; unless it returns, %s over in %u s; leave the running nodes "
+                "alone",
+                m->node, c->cluster.groups_n > 1 ? "the others take" : "a standby takes",
+                (unsigned)(due_s > c->clock.steady_s ? due_s - c->clock.steady_s : 0));
+    } else {
+        explain(to, "node %u is silent%s: %s", m->node,
+                (uint32_t)__builtin_popcount(r->live) < c->reg.replication_factor
+                    ? " and there is no standby"
+                    : "",
+                condition_advice(CONDITION_DEGRADED));
+    }
+}
+
+/* Names the cause of `degraded` or `no_majority`, the one that needs an operator first. */
+static void advise_on_cause(struct cas *c, const struct reach *r, enum condition state,
+                            struct explain *to)
+{
+    const uint32_t voters = cluster_voters(&c->cluster);
+    const char *meanwhile = state == CONDITION_DEGRADED
+                                ? "the cluster serves, and one more loss may end that"
+                                : "keys without a majority are not served";
+    uint32_t starting = 0, lacking = 0, cut = 0, connecting = 0, silent;
+    struct explain progress;
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        starting |= (uint32_t)cas_troubles_is_starting(c, i) << i;
+        if ((voters >> i & 1) != 0) {
+            cut |= (uint32_t)((cas_troubles_misses(c, r, i) & voters) != 0) << i;
+            connecting |= r->misses[i] & r->live;
+        }
+    }
+    for (uint32_t g = 0; g < c->cluster.groups_n; g++) {
+        lacking |= r->lacks[g] & c->cluster.groups[g].voters;
+    }
+    silent = voters & ~r->live & ~starting;
+    starting |= cut == 0 ? connecting : 0;
+    if (lacking != 0) {
+        explain(to,
+                "node %u has no enclave memory for some of its groups: %s; raise it with "
+                "'avocado grow'",
+                first_node(c, lacking), meanwhile);
+    } else if (silent != 0 && state == CONDITION_DEGRADED) {
+        advise_on_silence(c, r, (uint32_t)__builtin_ctz(silent), to);
+    } else if (silent == 0 && (starting & voters) != 0) {
+        explain(to, "node %u is starting, or has yet to report to the CAS; wait a few seconds",
+                first_node(c, starting & voters));
+    } else if (silent == 0 && cut != 0) {
+        explain(to,
+                "node %u does not reach node %u: %s; let TCP and UDP pass between them, and "
+                "restart no node",
+                first_node(c, cut),
+                first_node(c, cas_troubles_misses(c, r, (uint32_t)__builtin_ctz(cut)) & voters),
+                meanwhile);
+    } else if (silent == 0 && cas_troubles_progress(c, r, &progress)) {
+        explain(to, "%s: %s; leave the running nodes alone", progress.text, meanwhile);
+    } else {
+        explain(to, "%s", condition_advice(state));
+    }
 }
 
 static void advise(struct cas *c, const struct reach *r, struct explain *to)
 {
-    uint32_t silent = cluster_voters(&c->cluster) & ~r->live, damaged = cas_damaged(c);
+    uint32_t damaged = cas_damaged(c);
     enum condition state = condition(c, r);
 
     if (cas_vacancies(c) > 0) {
@@ -178,15 +273,11 @@ static void advise(struct cas *c, const struct reach *r, struct explain *to)
         explain(to,
                 "node %u has lost keys to its host: stop no other node until it is replaced, which "
                 "its supervisor does once enough others report that they hold everything",
-                c->cluster.members[__builtin_ctz(damaged)].node);
-    } else if (state != CONDITION_DEGRADED || silent == 0) {
+                first_node(c, damaged));
+    } else if (state == CONDITION_WHOLE || state == CONDITION_LOST) {
         explain(to, "%s", condition_advice(state));
-    } else if ((uint32_t)__builtin_popcount(r->live) < c->reg.replication_factor) {
-        explain(to, "node %u is silent and there is no standby: %s",
-                c->cluster.members[__builtin_ctz(silent)].node, condition_advice(state));
     } else {
-        explain(to, "node %u is silent: %s", c->cluster.members[__builtin_ctz(silent)].node,
-                condition_advice(state));
+        advise_on_cause(c, r, state, to);
     }
 }
 
@@ -205,6 +296,7 @@ void cas_describe_state(struct cas *c, const struct reach *r, json_t *to)
     }
     (void)json_object_set_new(to, "state", json_string(condition_name(condition(c, r))));
     (void)json_object_set_new(to, "advice", json_string(advice.text));
+    field_set_unsigned(to, "slots_unserved", condition_slots_unserved(&c->cluster, r));
     (void)json_object_set_new(to, "vacancies", json_integer(cas_vacancies(c)));
     (void)json_object_set_new(to, "absent", absent);
     (void)json_object_set_new(to, "replace_after_s", json_integer(c->fleet.replace_after_s));
@@ -217,16 +309,15 @@ void cas_on_health(struct cas_turn *t)
     const struct reach r = cas_reach(c);
     enum condition state = condition(c, &r);
     bool serves = state <= CONDITION_DEGRADED;
+    bool is_owner = t->has_key && memcmp(t->key_hash, c->owner_hash, sizeof(t->key_hash)) == 0;
     json_t *nodes = json_array(), *o;
 
     for (uint32_t i = 0; cas_vacancies(c) == 0 && i < c->cluster.members_n; i++) {
-        const struct cluster_member *m = &c->cluster.members[i];
-        uint32_t slots, joining;
-
-        register_slots(&c->reg, i, &slots, &joining);
-        o = json_pack("{s:I,s:s,s:b}", "node", (json_int_t)m->node, "role",
-                      cluster_role(&c->cluster, i), "copying", joining != 0);
+        o = json_object();
         cas_describe_member(c, &r, i, o);
+        if (is_owner) {
+            cas_troubles_describe_usage(c, i, o);
+        }
         (void)json_array_append_new(nodes, o);
     }
     /* Scripts wait for "serving" before they start the first replica. */

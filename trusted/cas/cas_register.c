@@ -229,7 +229,7 @@ void cas_on_report(struct cas_turn *t)
     claim->acl_version = field_unsigned(t->body, "acl");
     cas_hear_keys(claim, t->body);
     cas_limits_hear(claim, t->body);
-    cas_troubles_hear_disk(t->c, claim->incarnation, t->body);
+    cas_troubles_hear_report(t->c, claim->incarnation, t->body);
     hear_all(t->c, &next);
     cas_batch_start(t->c, &b);
     cas_disks_hear(t, &next, &b);
@@ -258,18 +258,11 @@ static json_t *member_json(struct cas *c, uint32_t place)
 {
     const struct cluster_member *m = &c->cluster.members[place];
     const struct cas_claim *claim = cas_find_claim(c, m->incarnation);
-    uint32_t slots = 0, joining = 0;
     json_t *levels = claim == NULL || claim->installed == 0 /* it has not reported yet */
                          ? json_null()
                          : json_pack("[i,i]", (int)claim->levels.oldest, (int)claim->levels.newest);
 
-    register_slots(&c->reg, place, &slots, &joining);
-    return json_pack("{s:I,s:s,s:s,s:i,s:i,s:b,s:I,s:I,s:o,s:s}", "node", (json_int_t)m->node,
-                     "role", cluster_role(&c->cluster, place), "address", m->address,
-                     "control_port", (int)m->control_port, "port", (int)m->data_port, "lost",
-                     register_is_lost(&c->reg, m->incarnation), "slots", (json_int_t)slots,
-                     "slots_joining", (json_int_t)joining, "levels", levels, "program",
-                     claim == NULL ? "" : claim->program);
+    return json_pack("{s:o,s:s}", "levels", levels, "program", claim == NULL ? "" : claim->program);
 }
 
 /* Where the cluster stands, with the configuration to hand out. */
@@ -282,7 +275,9 @@ static json_t *standing_json(struct cas *c)
     bool lacks_voter = cas_vacancies(c) > 0;
     struct explain why = {0};
 
-    register_explain(r, &why);
+    if (register_health(r) != REGISTER_HEALTH_CHANGING || !cas_troubles_progress(c, &reach, &why)) {
+        register_explain(r, &why);
+    }
     for (uint32_t i = 0; cas_vacancies(c) == 0 && i < c->cluster.members_n; i++) {
         const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
         json_t *member = member_json(c, i);

@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/cas/cas_troubles.h"
 
+#include "common/check.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/register/keeping.h"
+
+#include <stdio.h>
 
 enum { AGO_MAX_S = 86400, RECENT_S = 120 /* Supervisors pause for up to 32 s. */ };
+enum { START_S = 30, CONNECT_S = 5, SHORT_PERCENT = 80 };
 
 static struct cas_trouble *find(struct cas *c, uint32_t node)
 {
@@ -33,22 +38,47 @@ static struct cas_trouble *find_or_add(struct cas *c, uint32_t node)
     return t;
 }
 
-void cas_troubles_hear_disk(struct cas *c, uint32_t incarnation, const json_t *report)
+/* There is a row for every member. */
+static struct cas_trouble *of_member(struct cas *c, uint32_t place)
 {
-    static const char *const states[] = {"ok", "slow", "nearly_full", "full"};
-    struct cas_trouble *t = NULL;
+    const struct cluster_member *m = &c->cluster.members[place];
+    struct cas_trouble *t = find_or_add(c, m->node);
 
-    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
-        if (c->cluster.members[i].incarnation == incarnation) {
-            t = find_or_add(c, c->cluster.members[i].node);
-        }
+    CHECK(t != NULL);
+    if (t->incarnation != m->incarnation) {
+        t->incarnation = m->incarnation;
+        t->since_s = c->clock.steady_s;
+        t->usage = (struct cas_usage){0};
     }
-    if (t == NULL) {
-        return;
+    return t;
+}
+
+static const char *one_of(const json_t *report, const char *name, const char *const *words)
+{
+    while (*words != NULL && !field_is(report, name, *words)) {
+        words++;
     }
-    t->disk = NULL;
-    for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
-        t->disk = field_is(report, "disk_state", states[i]) ? states[i] : t->disk;
+    return *words;
+}
+
+void cas_troubles_hear_report(struct cas *c, uint32_t incarnation, const json_t *report)
+{
+    static const char *const disks[] = {"ok", "slow", "nearly_full", "full", NULL};
+    static const char *const memories[] = {"ENCLAVE_MEMORY", "HOST_MEMORY", NULL};
+    const json_t *store = json_object_get(report, "store");
+    int place = keeping_place(&c->cluster, incarnation);
+
+    if (place >= 0) {
+        of_member(c, (uint32_t)place)->usage =
+            (struct cas_usage){.disk = one_of(report, "disk_state", disks),
+                               .waits_for = one_of(store, "copy_waits_for", memories),
+                               .keys = field_unsigned(store, "keys"),
+                               .host_used = field_unsigned(store, "host_used"),
+                               .host_limit = field_unsigned(store, "host_limit"),
+                               .enclave_used = field_unsigned(store, "enclave_used"),
+                               .enclave_limit = field_unsigned(store, "enclave_limit"),
+                               .groups_lacking = (uint64_t)field_number(store, "groups_lacking"),
+                               .is_eviction_blocked = field_flag(store, "eviction_blocked")};
     }
 }
 
@@ -71,12 +101,127 @@ void cas_troubles_hear_end(struct cas *c, uint32_t node, const json_t *request)
     t->ended_of_disk = field_flag(end, "disk");
 }
 
-void cas_troubles_describe_member(struct cas *c, uint32_t node, json_t *to)
+uint64_t cas_troubles_lacking(struct cas *c, uint32_t place)
 {
-    const struct cas_trouble *t = find(c, node);
+    return of_member(c, place)->usage.groups_lacking;
+}
 
-    if (t != NULL && t->disk != NULL && field_flag(to, "live")) {
-        (void)json_object_set_new(to, "disk", json_string(t->disk));
+bool cas_troubles_is_starting(struct cas *c, uint32_t place)
+{
+    uint32_t incarnation = c->cluster.members[place].incarnation;
+    const struct cas_claim *claim = cas_find_claim(c, incarnation);
+
+    if (register_is_lost(&c->reg, incarnation)) {
+        return false;
+    }
+    return claim == NULL ? c->clock.steady_s <= of_member(c, place)->since_s + START_S
+                         : claim->installed == 0 && !cas_is_quiet(c, claim);
+}
+
+uint32_t cas_troubles_misses(struct cas *c, const struct reach *r, uint32_t place)
+{
+    uint32_t settled = 0;
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+
+        settled |= (uint32_t)(claim != NULL && claim->at_s + CONNECT_S < c->clock.time_s) << i;
+    }
+    return (settled >> place & 1) != 0 ? r->misses[place] & r->live & settled : 0;
+}
+
+/* An estimate from the members that hold just the slots that they vote on. Below 0: the member does
+ * not copy. */
+static int copied_percent(struct cas *c, const struct reach *r, uint32_t place)
+{
+    double keys = 0, slots = 0;
+    uint32_t voting, joining;
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        register_slots(&c->reg, i, &voting, &joining);
+        if ((r->live >> i & 1) != 0 && joining == 0) {
+            keys += (double)of_member(c, i)->usage.keys;
+            slots += voting;
+        }
+    }
+    register_slots(&c->reg, place, &voting, &joining);
+    if (joining == 0 || (r->live >> place & 1) == 0) {
+        return -1;
+    }
+    return condition_copied_percent(of_member(c, place)->usage.keys, slots > 0 ? keys / slots : 0,
+                                    voting, joining);
+}
+
+bool cas_troubles_progress(struct cas *c, const struct reach *r, struct explain *ret)
+{
+    size_t at = 0;
+
+    for (uint32_t i = 0; i < c->cluster.members_n && at < sizeof(ret->text); i++) {
+        int percent = copied_percent(c, r, i);
+        uint32_t voting, joining;
+
+        register_slots(&c->reg, i, &voting, &joining);
+        if (percent >= 0) {
+            at += (size_t)snprintf(
+                ret->text + at, sizeof(ret->text) - at, "%snode %u has copied %d %% of %u slots%s",
+                at == 0 ? "" : ", ", c->cluster.members[i].node, percent, joining,
+                of_member(c, i)->usage.waits_for != NULL ? " and waits for memory" : "");
+        }
+    }
+    return at > 0;
+}
+
+static json_t *nodes_json(const struct cas *c, uint32_t places)
+{
+    json_t *list = json_array();
+
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        if ((places >> i & 1) != 0) {
+            (void)json_array_append_new(list, json_integer(c->cluster.members[i].node));
+        }
+    }
+    return list;
+}
+
+void cas_troubles_describe_member(struct cas *c, const struct reach *r, uint32_t place, json_t *to)
+{
+    const struct cas_usage *u = &of_member(c, place)->usage;
+    double full = u->host_limit == 0 ? 0 : 100 * (double)u->host_used / (double)u->host_limit;
+    int percent = copied_percent(c, r, place);
+    uint64_t lacking = 0;
+
+    (void)json_object_set_new(to, "starting", json_boolean(cas_troubles_is_starting(c, place)));
+    if ((r->live >> place & 1) == 0) {
+        return;
+    }
+    for (uint32_t g = 0; g < c->cluster.groups_n; g++) {
+        lacking |= (uint64_t)(r->lacks[g] >> place & 1) << g;
+    }
+    (void)json_object_update_new(
+        to, json_pack("{s:s*,s:s*,s:o,s:i}", "disk", u->disk, "copy_waits_for", u->waits_for,
+                      "misses", nodes_json(c, cas_troubles_misses(c, r, place)), "slots_lacking",
+                      (int)condition_slots_of(&c->cluster, lacking)));
+    field_set_unsigned(to, "groups_lacking", lacking);
+    if (percent >= 0) {
+        (void)json_object_set_new(to, "copied_percent", json_integer(percent));
+    }
+    /* A cache is meant to be full, unless it finds nothing to evict. */
+    if (full >= SHORT_PERCENT &&
+        (c->cluster.eviction.mode == EVICTION_NONE || u->is_eviction_blocked)) {
+        field_set_unsigned(to, "memory_short_percent", full > 100 ? 100 : (uint64_t)full);
+    }
+}
+
+void cas_troubles_describe_usage(struct cas *c, uint32_t place, json_t *to)
+{
+    const struct cas_usage *u = &of_member(c, place)->usage;
+
+    if (field_flag(to, "live") && u->host_limit != 0) {
+        field_set_unsigned(to, "keys", u->keys);
+        field_set_unsigned(to, "host_used", u->host_used);
+        field_set_unsigned(to, "host_limit", u->host_limit);
+        field_set_unsigned(to, "enclave_used", u->enclave_used);
+        field_set_unsigned(to, "enclave_limit", u->enclave_limit);
     }
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/config/condition.h"
 
+#include "common/slots.h"
+
 uint32_t condition_ready(const struct cluster *c, uint32_t group, const struct reach *r)
 {
     uint32_t voters = c->groups[group].voters, ready = 0;
-    uint32_t serving = r->live & ~c->returning.heirs;
+    uint32_t serving = r->live & ~c->returning.heirs & ~r->lacks[group];
 
     /* DUR-10: members that return from their disks serve nothing yet. */
     if ((c->returning.groups >> group & 1) != 0) {
@@ -28,12 +30,35 @@ uint32_t condition_all_ready(const struct cluster *c, const struct reach *r)
     return ready;
 }
 
+uint32_t condition_slots_of(const struct cluster *c, uint64_t groups)
+{
+    uint32_t n = 0;
+
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        if ((groups >> g & 1) != 0) {
+            n += slot_first(g + 1, c->groups_n) - slot_first(g, c->groups_n);
+        }
+    }
+    return n;
+}
+
+uint32_t condition_slots_unserved(const struct cluster *c, const struct reach *r)
+{
+    uint64_t groups = 0;
+
+    for (uint32_t g = 0; g < c->groups_n; g++) {
+        groups |= (uint64_t)(condition_ready(c, g, r) == 0) << g;
+    }
+    return condition_slots_of(c, groups);
+}
+
 enum condition condition_of(const struct cluster *c, const struct reach *r)
 {
     enum condition worst = CONDITION_WHOLE;
 
     for (uint32_t g = 0; g < c->groups_n; g++) {
-        uint32_t voters = c->groups[g].voters, sound = voters & r->live & ~c->returning.heirs;
+        uint32_t voters = c->groups[g].voters;
+        uint32_t sound = voters & r->live & ~c->returning.heirs & ~r->lacks[g];
 
         if (condition_ready(c, g, r) == 0) {
             return CONDITION_NO_MAJORITY;
@@ -46,6 +71,15 @@ enum condition condition_of(const struct cluster *c, const struct reach *r)
         }
     }
     return worst;
+}
+
+int condition_copied_percent(uint64_t keys, double keys_per_slot, uint64_t voting, uint64_t joining)
+{
+    double wanted = keys_per_slot * (double)joining;
+    double percent =
+        wanted > 0 ? 100 * ((double)keys - keys_per_slot * (double)voting) / wanted : 0;
+
+    return percent < 0 ? 0 : percent > 99 ? 99 : (int)percent;
 }
 
 const char *condition_name(enum condition k)

@@ -180,7 +180,6 @@ RESULT machine_notify(struct supervision *v, void *machine, struct explain *why)
 
 /* For machine_command. */
 int machine_supervise(struct machine *m, const void *unused);
-int machine_status(struct machine *m, const void *unused);
 int machine_down(struct machine *m, const void *at_once); /* bool */
 int machine_restart(struct machine *m, const void *unused);
 int machine_upgrade(struct machine *m, const void *folder); /* of the programs */

@@ -2,7 +2,6 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/durable.h"
-#include "admin/status_health.h"
 #include "admin/supervisor/io_kind.h"
 #include "admin/upgrade/comeback.h"
 #include "os/json_field.h"
@@ -13,24 +12,6 @@
 #include <sys/pidfd.h>
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
-
-int machine_status(struct machine *m, const void *unused)
-{
-    struct explain why = {{0}};
-    json_t *health = NULL;
-    enum err err = machine_health(m, &health, &why);
-    int code;
-
-    (void)unused;
-    if (err != OK) {
-        return cli_fail(m->cli, CLI_UNAVAILABLE, err_name(err),
-                        "%s The nodes serve without it: 'avocado status --cluster FILE' asks them",
-                        why.text);
-    }
-    code = status_health_show(m->cli, health);
-    json_decref(health);
-    return code;
-}
 
 /* Why the cluster cannot do without this node now; NULL if it can. */
 static const char *obstacle(const struct machine *m, const json_t *health)
@@ -181,8 +162,16 @@ static int restart_with(struct machine *m, const char *programs)
 
 int machine_restart(struct machine *m, const void *unused)
 {
+    char quoted[CLI_QUOTED_MAX];
+    int code = restart_with(m, NULL);
+
     (void)unused;
-    return restart_with(m, NULL);
+    if (code == CLI_OK && m->is_cas && !m->cli->json) {
+        cli_print("Only this CAS was restarted. To restart all nodes, add --owner-key %s/owner.key "
+                  "in place of --dir.\n",
+                  cli_quote(m->path, quoted));
+    }
+    return code;
 }
 
 /* ---- upgrades ---- */

@@ -58,7 +58,7 @@ class Lifecycle(Case):
             self.assertFalse(status["protected"])
             table = run("avocado", "status", "--dir", c.dir)
             self.expect(table, OK, "SOFTWARE, NOT PROTECTED", "3 of 3 nodes",
-                        "3 of 3 members have joined", "LAS   las.local              running")
+                        "3 of 3 members have joined", "LAS: running")
             self.assertTrue(status["cas"]["up"] and status["las"]["up"])
             self.expect(c.avocado("put", "k", "v"), OK)
             table = run("avocado", "status", "--dir", c.dir, "--connections")
@@ -130,7 +130,7 @@ class Lifecycle(Case):
             self.assertEqual(self.expect(c.avocado("get", "k"), OK).stdout, b"v")
             code, status = c.status()
             self.assertEqual((code, status["cas"]["up"]), (OK, False))
-            self.expect(run("avocado", "status", "--dir", c.dir), OK, "The CAS does not answer",
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, "NO CAS: whoever has joined serves on",
                         "joins, renewed certificates and changes of members wait")
             c.kill(2)
             with tempfile.NamedTemporaryFile() as log:

@@ -214,7 +214,7 @@ class Members(Case):
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:
             table = self.fill(c, d, 1000)
             self.expect(c.member("factor", "5"), REFUSED, "add nodes first")
-            self.expect(c.member("add"), OK, "standing by")
+            self.expect(c.member("add"), OK, "standby")
             self.expect(c.member("add"), OK)
             self.expect(c.member("factor", "5"), OK)
             self.assertEqual([m["role"] for m in c.members()["members"]], ["voter"] * 5)

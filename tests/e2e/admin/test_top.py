@@ -28,7 +28,7 @@ class Top(Case):
                             ("NO ANSWER", [2]) in [(a["name"], a["nodes"]) for a in view["alarms"]], HANG_S)
             c.down()
             done = c.avocado("top", *FAST)
-            self.assertEqual((done.returncode, done.stdout.count(b"no answer")), (UNAVAILABLE, 3))
+            self.assertEqual((done.returncode, done.stdout.count(b" stopped\n")), (UNAVAILABLE, 4))  # and the LAS
         self.expect(c.avocado("top"), USAGE, "there is no")
 
     def test_hot_keys_are_for_the_owner_who_asks(self):

@@ -92,7 +92,7 @@ class Words(Case):
         at root's."""
         with Cluster(nodes=1, user="nobody") as c:
             self.expect(c.up(), OK, "SWAPPABLE")
-            self.expect(run("avocado", "status", "--dir", c.dir), OK, "SWAPPABLE: enclave memory of node 1")
+            self.expect(run("avocado", "status", "--dir", c.dir), OK, "SWAPPABLE (node")
             self.assertTrue(json.loads(run("avocado", "status", "--dir", c.dir, "--json").stdout)["swappable"])
         with tempfile.TemporaryDirectory() as d:
             os.chmod(d, 0o755)

@@ -56,7 +56,7 @@ class Disks(Case):
             self.eventually("a put is refused", lambda: b"disks are full" in c.avocado(
                 "put", f"more{random.random()}", "v" * 50000).stderr)
             self.expect(c.avocado("get", "k00001"), OK, "vvvv")
-            self.status_says(c, "DISK FULL: the disk of node 2")
+            self.status_says(c, "DISK FULL (node")
             self.expect(c.avocado("status", "--metrics"), OK, 'avocado_disk_full{node="1"} 1')
             self.assertIn("DISK FULL", (c.dir / "log/node-1.log").read_text())
             with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
@@ -75,7 +75,7 @@ class Disks(Case):
             before, former = c.avocado("export").stdout, c.pid(3)
             c.kill(3)
             self.eventually("it votes again", lambda: c.pid(3) != former and c.whole(), 120)
-            self.status_says(c, "Node 3 last ended")
+            self.status_says(c, "node 3 last ended")
             c.down()
             self.expect(c.up(), OK)
             self.assertTrue(c.avocado("export").stdout == before)
@@ -83,12 +83,12 @@ class Disks(Case):
     def test_one_disk_is_filled_by_another_program_and_catches_up(self):
         with Cluster("--flush-interval", 0, env=self.env) as c:
             self.set_disks(2, taken=950 * MIB)
-            self.status_says(c, "DISK NEARLY FULL: node 2")
+            self.status_says(c, "DISK NEARLY FULL (node 2)")
             self.set_disks(2, taken=1000 * MIB)
             self.expect(c.avocado("import", "-", stdin=records(0, 1500)), OK)
             for i in range(6):
                 self.expect(c.avocado("incr", f"n{i}"), OK, "1")
-            self.status_says(c, "DISK FULL: the disk of node 2")
+            self.status_says(c, "DISK FULL (node 2)")
             top = json.loads(c.avocado("top", "--json", *FAST).stdout)
             self.assertIn(("DISK FULL", [2]), [(a["name"], a["nodes"]) for a in top["alarms"]])
             self.set_disks(2)
@@ -101,7 +101,7 @@ class Disks(Case):
             done = run("avocado-bench", "--cluster", c.yaml, "--workload", "incr", "--seconds", 4,
                        "--records", 100)
             self.expect(done, OK)
-            self.status_says(c, "SLOW DISK: node 2")
+            self.status_says(c, "SLOW DISK (node 2)")
             self.assertIn("SLOW DISK", (c.dir / "log/node-2.log").read_text())
             self.assertGreater(self.disk(c, 2)["stalled_ms"], 500)
             self.eventually("its flushes are a metric", lambda: b'avocado_disk_flush_seconds_count{node="2"}'
@@ -146,6 +146,6 @@ class Disks(Case):
             self.expect(c.up("--timeout", 55), OK)
             self.expect(c.avocado("get", "k00299"), OK, "vvvv")
             self.expect(c.avocado("import", "-", stdin=records(300, 1000)), UNAVAILABLE, "disks are full")
-            self.status_says(c, "DISK FULL: the disk of node")
+            self.status_says(c, "DISK FULL (node")
             self.expect(c.avocado("del", "--prefix", "k", "--yes"), OK)
             self.eventually("writes resume", lambda: c.avocado("put", "k", "v").returncode == OK)

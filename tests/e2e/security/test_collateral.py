@@ -317,7 +317,7 @@ class Fleet(VendorCase):
         client = self.world.new_client("web")
         client.write_text(f"{client.read_text()}#@1 cas: {self.world.cas_address}\n")
         said = run("avocado", "--cluster", client, "status").stdout.decode()
-        self.assertIn("Collateral has 9 days left. WARNING", said)
+        self.assertRegex(said, "(?s)COLLATERAL: .*collateral: 9 days left")
         self.assertIn(f"{FAMILY}: HTTP status 500", said)
 
     def test_air_gap(self):

@@ -68,6 +68,6 @@ class Emergency(Case):
                 f"{text}emergency:\n  until: {until}\n  reason: a drill\n  replica_evidence: |\n"
                 "    version: 2\n    software: {tcb_statuses: [UpToDate, OutOfDate]}\n")
             self.expect(run("avocado", "policy", "set", c.dir / "next.yaml", "--dir", c.dir), OK)
-            self.expect(run(*status), OK, f"EMERGENCY until {until}")
+            self.expect(run(*status), OK, f"EMERGENCY: until {until}")
             self.expect(run(*status, "--metrics"), OK, "\navocado_emergency 1")
             self.expect(run("avocado", "policy", "audit", "--dir", c.dir), OK, "a drill")

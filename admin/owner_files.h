@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef ADMIN_OWNER_FILES_H
+#define ADMIN_OWNER_FILES_H
+
+/* Which CAS and which clients belong to an owner's key. */
+
+#include "admin/owner.h"
+
+struct owner_files {
+    char address[CAS_ADDRESS_MAX], ca[PATH_MAX + 16];
+};
+
+/* Takes them from the options, else from client.yaml, else from the folder that the key lies in.
+ * False: one of them is not known. */
+bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret);
+/* Whether that client.yaml trusts the CA in this file. */
+bool owner_is_client_of(const char *yaml, const char *ca);
+
+#endif

@@ -1,0 +1,361 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/status/source.h"
+
+#include "admin/certificates.h"
+#include "admin/cluster_dir.h"
+#include "admin/durable.h"
+#include "admin/owner_files.h"
+#include "admin/supervisor/enclave.h"
+#include "admin/supervisor/folder_space.h"
+#include "admin/supervisor/machine/machine.h"
+#include "cli/status/status_udp.h"
+#include "common/level.h"
+#include "os/clock.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+#include <fcntl.h>
+#include <grp.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+/* A node that was silent gets less time, so that it does not hold up every survey. */
+enum { ASK_MS = 1000, ASK_SILENT_MS = 250 };
+
+/* ---- finding ---- */
+
+/* Root acts as the folder's owner: it must not trust another user's files, and needs no more
+ * rights than the owner has. */
+static void become_owner(const char *dir)
+{
+    struct stat st;
+
+    if (geteuid() == 0 && stat(dir, &st) == 0 && st.st_uid != 0) {
+        (void)(setgroups(0, NULL) == 0 && setresgid(st.st_gid, st.st_gid, st.st_gid) == 0 &&
+               setresuid(st.st_uid, st.st_uid, st.st_uid) == 0);
+    }
+}
+
+static void take_folder(struct source *s, const char *path)
+{
+    (void)snprintf(s->folder, sizeof(s->folder), "%s", path);
+    (void)snprintf(s->ca, sizeof(s->ca), "%s/ca/ca.crt", s->folder);
+    (void)snprintf(s->owner_key, sizeof(s->owner_key), "%s/owner.key", s->folder);
+    if (access(s->owner_key, R_OK) != 0) {
+        s->owner_key[0] = '\0';
+    }
+}
+
+static int take_client(const struct cli *c, const char *yaml, struct source *s)
+{
+    struct explain why;
+
+    if (cli_is_missing(yaml, why.text, sizeof(why.text)) ||
+        profile_load(yaml, &s->profile, &why) != OK) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "%s", why.text);
+    }
+    (void)snprintf(s->yaml, sizeof(s->yaml), "%s", yaml);
+    if (s->ca[0] == '\0') {
+        (void)snprintf(s->ca, sizeof(s->ca), "%s", s->profile.ca_file);
+        (void)snprintf(s->cas, sizeof(s->cas), "%.*s", (int)sizeof(s->cas) - 1, s->profile.cas);
+    }
+    return CLI_OK;
+}
+
+/* A client of the same cluster adds what only the nodes know. */
+static void add_client(const struct cli *c, struct source *s)
+{
+    const char *yaml = cli_cluster_path(c);
+
+    s->is_client_optional = true;
+    if (owner_is_client_of(yaml, s->ca) && take_client(c, yaml, s) == CLI_OK &&
+        access(s->profile.key_file, R_OK) != 0) {
+        s->yaml[0] = '\0';
+    }
+}
+
+static int take_local(const struct cli *c, const char *dir, struct source *s)
+{
+    struct explain why = {{0}};
+    char yaml[sizeof(s->yaml)];
+    struct cluster_dir d;
+    enum err err;
+
+    become_owner(dir);
+    err = cluster_dir_look(dir, &d, &why);
+    if (err != OK) {
+        return cli_fail(c, err == ERR_AUTH ? CLI_REFUSED : CLI_UNAVAILABLE, err_name(err), "%s",
+                        why.text);
+    }
+    take_folder(s, d.path);
+    cluster_dir_close(&d);
+    s->is_local = true;
+    (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", s->folder);
+    return take_client(c, yaml, s);
+}
+
+static int take_machine(struct machine *m, const void *source)
+{
+    struct source *s = *(struct source *const *)source;
+
+    take_folder(s, m->path);
+    cas_link_address(m->fd, s->cas);
+    if (machine_text(m, "cas") != NULL) {
+        (void)snprintf(s->cas, sizeof(s->cas), "%s", machine_text(m, "cas"));
+    }
+    add_client(m->cli, s);
+    return CLI_OK;
+}
+
+/* The folder of `avocado up` knows more than its client.yaml: addresses and processes. */
+static int find_by_client(const struct cli *c, const char *yaml, struct source *s)
+{
+    const char *slash = strrchr(yaml, '/');
+    char dir[PATH_MAX] = ".";
+
+    if (slash != NULL) {
+        (void)snprintf(dir, sizeof(dir), "%.*s", (int)(slash - yaml + 1), yaml);
+    }
+    if (strcmp(slash == NULL ? yaml : slash + 1, "client.yaml") == 0 &&
+        cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT && !machine_is_folder(dir)) {
+        return take_local(c, dir, s);
+    }
+    return take_client(c, yaml, s);
+}
+
+static int find_by_key(const struct cli *c, const struct owner *o, struct source *s)
+{
+    struct cas_link link = {0};
+    struct owner_files files;
+    int code = owner_open(c, o, &link);
+
+    cas_link_close(&link);
+    if (code == CLI_OK) {
+        (void)owner_find_files(c, o, &files);
+        (void)snprintf(s->cas, sizeof(s->cas), "%s", files.address);
+        (void)snprintf(s->ca, sizeof(s->ca), "%s", files.ca);
+        (void)snprintf(s->owner_key, sizeof(s->owner_key), "%s", o->files.key);
+        add_client(c, s);
+    }
+    return code;
+}
+
+int source_find(const struct cli *c, const struct owner *o, struct source *ret)
+{
+    const char *dir = owner_folder(o), *named = getenv("AVOCADO_CLUSTER");
+    char yaml[sizeof(ret->yaml)];
+
+    memset(ret, 0, sizeof(*ret));
+    if (dir == NULL) {
+        return find_by_key(c, o, ret);
+    }
+    if (o->dir != NULL && c->cluster != NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "give --dir or --cluster, not both");
+    }
+    if (o->dir == NULL && (c->cluster != NULL || (named != NULL && named[0] != '\0'))) {
+        return find_by_client(c, cli_cluster_path(c), ret);
+    }
+    if (machine_is_folder(dir)) {
+        struct cli copy = *c;
+
+        become_owner(dir);
+        return machine_command(&copy, dir, take_machine, &ret);
+    }
+    if (cluster_dir_probe(dir) == CLUSTER_DIR_PRESENT) {
+        return take_local(c, dir, ret);
+    }
+    (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
+    if (access(yaml, F_OK) == 0) {
+        return take_client(c, yaml, ret);
+    }
+    if (o->dir == NULL && cluster_dir_probe(dir) != CLUSTER_DIR_CLOSED &&
+        access(cli_cluster_path(c), F_OK) == 0) {
+        return take_client(c, cli_cluster_path(c), ret);
+    }
+    return cli_no_cluster(c, dir,
+                          "found one with 'avocado up', or give the --dir of 'avocado init', "
+                          "'join' or 'login', or --cluster FILE");
+}
+
+int source_needs_client(const struct cli *c, const struct source *s, const char *option)
+{
+    return cli_fail(c, CLI_USAGE, "USAGE",
+                    "%s needs a client, because nodes tell that only to clients: run 'avocado "
+                    "login %s --invite FILE' here, or give --cluster FILE",
+                    option, s->cas);
+}
+
+void source_close(struct source *s)
+{
+    avo_close(s->client);
+    s->client = NULL;
+}
+
+/* ---- asking ---- */
+
+/* NULL if there is no room. */
+static struct survey_node *row_of(struct survey *v, uint32_t node, const char *host, unsigned port)
+{
+    const struct survey_node *known = survey_find(v, node);
+    struct survey_node *n;
+
+    if (known != NULL || v->nodes_n == CLUSTER_MAX) {
+        return known == NULL ? NULL : &v->nodes[known - v->nodes];
+    }
+    n = &v->nodes[v->nodes_n++];
+    n->node = node;
+    (void)snprintf(n->address, sizeof(n->address), strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u",
+                   host, port);
+    return n;
+}
+
+static enum node_state process_of(int dir, uint32_t node)
+{
+    struct node_process p = node_process_find(dir, node);
+
+    node_process_close(&p);
+    return p.state;
+}
+
+static void ask_folder(struct source *s, struct survey *v)
+{
+    int dir = open(s->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct explain unused; /* Without the configuration the client still knows the nodes. */
+    struct cluster_dir d;
+
+    v->folder = s->folder;
+    if (dir < 0) {
+        return;
+    }
+    v->is_folder_full = folder_space_is_full(dir);
+    v->is_local = s->is_local;
+    if (s->is_local && cluster_dir_look(s->folder, &d, &unused) == OK) {
+        for (uint32_t i = 0; i < d.cluster.members_n; i++) {
+            const struct cluster_member *m = &d.cluster.members[i];
+
+            (void)row_of(v, m->node, m->address, m->data_port);
+        }
+        cluster_dir_close(&d);
+    }
+    if (s->is_local) {
+        cas_link_address(dir, s->cas);
+        v->has_disks = durable_has_disks(dir);
+        v->has_las = !enclave_is_chosen(dir); /* Enclaves bring evidence of their own. */
+        v->cas_process = process_of(dir, NODE_CAS);
+        v->las_process = process_of(dir, NODE_LAS);
+    }
+    (void)close(dir);
+}
+
+static void ask_processes(const struct source *s, struct survey *v)
+{
+    int dir = open(s->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    for (size_t i = 0; dir >= 0 && i < v->nodes_n; i++) {
+        v->nodes[i].process = process_of(dir, v->nodes[i].node);
+    }
+    if (dir >= 0) {
+        (void)close(dir);
+    }
+}
+
+static void ask_node(struct source *s, const struct source_options *o, size_t place,
+                     uint64_t until_ms, struct survey_node *n)
+{
+    const struct survey_node *before = o->before == NULL ? NULL : survey_find(o->before, n->node);
+    uint64_t now_ms = clock_now_ms(), left_ms = now_ms < until_ms ? until_ms - now_ms : 1;
+    uint64_t wait_ms = before == NULL || before->report.is_up ? ASK_MS : ASK_SILENT_MS;
+
+    client_want_hot_keys(s->client, place,
+                         o->with_hot_keys && before != NULL &&
+                             field_number(before->report.json, "level") >= LEVEL_0_2);
+    node_report_ask(s->client, place, (int)(left_ms < wait_ms ? left_ms : wait_ms), &n->report);
+    n->at_ms = clock_now_ms();
+    if (s->cas[0] == '\0') { /* Not every client.yaml names the CAS. */
+        (void)snprintf(s->cas, sizeof(s->cas), "%s", field_text(n->report.json, "cas"));
+    }
+}
+
+static void ask_nodes(struct source *s, const struct source_options *o, struct survey *v)
+{
+    const struct avo_options options = {
+        .connect_ms = o->timeout_ms < ASK_MS ? o->timeout_ms : ASK_MS, .reports_only = 1};
+    const uint64_t until_ms = clock_now_ms() + o->timeout_ms;
+    uint32_t places = 0;
+
+    v->has_client = true;
+    certificate_of_client(s->yaml, &v->certificate);
+    if (s->client == NULL) {
+        v->client_status =
+            avo_open(s->yaml, &options, &s->client, v->client_why.text, sizeof(v->client_why.text));
+    }
+    for (size_t i = 0; i < avo_nodes(s->client); i++) {
+        const struct profile_member *m = client_member_at(s->client, i);
+        struct survey_node *n =
+            m->node == 0 ? NULL : row_of(v, m->node, m->address, m->control_port);
+
+        if (n != NULL && !n->report.is_up) {
+            ask_node(s, o, i, until_ms, n);
+            places |= (uint32_t)(n->report.is_up || n->report.is_refused) << i;
+        }
+    }
+    if (o->with_udp && places != 0) {
+        (void)status_udp_try(s->yaml, places, options.connect_ms, v->udp);
+    }
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        for (size_t k = 0; k < v->nodes_n; k++) {
+            status_udp_among(&v->nodes[i].report, &v->nodes[k].report, v->udp);
+        }
+    }
+}
+
+static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *v)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, timeout_ms};
+    const struct cas_link_files files = {s->cas, s->ca,
+                                         s->owner_key[0] == '\0' ? NULL : s->owner_key};
+    const struct cas_link_files keyless = {s->cas, s->ca, NULL}; /* A key only adds figures. */
+    struct cas_link cas;
+
+    memcpy(v->cas, s->cas, sizeof(v->cas));
+    if (s->cas[0] == '\0') {
+        explain(&v->cas_why, "its address is not known");
+    } else if (cas_link_open_files(AT_FDCWD, &files, &cas, &v->cas_why) == OK ||
+               cas_link_open_files(AT_FDCWD, &keyless, &cas, &v->cas_why) == OK) {
+        if (cas_link_call(&cas, &ask, &v->health, &v->cas_why) != OK) {
+            v->health = NULL;
+        } else if (s->folder[0] == '\0' && s->owner_key[0] == '\0') {
+            https_members_write(field_text(v->health, "cas_addresses"), AT_FDCWD, s->ca);
+        }
+        cas_link_close(&cas);
+    }
+}
+
+void source_survey(struct source *s, const struct source_options *o, struct survey *ret)
+{
+    bool is_cas_optional = s->yaml[0] != '\0' && !s->is_client_optional;
+
+    memset(ret, 0, sizeof(*ret));
+    ret->now_s = (uint64_t)time(NULL);
+    ret->udp = json_array();
+    if (s->folder[0] != '\0') {
+        ask_folder(s, ret);
+    }
+    if (s->yaml[0] != '\0') {
+        ask_nodes(s, o, ret);
+    }
+    ask_cas(s, is_cas_optional && o->timeout_ms > ASK_MS ? ASK_MS : o->timeout_ms, ret);
+    /* The addresses in client.yaml are those of the day of its login, so they come last. */
+    if (ret->nodes_n == 0 && json_object_get(ret->health, "nodes") == NULL && ret->has_client) {
+        for (uint32_t i = 0; i < s->profile.members_n; i++) {
+            const struct profile_member *m = &s->profile.members[i];
+
+            (void)row_of(ret, m->node, m->address, m->control_port);
+        }
+    }
+    if (ret->is_local) {
+        ask_processes(s, ret);
+    }
+}

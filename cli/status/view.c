@@ -1,0 +1,480 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/status/view.h"
+
+#include "admin/protection.h"
+#include "common/slots.h"
+#include "os/json_field.h"
+#include "trusted/config/condition.h"
+
+#include <math.h>
+#include <stdio.h>
+
+static const struct node_report no_report;
+static const char unknown[] = "unknown";
+
+struct verdict {
+    const char *state, *advice; /* advice NULL: that of the CAS, or the usual one */
+    uint64_t slots_unserved;
+};
+
+static void set_text(json_t *to, const char *name, const char *text)
+{
+    (void)json_object_set_new(to, name, json_string(text));
+}
+
+static void set_flag(json_t *to, const char *name, bool is_set)
+{
+    (void)json_object_set_new(to, name, json_boolean(is_set));
+}
+
+static bool has_node(const json_t *list, int64_t node)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (json_integer_value(json_array_get(list, i)) == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *view_name_nodes(const json_t *nodes, struct explain *room)
+{
+    size_t n = json_array_size(nodes), at = 0;
+
+    room->text[0] = '\0';
+    for (size_t i = 0; i < n && at < sizeof(room->text); i++) {
+        at += (size_t)snprintf(room->text + at, sizeof(room->text) - at, "%s %lld",
+                               i > 0   ? ","
+                               : n > 1 ? "nodes"
+                                       : "node",
+                               (long long)json_integer_value(json_array_get(nodes, i)));
+    }
+    return room->text;
+}
+
+/* From the nodes that hold exactly the slots that they vote on. */
+double view_keys_per_slot(const struct survey *s)
+{
+    const json_t *members = json_object_get(s->health, "nodes");
+    double keys = 0, slots = 0;
+
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        const struct node_report *r = &s->nodes[i].report;
+
+        if (r->slots_joining == 0) {
+            keys += (double)r->keys;
+            slots += (double)r->slots;
+        }
+    }
+    for (size_t i = 0, n = slots > 0 ? 0 : json_array_size(members); i < n; i++) {
+        const json_t *m = json_array_get(members, i);
+
+        if (json_object_get(m, "keys") != NULL && !field_flag(m, "copying") &&
+            field_is(m, "role", "voter")) {
+            keys += (double)field_number(m, "keys");
+            slots += (double)field_number(m, "slots");
+        }
+    }
+    return slots > 0 ? keys / slots : nan("");
+}
+
+bool view_is_refused(const struct survey *s, const char **ret_why)
+{
+    *ret_why = s->client_why.text;
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        if (s->nodes[i].report.is_refused) {
+            *ret_why = s->nodes[i].report.why;
+            return true;
+        }
+    }
+    return s->client_status != AVO_OK && s->client_status != AVO_UNAVAILABLE;
+}
+
+/* ---- nodes ---- */
+
+static const json_t *member_of(const json_t *health, uint32_t node)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "nodes"), i, member)
+    {
+        if (field_number(member, "node") == node) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+static const char *state_by_report(const struct node_report *r)
+{
+    if (field_number(r->json, "slots_lacking") != 0) {
+        return "no_memory";
+    }
+    if (has_node(json_object_get(r->json, "returning"), (int64_t)r->node)) {
+        return "returning";
+    }
+    return node_report_stands_by(r) ? "standby" : field_text(r->json, "state");
+}
+
+static const char *state_by_cas(const json_t *member)
+{
+    if (member == NULL || !field_flag(member, "live")) {
+        return member == NULL ? unknown : "no answer";
+    }
+    if (field_number(member, "slots_lacking") != 0) {
+        return "no_memory";
+    }
+    if (field_flag(member, "returning")) {
+        return "returning";
+    }
+    if (field_is(member, "role", "voter")) {
+        return field_flag(member, "ready") ? "voting" : "no_majority";
+    }
+    return !field_is(member, "role", "learner") ? "spare"
+           : field_flag(member, "copying")      ? "joining"
+                                                : "standby";
+}
+
+static const char *state_of(const struct survey *s, const struct view_node *n,
+                            enum node_state process)
+{
+    if (n->report->is_up) {
+        return state_by_report(n->report);
+    }
+    if (field_flag(n->member, "lost") || (s->is_local && process == NODE_DEAD)) {
+        return "lost";
+    }
+    if (field_flag(n->member, "starting")) {
+        return "starting";
+    }
+    if (s->is_local && process == NODE_NONE) {
+        return "stopped";
+    }
+    return n->is_silent ? "no answer" : state_by_cas(n->member);
+}
+
+/* A node's own report is newer than what it last told the CAS. */
+static void add_report(const struct survey *s, const struct node_report *r, json_t *to)
+{
+    static const char *const replaced[] = {"copied_percent", "memory_short_percent", "disk",
+                                           "copy_waits_for", "groups_lacking"};
+    const json_t *disk = json_object_get(r->json, "disk");
+    bool stands_by = node_report_stands_by(r);
+
+    for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+        (void)json_object_del(to, replaced[i]);
+    }
+    field_set_unsigned(to, "slots", r->slots);
+    field_set_unsigned(to, "slots_joining", stands_by ? 0 : r->slots_joining);
+    field_set_unsigned(to, "slots_lacking", field_unsigned(r->json, "slots_lacking"));
+    field_set_unsigned(to, "keys", r->keys);
+    field_set_unsigned(to, "keys_lost", r->keys_lost);
+    field_set_unsigned(to, "enclave_used", r->enclave_used);
+    field_set_unsigned(to, "enclave_limit", r->enclave_limit);
+    field_set_unsigned(to, "host_used", r->host_used);
+    field_set_unsigned(to, "host_limit", r->host_limit);
+    (void)json_object_set(to, "copy_waits_for", json_object_get(r->json, "copy_waits_for"));
+    if (field_flag(r->json, "copying") && r->slots_joining != 0 && !stands_by) {
+        field_set_unsigned(to, "copied_percent",
+                           (uint64_t)condition_copied_percent(r->keys, view_keys_per_slot(s),
+                                                              r->slots, r->slots_joining));
+    }
+    if (node_report_is_short_of_host_memory(r)) {
+        field_set_unsigned(to, "memory_short_percent",
+                           node_report_percent(r->host_used, r->host_limit));
+    }
+    if (disk != NULL) {
+        set_text(to, "disk",
+                 field_flag(disk, "full")          ? "full"
+                 : field_flag(disk, "nearly_full") ? "nearly_full"
+                 : field_flag(disk, "slow")        ? "slow"
+                                                   : "ok");
+    }
+}
+
+/* A node that this machine cannot reach is live if the others reach it. Beside the nodes of
+ * `avocado up` there is no such network in between. */
+static bool is_live(const struct view *v, const struct view_node *n, uint32_t node)
+{
+    const struct survey *s = v->survey;
+    bool is_reached = false;
+
+    if (n->report->is_up || (s->is_local && n->is_silent)) {
+        return n->report->is_up;
+    }
+    if (v->reports_n == 0) {
+        return n->member == NULL ? n->report->is_refused : field_flag(n->member, "live");
+    }
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        is_reached |= has_node(json_object_get(s->nodes[i].report.json, "reaches"), node);
+    }
+    return is_reached && (s->health == NULL || field_flag(n->member, "live"));
+}
+
+static void add_node(struct view *v, uint32_t node, const struct survey_node *asked)
+{
+    const struct survey *s = v->survey;
+    struct view_node *n = &v->nodes[v->nodes_n++];
+    const char *host, *state;
+    bool live;
+
+    *n = (struct view_node){.report = asked == NULL ? &no_report : &asked->report,
+                            .member = member_of(s->health, node)};
+    n->is_silent = s->has_client && !n->report->is_up && !n->report->is_refused &&
+                   (s->client_status == AVO_OK || s->client_status == AVO_UNAVAILABLE);
+    v->silent_n += n->is_silent;
+    n->json = n->member == NULL ? json_object() : json_deep_copy(n->member);
+    host = field_text(n->member, "address");
+    state = state_of(s, n, asked == NULL ? NODE_NONE : asked->process);
+    live = is_live(v, n, node);
+    field_set_unsigned(n->json, "node", node);
+    if (asked != NULL || host[0] == '\0') {
+        set_text(n->json, "address", asked == NULL ? "" : asked->address);
+    } else {
+        (void)json_object_set_new(n->json, "address",
+                                  json_sprintf(strchr(host, ':') != NULL ? "[%s]:%d" : "%s:%d",
+                                               host, (int)field_number(n->member, "control_port")));
+    }
+    set_text(n->json, "state", state);
+    set_text(n->json, "tee", protection_tee(s->health, node, n->report->incarnation));
+    set_flag(n->json, "up", live && !n->is_silent);
+    set_flag(n->json, "live", live);
+    set_flag(n->json, "ready",
+             n->is_silent ? live && field_flag(n->member, "ready") : strcmp(state, "voting") == 0);
+    set_flag(n->json, "standby", strcmp(state, "standby") == 0);
+    if (n->report->is_up) {
+        add_report(s, n->report, n->json);
+    } else if (s->has_client) {
+        set_text(n->json, "error", n->report->why);
+    }
+}
+
+static void add_nodes(struct view *v)
+{
+    const struct survey *s = v->survey;
+    const json_t *members = json_object_get(s->health, "nodes");
+
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        v->reports_n += s->nodes[i].report.is_up;
+        v->refusals_n += s->nodes[i].report.is_refused;
+    }
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        add_node(v, s->nodes[i].node, &s->nodes[i]);
+    }
+    for (size_t i = 0; s->nodes_n == 0 && i < json_array_size(members) && i < CLUSTER_MAX; i++) {
+        add_node(v, (uint32_t)field_number(json_array_get(members, i), "node"), NULL);
+    }
+}
+
+/* ---- the cluster, MEM-18 ---- */
+
+/* A list of node numbers as a set of rows. */
+static uint32_t rows_of(const struct view *v, const json_t *list)
+{
+    uint32_t rows = 0;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        rows |= (uint32_t)has_node(list, field_number(v->nodes[i].json, "node")) << i;
+    }
+    return rows;
+}
+
+/* Applies the rule of the CAS to the nodes' reports. False: a release before 0.3 tells too little,
+ * or the members have changed during the survey. */
+static bool judge_by_reach(const struct view *v, const json_t *newest, struct verdict *ret)
+{
+    const json_t *placement = json_object_get(newest, "placement");
+    struct cluster c = {.members_n = (uint32_t)v->nodes_n,
+                        .groups_n = (uint32_t)json_array_size(placement),
+                        .replication_factor = (uint32_t)field_number(newest, "replication_factor")};
+    struct reach r = {0};
+
+    if (c.groups_n == 0 || json_array_size(placement) > GROUPS_MAX) {
+        return false;
+    }
+    c.returning.heirs = rows_of(v, json_object_get(newest, "returning"));
+    c.returning.groups = (uint64_t)field_number(newest, "groups_returning");
+    for (uint32_t g = 0; g < c.groups_n; g++) {
+        const json_t *voters = json_object_get(json_array_get(placement, g), "voters");
+
+        c.groups[g].voters = rows_of(v, voters);
+        if ((size_t)__builtin_popcount(c.groups[g].voters) != json_array_size(voters)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct view_node *n = &v->nodes[i];
+        const json_t *reaches = json_object_get(n->report->json, "reaches");
+        uint64_t lacking = (uint64_t)field_number(n->report->is_up ? n->report->json : n->member,
+                                                  "groups_lacking");
+
+        if (n->report->is_up && reaches == NULL) {
+            return false;
+        }
+        r.live |= (uint32_t)field_flag(n->json, "live") << i;
+        r.misses[i] = n->report->is_up ? ~rows_of(v, reaches)
+                                       : rows_of(v, json_object_get(n->member, "misses"));
+        for (uint32_t g = 0; g < c.groups_n; g++) {
+            r.lacks[g] |= (uint32_t)(lacking >> g & 1) << i;
+        }
+    }
+    *ret = (struct verdict){.state = condition_name(condition_of(&c, &r)),
+                            .slots_unserved = condition_slots_unserved(&c, &r)};
+    return true;
+}
+
+/* By what each node concludes for itself; whoever sees the most of the cluster counts. */
+static struct verdict judge_by_conclusions(const struct view *v)
+{
+    struct verdict j = {.slots_unserved = SLOTS_N};
+    int64_t voting = 0, voters = 1;
+    bool is_whole = true;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct node_report *r = v->nodes[i].report;
+        const char *seen = field_text(r->json, "cluster_state"); /* Release 0.1 does not say. */
+
+        if (r->is_up && r->slots_unserved < j.slots_unserved) {
+            j.slots_unserved = r->slots_unserved;
+        }
+        if (r->may_vote) {
+            voting++;
+            voters =
+                field_number(r->json, "voters") > voters ? field_number(r->json, "voters") : voters;
+            is_whole &= seen[0] == '\0' ? r->members_up == r->members : strcmp(seen, "whole") == 0;
+        }
+    }
+    j.state = condition_name(j.slots_unserved != 0          ? CONDITION_NO_MAJORITY
+                             : is_whole && voting >= voters ? CONDITION_WHOLE
+                                                            : CONDITION_DEGRADED);
+    return j;
+}
+
+static struct verdict judge_by_reports(const struct view *v)
+{
+    const json_t *newest = NULL;
+    struct verdict j;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const json_t *report = v->nodes[i].report->json;
+
+        newest = field_number(report, "epoch") > field_number(newest, "epoch") ? report : newest;
+    }
+    return judge_by_reach(v, newest, &j) ? j : judge_by_conclusions(v);
+}
+
+/* No node of `avocado up` answers on its own machine. */
+static struct verdict judge_by_processes(const struct survey *s)
+{
+    struct verdict j = {condition_name(CONDITION_NO_MAJORITY), NULL, SLOTS_N};
+
+    for (size_t i = 0; i < s->nodes_n; i++) {
+        if (s->nodes[i].process == NODE_ALIVE) {
+            return j;
+        }
+    }
+    if (s->has_disks) {
+        j.advice = s->health != NULL ? NULL
+                                     : "no replica runs, and their data is on their disks; "
+                                       "'avocado up' starts them";
+        return j;
+    }
+    j.state = condition_name(CONDITION_LOST);
+    j.advice = s->health != NULL
+                   ? NULL
+                   : "no replica runs, and their data has ended with them; see 'avocado up --help'";
+    return j;
+}
+
+static struct verdict judge_by_cas(const struct view *v)
+{
+    const json_t *health = v->survey->health;
+    struct verdict j = {field_text(health, "state"), NULL,
+                        field_unsigned(health, "slots_unserved")};
+    bool awaits_reports = false, has_silent = false;
+
+    if (j.state[0] == '\0') {
+        return (struct verdict){unknown,
+                                health != NULL ? "no node tells its state, and a CAS of release "
+                                                 "0.1 does not know who is up"
+                                : v->silent_n == 0
+                                    ? "no node tells its state, and the CAS does not answer"
+                                    : "neither a node nor the CAS answers this machine; check its "
+                                      "network first, and restart no node that runs",
+                                SLOTS_N};
+    }
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const json_t *m = v->nodes[i].member;
+
+        if (field_is(m, "role", "voter") && !field_flag(m, "live")) {
+            *(field_flag(m, "starting") && field_flag(m, "joined") ? &awaits_reports
+                                                                   : &has_silent) = true;
+        }
+    }
+    if (strcmp(j.state, "no_majority") == 0 && awaits_reports && !has_silent) {
+        j.state = unknown;
+        j.advice = "the CAS or the nodes have just started; ask again in a few seconds";
+    }
+    return j;
+}
+
+static bool serves(const char *state)
+{
+    return strcmp(state, "whole") == 0 || strcmp(state, "degraded") == 0;
+}
+
+static const char *advice_of(const struct survey *s, const struct verdict *j)
+{
+    enum condition k = CONDITION_WHOLE;
+
+    if (s->is_local && s->is_folder_full && strcmp(j->state, "whole") != 0) {
+        return "the disk of this folder is full; make space, and leave the running nodes alone";
+    }
+    if (j->advice != NULL) {
+        return j->advice;
+    }
+    /* The CAS knows more, such as whether there is a standby; but it may be some seconds behind. */
+    if (field_is(s->health, "state", j->state)) {
+        return field_text(s->health, "advice");
+    }
+    while (k < CONDITION_LOST && strcmp(condition_name(k), j->state) != 0) {
+        k++;
+    }
+    return condition_advice(k);
+}
+
+json_t *view_of(const struct survey *s)
+{
+    struct view v = {.survey = s};
+    json_t *nodes = json_array();
+    struct verdict j;
+    int voting = 0;
+
+    add_nodes(&v);
+    j = v.reports_n > 0                                      ? judge_by_reports(&v)
+        : s->is_local && v.silent_n > 0 && v.refusals_n == 0 ? judge_by_processes(s)
+                                                             : judge_by_cas(&v);
+    if (!serves(j.state) && !s->is_local && v.reports_n > 0 && v.silent_n > 0 &&
+        serves(field_text(s->health, "state"))) {
+        j.state = unknown;
+        j.advice = "the nodes that answer this machine have no majority, and the CAS heard one "
+                   "within 7 s; nodes have just failed, or the network is split; restart none";
+    }
+    /* Only the CAS can tell nodes that are out of reach from nodes that have lost their memory. */
+    if (!serves(j.state) && field_is(s->health, "state", "lost")) {
+        j = (struct verdict){condition_name(CONDITION_LOST), NULL, j.slots_unserved};
+    }
+    if (!serves(j.state) && j.slots_unserved == 0) { /* A CAS before 0.3 does not count them. */
+        j.slots_unserved = SLOTS_N;
+    }
+    for (size_t i = 0; i < v.nodes_n; i++) {
+        voting += field_flag(v.nodes[i].json, "ready");
+        (void)json_array_append_new(nodes, v.nodes[i].json);
+    }
+    return json_pack("{s:s,s:s,s:b,s:I,s:i,s:i,s:o,s:o,s:o,s:o}", "state", j.state, "advice",
+                     advice_of(s, &j), "majority", serves(j.state), "slots_unserved",
+                     (json_int_t)j.slots_unserved, "members", (int)v.nodes_n, "voting", voting,
+                     "nodes", nodes, "alarms", view_alarms(&v), "facts", view_facts(&v),
+                     "not_shown", view_not_shown(&v));
+}

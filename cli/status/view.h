@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_STATUS_VIEW_H
+#define CLI_STATUS_VIEW_H
+
+/*
+ * The one judgement of a survey that status, member, top and the console show (ADR 258). It asks
+ * nobody, so tests can draw its input. docs/operate/operations.md describes the result.
+ *
+ *   view.c         the state of the cluster and of each node
+ *   view_alarms.c  what needs attention, once for each cause
+ *   view_facts.c   CAS, disks, backups, certificates, zones; and what could not be learned
+ */
+
+#include "cli/status/survey.h"
+
+struct view_node {
+    json_t *json;
+    const struct node_report *report; /* zeros if it gave none */
+    const json_t *member;             /* in the health of the CAS; may be NULL */
+    bool is_silent;                   /* It was asked, and did not even refuse. */
+};
+
+struct view {
+    const struct survey *survey;
+    size_t nodes_n;
+    struct view_node nodes[CLUSTER_MAX];
+    size_t reports_n, refusals_n, silent_n;
+};
+
+/* Has state, advice, majority, slots_unserved, members, voting, nodes, alarms, facts and
+ * not_shown. */
+json_t *view_of(const struct survey *s);
+/* An estimate; NAN if there is none. */
+double view_keys_per_slot(const struct survey *s);
+/* The client is none, or no longer one, that the nodes tell their state. */
+bool view_is_refused(const struct survey *s, const char **ret_why);
+
+json_t *view_alarms(const struct view *v);
+json_t *view_facts(const struct view *v);
+json_t *view_not_shown(const struct view *v);
+/* How many members of the CAS answer, by its health. False for a CAS that is alone. */
+bool view_cas_voters(const json_t *health, struct explain *ret);
+const char *view_process_name(enum node_state process);
+/* "node 2", "nodes 1, 3", or "" for an empty list. */
+const char *view_name_nodes(const json_t *nodes, struct explain *room);
+
+#endif

@@ -1,0 +1,387 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What needs attention. One cause gives one alarm, which lists the nodes that it concerns. The
+ * names are those of docs/operate/operations.md. */
+#include "cli/status/view.h"
+
+#include "admin/certificates.h"
+#include "admin/protection.h"
+#include "os/json_field.h"
+#include "trusted/attest/attest.h"
+#include "trusted/collateral/collateral_set.h"
+
+#include <stdarg.h>
+
+enum { OVERDUE_MANY = 100000, MEMORY_FULL_PERCENT = 95 };
+
+static const char critical[] = "critical", warning[] = "warning", notice[] = "notice";
+
+/* Takes `nodes` over, which may be NULL. The list stays sorted by severity. */
+__attribute__((format(printf, 5, 6))) static void
+add(json_t *list, const char *name, const char *severity, json_t *nodes, const char *format, ...)
+{
+    size_t at = 0;
+    va_list args;
+    json_t *text;
+
+    va_start(args, format);
+    text = json_vsprintf(format, args);
+    va_end(args);
+    for (; at < json_array_size(list); at++) {
+        const json_t *other = json_array_get(list, at);
+
+        if (severity != notice && !field_is(other, "severity", critical) &&
+            !field_is(other, "severity", severity)) {
+            break;
+        }
+    }
+    (void)json_array_insert_new(list, at,
+                                json_pack("{s:s,s:s,s:o,s:o}", "name", name, "severity", severity,
+                                          "text", text == NULL ? json_string("") : text, "nodes",
+                                          nodes == NULL ? json_array() : nodes));
+}
+
+/* ---- nodes ---- */
+
+typedef bool node_test(const struct view *v, const struct view_node *n);
+
+/* NULL if the test holds for none. */
+static json_t *nodes_where(const struct view *v, node_test *applies)
+{
+    json_t *nodes = NULL;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        if (applies(v, &v->nodes[i])) {
+            nodes = nodes == NULL ? json_array() : nodes;
+            (void)json_array_append(nodes, json_object_get(v->nodes[i].json, "node"));
+        }
+    }
+    return nodes;
+}
+
+#define NODE_TEST(name, condition)                                                                 \
+    static bool name(const struct view *v, const struct view_node *n)                              \
+    {                                                                                              \
+        (void)v;                                                                                   \
+        return condition;                                                                          \
+    }
+
+static bool has_integrity_failures(const struct node_report *r)
+{
+    const json_t *shard;
+    size_t i;
+
+    json_array_foreach(json_object_get(r->json, "shards"), i, shard)
+    {
+        if (field_number(json_object_get(shard, "store"), "integrity_failures") > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool ends_soon(const struct view *v, const struct node_report *r)
+{
+    const struct identity_dates d = {r->certificate_issued, r->certificate_until};
+
+    return d.until_s != 0 && certificate_ends_soon(&d, v->survey->now_s);
+}
+
+/* What the CAS remembers of a node that is gone is no alarm of its own. */
+static bool says(const struct view_node *n, const char *name, const char *word)
+{
+    return field_flag(n->json, "live") && field_is(n->json, name, word);
+}
+
+NODE_TEST(has_diverged, n->report->divergences > 0)
+NODE_TEST(was_tampered_with,
+          has_integrity_failures(n->report) || field_number(n->json, "keys_lost") > 0)
+NODE_TEST(lacks_groups, field_flag(n->json, "live") && field_number(n->json, "slots_lacking") != 0)
+NODE_TEST(has_full_disk, says(n, "disk", "full"))
+NODE_TEST(has_nearly_full_disk, says(n, "disk", "nearly_full"))
+NODE_TEST(has_slow_disk, says(n, "disk", "slow"))
+NODE_TEST(is_down, !field_flag(n->json, "live") && !field_is(n->json, "state", "starting") &&
+                       !field_is(n->json, "state", "unknown"))
+NODE_TEST(is_unreachable, n->is_silent &&field_flag(n->json, "live"))
+NODE_TEST(is_short_of_memory,
+          field_flag(n->json, "live") && field_number(n->json, "memory_short_percent") > 0)
+NODE_TEST(cannot_copy, (says(n, "copy_waits_for", "ENCLAVE_MEMORY") ||
+                        says(n, "copy_waits_for", "HOST_MEMORY")) &&
+                           !has_full_disk(v, n) && !lacks_groups(v, n))
+NODE_TEST(keeps_tombstones,
+          node_report_is_held_up(n->report) && n->report->members_up < n->report->members)
+NODE_TEST(is_behind_expiry,
+          n->report->overdue > OVERDUE_MANY && n->report->overdue > n->report->keys / 4)
+NODE_TEST(is_not_renewed, ends_soon(v, n->report))
+NODE_TEST(is_swappable, node_report_is_swappable(n->report))
+NODE_TEST(pages_its_index,
+          !lacks_groups(v, n) &&
+              node_report_percent(field_unsigned(n->json, "enclave_used"),
+                                  field_unsigned(n->json, "enclave_limit")) >= NODE_REPORT_SHORT)
+NODE_TEST(is_unprotected, n->report->is_up ? !n->report->is_protected
+                                           : json_is_false(json_object_get(n->member, "protected")))
+
+static const struct {
+    const char *name, *severity;
+    node_test *applies;
+    const char *text;
+} node_alarms[] = {
+    {"DIVERGENCE", critical, has_diverged,
+     "keys have other values under equal tags elsewhere; replace the node that differs from the "
+     "others ('diverged_from' in --json)."},
+    {"INTEGRITY", critical, was_tampered_with,
+     "sealed data was changed, or keys lost to its host; move the node to a sound host."},
+    {"GROUPS WITHOUT MEMORY", critical, lacks_groups,
+     "enclave memory does not suffice to serve every group; raise it with 'avocado grow'."},
+    {"DISK FULL", critical, has_full_disk,
+     "while the disks of a majority are full, only reads and deletes are served; delete keys or "
+     "other files, or enlarge the disk."},
+    {"NO ANSWER", warning, is_down,
+     "off, paused or cut off; read log/node-N.log there, and leave the other nodes alone."},
+    {"DISK NEARLY FULL", warning, has_nearly_full_disk,
+     "less than a tenth is left; delete keys or other files, or enlarge the disk."},
+    {"SLOW DISK", warning, has_slow_disk,
+     "writes and flushes stall, and faster nodes are preferred; look for other load on the disk, "
+     "or replace it."},
+    {"NOT REPLACED YET", warning, cannot_copy,
+     "the copy from the other nodes waits for memory; delete keys, and it goes on by itself."},
+    {"DELETED KEYS", warning, keeps_tombstones,
+     "memory holds deleted keys for a member that is away; start that again, or give it up with "
+     "'avocado member replace'."},
+    {"EXPIRY", warning, is_behind_expiry,
+     "many expired keys wait for their deletion; if that lasts, check the clock and the way to the "
+     "other nodes."},
+    {"CERTIFICATE NOT RENEWED", warning, is_not_renewed,
+     "new clients refuse a node whose certificate has ended; check that it reaches the CAS, and "
+     "read its log."},
+    {"SWAPPABLE", warning, is_swappable,
+     "enclave memory may be written to a disk; 'avocado doctor' there says what helps "
+     "(locked-memory)."},
+    {"ENCLAVE MEMORY", notice, pages_its_index,
+     "80 % or more is used; with more keys parts of the index lie in host memory, which is "
+     "slower."},
+};
+
+static void add_memory(json_t *list, const struct view *v)
+{
+    json_t *nodes = nodes_where(v, is_short_of_memory);
+    int64_t most = 0;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        int64_t percent = field_number(v->nodes[i].json, "memory_short_percent");
+
+        most = is_short_of_memory(v, &v->nodes[i]) && percent > most ? percent : most;
+    }
+    if (nodes != NULL) {
+        add(list, "MEMORY", most >= MEMORY_FULL_PERCENT ? critical : warning, nodes,
+            "the fullest uses %d %% of its host memory; a full node takes only deletes and values "
+            "that are no longer than the old ones. Delete keys, or see 'avocado grow'.",
+            (int)most);
+    }
+}
+
+/* ---- the network ---- */
+
+static void add_once(json_t *nodes, int64_t node)
+{
+    size_t at = 0;
+
+    while (at < json_array_size(nodes) && json_integer_value(json_array_get(nodes, at)) < node) {
+        at++;
+    }
+    if (json_integer_value(json_array_get(nodes, at)) != node) {
+        (void)json_array_insert_new(nodes, at, json_integer(node));
+    }
+}
+
+/* Either the findings of this machine, or those of nodes. Returns whether there is one. */
+static bool add_udp(json_t *list, const struct survey *s, bool among_nodes)
+{
+    const json_t *finding, *first = NULL;
+    json_t *nodes = json_array();
+    size_t i;
+
+    json_array_foreach(s->udp, i, finding)
+    {
+        if ((json_object_get(finding, "from_node") != NULL) == among_nodes) {
+            first = first == NULL ? finding : first;
+            add_once(nodes, field_number(finding, "node"));
+        }
+    }
+    if (first == NULL) {
+        json_decref(nodes);
+        return false;
+    }
+    add(list, "UDP BLOCKED", among_nodes ? warning : critical, nodes, "%s%s.",
+        among_nodes ? "" : "this machine gets ", field_text(first, "text"));
+    return true;
+}
+
+/* The CAS hears of a link only when it stays down, and does not learn whether by TCP or UDP. */
+static void add_links(json_t *list, const struct view *v)
+{
+    json_t *nodes = json_array();
+    int64_t from = 0, to = 0;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct view_node *n = &v->nodes[i];
+        const json_t *missed;
+        size_t k;
+
+        json_array_foreach(json_object_get(n->member, "misses"), k, missed)
+        {
+            for (size_t other = 0; other < v->nodes_n; other++) {
+                if (field_number(v->nodes[other].json, "node") == json_integer_value(missed) &&
+                    field_flag(v->nodes[other].json, "live") && field_flag(n->json, "live")) {
+                    from = field_number(n->json, "node");
+                    to = json_integer_value(missed);
+                    add_once(nodes, from);
+                    add_once(nodes, to);
+                }
+            }
+        }
+    }
+    if (from != 0) {
+        add(list, "LINK DOWN", warning, json_incref(nodes),
+            "node %lld does not reach node %lld, although both run; let TCP and UDP pass between "
+            "these nodes, and restart none.",
+            (long long)from, (long long)to);
+    }
+    json_decref(nodes);
+}
+
+static void add_network(json_t *list, const struct view *v)
+{
+    json_t *nodes = nodes_where(v, is_unreachable);
+
+    if (nodes != NULL) {
+        add(list, "UNREACHABLE", v->silent_n == v->nodes_n ? critical : warning, nodes,
+            "no answer to this machine, although others had one seconds ago; if that lasts, check "
+            "the network from here.");
+    }
+    (void)add_udp(list, v->survey, false);
+    if (!add_udp(list, v->survey, true)) {
+        add_links(list, v);
+    }
+}
+
+/* ---- what the CAS knows ---- */
+
+static void add_cas(json_t *list, const struct view *v)
+{
+    const struct survey *s = v->survey;
+    char silent[512] = "";
+    const json_t *member;
+    size_t i, at = 0;
+
+    if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
+        add(list, "NO CAS", warning, NULL,
+            "%sjoins, renewed certificates and changes of members wait for it.",
+            v->reports_n > 0 ? "whoever has joined serves on; " : "");
+    }
+    json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
+    {
+        if (!field_flag(member, "live") && at < sizeof(silent)) {
+            at += (size_t)snprintf(silent + at, sizeof(silent) - at, "%s%s", at == 0 ? "" : ", ",
+                                   field_text(member, "address"));
+        }
+    }
+    if (at > 0 ||
+        field_number(s->health, "cas_voters_live") < field_number(s->health, "cas_voters")) {
+        add(list, "CAS MEMBER SILENT", warning, NULL,
+            "%s %s; bring it back before another fails, or see 'avocado quorum --help'.",
+            at > 0 ? "no answer from" : "a restarted member", at > 0 ? silent : "has no vote yet");
+    }
+    if (field_flag(s->health, "cas_changes_lost")) {
+        add(list, "CAS CHANGES LOST", critical, NULL,
+            "it went on from an old disk ('avocado policy audit'). Check revocations and invites, "
+            "then set the policy again to clear this.");
+    }
+    if (!field_is(s->health, "emergency_until", "")) {
+        add(list, "EMERGENCY", warning, NULL,
+            "until %s machines may join by wider rules; 'avocado policy audit' says why, and which "
+            "did.",
+            field_text(s->health, "emergency_until"));
+    }
+}
+
+static void add_storage(json_t *list, const struct survey *s)
+{
+    const json_t *health = s->health;
+
+    if (field_number(health, "old_disk_node") != 0) {
+        add(list, "DATA LOST", critical, NULL,
+            "node %lld returned from an old disk, so acknowledged writes may be missing. A kept "
+            "journal may have them: see docs/operate/recovery.md.",
+            (long long)field_number(health, "old_disk_node"));
+    }
+    if (field_number(health, "unflushed_generation") != 0) {
+        add(list, "UNFLUSHED WRITES", warning, NULL,
+            "a power cut or crash may have taken puts and deletes of the last flush interval; "
+            "generation %lld began after it ('avocado journal dismiss' clears this).",
+            (long long)field_number(health, "unflushed_generation"));
+    }
+    if (field_number(health, "disks_refused") > 0) {
+        add(list, "DISKS REFUSED", warning, NULL,
+            "%lld; 'avocado policy audit' says why, docs/operate/recovery.md what to do.",
+            (long long)field_number(health, "disks_refused"));
+    }
+    if (field_flag(health, "backup_overdue")) {
+        add(list, "BACKUP OVERDUE", warning, NULL,
+            "the last good backup is missing or too old; see log/backup.log where they are taken.");
+    }
+    if (s->is_folder_full) {
+        add(list, "DISK FULL", critical, NULL,
+            "the disk of %s is full; without space there no process starts, the CAS changes "
+            "nothing, and logs are lost.",
+            s->folder);
+    }
+}
+
+static void add_trust(json_t *list, const struct view *v)
+{
+    const struct survey *s = v->survey;
+    const char *trouble = field_text(s->health, "collateral_trouble");
+    bool ends = json_object_get(s->health, "collateral_days_left") != NULL &&
+                field_number(s->health, "collateral_days_left") < COLLATERAL_WARN_DAYS;
+    bool says_software = false;
+    struct protection p;
+    char until[32];
+
+    if (s->certificate.until_s != 0 && certificate_ends_soon(&s->certificate, s->now_s)) {
+        add(list, "YOUR CERTIFICATE ENDS", warning, NULL,
+            "at %s, and then the cluster refuses you; 'avocado renew' gets a new one.",
+            attest_time_format(s->certificate.until_s, until));
+    }
+    if (ends || trouble[0] != '\0') {
+        add(list, "COLLATERAL", warning, NULL,
+            "%s%sonce it ends, machines cannot join; renew it with 'avocado attest fetch'.",
+            trouble, trouble[0] == '\0' ? "" : "; ");
+    }
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        says_software |= strcmp(v->nodes[i].report->tee, "software") == 0;
+    }
+    p = protection_of(s->health, says_software);
+    if (!p.is_protected && (s->health != NULL || v->reports_n > 0)) {
+        add(list, p.title, notice, nodes_where(v, is_unprotected), "%s.", p.detail);
+    }
+}
+
+json_t *view_alarms(const struct view *v)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < sizeof(node_alarms) / sizeof(node_alarms[0]); i++) {
+        json_t *nodes = nodes_where(v, node_alarms[i].applies);
+
+        if (nodes != NULL) {
+            add(list, node_alarms[i].name, node_alarms[i].severity, nodes, "%s",
+                node_alarms[i].text);
+        }
+    }
+    add_memory(list, v);
+    add_network(list, v);
+    add_cas(list, v);
+    add_storage(list, v->survey);
+    add_trust(list, v);
+    return list;
+}

@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The parts of a cluster beside its nodes, a line each; and what could not be learned. */
+#include "cli/status/view.h"
+
+#include "admin/protection.h"
+#include "common/slots.h"
+#include "os/json_field.h"
+#include "trusted/attest/attest.h"
+#include "trusted/config/explain.h"
+
+#include <stdarg.h>
+
+enum { END_SHOWN_S = 3600 };
+
+__attribute__((format(printf, 4, 5))) static void add(json_t *list, const char *name, bool is_good,
+                                                      const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)json_array_append_new(list, json_pack("{s:s,s:b,s:o}", "name", name, "good", is_good,
+                                                "text", json_vsprintf(format, args)));
+    va_end(args);
+}
+
+static long long number(const json_t *object, const char *name)
+{
+    return (long long)field_number(object, name);
+}
+
+static const char *age_text(long long s, char to[static 32])
+{
+    long long unit_s = s < 120 ? 1 : s < 7200 ? 60 : s < 172800 ? 3600 : 86400;
+
+    (void)snprintf(to, 32, "%lld %s", s / unit_s,
+                   unit_s == 1      ? "s"
+                   : unit_s == 60   ? "min"
+                   : unit_s == 3600 ? "hours"
+                                    : "days");
+    return to;
+}
+
+bool view_cas_voters(const json_t *health, struct explain *ret)
+{
+    long long voters = field_number(health, "cas_voters"),
+              live = field_number(health, "cas_voters_live");
+
+    explain(ret, "%lld of %lld voting members answer%s", live, voters,
+            2 * (live - 1) > voters ? ""
+            : live < voters         ? "; it stops if another fails, see 'avocado quorum'"
+                                    : "; it takes three to bear a loss, see 'avocado join --cas'");
+    return json_array_size(json_object_get(health, "cas_members")) > 1;
+}
+
+static void add_services(json_t *list, const struct survey *s)
+{
+    const json_t *health = s->health;
+    struct explain voters;
+
+    if (view_cas_voters(health, &voters)) {
+        add(list, "CAS", number(health, "cas_voters_live") == number(health, "cas_voters"), "%s",
+            voters.text);
+    } else if (health != NULL) {
+        add(list, "CAS", true, "%s serves; epoch %lld, %lld of %lld members have joined", s->cas,
+            number(health, "epoch"), number(health, "joined"), number(health, "members"));
+    } else if (s->is_local && s->cas_process != NODE_ALIVE) {
+        add(list, "CAS", false, "%s has %s (%s)", s->cas,
+            s->cas_process == NODE_NONE ? "stopped" : "ended", s->cas_why.text);
+    } else if (s->cas[0] != '\0') {
+        add(list, "CAS", false, "%s", s->cas_why.text);
+    }
+    if (s->has_las) {
+        add(list, "LAS", s->las_process == NODE_ALIVE, "%s", view_process_name(s->las_process));
+    }
+    if (field_flag(health, "level_held")) {
+        add(list, "upgrade", false, "level %lld is held; see 'avocado upgrade --help'",
+            number(health, "level"));
+    }
+}
+
+static void add_members(json_t *list, const json_t *health)
+{
+    const json_t *absent = json_object_get(health, "absent"), *end;
+    struct explain names;
+    char age[32];
+    size_t i;
+
+    if (json_array_size(absent) > 0) {
+        add(list, "absent", false, "%s %s", view_name_nodes(absent, &names),
+            number(health, "vacancies") > 0
+                ? "(waiting for the founding)"
+                : "(a silent node is replaced, and joins again when its machine is back)");
+    }
+    json_array_foreach(json_object_get(health, "ends"), i, end)
+    {
+        if (number(end, "ago_s") < END_SHOWN_S) {
+            add(list, "restart", false, "node %lld last ended %s ago: %s", number(end, "node"),
+                age_text(number(end, "ago_s"), age), field_text(end, "why"));
+        }
+    }
+}
+
+static void add_disks(json_t *list, const struct view *v)
+{
+    const json_t *health = v->survey->health;
+    long long live = number(health, json_object_get(health, "disks_live") ? "disks_live" : "disks");
+    bool is_outdated = field_flag(health, "disks_outdated");
+
+    /* The nodes may have told us of an end before the CAS has noticed it. */
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        live -= live > 0 && field_flag(v->nodes[i].member, "live") &&
+                !field_flag(v->nodes[i].json, "live");
+    }
+    if (field_flag(health, "durable")) {
+        add(list, "disks", live == number(health, "members") && !is_outdated,
+            "durable on %lld of %lld nodes, with a flush interval of %lld ms%s", live,
+            number(health, "members"), number(health, "flush_ms"),
+            is_outdated ? "; NOT IN FORCE until every node was restarted" : "");
+    } else if (health != NULL) {
+        add(list, "disks", true, "none; the data is in memory only");
+    }
+    if (number(health, "disks_loading") > 0) {
+        add(list, "return", false, "nodes that have yet to return from their disks: %lld",
+            number(health, "disks_loading"));
+    }
+    if (number(health, "disks_kept") > 0) {
+        add(list, "journals", false,
+            "%lld kept, which a return did without; see 'avocado journal list'",
+            number(health, "disks_kept"));
+    }
+}
+
+static void add_backups(json_t *list, const json_t *health)
+{
+    char age[32];
+
+    if (number(health, "backup_at") != 0) {
+        add(list, "backups", !field_flag(health, "backup_overdue"),
+            "the last good backup is %s old", age_text(number(health, "backup_age_s"), age));
+    } else if (number(health, "backup_every_s") != 0) {
+        add(list, "backups", false, "there is no good backup yet");
+    } else if (health != NULL) {
+        add(list, "backups", true, "none is scheduled");
+    }
+}
+
+static void add_trust(json_t *list, const struct view *v)
+{
+    const struct survey *s = v->survey;
+    const struct protection p = protection_of(s->health, false);
+    uint64_t nodes_s = UINT64_MAX;
+    char own[32], nodes[32];
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        uint64_t until_s = v->nodes[i].report->certificate_until;
+
+        nodes_s = until_s != 0 && until_s < nodes_s ? until_s : nodes_s;
+    }
+    if (s->certificate.until_s != 0) {
+        add(list, "certificates", s->certificate.until_s > s->now_s, "yours until %s%s%s",
+            attest_time_format(s->certificate.until_s, own),
+            nodes_s == UINT64_MAX ? "" : "; the nodes renew theirs, the first of which ends ",
+            nodes_s == UINT64_MAX ? "" : attest_time_format(nodes_s, nodes));
+    }
+    if (json_object_get(s->health, "collateral_days_left") != NULL) {
+        add(list, "collateral", true, "%lld days left", number(s->health, "collateral_days_left"));
+    }
+    if (p.is_protected) {
+        add(list, p.title, true, "%s.", p.detail);
+    }
+}
+
+static void add_eviction(json_t *list, const struct view *v)
+{
+    const char *policy = field_text(v->survey->health, "eviction");
+    unsigned long long evicted = 0;
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        const struct node_report *r = v->nodes[i].report;
+
+        policy = r->evicts ? field_text(r->json, "eviction") : policy;
+        evicted += r->evicted;
+    }
+    if (policy[0] != '\0' && strcmp(policy, "noeviction") != 0) {
+        add(list, "eviction", true,
+            v->reports_n > 0 ? "%s; the running nodes have evicted %llu keys" : "%s", policy,
+            evicted);
+    }
+}
+
+static const char *zone_members(const json_t *zone, struct explain *room)
+{
+    size_t i, at = strlen(view_name_nodes(json_object_get(zone, "nodes"), room));
+    const json_t *member;
+
+    json_array_foreach(json_object_get(zone, "cas_members"), i, member)
+    {
+        if (at < sizeof(room->text) && json_is_string(member)) {
+            at += (size_t)snprintf(room->text + at, sizeof(room->text) - at, "%sCAS %s",
+                                   at == 0 ? "" : ", ", json_string_value(member));
+        }
+    }
+    return room->text;
+}
+
+static void add_zones(json_t *list, const json_t *health)
+{
+    struct explain members;
+    const json_t *each;
+    char name[96];
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "zones"), i, each)
+    {
+        bool stops_cas = field_flag(each, "cas_at_risk");
+
+        (void)snprintf(name, sizeof(name), "zone %s", field_text(each, "zone"));
+        if (number(each, "slots_at_risk") != 0) {
+            add(list, name, false, "%s; ITS LOSS WOULD STOP %lld of %d slots%s",
+                zone_members(each, &members), number(each, "slots_at_risk"), SLOTS_N,
+                stops_cas ? " and the CAS" : "");
+        } else {
+            add(list, name, !stops_cas, "%s; its loss would stop %s", zone_members(each, &members),
+                stops_cas ? "the CAS, but no slot" : "nothing");
+        }
+    }
+    if (zone_members(json_object_get(health, "without_zone"), &members)[0] != '\0') {
+        add(list, "without a zone", false, "%s", members.text);
+    }
+    json_array_foreach(json_object_get(health, "zone_advice"), i, each)
+    {
+        add(list, "zones", false, "%s", json_is_string(each) ? json_string_value(each) : "?");
+    }
+}
+
+const char *view_process_name(enum node_state process)
+{
+    return process == NODE_ALIVE ? "running" : process == NODE_DEAD ? "ended" : "stopped";
+}
+
+json_t *view_facts(const struct view *v)
+{
+    json_t *list = json_array();
+
+    add_services(list, v->survey);
+    add_members(list, v->survey->health);
+    add_disks(list, v);
+    add_backups(list, v->survey->health);
+    add_trust(list, v);
+    add_eviction(list, v);
+    add_zones(list, v->survey->health);
+    return list;
+}
+
+json_t *view_not_shown(const struct view *v)
+{
+    const struct survey *s = v->survey;
+    const char *what = "keys, memory, load and damaged values", *why;
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < v->nodes_n; i++) {
+        what = json_object_get(v->nodes[i].json, "keys") != NULL ? "load and damaged values" : what;
+    }
+    if (view_is_refused(s, &why)) {
+        (void)json_array_append_new(list, json_sprintf("%s: %s", what, why));
+    } else if (!s->has_client) {
+        (void)json_array_append_new(
+            list, json_sprintf("%s: nodes tell them only to clients; 'avocado login %s --invite "
+                               "FILE' makes one",
+                               what, s->cas));
+    }
+    if (v->reports_n == 0 && s->health != NULL && !s->is_local) {
+        (void)json_array_append_new(
+            list, json_string("the last 7 s, and nodes that only the CAS cannot hear: all this is "
+                              "the word of the CAS"));
+    }
+    if (s->health == NULL) {
+        (void)json_array_append_new(
+            list, json_string("disks, backups and zones: only the CAS knows them"));
+    }
+    return list;
+}
