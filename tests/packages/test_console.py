@@ -35,10 +35,16 @@ class Console(Case):
                 c.kill(3)
                 shows("#state", "degraded")
                 shows("#alarms", "NO ANSWER (node 3)")
-                shows("#groups", "3 silent")
+                shows("#nodes", "lost")
+                shows("#facts", "none is scheduled")
                 self.assertIn("L", page.value("document.querySelector('#throughput path').getAttribute('d')"))
                 # The page's policy forbids other origins, so a request to one would be an error here.
                 self.assertEqual([e for e in page.call("/se/log", type="browser") if e["level"] == "SEVERE"], [])
+                c.kill(2)
+                shows("#state", "keys are not served")
+                shows("#figures", "0%")
+                self.assertEqual(page.value("getComputedStyle(document.getElementById('verdict')).backgroundColor"),
+                                 "rgb(163, 21, 21)")
                 page.call("/url", url=url + "0")
                 shows("#trouble", "whole address")
             shows("#trouble", "out of date")

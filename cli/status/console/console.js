@@ -3,10 +3,17 @@
 import { html, rows, show } from "./dom.js";
 import { clock, plot } from "./plot.js";
 
-const POLL_MS = 1000, PATIENCE_MS = 10000;
-const STYLES = {
-  whole: "good", voting: "good", standby: "notice", spare: "notice",
-  degraded: "warning", joining: "warning",
+const POLL_MS = 1000, PATIENCE_MS = 10000, SLOTS = 1024;
+const NODE_STYLES = {
+  voting: "good", standby: "notice", spare: "notice", unknown: "notice",
+  joining: "warning", starting: "warning", returning: "warning",
+};
+const VERDICTS = {
+  whole: ["whole", "good"],
+  degraded: ["degraded", "warning"],
+  no_majority: ["NO MAJORITY: keys are not served", "critical"],
+  lost: ["DATA LOST: keys are not served", "critical"],
+  unknown: ["STATE UNKNOWN", "critical"],
 };
 
 const scaled = (base, units) => (value) => {
@@ -20,56 +27,83 @@ const duration = scaled(1000, [" µs", " ms", " s"]);
 const size = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
 
 const badge = (text, style) => html("span", { class: `badge ${style}` }, text);
-const stateBadge = (state) => badge(state.replace("_", " "), STYLES[state] ?? "critical");
 const quiet = (text) => html("div", { class: "quiet" }, text);
 
 function memory(value, max) {
   if (!max) return "–";
   const meter = html("meter", { value, max, high: 0.8 * max });
-  return html("label", {}, `${size(value)} of ${size(max)}`, meter);
+  return html("label", {}, `${Math.floor(100 * value / max)}% of ${size(max)}`, meter);
 }
 
 function nodeState(n) {
-  if (n.copied_percent === undefined) return stateBadge(n.state);
+  if (n.copied_percent === undefined) return badge(n.state, NODE_STYLES[n.state] ?? "critical");
   const bar = html("progress", { value: n.copied_percent, max: 100 });
-  return html("label", { class: "warning" }, `copying, ${n.copied_percent} %`, bar);
+  return html("label", { class: "warning" }, `${n.state} ${n.copied_percent}%`, bar);
 }
 
 const answers = (n) =>
   n.slow ? badge(`slow: ${duration(n.answers_us)}`, "warning") : duration(n.answers_us);
 
+const disk = (n) => !n.disk || !n.live ? "–"
+  : n.disk === "ok" ? "ok" : badge(n.disk.replace("_", " "), n.disk === "full" ? "critical" : "warning");
+
+// A column with a fourth element is shown if that holds for some node.
+const hasLoad = (n) => n.load.reads_per_s !== null;
 const NODE_COLUMNS = [
   ["Node", (n) => html("b", {}, n.node)],
   ["State", nodeState],
   ["Address", (n) => n.address],
-  ["TEE", (n) => n.tee],
-  ["Reads/s", (n) => amount(n.load.reads_per_s), "number"],
-  ["Writes/s", (n) => amount(n.load.writes_per_s), "number"],
-  ["Write p99", (n) => duration(n.load.write_p99_us), "number"],
-  ["Answers peers in", answers, "number"],
-  ["Keys", (n) => amount(n.keys), "number"],
-  ["Enclave memory", (n) => memory(n.enclave_used, n.enclave_limit)],
-  ["Host memory", (n) => memory(n.host_used, n.host_limit)],
+  ["Zone", (n) => n.zone || "–", "labelled", (n) => n.zone],
+  ["TEE", (n) => n.tee, "detail"],
+  ["Reads/s", (n) => amount(n.load.reads_per_s), "number detail", hasLoad],
+  ["Writes/s", (n) => amount(n.load.writes_per_s), "number detail", hasLoad],
+  ["Write p99", (n) => duration(n.load.write_p99_us), "number detail", hasLoad],
+  ["Answers peers in", answers, "number detail", hasLoad],
+  ["Keys", (n) => amount(n.keys), "number labelled", (n) => n.host_limit],
+  ["Enclave memory", (n) => memory(n.enclave_used, n.enclave_limit), "detail", (n) => n.host_limit],
+  ["Host memory", (n) => memory(n.host_used, n.host_limit), "labelled", (n) => n.host_limit],
+  ["Disk", disk, "labelled", (n) => n.disk],
 ];
 
 function alarm(a) {
-  const where = a.nodes.length ? ` (node ${a.nodes.join(", ")})` : "";
+  const named = a.nodes.length > 0 && !a.name.includes("PROTECT");
+  const where = named ? ` (node${a.nodes.length > 1 ? "s" : ""} ${a.nodes.join(", ")})` : "";
   return html("li", { class: `alarm ${a.severity}` }, html("b", {}, a.name), `${where}: ${a.text}`);
 }
 
+// Lost writes are as loud as a lost majority, also once the cluster serves again.
+function verdict(s) {
+  const [title, style] = VERDICTS[s.state] ?? VERDICTS.unknown;
+  const worst = s.alarms.find((a) => a.severity === "critical");
+  return s.majority && worst ? [`${title}, but ${worst.name}`, "critical"] : [title, style];
+}
+
 function figures(s) {
-  return Object.entries({
-    "Reads/s": amount(s.load.reads_per_s),
-    "Writes/s": amount(s.load.writes_per_s),
-    "Failed/s": amount(s.load.failed_per_s),
-    "Write p99": duration(s.load.write_p99_us),
-    "Keys": amount(s.keys),
-    "Nodes that answer": `${s.nodes.filter((n) => n.up).length} of ${s.nodes.length}`,
-  }).map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value)));
+  const live = s.nodes.filter((n) => n.live).length, down = s.majority ? "" : "critical";
+  const served = s.state === "unknown" ? "–" : `${Math.floor(100 - 100 * s.slots_unserved / SLOTS)}%`;
+  return [
+    ["Keys served", served, down],
+    ["Live nodes", `${live} of ${s.nodes.length}`, down || (live < s.nodes.length ? "warning" : "")],
+    ["Failed/s", amount(s.load.failed_per_s), s.load.failed_per_s > 0 ? down || "warning" : ""],
+    ["Reads/s", amount(s.load.reads_per_s), ""],
+    ["Writes/s", amount(s.load.writes_per_s), ""],
+    ["Write p99", duration(s.load.write_p99_us), ""],
+    ["Keys", amount(s.keys), "total"],
+  ].map(([name, value, style]) =>
+    html("div", { class: style }, html("dt", {}, name), html("dd", {}, value)));
+}
+
+const facts = (s) => s.facts.flatMap((f) =>
+  [html("dt", {}, f.name), html("dd", { class: f.good ? "" : "warning" }, f.text)]);
+
+// A card with nothing to say takes no room.
+function card(id, isShown, fill) {
+  document.getElementById(id).closest("section").hidden = !isShown;
+  if (isShown) fill(id);
 }
 
 function groups(s) {
-  const up = new Set(s.nodes.filter((n) => n.up).map((n) => n.node));
+  const up = new Set(s.nodes.filter((n) => n.live).map((n) => n.node));
   const replica = (note, style) => (n) =>
     up.has(n) ? badge(`${n}${note}`, style) : badge(`${n} silent`, "critical");
   return (s.groups ?? []).map((g, i) => html("li", {}, quiet(`group ${i}`),
@@ -77,7 +111,6 @@ function groups(s) {
 }
 
 function hotKeys(keys) {
-  if (!keys) return quiet("Hidden. The owner can start the console with --keys.");
   if (!keys.length) return quiet("No key stands out.");
   return html("table", {}, ...rows([
     ["Key", (k) => html("code", {}, k.key)],
@@ -86,7 +119,6 @@ function hotKeys(keys) {
 }
 
 function auditLog(audit) {
-  if (!audit?.log) return quiet(audit?.error ?? "The CAS does not answer.");
   return html("table", {}, ...rows([
     ["Entry", (e) => e.seq],
     ["Time (UTC)", (e) => e.at.replace("T", " ").replace("Z", "")],
@@ -97,27 +129,33 @@ function auditLog(audit) {
 }
 
 function render(s) {
-  document.title = `${s.cluster}: ${s.state}`;
+  const [title, style] = verdict(s), hasHistory = s.history.some((h) => h.load.reads_per_s !== null);
+  const notShown = [...s.not_shown];
+  if (!s.audit?.log) notShown.push(`the audit log: ${s.audit?.error ?? "the CAS does not answer"}`);
+  document.title = `${s.cluster}: ${title}`;
   document.querySelector("main").hidden = false;
+  document.getElementById("verdict").className = `wide ${style}`;
   show("cluster", s.cluster);
-  show("state", stateBadge(s.state));
+  show("state", title);
   show("advice", s.advice);
   show("updated", `epoch ${s.epoch ?? "unknown"}, as of ${clock(s.time_ms)}`);
   show("alarms", ...s.alarms.map(alarm));
   show("figures", ...figures(s));
-  show("nodes", ...rows(NODE_COLUMNS, s.nodes));
-  show("groups", ...groups(s));
-  show("keys", hotKeys(s.hot_keys));
-  show("audit", auditLog(s.audit));
-  plot("throughput", s.history, [
+  show("nodes", ...rows(NODE_COLUMNS.filter(([, , , needs]) => !needs || s.nodes.some(needs)), s.nodes));
+  show("facts", ...facts(s));
+  show("not-shown", ...notShown.map((text) => html("li", {}, `Not shown: ${text}`)));
+  card("groups", s.groups?.length > 1, (id) => show(id, ...groups(s)));
+  card("keys", s.hot_keys, (id) => show(id, hotKeys(s.hot_keys)));
+  card("audit", s.audit?.log, (id) => show(id, auditLog(s.audit)));
+  card("throughput", hasHistory, (id) => plot(id, s.history, [
     { name: "reads", field: "reads_per_s", style: "first" },
     { name: "writes", field: "writes_per_s", style: "second" },
     { name: "failed", field: "failed_per_s", style: "critical" },
-  ], amount);
-  plot("latency", s.history, [
+  ], amount));
+  card("latency", hasHistory, (id) => plot(id, s.history, [
     { name: "median", field: "write_p50_us", style: "first" },
     { name: "99th percentile", field: "write_p99_us", style: "second" },
-  ], duration);
+  ], duration));
 }
 
 let state = null, paused = false;
@@ -144,7 +182,8 @@ async function refresh() {
   document.getElementById("trouble").hidden = !trouble;
   if (trouble) {
     document.title = "Avocado: out of date";
-    show("state", badge("unknown", "notice"));
+    document.getElementById("verdict").className = "wide notice";
+    show("state", "unknown");
     show("advice");
     state = null;
   } else {
