@@ -51,6 +51,7 @@ struct call {
     bool is_done, is_first_of_write, is_last_of_write;
     bool is_shared; /* The pipeline and a MULTI both have to release it. */
     unsigned pending;
+    uint64_t began_us;
     uint64_t ends_at; /* in the bytes that the session has received */
     struct reply reply;
     call_then *then;

@@ -14,6 +14,7 @@
 
 #include "client/avocado.h"
 #include "common/eviction.h"
+#include "common/latency.h"
 #include "common/limits.h"
 #include "common/plant.h"
 #include "common/siphash.h"
@@ -110,6 +111,7 @@ struct engine_counters {
     uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
     uint64_t batches, batched_commands, batches_split;
+    struct latency reads, writes, execs;
 };
 
 struct engine {
@@ -120,7 +122,7 @@ struct engine {
     uint32_t pid, connections_max;
     unsigned plants;
     /* Kept up to date by the driver. */
-    uint64_t now_ms; /* monotonic */
+    uint64_t now_ms, now_us; /* monotonic */
     int64_t unix_us;
     bool default_has_password;
 

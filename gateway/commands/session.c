@@ -227,6 +227,20 @@ static void note_reply(struct session *s, const struct call *c)
     }
 }
 
+/* The clock is read once in a turn of the loop, so timing a command takes no system call. */
+static void note_latency(struct engine *e, const struct call *c)
+{
+    const unsigned flags = c->command == NULL || c->stage == CALL_QUEUED ? 0 : c->command->flags;
+    struct latency *kind = c->multi != NULL               ? &e->counters.execs
+                           : (flags & COMMAND_WRITE) != 0 ? &e->counters.writes
+                           : (flags & COMMAND_READ) != 0  ? &e->counters.reads
+                                                          : NULL;
+
+    if (kind != NULL) {
+        latency_add(kind, e->now_us - c->began_us);
+    }
+}
+
 static void retire_calls(struct session *s)
 {
     struct call *c;
@@ -237,6 +251,7 @@ static void retire_calls(struct session *s)
         s->calls_n--;
         s->calls_bytes -= c->size;
         note_reply(s, c);
+        note_latency(s->engine, c);
         if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
             struct reply queued = {.buffer = s->output};
 

@@ -40,7 +40,8 @@ void gateway_awake(struct gateway *g)
     if (!g->has_news) {
         g->has_news = true;
         g->engine.unix_us = (int64_t)(clock_wall_ns() / 1000);
-        g->engine.now_ms = clock_now_ms();
+        g->engine.now_us = clock_now_ns() / 1000;
+        g->engine.now_ms = g->engine.now_us / 1000;
     }
 }
 
@@ -153,6 +154,12 @@ static bool on_metrics(void *arg, const struct metrics *m)
     PUT_COUNTER(logins_failed);
     PUT_COUNTER(protocol_errors);
     PUT("buffer_bytes", g->engine.allocator.used);
+#define PUT_TIMES(name, l)                                                                         \
+    (void)json_object_set_new(all, name,                                                           \
+                              metrics_latency_json((l).buckets, LATENCY_BUCKETS, (l).sum_us))
+    PUT_TIMES("read", n->reads);
+    PUT_TIMES("write", n->writes);
+    PUT_TIMES("exec", n->execs);
     metrics_section(m, "gateway", all);
     json_decref(all);
     return !g->is_ending && accounts_any_ready(g);

@@ -21,9 +21,26 @@ groups:
         expr: >-
           histogram_quantile(0.99, sum without (shard)
           (rate(avocado_latency_write_seconds_bucket[5m])))
+      - record: avocado:gateway_read_seconds:p99
+        expr: histogram_quantile(0.99, rate(avocado_gateway_read_seconds_bucket[5m]))
+      - record: avocado:gateway_write_seconds:p99
+        expr: histogram_quantile(0.99, rate(avocado_gateway_write_seconds_bucket[5m]))
+      # No daemon answers, or no node does any more. A CAS that answers knows better.
+      - record: avocado:cluster_down
+        expr: >-
+          (max by (job) (up{job=~"avocado.*"}) == 0 or max by (job) (avocado_up) == 0 or
+          (max by (job) (max_over_time(avocado_node_ready[1d])) unless
+          max by (job) (avocado_node_ready))) unless max by (job) (avocado_cas_condition)
+
+      - alert: AvocadoClusterDown
+        expr: avocado:cluster_down
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No node and no CAS of {{ $labels.job }} answers.
 
       - alert: AvocadoDaemonDown
-        expr: up{job=~"avocado.*"} == 0 or avocado_up == 0
+        expr: (up{job=~"avocado.*"} == 0 or avocado_up == 0) unless on (job) avocado:cluster_down
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -87,6 +104,13 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} uses more than 80 % of its host memory.
 
+      - alert: AvocadoGroupsWithoutMemory
+        expr: avocado_node_slots_lacking > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.node }} has no enclave memory for some of its groups.
+
       - alert: AvocadoDiskFilling
         expr: >-
           avocado_disk_left_bytes / avocado_disk_size_bytes < 0.2 or
@@ -131,6 +155,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: One write in a hundred takes more than 50 ms at node {{ $labels.node }}.
+
+      - alert: AvocadoGatewayCommandsFail
+        expr: >-
+          rate(avocado_gateway_commands_unavailable_total[5m]) +
+          rate(avocado_gateway_commands_indeterminate_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Commands fail at the gateway {{ $labels.instance }}.
+
+      - alert: AvocadoGatewaySlow
+        expr: avocado:gateway_read_seconds:p99 > 0.05 or avocado:gateway_write_seconds:p99 > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            One read in a hundred takes more than 50 ms, or one write 100 ms, at the gateway
+            {{ $labels.instance }}.
+
+      - alert: AvocadoGatewayFull
+        expr: rate(avocado_gateway_connections_refused_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The gateway {{ $labels.instance }} refuses connections beyond its limit.
 
       - alert: AvocadoNodeRestarts
         expr: changes(avocado_node_incarnation[30m]) > 2

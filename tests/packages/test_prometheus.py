@@ -16,8 +16,14 @@ RULES = (SHIPPED / "rules.yml").read_text()
 OPTIONAL = re.compile(r"avocado_(cas_collateral|cas_backup|cas_disks|zone_|up$)")
 # For each alert: series with a sample a minute that must raise it, and no other.
 TROUBLES = {
-    "DaemonDown": {'up{job="avocado"}': "0"},
+    "ClusterDown": {f'up{{job="avocado",instance="{i}"}}': "0" for i in "ab"},
+    "DaemonDown": {'up{job="avocado",instance="a"}': "0", 'up{job="avocado",instance="b"}': "1"},
+    "GroupsWithoutMemory": {"avocado_node_slots_lacking": "64"},
+    "GatewayCommandsFail": {f"avocado_gateway_commands_{how}_total": "0+9" for how in ("unavailable", "indeterminate")},
+    "GatewaySlow": {f'avocado_gateway_read_seconds_bucket{{le="{le}"}}': "0+9" for le in ("0.131072", "+Inf")},
+    "GatewayFull": {"avocado_gateway_connections_refused_total": "0+1"},
     "Degraded": {"avocado_cas_condition": "1"},
+    "ZoneAtRisk": {"avocado_zone_slots_at_risk": "64"},
     "NoMajority": {"avocado_node_slots_unserved": "64"},
     "DataLost": {"avocado_cas_condition": "3"},
     "Divergence": {"avocado_abd_divergences_total": "1"},
@@ -65,14 +71,14 @@ class Prometheus(ReleaseCase):
         port = free_ports(7)
         web = port + 6
         config = re.sub(r"947(\d)", lambda m: str(port + int(m[1])), (SHIPPED / "prometheus.yml").read_text())
-        (self.dir / "prometheus.yml").write_text(config.replace("15s", "2s"))
+        (self.dir / "prometheus.yml").write_text(config.replace("15s", "2s").replace("# - 127", "- 127"))
         shutil.copy(SHIPPED / "rules.yml", self.dir)
         dashboard = (SHIPPED / "dashboard.json").read_text().replace("$job", "avocado").replace("$__rate_interval", "1m")
-        with Cluster("--durable", env={"AVOCADO_METRICS": str(port)}) as c, running(
+        with Cluster("--durable", "--redis", "any", env={"AVOCADO_METRICS": str(port)}) as c, running(
                 "prometheus", f"--config.file={self.dir}/prometheus.yml", f"--storage.tsdb.path={self.dir}/data",
                 f"--web.listen-address=127.0.0.1:{web}", "--log.level=error"):
             self.expect(c.avocado("put", "k", "v"), OK)
-            self.eventually("five daemons are scraped", lambda: len(query("up == 1")) == 5)
+            self.eventually("six daemons are scraped", lambda: len(query("up == 1")) == 6)
             panels = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
             for expression in *panels, *set(re.findall(r"avocado_\w+", RULES)), "avocado:certificate:days_left > 1":
                 self.eventually(expression, lambda: query(expression) or OPTIONAL.search(expression))

@@ -10,8 +10,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from cluster import BUILD, OK, USAGE, Case, Cluster, run
-from watching import CAS, LAS, NODE, free_ports, get, metric
+from cluster import BUILD, HANG_S, OK, USAGE, Case, Cluster, run
+from gateway import Connection
+from watching import CAS, GATEWAY, LAS, NODE, free_ports, get, metric
 
 
 class Ports(Case):
@@ -42,6 +43,16 @@ class Ports(Case):
             c.kill(1)
             c.kill(2)
             self.eventually("not ready without a majority", lambda: 503 in [get(p, "/ready")[0] for p in nodes])
+
+    def test_the_gateway_times_reads_writes_and_transactions(self):
+        port = free_ports(4)
+        with Cluster("--redis", "any", nodes=1, env={"AVOCADO_METRICS": str(port)}) as c, Connection(
+                socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())), HANG_S)) as redis:
+            for line in "SET k 1", "INCR k", "GET k", "GET k", "GET k", "PING", "MULTI", "GET k", "INCR k", "EXEC":
+                redis(*line.split())
+            for kind, count in ("read", 3), ("write", 2), ("exec", 1):
+                self.assertEqual(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_count"), count)
+                self.assertGreater(metric(port + GATEWAY, f"avocado_gateway_{kind}_seconds_sum"), 0)
 
     def test_in_split_mode_the_host_serves_and_names_the_address(self):
         port = free_ports(6)
