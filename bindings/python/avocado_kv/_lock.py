@@ -7,7 +7,7 @@ import math
 import os
 import random
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from . import _operations as operations
@@ -35,7 +35,8 @@ class _Base:
         self._timeout = math.inf if timeout is None else to_seconds(timeout)
         if not self._timeout >= 0:
             raise ValueError(f"timeout is {timeout}; it must be None, or 0 or more seconds")
-        self._key, self._ttl, self._generation = to_bytes(key), ttl, lambda: client.generation
+        self._key, self._ttl = to_bytes(key), ttl
+        self._generation: Callable[[], int] = lambda: client.generation
         self._fence = self._key + b":fence" if fence is None else to_bytes(fence)
         if self._fence == self._key:
             raise ValueError("fence must be another key than the lock")
@@ -149,8 +150,12 @@ class Lock(_Base):
         try:
             step = next(steps)
             while True:
+                if not isinstance(step, Operation):
+                    time.sleep(step)
+                    step = next(steps)
+                    continue
                 try:
-                    result = self._client._run(step) if isinstance(step, Operation) else time.sleep(step)
+                    result = self._client._run(step)
                 except Error as error:
                     step = steps.throw(error)
                 else:
