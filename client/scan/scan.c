@@ -18,7 +18,7 @@
 
 enum {
     PREFETCH_ABOVE = 2 * BATCH_KEYS_MAX, /* keys that are still wanted */
-    PREFETCH_LATE_MS = 100,
+    PREFETCH_LATE_MS = 100,              /* beyond the two round trips of a page */
 };
 
 static struct bytes low(const struct avo_scan *s)
@@ -175,7 +175,8 @@ static void on_page(void *owner, uint32_t which, const struct core_completion *d
     /* No packet moves while the application is busy elsewhere. A prefetch that has waited through
      * that may have timed out, and it is unknown from when its times to live count. */
     if (t->is_prefetch && (s->ttls || t->status != AVO_OK) &&
-        clock_now_ms() - t->asked_ms > PREFETCH_LATE_MS) {
+        clock_now_ms() - t->asked_ms >
+            PREFETCH_LATE_MS + 2 * core_round_trip_ns(s->client->core) / 1000000) {
         t->status = AVO_OK;
     } else if (t->status == AVO_OK) {
         take_page(t, done->value);
