@@ -195,8 +195,8 @@ static struct trips *open_rivals(uint64_t rtt_ns, uint64_t seed)
     struct swarm s = trips_swarm(3, rtt_ns);
 
     s.clients_n = 6;
-    for (uint8_t i = 0; i < s.clients_n; i++) {
-        s.zones.of_client[i] = i % 3;
+    for (uint32_t i = 0; i < s.clients_n; i++) {
+        s.zones.of_client[i] = (uint8_t)(i % 3);
     }
     return trips_open(&s, seed);
 }
