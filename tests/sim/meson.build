@@ -139,7 +139,7 @@ foreach aimed : [
     ['convoys', 'rides-unplanned', 'replica', '3000'],
     ['convoys', 'ride-is-done', 'replica', '3000'],
     ['convoys', 'lane-after-failure', 'replica', '3000'],
-    ['txns', 'relay-unjudged', 'replica', '3000'],
+    ['races', 'relay-unjudged', 'replica', '3000'],
     ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
