@@ -2,7 +2,6 @@
 /* A process of a replica, from its start until all its memory is lost. */
 #include "common/check.h"
 #include "sim/faults/allocations.h"
-#include "sim/faults/cache.h"
 #include "sim/faults/plants.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/splits.h"
@@ -135,7 +134,6 @@ uint8_t process_start(struct run *r, const struct birth *b)
     }
     config.store_master = sessions_secret(r, NOBODY, NOBODY, boot);
     shards_init(r, e, &config);
-    cache_share(r, replica_store(e->replica));
     allocations_pause(true);
     is_attached = power_attach(r, process);
     allocations_pause(false);

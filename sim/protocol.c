@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/check.h"
 #include "sim/batches.h"
-#include "sim/faults/cache.h"
 #include "sim/faults/shortage.h"
 #include "sim/faults/tamper.h"
 #include "trusted/crypto/kdf.h"
@@ -95,7 +94,7 @@ static void open_node(struct run *r, struct protocol *c, uint8_t i)
     sha256(&(struct bytes){(const uint8_t *)seed, sizeof(seed)}, 1, store.master.b);
     store.heap = abd.heap = n->heap;
     CHECK(store_init(&store, &n->store) == OK);
-    cache_share(r, n->store);
+    shortage_set_limit(r, n->store);
     abd.store = n->store;
     CHECK(abd_init(&abd, &n->abd) == OK);
     abd_set_eviction(n->abd, &s->eviction);

@@ -55,6 +55,7 @@ struct swarm {
     uint64_t collect_ns;                 /* between two rounds of collection; 0: there is none */
     uint64_t key_packets;                /* level replica */
     size_t heap_bytes, arena_bytes;
+    size_t spare_bytes; /* The part of the arena beyond its limit (STORE-29). */
     uint32_t clients_n, keys_n, ops_n;
     uint32_t get_chance, delete_chance, sticky_chance, rmw_chance, batch_chance;
     enum history_flavour flavours[KEYS_MAX];

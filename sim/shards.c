@@ -3,7 +3,7 @@
 
 #include "common/check.h"
 #include "sim/faults/allocations.h"
-#include "sim/faults/paged.h"
+#include "sim/faults/shortage.h"
 #include "sim/replicas.h"
 
 struct replica *shards_at(const struct end *e, uint32_t shard)
@@ -33,7 +33,7 @@ void shards_init(const struct run *r, struct end *e, const struct replica_config
         while (replica_init(&c, c.shard == 0 ? &e->replica : &e->second) != OK) {
             CHECK(allocations_met()->failed_n != 0);
         }
-        paged_share(r, replica_store(shards_at(e, c.shard)));
+        shortage_set_limit(r, replica_store(shards_at(e, c.shard)));
         replica_plant(shards_at(e, c.shard), r->plants);
     }
 }

@@ -401,7 +401,12 @@ void swarm_draw(struct swarm *s, const struct run_spec *spec)
         s->arena_bytes = (size_t)(spec->level == LEVEL_PROTOCOL ? 2 : 4) << 20;
     }
     if (s->tight && s->ballast) {
-        s->arena_bytes = (size_t)3
-                         << 16; /* A span each for ballast, for clients, and in reserve. */
+        /* A span each for ballast, for clients, and in reserve. Transactions add values of other
+         * classes, which a new member needs further spans for, as a node has them. */
+        s->spare_bytes = s->txn.clients_n != 0 ? (size_t)1 << 20 : 0;
+        s->arena_bytes = ((size_t)3 << 16) + s->spare_bytes;
+    }
+    if (s->is_cache || s->paged) {
+        s->spare_bytes = s->arena_bytes / 2;
     }
 }

@@ -42,13 +42,6 @@ void cache_draw(struct swarm *s, struct prng *p)
     s->datagram_bytes = DATAGRAM_MAX;
 }
 
-void cache_share(const struct run *r, struct store *store)
-{
-    if (r->swarm.is_cache) {
-        store_share(store, r->swarm.arena_bytes / 2, r->swarm.arena_bytes / 2);
-    }
-}
-
 static bool sow_one(struct run *r, bool is_filler, uint32_t i)
 {
     static const uint8_t value[SOWN_VALUE];

@@ -12,8 +12,6 @@
 
 /* Draws the policy, and small memories. */
 void cache_draw(struct swarm *s, struct prng *p);
-/* For a store that holds nothing yet: half of its arena is spare, as in a node. */
-void cache_share(const struct run *r, struct store *store);
 void cache_sow(struct run *r);
 /* Before a client's operation: fills some of the room that eviction has made. */
 void cache_press(struct run *r);

@@ -17,14 +17,7 @@ _Static_assert(PHASES == sizeof(((struct run *)0)->paged_n) / sizeof(uint32_t), 
 
 static uint64_t limit_of(const struct run *r)
 {
-    return r->swarm.arena_bytes / 2;
-}
-
-void paged_share(const struct run *r, struct store *store)
-{
-    if (r->swarm.paged) {
-        store_share(store, limit_of(r), limit_of(r));
-    }
+    return r->swarm.arena_bytes - r->swarm.spare_bytes;
 }
 
 static struct bytes key_of(enum phase phase, uint32_t i, uint8_t to[static LONG_KEY])

@@ -9,8 +9,6 @@
 
 #include "sim/run.h"
 
-/* For a store that holds nothing yet. */
-void paged_share(const struct run *r, struct store *store);
 /* The run fails if a store refuses a value while less than 85 % of its limit is live. */
 void paged_sow(struct run *r);
 /* The run fails unless every voter holds all of those keys with their values, and no get or delete

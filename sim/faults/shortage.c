@@ -64,6 +64,15 @@ bool squeeze_release(struct run *r, const struct heap *heap)
 
 /* ---- host memory ---- */
 
+void shortage_set_limit(const struct run *r, struct store *store)
+{
+    const uint64_t limit = r->swarm.arena_bytes - r->swarm.spare_bytes;
+
+    if (r->swarm.spare_bytes != 0) {
+        store_share(store, limit, limit);
+    }
+}
+
 void shortage_compact(struct run *r)
 {
     for (uint8_t node = 0; r->swarm.tight && node < r->swarm.hosts_n; node++) {

@@ -16,6 +16,8 @@ void squeeze_end(struct run *r, uint8_t node);
 /* Ends the squeeze of this heap. Returns whether there was one. */
 bool squeeze_release(struct run *r, const struct heap *heap);
 
+/* For a store that holds nothing yet. */
+void shortage_set_limit(const struct run *r, struct store *store);
 /* A step of the compaction that shards do between polls; all of it once the faults have stopped. */
 void shortage_compact(struct run *r);
 
