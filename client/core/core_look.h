@@ -20,7 +20,7 @@
 #include "trusted/wire/look_wire.h"
 
 enum {
-    LOOKS_MAX = 64, /* under way */
+    LOOKS_MAX = 256, /* under way; with many groups each holds only a few keys */
     LOOK_CALLS_MAX = 3,
     LOOK_COOKIE = 0x80, /* in the byte of a cookie that says which call it is */
 };

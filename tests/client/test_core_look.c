@@ -118,6 +118,31 @@ static void test_gets_of_one_moment_share_a_look(void **state)
     world_close(w);
 }
 
+/* With many groups few gets share a look. Through coordinators they would cost several times as
+ * much, and more nodes would not do more of them. */
+static void test_gets_that_share_no_look_need_no_coordinator(void **state)
+{
+    enum { GETS = 200 };
+    struct world *w = world_open(
+        &(struct world_setup){.seed = 3, .shards = 4, .in_flight_max = GETS, .looks = true});
+    struct core_completion done;
+
+    (void)state;
+    for (int i = 0; i < GETS; i++) {
+        char key[8];
+
+        (void)snprintf(key, sizeof(key), "k%d", i);
+        world_get(w, key, 1000);
+        assert_false(world_run(w, w->now_ns + 1, &done));
+    }
+    for (int i = 0; i < GETS; i++) {
+        assert_int_equal(world_one(w, 1000).status, ERR_NOT_FOUND);
+    }
+    assert_int_equal(looks(w), 2 * GETS);
+    assert_int_equal(gets(w), 0);
+    world_close(w);
+}
+
 /* More than fit an answer of one datagram, by what the client has learned of their length. */
 static void test_long_values_travel_in_several_looks(void **state)
 {
@@ -511,6 +536,7 @@ int main(void)
         cmocka_unit_test(test_clients_spread_over_equal_nodes),
         cmocka_unit_test(test_absent_deleted_and_empty),
         cmocka_unit_test(test_gets_of_one_moment_share_a_look),
+        cmocka_unit_test(test_gets_that_share_no_look_need_no_coordinator),
         cmocka_unit_test(test_long_values_travel_in_several_looks),
         cmocka_unit_test(test_values_live_until_release),
         cmocka_unit_test(test_who_differs_is_not_believed),
