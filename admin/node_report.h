@@ -15,6 +15,7 @@ struct node_report {
     bool is_refused; /* for lack of rights */
     bool may_vote;
     bool is_protected;
+    bool evicts, is_eviction_blocked;
     char state[24], tee[24];
     uint64_t copied_keys;
     uint64_t installed;            /* the epoch that all its shards work under */
@@ -28,11 +29,10 @@ struct node_report {
     uint64_t certificate_issued, certificate_until; /* Unix time */
     uint64_t keys_lost;        /* that it held in pages which its host destroyed (STORE-18) */
     uint64_t evicted, overdue; /* keys that it has had evicted; that have expired and wait */
-    bool evicts, is_eviction_blocked;
-    uint64_t divergences;   /* keys that were met with other values under equal tags */
-    char diverged_from[64]; /* nodes, with commas between */
-    json_t *json;           /* the whole report, or NULL */
-    char why[256];          /* when it is not up */
+    uint64_t divergences;      /* keys that were met with other values under equal tags */
+    char diverged_from[64];    /* nodes, with commas between */
+    json_t *json;              /* the whole report, or NULL */
+    char why[256];             /* when it is not up */
 };
 
 /* Asks the node at `place`. node_report_free. */

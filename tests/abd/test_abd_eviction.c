@@ -77,7 +77,7 @@ static void test_prefixes(void **state)
 static void test_keys_with_a_time_to_live(void **state)
 {
     (void)state;
-    for (uint8_t mode = EVICTION_VOLATILE_LRU; mode <= EVICTION_VOLATILE_TTL; mode++) {
+    for (uint8_t mode = EVICTION_VOLATILE_LRU; mode <= (uint8_t)EVICTION_VOLATILE_TTL; mode++) {
         struct world *w = open_cache(0, (struct eviction){.mode = mode});
 
         assert_int_equal(fill(w, "lasting", 0, 200, VALUE, 0), OK);
@@ -257,7 +257,7 @@ static void test_the_index_fills_memory(void **state)
         for (uint32_t i = full; i < full + (is_enclave ? 20000 : 1000); i++) {
             assert_int_equal(put(w, long_key(i), 0, 0), OK);
             pass_ns(w, MS / 10);
-            assert_true(stats_of(w, 0).keys > full / 4 * 3);
+            assert_true(stats_of(w, 0).keys > (uint64_t)full / 4 * 3);
         }
         assert_true(world_counters(w, 0)->evicted > 0);
         world_close(w);

@@ -289,7 +289,7 @@ static void test_random_copies_are_complete(void **state)
         struct rebuild *r;
 
         for (uint8_t node = 0; node < w->n; node++) {
-            for (uint64_t n = prng_below(&p, 2 * N); n > 0; n--) {
+            for (uint64_t n = prng_below(&p, UINT64_C(2) * N); n > 0; n--) {
                 put(w->nodes[node].store, (uint32_t)prng_below(&p, N), 1 + prng_below(&p, 4),
                     1 + prng_below(&p, 300));
             }

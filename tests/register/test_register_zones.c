@@ -101,7 +101,7 @@ static struct config_register founded_in(const char *zones, uint32_t factor, uin
     struct explain why;
 
     for (uint32_t i = 0; i < c.members_n; i++) {
-        register_set_zone(&r, i + 1, (char[]){zones[i] == '-' ? '\0' : zones[i], '\0'});
+        register_set_zone(&r, i + 1, (char[]){(char)(zones[i] == '-' ? '\0' : zones[i]), '\0'});
     }
     c.replication_factor = factor;
     c.groups_n = groups_n;

@@ -348,8 +348,8 @@ static void test_writes_under_way_do_not_pass_the_limit(void **state)
     const uint64_t limit = MIB / 2;
 
     (void)state;
-    assert_in_range(fill_at_once(limit, 0), limit / 8 * 7, limit + 2 * BATCH_BYTES);
-    assert_true(fill_at_once(limit, STORE_PLANT_ALL_AT_ONCE) > limit + 2 * BATCH_BYTES);
+    assert_in_range(fill_at_once(limit, 0), limit / 8 * 7, limit + UINT64_C(2) * BATCH_BYTES);
+    assert_true(fill_at_once(limit, STORE_PLANT_ALL_AT_ONCE) > limit + UINT64_C(2) * BATCH_BYTES);
 }
 
 /* Writes into one store alone until it would refuse a peer, as if the others had missed it all. */

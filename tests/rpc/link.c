@@ -59,7 +59,9 @@ static void tcp_acked(struct tcp_flow *t, uint64_t segment, uint64_t now_ns)
     if (has_gap) {
         t->before_loss = t->window;
         t->reno = t->window = t->window > 6 ? t->window * 0.7 : 4;
-        for (t->k = 0; t->k * t->k * t->k < t->before_loss * 0.75; t->k += 0.01) {
+        t->k = 0;
+        while (t->k * t->k * t->k < t->before_loss * 0.75) {
+            t->k += 0.01;
         }
         t->lost_ns = now_ns;
         t->recovered = t->next;

@@ -237,8 +237,8 @@ static uint64_t share_beside_tcp(uint64_t depth_ns, bool is_first, unsigned plan
     net_run(n, 0, 1000 * MS);
     n->bytes = n->tcp.bytes = 0;
     net_run(n, 4, 7000 * MS);
-    ours = n->bytes / (7 * 62500);
-    theirs = n->tcp.bytes / (7 * 62500);
+    ours = n->bytes / (UINT64_C(7) * 62500);
+    theirs = n->tcp.bytes / (UINT64_C(7) * 62500);
     print_message("queue of %u ms: %u %%, TCP %u %%\n", (unsigned)(depth_ns / MS), (unsigned)ours,
                   (unsigned)theirs);
     assert_true(theirs >= 30 && ours + theirs >= 90);

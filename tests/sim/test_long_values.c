@@ -34,7 +34,7 @@ static void long_values_wait_for_small_memory(void **state)
     struct trips *t;
 
     (void)state;
-    s.heap_bytes = 8 * MIB;
+    s.heap_bytes = (size_t)8 * MIB;
     s.clients_n = 2;
     t = trips_open(&s, 1);
     assert_int_equal(trips_load(t, load).failed_n, 0);

@@ -48,7 +48,7 @@ static void test_long_blocks_fit_beside_a_paged_index(void **state)
     struct fixture f;
 
     (void)state;
-    fixture_open(&f, &(struct fixture_options){HEAP, 32 * MIB, 0, 1, 0});
+    fixture_open(&f, &(struct fixture_options){HEAP, UINT64_C(32) * MIB, 0, 1, 0});
     for (uint32_t i = 0; i < KEYS; i++) {
         put(&f, i, 1);
         put(&f, (uint32_t)prng_below(&p, i / 4 + 1), 2 + i);

@@ -54,7 +54,7 @@ static void open_world(uint64_t seed, uint64_t limit, uint64_t spare, size_t lea
     w.limit = limit;
     w.sealed = w.ts = w.n = w.next = 0;
     draw_bytes(&w.prng, pattern, sizeof(pattern));
-    fixture_open(&w.f, &(struct fixture_options){8 * MIB, limit + spare, 0, 1, leaves});
+    fixture_open(&w.f, &(struct fixture_options){(size_t)8 * MIB, limit + spare, 0, 1, leaves});
     store_share(w.f.store, limit, limit);
 }
 

@@ -313,7 +313,7 @@ static bool begin_empty(struct config_register *r, uint32_t group)
 
 static RESULT give_up(struct config_register *r, struct explain *why)
 {
-    bool lost[GROUPS_MAX], any = false;
+    bool lost[GROUPS_MAX] = {0}, any = false;
 
     for (uint32_t g = 0; g < r->current.groups_n; g++) {
         lost[g] = register_majority_lost(r, g);
