@@ -88,7 +88,8 @@ test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
 first_seeds = {'short-pauses': '126',
     'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
     'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
-    'copy-loses-name': '984', 'disk-forgets': '239', 'rejoin-round': '7315'}
+    'copy-loses-name': '1093', 'disk-forgets': '239', 'rejoin-round': '8479',
+    'plan-unchecked': '1106', 'own-vote-unflushed': '357', 'answers-late': '453'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
