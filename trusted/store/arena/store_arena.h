@@ -218,6 +218,7 @@ static inline struct store_cursor store_cursor_at(uint8_t *at, const uint32_t *e
 static inline uint8_t *store_cursor_next(struct store_cursor *c, size_t *n)
 {
     if (c->left == 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): one piece has SIZE_MAX left. */
         c->at = c->base + (uint64_t)store_extent_page(*c->next) * STORE_PAGE;
         c->left = (size_t)store_extent_len(*c->next++) * STORE_PAGE;
     }
