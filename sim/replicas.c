@@ -246,7 +246,18 @@ static void on_tick(struct run *r, struct replicas *c, struct event *e)
     uint8_t number = (uint8_t)e->a;
     struct end *end = &c->ends[number];
 
-    if (e->at_ns < end->timer_at_ns || !replicas_awake(r, number, e)) {
+    if (e->at_ns < end->timer_at_ns) {
+        return;
+    }
+    if (!replicas_awake(r, number, e)) {
+        /* The tick comes again when the pause is over. If that ends early, so may the timer. */
+        if (is_alive(c, number) && is_process(number)) {
+            const uint64_t until_ns = r->paused_until_ns[end->host];
+
+            if (!end->is_ghost && until_ns > r->world.now_ns) {
+                end->timer_at_ns = until_ns;
+            }
+        }
         return;
     }
     end->timer_at_ns = UINT64_MAX;

@@ -89,11 +89,17 @@ void aim_splits(struct swarm *s, struct prng *p, enum level level)
     }
     s->groups_first = s->ballast || s->paged ? 1 : (uint8_t)PICK(p, 1, 1, 2);
     s->groups_n = s->groups_first == 1 ? (uint8_t)PICK(p, 2, 4) : 4;
-    s->hosts_n = s->hosts_n < s->nodes_n + 1 && s->change != 0 ? s->nodes_n + 1 : s->hosts_n;
+    if (s->change != 0 && s->hosts_n <= s->nodes_n && s->nodes_n < NODES_MAX) {
+        s->hosts_n = s->nodes_n + 1;
+    }
     if (s->true_clocks_n != 0 && s->true_clocks_n < s->hosts_n) {
         s->true_clocks_n = s->hosts_n - 1; /* Two wrong clocks could be a majority of a group. */
     }
     s->dynamic = true;
+    s->crash = s->crashes_max = 0; /* Such a host never returns, and in the end all must vote. */
+    if (s->late_ms != 0) {
+        s->stop = 0; /* As in other calm runs: a copy from a stopped clock ends later (EXP-6). */
+    }
     s->leave = 0; /* Two that are leaving could both get a vote in a group that moves (MEM-14). */
     s->upgrades = s->holds_level_1 = false;
 }
