@@ -87,9 +87,11 @@ endforeach
 test('sim-clean-aim-caches', avocado_sim, suite: ['sim', 'aims'], timeout: 600,
     args: ['--aim', 'caches', '--seeds', '10', '--twice', '15'])
 # The longest searches begin where they last succeeded. If that seed has moved, they go on from there.
-first_seeds = {'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
+first_seeds = {'short-pauses': '126',
+    'split-drops-notes': '80', 'split-shares-keys': '35', 'split-replays-by-number': '32',
     'split-drops-state': '210', 'snapshot-strangers': '122', 'snapshot-misses-drops': '115',
-    'copy-loses-name': '984', 'disk-forgets': '239', 'rejoin-round': '7315'}
+    'copy-loses-name': '1093', 'disk-forgets': '239', 'rejoin-round': '8479',
+    'plan-unchecked': '1106', 'own-vote-unflushed': '357', 'answers-late': '453'}
 foreach aimed : [
     ['votes', 'copy-loses-name', 'replica', '5000'],
     ['offers', 'doubt-stands', 'protocol', '30000'],
@@ -140,7 +142,7 @@ foreach aimed : [
     ['convoys', 'rides-unplanned', 'replica', '3000'],
     ['convoys', 'ride-is-done', 'replica', '3000'],
     ['convoys', 'lane-after-failure', 'replica', '3000'],
-    ['txns', 'relay-unjudged', 'replica', '3000'],
+    ['races', 'relay-unjudged', 'replica', '3000'],
     ['duels', 'short-pauses', 'replica', '500'],
     ['ends', 'no-end', 'replica', '3000'],
     ['ends', 'ends-unsettled', 'replica', '3000'],
