@@ -225,6 +225,7 @@ enum avo_request_flags {
     AVO_KEEP_TTL = 2,   /* PUT: the key keeps its time to live */
     AVO_RETURN_TTL = 4, /* the result has ttl_ms; this may take one more round */
     AVO_TTL_IF_NEW = 8, /* PUT, INCR, APPEND: ttl_ms only if the key is created, else as KEEP_TTL */
+    AVO_NO_VALUE = 16,  /* GET: the result has status and version, and the value is not fetched */
 };
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
@@ -393,13 +394,17 @@ AVO_API void avo_scan_close(struct avo_scan *s);
  * reads see them, and the last write of a key counts. What a transaction has read need not fit
  * together unless its commit says AVO_OK, so commit one that only reads, too.
  *
- * It may name AVO_TXN_KEYS_MAX keys and write values of avo_value_max bytes in all. A call that
+ * It may name AVO_TXN_KEYS_LIMIT keys and write AVO_TXN_BYTES_LIMIT bytes of values. A call that
  * fails (AVO_NOT_FOUND and AVO_MISMATCH are answers) spoils the transaction: all later calls and
  * the commit say the same, and nothing is done. After commit or abort they say AVO_USAGE.
  * Many transactions may be open on a client, beside operations in flight.
  */
 struct avo_txn;
 
+#define AVO_TXN_KEYS_LIMIT 131072
+#define AVO_TXN_BYTES_LIMIT (96 << 20)
+/* A program that was linked with release 0.2 may name so many keys, and write avo_value_max bytes
+ * in all. A transaction beyond either is large: its timeout counts from its last progress. */
 #define AVO_TXN_KEYS_MAX 1024
 
 enum avo_txn_flags {
@@ -421,12 +426,12 @@ AVO_API enum avo_status avo_txn_put(struct avo_txn *t, const void *key, size_t k
                                     const void *value, size_t value_len);
 AVO_API enum avo_status avo_txn_delete(struct avo_txn *t, const void *key, size_t key_len);
 /* The same with versions and times to live, without conditions: AVO_GET (which blocks) with
- * AVO_RETURN_TTL, AVO_PUT with ttl_ms or AVO_KEEP_TTL, or AVO_DELETE. A value that the transaction
- * has written has no version yet. `ret_result` may be NULL. */
+ * AVO_RETURN_TTL or AVO_NO_VALUE, AVO_PUT with ttl_ms or AVO_KEEP_TTL, or AVO_DELETE. A value that
+ * the transaction has written has no version yet. `ret_result` may be NULL. */
 AVO_API enum avo_status avo_txn_request(struct avo_txn *t, const struct avo_request *request,
                                         struct avo_result *ret_result);
 /* As avo_scan_open. The scan shows the writes made before this call, and the commit checks as much
- * of the range as avo_scan_next has passed. Its keys do not count against AVO_TXN_KEYS_MAX. */
+ * of the range as avo_scan_next has passed. Its keys do not count against the limit. */
 AVO_API enum avo_status avo_txn_scan(struct avo_txn *t, const struct avo_scan_options *options,
                                      struct avo_scan **ret_scan);
 /* Blocks. AVO_OK: all of it was done. AVO_INDETERMINATE: all or nothing; a read of a key that it

@@ -210,6 +210,9 @@ enum core_plant {
     CORE_PLANT_TXN_NO_HOLDS,
     CORE_PLANT_TXN_ENDLESS,
     CORE_PLANT_DROPS_NAME,
+    CORE_PLANT_TXN_NO_HEARTBEATS,
+    CORE_PLANT_TXN_STAMP_ABORTS,
+    CORE_PLANT_TXN_FIXED_DEADLINE, /* TXN-21 */
 };
 void core_plant(struct core *c, unsigned plants);
 

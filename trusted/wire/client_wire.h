@@ -76,6 +76,7 @@ enum client_term_flags {
     CLIENT_KEEP_TTL = 2,
     CLIENT_RETURN_TTL = 4,
     CLIENT_TTL_IF_NEW = 8, /* A key that exists keeps its time to live. */
+    CLIENT_NO_VALUE = 16,  /* GET, from LEVEL_0_3 on: the answer leaves the value out (CLI-41). */
 };
 
 /* CLI-40: the condition of a request, the time to live of what it writes, and what else it wants

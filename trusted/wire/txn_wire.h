@@ -14,8 +14,8 @@
  *   intent       head (value_head.h) | old value | the PLACE or HOLD as it was sent
  *   record       secret 16 | number u32 | committed u8
  *
- * PLACE and HOLD answer the version that they stand on, DECIDE and ABORT a proof u64. The answer
- * INTENT has a notice, and to a batch the key behind it.
+ * PLACE and HOLD answer the version that they stand on, DECIDE and ABORT a proof u64, or the
+ * latter a stamp. The answer INTENT has a notice, and to a batch the key behind it.
  *
  *   between members, from LEVEL_0_3 on    TXN_ABSENCE_MARK | key 16        (TXN-19)
  */
@@ -36,10 +36,20 @@ enum {
     TXN_STEP_LEN = SIPHASH_KEY_LEN + 8 + 4 + 8 + 8 + 1 + 1,
     TXN_PATIENCE_MS_MIN = 20,
     TXN_PATIENCE_MS_MAX = 1000,
+    TXN_PATIENCE_MS_LARGE = 999, /* This one says that the owner sends heartbeats (TXN-22). */
 };
 
 /* From OPEN on, the key is that of a record. */
-enum txn_kind { TXN_PLACE = 1, TXN_HOLD, TXN_SETTLE, TXN_OPEN, TXN_DECIDE, TXN_ABORT, TXN_CLEAR };
+enum txn_kind {
+    TXN_PLACE = 1,
+    TXN_HOLD,
+    TXN_SETTLE,
+    TXN_OPEN,
+    TXN_DECIDE,
+    TXN_ABORT,
+    TXN_CLEAR,
+    TXN_HEARTBEAT, /* from LEVEL_0_3 on (TXN-22) */
+};
 
 enum txn_flags {
     TXN_IF_VERSION = 1, /* PLACE, like the next two */
@@ -47,6 +57,8 @@ enum txn_flags {
     TXN_KEEPS_TTL = 4,
     /* SETTLE without a proof. CLEAR without the secret: `number` is the rmwc of the record. */
     TXN_FORCED = 8,
+    /* ABORT, from LEVEL_0_3 on: only if the record still has the stamp that stands in `proof`. */
+    TXN_IF_IDLE = 16,
 };
 
 /* What an intent tells those who meet it. */
@@ -79,6 +91,17 @@ struct bytes txn_record_key(uint64_t record, uint8_t to[static TXN_RECORD_KEY_LE
 enum txn_word { TXN_ABORTED, TXN_COMMITTED, TXN_TICKET };
 uint64_t txn_word(const uint8_t secret[static SIPHASH_KEY_LEN], uint32_t number, enum txn_word w);
 
+/* TXN-22: stands for the version of a record. It is never zero, a word or a proof of absence. */
+static inline uint64_t txn_stamp(struct tag version)
+{
+    return ((uint64_t)version.rmwc + 1) << 2;
+}
+
+static inline bool txn_is_stamp(uint64_t answer)
+{
+    return answer != 0 && answer % 4 == 0;
+}
+
 /* TXN-19: the keys with which nodes prove to each other that a record knows no such attempt. */
 enum { TXN_ABSENCE_MARK = 0xfc, TXN_ABSENCE_OWN = CLUSTER_MAX };
 
@@ -94,7 +117,7 @@ bool txn_absence_is_proven(const struct txn_absence *k, const struct txn_notice 
 /* TXN-20: the other steps only undo or finish what was begun, and may come at any time. */
 static inline bool txn_step_has_end(uint8_t kind)
 {
-    return kind != TXN_SETTLE && kind != TXN_ABORT && kind != TXN_CLEAR;
+    return kind != TXN_SETTLE && kind < TXN_ABORT;
 }
 
 static inline void txn_notice_get(struct reader *r, struct txn_notice *ret)
