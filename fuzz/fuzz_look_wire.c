@@ -15,7 +15,8 @@ static void ask(struct bytes in)
         return;
     }
     look_ask_encode_head((m.values ? LOOK_FLAG_VALUES : 0U) | (m.relay ? LOOK_FLAG_RELAY : 0U) |
-                             (m.may_be_long ? LOOK_FLAG_LONG : 0U),
+                             (m.may_be_long ? LOOK_FLAG_LONG : 0U) |
+                             (m.is_fence ? LOOK_FLAG_FENCE : 0U),
                          m.n, head);
     CHECK(memcmp(head, in.p, sizeof(head)) == 0);
     for (uint32_t i = 0; i < m.n; i++) {

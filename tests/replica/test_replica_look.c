@@ -222,11 +222,67 @@ static void test_malformed_looks(void **state)
         ERR_USAGE);
 }
 
+/* ---- TXN-23 ---- */
+
+static void fence(struct ctx *x, const char *keys, uint32_t ms)
+{
+    const struct client_request m = {
+        .op = CLIENT_LOOK, .timeout_ms = ms, .value = body_of(keys, false)};
+
+    look_ask_encode_head(LOOK_FLAG_FENCE, (uint32_t)strlen(keys), (uint8_t *)(uintptr_t)m.value.p);
+    cluster_ask(&x->c, 0, &m, &x->answers);
+    assert_int_equal(x->status, OK);
+}
+
+static enum err try_put(struct ctx *x, const char *key)
+{
+    return ask(x, 0, (struct client_request){.op = CLIENT_PUT, .key = text(key)});
+}
+
+static void test_a_fence_delays_the_writes_of_its_keys(void **state)
+{
+    struct ctx *x = *state;
+    const struct client_request incr = {
+        .op = CLIENT_RMW, .rmw = CLIENT_RMW_INCR, .key = text("b"), .delta = 1};
+
+    put(x, "a", text("value"));
+    fence(x, "ab", 10);
+    assert_int_equal(try_put(x, "a"), ERR_BUSY);
+    assert_int_equal(ask(x, 0, incr), ERR_BUSY);
+    assert_int_equal(try_put(x, "c"), OK);
+    assert_int_equal(ask(x, 0, (struct client_request){.op = CLIENT_GET, .key = text("a")}), OK);
+    assert_int_equal(x->body_n, 5);
+    cluster_pass(&x->c, 30000000);
+    fence(x, "c", 10);
+    assert_int_equal(try_put(x, "a"), OK);
+    assert_int_equal(try_put(x, "c"), ERR_BUSY);
+}
+
+static void test_writers_keep_two_thirds_of_the_time(void **state)
+{
+    struct ctx *x = *state;
+
+    for (uint32_t ms = 5; ms <= 50000; ms *= 10000) {
+        uint32_t refused_n = 0, in_a_row = 0;
+
+        for (uint32_t i = 0; i < 1200; i++) {
+            fence(x, "a", ms);
+            in_a_row = try_put(x, "a") == OK ? 0 : in_a_row + 1;
+            refused_n += in_a_row != 0;
+            assert_true(in_a_row <= (ms == 5 ? 10 : 400));
+            cluster_pass(&x->c, 1000000);
+        }
+        assert_in_range(refused_n, 300, 440);
+    }
+}
+
 int main(void)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         CASE(test_shows_what_it_holds),
+        CASE(test_a_fence_delays_the_writes_of_its_keys),
+        CASE(test_writers_keep_two_thirds_of_the_time),
         CASE(test_members_know_each_other),
         CASE(test_another_session_is_another_bond),
         CASE(test_what_does_not_fit_is_not_shown),

@@ -13,6 +13,7 @@ replica_sources = files(
     'replica_split.c',
     'replica_prefetch.c',
     'replica_errand.c',
+    'replica_fence.c',
     'replica_follow.c',
     'replica_forward.c',
     'replica_group.c',

@@ -113,6 +113,7 @@ struct replica_report {
     uint64_t intents_blocking;   /* TXN-16 */
     uint64_t requests_forbidden; /* refused by the rules of a client's certificate (ACL-3) */
     uint64_t requests_strayed;   /* refused because the key's group is not here (MEM-16) */
+    uint64_t requests_fenced;    /* TXN-23 */
     uint64_t views_opened, views_failed, views_paused_us, views_log_bytes; /* SNAP-1 to SNAP-9 */
     uint32_t members_up; /* bit = place; our own bit is set */
     uint32_t sessions_n;

@@ -259,7 +259,8 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         replica_on_look(g, e, &m);
     } else if (m.op == CLIENT_VIEW) {
         replica_on_view(g, e, &m);
-    } else if (r->views.is_paused) { /* SNAP-8 */
+    } else if (r->views.is_paused || /* SNAP-8, TXN-23 */
+               (r->now_ns < r->fence.ends_ns && replica_fence_stops(g, &m))) {
         replica_respond(r, e->request, &(struct client_response){.status = ERR_BUSY});
     } else {
         coordinate(g, e, &m);

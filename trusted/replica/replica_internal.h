@@ -23,6 +23,7 @@
 #include "common/slot_range.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_view.h"
 #include "trusted/wire/bundle_wire.h"
@@ -195,6 +196,7 @@ struct replica {
     struct replica_errands errands;
     struct replica_crowd crowd;
     struct replica_views views;
+    struct replica_fence fence;
     struct bytes relayed; /* What the partner has answered to the look under way. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];

@@ -112,6 +112,19 @@ static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event
     return true;
 }
 
+/* TXN-23. The answer has a byte, as every answer to a batch must. */
+static NOINLINE void fence(struct replica_group *g, const struct rpc_event *e, uint32_t ms)
+{
+    struct replica *r = g->replica;
+
+    for (uint32_t i = 0; i < r->look_ask.n; i++) {
+        if (replica_access_may_read(r, e->user, e->session, r->look_ask.keys[i])) {
+            replica_fence_add(g, r->look_ask.keys[i], ms);
+        }
+    }
+    replica_respond(r, e->request, &(struct client_response){.value = {&(uint8_t){0}, 1}});
+}
+
 void replica_on_look(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m)
 {
@@ -129,6 +142,9 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     }
     if (replica_is_member(e->user)) {
         r->look_ask.values = false;
+    } else if (r->look_ask.is_fence) {
+        fence(g, e, m->timeout_ms);
+        return;
     } else if (r->look_ask.relay && r->relayed.n == 0) {
         replica_relay(g, e);
         return;

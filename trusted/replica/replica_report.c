@@ -152,6 +152,7 @@ void replica_report(const struct replica *r, struct replica_report *ret)
         .intents_blocking = r->intents_blocking,
         .requests_forbidden = r->requests_forbidden,
         .requests_strayed = r->requests_strayed,
+        .requests_fenced = r->fence.refused,
         .views_opened = r->views.opened,
         .views_failed = r->views.failed,
         .views_paused_us = r->views.paused_us,

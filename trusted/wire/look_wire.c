@@ -20,8 +20,9 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
     uint8_t flags = get_u8(&r);
     uint16_t n = get_u16(&r);
 
-    if (flags > (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | (n == 1 ? LOOK_FLAG_LONG : 0)) || n < 1 ||
-        n > LOOK_KEYS_MAX) {
+    if ((flags > (LOOK_FLAG_VALUES | LOOK_FLAG_RELAY | (n == 1 ? LOOK_FLAG_LONG : 0)) &&
+         flags != LOOK_FLAG_FENCE) ||
+        n < 1 || n > LOOK_KEYS_MAX) {
         return ERR_MALFORMED;
     }
     for (uint16_t i = 0; i < n; i++) {
@@ -33,6 +34,7 @@ RESULT look_ask_decode(struct bytes from, struct look_ask *ret)
     ret->values = (flags & LOOK_FLAG_VALUES) != 0;
     ret->relay = (flags & LOOK_FLAG_RELAY) != 0;
     ret->may_be_long = (flags & LOOK_FLAG_LONG) != 0;
+    ret->is_fence = flags == LOOK_FLAG_FENCE;
     ret->n = n;
     return reader_done(&r) ? OK : ERR_MALFORMED;
 }

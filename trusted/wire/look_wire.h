@@ -8,7 +8,8 @@
  *
  *   LOOK    flags u8 | n u16 | n times: key_len u16 | key
  *           flags: 1 with values; 2 relay it to your partner (ABD-26);
- *           from LEVEL_0_3 on, 4 the value of the one key may have any length (ABD-27)
+ *           from LEVEL_0_3 on, 4 the value of the one key may have any length (ABD-27);
+ *           8 alone: fence these keys for timeout_ms, and answer one zero byte (TXN-23)
  *   LOOKED  witness | n times: state u8 | tag 16, and with values: value_len u32 | value
  *           in the order of the keys
  *           relayed, before all that: len u16 | the partner's response, without values
@@ -36,7 +37,12 @@ enum {
 _Static_assert(LOOK_KEYS_MAX *LOOK_VALUE_ITEM_LEN + 128 + LOOK_RELAYED_MAX <= LOOK_BODY_MAX,
                "all may be without a value");
 
-enum look_flag { LOOK_FLAG_VALUES = 1, LOOK_FLAG_RELAY = 2, LOOK_FLAG_LONG = 4 };
+enum look_flag {
+    LOOK_FLAG_VALUES = 1,
+    LOOK_FLAG_RELAY = 2,
+    LOOK_FLAG_LONG = 4,
+    LOOK_FLAG_FENCE = 8
+};
 
 enum look_state {
     LOOK_ABSENT = 0, /* zero tag */
@@ -63,7 +69,7 @@ struct look_witness {
 enum { LOOK_WITNESS_MAX = 8 + 4 + 1 + 1 + 1 + 8 * NODES_MAX };
 
 struct look_ask {
-    bool values, relay, may_be_long;
+    bool values, relay, may_be_long, is_fence;
     uint32_t n;
     struct bytes keys[LOOK_KEYS_MAX]; /* borrowed */
 };
