@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { POLICY_MAX = 256 << 10, MEASURED_MAX = 4096 };
+enum { POLICY_MAX = 1 << 20, MEASURED_MAX = 4096 };
 
 RESULT supervisor_service_open(struct supervisor *s, struct explain *why)
 {
