@@ -2,6 +2,7 @@
 #include "daemons/replica/join.h"
 
 #include "common/hex.h"
+#include "daemons/enroll/acl_json.h"
 #include "daemons/replica/admission.h"
 #include "host/net/handover.h"
 #include "os/json_field.h"
@@ -115,6 +116,15 @@ RESULT join_accept(const json_t *answer, EVP_PKEY *key, struct join *ret, struct
     return OK;
 }
 
+/* ACL-11. A CAS of release 0.2 has only the revoked names. */
+static struct acl *read_acl(const json_t *answer)
+{
+    const json_t *list = json_object_get(answer, "access_list");
+
+    return list != NULL ? acl_from_json(list)
+                        : acl_from_revoked(json_object_get(answer, "revoked"));
+}
+
 /* The answer of the CAS, which our channel to it vouches for. */
 static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret,
                            struct explain *why)
@@ -131,6 +141,9 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
               : cluster_check(config.text, config.sig, config.ca_pem, &ret->cluster, &inner);
     if (err != OK) {
         explain(why, "the configuration that the CAS gave us is of no use: %s", inner.text);
+    } else if ((ret->acl = read_acl(answer)) == NULL) {
+        explain(why, "the access list that the CAS gave us cannot be read, or memory ran out");
+        err = ERR_MALFORMED;
     } else {
         join_read_state(answer, &ret->state_version, ret->state_mark);
         admission_take(answer);
@@ -139,6 +152,8 @@ static enum err accept_all(const json_t *answer, EVP_PKEY *key, struct join *ret
     }
     if (err != OK) {
         cluster_signed_free(&config);
+        acl_free(ret->acl);
+        ret->acl = NULL;
         return err;
     }
     ret->config = config;
@@ -215,6 +230,8 @@ void join_free(struct join *j)
     free(j->ca_pem);
     EVP_PKEY_free(j->key);
     X509_free(j->cert);
+    acl_free(j->acl);
+    j->acl = NULL;
     j->ca_pem = NULL;
     j->key = NULL;
     j->cert = NULL;

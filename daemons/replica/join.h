@@ -11,6 +11,7 @@
 #include "daemons/replica/disk.h"
 #include "trusted/control/identity.h"
 
+struct acl;
 struct handover;
 
 struct join_options {
@@ -40,6 +41,7 @@ struct join {
     EVP_PKEY *key;   /* of our certificate */
     X509 *cert;
     struct disk *disk; /* borrowed */
+    struct acl *acl;   /* as of the join, ACL-11 */
     uint32_t renew_after_s;
     uint64_t ca_step; /* which CAs these are, CAS-41 */
     uint64_t state_version;

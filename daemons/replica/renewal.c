@@ -511,7 +511,10 @@ RESULT renewal_start(struct join *from, const struct https_via *via, struct rene
     if (via != NULL) {
         memcpy(k->witness.resolved, k->from.cas.members, HTTPS_MEMBERS_MAX);
     }
-    k->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    /* ACL-11: the list of the join is the first news, and is taken before any handshake ends. */
+    k->news.acl = k->from.acl;
+    k->from.acl = NULL;
+    k->fd = eventfd(1, EFD_NONBLOCK | EFD_CLOEXEC);
     if (k->fd < 0 || !start_thread(k)) {
         explain(why, "cannot start the thread that renews the certificate; "
                      "check the limits on processes and open files (ulimit -u, ulimit -n)");

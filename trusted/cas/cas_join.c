@@ -229,6 +229,11 @@ static void join_replica(struct cas_turn *t)
         json_decref(body);
         return;
     }
+    if (json_object_set_new(body, "access_list", cas_acl_json(t->c, false)) != 0) { /* ACL-11 */
+        cas_refuse(t, 503, "WAIT", "out of memory");
+        json_decref(body);
+        return;
+    }
     add_secrets(t->c, CAS_ROLE_REPLICA, body);
     cas_disks_grant(t->c, m->incarnation, body);
     (void)json_object_set_new(body, "incarnation", json_integer(m->incarnation));

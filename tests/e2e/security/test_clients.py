@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""avocado client: each change of access is one command, and reaches open sessions. ACL-7 to ACL-9"""
+"""avocado client: each change of access is one command, and reaches open sessions. ACL-7 to ACL-11"""
 
 import json
+import select
 import shutil
+import socket
+import threading
 
 from cluster import NOT_FOUND, OK, REFUSED, USAGE, ClusterCase, run
 from gateway import Gateway, tls_context
+from world import BY_EVIDENCE, WorldCase
 
 
 class ClientsCase(ClusterCase):
@@ -85,6 +89,34 @@ class Certificates(ClientsCase):
         self.assertNotIn("invite", self.ordered("rotate", "owner"))
         self.assertNotEqual({p: p.read_bytes() for p in before}, before)
         self.expect(self.cluster.avocado("put", "k", "v"), OK)
+
+
+class Joins(WorldCase):
+    def relay_until_joined(self, listener):
+        """Connects a node with the CAS until it has joined, as a host would that wants it to hear no more."""
+        w = self.world
+        while not any(m["joined"] for m in w.owner("/v1/members", None)["members"]):
+            with listener.accept()[0] as node, socket.create_connection(("127.0.0.1", w.ports[0])) as cas:
+                while data := (source := select.select([node, cas], [], [])[0][0]).recv(65536):
+                    (cas if source is node else node).sendall(data)
+
+    def test_a_node_that_hears_no_more_of_the_cas_knows_who_was_revoked_before(self):
+        w = self.world
+        self.founded()
+        good, stolen = w.new_client("good"), w.new_client("web")
+        self.assertIn("acl", w.owner("/v1/clients", {"order": "rotate", "name": "web"}))
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        threading.Thread(target=self.relay_until_joined, args=[listener], daemon=True).start()
+        w.start("n1", "avocadod", "--cas", f"127.0.0.1:{listener.getsockname()[1]}", "--cas-ca", "ca.pem",
+                "--node", 1, *BY_EVIDENCE)
+        self.says("n1", "ready: node 1 listens")
+
+        def said(yaml):
+            done = run("avocado", "--cluster", yaml, "--json", "status")
+            return done.stdout + done.stderr
+        self.eventually("the node answers", lambda: b'"shards"' in said(good))
+        self.assertNotIn(b'"shards"', said(stolen))
+        self.eventually("it says why not", lambda: b"its key is revoked" in said(stolen))
 
 
 class Gateways(ClientsCase):
