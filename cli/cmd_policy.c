@@ -27,6 +27,7 @@ enum { POLICY_MAX = 1 << 20, ANSWER_MS = 5000 };
 struct policy {
     struct cli *cli;
     const char *new_evidence;
+    uint64_t from; /* the first entry of the audit log that is wanted */
     struct owner owner;
     struct cas_link cas;
 };
@@ -261,11 +262,13 @@ static int revoke_client(const struct policy *p, const char *name)
  * its own. */
 static json_t *whole_log(const struct policy *p, int *ret_code)
 {
-    json_t *all = ask(p, "GET", "/v1/audit", NULL, ret_code), *more;
-    json_t *log = json_object_get(all, "log");
+    json_t *all, *log, *more;
+    char path[64];
 
+    (void)snprintf(path, sizeof(path), "/v1/audit?from=%" PRIu64, p->from);
+    all = ask(p, "GET", path, NULL, ret_code);
+    log = json_object_get(all, "log");
     for (size_t n = 0; all != NULL && json_array_size(log) > n;) {
-        char path[64];
         json_int_t last;
 
         n = json_array_size(log);
@@ -317,6 +320,11 @@ static int audit(const struct policy *p, const char *word)
         cli_json_print(a);
         return CLI_OK;
     }
+    e = json_array_get(json_object_get(a, "log"), 0);
+    if (field_unsigned(e, "seq") > p->from && json_object_get(e, "after_gap") == NULL) {
+        (void)printf("(the CAS keeps only the entries from number %" PRId64 " on)\n",
+                     field_number(e, "seq"));
+    }
     json_array_foreach(json_object_get(a, "log"), i, e)
     {
         print_entry(e);
@@ -361,13 +369,14 @@ static int order(struct policy *p, char **words, int n)
 
 int cmd_policy(struct cli *c, int argc, char **argv)
 {
-    struct policy p = {.cli = c};
+    struct policy p = {.cli = c, .from = 1};
     struct option_spec specs[] = {
         [OWNER_OPTIONS] =
             TEXT_OPTION("new-evidence", "KINDS", &p.new_evidence,
                         "with set: these kinds of evidence (sgx, tdx, snp, software) may be "
                         "accepted where they "
                         "never were"),
+        {"from", "N", "with audit: begin at entry N", OPTION_NUMBER, &p.from, 1, INT64_MAX, NULL},
         {0},
     };
     int rest, code;

@@ -48,3 +48,7 @@ test('cas-acl', cas_acl, suite: 'unit', timeout: 120)
 test('cas-acl-full', cas_acl, args: 'full', suite: ['unit', 'slow'], timeout: 300)
 test('cas-years', executable('test_cas_years', 'test_cas_years.c', 'acl_world.c', 'cas_world.c', 'no_flush.c',
     dependencies: [cas_dep, enroll_dep, check_dep, cmocka]), suite: ['unit', 'slow'], timeout: 600)
+cas_truncate = executable('test_cas_truncate', 'test_cas_truncate.c', 'acl_world.c', 'cas_world.c', 'no_flush.c', 'store_place.c',
+    dependencies: [cas_dep, enroll_dep, check_dep, cmocka])
+test('cas-truncate', cas_truncate, suite: 'unit', timeout: 120)
+test('cas-truncate-log', cas_truncate, args: 'log', suite: ['unit', 'slow'], timeout: 600)

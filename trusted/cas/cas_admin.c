@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+enum { AUDIT_PAGE_MAX = 1000 };
+
 bool cas_is_current(struct cas_turn *t)
 {
     const struct cluster *cluster = &t->c->cluster;
@@ -120,6 +122,13 @@ bool cas_check_seen(struct cas_turn *t)
         return false;
     }
     if (seen == CAS_SEEN_OURS && !cas_line_has_missed(t->c, ours, version)) {
+        struct cas_claim *claim = (t->has_name || t->is_late) && t->name.role == ROLE_REPLICA
+                                      ? cas_find_claim(t->c, t->name.incarnation)
+                                      : NULL;
+
+        if (claim != NULL) {
+            claim->shown_version = version;
+        }
         return true;
     }
     t->c->broken = t->c->rolled_back = true;
@@ -239,46 +248,37 @@ void cas_on_policy_text(struct cas_turn *t)
     }
 }
 
-struct audit {
-    json_t *list;
-    uint64_t from;
-};
-
-static enum err add_entry(void *ctx, const struct cas_row *row)
+/* FULL ends the reading once the page is complete. */
+static enum err add_entry(void *list, const struct cas_row *row)
 {
-    struct audit *a = ctx;
-    json_t *j = NULL;
+    json_t *entry = json_loadb((const char *)row->value.p, row->value.n, 0, NULL);
 
-    if (strcmp(row->table, "audit") != 0) {
-        return OK;
+    if (json_array_append_new(list, entry) != 0) {
+        return ERR_IO;
     }
-    j = json_loadb((const char *)row->value.p, row->value.n, 0, NULL);
-    if (j != NULL && (uint64_t)json_integer_value(json_object_get(j, "seq")) >= a->from &&
-        json_array_size(a->list) < 1000) {
-        return json_array_append_new(a->list, j) == 0 ? OK : ERR_IO;
-    }
-    json_decref(j);
-    return OK;
+    return json_array_size(list) < AUDIT_PAGE_MAX ? OK : ERR_FULL;
 }
 
 void cas_on_audit(struct cas_turn *t)
 {
-    const char *at = strstr(t->r->query, "from=");
-    struct audit a = {.list = json_array(), .from = at == NULL ? 1 : decimal_after(at, "from=")};
+    const uint64_t from = decimal_after(strstr(t->r->query, "from="), "from=");
+    struct explain why = {"out of memory"};
     char hex[2 * SHA256_LEN + 1];
-    struct explain why = {0};
+    json_t *list;
+    enum err err;
 
     if (!cas_is_owner(t)) {
-        json_decref(a.list);
         return;
     }
-    if (cas_store_read(t->c->store, add_entry, &a, &why) != OK) {
-        json_decref(a.list);
+    list = json_array();
+    err = cas_store_read_log(t->c->store, from, add_entry, list, &why);
+    if (err != OK && err != ERR_FULL) {
+        json_decref(list);
         cas_refuse(t, 503, "STORE", "%s", why.text);
         return;
     }
     (void)hex_encode(t->c->audit_head, SHA256_LEN, hex);
-    cas_answer(t, 200,
-               json_pack("{s:I,s:s,s:o}", "entries", (json_int_t)t->c->audit_n, "head", hex, "log",
-                         a.list));
+    cas_answer(
+        t, 200,
+        json_pack("{s:I,s:s,s:o}", "entries", (json_int_t)t->c->audit_n, "head", hex, "log", list));
 }

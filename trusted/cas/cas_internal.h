@@ -35,7 +35,8 @@ struct cas_claim {
     struct levels levels;          /* that its program knows, as it reported them */
     bool reports_keys, is_held_up; /* CAS-70; releases before 0.3 report neither */
     uint64_t keys_lost, copied_keys;
-    uint64_t acl_version; /* of the access list that it enforces */
+    uint64_t acl_version;   /* of the access list that it enforces */
+    uint64_t shown_version; /* of the state of ours whose mark it showed last */
     struct node_memory memory;
     bool outlives_losses;                /* it has reported since a member was lost */
     bool leaves;                         /* it was told that it may end */
@@ -165,6 +166,9 @@ uint32_t cas_number(const json_t *object, const char *key);
 /* ---- records, cas_records.c ---- */
 
 enum { CAS_BATCH_MAX = 2 * CLUSTER_MAX + 8 };
+
+/* CAS-90: the entries of the audit log that stay, and at least so many names of former states. */
+enum { CAS_ENTRIES_KEPT = 100000, CAS_NAMES_KEPT = 1024 };
 
 /* Texts with a secret in them are of OpenSSL's heap, which avocado-cas has where nobody else reads.
  * NULL is allowed. */

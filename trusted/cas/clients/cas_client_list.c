@@ -19,8 +19,7 @@ static enum err search_entry(void *ctx, const struct cas_row *row)
     struct search *s = ctx;
     json_t *j;
 
-    if (s->is_found || strcmp(row->table, "audit") != 0 ||
-        memmem(row->value.p, row->value.n, s->name, strlen(s->name)) == NULL) {
+    if (s->is_found || memmem(row->value.p, row->value.n, s->name, strlen(s->name)) == NULL) {
         return OK;
     }
     j = json_loadb((const char *)row->value.p, row->value.n, 0, NULL);
@@ -46,7 +45,7 @@ bool cas_name_is_known(struct cas *c, const char *name)
     }
     (void)snprintf(s.detail, sizeof(s.detail), CAS_AUDIT_CERTIFICATE "%s", name);
     (void)snprintf(s.renewer, sizeof(s.renewer), "client '%s'", name);
-    return cas_store_read(c->store, search_entry, &s, &why) != OK || s.is_found;
+    return cas_store_read_log(c->store, 0, search_entry, &s, &why) != OK || s.is_found;
 }
 
 static json_t *time_json(uint64_t s)

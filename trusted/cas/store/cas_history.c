@@ -42,6 +42,16 @@ bool cas_history_reserve(struct cas_history *h)
     return true;
 }
 
+void cas_history_drop(struct cas_history *h, size_t n)
+{
+    if (n > 0) {
+        CHECK(n < h->n);
+        h->first += n;
+        h->n -= n;
+        memmove(h->name, h->name + n, h->n * sizeof(*h->name));
+    }
+}
+
 void cas_history_next(const struct cas_store *s, uint64_t version,
                       const uint8_t digest[static SHA256_LEN], uint8_t ret[static SHA256_LEN])
 {
@@ -112,15 +122,14 @@ enum cas_seen cas_history_find(const struct cas_store *s, const char *purpose, u
     if (version > s->version || h->n == 0) {
         return CAS_SEEN_NEWER;
     }
-    if (h->first >= CAS_LINE && version <= h->first) { /* QRM-25: we have succeeded all of those */
+    /* QRM-25, CAS-90: the members have followed us beyond all of those. */
+    if (version < h->first || (version == h->first && version % CAS_LINE == 0)) {
         return CAS_SEEN_OURS;
     }
     if (CAS_PLANTED(purpose[0] == 'a' ? CAS_PLANT_ANCHOR_NUMBER : CAS_PLANT_SEEN_NUMBER)) {
         return CAS_SEEN_OURS;
     }
-    return version >= h->first && ct_equal(h->name[version - h->first], mark, HALF)
-               ? CAS_SEEN_OURS
-               : CAS_SEEN_ELSEWHERE;
+    return ct_equal(h->name[version - h->first], mark, HALF) ? CAS_SEEN_OURS : CAS_SEEN_ELSEWHERE;
 }
 
 void cas_store_mark(const struct cas_store *s, uint8_t ret[static CAS_MARK_LEN])

@@ -73,6 +73,25 @@ void cas_batch_audit(struct cas_batch *b, uint64_t now_s, const char *what, cons
     cas_batch_put(b, "audit", id, entry);
 }
 
+/* CAS-90. A CAS of release 0.2 would not open a truncated log. */
+static void truncate_oldest(struct cas *c, const struct cas_batch *b)
+{
+    const uint64_t version = cas_store_version(c->store);
+    uint64_t kept = version > CAS_NAMES_KEPT ? version - CAS_NAMES_KEPT : 0;
+
+    if (c->cluster.level < LEVEL_0_3) {
+        return;
+    }
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *claim = cas_find_claim(c, c->cluster.members[i].incarnation);
+        const uint64_t shown = claim == NULL ? 0 : claim->shown_version;
+
+        kept = shown < kept ? shown : kept;
+    }
+    cas_store_truncate(c->store, kept,
+                       b->audit_n > CAS_ENTRIES_KEPT ? b->audit_n - CAS_ENTRIES_KEPT + 1 : 0);
+}
+
 RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why)
 {
     enum err err = b->failed || c->broken ? ERR_IO : OK;
@@ -80,6 +99,7 @@ RESULT cas_batch_commit(struct cas *c, struct cas_batch *b, struct explain *why)
     if (err != OK) {
         explain(why, "%s", c->broken ? c->broken_why.text : "out of memory");
     } else {
+        truncate_oldest(c, b);
         err = c->cluster.level == LEVEL_0_1 ? cas_annex_commit(c, b, why)
                                             : cas_store_commit(c->store, b->row, b->n, why);
         if (err != OK) {
@@ -330,7 +350,8 @@ static enum err read_audit(struct load *l, json_t *j)
     bool good = (uint64_t)field_number(j, "seq") == l->c->audit_n + 1;
     json_t *entry;
 
-    if (l->is_core || json_object_get(j, "after_gap") != NULL) { /* QRM-24 */
+    /* The entry before is missing: after a recovery (QRM-24), or by truncation (CAS-90). */
+    if (l->is_core || json_object_get(j, "after_gap") != NULL || (l->c->audit_n == 0 && !good)) {
         l->c->audit_n = field_unsigned(j, "seq");
         return hex_decode(hash, strlen(hash), HEX_LOWER, l->c->audit_head, SHA256_LEN)
                    ? OK

@@ -5,6 +5,7 @@
 #include "trusted/config/explain.h"
 
 #include "common/codec.h"
+#include "common/decimal.h"
 
 #include <openssl/crypto.h>
 
@@ -12,6 +13,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+/* Rows of a table that one commit removes. It is more than a commit adds, so a backlog shrinks. */
+enum { TRUNCATED_MAX = 256 };
 
 RESULT cas_sql_error(const struct cas_store *s, const char *what, struct explain *why)
 {
@@ -133,6 +137,65 @@ static bool put_head(const struct cas_store *s, uint64_t version, const struct c
     return !w.failed && apply(s, &head, version, NULL);
 }
 
+/* ---- truncation, CAS-90 ---- */
+
+void cas_store_truncate(struct cas_store *s, uint64_t version, uint64_t entry)
+{
+    s->kept_version = version;
+    s->kept_entry = entry;
+}
+
+static size_t names_to_drop(const struct cas_store *s)
+{
+    const struct cas_history *h = &s->history;
+    const uint64_t kept = s->kept_version < s->version ? s->kept_version : s->version;
+    const uint64_t n = h->n == 0 || kept < h->first ? 0 : kept - h->first;
+
+    return n < TRUNCATED_MAX ? (size_t)n : TRUNCATED_MAX;
+}
+
+/* The number of the oldest entry of the audit log, which has gaps after a recovery (QRM-24). */
+static uint64_t oldest_entry(const struct cas_store *s)
+{
+    const char *id = sqlite3_step(s->oldest) == SQLITE_ROW
+                         ? (const char *)sqlite3_column_text(s->oldest, 0)
+                         : NULL;
+    const uint64_t number = id == NULL ? UINT64_MAX : decimal_after(id, "");
+
+    (void)sqlite3_reset(s->oldest);
+    return number;
+}
+
+static bool remove_numbered(const struct cas_store *s, const char *table, uint64_t number,
+                            struct cas_digests *digest)
+{
+    struct cas_row row = {0};
+
+    (void)snprintf(row.table, sizeof(row.table), "%s", table);
+    (void)snprintf(row.id, sizeof(row.id), "%020" PRIu64, number);
+    return apply(s, &row, s->version + 1, digest);
+}
+
+static bool remove_oldest(const struct cas_store *s, struct cas_digests *digest)
+{
+    bool good = true;
+
+    for (size_t i = 0; good && i < names_to_drop(s); i++) {
+        good = remove_numbered(s, CAS_HISTORY_TABLE, s->history.first + i, digest);
+    }
+    for (size_t i = 0; good && s->kept_entry > 0 && i < TRUNCATED_MAX; i++) {
+        const uint64_t oldest = oldest_entry(s);
+
+        if (oldest >= s->kept_entry) {
+            break;
+        }
+        good = remove_numbered(s, CAS_AUDIT_TABLE, oldest, digest);
+    }
+    return good;
+}
+
+/* ---- all rows of a commit ---- */
+
 /* All but the COMMIT. */
 static bool write_all(const struct cas_store *s, const struct cas_row *rows, size_t n,
                       struct cas_digests *digest, uint8_t name[static SHA256_LEN])
@@ -145,6 +208,7 @@ static bool write_all(const struct cas_store *s, const struct cas_row *rows, siz
     for (size_t i = 0; good && i < n; i++) {
         good = apply(s, &rows[i], version, digest);
     }
+    good = good && remove_oldest(s, digest);
     cas_history_next(s, version, digest->now, name);
     return good && put_head(s, version, digest, name);
 }
@@ -173,6 +237,7 @@ static enum err commit(struct cas_store *s, const struct cas_row *rows, size_t n
         s->broken = true;
         return err;
     }
+    cas_history_drop(h, names_to_drop(s));
     s->version++;
     s->digest = digest;
     if (!s->writes_old) {
@@ -216,6 +281,7 @@ RESULT cas_store_begin_line(struct cas_store *s, uint64_t line,
     memcpy(s->history.name[0], name, SHA256_LEN);
     s->digest = (struct cas_digests){0};
     s->writes_old = false;
+    cas_store_truncate(s, 0, 0);
     return commit(s, rows, n, why);
 }
 
@@ -264,7 +330,9 @@ static bool prepare(struct cas_store *s)
            sqlite3_prepare_v2(s->db, "DELETE FROM row WHERE tbl = ? AND id = ?", -1, &s->remove,
                               NULL) == SQLITE_OK &&
            sqlite3_prepare_v2(s->db, "SELECT version, sealed FROM row WHERE tbl = ? AND id = ?", -1,
-                              &s->find, NULL) == SQLITE_OK;
+                              &s->find, NULL) == SQLITE_OK &&
+           sqlite3_prepare_v2(s->db, "SELECT id FROM row WHERE tbl = 'audit' ORDER BY id LIMIT 1",
+                              -1, &s->oldest, NULL) == SQLITE_OK;
 }
 
 /* SQLite keeps a lock in this mode, but takes the one that keeps others out only with the first
@@ -447,6 +515,7 @@ void cas_store_close(struct cas_store *s)
     (void)sqlite3_finalize(s->put);
     (void)sqlite3_finalize(s->remove);
     (void)sqlite3_finalize(s->find);
+    (void)sqlite3_finalize(s->oldest);
     (void)sqlite3_close(s->db);
     if (s->has_key) {
         aead_key_fini(s->aead, &s->key);

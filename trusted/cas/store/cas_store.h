@@ -57,7 +57,7 @@ enum { CAS_MARK_LEN = 32 };
 void cas_store_mark(const struct cas_store *s, uint8_t ret[static CAS_MARK_LEN]);
 
 enum cas_seen {
-    CAS_SEEN_OURS,      /* a state that ours came from, or ours */
+    CAS_SEEN_OURS,      /* a state that ours came from, ours, or one before our history begins */
     CAS_SEEN_NEWER,     /* ours is rolled back */
     CAS_SEEN_ELSEWHERE, /* of another history under our seal key: one of the two was rolled back */
     CAS_SEEN_FOREIGN,   /* no mark of ours */
@@ -75,6 +75,15 @@ RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struc
  * in force then after the next start. After either the store must be opened again. */
 RESULT cas_store_commit(struct cas_store *s, const struct cas_row *rows, size_t n,
                         struct explain *why);
+
+/* CAS-90: from now on each commit also removes some of the oldest names of states before `version`,
+ * and of the oldest entries of the audit log before number `entry`. */
+void cas_store_truncate(struct cas_store *s, uint64_t version, uint64_t entry);
+
+/* cas_store_read for the entries of the audit log from this number on. It is quick, for it does not
+ * compare the digest of all rows again. */
+RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
+                          struct explain *why);
 
 /* cas_store_read for all but history and audit log, of which only the last entry is read. */
 RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx,

@@ -147,16 +147,20 @@ static bool take_records(struct cas_store *s, struct reader *r, bool is_whole)
     const uint8_t *commit = r->rest.p;
     struct cas_row row;
     uint64_t version;
+    size_t dropped = 0; /* names that this commit has removed, CAS-90 */
 
     while (r->rest.n > 0) {
         if (!read_record(r, &row, &version) ||
             !cas_row_store(s, &row, version, is_whole ? NULL : &s->digest)) {
             return false;
         }
+        dropped += row.value.n == 0 && strcmp(row.table, CAS_HISTORY_TABLE) == 0;
         if (!is_whole && strcmp(row.table, CAS_HEAD_TABLE) == 0) {
-            if (!follow_head(s, &row, version)) {
+            if (!follow_head(s, &row, version) || dropped >= s->history.n) {
                 return false;
             }
+            cas_history_drop(&s->history, dropped);
+            dropped = 0;
             cas_recent_add(s, (struct bytes){commit, (size_t)(r->rest.p - commit)});
             commit = r->rest.p;
         }

@@ -43,7 +43,7 @@ struct cas_store {
     struct secret old_key;   /* of those that release 0.1 made */
     struct secret root;
     sqlite3 *db;
-    sqlite3_stmt *put, *remove, *find;
+    sqlite3_stmt *put, *remove, *find, *oldest;
     char *path, *anchor;
     int anchor_fd; /* of the file at `anchor`, locked; -1: none yet */
     uint64_t version;
@@ -51,6 +51,7 @@ struct cas_store {
     struct cas_history history; /* empty: the state is one of release 0.1 */
     bool writes_old;            /* commits have the format of release 0.1 */
     uint64_t promised;
+    uint64_t kept_version, kept_entry; /* as given to cas_store_truncate */
     struct cas_recent recent[CAS_RECENT_MAX];
     FILE *records; /* of the commit that is being written */
     bool has_key, is_open, broken;
@@ -58,6 +59,7 @@ struct cas_store {
 
 #define CAS_HEAD_TABLE "head"
 #define CAS_HISTORY_TABLE "history"
+#define CAS_AUDIT_TABLE "audit"
 #define CAS_SELECT "SELECT tbl, id, version, sealed FROM row "
 #define CAS_IS_PROMISE "(tbl = 'head' AND id = 'promise')"
 #define CAS_DELETE_ALL "DELETE FROM row WHERE NOT " CAS_IS_PROMISE
@@ -124,7 +126,8 @@ struct cas_check {
     uint64_t version;    /* as the head says; what follows, too */
     uint8_t said[SHA256_LEN], name[SHA256_LEN];
     uint64_t promised;
-    bool is_old; /* of release 0.1 */
+    uint64_t from_entry; /* for cas_store_read_log */
+    bool is_old;         /* of release 0.1 */
 };
 
 RESULT cas_read_all(struct cas_check *c, struct explain *why);
@@ -154,6 +157,8 @@ void cas_store_mac(const struct secret *key, const char *purpose, const struct b
                    size_t n, uint8_t ret[static SHA256_LEN]);
 /* Room for one name more; false: no memory. */
 bool cas_history_reserve(struct cas_history *h);
+/* Drops the n oldest names, which must not be all. */
+void cas_history_drop(struct cas_history *h, size_t n);
 /* The name of the state that follows, CAS-22. */
 void cas_history_next(const struct cas_store *s, uint64_t version,
                       const uint8_t digest[static SHA256_LEN], uint8_t ret[static SHA256_LEN]);

@@ -225,6 +225,34 @@ RESULT cas_store_read(struct cas_store *s, cas_store_each each, void *ctx, struc
     return err;
 }
 
+static enum err take_entry(struct cas_check *c, sqlite3_stmt *q, struct explain *why)
+{
+    struct cas_row row = {0};
+    uint64_t version = 0;
+    uint8_t *value;
+    enum err err;
+
+    if (cas_row_found(q, &row, &version) &&
+        (strcmp(row.table, CAS_AUDIT_TABLE) != 0 || decimal_after(row.id, "") < c->from_entry)) {
+        return OK;
+    }
+    value = open_found(c, q, &row, &version, why);
+    err = value == NULL ? ERR_AUTH : check_place(c, &row, why);
+    err = err == OK ? c->each(c->ctx, &row) : err;
+    free(value);
+    return err;
+}
+
+/* This is the query by which all rows were checked at the start, over the pages that were read
+ * then. A query for a range could be led to other rows. */
+RESULT cas_store_read_log(struct cas_store *s, uint64_t from, cas_store_each each, void *ctx,
+                          struct explain *why)
+{
+    struct cas_check c = {.s = s, .each = each, .ctx = ctx, .from_entry = from};
+
+    return cas_read_rows(&c, CAS_SELECT "ORDER BY tbl, id", take_entry, why);
+}
+
 /* A file that the host has made may give other rows for a range than it gave for the whole. */
 RESULT cas_store_read_core(struct cas_store *s, cas_store_each each, void *ctx, struct explain *why)
 {
