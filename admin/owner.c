@@ -5,6 +5,7 @@
 #include "admin/nearest.h"
 #include "admin/owner_files.h"
 #include "client/profile.h"
+#include "os/json_field.h"
 #include "os/slurp.h"
 
 #include <fcntl.h>
@@ -12,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { CA_MAX = 64 << 10 };
+enum { CA_MAX = 64 << 10, SETTINGS_MAX = 64 << 10 };
 
 void owner_options(struct owner *o, struct option_spec to[static OWNER_OPTIONS])
 {
@@ -89,23 +90,42 @@ static int open_folder(const struct cli *c, const char *dir, struct cas_link *re
     return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
 }
 
-static void find_beside_key(const char *key, struct owner_files *ret)
+bool owner_files_in(const char *dir, struct owner_files *ret)
+{
+    int fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    json_t *settings = NULL;
+    uint8_t *text = NULL;
+    size_t n = 0;
+
+    memset(ret, 0, sizeof(*ret));
+    if (fd < 0) {
+        return false;
+    }
+    if (faccessat(fd, "ca/ca.crt", R_OK, 0) == 0) {
+        (void)snprintf(ret->ca, sizeof(ret->ca), "%s/ca/ca.crt", dir);
+        cas_link_address(fd, ret->address);
+        if (slurp_at(fd, "machine.json", SETTINGS_MAX, &text, &n) == SLURP_OK) {
+            settings = json_loadb((const char *)text, n, 0, NULL);
+        }
+    }
+    if (!field_is(settings, "cas", "")) {
+        (void)snprintf(ret->address, sizeof(ret->address), "%s", field_text(settings, "cas"));
+    }
+    json_decref(settings);
+    free(text);
+    (void)close(fd);
+    return ret->address[0] != '\0';
+}
+
+static bool find_beside_key(const char *key, struct owner_files *ret)
 {
     const char *slash = strrchr(key, '/');
     char dir[PATH_MAX] = ".";
-    int fd;
 
     if (slash != NULL) {
         (void)snprintf(dir, sizeof(dir), "%.*s", (int)(slash - key + 1), key);
     }
-    fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (fd >= 0 && faccessat(fd, "ca/ca.crt", R_OK, 0) == 0) {
-        cas_link_address(fd, ret->address);
-        (void)snprintf(ret->ca, sizeof(ret->ca), "%s/ca/ca.crt", dir);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    return owner_files_in(dir, ret);
 }
 
 bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret)
@@ -118,8 +138,9 @@ bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_f
     if (profile_load(cli_cluster_path(c), &p, &why) == OK) {
         (void)snprintf(ret->address, sizeof(ret->address), "%.*s", CAS_ADDRESS_MAX - 1, p.cas);
         (void)snprintf(ret->ca, sizeof(ret->ca), "%s", p.ca_file);
-    } else if (c->cluster == NULL && f->key != NULL) {
-        find_beside_key(f->key, ret);
+    } else if (c->cluster == NULL && f->key != NULL && !find_beside_key(f->key, ret) &&
+               ret->ca[0] == '\0') {
+        (void)owner_files_in(cli_nearest_dir(), ret);
     }
     if (f->address != NULL) {
         (void)snprintf(ret->address, sizeof(ret->address), "%s", f->address);

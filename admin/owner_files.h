@@ -10,8 +10,10 @@ struct owner_files {
     char address[CAS_ADDRESS_MAX], ca[PATH_MAX + 16];
 };
 
-/* Takes them from the options, else from client.yaml, else from the folder that the key lies in.
- * False: one of them is not known. */
+/* From a folder of `avocado up`, `init` or `join`. False: it names no CAS. */
+bool owner_files_in(const char *dir, struct owner_files *ret);
+/* Takes them from the options, else from client.yaml, else from the folder that the key lies in,
+ * else from that of this machine. False: one of them is not known. */
 bool owner_find_files(const struct cli *c, const struct owner *o, struct owner_files *ret);
 /* Whether that client.yaml trusts the CA in this file. */
 bool owner_is_client_of(const char *yaml, const char *ca);

@@ -6,6 +6,7 @@
 #include "admin/status_health.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/supervisor_call.h"
+#include "cli/status/source.h"
 #include "cli/status/status_print.h"
 #include "common/decimal.h"
 #include "os/clock.h"
@@ -319,6 +320,22 @@ static int order(struct member *m, char **words, int n)
     return a == NULL ? code : follow(m, a);
 }
 
+/* Looking takes no key. */
+static int list_without_key(const struct cli *c, const struct owner *o)
+{
+    json_t *health = NULL;
+    int code = c->json ? source_health(c, o, &health) : status_show(c, o);
+
+    if (health != NULL) {
+        code = status_health_serves(health) ? CLI_OK : CLI_UNAVAILABLE;
+        (void)json_object_set(health, "members", json_object_get(health, "nodes"));
+        (void)json_object_del(health, "nodes");
+        (void)json_object_set_new(health, "status", json_string("OK"));
+        cli_json_print(health);
+    }
+    return code;
+}
+
 int cmd_member(struct cli *c, int argc, char **argv)
 {
     struct member m = {.cli = c, .fd = -1};
@@ -350,7 +367,7 @@ int cmd_member(struct cli *c, int argc, char **argv)
     m.dir = owner_folder(&owner);
     if (m.dir != NULL && cluster_dir_probe(m.dir) != CLUSTER_DIR_PRESENT && argc - rest == 1 &&
         strcmp(argv[rest], "list") == 0) {
-        return status_show(c, &owner); /* Looking takes no key. */
+        return list_without_key(c, &owner);
     }
     if (m.dir != NULL && cluster_dir_probe(m.dir) == CLUSTER_DIR_PRESENT) {
         enum err err = cluster_dir_look(m.dir, &d, &why);

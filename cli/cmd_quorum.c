@@ -95,24 +95,6 @@ static int show(const struct cli *c, json_t *health)
     return CLI_OK;
 }
 
-/* The CAS tells its members to anybody, so any folder or client will do. */
-static int show_without_key(const struct cli *c, const struct owner *o)
-{
-    static struct source from;
-    static struct survey s;
-    int code = source_find(c, o, &from);
-
-    if (code != CLI_OK) {
-        return code;
-    }
-    from.yaml[0] = '\0';
-    source_survey(&from, &(struct source_options){.timeout_ms = ANSWER_MS}, &s);
-    code = s.health != NULL ? show(c, json_incref(s.health))
-                            : cli_fail_err(c, ERR_UNAVAILABLE, s.cas_why.text);
-    survey_free(&s);
-    return code;
-}
-
 static enum err ask(const struct cas_link *cas, char **words, int n, uint64_t need, json_t **ret,
                     struct explain *why)
 {
@@ -155,7 +137,8 @@ int cmd_quorum(struct cli *c, int argc, char **argv)
     if (rest == argc && need == 0 && owner_folder(&owner) != NULL &&
         (machine_is_folder(owner_folder(&owner)) ||
          cluster_dir_probe(owner_folder(&owner)) != CLUSTER_DIR_PRESENT)) {
-        return show_without_key(c, &owner);
+        code = source_health(c, &owner, &answer);
+        return code == CLI_OK ? show(c, answer) : code;
     }
     code = owner_open(c, &owner, &cas);
     if (code == CLI_OK) {

@@ -41,9 +41,10 @@ static int print(const struct cli *c, const struct source *from, const struct su
     if (is_refused && (form.metrics || (s->health == NULL && s->client_status != AVO_OK))) {
         code = cli_fail_status(c, status, error);
     } else if (s->health == NULL && !s->has_client) {
-        code = cli_fail(c, CLI_UNAVAILABLE, "UNAVAILABLE",
-                        "%s The nodes serve without it: 'avocado status --cluster FILE' asks them",
-                        s->cas_why.text);
+        code = cli_fail(
+            c, CLI_UNAVAILABLE, "UNAVAILABLE",
+            "%s Nodes that run serve without it: 'avocado status --cluster FILE' asks them",
+            s->cas_why.text);
     } else if (c->json) {
         status_print_json(s, view, avo_status_name(status), error);
     } else if (form.metrics) {

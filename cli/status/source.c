@@ -21,8 +21,9 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A node that was silent gets less time, so that it does not hold up every survey. */
-enum { ASK_MS = 1000, ASK_SILENT_MS = 250 };
+/* Whoever was silent gets less time, so that it does not hold up every survey. The CAS gets more
+ * than a node, because it may have to ask its other members. */
+enum { ASK_MS = 1000, ASK_SILENT_MS = 250, ASK_CAS_MS = 3000, HEALTH_MS = 10000 };
 
 /* ---- finding ---- */
 
@@ -99,12 +100,11 @@ static int take_local(const struct cli *c, const char *dir, struct source *s)
 static int take_machine(struct machine *m, const void *source)
 {
     struct source *s = *(struct source *const *)source;
+    struct owner_files files;
 
     take_folder(s, m->path);
-    cas_link_address(m->fd, s->cas);
-    if (machine_text(m, "cas") != NULL) {
-        (void)snprintf(s->cas, sizeof(s->cas), "%s", machine_text(m, "cas"));
-    }
+    (void)owner_files_in(m->path, &files);
+    memcpy(s->cas, files.address, sizeof(s->cas));
     add_client(m->cli, s);
     return CLI_OK;
 }
@@ -333,9 +333,26 @@ static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *
     }
 }
 
+int source_health(const struct cli *c, const struct owner *o, json_t **ret)
+{
+    static struct source from;
+    static struct survey s;
+    int code = source_find(c, o, &from);
+
+    if (code != CLI_OK) {
+        return code;
+    }
+    ask_cas(&from, c->timeout_ms == 0 ? HEALTH_MS : (uint32_t)c->timeout_ms, &s);
+    *ret = s.health;
+    return s.health != NULL ? CLI_OK : cli_fail_err(c, ERR_UNAVAILABLE, s.cas_why.text);
+}
+
 void source_survey(struct source *s, const struct source_options *o, struct survey *ret)
 {
     bool is_cas_optional = s->yaml[0] != '\0' && !s->is_client_optional;
+    uint32_t cas_ms = o->before != NULL && o->before->now_s != 0 && o->before->health == NULL
+                          ? ASK_MS
+                          : ASK_CAS_MS;
 
     memset(ret, 0, sizeof(*ret));
     ret->now_s = (uint64_t)time(NULL);
@@ -346,7 +363,7 @@ void source_survey(struct source *s, const struct source_options *o, struct surv
     if (s->yaml[0] != '\0') {
         ask_nodes(s, o, ret);
     }
-    ask_cas(s, is_cas_optional && o->timeout_ms > ASK_MS ? ASK_MS : o->timeout_ms, ret);
+    ask_cas(s, is_cas_optional && o->timeout_ms > cas_ms ? cas_ms : o->timeout_ms, ret);
     /* The addresses in client.yaml are those of the day of its login, so they come last. */
     if (ret->nodes_n == 0 && json_object_get(ret->health, "nodes") == NULL && ret->has_client) {
         for (uint32_t i = 0; i < s->profile.members_n; i++) {

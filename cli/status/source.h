@@ -32,6 +32,8 @@ struct source_options {
 int source_find(const struct cli *c, const struct owner *o, struct source *ret);
 /* Whoever does not answer is noted in the survey. survey_free. */
 void source_survey(struct source *s, const struct source_options *o, struct survey *ret);
+/* What the CAS tells anybody, so any folder or client will do. Returns an exit code, as above. */
+int source_health(const struct cli *c, const struct owner *o, json_t **ret);
 /* Fails a command that needs the nodes' own reports and has no client. Returns the exit code. */
 int source_needs_client(const struct cli *c, const struct source *s, const char *option);
 void source_close(struct source *s);

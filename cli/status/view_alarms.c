@@ -100,8 +100,9 @@ NODE_TEST(has_full_disk, says(n, "disk", "full"))
 NODE_TEST(has_nearly_full_disk, says(n, "disk", "nearly_full"))
 NODE_TEST(has_slow_disk, says(n, "disk", "slow"))
 NODE_TEST(is_down, !field_flag(n->json, "live") && !field_is(n->json, "state", "starting") &&
+                       !(field_is(n->json, "state", "stopped") && v->reports_n == 0) &&
                        !field_is(n->json, "state", "unknown"))
-NODE_TEST(is_unreachable, n->is_silent &&field_flag(n->json, "live"))
+NODE_TEST(is_unreachable, field_flag(n->json, "live") && n->is_silent)
 NODE_TEST(is_short_of_memory,
           field_flag(n->json, "live") && field_number(n->json, "memory_short_percent") > 0)
 NODE_TEST(cannot_copy, (says(n, "copy_waits_for", "ENCLAVE_MEMORY") ||
@@ -136,7 +137,7 @@ static const struct {
      "while the disks of a majority are full, only reads and deletes are served; delete keys or "
      "other files, or enlarge the disk."},
     {"NO ANSWER", warning, is_down,
-     "off, paused or cut off; read log/node-N.log there, and leave the other nodes alone."},
+     "ended, paused or cut off; read log/node-N.log there, and leave the other nodes alone."},
     {"DISK NEARLY FULL", warning, has_nearly_full_disk,
      "less than a tenth is left; delete keys or other files, or enlarge the disk."},
     {"SLOW DISK", warning, has_slow_disk,

@@ -2,10 +2,10 @@
 /* The parts of a cluster beside its nodes, a line each; and what could not be learned. */
 #include "cli/status/view.h"
 
+#include "admin/certificates.h"
 #include "admin/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
-#include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"
 
 #include <stdarg.h>
@@ -61,11 +61,11 @@ static void add_services(json_t *list, const struct survey *s)
         add(list, "CAS", number(health, "cas_voters_live") == number(health, "cas_voters"), "%s",
             voters.text);
     } else if (health != NULL) {
-        add(list, "CAS", true, "%s serves; epoch %lld, %lld of %lld members have joined", s->cas,
-            number(health, "epoch"), number(health, "joined"), number(health, "members"));
+        add(list, "CAS", true, "%s serves alone; %lld of %lld nodes have joined (epoch %lld)",
+            s->cas, number(health, "joined"), number(health, "members"), number(health, "epoch"));
     } else if (s->is_local && s->cas_process != NODE_ALIVE) {
-        add(list, "CAS", false, "%s has %s (%s)", s->cas,
-            s->cas_process == NODE_NONE ? "stopped" : "ended", s->cas_why.text);
+        add(list, "CAS", false, "%s has %s (%s)", s->cas, view_process_name(s->cas_process),
+            s->cas_why.text);
     } else if (s->cas[0] != '\0') {
         add(list, "CAS", false, "%s", s->cas_why.text);
     }
@@ -144,12 +144,21 @@ static void add_backups(json_t *list, const json_t *health)
     }
 }
 
+static const char *end_text(uint64_t until_s, uint64_t now_s, char to[static 64])
+{
+    char age[32];
+
+    (void)snprintf(to, 64, until_s > now_s ? "ends in %s" : "ended %s ago",
+                   age_text((long long)(until_s > now_s ? until_s - now_s : now_s - until_s), age));
+    return to;
+}
+
 static void add_trust(json_t *list, const struct view *v)
 {
     const struct survey *s = v->survey;
     const struct protection p = protection_of(s->health, false);
     uint64_t nodes_s = UINT64_MAX;
-    char own[32], nodes[32];
+    char own[64], nodes[64];
 
     for (size_t i = 0; i < v->nodes_n; i++) {
         uint64_t until_s = v->nodes[i].report->certificate_until;
@@ -157,10 +166,10 @@ static void add_trust(json_t *list, const struct view *v)
         nodes_s = until_s != 0 && until_s < nodes_s ? until_s : nodes_s;
     }
     if (s->certificate.until_s != 0) {
-        add(list, "certificates", s->certificate.until_s > s->now_s, "yours until %s%s%s",
-            attest_time_format(s->certificate.until_s, own),
-            nodes_s == UINT64_MAX ? "" : "; the nodes renew theirs, the first of which ends ",
-            nodes_s == UINT64_MAX ? "" : attest_time_format(nodes_s, nodes));
+        add(list, "certificates", !certificate_ends_soon(&s->certificate, s->now_s), "yours %s%s%s",
+            end_text(s->certificate.until_s, s->now_s, own),
+            nodes_s == UINT64_MAX ? "" : "; the first of the nodes' ",
+            nodes_s == UINT64_MAX ? "" : end_text(nodes_s, s->now_s, nodes));
     }
     if (json_object_get(s->health, "collateral_days_left") != NULL) {
         add(list, "collateral", true, "%lld days left", number(s->health, "collateral_days_left"));
@@ -255,11 +264,13 @@ json_t *view_facts(const struct view *v)
 json_t *view_not_shown(const struct view *v)
 {
     const struct survey *s = v->survey;
-    const char *what = "keys, memory, load and damaged values", *why;
+    const char *what = "keys, memory, load, certificates and damaged values", *why;
     json_t *list = json_array();
 
     for (size_t i = 0; i < v->nodes_n; i++) {
-        what = json_object_get(v->nodes[i].json, "keys") != NULL ? "load and damaged values" : what;
+        what = json_object_get(v->nodes[i].json, "keys") != NULL
+                   ? "load, certificates and damaged values"
+                   : what;
     }
     if (view_is_refused(s, &why)) {
         (void)json_array_append_new(list, json_sprintf("%s: %s", what, why));
@@ -271,8 +282,9 @@ json_t *view_not_shown(const struct view *v)
     }
     if (v->reports_n == 0 && s->health != NULL && !s->is_local) {
         (void)json_array_append_new(
-            list, json_string("the last 7 s, and nodes that only the CAS cannot hear: all this is "
-                              "the word of the CAS"));
+            list,
+            json_string(
+                "the nodes' own view: the CAS's is up to 7 s old, and takes a node that it cannot hear for silent"));
     }
     if (s->health == NULL) {
         (void)json_array_append_new(

@@ -249,6 +249,15 @@ static json_t *hot_keys_json(const struct survey *look)
     return list;
 }
 
+/* A machine's folder learns the name only from the CAS. */
+static const char *cluster_name(const struct watch *w)
+{
+    if (w->now.health != NULL) {
+        return field_text(w->now.health, "cluster");
+    }
+    return w->source.yaml[0] != '\0' ? w->source.profile.name : w->source.cas;
+}
+
 json_t *watch_view(const struct watch *w)
 {
     const json_t *newest = NULL, *health = w->now.health;
@@ -266,12 +275,12 @@ json_t *watch_view(const struct watch *w)
     }
     add_to_nodes(w, json_object_get(o, "nodes"));
     (void)json_object_update_new(
-        o, json_pack(
-               "{s:I,s:s,s:O?,s:o,s:O?,s:b,s:s}", "time_ms", (json_int_t)clock_wall_ms(), "cluster",
-               health != NULL ? field_text(health, "cluster") : w->source.profile.name, "epoch",
-               json_object_get(newest != NULL ? newest : health, "epoch"), "load", load_json(&load),
-               "groups", json_object_get(newest, "placement"), "protected",
-               field_flag(health, "protected"), "protection", protection_of(health, false).detail));
+        o, json_pack("{s:I,s:s,s:O?,s:o,s:O?,s:b,s:s}", "time_ms", (json_int_t)clock_wall_ms(),
+                     "cluster", cluster_name(w), "epoch",
+                     json_object_get(newest != NULL ? newest : health, "epoch"), "load",
+                     load_json(&load), "groups", json_object_get(newest, "placement"), "protected",
+                     field_flag(health, "protected"), "protection",
+                     protection_of(health, false).detail));
     set(o, "keys", view_keys_per_slot(&w->now) * SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));

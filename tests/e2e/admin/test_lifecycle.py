@@ -58,7 +58,7 @@ class Lifecycle(Case):
             self.assertFalse(status["protected"])
             table = run("avocado", "status", "--dir", c.dir)
             self.expect(table, OK, "SOFTWARE, NOT PROTECTED", "3 of 3 nodes",
-                        "3 of 3 members have joined", "LAS: running")
+                        "3 of 3 nodes have joined", "LAS: running")
             self.assertTrue(status["cas"]["up"] and status["las"]["up"])
             self.expect(c.avocado("put", "k", "v"), OK)
             table = run("avocado", "status", "--dir", c.dir, "--connections")

@@ -6,6 +6,9 @@ import shutil
 
 from cluster import OK, UNAVAILABLE, USAGE, Case, Cluster, run
 
+# Names, sets of groups and settings.
+NO_AMOUNTS = ("node", "shard", "groups_copied", "groups_lacking", "groups_returning", "replication_factor")
+
 
 def numbers(report):
     """(metric without _total, labels) -> value, for every counter of a node's JSON report."""
@@ -16,7 +19,7 @@ def numbers(report):
         places += [("shard", labels, shard)] + [(k, labels, v) for k, v in shard.items() if type(v) is dict]
     return {(f"avocado_{section}_{name}", labels): value
             for section, labels, fields in places for name, value in fields.items()
-            if isinstance(value, int) and name not in ("node", "shard", "groups_copied")}
+            if isinstance(value, int) and name not in NO_AMOUNTS}
 
 
 class Metrics(Case):
