@@ -40,8 +40,7 @@ bool cli_is_missing(const char *cluster, char *why, size_t why_size)
                    "AVOCADO_CLUSTER",
                    cluster,
                    access(settings, F_OK) == 0
-                       ? "become a client of this machine's cluster with 'avocado login HOST:PORT "
-                         "--invite FILE'"
+                       ? "become a client of this machine's cluster with 'avocado login'"
                        : "found a cluster with 'avocado up'");
     return true;
 }

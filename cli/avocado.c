@@ -95,7 +95,7 @@ const struct cli_command cli_commands[] = {
      "Adds, lists and revokes clients, and sets what they may do. A RULE is RIGHTS:PREFIX, as "
      "read,scan:orders/. 'grant' replaces a client's rules, and 'rotate' its keys and password.",
      cmd_client},
-    {CLI_ACCESS, "login", "HOST:PORT --invite FILE|TEXT [--out client.yaml] [--client NAME]",
+    {CLI_ACCESS, "login", "[HOST:PORT] [--invite FILE|TEXT] [--out client.yaml] [--client NAME]",
      "Gets a client its key and a certificate, which then renews itself.", cmd_login},
     {CLI_ACCESS, "invite", "[new | list | revoke ID] [OPTION...]",
      "Makes, lists or revokes invites for machines and clients.", cmd_invite},
@@ -119,8 +119,9 @@ const struct cli_command cli_commands[] = {
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot]",
      "Prints keys and values so that 'import' brings back every byte.", cmd_export},
     {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE",
-     "Writes the records of an export, of CSV, TSV or JSON, or lines KEY<tab>VALUE. A file with a "
-     "fault or two meanings is refused before anything is written; '-' is standard input.",
+     "Writes the records of a file. It takes an export, CSV, TSV, JSON, or lines KEY<tab>VALUE. A "
+     "file with a fault or two meanings is refused before anything is written; '-' is standard "
+     "input.",
      cmd_import},
     {CLI_BACKUP, "check", "[--format F] [--header] [OPTION...] FILE",
      "Compares the cluster with a file that 'import' takes. Exit code 1 if a key is missing or "

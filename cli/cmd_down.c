@@ -3,6 +3,7 @@
 #include "admin/cli.h"
 #include "admin/cluster_dir.h"
 #include "admin/durable.h"
+#include "admin/nearest.h"
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/node_process.h"
 
@@ -41,7 +42,7 @@ static int stop(const struct cli *c, struct cluster_dir *d)
 
 int cmd_down(struct cli *c, int argc, char **argv)
 {
-    const char *dir = cli_default_dir;
+    const char *dir = cli_nearest_dir();
     bool at_once = false;
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "folder of the cluster (default ./avocado-data)"),

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado login: a client's key, certificate and client.yaml for an invite. */
 #include "admin/invite.h"
+#include "admin/nearest.h"
+#include "admin/owner_files.h"
 #include "cli/attest/cas_trust.h"
 #include "client/login/login.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 static void report(const struct cli *c, const struct login *l)
 {
@@ -68,12 +71,23 @@ int cmd_login(struct cli *c, int argc, char **argv)
                     "accept software evidence under this root: not protected"),
         {0},
     };
+    char own_invite[PATH_MAX];
+    struct owner_files here;
     int rest, code;
 
-    if (!cli_parse(c, &(struct cli_line){"login", specs, 1, 1}, argc, argv, &rest, &code)) {
+    if (!cli_parse(c, &(struct cli_line){"login", specs, 0, 1}, argc, argv, &rest, &code)) {
         return code;
     }
-    l.cas = argv[rest];
+    if (rest == argc && !owner_files_in(cli_nearest_dir(), &here)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "give the HOST:PORT of the CAS; no folder of 'avocado init' or 'join' is "
+                        "here to name it");
+    }
+    (void)snprintf(own_invite, sizeof(own_invite), "%s/invite", cli_nearest_dir());
+    if (rest == argc && word == NULL && access(own_invite, R_OK) == 0) {
+        word = own_invite;
+    }
+    l.cas = rest == argc ? here.address : argv[rest];
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
         return log_in(c, l, word);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Whether a machine does its part, for systemd (Type=notify) and for probes (`avocado ready`). */
+#include "admin/nearest.h"
 #include "admin/supervisor/machine/machine.h"
 
 #include "os/json_field.h"
@@ -66,7 +67,7 @@ static int tell(struct machine *m, const void *unused)
 
 int cmd_ready(struct cli *c, int argc, char **argv)
 {
-    const char *dir = cli_default_dir;
+    const char *dir = cli_nearest_dir();
     const struct option_spec specs[] = {
         TEXT_OPTION("dir", "D", &dir, "folder of 'init' or 'join' (default ./avocado-data)"),
         {0},

@@ -38,9 +38,9 @@ class Status(Case):
             self.assertNotIn(b"silent", self.expect(m.join(node), OK).stdout)
         self.eventually("whole", lambda: m.state() == "whole", HANG_S)
 
-    def log_in(self, m, name):
+    def log_in(self, m, name, invite=None):
         (folder := m.base / name).mkdir()
-        self.expect(within(folder, "login", m.address, "--invite", m.cas / "invite", "--client", name), OK)
+        self.expect(within(folder, "login", m.address, "--invite", invite or m.cas / "invite", "--client", name), OK)
         return folder
 
     def test_drawn_states_read_the_same_from_everywhere(self):
@@ -85,8 +85,8 @@ class Status(Case):
             for folder in m.cas, m.folder(3), app:
                 self.eventually("full memory is named", lambda: b"MEMORY (nodes 1, 2, 3)" in within(folder, "status").stdout)
 
-            self.expect(m.owner("client", "add", "web", "read:web/"), OK)
-            web = self.log_in(m, "web")
+            added = self.expect(m.owner("client", "add", "web", "read:web/", "--json"), OK)
+            web = self.log_in(m, "web", json.loads(added.stdout)["invite"])
             done = self.expect(within(web, "status"), REFUSED, "not shown", "right status")
             self.assertNotIn(b"majority, the cluster cannot", done.stdout)
             self.assertEqual(json.loads(within(web, "status", "--json").stdout)["status"], "REFUSED")
@@ -95,6 +95,24 @@ class Status(Case):
             m.cut()
             done = within(m.base / "far", "status", "--json")
             self.assertEqual((done.returncode, json.loads(done.stdout)["state"]), (UNAVAILABLE, "unknown"))
+
+    def test_commands_find_the_cluster_from_each_folder(self):
+        with Machines() as m:
+            self.found(m)
+            self.expect(within(m.base, "login"), USAGE, "HOST:PORT")
+            shutil.copy(m.cas / "owner.key", m.base)
+            self.expect(within(m.folder(1), "invite", "list", "--owner-key", m.base / "owner.key"), OK)
+            self.expect(within(m.folder(1), "login", "--invite", m.cas / "invite"), OK, "Logged in")
+            self.expect(within(m.cas, "login"), OK, "Logged in")
+            self.expect(within(m.cas, "put", "k", "v", "--timeout", 30), OK)
+            self.expect(within(m.cas, "policy", "show"), OK)
+            for folder in m.cas, m.folder(1), self.log_in(m, "app"):
+                self.assertEqual(self.expect(within(folder, "get", "k", "--timeout", 30), OK).stdout.strip(), b"v")
+                listed = json.loads(within(folder, "member", "list", "--json").stdout)
+                self.assertEqual([member["node"] for member in listed["members"]], [1, 2, 3])
+            self.eventually("it may vote", lambda: within(m.folder(2), "ready").returncode == OK, HANG_S)
+            self.eventually("it can be spared", lambda: within(m.folder(2), "down").returncode == OK, HANG_S)
+            self.expect(within(m.folder(2), "ready"), UNAVAILABLE)
 
     def test_an_accepted_loss_ends_with_a_cluster_that_serves(self):
         with Machines("--flush-interval", 0) as m:
