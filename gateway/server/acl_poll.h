@@ -2,7 +2,7 @@
 #ifndef GATEWAY_SERVER_ACL_POLL_H
 #define GATEWAY_SERVER_ACL_POLL_H
 
-/* GW-17: a gateway whose users come from files asks the CAS for the access list, as each of their
+/* GW-30: a gateway whose users come from files asks the CAS for the access list, as each of their
  * clients. */
 
 #include "gateway/server/gateway.h"

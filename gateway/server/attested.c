@@ -29,7 +29,7 @@ struct attested {
     json_t *edition; /* of what is in force */
     uint64_t look_at_ms, renew_at_ms;
     struct explain complaint;
-    /* The identity for the users of `avocado client`, GW-17. */
+    /* The identity for the users of `avocado client`, GW-30. */
     char *own_cert_pem, *own_key_pem;
     uint64_t own_time_s;
     /* The job. With OK and without an answer, nothing has changed. */

@@ -129,7 +129,7 @@ static void vouch_by_certificate(struct connection *c)
     }
 }
 
-/* GW-17: applies a new access list to the certificate that logged the connection in. */
+/* GW-30: applies a new access list to the certificate that logged the connection in. */
 static bool is_certificate_revoked(struct connection *c)
 {
     struct identity_name name;

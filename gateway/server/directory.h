@@ -3,7 +3,7 @@
 #define GATEWAY_SERVER_DIRECTORY_H
 
 /*
- * GW-17: the access list of the CAS at a gateway. It overrides the rules of accounts and
+ * GW-30: the access list of the CAS at a gateway. It overrides the rules of accounts and
  * certificates, and may name users of `avocado client`. Such a user has a guest account while it is
  * logged in, which reaches the replicas under the gateway's own identity.
  */

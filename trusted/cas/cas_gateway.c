@@ -88,7 +88,7 @@ static bool certify_clients(struct cas_turn *t, json_t *to)
     return good;
 }
 
-/* GW-17: the access list, and the client through which the gateway serves its users. */
+/* GW-30: the access list, and the client through which the gateway serves its users. */
 static bool add_acl(struct cas_turn *t, json_t *to)
 {
     struct identity_name name = {
