@@ -6,9 +6,11 @@
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { FILE_MAX = 1024, ANSWER_MS = 5000 };
 
@@ -18,13 +20,25 @@ RESULT invite_read(const char *word, struct invite *ret, struct explain *why)
 {
     uint8_t *text = NULL;
     size_t n = 0;
-    bool good = word != NULL &&
-                (invite_parse(word, ret) ||
-                 (slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n) == SLURP_OK &&
-                  utf_decode(&text, &n, why) == OK && invite_parse((const char *)text, ret)));
+    enum slurp_result got;
+    bool good;
 
+    if (word != NULL && invite_parse(word, ret)) {
+        return OK;
+    }
+    got = word == NULL ? SLURP_TOO_BIG : slurp_at(AT_FDCWD, word, FILE_MAX, &text, &n);
+    /* The word may be most of a secret, so it is not repeated. */
+    if (got != SLURP_OK && got != SLURP_TOO_BIG && strstr(word, prefix) == NULL) {
+        explain(why,
+                "--invite is no line \"%s...\", and as a file it cannot be opened: %s; give the "
+                "whole line that 'avocado init' or 'avocado invite' printed, or a file with it",
+                prefix, strerror(errno));
+        return ERR_USAGE;
+    }
+    good = got == SLURP_OK && utf_decode(&text, &n, why) == OK &&
+           invite_parse((const char *)text, ret);
     free(text);
-    if (!good) { /* the word may be most of a secret, so it is not repeated */
+    if (!good) {
         explain(why,
                 "--invite needs the whole line \"%s...\" that 'avocado init' or 'avocado "
                 "invite' printed, or a readable file with it",

@@ -118,15 +118,35 @@ static bool refuse(const struct parser *p, const struct option_spec *s, const ch
     return false;
 }
 
+/* In the largest unit that options_ms reads and that divides it. */
+static const char *time_text(uint64_t ms, char to[static 24])
+{
+    static const struct {
+        uint64_t ms;
+        const char *name;
+    } units[] = {{86400000, "d"}, {3600000, "h"}, {60000, "m"}, {1000, "s"}, {1, "ms"}};
+    size_t i = ms == 0 ? 3 : 0;
+
+    while (ms % units[i].ms != 0) {
+        i++;
+    }
+    (void)snprintf(to, 24, "%llu%s", (unsigned long long)(ms / units[i].ms), units[i].name);
+    return to;
+}
+
 static bool out_of_range(const struct parser *p, const struct option_spec *s, const char *text)
 {
-    char wrong[128];
+    char wrong[128], min[24], max[24];
 
-    (void)snprintf(wrong, sizeof(wrong), "must be %s from %llu to %llu",
-                   s->kind == OPTION_BYTES ? "bytes, with k, M or G if you like,"
-                   : s->kind == OPTION_MS  ? "seconds, or milliseconds as in 500ms; in milliseconds"
-                                           : "a number",
-                   (unsigned long long)s->min, (unsigned long long)s->max);
+    if (s->kind == OPTION_MS) {
+        (void)snprintf(wrong, sizeof(wrong),
+                       "must be seconds, or a time with ms, s, m, h or d, from %s to %s",
+                       time_text(s->min, min), time_text(s->max, max));
+    } else {
+        (void)snprintf(wrong, sizeof(wrong), "must be %s from %llu to %llu",
+                       s->kind == OPTION_BYTES ? "bytes, with k, M or G if you like," : "a number",
+                       (unsigned long long)s->min, (unsigned long long)s->max);
+    }
     return refuse(p, s, text, wrong);
 }
 

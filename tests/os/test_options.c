@@ -90,6 +90,8 @@ static void test_refusals_name_option_and_range(void **state)
     assert_non_null(strstr(why.text, "--number 11"));
     assert_non_null(strstr(why.text, "3 to 10"));
     assert_false(got.number_given);
+    assert_false(parse("x --time 1d", false));
+    assert_non_null(strstr(why.text, "from 1ms to 1m"));
     assert_false(parse("x --number", false));
     assert_non_null(strstr(why.text, "needs a value"));
     assert_false(parse("x --wrong", false));
