@@ -225,7 +225,8 @@ static const char *contradiction(const struct records_options *o)
         return "--raw takes plain lines byte for byte, so it goes with no other format or encoding";
     }
     if (is_lines && records_options_name_table(o)) {
-        return "--separator, --header, --no-header and --columns are for CSV and TSV only";
+        return "--separator, --header, --no-header and --columns are for CSV and TSV only, not for "
+               "--raw or another --format";
     }
     return o->header && o->no_header ? "give --header or --no-header, not both" : NULL;
 }

@@ -58,7 +58,6 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
 {
     const struct records_options *o = &r->options;
     const struct bytes first = {l->p, l->n - (l->p[l->n - 1] == '\r')};
-    const unsigned found = cells_separators(first);
 
     if (records_options_name_table(o)) {
         return begin_table(r, first, why);
@@ -73,10 +72,6 @@ static enum err begin(struct records *r, const struct line *l, struct explain *w
         return OK;
     }
     r->format = records_begin_export(r, l) ? RECORDS_EXPORT : guess_format(first);
-    if (r->format == RECORDS_PLAIN && found != 0 && !(found & CELLS_TAB)) {
-        return records_fault(why, "its tabs are in quotes, as in a cell of CSV; give --format csv, "
-                                  "or --format plain if the first one ends the key");
-    }
     return r->format == RECORDS_CSV ? begin_table(r, first, why) : OK;
 }
 

@@ -11,8 +11,8 @@
  *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed
  *   json      an object a line, as `avocado scan --values --json` prints them
  *
- * The first reading judges all of the file, so that one with a fault, or with two meanings, is
- * refused before anything is done with it (ADR 260). The second hands out the records.
+ * The first reading judges all of the file, so that one with a fault, or a table with two meanings,
+ * is refused before anything is done with it (ADR 260). The second hands out the records.
  */
 
 #include "cli/data/cells.h"
@@ -75,14 +75,14 @@ struct records {
     void *owned[2];
 };
 
-enum { RECORDS_NOTES = 2 };
+enum { RECORDS_NOTES = 6 };
 
 /* What the first reading found. */
 struct records_judgement {
     uint64_t n;
     size_t longest; /* value, and the line where it stands */
     uint64_t longest_line;
-    char notes[RECORDS_NOTES][256]; /* what may not be meant so, though it can be read; "" */
+    char notes[RECORDS_NOTES][512]; /* what may not be meant so, though it can be read; "" */
 };
 
 bool records_options_name_table(const struct records_options *o);

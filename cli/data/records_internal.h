@@ -39,7 +39,7 @@ struct survey {
 
     /* Signs that plain lines are something else, and that they are not. */
     struct cells cells;
-    uint64_t quoted_line, tabbed_line, ttl_line, escaped_line, titles_line;
+    uint64_t quoted_line, tabbed_line, ttl_line, escaped_line, titles_line, csv_line;
     bool is_no_table, is_no_export;
 };
 

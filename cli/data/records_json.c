@@ -20,7 +20,8 @@ static bool has_key(const json_t *object)
 bool records_is_json(struct bytes line)
 {
     json_t *object = load(line, NULL);
-    const bool is = has_key(object);
+    const bool is = has_key(object) && (json_object_get(object, "value") != NULL ||
+                                        json_object_get(object, "value_hex") != NULL);
 
     json_decref(object);
     return is;
@@ -107,7 +108,8 @@ static enum err take_ttl(const struct records *r, uint64_t *ret, struct explain 
     }
     json_object_foreach(r->object, name, member)
     {
-        if (strncasecmp(name, "ttl", 3) == 0 || strncasecmp(name, "expir", 5) == 0) {
+        if ((strncasecmp(name, "ttl", 3) == 0 || strncasecmp(name, "expir", 5) == 0) &&
+            json_number_value(member) > 0) {
             explain(why,
                     "'%.40s' would be ignored, and the key would never expire; write ttl_ms, in "
                     "milliseconds, or give --format json to ignore it",

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Finds files that can be read in two ways. Plain lines may be a spreadsheet's TSV, or lines of an
- * export. One line that neither could have written settles it for the whole file.
+ * export. One line that neither could have written settles it for the whole file. Scripts rely on
+ * plain lines being taken as they are, so a doubt about those is a note and no refusal.
  */
 #include "admin/escape.h"
 #include "admin/utf.h"
@@ -54,6 +55,17 @@ static void add_escapes(struct survey *s, const struct line *l, bool has_quote)
     note_first(&s->escaped_line, !has_quote, l->number);
 }
 
+static void add_first(struct survey *s, const struct record *record, const struct line *l)
+{
+    const unsigned separators = cells_separators((struct bytes){l->p, l->n});
+
+    note_first(&s->csv_line, separators != 0 && !(separators & CELLS_TAB), l->number);
+    note_first(&s->titles_line,
+               is_common_title(record->key, record->key_len) &&
+                   is_common_title(record->value, record->value_len),
+               l->number);
+}
+
 static void add_plain(struct survey *s, const struct record *record, const struct line *l)
 {
     const uint8_t *tab = memchr(record->value, '\t', record->value_len), *end = l->p + l->n;
@@ -101,10 +113,9 @@ void survey_add(struct survey *s, const struct records *r, const struct record *
     add_text(s, record->key, record->key_len, record->line);
     add_text(s, record->value, record->value_len, record->line);
     if (r->format == RECORDS_PLAIN) {
-        note_first(&s->titles_line,
-                   s->cr_line + s->lf_line == 0 && is_common_title(record->key, record->key_len) &&
-                       is_common_title(record->value, record->value_len),
-                   l->number);
+        if (s->cr_line + s->lf_line == 0) {
+            add_first(s, record, l);
+        }
         note_first(has_cr ? &s->cr_line : &s->lf_line, l->is_ended, l->number);
         add_plain(s, record, l);
     }
@@ -117,36 +128,18 @@ struct doubt {
     const char *text;
 };
 
-static struct doubt doubt_of_plain(const struct survey *s, uint64_t records_n)
+/* No spreadsheet or export has control characters. */
+static bool may_be_other_than_plain(const struct survey *s, const struct records *r)
 {
-    const struct doubt doubts[] = {
-        {s->ttl_line, "it ends in ttl_ms=N, as lines of an export do; give --format export, or "
-                      "--format plain if that belongs to the value"},
-        {s->is_no_table || s->cells.state == CELL_QUOTED ? 0 : s->quoted_line,
-         "a cell in quotes, as spreadsheets save them; give --format tsv to take the quotes off, "
-         "or --format plain to keep them"},
-        {s->tabbed_line, "more than one tab; give --format tsv if they separate cells, or --format "
-                         "plain if all behind the first is the value"},
-        {records_n > 1 ? s->titles_line : 0,
-         "it looks like a header; give --header to skip it, or --format plain if it is a record"},
-        {s->is_no_export ? 0 : s->escaped_line,
-         "escapes such as \\n, as lines of an export have them; give --format export to undo them, "
-         "or --format plain to keep the backslashes"},
-    };
-
-    for (size_t i = 0; i < sizeof(doubts) / sizeof(doubts[0]); i++) {
-        if (doubts[i].line != 0) {
-            return doubts[i];
-        }
-    }
-    return (struct doubt){0};
+    return r->format == RECORDS_PLAIN && r->options.format == RECORDS_AUTO && !s->has_controls;
 }
 
 static struct doubt doubt_of(const struct survey *s, const struct records *r, uint64_t records_n)
 {
-    if (r->format == RECORDS_PLAIN) { /* No spreadsheet or export has control characters. */
-        return r->options.format == RECORDS_AUTO && !s->has_controls ? doubt_of_plain(s, records_n)
-                                                                     : (struct doubt){0};
+    if (r->format == RECORDS_PLAIN) {
+        return (struct doubt){may_be_other_than_plain(s, r) ? s->ttl_line : 0,
+                              "it ends in ttl_ms=N, as lines of an export do; give --format "
+                              "export, or --format plain if that belongs to the value"};
     }
     if (s->foreign_line != 0) {
         return (struct doubt){s->foreign_line,
@@ -161,11 +154,30 @@ static struct doubt doubt_of(const struct survey *s, const struct records *r, ui
 static void add_note(struct records_judgement *to, const struct records *r, uint64_t line,
                      const char *text)
 {
-    char *note = to->notes[to->notes[0][0] != '\0'];
-
-    if (line != 0) {
-        (void)snprintf(note, sizeof(to->notes[0]), "%s, line %" PRIu64 ": %s", r->name, line, text);
+    for (size_t i = 0; i < RECORDS_NOTES && line != 0; i++) {
+        if (to->notes[i][0] == '\0') {
+            (void)snprintf(to->notes[i], sizeof(to->notes[i]), "%s, line %" PRIu64 ": %s", r->name,
+                           line, text);
+            return;
+        }
     }
+}
+
+static void add_notes_of_plain(const struct survey *s, const struct records *r,
+                               struct records_judgement *to)
+{
+    add_note(to, r, s->is_no_table || s->cells.state == CELL_QUOTED ? 0 : s->quoted_line,
+             "in quotes, as spreadsheets save some cells; the quotes are kept (--format tsv takes "
+             "them off)");
+    add_note(to, r, s->csv_line,
+             "its tabs are in quotes; the first one ends the key (--format csv reads cells)");
+    add_note(to, r, s->tabbed_line,
+             "more than one tab; the value is all behind the first (--format tsv reads cells)");
+    add_note(to, r, to->n > 1 ? s->titles_line : 0,
+             "it looks like a header, but is taken as a record (--header skips it)");
+    add_note(to, r, s->is_no_export ? 0 : s->escaped_line,
+             "escapes such as \\n, as in an export; the backslashes are kept (--format export "
+             "undoes them)");
 }
 
 RESULT survey_judge(const struct survey *s, const struct records *r, struct records_judgement *to,
@@ -194,6 +206,9 @@ RESULT survey_judge(const struct survey *s, const struct records *r, struct reco
     add_note(to, r, s->has_controls ? 0 : s->foreign_line,
              "not UTF-8 but perhaps a code page of Windows; it is taken byte for byte (--encoding "
              "CP1252 converts it)");
+    if (may_be_other_than_plain(s, r)) {
+        add_notes_of_plain(s, r, to);
+    }
     add_note(to, r, r->header_line, "skipped as the header");
     add_note(to, r, r->saved_line,
              "a spreadsheet has saved this export, and may have changed what it took for numbers "

@@ -154,7 +154,30 @@ static void test_csv(void **state)
     refused(READ_WITH("a,\xfc\n", .encoding = "UTF-8"), ": ", "line 1 is not in the encoding");
 }
 
-/* The refusal names flags, and each of them gives one of the meanings. */
+static void noted(const char *read, const char *want, const char *note)
+{
+    assert_string_equal(read, want);
+    refused(judged.notes[0], ", line 1: ", note);
+}
+
+/* Plain lines are read as releases 0.1 and 0.2 read them, whatever else they may be. */
+static void test_plain_lines_keep_their_meaning(void **state)
+{
+    (void)state;
+    noted(READ("u:1\t\"Ada, L\"\r\nu:2\tBob\r\n"), "u:1=\"Ada, L\";u:2=Bob;", "--format tsv");
+    noted(READ("a\t\"1\nb\t2\"\n"), "a=\"1;b=2\";", "--format tsv");
+    noted(READ("a\t1\t\nb\t2\t3\n"), "a=1\\t;b=2\\t3;", "more than one tab");
+    noted(READ("key\tvalue\nu:1\tAda\n"), "key=value;u:1=Ada;", "--header");
+    noted(READ("a\tC:\\new\n"), "a=C:\\\\new;", "--format export");
+    noted(READ("a,\"1\t2\"\n"), "a,\"1=2\";", "--format csv");
+    assert_string_equal(READ("{\"key\":\"a\"}\t\n"), "{\"key\":\"a\"}=;");
+    assert_string_equal(READ("{\"key\":\"a\",\"value\":\"x\",\"ttl\":-1,\"expires\":null}\n"),
+                        "a=x;");
+    assert_string_equal(READ_WITH("a\t\"1\"\t2\n", .format = RECORDS_PLAIN), "a=\"1\"\\t2;");
+    assert_string_equal(judged.notes[0], "");
+}
+
+/* The refusal or note names flags, and each of them gives one of the meanings. */
 static void test_two_meanings(void **state)
 {
     static const char quoted[] = "u:1\t\"Lovelace, Ada\"\r\nu:2\tBob\r\n",
@@ -163,26 +186,20 @@ static void test_two_meanings(void **state)
                       picked[] = "a\tx\\ny\nb\t2\tttl_ms=60000\n", both[] = "a;1,5\n";
 
     (void)state;
-    refused(READ(quoted), ", line 1: ", "--format tsv to take the quotes off");
     assert_string_equal(READ_WITH(quoted, .format = RECORDS_TSV), "u:1=Lovelace, Ada;u:2=Bob;");
     assert_string_equal(READ_WITH(quoted, .format = RECORDS_PLAIN),
                         "u:1=\"Lovelace, Ada\";u:2=Bob;");
-    refused(READ("a\t\"1\nb\t2\"\n"), ", line 1: ", "--format tsv");
-    refused(READ(padded), ", line 1: ", "more than one tab");
     assert_string_equal(READ_WITH(padded, .format = RECORDS_TSV), "a=1;b=2;");
     assert_string_equal(READ_WITH(padded, .format = RECORDS_PLAIN), "a=1\\t;b=2\\t;");
-    refused(READ(titled), ", line 1: ", "--header");
     assert_string_equal(READ_WITH(titled, .header = true), "u:1=Ada;");
     assert_string_equal(READ_WITH(titled, .format = RECORDS_PLAIN), "key=value;u:1=Ada;");
     refused(READ(words), ", line 1: ", "--no-header");
     assert_string_equal(READ_WITH(words, .header = true), "Bern=CH;");
     assert_string_equal(READ_WITH(words, .no_header = true), "City=Country;Bern=CH;");
     refused(READ(picked), ", line 2: ", "--format export");
-    refused(READ("a\tx\\ny\n"), ", line 1: ", "--format export");
     assert_string_equal(READ_WITH(picked, .format = RECORDS_EXPORT), "a=x\\ny;b=2@60000;");
     refused(READ(both), ", line 1: ", "--separator");
     assert_string_equal(READ_WITH(both, .separator = ';'), "a=1,5;");
-    refused(READ("a,\"1\t2\"\n"), ", line 1: ", "--format csv");
     assert_string_equal(READ_WITH("a,\"1\t2\"\n", .format = RECORDS_CSV), "a=1\\t2;");
 }
 
@@ -317,9 +334,7 @@ static void test_every_byte_comes_back(void **state)
         (void)fflush(to);
         write_file(file, (size_t)ftell(to));
         (void)fclose(to);
-        if (records_open(
-                path, &(struct records_options){.format = is_plain ? RECORDS_PLAIN : RECORDS_AUTO},
-                &r, &judged, &why) != OK ||
+        if (records_open(path, &(struct records_options){0}, &r, &judged, &why) != OK ||
             records_next(&r, &got, &why) != OK) {
             fail_msg("%s", why.text);
         }
@@ -354,6 +369,7 @@ int main(void)
         cmocka_unit_test(test_raw_keeps_every_byte),
         cmocka_unit_test(test_what_may_not_be_meant_so_is_noted),
         cmocka_unit_test(test_csv),
+        cmocka_unit_test(test_plain_lines_keep_their_meaning),
         cmocka_unit_test(test_two_meanings),
         cmocka_unit_test(test_lines_of_scripts_need_no_flag),
         cmocka_unit_test(test_exports_that_a_spreadsheet_saved),
