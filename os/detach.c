@@ -17,7 +17,12 @@ char **detach_environment(char *to[static DETACH_ENVIRONMENT_MAX + 1])
                                         "TZ=",
                                         "TMPDIR=",
                                         "https_proxy=", /* the CAS fetches collateral */
+                                        "HTTPS_PROXY=",
+                                        "http_proxy=",
+                                        "all_proxy=",
+                                        "ALL_PROXY=",
                                         "no_proxy=",
+                                        "NO_PROXY=",
                                         "AVOCADO_",
                                         "SQLITE_TMPDIR=",
                                         "OPENSSL_",

@@ -79,7 +79,7 @@ static bool configure(struct vendor_http *h, const struct vendor_http_options *o
            SET(USERAGENT, "avocado/" AVOCADO_VERSION) && SET(ERRORBUFFER, h->error) &&
            SET(WRITEFUNCTION, on_body) && SET(WRITEDATA, h) && SET(XFERINFOFUNCTION, on_progress) &&
            SET(XFERINFODATA, h) && SET(NOPROGRESS, 0L) &&
-           (o->ca_file == NULL || SET(CAINFO, o->ca_file));
+           (o->ca_file == NULL || (SET(CAINFO, o->ca_file) && SET(CAPATH, (char *)NULL)));
 #undef SET
 }
 
