@@ -119,9 +119,9 @@ const struct cli_command cli_commands[] = {
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot]",
      "Prints keys and values so that 'import' brings back every byte.", cmd_export},
     {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE",
-     "Writes the records of a file. It takes what 'export' or 'scan --values --json' printed, CSV, "
-     "TSV, or lines KEY<tab>VALUE. A file with a fault is refused before anything is written; '-' "
-     "is standard input.",
+     "Writes an export, CSV, TSV, or what 'scan --values' printed. That may be JSON, or lines "
+     "KEY<tab>VALUE. A file with a fault is refused before anything is written; '-' is standard "
+     "input.",
      cmd_import},
     {CLI_BACKUP, "check", "[--format F] [--header] [OPTION...] FILE",
      "Compares the cluster with a file that 'import' takes. Exit code 1 if a key is missing or "
