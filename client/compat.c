@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * In release 0.1 these calls left their out-parameters alone when they failed. A program that was
- * linked then may rely on that, so the shared library keeps it under the symbol version of 0.1.
+ * Calls whose behaviour has changed. A program that was linked with an earlier release may rely on
+ * the old one, so the shared library keeps it under the symbol version of that release.
  * The .symver directive needs a file that is compiled without link-time optimization.
  */
-#include "client/avocado.h"
+#include "client/txn/transaction.h"
 
+/* In release 0.1 these calls left their out-parameters alone when they failed. */
 #define OF_RELEASE_0_1(name)                                                                       \
     AVO_API __typeof__(avo_##name) old_##name;                                                     \
     __asm__(".symver old_" #name ", avo_" #name "@AVOCADO_0")
@@ -16,6 +17,24 @@ OF_RELEASE_0_1(mget);
 OF_RELEASE_0_1(mput);
 OF_RELEASE_0_1(scan_next);
 OF_RELEASE_0_1(node_report);
+
+/* In release 0.2 a transaction was refused beyond AVO_TXN_KEYS_MAX keys or value_max bytes. */
+#define OF_RELEASE_0_2(name)                                                                       \
+    AVO_API __typeof__(avo_##name) old_##name;                                                     \
+    __asm__(".symver old_" #name ", avo_" #name "@AVOCADO_0.2")
+
+OF_RELEASE_0_2(txn_begin);
+OF_RELEASE_0_2(txn_run);
+
+enum avo_status old_txn_begin(struct avo_client *c, uint32_t flags, struct avo_txn **ret_txn)
+{
+    return transaction_begin(c, flags, true, ret_txn);
+}
+
+enum avo_status old_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body, void *arg)
+{
+    return transaction_run(c, flags, true, body, arg);
+}
 
 enum avo_status old_get(struct avo_client *c, const void *key, size_t key_len, void **ret_value,
                         size_t *ret_value_len)

@@ -24,7 +24,7 @@ enum {
     BUSY_GRAIN_MS = 4,
     BUSY_GRAIN_MAX_MS = 32,
     BUSY_GRAIN_RTTS = 4,
-    INNER_MAX = 2 * TXN_KEYS_MAX,
+    INNER_MAX = 2 * TXN_STEPS_MAX,
     REGION_BASE = 64 << 20,
     REGION_VALUES = 32, /* values of the largest size, both ways, beyond the base */
 };

@@ -21,6 +21,8 @@ client_core_sources = files(
     'txn/txn.c',
     'txn/txn_commit.c',
     'txn/txn_jobs.c',
+    'txn/txn_memory.c',
+    'txn/txn_progress.c',
     'txn/txn_range.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,

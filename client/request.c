@@ -12,6 +12,7 @@ _Static_assert((int)AVO_RETURN_OLD == (int)CLIENT_RETURN_OLD &&
                    (int)AVO_RETURN_TTL == (int)CLIENT_RETURN_TTL &&
                    (int)AVO_TTL_IF_NEW == (int)CLIENT_TTL_IF_NEW,
                "flags travel as they are");
+_Static_assert((int)AVO_NO_VALUE == (int)CLIENT_NO_VALUE, "this one too");
 
 /* The kind of read-modify-write that each write is, unless it is a plain one. */
 static const enum client_rmw kinds[AVO_EXPIRE + 1] = {
@@ -47,8 +48,8 @@ const char *client_request_fault(const struct avo_request *r)
     if ((unsigned)r->when > (is_get ? AVO_ALWAYS : AVO_IF_VALUE)) {
         return "an unknown condition, or a condition on a get";
     }
-    if ((r->flags & ~(uint32_t)(is_get ? AVO_RETURN_TTL : rmw_rules[kinds[r->op]].term_flags)) !=
-        0) {
+    if ((r->flags & ~(uint32_t)(is_get ? AVO_RETURN_TTL | AVO_NO_VALUE
+                                       : rmw_rules[kinds[r->op]].term_flags)) != 0) {
         return "a flag that this operation does not take";
     }
     if ((r->expect_len != 0 && r->when != AVO_IF_VALUE) ||

@@ -448,6 +448,7 @@ static void count_in(struct core *c, struct op *o, struct core_inner *inner)
     o->inner = inner;
     o->is_read |= inner->is_repeatable;
     o->is_help = inner->is_help;
+    o->terms.flags |= inner->needs_no_value ? CLIENT_NO_VALUE : 0;
     c->inner_n += !inner->is_help;
 }
 

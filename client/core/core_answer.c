@@ -29,6 +29,10 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
         core_finish(c, o, m->status, OK);
         return;
     }
+    if (op_omits_value(o)) {
+        core_finish(c, o, m->status, OK);
+        return;
+    }
     if (rpc_take_body(c->rpc, &o->value_block, &o->value_block_n)) {
         o->value = m->value;
     } else if (m->value.n != 0) {

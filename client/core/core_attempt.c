@@ -142,6 +142,9 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     if (o->naming != OP_UNNAMED && !core_name_request(c, o, &m)) {
         return ERR_BUSY;
     }
+    if (!c->names_all) { /* CLI-41 */
+        m.terms.flags &= (uint8_t)~CLIENT_NO_VALUE;
+    }
     q.key = m.key;
     q.value = m.value;
     q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
@@ -477,8 +480,12 @@ void core_alarm(struct core *c, struct op *o)
 
 bool core_call(struct core *c, struct op *o, struct session *s)
 {
-    enum err err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);
+    enum err err;
 
+    if (o->inner != NULL) {
+        core_progress_follow(o);
+    }
+    err = start_call(c, o, (uint32_t)(s - c->sessions) / SHARDS_MAX, s);
     if (err == ERR_FULL) {
         return false;
     }

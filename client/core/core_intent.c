@@ -4,6 +4,8 @@
  * sends ABORT to the record and SETTLE to the key (TXN-5, TXN-6).
  */
 #include "client/core/core_internal.h"
+#include "client/core/core_progress.h"
+#include "trusted/wire/batch_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 static const uint64_t POLL_NS_MIN = 100000, POLL_NS_MAX = 16000000;
@@ -108,13 +110,33 @@ static void settle(struct core *c, struct help *h, uint64_t proof)
     send_step(c, h);
 }
 
+/* TXN-22: the owner may be alive, so the patience begins anew. */
+static void wait_on(struct core *c, struct help *h, uint64_t stamp)
+{
+    struct op *o = take_waiter(h);
+
+    free_help(c, h);
+    if (o != NULL) {
+        if (o->met_stamp != 0) {
+            core_progress_heartbeat(c, o);
+        }
+        o->met_stamp = stamp;
+        o->met_at_ns = c->now_ns;
+        o->was_helped = false;
+        o->tried = 0;
+        core_dispatch(c, o);
+    }
+}
+
 void core_help_ended(struct core *c, struct core_inner *inner, const struct core_completion *done)
 {
     struct help *h = (struct help *)inner;
     const struct txn_notice *n = &h->step.notice;
     uint64_t proof = get_u64(&(struct reader){.rest = done->value});
 
-    if (h->step.kind == TXN_ABORT && (proof != 0 || done->status == ERR_NOT_FOUND)) {
+    if (txn_is_stamp(proof) && !planted(c->plants, CORE_PLANT_TXN_STAMP_ABORTS)) {
+        wait_on(c, h, proof);
+    } else if (h->step.kind == TXN_ABORT && (proof != 0 || done->status == ERR_NOT_FOUND)) {
         *outcome_of(c, n) = (struct outcome){n->record, n->ticket, proof, n->number};
         settle(c, h, proof);
     } else if (done->status == ERR_NOT_FOUND && h->step.flags == 0) {
@@ -127,25 +149,41 @@ void core_help_ended(struct core *c, struct core_inner *inner, const struct core
     }
 }
 
-/* Returns false if there is no room for one. */
-static bool begin_help(struct core *c, struct op *o, const struct txn_notice *n, struct bytes key)
+/* NULL: there is no room for one. */
+static struct help *new_help(struct core *c, const struct op *o, const struct txn_notice *n,
+                             struct bytes key)
 {
     struct help *h =
         c->helps_n < core_helps_max(c) ? heap_alloc(c->config.heap, sizeof(*h) + key.n) : NULL;
 
+    if (h != NULL) {
+        *h = (struct help){.inner = {.is_help = true, .is_repeatable = true},
+                           .deadline_at_ns = o->deadline_at_ns,
+                           .step = {.kind = TXN_ABORT, .notice = *n},
+                           .key_len = key.n};
+        memcpy(h->key, key.p, key.n);
+        c->helps_n++;
+        c->counters.intents_helped++;
+    }
+    return h;
+}
+
+/* Returns false if there is no room for one. */
+static bool begin_help(struct core *c, struct op *o, const struct txn_notice *n, struct bytes key,
+                       bool if_idle)
+{
+    struct help *h = new_help(c, o, n, key);
+
     if (h == NULL) {
         return false;
     }
-    *h = (struct help){.inner = {.is_help = true, .is_repeatable = true},
-                       .waiter = o,
-                       .generation = o->generation,
-                       .deadline_at_ns = o->deadline_at_ns,
-                       .step = {.kind = TXN_ABORT, .notice = *n},
-                       .leads = !o->was_helped && !client_op_is_batch(o->op),
-                       .key_len = key.n};
-    memcpy(h->key, key.p, key.n);
-    c->helps_n++;
-    c->counters.intents_helped++;
+    h->waiter = o;
+    h->generation = o->generation;
+    h->leads = !o->was_helped && !client_op_is_batch(o->op);
+    if (if_idle) {
+        h->step.flags = TXN_IF_IDLE;
+        h->step.proof = o->met_stamp;
+    }
     o->was_helped = true;
     alarms_set(&c->alarms, o, o->deadline_at_ns);
     if (is_known(c, n)) {
@@ -156,6 +194,19 @@ static bool begin_help(struct core *c, struct op *o, const struct txn_notice *n,
         send_step(c, h);
     }
     return true;
+}
+
+/* TXN-22: settles further keys of a page beside the waiter's, which keeps room for its own help. */
+static void settle_others(struct core *c, const struct op *o, const struct txn_notice *n,
+                          struct batch_list *keys)
+{
+    struct batch_item item;
+    struct help *h;
+
+    while (c->helps_n + 1 < core_helps_max(c) && batch_list_next(keys, &item) &&
+           (h = new_help(c, o, n, item.key)) != NULL) {
+        settle(c, h, outcome_of(c, n)->proof);
+    }
 }
 
 void core_helps_fini(struct core *c)
@@ -169,17 +220,30 @@ void core_helps_fini(struct core *c)
 
 /* ---- waiting ---- */
 
-/* TXN-13. No operation spends more than a third of its time on one intent. */
+/* TXN-13 */
 static bool goes_first(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
     const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
-    uint64_t waited_ns = planted(c->plants, CORE_PLANT_TXN_WAITS) ? 0 : c->now_ns - o->met_at_ns;
     uint64_t birth = rank != NULL ? rank->birth : o->blocked_at_ns + c->config.day_offset_ns;
     bool is_pressing = (rank != NULL && rank->ticket != 0) ||
                        c->now_ns - o->blocked_at_ns >= TXN_PATIENCE_MS_MIN * MS;
 
-    return waited_ns >= n->patience_ms * MS || waited_ns >= o->share_ns ||
-           (is_pressing && birth < n->birth);
+    return is_pressing && birth < n->birth;
+}
+
+/* TXN-22 */
+static bool has_heartbeats(const struct core *c, const struct txn_notice *n)
+{
+    return n->patience_ms == TXN_PATIENCE_MS_LARGE && c->names_all;
+}
+
+/* No operation spends more than a third of its time on an intent whose owner shows no progress. */
+static bool has_waited(const struct core *c, const struct op *o, const struct txn_notice *n)
+{
+    uint64_t waited_ns = planted(c->plants, CORE_PLANT_TXN_WAITS) ? 0 : c->now_ns - o->met_at_ns;
+    uint64_t ms = has_heartbeats(c, n) && o->met_stamp == 0 ? TXN_PATIENCE_MS_MIN : n->patience_ms;
+
+    return waited_ns >= ms * MS || waited_ns >= o->share_ns;
 }
 
 /* Transactions go by age, so the distance between two births tells how long the queue is. One that
@@ -189,10 +253,25 @@ static void poll_later(struct core *c, struct op *o, const struct txn_notice *n)
     uint64_t birth = o->inner != NULL && o->inner->rank != NULL ? o->inner->rank->birth : 0;
     uint64_t behind_ns = birth > n->birth ? birth - n->birth : 0;
     uint64_t pause_ns = POLL_NS_MIN + (c->now_ns - o->met_at_ns) / 2 + behind_ns / 2;
-    uint64_t at_ns = c->now_ns + (pause_ns < POLL_NS_MAX ? pause_ns : POLL_NS_MAX);
+    uint64_t at_ns =
+        c->now_ns + (pause_ns < POLL_NS_MAX && o->met_stamp == 0 ? pause_ns : POLL_NS_MAX);
 
     o->tried = 0;
     alarms_set(&c->alarms, o, at_ns < o->deadline_at_ns ? at_ns : o->deadline_at_ns);
+}
+
+/* The key that holds the intent. `rest` follows the notice, and may list others. */
+static struct bytes key_met(const struct op *o, struct bytes rest, struct batch_list *ret_others)
+{
+    struct batch_item first = {0};
+
+    if (o->op != CLIENT_SCAN || (o->block[0] & SCAN_INTENTS) == 0) {
+        return o->key_len == 0 ? rest : (struct bytes){o->block, o->key_len};
+    }
+    if (batch_list_decode(rest, BATCH_MGET, 1, ret_others) == OK) {
+        (void)batch_list_next(ret_others, &first);
+    }
+    return first.key.n == 0 ? (struct bytes){rest.p, 0} : first.key;
 }
 
 void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
@@ -201,9 +280,11 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     struct reader r = {.rest = answer};
     struct txn_notice n;
     struct bytes key;
+    struct batch_list others = {0};
+    bool is_first;
 
     txn_notice_get(&r, &n);
-    key = o->key_len == 0 ? r.rest : (struct bytes){o->block, o->key_len};
+    key = key_met(o, r.rest, &others);
     if (rank != NULL && rank->is_given_up) {
         core_finish(c, o, ERR_CONFLICT, OK);
         return;
@@ -216,6 +297,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     if (o->met_ticket != n.ticket) {
         o->blocked_at_ns = o->met_ticket == 0 ? c->now_ns : o->blocked_at_ns;
         o->met_ticket = n.ticket;
+        o->met_stamp = 0;
         o->met_at_ns = c->now_ns;
         o->was_helped = false;
     }
@@ -225,7 +307,17 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     o->met_last_ns = c->now_ns;
     o->wait = (struct core_wait){.cause = ERR_INTENT, .key_len = (uint16_t)key.n};
     bytes_copy(o->wait.key, (struct bytes){key.p, key.n < CORE_KEY_SHOWN ? key.n : CORE_KEY_SHOWN});
-    if (!(is_known(c, &n) || goes_first(c, o, &n)) || !begin_help(c, o, &n, key)) {
+    if (o->op == CLIENT_SCAN && has_heartbeats(c, &n) && (o->block[0] & SCAN_INTENTS) == 0) {
+        o->block[0] |= SCAN_INTENTS; /* The flags are the first byte of its body. */
+        poll_later(c, o, &n);
+        return;
+    }
+    if (others.n > 1 && is_known(c, &n)) {
+        settle_others(c, o, &n, &others);
+    }
+    is_first = is_known(c, &n) || goes_first(c, o, &n);
+    if (!(is_first || has_waited(c, o, &n)) ||
+        !begin_help(c, o, &n, key, !is_first && has_heartbeats(c, &n))) {
         poll_later(c, o, &n);
     }
 }

@@ -10,8 +10,9 @@
 /* How the operations of one transaction deal with intents (TXN-13). */
 struct core_rank {
     uint64_t birth;
-    uint64_t ticket;  /* of its own intents; 0: it has none, and so aborts nobody at once */
-    bool is_given_up; /* Its operations end CONFLICT instead of waiting. */
+    uint64_t ticket;         /* of its own intents; 0: it has none, and so aborts nobody at once */
+    uint64_t deadline_at_ns; /* Its operations may last until then, whatever their timeouts. */
+    bool is_given_up;        /* Its operations end CONFLICT instead of waiting. */
 };
 
 /* An operation that is not the application's. This struct is borrowed until it has been taken. */
@@ -36,8 +37,9 @@ struct core_inner *core_take_inner(struct core *c, struct core_completion *ret);
 void core_drop_inner(struct core *c);
 /* Later than all births that this client has given out or met. */
 uint64_t core_birth(struct core *c, uint64_t now_ns);
-/* Whether the cluster is at the level of TXN-19 and TXN-20. */
+/* Whether the cluster is at the level of TXN-19, TXN-20 and TXN-22. */
 bool core_steps_end(const struct core *c);
+bool core_extends_timeouts(const struct core *c);
 unsigned core_plants(const struct core *c);
 
 /* A timeout for core_submit, or 0 if the time is over. */

@@ -77,7 +77,7 @@ bool core_look_gather(struct core *c, struct op *o)
 {
     struct looks *k = &c->looks;
 
-    if (k->pool == NULL || o->terms.flags != 0 || !c->has_map) {
+    if (k->pool == NULL || (o->terms.flags & ~CLIENT_NO_VALUE) != 0 || !c->has_map) {
         return false;
     }
     if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0) {
@@ -167,10 +167,8 @@ static void take_keys(struct core *c, struct look *l, struct op_list *from)
         o->look = l;
         o->look_at = (uint8_t)i;
         l->ops[i] = o;
-        if (o->inner == NULL) {
-            l->wants_values = true;
-        } else {
-            l->wants_values = l->wants_values || !o->inner->needs_no_value;
+        l->wants_values |= !op_omits_value(o); /* CLI-41 */
+        if (o->inner != NULL) {
             l->needs_flush = c->asks_for_flushes;
         }
         l->ends_at_ns = o->deadline_at_ns < l->ends_at_ns ? o->deadline_at_ns : l->ends_at_ns;

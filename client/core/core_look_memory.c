@@ -88,7 +88,7 @@ void core_look_lend_values(struct core *c, struct look *l, struct bytes body)
 
         if (v == NULL) {
             items[i] = (struct look_item){.state = LOOK_ASK};
-        } else if (o != NULL && items[i].state == LOOK_LIVE) {
+        } else if (o != NULL && items[i].state == LOOK_LIVE && !op_omits_value(o)) {
             o->value = (struct bytes){
                 .p =
                     v->bytes + (items[i].value.p == NULL ? 0 : (size_t)(items[i].value.p - body.p)),

@@ -124,6 +124,7 @@ struct op {
     uint8_t key_inline[CORE_KEY_INLINE];
     /* These hold something only if met_ticket does. */
     uint64_t met_last_ns;
+    uint64_t met_stamp; /* of the record of that intent, or 0 (TXN-22) */
     struct core_wait wait;
 };
 
@@ -133,6 +134,12 @@ _Static_assert(sizeof(struct op) >= 512, "The heap aligns blocks of this size to
 static inline bool op_is_read(const struct op *o)
 {
     return o->is_read;
+}
+
+/* CLI-41 */
+static inline bool op_omits_value(const struct op *o)
+{
+    return (o->terms.flags & CLIENT_NO_VALUE) != 0;
 }
 
 static inline void op_list_push(struct op_list *l, struct op *o)

@@ -59,6 +59,27 @@ void core_progress_retry(const struct core *c, struct op *o)
     }
 }
 
+bool core_extends_timeouts(const struct core *c)
+{
+    return c->config.extends_timeouts;
+}
+
+void core_progress_follow(struct op *o)
+{
+    const struct core_rank *rank = o->inner->rank;
+
+    if (rank != NULL && rank->deadline_at_ns > o->deadline_at_ns && o->naming != OP_REPEATS) {
+        extend(o, rank->deadline_at_ns);
+    }
+}
+
+void core_progress_heartbeat(const struct core *c, struct op *o)
+{
+    if (may_extend(c, o) && o->naming != OP_REPEATS) {
+        extend(o, c->now_ns + timeout_of(o));
+    }
+}
+
 static uint64_t later(uint64_t a_ns, uint64_t b_ns)
 {
     return a_ns > b_ns ? a_ns : b_ns;
@@ -86,6 +107,9 @@ uint64_t core_progress_alarm(const struct core *c, struct op *o)
     bool is_queued = o->state == OP_WAITING || (op_is_read(o) && o->cause == ERR_BUSY);
     uint64_t own_ns, any_ns;
 
+    if (o->inner != NULL) {
+        core_progress_follow(o);
+    }
     if (!may_extend(c, o)) {
         return 0;
     }

@@ -12,5 +12,9 @@ void core_progress_begin(struct core *c, struct op *o);
 void core_progress_retry(const struct core *c, struct op *o);
 /* Moves the deadline after progress. Returns until when no other node is to be asked. */
 uint64_t core_progress_alarm(const struct core *c, struct op *o);
+/* TXN-21: an operation of a transaction takes over the deadline that progress has moved. */
+void core_progress_follow(struct op *o);
+/* TXN-22: the transaction for which the operation waits has made progress. */
+void core_progress_heartbeat(const struct core *c, struct op *o);
 
 #endif

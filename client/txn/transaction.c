@@ -10,13 +10,30 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 static const uint64_t MS = UINT64_C(1000000);
-enum { CLOSE_MS = 1000 };
+enum { CLOSE_MS = 1000, LARGE_RUNS_MIN = 3 };
 
-_Static_assert(AVO_TXN_KEYS_MAX == TXN_KEYS_MAX, "one limit");
+_Static_assert(AVO_TXN_KEYS_LIMIT == TXN_KEYS_MAX && AVO_TXN_BYTES_LIMIT == TXN_BYTES_MAX &&
+                   AVO_TXN_KEYS_MAX == TXN_STEPS_MAX,
+               "the same limits");
+_Static_assert(TXN_MEMORY_GIB == 2, "an error names it");
 
 /* ---- the client's part ---- */
+
+static enum avo_status explain_limits(struct avo_client *c, bool is_small)
+{
+    (void)snprintf(c->last_error, sizeof(c->last_error),
+                   "transaction: too large, nothing was done; it may name %d keys of up to %d "
+                   "bytes, and write %zu bytes of values in all, each of up to %zu (value_max)%s",
+                   is_small ? TXN_STEPS_MAX : TXN_KEYS_MAX, KEY_MAX,
+                   is_small ? avo_value_max(c) : (size_t)TXN_BYTES_MAX, avo_value_max(c),
+                   avo_value_max(c) < VALUE_MAX / 2
+                       ? ""
+                       : ", and the old and new value of a key must be below 16 MiB together");
+    return AVO_TOO_BIG;
+}
 
 static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8_t lacks)
 {
@@ -31,17 +48,12 @@ static enum avo_status explain_failure(struct avo_client *c, enum err err, uint8
         return status;
     }
     if (err == ERR_TOO_BIG) {
-        (void)snprintf(c->last_error, sizeof(c->last_error),
-                       "transaction: too large, nothing was done; it may name %d keys of up to %d "
-                       "bytes, and write %zu bytes of values in all (value_max)%s",
-                       TXN_KEYS_MAX, KEY_MAX, avo_value_max(c),
-                       avo_value_max(c) < VALUE_MAX / 2
-                           ? ""
-                           : ", and the old and new value of a key must be below 16 MiB together");
-        return status;
+        return explain_limits(c, false);
     }
     if (err == ERR_INDETERMINATE) {
         more = "all of it or none; read a key that it wrote before you try again";
+    } else if (err == ERR_FULL) {
+        more = "a transaction keeps what it reads and writes, up to 2 GiB; nothing was done";
     } else if (err == ERR_UNAVAILABLE && core_sessions_up(c->core) == 0 &&
                client_wait_text(c) == NULL) {
         more = client_first_why(c);
@@ -76,6 +88,23 @@ bool client_take_txn_result(struct avo_client *c, struct avo_result *ret)
     return true;
 }
 
+/* Like the client's heap, this memory stays out of core dumps. */
+static void *map(size_t n)
+{
+    void *p = mmap(NULL, n, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+    if (p == MAP_FAILED) {
+        return NULL;
+    }
+    (void)madvise(p, n, MADV_DONTDUMP);
+    return p;
+}
+
+static void unmap(void *p, size_t n)
+{
+    (void)munmap(p, n);
+}
+
 static enum avo_status need_txns(struct avo_client *c)
 {
     enum avo_status status = client_admit(c, 0);
@@ -91,7 +120,11 @@ static enum avo_status need_txns(struct avo_client *c)
     }
     k = (struct txns_config){.core = c->core, .heap = c->heap};
     entropy_fill(k.secret, sizeof(k.secret));
-    return explain_failure(c, txns_init(&k, &c->txns), 0);
+    status = explain_failure(c, txns_init(&k, &c->txns), 0);
+    if (status == AVO_OK) {
+        txns_use_memory(c->txns, map, unmap);
+    }
+    return status;
 }
 
 /* Moves packets until `is_done`, and returns false if `until_ns` came first. */
@@ -124,7 +157,12 @@ void client_end_txns(struct avo_client *c)
     if (c->txns != NULL) {
         txns_abort_all(c->txns);
         txns_retire(c->txns);
-        (void)run_until(c, is_idle, c, clock_now_ns() + CLOSE_MS * MS);
+        /* The intents of a large transaction take longer, and are settled while that goes on. */
+        for (uint32_t left = txns_steps_left(c->txns);
+             !run_until(c, is_idle, c, clock_now_ns() + CLOSE_MS * MS) && left > TXN_STEPS_MAX &&
+             txns_steps_left(c->txns) < left;) {
+            left = txns_steps_left(c->txns);
+        }
     }
 }
 
@@ -153,6 +191,9 @@ static enum avo_status failure_of(const struct avo_txn *t)
     uint8_t lacks;
     enum err err = txn_failure(t->life, &lacks);
 
+    if (err == ERR_TOO_BIG) {
+        return explain_limits(t->client, t->is_small);
+    }
     return err == OK ? AVO_OK : explain_failure(t->client, err, lacks);
 }
 
@@ -192,7 +233,7 @@ static enum avo_status begin_life(struct avo_txn *t)
 {
     struct avo_client *c = t->client;
     struct txn *former = t->life;
-    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former};
+    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former, t->is_small};
     enum err err = txn_begin(c->txns, clock_now_ns(), &o, &t->life);
 
     if (err != OK) {
@@ -205,8 +246,8 @@ static enum avo_status begin_life(struct avo_txn *t)
     return AVO_OK;
 }
 
-AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
-                                      struct avo_txn **ret_txn)
+enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_small,
+                                  struct avo_txn **ret_txn)
 {
     enum avo_status status = need_txns(c);
     struct avo_txn *t;
@@ -222,7 +263,8 @@ AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
     if (t == NULL) {
         return explain_failure(c, ERR_FULL, 0);
     }
-    *t = (struct avo_txn){.client = c, .is_read_only = flags == AVO_TXN_READ_ONLY};
+    *t = (struct avo_txn){
+        .client = c, .is_read_only = flags == AVO_TXN_READ_ONLY, .is_small = is_small};
     status = begin_life(t);
     if (status != AVO_OK) {
         free(t);
@@ -231,6 +273,12 @@ AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
     client_tie(c, &t->tie, &t->client);
     *ret_txn = t;
     return AVO_OK;
+}
+
+AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
+                                      struct avo_txn **ret_txn)
+{
+    return transaction_begin(c, flags, false, ret_txn);
 }
 
 AVO_API enum avo_status avo_txn_abort(struct avo_txn *t)
@@ -283,8 +331,8 @@ static const char *fault_of(const struct avo_txn *t, const struct avo_request *r
     if (r->op < AVO_GET || r->op > AVO_DELETE || r->when != AVO_ALWAYS || r->id != NULL ||
         r->delta != 0 || (r->op != AVO_PUT && r->value_len != 0) ||
         (r->op != AVO_GET && (r->flags & ~(uint32_t)AVO_KEEP_TTL) != 0)) {
-        return "a transaction takes AVO_GET with AVO_RETURN_TTL, AVO_PUT with ttl_ms or "
-               "AVO_KEEP_TTL, and AVO_DELETE, without conditions and ids";
+        return "a transaction takes AVO_GET with AVO_RETURN_TTL or AVO_NO_VALUE, AVO_PUT with "
+               "ttl_ms or AVO_KEEP_TTL, and AVO_DELETE, without conditions and ids";
     }
     if (r->op != AVO_GET && t->is_read_only) {
         return "a write in a transaction that was begun with AVO_TXN_READ_ONLY";
@@ -304,6 +352,7 @@ AVO_API enum avo_status avo_txn_start_get(struct avo_txn *t, const struct avo_re
                                           uint64_t user)
 {
     const struct avo_request *r = request;
+    __typeof__(txn_get) *get_key;
     enum avo_status status = admit_request(t, r);
 
     if (status != AVO_OK) {
@@ -312,7 +361,9 @@ AVO_API enum avo_status avo_txn_start_get(struct avo_txn *t, const struct avo_re
     if (r->op != AVO_GET) {
         return misuse(t, "avo_txn_start_get takes AVO_GET; give writes to avo_txn_request");
     }
-    return txn_get(t->life, (struct bytes){r->key, r->key_len}, r->flags != 0, user) == OK
+    get_key = (r->flags & AVO_NO_VALUE) != 0 ? txn_get_version : txn_get;
+    return get_key(t->life, (struct bytes){r->key, r->key_len}, (r->flags & AVO_RETURN_TTL) != 0,
+                   user) == OK
                ? AVO_OK
                : failure_of(t);
 }
@@ -493,12 +544,13 @@ static enum avo_status run_once(struct avo_txn *t, avo_txn_fn *body, void *arg)
     return status == AVO_OK ? said : status;
 }
 
-AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
-                                    void *arg)
+enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_small,
+                                avo_txn_fn *body, void *arg)
 {
     enum avo_status status = c == NULL ? AVO_USAGE : client_admit(c, c->options.connect_ms);
     const uint64_t began_ns = clock_now_ns();
     struct avo_txn *t = NULL;
+    unsigned runs = 0;
 
     if (status != AVO_OK) {
         return status;
@@ -506,12 +558,24 @@ AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_tx
     if (body == NULL) {
         return client_refuse(c, AVO_USAGE, "the body of the transaction is NULL");
     }
-    for (status = avo_txn_begin(c, flags, &t); status == AVO_OK; status = avo_txn_restart(t)) {
+    for (status = transaction_begin(c, flags, is_small, &t); status == AVO_OK;
+         status = avo_txn_restart(t)) {
         status = run_once(t, body, arg);
-        if (status != AVO_CONFLICT || clock_now_ns() - began_ns >= c->options.timeout_ms * MS) {
+        if (status != AVO_CONFLICT) {
+            break;
+        }
+        /* One run of a large transaction may take longer than the timeout. */
+        if ((++runs >= LARGE_RUNS_MIN || !txn_is_large(t->life)) &&
+            clock_now_ns() - began_ns >= c->options.timeout_ms * MS) {
             break;
         }
     }
     avo_txn_free(t);
     return status;
+}
+
+AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
+                                    void *arg)
+{
+    return transaction_run(c, flags, false, body, arg);
 }

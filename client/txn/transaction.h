@@ -11,10 +11,15 @@ struct avo_txn {
     struct client_tie tie;
     struct txn *life;
     struct scan_view *views;
-    bool is_read_only;
+    bool is_read_only, is_small;
     bool has_ended, is_committing;
 };
 
+/* avo_txn_begin and avo_txn_run. With `is_small` they have the limits of release 0.2. */
+enum avo_status transaction_begin(struct avo_client *c, uint32_t flags, bool is_small,
+                                  struct avo_txn **ret_txn);
+enum avo_status transaction_run(struct avo_client *c, uint32_t flags, bool is_small,
+                                avo_txn_fn *body, void *arg);
 /* AVO_OK if it may still read and write. Otherwise last_error says why not. */
 enum avo_status transaction_admit(struct avo_txn *t);
 /* Spoils it, and returns the status. */

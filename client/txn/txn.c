@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A transaction before its commit: its memory, its reads and its buffered writes. */
+/* A transaction before its commit: its reads and its buffered writes. */
 #include "client/txn/txn_internal.h"
 
-enum { FIRST_BYTES = 2048, CHUNK_BYTES = 4096 };
-
-struct chunk {
-    struct chunk *next;
-    size_t n;
-};
+enum { FIRST_BYTES = 2048 };
 
 /* ---- life ---- */
 
@@ -33,6 +28,9 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .timeout_ms = o->timeout_ms,
         .is_read_only = o->is_read_only,
         .holds = after != NULL && !o->is_read_only,
+        .holds_values = after != NULL && after->holds_values,
+        .is_small = o->is_small,
+        .is_large = after != NULL && after->is_large,
     };
     if (t->next != NULL) {
         t->next->at = &t->next;
@@ -49,10 +47,7 @@ void txn_destroy(struct txn *t)
     if (t->next != NULL) {
         t->next->at = t->at;
     }
-    for (struct chunk *c = t->chunks, *next; c != NULL; c = next) {
-        next = c->next;
-        heap_free(heap, c, c->n);
-    }
+    txn_free_chunks(t);
     heap_free(heap, t->record, sizeof(*t->record));
     heap_free(heap, t, FIRST_BYTES);
 }
@@ -78,6 +73,11 @@ bool txn_has_outcome(const struct txn *t)
     return t->state != TXN_RUNNING && !t->owes_end;
 }
 
+bool txn_is_large(const struct txn *t)
+{
+    return t->is_large;
+}
+
 enum err txn_failure(const struct txn *t, uint8_t *ret_lacks)
 {
     *ret_lacks = t->lacks;
@@ -89,29 +89,7 @@ uint64_t txn_ticket(const struct txn *t)
     return t->rank.ticket;
 }
 
-/* ---- memory ---- */
-
-void *txn_alloc(struct txn *t, size_t n)
-{
-    n = (n + sizeof(uint64_t) - 1) & ~(sizeof(uint64_t) - 1);
-    if (n > t->room.n) {
-        bool is_long = n > CHUNK_BYTES / 4;
-        size_t size = is_long ? sizeof(struct chunk) + n : CHUNK_BYTES;
-        struct chunk *c = heap_alloc(t->txns->config.heap, size);
-
-        if (c == NULL) {
-            return NULL;
-        }
-        *c = (struct chunk){t->chunks, size};
-        t->chunks = c;
-        if (is_long) {
-            return c + 1;
-        }
-        t->room = (struct mbytes){(uint8_t *)(c + 1), size - sizeof(*c)};
-    }
-    t->room.n -= n;
-    return t->room.p + t->room.n;
-}
+/* ---- keys ---- */
 
 static struct bytes copy_to(uint8_t *to, struct bytes from)
 {
@@ -143,14 +121,11 @@ static RESULT find_key(struct txn *t, struct bytes key, struct txn_key **ret)
     if (key.n == 0 || txn_is_record_key(key)) {
         return ERR_USAGE;
     }
-    for (k = t->keys; k != NULL; k = k->next) {
-        if (k->write.key.n == key.n && k->write.key.p[key.n - 1] == key.p[key.n - 1] &&
-            bytes_equal(k->write.key, key)) {
-            *ret = k;
-            return OK;
-        }
+    *ret = txn_find_key(t, key);
+    if (*ret != NULL) {
+        return OK;
     }
-    if (key.n > KEY_MAX || t->keys_n == TXN_KEYS_MAX) {
+    if (key.n > KEY_MAX || t->keys_n == (t->is_small ? TXN_STEPS_MAX : TXN_KEYS_MAX)) {
         return ERR_TOO_BIG;
     }
     k = txn_alloc(t, sizeof(*k) + key.n + 1);
@@ -158,10 +133,9 @@ static RESULT find_key(struct txn *t, struct bytes key, struct txn_key **ret)
         return ERR_FULL;
     }
     *k = (struct txn_key){.write.key = copy_to((uint8_t *)(k + 1), key)};
-    *t->keys_end = *ret = k;
-    t->keys_end = &k->next;
-    t->keys_n++;
-    return OK;
+    *ret = k;
+    t->is_large |= t->keys_n >= t->txns->steps_max;
+    return txn_add_key(t, k) ? OK : ERR_FULL;
 }
 
 static enum err spoil_unless_ok(struct txn *t, enum err err)
@@ -176,17 +150,21 @@ static enum err spoil_unless_ok(struct txn *t, enum err err)
 
 static RESULT take_value(struct txn *t, struct txn_key *k, const struct core_completion *done)
 {
-    bool is_absent = done->status == ERR_NOT_FOUND || done->value.p == NULL;
+    /* Only a HOLD says OK of an absent key. */
+    bool is_absent = done->status == ERR_NOT_FOUND ||
+                     (k->asks_value ? done->value.p == NULL : tag_is_zero(done->tag));
 
-    k->ttl_ms = done->ttl_ms;
-    k->knows_ttl = k->asks_ttl || is_absent;
-    if (k->is_read) { /* It was read again for its time to live. */
-        return !is_absent && tag_compare(k->seen, done->tag) == 0 ? OK : ERR_CONFLICT;
+    /* It may be read again, for its value or its time to live. */
+    if (k->is_read && (is_absent || tag_compare(k->seen, done->tag) != 0)) {
+        return ERR_CONFLICT;
     }
+    k->ttl_ms = k->asks_ttl ? done->ttl_ms : k->ttl_ms;
+    k->knows_ttl |= k->asks_ttl || is_absent;
+    k->knows_value |= k->asks_value || is_absent;
     k->is_read = true;
     k->is_absent = is_absent;
     k->seen = done->tag;
-    return is_absent ? OK : keep(t, done->value, &k->value);
+    return is_absent || !k->asks_value ? OK : keep(t, done->value, &k->value);
 }
 
 static enum err submit_read(struct txns *x, struct job *j)
@@ -197,6 +175,7 @@ static enum err submit_read(struct txns *x, struct job *j)
                              .key = k->write.key,
                              .terms.flags = k->asks_ttl ? CLIENT_RETURN_TTL : 0};
 
+    j->inner.needs_no_value = !k->asks_value;
     return txn_job_submit(x, j, &q);
 }
 
@@ -219,12 +198,12 @@ static void was_read(struct txns *x, struct job *j, const struct core_completion
 static enum err submit_hold(struct txns *x, struct job *j)
 {
     struct txn_key *k = (struct txn_key *)j;
-    struct core_request q = {.timeout_ms = txn_time_left(j->txn),
-                             .key = k->write.key,
-                             .terms.flags = CLIENT_RETURN_OLD | CLIENT_RETURN_TTL};
+    struct core_request q = {.timeout_ms = txn_time_left(j->txn), .key = k->write.key};
     struct txn_step step = {.kind = TXN_HOLD};
 
     k->asks_ttl = true; /* It cannot be asked later, through the intent. */
+    k->asks_value |= j->txn->holds_values;
+    q.terms.flags = CLIENT_RETURN_TTL | (k->asks_value ? CLIENT_RETURN_OLD : 0);
     txn_name_intent(j->txn, &step);
     return txn_job_submit_step(x, j, &q, &step);
 }
@@ -252,12 +231,13 @@ static bool answer(const struct txn *t, const struct txn_key *k, struct event *e
             .kind = TXN_GOT, .user = e->m.user, .status = t->failure, .lacks = t->lacks};
         return true;
     }
-    if (e->wants_ttl ? !k->knows_ttl : !e->has_value && !k->is_read) {
+    if ((e->wants_ttl && !k->knows_ttl) ||
+        (!e->has_value && !(e->wants_value ? k->knows_value : k->is_read))) {
         return false;
     }
     if (!e->has_value) {
         e->m.status = k->is_absent ? ERR_NOT_FOUND : OK;
-        e->m.value = k->value;
+        e->m.value = e->wants_value ? k->value : (struct bytes){0};
         e->m.version = k->is_absent ? (struct tag){0} : k->seen;
     }
     e->m.ttl_ms = e->wants_ttl ? k->ttl_ms : e->m.ttl_ms;
@@ -279,14 +259,18 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
         return;
     }
     k->asks_ttl = k->gets->wants_ttl;
-    if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
+    k->asks_value = k->gets->wants_value && !k->gets->has_value && !k->knows_value;
+    if (k->has_intent) { /* TXN-14: its own HOLD hides the value. */
+        t->holds_values = true;
+        txn_spoil(t, ERR_CONFLICT);
+    } else if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
         txn_job_start(t->txns, t, &k->job, &read);
     } else if (txn_need_record(t)) {
         txn_job_start(t->txns, t, &k->job, &hold);
     }
 }
 
-RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, bool wants_value, uint64_t user)
 {
     struct txn_key *k = NULL;
     struct event *e;
@@ -296,13 +280,16 @@ RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
     if (e == NULL) {
         return spoil_unless_ok(t, ERR_FULL);
     }
-    *e = (struct event){
-        .next = k->gets, .txn = t, .m = {.kind = TXN_GOT, .user = user}, .wants_ttl = wants_ttl};
+    *e = (struct event){.next = k->gets,
+                        .txn = t,
+                        .m = {.kind = TXN_GOT, .user = user},
+                        .wants_ttl = wants_ttl,
+                        .wants_value = wants_value};
     if (k->is_written) {
         e->has_value = k->is_write_lent = true;
         e->wants_ttl = wants_ttl && k->write.keeps_ttl;
         e->m.status = k->write.is_delete ? ERR_NOT_FOUND : OK;
-        e->m.value = k->write.value;
+        e->m.value = e->wants_value ? k->write.value : (struct bytes){0};
         e->m.ttl_ms = wants_ttl ? k->write.ttl_ms : 0;
     }
     k->gets = e;
@@ -313,11 +300,22 @@ RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
     return OK;
 }
 
+RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+{
+    return get(t, key, wants_ttl, true, user);
+}
+
+RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+{
+    return get(t, key, wants_ttl, false, user);
+}
+
 /* ---- writes ---- */
 
 static RESULT buffer_write(struct txn *t, const struct txn_write *w)
 {
     const size_t value_max = core_value_max(t->txns->config.core);
+    const size_t bytes_max = t->is_small ? value_max : TXN_BYTES_MAX;
     struct txn_key *k = NULL;
     struct bytes before;
 
@@ -329,7 +327,7 @@ static RESULT buffer_write(struct txn *t, const struct txn_write *w)
     t->written_bytes -= before.n;
     if (w->is_delete) {
         k->write.value = (struct bytes){0};
-    } else if (w->value.n > value_max - t->written_bytes ||
+    } else if (w->value.n > value_max || w->value.n > bytes_max - t->written_bytes ||
                w->value.n > VALUE_MAX - TXN_PLACE_LEN) {
         return ERR_TOO_BIG;
     } else if (before.p != NULL && before.n >= w->value.n && !k->is_write_lent) {
@@ -342,6 +340,7 @@ static RESULT buffer_write(struct txn *t, const struct txn_write *w)
         k->write.ttl_ms = w->ttl_ms;
     }
     t->written_bytes += k->write.value.n;
+    t->is_large |= t->written_bytes > value_max;
     t->writes_n += !k->is_written;
     k->write.is_delete = w->is_delete;
     k->is_written = true;

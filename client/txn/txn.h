@@ -20,7 +20,12 @@ struct txns;
 struct txn;
 struct txn_range;
 
-enum { TXN_KEYS_MAX = 1024 };
+enum {
+    TXN_KEYS_MAX = 1 << 17,
+    TXN_BYTES_MAX = 96 << 20, /* of the values that it writes */
+    TXN_MEMORY_GIB = 2,       /* for all that it reads and writes */
+    TXN_STEPS_MAX = 1024,     /* in flight; a transaction of more keys is large (TXN-21) */
+};
 
 struct txns_config {
     struct core *core; /* with inner_max above 0 */
@@ -33,6 +38,10 @@ RESULT txns_init(const struct txns_config *k, struct txns **ret);
 /* Frees all transactions and sends nothing, as if the client had died. Call it before core_fini.
  * NULL is allowed. */
 void txns_fini(struct txns *x);
+/* Gives it memory for transactions that outgrow a quarter of the heap. */
+void txns_use_memory(struct txns *x, void *(*map)(size_t n), void (*unmap)(void *p, size_t n));
+/* For the simulator: scales the window of TXN-21 and the interval of TXN-22 down. */
+void txns_scale(struct txns *x, uint32_t steps_max, uint64_t heartbeat_ns);
 /* Takes the answers that have come, and submits what follows from them and from the calls below. */
 void txns_step(struct txns *x, uint64_t now_ns);
 bool txns_step_is_due(const struct txns *x);
@@ -42,6 +51,8 @@ void txns_retire(struct txns *x);
 void txns_abort_all(struct txns *x);
 /* Nothing is under way, not even in the background. */
 bool txns_are_idle(const struct txns *x);
+/* Steps that are under way or queued. */
+uint32_t txns_steps_left(const struct txns *x);
 
 enum txn_event_kind { TXN_GOT = 1, TXN_ENDED, TXN_SWEPT };
 
@@ -68,6 +79,7 @@ struct txn_options {
     uint32_t timeout_ms; /* of each get, and of the commit */
     bool is_read_only;
     const struct txn *after; /* NULL, or the former life, whose age it keeps (TXN-13) */
+    bool is_small;           /* It is refused where it would become large, as in release 0.2. */
 };
 
 RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);
@@ -83,11 +95,14 @@ struct txn_write {
 /* These fail with USAGE, TOO_BIG, FULL or what has spoilt the transaction, and that spoils it.
  * After OK, a get promises one GOT and a commit one ENDED. Gets must end before the commit. */
 RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+/* A get that does not fetch the value (CLI-41). */
+RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 RESULT txn_write(struct txn *t, const struct txn_write *w);
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 /* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */
 void txn_mute(struct txn *t);
 bool txn_has_outcome(const struct txn *t);
+bool txn_is_large(const struct txn *t);
 /* The commit will only check what was read. */
 void txn_forget_writes(struct txn *t);
 /* Gives it up before its commit, for this reason. */

@@ -4,9 +4,6 @@
 
 static const uint64_t MS = UINT64_C(1000000);
 
-/* More settlements than this do not leave at once, and the application may stop calling when it
- * has its answer. So a larger transaction is answered when it is settled. */
-enum { SETTLE_LATER_MAX = 32 };
 /* TXN-8: keys that come and go all the time are a conflict in the end. */
 enum { VALIDATIONS_MAX = 8 };
 
@@ -47,7 +44,7 @@ static enum err submit_settle(struct txns *x, struct job *j)
 
     txn_name_intent(t, &step);
     step.proof = t->is_committed ? t->commit_proof : t->abort_proof;
-    if (t->owes_end && !t->is_committed) {
+    if ((t->owes_end && !t->is_committed) || txn_follows_progress(t)) {
         q.timeout_ms = core_ms_until(t->deadline_at_ns, x->now_ns);
     }
     return txn_job_submit_step(x, j, &q, &step);
@@ -65,7 +62,7 @@ static void settle_if_due(struct txn *t, struct txn_key *k)
 
     if (t->state == TXN_SETTLING && k->has_intent && k->job.kind == NULL) {
         k->has_intent = false;
-        txn_job_start(t->txns, t, &k->job, &settle);
+        txn_job_start_write(t, k, &settle);
     }
 }
 
@@ -73,6 +70,9 @@ static void end_attempt(struct txn *t)
 {
     t->state = TXN_SETTLING;
     t->rank.is_given_up = true;
+    if ((t->is_committed || t->failure != OK) && txn_follows_progress(t)) {
+        txn_extend_deadline(t);
+    }
     for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
         settle_if_due(t, k);
     }
@@ -95,7 +95,9 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks)
         t->lacks = lacks;
         end_attempt(t);
         serve_all_gets(t);
-        tell_end(t);
+        if (!t->is_large || t->failure == ERR_UNAVAILABLE) { /* TXN-21 */
+            tell_end(t);
+        }
     }
 }
 
@@ -103,7 +105,7 @@ static void succeed(struct txn *t)
 {
     t->is_committed = true;
     end_attempt(t);
-    if (t->keys_n <= SETTLE_LATER_MAX) {
+    if (t->keys_n <= TXN_SETTLE_LATER_MAX && !t->is_large) {
         tell_end(t);
     }
 }
@@ -120,6 +122,7 @@ static void take_number(struct txn *t)
                                     .ticket = txn_word(r->secret, r->number, TXN_TICKET),
                                     .birth = t->rank.birth};
     t->rank.ticket = t->notice.ticket;
+    t->heartbeat_at_ns = t->txns->now_ns;
     t->abort_proof = txn_word(r->secret, r->number, TXN_ABORTED);
     t->commit_proof = txn_word(r->secret, r->number, TXN_COMMITTED);
 }
@@ -192,7 +195,9 @@ void txn_name_intent(const struct txn *t, struct txn_step *step)
     const uint64_t ms = TXN_PATIENCE_MS_MIN + ns / MS + t->keys_n / 8;
 
     step->notice = t->notice;
-    step->notice.patience_ms = (uint16_t)(ms < TXN_PATIENCE_MS_MAX ? ms : TXN_PATIENCE_MS_MAX);
+    step->notice.patience_ms = (uint16_t)(t->is_large                  ? TXN_PATIENCE_MS_LARGE
+                                          : ms < TXN_PATIENCE_MS_LARGE ? ms
+                                                                       : TXN_PATIENCE_MS_MAX);
     step->proof = t->abort_proof;
     step->commit_proof = t->commit_proof;
 }
@@ -236,10 +241,10 @@ static void was_placed(struct txns *x, struct job *j, const struct core_completi
     if (done->status == OK) {
         k->seen = done->tag;
         k->is_absent = tag_is_zero(done->tag);
-    } else if (done->status == ERR_INDETERMINATE) {
-        end_attempt(j->txn);
-    } else {
+    } else if (done->status != ERR_INDETERMINATE) {
         txn_fail(j->txn, done->status, done->lacks);
+    } else if (j->txn->state != TXN_SETTLING) {
+        end_attempt(j->txn);
     }
 }
 
@@ -250,7 +255,7 @@ static void place_all(struct txn *t)
     t->state = TXN_PLACING;
     for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
         if (k->is_written) {
-            txn_job_start(t->txns, t, &k->job, &place);
+            txn_job_start_write(t, k, &place);
         }
     }
 }
@@ -424,6 +429,7 @@ static void after_settling(struct txn *t)
         return;
     }
     t->state = TXN_OPENING;
+    t->attempts_n++;
     t->rank.is_given_up = false;
     for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
         if (k->is_absent) {
@@ -471,9 +477,7 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
         txn_spoil(t, ERR_USAGE);
         return t->failure != OK ? t->failure : ERR_USAGE;
     }
-    t->deadline_at_ns =
-        now_ns + t->timeout_ms * MS +
-        core_allowance_ns(t->txns->config.core, t->written_bytes, t->timeout_ms * MS);
+    t->deadline_at_ns = txn_deadline_from(t, now_ns);
     t->end = (struct event){.txn = t, .m = {.kind = TXN_ENDED, .user = user}};
     t->owes_end = true;
     t->events_n++;

@@ -22,13 +22,14 @@ struct job {
     struct job *next;
     const struct job_kind *kind; /* NULL: it is not under way */
     struct txn *txn;
+    size_t bytes; /* of the value that it sends or stores */
 };
 
 struct event {
     struct event *next;
     struct txn *txn;
     struct txn_event m;
-    bool wants_ttl, has_value; /* of a get that waits */
+    bool wants_ttl, wants_value, has_value; /* of a get that waits */
 };
 
 struct txn_key {
@@ -39,7 +40,7 @@ struct txn_key {
     struct bytes value;
     struct tag seen; /* the version, or the proof of absence */
     uint64_t ttl_ms;
-    bool is_read, is_absent, knows_ttl, asks_ttl, is_written;
+    bool is_read, is_absent, knows_ttl, asks_ttl, knows_value, asks_value, is_written;
     bool is_write_lent;
     bool has_intent; /* or may have one */
     bool is_unholdable;
@@ -82,16 +83,22 @@ struct txn {
     uint64_t abort_proof, commit_proof;
     struct txn_key *keys, **keys_end;
     struct txn_range *ranges;
+    struct txn_key **index;             /* a hash table, once it has many keys */
+    struct job *backlog, **backlog_end; /* jobs that wait for room in its window (TXN-21) */
+    struct job *heartbeat;
     struct chunk *chunks;
     struct mbytes room;
     struct event end;
-    uint64_t born_at_ns, deadline_at_ns;
-    size_t written_bytes;
+    uint64_t born_at_ns, deadline_at_ns, heartbeat_at_ns;
+    size_t written_bytes, flying_bytes, memory_bytes;
+    uint32_t index_n, flying_n, attempts_n;
     uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n;
     enum txn_state state;
     enum err failure;
     uint8_t lacks;
     bool is_read_only, holds, is_muted, is_freed;
+    bool is_small, is_large;
+    bool holds_values; /* A former life has needed a value that it had held without. */
     bool owes_end;     /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
     bool is_unproven;  /* TXN-8 */
@@ -107,8 +114,10 @@ struct txns {
     struct sweep *sweep;
     struct job *queue, **queue_end;
     struct event *events, **events_end;
-    uint64_t now_ns, draws;
-    uint32_t jobs_n, promised_n;
+    void *(*map)(size_t n);
+    void (*unmap)(void *p, size_t n);
+    uint64_t now_ns, draws, heartbeat_ns;
+    uint32_t steps_max, jobs_n, promised_n;
     bool retires, owes_sweep;
     uint8_t digest_key[SIPHASH_KEY_LEN];
 };
@@ -127,6 +136,8 @@ static inline bool txn_has_plant(const struct txn *t, enum core_plant plant)
 
 /* `t` may be NULL. */
 void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind);
+/* For a job that sends or stores the new value of its key. */
+void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind);
 RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
 /* Submits `q`, which has its key and timeout, as this step. */
 RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
@@ -138,10 +149,37 @@ struct record *txn_record_new(struct txns *x);
 void txn_record_give(struct txns *x, struct record *r);
 void txn_tell(struct txns *x, struct event *e);
 
-/* ---- txn.c ---- */
+/* ---- txn_memory.c ---- */
 
 /* Memory that lasts as long as the transaction, or NULL. */
 void *txn_alloc(struct txn *t, size_t n);
+void txn_free_chunks(struct txn *t);
+/* NULL: it has not named this key. */
+struct txn_key *txn_find_key(const struct txn *t, struct bytes key);
+/* Returns false without memory. */
+bool txn_add_key(struct txn *t, struct txn_key *k);
+
+/* ---- txn_progress.c ---- */
+
+/* More settlements than this do not leave at once, and the application may stop calling when it
+ * has its answer. So a larger transaction is answered when it is settled. */
+enum { TXN_SETTLE_LATER_MAX = 32, TXN_WINDOW_BYTES = 2 << 20 };
+
+/* TXN-21: whether its timeout counts from its last progress. */
+static inline bool txn_follows_progress(const struct txn *t)
+{
+    return t->is_large ||
+           (t->keys_n > TXN_SETTLE_LATER_MAX && core_extends_timeouts(t->txns->config.core));
+}
+
+/* When its time is over if it counts from `now_ns`. */
+uint64_t txn_deadline_from(const struct txn *t, uint64_t now_ns);
+void txn_extend_deadline(struct txn *t);
+/* A step of a transaction that follows its progress has succeeded. */
+void txn_note_progress(struct txn *t);
+
+/* ---- txn.c ---- */
+
 void txn_destroy(struct txn *t);
 /* Answers the gets of the key, or starts the job that they need. */
 void txn_serve_gets(struct txn *t, struct txn_key *k);

@@ -5,6 +5,7 @@
 enum {
     SHORT_STEP = 256,
     CLEAR_MS = 1000,
+    HEARTBEAT_NS = 50000000,
     NUMBERS_MAX = 1 << 30, /* of one record, whose tag has only so many successors (RMW-1) */
 };
 
@@ -26,9 +27,16 @@ RESULT txns_init(const struct txns_config *k, struct txns **ret)
         return ERR_FULL;
     }
     *x = (struct txns){.config = *k, .queue_end = &x->queue, .events_end = &x->events};
+    txns_scale(x, TXN_STEPS_MAX, HEARTBEAT_NS);
     draw(x, x->digest_key, sizeof(x->digest_key));
     *ret = x;
     return OK;
+}
+
+void txns_scale(struct txns *x, uint32_t steps_max, uint64_t heartbeat_ns)
+{
+    x->steps_max = steps_max;
+    x->heartbeat_ns = heartbeat_ns;
 }
 
 static void free_records(struct txns *x, struct record *r)
@@ -56,14 +64,58 @@ void txns_fini(struct txns *x)
 
 /* ---- jobs ---- */
 
-void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind)
+/* TXN-21. The window leaves room for other transactions, and bounds what the replicas hold. */
+static bool fits_window(const struct txn *t, const struct job *j)
 {
-    *j = (struct job){.inner.rank = t == NULL ? NULL : &t->rank, .kind = kind, .txn = t};
+    return t->flying_n == 0 ||
+           (t->flying_n < t->txns->steps_max && t->flying_bytes + j->bytes <= TXN_WINDOW_BYTES);
+}
+
+static void enqueue(struct txns *x, struct job *j)
+{
+    if (j->txn != NULL) {
+        j->txn->flying_n++;
+        j->txn->flying_bytes += j->bytes;
+    }
     *x->queue_end = j;
     x->queue_end = &j->next;
+}
+
+static void start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind,
+                  size_t bytes)
+{
+    *j = (struct job){
+        .inner.rank = t == NULL ? NULL : &t->rank, .kind = kind, .txn = t, .bytes = bytes};
     x->jobs_n++;
     if (t != NULL) {
         t->jobs_n++;
+    }
+    if (t == NULL || (t->backlog == NULL && fits_window(t, j)) || j == t->heartbeat) {
+        enqueue(x, j);
+    } else {
+        *(t->backlog == NULL ? &t->backlog : t->backlog_end) = j;
+        t->backlog_end = &j->next;
+    }
+}
+
+void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind)
+{
+    start(x, t, j, kind, 0);
+}
+
+void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind)
+{
+    start(t->txns, t, &k->job, kind, k->write.value.n);
+}
+
+static void fill_window(struct txn *t)
+{
+    while (t->backlog != NULL && fits_window(t, t->backlog)) {
+        struct job *j = t->backlog;
+
+        t->backlog = j->next;
+        j->next = NULL;
+        enqueue(t->txns, j);
     }
 }
 
@@ -81,9 +133,13 @@ RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q
 {
     uint8_t short_step[SHORT_STEP];
     size_t n = step->value.n + TXN_PLACE_LEN;
-    uint8_t *room = n <= SHORT_STEP ? short_step : heap_alloc(x->config.heap, n);
+    uint8_t *room;
     enum err err;
 
+    if (q->timeout_ms == 0) {
+        return ERR_UNAVAILABLE;
+    }
+    room = n <= SHORT_STEP ? short_step : heap_alloc(x->config.heap, n);
     if (room == NULL) {
         return ERR_FULL;
     }
@@ -103,10 +159,22 @@ static void end_job(struct txns *x, struct job *j, const struct core_completion 
     const struct job_kind *kind = j->kind;
     struct txn *t = j->txn;
 
+    if (t != NULL) {
+        t->flying_n--;
+        t->flying_bytes -= j->bytes;
+    }
     j->kind = NULL;
     x->jobs_n--;
     kind->ended(x, j, done);
-    if (t != NULL && --t->jobs_n == 0) {
+    if (t == NULL) {
+        return;
+    }
+    if (txn_follows_progress(t) && j != t->heartbeat &&
+        (done->status == OK || done->status == ERR_NOT_FOUND || done->status == ERR_INTENT)) {
+        txn_note_progress(t);
+    }
+    fill_window(t);
+    if (--t->jobs_n == 0) {
         txn_advance(t);
     }
 }
@@ -144,6 +212,11 @@ bool txns_step_is_due(const struct txns *x)
 bool txns_are_idle(const struct txns *x)
 {
     return x->jobs_n == 0;
+}
+
+uint32_t txns_steps_left(const struct txns *x)
+{
+    return x->jobs_n;
 }
 
 /* ---- records (TXN-11) ---- */

@@ -28,3 +28,5 @@ replica_slow = executable('test_replica_slow', 'test_replica_slow.c', include_di
     dependencies: [planted_dep, check_dep, cmocka])
 test('replica-slow', replica_slow, suite: 'unit', timeout: 300)
 test('replica-slow-all', replica_slow, args: 'all', suite: ['unit', 'slow'], timeout: 900)
+test('replica-large', executable('test_replica_large', 'test_replica_large.c', include_directories: root,
+    dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)

@@ -292,13 +292,13 @@ static void many_dead_intents_are_waited_for_once(void **state)
     char key[16];
 
     (void)state;
-    for (int i = 0; i < TXN_KEYS_MAX; i++) {
+    for (int i = 0; i < TXN_STEPS_MAX; i++) {
         (void)snprintf(key, sizeof(key), "k%d", i);
         write_key(t, key, text("v"));
     }
     die_in(t, TXN_DECIDING);
     began_ns = w->c.now_ns;
-    assert_int_equal(count(other, false), TXN_KEYS_MAX + 1);
+    assert_int_equal(count(other, false), TXN_STEPS_MAX + 1);
     assert_in_range((w->c.now_ns - began_ns) / 1000000, 0, 3000);
 }
 

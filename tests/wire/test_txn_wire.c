@@ -45,7 +45,7 @@ static void test_steps_keep_to_their_keys_and_show_no_secret(void **state)
         m.key = kind < TXN_OPEN ? record : key;
         assert_false(client_request_is_legal(&m));
         m.key = kind < TXN_OPEN ? key : record;
-        assert_int_equal(client_request_is_legal(&m), kind >= TXN_PLACE && kind <= TXN_CLEAR);
+        assert_int_equal(client_request_is_legal(&m), kind >= TXN_PLACE && kind <= TXN_HEARTBEAT);
         m.terms.flags = CLIENT_RETURN_OLD;
         assert_int_equal(client_request_is_legal(&m), kind == TXN_HOLD);
     }

@@ -164,7 +164,8 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
                                       .bytes = (uint32_t)e->body.n,
                                       .group = g->number,
                                       .is_read = is_read(m),
-                                      .knows_intents = m->knows_intents};
+                                      .knows_intents = m->knows_intents,
+                                      .omits_value = (m->terms.flags & CLIENT_NO_VALUE) != 0};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : OK;
 

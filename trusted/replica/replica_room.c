@@ -65,7 +65,7 @@ enum err replica_room_take(struct replica_group *g, const struct rpc_event *e,
         return reserve(r, e, CLIENT_NUMBER_MAX + CLIENT_TTL_LEN);
     }
     /* A long value is not read in vain. Most of the time there is room for any. */
-    if (m->op == CLIENT_GET &&
+    if (m->op == CLIENT_GET && (m->terms.flags & CLIENT_NO_VALUE) == 0 &&
         rpc_reply_share(r->rpc, e->session) < message_max_for(r->value_max) &&
         store_find(g->store, m->key, &held) == OK &&
         held.value_len <= r->value_max + VALUE_HEAD_LEN &&
@@ -175,6 +175,8 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
         const struct tag gc = {.ts = abd_gc_epoch(r->groups[group]->abd)}; /* TXN-8 */
 
         respond(r, to, &(struct client_response){.status = ERR_NOT_FOUND, .tag = gc}, false);
+    } else if (m->status == OK && p->omits_value) { /* CLI-41 */
+        respond(r, to, &(struct client_response){.tag = m->tag, .ttl_ms = m->ttl_ms}, false);
     } else {
         respond(r, to, m, wrote);
     }

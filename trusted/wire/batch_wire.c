@@ -154,6 +154,7 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     m.ttls = (flags & SCAN_TTLS) != 0;
     m.versions = (flags & SCAN_VERSIONS) != 0;
     m.records = (flags & SCAN_RECORDS) != 0;
+    m.intents = (flags & SCAN_INTENTS) != 0;
     m.keys_max = get_u16(&r);
     m.bytes_max = get_u32(&r);
     m.low = get_bound(&r);
@@ -168,7 +169,7 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
         m.digest = get_u64(&r);
         m.count = get_u16(&r);
     }
-    if (!reader_done(&r) || flags >= 2 * (is_range ? SCAN_VALUES : SCAN_RECORDS) ||
+    if (!reader_done(&r) || flags >= 2 * (is_range ? SCAN_VALUES : SCAN_INTENTS) ||
         (m.records && m.values) || m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
         (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
         return ERR_MALFORMED;
@@ -185,7 +186,7 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
     CHECK(m->keys_max > 0 && m->keys_max <= BATCH_KEYS_MAX);
     put_u8(&w, (uint8_t)((m->down ? SCAN_DOWN : 0) | (m->values ? SCAN_VALUES : 0) |
                          (m->ttls ? SCAN_TTLS : 0) | (m->versions ? SCAN_VERSIONS : 0) |
-                         (m->records ? SCAN_RECORDS : 0)));
+                         (m->records ? SCAN_RECORDS : 0) | (m->intents ? SCAN_INTENTS : 0)));
     put_u16(&w, m->keys_max);
     put_u32(&w, m->bytes_max);
     put_bound(&w, m->low);

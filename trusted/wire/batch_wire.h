@@ -127,11 +127,13 @@ enum scan_flags {
     SCAN_TTLS = 1 << 2,     /* SCAN, from LEVEL_0_2 on: with the time that each key has left */
     SCAN_VERSIONS = 1 << 3, /* likewise */
     SCAN_RECORDS = 1 << 4,  /* likewise, without VALUES: records are listed too (TXN-12) */
+    /* From LEVEL_0_3 on: the answer INTENT has a list of keys as in MGET, not one key (TXN-22). */
+    SCAN_INTENTS = 1 << 5,
 };
 
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values, ttls, versions, records;
+    bool down, values, ttls, versions, records, intents;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;

@@ -50,7 +50,8 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
         return false;
     }
     if (m->op == CLIENT_GET) {
-        return t->when == CLIENT_ALWAYS && t->flags == CLIENT_RETURN_TTL && t->ttl_ms == 0;
+        return t->when == CLIENT_ALWAYS && t->ttl_ms == 0 &&
+               (t->flags & ~(CLIENT_RETURN_TTL | CLIENT_NO_VALUE)) == 0;
     }
     if (m->op == CLIENT_PUT) {
         return t->when == CLIENT_ALWAYS && t->flags == 0;

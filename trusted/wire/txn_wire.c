@@ -141,7 +141,8 @@ bool txn_request_is_legal(struct bytes key, struct bytes from)
     }
     kind = txn_kind_of(from);
     flags = from.p[from.n - 2];
-    return kind >= TXN_SETTLE && kind <= TXN_CLEAR &&
+    return kind >= TXN_SETTLE && kind <= TXN_HEARTBEAT &&
            txn_is_record_key(key) == (kind >= TXN_OPEN) &&
-           (flags == 0 || (flags == TXN_FORCED && (kind == TXN_SETTLE || kind == TXN_CLEAR)));
+           (flags == 0 || (flags == TXN_IF_IDLE && kind == TXN_ABORT) ||
+            (flags == TXN_FORCED && (kind == TXN_SETTLE || kind == TXN_CLEAR)));
 }

@@ -69,6 +69,7 @@ struct abd_item {
     bool is_overtaken;    /* Somebody has refused it with REPLAY. */
     bool is_first_ballot; /* PREPARE: the instance had no record here before. */
     bool was_tombstone;   /* SCAN, SYNC: of `own` */
+    bool is_intent;       /* SCAN, MGET: after its check */
 };
 
 struct abd_batch {
@@ -93,7 +94,7 @@ struct abd_batch {
     bool has_reaped, has_failed;
     /* SCAN, SYNC */
     uint64_t own;
-    bool down, values, ttls, versions, records, more;
+    bool down, values, ttls, versions, records, intents, more;
     bool needs_flush; /* DUR-20 */
     bool prints;      /* values are compared, too */
     bool listed;      /* somebody held other things */

@@ -45,10 +45,29 @@ void abd_batch_fail(struct abd *a, struct abd_batch *b, enum err why, struct abd
     batch_end(a, b, out);
 }
 
+/* TXN-22: the keys that hold an intent, from the first one on, as far as they fit. */
+static void put_intents(const struct abd_batch *b, struct writer *w)
+{
+    struct writer count = *w;
+    uint16_t n = 0;
+
+    put_u16(w, 0);
+    for (uint32_t i = b->intent_at - 1; i < b->items_n && n < BATCH_KEYS_MAX; i++) {
+        const struct batch_item item = {.key = item_key(b, &b->items[i])};
+
+        if (b->items[i].is_intent && w->len + batch_item_len(BATCH_MGET, &item) <= w->to.n) {
+            batch_item_put(w, BATCH_MGET, &item);
+            n++;
+        }
+    }
+    put_u16(&count, n);
+}
+
 void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out)
 {
+    enum { KEYS_BYTES = 4 * KEY_MAX };
     const struct bytes key = item_key(b, &b->items[item]);
-    struct writer w = {.to.n = TXN_NOTICE_LEN + key.n};
+    struct writer w = {.to.n = TXN_NOTICE_LEN + (b->intents ? KEYS_BYTES : key.n)};
 
     if (b->intent_at != item + 1) {
         abd_batch_fail(a, b, (enum err)b->items[item].status, out);
@@ -61,8 +80,12 @@ void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct
     }
     abd_lend(a, w.to.p, w.to.n);
     put_bytes(&w, (struct bytes){b->notice, TXN_NOTICE_LEN});
-    put_bytes(&w, key);
-    abd_batch_reply(a, b, w.to, out);
+    if (b->intents) {
+        put_intents(b, &w);
+    } else {
+        put_bytes(&w, key);
+    }
+    abd_batch_reply(a, b, (struct mbytes){w.to.p, w.len}, out);
     out->reply.response.status = ERR_INTENT;
 }
 

@@ -113,6 +113,7 @@ void abd_batch_checked(struct abd *a, uint64_t cookie, uint32_t item,
         b->intent_at = item + 1;
         memcpy(b->notice, answer->value.p, TXN_NOTICE_LEN);
     }
+    m->is_intent = answer->status == ERR_INTENT;
     m->vote.tag = answer->tag;
     if (--b->checks_n == 0) {
         b->expires_at_ns = a->now_ns; /* It answers in a step of its own. */

@@ -195,6 +195,7 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->ttls = ask.ttls;
     b->versions = ask.versions;
     b->records = ask.records;
+    b->intents = ask.intents;
     b->own = ask.own;
     b->keys_max = ask.keys_max;
     b->bytes_max = ask.bytes_max < BATCH_BYTES ? ask.bytes_max : BATCH_BYTES;

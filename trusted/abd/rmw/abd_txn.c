@@ -194,6 +194,14 @@ static enum err change_record(struct abd *a, struct bytes key, const struct abd_
         ret->tombstone = true;
         return OK;
     }
+    if (r.number < n && m->kind == TXN_HEARTBEAT) { /* TXN-22 */
+        write_record(a, &r, ret);
+        return OK;
+    }
+    if (r.number < n && m->flags == TXN_IF_IDLE && m->proof != txn_stamp(in->tag)) {
+        answer_proof(txn_stamp(in->tag), ret);
+        return ERR_MISMATCH;
+    }
     writes = r.number < n || (abd_has_plant(a, ABD_PLANT_TXN_ABORT_LOSES) && r.number == n &&
                               m->kind == TXN_DECIDE);
     if (writes) {
