@@ -107,9 +107,9 @@ static struct copy *copy_for(struct batch *b, const struct key_use *u)
         return k;
     }
     before = k;
-    k = l == NULL || b->copies_n == AVO_TXN_KEYS_MAX ? NULL : memory_take(&b->memory, sizeof(*k));
+    k = l == NULL || b->copies_n == AVO_TXN_KEYS_LIMIT ? NULL : memory_take(&b->memory, sizeof(*k));
     if (k == NULL) {
-        b->failure = b->copies_n == AVO_TXN_KEYS_MAX ? AVO_TOO_BIG : AVO_NO_MEMORY;
+        b->failure = b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY;
         if (l != NULL) {
             locks_give(&b->engine->locks, l);
         }
@@ -136,7 +136,7 @@ static void add_step(struct batch *b, struct call *c)
         struct copy *k = copy_for(b, u);
 
         if (k != NULL) {
-            k->need = u->need > k->need ? u->need : k->need;
+            k->need |= u->need;
             u->cell = &k->cell;
         }
     }

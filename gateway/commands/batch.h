@@ -23,7 +23,7 @@ struct copy {
     struct copy *next;
     struct lock *lock;
     TAILQ_ENTRY(copy) lock_link;
-    enum cell_need need;
+    unsigned need;
     struct cell cell;
 };
 

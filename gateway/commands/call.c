@@ -223,9 +223,9 @@ void call_fail_too_large(struct call *c)
 {
     buffer_clear(&c->reply.buffer);
     reply_error(&c->reply,
-                "ERR One atomic step may name %d keys and write %zu bytes; nothing was done. "
+                "ERR One atomic step may name %d keys and write %d MiB; nothing was done. "
                 "Split it, or give this user 'transactions: one-by-one'",
-                AVO_TXN_KEYS_MAX, c->session->user->value_max);
+                AVO_TXN_KEYS_LIMIT, AVO_TXN_BYTES_LIMIT >> 20);
 }
 
 bool call_integer(struct call *c, struct bytes word, int64_t *ret)

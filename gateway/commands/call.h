@@ -29,13 +29,20 @@ enum call_stage {
     CALL_AWAITED, /* no message may come before its reply, as within the reply to EXEC */
 };
 
-/* What has to be read of a key. */
-enum cell_need { NEED_NOTHING, NEED_VALUE, NEED_TTL };
+/* What has to be read of a key, as bits. Any of them brings its version. */
+enum cell_need {
+    NEED_NOTHING = 0,
+    NEED_VERSION = 1,
+    NEED_VALUE = 2,
+    NEED_TTL = 4,
+    /* A transaction changes a time to live by writing the value again. */
+    NEED_VALUE_IN_TXN = 8,
+};
 
 /* One place at which a step names a key. */
 struct key_use {
     struct bytes key;
-    enum cell_need need;
+    unsigned need;
     uint64_t hash;     /* in a batch */
     struct cell *cell; /* likewise */
 };

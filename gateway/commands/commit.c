@@ -163,6 +163,7 @@ static void conclude(struct batch *b)
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
     if (b->failure == AVO_CONFLICT) {
+        note_bytes(b, b->bytes + b->bytes_read);
         b->engine->counters.updates_repeated++;
         b->conflicts++;
         if (may_try_again(b, can_split)) {
@@ -295,14 +296,18 @@ static void on_read(struct ask *a, const struct avo_result *result)
 
 static void read_keys(struct batch *b)
 {
+    const unsigned value_needs = NEED_VALUE | (is_transaction(b) ? NEED_VALUE_IN_TXN : 0U);
+
     b->bytes_read = 0;
     b->asked_ms = b->engine->now_ms;
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
         if (k->need == NEED_NOTHING) {
             load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
         } else {
-            k->ask.request = (struct avo_request){
-                .op = AVO_GET, .flags = k->need == NEED_TTL ? AVO_RETURN_TTL : 0};
+            k->ask.request =
+                (struct avo_request){.op = AVO_GET,
+                                     .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
+                                              ((k->need & value_needs) == 0 ? AVO_NO_VALUE : 0U)};
             ask_key(k, on_read);
         }
     }

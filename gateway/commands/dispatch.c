@@ -21,12 +21,24 @@ static void refuse_unknown(struct call *c)
     buffer_clear(&quoted);
 }
 
+static void refuse_size(struct call *c, const char *reason, const char *more)
+{
+    reply_error(
+        &c->reply, "ERR %s%s; a request may have %d arguments and %d MiB, and a value %zu bytes",
+        reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20, c->session->user->value_max);
+}
+
 static bool is_well_formed(struct call *c)
 {
     char title[COMMAND_TITLE_MAX];
 
-    if (c->kind == RESP_MALFORMED) {
+    if (c->kind == RESP_MALFORMED && c->session->user != NULL &&
+        strncmp(c->session->complaint, "invalid ", strlen("invalid ")) == 0) {
+        refuse_size(c, "Protocol error: ", c->session->complaint);
+    } else if (c->kind == RESP_MALFORMED) {
         reply_error(&c->reply, "ERR Protocol error: %s", c->session->complaint);
+    } else if (c->kind == RESP_OVERSIZED && c->session->user != NULL) {
+        refuse_size(c, "string exceeds maximum allowed size (proto-max-bulk-len)", "");
     } else if (c->kind == RESP_OVERSIZED) {
         call_fail(c, AVO_TOO_BIG);
     } else if (c->command == NULL) {
@@ -100,17 +112,30 @@ bool call_may_take_effect(struct call *c)
 
 /* ---- steps, GW-5 ---- */
 
-static enum cell_need need_of(const struct call *c)
+static unsigned value_need_of(const struct call *c)
 {
-    const struct command *command = c->command;
+    command_handler *run = c->command->run;
 
-    if ((command->flags & COMMAND_READS_TTL) != 0 || (command->run == cmd_expire && c->argc > 3) ||
-        (command->run == cmd_getex && c->argc == 3)) {
-        return NEED_TTL;
+    if (run == cmd_del || run == cmd_exists || run == cmd_type || run == cmd_ttl ||
+        run == cmd_setnx || run == cmd_msetnx) {
+        return NEED_VERSION;
     }
-    return (command->flags & COMMAND_READ) != 0 || (command->run == cmd_set && set_may_read(c))
+    if (run == cmd_expire || run == cmd_persist) {
+        return NEED_VALUE_IN_TXN;
+    }
+    return (c->command->flags & COMMAND_READ) != 0 || (run == cmd_set && set_may_read(c))
                ? NEED_VALUE
                : NEED_NOTHING;
+}
+
+static unsigned need_of(const struct call *c)
+{
+    const struct command *command = c->command;
+    bool reads_ttl = (command->flags & COMMAND_READS_TTL) != 0 ||
+                     (command->run == cmd_expire && c->argc > 3) ||
+                     (command->run == cmd_getex && c->argc == 3);
+
+    return value_need_of(c) | (reads_ttl ? NEED_TTL : 0U);
 }
 
 bool step_init(struct call *c, size_t n)
@@ -121,7 +146,7 @@ bool step_init(struct call *c, size_t n)
 
 void step_add_keys(struct call *c, struct call *of)
 {
-    const enum cell_need need = need_of(of);
+    const unsigned need = need_of(of);
 
     of->uses = c->uses + c->uses_n;
     for (size_t i = 0; i < of->keys.n; i++) {
@@ -160,7 +185,7 @@ static void submit_command(struct call *c)
     if (step_init(c, c->keys.n)) {
         step_add_keys(c, c);
         c->is_direct = is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
-                                      c->uses->need != NEED_TTL);
+                                      (c->uses->need & NEED_TTL) == 0);
         c->runs_alone = is_divided;
         step_submit(c);
     }

@@ -68,6 +68,8 @@ static void send_wave(struct call *c, struct each *e)
         if (e->op == AVO_PUT) {
             p->ask.request.value = key[1].p;
             p->ask.request.value_len = key[1].n;
+        } else if (e->op == AVO_GET && e->reply != EACH_VALUE) {
+            p->ask.request.flags = AVO_NO_VALUE;
         }
         call_send(c, e->next - 1, &p->ask);
     }

@@ -120,7 +120,7 @@ static void then_type(struct call *c, const struct avo_result *result)
 
 void cmd_type(struct call *c)
 {
-    (void)call_request(c, AVO_GET);
+    call_request(c, AVO_GET)->flags = AVO_NO_VALUE;
     call_ask(c, then_type);
 }
 

@@ -125,7 +125,8 @@ static void watch_key(struct call *c, struct bytes key)
     }
     w->was_absent = false;
     w->key = (struct bytes){memcpy(w + 1, key.p, key.n), key.n};
-    w->ask.request = (struct avo_request){.op = AVO_GET, .key = w->key.p, .key_len = key.n};
+    w->ask.request = (struct avo_request){
+        .op = AVO_GET, .flags = AVO_NO_VALUE, .key = w->key.p, .key_len = key.n};
     w->ask.done = on_watched;
     SLIST_INSERT_HEAD(&m->watches, w, link);
     m->watches_n++;
@@ -266,7 +267,7 @@ static void submit(struct call *exec, size_t uses_n)
     }
     SLIST_FOREACH(w, &m->watches, link)
     {
-        exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VALUE};
+        exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VERSION};
     }
     TAILQ_FOREACH (c, &m->queued, step_link) {
         step_add_keys(exec, c);

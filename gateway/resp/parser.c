@@ -96,8 +96,9 @@ static enum step begin_argument(struct resp_parser *p, const struct resp_limits 
         return step;
     }
     p->payload_left = n + CRLF;
-    p->oversized = p->oversized || n > limits->argument_bytes;
-    return p->dropped + p->at + p->payload_left > limits->request_bytes ? STEP_BAD : STEP_DONE;
+    p->oversized = p->oversized || n > limits->argument_bytes ||
+                   p->dropped + p->at + p->payload_left > limits->request_bytes;
+    return n > limits->request_bytes ? STEP_BAD : STEP_DONE;
 }
 
 static enum step pass_payload(struct resp_parser *p, struct bytes in)

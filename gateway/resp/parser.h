@@ -12,7 +12,7 @@
 struct resp_limits {
     size_t arguments;
     size_t argument_bytes; /* a request with a longer argument is skipped: RESP_OVERSIZED */
-    size_t request_bytes;  /* a longer request is RESP_MALFORMED */
+    size_t request_bytes;  /* so is a longer request; a longer argument is RESP_MALFORMED */
 };
 
 /* All zero before the first request. */

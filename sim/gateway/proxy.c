@@ -188,7 +188,8 @@ static enum err submit_in_txn(const struct proxy *p, const struct ask *a, uint64
         return txn_commit(txn, *p->config.now_ns, user);
     }
     if (r->op == AVO_GET) {
-        return txn_get(txn, (struct bytes){r->key, r->key_len}, r->flags != 0, user);
+        return ((r->flags & AVO_NO_VALUE) != 0 ? txn_get_version : txn_get)(
+            txn, (struct bytes){r->key, r->key_len}, (r->flags & AVO_RETURN_TTL) != 0, user);
     }
     return txn_write(txn, &(struct txn_write){.key = {r->key, r->key_len},
                                               .value = {r->value, r->value_len},

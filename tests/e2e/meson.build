@@ -6,7 +6,7 @@ executable('crowd', 'crowd.c', include_directories: root, dependencies: [client_
 executable('library_user', 'library_user.c', include_directories: include_directories('../../client'),
     c_args: '-fno-lto', link_with: avocado_shared)
 executable('txn_user', 'txn_user.c', include_directories: include_directories('../../client'),
-    link_with: avocado_shared)
+    c_args: '-fno-lto', link_with: avocado_shared)
 # The CAS under the roots and the calendar of test_collateral.py.
 executable('cas-of-mock-vendors', 'mock_vendors.c', objects: avocado_cas.extract_all_objects(recursive: false),
     link_args: '-Wl,--wrap=attest_roots_vendor,--wrap=cas_clock_read,--wrap=time',

@@ -11,6 +11,10 @@
 #define OK(x) MUST((x) == AVO_OK)
 #define S(text) text, strlen(text)
 
+/* What a program calls that was linked with release 0.2. */
+__typeof__(avo_txn_begin) old_txn_begin;
+__asm__(".symver old_txn_begin, avo_txn_begin@AVOCADO_0.2");
+
 static struct avo_client *c;
 static struct avo_txn *t;
 
@@ -62,17 +66,23 @@ static bool lists(uint32_t flags, uint64_t limit, const char *values)
 static void mistakes(void)
 {
     const struct avo_request q = {.op = AVO_GET, .key = "m", .key_len = 1};
-    char *longest = calloc(1, avo_value_max(c));
+    char *longest = calloc(1, avo_value_max(c) + 1);
 
     begin(0);
     OK(avo_txn_put(t, S("m"), longest, avo_value_max(c)));
-    MUST(avo_txn_put(t, S("n"), S("1")) == AVO_TOO_BIG && says("value_max"));
+    OK(avo_txn_put(t, S("n"), S("1")));
+    MUST(avo_txn_put(t, S("o"), longest, avo_value_max(c) + 1) == AVO_TOO_BIG && says("value_max"));
     MUST(avo_txn_commit(t) == AVO_TOO_BIG && get("m").status == AVO_NOT_FOUND);
-    free(longest);
     begin(0);
-    for (int i = 0; i <= AVO_TXN_KEYS_MAX; i++) {
-        MUST(avo_txn_delete(t, &i, sizeof(i)) == (i < AVO_TXN_KEYS_MAX ? AVO_OK : AVO_TOO_BIG));
+    for (int i = 0; i <= AVO_TXN_KEYS_LIMIT; i++) {
+        MUST(avo_txn_delete(t, &i, sizeof(i)) == (i < AVO_TXN_KEYS_LIMIT ? AVO_OK : AVO_TOO_BIG));
     }
+    MUST(says("131072 keys"));
+    avo_txn_free(t);
+    OK(old_txn_begin(c, 0, &t));
+    OK(avo_txn_put(t, S("m"), longest, avo_value_max(c)));
+    MUST(avo_txn_put(t, S("n"), S("1")) == AVO_TOO_BIG && says("1024 keys"));
+    free(longest);
     begin(AVO_TXN_READ_ONLY);
     MUST(avo_txn_delete(t, S("m")) == AVO_USAGE && says("READ_ONLY"));
     begin(0);

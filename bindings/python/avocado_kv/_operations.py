@@ -108,7 +108,8 @@ def entry(key: Data) -> Operation[Entry | None]:
 
 def exists(key: Data) -> Operation[bool]:
     """Whether there is such a key."""
-    return Operation(_request(native.GET, key), lambda r: bool(r.status == Status.OK), may_be_absent=True)
+    return Operation(_request(native.GET, key, flags=native.NO_VALUE), lambda r: bool(r.status == Status.OK),
+                     may_be_absent=True)
 
 
 def put(key: Data, value: Data, *, when: Condition = None, ttl: Duration | None = None,
@@ -159,4 +160,5 @@ def expire(key: Data, ttl: Duration | None, *, when: Condition = None,
 
 def time_to_live(key: Data) -> Operation[float]:
     """The seconds that the key has left, or math.inf."""
-    return Operation(_request(native.GET, key, flags=native.RETURN_TTL), lambda r: r.ttl_ms / 1000 or math.inf)
+    return Operation(_request(native.GET, key, flags=native.RETURN_TTL | native.NO_VALUE),
+                     lambda r: r.ttl_ms / 1000 or math.inf)

@@ -77,14 +77,13 @@ class Command(ClusterCase):
                 (["put '' v"], USAGE, "1 to 1024"),
                 (["\x1b[2J"], USAGE, "?[2J"),
                 (["commit", "put a 1"], USAGE, "line 4"),
-                ([f"put many{i} v" for i in range(1024)], USAGE, "1024"),
-                ([f"put big{i} {'x' * 32 * KIB}" for i in range(2)], USAGE, "65536")):
+                ([f"put big {'x' * 65 * KIB}"], USAGE, "65536")):
             self.assertEqual(self.expect(txn(self.cluster, "put half done", "get half", *lines), code, said).stdout, b"")
         self.expect(txn(self.cluster, "begin", "put half done"), USAGE, "cut off")
         self.expect(self.cluster.avocado("get", "half"), NOT_FOUND)
 
-    def test_the_largest_transaction(self):
-        keys = [f"wide{i:04}" for i in range(1024)]
+    def test_a_large_transaction(self):
+        keys = [f"wide{i:04}" for i in range(1100)]
         self.expect(txn(self.cluster, *(f"expect-absent {k}\nput {k} {k * 8}" for k in keys)), OK)
         self.assertEqual(values(txn(self.cluster, *(f"get {k}" for k in keys))), [k * 8 for k in keys])
 

@@ -41,11 +41,10 @@ class SeveralKeys(GatewayCase):
             doomed.start()
 
     def test_what_is_too_large_is_refused_whole_unless_the_user_asks_for_one_by_one(self):
-        r, keys = self.redis, [f"wide{i}" for i in range(1025)]
-        commands = [("MSET", *pairs(keys, 1)), ("MSET", *pairs(keys[:2], "x" * 600_000)), ("DEL", *keys)]
-        for words in commands:
-            self.assertIn("nothing was done", r(*words))
-        self.assertEqual([r("EXISTS", *keys[:1024]), r("WATCH", *keys).code], [0, "ERR"])
+        r, keys = self.redis, [f"wide{i}" for i in range(131_073)]
+        self.assertIn("131072 keys", r("MSET", *pairs(keys, 1)))
+        self.assertIn("96 MiB", r("MSET", *pairs(keys[:101], "x" * 1_000_000)))
+        self.assertEqual([r("EXISTS", *keys[:1024]), r("WATCH", *keys[:1025]).code], [0, "ERR"])
         self.assertEqual(r.pipeline("MULTI", "SET wide0 1", "EXEC"), ["OK", "QUEUED", None])
         loader = self.connect(self.enterContext(Gateway(self.cluster, transactions="one-by-one")))
-        self.assertEqual([loader(*words) for words in commands], ["OK", "OK", 1025])
+        self.assertEqual([loader("MSET", *pairs(keys[:99], 1)), loader("EXISTS", *keys)], ["OK", 99])

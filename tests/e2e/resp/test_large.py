@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Large commands and transactions with real processes (TXN-21, TXN-22). AVOCADO_LONG=1 gives the full sizes."""
+
+import ctypes
+import importlib
+import os
+import sys
+
+from cluster import BUILD, ROOT, total
+from gateway import Gateway, GatewayCase, request
+
+KEYS, BYTES = (100_000, 64 << 20) if os.environ.get("AVOCADO_LONG") else (3000, 4 << 20)
+
+
+def rows(prefix):
+    return {f"{prefix}{i}".encode(): b"%d." % i + b"v" * (BYTES // KEYS) for i in range(KEYS)}
+
+
+def mset(data):
+    return request("MSET", *(word for row in data.items() for word in row))
+
+
+class Large(GatewayCase):
+    def connect(self, gateway=None, tls=None):
+        connection = super().connect(gateway, tls)
+        connection.socket.settimeout(900)
+        return connection
+
+    def test_commands(self):
+        r, data = self.redis, rows("command")
+        r.send(mset(data))
+        self.assertEqual(r.reply(), "OK")
+        self.assertTrue(r("MGET", *data) == list(data.values()))
+        self.assertEqual(r("EXISTS", "absent", *data), KEYS)
+        r.send(request("MULTI") + b"".join(request("APPEND", key, "+") for key in data) + request("EXEC"))
+        replies = [r.reply() for _ in range(KEYS + 2)]
+        self.assertTrue(replies[-1] == [len(value) + 1 for value in data.values()])
+        self.assertEqual([r("DEL", *data), r("EXISTS", *data)], [KEYS, 0])
+
+    def test_commands_that_need_no_values_fetch_none(self):
+        def sent():
+            return sum(shard["rpc"]["tx_bytes"] for node in (1, 2, 3) for shard in self.cluster.shards(node))
+
+        r, keys = self.redis, [f"page{i}" for i in range(8)]
+        for key in keys:
+            self.assertEqual(r("SET", key, "v" * 1_000_000, "EX", 9000), "OK")
+        before = sent()
+        self.assertEqual(r("EXISTS", *keys), 8)
+        self.assertEqual([r("WATCH", *keys), r("MULTI"), r("TYPE", keys[0]), r("EXEC")], ["OK", "OK", "QUEUED", ["string"]])
+        for key in keys:
+            self.assertEqual([r("TYPE", key), r("EXISTS", key), r("TTL", key) > 0], ["string", 1, True])
+        self.assertLess(sent() - before, 8_000_000)
+        self.assertEqual([r("EXPIRE", keys[0], 99, "LT"), r("PERSIST", keys[1])], [1, 1])
+        self.assertEqual(r.pipeline("MULTI", "EXPIRE page2 99", "PERSIST page3", "EXEC")[-1], [1, 1])
+        self.assertEqual([r("STRLEN", key) for key in keys], [1_000_000] * 8)
+        self.assertEqual(r("DEL", *keys), 8)
+
+    def test_a_killed_gateway_leaves_all_or_nothing(self):
+        def steps():
+            return total(self.cluster.status()[1], "txn_steps")
+
+        doomed, data = self.enterContext(Gateway(self.cluster)), rows("killed")
+        before = steps()
+        self.connect(doomed).send(mset(data))
+        self.eventually("intents", lambda: steps() > before + KEYS // 4, 600)
+        doomed.kill()
+        doomed.start()
+        found = self.redis("EXISTS", *data)
+        self.assertIn(found, (0, KEYS))
+        self.assertEqual(self.redis("DEL", *data), found)
+
+    def test_python(self):
+        ctypes.CDLL(str(BUILD / "client/libavocado.so.0"))
+        sys.path.insert(0, str(ROOT / "bindings/python"))
+        kv, data = importlib.import_module("avocado_kv"), rows("python")
+
+        def fill(txn):
+            self.assertFalse(txn.exists("python0"))
+            for key, value in data.items():
+                txn.put(key, value)
+
+        with kv.Client(self.cluster.yaml, timeout=30, connect_timeout=30) as store:
+            store.transact(fill)
+            self.assertTrue(dict(store.scan("python")) == data)
+        self.assertEqual(self.redis("DEL", *data), KEYS)
