@@ -89,7 +89,7 @@ void rig_advance(struct rig *r)
             STAILQ_REMOVE_HEAD(&r->engine.logins, link);
             login_finish(l, word_is(l->password, "secret") ? &r->user : NULL);
         }
-        if (!TAILQ_EMPTY(&r->user.scans)) {
+        while (!TAILQ_EMPTY(&r->user.scans)) {
             serve_scan(r, TAILQ_FIRST(&r->user.scans));
         }
         if (TAILQ_EMPTY(&r->engine.woken)) {

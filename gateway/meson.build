@@ -9,6 +9,7 @@ gateway_sources = files(
     'commands/cell.c',
     'commands/client.c',
     'commands/commit.c',
+    'commands/cursor.c',
     'commands/dates.c',
     'commands/describe.c',
     'commands/dispatch.c',

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/cursor.h"
 #include "gateway/commands/dates.h"
 #include "gateway/commands/handlers.h"
 
@@ -11,7 +12,7 @@ void engine_init(struct engine *e)
     TAILQ_INIT(&e->woken);
     TAILQ_INIT(&e->batches);
     e->locks.memory = &e->memory;
-    cursors_init(e);
+    e->memory_max = e->memory_max == 0 ? ENGINE_MEMORY_DEFAULT : e->memory_max;
 }
 
 void engine_fini(struct engine *e)
@@ -27,6 +28,13 @@ void engine_add_user(struct engine *e, struct user *u)
     u->id = ++e->users_made;
     STAILQ_INIT(&u->asks);
     TAILQ_INIT(&u->scans);
+}
+
+size_t engine_free_memory(const struct engine *e)
+{
+    const size_t used = e->allocator.used - e->memory.used;
+
+    return used < e->memory_max ? e->memory_max - used : 0;
 }
 
 struct session *engine_next_woken(struct engine *e)

@@ -30,7 +30,7 @@
 
 enum {
     ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
-    ENGINE_CURSORS = 16384,
+    ENGINE_MEMORY_DEFAULT = 1 << 30,
     ENGINE_SCRIPTS = 256,
     ENGINE_CHANNEL_BUCKETS = 4096,
 };
@@ -86,6 +86,7 @@ struct login {
     struct call *call;
     struct bytes name, password;
     uint64_t since_ms;
+    uint64_t print[2], queue, due_ms; /* for the driver */
 };
 STAILQ_HEAD(logins, login);
 
@@ -111,6 +112,7 @@ struct engine_counters {
     uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
     uint64_t batches, batched_commands, batches_split;
+    uint64_t cursors_searched, scans_restarted, passwords_hashed;
     struct latency reads, writes, execs;
 };
 
@@ -119,7 +121,8 @@ struct engine {
     struct allocator allocator;
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
     uint8_t secret[SIPHASH_KEY_LEN];
-    uint32_t pid, connections_max;
+    uint32_t pid, connections_max, threads;
+    size_t memory_max; /* for connections and their commands; 0: the default */
     unsigned plants;
     /* Kept up to date by the driver. */
     uint64_t now_ms, now_us; /* monotonic */
@@ -129,7 +132,7 @@ struct engine {
     struct engine_counters counters;
     struct logins logins;
     struct memory memory; /* of what belongs to no session */
-    uint64_t began_ms, users_made, next_cursor, scripts_loaded;
+    uint64_t began_ms, users_made, scripts_loaded;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;
@@ -140,7 +143,7 @@ struct engine {
     struct locks locks;
     struct date *dates;
     LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
-    struct cursor *cursors[ENGINE_CURSORS];
+    struct cursors *cursors;
     struct loaded_script {
         char sha1[ENGINE_SHA1_TEXT];
         const struct script *script;
@@ -151,6 +154,8 @@ void engine_init(struct engine *e);
 void engine_fini(struct engine *e); /* after all sessions */
 /* Makes the queues of a user whose description is filled in. */
 void engine_add_user(struct engine *e, struct user *u);
+/* What connections and their commands have left of memory_max. */
+size_t engine_free_memory(const struct engine *e);
 /* The next session to which something has happened, or NULL. */
 struct session *engine_next_woken(struct engine *e);
 /* Starts the batches whose keys are free. Until then the steps of other sessions can join them. */
@@ -158,7 +163,8 @@ void engine_start_batches(struct engine *e);
 
 /* For an ask that was taken from its queue. The result is not needed afterwards. */
 void ask_finish(struct ask *a, const struct avo_result *result);
-/* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan. */
+/* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan,
+ * or queues it anew. */
 void scan_found(struct scan *s, struct bytes key);
 /* The scan waits, and has found every key below `position`. Returns true if the page is to end
  * there, with scan_finish(AVO_NOT_FOUND). */

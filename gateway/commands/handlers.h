@@ -28,8 +28,6 @@ void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
 
 /* scan.c */
 command_handler cmd_scan;
-void cursors_init(struct engine *e);
-void cursors_fini(struct engine *e);
 
 /* transaction.c */
 command_handler cmd_discard, cmd_exec, cmd_multi, cmd_unwatch, cmd_watch;
@@ -63,8 +61,8 @@ command_handler cmd_auth, cmd_echo, cmd_hello, cmd_no_cluster, cmd_ping, cmd_qui
     cmd_select;
 
 /* client.c */
-command_handler cmd_client_getname, cmd_client_id, cmd_client_info, cmd_client_list,
-    cmd_client_setinfo, cmd_client_setname, cmd_client_switch;
+command_handler cmd_client_getname, cmd_client_id, cmd_client_info, cmd_client_kill,
+    cmd_client_list, cmd_client_setinfo, cmd_client_setname, cmd_client_switch;
 /* False: it has replied. */
 bool client_name_is_good(struct call *c, struct bytes name);
 

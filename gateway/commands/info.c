@@ -14,6 +14,8 @@ static void put_server(struct buffer *to, const struct session *s)
     buffer_format(to, "run_id:%s\r\n", e->run_id);
     put_number(to, "process_id", e->pid);
     put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
+    put_number(to, "io_threads_active", e->threads > 1);
+    put_number(to, "avocado_threads", e->threads);
 }
 
 static void put_clients(struct buffer *to, const struct session *s)
@@ -60,6 +62,9 @@ static void put_stats(struct buffer *to, const struct session *s)
         put_number(to, "avocado_unavailable", n->commands_unavailable);
         put_number(to, "avocado_indeterminate", n->commands_indeterminate);
         put_number(to, "avocado_protocol_errors", n->protocol_errors);
+        put_number(to, "avocado_passwords_hashed", n->passwords_hashed);
+        put_number(to, "avocado_cursors_searched", n->cursors_searched);
+        put_number(to, "avocado_scans_restarted", n->scans_restarted);
     }
 }
 

@@ -1,13 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-/* SCAN. Clients need cursors that are numbers, so a table says where each one stands (GW-10). */
+/* SCAN. A page begins at the position of its cursor, which may have to be searched (GW-10). */
+#include "gateway/commands/cursor.h"
 #include "gateway/commands/handlers.h"
 
-enum { COUNT_DEFAULT = 100, COUNT_MAX = 1000, PAGE_MS = 20 };
+enum {
+    COUNT_DEFAULT = 100,
+    COUNT_MAX = 1000,
+    PAGE_MS = 20,
+    /* A scan that left this gateway may have made so many pages at others. */
+    NEARBY_PAGES = 16,
+    NEARBY_PLACES = 8,
+    SEARCH_KEYS = 1 << 16, /* in one scan of the store */
+    SEARCH_MS = 250,       /* in one SCAN */
+};
 
-struct cursor {
-    uint64_t number, user;
-    size_t n;
-    uint8_t next_key[];
+enum phase {
+    SEARCHING_NEARBY, /* behind the positions that this gateway gave out last */
+    SEARCHING_ALL,
+    RESOLVED, /* The search has found the position, and its scan has yet to end. */
+    LISTING,
 };
 
 struct page {
@@ -15,65 +26,28 @@ struct page {
     struct call *call;
     struct bytes pattern, wanted; /* every match begins with `wanted` */
     bool wants_strings;
-    uint64_t count, seen, found;
+    uint64_t cursor, count, found, began_ms;
+    enum phase phase;
+    size_t places_tried;
     struct reply keys;
-    size_t position_n;
-    uint8_t position[KEY_MAX], wanted_room[WORD_PATTERN_MAX];
+    /* Of the scan of the store that is under way. */
+    uint64_t seen;
+    bool has_more;
+    struct position prefix, start, next;
+    struct position last; /* the last key, or where it began */
+    uint8_t wanted_room[WORD_PATTERN_MAX];
 };
-
-/* Numbers begin at random, so that the cursor of another gateway is refused, and stay below 2^53,
- * up to which JavaScript counts exactly. */
-void cursors_init(struct engine *e)
-{
-    e->next_cursor = 1 + (siphash(e->secret, word_of("cursors")) >> 12);
-}
-
-static void forget(struct engine *e, struct cursor *c)
-{
-    if (c != NULL) {
-        memory_give(&e->memory, c, sizeof(*c) + c->n);
-    }
-}
-
-void cursors_fini(struct engine *e)
-{
-    for (size_t i = 0; i < ENGINE_CURSORS; i++) {
-        forget(e, e->cursors[i]);
-    }
-}
-
-/* 0: out of memory. */
-static uint64_t remember(const struct session *s, struct bytes next_key)
-{
-    struct engine *e = s->engine;
-    struct cursor *c = memory_take(&e->memory, sizeof(*c) + next_key.n);
-
-    if (c == NULL) {
-        return 0;
-    }
-    *c = (struct cursor){.number = e->next_cursor++, .user = s->user->id, .n = next_key.n};
-    memcpy(c->next_key, next_key.p, next_key.n);
-    forget(e, e->cursors[c->number % ENGINE_CURSORS]);
-    e->cursors[c->number % ENGINE_CURSORS] = c;
-    return c->number;
-}
 
 static bool read_cursor(struct page *p)
 {
-    const struct session *s = p->call->session;
-    const struct cursor *c = NULL;
-    int64_t number = -1;
+    int64_t number;
 
-    if (word_to_integer(p->call->argv[1], &number) && number > 0) {
-        c = s->engine->cursors[number % ENGINE_CURSORS];
-    }
-    if (c != NULL && c->number == (uint64_t)number && c->user == s->user->id) {
-        memcpy(p->position, c->next_key, c->n);
-        p->position_n = c->n;
-    } else if (number != 0) {
+    if (!word_to_integer(p->call->argv[1], &number) ||
+        (number != 0 && !cursor_is_well_formed((uint64_t)number))) {
         reply_error(&p->call->reply, "ERR invalid cursor");
         return false;
     }
+    p->cursor = (uint64_t)number;
     return true;
 }
 
@@ -109,31 +83,137 @@ static bool read_options(struct page *p)
     return true;
 }
 
+/* ---- the prefixes that a connection may scan ---- */
+
+struct prefixes {
+    size_t n;
+    struct bytes prefix[ACCESS_RULES_MAX * ACCESS_RULES_MAX];
+};
+
+/* Appends the parts of `within` that the rules let scan. */
+static void add_permitted(struct prefixes *to, const struct access *a, struct bytes within)
+{
+    if (a->rules_n == 0) {
+        to->prefix[to->n++] = within;
+    }
+    for (size_t i = 0, at = 0; i < a->rules_n; at += a->rule[i++].prefix_n) {
+        struct bytes rule = {a->prefix + at, a->rule[i].prefix_n};
+        struct bytes both = rule.n > within.n ? rule : within;
+
+        if ((a->rule[i].rights & ACCESS_SCAN) != 0 && word_has_prefix(both, rule) &&
+            word_has_prefix(both, within)) {
+            to->prefix[to->n++] = both;
+        }
+    }
+}
+
 /* Replicas refuse a scan that leaves the user's prefixes (ACL-4), so a SCAN walks them one by one.
+ * It keeps to those of the certificate too, because a cursor tells something of its key.
  * Finds the first that can hold a match at `from` or later, or with `beyond` a match that is
  * greater than all keys that begin with `from`. */
 static bool next_prefix(const struct page *p, struct bytes from, bool beyond, struct bytes *ret)
 {
-    static const struct access everything = {.rules_n = 1, .rule = {{.rights = ACCESS_SCAN}}};
-    const struct access *a = &p->call->session->user->access;
+    static const struct access everything;
+    const struct session *s = p->call->session;
+    struct prefixes of_user = {0}, all = {0};
     bool found = false;
 
-    a = a->rules_n == 0 ? &everything : a;
-    for (size_t i = 0, at = 0; i < a->rules_n; at += a->rule[i++].prefix_n) {
-        struct bytes rule = {a->prefix + at, a->rule[i].prefix_n};
-        struct bytes both = rule.n > p->wanted.n ? rule : p->wanted;
-        bool is_later = bytes_compare(both, from) > 0;
-        bool is_ahead = beyond ? is_later && !word_has_prefix(both, from)
-                               : is_later || word_has_prefix(from, both);
+    add_permitted(&of_user, &s->user->access, p->wanted);
+    for (size_t i = 0; i < of_user.n; i++) {
+        add_permitted(&all, s->user == s->peer_user ? &s->peer_access : &everything,
+                      of_user.prefix[i]);
+    }
+    for (const struct bytes *prefix = all.prefix; prefix < all.prefix + all.n; prefix++) {
+        bool is_later = bytes_compare(*prefix, from) > 0;
+        bool is_ahead = beyond ? is_later && !word_has_prefix(*prefix, from)
+                               : is_later || word_has_prefix(from, *prefix);
 
-        if ((a->rule[i].rights & ACCESS_SCAN) != 0 && is_ahead && word_has_prefix(both, rule) &&
-            word_has_prefix(both, p->wanted) && (!found || bytes_compare(both, *ret) < 0)) {
-            *ret = both;
+        if (is_ahead && (!found || bytes_compare(*prefix, *ret) < 0)) {
+            *ret = *prefix;
             found = true;
         }
     }
     return found;
 }
+
+/* ---- scans of the store ---- */
+
+/* Scans from `start` to the end of a prefix. It asks for one key more than it takes, which shows
+ * where to go on. False: nothing is left to scan. */
+static bool scan_store(struct page *p)
+{
+    const struct bytes start = position_bytes(&p->start);
+    const uint64_t keys_n = p->phase == LISTING         ? p->count
+                            : p->phase == SEARCHING_ALL ? SEARCH_KEYS
+                                                        : p->count * NEARBY_PAGES;
+    struct session *s = p->call->session;
+    struct bytes prefix = {0};
+
+    if (!next_prefix(p, start, false, &prefix)) {
+        return false;
+    }
+    /* The rules may change while the scan runs, so it gets a copy of the prefix. */
+    position_set(&p->prefix, prefix);
+    position_set(&p->last, bytes_compare(prefix, start) > 0 ? prefix : start);
+    p->seen = 0;
+    p->has_more = false;
+    if (p->phase != LISTING &&
+        cursor_resolve(p->cursor, position_bytes(&p->last), (struct bytes){0}, &p->next)) {
+        p->phase = RESOLVED;
+        return false;
+    }
+    p->scan = (struct scan){.since_ms = s->engine->now_ms,
+                            .options = {.start = start.p,
+                                        .start_len = start.n,
+                                        .prefix = p->prefix.p,
+                                        .prefix_len = prefix.n,
+                                        .limit = keys_n + 1}};
+    TAILQ_INSERT_TAIL(&s->user->scans, &p->scan, link);
+    return true;
+}
+
+void scan_found(struct scan *s, struct bytes key)
+{
+    struct page *p = (struct page *)s;
+
+    if (p->phase == RESOLVED) {
+        return;
+    }
+    if (p->phase != LISTING && cursor_resolve(p->cursor, key, position_bytes(&p->last), &p->next)) {
+        p->phase = RESOLVED;
+    } else if (++p->seen == s->options.limit) {
+        position_set(&p->next, position_between(position_bytes(&p->last), key));
+        p->has_more = true;
+    } else {
+        position_set(&p->last, key);
+        if (p->phase == LISTING && word_matches(p->pattern, key) &&
+            session_may(p->call->session, ACCESS_SCAN, key)) {
+            transaction_saw_key(p->call->session, key);
+            reply_bulk(&p->keys, key);
+            p->found++;
+        }
+    }
+}
+
+/* Expired and deleted keys take time and fill no page. SCAN may answer with fewer keys. */
+bool scan_may_end(struct scan *s, struct bytes position)
+{
+    struct page *p = (struct page *)s;
+    const struct bytes last = position_bytes(&p->last);
+
+    if (p->phase == RESOLVED) {
+        return true;
+    }
+    if (p->call->session->engine->now_ms < s->since_ms + PAGE_MS || p->has_more ||
+        position.n > KEY_MAX || bytes_compare(position, last) <= 0) {
+        return false;
+    }
+    position_set(&p->next, p->seen > 0 ? position_between(last, position) : position);
+    p->has_more = true;
+    return true;
+}
+
+/* ---- pages ---- */
 
 static void reply_page(struct page *p, uint64_t cursor)
 {
@@ -146,31 +226,63 @@ static void reply_page(struct page *p, uint64_t cursor)
     buffer_move(&r->buffer, &p->keys.buffer);
 }
 
-/* The store is asked for one key more than the page takes: the next page begins with it. */
+/* Takes the next way of finding the cursor's position, after one has ended. If no key has its stem
+ * any more, the scan begins again: SCAN may repeat keys, but must not miss any. */
+static void next_phase(struct page *p)
+{
+    const struct session *s = p->call->session;
+
+    p->start.n = 0;
+    if (p->phase == RESOLVED) {
+        p->start = p->next;
+        p->phase = LISTING;
+    } else if (p->phase == SEARCHING_ALL) {
+        s->engine->counters.scans_restarted++;
+        p->phase = LISTING;
+    } else if (p->places_tried == NEARBY_PLACES ||
+               !cursors_awaited(s->engine, s->user, p->wanted, p->places_tried++, &p->start)) {
+        p->phase = SEARCHING_ALL;
+    }
+}
+
+/* False: it has replied. */
+static bool go_on(struct page *p)
+{
+    while (!scan_store(p)) {
+        if (p->phase == LISTING) {
+            reply_page(p, 0);
+            return false;
+        }
+        next_phase(p);
+    }
+    return true;
+}
+
+/* False: it has replied. */
 static bool begin(struct page *p)
 {
-    struct user *user = p->call->session->user;
-    struct bytes prefix = {0};
+    const struct session *s = p->call->session;
+    enum cursor_state state = CURSOR_KNOWN;
 
-    if (access_lacks(&user->access, ACCESS_SCAN) != 0) {
+    if (access_lacks(&s->user->access, ACCESS_SCAN) != 0) {
         reply_error(&p->call->reply, "NOPERM User %s has no permissions to run the 'scan' command",
-                    user->name);
+                    s->user->name);
         return false;
     }
-    if (!p->wants_strings ||
-        !next_prefix(p, (struct bytes){p->position, p->position_n}, false, &prefix)) {
+    if (!p->wants_strings) {
         reply_page(p, 0);
         return false;
     }
-    p->scan.options = (struct avo_scan_options){.start = p->position,
-                                                .start_len = p->position_n,
-                                                .prefix = prefix.p,
-                                                .prefix_len = prefix.n,
-                                                .limit = p->count + 1};
-    p->scan.since_ms = p->call->session->engine->now_ms;
-    TAILQ_INSERT_TAIL(&user->scans, &p->scan, link);
-    p->call->pending++;
-    return true;
+    if (p->cursor != 0) {
+        state = cursors_use(s->engine, s->user, p->cursor, &p->start);
+    }
+    p->phase = state == CURSOR_KNOWN ? LISTING : SEARCHING_ALL;
+    if (state == CURSOR_UNKNOWN) {
+        s->engine->counters.cursors_searched++;
+        p->phase = SEARCHING_NEARBY;
+        next_phase(p);
+    }
+    return go_on(p);
 }
 
 void cmd_scan(struct call *c)
@@ -185,60 +297,59 @@ void cmd_scan(struct call *c)
     p->call = c;
     p->pattern = word_of("*");
     p->wants_strings = true;
+    p->began_ms = c->session->engine->now_ms;
     p->keys.buffer.memory = m;
-    if (!read_cursor(p) || !read_options(p) || !begin(p)) {
+    if (read_cursor(p) && read_options(p) && begin(p)) {
+        c->pending++;
+    } else {
         memory_give(m, p, sizeof(*p));
     }
 }
 
-void scan_found(struct scan *s, struct bytes key)
+/* After a scan of the store. A long search is spread over several SCANs, which return no keys and
+ * the same cursor. False: it has replied. */
+static bool conclude(struct page *p)
 {
-    struct page *p = (struct page *)s;
+    const struct session *s = p->call->session;
+    struct bytes beyond = {0};
 
-    CHECK(key.n <= KEY_MAX);
-    if (++p->seen > p->count) {
-        memcpy(p->position, key.p, key.n);
-        p->position_n = key.n;
-    } else if (word_matches(p->pattern, key) && session_may(p->call->session, ACCESS_SCAN, key)) {
-        transaction_saw_key(p->call->session, key);
-        reply_bulk(&p->keys, key);
-        p->found++;
+    if (p->phase != RESOLVED && !p->has_more &&
+        next_prefix(p, position_bytes(&p->prefix), true, &beyond)) {
+        position_set(&p->next, position_between(position_bytes(&p->last), beyond));
+        p->has_more = true;
     }
-}
+    if (p->phase == LISTING) {
+        const uint64_t cursor = p->has_more ? cursor_of(position_bytes(&p->next)) : 0;
 
-/* Expired and deleted keys take time and fill no page. SCAN may answer with fewer keys. */
-bool scan_may_end(struct scan *s, struct bytes position)
-{
-    struct page *p = (struct page *)s;
-
-    if (p->call->session->engine->now_ms < s->since_ms + PAGE_MS || position.n == 0 ||
-        p->seen > p->count || position.n > KEY_MAX) {
+        if (cursor != 0) {
+            cursors_issue(s->engine, s->user, cursor, CURSOR_KNOWN, position_bytes(&p->next));
+        }
+        reply_page(p, cursor);
         return false;
     }
-    memcpy(p->position, position.p, position.n);
-    p->position_n = position.n;
-    p->seen = p->count + 1;
-    return true;
+    if (p->phase != SEARCHING_ALL || !p->has_more) {
+        next_phase(p);
+    } else if (s->engine->now_ms - p->began_ms < SEARCH_MS) {
+        p->start = p->next;
+    } else {
+        cursors_issue(s->engine, s->user, p->cursor, CURSOR_SEARCHING, position_bytes(&p->next));
+        reply_page(p, p->cursor);
+        return false;
+    }
+    return go_on(p);
 }
 
 void scan_finish(struct scan *s, enum avo_status status)
 {
     struct page *p = (struct page *)s;
-    struct bytes prefix = {s->options.prefix, s->options.prefix_len};
-    struct bytes next = {p->position, p->position_n};
     struct call *c = p->call;
-    uint64_t cursor = 0;
 
-    if (status == AVO_NOT_FOUND && (p->seen > p->count || next_prefix(p, prefix, true, &next))) {
-        cursor = remember(c->session, next);
-        status = cursor == 0 ? AVO_NO_MEMORY : status;
-    }
-    if (status == AVO_NOT_FOUND) {
-        reply_page(p, cursor);
-    } else {
-        call_fail(c, status);
-    }
     TAILQ_REMOVE(&c->session->user->scans, s, link);
+    if (status != AVO_NOT_FOUND) {
+        call_fail(c, status);
+    } else if (conclude(p)) {
+        return;
+    }
     buffer_clear(&p->keys.buffer);
     memory_give(&c->session->memory, p, sizeof(*p));
     c->pending--;

@@ -143,6 +143,7 @@ static enum avo_status step_scan(struct account *a, struct scan *s)
 static void step_scans(struct account *a)
 {
     struct scan *s = TAILQ_FIRST(&a->user.scans), *next;
+    bool has_finished = false; /* which may queue another scan */
 
     for (size_t busy = 0; s != NULL && busy < SCANS_MAX; s = next) {
         enum avo_status status = step_scan(a, s);
@@ -156,9 +157,10 @@ static void step_scans(struct account *a)
                 a->user.wait_text = client_wait_text(a->client);
             }
             scan_finish(s, status);
+            has_finished = true;
         }
     }
-    a->is_due = avo_next_ms(a->client) == 0;
+    a->is_due = (has_finished && !TAILQ_EMPTY(&a->user.scans)) || avo_next_ms(a->client) == 0;
 }
 
 void accounts_serve(struct gateway *g)
