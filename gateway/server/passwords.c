@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/passwords.h"
 
+#include "gateway/commands/call.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/worker.h"
@@ -9,14 +10,26 @@
 
 #include <stdlib.h>
 
-enum { WAIT_MS = 4000 };
+enum {
+    WAIT_MS = 4000,
+    /* A refusal takes this long, which is more than a hash does, and a queue gets one try in it. */
+    TRY_MS = 100,
+    POLL_US = 20000,
+    QUEUES = 16384,
+    WRONG_MAX = 4096,
+};
 
 struct passwords {
     struct gateway *gateway;
     struct worker worker;
+    struct event *poll;
+    bool is_due, has_learned_password;
+    struct logins arrived; /* They wait for a fresh list of users. */
     struct logins waiting;
+    struct logins refused; /* They wait for their due_ms. */
     uint8_t print_key[SIPHASH_KEY_LEN];
-    char decoy[CRYPT_GENSALT_OUTPUT_SIZE];
+    uint64_t next_try_ms[QUEUES]; /* by a hash of name and address */
+    uint64_t wrong[WRONG_MAX][2]; /* the prints of recent refusals */
     /* The job. */
     struct login *login;
     char password[PASSWORD_MAX + 1], hash[CRYPT_OUTPUT_SIZE];
@@ -42,14 +55,43 @@ static const char *hash_of(const struct gateway *g, struct bytes name)
     return a != NULL ? a->description.password_hash : directory_hash(g, name);
 }
 
+/* Stands for the name, the password, and the hash that it is held against. */
+static void set_print(const struct passwords *p, struct login *l)
+{
+    const char *hash = hash_of(p->gateway, l->name);
+    uint64_t parts[4] = {siphash(p->print_key, l->name), siphash(p->print_key, word_of(hash))};
+
+    siphash_wide(p->print_key, l->password, parts + 2);
+    siphash_wide(p->print_key, (struct bytes){(const uint8_t *)parts, sizeof(parts)}, l->print);
+}
+
+static uint64_t queue_of(const struct passwords *p, const struct login *l)
+{
+    const char *peer = l->call->session->peer, *port = strrchr(peer, ':');
+    const struct bytes address = {(const uint8_t *)peer, port == NULL ? 0 : (size_t)(port - peer)};
+
+    return (siphash(p->print_key, l->name) + 3 * siphash(p->print_key, address)) % QUEUES;
+}
+
+static void refuse(struct passwords *p, struct login *l)
+{
+    set_print(p, l);
+    STAILQ_INSERT_TAIL(&p->refused, l, link);
+}
+
 /* The user may have been changed while the hash was computed. */
 static void on_compared(void *job)
 {
     struct passwords *p = job;
     struct account *a = account_by_name(p->gateway, p->login->name);
 
-    if (!p->matches || strcmp(hash_of(p->gateway, p->login->name), p->hash) != 0) {
-        login_finish(p->login, NULL);
+    p->is_due = true;
+    if (strcmp(hash_of(p->gateway, p->login->name), p->hash) != 0) {
+        STAILQ_INSERT_TAIL(&p->arrived, p->login, link);
+        return;
+    }
+    if (!p->matches) {
+        refuse(p, p->login);
         return;
     }
     a = a != NULL ? a : directory_account(p->gateway, p->login->name);
@@ -57,38 +99,126 @@ static void on_compared(void *job)
         login_give_up(p->login);
         return;
     }
-    a->knows_password = true;
+    a->knows_password = p->has_learned_password = true;
     siphash_wide(p->print_key, p->login->password, a->password_print);
     login_finish(p->login, &a->user);
 }
 
-/* Pools log in often, so the right password is hashed slowly only once. Wrong ones always are. */
+/* Pools log in often, so the right password is hashed slowly only once. */
 static bool finish_if_known(const struct passwords *p, struct login *l)
 {
     struct account *a = account_by_name(p->gateway, l->name);
     uint64_t print[2];
 
+    if (a == NULL || !a->knows_password) {
+        return false;
+    }
     siphash_wide(p->print_key, l->password, print);
-    if (a == NULL || !a->knows_password ||
-        CRYPTO_memcmp(print, a->password_print, sizeof(print)) != 0) {
+    if (CRYPTO_memcmp(print, a->password_print, sizeof(print)) != 0) {
         return false;
     }
     login_finish(l, &a->user);
     return true;
 }
 
-/* A login that cannot succeed takes the same work, so that its time does not tell why. */
-static bool start_job(struct passwords *p, struct login *l)
+/* Many clients may try one old password. */
+static bool is_known_wrong(const struct passwords *p, const struct login *l)
 {
-    const char *hash = hash_of(p->gateway, l->name);
-    bool is_possible = hash[0] != '\0' && l->password.n > 0 && l->password.n <= PASSWORD_MAX &&
-                       memchr(l->password.p, 0, l->password.n) == NULL;
+    return memcmp(p->wrong[l->print[0] % WRONG_MAX], l->print, sizeof(l->print)) == 0;
+}
 
+static bool needs_hash(const struct passwords *p, const struct login *l)
+{
+    const struct account *a = account_by_name(p->gateway, l->name);
+
+    return (a == NULL || !a->knows_password) && hash_of(p->gateway, l->name)[0] != '\0' &&
+           l->password.n > 0 && l->password.n <= PASSWORD_MAX &&
+           memchr(l->password.p, 0, l->password.n) == NULL;
+}
+
+static void begin_try(struct passwords *p, struct login *l)
+{
+    l->due_ms = p->next_try_ms[l->queue] = p->gateway->engine.now_ms + TRY_MS;
+}
+
+static void start_job(struct passwords *p, struct login *l)
+{
+    begin_try(p, l);
     p->login = l;
-    (void)snprintf(p->hash, sizeof(p->hash), "%s", is_possible ? hash : p->decoy);
-    (void)snprintf(p->password, sizeof(p->password), "%.*s", is_possible ? (int)l->password.n : 0,
+    (void)snprintf(p->hash, sizeof(p->hash), "%s", hash_of(p->gateway, l->name));
+    (void)snprintf(p->password, sizeof(p->password), "%.*s", (int)l->password.n,
                    (const char *)l->password.p);
-    return worker_start(&p->worker);
+    p->gateway->engine.counters.passwords_hashed++;
+    if (!worker_start(&p->worker)) {
+        login_give_up(l);
+    }
+}
+
+static void answer_refused(struct passwords *p)
+{
+    struct logins all = STAILQ_HEAD_INITIALIZER(all);
+    struct login *l;
+
+    STAILQ_CONCAT(&all, &p->refused);
+    while ((l = STAILQ_FIRST(&all)) != NULL) {
+        STAILQ_REMOVE_HEAD(&all, link);
+        if (p->gateway->engine.now_ms < l->due_ms) {
+            STAILQ_INSERT_TAIL(&p->refused, l, link);
+        } else {
+            memcpy(p->wrong[l->print[0] % WRONG_MAX], l->print, sizeof(l->print));
+            login_finish(l, NULL);
+        }
+    }
+}
+
+/* A login that cannot succeed costs no hash. It takes its turn and its time all the same, so that
+ * its answer does not tell whether the name exists. The worker goes to the queue that had its last
+ * try longest ago, so a storm delays only logins with its name and its address. */
+static void serve_waiting(struct passwords *p)
+{
+    const uint64_t now_ms = p->gateway->engine.now_ms;
+    struct logins all = STAILQ_HEAD_INITIALIZER(all);
+    struct login *l, *best = NULL;
+
+    STAILQ_CONCAT(&all, &p->waiting);
+    while ((l = STAILQ_FIRST(&all)) != NULL) {
+        const bool has_turn = p->next_try_ms[l->queue] <= now_ms;
+
+        STAILQ_REMOVE_HEAD(&all, link);
+        if ((has_turn || p->has_learned_password) && finish_if_known(p, l)) {
+            continue;
+        }
+        if (is_known_wrong(p, l)) {
+            l->due_ms = l->since_ms + TRY_MS;
+            STAILQ_INSERT_TAIL(&p->refused, l, link);
+        } else if (now_ms - l->since_ms > WAIT_MS && !p->worker.is_busy) {
+            login_give_up(l);
+        } else if (has_turn && !needs_hash(p, l)) {
+            begin_try(p, l);
+            refuse(p, l);
+        } else {
+            STAILQ_INSERT_TAIL(&p->waiting, l, link);
+            if (has_turn &&
+                (best == NULL || p->next_try_ms[l->queue] < p->next_try_ms[best->queue])) {
+                best = l;
+            }
+        }
+    }
+    p->has_learned_password = false;
+    if (best != NULL && !p->worker.is_busy) {
+        STAILQ_REMOVE(&p->waiting, best, login, link);
+        start_job(p, best);
+    }
+}
+
+static void on_poll(evutil_socket_t fd, short what, void *arg)
+{
+    struct passwords *p = arg;
+
+    (void)fd;
+    (void)what;
+    gateway_awake(p->gateway);
+    p->is_due = true;
 }
 
 void passwords_serve(struct passwords *p)
@@ -99,16 +229,28 @@ void passwords_serve(struct passwords *p)
     while ((l = STAILQ_FIRST(&e->logins)) != NULL) {
         STAILQ_REMOVE_HEAD(&e->logins, link);
         if (!finish_if_known(p, l)) {
-            STAILQ_INSERT_TAIL(&p->waiting, l, link);
+            l->queue = queue_of(p, l);
+            STAILQ_INSERT_TAIL(&p->arrived, l, link);
         }
     }
     /* A password that `avocado client` has just printed works at once. */
-    while (!p->worker.is_busy && (l = STAILQ_FIRST(&p->waiting)) != NULL &&
+    while ((l = STAILQ_FIRST(&p->arrived)) != NULL &&
            acl_poll_is_fresh(p->gateway->acl_poll, l->since_ms)) {
-        STAILQ_REMOVE_HEAD(&p->waiting, link);
-        if (!finish_if_known(p, l) && (e->now_ms - l->since_ms > WAIT_MS || !start_job(p, l))) {
-            login_give_up(l);
+        STAILQ_REMOVE_HEAD(&p->arrived, link);
+        if (!finish_if_known(p, l)) {
+            set_print(p, l);
+            p->is_due |= STAILQ_EMPTY(&p->waiting);
+            STAILQ_INSERT_TAIL(&p->waiting, l, link);
         }
+    }
+    if (p->is_due) {
+        p->is_due = false;
+        answer_refused(p);
+        serve_waiting(p);
+    }
+    if (!(STAILQ_EMPTY(&p->arrived) && STAILQ_EMPTY(&p->waiting) && STAILQ_EMPTY(&p->refused)) &&
+        !evtimer_pending(p->poll, NULL)) {
+        (void)evtimer_add(p->poll, &(struct timeval){.tv_usec = POLL_US});
     }
 }
 
@@ -121,9 +263,12 @@ struct passwords *passwords_start(struct gateway *g)
     }
     p->gateway = g;
     p->worker = (struct worker){.gateway = g, .work = compare, .done = on_compared, .job = p};
+    p->poll = evtimer_new(g->base, on_poll, p);
+    STAILQ_INIT(&p->arrived);
     STAILQ_INIT(&p->waiting);
+    STAILQ_INIT(&p->refused);
     entropy_fill(p->print_key, sizeof(p->print_key));
-    if (!password_new_setting(p->decoy) || !worker_init(&p->worker)) {
+    if (p->poll == NULL || !worker_init(&p->worker)) {
         passwords_stop(p);
         return NULL;
     }
@@ -134,6 +279,9 @@ void passwords_stop(struct passwords *p)
 {
     if (p != NULL) {
         worker_fini(&p->worker);
+        if (p->poll != NULL) {
+            event_free(p->poll);
+        }
         free(p);
     }
 }

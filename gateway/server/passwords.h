@@ -2,7 +2,8 @@
 #ifndef GATEWAY_SERVER_PASSWORDS_H
 #define GATEWAY_SERVER_PASSWORDS_H
 
-/* Checks passwords against their yescrypt hashes without holding up the loop (GW-13). */
+/* Checks passwords against their yescrypt hashes without holding up the loop (GW-13), and
+ * shares the work fairly (GW-26). */
 
 #include "gateway/server/gateway.h"
 
