@@ -1,5 +1,6 @@
 # The pure rooms: the Redis protocol, and the commands.
 gateway_sources = files(
+    'resp/blocks.c',
     'resp/buffer.c',
     'resp/parser.c',
     'resp/reply.c',
@@ -42,6 +43,7 @@ gateway_server = files(
     'server/directory.c',
             'server/files.c',
     'server/gateway.c',
+    'server/io.c',
     'server/listener.c',
     'server/main.c',
     'server/passwords.c',

@@ -93,8 +93,8 @@ static void describe(struct buffer *to, const struct session *s)
         (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000, is_listener(s) ? "P" : "N",
         s->channels_n, s->patterns_n,
         s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
-        buffer_length(&s->input), s->calls_bytes, buffer_length(&s->output), s->memory.used,
-        s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
+        buffer_length(&s->input) + s->read_ahead.length, s->calls_bytes, session_unsent(s),
+        s->memory.used, s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
     buffer_append(to, buffer_bytes(&s->library_name));
     buffer_append(to, word_of(" lib-ver="));
     buffer_append(to, buffer_bytes(&s->library_version));
@@ -129,19 +129,26 @@ static bool passes_filter(const struct call *c, const struct session *s)
 }
 
 /* False: it has replied. */
-static bool filter_is_good(struct call *c)
+static bool type_is_good(struct call *c, struct bytes type)
 {
     static const char *const types[] = {"normal", "pubsub", "master", "replica", "slave"};
+
+    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
+        if (word_is(type, types[i])) {
+            return true;
+        }
+    }
+    reply_error(&c->reply, "ERR Unknown client type '%.*s'", WORD_QUOTE(type));
+    return false;
+}
+
+/* False: it has replied. */
+static bool filter_is_good(struct call *c)
+{
     int64_t id;
 
     if (c->argc == 4 && word_is(c->argv[2], "type")) {
-        for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
-            if (word_is(c->argv[3], types[i])) {
-                return true;
-            }
-        }
-        reply_error(&c->reply, "ERR Unknown client type '%.*s'", WORD_QUOTE(c->argv[3]));
-        return false;
+        return type_is_good(c, c->argv[3]);
     }
     if (c->argc != 2 && !(c->argc > 3 && c->argc <= 3 + IDS_MAX && word_is(c->argv[2], "id"))) {
         call_fail_syntax(c);
@@ -166,10 +173,96 @@ void cmd_client_list(struct call *c)
         return;
     }
     LIST_FOREACH (s, &c->session->engine->sessions, link) {
-        if ((sees_all || s->user == c->session->user) && passes_filter(c, s)) {
+        if ((sees_all || s->user == c->session->user) && !s->is_killed && passes_filter(c, s)) {
             describe(&text, s);
         }
     }
     reply_verbatim(&c->reply, buffer_bytes(&text));
     buffer_clear(&text);
+}
+
+/* ---- CLIENT KILL ---- */
+
+/* Words and numbers that are not given select every connection. */
+struct victims {
+    struct bytes address, user, type;
+    int64_t id, age_s;
+    bool includes_me;
+};
+
+/* False: it has replied. */
+static bool read_victims(struct call *c, struct victims *ret)
+{
+    for (size_t i = 2; i + 1 < c->argc; i += 2) {
+        const struct bytes name = c->argv[i], value = c->argv[i + 1];
+        int64_t *number = word_is(name, "id")       ? &ret->id
+                          : word_is(name, "maxage") ? &ret->age_s
+                                                    : NULL;
+
+        if (number != NULL) {
+            if (!word_to_integer(value, number) || *number < 1) {
+                reply_error(&c->reply, "ERR %s should be greater than 0",
+                            number == &ret->id ? "client-id" : "maxage");
+                return false;
+            }
+        } else if (word_is(name, "addr")) {
+            ret->address = value;
+        } else if (word_is(name, "user")) {
+            ret->user = value;
+        } else if (word_is(name, "type")) {
+            ret->type = value;
+        } else if (word_is(name, "skipme") && (word_is(value, "yes") || word_is(value, "no"))) {
+            ret->includes_me = word_is(value, "no");
+        } else {
+            call_fail_syntax(c);
+            return false;
+        }
+    }
+    if (c->argc % 2 != 0) {
+        call_fail_syntax(c);
+        return false;
+    }
+    if (ret->user.p != NULL && !bytes_equal(ret->user, word_of(c->session->user->name))) {
+        reply_error(&c->reply, "NOPERM User %s may kill only its own connections",
+                    c->session->user->name);
+        return false;
+    }
+    return ret->type.p == NULL || type_is_good(c, ret->type);
+}
+
+static bool is_victim(const struct victims *v, const struct session *me, const struct session *s)
+{
+    return s->user == me->user && !s->is_killed && (s != me || v->includes_me) &&
+           (v->id == 0 || (uint64_t)v->id == s->id) &&
+           (s->engine->now_ms - s->began_ms) / 1000 >= (uint64_t)v->age_s &&
+           (v->address.p == NULL || bytes_equal(v->address, word_of(s->peer))) &&
+           (v->type.p == NULL || word_is(v->type, is_listener(s) ? "pubsub" : "normal"));
+}
+
+void cmd_client_kill(struct call *c)
+{
+    struct victims v = {0};
+    struct session *s;
+    int64_t killed = 0;
+
+    if (c->argc == 3) {
+        v = (struct victims){.address = c->argv[2], .includes_me = true};
+    } else if (!read_victims(c, &v)) {
+        return;
+    }
+    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+        if (is_victim(&v, c->session, s)) {
+            s->is_killed = s != c->session; /* The caller gets its reply first. */
+            session_stop(s);
+            session_wake(s);
+            killed++;
+        }
+    }
+    if (c->argc > 3) {
+        reply_integer(&c->reply, killed);
+    } else if (killed > 0) {
+        reply_ok(&c->reply);
+    } else {
+        reply_error(&c->reply, "ERR No such client");
+    }
 }

@@ -144,17 +144,21 @@ void cmd_unsubscribe(struct call *c)
     }
 }
 
-/* A publisher cannot be made to wait, so a listener that falls too far behind is given up. */
-static bool deliver(const struct subscription *sub, struct bytes channel, struct bytes message)
+/* A publisher cannot be made to wait, so a listener that falls too far behind is given up. Its
+ * memory then counts as free, or one message would end all that are equally slow. */
+static bool deliver(const struct subscription *sub, struct bytes channel, struct bytes message,
+                    size_t *free_memory)
 {
     struct session *s = sub->session;
     struct reply r = {.buffer.memory = &s->memory, .resp3 = s->resp3};
 
-    if (s->has_input_ended || s->last_words != NULL || !session_may(s, ACCESS_READ, channel)) {
+    if (s->has_input_ended || s->memory.failed || s->last_words != NULL ||
+        !session_may(s, ACCESS_READ, channel)) {
         return false;
     }
     session_wake(s);
-    if (buffer_length(&s->output) + buffer_length(&s->held) > SESSION_BYTES_MAX) {
+    if (session_is_behind(s, *free_memory)) {
+        *free_memory += s->memory.used;
         s->memory.failed = true;
         return false;
     }
@@ -175,6 +179,7 @@ void cmd_publish(struct call *c)
     struct engine *e = c->session->engine;
     struct bytes channel = c->argv[1];
     const struct subscription *sub;
+    size_t free_memory = engine_free_memory(e);
     int64_t reached = 0;
 
     if (!may_use(c, channel)) {
@@ -186,10 +191,12 @@ void cmd_publish(struct call *c)
         c->session->awaited_n++;
     }
     LIST_FOREACH (sub, list_for(e, channel, false), by_name) {
-        reached += bytes_equal(name_of(sub), channel) && deliver(sub, channel, c->argv[2]);
+        reached +=
+            bytes_equal(name_of(sub), channel) && deliver(sub, channel, c->argv[2], &free_memory);
     }
     LIST_FOREACH (sub, &e->patterns, by_name) {
-        reached += word_matches(name_of(sub), channel) && deliver(sub, channel, c->argv[2]);
+        reached +=
+            word_matches(name_of(sub), channel) && deliver(sub, channel, c->argv[2], &free_memory);
     }
     reply_integer(&c->reply, reached);
 }

@@ -9,6 +9,10 @@ enum {
     READ_MAX = 64 << 10,
     ARGUMENT_SLACK = 64 << 10,
     MEMORY_MAX = 6 * STEP_BYTES_MAX,
+    /* GW-8: a connection may have so many bytes unsent whatever memory is free, */
+    UNSENT_MIN = 1 << 20,
+    /* and a subscriber never more than this. */
+    MESSAGES_MAX = 64 << 20,
     /* GW-12: before login. */
     ANONYMOUS_ARGUMENTS = 10,
     ANONYMOUS_ARGUMENT_BYTES = 4 << 10,
@@ -23,9 +27,11 @@ void session_init(struct session *s, struct engine *e)
     memset(s, 0, sizeof(*s));
     s->engine = e;
     s->id = ++e->counters.connections_accepted;
-    s->memory = (struct memory){.allocator = &e->allocator, .limit = MEMORY_MAX};
+    s->memory = (struct memory){.allocator = &e->allocator,
+                                .limit = e->memory_max > MEMORY_MAX ? e->memory_max : MEMORY_MAX};
     s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
-    s->input = s->output = s->held = empty;
+    s->input = s->sending = s->output = s->held = empty;
+    s->read_ahead.memory = s->backlog.memory = &s->memory;
     s->name = s->library_name = s->library_version = empty;
     STAILQ_INIT(&s->calls);
     TAILQ_INIT(&s->ready);
@@ -36,7 +42,7 @@ void session_init(struct session *s, struct engine *e)
 
 void session_fini(struct session *s)
 {
-    struct buffer *buffers[] = {&s->input, &s->output,       &s->held,
+    struct buffer *buffers[] = {&s->input, &s->sending,      &s->output,         &s->held,
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
@@ -45,6 +51,8 @@ void session_fini(struct session *s)
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
         buffer_clear(buffers[i]);
     }
+    blocks_clear(&s->read_ahead);
+    blocks_clear(&s->backlog);
     session_set_user(s, NULL);
     if (s->peer_user != NULL) {
         s->peer_user->references--;
@@ -97,6 +105,43 @@ void session_wake(struct session *s)
     }
 }
 
+/* ---- clients that do not read, GW-8 ---- */
+
+/* The limits here are shares of the memory that is still free. One connection can thus use most of
+ * it, and any number of them leave some to the others. */
+
+size_t session_unsent(const struct session *s)
+{
+    return buffer_length(&s->sending) + s->backlog.length + buffer_length(&s->output);
+}
+
+static bool has_room_for_reply(const struct session *s)
+{
+    const size_t unsent = session_unsent(s);
+
+    if (s->user == NULL) {
+        return unsent < ANONYMOUS_OUTPUT;
+    }
+    return unsent < UNSENT_MIN || unsent < engine_free_memory(s->engine) / 2;
+}
+
+/* A client may be unable to read before it has written everything. */
+static bool may_read_ahead(const struct session *s)
+{
+    return !has_room_for_reply(s) && s->memory.used / 4 < engine_free_memory(s->engine);
+}
+
+bool session_is_jammed(const struct session *s)
+{
+    return s->user != NULL && !s->has_input_ended && session_room(s) == 0 && !has_room_for_reply(s);
+}
+
+bool session_is_behind(const struct session *s, size_t free_memory)
+{
+    return session_unsent(s) + buffer_length(&s->held) > MESSAGES_MAX ||
+           (s->backlog.length > UNSENT_MIN && s->backlog.length > free_memory / 8);
+}
+
 /* ---- from bytes to calls ---- */
 
 /* Before login each command is read only after the one before it, which may lift the limits. */
@@ -107,20 +152,24 @@ static bool has_room_for_call(const struct session *s)
 
 size_t session_room(const struct session *s)
 {
-    size_t unread = buffer_length(&s->input);
+    const size_t unread = buffer_length(&s->input) + s->read_ahead.length;
 
-    if (s->has_input_ended || !has_room_for_call(s)) {
+    if (s->has_input_ended) {
         return 0;
     }
     if (s->user == NULL) {
-        return unread < ANONYMOUS_INPUT ? ANONYMOUS_INPUT - unread : 0;
+        return has_room_for_call(s) && unread < ANONYMOUS_INPUT ? ANONYMOUS_INPUT - unread : 0;
     }
-    return READ_MAX;
+    return has_room_for_call(s) || may_read_ahead(s) ? READ_MAX : 0;
 }
 
 void session_receive(struct session *s, struct bytes input)
 {
-    buffer_append(&s->input, input);
+    if (s->read_ahead.length == 0 && (has_room_for_call(s) || s->user == NULL)) {
+        buffer_append(&s->input, input);
+    } else {
+        blocks_append(&s->read_ahead, input);
+    }
     s->received += input.n;
     s->heard_ms = s->engine->now_ms;
     session_wake(s);
@@ -143,24 +192,26 @@ static struct resp_event next_event(struct session *s)
     return event;
 }
 
-static void enqueue(struct session *s, const struct resp_event *event)
+/* NULL: out of memory. */
+static struct call *enqueue(struct session *s, const struct resp_event *event)
 {
     struct bytes input = buffer_bytes(&s->input);
     struct call *c = call_new(s, event, input.p);
 
     if (c == NULL) {
-        return;
+        return NULL;
     }
-    c->ends_at = s->received - (input.n - event->length);
-    c->is_first_of_write = s->calls_n == 0 && buffer_length(&s->output) == 0;
-    c->is_last_of_write = input.n == event->length;
+    c->ends_at = s->received - s->read_ahead.length - (input.n - event->length);
+    c->is_first_of_write = s->calls_n == 0 && session_unsent(s) == 0;
+    c->is_last_of_write = c->ends_at == s->received;
     STAILQ_INSERT_TAIL(&s->calls, c, link);
     s->calls_n++;
     s->calls_bytes += c->size;
     s->waiting = s->waiting == NULL ? c : s->waiting;
+    return c;
 }
 
-static void read_calls(struct session *s)
+static void parse_input(struct session *s)
 {
     while (buffer_length(&s->input) > 0 && has_room_for_call(s) && !s->memory.failed) {
         struct resp_event event = next_event(s);
@@ -169,10 +220,11 @@ static void read_calls(struct session *s)
             s->engine->counters.protocol_errors++;
             s->complaint = event.complaint;
             s->has_input_ended = true;
+            blocks_clear(&s->read_ahead);
             event.length = buffer_length(&s->input);
         }
         if (event.kind == RESP_MALFORMED || event.argc > 0) {
-            enqueue(s, &event);
+            (void)enqueue(s, &event);
         }
         buffer_drop(&s->input, event.length);
         if (event.kind == RESP_INCOMPLETE) {
@@ -181,12 +233,16 @@ static void read_calls(struct session *s)
     }
 }
 
-/* ---- the order of effect, GW-4 ---- */
-
-static bool has_room_for_reply(const struct session *s)
+static void read_calls(struct session *s)
 {
-    return buffer_length(&s->output) < (s->user == NULL ? ANONYMOUS_OUTPUT : SESSION_BYTES_MAX);
+    parse_input(s);
+    while (s->read_ahead.length > 0 && has_room_for_call(s) && !s->memory.failed) {
+        blocks_pop(&s->read_ahead, &s->input);
+        parse_input(s);
+    }
 }
+
+/* ---- the order of effect, GW-4 ---- */
 
 static bool dispatch_next(struct session *s)
 {
@@ -306,6 +362,23 @@ void session_end_input(struct session *s)
     session_wake(s);
 }
 
+void session_refuse_rest(struct session *s)
+{
+    struct call *c;
+
+    buffer_clear(&s->input);
+    blocks_clear(&s->read_ahead);
+    c = enqueue(s, &(struct resp_event){.kind = RESP_MALFORMED});
+    if (c != NULL) {
+        c->is_done = true;
+        reply_error(&c->reply,
+                    "OOM The pipeline exceeds the gateway's --memory, so this command and "
+                    "those behind it were not run. Read replies while you send");
+    }
+    s->complaint = "its pipeline exceeds --memory, and it reads no replies";
+    session_end_input(s);
+}
+
 void session_stop(struct session *s)
 {
     struct call *c = STAILQ_FIRST(&s->calls), *next;
@@ -325,11 +398,13 @@ void session_stop(struct session *s)
     s->is_stopped = true;
     s->has_input_ended = true;
     buffer_clear(&s->input);
+    blocks_clear(&s->read_ahead);
 }
 
 bool session_is_quiet(const struct session *s)
 {
-    return s->calls_n == 0 && buffer_length(&s->input) == 0 && s->parser.argc == 0;
+    return s->calls_n == 0 && buffer_length(&s->input) + s->read_ahead.length == 0 &&
+           s->parser.argc == 0;
 }
 
 bool session_is_over(const struct session *s)

@@ -5,10 +5,10 @@
 /* One connection of a Redis client: its pipeline of commands and its state. Pure. */
 
 #include "gateway/commands/engine.h"
+#include "gateway/resp/blocks.h"
 #include "gateway/resp/parser.h"
 
 enum {
-    SESSION_BYTES_MAX = 64 << 20, /* of unread replies */
     /* Of a request, of the commands of a MULTI, and of what either reads or replies. */
     STEP_BYTES_MAX = 96 << 20,
     SESSION_ARGUMENTS_MAX = 1 << 19,
@@ -39,8 +39,13 @@ struct transaction {
 struct session {
     /* For the driver. */
     char peer[SESSION_PEER_MAX];
-    struct buffer output;  /* to send and drop, unless memory.failed */
+    /* Replies, the oldest first: what a write has, what waits for it, and the newest. The engine
+     * only appends to `output`, which must not be sent if memory.failed. */
+    struct buffer sending;
+    struct blocks backlog;
+    struct buffer output;
     bool is_output_due;    /* false: more replies will follow in a moment */
+    bool is_killed;        /* to be closed at once */
     const char *complaint; /* why the session ends, for the log */
     struct memory memory;
 
@@ -59,6 +64,7 @@ struct session {
     struct buffer name, library_name, library_version;
 
     struct buffer input;
+    struct blocks read_ahead; /* behind `input`, while there is no room for more calls */
     struct resp_parser parser;
     bool has_input_ended, is_stopped;
     uint64_t received;      /* bytes, ever */
@@ -98,6 +104,13 @@ void session_wake(struct session *s);
 /* Commands have arrived that have not started. */
 bool session_has_backlog(const struct session *s);
 
+/* The bytes of replies and messages that the client has yet to get. */
+size_t session_unsent(const struct session *s);
+/* Its commands wait until the client reads, and there is no memory for further input. */
+bool session_is_jammed(const struct session *s);
+/* Drops the input that is not parsed yet, and ends the input with an error that says so. */
+void session_refuse_rest(struct session *s);
+
 /* No more bytes come. The whole commands that have arrived still run. */
 void session_end_input(struct session *s);
 /* No further command starts. Those under way are still answered. */
@@ -112,6 +125,8 @@ bool session_is_over(const struct session *s);
 void session_set_user(struct session *s, struct user *user);
 bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);
+/* GW-8: whether it is too far behind to get another message, with so much memory free. */
+bool session_is_behind(const struct session *s, size_t free_memory);
 /* Puts the queued commands into the pipeline, directly behind their EXEC, which is its barrier. */
 void session_splice(struct call *exec, struct multi *m);
 

@@ -4,21 +4,19 @@
 #include "gateway/commands/session.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
-#include "gateway/server/stream.h"
-
-#include <event2/event_struct.h>
 
 #include <stdlib.h>
 #include <unistd.h>
 
 enum {
-    READ_MAX = 64 << 10,
     HELD_MAX = 16 << 10, /* a full TLS record */
     /* GW-3: held replies leave when none has been added for so long, or the first is that old. */
     HELD_PAUSE_MS = 10,
     HELD_MS = 100,
-    LOGIN_MS = 5000,  /* GW-12 */
-    STALL_MS = 60000, /* GW-8 */
+    LOGIN_MS = 5000, /* GW-12 */
+    /* GW-8 */
+    STALL_MS = 60000,
+    JAM_MS = 3000,
     /* GW-9 */
     GRACE_MS = 2000,
     LEAVE_MS = 4000,
@@ -35,32 +33,22 @@ enum state {
     DEAD,
 };
 
-struct interest {
-    struct event event;
-    bool is_on;
-};
-
 struct connection {
     struct session session; /* first, so that the session leads back to the connection */
     struct gateway *gateway;
-    struct stream stream;
-    struct interest read, write;
+    struct io_socket socket;
     enum state state;
     LIST_ENTRY(connection) holding_link;
-    bool is_holding, has_pending;
+    bool is_holding, is_reading;
+    /* What the socket has reported, for `serve` to act on. */
+    bool is_refused, is_drained, has_peer_ended, is_broken, is_closed;
     uint64_t held_ms;    /* since when it is holding */
-    uint64_t sent_ms;    /* when output last moved, or there was none */
+    uint64_t moved_ms;   /* when bytes last came or left, or there was no output */
     uint64_t leaving_ms; /* since when it is to end at its next pause; 0: it stays */
+    X509 *certificate;
     uint64_t certificate_until_s;
     uint64_t directory_changes; /* when its certificate was last judged */
 };
-
-static void want(struct interest *i, bool on)
-{
-    if (on != i->is_on && (on ? event_add(&i->event, NULL) : event_del(&i->event)) == 0) {
-        i->is_on = on;
-    }
-}
 
 static void hold(struct connection *c, bool on)
 {
@@ -73,16 +61,23 @@ static void hold(struct connection *c, bool on)
     c->is_holding = on;
 }
 
+static void drop_output(struct connection *c)
+{
+    buffer_clear(&c->session.output);
+    blocks_clear(&c->session.backlog);
+    if (c->is_closed) { /* Until then an I/O thread may read it. */
+        buffer_clear(&c->session.sending);
+    }
+}
+
 /* The commands that have arrived still run, for a client may write and close without reading. */
 static void lose(struct connection *c)
 {
     if (c->state != DEAD) {
         c->state = DEAD;
         hold(c, false);
-        (void)event_del(&c->read.event);
-        (void)event_del(&c->write.event);
-        stream_close(&c->stream);
-        buffer_clear(&c->session.output);
+        io_close(&c->socket);
+        drop_output(c);
         session_end_input(&c->session);
     }
 }
@@ -98,18 +93,17 @@ static void drop(struct connection *c, const char *why)
 static void linger(struct connection *c)
 {
     session_stop(&c->session);
-    stream_finish(&c->stream);
     c->state = LINGERING;
-    c->sent_ms = c->gateway->engine.now_ms;
-    want(&c->write, false);
-    want(&c->read, true);
+    c->moved_ms = c->gateway->engine.now_ms;
+    c->has_peer_ended = false; /* That may have been the end of TLS only. */
+    io_finish(&c->socket);
 }
 
 /* ---- who is it, GW-13 ---- */
 
 static void vouch_by_certificate(struct connection *c)
 {
-    X509 *cert = SSL_get0_peer_certificate(c->stream.ssl);
+    X509 *cert = c->certificate;
     struct identity_dates dates;
     struct identity_name name;
     struct access rules;
@@ -134,11 +128,11 @@ static bool is_certificate_revoked(struct connection *c)
 {
     struct identity_name name;
 
-    if (c->stream.ssl == NULL || c->session.peer_user == NULL ||
+    if (c->certificate == NULL || c->session.peer_user == NULL ||
         c->directory_changes == c->gateway->directory_changes) {
         return false;
     }
-    if (identity_name_of(SSL_get0_peer_certificate(c->stream.ssl), &name) != OK ||
+    if (identity_name_of(c->certificate, &name) != OK ||
         directory_judge(c->gateway, &name, &c->session.peer_access) != NULL) {
         return true;
     }
@@ -146,10 +140,10 @@ static bool is_certificate_revoked(struct connection *c)
     return false;
 }
 
-static void vouch_by_uid(struct connection *c)
+static void vouch_by_uid(struct connection *c, int fd)
 {
     uint32_t uid;
-    struct account *a = peer_uid(c->stream.fd, &uid) ? account_by_uid(c->gateway, uid) : NULL;
+    struct account *a = peer_uid(fd, &uid) ? account_by_uid(c->gateway, uid) : NULL;
 
     if (a != NULL) {
         session_vouch(&c->session, &a->user, &(struct access){0});
@@ -158,142 +152,150 @@ static void vouch_by_uid(struct connection *c)
 
 /* ---- bytes ---- */
 
-static void shake_hands(struct connection *c)
+static void take_handshake(struct connection *c, const struct io_report *r)
 {
-    const char *why = NULL;
-    enum stream_result result = stream_handshake(&c->stream, &why);
-
-    if (result == STREAM_ENDED || result == STREAM_BROKEN) {
-        c->gateway->engine.counters.logins_failed += why != NULL;
-        c->session.complaint = why;
-        linger(c);
+    c->certificate = r->certificate;
+    if (c->state != HANDSHAKING) {
         return;
     }
-    want(&c->read, result != STREAM_WANTS_WRITE);
-    want(&c->write, result == STREAM_WANTS_WRITE);
-    if (result == STREAM_DONE) {
+    if (r->is_established) {
         c->state = SERVING;
-        c->has_pending = stream_has_pending(&c->stream);
         vouch_by_certificate(c);
-    }
-}
-
-/* Reads once, so that no client keeps the others waiting. True if bytes came. */
-static bool receive(struct connection *c)
-{
-    static uint8_t input[READ_MAX];
-    size_t room = c->state == LINGERING ? READ_MAX : session_room(&c->session), n = 0;
-    enum stream_result result;
-
-    if (room == 0) {
-        want(&c->read, false);
-        return false;
-    }
-    result = stream_read(&c->stream, (struct mbytes){input, room < READ_MAX ? room : READ_MAX}, &n);
-    c->has_pending = result == STREAM_DONE && stream_has_pending(&c->stream);
-    if (result == STREAM_BROKEN || (result == STREAM_ENDED && c->state == LINGERING)) {
-        lose(c);
-    } else if (result == STREAM_ENDED) {
-        session_end_input(&c->session);
-    } else if (result == STREAM_DONE && c->state == SERVING) {
-        session_receive(&c->session, (struct bytes){input, n});
-    }
-    return result == STREAM_DONE;
-}
-
-static void send_output(struct connection *c)
-{
-    struct session *s = &c->session;
-    enum stream_result result = STREAM_DONE;
-    size_t n = 0;
-
-    while (buffer_length(&s->output) > 0 &&
-           (result = stream_write(&c->stream, buffer_bytes(&s->output), &n)) == STREAM_DONE) {
-        buffer_drop(&s->output, n);
-        c->sent_ms = s->engine->now_ms;
-        if (session_has_backlog(s)) {
-            session_wake(s); /* it may have been waiting for room in the output */
-        }
-    }
-    s->is_output_due = false;
-    if (result == STREAM_DONE || result == STREAM_WANTS_WRITE) {
-        want(&c->write, result == STREAM_WANTS_WRITE);
     } else {
-        lose(c);
+        c->gateway->engine.counters.logins_failed += r->refusal != NULL;
+        c->session.complaint = r->refusal;
+        c->is_refused = true;
     }
 }
 
-static void on_event(evutil_socket_t fd, short what, void *arg)
+void connection_report(struct io_socket *socket, const struct io_report *r)
 {
-    struct connection *c = arg;
+    struct connection *c = (void *)((char *)socket - offsetof(struct connection, socket));
+    struct session *s = &c->session;
+    const bool has_read = r->input.n > 0 || r->is_drained;
 
-    (void)fd;
     gateway_awake(c->gateway);
-    if (c->state == HANDSHAKING) {
-        shake_hands(c);
-    } else if ((what & EV_READ) != 0) {
-        (void)receive(c);
-    } else if (!c->session.memory.failed) {
-        send_output(c);
+    if (r->has_handshake_ended) {
+        take_handshake(c, r);
     }
-    session_wake(&c->session);
+    if (r->input.n > 0 && !s->has_input_ended) {
+        session_receive(s, r->input);
+    }
+    if (r->written > 0) {
+        buffer_drop(&s->sending, r->written);
+    }
+    if (c->state == SERVING && r->input.n + r->written > 0) {
+        c->moved_ms = s->engine->now_ms;
+    }
+    c->is_reading &= !has_read;
+    c->is_drained |= r->is_drained;
+    c->has_peer_ended |= r->has_input_ended;
+    c->is_broken |= r->is_broken;
+    c->is_closed |= r->is_closed;
+    /* Mostly a write is the end of the matter. */
+    if (r->written == 0 || has_read || r->is_broken || r->has_handshake_ended ||
+        session_unsent(s) > 0 || session_has_backlog(s) || s->has_input_ended ||
+        c->leaving_ms != 0) {
+        session_wake(s);
+    }
 }
 
 void connection_open(struct gateway *g, int fd, const char *peer, bool is_tls)
 {
+    struct stream stream = {.fd = fd, .ssl = is_tls ? SSL_new(g->tls) : NULL};
     struct connection *c = calloc(1, sizeof(*c));
 
-    if (c == NULL) {
-        (void)close(fd);
+    if (c == NULL || (is_tls && (stream.ssl == NULL || SSL_set_fd(stream.ssl, fd) != 1))) {
+        g->engine.counters.connections_refused++;
+        gateway_complain(g, peer, "out of memory");
+        stream_close(&stream);
+        free(c);
         return;
     }
     session_init(&c->session, &g->engine);
     (void)snprintf(c->session.peer, sizeof(c->session.peer), "%s", peer);
     c->gateway = g;
-    c->stream = (struct stream){.fd = fd, .ssl = is_tls ? SSL_new(g->tls) : NULL};
     c->state = is_tls ? HANDSHAKING : SERVING;
-    c->sent_ms = g->engine.now_ms;
+    c->moved_ms = g->engine.now_ms;
     c->certificate_until_s = UINT64_MAX;
-    (void)event_assign(&c->read.event, g->base, fd, EV_READ | EV_PERSIST, on_event, c);
-    (void)event_assign(&c->write.event, g->base, fd, EV_WRITE | EV_PERSIST, on_event, c);
-    want(&c->read, true);
-    if (!c->read.is_on ||
-        (is_tls && (c->stream.ssl == NULL || SSL_set_fd(c->stream.ssl, fd) != 1))) {
-        drop(c, "out of memory");
-    } else if (!is_tls) {
-        vouch_by_uid(c);
+    if (!is_tls) {
+        vouch_by_uid(c, fd);
     }
+    io_open(g->io, &c->socket, stream);
+    session_wake(&c->session);
 }
 
 /* ---- a turn ---- */
 
-/* GW-9: a client that finds its connection closed between two commands loses nothing. */
-static bool has_finished(struct connection *c)
-{
-    const struct session *s = &c->session;
-
-    if (buffer_length(&s->output) > 0) {
-        return false;
-    }
-    return session_is_over(s) ||
-           (c->leaving_ms != 0 && session_is_quiet(s) && !receive(c) && c->state == SERVING);
-}
-
-static void exchange(struct connection *c)
+static void send_output(struct connection *c)
 {
     struct session *s = &c->session;
 
-    if (!c->write.is_on && (s->is_output_due || buffer_length(&s->output) >= HELD_MAX)) {
-        send_output(c);
-    }
-    hold(c, !c->write.is_on && buffer_length(&s->output) > 0);
-    if (c->state == SERVING && has_finished(c)) {
-        linger(c);
-    } else if (session_room(s) > 0) {
-        want(&c->read, true);
-        if (c->has_pending) {
-            event_active(&c->read.event, EV_READ, 0);
+    if (buffer_length(&s->sending) == 0) {
+        if (s->backlog.length > 0) {
+            blocks_pop(&s->backlog, &s->sending);
+        } else if (s->is_output_due || buffer_length(&s->output) >= HELD_MAX) {
+            buffer_move(&s->sending, &s->output);
+            s->is_output_due = false;
         }
+        if (buffer_length(&s->sending) > 0) {
+            io_write(&c->socket, buffer_bytes(&s->sending));
+        }
+    }
+    if (buffer_length(&s->output) >= HELD_MAX) {
+        blocks_push(&s->backlog, &s->output);
+    }
+    hold(c, buffer_length(&s->sending) == 0 && buffer_length(&s->output) > 0);
+}
+
+/* Input behind the session's end is dropped, so that a client that is still writing gets to read
+ * why it has ended. */
+static void receive(struct connection *c)
+{
+    if (!c->is_reading && !c->has_peer_ended) {
+        const size_t room = c->session.has_input_ended ? IO_READ_MAX : session_room(&c->session);
+
+        c->is_reading = room > 0;
+        if (c->is_reading) {
+            io_read(&c->socket, room);
+        }
+    }
+}
+
+/* GW-9: a client that finds its connection closed between two commands loses nothing. */
+static void exchange(struct connection *c)
+{
+    const struct session *s = &c->session;
+    const bool is_drained = c->is_drained;
+    bool may_leave;
+
+    c->is_drained = false;
+    send_output(c);
+    may_leave = c->leaving_ms != 0 && session_unsent(s) == 0 && session_is_quiet(s);
+    if ((session_is_over(s) && session_unsent(s) == 0) || (may_leave && is_drained)) {
+        linger(c);
+    }
+    receive(c);
+    if (may_leave && c->state == SERVING) {
+        io_probe(&c->socket);
+    }
+}
+
+static void bury(struct connection *c)
+{
+    struct session *s = &c->session;
+    const bool had_output = session_unsent(s) > 0;
+
+    drop_output(c);
+    if (c->is_closed && session_is_over(s)) {
+        if (s->complaint != NULL) {
+            gateway_complain(c->gateway, s->peer, s->complaint);
+        }
+        session_fini(s);
+        X509_free(c->certificate);
+        free(c);
+    } else if (had_output && session_unsent(s) == 0) {
+        session_wake(s);
     }
 }
 
@@ -301,21 +303,26 @@ static void serve(struct connection *c)
 {
     struct session *s = &c->session;
 
+    if (c->is_broken || (c->has_peer_ended && c->state == LINGERING)) {
+        lose(c);
+    } else if (c->has_peer_ended) {
+        s->has_input_ended = true;
+    }
     session_advance(s);
+    if (s->is_killed) {
+        lose(c);
+    } else if (c->state == SERVING && !s->memory.failed) {
+        exchange(c);
+    } else if (c->state == HANDSHAKING && c->is_refused) {
+        linger(c);
+    }
     if (s->memory.failed && c->state != DEAD) {
         drop(c, "its requests and unread replies take too much memory");
     }
-    if (c->state == SERVING) {
-        exchange(c);
-    } else if (c->state == DEAD && session_is_over(s)) {
-        if (s->complaint != NULL) {
-            gateway_complain(c->gateway, s->peer, s->complaint);
-        }
-        session_fini(s);
-        free(c);
-    } else if (c->state == DEAD && buffer_length(&s->output) > 0) {
-        buffer_clear(&s->output);
-        session_wake(s);
+    if (c->state == LINGERING) {
+        receive(c);
+    } else if (c->state == DEAD) {
+        bury(c);
     }
 }
 
@@ -338,7 +345,7 @@ static void shed_memory(struct gateway *g)
 
 static bool is_memory_used_up(const struct gateway *g)
 {
-    return g->engine.allocator.used - g->engine.memory.used > g->options.memory_max;
+    return engine_free_memory(&g->engine) == 0;
 }
 
 bool connections_advance(struct gateway *g)
@@ -413,7 +420,7 @@ static void check(struct connection *c, uint64_t now_ms)
     struct session *s = &c->session;
 
     if (c->state == LINGERING) {
-        if (now_ms - c->sent_ms > LINGER_MS) {
+        if (now_ms - c->moved_ms > LINGER_MS) {
             lose(c);
         }
         return;
@@ -422,17 +429,22 @@ static void check(struct connection *c, uint64_t now_ms)
     if (c->state == DEAD) {
         return;
     }
-    stream_rest(&c->stream);
-    if (buffer_length(&s->output) == 0) {
-        c->sent_ms = now_ms;
+    if (session_unsent(s) == 0) {
+        c->moved_ms = now_ms;
+    } else {
+        session_wake(s); /* It may wait for memory that others have freed. */
     }
     if (c->state == HANDSHAKING && c->leaving_ms != 0) {
         lose(c);
     } else if (s->user == NULL && s->started_n == 0 && now_ms - s->anonymous_since_ms > LOGIN_MS) {
         drop(c, "it did not log in within 5 s");
-    } else if (now_ms - c->sent_ms > STALL_MS || (c->leaving_ms != 0 && c->write.is_on &&
-                                                  now_ms - c->leaving_ms > LEAVE_MS + GRACE_MS)) {
+    } else if (now_ms - c->moved_ms > STALL_MS ||
+               (c->leaving_ms != 0 && buffer_length(&s->sending) > 0 &&
+                now_ms - c->leaving_ms > LEAVE_MS + GRACE_MS)) {
         drop(c, "it does not read its replies");
+    } else if (now_ms - c->moved_ms > JAM_MS && session_is_jammed(s)) {
+        c->gateway->engine.counters.connections_dropped++;
+        session_refuse_rest(s);
     }
 }
 

@@ -2,12 +2,14 @@
 #ifndef GATEWAY_SERVER_CONNECTION_H
 #define GATEWAY_SERVER_CONNECTION_H
 
-/* Joins a stream to a session, and decides when it ends. */
+/* Joins a socket to a session, and decides when it ends. */
 
 #include "gateway/server/gateway.h"
+#include "gateway/server/io.h"
 
 /* Takes the descriptor over. */
 void connection_open(struct gateway *g, int fd, const char *peer, bool is_tls);
+io_handler connection_report;
 /* Advances the sessions that were woken, and sends their replies. */
 void connections_serve(struct gateway *g);
 /* Starts the commands that waited for results, and leaves the rest to connections_serve. True if

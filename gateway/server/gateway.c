@@ -70,6 +70,8 @@ struct gateway *gateway_new(const struct gateway_options *options)
     g->engine.sha1 = sha1_text;
     g->engine.pid = (uint32_t)getpid();
     g->engine.connections_max = options->connections_max;
+    g->engine.threads = options->threads;
+    g->engine.memory_max = options->memory_max;
     entropy_fill(g->engine.secret, sizeof(g->engine.secret));
     TAILQ_INIT(&g->accounts);
     gateway_awake(g);
@@ -80,6 +82,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
 void gateway_free(struct gateway *g)
 {
     listeners_close(g);
+    io_stop(g->io);
     passwords_stop(g->passwords);
     attested_stop(g->attested);
     files_stop(g->files);
@@ -201,6 +204,7 @@ static void serve(struct gateway *g, struct event *soon)
         }
         gateway_awake(g);
         connections_serve(g);
+        io_flush(g->io);
         accounts_serve(g);
         /* The replicas work on the next writes of pipelines while the sockets are written. */
         if (connections_advance(g)) {
@@ -208,6 +212,7 @@ static void serve(struct gateway *g, struct event *soon)
         }
         connections_serve(g);
         passwords_serve(g->passwords);
+        io_flush(g->io);
     }
     accounts_serve(g); /* The last batches free their transactions. */
 }
@@ -221,14 +226,15 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
         [EVENT_INT] = evsignal_new(g->base, SIGINT, on_signal, g),
     };
     const struct timeval tick = {.tv_usec = TICK_US};
-    bool good = (g->passwords = passwords_start(g)) != NULL;
+    bool good = (g->passwords = passwords_start(g)) != NULL &&
+                (g->io = io_start(g->base, g->options.threads - 1, connection_report)) != NULL;
 
     for (size_t i = 0; good && i < EVENTS_N; i++) {
         good = events[i] != NULL &&
                (i == EVENT_SOON || event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0);
     }
     if (!good) {
-        explain(why, "out of memory or descriptors");
+        explain(why, "out of memory, descriptors or threads");
     }
     good = good && listeners_announce(g, why) == OK;
     if (good) {

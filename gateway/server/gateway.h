@@ -2,7 +2,8 @@
 #ifndef GATEWAY_SERVER_GATEWAY_H
 #define GATEWAY_SERVER_GATEWAY_H
 
-/* The process around the engine: one thread, one event loop. */
+/* The process around the engine: an event loop on the main thread. Only the I/O of
+ * clients (io.h) and slow jobs (worker.h) run on others. */
 
 #include "gateway/commands/engine.h"
 #include "trusted/config/explain.h"
@@ -10,14 +11,14 @@
 #include <event2/event.h>
 #include <openssl/ssl.h>
 
-enum { GATEWAY_LISTENERS_MAX = 8 };
+enum { GATEWAY_LISTENERS_MAX = 8, GATEWAY_THREADS_MAX = 16 };
 
 struct gateway_options {
     const char *listen[GATEWAY_LISTENERS_MAX];
     size_t listen_n;
     const char *address_file;
     bool has_tls, certificates_optional;
-    uint32_t connections_max;
+    uint32_t connections_max, threads;
     size_t memory_max;
     /* Users and certificates come from files, */
     const char *cluster, *users, *tls_cert, *tls_key;
@@ -33,6 +34,7 @@ struct gateway {
     TAILQ_HEAD(, account) accounts;
     LIST_HEAD(, listener) listeners;
     LIST_HEAD(, connection) holding; /* those whose replies wait for more of them */
+    struct io *io;
     struct passwords *passwords;
     struct files *files;
     struct attested *attested;

@@ -100,7 +100,7 @@ static const char *take_listen(void *ctx, const char *text)
 
 static int read_options(int argc, char **argv, struct gateway_options *o)
 {
-    uint32_t memory_mib = 1024;
+    uint32_t memory_mib = ENGINE_MEMORY_DEFAULT >> 20;
     unsigned is_optional = 0;
     bool wants_hash = false;
     const struct option_spec specs[] = {
@@ -119,6 +119,8 @@ static int read_options(int argc, char **argv, struct gateway_options *o)
                    "at most so many (default 16384)"),
         U32_OPTION("memory", "MIB", &memory_mib, 1, 1000000,
                    "for requests and unread replies (default 1024)"),
+        U32_OPTION("threads", "N", &o->threads, 1, GATEWAY_THREADS_MAX,
+                   "one runs commands, and the others sockets and TLS (default 1)"),
         TEXT_OPTION("address-file", "FILE", &o->address_file,
                     "write there where it listens, once it does; useful with port 0"),
         TEXT_OPTION("cas", "HOST:PORT", &o->cas, "the CAS"),
@@ -181,7 +183,7 @@ static enum err run(struct gateway *g, struct explain *why)
 
 int main(int argc, char **argv)
 {
-    struct gateway_options options = {.connections_max = 16384};
+    struct gateway_options options = {.connections_max = 16384, .threads = 1};
     int code = read_options(argc, argv, &options);
     struct explain why = {0};
     struct gateway *g;

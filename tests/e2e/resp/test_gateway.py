@@ -88,15 +88,17 @@ class Protocol(GatewayCase):
         self.assertEqual(replies[0::10], list(range(1, 1001)))
         self.assertEqual([int(n) for n in replies[1::10]], replies[0::10])
 
-    def test_more_replies_than_the_gateway_buffers(self):
-        self.redis("SET", "large", b"x" * MIB)
-        self.redis.send(requests(*["GET large"] * 150, "INCR behind"))
-        self.redis.socket.shutdown(socket.SHUT_WR)
-        other = self.connect()
-        self.eventually("its buffer is full", lambda: other.info("used_memory") > 64 * MIB)
+    def test_more_replies_than_the_gateway_has_memory(self):
+        gateway = self.enterContext(Gateway(self.cluster, "--memory", 64))
+        slow, other = self.connect(gateway), self.connect(gateway)
+        slow("SET", "large", b"x" * (MIB // 4))
+        slow("GET", "large")
+        slow.send(requests(*["GET large"] * 320, "INCR behind"))
+        slow.socket.shutdown(socket.SHUT_WR)
+        self.eventually("its share is used up", lambda: other.info("used_memory") > 20 * MIB)
         self.assertIsNone(other("GET", "behind"))
-        self.assertEqual({len(self.redis.reply()) for _ in range(150)}, {MIB})
-        self.assertEqual(self.redis.rest(), [1])
+        self.assertEqual({len(slow.reply()) for _ in range(320)}, {MIB // 4})
+        self.assertEqual(slow.rest(), [1])
 
     def test_keys_of_every_byte_and_values_at_the_limit(self):
         r, keys = self.redis, [b"bin*" + bytes([i]) for i in range(256)] + [b"bin*" + b"\xff" * 1020]
