@@ -514,6 +514,8 @@ const struct aim aims[] = {
      aim_tears},
     {"timers", "keys with a time to live return from disks while clocks jump and stop", true,
      aim_timers},
+    {"journals", "members copy intents on keys with a time to live, and return from disks", true,
+     aim_journals},
     {"outages", "whole zones are lost while members change", true, aim_outages},
     {"paths", "long values cross bottlenecks, and paths whose MTU changes", true, aim_paths},
     {"splits", "groups are split beside the faults of other aims", true, aim_splits},

@@ -94,3 +94,18 @@ void aim_timers(struct swarm *s, struct prng *p, enum level level)
     s->stop = (uint32_t)PICK(p, 0, 1);
     s->true_clocks_n = (uint8_t)PICK(p, 0, 2, 2);
 }
+
+/* Intents stand long on keys with a time to live, while members copy them and return from disks. */
+void aim_journals(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_tears(s, p, level);
+    s->flush_ns = 0;
+    s->nodes_n = s->hosts_n = 3;
+    s->restart = 6;
+    s->fault_ns = 200 * ms;
+    s->ttl_ms_max = 3000;
+    s->true_clocks_n = s->hosts_n;
+    s->txn.covers_intents = s->txn.clears_records = false;
+    s->txn.plain_chance = s->txn.replace_chance = 300;
+    s->txn.vanish_chance = 30;
+}

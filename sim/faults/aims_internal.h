@@ -25,5 +25,6 @@ void aim_allocations(struct swarm *s, struct prng *p, enum level level);
 void aim_flushes(struct swarm *s, struct prng *p, enum level level);
 void aim_tears(struct swarm *s, struct prng *p, enum level level);
 void aim_timers(struct swarm *s, struct prng *p, enum level level);
+void aim_journals(struct swarm *s, struct prng *p, enum level level);
 
 #endif

@@ -164,13 +164,14 @@ void abd_copy_out_head(const struct abd *a, uint8_t head[static VALUE_HEAD_LEN])
     value_head_encode(&h, head);
 }
 
-static void tell_disk(const struct abd *a, const struct abd_copied *m, const struct stopwatch *w)
+/* Only the lease is recorded. The head of an intent would not parse without the intent. */
+static void tell_disk(const struct abd *a, const struct abd_copied *m, const struct value_head *own)
 {
-    struct value_head h = value_head_decode(m->value.p);
+    const struct value_head h = {
+        .watch = own->watch, .since = value_head_decode(m->value.p).since, .ttl_ms = own->ttl_ms};
     uint8_t head[VALUE_HEAD_LEN];
 
     if (a->disk != NULL && !abd_has_plant(a, ABD_PLANT_COPIED_TIME_UNRECORDED)) {
-        h.watch = *w;
         value_head_encode(&h, head);
         abd_copy_out_head(a, head);
         a->disk->timer_set(a->disk_ctx, &(struct copy_entry){.tag = m->tag,
@@ -200,7 +201,7 @@ void abd_copy_in_timer(struct abd *a, const struct abd_copied *m)
     if (abd_set_n(w->witnesses) >= m->witnesses_needed ||
         abd_has_plant(a, ABD_PLANT_COPY_ONE_WITNESS)) {
         *w = (struct stopwatch){.ends_ms = w->heard_ms};
-        tell_disk(a, m, w);
+        tell_disk(a, m, &h);
     }
     save(a, m->key, &h);
 }
