@@ -186,7 +186,7 @@ static enum err write_answer(const struct verify_wishes *w, const json_t *answer
     if (err == OK) {
         place(w, "client.crt", to->cert);
         err = write_text(to->cert, 0644, cert, why);
-        err = err == OK ? profile_keep_cas(to->cert, w->cas, why) : err;
+        err = err == OK && w->cas != NULL ? profile_keep_cas(to->cert, w->cas, why) : err;
     }
     if (err == OK) {
         yaml = client_yaml_format(&c, "ca.crt", w->cas);
