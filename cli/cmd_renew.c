@@ -29,16 +29,17 @@ struct renew {
     struct cas_link owner; /* without a key unless the owner's lies beside client.yaml */
 };
 
-/* Nodes know where their CAS is. */
+/* Nodes know where their CAS is. True: they refuse this client. */
 static bool ask_nodes(const struct renew *r, char to[static PROFILE_CAS_MAX],
                       char why[static WHY_MAX])
 {
     struct avo_client *client = NULL;
+    enum avo_status status = avo_open(r->yaml, NULL, &client, why, WHY_MAX);
     char *text = NULL;
 
     to[0] = '\0';
-    if (avo_open(r->yaml, NULL, &client, why, WHY_MAX) != AVO_OK) {
-        return false;
+    if (status != AVO_OK) {
+        return status == AVO_REFUSED;
     }
     for (size_t i = 0; i < avo_nodes(client) && to[0] == '\0'; i++) {
         if (avo_node_report(client, i, NODE_MS, &text, why, WHY_MAX) == AVO_OK) {
@@ -51,7 +52,7 @@ static bool ask_nodes(const struct renew *r, char to[static PROFILE_CAS_MAX],
         }
     }
     avo_close(client);
-    return to[0] != '\0';
+    return false;
 }
 
 /* In the folder of a cluster of ours its owner's key certifies everybody, also after the end. */
@@ -133,6 +134,7 @@ static int go(struct renew *r, const char *cas)
         .timeout_ms = r->cli->timeout_ms == 0 ? ANSWER_MS : (uint32_t)r->cli->timeout_ms};
     struct explain why = {{0}};
     char silent[WHY_MAX] = "";
+    bool is_refused = false;
     enum err err = profile_load(r->yaml, &r->profile, &why);
 
     if (err != OK) {
@@ -156,11 +158,13 @@ static int go(struct renew *r, const char *cas)
     if (cas != NULL) {
         (void)snprintf(r->profile.cas, sizeof(r->profile.cas), "%s", cas);
     } else if (r->profile.cas[0] == '\0') {
-        (void)ask_nodes(r, r->profile.cas, silent); /* finishing a former call takes no CAS */
+        /* Finishing a former call takes no CAS. */
+        is_refused = ask_nodes(r, r->profile.cas, silent);
     }
     err = renew_files(&r->profile, &order, &why);
     if ((err == ERR_USAGE || r->is_auto) && r->profile.cas[0] == '\0') {
-        return cli_fail(r->cli, CLI_USAGE, "USAGE",
+        return cli_fail(r->cli, is_refused ? CLI_REFUSED : CLI_USAGE,
+                        is_refused ? "REFUSED" : "USAGE",
                         "no node says where the CAS is, so say --cas HOST:PORT%s%s",
                         silent[0] == '\0' ? "" : ": ", silent);
     }

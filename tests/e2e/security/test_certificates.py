@@ -42,6 +42,8 @@ class Renewal(WorldCase):
         self.assertEqual([e["who"] for e in log if e["what"] == "renew"], ["client 'web'"] * 2)
 
         w.owner("/v1/revoke", {"name": "web"})
+        self.expect(run("avocado", "renew", "--cluster", yaml, "--cas", w.cas_address), REFUSED, "revoked")
+        self.eventually("the nodes refuse it", lambda: run("avocado", "--cluster", yaml, "get", "k").returncode == REFUSED)
         self.expect(run("avocado", "renew", "--cluster", yaml), REFUSED, "revoked")
 
 
