@@ -139,14 +139,17 @@ static void await_nodes(const struct change *c, int64_t version, json_t *result)
     const uint64_t until_ms = clock_now_ms() + ENFORCED_WITHIN_MS;
     char path[32 + NAME_MAX_LEN];
     const struct cas_link_ask ask = {"GET", path, NULL, ENFORCED_WITHIN_MS / 4};
+    struct cas_link cas = c->k->cas;
+    struct https_line *line = NULL; /* A handshake for each poll would keep the CAS busy. */
     bool may_come = true;
 
+    cas.at.line = &line;
     (void)snprintf(path, sizeof(path), "/v1/clients?name=%s", c->k->name);
     while (may_come && clock_now_ms() < until_ms) {
         json_t *answer = NULL;
 
         (void)usleep(POLL_US);
-        if (cas_link_call(&c->k->cas, &ask, &answer, &(struct explain){{0}}) == OK) {
+        if (cas_link_call(&cas, &ask, &answer, &(struct explain){{0}}) == OK) {
             const json_t *nodes = json_object_get(answer, "nodes");
             json_t *behind = nodes_behind(nodes, version, &may_come);
 
@@ -157,6 +160,7 @@ static void await_nodes(const struct change *c, int64_t version, json_t *result)
         }
         json_decref(answer);
     }
+    https_line_close(&line);
 }
 
 /* The invite stays in the result if it could not be used. */

@@ -22,7 +22,7 @@ enum {
     POLL_WITH_USERS_MS = 1000,
     POLL_MS = 4000,
     RETRY_MS = 10000,
-    LOGIN_WAIT_MS = 500,
+    LOGIN_WAIT_MS = 2000,
 };
 
 struct asker {

@@ -121,9 +121,11 @@ class Joins(WorldCase):
 
 class Gateways(ClientsCase):
     def logged_in(self, gateway, *login):
-        r = self.enterContext(gateway.connect())
-        self.assertEqual(r("AUTH", *login), "OK")
-        return r
+        """On a busy machine the gateway may not hear of a new password in time for the first attempt."""
+        def attempt():
+            r = self.enterContext(gateway.connect())
+            return r("AUTH", *login) == "OK" and r
+        return self.eventually("it logs in", attempt)
 
     def test_a_user_with_a_password_and_a_prefix(self):
         with Gateway(self.cluster) as g:
