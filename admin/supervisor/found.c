@@ -19,7 +19,7 @@
 
 enum {
     DAY_S = 86400,
-    SOFTWARE_DAYS = 3650,
+    SOFTWARE_DAYS = 25000, /* Nothing renews it, and no node can join once it has ended. */
     DEFAULT_NODES = 3,
     DEFAULT_FACTOR = 3,
     MANY_NODES = 12,

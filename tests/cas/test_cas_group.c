@@ -300,6 +300,22 @@ static void test_five_go_on_without_two_and_a_standby_takes_over(void **state)
     expect_group(6, 5, 4);
 }
 
+static void test_members_that_are_gone_use_up_no_seats(void **state)
+{
+    static struct member eighth = {.self = {.address = "eighth:7000"}};
+
+    (void)state;
+    net_grow(&net, CAS_SEATS_MAX);
+    memset(eighth.self.seat.hex, '8', sizeof(eighth.self.seat.hex) - 1);
+    net_apply(&net, &eighth, 0xcc);
+    world_expect(&net.w, "FULL", "quorum remove");
+    net_kill(&net.member[CAS_SEATS_MAX - 1]);
+    net_run(&net, 5000);
+    net_apply(&net, &eighth, 0xcc);
+    world_expect(&net.w, "OK", "");
+    expect_group(CAS_SEATS_MAX, 5, 5);
+}
+
 static void test_after_a_power_cut_it_takes_all(void **state)
 {
     (void)state;
@@ -404,6 +420,7 @@ int main(int argc, char **argv)
     const char *more = getenv("AVOCADO_CAS_SEEDS");
     const struct CMUnitTest tests[] = {
         CASE(test_five_go_on_without_two_and_a_standby_takes_over),
+        CASE(test_members_that_are_gone_use_up_no_seats),
         CASE(test_after_a_power_cut_it_takes_all),
         CASE(test_a_new_disk_takes_the_seat_at_its_address_and_gets_a_long_state),
         CASE(test_the_leader_is_removed_and_a_member_moves),

@@ -109,7 +109,7 @@ size_t collateral_list(const char *dir, struct collateral_set **ret)
         if (d == NULL) {
             continue;
         }
-        while (n < COLLATERAL_SETS_MAX && (e = readdir(d)) != NULL) {
+        while ((e = readdir(d)) != NULL) {
             (void)snprintf(path, sizeof(path), "%s/%s", kinds[k], e->d_name);
             if (!collateral_set_parse(path, &set)) {
                 continue;

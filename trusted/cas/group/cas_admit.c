@@ -162,7 +162,8 @@ static bool may_grow(struct cas_turn *t)
     return false;
 }
 
-/* A free place, or else that of a standby that was at this address and is silent. */
+/* QRM-6: the place of a silent standby at this address, else a free one, else that of any silent
+ * standby. */
 static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *address)
 {
     int place = __builtin_ctz(~cas_seats_taken(s));
@@ -177,6 +178,9 @@ static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *
             return CAS_NO_SEAT;
         }
         place = s->at[i].counts ? place : i;
+    }
+    for (int i = 0; place == CAS_SEATS_MAX && i < CAS_SEATS_MAX; i++) {
+        place = s->at[i].counts || is_live(t->c, i) ? place : i;
     }
     if (place == CAS_SEATS_MAX) {
         cas_refuse(t, 409, "FULL", "the CAS has %d members; see 'avocado quorum remove'", place);
