@@ -93,6 +93,9 @@ static void describe_verdict(const struct attest_verdict *v, json_t *error)
     }
 }
 
+/* A machine that was off during an upgrade has only this to go by. */
+#define UPGRADE_ADVICE "if the cluster was upgraded, start this machine with the new programs"
+
 /* A prover that `waits` gets a status that makes it ask again (ATT-53). */
 static void refuse_verdict(struct cas_turn *t, const char *who, bool waits, const char *advice)
 {
@@ -111,6 +114,7 @@ static void refuse_verdict(struct cas_turn *t, const char *who, bool waits, cons
             who, v->tcb_evaluation, t->c->clock.vendor[v->kind].evaluation);
     } else {
         attest_refusal(v, &reason);
+        advice = advice[0] == '\0' && strcmp(rule, "measurement") == 0 ? UPGRADE_ADVICE : advice;
         cas_refuse(t, 403, rule, "%s is refused by %s%s%s", who, reason.text,
                    advice[0] == '\0' ? "" : "; ", advice);
     }
@@ -241,7 +245,7 @@ static bool judge_claim(struct cas_turn *t, const struct cas_role *role, const c
     if (!is_wanted(role, claim)) {
         cas_refuse(t, 403, "measurement",
                    "%s is refused by rule measurement: LAS '%s' measured %s, "
-                   "which the policy does not name",
+                   "which the policy does not name; " UPGRADE_ADVICE,
                    who, claim->las, t->program);
         return false;
     }
