@@ -11,6 +11,7 @@ A configuration lists concurrent operations; one with + begins after the one bef
                 R reads a range, H holds what it reads, D deletes, B uses the second record
   empty         the keys are absent at first
   loss          answers to PLACE and DECIDE are lost
+  beat          owners send heartbeats, and others ask for stamps
   sweep, collect
 """
 
@@ -44,6 +45,9 @@ PLANTS = {
     "RECORD_EARLY": "t01/01 t2/2 g0 +g1",
     "SWEEPS_EARLY": "t01/01 +g0 sweep",
     "CLEARS_CHANGED": "t01/01 +g0 sweep",
+    "HEARTBEAT_REVIVES": "t01/01 g0 +g1 beat",
+    "STAMP_ABORTS": "t01/01 g0 +g1 beat",
+    "HEARTBEAT_CREATES": "t01/01 s0 sweep beat",
     "HOLDS_UNCHECKED": "t01H t01/01HB p0",
 }
 HOLD = ["p0 p1 t01 t01", "t01/01H d0 +g1 s0 collect loss"]

@@ -46,10 +46,13 @@ c_decl {
 #define PLANT_SWEEPS_EARLY 18
 #define PLANT_CLEARS_CHANGED 19
 #define PLANT_HOLDS_UNCHECKED 20
+#define PLANT_HEARTBEAT_REVIVES 30
+#define PLANT_HEARTBEAT_CREATES 31
+#define PLANT_STAMP_ABORTS 32
 #define PLANT_ALL_SUCCEED 99 /* No bug: it shows that the model does not get stuck. */
 
 /* The configuration is the same in all states. */
-hidden byte plant, first, sweeps, collects, loses, ops_n, explained, j;
+hidden byte plant, first, sweeps, collects, loses, beats, ops_n, explained, j;
 hidden byte kind[OPS], chained[OPS], reads[OPS], writes[OPS], scans[OPS], holds[OPS], deletes[OPS];
 hidden byte record[OPS], number[OPS], former[OPS];
 
@@ -150,6 +153,8 @@ c_code {
                 collects = 1;
             } else if (!strcmp(word, "loss")) {
                 loses = 1;
+            } else if (!strcmp(word, "beat")) {
+                beats = 1;
             } else if (!strcmp(word, "empty")) {
                 first = 0;
             } else if (!strncmp(word, "plant=", 6)) {
@@ -366,6 +371,23 @@ inline abort(who) {
     }
 }
 
+/* TXN-22: a HEARTBEAT, however late. An ABORT if idle is either the ABORT above, or answers a stamp
+ * and changes nothing. A new version of the record only keeps a sweep from clearing it. */
+inline beat(who) {
+    d_step {
+        beats && HAS(shown, who) ->
+        j = record[who];
+        if
+        :: (!rec[j].gone || plant == PLANT_HEARTBEAT_CREATES) && rec[j].n < number[who] ->
+            rec[j].gone = 0;
+            heard_abort = heard_abort | (plant == PLANT_STAMP_ABORTS -> 1 << who : 0)
+        :: rec[j].n == number[who] && !rec[j].committed && plant == PLANT_HEARTBEAT_REVIVES ->
+            rec[j].n--
+        :: else
+        fi
+    }
+}
+
 #define HEARD(set, who) (HAS(set, who) || (plant == PLANT_SETTLES_ANY_NUMBER && (set & former[who])))
 
 /* TXN-6, TXN-7 and the collection of a tombstone. */
@@ -389,6 +411,7 @@ inline tend(k) {
 proctype Anybody() {
     do
     :: abort(0) :: abort(1) :: abort(2)
+    :: beat(0) :: beat(1) :: beat(2)
     :: tend(0) :: tend(1) :: tend(2)
     :: d_step {
            stray_by && stray_key < KEYS && (key[stray_key].by == 0 || key[stray_key].by == stray_by) ->

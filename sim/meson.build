@@ -12,6 +12,7 @@ sim_deps = [register_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
     'faults/aims_flush.c',
+    'faults/aims_large.c',
     'faults/aims_memory.c',
     'faults/aims_txn.c',
     'faults/allocations.c',

@@ -522,6 +522,7 @@ const struct aim aims[] = {
     {"caches", "keys expire and are evicted in stores that are full and paged", false, aim_caches},
     {"gateways", "pipelines of Redis commands meet each other, transactions and faults", true,
      aim_gateways},
+    {"large", "transactions of two or three keys count as large", true, aim_large},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -297,6 +297,8 @@ const struct plant plants[] = {
      ABD_PLANT_ONE_ACCOUNT, 0, false, true},
     {"ids-share-pool", "write ids fill the pool of all other writes", ABD_PLANT_IDS_SHARE_POOL, 0,
      false, true},
+    {"txn-stamp-aborts", "a waiter takes the stamp of a living transaction for its abort", 0,
+     CORE_PLANT_TXN_STAMP_ABORTS, false, true},
     {"txn-no-holds", "a transaction that restarts holds nothing", 0, CORE_PLANT_TXN_NO_HOLDS, false,
      true},
     {"split-drops-notes", "a child does not take over the deduplication records",

@@ -203,10 +203,14 @@ static bool wants_ttl(const struct worker *w)
     return w->run->swarm.ttl_ms_max != 0 && w->entry % 2 == 0;
 }
 
-static enum err get(struct worker *w, const struct action *a)
+static enum err get(struct worker *w, const struct action *a, bool is_ahead)
 {
     struct sim_key key = job_key(a->key);
 
+    /* An eager job gets each key again later, and may leave the value until then (CLI-41). */
+    if (w->run->swarm.txn.window != 0 && is_ahead && (w->entry + a->key) % 3 == 0) {
+        return txn_get_version(w->txn, bytes_of(&key), false, w->user);
+    }
     return txn_get(w->txn, bytes_of(&key), wants_ttl(w), w->user);
 }
 
@@ -218,7 +222,7 @@ static enum err proceed(struct worker *w)
         enum err err;
 
         if (a->kind != ACTION_PUT && a->kind != ACTION_DELETE) {
-            return a->kind == ACTION_SCAN ? begin_batch(w) : get(w, a);
+            return a->kind == ACTION_SCAN ? begin_batch(w) : get(w, a, false);
         }
         err = write_behind(w, (struct bytes){0});
         if (err != OK) {
@@ -247,7 +251,7 @@ static enum err begin_attempt(struct worker *w)
     }
     for (uint32_t i = 0; w->job.is_eager && err == OK && i < w->job.n; i++) {
         if (w->job.actions[i].kind == ACTION_GET || w->job.actions[i].kind == ACTION_APPEND) {
-            err = get(w, &w->job.actions[i]);
+            err = get(w, &w->job.actions[i], true);
             w->eager_n++;
         }
     }

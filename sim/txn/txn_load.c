@@ -65,6 +65,9 @@ static void open_engine(struct run *r, struct txn_client *client)
     }
     client->core = e->core;
     CHECK(txns_init(&config, &client->engine) == OK);
+    if (r->swarm.txn.window != 0) {
+        txns_scale(client->engine, r->swarm.txn.window, r->swarm.txn.heartbeat_ns);
+    }
     if (r->swarm.txn.clears_records) {
         txns_retire(client->engine);
     }

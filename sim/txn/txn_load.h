@@ -27,6 +27,8 @@ struct txn_swarm {
     uint32_t gateway_chance; /* A pipeline through the client's gateway takes a job's place. */
     uint32_t blackout_chance; /* The power fails soon after a commit. */
     uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
+    uint32_t window;    /* As in txns_scale, like the next. 0: no transaction is large. */
+    uint64_t heartbeat_ns;
     uint32_t restarts_max;
     uint64_t think_ns, stall_ns;
     uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
