@@ -6,7 +6,7 @@ import importlib
 import os
 import sys
 
-from cluster import BUILD, ROOT, total
+from cluster import BUILD, OK, ROOT, total
 from gateway import Gateway, GatewayCase, request
 
 KEYS, BYTES = (100_000, 64 << 20) if os.environ.get("AVOCADO_LONG") else (3000, 4 << 20)
@@ -29,6 +29,8 @@ class Large(GatewayCase):
     def test_commands(self):
         r, data = self.redis, rows("command")
         r.send(mset(data))
+        done = self.cluster.avocado("scan", "--snapshot", "--prefix", "command", "--timeout", 50, timeout=900)
+        self.assertIn(len(self.expect(done, OK).stdout.split()), (0, KEYS))
         self.assertEqual(r.reply(), "OK")
         self.assertTrue(r("MGET", *data) == list(data.values()))
         self.assertEqual(r("EXISTS", "absent", *data), KEYS)

@@ -65,7 +65,7 @@ static void put_intents(const struct abd_batch *b, struct writer *w)
 
 void abd_batch_fail_at(struct abd *a, struct abd_batch *b, uint32_t item, struct abd_out *out)
 {
-    enum { KEYS_BYTES = 4 * KEY_MAX };
+    enum { KEYS_BYTES = 16 * KEY_MAX };
     const struct bytes key = item_key(b, &b->items[item]);
     struct writer w = {.to.n = TXN_NOTICE_LEN + (b->intents ? KEYS_BYTES : key.n)};
 
