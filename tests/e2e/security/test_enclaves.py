@@ -336,7 +336,7 @@ class ByHand(EnclaveCase):
         w.start("las", "avocado-enclave", *inside, "avocado-las", *joining, "--socket", f"127.0.0.1:{las}",
                 "--name", "las.m1")
         w.start("gateway", "avocado-enclave", *inside, "avocado-gateway", *joining, "--host", "127.0.0.1",
-                "--listen", f"tls:127.0.0.1:{gateway}")
+                "--listen", f"tls:127.0.0.1:{gateway}", "--threads", "3")
         for node in 1, 2, 3:
             w.start_replica(node, *proof)
         self.eventually("the LAS is attested", lambda: "is attested" in w.log("las"), HANG_S)
