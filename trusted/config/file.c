@@ -13,6 +13,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { GROUPS_MOST = 256 };
+
+/* Kubernetes gives the files of a Secret to root, and lets the pod's group read them. Root's own
+ * group is the default of every file that root makes, and shows no such intent. */
+static bool is_shared_by_root(const struct stat *st)
+{
+    gid_t groups[GROUPS_MOST];
+    bool is_ours = st->st_gid == getegid();
+
+    if (st->st_uid != 0 || st->st_gid == 0 || (st->st_mode & (S_IRWXG | S_IRWXO)) != S_IRGRP) {
+        return false;
+    }
+    for (int i = getgroups(GROUPS_MOST, groups); i-- > 0;) {
+        is_ours = is_ours || groups[i] == st->st_gid;
+    }
+    return is_ours;
+}
+
 /* Asked of the open descriptor, so that what is judged is what is read. */
 static enum err judge_owner(int fd, const char *path, struct explain *why)
 {
@@ -29,11 +47,13 @@ static enum err judge_owner(int fd, const char *path, struct explain *why)
                 path, (unsigned)st.st_uid, (unsigned)geteuid());
         return ERR_POLICY;
     }
-    if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
-        explain(why,
-                "%s: a secret with mode %04o that others than its owner may use; permitted is 0600 "
-                "or 0400: chmod 600",
-                path, (unsigned)(st.st_mode & 07777));
+    if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0 && !is_shared_by_root(&st)) {
+        explain(
+            why,
+            "%s: a secret with mode %04o that others than its owner may use; permitted is 0600 "
+            "or 0400: chmod 600. Root's may be 0440, with a group of this process (in Kubernetes: "
+            "defaultMode and fsGroup)",
+            path, (unsigned)(st.st_mode & 07777));
         return ERR_POLICY;
     }
     return OK;
