@@ -13,7 +13,7 @@
 struct backup_line {
     const char *file, *to, *since, *key, *ca, *prefix;
     uint64_t rate;
-    bool verifies, is_scheduled, forces, key_hex, is_snapshot, is_key_by_key;
+    bool verifies, is_scheduled, if_due, forces, key_hex, is_snapshot, is_key_by_key;
 };
 
 static enum err count_records(struct backup_chain *chain, uint64_t *n, struct explain *why)
@@ -158,7 +158,10 @@ static const char *contradiction(const struct backup_line *l)
                   l->is_snapshot || l->is_key_by_key;
 
     if (l->is_scheduled && (shapes || l->verifies)) {
-        return "--scheduled goes with --rate only; the policy says the rest";
+        return "--scheduled goes with --rate and --if-due only; the policy says the rest";
+    }
+    if (l->if_due && !l->is_scheduled) {
+        return "--if-due goes with --scheduled";
     }
     if (l->verifies && shapes) {
         return "--verify goes with --key and --ca only";
@@ -197,6 +200,7 @@ int cmd_backup(struct cli *c, int argc, char **argv)
         FLAG_OPTION(
             "scheduled", &l.is_scheduled,
             "take the backup that the policy asks for, now; D is the folder with owner.key"),
+        FLAG_OPTION("if-due", &l.if_due, "with --scheduled: only if that backup is due"),
         {0},
     };
     struct backup_chain chain = {0};
@@ -211,7 +215,7 @@ int cmd_backup(struct cli *c, int argc, char **argv)
     }
     (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size of files is an error like a full disk */
     if (l.is_scheduled) {
-        return backup_scheduled(c, l.file, l.rate);
+        return backup_scheduled(c, l.file, l.rate, l.if_due);
     }
     code = l.verifies                 ? verify(c, &l, &chain)
            : strcmp(l.file, "-") == 0 ? take_to_stdout(c, &l, &chain)

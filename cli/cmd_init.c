@@ -5,6 +5,7 @@
 #include "admin/supervisor/machine/machine.h"
 #include "admin/supervisor/room.h"
 #include "admin/utf.h"
+#include "cli/cmd_join.h"
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "os/net/probe.h"
@@ -17,6 +18,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum { CERTIFICATE_S = 30 * 86400, REPLACE_MIN_MS = 8000, RULES_MAX = 64 << 10 };
 
@@ -26,6 +28,7 @@ struct init {
     bool accepts_snp;
     struct machine_enclave in_enclave;
     struct machine_zone zone;
+    const char *or_join, *invite;
     const char *holders;
     char *holders_pem; /* heap */
     uint64_t need;
@@ -84,7 +87,9 @@ static enum err check(const struct init *o, struct explain *why)
     TRY(machine_check_cas_address(o->listen, o->address, why));
     TRY(found_eviction(w, &(struct eviction){0}, why));
     TRY(machine_check_zone(&o->zone, why));
-    if (o->need != 0 && o->holders == NULL) {
+    if ((o->or_join == NULL) != (o->invite == NULL)) {
+        explain(why, "--or-join and --invite go together");
+    } else if (o->need != 0 && o->holders == NULL) {
         explain(why, "--recovery-need counts the keys of --recovery-keys");
     } else if (w->factor != 0 && (w->factor % 2 == 0 || (w->nodes != 0 && w->factor > w->nodes))) {
         explain(why, "--rf must be 1, 3, 5 or 7, and at most --nodes");
@@ -189,7 +194,6 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
     struct https_peer at;
     json_t *wishes;
 
-    TRY(check(o, why));
     TRY(o->accept == NULL ? OK : read_accepted(o, why));
     TRY(o->holders == NULL ? OK : quorum_read_keys(o->holders, o->need, &o->holders_pem, why));
     wishes = wishes_of(o);
@@ -213,6 +217,48 @@ static enum err prepare(struct machine *m, struct init *o, struct explain *why)
     return machine_write(m, "cas/address", o->listen, strlen(o->listen), why);
 }
 
+static bool folder_has(const struct init *o, const char *name)
+{
+    char path[PATH_MAX];
+
+    return snprintf(path, sizeof(path), "%s/%s", o->dir, name) < PATH_MAX &&
+           access(path, F_OK) == 0;
+}
+
+/* An invite shows that the cluster exists. So a pod that has lost its volume founds no second
+ * one. ADR 262 */
+static bool joins(const struct init *o)
+{
+    return o->or_join != NULL && (folder_has(o, MACHINE_JOINED) ||
+                                  (access(o->invite, F_OK) == 0 && !folder_has(o, "ca/ca.crt") &&
+                                   !folder_has(o, "cas/cas.db")));
+}
+
+static int run(struct machine *m, struct init *o)
+{
+    struct explain why = {{0}};
+    enum err err = check(o, &why);
+
+    if (err == OK && joins(o)) {
+        struct join j = {.cas = o->or_join,
+                         .dir = o->dir,
+                         .invite = o->invite,
+                         .address = o->address,
+                         .listen = o->listen,
+                         .evidence = o->evidence,
+                         .in_enclave = o->in_enclave,
+                         .zone = o->zone};
+
+        memcpy(j.for_cas, o->for_cas, sizeof(j.for_cas));
+        return join_run(m, &j);
+    }
+    err = err == OK ? prepare(m, o, &why) : err;
+    if (err == OK && o->accepts_snp) {
+        (void)fprintf(stderr, "avocado: warning: %s\n", snp_warning);
+    }
+    return err == OK ? machine_start(m, NULL) : cli_fail_err(m->cli, err, why.text);
+}
+
 int cmd_init(struct cli *c, int argc, char **argv)
 {
     const uint64_t mib = UINT64_C(1) << 20, year_ms = UINT64_C(366) * 86400000;
@@ -228,6 +274,9 @@ int cmd_init(struct cli *c, int argc, char **argv)
                     "for its state and the owner's key (default ./avocado-data)"),
         FLAG_OPTION("foreground", &m.is_foreground,
                     "stay, and stop on SIGTERM: for units and containers"),
+        TEXT_OPTION("or-join", "HOST:PORT", &o.or_join,
+                    "if D is empty and the --invite exists, join this CAS instead"),
+        TEXT_OPTION("invite", "FILE", &o.invite, "for members of the CAS, with --or-join"),
         TEXT_OPTION("accept", "HEX|FILE", &o.accept,
                     "replicas run in TEEs: with this measurement (SGX, SNP), or by these rules of "
                     "evidence"),
@@ -264,17 +313,11 @@ int cmd_init(struct cli *c, int argc, char **argv)
          &w->host_memory, 8 * mib, mib << 24, NULL},
         {0},
     };
-    struct explain why = {{0}};
     int rest, code;
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"init", specs, 0, 0}, argc, argv, &rest, &code)) {
-        enum err err = prepare(&m, &o, &why);
-
-        if (err == OK && o.accepts_snp) {
-            (void)fprintf(stderr, "avocado: warning: %s\n", snp_warning);
-        }
-        code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
+        code = run(&m, &o);
     }
     free(o.accepted);
     free(o.holders_pem);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado join: this machine becomes a node, or comes back as the one that it was. */
+#include "cli/cmd_join.h"
+
 #include "admin/invite.h"
-#include "admin/supervisor/machine/machine.h"
+#include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
@@ -13,16 +15,6 @@
 #include <unistd.h>
 
 enum { ENROLL_MS = 20000, RETRY_US = 500000 };
-
-struct join {
-    const char *cas, *dir, *invite, *address, *listen;
-    const char *poll, *cpus, *arena_dir, *memory;
-    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
-    struct machine_enclave in_enclave;
-    struct machine_zone zone;
-    const char *for_cas[MACHINE_CAS_OPTIONS];
-    uint64_t node, port, listen_port;
-};
 
 static json_t *if_given(uint64_t n)
 {
@@ -67,22 +59,23 @@ static void on_end(int number)
     _exit(CLI_OK);
 }
 
-/* Units and containers start in any order, so in the foreground this waits as long as it takes. */
-static enum err enroll(struct machine *m, const struct join *o, struct explain *why)
+/* Units and containers start in any order, so in the foreground this waits as long as it takes.
+ * Without an invite the machine shows only its key. */
+static enum err enroll_patiently(struct machine *m, const struct join *o,
+                                 const struct invite *invite, struct explain *why)
 {
     uint64_t until_ms = clock_now_ms() + (m->cli->timeout_ms == 0 ? ENROLL_MS : m->cli->timeout_ms);
     struct explain said = {{0}};
-    struct invite invite;
+    bool may_start;
     enum err err;
 
-    TRY(invite_read(o->invite, &invite, why));
-    TRY(m->is_cas || machine_has(m, "machine.key") ? OK : machine_make_key(m, "machine.key", why));
     if (m->is_foreground) {
         (void)signal(SIGTERM, on_end);
         (void)signal(SIGINT, on_end);
         node_log_reopens();
     }
-    while ((err = try_enroll(m, o, &invite, why)) == ERR_UNAVAILABLE &&
+    while ((err = invite == NULL ? machine_enroll(m, NULL, &may_start, why)
+                                 : try_enroll(m, o, invite, why)) == ERR_UNAVAILABLE &&
            (m->is_foreground || clock_now_ms() < until_ms)) {
         if (m->is_foreground && strcmp(said.text, why->text) != 0) {
             node_log("warning", "waiting to join: %s", why->text);
@@ -92,6 +85,58 @@ static enum err enroll(struct machine *m, const struct join *o, struct explain *
     }
     return err;
 }
+
+static enum err enroll(struct machine *m, const struct join *o, struct explain *why)
+{
+    struct invite invite;
+
+    TRY(invite_read(o->invite, &invite, why));
+    TRY(m->is_cas || machine_has(m, "machine.key") ? OK : machine_make_key(m, "machine.key", why));
+    return enroll_patiently(m, o, &invite, why);
+}
+
+/* ---- a pod of a StatefulSet, ADR 262 ---- */
+
+/* 0: the name does not end in an ordinal. */
+static uint32_t node_of_pod(const char *name)
+{
+    const char *dash = strrchr(name, '-');
+    uint64_t ordinal = 0;
+    const char *end = dash == NULL ? NULL : decimal_prefix(dash + 1, INT32_MAX - 1, &ordinal);
+
+    return end != NULL && *end == '\0' ? (uint32_t)ordinal + 1 : 0;
+}
+
+static enum err check_pod(const struct machine *m, const struct join *o, struct explain *why)
+{
+    if (m->is_cas || o->node != 0 || !m->is_foreground) {
+        explain(why, "--pod needs --foreground, and goes with neither --cas nor --node");
+        return ERR_USAGE;
+    }
+    explain(why, "--pod %.80s: must end in its ordinal, as the names in a StatefulSet do", o->pod);
+    return node_of_pod(o->pod) == 0 ? ERR_USAGE : OK;
+}
+
+/* Kubernetes keeps the volume of a pod that was scaled away, with the key of a removed node. */
+static enum err enroll_pod(struct machine *m, const struct join *o, struct explain *why)
+{
+    const uint32_t node = node_of_pod(o->pod);
+
+    /* The supervisor meets any other trouble again, and reports it. */
+    if (field_flag(m->settings, "enrolled") &&
+        (enroll_patiently(m, o, NULL, why) != OK || !m->is_removed)) {
+        if (machine_number(m) != node) {
+            node_log("warning", "%s is node %u by its volume, and would be node %u without it",
+                     o->pod, machine_number(m), node);
+        }
+        return OK;
+    }
+    (void)json_object_del(m->settings, "enrolled");
+    (void)json_object_set_new(m->settings, "node", json_integer(node));
+    return enroll(m, o, why);
+}
+
+/* ---- the folder ---- */
 
 /* Takes `wishes` over. The folder is one of `init` without the owner's files. */
 static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wishes,
@@ -119,6 +164,7 @@ static enum err prepare_cas(struct machine *m, const struct join *o, json_t *wis
     machine_cas_wishes(o->for_cas, wishes);
     TRY(machine_enclave_wishes(&o->in_enclave, wishes, why));
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
+    TRY(machine_has(m, "cas/founded") ? OK : machine_write(m, MACHINE_JOINED, "", 0, why));
     TRY(machine_prepare_enclave(m, why));
     TRY(machine_set_zone(m, &o->zone, why));
     if (!machine_has(m, "cas/founded") || machine_has(m, "cas/cas.db.invite")) {
@@ -136,6 +182,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
 
     TRY(https_peer_parse(o->cas, &at, why));
     TRY(machine_check_zone(&o->zone, why));
+    TRY(o->pod == NULL ? OK : check_pod(m, o, why));
     for (size_t i = 0; !m->is_cas && i < MACHINE_CAS_OPTIONS; i++) {
         if (o->for_cas[i] != NULL) {
             explain(why, "%s goes with --cas", machine_cas_options[i][0]);
@@ -150,6 +197,7 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
         o->dpdk_ports, "dpdk-eal", o->dpdk_eal, "evidence", o->evidence, "collateral",
         o->collateral, "enclave", o->enclave);
     (void)json_object_set_new(wishes, "las", json_string(o->las));
+    (void)json_object_set_new(wishes, "pod", json_string(o->pod));
     if (m->is_cas) {
         return prepare_cas(m, o, wishes, why);
     }
@@ -157,8 +205,19 @@ static enum err prepare(struct machine *m, const struct join *o, struct explain 
     TRY(machine_prepare(m, o->dir, wishes, fixed, why));
     TRY(machine_prepare_enclave(m, why));
     TRY(machine_set_zone(m, &o->zone, why));
+    if (o->pod != NULL) {
+        return enroll_pod(m, o, why);
+    }
     /* From then on its key lets it in. With the invite a removed machine would come back. */
     return field_flag(m->settings, "enrolled") ? OK : enroll(m, o, why);
+}
+
+int join_run(struct machine *m, const struct join *o)
+{
+    struct explain why = {{0}};
+    const enum err err = prepare(m, o, &why);
+
+    return err == OK ? machine_start(m, NULL) : cli_fail_err(m->cli, err, why.text);
 }
 
 /* --enclave also takes the absolute path of a manifest. No address of a CAS begins with a slash. */
@@ -212,6 +271,8 @@ int cmd_join(struct cli *c, int argc, char **argv)
         {"node", "N",
          "its number: a new one, or that of a dead machine (default: chosen by the CAS)",
          OPTION_NUMBER, &o.node, 1, INT32_MAX, NULL},
+        TEXT_OPTION("pod", "NAME", &o.pod,
+                    "of a StatefulSet: NAME-0 is node 1, also after its volume was lost"),
         FLAG_OPTION("foreground", &m.is_foreground,
                     "stay, and stop on SIGTERM: for units and containers"),
         TEXT_OPTION("poll", "KIND", &o.poll, "as for avocadod"),
@@ -220,16 +281,12 @@ int cmd_join(struct cli *c, int argc, char **argv)
         TEXT_OPTION("memory", "KIND", &o.memory, "as for avocadod"),
         {0},
     };
-    struct explain why = {{0}};
     int rest, code;
 
     machine_cas_specs(o.for_cas, specs);
     if (cli_parse(c, &(struct cli_line){"join", specs, 1, 1}, argc, argv, &rest, &code)) {
-        enum err err;
-
         o.cas = argv[rest];
-        err = prepare(&m, &o, &why);
-        code = err == OK ? machine_start(&m, NULL) : cli_fail_err(c, err, why.text);
+        code = join_run(&m, &o);
     }
     machine_close(&m);
     return code;

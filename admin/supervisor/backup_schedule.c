@@ -25,39 +25,76 @@
 #include <unistd.h>
 
 enum { LOOK_MS = 5000, LOOK_TIMEOUT_MS = 500, ANSWER_MS = 10000, COMMAND_LEAST_S = 3600 };
+enum { YIELD_MS = LOOK_MS };
 
 /* Holds the identity of the client, and a backup on its way to a command. */
 #define WORK "run/backup"
 
-RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why)
+/* Takes `body` over; without one it is a GET. NULL: no owner.key, or no answer. Status reports the
+ * backup that is then overdue. */
+static json_t *ask_briefly(int dir, const char *path, json_t *body)
 {
-    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, LOOK_TIMEOUT_MS};
-    uint64_t *asked = asked_ms;
+    const struct cas_link_ask ask = {body == NULL ? "GET" : "POST", path, body, LOOK_TIMEOUT_MS};
     struct cas_link cas = {0};
-    struct service *child;
-    json_t *health = NULL;
-    bool is_due;
+    struct explain unused;
+    json_t *answer = NULL;
 
-    if (clock_now_ms() - *asked < LOOK_MS) {
+    if (cas_link_open(dir, &cas, &unused) != OK) {
+        json_decref(body);
+    } else if (cas_link_call(&cas, &ask, &answer, &unused) != OK) {
+        json_decref(answer);
+        answer = NULL;
+    }
+    cas_link_close(&cas);
+    return answer;
+}
+
+static bool is_our_turn(int dir, struct backup_duty *d)
+{
+    json_t *health = ask_briefly(dir, "/v1/health", NULL);
+
+    if (health == NULL) {
+        return false;
+    }
+    d->due_ms = !field_flag(health, "backup_due") ? 0 : d->due_ms != 0 ? d->due_ms : d->asked_ms;
+    json_decref(health);
+    return d->due_ms != 0 && d->asked_ms >= d->due_ms + (d->yields ? YIELD_MS : 0);
+}
+
+RESULT backup_duty(struct supervision *v, void *duty, struct explain *why)
+{
+    struct backup_duty *d = duty;
+    struct service *child;
+
+    if (clock_now_ms() - d->asked_ms < LOOK_MS) {
         return OK;
     }
-    *asked = clock_now_ms();
-    is_due = cas_link_open(v->dir, &cas, why) == OK &&
-             cas_link_call(&cas, &ask, &health, why) == OK && field_flag(health, "backup_due");
-    json_decref(health);
-    cas_link_close(&cas);
-    if (!is_due) {
+    d->asked_ms = clock_now_ms();
+    /* Renewing the attempt keeps other machines from beginning one beside a long backup. */
+    if (d->child != NULL && service_runs(d->child)) {
+        json_decref(ask_briefly(v->dir, "/v1/backup", json_object()));
         return OK;
+    }
+    if (!is_our_turn(v->dir, d)) {
+        return OK;
+    }
+    /* An attempt that must fail would put off those of the other machines. */
+    if (d->yields && faccessat(v->dir, "recovery.pub", R_OK, 0) != 0) {
+        explain(why, "a backup is due; to take it here, copy recovery.pub beside owner.key");
+        return ERR_USAGE;
     }
     TRY(supervision_service(v, NODE_BACKUP, &child, why));
     if (service_is_due(child)) {
-        const struct node_words w = {.start = {.dir = v->dir,
-                                               .program = child->program,
-                                               .node = NODE_BACKUP,
-                                               .argv = {"avocado", "backup", "--scheduled", "."}}};
+        const struct node_words w = {
+            .start = {.dir = v->dir,
+                      .program = child->program,
+                      .node = NODE_BACKUP,
+                      .argv = {"avocado", "backup", "--scheduled", ".", "--if-due"}}};
 
         service_start(child, &w);
         child->is_leaving = true;
+        d->child = child;
+        d->due_ms = 0;
     }
     return OK;
 }
@@ -165,7 +202,8 @@ static enum err deliver(struct backup_job *j, const json_t *order, struct explai
     return OK;
 }
 
-static enum err take_ordered(struct backup_job *j, struct explain *why)
+static enum err take_ordered(struct backup_job *j, bool if_due, bool *ret_is_taken,
+                             struct explain *why)
 {
     struct cas_link_ask ask = {"POST", "/v1/backup", NULL, ANSWER_MS};
     json_t *order = NULL, *answer = NULL;
@@ -173,11 +211,14 @@ static enum err take_ordered(struct backup_job *j, struct explain *why)
     enum err err;
 
     TRY(cas_link_open(AT_FDCWD, &cas, why));
-    ask.body = json_object();
+    ask.body = json_pack("{s:b}", "if_due", if_due);
     err = cas_link_call(&cas, &ask, &order, why);
-    err = err == OK ? log_in(&cas, j, why) : err;
-    err = err == OK ? deliver(j, order, why) : err;
-    if (err == OK) {
+    *ret_is_taken = json_object_get(order, "at") != NULL;
+    if (err == OK && *ret_is_taken) {
+        err = log_in(&cas, j, why);
+        err = err == OK ? deliver(j, order, why) : err;
+    }
+    if (err == OK && *ret_is_taken) {
         ask.body = json_pack("{s:O}", "taken", json_object_get(order, "at"));
         err = cas_link_call(&cas, &ask, &answer, why);
     }
@@ -188,12 +229,13 @@ static enum err take_ordered(struct backup_job *j, struct explain *why)
     return err;
 }
 
-int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate)
+int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool if_due)
 {
     const struct cli client = {.cluster = WORK "/client.yaml"};
     struct backup_job j = {.cli = &client, .recipients = "recovery.pub", .rate = rate};
     struct explain why = {"a scheduled backup is under way already"};
     enum err err = ERR_BUSY;
+    bool is_taken = false;
     int lock;
 
     if (chdir(dir) != 0 || access("owner.key", R_OK) != 0) {
@@ -207,12 +249,15 @@ int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate)
     }
     if (flock(lock, LOCK_EX | LOCK_NB) == 0) {
         prune(WORK, "*", 0, "");
-        err = take_ordered(&j, &why);
+        err = take_ordered(&j, if_due, &is_taken, &why);
         prune(WORK, "*", 0, "");
     }
     (void)close(lock);
     if (err == OK && c->json) {
-        cli_json_print(json_pack("{s:s,s:I}", "status", "OK", "records", (json_int_t)j.records));
+        cli_json_print(json_pack("{s:s,s:I,s:b}", "status", "OK", "records", (json_int_t)j.records,
+                                 "taken", is_taken));
+    } else if (err == OK && !is_taken) {
+        cli_print("no backup is due, or another machine has begun it\n");
     }
     return err == OK ? CLI_OK : backup_fail(c, err, &why, "");
 }

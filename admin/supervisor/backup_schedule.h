@@ -7,11 +7,19 @@
 #include "admin/cli.h"
 #include "admin/supervisor/supervision.h"
 
-/* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due.
- * `asked_ms` points to a uint64_t of clock_now_ms. */
-RESULT backup_duty(struct supervision *v, void *asked_ms, struct explain *why);
+struct backup_duty {
+    uint64_t asked_ms; /* of clock_now_ms */
+    bool yields;       /* It leaves a backup to the first machine for a while. */
+    uint64_t due_ms;   /* when the CAS first said that one is due; else 0 */
+    const struct service *child;
+};
 
-/* Takes one such backup now. Changes the working directory. Returns the exit code. */
-int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate);
+/* A duty of the supervisor: starts `avocado backup --scheduled` when the CAS says that it is due,
+ * if the folder has owner.key by then. `duty` is a struct backup_duty. */
+RESULT backup_duty(struct supervision *v, void *duty, struct explain *why);
+
+/* Takes one such backup now; with `if_due`, only if no other machine has begun it. Changes the
+ * working directory. Returns the exit code. */
+int backup_scheduled(const struct cli *c, const char *dir, uint64_t rate, bool if_due);
 
 #endif

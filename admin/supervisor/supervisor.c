@@ -315,7 +315,7 @@ static int serve(struct supervisor *s, const struct cli *c, bool is_split)
     s->wishes.hostd = is_split ? s->hostd : NULL;
     s->now_ms = s->began_at_ms = clock_now_ms();
     supervision_add(s->supervision, step, s);
-    supervision_add(s->supervision, backup_duty, &(uint64_t){clock_now_ms()});
+    supervision_add(s->supervision, backup_duty, &(struct backup_duty){.asked_ms = clock_now_ms()});
     supervision_add(s->supervision, gateway_duty, NULL);
     (void)supervision_run(s->supervision);
     node_log("info", "stopping; the members serve on");

@@ -1,11 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 /* When a scheduled backup is due, and when the last good one was taken. BAK-7 */
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 
 #include <inttypes.h>
 
 enum { RETRY_S = 60 };
+
+static uint64_t age_of_last(const struct cas *c)
+{
+    return c->clock.time_s > c->backup_at_s ? c->clock.time_s - c->backup_at_s : 0;
+}
+
+static bool is_due(const struct cas *c)
+{
+    const uint64_t every_s = c->policy->backup.every_s;
+
+    return age_of_last(c) >= every_s &&
+           c->clock.time_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
+}
 
 static void answer_order(struct cas_turn *t)
 {
@@ -34,6 +48,10 @@ void cas_on_backup(struct cas_turn *t)
                    "the policy has no section 'backup'; see docs/operate/recovery.md");
         return;
     }
+    if (field_flag(t->body, "if_due") && !is_due(c)) {
+        cas_answer(t, 200, json_object());
+        return;
+    }
     if (at <= 0) {
         c->backup_tried_s = c->clock.time_s;
         answer_order(t);
@@ -50,16 +68,14 @@ void cas_on_backup(struct cas_turn *t)
 
 void cas_backup_describe(const struct cas *c, json_t *to)
 {
-    uint64_t every_s = c->policy->backup.every_s, now_s = c->clock.time_s;
-    uint64_t age_s = now_s > c->backup_at_s ? now_s - c->backup_at_s : 0;
-    bool may_try = now_s - c->backup_tried_s >= (every_s < RETRY_S ? every_s : RETRY_S);
+    uint64_t every_s = c->policy->backup.every_s, age_s = age_of_last(c);
 
     if (every_s == 0) {
         return;
     }
-    (void)json_object_update_new(
-        to, json_pack("{s:I,s:b,s:b}", "backup_every_s", (json_int_t)every_s, "backup_due",
-                      age_s >= every_s && may_try, "backup_overdue", age_s > 2 * every_s));
+    (void)json_object_update_new(to, json_pack("{s:I,s:b,s:b}", "backup_every_s",
+                                               (json_int_t)every_s, "backup_due", is_due(c),
+                                               "backup_overdue", age_s > 2 * every_s));
     if (c->backup_at_s != 0) {
         (void)json_object_set_new(to, "backup_at", json_integer((json_int_t)c->backup_at_s));
         (void)json_object_set_new(to, "backup_age_s", json_integer((json_int_t)age_s));

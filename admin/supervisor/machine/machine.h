@@ -25,6 +25,9 @@
 
 enum { MACHINE_ANSWER_MS = 2000, MACHINE_PORT = 7101 };
 
+/* This file is in the folder of a CAS that has joined a cluster, and not founded it. */
+#define MACHINE_JOINED "cas/joined"
+
 /* Options about collateral, which a CAS gets as they were given: name, and kind of value. */
 enum { MACHINE_CAS_OPTIONS = 6 };
 extern const char *const machine_cas_options[MACHINE_CAS_OPTIONS][2];

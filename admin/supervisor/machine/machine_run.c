@@ -2,8 +2,8 @@
 #include "admin/supervisor/machine/machine.h"
 
 #include "admin/supervisor/backup_schedule.h"
-#include "admin/supervisor/machine/recover.h"
 #include "os/clock.h"
+#include "os/log.h"
 #include "trusted/config/explain.h"
 
 #include <poll.h>
@@ -34,7 +34,8 @@ static enum err announce_once(struct supervision *v, void *machine, struct expla
 
 static enum err run(struct machine *m, struct supervision *v, struct explain *why)
 {
-    uint64_t backup_asked_ms = clock_now_ms();
+    struct backup_duty backup = {.asked_ms = clock_now_ms(),
+                                 .yields = machine_has(m, MACHINE_JOINED)};
     struct service *unused;
     int heard;
 
@@ -43,8 +44,8 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     supervision_add(v, m->is_cas ? machine_cas_step : machine_node_step, m);
     supervision_add(v, machine_programs_step, m);
     supervision_add(v, machine_zone_step, m);
-    if (machine_has(m, "owner.key") || machine_has(m, RECOVER_HEIR)) {
-        supervision_add(v, backup_duty, &backup_asked_ms);
+    if (m->is_cas) {
+        supervision_add(v, backup_duty, &backup);
     }
     if (m->is_foreground) {
         (void)node_process_record(m->fd, NODE_SUPERVISOR); /* only `avocado down` misses it */
@@ -61,6 +62,21 @@ static enum err run(struct machine *m, struct supervision *v, struct explain *wh
     return OK;
 }
 
+/* Kubernetes would start a pod that ends again, and it would undo its removal by joining anew. */
+static void rest_until_stopped(const struct machine *m)
+{
+    sigset_t ends;
+
+    node_log("warning",
+             "node %u was removed from the cluster, or another machine has its place; scale the "
+             "StatefulSet down, or delete this pod to let it join anew",
+             machine_number(m));
+    (void)sigemptyset(&ends);
+    (void)sigaddset(&ends, SIGTERM);
+    (void)sigaddset(&ends, SIGINT);
+    (void)sigwait(&ends, &(int){0}); /* The supervision has blocked them. */
+}
+
 int machine_supervise(struct machine *m, const void *unused)
 {
     struct supervision *v = NULL;
@@ -71,6 +87,10 @@ int machine_supervise(struct machine *m, const void *unused)
     /* After machine_programs_switch we are still the process of a unit or container. */
     m->is_foreground = m->is_foreground || machine_has(m, "run/foreground");
     err = err == OK ? run(m, v, &why) : err;
+    if (m->is_removed && m->is_foreground && machine_text(m, "pod") != NULL) {
+        rest_until_stopped(m);
+        m->is_removed = false;
+    }
     supervision_close(v);
     if (m->is_removed) {
         char title[24];

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_CMD_JOIN_H
+#define CLI_CMD_JOIN_H
+
+/* `avocado join` without its command line, for `avocado init --or-join`. */
+
+#include "admin/supervisor/machine/machine.h"
+
+struct join {
+    const char *cas, *dir, *invite, *address, *listen, *pod;
+    const char *poll, *cpus, *arena_dir, *memory;
+    const char *io, *dpdk_ports, *dpdk_eal, *evidence, *collateral, *enclave, *las;
+    struct machine_enclave in_enclave;
+    struct machine_zone zone;
+    const char *for_cas[MACHINE_CAS_OPTIONS];
+    uint64_t node, port, listen_port;
+};
+
+/* Returns the exit code. machine_close in any case. */
+int join_run(struct machine *m, const struct join *o);
+
+#endif

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What Kubernetes does to pods, with the options of its manifests. tests/packages/test_image.py runs the manifests."""
+
+import os
+import pwd
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from cluster import BUILD, HANG_S, OK, USAGE, Case, Cluster, public_programs, run
+from power import kill_all
+from world import free_ports
+
+
+class Pods(Case):
+    def setUp(self):
+        self.base = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="avocado-e2e-")))
+        self.ports = free_ports(8)
+        self.cas = [f"127.0.0.1:{port}" for port in self.ports[:3]]
+        self.dir, self.invite, self.pods = self.base / "cas-0", self.base / "invite", {}
+
+    def start(self, name, *words):
+        with open(self.base / f"{name}.log", "a") as log:
+            pod = subprocess.Popen([BUILD / "avocado", *words, "--dir", self.base / name, "--foreground"], stdout=log,
+                                   stderr=log, env={**os.environ, "AVOCADO_LOG_TO": "stderr"})
+        self.pods[name] = pod
+        self.addCleanup(self.kill, name, pod)
+
+    def kill(self, name, pod=None):
+        pod = pod or self.pods[name]
+        pod.kill()
+        pod.wait()
+        kill_all(self.base / name)
+
+    def log(self, name):
+        return (self.base / f"{name}.log").read_text()
+
+    def eventually(self, what, check, seconds=2 * HANG_S):
+        try:
+            return super().eventually(what, check, seconds)
+        except AssertionError:
+            print(*(f"== {name}\n{self.log(name)[-1500:]}" for name in self.pods), sep="\n")
+            raise
+
+    def ready(self, *names):
+        for name in names:
+            self.eventually(f"{name} is ready", lambda: run("avocado", "ready", "--dir", self.base / name).returncode == OK)
+
+    def owner(self, *words):
+        return self.expect(run("avocado", *words, "--dir", self.dir, "--timeout", 50), OK)
+
+    def start_first(self, *options):
+        self.start("cas-0", "init", "--listen", self.cas[0], "--or-join", self.cas[1], "--invite", self.base / "cas-invite",
+                   "--host-memory=16M", *options)
+
+    def start_node(self, ordinal, host=1):
+        self.start(f"pod-{ordinal}", "join", self.cas[0], "--invite", self.invite, f"--pod=pod-{ordinal}",
+                   f"--address=127.0.0.{host}", f"--port={self.ports[3 + ordinal]}")
+
+    def found(self, ordinals, *options):
+        self.start_first(*options)
+        self.ready("cas-0")
+        self.invite.write_bytes(self.owner("invite", "--for=machines", "--uses=100").stdout)
+        for ordinal in ordinals:
+            self.start_node(ordinal)
+        self.ready(*(f"pod-{ordinal}" for ordinal in ordinals))
+        self.expect(run("avocado", "login", self.cas[0], "--invite", self.dir / "invite", "--out", self.base / "client.yaml"), OK)
+        self.client("put", "greeting", "hello")
+
+    def client(self, *words):
+        return self.expect(run("avocado", "--cluster", self.base / "client.yaml", "--timeout", 50, *words), OK).stdout
+
+
+class Nodes(Pods):
+    def test_a_pod_returns_without_its_volume_and_after_scaling(self):
+        self.found([2, 1, 0], "--durable")
+        self.pods["pod-1"].terminate()
+        self.assertEqual(self.pods["pod-1"].wait(2 * HANG_S), OK)
+        shutil.rmtree(self.base / "pod-1")
+        self.start_node(1, host=2)
+        self.start_node(3)
+        self.ready("pod-1", "pod-3")
+        self.assertIn("Node 2 votes", self.eventually("it says so", lambda: "Node 2 " in (log := self.log("pod-1")) and log))
+
+        self.owner("member", "remove", "4")
+        self.eventually("the pod rests", lambda: "scale the StatefulSet down" in self.log("pod-3"))
+        self.assertIsNone(self.pods["pod-3"].poll())
+        self.pods["pod-3"].terminate()
+        self.assertEqual(self.pods["pod-3"].wait(HANG_S), OK)
+        self.start_node(3, host=3)  # With the volume that Kubernetes has kept.
+        self.ready("pod-3")
+        listed = self.owner("member", "list").stdout.decode()
+        self.assertRegex(listed, r"(?m)^ *2 .*127\.0\.0\.2")
+        self.assertRegex(listed, r"(?m)^ *4 .*127\.0\.0\.3")
+        self.assertNotIn("DATA LOST", listed)
+        self.assertEqual(self.client("get", "greeting"), b"hello")
+
+    def test_mistakes(self):
+        join = ["avocado", "join", self.cas[0], "--dir", self.base / "pod"]
+        self.expect(run(*join, "--pod=avocado-1"), USAGE, "--foreground")
+        for name in "avocado", "avocado-", "avocado-1x", "avocado-99999999999", "$(POD)":
+            self.expect(run(*join, "--foreground", f"--pod={name}"), USAGE, "ordinal")
+        self.expect(run("avocado", "init", "--listen", self.cas[0], "--or-join", self.cas[1], "--dir", self.dir), USAGE, "--invite")
+        self.assertEqual(os.listdir(self.base), [])
+
+
+class FirstMachine(Pods):
+    def test_backups_go_on_without_it_and_it_founds_no_second_cluster(self):
+        self.found([0], "--rf=1")
+        ca, backups = (self.dir / "ca/ca.crt").read_bytes(), self.base / "backups"
+        (self.base / "cas-invite").write_bytes(self.owner("invite", "--for=cas", "--uses=100").stdout)
+        for i in 1, 2:
+            self.start(f"cas-{i}", "join", self.cas[0], "--cas", "--invite", self.base / "cas-invite", "--listen", self.cas[i])
+        self.ready("cas-1", "cas-2")
+        self.eventually("all three vote", lambda: self.owner("quorum").stdout.count(b"voter") == 2)
+        for folder in self.base, self.base / "cas-1", self.base / "cas-2":
+            for name in "owner.key", "recovery.pub", "recovery.key":
+                shutil.copy(self.dir / name, folder)
+        policy = (self.dir / "policy.yaml").read_text().replace("policy: 1\n", "policy: 2\n")
+        (self.base / "next.yaml").write_text(f"{policy}backup: {{every: 1h, folder: {backups}}}\n")
+        self.kill("cas-0")
+        shutil.rmtree(self.dir)
+
+        self.dir = self.base / "cas-1"
+        self.eventually("the others have a leader", lambda: run("avocado", "invite", "--dir", self.dir).returncode == OK)
+        self.owner("policy", "set", self.base / "next.yaml")
+        self.start_first("--rf=1")
+        self.eventually("a backup is taken", lambda: list(backups.glob("*.backup")))
+        self.expect(run("avocado", "backup", "--verify", *backups.glob("*.backup"), "--key", self.base / "recovery.key"), OK, "1 records")
+        self.expect(run("avocado", "backup", "--scheduled", self.base / "cas-2", "--if-due"), OK, "no backup is due")
+        self.ready("cas-0")
+        self.assertEqual((self.base / "cas-0/ca/ca.crt").read_bytes(), ca)
+        self.pods["cas-0"].terminate()
+        self.assertEqual(self.pods["cas-0"].wait(HANG_S), OK)
+        self.start_first("--rf=1")
+        self.ready("cas-0")
+
+
+@unittest.skipUnless(os.geteuid() == 0, "only root can make the files of a Secret")
+class Secret(Case):
+    def test_the_group_of_the_pod_may_read_a_key(self):
+        with Cluster(nodes=1) as c:
+            who, programs, secret = pwd.getpwnam("nobody"), public_programs(c.base / "bin"), c.base / "secret"
+            secret.mkdir()
+            self.expect(run("avocado", "client", "add", "web", "--all", "--out", secret / "..1/client.yaml", "--dir", c.dir), OK)
+            (secret / "..data").symlink_to("..1")
+            for file in (secret / "..1").iterdir():  # As the kubelet lays them out, with fsGroup.
+                (secret / file.name).symlink_to(f"..data/{file.name}")
+                os.chown(file, 0, who.pw_gid)
+                file.chmod(0o440)
+            for folder in c.base, secret, secret / "..1":
+                folder.chmod(0o755)
+
+            def put():
+                return run("avocado", "--cluster", secret / "client.yaml", "--timeout", 50, "put", "k", "v", user="nobody",
+                           programs=programs)
+
+            self.expect(put(), OK)
+            for owner, mode in (0, 0o444), (0, 0o460), (who.pw_uid, 0o440):
+                os.chown(secret / "client.key", owner, who.pw_gid)
+                (secret / "client.key").chmod(mode)
+                self.assertIn(b"chmod 600", put().stderr)
