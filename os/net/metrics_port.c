@@ -146,7 +146,8 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
 {
     const char *text = getenv("AVOCADO_METRICS");
     char *folder = getenv("AVOCADO_METRICS_TLS");
-    bool has_tls = folder != NULL && folder[0] != '\0';
+    bool is_plain = folder != NULL && strcmp(folder, "none") == 0;
+    bool has_tls = folder != NULL && folder[0] != '\0' && !is_plain;
     struct address a = {.v6 = {0}};
     struct metrics_port *p;
 
@@ -160,10 +161,10 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
             text);
         return NULL;
     }
-    if (!has_tls && !address_is_loopback(&a)) {
+    if (!has_tls && !is_plain && !address_is_loopback(&a)) {
         node_log("error",
                  "no metrics: %s is not on loopback, and needs AVOCADO_METRICS_TLS, a "
-                 "folder with tls.crt, tls.key and ca.crt",
+                 "folder with tls.crt, tls.key and ca.crt, or 'none' for plain HTTP",
                  text);
         return NULL;
     }

@@ -44,7 +44,7 @@ def software(r: Release) -> None:
     kinds = {f: "library" if ".so" in f.suffixes else "application" for f in files}
     if (image := r.file("-image.tar")).exists():
         kinds[image] = "container"
-        needs[image.name] = [*packages_of(r.image_libraries()), "ca-certificates"]
+        needs[image.name] = r.image_packages()
     ours = [{"type": kind, "bom-ref": f.name, "name": f.name, "version": r.version,
              "hashes": [{"alg": "SHA-256", "content": sha256(f)}]} for f, kind in kinds.items()]
     theirs = [debian_package(name) for name in sorted({name for names in needs.values() for name in names})]

@@ -4,7 +4,7 @@
 import shutil
 from pathlib import Path
 
-from .release import Release, packages_of, run
+from .release import IMAGE_TOOLS, Release, run
 
 USER = 65532  # As in the Containerfile.
 
@@ -18,10 +18,11 @@ def fill(r: Release, root: Path) -> None:
     shutil.copytree(r.installed / "usr/bin", root / "usr/bin", ignore=shutil.ignore_patterns("*-enclave"))
     shutil.copy(r.source / "LICENSE", place("/usr/share/doc/avocado/LICENSE"))
     shutil.copytree("/usr/share/common-licenses", root / "usr/share/common-licenses", symlinks=True)
-    libraries = r.image_libraries()
-    for file in *libraries, Path("/etc/os-release"):
+    for tool in IMAGE_TOOLS:
+        shutil.copy(tool, root / "usr/bin")
+    for file in *r.image_libraries(), Path("/etc/os-release"):
         shutil.copy(file, place(file))
-    for package in *packages_of(libraries), "ca-certificates":
+    for package in r.image_packages():
         licence = Path("/usr/share/doc", package, "copyright")
         shutil.copy(licence, place(licence))
         # Scanners for vulnerabilities look here in images that have no package manager.

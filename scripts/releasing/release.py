@@ -10,6 +10,8 @@ from pathlib import Path
 
 # The programs load this only to fetch collateral, so the linker does not know of it.
 LIBCURL = Path("/usr/lib/x86_64-linux-gnu/libcurl.so.4")
+# `kubectl cp` needs tar, and the others are for keys and backups. With their Debian packages.
+IMAGE_TOOLS = {Path("/bin/tar"): "tar", Path("/bin/ls"): "coreutils", Path("/bin/rm"): "coreutils"}
 
 
 def run(*words: str | Path, cwd: Path | None = None) -> str:
@@ -62,7 +64,10 @@ class Release:
         return self.out / f"avocado-{self.version}{ending}"
 
     def image_libraries(self) -> set[Path]:
-        return libraries_of([*self.installed.glob("usr/bin/*"), LIBCURL]) | {LIBCURL}
+        return libraries_of([*self.installed.glob("usr/bin/*"), LIBCURL, *IMAGE_TOOLS]) | {LIBCURL}
+
+    def image_packages(self) -> list[str]:
+        return [*packages_of(self.image_libraries()), *sorted(set(IMAGE_TOOLS.values())), "ca-certificates"]
 
     def pack(self, folder: Path, archive: Path, owner: int = 0) -> None:
         """Appends a folder's contents to a tar file, without a trace of when or by whom they were made."""

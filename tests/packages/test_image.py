@@ -1,17 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The container image, run with the arguments and probes of the Kubernetes manifests. There is no Kubernetes here:
-each pod is a chroot with a read-only root, in namespaces of its own, and all share a private loopback."""
+"""The container image under the Kubernetes manifests, by the steps of docs/operate/containers.md. There is no Kubernetes
+here: pods.py stands for it."""
 
-import json
 import os
 import re
-import signal
-import subprocess
+import shlex
+import shutil
 import unittest
 
 from cluster import ROOT, UNAVAILABLE
-from released import PATIENCE_S, ReleaseCase, attempt, child_of, end_namespace, must, need, need_namespaces, released
-from watching import running
+from pods import Pods
+from released import PATIENCE_S, ReleaseCase, must, need, need_namespaces
 
 try:
     import yaml
@@ -20,10 +19,8 @@ except ImportError:
     raise unittest.SkipTest("python3-kubernetes is not installed (scripts/packages release-test)") from None
 
 MANIFESTS = ROOT / "packaging/kubernetes"
-OBJECTS = {(o["kind"], o["metadata"]["name"]): o for name in ("cas", "nodes")
-           for o in yaml.safe_load_all((MANIFESTS / f"base/{name}.yaml").read_text())}
-MOUNT = """root=$0 volume=$1; shift; mount --bind -o ro $root $root; mount -t proc proc $root/proc
-    mount --bind /dev/null $root/dev/null; mount --bind $volume $root/data; exec "$@" """
+OBJECTS = {(o["kind"], o["metadata"]["name"]): o for name in ("base/cas", "base/cas-members", "base/nodes", "application/web")
+           for o in yaml.safe_load_all((MANIFESTS / f"{name}.yaml").read_text())}
 
 
 def check(value, kind):
@@ -45,86 +42,117 @@ class Image(ReleaseCase):
     def test_manifests_fit_the_schema(self):
         for (kind, _), manifest in OBJECTS.items():
             check(manifest, f"V1{kind}")
-        for manifest in yaml.safe_load_all((MANIFESTS / "zones/cas-members.yaml").read_text()):
-            check(manifest, f"V1{manifest['kind']}")
         pod = OBJECTS["StatefulSet", "avocado"]["spec"]["template"]["spec"]
         for tee in "snp", "tdx":
             patch = yaml.safe_load((MANIFESTS / tee / "runtime.yaml").read_text())
             check(pod | patch["spec"]["template"]["spec"], "V1PodSpec")
         self.assertRaises(KeyError, check, pod | {"runtimeClass": "misspelt"}, "V1PodSpec")
 
-    def unpack(self):
-        oci = self.dir / "oci"
-        oci.mkdir()
-        must("tar", "-xf", released("*-image.tar"), cwd=oci)
-        must("umoci", "unpack", "--image", f"{oci}:{must('umoci', 'list', '--layout', oci).strip()}", self.dir / "b")
-        self.root = self.dir / "b/rootfs"
-        config = json.loads((self.dir / "b/config.json").read_text())["process"]
-        self.user, self.entrypoint = config["user"]["uid"], config["args"][0]
-        self.enter = ["env", "-i", *config["env"], "/usr/sbin/chroot", f"--userspec={self.user}:{self.user}", self.root]
-        for folder in "proc", "dev", "etc/avocado":
-            (self.root / folder).mkdir(exist_ok=True)
-        (self.root / "dev/null").touch()
-        (self.root / "etc/hosts").write_text("127.0.0.1 avocado-cas avocado-cas.test.svc\n")
+    def start(self, *names):
+        for name in names:
+            self.pod[name] = self.pods.start(name, zone="" if name == "avocado-cas-0" else "abc"[int(name[-1]) % 3])
 
-    def start(self, name, number, address=""):
-        [container] = OBJECTS["StatefulSet", name]["spec"]["template"]["spec"]["containers"]
-        volume = self.dir / f"{name}-{number}"
-        if not volume.exists():
-            must("cp", "-a", self.root / "data", volume)
-        zone = "abc"[number % 3] if address else ""  # The pod of the CAS lacks the label.
-        words = [word.replace("$(POD_IP)", address).replace("$(NAMESPACE)", "test").replace("$(ZONE)", zone)
-                 for word in container["args"]]
-        pod = self.enterContext(running(
-            "nsenter", f"--target={self.network.pid}", "--net", "unshare", "--mount", "--pid", "--fork", "sh", "-ec",
-            MOUNT, self.root, volume, *self.enter, self.entrypoint, *words, stdout=self.log, stderr=self.log))
-        self.addCleanup(end_namespace, pod)
-        self.eventually("the pod starts", lambda: child_of(pod.pid))
-        pod.exec = ["nsenter", f"--target={child_of(pod.pid)}", "--net", "--mount", "--pid", *self.enter]
-        pod.probe = lambda: attempt(*pod.exec, *container["readinessProbe"]["exec"]["command"])
-        return pod
+    def await_ready(self, *names):
+        for name in names:
+            try:
+                self.eventually("the pod is ready", lambda: self.pod[name].probe().returncode == 0)
+            except AssertionError:
+                self.fail(self.pod[name].probe().stderr + (self.dir / "log").read_text()[-4000:])
 
-    def await_ready(self, pod):
-        try:
-            self.eventually("the pod is ready", lambda: pod.probe().returncode == 0)
-        except AssertionError:
-            self.fail(pod.probe().stderr + (self.dir / "log").read_text()[-4000:])
+    def shell(self, script):
+        """Runs lines of the manual, in which `kubectl exec` and `kubectl create secret` are ours."""
+        for name, pod in self.pod.items():
+            script = re.sub(rf"kubectl exec (-i )?{name} --", lambda _: shlex.join(map(str, pod.exec)), script)
+        script = re.sub(r"kubectl create secret generic (\S+) --from-file=invite", r"cp invite secret-\1", script)
+        said = must("bash", "-ec", "set -o pipefail\n" + re.sub(r"(?m)^kubectl (apply|wait|scale) .*", "", script), cwd=self.work)
+        self.pods.secrets = {f.name.removeprefix("secret-"): {"invite": f.read_text()} for f in self.work.glob("secret-*")}
+        return said
 
-    def test_pods_form_a_cluster_and_are_upgraded_one_by_one(self):
+    def follow(self, heading, **words):
+        script = re.search(rf"(?s)# {heading}\n.*?```sh\n(.*?)```", (ROOT / "docs/operate/containers.md").read_text())[1]
+        for word, value in words.items():
+            script = script.replace(word, value)
+        return self.shell(script)
+
+    def found(self):
+        self.start("avocado-cas-0")
+        self.await_ready("avocado-cas-0")
+        self.pods.resolve("avocado-join", self.pod["avocado-cas-0"].address)
+        self.follow("Kubernetes")
+        self.start("avocado-2")
+        self.eventually("a lone founder says why it is not ready", lambda: "have still to" in self.pod["avocado-2"].probe().stderr)
+        self.assertEqual(self.pod["avocado-2"].probe().returncode, UNAVAILABLE)
+        self.start("avocado-0", "avocado-1", "avocado-cas-members-0", "avocado-cas-members-1")
+        self.await_ready(*self.pod)
+        for pod in self.pod.values():
+            for port in pod.spec["containers"][0]["ports"]:
+                if port["name"].startswith("avocado-"):
+                    self.assertIn("avocado_", self.pods.get(pod, port["containerPort"], "/metrics"), port)
+
+    def start_application(self):
+        self.follow("A gateway beside the application")
+        web = self.pods.create("web")
+        login, gateway = web.spec["initContainers"]
+        self.assertEqual(self.pods.run(web, login).wait(PATIENCE_S), 0)
+        self.pods.run(web, gateway)
+        probe = gateway["startupProbe"]["httpGet"]
+        self.eventually("the gateway is ready", lambda: self.pods.get(web, probe["port"], probe["path"]))
+        user = web.spec["securityContext"]["runAsUser"]
+        self.redis = lambda *words: must(*web.network.enter, "setpriv", f"--reuid={user}", "redis-cli", *words).strip()
+        self.assertEqual(self.redis("set", "web:greeting", "hello"), "OK")
+        self.assertIn("NOPERM", self.redis("get", "other"))
+
+    def lose_volume(self, name):
+        self.pods.delete(self.pod[name])
+        shutil.rmtree(self.pods.claim(name))
+
+    def back_up_without_the_first_pod(self):
+        self.follow("Keys")
+        self.assertFalse((self.pods.claim("avocado-cas-0") / "cas/recovery.key").exists())
+        self.lose_volume("avocado-cas-0")
+        self.pods.resolve("avocado-join", self.pod["avocado-cas-members-0"].address)
+        self.start("avocado-cas-0")
+        self.await_ready("avocado-cas-0")
+        self.shell("tar -C keys -c owner.key recovery.pub | kubectl exec -i avocado-cas-0 -- tar -C /data/cas -x")
+        self.follow("Backups")
+        file = self.eventually("a backup is taken", lambda: next(self.dir.glob("data-*/backups/*.backup"), None))
+        self.assertEqual(self.redis("del", "web:greeting"), "1")
+        self.follow("Getting a backup out", POD=file.parts[-3].removeprefix("data-"), NAME=file.name)
+        self.follow("Restoring", NAME=file.name)
+        self.assertEqual(self.redis("get", "web:greeting"), "hello")
+
+    def upgrade(self):
+        """A new image, whose replica has another hash."""
+        must("sh", "-ec", "cp avocadod new; echo newer >>new; mv new avocadod", cwd=self.pods.root / "usr/bin")
+        owner = [*self.pod["avocado-cas-0"].exec, "avocado", "upgrade", "--dir=/data/cas"]
+        must(*owner, "--to=/usr/bin", "--no-wait")
+        for name in "avocado-0", "avocado-1", "avocado-2":
+            self.lose_volume(name) if name == "avocado-1" else self.pods.delete(self.pod[name])
+            self.start(name)
+            self.await_ready(name)
+        must(*owner, "--finish")
+
+    def test_the_manual(self):
         need_namespaces()
-        need("umoci", "buildah", "ip")
+        need("umoci", "buildah", "ip", "redis-cli")
         self.addCleanup(os.umask, os.umask(0o022))
-        self.unpack()
-        self.assertNotEqual(self.user, 0)
-        self.assertEqual([p for p in self.root.glob("**/*bin/*") if not p.name.startswith("avocado")], [])
-        self.log = self.enterContext(open(self.dir / "log", "a"))
-        self.network = self.enterContext(running("unshare", "--net", "sh", "-ec", "ip link set lo up; echo; exec cat",
-                                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE))
-        self.assertTrue(self.network.stdout.readline())
-        cas = self.start("avocado-cas", 0)
-        self.await_ready(cas)
-        invite = must(*cas.exec, "avocado", "invite", "--dir=/data/cas", "--uses=4")
-        (self.root / "etc/avocado/invite").write_text(invite)
+        self.pods, self.pod, self.work = Pods(self, OBJECTS), {}, self.dir / "work"
+        self.work.mkdir()
+        self.assertNotEqual(self.pods.user, 0)
+        self.assertEqual({p.name for p in self.pods.root.glob("**/*bin/*") if not p.name.startswith("avocado")}, {"tar", "ls", "rm"})
+        self.found()
+        self.start_application()
+        self.back_up_without_the_first_pod()
+        self.upgrade()
 
-        nodes = [self.start("avocado", 0, "127.0.1.1")]
-        self.eventually("a lone founder says why it is not ready", lambda: "have still to" in nodes[0].probe().stderr)
-        self.assertEqual(nodes[0].probe().returncode, UNAVAILABLE)
-        nodes += [self.start("avocado", i, f"127.0.1.{i + 1}") for i in (1, 2)]
-        for node in nodes:
-            self.await_ready(node)
-        must(*cas.exec, "avocado", "login", "avocado-cas:7000", "--invite=/etc/avocado/invite", "--out=/data/client.yaml")
-        client = [*cas.exec, "avocado", "--cluster=/data/client.yaml", "--timeout=60"]
-        must(*client, "put", "greeting", "hello")
-
-        # A new image, whose replica has another hash; the pods come back at other addresses.
-        must("sh", "-ec", "cp avocadod new; echo newer >>new; mv new avocadod", cwd=self.root / "usr/bin")
-        must(*cas.exec, "avocado", "upgrade", "--dir=/data/cas", "--to=/usr/bin", "--no-wait")
-        for i, node in enumerate(nodes):
-            os.kill(child_of(node.pid), signal.SIGTERM)
-            self.assertEqual(node.wait(PATIENCE_S), 0)
-            self.await_ready(self.start("avocado", i, f"127.0.2.{i + 1}"))
-        must(*cas.exec, "avocado", "upgrade", "--dir=/data/cas", "--finish")
-        self.assertEqual(must(*client, "get", "greeting"), "hello")
+        self.start("avocado-3")
+        self.await_ready("avocado-3")
+        self.follow("Scaling")
+        self.eventually("the pod rests", lambda: "scale the StatefulSet down" in (self.dir / "log").read_text())
+        self.pods.delete(self.pod["avocado-3"])
+        self.start("avocado-3")
+        self.await_ready("avocado-3")
+        self.assertEqual(self.redis("get", "web:greeting"), "hello")
         log = (self.dir / "log").read_text()
         self.assertIn("ready: node", log, "the replicas log to the container's output")
         self.assertNotIn("avocado1-", log, "no invite is logged")

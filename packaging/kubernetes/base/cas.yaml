@@ -1,4 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
+# Leads to any member of the CAS that is ready.
+apiVersion: v1
+kind: Service
+metadata: {name: avocado-join}
+spec:
+  selector: {app.kubernetes.io/component: avocado-cas}
+  ports:
+    - {name: https, port: 7000}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: avocado-cas}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/component: avocado-cas}
+---
+# The first member, which founds the cluster. The others are in cas-members.yaml.
 apiVersion: v1
 kind: Service
 metadata: {name: avocado-cas}
@@ -14,12 +32,28 @@ metadata: {name: avocado-cas}
 spec:
   serviceName: avocado-cas
   replicas: 1  # A second pod would found a second cluster.
+  # The two sets of the CAS would roll at once, and stop its majority.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: avocado-cas}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: avocado-cas}
+      labels:
+        app.kubernetes.io/name: avocado-cas
+        app.kubernetes.io/component: avocado-cas
     spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/component: avocado-cas}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/component: avocado-cas}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -35,6 +69,8 @@ spec:
             - init
             - --listen=0.0.0.0:7000
             - --address=avocado-cas.$(NAMESPACE).svc:7000
+            - --or-join=avocado-join:7000  # Once the invite exists, an empty volume founds nothing.
+            - --invite=/etc/avocado/invite
             - --dir=/data/cas
             - --zone=$(ZONE)
             - --allow-empty-zone
@@ -46,8 +82,11 @@ spec:
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
+            - {name: AVOCADO_METRICS_TLS, value: none}
           ports:
             - {name: https, containerPort: 7000}
+            - {name: avocado-cas, containerPort: 9470}
           resources:
             requests: {cpu: 100m, memory: 256Mi}
           readinessProbe:
@@ -62,9 +101,13 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: invite, mountPath: /etc/avocado, readOnly: true}
+      volumes:
+        - name: invite
+          secret: {secretName: avocado-cas-invite, optional: true}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 1Gi}
+          requests: {storage: 10Gi}  # For seven backups of 1G, the next one, and a restore.

@@ -55,22 +55,29 @@ spec:
           image: avocado
           args:
             - join
-            - avocado-cas:7000
+            - avocado-join:7000
             - --invite=/etc/avocado/invite
+            - --pod=$(POD)
             - --address=$(POD_IP)
             - --dir=/data/node
             - --zone=$(ZONE)
             - --allow-empty-zone
             - --foreground
           env:
+            - name: POD
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
+            - {name: AVOCADO_METRICS_TLS, value: none}
           ports:
             - {name: control, containerPort: 7101}
             - {name: data, containerPort: 7101, protocol: UDP}
+            - {name: avocado-las, containerPort: 9471}
+            - {name: avocado-node, containerPort: 9473}
           resources:
             requests: {cpu: "1", memory: 1536Mi}
             limits: {memory: 1536Mi}

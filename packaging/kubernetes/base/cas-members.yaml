@@ -15,21 +15,29 @@ metadata: {name: avocado-cas-members}
 spec:
   serviceName: avocado-cas-members
   replicas: 2  # With the founder they are three.
+  podManagementPolicy: Parallel  # After an outage none is ready before the others are back.
+  # The two sets of the CAS would roll at once, and stop its majority.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: avocado-cas-members}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: avocado-cas-members}
+      labels:
+        app.kubernetes.io/name: avocado-cas-members
+        app.kubernetes.io/component: avocado-cas
     spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: topology.kubernetes.io/zone
+            - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchExpressions:
-                  - key: app.kubernetes.io/name
-                    operator: In
-                    values: [avocado-cas, avocado-cas-members]
+                matchLabels: {app.kubernetes.io/component: avocado-cas}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/component: avocado-cas}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -43,7 +51,7 @@ spec:
           image: avocado
           args:
             - join
-            - avocado-cas:7000
+            - avocado-join:7000
             - --cas
             - --invite=/etc/avocado/invite
             - --listen=0.0.0.0:7000
@@ -60,8 +68,11 @@ spec:
             - name: ZONE  # Kubernetes copies this label from the node, by default from 1.35 on.
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - {name: AVOCADO_METRICS, value: "0.0.0.0:9470"}
+            - {name: AVOCADO_METRICS_TLS, value: none}
           ports:
             - {name: https, containerPort: 7000}
+            - {name: avocado-cas, containerPort: 9470}
           resources:
             requests: {cpu: 100m, memory: 256Mi}
           readinessProbe:
@@ -85,13 +96,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 1Gi}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: avocado-cas}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [avocado-cas, avocado-cas-members]}
+          requests: {storage: 10Gi}  # For seven backups of 1G, the next one, and a restore.

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# The base with a CAS in three zones. See docs/operate/zones.md.
-resources: [../base, cas-members.yaml]
+# An application with a gateway beside it, to copy from. See docs/operate/containers.md.
+resources: [web.yaml]
 images:
   - name: avocado
     newName: localhost/avocado  # As in the base.
