@@ -272,7 +272,7 @@ int cmd_join(struct cli *c, int argc, char **argv)
          "its number: a new one, or that of a dead machine (default: chosen by the CAS)",
          OPTION_NUMBER, &o.node, 1, INT32_MAX, NULL},
         TEXT_OPTION("pod", "NAME", &o.pod,
-                    "of a StatefulSet: NAME-0 is node 1, also after its volume was lost"),
+                    "of a StatefulSet: avocado-0 is node 1, also without its volume"),
         FLAG_OPTION("foreground", &m.is_foreground,
                     "stay, and stop on SIGTERM: for units and containers"),
         TEXT_OPTION("poll", "KIND", &o.poll, "as for avocadod"),
