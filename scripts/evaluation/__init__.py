@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of scripts/evaluate."""
 
-from . import (attestation, bft_smart, clusters, durable, enclave, experiments, gateway, hot, model, packets, paging, scale,
-               transactions, transfers, zones)
+from . import (attestation, bft_smart, clusters, durable, enclave, experiments, gateway, gateway_batches, hot, model, packets,
+               paging, scale, transactions, transfers, zones)
 
 # In the order of the page.
-ALL = [*zones.ALL, *transfers.ALL, *scale.ALL, *experiments.ALL, *hot.ALL, *bft_smart.ALL, *gateway.ALL, *transactions.ALL,
-       *paging.ALL, *clusters.ALL, *packets.ALL, *enclave.ALL, *durable.ALL, *attestation.ALL, *model.ALL]
+ALL = [*zones.ALL, *transfers.ALL, *scale.ALL, *experiments.ALL, *hot.ALL, *bft_smart.ALL, *gateway.ALL, *gateway_batches.ALL,
+       *transactions.ALL, *paging.ALL, *clusters.ALL, *packets.ALL, *enclave.ALL, *durable.ALL, *attestation.ALL, *model.ALL]

@@ -26,7 +26,8 @@ Figures = dict[str, Any]
 class Gateway(Avocado):
     """Three replicas, and one gateway beside the load, with TLS and a client certificate."""
     name, pipeline = "gateway", "ordered"
-    port, tls_port = 6379, 6380
+    port, tls_port = 6379, 6380  # Those of each further gateway are two higher.
+    gateways = 1
 
     def deploy(self) -> None:
         super().deploy()
@@ -38,10 +39,11 @@ class Gateway(Avocado):
         users.touch(0o600)
         users.write_text(f"users: [{{user: default, client: client.yaml, pipeline: {self.pipeline}, "
                          f"password_hash: {hashed.strip()}}}]\n")
-        self.app.spawn("avocado-gateway", "--users", users, "--listen", f"tls:{self.tls_port}", "--listen", self.port,
-                       "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional")
-        self.cluster = f"redis://127.0.0.1:{self.tls_port}?ca={self.ca}&identity={self.identity}"
-        self.wait_for_answer()
+        for i in reversed(range(self.gateways)):
+            self.app.spawn("avocado-gateway", "--users", users, "--listen", f"tls:{self.tls_port + 2 * i}",
+                           "--listen", self.port + 2 * i, "--tls-cert", self.ca, "--tls-key", key, "--client-certificates", "optional")
+            self.cluster = f"redis://127.0.0.1:{self.tls_port + 2 * i}?ca={self.ca}&identity={self.identity}"
+            self.wait_for_answer()
 
 
 class GatewayPerKey(Gateway):
@@ -56,8 +58,8 @@ def spent(system: InLab) -> dict[str, float]:
 
 class Speed(Experiment):
     name, title = "gateway", "Redis clients through the gateway"
-    text = ("Three nodes and TLS everywhere. By default the gateway lets the writes of a connection take effect in "
-            "order, so 50 connections have 50 under way; per-key lets all 800 go at once. Avocado is the native client.")
+    text = ("Three nodes and TLS everywhere. By default the commands of a connection take effect in order, for which "
+            "writes go one after the other and reads are validated. With per-key all 800 go at once. Avocado is the native client.")
     points = {"SET, 50 × 16": ("put", 50, 16), "GET, 50 × 16": ("get", 50, 16),
               "SET, alone": ("put", 1, 1), "GET, alone": ("get", 1, 1)}
     systems = (Gateway, GatewayPerKey, RedisWait16, RedisAlone, Avocado)
@@ -93,7 +95,8 @@ class Speed(Experiment):
 
     def goals(self, data: Figures) -> list[Goal]:
         ours = data[Gateway.name]
-        rivals = (("SET, 50 × 16", RedisWait16.name, 1.0), ("GET, 50 × 16", RedisAlone.name, 0.7))
+        rivals = (("SET, 50 × 16", RedisWait16.name, 1.0), ("SET, 50 × 16", RedisAlone.name, 1.0),
+                  ("GET, 50 × 16", RedisAlone.name, 0.7))
         out = [(f"{x}: gateway / {other}", median_ratio(ours[x], data[other][x]), ">=", bound)
                for x, other, bound in rivals if other in data]
         for x in ("SET, alone", "GET, alone"):

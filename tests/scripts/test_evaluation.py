@@ -19,7 +19,8 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
 import check_docs
-from evaluation import ALL, clusters, durable, enclave, flames, gateway, manual, paging, plots, scale, transactions, transfers, zones
+from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, manual, paging, plots, scale
+from evaluation import transactions, transfers, zones
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
@@ -66,6 +67,9 @@ def made_up(name):
     if name == "gateway":
         at = run(1000) | {"gateway_us": 1, "servers_us": 2, "load_us": 3}
         return {system.name: {x: [at] for x in gateway.Speed.points} for system in gateway.Speed.systems}
+    if name == "gateway_batches":
+        points = (*gateway_batches.Batches.pipelines, *gateway_batches.Batches.rates)
+        return {system.name: {x: [run(1000) | {"least_share": 1}] for x in points} for system in (gateway.Gateway, gateway.RedisAlone)}
     if name == "gateway_idle":
         return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
     if name == "paging":
@@ -147,7 +151,7 @@ class Page(unittest.TestCase):
         self.assertIn("<td>100,000<td>100,000</tr>", page)  # two cores, 20 us an operation
         self.assertIn("<td>1.60 M, by CPU", page)           # 24 cores, 15 us
         self.assertIn("get<td>3.75<td>22.5", page)          # the line through (0.5, 15) and (0.1, 6)
-        self.assertGreaterEqual(len(svgs), len(ALL) - 17)  # which are tables
+        self.assertGreaterEqual(len(svgs), len(ALL) - 18)  # which are tables
         for svg in svgs:
             xml.dom.minidom.parseString(svg)
             self.assertNotIn("nan", svg)
