@@ -226,6 +226,9 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
     s->txn.workers_n = (uint32_t)PICK(p, 4, 6, 8);
     s->txn.keys_n = (uint32_t)PICK(p, 2, 4, 8);
     s->txn.jobs_n = (s->txn.jobs_n + 1) / 2;
+    /* Pipelines write values of more lengths than few_spans has spans for. Then even a read can
+     * lack the room to write one back (STORE-29), so only safety is judged. */
+    s->rmws_may_fail |= s->tight && !s->ballast;
     s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
     s->txn.has_old_client = false;
 }
