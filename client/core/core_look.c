@@ -297,6 +297,13 @@ void core_look_flush(struct core *c)
 
 /* ---- answers ---- */
 
+/* TXN-3: a replica that an intent on an absent key has not reached yet shows that the key is
+ * absent. Only an intent of the asker keeps its state (core_look_at_intent). */
+static bool is_intent_beside_absence(unsigned a, unsigned b)
+{
+    return (a == LOOK_INTENT && b == LOOK_ABSENT) || (a == LOOK_ABSENT && b == LOOK_INTENT);
+}
+
 /* One more says what it holds of the operation's key. */
 static void merge(struct core *c, struct look *l, struct op *o, struct look_item *m, uint8_t place)
 {
@@ -313,6 +320,9 @@ static void merge(struct core *c, struct look *l, struct op *o, struct look_item
         o->look_state = (uint8_t)m->state;
         o->tag = m->tag;
         o->start = place;
+    } else if (o->look_state != m->state && is_intent_beside_absence(o->look_state, m->state)) {
+        o->tag = m->state == LOOK_INTENT ? m->tag : o->tag;
+        o->look_state = LOOK_INTENT;
     } else if (o->look_state != LOOK_ASK &&
                (o->look_state != m->state || tag_compare(o->tag, m->tag) != 0)) {
         o->start = tag_compare(o->tag, m->tag) < 0 ? place : o->start; /* who holds the newest */
