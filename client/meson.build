@@ -20,6 +20,7 @@ client_core_sources = files(
     'core/core_turns.c',
     'txn/txn.c',
     'txn/txn_commit.c',
+    'txn/txn_fence.c',
     'txn/txn_jobs.c',
     'txn/txn_memory.c',
     'txn/txn_progress.c',

@@ -412,7 +412,7 @@ static NOINLINE enum err check_request(const struct core *c, const struct core_r
     };
     size_t value_max = c->config.value_max;
 
-    if (q->op == CLIENT_LOOK) { /* the core's own */
+    if (q->op == CLIENT_LOOK && q->inner == NULL) { /* the core's own, but for fences */
         return ERR_USAGE;
     }
     if (client_op_is_batch(q->op)) {
@@ -466,7 +466,7 @@ static void fill(const struct core *c, struct op *o, const struct core_request *
     o->no_memory_before = c->rpc_counters->no_memory;
     o->user = q->user;
     o->is_read = q->op == CLIENT_GET || q->op == CLIENT_SCAN || q->op == CLIENT_MGET ||
-                 q->op == CLIENT_CLOCK || q->op == CLIENT_VIEW;
+                 q->op == CLIENT_CLOCK || core_op_has_place(q->op);
     o->block = block;
     o->key_len = (uint32_t)q->key.n;
     o->value_len = (uint32_t)q->value.n;

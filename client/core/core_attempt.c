@@ -46,7 +46,7 @@ static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, 
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
-    left &= o->op == CLIENT_VIEW ? bit(o->start) : left;
+    left &= core_op_has_place(o->op) ? bit(o->start) : left;
     if (c->spill) {
         const uint32_t able = core_places_able(c, shard, o->group) & left;
         const uint32_t best = core_speed_prefer(c, able, 1);

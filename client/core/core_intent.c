@@ -220,15 +220,27 @@ void core_helps_fini(struct core *c)
 
 /* ---- waiting ---- */
 
+/* TXN-24. An intent was placed at an age of less than half its patience. So either that has run
+ * out, or our clock is ahead. Then we would be the youngest for good, unless others meet an intent
+ * of ours. */
+static bool seems_stale(const struct core *c, const struct txn_notice *n)
+{
+    const uint64_t day_ns = c->now_ns + c->config.day_offset_ns;
+
+    return n->patience_ms < TXN_PATIENCE_MS_LARGE && day_ns > n->birth &&
+           day_ns - n->birth > 2 * MS * n->patience_ms;
+}
+
 /* TXN-13 */
 static bool goes_first(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
     const struct core_rank *rank = o->inner == NULL ? NULL : o->inner->rank;
     uint64_t birth = rank != NULL ? rank->birth : o->blocked_at_ns + c->config.day_offset_ns;
-    bool is_pressing = (rank != NULL && rank->ticket != 0) ||
+    bool is_pressing = (rank != NULL && (rank->ticket != 0 || rank->is_fenced)) ||
                        c->now_ns - o->blocked_at_ns >= TXN_PATIENCE_MS_MIN * MS;
 
-    return is_pressing && birth < n->birth;
+    return (is_pressing && birth < n->birth) ||
+           (rank != NULL && rank->is_of_proxy && rank->ticket != 0 && seems_stale(c, n));
 }
 
 /* TXN-22 */

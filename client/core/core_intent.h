@@ -12,6 +12,8 @@ struct core_rank {
     uint64_t birth;
     uint64_t ticket;         /* of its own intents; 0: it has none, and so aborts nobody at once */
     uint64_t deadline_at_ns; /* Its operations may last until then, whatever their timeouts. */
+    bool is_of_proxy;        /* TXN-24 */
+    bool is_fenced;          /* It aborts younger ones at once, too (TXN-24). */
     bool is_given_up;        /* Its operations end CONFLICT instead of waiting. */
 };
 
@@ -41,6 +43,12 @@ uint64_t core_birth(struct core *c, uint64_t now_ns);
 bool core_steps_end(const struct core *c);
 bool core_extends_timeouts(const struct core *c);
 unsigned core_plants(const struct core *c);
+
+/* Whether it goes to core_request.place alone. A look does so as a fence (TXN-23). */
+static inline bool core_op_has_place(enum client_op op)
+{
+    return op == CLIENT_VIEW || op == CLIENT_LOOK;
+}
 
 /* A timeout for core_submit, or 0 if the time is over. */
 static inline uint32_t core_ms_until(uint64_t at_ns, uint64_t now_ns)

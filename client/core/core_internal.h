@@ -238,7 +238,7 @@ static inline void core_speed_note_call(struct core *c, const struct op *o,
         took_ns = took_ns > turn_ns ? took_ns - turn_ns : 0;
     }
     if (o->value_len + answer_len <= CORE_TIMED_BYTES && o->op != CLIENT_SCAN &&
-        o->op != CLIENT_VIEW && o->naming != OP_ASKS_CLOCK) {
+        !core_op_has_place(o->op) && o->naming != OP_ASKS_CLOCK) {
         core_speed_note(c, (struct timed){kind, call->place, o->shard, o->group}, took_ns);
     }
 }

@@ -81,9 +81,9 @@ static NOINLINE void route_by_slot(struct core *c, struct op *o)
 
 void core_route(struct core *c, struct op *o)
 {
-    if (client_op_is_batch(o->op)) {                             /* It has named its part. */
-        o->start = o->op == CLIENT_VIEW ? (uint8_t)o->expect_len /* core_request.place */
-                                        : first_place(c, o->group);
+    if (client_op_is_batch(o->op)) {                                 /* It has named its part. */
+        o->start = core_op_has_place(o->op) ? (uint8_t)o->expect_len /* core_request.place */
+                                            : first_place(c, o->group);
     } else if (c->config.shards_n > 1 || c->map.groups_n > 1 || (o->op == CLIENT_RMW && c->spill)) {
         route_by_slot(c, o);
     } else { /* With a single part no key needs hashing. */

@@ -3,6 +3,7 @@
 #include "client/txn/transaction.h"
 
 #include "client/embed.h"
+#include "client/profile.h"
 #include "client/scan/scan.h"
 #include "client/status.h"
 #include "os/clock.h"
@@ -279,6 +280,16 @@ AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
                                       struct avo_txn **ret_txn)
 {
     return transaction_begin(c, flags, false, ret_txn);
+}
+
+void client_txn_await_settling(struct avo_txn *t, uint64_t user)
+{
+    txn_await_settling(t->life, user);
+}
+
+void client_txn_serve_proxy(struct avo_txn *t)
+{
+    txn_serve_proxy(t->life);
 }
 
 AVO_API enum avo_status avo_txn_abort(struct avo_txn *t)

@@ -31,7 +31,15 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .holds_values = after != NULL && after->holds_values,
         .is_small = o->is_small,
         .is_large = after != NULL && after->is_large,
+        .rank.is_of_proxy = after != NULL && after->rank.is_of_proxy,
+        .has_written = after != NULL && (after->has_written || after->writes_n != 0),
     };
+    if (after != NULL && t->rank.is_of_proxy && !t->has_written &&
+        core_steps_end(x->config.core)) { /* TXN-24 */
+        t->holds = false;
+        t->rank.is_fenced = true;
+        txn_fence(after, now_ns);
+    }
     if (t->next != NULL) {
         t->next->at = &t->next;
     }
@@ -66,6 +74,11 @@ void txn_free(struct txn *t)
     txn_mute(t);
     t->is_freed = true;
     txn_advance(t);
+}
+
+void txn_serve_proxy(struct txn *t)
+{
+    t->rank.is_of_proxy = true;
 }
 
 bool txn_has_outcome(const struct txn *t)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commit of a transaction; its states are drawn in txn_internal.h. */
 #include "client/txn/txn_internal.h"
+#include "common/check.h"
 
 static const uint64_t MS = UINT64_C(1000000);
 
@@ -105,7 +106,7 @@ static void succeed(struct txn *t)
 {
     t->is_committed = true;
     end_attempt(t);
-    if (t->keys_n <= TXN_SETTLE_LATER_MAX && !t->is_large) {
+    if ((t->keys_n <= TXN_SETTLE_LATER_MAX || t->rank.is_of_proxy) && !t->is_large) {
         tell_end(t);
     }
 }
@@ -468,6 +469,23 @@ void txn_advance(struct txn *t)
     }
 }
 
+static void promise_end(struct txn *t, uint64_t user)
+{
+    t->end = (struct event){.txn = t, .m = {.kind = TXN_ENDED, .user = user}};
+    t->owes_end = true;
+    t->events_n++;
+    t->txns->promised_n++;
+}
+
+void txn_await_settling(struct txn *t, uint64_t user)
+{
+    CHECK(t->is_committed && t->events_n == 0);
+    promise_end(t, user);
+    if (t->state == TXN_OVER) {
+        tell_end(t);
+    }
+}
+
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
 {
     static const struct job_kind alone = {submit_alone, was_written};
@@ -478,10 +496,7 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
         return t->failure != OK ? t->failure : ERR_USAGE;
     }
     t->deadline_at_ns = txn_deadline_from(t, now_ns);
-    t->end = (struct event){.txn = t, .m = {.kind = TXN_ENDED, .user = user}};
-    t->owes_end = true;
-    t->events_n++;
-    t->txns->promised_n++;
+    promise_end(t, user);
     if (is_alone && t->writes_n == 0) {
         succeed(t);
     } else if (is_alone && !t->keys->has_intent) {

@@ -98,6 +98,7 @@ struct txn {
     uint8_t lacks;
     bool is_read_only, holds, is_muted, is_freed;
     bool is_small, is_large;
+    bool has_written;  /* in a former life */
     bool holds_values; /* A former life has needed a value that it had held without. */
     bool owes_end;     /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
@@ -112,6 +113,7 @@ struct txns {
     struct txn *all;
     struct record *idle, *clearing;
     struct sweep *sweep;
+    struct fence *fences;
     struct job *queue, **queue_end;
     struct event *events, **events_end;
     void *(*map)(size_t n);
@@ -196,6 +198,12 @@ void txn_fail(struct txn *t, enum err why, uint8_t lacks);
 void txn_note_intent(struct txn *t, struct txn_key *k, enum err status);
 /* Goes on while it has no jobs. This frees a transaction that is over and that nobody holds. */
 void txn_advance(struct txn *t);
+
+/* ---- txn_fence.c ---- */
+
+/* Fences the keys that the former life of a reader has named. */
+void txn_fence(const struct txn *former, uint64_t now_ns);
+void txns_fences_fini(struct txns *x);
 
 /* ---- txn_range.c ---- */
 

@@ -57,6 +57,7 @@ void txns_fini(struct txns *x)
         txn_destroy(x->all);
     }
     txns_sweep_fini(x);
+    txns_fences_fini(x);
     free_records(x, x->idle);
     free_records(x, x->clearing);
     heap_free(x->config.heap, x, sizeof(*x));

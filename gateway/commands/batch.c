@@ -175,7 +175,8 @@ static bool may_lock(const struct copy *k)
 {
     const struct copy *other = TAILQ_FIRST(&k->lock->holders);
 
-    if (other != NULL && (other->batch->writes || k->batch->writes)) {
+    if (other != NULL && (other->batch->writes || k->batch->writes) &&
+        !(other->batch->is_settling && k->need == NEED_NOTHING)) {
         return false;
     }
     for (other = TAILQ_FIRST(&k->lock->waiters); other != k; other = TAILQ_NEXT(other, lock_link)) {
@@ -195,7 +196,7 @@ static bool try_to_lock(struct batch *b)
     }
     for (struct copy *k = b->copies; k != NULL; k = k->next) {
         TAILQ_REMOVE(&k->lock->waiters, k, lock_link);
-        TAILQ_INSERT_TAIL(&k->lock->holders, k, lock_link);
+        TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link); /* before those that settle */
     }
     return true;
 }
@@ -226,6 +227,12 @@ void batch_yield(struct batch *b)
     b->is_closed = true;
     TAILQ_INSERT_TAIL(&e->batches, b, link);
     e->are_batches_due = true;
+}
+
+void batch_admit_overwrites(struct batch *b)
+{
+    b->is_settling = true;
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
 }
 
 void batch_unlock(struct batch *b, bool has_store_answered)

@@ -47,6 +47,7 @@ struct batch {
     bool is_closed;   /* no other connection may join */
     bool is_optional; /* each step could have gone to the store by itself */
     bool has_atomic;  /* a step could meet a conflict even by itself */
+    bool is_settling; /* its steps are answered */
 
     struct store_txn txn;
     uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
@@ -82,6 +83,8 @@ bool batch_is_ahead(struct call *c);
 void batch_add(struct session *s, const struct sequence *q);
 /* Lets the batches go first that wait for its keys. Then it begins again. */
 void batch_yield(struct batch *b);
+/* It has committed, and keeps its locks only against batches that read its keys. */
+void batch_admit_overwrites(struct batch *b);
 /* Frees the copies, and lets the batches go on that wait for them. */
 void batch_unlock(struct batch *b, bool has_store_answered);
 void batch_free(struct batch *b);

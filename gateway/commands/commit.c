@@ -8,8 +8,12 @@
 #include "gateway/commands/handlers.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
-/* GW-18: a batch that others keep from committing gives its locks up after so many attempts. */
-enum { TURN_READS = 2, TURN_WRITES = 4 };
+/* A restarted transaction holds or fences its keys (TXN-14, TXN-24). That makes rivals wait, so a
+ * batch first makes attempts without. */
+enum { CONFLICTS_BEFORE_RESTART = 3 };
+/* GW-18: a batch that others keep from committing gives its locks up after so many attempts. A
+ * reader does so before its first fence, which would hold up the writer that took them. */
+enum { TURN = 4, TURN_OF_READER = 2 };
 enum { SHARED_BYTES_MAX = 32 << 20 };
 /* GW-19: a batch is split after so many conflicts while it held its keys. */
 enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
@@ -21,17 +25,10 @@ static bool has_plant(const struct batch *b, enum gateway_plant plant)
     return planted(b->engine->plants, plant);
 }
 
-/* A restarted transaction holds the keys that it reads (TXN-14). That takes two writes for each,
- * and makes rivals wait, so a batch first makes attempts without. */
-static unsigned conflicts_before_holding(const struct batch *b)
-{
-    return b->writes ? 3 : 4;
-}
-
 /* Only a transaction that has had an attempt can be restarted. */
 static bool is_transaction(const struct batch *b)
 {
-    return b->copies_n > 1 || b->conflicts + 1 >= conflicts_before_holding(b);
+    return b->copies_n > 1 || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
 }
 
 /* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
@@ -155,7 +152,7 @@ static bool may_try_again(const struct batch *b, bool can_split)
          * be with writes that had left before it took its locks. */
         return !b->writes && b->conflicts == 1;
     }
-    return !can_split || b->conflicts < conflicts_before_holding(b) + held;
+    return !can_split || !b->writes || b->conflicts < CONFLICTS_BEFORE_RESTART + held;
 }
 
 static void conclude(struct batch *b)
@@ -168,12 +165,11 @@ static void conclude(struct batch *b)
         b->conflicts++;
         if (may_try_again(b, can_split)) {
             if (b->txn.handle != NULL) {
-                ask_txn(b, b->conflicts >= conflicts_before_holding(b) ? ASK_RESTART : ASK_END);
+                ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
             }
             b->failure = AVO_OK;
-            when_answered(b, b->conflicts % (b->writes ? TURN_WRITES : TURN_READS) == 0
-                                 ? batch_yield
-                                 : read_keys);
+            when_answered(b, b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER) ? batch_yield
+                                                                                     : read_keys);
             return;
         }
     } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
@@ -195,7 +191,13 @@ static void conclude(struct batch *b)
         return;
     }
     answer_steps(b);
-    leave(b);
+    if (b->failure == AVO_OK && b->writes && b->copies_n > 1 && b->txn.handle != NULL) {
+        /* A read that meets an intent takes several round trips more than one that waits here. */
+        batch_admit_overwrites(b);
+        b->since_ms = b->engine->now_ms;
+        ask_txn(b, ASK_SETTLED);
+    }
+    when_answered(b, leave);
 }
 
 /* ---- writing ---- */

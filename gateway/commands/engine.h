@@ -55,6 +55,7 @@ struct store_txn {
 enum ask_kind {
     ASK_REQUEST, /* in a transaction: a get, put or delete without condition */
     ASK_COMMIT,
+    ASK_SETTLED, /* after a commit: ends when its intents are gone */
     /* These never fail. */
     ASK_ABORT,   /* makes the gets that are under way end soon */
     ASK_RESTART, /* empties the transaction, which keeps its age */
@@ -136,6 +137,8 @@ struct engine {
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;
+    size_t pipelines_peak; /* the most of the following lately */
+    uint64_t peak_ms;
     size_t pipelines_n;          /* sessions that have had more than one step to do */
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
     uint64_t batches_made;

@@ -13,7 +13,7 @@ TAILQ_HEAD(copies, copy);
 
 struct lock {
     struct lock *next;     /* in its bucket */
-    struct copies holders; /* of one batch that writes, or of any number that only read */
+    struct copies holders; /* one writer or any readers, and then those that settle */
     struct copies waiters;
     uint64_t hash;
     struct bytes key; /* its bytes follow */

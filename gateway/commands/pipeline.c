@@ -8,7 +8,8 @@ enum {
     READS_MIN = 3,
     WRITES_MIN = 4,
     /* What a key costs more in a transaction than in a plain write, as time of the replicas. */
-    KEY_COST_US = 8,
+    KEY_COST_US = 12,
+    PEAK_MS = 100,
     /* A session's window counts in these parts of a step. */
     PARTS = 8,
     READ_BYTES_WANTED = 8 << 20,
@@ -17,8 +18,15 @@ enum {
 
 static void note_pipelining(struct session *s, bool is_pipelining)
 {
-    s->engine->pipelines_n += (size_t)is_pipelining - (size_t)s->is_pipelining;
+    struct engine *e = s->engine;
+
+    e->pipelines_n += (size_t)is_pipelining - (size_t)s->is_pipelining;
     s->is_pipelining = is_pipelining;
+    /* Busy connections are not all here at once: their clients take turns at reading replies. */
+    if (e->pipelines_n >= e->pipelines_peak || e->now_ms - e->peak_ms > PEAK_MS) {
+        e->pipelines_peak = e->pipelines_n;
+        e->peak_ms = e->now_ms;
+    }
 }
 
 void pipeline_add(struct call *c)
@@ -149,7 +157,7 @@ static struct sequence measure(const struct session *s,
  * time. So one is worth its cost unless other pipelines fill the waiting time anyway. */
 static bool are_round_trips_filled(const struct session *s)
 {
-    return (s->engine->pipelines_n - 1) * KEY_COST_US > s->user->round_trip_us;
+    return s->engine->pipelines_peak * KEY_COST_US > s->user->round_trip_us + KEY_COST_US;
 }
 
 static struct sequence choose(const struct session *s)

@@ -190,7 +190,7 @@ static void serve(struct gateway *g, struct event *soon)
 {
     struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
 
-    while (!g->is_ending || g->engine.counters.connections > 0) {
+    while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.n > 0) {
         enum backlog backlog = accounts_backlog(g);
 
         if ((backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding)) && !evtimer_pending(soon, NULL)) {

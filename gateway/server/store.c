@@ -56,6 +56,11 @@ static enum avo_status start_ask(const struct account *a, struct ask *ask)
         return status;
     }
     ask->txn->handle = txn;
+    client_txn_serve_proxy(txn);
+    if (ask->kind == ASK_SETTLED) {
+        client_txn_await_settling(txn, (uintptr_t)ask);
+        return AVO_OK;
+    }
     if (ask->kind == ASK_COMMIT) {
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }

@@ -172,6 +172,7 @@ static void begin_txn(const struct proxy *p, struct store_txn *t)
     if (former != NULL) {
         txn_free(former);
     }
+    txn_serve_proxy(txn);
     t->handle = txn;
 }
 
@@ -183,6 +184,10 @@ static enum err submit_in_txn(const struct proxy *p, const struct ask *a, uint64
 
     if (failure != OK) {
         return failure;
+    }
+    if (a->kind == ASK_SETTLED) {
+        txn_await_settling(txn, user);
+        return OK;
     }
     if (a->kind == ASK_COMMIT) {
         return txn_commit(txn, *p->config.now_ns, user);
@@ -218,7 +223,7 @@ static bool start(struct proxy *p, struct ask *a)
     enum err err = OK;
     bool flies = false;
 
-    if (a->kind != ASK_REQUEST && a->kind != ASK_COMMIT) {
+    if (a->kind > ASK_SETTLED) {
         tidy(p, a);
     } else if (p->engine.now_ms - a->since_ms > p->user.habits.timeout_ms) {
         err = ERR_BUSY;
@@ -234,7 +239,7 @@ static bool start(struct proxy *p, struct ask *a)
             begin_txn(p, a->txn);
         }
         err = submit_in_txn(p, a, user);
-        flies = err == OK && (a->kind == ASK_COMMIT || a->request.op == AVO_GET);
+        flies = err == OK && (a->kind != ASK_REQUEST || a->request.op == AVO_GET);
     }
     STAILQ_REMOVE_HEAD(&p->user.asks, link);
     if (flies) {

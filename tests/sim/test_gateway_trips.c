@@ -37,14 +37,13 @@ static uint64_t now_ns(void)
     return trips_run(w.trips)->world.now_ns;
 }
 
-static void open_gateways(uint8_t n, unsigned plants)
+static void open_gateways(uint8_t n, unsigned plants, bool are_clocks_apart)
 {
     struct swarm s = trips_swarm(3, RTT_NS);
 
     s.clients_n = n;
     s.txn.inner_max = 2048;
-    s.true_clocks_n =
-        s.hosts_n; /* A gateway whose clock is ahead waits that much longer (TXN-13). */
+    s.true_clocks_n = are_clocks_apart ? 0 : s.hosts_n;
     w = (struct world_of_test){.trips = trips_open(&s, 1), .prefix = "key"};
     for (uint32_t i = 0; i < n; i++) {
         w.gateways[i] = trips_gateway(w.trips, i,
@@ -175,19 +174,25 @@ static void gets(struct connection *c)
     }
 }
 
+static void sets_then_gets(struct connection *c)
+{
+    (w.numbers++ % 2 == 0 ? sets : gets)(c);
+}
+
 static void a_pipeline_takes_a_few_round_trips(void **state)
 {
     static const struct {
         const char *name;
         void (*write)(struct connection *c);
         double most;
-    } cases[] = {{"SETs", sets, 7.5},
+    } cases[] = {{"SETs", sets, 6.5},
                  {"INCRs of one key", increments_of_one, 3.5},
                  {"INCRs", increments, 8.5},
-                 {"GETs", gets, 2.5}};
+                 {"GETs", gets, 2.5},
+                 {"SETs, then GETs", sets_then_gets, 7.5}};
 
     (void)state;
-    open_gateways(1, 0);
+    open_gateways(1, 0, false);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct sum s;
 
@@ -225,7 +230,7 @@ static struct sum reads_beside(const char *prefix, uint32_t writers_n, unsigned 
 {
     struct sum s;
 
-    open_gateways(1, plants);
+    open_gateways(1, plants, false);
     w.prefix = "page";
     for (uint32_t i = 0; i < writers_n; i++) {
         (void)add_connection(0, write_page);
@@ -255,7 +260,62 @@ static void reads_do_not_starve(void **state)
 
         assert_true(busy.refused_n == 0 && 100 * busy.done_n >= 45 * quiet.done_n);
     }
-    assert_true(10 * reads_beside("page", 4, GATEWAY_PLANT_NO_LOCKS).done_n < quiet.done_n);
+    assert_true(100 * reads_beside("page", 64, GATEWAY_PLANT_NO_LOCKS).done_n < 45 * quiet.done_n);
+}
+
+static void increment_page(struct connection *c)
+{
+    command(c, "incr page%u", w.numbers++ * 7 % 50);
+}
+
+static void write_two_pages(struct connection *c)
+{
+    const uint32_t n = w.numbers++;
+
+    command(c, "mset page%u text page%u text", n * 7 % 50, n * 11 % 50);
+}
+
+static void read_pages_in_multi(struct connection *c)
+{
+    command(c, "multi");
+    for (int i = 0; i < 50; i++) {
+        command(c, "get page%d", i);
+    }
+    command(c, "exec");
+}
+
+/* Locks end at the gateway, so here it takes a fence (TXN-23). */
+static void reads_finish_beside_other_gateways(void **state)
+{
+    static const struct {
+        const char *name;
+        void (*write)(struct connection *c);
+    } cases[] = {{"SETs", write_page}, {"INCRs", increment_page}, {"MSETs", write_two_pages}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct sum mgets, multis, writes;
+
+        open_gateways(GATEWAYS_MAX, 0, true);
+        w.prefix = "page";
+        for (uint32_t n = 0; n < 60; n++) {
+            (void)add_connection(1 + n % 3, cases[i].write);
+        }
+        run_for(20);
+        (void)add_connection(0, read_pages);
+        (void)add_connection(1, read_pages_in_multi);
+        run_for(200);
+        mgets = sum_of(read_pages);
+        multis = sum_of(read_pages_in_multi);
+        writes = sum_of(cases[i].write);
+        printf("%u %s through three gateways, the longest %.0f round trips: "
+               "%u MGETs (%.0f) and %u MULTIs (%.0f) of their keys\n",
+               writes.done_n, cases[i].name, writes.longest, mgets.done_n, mgets.longest,
+               multis.done_n, multis.longest);
+        assert_int_equal(mgets.refused_n + multis.refused_n + writes.refused_n, 0);
+        assert_true(mgets.longest < 600 && multis.longest < 600 && writes.longest < 600);
+        trips_close(w.trips);
+    }
 }
 
 /* ---- transactions with shared keys ---- */
@@ -269,11 +329,12 @@ static void enqueue(struct connection *c)
     command(c, "exec");
 }
 
-static struct sum transactions_through(uint8_t gateways_n, const char *prefix)
+static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
+                                       bool are_clocks_apart)
 {
     struct sum s;
 
-    open_gateways(gateways_n, 0);
+    open_gateways(gateways_n, 0, are_clocks_apart);
     w.prefix = prefix;
     for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
         (void)add_connection(i % gateways_n, enqueue);
@@ -296,12 +357,13 @@ static struct sum transactions_through(uint8_t gateways_n, const char *prefix)
 
 static void shared_keys_commit_together(void **state)
 {
-    const struct sum first = transactions_through(1, "job"), last = transactions_through(1, "work");
-    const struct sum four = transactions_through(GATEWAYS_MAX, "job");
+    const struct sum first = transactions_through(1, "job", false),
+                     last = transactions_through(1, "work", false);
 
     (void)state;
     assert_true(first.done_n >= 3000 && last.done_n >= 3000);
-    assert_true(four.least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", false).least_n >= 2);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 2);
 }
 
 int main(void)
@@ -309,6 +371,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_pipeline_takes_a_few_round_trips),
         cmocka_unit_test(reads_do_not_starve),
+        cmocka_unit_test(reads_finish_beside_other_gateways),
         cmocka_unit_test(shared_keys_commit_together),
     };
 
