@@ -136,6 +136,10 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     if (q->op != AVO_GET && result.status == AVO_OK) {
         k->cell.version.ts = ++r->writes;
     }
+    if ((q->flags & AVO_NO_VALUE) != 0) {
+        result.value = NULL;
+        result.value_len = 0;
+    }
     result.ttl_ms = (q->flags & AVO_RETURN_TTL) != 0 ? result.ttl_ms : 0;
     return result;
 }

@@ -197,6 +197,7 @@ foreach aimed : [
     ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
     ['gateways', '15', []],
+    ['large', '15', ['stamp-aborts']],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
