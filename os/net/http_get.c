@@ -84,7 +84,7 @@ static void dispatch(const struct http_get_options *o, char *head, struct http_e
     x->path = strsep(&target, "?");
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         refuse(x, 501, "Only GET and HEAD are served.");
-    } else if (o->tls == NULL && !names_loopback(host)) {
+    } else if (o->tls == NULL && !o->takes_any_host && !names_loopback(host)) {
         refuse(x, 421, "Ask under the name localhost, or a loopback address.");
     } else {
         o->handle(o->arg, x);

@@ -33,6 +33,7 @@ struct http_get_options {
     SSL_CTX *tls; /* borrowed; NULL: plain text, for requests that name a loopback host */
     void (*handle)(void *arg, struct http_exchange *x);
     void *arg;
+    bool takes_any_host; /* also in plain text */
 };
 
 /* NULL on failure, with errno. SIGPIPE must be ignored. */

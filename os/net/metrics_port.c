@@ -22,6 +22,7 @@
 struct metrics_port {
     struct http_get *http;
     SSL_CTX *tls;
+    bool is_plain; /* by choice, and so for scrapers anywhere */
     metrics_collect *collect;
     void *arg;
     time_t started_s;
@@ -125,7 +126,7 @@ static bool parse_address(const char *text, struct address *ret)
 static bool open_socket(struct metrics_port *p, struct event_base *base, struct address *a,
                         enum metrics_daemon daemon)
 {
-    const struct http_get_options o = {&a->any, sizeof(a->v6), p->tls, on_request, p};
+    const struct http_get_options o = {&a->any, sizeof(a->v6), p->tls, on_request, p, p->is_plain};
     unsigned first = ntohs(a->v4.sin_port) + (unsigned)daemon;
 
     for (unsigned i = 0; i < (daemon == METRICS_NODE ? CLUSTER_MAX : 1); i++) {
@@ -172,7 +173,8 @@ struct metrics_port *metrics_port_open(struct event_base *base, enum metrics_dae
     if (p == NULL) {
         return NULL;
     }
-    *p = (struct metrics_port){.collect = collect, .arg = arg, .started_s = time(NULL)};
+    *p = (struct metrics_port){
+        .is_plain = is_plain, .collect = collect, .arg = arg, .started_s = time(NULL)};
     if ((has_tls && !open_tls(p, folder)) || !open_socket(p, base, &a, daemon)) {
         metrics_port_close(p);
         return NULL;

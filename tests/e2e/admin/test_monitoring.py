@@ -75,6 +75,11 @@ class Ports(Case):
                     tls.load_cert_chain(folder / f"{name}.crt", folder / f"{name}.key")
                 self.assertEqual(get(port + NODE, "/metrics", tls)[0], status, name)
 
+    def test_plain_http_by_choice_serves_under_any_name(self):
+        port = free_ports(4)
+        with Cluster(nodes=1, env={"AVOCADO_METRICS": f"0.0.0.0:{port}", "AVOCADO_METRICS_TLS": "none"}):
+            self.assertEqual(get(port + NODE, "/metrics", Host="10.244.0.2:9473")[0], 200)
+
     def test_a_bad_setting_is_logged_and_stops_nothing(self):
         taken = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
         for value, words in ("0.0.0.0:9470", "not on loopback"), ("94x", "neither PORT"), (taken, "cannot listen"):
