@@ -339,6 +339,7 @@ static struct sum transactions_through(uint8_t gateways_n, const char *prefix,
     for (uint32_t i = 0; i < CONNECTIONS_MAX; i++) {
         (void)add_connection(i % gateways_n, enqueue);
     }
+    run_for(100); /* Gateways learn of each other's clocks. */
     run_for(300);
     s = sum_of(enqueue);
     printf("MULTI with a key %s:N and two shared ones through %u gateways: %u in 300 round trips, "
@@ -362,8 +363,8 @@ static void shared_keys_commit_together(void **state)
 
     (void)state;
     assert_true(first.done_n >= 3000 && last.done_n >= 3000);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", false).least_n >= 2);
-    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 2);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", false).least_n >= 3);
+    assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 3);
 }
 
 int main(void)
