@@ -52,7 +52,6 @@ struct session {
     struct engine *engine;
     LIST_ENTRY(session) link;
     TAILQ_ENTRY(session) woken_link;
-    bool is_woken;
     uint64_t id, began_ms, heard_ms, replied_ms;
 
     struct user *user;      /* NULL: not logged in */
@@ -66,7 +65,7 @@ struct session {
     struct buffer input;
     struct blocks read_ahead; /* behind `input`, while there is no room for more calls */
     struct resp_parser parser;
-    bool has_input_ended, is_stopped;
+    bool has_input_ended, is_stopped, is_woken, is_pipelining;
     uint64_t received;      /* bytes, ever */
     uint64_t doomed_up_to;  /* GW-7: commands within so many bytes do not reach the store */
     const char *last_words; /* GW-9: no command reaches the store any more, and this is why */
@@ -80,7 +79,6 @@ struct session {
     struct steps ready;        /* dispatched, and not yet running (batch.h) */
     size_t steps_n, running_n; /* ready or running; running */
     size_t window;             /* pipeline.c; 0: the largest */
-    bool is_pipelining;
 
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */
