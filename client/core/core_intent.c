@@ -9,6 +9,7 @@
 
 static const uint64_t MS = UINT64_C(1000000);
 static const uint64_t POLL_NS_MIN = 100000, POLL_NS_MAX = 16000000;
+static const uint64_t HEARTBEATS_NS_MAX = UINT64_C(50000000000);
 static const uint64_t BIRTH_MAX = UINT64_C(1) << 62; /* the year 2116 */
 
 struct help {
@@ -249,6 +250,21 @@ static bool has_heartbeats(const struct core *c, const struct txn_notice *n)
     return n->patience_ms == TXN_PATIENCE_MS_LARGE && c->names_all;
 }
 
+/* Heartbeats count only for so long, or their sender could block a key for good. An operation with
+ * a short timeout goes on where the one before it has given up. */
+static bool heeds_heartbeats(struct core *c, const struct op *o, const struct txn_notice *n)
+{
+    struct first_wait *first = &c->first_waits[n->ticket / 2 % CORE_OUTCOMES];
+
+    if (!has_heartbeats(c, n)) {
+        return false;
+    }
+    if (first->ticket != n->ticket) {
+        *first = (struct first_wait){n->ticket, o->blocked_at_ns};
+    }
+    return c->now_ns - first->at_ns < HEARTBEATS_NS_MAX;
+}
+
 /* No operation spends more than a third of its time on an intent whose owner shows no progress. */
 static bool has_waited(const struct core *c, const struct op *o, const struct txn_notice *n)
 {
@@ -329,7 +345,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
     }
     is_first = is_known(c, &n) || goes_first(c, o, &n);
     if (!(is_first || has_waited(c, o, &n)) ||
-        !begin_help(c, o, &n, key, !is_first && has_heartbeats(c, &n))) {
+        !begin_help(c, o, &n, key, !is_first && heeds_heartbeats(c, o, &n))) {
         poll_later(c, o, &n);
     }
 }

@@ -46,12 +46,17 @@ struct part_names {
     struct lanes lanes[2]; /* for single writes, and for multi-puts */
 };
 
-enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 64 };
+enum { CORE_OUTCOMES = 16, CORE_HELPS_MAX = 256 };
 
 /* Of another's transaction. The proof is 0 if its record has gone. */
 struct outcome {
     uint64_t record, ticket, proof;
     uint32_t number;
+};
+
+/* When this client first waited for a large transaction (TXN-22). */
+struct first_wait {
+    uint64_t ticket, at_ns;
 };
 
 struct core {
@@ -81,6 +86,7 @@ struct core {
     uint32_t in_flight, inner_n, helps_n;
     uint64_t last_birth;
     struct outcome outcomes[CORE_OUTCOMES];
+    struct first_wait first_waits[CORE_OUTCOMES];
     struct core_wait last_wait;
     struct lent *lent;
     uint32_t lent_n;

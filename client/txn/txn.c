@@ -29,12 +29,13 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .is_read_only = o->is_read_only,
         .holds = after != NULL && !o->is_read_only,
         .holds_values = after != NULL && after->holds_values,
+        .lacks_proofs = after != NULL && after->lacks_proofs,
         .is_small = o->is_small,
         .is_large = after != NULL && after->is_large,
         .rank.is_of_proxy = after != NULL && after->rank.is_of_proxy,
         .has_written = after != NULL && (after->has_written || after->writes_n != 0),
     };
-    if (after != NULL && t->rank.is_of_proxy && !t->has_written &&
+    if (after != NULL && t->rank.is_of_proxy && !t->has_written && !t->lacks_proofs &&
         core_steps_end(x->config.core)) { /* TXN-24 */
         t->holds = false;
         t->rank.is_fenced = true;

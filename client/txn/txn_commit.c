@@ -6,7 +6,7 @@
 static const uint64_t MS = UINT64_C(1000000);
 
 /* TXN-8: keys that come and go all the time are a conflict in the end. */
-enum { VALIDATIONS_MAX = 8 };
+enum { VALIDATIONS_MAX = 8, LARGE_VALIDATIONS_MAX = 3 };
 
 /* TXN-13: an intent stands for about so many round trips. */
 enum { COMMIT_TRIPS = 8 };
@@ -364,7 +364,8 @@ static void conclude_validation(struct txn *t)
     } else if (!txn_ranges_hold(t)) {
         txn_fail(t, ERR_CONFLICT, 0);
     } else if (t->is_unproven && !txn_has_plant(t, CORE_PLANT_TXN_ABSENCE)) {
-        if (++t->validations_n == VALIDATIONS_MAX) {
+        if (++t->validations_n == (t->is_large ? LARGE_VALIDATIONS_MAX : VALIDATIONS_MAX)) {
+            t->lacks_proofs = true;
             txn_fail(t, ERR_CONFLICT, 0);
         } else {
             validate(t);

@@ -99,6 +99,7 @@ struct txn {
     bool is_read_only, holds, is_muted, is_freed;
     bool is_small, is_large;
     bool has_written;  /* in a former life */
+    bool lacks_proofs; /* A life has run out of validations. Only holds help then (TXN-8). */
     bool holds_values; /* A former life has needed a value that it had held without. */
     bool owes_end;     /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */

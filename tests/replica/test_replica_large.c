@@ -17,6 +17,7 @@ static struct world *w;
 static struct user *owner, *other;
 static const uint8_t big[SMALL_VALUE_MAX];
 static size_t mapped_bytes;
+static uint32_t slow_keys;
 
 static void *map(size_t n)
 {
@@ -92,6 +93,7 @@ static int set_up(void **state)
 {
     (void)state;
     w = world_open(8 << 20);
+    slow_keys = SLOW_KEYS;
     open_users(LEVEL_0_3);
     return 0;
 }
@@ -178,7 +180,7 @@ static enum err commit_slowly(struct user *reader)
     struct txn_event e;
 
     txns_scale(owner->txns, 2, 50 * MS);
-    (void)start_commit(write_keys(owner, SLOW_KEYS, text("v")));
+    (void)start_commit(write_keys(owner, slow_keys, text("v")));
     while (!txns_take(owner->txns, &e)) {
         if (reader != NULL &&
             (core_in_flight(reader->core) == 0 || core_take(reader->core, &done))) {
@@ -195,7 +197,7 @@ static enum err commit_slowly(struct user *reader)
     while (reader != NULL && !core_take(reader->core, &done)) {
         world_hop(w);
     }
-    assert_int_equal(count(), e.status == OK ? SLOW_KEYS : 0);
+    assert_int_equal(count(), e.status == OK ? slow_keys : 0);
     return e.status;
 }
 
@@ -215,6 +217,16 @@ static void readers_wait_while_there_are_heartbeats(void **state)
     assert_int_equal(commit_slowly(other), ERR_CONFLICT);
     core_plant(owner->core, 0);
     assert_int_equal(commit_slowly(other), OK);
+}
+
+static void heartbeats_do_not_block_a_reader_for_good(void **state)
+{
+    const uint64_t began_ns = w->c.now_ns;
+
+    (void)state;
+    slow_keys = 20 * SLOW_KEYS;
+    assert_int_equal(commit_slowly(other), ERR_CONFLICT);
+    assert_true(w->c.now_ns - began_ns > 50000 * MS);
 }
 
 static void level_1_has_no_heartbeats(void **state)
@@ -362,6 +374,7 @@ int main(void)
         TEST(a_full_store_has_its_memory_back_with_the_answer),
         TEST(the_timeout_counts_from_the_last_progress),
         TEST(readers_wait_while_there_are_heartbeats),
+        TEST(heartbeats_do_not_block_a_reader_for_good),
         TEST(level_1_has_no_heartbeats),
         TEST(without_a_majority_it_ends_after_one_timeout),
         TEST(a_scan_removes_the_intents_of_a_dead_owner),

@@ -5,6 +5,7 @@ import ctypes
 import importlib
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import BUILD, OK, ROOT, total
 from gateway import Gateway, GatewayCase, request
@@ -38,6 +39,15 @@ class Large(GatewayCase):
         replies = [r.reply() for _ in range(KEYS + 2)]
         self.assertTrue(replies[-1] == [len(value) + 1 for value in data.values()])
         self.assertEqual([r("DEL", *data), r("EXISTS", *data)], [KEYS, 0])
+
+    def test_absent_keys_are_read_while_tombstones_are_collected(self):
+        """TXN-8"""
+        churner = self.connect()
+        with ThreadPoolExecutor(1) as pool:
+            found = pool.submit(self.redis, "EXISTS", *rows("absent"))
+            while not found.done():
+                self.assertEqual([churner("SET", "churn", 1), churner("DEL", "churn")], ["OK", 1])
+        self.assertEqual(found.result(), 0)
 
     def test_commands_that_need_no_values_fetch_none(self):
         def sent():
