@@ -301,7 +301,7 @@ static void retire_calls(struct session *s)
 {
     struct call *c;
 
-    while (s->started_n > 0 && (c = STAILQ_FIRST(&s->calls))->is_done) {
+    while ((c = STAILQ_FIRST(&s->calls)) != NULL && s->started_n > 0 && c->is_done) {
         STAILQ_REMOVE_HEAD(&s->calls, link);
         s->started_n--;
         s->calls_n--;
