@@ -3,6 +3,7 @@
 
 #include "trusted/https/https.h"
 #include "trusted/pki/pki_cert.h"
+#include "trusted/pki/pki_link.h"
 
 #include <openssl/pem.h>
 
@@ -69,14 +70,17 @@ RESULT cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, str
                            .ctx = SSL_CTX_new(TLS_server_method()),
                            .ca_pem = strdup(cas_ca_pem(c)),
                            .renewed_s = now_s};
-    bool good = cert != NULL && next.ctx != NULL && next.ca_pem != NULL &&
+    STACK_OF(X509) *links = pki_links_read(cas_ca_pem(c)); /* CAS-44 */
+    bool good = cert != NULL && links != NULL && next.ctx != NULL && next.ca_pem != NULL &&
                 SSL_CTX_set_min_proto_version(next.ctx, TLS1_3_VERSION) == 1 &&
                 SSL_CTX_use_certificate(next.ctx, cert) == 1 &&
                 SSL_CTX_use_PrivateKey(next.ctx, key) == 1 &&
+                SSL_CTX_set1_chain(next.ctx, links) == 1 &&
                 SSL_CTX_set_num_tickets(next.ctx, 0) == 1 &&
                 (t->name == NULL || (next.named = certify(c, t->name, key, now_s, why)) != NULL) &&
                 https_key_hash(cert, next.key_hash) == OK;
 
+    pki_links_free(links);
     X509_free(cert);
     EVP_PKEY_free(key);
     if (!good) {

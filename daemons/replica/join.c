@@ -291,7 +291,10 @@ RESULT join_cas(const struct join_options *o, struct join *ret, struct explain *
     ret->cas = p.cas;
     ret->cas.ca_pem = NULL;
     ret->cas.ret_is_occupied = NULL;
-    ret->ca_pem = ca;
+    /* From here on the CAs are those that the CAS has named: --cas-ca may be a retired one. */
+    ret->ca_pem = strndup((const char *)ret->config.ca_pem.p, ret->config.ca_pem.n);
+    ret->ca_pem = ret->ca_pem == NULL ? ca : ret->ca_pem;
+    file_free(ret->ca_pem == ca ? NULL : ca, ca_n);
     ret->ca_file = o->cas_ca;
     ret->key = key;
     return OK;

@@ -223,7 +223,9 @@ static enum err judge_peer(const struct call *c, struct https_answer *to)
         return OK;
     }
     ctx = X509_STORE_CTX_new();
-    if (ctx == NULL || X509_STORE_CTX_init(ctx, SSL_CTX_get_cert_store(c->ctx), cert, NULL) != 1) {
+    /* CAS-44: its chain has the links from former CAs to the present one. */
+    if (ctx == NULL || X509_STORE_CTX_init(ctx, SSL_CTX_get_cert_store(c->ctx), cert,
+                                           SSL_get_peer_cert_chain(c->ssl)) != 1) {
         good = false;
     } else {
         /* CTL-15: the CAS's key is as safe as the CA's, which lies beside it. */
