@@ -176,14 +176,76 @@ static void test_other_ca(void **state)
     net_close(n);
 }
 
+static struct identity *identity_under(const struct pki_pair *ca, const char *trusted,
+                                       struct identity_name name)
+{
+    struct identity *id = NULL;
+    struct pki_pair pair = {0};
+    struct explain why;
+
+    assert_int_equal(pki_issue(ca, &name, NOW_S, 365, &pair, &why), OK);
+    assert_int_equal(identity_from_pem(trusted, pair.cert_pem, pair.key_pem, NOW_S, &id, &why), OK);
+    pki_pair_free(&pair);
+    return id;
+}
+
+static void renew(struct net *n, int node, const struct pki_pair *ca, const char *trusted)
+{
+    struct identity *id = identity_under(ca, trusted, fixture_replica(&n->cluster, (unsigned)node));
+
+    assert_int_equal(control_set_identity(n->nodes[node], n->now_ns, id), OK);
+    identity_free(n->ids[node]);
+    n->ids[node] = id;
+    net_pass(n, 10 * NET_MS);
+}
+
+/* CTL-18. Node 0, which dials the others, plays a thief of the CA's key: it never renews. */
+static void test_a_retired_ca_loses_its_sessions(void **state)
+{
+    struct net *n = mesh();
+    struct pki_pair next = fixture_ca();
+    struct identity *ids[2];
+    struct net_conn *clients[2];
+    char *both = NULL;
+
+    (void)state;
+    assert_true(asprintf(&both, "%s%s", next.cert_pem, n->ca.cert_pem) > 0);
+    renew(n, 1, &next, both);
+    renew(n, 2, &next, both);
+    for (int i = 0; i < 2; i++) {
+        struct dialer_config k;
+
+        ids[i] = identity_under(i == 0 ? &n->ca : &next, both, fixture_client(&n->cluster, "web"));
+        k = net_client(n, ids[i], 1);
+        clients[i] = net_dial(n, &k, 1);
+    }
+    net_run(n);
+    assert_true(dialer_ready(clients[0]->client));
+    renew(n, 1, &next, next.cert_pem);
+    renew(n, 2, &next, next.cert_pem);
+    assert_int_equal(clients[0]->client_err, ERR_AUTH);
+    for (int s = 0; s < 11; s++) {
+        net_pass(n, 1000 * NET_MS);
+        assert_non_null(net_session(n, 1, 2, 0));
+    }
+    assert_int_equal(net_member_sessions(n, 0), 0);
+    assert_int_equal(net_member_sessions(n, 1), 2);
+    assert_int_equal(clients[1]->client_err, OK);
+    for (int i = 0; i < 2; i++) {
+        net_hang_up(n, clients[i]);
+        identity_free(ids[i]);
+    }
+    pki_pair_free(&next);
+    free(both);
+    net_close(n);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_other_ca),
-        cmocka_unit_test(test_spreads),
-        cmocka_unit_test(test_spreads_from_the_last_at_once),
-        cmocka_unit_test(test_refused),
-        cmocka_unit_test(test_fenced),
+        cmocka_unit_test(test_other_ca), cmocka_unit_test(test_a_retired_ca_loses_its_sessions),
+        cmocka_unit_test(test_spreads),  cmocka_unit_test(test_spreads_from_the_last_at_once),
+        cmocka_unit_test(test_refused),  cmocka_unit_test(test_fenced),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -129,7 +129,7 @@ static void tell_dialers(struct control *c)
     }
 }
 
-static void tell_clients(struct control *c)
+void control_tell_clients(struct control *c)
 {
     for (uint32_t i = 0; i < c->streams_end; i++) {
         struct stream *s = c->streams[i];
@@ -222,7 +222,7 @@ RESULT control_configure(struct control *c, uint64_t now_ns, struct bytes text, 
     control_say(c, "configuration epoch %llu is in force here: %u members, %d vote",
                 (unsigned long long)next.epoch, next.members_n,
                 __builtin_popcount(cluster_voters(&next)));
-    tell_clients(c);
+    control_tell_clients(c);
     control_tick(c, now_ns); /* dials what is to be dialed */
     return OK;
 }

@@ -70,6 +70,7 @@ struct stream {
     bool owes_report;
     bool is_watcher; /* a client that wants no sessions, CTL-9 */
     bool is_former;  /* the next one with this member stands; ends at due_at_ns */
+    bool is_doubted; /* of a member, and made under a CA that is retired; likewise */
     uint8_t member;  /* the other end's place; NO_MEMBER while unknown, and for clients */
     enum control_role role;
     uint64_t opened_serial; /* grows from stream to stream */
@@ -208,6 +209,7 @@ RESULT control_meet_members(struct control *c, struct explain *why);
 RESULT control_check_level(const struct cluster *cluster, struct explain *why);
 /* The configuration in force, to the other end of an accepted stream. */
 void control_tell_config(struct control *c, struct stream *s);
+void control_tell_clients(struct control *c);
 /* A CONFIG message came. */
 void control_on_config(struct control *c, struct stream *s, const struct control_message *m);
 

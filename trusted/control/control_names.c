@@ -5,7 +5,12 @@
 #include "common/check.h"
 #include "trusted/control/identity_internal.h"
 
+#include <openssl/err.h>
+
 #include <stdlib.h>
+
+/* For the members to replace their streams, which takes milliseconds once both have the news. */
+static const uint64_t DOUBTED_NS = UINT64_C(10000000000);
 
 /* One process has one incarnation, so that is who it is. The epoch only says when that began, or
  * when the certificate was renewed; it ends nobody's name. */
@@ -30,8 +35,65 @@ const struct identity *control_identity(const struct control *c)
     return c->c.identity;
 }
 
+static X509_STORE *anchors_of(const struct identity *id)
+{
+    return SSL_CTX_get_cert_store(identity_ssl_ctx(id));
+}
+
+static bool is_trusted(const struct identity *id, X509 *cert)
+{
+    X509_STORE_CTX *ctx = X509_STORE_CTX_new();
+    bool is = ctx != NULL && X509_STORE_CTX_init(ctx, anchors_of(id), cert, NULL) == 1 &&
+              X509_verify_cert(ctx) == 1;
+
+    X509_STORE_CTX_free(ctx);
+    ERR_clear_error();
+    return is;
+}
+
+static bool has_lost_anchor(const struct identity *now, const struct identity *former)
+{
+    STACK_OF(X509) *all = X509_STORE_get1_all_certs(anchors_of(former));
+    bool has = all == NULL;
+
+    for (int i = 0; i < sk_X509_num(all); i++) {
+        has = has || !is_trusted(now, sk_X509_value(all, i));
+    }
+    sk_X509_pop_free(all, X509_free);
+    return has;
+}
+
+/* CTL-18: nothing that the retired CA has vouched for goes on. Members first make new streams, as
+ * they do for new keys (CTL-17), so that no operation fails. */
+static void end_streams_of_retired_ca(struct control *c)
+{
+    for (uint32_t i = 0; i < c->streams_end; i++) {
+        struct stream *s = c->streams[i];
+
+        if (s == NULL || s->phase == STREAM_CLOSING || s->is_former) {
+            continue;
+        }
+        if (s->phase == STREAM_OPENING) { /* Its handshake still has the former anchors. */
+            control_end(c, s);
+        } else if (!s->is_dialed && is_trusted(c->c.identity, tls_peer_certificate(s->tls))) {
+            continue;
+        } else if (s->member == NO_MEMBER) {
+            control_refuse(c, s, ERR_AUTH,
+                           "its certificate is of a retired CA; connect again with a renewed one");
+        } else {
+            s->is_doubted = true;
+            control_due(c, s, c->now_ns + DOUBTED_NS);
+        }
+    }
+    for (uint32_t i = c->self + 1U; i < c->cluster.members_n; i++) {
+        c->members[i].dial_at_ns = c->now_ns;
+    }
+}
+
 RESULT control_set_identity(struct control *c, uint64_t now_ns, const struct identity *id)
 {
+    const struct identity *former = c->c.identity;
+
     control_set_time(c, now_ns);
     if (!is_same_member(identity_self(id), identity_self(c->c.identity))) {
         return ERR_POLICY;
@@ -39,6 +101,9 @@ RESULT control_set_identity(struct control *c, uint64_t now_ns, const struct ide
     c->first_s = identity_loaded_at_s(id); /* CTL-15: the time that came with it */
     c->first_ns = c->now_ns;
     c->c.identity = id;
+    if (has_lost_anchor(id, former)) {
+        end_streams_of_retired_ca(c);
+    }
     return OK;
 }
 
@@ -54,8 +119,13 @@ void control_set_trust(struct control *c, struct bytes ca_pem, struct bytes text
     c->ca_pem_n = ca_pem.n;
     if (text.n == c->config_n && memcmp(text.p, c->config, text.n) == 0 && sig.n > 0 &&
         sig.n <= sizeof(c->config_sig)) {
+        const bool is_new = sig.n != c->config_sig_n || memcmp(c->config_sig, sig.p, sig.n) != 0;
+
         memcpy(c->config_sig, sig.p, sig.n);
         c->config_sig_n = sig.n;
+        if (is_new) { /* CTL-18: the signature tells clients which CA issues. */
+            control_tell_clients(c);
+        }
     }
 }
 

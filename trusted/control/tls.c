@@ -323,6 +323,12 @@ const struct identity_name *tls_peer(const struct tls *t)
     return &t->peer;
 }
 
+X509 *tls_peer_certificate(const struct tls *t)
+{
+    CHECK(t->is_ready);
+    return SSL_get0_peer_certificate(t->ssl);
+}
+
 uint64_t tls_peer_until(const struct tls *t)
 {
     CHECK(t->is_ready);

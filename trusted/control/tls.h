@@ -38,6 +38,7 @@ bool tls_ready(const struct tls *t);
  * valid when ready. */
 const struct identity_name *tls_peer(const struct tls *t);
 uint64_t tls_peer_until(const struct tls *t);
+X509 *tls_peer_certificate(const struct tls *t); /* borrowed; valid when ready */
 /* The newest level that both ends know (LVL-7); valid when ready. */
 uint32_t tls_level(const struct tls *t);
 
