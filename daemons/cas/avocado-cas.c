@@ -406,6 +406,8 @@ static enum err start(const struct options *o, struct cas_home *home, struct exp
 
 static enum err run(const struct options *o, struct cas_home *home, struct explain *why)
 {
+    enum err err;
+
     TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
     TRY(start(o, home, why));
     if (home->recovery != NULL) {
@@ -417,7 +419,10 @@ static enum err run(const struct options *o, struct cas_home *home, struct expla
         cas_home_close(home);
         TRY(cas_home_open(home, why));
     }
-    return serve(o, home, why);
+    while ((err = serve(o, home, why)) == ERR_EPOCH) {
+        TRY(cas_home_rejoin(home, why));
+    }
+    return err;
 }
 
 int main(int argc, char **argv)

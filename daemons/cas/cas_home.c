@@ -147,6 +147,8 @@ static enum err take_root(void *home, const struct secret *root, struct cas_stor
     struct cas_home *h = home;
     enum err err;
 
+    cas_store_close(h->store); /* under a superseded key */
+    h->store = NULL;
     err = open_store(h, root, false, why);
     if (err != OK && err != ERR_BUSY) {
         TRY(set_aside(h, "", why));
@@ -312,6 +314,23 @@ RESULT cas_home_open(struct cas_home *h, struct explain *why)
     TRY(cas_load(h->store, &h->cas, why));
     cas_home_introduce(h);
     return cas_is_shared(h->cas) ? OK : cas_store_check_age(h->store, why);
+}
+
+RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)
+{
+    struct https_peer others;
+
+    cas_home_close(h);
+    h->published = 0;
+    if (!find_others(h, &others)) {
+        explain(why, "the other members have a new root key, which takes --evidence and --ca-out "
+                     "to fetch; start this one with both");
+        return ERR_USAGE;
+    }
+    node_log("info", "the other members have a new root key; asking them for it");
+    TRY(join(h, &others, why));
+    cas_home_close(h);
+    return cas_home_open(h, why);
 }
 
 void cas_home_close(struct cas_home *h)

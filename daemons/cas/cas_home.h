@@ -35,6 +35,8 @@ bool cas_home_has(const struct cas_home *h, const char *suffix);
 RESULT cas_home_open(struct cas_home *h, struct explain *why);
 /* Tells h->cas who it is. */
 void cas_home_introduce(struct cas_home *h);
+/* QRM-28: fetches the present root key with evidence, and opens an empty state under it. */
+RESULT cas_home_rejoin(struct cas_home *h, struct explain *why);
 void cas_home_close(struct cas_home *h);
 
 /* Keeps the pack and the addresses of the members up to date. */

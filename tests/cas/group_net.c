@@ -95,7 +95,8 @@ void net_start(struct member *m)
     if (m->group != NULL) {
         return;
     }
-    CHECK(cas_store_open_any_age(&o, NULL, &m->store, &why) == OK);
+    CHECK(cas_store_open_any_age(&o, o.create && m->has_root ? &m->root : NULL, &m->store, &why) ==
+          OK);
     m->cas = o.create ? cas_blank(m->store) : NULL;
     CHECK(o.create || cas_load(m->store, &m->cas, &why) == OK);
     cas_set_self(m->cas, &m->self);

@@ -19,6 +19,8 @@ struct member {
     struct cas *cas;
     struct cas_group *group; /* NULL: it does not run */
     enum err fate;
+    struct secret root; /* of a blank state; otherwise that is the seal key */
+    bool has_root;
     unsigned side; /* members reach those on their own side */
 };
 

@@ -116,6 +116,9 @@ static enum err found(struct cas *c, const struct cas_founding *f, struct explai
     cas_clock_put(&b, &c->clock);
     if (c->pack != NULL) {
         cas_batch_put(&b, "meta", "pack", json_incref(c->pack));
+        c->keys = json_object();
+        cas_keys_set_recipients(c->keys, f->holders_pem, f->holders_needed);
+        cas_batch_put(&b, "meta", "keys", json_incref(c->keys));
     }
     cas_batch_put(&b, "meta", "owner", json_pack("{s:s}", "key", hex));
     cas_strictest_take(&c->strictest, c->policy);
@@ -179,6 +182,8 @@ static void release(struct cas *c)
     free(c->ca_bundle);
     cas_secret_free(c->policy_text);
     json_decref(c->annex);
+    json_decref(c->keys);
+    json_decref(c->issued);
     json_decref(c->platform);
     json_decref(c->seat_zones);
     free(c->cluster_text);
@@ -335,6 +340,9 @@ static const struct route {
     {"GET", "/v1/members", cas_on_members},
     {"POST", "/v1/member", cas_on_member},
     {"POST", "/v1/ca", cas_on_ca},
+    {"GET", "/v1/keys", cas_on_keys},
+    {"POST", "/v1/owner", cas_on_owner},
+    {"POST", "/v1/root", cas_on_root},
     {"GET", "/v1/policy", cas_on_policy_text},
     {"POST", "/v1/level", cas_on_level},
     {"GET", "/v1/ready", cas_on_health},
@@ -348,6 +356,7 @@ static const struct route {
     {"POST", "/v1/seat-files", cas_on_seat_files},
     {"POST", "/v1/unseat", cas_on_unseat},
     {"POST", "/v1/holders", cas_on_holders},
+    {"GET", "/v1/holders", cas_on_recipients},
     {"POST", "/v1/restart", cas_on_restart},
     {"POST", "/v1/programs", cas_on_programs},
     {"POST", "/v1/journal", cas_on_journal},
@@ -409,6 +418,7 @@ void cas_handle(struct cas *c, const struct cas_request *r, struct cas_response 
                      : json_loadb((const char *)r->body.p, r->body.n, JSON_REJECT_DUPLICATES, NULL);
     }
     if (cas_missed_check(&t)) {
+        cas_root_advance(&t); /* of an order that a crash has interrupted */
         dispatch(&t);
     }
     if (!c->broken && ret->status == 200) {

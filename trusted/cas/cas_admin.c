@@ -70,10 +70,12 @@ EVP_PKEY *cas_read_key(struct cas_turn *t)
 /* A new certificate, for a new key, for the name that the present one has. */
 void cas_on_renew(struct cas_turn *t)
 {
-    struct identity_name name = t->name;
+    struct identity_name name;
     EVP_PKEY *key = NULL;
     json_t *body = NULL;
 
+    cas_issued_recognize(t);
+    name = t->name;
     if (!cas_is_current(t) || (key = cas_read_key(t)) == NULL) {
         return;
     }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The cluster's CA and the one that follows it: CAS-41. */
+/* The cluster's CA and the one that follows it: CAS-41, CAS-43, CAS-44. */
 #include "common/decimal.h"
 #include "trusted/cas/cas_internal.h"
+#include "trusted/pki/pki_link.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -21,8 +22,17 @@ bool cas_ca_set_bundle(struct cas *c)
 {
     const char *other = c->ca_other.cert_pem == NULL ? "" : c->ca_other.cert_pem;
     char *text = NULL;
+    size_t i, n = 0;
+    FILE *f = open_memstream(&text, &n);
+    bool good = f != NULL && fprintf(f, "%s%s", c->ca.cert_pem, other) > 0;
+    const json_t *former;
 
-    if (asprintf(&text, "%s%s", c->ca.cert_pem, other) < 0) {
+    json_array_foreach(json_object_get(c->keys, "former_cas"), i, former)
+    {
+        good = good && fputs(field_text(former, "link"), f) >= 0;
+    }
+    if (f == NULL || fclose(f) != 0 || !good) {
+        free(text);
         return false;
     }
     free(c->ca_bundle);
@@ -73,106 +83,6 @@ void cas_ca_put(struct cas_batch *b, const struct pki_pair *ca, const struct pki
                                   other->key_pem == NULL ? "" : other->key_pem));
 }
 
-/* A member says, with its certificate, which step it has taken. */
-void cas_ca_heard(struct cas_turn *t)
-{
-    const char *at = strstr(t->r->query, "ca=");
-    uint64_t step = decimal_after(at, "ca=");
-    struct cas *c = t->c;
-
-    struct cas_claim *claim =
-        t->name.role == ROLE_REPLICA ? cas_find_claim(c, t->name.incarnation) : NULL;
-    struct cas_claim next;
-    struct cas_batch b;
-
-    if (claim == NULL || step != c->ca_step.n || claim->ca_step == step) {
-        return;
-    }
-    next = *claim;
-    next.ca_step = step;
-    cas_batch_start(c, &b);
-    cas_put_claim(&b, &next);
-    if (cas_commit(t, &b)) {
-        *claim = next;
-    }
-}
-
-/* Every member has taken the present step, and clients have had the time to; else the answer. */
-static bool may_go_on(struct cas_turn *t)
-{
-    const struct cas *c = t->c;
-    uint64_t due_s = c->ca_step.at_s + c->policy->certificate_s;
-
-    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
-        const struct cas_claim *m = cas_find_claim(t->c, c->cluster.members[i].incarnation);
-
-        if (m != NULL && m->ca_step != c->ca_step.n) {
-            cas_refuse(t, 409, "MEMBERS",
-                       "node %u has not taken the present step yet; it asks every few seconds: try "
-                       "again, or replace it if it is gone",
-                       c->cluster.members[i].node);
-            return false;
-        }
-    }
-    if (c->clock.time_s < due_s && !json_is_true(json_object_get(t->body, "clients_know"))) {
-        cas_refuse(t, 409, "CLIENTS",
-                   "clients that renew at half of a certificate's life have all taken the present "
-                   "step in %llu s; say \"clients_know\": true if they have it already",
-                   (unsigned long long)(due_s - c->clock.time_s));
-        return false;
-    }
-    return true;
-}
-
-/* Commits what the two CAs are from now on, and the configuration signed by the first; takes over
- * what is in *ca and *other. */
-static void take_step(struct cas_turn *t, const char *what, struct pki_pair *ca,
-                      struct pki_pair *other)
-{
-    struct cas_ca_step step = {.n = t->c->ca_step.n + 1, .at_s = t->c->clock.time_s};
-    char *yaml = NULL, *signature = NULL;
-    struct explain why = {0};
-    struct cas *c = t->c;
-    struct cas_batch b;
-
-    if (cas_sign_cluster(ca, &c->cluster, &yaml, &signature, &why) != OK) {
-        cas_refuse(t, 503, "CA", "%s", why.text);
-        goto out;
-    }
-    cas_batch_start(c, &b);
-    cas_ca_put(&b, ca, other, step);
-    cas_put_epoch(&b, yaml, signature);
-    cas_batch_audit(&b, t->r->now_s, "ca", "owner", "%s, step %llu", what,
-                    (unsigned long long)step.n);
-    if (!cas_commit(t, &b)) {
-        goto out;
-    }
-    {
-        struct pki_pair was = c->ca, was_other = c->ca_other;
-        char *was_yaml = c->cluster_text, *was_signature = c->cluster_signature;
-
-        c->ca = *ca;
-        c->ca_other = *other;
-        c->ca_step = step;
-        c->cluster_text = yaml;
-        c->cluster_signature = signature;
-        *ca = was;
-        *other = was_other;
-        yaml = was_yaml;
-        signature = was_signature;
-    }
-    if (!cas_ca_set_bundle(c)) {
-        c->broken = true;
-        explain(&c->broken_why, "out of memory");
-    }
-    cas_answer(t, 200, cas_public(c));
-out:
-    free(yaml);
-    free(signature);
-    pki_pair_free(ca);
-    pki_pair_free(other);
-}
-
 static bool copy_pair(const struct pki_pair *from, struct pki_pair *to)
 {
     to->cert_pem = strdup(from->cert_pem);
@@ -216,28 +126,239 @@ static bool prepare(const struct cas *c, enum step step, uint64_t now_s, struct 
     return false;
 }
 
+/* CAS-44: the last thing that a CA's key signs is the link to its successor. */
+static bool add_link(const struct cas *c, json_t *keys)
+{
+    char *link = pki_link_make(&c->ca, c->ca_other.cert_pem);
+    json_t *former = json_pack("{s:s,s:s}", "cert", c->ca.cert_pem, "link", link);
+
+    free(link);
+    return cas_keys_append(keys, "former_cas", former, CAS_FORMER_CAS_MAX);
+}
+
+static void exchange(struct pki_pair *a, struct pki_pair *b)
+{
+    const struct pki_pair was = *a;
+
+    *a = *b;
+    *b = was;
+}
+
+/* Commits what the two CAs are from now on, the configuration signed by the first, and `keys`,
+ * which it takes over. False: the answer is given. */
+static bool take_step(struct cas_turn *t, json_t *keys, const char *who)
+{
+    struct cas *c = t->c;
+    const struct cas_ca_step step = {.n = c->ca_step.n + 1, .at_s = c->clock.time_s};
+    const enum step due = step_due(c);
+    struct pki_pair ca = {0}, other = {0};
+    char *yaml = NULL, *signature = NULL;
+    struct explain why;
+    struct cas_batch b;
+    bool good;
+
+    cas_batch_start(c, &b);
+    b.failed = !prepare(c, due, cas_clock_dated(&c->clock), &ca, &other) ||
+               cas_sign_cluster(&ca, &c->cluster, &yaml, &signature, &why) != OK ||
+               (due == STEP_SWITCH && !add_link(c, keys));
+    if (!b.failed) {
+        cas_ca_put(&b, &ca, &other, step);
+        cas_put_epoch(&b, yaml, signature);
+        cas_batch_audit(&b, t->r->now_s, "ca", who, "%s, step %llu", steps[due].done,
+                        (unsigned long long)step.n);
+    }
+    good = cas_keys_commit(t, keys, &b);
+    if (good) {
+        exchange(&c->ca, &ca);
+        exchange(&c->ca_other, &other);
+        c->ca_step = step;
+    }
+    free(good ? c->cluster_text : yaml);
+    free(good ? c->cluster_signature : signature);
+    c->cluster_text = good ? yaml : c->cluster_text;
+    c->cluster_signature = good ? signature : c->cluster_signature;
+    if (good && !cas_ca_set_bundle(c)) {
+        c->broken = true;
+        explain(&c->broken_why, "out of memory");
+    }
+    pki_pair_free(&ca);
+    pki_pair_free(&other);
+    return good;
+}
+
+/* ---- when a step is due ---- */
+
+/* A member that has not taken the present step; 0: there is none. A lost one never will. */
+static uint32_t node_behind(struct cas *c)
+{
+    for (uint32_t i = 0; i < c->cluster.members_n; i++) {
+        const struct cas_claim *m = cas_find_claim(c, c->cluster.members[i].incarnation);
+
+        if (m != NULL && m->ca_step != c->ca_step.n && !register_is_lost(&c->reg, m->incarnation)) {
+            return c->cluster.members[i].node;
+        }
+    }
+    return 0;
+}
+
+static bool is_automatic(const struct cas *c)
+{
+    return c->ca_step.n < field_unsigned(c->keys, "ca_ends");
+}
+
+static bool is_hurried(const struct cas *c)
+{
+    return is_automatic(c) && field_flag(c->keys, "ca_hurries");
+}
+
+/* The time that clients get before this step. */
+static uint64_t pause_before_s(const struct cas *c, enum step step)
+{
+    return !is_hurried(c) ? c->policy->certificate_s : step == STEP_RETIRE ? CAS_HURRIED_S : 0;
+}
+
+static uint64_t left_s(const struct cas *c)
+{
+    const uint64_t due_s = c->ca_step.at_s + pause_before_s(c, step_due(c));
+
+    return due_s > c->clock.time_s ? due_s - c->clock.time_s : 0;
+}
+
+/* A member says, with its certificate, which step it has taken. */
+void cas_ca_heard(struct cas_turn *t)
+{
+    const char *at = strstr(t->r->query, "ca=");
+    uint64_t step = decimal_after(at, "ca=");
+    struct cas *c = t->c;
+    struct cas_claim *claim =
+        t->name.role == ROLE_REPLICA ? cas_find_claim(c, t->name.incarnation) : NULL;
+
+    if (claim != NULL && step == c->ca_step.n && claim->ca_step != step) {
+        struct cas_claim next = *claim;
+        struct cas_batch b;
+
+        next.ca_step = step;
+        cas_batch_start(c, &b);
+        cas_put_claim(&b, &next);
+        if (cas_commit(t, &b)) {
+            *claim = next;
+        }
+    }
+    if (claim != NULL && is_automatic(c) && node_behind(c) == 0 && left_s(c) == 0) {
+        (void)take_step(t, cas_keys_copy(c), "cas");
+    }
+}
+
+static uint64_t end_of(const char *pem)
+{
+    BIO *bio = BIO_new_mem_buf(pem, -1);
+    X509 *ca = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, NULL, NULL);
+    struct identity_dates d = {0};
+
+    if (ca != NULL) {
+        (void)identity_dates_of(ca, &d);
+    }
+    X509_free(ca);
+    BIO_free(bio);
+    return d.until_s;
+}
+
+void cas_ca_describe(struct cas *c, json_t *to)
+{
+    const enum step due = step_due(c);
+
+    field_set_unsigned(to, "ca_step", c->ca_step.n);
+    field_set_unsigned(to, "ca_step_at", c->ca_step.at_s);
+    field_set_unsigned(to, "ca_until", end_of(c->ca.cert_pem));
+    field_set_unsigned(to, "ca_waits_for_node", node_behind(c));
+    if (due != STEP_ADD) {
+        (void)json_object_update_new(
+            to, json_pack("{s:s,s:s,s:I,s:I}", "ca_next", steps[due].name, "ca_pace",
+                          is_hurried(c)     ? "now"
+                          : is_automatic(c) ? "gradual"
+                                            : "manual",
+                          "ca_next_in_s", (json_int_t)left_s(c), "ca_done_in_s",
+                          (json_int_t)(left_s(c) +
+                                       (due == STEP_SWITCH ? pause_before_s(c, STEP_RETIRE) : 0))));
+    }
+}
+
+/* ---- the owner's orders ---- */
+
+/* Every member has taken the present step, and clients have had the time to; else the answer. */
+static bool may_go_on(struct cas_turn *t)
+{
+    if (node_behind(t->c) != 0) {
+        cas_refuse(t, 409, "MEMBERS",
+                   "node %u has not taken the present step yet; it asks every few seconds: try "
+                   "again, or replace it if it is gone",
+                   node_behind(t->c));
+        return false;
+    }
+    if (left_s(t->c) > 0 && !field_flag(t->body, "clients_know")) {
+        cas_refuse(t, 409, "CLIENTS",
+                   "clients that renew at half of a certificate's life have all taken the present "
+                   "step in %llu s; say \"clients_know\": true if they have it already",
+                   (unsigned long long)left_s(t->c));
+        return false;
+    }
+    return true;
+}
+
+/* CAS-43: begins a rotation, or sets the pace of the one that is under way. */
+static bool set_pace(struct cas_turn *t)
+{
+    const bool hurries = field_is(t->body, "rotate", "now");
+    const enum step due = step_due(t->c);
+    struct cas_batch b;
+    json_t *keys;
+
+    if (!hurries && !field_is(t->body, "rotate", "gradual")) {
+        cas_refuse(t, 400, "USAGE", "'rotate' is neither \"gradual\" nor \"now\"");
+        return false;
+    }
+    if (hurries && t->c->cluster.level < LEVEL_0_3) {
+        cas_refuse(t, 409, "LEVEL",
+                   "nodes of release 0.2 keep the sessions of a retired CA; finish the upgrade "
+                   "first, or rotate gradually");
+        return false;
+    }
+    if (is_automatic(t->c) && (is_hurried(t->c) || !hurries)) {
+        return true;
+    }
+    keys = cas_keys_copy(t->c);
+    field_set_unsigned(keys, "ca_ends", t->c->ca_step.n + 1 + (uint64_t)(STEP_RETIRE - due));
+    (void)json_object_set_new(keys, "ca_hurries", json_boolean(hurries));
+    if (due == STEP_ADD) {
+        return take_step(t, keys, "owner");
+    }
+    cas_batch_start(t->c, &b);
+    cas_batch_audit(&b, t->r->now_s, "ca", "owner", "the rotation goes on %s",
+                    hurries ? "without waiting for clients" : "by itself");
+    return cas_keys_commit(t, keys, &b);
+}
+
 void cas_on_ca(struct cas_turn *t)
 {
     enum step due = step_due(t->c);
-    struct pki_pair ca = {0}, other = {0};
     const char *name = NULL;
 
-    if (!cas_is_owner(t) || (name = cas_text(t, "step")) == NULL) {
+    if (!cas_is_owner(t)) {
+        return;
+    }
+    if (json_object_get(t->body, "rotate") != NULL) {
+        if (set_pace(t)) {
+            cas_on_health(t);
+        }
+        return;
+    }
+    if ((name = cas_text(t, "step")) == NULL) {
         return;
     }
     if (strcmp(name, steps[due].name) != 0) {
         cas_refuse(t, 409, "STEP", "the steps are add, switch, retire; now is due: %s",
                    steps[due].name);
-        return;
+    } else if ((due == STEP_ADD || may_go_on(t)) && take_step(t, cas_keys_copy(t->c), "owner")) {
+        cas_answer(t, 200, cas_public(t->c));
     }
-    if (due != STEP_ADD && !may_go_on(t)) {
-        return;
-    }
-    if (prepare(t->c, due, cas_clock_dated(&t->c->clock), &ca, &other)) {
-        take_step(t, steps[due].done, &ca, &other);
-        return;
-    }
-    pki_pair_free(&ca);
-    pki_pair_free(&other);
-    cas_refuse(t, 503, "CA", "out of memory");
 }

@@ -333,6 +333,7 @@ void cas_on_health(struct cas_turn *t)
     cas_level_describe(c, o);
     cas_limits_describe(c, o);
     cas_emergency_describe(c, o);
+    cas_keys_describe(c, o);
     cas_seats_describe(c, o);
     cas_tee_summarize(&c->self.tee, o);
     collateral_keeper_describe(c->collateral, cas_clock_dated(&c->clock), o);

@@ -12,6 +12,7 @@
 #include "trusted/cas/cas_zones.h"
 #include "trusted/cas/clients/cas_clients.h"
 #include "trusted/cas/group/cas_box.h"
+#include "trusted/cas/keys/cas_keys.h"
 #include "trusted/cas/recovery/cas_missed.h"
 #include "trusted/config/condition.h"
 #include "trusted/config/explain.h"
@@ -85,7 +86,8 @@ struct cas {
     struct pki_pair ca;       /* issues */
     struct pki_pair ca_other; /* is trusted, too: the next one, or without a key the former one */
     struct cas_ca_step ca_step;
-    char *ca_bundle; /* certificates of both */
+    char *ca_bundle;       /* certificates of both, and the links from former ones */
+    json_t *keys, *issued; /* cas_keys.h; may be NULL */
     struct config_register reg;
     struct cluster cluster;                 /* what it hands out: register_latest */
     char *cluster_text, *cluster_signature; /* base64 */
@@ -143,6 +145,8 @@ struct cas_turn {
     char program[2 * MEASUREMENT_LEN + 1]; /* what its proof measured, in hex; "": a whole guest */
     struct cas_tee tee;                    /* of its proof */
     bool by_emergency;                     /* its evidence met only the emergency rules */
+    bool is_recognized;                    /* has_name, by CAS-45 */
+    struct cas_issued issued;
 };
 
 /* ---- answers, cas_answer.c ---- */
@@ -234,7 +238,9 @@ bool cas_ca_set_bundle(struct cas *c); /* false: no memory */
 bool cas_ca_issued(const struct cas *c, X509 *cert);
 void cas_ca_put(struct cas_batch *b, const struct pki_pair *ca, const struct pki_pair *other,
                 struct cas_ca_step step);
+/* Of a member's request. It also takes the next step of a rotation, if that is due (CAS-43). */
 void cas_ca_heard(struct cas_turn *t);
+void cas_ca_describe(struct cas *c, json_t *to);
 void cas_on_ca(struct cas_turn *t);
 /* cas_register.c: CAS-50 to CAS-54. Stores `next`, which is c->reg with something done to it, goes
  * as many steps further as can be gone, and signs what is handed out then; with it the other rows

@@ -256,5 +256,12 @@ void cas_on_invite(struct cas_turn *t)
 
 void cas_on_issuer(struct cas_turn *t)
 {
-    cas_answer(t, 200, json_pack("{s:s}", "ca", t->c->ca.cert_pem));
+    json_t *former = json_array(), *each;
+    size_t i;
+
+    json_array_foreach(json_object_get(t->c->keys, "former_cas"), i, each)
+    {
+        (void)json_array_append(former, json_object_get(each, "cert"));
+    }
+    cas_answer(t, 200, json_pack("{s:s,s:o}", "ca", t->c->ca.cert_pem, "former", former));
 }

@@ -28,6 +28,7 @@ bool cas_issue(struct cas_turn *t, const struct identity_name *name, EVP_PKEY *k
 
     if (name->role == ROLE_CLIENT && name->acl_version != CAS_ACL_EXEMPT) {
         stamped.acl_version = t->c->clients.version;
+        cas_issued_note(t, &stamped, key);
     }
     if (to == NULL || pki_issue_for(&t->c->ca, &stamped, &dates, key, &pem, &why) != OK) {
         cas_refuse(t, 400, "CERTIFICATE", "%s", to == NULL ? "out of memory" : why.text);

@@ -89,15 +89,20 @@ static json_t *seal(const struct cas_group *g, const char *purpose, json_t *cont
 
     json_decref(content);
     json_decref(more);
-    return json_pack("{s:o}", "box", box);
+    return json_pack("{s:o,s:O*}", "box", box, "superseded",
+                     json_object_get(g->c->keys, "superseded"));
 }
 
-static json_t *unseal(const struct cas_group *g, const char *purpose, struct bytes body)
+static json_t *unseal(struct cas_group *g, const char *purpose, struct bytes body)
 {
     json_t *outer = json_loadb((const char *)body.p, body.n, 0, NULL);
     json_t *content =
         cas_box_open(cas_store_key(g->c->store), purpose, json_object_get(outer, "box"));
 
+    if (content == NULL &&
+        cas_root_is_superseded(cas_store_key(g->c->store), json_object_get(outer, "superseded"))) {
+        g->is_superseded = true;
+    }
     json_decref(outer);
     return content;
 }
@@ -473,6 +478,10 @@ RESULT cas_group_fate(const struct cas_group *g, struct explain *why)
         explain(why, "this member was removed from the CAS, or another has its place; to come "
                      "back, join with an invite and a new folder");
         return ERR_POLICY;
+    }
+    if (g->is_superseded) {
+        explain(why, "the other members of the CAS have a new root key");
+        return ERR_EPOCH;
     }
     if (!cas_is_broken(g->c, why)) {
         return OK;

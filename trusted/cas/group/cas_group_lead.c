@@ -193,6 +193,27 @@ static bool follow_moves(struct cas_group *g)
     return false;
 }
 
+/* QRM-28. The others cannot read our messages afterwards, until they have fetched the new key. */
+static bool rotate_root(struct cas_group *g)
+{
+    struct explain why;
+
+    if (!cas_root_is_wanted(g->c) || cas_seats_counted(&g->c->seats) != 1U << group_place(g)) {
+        return false;
+    }
+    if (cas_root_rotate(g->c, g->now.unix_s, &why) != OK) {
+        group_become(g, GROUP_FOLLOWS);
+        return true;
+    }
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        drop_copy(&g->peer[i]);
+        g->peer[i] = (struct group_peer){0};
+    }
+    g->seats_round = ++g->round;
+    g->io.log(g->io.ctx, "info", "the state has a new root key");
+    return true;
+}
+
 static void change_seats(struct cas_group *g)
 {
     struct cas_attendance a = {.leader = group_place(g), .quorum = group_quorum(g)};
@@ -200,6 +221,7 @@ static void change_seats(struct cas_group *g)
     struct cas_seats next = g->c->seats;
     struct cas_seats_step step;
 
+    a.shrinks = cas_root_is_wanted(g->c);
     a.zones = cas_seat_zones(g->c);
     gather(g, 1, true, a.ready);
     for (int i = 0; i < CAS_SEATS_MAX; i++) {
@@ -227,7 +249,8 @@ void lead_step(struct cas_group *g)
         g->majority_ms = 0;
     }
     /* QRM-5: one change at a time, and none before the commit that began the term is confirmed. */
-    if (!g->c->broken && lead_is_confirmed(g, g->seats_round) && !follow_moves(g)) {
+    if (!g->c->broken && lead_is_confirmed(g, g->seats_round) && !follow_moves(g) &&
+        !rotate_root(g)) {
         change_seats(g);
     }
     for (unsigned i = 0; g->role == GROUP_LEADS && i < CAS_SEATS_MAX; i++) {

@@ -208,6 +208,9 @@ static struct cas_seats_step choose(struct cas_seats *s, const struct cas_attend
         s->at[__builtin_ctz(gone)] = (struct cas_seat){0};
         return (struct cas_seats_step){.what = "has lost its seat", .place = __builtin_ctz(gone)};
     }
+    if (a->shrinks && s->at[a->leader].counts) {
+        return demote(s, a, (k.counted & ~k.ready) != 0 ? k.counted & ~k.ready : k.counted);
+    }
     return resize(s, a, &k);
 }
 

@@ -64,6 +64,7 @@ struct cas_attendance {
     enum cas_quorum quorum;
     struct cas_id ready[CAS_SEATS_MAX]; /* processes that answer and have caught up */
     uint32_t overdue;                   /* silent for longer than the owner permits */
+    bool shrinks;                       /* to the leader alone, for a new root key (QRM-28) */
     struct placement_zones zones;
 };
 

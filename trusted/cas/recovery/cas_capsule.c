@@ -26,7 +26,7 @@ void cas_on_holders(struct cas_turn *t)
     uint32_t need = cas_number(t->body, "need");
     struct explain why;
     struct cas_batch b;
-    json_t *pack = NULL;
+    json_t *pack = NULL, *keys;
     const char *pem;
 
     if (!cas_is_owner(t) || !cas_may_share_root(t) || (pem = cas_text(t, "keys")) == NULL) {
@@ -40,7 +40,9 @@ void cas_on_holders(struct cas_turn *t)
     cas_batch_put(&b, "meta", "pack", json_incref(pack));
     cas_batch_audit(&b, t->r->now_s, "holders", "owner", "%u of %zu recovery keys open the state",
                     need, json_array_size(json_object_get(pack, "holders")));
-    if (cas_commit(t, &b)) {
+    keys = cas_keys_copy(t->c);
+    cas_keys_set_recipients(keys, pem, need);
+    if (cas_keys_commit(t, keys, &b)) {
         json_decref(t->c->pack);
         t->c->pack = json_incref(pack);
         cas_on_health(t);
@@ -108,8 +110,9 @@ void cas_capsule_attach(struct cas_turn *t)
         cas_core_read(c->store, &core, &why) == OK) {
         (void)json_object_update_new(core, cas_state_json(c->store));
         json_decref(c->capsule);
-        c->capsule = json_pack("{s:I,s:O*,s:o}", "version", (json_int_t)version, "pack", c->pack,
-                               "box", cas_box_seal(cas_store_key(c->store), "capsule", core));
+        c->capsule = json_pack("{s:I,s:O*,s:O*,s:o}", "version", (json_int_t)version, "pack",
+                               c->pack, "superseded", json_object_get(c->keys, "superseded"), "box",
+                               cas_box_seal(cas_store_key(c->store), "capsule", core));
         json_decref(core);
     }
     (void)json_object_set(t->to->body, "capsule", c->capsule);

@@ -39,7 +39,8 @@ struct cas_recovery {
     uint64_t enough_s;                            /* since when they suffice; 0: they do not */
     struct cluster named; /* the newest that a running node has named; epoch 0: none has */
     bool has_disk_witness;
-    bool is_of_copy; /* line.core is, and not of a capsule */
+    bool is_of_copy;    /* line.core is, and not of a capsule */
+    json_t *superseded; /* QRM-28: boxes of a capsule, one of which our store's key has opened */
     bool is_done;
 };
 
@@ -140,6 +141,23 @@ static void take_store(struct cas_recovery *r, struct cas_store *store)
     }
 }
 
+/* QRM-28: what a superseded root key has opened counts for nothing. */
+static void notice_rotation(struct cas_recovery *r, json_t *boxes)
+{
+    struct cas *c = r->o.cas;
+
+    if (c->store == NULL || !cas_root_is_superseded(cas_store_key(c->store), boxes)) {
+        return;
+    }
+    json_decref(r->superseded);
+    json_decref(r->line.core);
+    r->superseded = json_incref(boxes);
+    r->line.core = NULL;
+    r->is_of_copy = false;
+    r->witnesses_n = 0;
+    c->store = NULL;
+}
+
 /* False: the answer is given. */
 static bool take_root(struct cas_recovery *r, struct cas_turn *t, const struct secret *root)
 {
@@ -167,7 +185,7 @@ static bool is_ordered(const struct cas_recovery *r)
 {
     const struct cas *c = r->o.cas;
 
-    return c->policy != NULL &&
+    return r->line.core != NULL &&
            (r->opened != NULL ? json_equal(r->opened, c->pack)
                               : memcmp(r->asker, c->owner_hash, sizeof(r->asker)) == 0);
 }
@@ -220,10 +238,15 @@ static void hear_replica(struct cas_recovery *r, struct cas_turn *t)
 static void on_witness(struct cas_recovery *r, struct cas_turn *t)
 {
     const json_t *capsule = json_object_get(t->body, "capsule");
-    const struct secret *root = t->c->store == NULL ? r->o.root : cas_store_key(t->c->store);
-    json_t *core = cas_box_open(root, "capsule", json_object_get(capsule, "box"));
+    const struct secret *root;
     uint32_t of_disk;
+    json_t *core;
 
+    notice_rotation(r, json_object_get(capsule, "superseded"));
+    root = t->c->store == NULL ? r->o.root : cas_store_key(t->c->store);
+    core = cas_root_is_superseded(root, r->superseded)
+               ? NULL
+               : cas_box_open(root, "capsule", json_object_get(capsule, "box"));
     take_pack(r, json_object_get(capsule, "pack"));
     if (core != NULL && !take_root(r, t, root)) {
         json_decref(core);
@@ -300,7 +323,8 @@ static bool take_share(struct cas_recovery *r, struct cas_turn *t, const json_t 
         k->given |= 1U << holder;
         k->share[holder] = share;
         k->order[holder] = *order;
-        if (!cas_pack_open(k->pack, k->share, agreeing(k, order), &root)) {
+        if (!cas_pack_open(k->pack, k->share, agreeing(k, order), &root) ||
+            cas_root_is_superseded(&root, r->superseded)) {
             continue;
         }
         if (!take_root(r, t, &root)) {
@@ -351,10 +375,10 @@ static json_t *progress(const struct cas_recovery *r, const struct order *order)
 {
     json_t *packs = json_array(), *silent = json_array();
     const struct cas *c = r->o.cas;
-    const char *waits = c->store == NULL    ? "keys"
-                        : c->policy == NULL ? "state"
-                        : !is_ordered(r)    ? "order"
-                                            : "nodes";
+    const char *waits = c->store == NULL       ? "keys"
+                        : r->line.core == NULL ? "state"
+                        : !is_ordered(r)       ? "order"
+                                               : "nodes";
 
     for (size_t i = 0; i < PACKS_MAX; i++) {
         const struct candidate *k = &r->candidate[i];
@@ -456,5 +480,6 @@ void cas_recovery_close(struct cas_recovery *r)
         json_decref(r->candidate[i].pack);
     }
     json_decref(r->line.core);
+    json_decref(r->superseded);
     OPENSSL_clear_free(r, sizeof(*r));
 }

@@ -117,7 +117,11 @@ enum cas_seen cas_history_find(const struct cas_store *s, const char *purpose, u
 
     prove(s, purpose, version, mark, proof);
     if (!ct_equal(proof, mark + HALF, HALF)) {
-        return find_old(s, purpose, version, mark);
+        /* QRM-28: a mark under a former root key is known by its name. */
+        return version >= h->first && version - h->first + 1 < h->n &&
+                       ct_equal(h->name[version - h->first], mark, HALF)
+                   ? CAS_SEEN_OURS
+                   : find_old(s, purpose, version, mark);
     }
     if (version > s->version || h->n == 0) {
         return CAS_SEEN_NEWER;

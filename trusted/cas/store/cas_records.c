@@ -132,6 +132,7 @@ bool cas_commit(struct cas_turn *t, struct cas_batch *b)
     if (keeps_time) {
         cas_clock_put(b, clock);
     }
+    cas_issued_put(t, b);
     cas_former_log_members(t, b);
     err = cas_batch_commit(t->c, b, &why);
     if (err == OK && keeps_time) {
@@ -229,6 +230,10 @@ static enum err read_quorum(struct cas *c, const char *id, const json_t *j)
     if (strcmp(id, "pack") == 0) {
         c->pack = json_deep_copy(j);
         return c->pack == NULL ? ERR_IO : OK;
+    }
+    if (strcmp(id, "keys") == 0) {
+        c->keys = json_deep_copy(j);
+        return c->keys == NULL ? ERR_IO : OK;
     }
     if (strcmp(id, "zones") == 0) {
         c->seat_zones = json_deep_copy(j);
@@ -422,6 +427,9 @@ static enum err read_one(struct load *l, const struct cas_row *row, json_t *j)
     }
     if (strcmp(row->table, "disks") == 0) {
         return cas_disks_read(&l->c->disks, j) ? OK : ERR_MALFORMED;
+    }
+    if (strcmp(row->table, "issued") == 0) {
+        return cas_issued_read(l->c, row->id, j) ? OK : ERR_IO;
     }
     if (strcmp(row->table, "former") == 0) {
         return cas_former_take(l->c, row->id, j) ? OK : ERR_MALFORMED;

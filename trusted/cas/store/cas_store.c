@@ -202,7 +202,8 @@ static bool write_all(const struct cas_store *s, const struct cas_row *rows, siz
 {
     uint64_t version = s->version + 1;
     bool begins_line = s->version % CAS_LINE == 0;
-    bool good = cas_sql_run(s, "BEGIN IMMEDIATE") &&
+    bool has_begun = sqlite3_get_autocommit(s->db) == 0; /* cas_store_rekey */
+    bool good = (has_begun || cas_sql_run(s, "BEGIN IMMEDIATE")) &&
                 (!begins_line || cas_sql_run(s, CAS_DELETE_ALL)) && put_history(s, version, digest);
 
     for (size_t i = 0; good && i < n; i++) {
@@ -400,15 +401,18 @@ static enum err open_file(struct cas_store *s, bool create, struct explain *why)
     return OK;
 }
 
-static void derive(struct cas_store *s, const struct secret *key)
+void cas_store_use_key(struct cas_store *s, const struct secret *root)
 {
     SECRET_LOCAL row_key;
 
-    kdf_secret(key, "avocado cas row key", &row_key);
-    kdf_secret(key, "avocado cas state key", &s->state_key);
-    kdf_secret(key, "avocado cas mark key", &s->old_key);
+    if (s->has_key) {
+        aead_key_fini(s->aead, &s->key);
+    }
+    kdf_secret(root, "avocado cas row key", &row_key);
+    kdf_secret(root, "avocado cas state key", &s->state_key);
+    kdf_secret(root, "avocado cas mark key", &s->old_key);
     aead_key_init(s->aead, &s->key, &row_key);
-    s->root = *key;
+    s->root = *root;
     s->has_key = true;
 }
 
@@ -444,26 +448,29 @@ RESULT cas_store_check_age(struct cas_store *s, struct explain *why)
     return cas_anchor_write(s, why);
 }
 
+RESULT cas_store_note_root(struct cas_store *s, struct explain *why)
+{
+    json_t *box = cas_box_seal_key(&s->seal_key, "own root", &s->root);
+    enum err err = cas_store_note(s, "root", box, why);
+
+    json_decref(box);
+    return err;
+}
+
 static enum err unlock(struct cas_store *s, const struct cas_store_options *o,
                        const struct secret *root, struct explain *why)
 {
     json_t *box = cas_note_read(s->db, "root");
     SECRET_LOCAL kept;
-    enum err err;
 
+    s->seal_key = *o->key;
     /* Release 0.1 sealed its rows under the seal key itself. */
-    derive(s, root != NULL                                       ? root
-              : cas_box_open_key(o->key, "own root", box, &kept) ? &kept
-                                                                 : o->key);
+    cas_store_use_key(s, root != NULL                                       ? root
+                         : cas_box_open_key(o->key, "own root", box, &kept) ? &kept
+                                                                            : o->key);
     json_decref(box);
     TRY(o->create ? OK : cas_store_adopt(s, why));
-    if (root == NULL) {
-        return OK;
-    }
-    box = cas_box_seal_key(o->key, "own root", root);
-    err = cas_store_note(s, "root", box, why);
-    json_decref(box);
-    return err;
+    return root == NULL ? OK : cas_store_note_root(s, why);
 }
 
 RESULT cas_store_open_any_age(const struct cas_store_options *o, const struct secret *root,

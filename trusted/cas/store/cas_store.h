@@ -100,6 +100,9 @@ json_t *cas_store_peek_note(const char *path, const char *name);
 
 /* The root key. */
 const struct secret *cas_store_key(const struct cas_store *s);
+/* QRM-28: the commit that must follow also seals all other rows under this root key. The names of
+ * former states stay. After a failure of either the store must be opened again. */
+RESULT cas_store_rekey(struct cas_store *s, const struct secret *root, struct explain *why);
 
 /* The highest term that this member has promised. It is no part of the state. IO */
 uint64_t cas_store_promised(const struct cas_store *s);

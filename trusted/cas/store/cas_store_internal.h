@@ -41,7 +41,7 @@ struct cas_store {
     struct aead *aead;
     struct secret state_key; /* of marks, names and the anchor */
     struct secret old_key;   /* of those that release 0.1 made */
-    struct secret root;
+    struct secret root, seal_key;
     sqlite3 *db;
     sqlite3_stmt *put, *remove, *find, *oldest;
     char *path, *anchor;
@@ -77,6 +77,9 @@ bool cas_sql_run(const struct cas_store *s, const char *sql);
 /* Writes a sealed row, or removes it if it has no bytes, and keeps `digest` (may be NULL) right. */
 bool cas_row_store(const struct cas_store *s, const struct cas_row *sealed, uint64_t version,
                    struct cas_digests *digest);
+void cas_store_use_key(struct cas_store *s, const struct secret *root);
+/* Keeps the root key in the file, under the seal key. */
+RESULT cas_store_note_root(struct cas_store *s, struct explain *why);
 /* Checks all that the file holds, and makes it the state. */
 RESULT cas_store_adopt(struct cas_store *s, struct explain *why);
 
