@@ -70,6 +70,7 @@ struct avo_client {
     struct identity *identity;
     struct client_stamp stamp; /* of its files */
     uint64_t look_at_ns;       /* when they are looked at again */
+    uint64_t doubted_ns;       /* when the CA last seemed to have changed; 0: never */
     uint32_t moving; /* place whose connection goes over to a newer identity; CLUSTER_MAX: none */
     uint64_t move_by_ns;     /* patience ends */
     struct renewer *renewer; /* NULL: the profile names no CAS */
@@ -182,6 +183,8 @@ void client_refuse_lacking(struct avo_client *c, const char *op, unsigned lacks)
 enum err client_load_identity(struct avo_client *c, struct explain *why);
 /* The same if one of them has changed. Before each attempt to connect. */
 void client_refresh_identity(struct avo_client *c);
+/* A node seems to be of another CA than our certificate: has that renewed if so (CAS-45). */
+void client_doubt_ca(struct avo_client *c, uint64_t now_ns);
 /* Takes it over. */
 void client_set_identity(struct avo_client *c, struct identity *id);
 /* While connections stand: looks for a newer identity now and then, and moves them over one by one.

@@ -7,6 +7,7 @@
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
+#include "trusted/pki/pki_link.h"
 
 #include <stdio.h>
 
@@ -165,6 +166,25 @@ static enum err check(struct avo_client *c, struct bytes text, struct bytes sig,
     return memcmp(ret->id, c->profile.cluster, sizeof(ret->id)) == 0 ? OK : ERR_POLICY;
 }
 
+/* CAS-45: of two CAs that we trust, the configuration is signed by the one that did not issue our
+ * certificate. */
+static bool is_of_other_ca(const struct avo_client *c, struct bytes text, struct bytes sig)
+{
+    static const char end[] = "-----END CERTIFICATE-----\n";
+    const char *rest = strstr(c->ca_pem, end);
+    struct explain why;
+    struct cluster k;
+
+    if (rest == NULL || strstr(rest, "-----BEGIN CERTIFICATE") == NULL) {
+        return false;
+    }
+    return pki_is_issuer(c->ca_pem, identity_certificate(c->identity)) !=
+           (cluster_check(text, sig,
+                          (struct bytes){(const uint8_t *)c->ca_pem,
+                                         (size_t)(rest - c->ca_pem) + strlen(end)},
+                          &k, &why) == OK);
+}
+
 /* GROW-9: nodes that have not split yet number the groups otherwise, and are not used again. */
 static void forget_former_groups(struct avo_client *c, uint64_t epoch, uint64_t now_ns)
 {
@@ -185,11 +205,16 @@ bool client_take_config(struct avo_client *c, struct link *l, uint64_t now_ns)
 {
     struct bytes text, sig;
     struct cluster k;
+    enum err err;
 
     if (c->core == NULL || l->dialer == NULL || !dialer_take_config(l->dialer, &text, &sig)) {
         return false;
     }
-    if (check(c, text, sig, &k) == OK && k.epoch > c->map_epoch) {
+    err = check(c, text, sig, &k);
+    if (err != OK || is_of_other_ca(c, text, sig)) {
+        client_doubt_ca(c, now_ns);
+    }
+    if (err == OK && k.epoch > c->map_epoch) {
         uint64_t generation = k.data_since == 0 ? 1 : k.data_since; /* CLI-32 */
 
         c->generation = generation > c->generation ? generation : c->generation;

@@ -12,6 +12,8 @@
 
 static const uint64_t MS = UINT64_C(1000000);
 
+enum { RENEWAL_POLL_MS = 10 };
+
 static bool is_refused(const struct link *l)
 {
     return l->err == ERR_AUTH || l->err == ERR_POLICY;
@@ -84,7 +86,7 @@ static bool is_in(const struct avo_client *c)
 
 bool client_is_refused(const struct avo_client *c)
 {
-    return !is_in(c) && refusals(c) > 0;
+    return !is_in(c) && refusals(c) > 0 && !renewer_is_checking(c->renewer);
 }
 
 static bool any_failed_with(const struct avo_client *c, enum err err)
@@ -155,20 +157,26 @@ enum avo_status client_connect(struct avo_client *c, uint32_t timeout_ms, struct
     for (;;) {
         uint64_t now_ns = clock_now_ns();
         enum avo_status status;
+        bool may_renew;
 
         client_serve(c, now_ns);
         client_arm(c, now_ns);
         if (is_in(c)) {
             return AVO_OK;
         }
-        status = obstacle(c, now_ns >= until_ns, why);
+        /* CAS-45: a refusal is not final while a certificate of a new CA may be on its way. */
+        may_renew = renewer_is_checking(c->renewer) && now_ns < until_ns;
+        if (c->doubted_ns != 0) {
+            client_refresh_identity(c);
+        }
+        status = may_renew ? AVO_OK : obstacle(c, now_ns >= until_ns, why);
         if (status != AVO_OK) {
             return status;
         }
         if (now_ns >= until_ns) {
             break;
         }
-        client_wait(c, now_ns, until_ns);
+        client_wait(c, now_ns, may_renew ? now_ns + RENEWAL_POLL_MS * MS : until_ns);
     }
     if (timeout_ms == 0) {
         explain(why, "none of the %u nodes of cluster '%s' has answered yet (%s)", nodes_known(c),

@@ -22,6 +22,8 @@ enum {
     LOOKS = 16,     /* in what is left of the certificate's life */
     MOVE_MS = 2000, /* patience with operations at a node that is left, and then with the node */
     POLL_MS = 5,
+    DOUBT_MS = 60000,      /* so long after a sign of another CA the files are checked often */
+    DOUBT_PAUSE_MS = 2000, /* between two questions to the CAS about it */
 };
 
 /* Changes when one of the files was written or replaced. */
@@ -62,6 +64,21 @@ void client_set_identity(struct avo_client *c, struct identity *id)
     c->env.identity = id;
     c->env.identity_serial++;
     c->moving = CLUSTER_MAX;
+    for (struct link *l = c->links; l < c->links + CLUSTER_MAX; l++) {
+        if (l->state == LINK_RESTING && l->err == ERR_AUTH) { /* That was the former identity. */
+            l->err = OK;
+            l->failures = 0;
+            l->wake_at_ns = 0;
+        }
+    }
+}
+
+void client_doubt_ca(struct avo_client *c, uint64_t now_ns)
+{
+    if (c->doubted_ns == 0 || now_ns >= c->doubted_ns + DOUBT_PAUSE_MS * MS) {
+        c->doubted_ns = c->look_at_ns = now_ns;
+        renewer_check_ca(c->renewer);
+    }
 }
 
 enum err client_load_identity(struct avo_client *c, struct explain *why)
@@ -88,12 +105,14 @@ void client_refresh_identity(struct avo_client *c)
     }
 }
 
-static uint64_t next_look_ns(const struct avo_client *c)
+static uint64_t next_look_ns(const struct avo_client *c, uint64_t now_ns)
 {
     uint64_t until_s = identity_until(c->identity), now_s = (uint64_t)time(NULL);
     uint64_t left_ms = until_s > now_s ? (until_s - now_s) * 1000 / LOOKS : 0;
 
-    left_ms = left_ms < LOOK_MIN_MS ? LOOK_MIN_MS : left_ms;
+    if (left_ms < LOOK_MIN_MS || (c->doubted_ns != 0 && now_ns < c->doubted_ns + DOUBT_MS * MS)) {
+        left_ms = LOOK_MIN_MS;
+    }
     return (left_ms > LOOK_MAX_MS ? LOOK_MAX_MS : left_ms) * MS;
 }
 
@@ -161,7 +180,7 @@ void client_rotate(struct avo_client *c, uint64_t now_ns)
 {
     if (now_ns >= c->look_at_ns) {
         client_refresh_identity(c);
-        c->look_at_ns = now_ns + next_look_ns(c);
+        c->look_at_ns = now_ns + next_look_ns(c, now_ns);
     }
     if (c->moving != CLUSTER_MAX && !move(c, now_ns)) {
         return;

@@ -6,6 +6,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/pki/pki_cert.h"
+#include "trusted/pki/pki_link.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -138,6 +139,22 @@ static enum err certify_next(struct renew *r, const struct renew_order *o, struc
     return err;
 }
 
+static enum err is_needed(const struct renew *r, const struct renew_order *o, bool *ret,
+                          struct explain *why)
+{
+    const struct https_ask ask = {
+        .method = "GET", .path = "/v1/issuer", .timeout_ms = o->timeout_ms};
+    struct cas_reply *reply = NULL;
+
+    *ret = !o->only_if_due || (uint64_t)time(NULL) >= renew_dates_of(r->p).due_s;
+    if (o->only_if_ca_changed) {
+        TRY(client_ask_cas(r->p, &ask, &reply, why));
+        *ret = reply->ca != NULL && !pki_is_issuer(reply->ca, r->cert);
+        cas_reply_free(reply);
+    }
+    return OK;
+}
+
 static enum err renew_locked(struct renew *r, const struct renew_order *o, struct explain *why)
 {
     const struct profile *p = r->p;
@@ -153,7 +170,10 @@ static enum err renew_locked(struct renew *r, const struct renew_order *o, struc
     }
     /* A call may have ended between the two files: then the key has only to move. */
     if (r->next == NULL || X509_check_private_key(r->cert, r->next) != 1) {
-        if (o->only_if_due && (uint64_t)time(NULL) < renew_dates_of(p).due_s) {
+        bool needed;
+
+        TRY(is_needed(r, o, &needed, why));
+        if (!needed) {
             return OK;
         }
         TRY(certify_next(r, o, why));

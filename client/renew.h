@@ -14,6 +14,7 @@
 struct renew_order {
     uint32_t timeout_ms;
     bool only_if_due;
+    bool only_if_ca_changed; /* if another CA issues than that of the certificate, CAS-45 */
     /* The owner's key certifies a client also after its certificate has ended. NULL: none. */
     EVP_PKEY *owner_key;
     X509 *owner_cert;

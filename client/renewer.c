@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <time.h>
@@ -15,26 +16,62 @@ enum {
     TIMEOUT_MS = 2000,
     TRIES = 8,         /* in the second half of a certificate's life, at least */
     PAUSE_MAX_S = 600, /* the clock may be set, and the machine may sleep */
+    CHECK_TRIES = 30,  /* a second apart, while the CAS or the files' lock cannot be had */
+    CHECK_PAUSE_MS = 1000,
+    BUSY_PAUSE_MS = 20,
 };
 
 struct renewer {
     struct profile profile;
     struct renew_dates dates;
     pthread_t thread;
-    int stop;
+    int wake;
+    atomic_bool is_stopped;
+    atomic_bool is_asked; /* to check the CA; until the CAS has answered, or failed to */
 };
+
+/* True: the thread is to end. */
+static bool rest(struct renewer *r, int ms)
+{
+    struct pollfd wake = {.fd = r->wake, .events = POLLIN};
+    eventfd_t n;
+
+    if (!r->is_stopped && poll(&wake, 1, ms) == 1) {
+        (void)eventfd_read(r->wake, &n);
+    }
+    return r->is_stopped;
+}
+
+/* CAS-45. All clients of one folder hear of a new CA together, and one of them renews. */
+static void follow_ca(struct renewer *r)
+{
+    const struct renew_order order = {.timeout_ms = TIMEOUT_MS, .only_if_ca_changed = true};
+    int left_ms = CHECK_TRIES * CHECK_PAUSE_MS, pause_ms;
+    struct explain why;
+    enum err err;
+
+    do {
+        err = renew_files(&r->profile, &order, &why);
+        pause_ms = err == ERR_BUSY ? BUSY_PAUSE_MS : CHECK_PAUSE_MS;
+        left_ms -= pause_ms;
+        r->is_asked = err == ERR_BUSY && left_ms > 0;
+    } while ((err == ERR_BUSY || err == ERR_UNAVAILABLE) && left_ms > 0 && !rest(r, pause_ms));
+    r->dates = renew_dates_of(&r->profile);
+}
 
 /* Until a renewal is due the thread stays out of OpenSSL, whose locks a fork would inherit. */
 static void *run(void *arg)
 {
     const struct renew_order order = {.timeout_ms = TIMEOUT_MS, .only_if_due = true};
     struct renewer *r = arg;
-    struct pollfd stop = {.fd = r->stop, .events = POLLIN};
     uint64_t pause_s;
 
     do {
         struct explain why;
 
+        if (r->is_asked) {
+            follow_ca(r);
+        }
         if ((uint64_t)time(NULL) >= r->dates.due_s) {
             (void)!renew_files(&r->profile, &order, &why); /* `avocado renew` says why not */
             r->dates = renew_dates_of(&r->profile);
@@ -42,13 +79,13 @@ static void *run(void *arg)
         pause_s =
             r->dates.until_s > r->dates.due_s ? (r->dates.until_s - r->dates.due_s) / TRIES : 0;
         pause_s = pause_s < PAUSE_MAX_S ? pause_s + 1 : PAUSE_MAX_S;
-    } while (poll(&stop, 1, (int)pause_s * 1000) != 1);
+    } while (!rest(r, (int)pause_s * 1000));
     return NULL;
 }
 
 struct renewer *renewer_start(const struct profile *p)
 {
-    struct renewer *r = malloc(sizeof(*r));
+    struct renewer *r = calloc(1, sizeof(*r));
     sigset_t all, before;
     bool runs;
 
@@ -57,10 +94,10 @@ struct renewer *renewer_start(const struct profile *p)
     }
     r->profile = *p;
     r->dates = renew_dates_of(p);
-    r->stop = eventfd(0, EFD_CLOEXEC);
+    r->wake = eventfd(0, EFD_CLOEXEC);
     (void)sigfillset(&all); /* signals are for the application's threads */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    runs = r->stop >= 0 && pthread_create(&r->thread, NULL, run, r) == 0;
+    runs = r->wake >= 0 && pthread_create(&r->thread, NULL, run, r) == 0;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (!runs) {
         renewer_stop(r, true);
@@ -69,17 +106,31 @@ struct renewer *renewer_start(const struct profile *p)
     return r;
 }
 
+void renewer_check_ca(struct renewer *r)
+{
+    if (r != NULL) {
+        r->is_asked = true;
+        (void)eventfd_write(r->wake, 1);
+    }
+}
+
+bool renewer_is_checking(const struct renewer *r)
+{
+    return r != NULL && r->is_asked;
+}
+
 void renewer_stop(struct renewer *r, bool is_forked)
 {
     if (r == NULL) {
         return;
     }
     if (!is_forked) {
-        (void)eventfd_write(r->stop, 1);
+        r->is_stopped = true;
+        (void)eventfd_write(r->wake, 1);
         (void)pthread_join(r->thread, NULL);
     }
-    if (r->stop >= 0) {
-        (void)close(r->stop);
+    if (r->wake >= 0) {
+        (void)close(r->wake);
     }
     free(r);
 }

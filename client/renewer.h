@@ -17,4 +17,9 @@ struct renewer *renewer_start(const struct profile *p);
  * allowed. */
 void renewer_stop(struct renewer *r, bool is_forked);
 
+/* Has it ask the CAS which CA issues, and renew if that is another than ours. NULL is allowed. */
+void renewer_check_ca(struct renewer *r);
+/* The answer to that is still to come. */
+bool renewer_is_checking(const struct renewer *r);
+
 #endif

@@ -128,6 +128,11 @@ void client_follow(struct avo_client *c, uint64_t now_ns)
     if (c->profile.cas[0] == '\0') {
         return;
     }
+    for (uint32_t i = 0; i < c->profile.members_n; i++) {
+        if (c->links[i].state == LINK_RESTING && c->links[i].err == ERR_AUTH) {
+            client_doubt_ca(c, now_ns);
+        }
+    }
     if (f->finder != NULL) {
         f->at_ns = now_ns < f->at_ns ? f->at_ns : now_ns + FINDER_POLL_MS * MS;
         if (finder_has_ended(f->finder)) {

@@ -2,6 +2,7 @@
 #include "client/login/invite.h"
 
 #include "common/hex.h"
+#include "os/json_field.h"
 #include "trusted/crypto/kdf.h"
 #include "trusted/https/cas_call.h"
 
@@ -27,30 +28,64 @@ const char *invite_pin_of(const char *pem, char to[static INVITE_PIN_LEN + 1])
     return hex_encode(hash, INVITE_PIN_LEN / 2, to);
 }
 
-RESULT invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
-                       struct explain *why)
+static enum err ask_issuer(const struct https_peer *cas, json_t **ret, struct explain *why)
 {
     const struct cas_ask ask = {
         .method = "GET", .path = "/v1/issuer", .timeout_ms = ANSWER_MS, .refused = ""};
-    struct https_peer anybody;
-    const char *ca;
+
+    return cas_call(cas, &ask, ret, why);
+}
+
+static bool is_pinned(const struct invite *v, const char *pem)
+{
     char pin[INVITE_PIN_LEN + 1];
-    json_t *answer = NULL;
+
+    return strcmp(invite_pin_of(pem, pin), v->pin) == 0;
+}
+
+/* NULL: the invite names none of them. */
+static const char *find_former(const struct invite *v, const json_t *answer)
+{
+    const json_t *pem;
+    size_t i;
+
+    json_array_foreach(json_object_get(answer, "former"), i, pem)
+    {
+        if (json_is_string(pem) && is_pinned(v, json_string_value(pem))) {
+            return json_string_value(pem);
+        }
+    }
+    return NULL;
+}
+
+RESULT invite_fetch_ca(const struct invite *v, const char *address, char **ret_pem,
+                       struct explain *why)
+{
+    json_t *answer = NULL, *proven = NULL;
+    struct https_peer cas;
     enum err err = ERR_AUTH;
 
-    TRY(https_peer_parse(address, &anybody, why));
-    TRY(cas_call(&anybody, &ask, &answer, why));
-    ca = json_string_value(json_object_get(answer, "ca"));
-    if (ca == NULL || strcmp(invite_pin_of(ca, pin), v->pin) != 0) {
+    TRY(https_peer_parse(address, &cas, why));
+    TRY(ask_issuer(&cas, &answer, why));
+    /* CAS-44: under a former CA the CAS can prove itself, and then names the present one. */
+    cas.ca_pem = find_former(v, answer);
+    if (cas.ca_pem != NULL) {
+        err = ask_issuer(&cas, &proven, why);
+    } else if (is_pinned(v, field_text(answer, "ca"))) {
+        proven = json_incref(answer);
+        err = OK;
+    } else {
         explain(why,
                 "who answers at %s is not the CAS that made this invite, or its CA was "
                 "replaced since; check the address, or ask for a new invite",
                 address);
-    } else {
-        *ret_pem = strdup(ca);
+    }
+    if (err == OK) {
+        *ret_pem = strdup(field_text(proven, "ca"));
         err = *ret_pem == NULL ? ERR_IO : OK;
         explain(why, "out of memory");
     }
+    json_decref(proven);
     json_decref(answer);
     return err;
 }

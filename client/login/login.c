@@ -90,6 +90,27 @@ static enum err ask_standing(const struct login *l, const char *ca, const struct
     return err;
 }
 
+/* CAS-45: a login from before a rotation of the CA first gets a certificate of the present one.
+ * Only the CAS of its own cluster passes under the CA in its files. */
+static enum err read_current(struct login *l, struct profile *p, const char *ca,
+                             struct identity **ret, struct explain *why)
+{
+    struct renew_order order = {.timeout_ms = l->timeout_ms, .only_if_ca_changed = true};
+    enum err err = read_identity(l, p, ca, ret, why);
+    struct explain unused;
+
+    if (err != ERR_AUTH) {
+        return err;
+    }
+    (void)snprintf(p->cas, sizeof(p->cas), "%s", l->cas);
+    err = renew_files(p, &order, &unused);
+    if (err == ERR_POLICY && l->invite != NULL) {
+        order.invite = l->invite->secret;
+        err = renew_files(p, &order, &unused);
+    }
+    return err == OK ? read_identity(l, p, ca, ret, why) : ERR_AUTH;
+}
+
 /* Logging in again, as at each start of a container, uses the invite only to replace a key that the
  * CAS refuses. After evidence, the client trusts exactly the CAs that were attested. */
 static enum err resume(struct login *l, const char *ca, struct explain *why)
@@ -99,7 +120,7 @@ static enum err resume(struct login *l, const char *ca, struct explain *why)
     struct profile p;
     bool is_refused;
 
-    if (profile_load(l->path, &p, &flaw) != OK || read_identity(l, &p, ca, &id, &flaw) != OK) {
+    if (profile_load(l->path, &p, &flaw) != OK || read_current(l, &p, ca, &id, &flaw) != OK) {
         explain(why,
                 "%s is there already and is not overwritten, but is no such login (%.200s); "
                 "name a client.yaml in another folder",
@@ -194,6 +215,9 @@ static enum err write_answer(const struct login *l, const char *ca, const char *
     https_members_write(json_string_value(json_object_get(answer, "cas_addresses")), AT_FDCWD,
                         beside(l, "ca.crt", path));
     err = write_beside(l, "client.key", 0600, key, why);
+    if (err == OK && strstr(field_text(answer, "ca"), ca) != NULL) { /* with a second CA, CAS-41 */
+        err = write_beside(l, "ca.crt", 0644, field_text(answer, "ca"), why);
+    }
     err = err == OK ? write_beside(l, "client.crt", 0644, cert, why) : err;
     err = err == OK ? profile_keep_cas(beside(l, "client.crt", path), l->cas, why) : err;
     err = err == OK ? renew_replace(l->path, 0644, yaml, why) : err;
