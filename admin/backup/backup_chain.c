@@ -2,6 +2,7 @@
 #include "admin/backup/backup_chain.h"
 
 #include "admin/backup/scratch.h"
+#include "admin/nearest.h"
 #include "client/profile.h"
 #include "common/hex.h"
 #include "os/slurp.h"
@@ -15,8 +16,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { KEY_FILE_MAX = 64 << 10 };
-
 static const char *beside(const char *path, const char *name, char to[static PATH_MAX])
 {
     const char *slash = strrchr(path, '/');
@@ -27,6 +26,14 @@ static const char *beside(const char *path, const char *name, char to[static PAT
 
 const char *backup_beside_profile(const struct cli *c, const char *name, char to[static PATH_MAX])
 {
+    char own[PATH_MAX];
+
+    /* The client of a login may lie beside the folder of init, which has the keys. */
+    (void)snprintf(own, sizeof(own), "%s/%s", cli_nearest_dir(), name);
+    if (strcmp(cli_cluster_path(c), cli_nearest_client()) == 0 && c->cluster == NULL &&
+        access(own, F_OK) == 0) {
+        return memcpy(to, own, sizeof(own));
+    }
     return beside(cli_cluster_path(c), name, to);
 }
 
@@ -39,26 +46,42 @@ int backup_fail(const struct cli *c, enum err err, const struct explain *why, co
                                 : cli_fail_err(c, err, text);
 }
 
-static enum err read_key(const char *path, EVP_PKEY **ret, struct explain *why)
+/* Free *ret after a failure too. */
+static enum err read_keys(const char *path, struct mbytes *ret, struct explain *why)
 {
+    enum slurp_result got = slurp_at(AT_FDCWD, path, WRAP_FILE_MAX, &ret->p, &ret->n);
     struct explain what;
-    uint8_t *pem;
-    enum err err;
-    size_t n;
-    enum slurp_result got = slurp_at(AT_FDCWD, path, KEY_FILE_MAX, &pem, &n);
+    EVP_PKEY *first;
 
     if (got != SLURP_OK) {
         explain(why, "%s: %s; give the recovery key with --key", path,
                 strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
         return ERR_USAGE;
     }
-    err = wrap_read_private((struct bytes){pem, n}, ret, &what);
-    if (err != OK) {
+    if (wrap_read_private((struct bytes){ret->p, ret->n}, &first, &what) != OK) {
         explain(why, "%s: %s", path, what.text);
+        return ERR_USAGE;
     }
-    wipe(pem, n);
-    free(pem);
-    return err;
+    EVP_PKEY_free(first);
+    return OK;
+}
+
+/* With the first of the keys that the file was sealed for. NULL: out of memory. */
+static struct sealed_file *open_sealed(FILE *file, struct bytes keys)
+{
+    struct sealed_file *s = NULL;
+    struct explain unused;
+    EVP_PKEY *key;
+
+    for (; keys.n > 0 && (s == NULL || s->err == ERR_AUTH); keys = wrap_skip_private(keys)) {
+        if (wrap_read_private(keys, &key, &unused) == OK) {
+            sealed_free(s);
+            (void)fseeko(file, 0, SEEK_SET);
+            s = sealed_open(file, key);
+            EVP_PKEY_free(key);
+        }
+    }
+    return s;
 }
 
 /* A backup is read more than once, so a pipe is copied to a file first, sealed as it is. */
@@ -90,7 +113,7 @@ static enum err check_link(const struct backup_link *l, struct explain *why)
     return l->reader.sealed->err;
 }
 
-static enum err open_link(struct backup_link *l, const char *path, EVP_PKEY *key,
+static enum err open_link(struct backup_link *l, const char *path, struct bytes keys,
                           struct explain *why)
 {
     bool is_stdin = strcmp(path, "-") == 0;
@@ -102,7 +125,7 @@ static enum err open_link(struct backup_link *l, const char *path, EVP_PKEY *key
         return ERR_USAGE;
     }
     TRY(ftello(l->file) == 0 ? OK : spool(&l->file, why));
-    l->reader.sealed = sealed_open(l->file, key);
+    l->reader.sealed = open_sealed(l->file, keys);
     if (l->path == NULL || l->reader.sealed == NULL) {
         explain(why, "out of memory");
         return ERR_IO;
@@ -155,7 +178,7 @@ static enum err find_base(const struct backup_link *l, char ret[static PATH_MAX]
     return longest == 0 ? ERR_USAGE : OK;
 }
 
-static enum err open_links(struct backup_chain *b, const char *path, EVP_PKEY *key,
+static enum err open_links(struct backup_chain *b, const char *path, struct bytes keys,
                            struct explain *why)
 {
     char base[PATH_MAX];
@@ -163,7 +186,7 @@ static enum err open_links(struct backup_chain *b, const char *path, EVP_PKEY *k
     while (b->n < BACKUP_CHAIN_MAX) {
         struct backup_link *l = &b->link[b->n++];
 
-        TRY(open_link(l, path, key, why));
+        TRY(open_link(l, path, keys, why));
         if (backup_is_full(&l->reader.head)) {
             return OK;
         }
@@ -178,14 +201,17 @@ RESULT backup_chain_open(const struct cli *c, const char *path, const char *key_
                          struct backup_chain *ret, struct explain *why)
 {
     char usual[PATH_MAX];
-    EVP_PKEY *key;
+    struct mbytes keys = {0};
     enum err err;
 
     memset(ret, 0, sizeof(*ret));
-    TRY(read_key(key_path != NULL ? key_path : backup_beside_profile(c, "recovery.key", usual),
-                 &key, why));
-    err = open_links(ret, path, key, why);
-    EVP_PKEY_free(key);
+    err = read_keys(key_path != NULL ? key_path : backup_beside_profile(c, "recovery.key", usual),
+                    &keys, why);
+    err = err == OK ? open_links(ret, path, (struct bytes){keys.p, keys.n}, why) : err;
+    if (keys.p != NULL) {
+        wipe(keys.p, keys.n);
+    }
+    free(keys.p);
     return err;
 }
 
@@ -255,7 +281,10 @@ RESULT backup_chain_origin(const struct cli *c, const struct backup_chain *b, co
     }
     for (size_t i = 0; i < b->n; i++) {
         if (!backup_is_signed_under(&b->link[i].reader, ca_file)) {
-            explain(why, "%s was not signed by a client of the CA in %s", b->link[i].path, ca_file);
+            explain(why,
+                    "%s was not signed by a client of the CA in %s; a backup from before a "
+                    "rotation takes the CA of its time, which is in ca/former.crt",
+                    b->link[i].path, ca_file);
             return is_required ? ERR_AUTH : OK;
         }
     }

@@ -2,6 +2,7 @@
 #include "admin/backup/backup_file.h"
 
 #include "common/codec.h"
+#include "trusted/pki/pki_link.h"
 
 #include <openssl/err.h>
 #include <openssl/x509.h>
@@ -61,11 +62,29 @@ void backup_write(struct sealed_file *s, const struct backup_record *r)
     sealed_write(s, r->value.p, r->value.n);
 }
 
-void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer)
+/* BAK-3: the links follow the signer's certificate, where release 0.2 stops reading. 0: too big. */
+static size_t encode_certificates(X509 *signer, const char *ca_pem,
+                                  uint8_t to[static CERTIFICATE_MAX])
+{
+    STACK_OF(X509) *links = pki_links_read(ca_pem);
+    X509 *cert = signer;
+    uint8_t *at = to;
+
+    for (int i = sk_X509_num(links); cert != NULL; cert = sk_X509_value(links, --i)) {
+        if (i2d_X509(cert, NULL) > to + CERTIFICATE_MAX - at || i2d_X509(cert, &at) <= 0) {
+            break;
+        }
+    }
+    pki_links_free(links);
+    return (size_t)(at - to);
+}
+
+void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer,
+                      const char *ca_pem)
 {
     EVP_PKEY *key = SSL_CTX_get0_privatekey(identity_ssl_ctx(signer));
-    uint8_t signature[SIGNATURE_MAX], *cert = NULL;
-    int cert_n = i2d_X509(identity_certificate(signer), &cert);
+    uint8_t signature[SIGNATURE_MAX], cert[CERTIFICATE_MAX];
+    size_t cert_n = encode_certificates(identity_certificate(signer), ca_pem, cert);
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     size_t n = sizeof(signature);
     struct signed_text text;
@@ -73,17 +92,15 @@ void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct i
     /* BAK-3: the mark stands where release 0.2 reads a length that it ignores. */
     sealed_write(s, (uint8_t[RECORD_HEAD]){[3] = is_one_instant}, RECORD_HEAD);
     text = text_to_sign(s);
-    if (cert_n <= 0 || cert_n > CERTIFICATE_MAX || ctx == NULL ||
-        EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, key) != 1 ||
+    if (cert_n == 0 || ctx == NULL || EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, key) != 1 ||
         EVP_DigestSign(ctx, signature, &n, (const uint8_t *)&text, sizeof(text)) != 1) {
         sealed_fail(s, ERR_IO, "the client's key cannot sign the backup");
     } else {
-        write_short(s, cert, (size_t)cert_n);
+        write_short(s, cert, cert_n);
         write_short(s, signature, n);
         sealed_finish(s);
     }
     EVP_MD_CTX_free(ctx);
-    OPENSSL_free(cert);
 }
 
 /* ---- reading ---- */
@@ -107,6 +124,22 @@ static uint16_t read_short(struct sealed_file *s, void *to, size_t room)
     return n;
 }
 
+static void decode_certificates(struct backup_reader *r, const uint8_t *at, size_t n)
+{
+    const uint8_t *end = at + n;
+    X509 *link;
+
+    X509_free(r->signer);
+    pki_links_free(r->links);
+    r->signer = d2i_X509(NULL, &at, end - at);
+    r->links = sk_X509_new_null();
+    while (r->signer != NULL && at < end && (link = d2i_X509(NULL, &at, end - at)) != NULL) {
+        if (sk_X509_push(r->links, link) <= 0) {
+            X509_free(link);
+        }
+    }
+}
+
 static void read_end(struct backup_reader *r)
 {
     const struct signed_text text = text_to_sign(r->sealed);
@@ -116,8 +149,7 @@ static void read_end(struct backup_reader *r)
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 
     sealed_expect_end(r->sealed);
-    X509_free(r->signer);
-    r->signer = d2i_X509(NULL, &(const uint8_t *){cert}, cert_n);
+    decode_certificates(r, cert, cert_n);
     if (r->signer == NULL || ctx == NULL || identity_name_of(r->signer, &r->name) != OK ||
         r->name.role != ROLE_CLIENT ||
         EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL, X509_get0_pubkey(r->signer)) != 1 ||
@@ -191,6 +223,7 @@ void backup_read_head(struct backup_reader *r)
 void backup_reader_free(struct backup_reader *r)
 {
     X509_free(r->signer);
+    pki_links_free(r->links);
     free(r->value);
 }
 
@@ -200,7 +233,8 @@ bool backup_is_signed_under(const struct backup_reader *r, const char *ca_file)
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
     bool is = trusted != NULL && ctx != NULL && X509_STORE_load_file(trusted, ca_file) == 1 &&
               X509_STORE_set_flags(trusted, X509_V_FLAG_NO_CHECK_TIME) == 1 &&
-              X509_STORE_CTX_init(ctx, trusted, r->signer, NULL) == 1 && X509_verify_cert(ctx) == 1;
+              X509_STORE_CTX_init(ctx, trusted, r->signer, r->links) == 1 &&
+              X509_verify_cert(ctx) == 1;
 
     X509_STORE_CTX_free(ctx);
     X509_STORE_free(trusted);

@@ -25,14 +25,17 @@ struct backup_record {
 
 void backup_write_head(struct sealed_file *s, const struct backup_head *h);
 void backup_write(struct sealed_file *s, const struct backup_record *r);
-void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer);
+/* `ca_pem` is the signer's CA file, whose link certificates go along (CAS-44). */
+void backup_write_end(struct sealed_file *s, bool is_one_instant, const struct identity *signer,
+                      const char *ca_pem);
 
 struct backup_reader {
     struct sealed_file *sealed; /* borrowed */
     struct backup_head head;
     struct backup_record record;
-    X509 *signer;        /* once the end was read and its signature holds */
-    bool is_one_instant; /* likewise */
+    X509 *signer;           /* once the end was read and its signature holds */
+    bool is_one_instant;    /* likewise */
+    STACK_OF(X509) * links; /* likewise; may be NULL */
     struct identity_name name;
     uint8_t key[KEY_MAX], *value;
     size_t value_room;
@@ -43,7 +46,8 @@ void backup_read_head(struct backup_reader *r);
 void backup_read(struct backup_reader *r);
 void backup_reader_free(struct backup_reader *r);
 bool backup_is_full(const struct backup_head *h);
-/* Whether a CA in this file issued the signer's certificate, which may have ended since. */
+/* Whether a CA in this file, or a successor of it, issued the signer's certificate, which may
+ * have ended since. */
 bool backup_is_signed_under(const struct backup_reader *r, const char *ca_file);
 
 #endif

@@ -2,8 +2,10 @@
 #include "admin/backup/backup_take.h"
 
 #include "admin/backup/backup_scan.h"
+#include "admin/owner_files.h"
 #include "client/profile.h"
 #include "os/clock.h"
+#include "os/json_field.h"
 #include "os/replace.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
@@ -18,11 +20,50 @@ enum {
     RECIPIENTS_FILE_MAX = 256 << 10,
     PACE_RECORDS = 256,
     FILE_TRIES = 3,
+    ANSWER_MS = 5000,
     EXPIRY_SLACK_MS = 1000, /* two scans never compute quite the same end of a key's life */
 };
 
-static enum err read_recipients(const char *path, struct wrap_keys *ret, struct explain *why)
+/* False: no CAS is known, or it does not tell. */
+static bool ask_for_recipients(const struct cli *c, struct wrap_keys *ret)
 {
+    struct cas_ask ask = {
+        .method = "GET", .path = "/v1/holders", .timeout_ms = ANSWER_MS, .refused = ""};
+    struct owner_files found;
+    struct identity *id = NULL;
+    struct cas_link cas = {0};
+    json_t *answer = NULL;
+    struct explain why;
+    struct profile p;
+    bool good =
+        profile_load(cli_cluster_path(c), &p, &why) == OK &&
+        owner_find_files(c, &(struct owner){0}, &found) &&
+        identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &id,
+                            &why) == OK &&
+        cas_link_open_files(AT_FDCWD, &(struct cas_link_files){found.address, p.ca_file, NULL},
+                            &cas, &why) == OK;
+
+    if (good) {
+        const char *pem;
+
+        ask.cert = identity_certificate(id);
+        ask.key = SSL_CTX_get0_privatekey(identity_ssl_ctx(id));
+        good = cas_call(&cas.at, &ask, &answer, &why) == OK;
+        pem = field_text(answer, "keys");
+        good = good &&
+               wrap_read_public((struct bytes){(const uint8_t *)pem, strlen(pem)}, ret, &why) == OK;
+    }
+    json_decref(answer);
+    cas_link_close(&cas);
+    identity_free(id);
+    return good;
+}
+
+static enum err read_recipients(const struct backup_job *j, struct wrap_keys *ret,
+                                struct explain *why)
+{
+    const char *path = j->recipients;
+    char usual[PATH_MAX];
     struct explain what;
     uint8_t *pem;
     enum err err;
@@ -34,7 +75,11 @@ static enum err read_recipients(const char *path, struct wrap_keys *ret, struct 
                 "%s: %s; put the public keys to seal for there, or name them with --to "
                 "(docs/operate/recovery.md)",
                 path, strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
-        return ERR_USAGE;
+        return access(path, F_OK) != 0 &&
+                       strcmp(path, backup_beside_profile(j->cli, "recovery.pub", usual)) == 0 &&
+                       ask_for_recipients(j->cli, ret)
+                   ? OK
+                   : ERR_USAGE;
     }
     err = wrap_read_public((struct bytes){pem, n}, ret, &what);
     if (err != OK) {
@@ -95,11 +140,15 @@ static enum err sign(const struct backup_job *j, struct sealed_file *s, struct e
 {
     struct identity *signer;
     struct profile p;
+    uint8_t *ca = NULL;
+    size_t n;
 
     TRY(profile_load(cli_cluster_path(j->cli), &p, why));
     TRY(identity_from_files(p.ca_file, p.cert_file, p.key_file, clock_wall_ms() / 1000, &signer,
                             why));
-    backup_write_end(s, j->is_one_instant, signer);
+    (void)slurp_at(AT_FDCWD, p.ca_file, WRAP_FILE_MAX, &ca, &n);
+    backup_write_end(s, j->is_one_instant, signer, ca == NULL ? "" : (const char *)ca);
+    free(ca);
     identity_free(signer);
     return OK;
 }
@@ -127,7 +176,7 @@ static enum err write_content(struct backup_job *j, struct sealed_file *s, struc
 RESULT backup_to_stream(struct backup_job *j, FILE *to, const char *name, struct explain *why)
 {
     struct wrap_keys recipients = {0};
-    enum err err = read_recipients(j->recipients, &recipients, why);
+    enum err err = read_recipients(j, &recipients, why);
     struct sealed_file *s = err == OK ? sealed_create(to, &recipients) : NULL;
 
     wrap_keys_free(&recipients);

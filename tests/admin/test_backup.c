@@ -42,7 +42,7 @@ static enum err round_trip(const char *letters, size_t flipped)
     for (const uint8_t *p = (const uint8_t *)letters; *p != 0; p++) {
         backup_write(s, &(struct backup_record){.key = {p, 1}, .value = {p, 1}});
     }
-    backup_write_end(s, true, signer);
+    backup_write_end(s, true, signer, "");
     r.sealed = reopen(s);
     sealed_read(r.sealed, &(uint8_t){0}, 1); /* opens the only chunk */
     r.sealed->at = 0;

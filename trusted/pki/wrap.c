@@ -145,6 +145,22 @@ RESULT wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why)
     return OK;
 }
 
+struct bytes wrap_skip_private(struct bytes pem)
+{
+    static const char label[] = "PRIVATE KEY-----";
+    const size_t n = sizeof(label) - 1;
+
+    for (int i = 0; i < 2; i++) { /* its BEGIN and END lines */
+        const uint8_t *at = memmem(pem.p, pem.n, label, n);
+
+        if (at == NULL) {
+            return (struct bytes){0};
+        }
+        pem = (struct bytes){at + n, pem.n - (size_t)(at + n - pem.p)};
+    }
+    return memmem(pem.p, pem.n, label, n) == NULL ? (struct bytes){0} : pem;
+}
+
 bool wrap_fingerprint(const EVP_PKEY *key, uint8_t ret[static SHA256_LEN])
 {
     uint8_t *der = NULL;

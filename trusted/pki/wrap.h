@@ -13,7 +13,7 @@
 
 #include <openssl/types.h>
 
-enum { WRAP_KEYS_MAX = 16, WRAPPED_MAX = 1536 };
+enum { WRAP_KEYS_MAX = 16, WRAPPED_MAX = 1536, WRAP_FILE_MAX = 1 << 20 };
 
 struct wrap_keys {
     EVP_PKEY *key[WRAP_KEYS_MAX];
@@ -34,6 +34,9 @@ RESULT wrap_read_public(struct bytes pem, struct wrap_keys *to, struct explain *
 void wrap_keys_free(struct wrap_keys *keys);
 /* A private key in PEM without a passphrase; for EVP_PKEY_free. USAGE */
 RESULT wrap_read_private(struct bytes pem, EVP_PKEY **ret, struct explain *why);
+/* What follows the first private key of a text; empty unless there is another one. A rotation
+ * leaves the former keys behind the present one. */
+struct bytes wrap_skip_private(struct bytes pem);
 
 /* SHA-256 of the public half as SubjectPublicKeyInfo. False: out of memory. */
 bool wrap_fingerprint(const EVP_PKEY *key, uint8_t ret[static SHA256_LEN]);

@@ -13,11 +13,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-enum { KEY_FILE_MAX = 64 << 10 };
-
 static enum err read_file(const char *path, uint8_t **ret, size_t *ret_n, struct explain *why)
 {
-    enum slurp_result got = slurp_at(AT_FDCWD, path, KEY_FILE_MAX, ret, ret_n);
+    enum slurp_result got = slurp_at(AT_FDCWD, path, WRAP_FILE_MAX, ret, ret_n);
 
     explain(why, "%s: %s", path, strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
     return got == SLURP_OK ? OK : ERR_USAGE;
@@ -55,6 +53,25 @@ static bool add_share(struct recover_keys *k, struct bytes share)
     return is_new;
 }
 
+/* After an interrupted rotation the CAS's key may be a later one of the file. */
+static void take_former_keys(struct recover_keys *k, const char *path)
+{
+    struct explain unused;
+    struct stat st;
+    uint8_t *pem;
+    size_t n;
+
+    if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) || read_file(path, &pem, &n, &unused) != OK) {
+        return;
+    }
+    for (struct bytes rest = wrap_skip_private((struct bytes){pem, n});
+         rest.n > 0 && k->keys.n < WRAP_KEYS_MAX / 2; rest = wrap_skip_private(rest)) {
+        k->keys.n += wrap_read_private(rest, &k->keys.key[k->keys.n], &unused) == OK;
+    }
+    wipe(pem, n);
+    free(pem);
+}
+
 static enum err take_key(struct recover_keys *k, const char *path, struct explain *why)
 {
     if (k->keys.n == WRAP_KEYS_MAX) {
@@ -63,6 +80,7 @@ static enum err take_key(struct recover_keys *k, const char *path, struct explai
     }
     TRY(recover_read_key(path, &k->keys.key[k->keys.n], why));
     k->keys.n++;
+    take_former_keys(k, path);
     return OK;
 }
 
