@@ -130,6 +130,7 @@ int cmd_quorum(struct cli *c, int argc, char **argv);
 int cmd_recover(struct cli *c, int argc, char **argv);
 int cmd_invite(struct cli *c, int argc, char **argv);
 int cmd_client(struct cli *c, int argc, char **argv);
+int cmd_rotate(struct cli *c, int argc, char **argv);
 int cmd_down(struct cli *c, int argc, char **argv);
 int cmd_grow(struct cli *c, int argc, char **argv);
 int cmd_eviction(struct cli *c, int argc, char **argv);

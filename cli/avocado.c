@@ -108,6 +108,10 @@ const struct cli_command cli_commands[] = {
      "Gets a client a new key and certificate. The present certificate in client.yaml must not "
      "have ended.",
      cmd_renew},
+    {CLI_ACCESS, "rotate", "ca [--now] | owner | recovery [--keys FILE [--need M]] | all",
+     "Replaces the CA, the owner's key or the recovery keys. The cluster serves meanwhile. After a "
+     "leak, 'all' replaces each of them at once.",
+     cmd_rotate},
     {CLI_BACKUP, "backup",
      "FILE [--since OLD] [--to KEYS] | --verify FILE [--key KEY] | --scheduled D",
      "Saves all keys, encrypted, while the cluster serves. The recovery keys open the file; '-' "

@@ -193,6 +193,9 @@ static enum err call(struct supervisor *s, const struct cas_link_ask *ask, json_
         return ERR_UNAVAILABLE;
     }
     err = cas_link_call(&s->cas.link, ask, ret, why);
+    if (err == ERR_POLICY) {
+        https_line_close(&s->cas.line); /* so that a rotated owner.key is read */
+    }
     s->now_ms = clock_now_ms();
     note(s, err, why);
     return err;

@@ -10,7 +10,7 @@
 
 #include <stdarg.h>
 
-enum { END_SHOWN_S = 3600 };
+enum { END_SHOWN_S = 3600, CA_WARNED_S = 365 * 86400 };
 
 __attribute__((format(printf, 4, 5))) static void add(json_t *list, const char *name, bool is_good,
                                                       const char *format, ...)
@@ -179,6 +179,42 @@ static void add_trust(json_t *list, const struct view *v)
     }
 }
 
+static void add_rotation(json_t *list, const struct survey *s)
+{
+    const json_t *facts = json_object_get(s->health, "rotation");
+    const long long node = number(facts, "ca_waits_for_node");
+    const uint64_t until_s = field_unsigned(facts, "ca_until");
+    const char *step = field_is(facts, "ca_next", "switch")
+                           ? "step 1 of 3, the next CA is trusted beside the present one"
+                           : "step 2 of 3, the new CA issues and the former one is still trusted";
+    char age[32];
+
+    if (json_object_get(facts, "ca_next") == NULL) {
+        if (node != 0) {
+            add(list, "CA rotation", false, "step 3 of 3, node %lld still trusts the former CA",
+                node);
+        } else if (until_s != 0 && until_s < s->now_s + CA_WARNED_S) {
+            add(list, "CA", false, "its certificate ends %s; replace it with 'avocado rotate ca'",
+                attest_time_format(until_s, age));
+        }
+    } else if (node != 0) {
+        add(list, "CA rotation", false, "%s; waiting for node %lld", step, node);
+    } else if (field_is(facts, "ca_pace", "manual")) {
+        add(list, "CA rotation", false, "%s; 'avocado rotate ca' completes it", step);
+    } else {
+        add(list, "CA rotation", true, "%s; it ends in %s", step,
+            age_text(number(facts, "ca_done_in_s"), age));
+    }
+    if (field_flag(facts, "root_wanted")) {
+        add(list, "key rotation", false,
+            "step 1 of 2, the CAS is about to draw a root key for the new recovery keys");
+    } else if (number(facts, "root_nodes_behind") > 0) {
+        add(list, "key rotation", false,
+            "step 2 of 2, nodes that lack the CAS's state under its new root key: %lld",
+            number(facts, "root_nodes_behind"));
+    }
+}
+
 static void add_eviction(json_t *list, const struct view *v)
 {
     const char *policy = field_text(v->survey->health, "eviction");
@@ -256,6 +292,7 @@ json_t *view_facts(const struct view *v)
     add_disks(list, v);
     add_backups(list, v->survey->health);
     add_trust(list, v);
+    add_rotation(list, v->survey);
     add_eviction(list, v);
     add_zones(list, v->survey->health);
     return list;

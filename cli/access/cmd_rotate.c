@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado rotate: replaces the cluster's long-lived keys while it serves. */
+#include "cli/access/rotate.h"
+
+#include "os/clock.h"
+#include "os/json_field.h"
+#include "trusted/config/explain.h"
+
+enum { WAIT_MS = 120000, HOLDERS_MAX = 9 };
+enum { OWNER = 1, RECOVERY = 2, CA = 4 };
+
+static unsigned keys_named(const char *word)
+{
+    return strcmp(word, "owner") == 0      ? OWNER
+           : strcmp(word, "recovery") == 0 ? RECOVERY
+           : strcmp(word, "ca") == 0       ? CA
+           : strcmp(word, "all") == 0      ? OWNER | RECOVERY | CA
+                                           : 0;
+}
+
+static const char *fault_of(const struct rotate *r, unsigned keys, const struct owner *o,
+                            const char *out)
+{
+    if (keys == 0) {
+        return "say which key: ca, owner, recovery or all; a client's is replaced by 'avocado "
+               "client rotate NAME'";
+    }
+    if (r->is_hurried && (keys & CA) == 0) {
+        return "--now is for the CA; other keys are always replaced at once";
+    }
+    if ((r->holders != NULL && (keys & RECOVERY) == 0) || (r->need != 0 && r->holders == NULL)) {
+        return "--keys is for the recovery keys, and --need goes with it";
+    }
+    if (out != NULL && (keys == CA || owner_folder(o) != NULL)) {
+        return "--out is for new private keys, and goes with --owner-key: a cluster's folder needs "
+               "them itself";
+    }
+    return NULL;
+}
+
+static void find_files(struct rotate *r, const struct owner *o, const char *out)
+{
+    const char *key = o->files.key, *folder = out != NULL ? out : owner_folder(o);
+    const char *slash = key == NULL ? NULL : strrchr(key, '/');
+
+    if (folder != NULL) {
+        (void)snprintf(r->folder, sizeof(r->folder), "%s", folder);
+        (void)snprintf(r->owner_key, sizeof(r->owner_key), "%s/owner.key", folder);
+    } else if (key != NULL) {
+        (void)snprintf(r->folder, sizeof(r->folder), "%.*s", slash == NULL ? 1 : (int)(slash - key),
+                       slash == NULL ? "." : key);
+        (void)snprintf(r->owner_key, sizeof(r->owner_key), "%s", key);
+    }
+}
+
+/* In this order: the owner's key gives all others, and the root key that of the CA. */
+static enum err run(struct rotate *r, unsigned keys, struct explain *why)
+{
+    TRY(rotate_begin(r, why));
+    TRY((keys & RECOVERY) != 0 ? rotate_check_recovery(r, why) : OK);
+    TRY((keys & OWNER) != 0 ? rotate_owner(r, why) : OK);
+    TRY((keys & RECOVERY) != 0 ? rotate_recovery(r, why) : OK);
+    if (keys == (OWNER | RECOVERY | CA)) {
+        r->is_hurried = true;
+        /* The next CA of a rotation under way lay under the former root key. */
+        TRY(json_object_get(rotate_facts(r), "ca_next") != NULL ? rotate_ca(r, why) : OK);
+    }
+    return (keys & CA) != 0 ? rotate_ca(r, why) : OK;
+}
+
+int cmd_rotate(struct cli *c, int argc, char **argv)
+{
+    static struct rotate r;
+    struct owner owner = {0};
+    const char *out = NULL, *fault;
+    struct option_spec specs[] = {
+        [OWNER_OPTIONS] = {"now", NULL, "with ca: do not wait for clients to renew in their time",
+                           OPTION_FLAG, &r.is_hurried, 0, 0, NULL},
+        TEXT_OPTION("keys", "FILE", &r.holders,
+                    "public keys of the new recovery keys (default: one is made)"),
+        {"need", "M", "how many of them a recovery takes", OPTION_NUMBER, &r.need, 1, HOLDERS_MAX,
+         NULL},
+        TEXT_OPTION("out", "FOLDER", &out, "for new key files (default: that of the owner's key)"),
+        {0},
+    };
+    struct explain why;
+    int rest, code;
+    unsigned keys;
+    enum err err;
+
+    owner_options(&owner, specs);
+    if (!cli_parse(c, &(struct cli_line){"rotate", specs, 0, 2}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    keys = argc - rest == 1 ? keys_named(argv[rest]) : 0;
+    fault = fault_of(&r, keys, &owner, out);
+    if (fault != NULL) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "%s", fault);
+    }
+    code = owner_open(c, &owner, &r.cas);
+    if (code != CLI_OK) {
+        return code;
+    }
+    r.cli = c;
+    r.until_ms = clock_now_ms() + (c->timeout_ms == 0 ? WAIT_MS : c->timeout_ms);
+    find_files(&r, &owner, out);
+    err = run(&r, keys, &why);
+    if (err == OK && c->json) {
+        cli_json_print(json_pack("{s:s,s:O}", "status", "OK", "rotation",
+                                 json_object_get(r.state, "rotation")));
+    }
+    json_decref(r.state);
+    cas_link_close(&r.cas);
+    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+}

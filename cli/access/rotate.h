@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_ACCESS_ROTATE_H
+#define CLI_ACCESS_ROTATE_H
+
+/* The parts of `avocado rotate`. Each can be interrupted anywhere and run again. */
+
+#include "admin/owner.h"
+
+struct rotate {
+    const struct cli *cli;
+    struct cas_link cas;
+    char folder[PATH_MAX];    /* for new key files */
+    char owner_key[PATH_MAX]; /* where the owner's next key belongs */
+    const char *holders;      /* --keys */
+    uint64_t need;
+    bool is_hurried;
+    bool has_new_owner; /* An interrupted rotation of the owner's key was completed. */
+    uint64_t until_ms;
+    json_t *state; /* the last answer of the CAS */
+    struct explain shown;
+};
+
+/* ---- rotate_cas.c ---- */
+
+/* Its "rotation". */
+const json_t *rotate_facts(const struct rotate *r);
+/* Fetches r->state, once. POLICY: we do not show the owner's key. */
+RESULT rotate_refresh(struct rotate *r, struct explain *why);
+/* Pauses between two attempts. False: the time is over. */
+bool rotate_rest(const struct rotate *r);
+/* Repeats an order until the CAS answers. Takes `body` over. */
+RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why);
+/* Until `is_done`, which otherwise says what it waits for. UNAVAILABLE: the time is over. */
+RESULT rotate_wait(struct rotate *r,
+                   bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
+                   const void *arg, struct explain *why);
+/* A line for people. */
+__attribute__((format(printf, 2, 3))) void rotate_say(const struct rotate *r, const char *format,
+                                                      ...);
+RESULT rotate_ca(struct rotate *r, struct explain *why);
+
+/* ---- rotate_keys.c ---- */
+
+/* The first rotate_refresh. It finds the new key of an interrupted rotate_owner. */
+RESULT rotate_begin(struct rotate *r, struct explain *why);
+RESULT rotate_owner(struct rotate *r, struct explain *why);
+/* Changes nothing, and says whether rotate_recovery would be refused. */
+RESULT rotate_check_recovery(const struct rotate *r, struct explain *why);
+RESULT rotate_recovery(struct rotate *r, struct explain *why);
+/* Puts `text` before what a file of the folder holds. IO */
+RESULT rotate_prepend(const struct rotate *r, const char *name, unsigned mode, const char *text,
+                      struct explain *why);
+
+#endif

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+/* `avocado rotate`: orders to the CAS, the wait for their effect, and the CA (CAS-43). */
+#include "cli/access/rotate.h"
+
+#include "os/clock.h"
+#include "os/json_field.h"
+#include "trusted/attest/attest.h"
+#include "trusted/config/explain.h"
+
+#include <stdarg.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { ANSWER_MS = 10000, PAUSE_US = 250000 };
+
+const json_t *rotate_facts(const struct rotate *r)
+{
+    return json_object_get(r->state, "rotation");
+}
+
+void rotate_say(const struct rotate *r, const char *format, ...)
+{
+    char text[2 * PATH_MAX];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    if (!r->cli->json) {
+        cli_print("%s\n", text);
+        (void)fflush(stdout);
+    }
+}
+
+RESULT rotate_refresh(struct rotate *r, struct explain *why)
+{
+    json_t *answer = NULL;
+
+    TRY(cas_link_call(&r->cas, &(struct cas_link_ask){"GET", "/v1/keys", NULL, ANSWER_MS}, &answer,
+                      why));
+    json_decref(r->state);
+    r->state = answer;
+    return OK;
+}
+
+bool rotate_rest(const struct rotate *r)
+{
+    return clock_now_ms() < r->until_ms && usleep(PAUSE_US) == 0;
+}
+
+RESULT rotate_order(struct rotate *r, const char *path, json_t *body, struct explain *why)
+{
+    json_t *answer = NULL;
+    enum err err;
+
+    do {
+        const struct cas_link_ask ask = {"POST", path, json_incref(body), ANSWER_MS};
+
+        err = cas_link_call(&r->cas, &ask, &answer, why);
+    } while (err == ERR_UNAVAILABLE && rotate_rest(r));
+    json_decref(body);
+    TRY(err);
+    (void)json_object_update_new(r->state, answer);
+    return OK;
+}
+
+RESULT rotate_wait(struct rotate *r,
+                   bool (*is_done)(const json_t *state, const void *arg, struct explain *ret),
+                   const void *arg, struct explain *why)
+{
+    struct explain waits;
+    enum err err = OK;
+
+    while (err != OK || !is_done(r->state, arg, &waits)) {
+        if (err == OK && strcmp(waits.text, r->shown.text) != 0) {
+            rotate_say(r, "waiting %s", waits.text);
+            r->shown = waits;
+        }
+        if (!rotate_rest(r)) {
+            explain(why,
+                    "not done yet: waiting %.300s. The CAS goes on by itself, and 'avocado "
+                    "status' shows the step",
+                    err == OK ? waits.text : "for the CAS");
+            return ERR_UNAVAILABLE;
+        }
+        err = rotate_refresh(r, why);
+        TRY(err == ERR_UNAVAILABLE ? OK : err);
+    }
+    return OK;
+}
+
+static bool is_ca_done(const json_t *state, const void *unused, struct explain *ret)
+{
+    const json_t *facts = json_object_get(state, "rotation");
+    const long long node = field_number(facts, "ca_waits_for_node");
+    const int step = field_is(facts, "ca_next", "switch")   ? 1
+                     : field_is(facts, "ca_next", "retire") ? 2
+                                                            : 3;
+    const json_t *each;
+    bool is_live = false;
+    size_t i;
+
+    (void)unused;
+    json_array_foreach(json_object_get(state, "nodes"), i, each)
+    {
+        is_live |= field_number(each, "node") == node && field_flag(each, "live");
+    }
+    if (node == 0) {
+        explain(ret, "for running clients to renew (step %d of 3)", step);
+    } else if (is_live) {
+        explain(ret, "for the nodes (step %d of 3)", step);
+    } else {
+        explain(ret,
+                "for node %lld, which is silent (step %d of 3); start it, or if it is gone say "
+                "'avocado member lost %lld'",
+                node, step, node);
+    }
+    return step == 3 && node == 0;
+}
+
+/* Backups from before are signed under it. */
+static enum err keep_former(const struct rotate *r, struct explain *why)
+{
+    char path[PATH_MAX + 8];
+
+    (void)snprintf(path, sizeof(path), "%s/ca", r->folder);
+    return access(path, W_OK) == 0 ? rotate_prepend(r, "ca/former.crt", 0644, r->cas.ca_pem, why)
+                                   : OK;
+}
+
+RESULT rotate_ca(struct rotate *r, struct explain *why)
+{
+    char when[32];
+
+    TRY(keep_former(r, why));
+    TRY(rotate_order(r, "/v1/ca", json_pack("{s:s}", "rotate", r->is_hurried ? "now" : "gradual"),
+                     why));
+    if (field_is(rotate_facts(r), "ca_pace", "gradual")) {
+        rotate_say(r,
+                   "The CA is being rotated. The CAS goes on by itself as certificates are "
+                   "renewed, and\nrefuses the former CA from about %s on. After a leak, add --now.",
+                   attest_time_format((uint64_t)time(NULL) +
+                                          field_unsigned(rotate_facts(r), "ca_done_in_s"),
+                                      when));
+        return OK;
+    }
+    TRY(rotate_wait(r, is_ca_done, NULL, why));
+    rotate_say(r, "The CA is replaced, and the former one is refused. Replace copies of ca.crt "
+                  "that were made\nby hand. Clients of releases 0.1 and 0.2 need 'avocado renew'.");
+    return OK;
+}
