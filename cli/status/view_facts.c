@@ -194,8 +194,7 @@ static void add_rotation(json_t *list, const struct survey *s)
             add(list, "CA rotation", false, "step 3 of 3, node %lld still trusts the former CA",
                 node);
         } else if (until_s != 0 && until_s < s->now_s + CA_WARNED_S) {
-            add(list, "CA", false, "its certificate ends %s; replace it with 'avocado rotate ca'",
-                attest_time_format(until_s, age));
+            add(list, "CA", false, "its certificate ends within a year; run 'avocado rotate ca'");
         }
     } else if (node != 0) {
         add(list, "CA rotation", false, "%s; waiting for node %lld", step, node);
@@ -319,9 +318,8 @@ json_t *view_not_shown(const struct view *v)
     }
     if (v->reports_n == 0 && s->health != NULL && !s->is_local) {
         (void)json_array_append_new(
-            list,
-            json_string(
-                "the nodes' own view: the CAS's is up to 7 s old, and takes a node that it cannot hear for silent"));
+            list, json_string("the nodes' own view: the CAS's is up to 7 s old, and takes "
+                              "a node that it cannot hear for silent"));
     }
     if (s->health == NULL) {
         (void)json_array_append_new(

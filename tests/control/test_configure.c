@@ -223,13 +223,13 @@ static void test_a_retired_ca_loses_its_sessions(void **state)
     assert_true(dialer_ready(clients[0]->client));
     renew(n, 1, &next, next.cert_pem);
     renew(n, 2, &next, next.cert_pem);
-    assert_int_equal(clients[0]->client_err, ERR_AUTH);
     for (int s = 0; s < 11; s++) {
         net_pass(n, 1000 * NET_MS);
         assert_non_null(net_session(n, 1, 2, 0));
     }
     assert_int_equal(net_member_sessions(n, 0), 0);
     assert_int_equal(net_member_sessions(n, 1), 2);
+    assert_int_equal(clients[0]->client_err, ERR_AUTH);
     assert_int_equal(clients[1]->client_err, OK);
     for (int i = 0; i < 2; i++) {
         net_hang_up(n, clients[i]);

@@ -126,6 +126,11 @@ static bool prepare(const struct cas *c, enum step step, uint64_t now_s, struct 
     return false;
 }
 
+static bool is_automatic(const struct cas *c)
+{
+    return c->ca_step.n < field_unsigned(c->keys, "ca_ends");
+}
+
 /* CAS-44: the last thing that a CA's key signs is the link to its successor. */
 static bool add_link(const struct cas *c, json_t *keys)
 {
@@ -160,7 +165,7 @@ static bool take_step(struct cas_turn *t, json_t *keys, const char *who)
     cas_batch_start(c, &b);
     b.failed = !prepare(c, due, cas_clock_dated(&c->clock), &ca, &other) ||
                cas_sign_cluster(&ca, &c->cluster, &yaml, &signature, &why) != OK ||
-               (due == STEP_SWITCH && !add_link(c, keys));
+               (due == STEP_SWITCH && is_automatic(c) && !add_link(c, keys));
     if (!b.failed) {
         cas_ca_put(&b, &ca, &other, step);
         cas_put_epoch(&b, yaml, signature);
@@ -199,11 +204,6 @@ static uint32_t node_behind(struct cas *c)
         }
     }
     return 0;
-}
-
-static bool is_automatic(const struct cas *c)
-{
-    return c->ca_step.n < field_unsigned(c->keys, "ca_ends");
 }
 
 static bool is_hurried(const struct cas *c)

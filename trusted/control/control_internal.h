@@ -70,7 +70,7 @@ struct stream {
     bool owes_report;
     bool is_watcher; /* a client that wants no sessions, CTL-9 */
     bool is_former;  /* the next one with this member stands; ends at due_at_ns */
-    bool is_doubted; /* of a member, and made under a CA that is retired; likewise */
+    bool is_doubted; /* made under a CA that is retired; likewise */
     uint8_t member;  /* the other end's place; NO_MEMBER while unknown, and for clients */
     enum control_role role;
     uint64_t opened_serial; /* grows from stream to stream */

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-/* For the members to replace their streams, which takes milliseconds once both have the news. */
+/* For the other ends to replace their streams, which takes milliseconds once they have the news. */
 static const uint64_t DOUBTED_NS = UINT64_C(10000000000);
 
 /* One process has one incarnation, so that is who it is. The epoch only says when that began, or
@@ -63,8 +63,8 @@ static bool has_lost_anchor(const struct identity *now, const struct identity *f
     return has;
 }
 
-/* CTL-18: nothing that the retired CA has vouched for goes on. Members first make new streams, as
- * they do for new keys (CTL-17), so that no operation fails. */
+/* CTL-18: nothing that the retired CA has vouched for goes on. There is time to make new streams
+ * first, as for new keys (CTL-17), so that no operation fails. */
 static void end_streams_of_retired_ca(struct control *c)
 {
     for (uint32_t i = 0; i < c->streams_end; i++) {
@@ -75,14 +75,11 @@ static void end_streams_of_retired_ca(struct control *c)
         }
         if (s->phase == STREAM_OPENING) { /* Its handshake still has the former anchors. */
             control_end(c, s);
-        } else if (!s->is_dialed && is_trusted(c->c.identity, tls_peer_certificate(s->tls))) {
-            continue;
-        } else if (s->member == NO_MEMBER) {
-            control_refuse(c, s, ERR_AUTH,
-                           "its certificate is of a retired CA; connect again with a renewed one");
-        } else {
+        } else if (s->is_dialed || !is_trusted(c->c.identity, tls_peer_certificate(s->tls))) {
             s->is_doubted = true;
-            control_due(c, s, c->now_ns + DOUBTED_NS);
+            if (c->due_at_ns[i] > c->now_ns + DOUBTED_NS) {
+                control_due(c, s, c->now_ns + DOUBTED_NS);
+            }
         }
     }
     for (uint32_t i = c->self + 1U; i < c->cluster.members_n; i++) {

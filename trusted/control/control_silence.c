@@ -37,8 +37,13 @@ void control_client_due(struct control *c, struct stream *s)
     const struct control_message bye = {.kind = CONTROL_BYE,
                                         .text = {(const uint8_t *)text, sizeof(text) - 1}};
 
-    if (s->is_doubted) { /* CTL-18 */
+    if (s->is_doubted && s->is_dialed) { /* CTL-18 */
         control_end(c, s);
+        return;
+    }
+    if (s->is_doubted) {
+        control_refuse(c, s, ERR_AUTH,
+                       "its certificate is of a retired CA; connect again with a renewed one");
         return;
     }
     if (c->now_ns >= control_expiry(c, s)) {
