@@ -4,10 +4,13 @@
 import os
 import re
 import subprocess
+import unittest
 
 from cluster import HANG_S, OK, ROOT, ClusterCase, run
 from gateway import Gateway
 from test_gateway_clients import MODULES, install_modules, require
+
+LONG = unittest.skipUnless(os.environ.get("AVOCADO_LONG"), "its compiler takes long: AVOCADO_LONG=1 runs it")
 
 
 class Languages(ClusterCase):
@@ -34,6 +37,7 @@ class Languages(ClusterCase):
                 self.assertIn(cause, failed.stderr)
             self.assertEqual(redis("MGET", "ada", "bob", "visits"), [b"20", b"31", b"8"])
 
+    @LONG
     def test_go(self):
         require("golang-go", "go", "version")
         require("golang-github-gomodule-redigo-dev", "test", "-d", "/usr/share/gocode/src/github.com/gomodule/redigo")
@@ -47,6 +51,7 @@ class Languages(ClusterCase):
         (self.cluster.base / "node_modules").symlink_to(MODULES / "node_modules")
         self.check("node", self.source("js", "hello.mjs"))
 
+    @LONG
     def test_java(self):
         require("a JDK, 17 or later", "javac", "--release", "17", "--version")
         self.build("javac", "-Xlint", "-Werror", self.source("java", "Hello.java"))
