@@ -67,4 +67,4 @@ class ReleaseCase(Case):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="avocado-test-", dir="/var/tmp")))
 
     def eventually(self, what, check, seconds=PATIENCE_S):
-        super().eventually(what, check, seconds)
+        return super().eventually(what, check, seconds)

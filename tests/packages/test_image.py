@@ -31,6 +31,8 @@ def check(value, kind):
             check(item, inner[1] or inner[2])
     elif model := getattr(models, kind, None):
         names = {key: name for name, key in model.attribute_map.items()}
+        if kind == "V1Container":  # Debian 12's client is older than sidecars.
+            value = {key: item for key, item in value.items() if (key, item) != ("restartPolicy", "Always")}
         for key, item in value.items():
             check(item, model.openapi_types[names[key]])
         model(**{names[key]: item for key, item in value.items()})  # It knows which fields are required.
@@ -78,7 +80,7 @@ class Image(ReleaseCase):
         self.start("avocado-cas-0")
         self.await_ready("avocado-cas-0")
         self.pods.resolve("avocado-join", self.pod["avocado-cas-0"].address)
-        self.follow("Kubernetes")
+        self.follow("Kubernetes", **{"avocado status": "avocado ready"})  # The nodes start only after these lines.
         self.start("avocado-2")
         self.eventually("a lone founder says why it is not ready", lambda: "have still to" in self.pod["avocado-2"].probe().stderr)
         self.assertEqual(self.pod["avocado-2"].probe().returncode, UNAVAILABLE)

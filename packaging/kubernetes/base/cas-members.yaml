@@ -16,7 +16,7 @@ spec:
   serviceName: avocado-cas-members
   replicas: 2  # With the founder they are three.
   podManagementPolicy: Parallel  # After an outage none is ready before the others are back.
-  # The two sets of the CAS would roll at once, and stop its majority.
+  # These would roll together with the first member, and stop the majority.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: avocado-cas-members}

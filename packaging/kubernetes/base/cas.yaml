@@ -32,8 +32,6 @@ metadata: {name: avocado-cas}
 spec:
   serviceName: avocado-cas
   replicas: 1  # A second pod would found a second cluster.
-  # The two sets of the CAS would roll at once, and stop its majority.
-  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: avocado-cas}
   template:
