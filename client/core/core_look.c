@@ -80,7 +80,9 @@ bool core_look_gather(struct core *c, struct op *o)
     if (k->pool == NULL || (o->terms.flags & ~CLIENT_NO_VALUE) != 0 || !c->has_map) {
         return false;
     }
-    if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0) {
+    /* The gets of a gateway's batch would take all slots before the few that look, for ever. */
+    if (k->fails > LOOK_POOR && c->counters.submitted % LOOK_SOME != 0 &&
+        (o->inner == NULL || o->inner->rank == NULL || !o->inner->rank->is_of_proxy)) {
         return false;
     }
     o->state = OP_GATHERED;
