@@ -153,8 +153,7 @@ class Batches(Experiment):
     def runs(self, c: Context) -> int:
         return int((2 * (len(self.pipelines) + len(self.rates)) - 2) * c.repetitions)
 
-    def points(self, c: Context, s: Any) -> dict[str, tuple[float, Callable[[], Figures]]]:
-        """The delay and the run of each."""
+    def points(self, c: Context, s: Any, rtt_ms: float) -> dict[str, Callable[[], Figures]]:
         def reads(prefix: str, gateway: int) -> Figures:
             return race(s, c.seconds, 4 * [(0, always([("MGET", *PAGES)], 101))], 4 * [(gateway, sets(prefix))])
 
@@ -162,29 +161,29 @@ class Batches(Experiment):
             script = enqueues(prefix)
             return race(s, c.seconds, [(i % gateways, script) for i in range(100)])
 
-        points: dict[str, tuple[float, Callable[[], Figures]]] = {
-            self.QUIET: (0, partial(reads, "other:", 0)), self.BUSY: (0, partial(reads, "", 0)),
-            self.FIRST: (0, partial(jobs, "job", 1)), self.LAST: (0, partial(jobs, "work", 1))}
+        if rtt_ms == RTT_MS:
+            return {x: partial(race, s, c.seconds, [(0, script)]) for x, script in self.pipelines.items()}
+        if rtt_ms:
+            return {self.PIPE: partial(load_by_pipe, s, 20_000 if c.quick else 100_000)}
+        points: dict[str, Callable[[], Figures]] = {
+            self.QUIET: partial(reads, "other:", 0), self.BUSY: partial(reads, "", 0),
+            self.FIRST: partial(jobs, "job", 1), self.LAST: partial(jobs, "work", 1)}
         if isinstance(s, Gateway):
-            points |= {self.ELSEWHERE: (0, partial(reads, "", 1)), self.FOUR: (0, partial(jobs, "work", s.gateways))}
-        points[self.PIPE] = (1, partial(load_by_pipe, s, 20_000 if c.quick else 100_000))
-        return points | {x: (RTT_MS, partial(race, s, c.seconds, [(0, script)])) for x, script in self.pipelines.items()}
+            points |= {self.ELSEWHERE: partial(reads, "", 1), self.FOUR: partial(jobs, "work", s.gateways)}
+        return points
 
     def measure(self, c: Context) -> Figures:
-        def run(system: Any, rtt_ms: float, work: Callable[[], Figures]) -> Figures:
-            if rtt_ms:
-                system.lab.delay(rtt_ms)
-            return work()
-
-        with ExitStack() as stack:
-            near: list[Any] = []
-            far: list[Any] = []  # These come last, for after the first delay a process carries every packet.
-            for s in all_systems(c, stack, (Gateways, RedisAlone), app_zone=OUTSIDE):
-                race(s, 0, [(0, always((("SET", key, "text") for key in PAGES), len(PAGES)))])
-                for x, (rtt_ms, work) in self.points(c, s).items():
-                    (far if rtt_ms else near).append((s.name, x, partial(run, s, rtt_ms, work)))
-            first, second = repeat(c, self.title, near), repeat(c, self.title, far)
-        return {name: first[name] | second[name] for name in first}
+        """Each delay has systems of its own, because clients and replicas keep a round trip in mind for 20 s."""
+        figures: Figures = {}
+        for rtt_ms in (0, 1, RTT_MS):
+            with ExitStack() as stack:
+                cells = []
+                for s in all_systems(c, stack, (Gateway if rtt_ms else Gateways, RedisAlone), app_zone=OUTSIDE, rtt_ms=rtt_ms):
+                    race(s, c.warmup, [(0, always((("SET", key, "text") for key in PAGES), len(PAGES)))])
+                    cells += [(s.name, x, work) for x, work in self.points(c, s, rtt_ms).items()]
+                for name, points in repeat(c, self.title, cells).items():
+                    figures.setdefault(name, {}).update(points)
+        return figures
 
     def trips(self, runs: Sequence[Figures]) -> float:
         return float(middle(runs, "p50_us") / 1000 / RTT_MS)

@@ -115,13 +115,15 @@ class System:
 class InLab(System):
     """`servers` lie in the zones a, b, c, a, and so on. The load runs on `app`."""
 
-    def __init__(self, build, folder, nodes=3, rf=3, app_zone=lab.ZONES[0]):
+    def __init__(self, build, folder, nodes=3, rf=3, app_zone=lab.ZONES[0], rtt_ms=0):
         super().__init__(build, folder)
-        self.nodes, self.rf, self.app_zone, self.lab = nodes, rf, app_zone, None
+        self.nodes, self.rf, self.app_zone, self.rtt_ms, self.lab = nodes, rf, app_zone, rtt_ms, None
 
     def start(self):
         self.lab = lab.Lab(self.build)
         self.app, self.servers = self.lab.host(self.app_zone), self.lab.servers(self.nodes)
+        if self.rtt_ms:
+            self.lab.delay(self.rtt_ms)
         self.deploy()
 
     def deploy(self):
