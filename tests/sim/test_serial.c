@@ -135,9 +135,9 @@ static bool may_be_read(uint64_t at, bool first_finds, bool second_finds)
     const struct serial_step steps[] = {{.kind = SERIAL_APPEND, .number = seven, .ttl = 10},
                                         {.list = &seven, .list_n = first_finds},
                                         {.list = &seven, .list_n = second_finds}};
-    const struct serial_txn txns[] = {{1, SERIAL_OK, 0, 1, &steps[0], 1},
-                                      {2, SERIAL_OK, at, at + 1, &steps[1], 1},
-                                      {3, SERIAL_OK, at + 2, at + 3, &steps[2], 1}};
+    const struct serial_txn txns[] = {{1, SERIAL_OK, 0, 1, &steps[0], 1, 0},
+                                      {2, SERIAL_OK, at, at + 1, &steps[1], 1, 0},
+                                      {3, SERIAL_OK, at + 2, at + 3, &steps[2], 1, 0}};
     uint64_t stuck;
 
     return serial_search(txns, 3, 100, &stuck) == LINEAR_YES;
