@@ -44,21 +44,26 @@ class Disks(Case):
             (row["report"]["disk"] for row in c.status()[1]["nodes"] if row["node"] == node and row["up"]), None), 60)
 
     def fill(self, c):
+        """Returns a node whose disk is full. Writes end once any two are, so the third may keep some space."""
+        def full_majority():
+            c.avocado("import", "-", stdin=records(3000, 100))
+            full = [node for node in (1, 2, 3) if self.disk(c, node)["full"]]
+            return len(full) > 1 and full[0]
+
         self.expect(c.avocado("import", "-", stdin=records(0, 3000)), UNAVAILABLE, "disks are full")
-        self.eventually("it stays full", lambda: c.avocado("import", "-", stdin=records(3000, 100)) and all(
-            self.disk(c, node)["full"] for node in (1, 2)), 60)
+        return self.eventually("it stays full", full_majority, 60)
 
     def test_full_disks_refuse_writers_until_keys_are_deleted(self):
         self.set_disks(1, 2, 3, size=48 * MIB)
         with Cluster("--durable", "--workers", 2, "--redis", "any", env=self.env) as c:
             incarnations = total(c.status()[1]["nodes"], "incarnation")
-            self.fill(c)
+            full = self.fill(c)
             self.eventually("a put is refused", lambda: b"disks are full" in c.avocado(
                 "put", f"more{random.random()}", "v" * 50000).stderr)
             self.expect(c.avocado("get", "k00001"), OK, "vvvv")
             self.status_says(c, "DISK FULL (node")
-            self.expect(c.avocado("status", "--metrics"), OK, 'avocado_disk_full{node="1"} 1')
-            self.assertIn("DISK FULL", (c.dir / "log/node-1.log").read_text())
+            self.expect(c.avocado("status", "--metrics"), OK, f'avocado_disk_full{{node="{full}"}} 1')
+            self.assertIn("DISK FULL", (c.dir / f"log/node-{full}.log").read_text())
             with Connection(socket.create_connection(("127.0.0.1", int((c.dir / "gateway.port").read_text())))) as r:
                 self.eventually("the gateway says so", lambda: "MISCONF" in str(r("SET", random.random(), "v" * 50000)))
                 self.assertEqual(r("DEL", "k00001", "k00002", "k00003"), 3)
