@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The audit log and the history of the CAS do not grow for ever, and rollbacks still show. CAS-90 */
+/* The audit log and the history of the CAS stay bounded, and rollbacks still show. CAS-90 */
 #include "os/json_field.h"
 #include "tests/cas/acl_world.h"
 #include "tests/cas/store_place.h"
