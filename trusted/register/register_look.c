@@ -141,10 +141,36 @@ static void explain_loss(const struct config_register *r, struct explain *ret)
             least == 0 ? "starts empty" : "goes on with what is left, which may be stale");
 }
 
+static void explain_change(const struct config_register *r, struct explain *ret)
+{
+    const struct cluster *c = register_latest(r);
+    uint32_t n = 0, voting, slots;
+    char nodes[160] = "";
+    size_t at = 0;
+
+    for (uint32_t i = 0; i < c->members_n && at < sizeof(nodes); i++) {
+        register_slots(r, i, &voting, &slots);
+        if (slots != 0) {
+            at += (size_t)snprintf(nodes + at, sizeof(nodes) - at, "%s%u", n++ == 0 ? "" : ", ",
+                                   c->members[i].node);
+        }
+    }
+    if (r->phase == REGISTER_PENDING) {
+        explain(ret, "the configuration of epoch %llu is being handed out",
+                (unsigned long long)c->epoch);
+    } else if (n > 0) {
+        explain(ret, "waiting for %s %s to start and copy", n == 1 ? "node" : "nodes", nodes);
+    } else if (r->lost != 0) {
+        explain(ret, "%u of %u members are lost, and have yet to be replaced",
+                register_count(r->lost), r->current.members_n);
+    } else {
+        explain(ret, "%u of %u groups of slots have yet to move", register_moves(r).groups,
+                r->current.groups_n);
+    }
+}
+
 void register_explain(const struct config_register *r, struct explain *ret)
 {
-    struct register_moves m = register_moves(r);
-
     switch (register_health(r)) {
     case REGISTER_HEALTH_NONE:
         explain(ret, "no cluster was founded");
@@ -157,12 +183,7 @@ void register_explain(const struct config_register *r, struct explain *ret)
         explain_loss(r, ret);
         break;
     case REGISTER_HEALTH_CHANGING:
-        explain(ret,
-                "epoch %llu: %u of %u groups of slots are not yet where they are wanted, %u copies "
-                "are under way, %u of %u members lost%s",
-                (unsigned long long)register_latest(r)->epoch, m.groups, r->current.groups_n,
-                m.copying, register_count(r->lost), r->current.members_n,
-                r->phase == REGISTER_PENDING ? "; the next configuration is being handed out" : "");
+        explain_change(r, ret);
         break;
     }
 }
