@@ -114,15 +114,17 @@ static double quantile_us(const double buckets[static LATENCY_BUCKETS], double q
     return nan("");
 }
 
-static json_t *load_json(const struct load *l)
+/* Without a majority writes are refused at once, and their times would look like good news. */
+static json_t *load_json(const struct load *l, bool serves)
 {
+    const bool has_times = serves && l->writes > 0;
     json_t *o = json_object();
 
     set(o, "reads_per_s", l->is_known ? l->reads : nan(""));
     set(o, "writes_per_s", l->is_known ? l->writes : nan(""));
     set(o, "failed_per_s", l->is_known ? l->failed : nan(""));
-    set(o, "write_p50_us", quantile_us(l->write_times, 0.5));
-    set(o, "write_p99_us", quantile_us(l->write_times, 0.99));
+    set(o, "write_p50_us", has_times ? quantile_us(l->write_times, 0.5) : nan(""));
+    set(o, "write_p99_us", has_times ? quantile_us(l->write_times, 0.99) : nan(""));
     return o;
 }
 
@@ -171,7 +173,7 @@ static bool is_slow(double own_us, const double *all_us, size_t n)
 /* ---- nodes and cluster ---- */
 
 /* Adds to the nodes of the view what only a series of surveys, or only `top`, shows. */
-static void add_to_nodes(const struct watch *w, json_t *nodes)
+static void add_to_nodes(const struct watch *w, bool serves, json_t *nodes)
 {
     double answers[CLUSTER_MAX] = {0};
     json_t *o;
@@ -190,9 +192,10 @@ static void add_to_nodes(const struct watch *w, json_t *nodes)
             add_load(&load, w, n);
         }
         (void)json_object_update_new(
-            o, json_pack("{s:s,s:o,s:b}", "version",
-                         field_text(n == NULL ? NULL : n->report.json, "version"), "load",
-                         load_json(&load), "slow", is_slow(own_us, answers, w->now.nodes_n)));
+            o,
+            json_pack("{s:s,s:o,s:b}", "version",
+                      field_text(n == NULL ? NULL : n->report.json, "version"), "load",
+                      load_json(&load, serves), "slow", is_slow(own_us, answers, w->now.nodes_n)));
         set(o, "answers_us", own_us);
     }
 }
@@ -255,13 +258,14 @@ static const char *cluster_name(const struct watch *w)
     if (w->now.health != NULL) {
         return field_text(w->now.health, "cluster");
     }
-    return w->source.yaml[0] != '\0' ? w->source.profile.name : w->source.cas;
+    return w->source.yaml[0] != '\0' ? w->source.profile.name : w->now.cas;
 }
 
 json_t *watch_view(const struct watch *w)
 {
     const json_t *newest = NULL, *health = w->now.health;
     json_t *o = view_of(&w->now);
+    const bool serves = field_flag(o, "majority");
     struct load load = {0};
 
     for (size_t i = 0; i < w->now.nodes_n; i++) {
@@ -270,17 +274,15 @@ json_t *watch_view(const struct watch *w)
         add_load(&load, w, &w->now.nodes[i]);
         newest = field_number(report, "epoch") > field_number(newest, "epoch") ? report : newest;
     }
-    if (!field_flag(o, "majority")) { /* Refusals are quick, and would look like good news. */
-        memset(load.write_times, 0, sizeof(load.write_times));
-    }
-    add_to_nodes(w, json_object_get(o, "nodes"));
+    add_to_nodes(w, serves, json_object_get(o, "nodes"));
     (void)json_object_update_new(
         o, json_pack("{s:I,s:s,s:O?,s:o,s:O?,s:b,s:s}", "time_ms", (json_int_t)clock_wall_ms(),
                      "cluster", cluster_name(w), "epoch",
                      json_object_get(newest != NULL ? newest : health, "epoch"), "load",
-                     load_json(&load), "groups", json_object_get(newest, "placement"), "protected",
-                     field_flag(health, "protected"), "protection",
+                     load_json(&load, serves), "groups", json_object_get(newest, "placement"),
+                     "protected", field_flag(health, "protected"), "protection",
                      protection_of(health, false).detail));
+    (void)json_object_set(o, "cas_members", json_object_get(health, "cas_members"));
     set(o, "keys", view_keys_per_slot(&w->now) * SLOTS_N);
     if (w->with_keys) {
         (void)json_object_set_new(o, "hot_keys", hot_keys_json(&w->now));

@@ -34,7 +34,7 @@ class Console(Case):
                 self.assertEqual(len(colours), 2)
                 c.kill(3)
                 shows("#state", "degraded")
-                shows("#alarms", "NO ANSWER (node 3)")
+                shows("#causes", "NO ANSWER (node 3)")
                 shows("#nodes", "lost")
                 shows("#facts", "none is scheduled")
                 self.assertIn("L", page.value("document.querySelector('#throughput path').getAttribute('d')"))

@@ -6,7 +6,7 @@ import { clock, plot } from "./plot.js";
 const POLL_MS = 1000, PATIENCE_MS = 10000, SLOTS = 1024;
 const NODE_STYLES = {
   voting: "good", standby: "notice", spare: "notice", unknown: "notice",
-  joining: "warning", starting: "warning", returning: "warning",
+  awaited: "warning", joining: "warning", starting: "warning", returning: "warning",
 };
 const VERDICTS = {
   whole: ["whole", "good"],
@@ -65,17 +65,26 @@ const NODE_COLUMNS = [
   ["Disk", disk, "labelled", (n) => n.disk],
 ];
 
-function alarm(a) {
+function alarmText(a) {
   const named = a.nodes.length > 0 && !a.name.includes("PROTECT");
   const where = named ? ` (node${a.nodes.length > 1 ? "s" : ""} ${a.nodes.join(", ")})` : "";
-  return html("li", { class: `alarm ${a.severity}` }, html("b", {}, a.name), `${where}: ${a.text}`);
+  return [html("b", {}, a.name), `${where}: ${a.text}`];
 }
+
+// An alarm that explains the state, or that its title names, goes into its banner.
+function isCause(s, a) {
+  if (a.name === "NO ANSWER") return s.state !== "whole";
+  return a.name === "NO CAS" ? s.state === "unknown" : a === worstAlarm(s);
+}
+
+const worstAlarm = (s) => s.majority ? s.alarms.find((a) => a.severity === "critical") : undefined;
 
 // Lost writes are as loud as a lost majority, also once the cluster serves again.
 function verdict(s) {
   const [title, style] = VERDICTS[s.state] ?? VERDICTS.unknown;
-  const worst = s.alarms.find((a) => a.severity === "critical");
-  return s.majority && worst ? [`${title}, but ${worst.name}`, "critical"] : [title, style];
+  const worst = worstAlarm(s);
+  const name = worst?.name === "MEMORY" ? "MEMORY FULL" : worst?.name;
+  return worst ? [`${title}, but ${name}`, "critical"] : [title, style];
 }
 
 function figures(s) {
@@ -93,8 +102,14 @@ function figures(s) {
     html("div", { class: style }, html("dt", {}, name), html("dd", {}, value)));
 }
 
-const facts = (s) => s.facts.flatMap((f) =>
-  [html("dt", {}, f.name), html("dd", { class: f.good ? "" : "warning" }, f.text)]);
+const casMember = (m) => m.live ? badge(m.address, "good") : badge(`${m.address} silent`, "critical");
+const casMembers = (s) =>
+  s.cas_members?.length > 1 ? [html("div", { class: "badges" }, ...s.cas_members.map(casMember))] : [];
+
+const facts = (s) => s.facts.flatMap((f) => [
+  html("dt", {}, f.name),
+  html("dd", { class: f.good ? "" : "warning" }, f.text, ...(f.name === "CAS" ? casMembers(s) : [])),
+]);
 
 // A card with nothing to say takes no room.
 function card(id, isShown, fill) {
@@ -129,7 +144,8 @@ function auditLog(audit) {
 }
 
 function render(s) {
-  const [title, style] = verdict(s), hasHistory = s.history.some((h) => h.load.reads_per_s !== null);
+  const [title, style] = verdict(s);
+  const has = (field) => s.history.some((h) => h.load[field] > 0);
   const notShown = [...s.not_shown];
   if (!s.audit?.log) notShown.push(`the audit log: ${s.audit?.error ?? "the CAS does not answer"}`);
   document.title = `${s.cluster}: ${title}`;
@@ -138,8 +154,10 @@ function render(s) {
   show("cluster", s.cluster);
   show("state", title);
   show("advice", s.advice);
-  show("updated", `epoch ${s.epoch ?? "unknown"}, as of ${clock(s.time_ms)}`);
-  show("alarms", ...s.alarms.map(alarm));
+  show("updated", `as of ${clock(s.time_ms)}`, html("span", {}, s.epoch ? `, epoch ${s.epoch}` : ""));
+  show("causes", ...s.alarms.filter((a) => isCause(s, a)).map((a) => html("li", {}, ...alarmText(a))));
+  show("alarms", ...s.alarms.filter((a) => !isCause(s, a)).map((a) =>
+    html("li", { class: `alarm ${a.severity}` }, ...alarmText(a))));
   show("figures", ...figures(s));
   show("nodes", ...rows(NODE_COLUMNS.filter(([, , , needs]) => !needs || s.nodes.some(needs)), s.nodes));
   show("facts", ...facts(s));
@@ -147,12 +165,12 @@ function render(s) {
   card("groups", s.groups?.length > 1, (id) => show(id, ...groups(s)));
   card("keys", s.hot_keys, (id) => show(id, hotKeys(s.hot_keys)));
   card("audit", s.audit?.log, (id) => show(id, auditLog(s.audit)));
-  card("throughput", hasHistory, (id) => plot(id, s.history, [
+  card("throughput", ["reads_per_s", "writes_per_s", "failed_per_s"].some(has), (id) => plot(id, s.history, [
     { name: "reads", field: "reads_per_s", style: "first" },
     { name: "writes", field: "writes_per_s", style: "second" },
     { name: "failed", field: "failed_per_s", style: "critical" },
   ], amount));
-  card("latency", hasHistory, (id) => plot(id, s.history, [
+  card("latency", has("write_p50_us"), (id) => plot(id, s.history, [
     { name: "median", field: "write_p50_us", style: "first" },
     { name: "99th percentile", field: "write_p99_us", style: "second" },
   ], duration));
@@ -185,6 +203,7 @@ async function refresh() {
     document.getElementById("verdict").className = "wide notice";
     show("state", "unknown");
     show("advice");
+    show("causes");
     state = null;
   } else {
     render(state);

@@ -23,8 +23,10 @@ export function show(id, ...children) {
 // The head and body of a table. A column is [title, item => content, class].
 export function rows(columns, items) {
   const head = ([title, , kind = ""]) => html("th", { scope: "col", class: kind }, title);
-  const row = (item) => html("tr", {}, ...columns.map(([title, content, kind = ""]) =>
-    html("td", { "data-label": title, class: kind }, content(item))));
+  const cell = (title, kind, content) =>
+    html("td", { "data-label": title, class: content === "–" ? `${kind} none` : kind }, content);
+  const row = (item) =>
+    html("tr", {}, ...columns.map(([title, content, kind = ""]) => cell(title, kind, content(item))));
   return [
     html("thead", {}, html("tr", {}, ...columns.map(head))),
     html("tbody", {}, ...items.map(row)),
