@@ -111,6 +111,11 @@ bool owner_files_in(const char *dir, struct owner_files *ret)
     if (!field_is(settings, "cas", "")) {
         (void)snprintf(ret->address, sizeof(ret->address), "%s", field_text(settings, "cas"));
     }
+    /* The CAS of `avocado init` may listen on 0.0.0.0. */
+    (void)snprintf(ret->published, sizeof(ret->published), "%s",
+                   field_is(settings, "cas", "") && !field_is(settings, "address", "")
+                       ? field_text(settings, "address")
+                       : ret->address);
     json_decref(settings);
     free(text);
     (void)close(fd);

@@ -8,6 +8,7 @@
 
 struct owner_files {
     char address[CAS_ADDRESS_MAX], ca[PATH_MAX + 16];
+    char published[CAS_ADDRESS_MAX]; /* the address for other machines; owner_files_in sets it */
 };
 
 /* From a folder of `avocado up`, `init` or `join`. False: it names no CAS. */

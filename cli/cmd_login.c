@@ -87,7 +87,7 @@ int cmd_login(struct cli *c, int argc, char **argv)
     if (rest == argc && word == NULL && access(own_invite, R_OK) == 0) {
         word = own_invite;
     }
-    l.cas = rest == argc ? here.address : argv[rest];
+    l.cas = rest == argc ? here.published : argv[rest];
     l.timeout_ms = (uint32_t)c->timeout_ms;
     if (trust.measurement == NULL && trust.policy == NULL && trust.software == NULL) {
         return log_in(c, l, word);

@@ -23,7 +23,13 @@
 
 /* Whoever was silent gets less time, so that it does not hold up every survey. The CAS gets more
  * than a node, because it may have to ask its other members. */
-enum { ASK_MS = 1000, ASK_SILENT_MS = 250, ASK_CAS_MS = 3000, HEALTH_MS = 10000 };
+enum {
+    ASK_MS = 1000,
+    ASK_SILENT_MS = 250,
+    ASK_SLOW_MS = 2500,
+    ASK_CAS_MS = 3000,
+    HEALTH_MS = 10000
+};
 
 /* ---- finding ---- */
 
@@ -105,6 +111,7 @@ static int take_machine(struct machine *m, const void *source)
     take_folder(s, m->path);
     (void)owner_files_in(m->path, &files);
     memcpy(s->cas, files.address, sizeof(s->cas));
+    memcpy(s->cas_published, files.published, sizeof(s->cas_published));
     add_client(m->cli, s);
     return CLI_OK;
 }
@@ -179,12 +186,17 @@ int source_find(const struct cli *c, const struct owner *o, struct source *ret)
                           "'join' or 'login', or --cluster FILE");
 }
 
+static const char *cas_name(const struct source *s)
+{
+    return s->cas_published[0] != '\0' ? s->cas_published : s->cas;
+}
+
 int source_needs_client(const struct cli *c, const struct source *s, const char *option)
 {
     return cli_fail(c, CLI_USAGE, "USAGE",
                     "%s needs a client, because nodes tell that only to clients: run 'avocado "
                     "login %s --invite FILE' here, or give --cluster FILE",
-                    option, s->cas);
+                    option, cas_name(s));
 }
 
 void source_close(struct source *s)
@@ -251,7 +263,7 @@ static void ask_folder(struct source *s, struct survey *v)
 
 static void ask_processes(const struct source *s, struct survey *v)
 {
-    int dir = open(s->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int dir = v->is_local ? open(s->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
 
     for (size_t i = 0; dir >= 0 && i < v->nodes_n; i++) {
         v->nodes[i].process = process_of(dir, v->nodes[i].node);
@@ -262,31 +274,37 @@ static void ask_processes(const struct source *s, struct survey *v)
 }
 
 static void ask_node(struct source *s, const struct source_options *o, size_t place,
-                     uint64_t until_ms, struct survey_node *n)
+                     uint64_t wait_ms, struct survey_node *n)
 {
     const struct survey_node *before = o->before == NULL ? NULL : survey_find(o->before, n->node);
-    uint64_t now_ms = clock_now_ms(), left_ms = now_ms < until_ms ? until_ms - now_ms : 1;
-    uint64_t wait_ms = before == NULL || before->report.is_up ? ASK_MS : ASK_SILENT_MS;
 
+    if (before != NULL && !before->report.is_up && wait_ms > ASK_SILENT_MS) {
+        wait_ms = ASK_SILENT_MS;
+    }
     client_want_hot_keys(s->client, place,
                          o->with_hot_keys && before != NULL &&
                              field_number(before->report.json, "level") >= LEVEL_0_2);
-    node_report_ask(s->client, place, (int)(left_ms < wait_ms ? left_ms : wait_ms), &n->report);
+    node_report_ask(s->client, place, (int)wait_ms, &n->report);
     n->at_ms = clock_now_ms();
     if (s->cas[0] == '\0') { /* Not every client.yaml names the CAS. */
         (void)snprintf(s->cas, sizeof(s->cas), "%s", field_text(n->report.json, "cas"));
     }
 }
 
-static void ask_nodes(struct source *s, const struct source_options *o, struct survey *v)
+static uint32_t left_ms(uint64_t until_ms, uint32_t most_ms)
 {
-    const struct avo_options options = {
-        .connect_ms = o->timeout_ms < ASK_MS ? o->timeout_ms : ASK_MS, .reports_only = 1};
-    const uint64_t until_ms = clock_now_ms() + o->timeout_ms;
-    uint32_t places = 0;
+    uint64_t now_ms = clock_now_ms(), left = now_ms < until_ms ? until_ms - now_ms : 1;
 
-    v->has_client = true;
-    certificate_of_client(s->yaml, &v->certificate);
+    return left < most_ms ? (uint32_t)left : most_ms;
+}
+
+/* Asks those that have not answered yet, each for `wait_ms`. */
+static void ask_nodes(struct source *s, const struct source_options *o, uint64_t until_ms,
+                      uint32_t wait_ms, struct survey *v)
+{
+    const struct avo_options options = {.connect_ms = left_ms(until_ms, wait_ms),
+                                        .reports_only = 1};
+
     if (s->client == NULL) {
         v->client_status =
             avo_open(s->yaml, &options, &s->client, v->client_why.text, sizeof(v->client_why.text));
@@ -296,18 +314,57 @@ static void ask_nodes(struct source *s, const struct source_options *o, struct s
         struct survey_node *n =
             m->node == 0 ? NULL : row_of(v, m->node, m->address, m->control_port);
 
-        if (n != NULL && !n->report.is_up) {
-            ask_node(s, o, i, until_ms, n);
-            places |= (uint32_t)(n->report.is_up || n->report.is_refused) << i;
+        if (n != NULL && !n->report.is_up && !n->report.is_refused) {
+            ask_node(s, o, i, left_ms(until_ms, wait_ms), n);
         }
     }
-    if (o->with_udp && places != 0) {
-        (void)status_udp_try(s->yaml, places, options.connect_ms, v->udp);
+}
+
+/* A node that the CAS hears and we did not may only be far away or busy. */
+static bool has_slow_node(const struct survey *v)
+{
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(v->health, "nodes"), i, member)
+    {
+        const struct survey_node *n = survey_find(v, (uint32_t)field_number(member, "node"));
+
+        if (field_flag(member, "live") &&
+            (n == NULL || (!n->report.is_up && !n->report.is_refused &&
+                           (!v->is_local || n->process == NODE_ALIVE)))) {
+            return v->client_status == AVO_OK || v->client_status == AVO_UNAVAILABLE;
+        }
+    }
+    return false;
+}
+
+static void ask_udp(const struct source *s, const struct source_options *o, struct survey *v)
+{
+    uint32_t places = 0;
+
+    for (size_t i = 0; o->with_udp && i < avo_nodes(s->client); i++) {
+        const struct survey_node *n = survey_find(v, client_member_at(s->client, i)->node);
+
+        places |= (uint32_t)(n != NULL && (n->report.is_up || n->report.is_refused)) << i;
+    }
+    if (places != 0) {
+        (void)status_udp_try(s->yaml, places, o->timeout_ms < ASK_MS ? o->timeout_ms : ASK_MS,
+                             v->udp);
     }
     for (size_t i = 0; i < v->nodes_n; i++) {
         for (size_t k = 0; k < v->nodes_n; k++) {
             status_udp_among(&v->nodes[i].report, &v->nodes[k].report, v->udp);
         }
+    }
+}
+
+static void drop_prefix(struct explain *why, const char *prefix)
+{
+    size_t n = strlen(prefix);
+
+    if (strncmp(why->text, prefix, n) == 0) {
+        memmove(why->text, why->text + n, strlen(why->text + n) + 1);
     }
 }
 
@@ -319,13 +376,14 @@ static void ask_cas(const struct source *s, uint32_t timeout_ms, struct survey *
     const struct cas_link_files keyless = {s->cas, s->ca, NULL}; /* A key only adds figures. */
     struct cas_link cas;
 
-    memcpy(v->cas, s->cas, sizeof(v->cas));
+    memcpy(v->cas, cas_name(s), sizeof(v->cas));
     if (s->cas[0] == '\0') {
         explain(&v->cas_why, "its address is not known");
     } else if (cas_link_open_files(AT_FDCWD, &files, &cas, &v->cas_why) == OK ||
                cas_link_open_files(AT_FDCWD, &keyless, &cas, &v->cas_why) == OK) {
         if (cas_link_call(&cas, &ask, &v->health, &v->cas_why) != OK) {
             v->health = NULL;
+            drop_prefix(&v->cas_why, "nothing was done: "); /* Nothing was ordered. */
         } else if (s->folder[0] == '\0' && s->owner_key[0] == '\0') {
             https_members_write(field_text(v->health, "cas_addresses"), AT_FDCWD, s->ca);
         }
@@ -350,6 +408,7 @@ int source_health(const struct cli *c, const struct owner *o, json_t **ret)
 void source_survey(struct source *s, const struct source_options *o, struct survey *ret)
 {
     bool is_cas_optional = s->yaml[0] != '\0' && !s->is_client_optional;
+    const uint64_t until_ms = clock_now_ms() + o->timeout_ms;
     uint32_t cas_ms = o->before != NULL && o->before->now_s != 0 && o->before->health == NULL
                           ? ASK_MS
                           : ASK_CAS_MS;
@@ -361,9 +420,18 @@ void source_survey(struct source *s, const struct source_options *o, struct surv
         ask_folder(s, ret);
     }
     if (s->yaml[0] != '\0') {
-        ask_nodes(s, o, ret);
+        ret->has_client = true;
+        certificate_of_client(s->yaml, &ret->certificate);
+        ask_nodes(s, o, until_ms, ASK_MS, ret);
     }
     ask_cas(s, is_cas_optional && o->timeout_ms > cas_ms ? cas_ms : o->timeout_ms, ret);
+    ask_processes(s, ret);
+    /* In a series of surveys the next one asks again, unless connecting is what takes long. */
+    if (ret->has_client && (o->before == NULL || s->client == NULL) && has_slow_node(ret)) {
+        ask_nodes(s, o, until_ms, ASK_SLOW_MS, ret);
+        ask_processes(s, ret);
+    }
+    ask_udp(s, o, ret);
     /* The addresses in client.yaml are those of the day of its login, so they come last. */
     if (ret->nodes_n == 0 && json_object_get(ret->health, "nodes") == NULL && ret->has_client) {
         for (uint32_t i = 0; i < s->profile.members_n; i++) {
@@ -371,8 +439,5 @@ void source_survey(struct source *s, const struct source_options *o, struct surv
 
             (void)row_of(ret, m->node, m->address, m->control_port);
         }
-    }
-    if (ret->is_local) {
-        ask_processes(s, ret);
     }
 }

@@ -16,7 +16,8 @@ struct source {
     struct avo_client *client; /* NULL while no node has answered */
 
     char cas[CAS_ADDRESS_MAX], ca[PROFILE_PATH_MAX + 16];
-    char owner_key[PATH_MAX + 16]; /* "": there is none */
+    char cas_published[CAS_ADDRESS_MAX]; /* "": the same as `cas` */
+    char owner_key[PATH_MAX + 16];       /* "": there is none */
 
     char folder[PATH_MAX]; /* "": there is none */
     bool is_local;

@@ -146,7 +146,7 @@ static const char *state_of(const struct survey *s, const struct view_node *n,
         return "lost";
     }
     if (field_flag(n->member, "starting")) {
-        return "starting";
+        return field_flag(n->member, "joined") || process == NODE_ALIVE ? "starting" : "awaited";
     }
     if (s->is_local && process == NODE_NONE) {
         return "stopped";
@@ -444,10 +444,19 @@ static const char *advice_of(const struct survey *s, const struct verdict *j)
     return condition_advice(k);
 }
 
+/* A node with a full disk or full memory votes, and may yet lack the newest values. */
+static const char *advice_beside(const json_t *alarms, const char *advice)
+{
+    return field_is(json_array_get(alarms, 0), "severity", "critical") &&
+                   strcmp(advice, condition_advice(CONDITION_WHOLE)) == 0
+               ? "every replica votes, but an alarm needs attention now"
+               : advice;
+}
+
 json_t *view_of(const struct survey *s)
 {
     struct view v = {.survey = s};
-    json_t *nodes = json_array();
+    json_t *nodes = json_array(), *alarms;
     struct verdict j;
     int voting = 0;
 
@@ -470,11 +479,15 @@ json_t *view_of(const struct survey *s)
     }
     for (size_t i = 0; i < v.nodes_n; i++) {
         voting += field_flag(v.nodes[i].json, "ready");
+        if (j.slots_unserved == SLOTS_N && strcmp(j.state, "lost") == 0) { /* No copy can end. */
+            (void)json_object_del(v.nodes[i].json, "copied_percent");
+        }
         (void)json_array_append_new(nodes, v.nodes[i].json);
     }
+    alarms = view_alarms(&v);
     return json_pack("{s:s,s:s,s:b,s:I,s:i,s:i,s:o,s:o,s:o,s:o}", "state", j.state, "advice",
-                     advice_of(s, &j), "majority", serves(j.state), "slots_unserved",
-                     (json_int_t)j.slots_unserved, "members", (int)v.nodes_n, "voting", voting,
-                     "nodes", nodes, "alarms", view_alarms(&v), "facts", view_facts(&v),
+                     advice_beside(alarms, advice_of(s, &j)), "majority", serves(j.state),
+                     "slots_unserved", (json_int_t)j.slots_unserved, "members", (int)v.nodes_n,
+                     "voting", voting, "nodes", nodes, "alarms", alarms, "facts", view_facts(&v),
                      "not_shown", view_not_shown(&v));
 }

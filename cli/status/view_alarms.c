@@ -5,6 +5,7 @@
 
 #include "admin/certificates.h"
 #include "admin/protection.h"
+#include "common/slots.h"
 #include "os/json_field.h"
 #include "trusted/attest/attest.h"
 #include "trusted/collateral/collateral_set.h"
@@ -100,6 +101,7 @@ NODE_TEST(has_full_disk, says(n, "disk", "full"))
 NODE_TEST(has_nearly_full_disk, says(n, "disk", "nearly_full"))
 NODE_TEST(has_slow_disk, says(n, "disk", "slow"))
 NODE_TEST(is_down, !field_flag(n->json, "live") && !field_is(n->json, "state", "starting") &&
+                       !field_is(n->json, "state", "awaited") &&
                        !(field_is(n->json, "state", "stopped") && v->reports_n == 0) &&
                        !field_is(n->json, "state", "unknown"))
 NODE_TEST(is_unreachable, field_flag(n->json, "live") && n->is_silent)
@@ -276,8 +278,8 @@ static void add_cas(json_t *list, const struct view *v)
 
     if (s->cas[0] != '\0' && s->health == NULL && (!s->is_local || s->cas_process != NODE_NONE)) {
         add(list, "NO CAS", warning, NULL,
-            "%sjoins, renewed certificates and changes of members wait for it.",
-            v->reports_n > 0 ? "whoever has joined serves on; " : "");
+            "joins, renewals of certificates and changes of members wait for it%s.",
+            v->reports_n > 0 ? "; reads and writes do not" : "");
     }
     json_array_foreach(json_object_get(s->health, "cas_members"), i, member)
     {
@@ -338,6 +340,26 @@ static void add_storage(json_t *list, const struct survey *s)
     }
 }
 
+/* While a node is away or copies, that is the cause, and the state of the cluster tells it. */
+static void add_zones(json_t *list, const struct view *v)
+{
+    const json_t *health = v->survey->health, *zone;
+    size_t i;
+
+    if (!field_is(health, "state", "whole") || v->silent_n > 0) {
+        return;
+    }
+    json_array_foreach(json_object_get(health, "zones"), i, zone)
+    {
+        if (field_number(zone, "slots_at_risk") != 0) {
+            add(list, "ZONE AT RISK", warning, json_deep_copy(json_object_get(zone, "nodes")),
+                "the loss of zone %s would stop %lld of %d slots; see the line 'zones'.",
+                field_text(zone, "zone"), (long long)field_number(zone, "slots_at_risk"), SLOTS_N);
+            return;
+        }
+    }
+}
+
 static void add_trust(json_t *list, const struct view *v)
 {
     const struct survey *s = v->survey;
@@ -383,6 +405,7 @@ json_t *view_alarms(const struct view *v)
     add_network(list, v);
     add_cas(list, v);
     add_storage(list, v->survey);
+    add_zones(list, v);
     add_trust(list, v);
     return list;
 }

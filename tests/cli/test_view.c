@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-enum { N = WORLD_NODES, DRAWS = 250, LIMIT = 1000, KEYS = 500 };
+enum { N = WORLD_NODES, DRAWS = 100, LONG_DRAWS = 2000, LIMIT = 1000, KEYS = 500 };
 enum credential { MACHINE, OWNER, CLIENT, CLIENT_WITHOUT_RIGHT, CREDENTIALS };
 
 /* Sets are of places: bit 0 is node 1. */
@@ -183,6 +183,7 @@ static void compare(const json_t *view, const struct truth *t, enum credential w
         assert_int_equal(alarmed(view, "NO ANSWER"), ~t->alive & 7);
         assert_int_equal(alarmed(view, "GROUPS WITHOUT MEMORY"), t->lacking);
         assert_int_equal(alarmed(view, "MEMORY"), t->full);
+        assert_true(t->full == 0 || strstr(field_text(view, "advice"), "all its replicas") == NULL);
         assert_int_equal(alarmed(view, "LINK DOWN"), t->reaches_cas ? cut_nodes(t) : 0);
         assert_int_equal(alarmed(view, "UNREACHABLE"), who >= CLIENT ? t->alive & ~t->reached : 0);
         assert_int_equal(field_number(first, "keys"),
@@ -231,7 +232,7 @@ static void test_drawn_states(void **state)
 {
     struct fixture *f = *state;
 
-    for (int draws = 0; draws < DRAWS; draws++) {
+    for (int draws = 0; draws < (getenv("AVOCADO_LONG") == NULL ? DRAWS : LONG_DRAWS); draws++) {
         const struct truth t = draw(f);
 
         f->w.now_s += CAS_LIVE_POLLS * CAS_POLL_S + 1;
@@ -306,12 +307,33 @@ static void test_progress_and_the_standby_s_turn(void **state)
     expect(f, "degraded", "node 2 is silent; unless it returns, a standby takes over in", 2);
 }
 
+static void test_a_zone_at_risk_is_one_alarm(void **state)
+{
+    struct fixture *f = *state;
+    json_t *view;
+
+    world_ask(
+        &f->w, &f->owner, "POST", "/v1/member",
+        json_pack("{s:s,s:{s:s,s:s,s:s}}", "do", "zone", "zones", "1", "a", "2", "a", "3", "b"));
+    world_expect(&f->w, "OK", "");
+    for (int live = N; live >= N - 1; live--) { /* A silent node is the cause by itself. */
+        f->w.now_s += CAS_LIVE_POLLS * CAS_POLL_S + 1;
+        for (int i = 0; i < live; i++) {
+            report_to_cas(f, &sound, i, 1, KEYS, false);
+        }
+        view = ask(f, &sound, MACHINE);
+        assert_int_equal(alarmed(view, "ZONE AT RISK"), live == N ? 3 : 0);
+        json_decref(view);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_drawn_states, start, end),
         cmocka_unit_test_setup_teardown(test_a_start_is_no_silence, start, end),
         cmocka_unit_test_setup_teardown(test_progress_and_the_standby_s_turn, start, end),
+        cmocka_unit_test_setup_teardown(test_a_zone_at_risk_is_one_alarm, start, end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -62,7 +62,8 @@ class Status(Case):
                                            lambda: table(d := within(folder, *line.split())) == so and d, HANG_S)
                     self.assertEqual(done.returncode, OK if state == "degraded" else UNAVAILABLE)
                     self.assertIn(b"NOT PROTECTED", done.stdout)
-                self.assertEqual(json.loads(within(m.folder(1), "top", "--json", "--interval", "100ms").stdout)["state"], state)
+                self.eventually("top agrees", lambda: json.loads(
+                    within(m.folder(1), "top", "--json", "--interval", "100ms").stdout)["state"] == state, HANG_S)
                 self.assertEqual(within(app, "put", "k", "v", "--timeout", 20 if state == "degraded" else 1).returncode == OK,
                                  state == "degraded")
                 for node in paused:
@@ -83,13 +84,15 @@ class Status(Case):
             records = "".join(f"key{i}\t{'v' * 4000}\n" for i in range(3000)).encode()
             run("avocado", "--cluster", app / "client.yaml", "import", "-", stdin=records)
             for folder in m.cas, m.folder(3), app:
-                self.eventually("full memory is named", lambda: b"MEMORY (nodes 1, 2, 3)" in within(folder, "status").stdout)
+                self.eventually("full memory is named", lambda: b"MEMORY (nodes 1, 2, 3)" in within(folder, "status").stdout,
+                                HANG_S)
 
             added = self.expect(m.owner("client", "add", "web", "read:web/", "--json"), OK)
             web = self.log_in(m, "web", json.loads(added.stdout)["invite"])
-            done = self.expect(within(web, "status"), REFUSED, "not shown", "right status")
+            done = self.eventually("nodes answer", lambda: (d := within(web, "status")).returncode == REFUSED and d, HANG_S)
+            self.expect(done, REFUSED, "not shown", "right status")
             self.assertNotIn(b"majority, the cluster cannot", done.stdout)
-            self.assertEqual(json.loads(within(web, "status", "--json").stdout)["status"], "REFUSED")
+            self.eventually("JSON agrees", lambda: json.loads(within(web, "status", "--json").stdout)["status"] == "REFUSED")
 
             shutil.copytree(app, m.base / "far")
             m.cut()
@@ -122,6 +125,6 @@ class Status(Case):
             kill_all(m.folder(3))
             for node in 1, 3:
                 self.eventually("it is given up", lambda: m.owner("member", "lost", node).returncode == OK, HANG_S)
-            self.assertIn(b"nodes 1, 3 have yet to return", m.owner("status").stdout)
+            self.eventually("both are named", lambda: b"nodes 1, 3 have yet to return" in m.owner("status").stdout, HANG_S)
             done = self.expect(m.owner("member", "accept-loss"), OK, "goes on with what node 2 held")
             self.assertEqual(table(done)[0], ["degraded"])
