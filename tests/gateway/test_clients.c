@@ -3,7 +3,7 @@
 #include "gateway/commands/cursor.h"
 #include "tests/gateway/talk.h"
 
-enum { MIB = 1 << 20 };
+static const size_t MIB = 1 << 20;
 
 /* ---- slow readers, GW-8 ---- */
 
