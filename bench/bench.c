@@ -501,6 +501,7 @@ static size_t other_options(struct app *a, struct option_spec *to)
     const struct option_spec specs[] = {
         TEXT_OPTION("coordinator", "WHICH", &a->coordinator,
                     "'auto' (default), 'spread' over replicas, or one's number"),
+        FLAG_OPTION("for-update", &b->is_for_update, "transfers lock the accounts that they read"),
         FLAG_OPTION("no-load", &a->no_load, "the records are there from an earlier run"),
         {"timeout", "TIME", "of one operation (default 5)", OPTION_MS, &b->timeout_ms, 1, 60000,
          NULL},

@@ -83,9 +83,12 @@ static void close_client(void *handle)
 static enum avo_status read_txn(struct bench_txn *t)
 {
     struct avo_txn *txn = t->driver_state;
+    const bool is_for_update = t->op == BENCH_TRANSFER && t->bench->is_for_update;
+    const uint32_t flags = t->op == BENCH_READ4 ? AVO_TXN_READ_ONLY
+                           : is_for_update      ? AVO_TXN_FOR_UPDATE
+                                                : 0;
     enum avo_status status =
-        txn != NULL ? avo_txn_restart(txn)
-                    : avo_txn_begin(t->handle, t->op == BENCH_READ4 ? AVO_TXN_READ_ONLY : 0, &txn);
+        txn != NULL ? avo_txn_restart(txn) : avo_txn_begin(t->handle, flags, &txn);
     struct avo_request get = {.op = AVO_GET};
 
     t->driver_state = txn;

@@ -50,6 +50,7 @@ struct bench {
     uint64_t rate;        /* operations a second of all clients, open loop; 0: closed loop */
     uint64_t coordinator; /* place + 1; 0: libavocado chooses */
     bool is_spread;       /* Instead, client i prefers node i modulo their number. */
+    bool is_for_update;   /* of transfers */
     uint64_t nodes_n;
     _Atomic int phase;
     _Atomic bool measuring; /* what ends now counts */

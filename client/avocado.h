@@ -401,6 +401,9 @@ struct avo_txn;
 enum avo_txn_flags {
     /* Writes are refused, and it never holds a key against others, however often it restarts. */
     AVO_TXN_READ_ONLY = 1,
+    /* Its gets lock their keys from the first try on, as they do after avo_txn_restart. That costs
+     * a write for each key, and saves a round trip if all written keys were read and exist. */
+    AVO_TXN_FOR_UPDATE = 2,
 };
 
 /* Asks the cluster nothing. */

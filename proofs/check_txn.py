@@ -8,7 +8,8 @@ Exit: 0 all as it must be, 1 not, 77 spin is not installed.
 A configuration lists concurrent operations; one with + begins after the one before it has ended.
   p0 d0 g0 s0   put, delete, get and swap of key 0
   t01/12        a transaction that reads the keys 0 and 1, and writes 1 and 2. Behind it:
-                R reads a range, H holds what it reads, D deletes, B uses the second record
+                R reads a range, H holds what it reads, U is for update, D deletes,
+                B uses the second record
   empty         the keys are absent at first
   loss          answers to PLACE and DECIDE are lost
   sweep, collect
@@ -45,6 +46,10 @@ PLANTS = {
     "SWEEPS_EARLY": "t01/01 +g0 sweep",
     "CLEARS_CHANGED": "t01/01 +g0 sweep",
     "HOLDS_UNCHECKED": "t01H t01/01HB p0",
+    "VALIDATES_UNHELD": "t01/01U p0 +g1",
+    "HOLD_UNCOMPARED": "t01/0U p0 p1 +g0",
+    "ABSENT_OVERTAKES": "t01/01U d0 +g1 +g0 empty",
+    "ABSENT_VALIDATES_EARLY": "t01/0U p1 +p0 +d0 +g0 empty",
 }
 HOLD = ["p0 p1 t01 t01", "t01/01H d0 +g1 s0 collect loss"]
 MORE = [
@@ -53,6 +58,8 @@ MORE = [
     "t01/01 t01/01H t01R loss sweep",
     "t/01 t/01DB t01R empty collect",
     "t01/12 t12/01B t02",
+    "t01/01U t01/01UB p0 +g1",
+    "t0/01U t01/1B d0 +g1 loss sweep",
     "t01/2R p0 +p1 +d0 d1 g2 empty collect",
     "t01/0R t01/1RB d0 +s1 collect loss",
 ]

@@ -46,12 +46,16 @@ c_decl {
 #define PLANT_SWEEPS_EARLY 18
 #define PLANT_CLEARS_CHANGED 19
 #define PLANT_HOLDS_UNCHECKED 20
+#define PLANT_VALIDATES_UNHELD 21
+#define PLANT_HOLD_UNCOMPARED 22
+#define PLANT_ABSENT_OVERTAKES 23
+#define PLANT_ABSENT_VALIDATES_EARLY 24
 #define PLANT_ALL_SUCCEED 99 /* No bug: it shows that the model does not get stuck. */
 
 /* The configuration is the same in all states. */
 hidden byte plant, first, sweeps, collects, loses, ops_n, explained, j;
 hidden byte kind[OPS], chained[OPS], reads[OPS], writes[OPS], scans[OPS], holds[OPS], deletes[OPS];
-hidden byte record[OPS], number[OPS], former[OPS];
+hidden byte record[OPS], number[OPS], former[OPS], updates[OPS];
 
 #define HAS(set, k) (((set) >> (k)) & 1)
 
@@ -118,7 +122,8 @@ c_code {
         word += chained[i];
         kind[i] = strchr(letters, *word) - letters;
         scans[i] = strchr(word, 'R') != NULL;
-        holds[i] = strchr(word, 'H') != NULL;
+        updates[i] = strchr(word, 'U') != NULL;
+        holds[i] = strchr(word, 'H') != NULL || updates[i];
         record[i] = strchr(word, 'B') != NULL;
         deletes[i] = strchr(word, 'D') != NULL || kind[i] == DELETE;
         for (writing = kind[i] <= DELETE; *word; word++) {
@@ -203,6 +208,7 @@ proctype Plain(byte id) {
 
 #define EACH_KEY(step) do :: step(0) :: step(1) :: step(2) :: todo == 0 -> break od
 #define MY_RECORD rec[record[id]]
+#define NOT_HELD 255
 #define IS_MINE(k) (key[k].by == id + 1)
 
 /* TXN-8: what a read says of an absent key. */
@@ -285,6 +291,58 @@ inline check(k) {
     }
 }
 
+/* TXN-24: the get, the HOLD, the PLACE and the validation of one key, as far as they may overlap.
+ * `awaits` says that the validation must wait for every PLACE. */
+inline update(k) {
+    if
+    :: d_step {
+           !failed && HAS(to_read, k) && MAY_CALL && key[k].by == 0 ->
+           before[id] = (stage[id] == 0 -> returned : before[id]);
+           stage[id] = CALLED;
+           to_read = to_read & ~(1 << k);
+           GOT(k) = key[k].val;
+           seen[k] = GOT(k);
+           awaits = awaits || (HAS(written, k) && GOT(k) == 0 && plant != PLANT_ABSENT_VALIDATES_EARLY)
+       }
+    :: d_step {
+           !failed && HAS(to_hold, k) && MAY_CALL && (key[k].by == 0 || IS_MINE(k)) ->
+           before[id] = (stage[id] == 0 -> returned : before[id]);
+           stage[id] = CALLED;
+           to_hold = to_hold & ~(1 << k);
+           if
+           :: IS_MINE(k) -> awaits = 1 /* Its PLACE has overtaken it. */
+           :: else -> put_intent(k, id, 0); held[k] = key[k].val
+           fi
+       }
+    :: d_step { /* The answer to the HOLD. That of the get may be later in the order, yet come first. */
+           !failed && HAS(to_hear, k) && !HAS(to_hold, k) ->
+           to_hear = to_hear & ~(1 << k);
+           if
+           :: HAS(to_read, k) -> to_read = to_read & ~(1 << k); GOT(k) = held[k]; seen[k] = GOT(k)
+           :: else
+           fi;
+           failed = held[k] != NOT_HELD && held[k] != GOT(k) && plant != PLANT_HOLD_UNCOMPARED;
+           awaits = awaits || (HAS(written, k) && GOT(k) == 0 && plant != PLANT_ABSENT_VALIDATES_EARLY);
+           held[k] = NOT_HELD
+       }
+    :: d_step {
+           !failed && HAS(to_place, k) && to_read == 0 && MAY_CALL && (key[k].by == 0 || IS_MINE(k)) &&
+           (!HAS(to_hear, k) || GOT(k) != 0 || plant == PLANT_ABSENT_OVERTAKES) ->
+           to_place = to_place & ~(1 << k);
+           failed = HAS(reads[id], k) && key[k].val != GOT(k);
+           if
+           :: !failed -> put_intent(k, id, 1); seen[k] = key[k].val
+           :: else
+           fi
+       }
+    :: atomic {
+           !failed && HAS(todo, k) && to_read == 0 && (to_place == 0 || !awaits) &&
+           (to_hear == 0 || plant == PLANT_VALIDATES_UNHELD) && (key[k].by == 0 || IS_MINE(k)) ->
+           check(k)
+       }
+    fi
+}
+
 /* TXN-4 */
 inline decide() {
     stage[id] = DECIDING;
@@ -308,8 +366,22 @@ inline see_settled(k) {
 proctype Transaction(byte id) {
     byte bug = plant, written = writes[id], todo = reads[id], all = reads[id] | writes[id];
     byte seen[KEYS]; /* The version under its intent, or else the proof of absence. */
-    bit failed, again, in_doubt;
+    byte to_read, to_hold, to_hear, to_place, held[KEYS] = NOT_HELD;
+    bit failed, again, in_doubt, awaits;
 
+    if
+    :: d_step {
+           updates[id] ->
+           to_read = todo; to_hold = todo; to_hear = todo; to_place = written;
+           awaits = (written & ~todo) != 0;
+           todo = all
+       };
+       do
+       :: update(0) :: update(1) :: update(2)
+       :: failed || (todo | to_hear | to_place) == 0 -> todo = 0; goto validated
+       od
+    :: else
+    fi;
     EACH_KEY(read);
     todo = (bug == PLANT_VALIDATES_FIRST -> all : 0);
     EACH_KEY(check);
@@ -317,6 +389,7 @@ proctype Transaction(byte id) {
     EACH_KEY(place);
     todo = (failed || bug == PLANT_NO_VALIDATION || bug == PLANT_VALIDATES_FIRST -> 0 : all);
     EACH_KEY(check);
+validated:
     do
     :: d_step { !failed && written && loses -> decide(); in_doubt = 1 }
     :: d_step {

@@ -38,6 +38,8 @@ void core_drop_inner(struct core *c);
 uint64_t core_birth(struct core *c, uint64_t now_ns);
 /* Whether the cluster is at the level of TXN-19 and TXN-20. */
 bool core_steps_end(const struct core *c);
+/* Whether some group has no replica nearby, so that a get is answered well before a write. */
+bool core_is_remote(const struct core *c);
 unsigned core_plants(const struct core *c);
 
 /* A timeout for core_submit, or 0 if the time is over. */

@@ -114,3 +114,13 @@ uint64_t core_round_trip_ns(const struct core *c)
     }
     return ns;
 }
+
+bool core_is_remote(const struct core *c)
+{
+    for (uint32_t group = 0; group < c->map.groups_n; group++) {
+        if (outliers_round_trip(c->speed.peers, c->map.at[group], 1) >= ROUND_TRIP_SLACK_NS) {
+            return true;
+        }
+    }
+    return false;
+}

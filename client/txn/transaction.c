@@ -192,7 +192,7 @@ static enum avo_status begin_life(struct avo_txn *t)
 {
     struct avo_client *c = t->client;
     struct txn *former = t->life;
-    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former};
+    const struct txn_options o = {c->options.timeout_ms, t->is_read_only, former, t->is_for_update};
     enum err err = txn_begin(c->txns, clock_now_ns(), &o, &t->life);
 
     if (err != OK) {
@@ -215,14 +215,18 @@ AVO_API enum avo_status avo_txn_begin(struct avo_client *c, uint32_t flags,
     if (status != AVO_OK) {
         return status;
     }
-    if (ret_txn == NULL || flags > AVO_TXN_READ_ONLY) {
-        return client_refuse(c, AVO_USAGE, "ret_txn is NULL, or a flag is unknown");
+    if (ret_txn == NULL || flags > AVO_TXN_FOR_UPDATE) {
+        return client_refuse(
+            c, AVO_USAGE,
+            "ret_txn is NULL, a flag is unknown, or it is both read-only and for update");
     }
     t = malloc(sizeof(*t));
     if (t == NULL) {
         return explain_failure(c, ERR_FULL, 0);
     }
-    *t = (struct avo_txn){.client = c, .is_read_only = flags == AVO_TXN_READ_ONLY};
+    *t = (struct avo_txn){.client = c,
+                          .is_read_only = flags == AVO_TXN_READ_ONLY,
+                          .is_for_update = flags == AVO_TXN_FOR_UPDATE};
     status = begin_life(t);
     if (status != AVO_OK) {
         free(t);

@@ -11,7 +11,7 @@ struct avo_txn {
     struct client_tie tie;
     struct txn *life;
     struct scan_view *views;
-    bool is_read_only;
+    bool is_read_only, is_for_update;
     bool has_ended, is_committing;
 };
 

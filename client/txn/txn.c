@@ -32,7 +32,9 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .room = {(uint8_t *)(t + 1), FIRST_BYTES - sizeof(*t)},
         .timeout_ms = o->timeout_ms,
         .is_read_only = o->is_read_only,
-        .holds = after != NULL && !o->is_read_only,
+        .holds = (after != NULL || o->is_for_update) && !o->is_read_only,
+        .is_for_update = o->is_for_update,
+        .reads_early = o->is_for_update && after == NULL && core_is_remote(x->config.core),
     };
     if (t->next != NULL) {
         t->next->at = &t->next;
@@ -180,8 +182,10 @@ static RESULT take_value(struct txn *t, struct txn_key *k, const struct core_com
 
     k->ttl_ms = done->ttl_ms;
     k->knows_ttl = k->asks_ttl || is_absent;
-    if (k->is_read) { /* It was read again for its time to live. */
-        return !is_absent && tag_compare(k->seen, done->tag) == 0 ? OK : ERR_CONFLICT;
+    if (k->is_read) { /* It was read again for its time to live, or read beside its HOLD. */
+        return is_absent == k->is_absent && (is_absent || tag_compare(k->seen, done->tag) == 0)
+                   ? OK
+                   : ERR_CONFLICT;
     }
     k->is_read = true;
     k->is_absent = is_absent;
@@ -240,7 +244,45 @@ static void was_held(struct txns *x, struct job *j, const struct core_completion
         was_read(x, j, done);
     } else { /* A get needs neither room nor the right to write. */
         k->is_unholdable = true;
+        j->txn->validates_early = false;
         txn_serve_gets(j->txn, k);
+    }
+}
+
+static enum err submit_early_read(struct txns *x, struct job *j)
+{
+    struct core_request q = {.op = CLIENT_GET,
+                             .timeout_ms = txn_time_left(j->txn),
+                             .key = ((struct side_job *)j)->key->write.key};
+
+    return txn_job_submit(x, j, &q);
+}
+
+/* It counts only if it brings the value first. Failures are left to the HOLD. */
+static void was_read_early(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = ((struct side_job *)j)->key;
+    struct txn *t = j->txn;
+
+    (void)x;
+    t->side_jobs_n--;
+    if (!k->is_read && (done->status == OK || done->status == ERR_NOT_FOUND)) {
+        if (take_value(t, k, done) != OK) {
+            txn_fail(t, ERR_FULL, 0);
+        }
+        k->knows_ttl = k->is_absent;
+        txn_serve_gets(t, k);
+    }
+}
+
+/* TXN-24. Without memory for it the HOLD answers alone. */
+static void read_early(struct txn *t, struct txn_key *k)
+{
+    static const struct job_kind read = {submit_early_read, was_read_early};
+    struct side_job *j = t->reads_early && !k->asks_ttl ? txn_alloc(t, sizeof(*j)) : NULL;
+
+    if (j != NULL) {
+        txn_side_job_start(t, j, k, &read);
     }
 }
 
@@ -282,6 +324,7 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
     if (!t->holds || txn_has_plant(t, CORE_PLANT_TXN_NO_HOLDS) || k->is_unholdable) {
         txn_job_start(t->txns, t, &k->job, &read);
     } else if (txn_need_record(t)) {
+        read_early(t, k);
         txn_job_start(t->txns, t, &k->job, &hold);
     }
 }

@@ -68,6 +68,7 @@ struct txn_options {
     uint32_t timeout_ms; /* of each get, and of the commit */
     bool is_read_only;
     const struct txn *after; /* NULL, or the former life, whose age it keeps (TXN-13) */
+    bool is_for_update;      /* TXN-24 */
 };
 
 RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, struct txn **ret);

@@ -63,7 +63,7 @@ static void settle_if_due(struct txn *t, struct txn_key *k)
 {
     static const struct job_kind settle = {submit_settle, was_settled};
 
-    if (t->state == TXN_SETTLING && k->has_intent && k->job.kind == NULL) {
+    if (t->state == TXN_SETTLING && k->has_intent && k->job.kind == NULL && !k->is_placing) {
         k->has_intent = false;
         txn_job_start(t->txns, t, &k->job, &settle);
     }
@@ -73,6 +73,7 @@ static void end_attempt(struct txn *t)
 {
     t->state = TXN_SETTLING;
     t->rank.is_given_up = true;
+    t->validates_early = false;
     for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
         settle_if_due(t, k);
     }
@@ -206,9 +207,8 @@ void txn_note_intent(struct txn *t, struct txn_key *k, enum err status)
     settle_if_due(t, k);
 }
 
-static enum err submit_place(struct txns *x, struct job *j)
+static enum err place_key(struct txns *x, struct job *j, const struct txn_key *k)
 {
-    const struct txn_key *k = (struct txn_key *)j;
     struct core_request q = {.key = k->write.key, .timeout_ms = txn_time_left(j->txn)};
     struct txn_step step = {
         .kind = TXN_PLACE,
@@ -227,11 +227,8 @@ static enum err submit_place(struct txns *x, struct job *j)
     return txn_job_submit_step(x, j, &q, &step);
 }
 
-static void was_placed(struct txns *x, struct job *j, const struct core_completion *done)
+static void note_placed(struct job *j, struct txn_key *k, const struct core_completion *done)
 {
-    struct txn_key *k = (struct txn_key *)j;
-
-    (void)x;
     txn_note_intent(j->txn, k, done->status);
     if (done->status == OK) {
         k->seen = done->tag;
@@ -243,6 +240,17 @@ static void was_placed(struct txns *x, struct job *j, const struct core_completi
     }
 }
 
+static enum err submit_place(struct txns *x, struct job *j)
+{
+    return place_key(x, j, (struct txn_key *)j);
+}
+
+static void was_placed(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    (void)x;
+    note_placed(j, (struct txn_key *)j, done);
+}
+
 static void place_all(struct txn *t)
 {
     static const struct job_kind place = {submit_place, was_placed};
@@ -251,6 +259,57 @@ static void place_all(struct txn *t)
     for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
         if (k->is_written) {
             txn_job_start(t->txns, t, &k->job, &place);
+        }
+    }
+}
+
+/* ---- placing beside HOLD and validation (TXN-24) ---- */
+
+static enum err submit_early_place(struct txns *x, struct job *j)
+{
+    return place_key(x, j, ((struct side_job *)j)->key);
+}
+
+static void was_placed_early(struct txns *x, struct job *j, const struct core_completion *done)
+{
+    struct txn_key *k = ((struct side_job *)j)->key;
+
+    (void)x;
+    j->txn->side_jobs_n--;
+    k->is_placing = false;
+    note_placed(j, k, done);
+}
+
+static bool is_held(const struct txn *t, const struct txn_key *k)
+{
+    return ((k->has_intent || k->job.kind != NULL) && !k->is_unholdable) ||
+           (k->is_read && txn_has_plant(t, CORE_PLANT_TXN_VALIDATES_UNHELD));
+}
+
+/* Absence has no version that would show a write between HOLD and PLACE. So the PLACE of an absent
+ * key waits for its HOLD, and the validation for that PLACE. */
+static void place_early(struct txn *t)
+{
+    static const struct job_kind place = {submit_early_place, was_placed_early};
+    struct side_job *jobs;
+    bool are_held = true;
+
+    for (const struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (k->is_written && k->is_absent && k->job.kind != NULL) {
+            return;
+        }
+        are_held &= !k->is_written || (is_held(t, k) && !k->is_absent);
+    }
+    jobs = txn_need_record(t) ? txn_alloc(t, t->writes_n * sizeof(*jobs)) : NULL;
+    if (jobs == NULL) {
+        return;
+    }
+    t->state = TXN_PLACING;
+    t->validates_early = are_held;
+    for (struct txn_key *k = t->keys; k != NULL; k = k->next) {
+        if (k->is_written) {
+            k->is_placing = true;
+            txn_side_job_start(t, jobs++, k, &place);
         }
     }
 }
@@ -435,7 +494,7 @@ static void after_settling(struct txn *t)
 
 void txn_advance(struct txn *t)
 {
-    while (t->jobs_n == 0) {
+    while (t->jobs_n == (t->state == TXN_PLACING && t->validates_early ? t->side_jobs_n : 0)) {
         switch (t->state) {
         case TXN_OPENING:
             if (txn_need_record(t)) {
@@ -480,11 +539,15 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
     t->txns->promised_n++;
     if (is_alone && t->writes_n == 0) {
         succeed(t);
-    } else if (is_alone && !t->keys->has_intent) {
+    } else if (is_alone && !t->keys->has_intent && t->keys->job.kind == NULL) {
         t->state = TXN_DECIDING;
         txn_job_start(t->txns, t, &t->keys->job, &alone);
     } else {
         t->state = t->writes_n == 0 ? TXN_PLACING : TXN_OPENING;
+    }
+    if (t->state == TXN_OPENING &&
+        (t->is_for_update || txn_has_plant(t, CORE_PLANT_TXN_VALIDATES_UNHELD))) {
+        place_early(t);
     }
     txn_advance(t);
     return OK;

@@ -43,6 +43,13 @@ struct txn_key {
     bool is_write_lent;
     bool has_intent; /* or may have one */
     bool is_unholdable;
+    bool is_placing; /* by a side job */
+};
+
+/* TXN-24: a read or a PLACE that runs beside the job of its key. */
+struct side_job {
+    struct job job;
+    struct txn_key *key;
 };
 
 struct record {
@@ -60,7 +67,8 @@ struct record {
  *                  |                     +------+ TXN-8                |
  *                  +------------------- another attempt ---------------+
  *
- * Each state lasts until all its jobs have ended. A failure leads to SETTLING at once.
+ * Each state lasts until all its jobs have ended, but PLACING may leave side jobs to VALIDATING.
+ * A failure leads to SETTLING at once.
  */
 enum txn_state {
     TXN_RUNNING,
@@ -87,12 +95,14 @@ struct txn {
     struct event end;
     uint64_t born_at_ns, deadline_at_ns;
     size_t written_bytes;
-    uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n;
+    uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n, side_jobs_n;
     enum txn_state state;
     enum err failure;
     uint8_t lacks;
     bool is_read_only, holds, is_muted, is_freed;
-    bool owes_end;     /* ENDED is promised */
+    bool is_for_update, reads_early; /* TXN-24 */
+    bool validates_early;            /* All written keys are held, or their HOLD is under way. */
+    bool owes_end;                   /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
     bool is_unproven;  /* TXN-8 */
     bool is_in_doubt;  /* The record is gone, and an earlier DECIDE may have succeeded. */
@@ -127,6 +137,8 @@ static inline bool txn_has_plant(const struct txn *t, enum core_plant plant)
 
 /* `t` may be NULL. */
 void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind);
+void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
+                        const struct job_kind *kind);
 RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
 /* Submits `q`, which has its key and timeout, as this step. */
 RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
@@ -156,7 +168,7 @@ void txn_name_intent(const struct txn *t, struct txn_step *step);
 void txn_fail(struct txn *t, enum err why, uint8_t lacks);
 /* A PLACE or HOLD has ended so. */
 void txn_note_intent(struct txn *t, struct txn_key *k, enum err status);
-/* Goes on while it has no jobs. This frees a transaction that is over and that nobody holds. */
+/* Goes on while it awaits no jobs. This frees a transaction that is over and that nobody holds. */
 void txn_advance(struct txn *t);
 
 /* ---- txn_range.c ---- */

@@ -67,6 +67,14 @@ void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct jo
     }
 }
 
+void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
+                        const struct job_kind *kind)
+{
+    j->key = k;
+    t->side_jobs_n++;
+    txn_job_start(t->txns, t, &j->job, kind);
+}
+
 RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q)
 {
     if (q->timeout_ms == 0) {
@@ -106,7 +114,7 @@ static void end_job(struct txns *x, struct job *j, const struct core_completion 
     j->kind = NULL;
     x->jobs_n--;
     kind->ended(x, j, done);
-    if (t != NULL && --t->jobs_n == 0) {
+    if (t != NULL && --t->jobs_n <= t->side_jobs_n) {
         txn_advance(t);
     }
 }

@@ -100,7 +100,8 @@ class RoundTrips(Experiment):
               "get from outside": (3, (OUTSIDE,), "get", 20, 1),
               "put from outside": (3, (OUTSIDE,), "put", 20, 2),
               "increment from outside": (3, (OUTSIDE,), "incr", 20, 2),
-              "transfer from outside": (3, (OUTSIDE,), "bank", 20, 5),
+              "transfer from outside": (3, (OUTSIDE,), "bank", 20, 6),
+              "transfer for update from outside": (3, (OUTSIDE,), "bank", 20, 5),
               "get from outside, 100 ms": (3, (OUTSIDE,), "get", 100, 1),
               "increment from outside, 100 ms": (3, (OUTSIDE,), "incr", 100, 2),
               "put from outside, five replicas": (5, (OUTSIDE,), "put", 20, 3)}
@@ -108,12 +109,13 @@ class RoundTrips(Experiment):
     def runs(self, c: Context) -> int:
         return int(2 * sum(len(point[1]) for point in self.points.values()) * c.repetitions)
 
-    def once(self, c: Context, system: InLab, app: Host, workload: str, rtt_ms: int) -> Figures:
+    def once(self, c: Context, system: InLab, app: Host, workload: str, rtt_ms: int, for_update: bool) -> Figures:
         if workload == "bank":  # It opens its accounts anew, and adds them up at its end.
             system.lab.delay(0)
             fill(system, workload)
         system.lab.delay(rtt_ms)
-        return run(c, system, workload, rtt_ms * (3 if workload == "bank" else 1), app, seconds=c.seconds / 2)
+        return run(c, system, workload, rtt_ms * (3 if workload == "bank" else 1), app, seconds=c.seconds / 2,
+                   for_update=for_update)
 
     def measure(self, c: Context) -> Figures:
         out: Figures = {}
@@ -124,7 +126,7 @@ class RoundTrips(Experiment):
                     fill(s)
                     points = {name: p for name, p in self.points.items() if p[0] == replicas}
                     apps = {zone: s.lab.host(zone) for zone in {zone for p in points.values() for zone in p[1]}}
-                    cells += [(s.name, name, partial(self.once, c, s, apps[zone], workload, rtt_ms))
+                    cells += [(s.name, name, partial(self.once, c, s, apps[zone], workload, rtt_ms, "for update" in name))
                               for name, (_, zones, workload, rtt_ms, _) in points.items() for zone in zones
                               if workload != "bank" or s.name == OURS]
                 for name, runs in repeat(c, self.title, cells).items():

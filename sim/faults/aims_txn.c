@@ -78,6 +78,19 @@ void aim_races(struct swarm *s, struct prng *p, enum level level)
     s->txn.cut_chance = s->txn.vanish_chance = s->txn.sweep_chance = 0;
 }
 
+void aim_updates(struct swarm *s, struct prng *p, enum level level)
+{
+    if (prng_chance(p, 1, 2)) {
+        aim_races(s, p, level);
+        s->txn.inner_max = (uint32_t)PICK(p, 1, 2, 64);
+        s->delay_min_ns = 150 * us; /* No replica is nearby, so gets run beside HOLD. */
+        s->delay_max_ns = PICK(p, 300 * us, 1 * ms);
+    } else {
+        (prng_chance(p, 3, 4) ? aim_txns : aim_records)(s, p, level);
+    }
+    s->txn.update_chance = (uint32_t)PICK(p, 500, 1000);
+}
+
 /* Commits stay unsettled while their records are wanted for the next attempt, or by a sweep. */
 void aim_records(struct swarm *s, struct prng *p, enum level level)
 {

@@ -245,6 +245,8 @@ const struct plant plants[] = {
      CORE_PLANT_TXN_NO_VALIDATION, false, true},
     {"txn-writes-unchecked", "nobody checks that all intents stand together", 0,
      CORE_PLANT_TXN_WRITES_UNCHECKED, false, true},
+    {"txn-validates-unheld", "keys that are not held are validated beside their PLACE", 0,
+     CORE_PLANT_TXN_VALIDATES_UNHELD, false, true},
     {"txn-record-early", "a record is used again before its commit is settled", 0,
      CORE_PLANT_TXN_RECORD_EARLY, false, true},
     {"txn-absence", "a key that is absent twice counts as absent in between", 0,

@@ -110,6 +110,8 @@ void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_pl
     *ret = (struct job){.restarts_max = s->txn.restarts_max, .timeout_ms = s->timeout_ms_max};
     ret->is_plain = is_plain || prng_chance(p, s->txn.plain_chance, 1000);
     ret->is_read_only = !ret->is_plain && prng_chance(p, s->txn.snapshot_chance, 1000);
+    ret->is_for_update = s->txn.update_chance != 0 && !ret->is_read_only &&
+                         prng_chance(p, s->txn.update_chance, 1000);
     ret->is_eager = prng_chance(p, 1, 2);
     ret->gives_up = prng_chance(p, 1, 30);
     ret->n = ret->is_plain ? 1 : (uint32_t)PICK(p, 1, 2, 2, 3, 3, ACTIONS_MAX);

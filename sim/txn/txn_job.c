@@ -237,8 +237,10 @@ static enum err proceed(struct worker *w)
 static enum err begin_attempt(struct worker *w)
 {
     struct txn *former = w->txn;
-    const struct txn_options options = {
-        .timeout_ms = w->job.timeout_ms, .is_read_only = w->job.is_read_only, .after = former};
+    const struct txn_options options = {.timeout_ms = w->job.timeout_ms,
+                                        .is_read_only = w->job.is_read_only,
+                                        .after = former,
+                                        .is_for_update = w->job.is_for_update};
     enum err err = OK;
 
     w->entry = txn_log_begin(w->run, w->log, former == NULL ? "txn" : "restart", now_of(w));

@@ -27,7 +27,7 @@ struct job {
     struct action actions[SERIAL_SEARCH_KEYS];
     uint32_t n, timeout_ms, restarts_max;
     bool is_plain; /* One action outside of any transaction. */
-    bool is_read_only;
+    bool is_read_only, is_for_update;
     bool is_eager; /* It asks for all its keys at once. */
     bool gives_up; /* It aborts instead of committing. */
 };

@@ -27,6 +27,7 @@ struct txn_swarm {
     uint32_t blackout_chance; /* The power fails soon after a commit. */
     uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */
     uint32_t restarts_max;
+    uint32_t update_chance; /* A transaction that may write is for update (TXN-24). */
     uint64_t think_ns, stall_ns;
     uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
     uint64_t snapshot_read_ns; /* The longest wait of its reader after a key. */

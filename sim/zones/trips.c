@@ -98,7 +98,8 @@ static void begin_transfer(struct trips *t, size_t user)
 {
     struct worker *w = &t->workers[user];
     struct txn *before = w->txn;
-    const struct txn_options o = {.timeout_ms = t->load.timeout_ms, .after = before};
+    const struct txn_options o = {
+        .timeout_ms = t->load.timeout_ms, .after = before, .is_for_update = t->load.is_for_update};
     uint8_t key[4];
 
     CHECK(txn_begin(t->txns[user / TRIPS_DEPTH_MAX], t->r->world.now_ns, &o, &w->txn) == OK);

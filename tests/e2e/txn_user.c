@@ -160,6 +160,27 @@ static void versions_and_leases(void)
     MUST(get("v").ttl_ms > 400000 && get("w").ttl_ms - 1 < 400000);
 }
 
+static void for_update(void)
+{
+    struct avo_txn *none;
+
+    MUST(avo_txn_begin(c, AVO_TXN_READ_ONLY | AVO_TXN_FOR_UPDATE, &none) == AVO_USAGE);
+    OK(avo_put(c, S("u/a"), S("1")));
+    OK(avo_put(c, S("u/b"), S("1")));
+    begin(AVO_TXN_FOR_UPDATE);
+    for (int is_overwritten = 1; is_overwritten >= 0; is_overwritten--) {
+        OK(avo_txn_get(t, S("u/a"), NULL, NULL));
+        OK(avo_txn_get(t, S("u/b"), NULL, NULL));
+        OK(avo_txn_put(t, S("u/a"), S("22")));
+        OK(avo_txn_put(t, S("u/b"), S("22")));
+        MUST(!is_overwritten || avo_put(c, S("u/b"), S("333")) == AVO_OK);
+        MUST(avo_txn_commit(t) == (is_overwritten ? AVO_CONFLICT : AVO_OK));
+        MUST(get("u/a").value_len == (is_overwritten ? 1 : 2));
+        MUST(get("u/b").value_len == (is_overwritten ? 3 : 2));
+        OK(avo_txn_restart(t));
+    }
+}
+
 /* Its first refusal rests on values that do not fit together, and must not come out. */
 static enum avo_status refuse(struct avo_txn *txn, void *calls)
 {
@@ -188,6 +209,7 @@ int main(int argc, char **argv)
     ranges();
     snapshots();
     versions_and_leases();
+    for_update();
     MUST(avo_txn_run(c, 0, refuse, &calls) == AVO_MISMATCH && get("q").status == AVO_NOT_FOUND);
     OK(avo_txn_restart(t));
     OK(avo_txn_get(t, S("p"), NULL, NULL));

@@ -88,6 +88,24 @@ static void test_from_outside_a_get_takes_one_and_a_write_two(void **state)
     }
 }
 
+/* TXN-24 */
+static void test_a_transfer_for_update_saves_a_round_trip(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < 6; i++) {
+        const struct layout l = {3, i < 3 ? ZONE_OUTSIDE : i % 3, rtts_ms[i % 3], .seed = i};
+        struct trips *t = open_layout(l);
+        struct trips_result r;
+
+        (void)lone(t, l, TRIPS_TRANSFER, 0);
+        r = trips_load(t, (struct trips_load){TRIPS_TRANSFER, OPS_N, .is_for_update = true,
+                                              .pause_ns = 3 * MS * l.rtt_ms});
+        assert_int_equal(r.failed_n + r.conflicts_n, 0);
+        assert_int_equal(trips_tenths(r.most_ns, l.rtt_ms * MS), i < 3 ? 50 : 30);
+        trips_close(t);
+    }
+}
+
 /* ONCE-19 */
 static void test_five_replicas_take_two_rounds_for_a_put(void **state)
 {
@@ -293,6 +311,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_with_a_replica_in_its_zone_a_client_needs_one_round_trip),
         cmocka_unit_test(test_from_outside_a_get_takes_one_and_a_write_two),
+        cmocka_unit_test(test_a_transfer_for_update_saves_a_round_trip),
         cmocka_unit_test(test_five_replicas_take_two_rounds_for_a_put),
         cmocka_unit_test(test_nobody_waits_for_one_far_or_slow_replica),
         cmocka_unit_test(test_a_coordinator_that_turns_slow_is_left_and_tried_again),

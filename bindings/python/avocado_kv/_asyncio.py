@@ -100,13 +100,14 @@ class AsyncClient:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
         return self._scan(scan_options(prefix, start, end, reverse, values), None)
 
-    def transaction(self, *, read_only: bool = False) -> AsyncTransaction:
+    def transaction(self, *, read_only: bool = False, for_update: bool = False) -> AsyncTransaction:
         """For an `async with` block, which tries once and may raise Conflict."""
-        return AsyncTransaction(self, read_only)
+        return AsyncTransaction(self, read_only, for_update)
 
-    async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False) -> T:
+    async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False,
+                       for_update: bool = False) -> T:
         """Awaits `body` and commits, again after each conflict until the client's timeout. Returns its result."""
-        return await self.transaction(read_only=read_only)._run(body)
+        return await self.transaction(read_only=read_only, for_update=for_update)._run(body)
 
     async def _scan(self, options: native.ScanOptions, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
         await self._connect()

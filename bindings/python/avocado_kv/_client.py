@@ -84,13 +84,13 @@ class Client:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
         yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values), None)
 
-    def transaction(self, *, read_only: bool = False) -> Transaction:
+    def transaction(self, *, read_only: bool = False, for_update: bool = False) -> Transaction:
         """For a `with` block, which tries once and may raise Conflict."""
-        return Transaction(self._handle, read_only)
+        return Transaction(self._handle, read_only, for_update)
 
-    def transact(self, body: Callable[[Transaction], T], *, read_only: bool = False) -> T:
+    def transact(self, body: Callable[[Transaction], T], *, read_only: bool = False, for_update: bool = False) -> T:
         """Calls `body` and commits, again after each conflict until the client's timeout. Returns its result."""
-        return self.transaction(read_only=read_only)._run(body)
+        return self.transaction(read_only=read_only, for_update=for_update)._run(body)
 
     def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
         """The value of each key, or None. It is no snapshot."""

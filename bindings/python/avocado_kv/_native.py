@@ -12,6 +12,7 @@ ITEM_DELETE = 1
 WRITE_ID_LEN = 32
 SCAN_REVERSE, SCAN_VALUES = 1, 2
 TXN_READ_ONLY = 1
+TXN_FOR_UPDATE = 2
 
 
 def _spans(pointer: type, *names: str) -> list[tuple[str, Any]]:

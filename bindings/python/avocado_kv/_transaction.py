@@ -23,9 +23,9 @@ T = TypeVar("T")
 class _Base:
     """What never waits for the cluster. A transaction exists only inside its `with`."""
 
-    def __init__(self, handle: Handle, read_only: bool) -> None:
+    def __init__(self, handle: Handle, read_only: bool, for_update: bool = False) -> None:
         self._handle = handle
-        self._flags = native.TXN_READ_ONLY if read_only else 0
+        self._flags = (native.TXN_READ_ONLY if read_only else 0) | (native.TXN_FOR_UPDATE if for_update else 0)
         self._pointer = c_void_p()
 
     def put(self, key: Data, value: Data, *, ttl: float | None = None, keep_ttl: bool = False) -> None:
@@ -126,8 +126,8 @@ class Transaction(_Base):
 class AsyncTransaction(_Base):
     """As Transaction. Reads are awaited, and may be gathered; writes are not."""
 
-    def __init__(self, client: "AsyncClient", read_only: bool) -> None:
-        super().__init__(client._handle, read_only)
+    def __init__(self, client: "AsyncClient", read_only: bool, for_update: bool = False) -> None:
+        super().__init__(client._handle, read_only, for_update)
         self._client = client
         self._started: list[int] = []  # The client's numbers of what this attempt has started.
 

@@ -88,6 +88,8 @@ class Calls(ClusterCase):
             s.put("x:3", "a phantom")
         with self.assertRaises(kv.UsageError), s.transaction(read_only=True) as t:
             t.delete("x:1")
+        with self.assertRaises(kv.UsageError), s.transaction(read_only=True, for_update=True):
+            pass
         self.assertEqual((s.get("x:1"), s.time_to_live("x:1") <= 1000), (b"1", True))
         with self.assertRaises(kv.UsageError), s.transaction():
             s.close()
@@ -113,7 +115,7 @@ class Calls(ClusterCase):
 
         async def main():
             async with kv.AsyncClient(self.cluster.yaml, timeout=50, connect_timeout=30) as s:
-                cancelled, *others = (asyncio.create_task(s.transact(move)) for _ in range(21))
+                cancelled, *others = (asyncio.create_task(s.transact(move, for_update=i % 2 == 1)) for i in range(21))
                 while not s._pending:
                     await asyncio.sleep(0)
                 cancelled.cancel()

@@ -100,6 +100,11 @@ class Bank(ClusterCase):
     def setUp(self):
         self.expect(txn(self.cluster, *(f"put bank:{i} 1000" for i in range(10))), OK)
 
+    def test_transfers_for_update_keep_the_sum(self):
+        result = result_of(self, self.start("--clients", 4, "--seconds", 0.3, "--for-update"))
+        books = result["transactions"]
+        self.assertEqual((result["errors"], books["sum"], books["wrong_sums"]), (0, 10_000, 0))
+
     def test_32_clients_on_10_accounts_all_get_on(self):
         for seconds in (0.5, 10, 40):  # An overloaded machine needs longer.
             result = result_of(self, self.start("--clients", 32, "--seconds", seconds))
