@@ -313,7 +313,6 @@ static RESULT open_shard(struct node *n, uint32_t i, struct explain *why)
         .cpu =
             has_place ? cpus_of_shard(n->options.cpus, c->members[n->self].node, c->shards, i) : 0,
         .notify_fd = n->notify_fd,
-        .keeps_bursts_whole = disk_is_in_use(n->options.disk),
         .stack = s->stack,
         .stack_bytes = STACK_BYTES};
     if (shard_loop_start(&s->loop) != OK) {

@@ -17,10 +17,6 @@ enum {
      * long as somebody else computes on this core. */
     SPIN_NS = 5000,
     JOIN_PAUSE_US = 200,
-    PORTIONS = 4,
-    /* Less than this does not pay for the datagrams that another turn sends. */
-    PORTION_PACKETS_MIN = 2,
-    PORTION_BYTES_MIN = 640,
 };
 
 static const uint64_t NO_GROWTH_NS = 5000000000;
@@ -37,33 +33,9 @@ static uint64_t now_ns(struct shard_loop *l)
     return l->io->ops->now != NULL ? l->io->ops->now(l->io) : clock_now_ns();
 }
 
-/* Whether the n packets so far are a portion. Those of one sender stay together, so that its
- * answers share datagrams. */
-static bool is_portion(const struct shard_loop *l, uint32_t n, uint32_t bytes)
-{
-    const struct abi_packet *next = &l->burst[l->given_n];
-
-    return !l->keeps_bursts_whole && n >= PORTION_PACKETS_MIN && n * PORTIONS >= l->burst_n &&
-           bytes >= PORTION_BYTES_MIN && next->addr.port != next[-1].addr.port;
-}
-
-/* A burst is worked off in portions, so that other replicas and clients go on with the results of
- * the first while the shard is at the next. Otherwise all requests travel as one crowd, and only
- * one process has work at a time (ADR 180). */
 static void receive(struct shard_loop *l)
 {
-    struct abi_poll *b = &l->block;
-    uint32_t n = 0, bytes = 0;
-
-    if (l->given_n == l->burst_n) {
-        l->burst_n = l->io->ops->rx(l->io, l->burst);
-        l->given_n = 0;
-    }
-    while (l->given_n < l->burst_n && !is_portion(l, n, bytes)) {
-        bytes += l->burst[l->given_n].len;
-        b->rx[n++] = l->burst[l->given_n++];
-    }
-    b->rx_n = n;
+    l->block.rx_n = l->io->ops->rx(l->io, l->block.rx);
 }
 
 /* Sleeps until a packet, a wake, or `wake_at_ns`. */
@@ -211,7 +183,7 @@ static void *run(void *self)
 
             (void)!write(l->notify_fd, &one, sizeof(one));
         }
-        if (b->more != 0 || l->given_n < l->burst_n || l->burst_n == BURST_MAX) {
+        if (b->more != 0 || b->rx_n == BURST_MAX) {
             receive(l);
         } else if (l->io->ops->spin != NULL) {
             idle_in_enclave(l);

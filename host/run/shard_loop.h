@@ -41,7 +41,6 @@ struct shard_loop {
     int notify_fd;             /* eventfd written when abi_poll.notify is set; -1: none */
     void *stack; /* the thread's, for trusted code runs on it; NULL: an ordinary one */
     size_t stack_bytes;
-    bool keeps_bursts_whole; /* for a shard that may flush a disk in each turn */
 
     /* the loop's own */
     pthread_t thread;
@@ -54,8 +53,6 @@ struct shard_loop {
     _Atomic uint64_t dropped; /* bytes of the arena given back to the kernel */
     uint64_t faults;          /* of the arena, known so far */
     uint64_t no_growth_until_ns;
-    struct abi_packet burst[BURST_MAX];
-    uint32_t burst_n, given_n; /* packets of the last burst; those that the shard has had */
     struct abi_poll block;
 };
 
