@@ -42,6 +42,8 @@ uint64_t core_birth(struct core *c, uint64_t now_ns);
 /* Whether the cluster is at the level of TXN-19, TXN-20 and TXN-22. */
 bool core_steps_end(const struct core *c);
 bool core_extends_timeouts(const struct core *c);
+/* Whether some group has no replica nearby, so that a get is answered well before a write. */
+bool core_is_remote(const struct core *c);
 unsigned core_plants(const struct core *c);
 
 /* Whether it goes to core_request.place alone. A look does so as a fence (TXN-23). */
