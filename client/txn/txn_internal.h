@@ -44,6 +44,13 @@ struct txn_key {
     bool is_write_lent;
     bool has_intent; /* or may have one */
     bool is_unholdable;
+    bool is_placing; /* by a side job */
+};
+
+/* TXN-24: a read or a PLACE that runs beside the job of its key. */
+struct side_job {
+    struct job job;
+    struct txn_key *key;
 };
 
 struct record {
@@ -61,7 +68,8 @@ struct record {
  *                  |                     +------+ TXN-8                |
  *                  +------------------- another attempt ---------------+
  *
- * Each state lasts until all its jobs have ended. A failure leads to SETTLING at once.
+ * Each state lasts until all its jobs have ended, but PLACING may leave side jobs to VALIDATING.
+ * A failure leads to SETTLING at once.
  */
 enum txn_state {
     TXN_RUNNING,
@@ -92,7 +100,7 @@ struct txn {
     uint64_t born_at_ns, deadline_at_ns, heartbeat_at_ns;
     size_t written_bytes, flying_bytes, memory_bytes;
     uint32_t index_n, flying_n, attempts_n;
-    uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n;
+    uint32_t timeout_ms, keys_n, writes_n, jobs_n, gets_n, events_n, validations_n, side_jobs_n;
     enum txn_state state;
     enum err failure;
     uint8_t lacks;
@@ -101,7 +109,9 @@ struct txn {
     bool has_written;  /* in a former life */
     bool lacks_proofs; /* A life has run out of validations. Only holds help then (TXN-8). */
     bool holds_values; /* A former life has needed a value that it had held without. */
-    bool owes_end;     /* ENDED is promised */
+    bool is_for_update, reads_early; /* TXN-24 */
+    bool validates_early;            /* All written keys are held, or their HOLD is under way. */
+    bool owes_end;                   /* ENDED is promised */
     bool is_committed; /* SETTLING without this and without a failure leads to another attempt. */
     bool is_unproven;  /* TXN-8 */
     bool is_in_doubt;  /* The record is gone, and an earlier DECIDE may have succeeded. */
@@ -141,6 +151,8 @@ static inline bool txn_has_plant(const struct txn *t, enum core_plant plant)
 void txn_job_start(struct txns *x, struct txn *t, struct job *j, const struct job_kind *kind);
 /* For a job that sends or stores the new value of its key. */
 void txn_job_start_write(struct txn *t, struct txn_key *k, const struct job_kind *kind);
+void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
+                        const struct job_kind *kind);
 RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q);
 /* Submits `q`, which has its key and timeout, as this step. */
 RESULT txn_job_submit_step(struct txns *x, struct job *j, struct core_request *q,
@@ -197,7 +209,7 @@ void txn_name_intent(const struct txn *t, struct txn_step *step);
 void txn_fail(struct txn *t, enum err why, uint8_t lacks);
 /* A PLACE or HOLD has ended so. */
 void txn_note_intent(struct txn *t, struct txn_key *k, enum err status);
-/* Goes on while it has no jobs. This frees a transaction that is over and that nobody holds. */
+/* Goes on while it awaits no jobs. This frees a transaction that is over and that nobody holds. */
 void txn_advance(struct txn *t);
 
 /* ---- txn_fence.c ---- */

@@ -120,6 +120,14 @@ static void fill_window(struct txn *t)
     }
 }
 
+void txn_side_job_start(struct txn *t, struct side_job *j, struct txn_key *k,
+                        const struct job_kind *kind)
+{
+    j->key = k;
+    t->side_jobs_n++;
+    txn_job_start(t->txns, t, &j->job, kind);
+}
+
 RESULT txn_job_submit(struct txns *x, struct job *j, struct core_request *q)
 {
     if (q->timeout_ms == 0) {
@@ -175,7 +183,7 @@ static void end_job(struct txns *x, struct job *j, const struct core_completion 
         txn_note_progress(t);
     }
     fill_window(t);
-    if (--t->jobs_n == 0) {
+    if (--t->jobs_n <= t->side_jobs_n) {
         txn_advance(t);
     }
 }

@@ -116,14 +116,15 @@ class AsyncClient:
         """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""
         return AsyncLock(self, key, ttl, timeout, fence)
 
-    def transaction(self, *, read_only: bool = False) -> AsyncTransaction:
+    def transaction(self, *, read_only: bool = False, for_update: bool = False) -> AsyncTransaction:
         """For an `async with` block, which tries once and may raise Conflict."""
         self._follow_fork()
-        return AsyncTransaction(self, read_only)
+        return AsyncTransaction(self, read_only, for_update)
 
-    async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False) -> T:
+    async def transact(self, body: Callable[[AsyncTransaction], Awaitable[T]], *, read_only: bool = False,
+                       for_update: bool = False) -> T:
         """Awaits `body` and commits, again after each conflict until the client's timeout. Returns its result."""
-        return await self.transaction(read_only=read_only)._run(body)
+        return await self.transaction(read_only=read_only, for_update=for_update)._run(body)
 
     async def _scan(self, options: native.ScanOptions | None, within: Within) -> AsyncIterator[tuple[bytes, bytes]]:
         await self._connect()
