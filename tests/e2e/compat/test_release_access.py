@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that release 0.2 has let in or revoked, after an upgrade. ACL-7, ACL-8"""
+
+import json
+
+from cluster import OK, REFUSED, run
+from releases import NEW, OLD, OldCluster, ReleaseCase, only
+
+
+@only("0.2")
+class Access(ReleaseCase):
+    def test_its_clients_are_kept_apart_and_a_bad_name_does_no_more_harm(self):
+        with OldCluster() as c:
+            def old(name, *words):
+                return run("avocado", "--cluster", c.base / name / "client.yaml", "--timeout", 30, *words, programs=OLD)
+
+            def order(*words):
+                self.expect(run("avocado", "client", *words, "--dir", c.dir, "--timeout", 50), OK)
+
+            def is_refused(name, key):
+                self.eventually(f"{name} is refused", lambda: old(name, "put", key, "x").returncode == REFUSED, 60)
+
+            cas = (c.dir / "cas/address").read_text().strip()
+            invite = json.loads(run("avocado", "invite", "--dir", c.dir, "--uses", 3, "--json", programs=OLD).stdout)
+            for name in ("web", "leaked", "gone"):
+                self.expect(run("avocado", "login", cas, "--invite", invite["invite"], "--client", name, "--out",
+                                c.base / name / "client.yaml", programs=OLD), OK)
+            for name in ("gone", "laptop\x7f"):
+                self.expect(c.policy("revoke", name, programs=OLD), OK)
+            self.assertNotEqual(old("web", "renew").returncode, OK)
+
+            self.expect(c.upgrade("--to", NEW), OK)
+            self.expect(old("web", "renew"), OK)
+            is_refused("gone", "k")
+            order("rotate", "leaked")  # Only the audit log knows this name.
+            is_refused("leaked", "k")
+            order("grant", "web", "--prefix", "web:")
+            is_refused("web", "k")
+            self.expect(old("web", "renew"), OK)
+            self.expect(old("web", "put", "web:1", "x"), OK)
+            order("add", "gone", "--all")
+            is_refused("gone", "k")
