@@ -100,7 +100,7 @@ class RoundTrips(Experiment):
               "get from outside": (3, (OUTSIDE,), "get", 20, 1),
               "put from outside": (3, (OUTSIDE,), "put", 20, 2),
               "increment from outside": (3, (OUTSIDE,), "incr", 20, 2),
-              "transfer from outside": (3, (OUTSIDE,), "bank", 20, 6),
+              "transfer from outside": (3, (OUTSIDE,), "bank", 20, 5),
               "transfer for update from outside": (3, (OUTSIDE,), "bank", 20, 5),
               "get from outside, 100 ms": (3, (OUTSIDE,), "get", 100, 1),
               "increment from outside, 100 ms": (3, (OUTSIDE,), "incr", 100, 2),
