@@ -13,13 +13,23 @@
 
 enum { STOP_MS = 10000, LEAVE_MS = 90000 /* above avocadod's --leave */ };
 
+/* Such a process holds nothing, whatever role the CAS keeps for its node. */
+static bool waits_to_join(const struct machine *m)
+{
+    static const char waiting[] = " warning waiting to join: ";
+    char last[128];
+
+    node_process_last_words(m->fd, machine_number(m), last, sizeof(last));
+    return strncmp(last + strcspn(last, " "), waiting, strlen(waiting)) == 0;
+}
+
 /* Why the cluster cannot do without this node now; NULL if it can. */
 static const char *obstacle(const struct machine *m, const json_t *health)
 {
     const json_t *own = machine_in_health(m, health), *node;
     size_t i;
 
-    if (!field_is(own, "role", "voter")) {
+    if (!field_is(own, "role", "voter") || (!field_flag(own, "live") && waits_to_join(m))) {
         return NULL;
     }
     json_array_foreach(json_object_get(health, "nodes"), i, node)

@@ -128,7 +128,7 @@ RESULT machine_launch(const struct machine *m, const char *program, struct node_
     return node_process_start(&s, ret, why);
 }
 
-static int await(const struct machine *m, const struct node_process *supervisor)
+static int await(struct machine *m, const struct node_process *supervisor)
 {
     uint64_t until_ms = clock_now_ms() + (m->cli->timeout_ms == 0 ? READY_MS : m->cli->timeout_ms);
     struct pollfd ended = {.fd = supervisor->pidfd, .events = POLLIN};
@@ -150,6 +150,11 @@ static int await(const struct machine *m, const struct node_process *supervisor)
                           node_process_has_failed(m->fd, machine_number(m), &why))) {
             break;
         }
+    }
+    /* A supervisor that was there before us has missed an upgrade, and starts its own programs. */
+    if (err != OK && supervisor->pidfd < 0 && !m->is_cas && !machine_has(m, "run/foreground") &&
+        strstr(why.text, "refused by rule measurement") != NULL) {
+        return machine_restart(m, NULL);
     }
     return err == OK ? CLI_OK
                      : cli_fail(m->cli, CLI_UNAVAILABLE, err_name(err),
