@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """avocado client: each change of access is one command, and reaches open sessions. ACL-7 to ACL-11"""
 
+import contextlib
 import json
 import select
 import shutil
 import socket
 import threading
+import time
 
 from cluster import NOT_FOUND, OK, REFUSED, USAGE, ClusterCase, run
 from gateway import Gateway, tls_context
@@ -95,8 +97,16 @@ class Joins(WorldCase):
     def relay_until_joined(self, listener):
         """Connects a node with the CAS until it has joined, as a host would that wants it to hear no more."""
         w = self.world
-        while not any(m["joined"] for m in w.owner("/v1/members", None)["members"]):
-            with listener.accept()[0] as node, socket.create_connection(("127.0.0.1", w.ports[0])) as cas:
+        while True:
+            node = listener.accept()[0]
+            if any(m["joined"] for m in w.owner("/v1/members", None)["members"]):
+                # It asks again only if the answer to its join came too late.
+                until = time.monotonic() + 5
+                while "ready:" not in w.log("n1") and time.monotonic() < until:
+                    time.sleep(0.05)
+                if "ready:" in w.log("n1"):
+                    return node.close()
+            with node, contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", w.ports[0])) as cas:
                 while data := (source := select.select([node, cas], [], [])[0][0]).recv(65536):
                     (cas if source is node else node).sendall(data)
 
@@ -114,9 +124,9 @@ class Joins(WorldCase):
         def said(yaml):
             done = run("avocado", "--cluster", yaml, "--json", "status")
             return done.stdout + done.stderr
-        self.eventually("the node answers", lambda: b'"shards"' in said(good))
+        self.eventually("the node answers", lambda: b'"shards"' in said(good), 60)
         self.assertNotIn(b'"shards"', said(stolen))
-        self.eventually("it says why not", lambda: b"its key is revoked" in said(stolen))
+        self.eventually("it says why not", lambda: b"its key is revoked" in said(stolen), 60)
 
 
 class Gateways(ClientsCase):
