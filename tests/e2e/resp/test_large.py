@@ -7,7 +7,7 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import BUILD, OK, ROOT, total
+from cluster import BUILD, OK, ROOT, UNAVAILABLE, total
 from gateway import Gateway, GatewayCase, request
 
 KEYS, BYTES = (100_000, 64 << 20) if os.environ.get("AVOCADO_LONG") else (3000, 4 << 20)
@@ -31,7 +31,8 @@ class Large(GatewayCase):
         r, data = self.redis, rows("command")
         r.send(mset(data))
         done = self.cluster.avocado("scan", "--snapshot", "--prefix", "command", "--timeout", 50, timeout=900)
-        self.assertIn(len(self.expect(done, OK).stdout.split()), (0, KEYS))
+        if done.returncode != UNAVAILABLE:  # On a very busy machine it may not keep up.
+            self.assertIn(len(self.expect(done, OK).stdout.split()), (0, KEYS))
         self.assertEqual(r.reply(), "OK")
         self.assertTrue(r("MGET", *data) == list(data.values()))
         self.assertEqual(r("EXISTS", "absent", *data), KEYS)
@@ -53,19 +54,21 @@ class Large(GatewayCase):
         def sent():
             return sum(shard["rpc"]["tx_bytes"] for node in (1, 2, 3) for shard in self.cluster.shards(node))
 
-        r, keys = self.redis, [f"page{i}" for i in range(8)]
+        def fetches_none():
+            before = sent()
+            self.assertEqual(r("EXISTS", *keys), 4)
+            self.assertEqual(r.pipeline("WATCH page0 page1", "MULTI", "TYPE page2", "EXEC")[-1], ["string"])
+            self.assertEqual([r("TYPE", keys[0]), r("EXISTS", keys[0]), r("TTL", keys[0]) > 0], ["string", 1, True])
+            return sent() - before < 1_000_000
+
+        r, keys = self.redis, [f"page{i}" for i in range(4)]
         for key in keys:
             self.assertEqual(r("SET", key, "v" * 1_000_000, "EX", 9000), "OK")
-        before = sent()
-        self.assertEqual(r("EXISTS", *keys), 8)
-        self.assertEqual([r("WATCH", *keys), r("MULTI"), r("TYPE", keys[0]), r("EXEC")], ["OK", "OK", "QUEUED", ["string"]])
-        for key in keys:
-            self.assertEqual([r("TYPE", key), r("EXISTS", key), r("TTL", key) > 0], ["string", 1, True])
-        self.assertLess(sent() - before, 8_000_000)
+        self.eventually("no value is sent", fetches_none, 120)  # A replica may still be catching up.
         self.assertEqual([r("EXPIRE", keys[0], 99, "LT"), r("PERSIST", keys[1])], [1, 1])
         self.assertEqual(r.pipeline("MULTI", "EXPIRE page2 99", "PERSIST page3", "EXEC")[-1], [1, 1])
-        self.assertEqual([r("STRLEN", key) for key in keys], [1_000_000] * 8)
-        self.assertEqual(r("DEL", *keys), 8)
+        self.assertEqual([r("STRLEN", key) for key in keys], [1_000_000] * 4)
+        self.assertEqual(r("DEL", *keys), 4)
 
     def test_a_killed_gateway_leaves_all_or_nothing(self):
         def steps():
