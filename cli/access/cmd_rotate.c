@@ -63,7 +63,7 @@ static enum err run(struct rotate *r, unsigned keys, struct explain *why)
     if (keys == (OWNER | RECOVERY | CA)) {
         r->is_hurried = true;
         /* The next CA of a rotation under way lay under the former root key. */
-        TRY(json_object_get(rotate_facts(r), "ca_next") != NULL ? rotate_ca(r, why) : OK);
+        TRY(rotate_finish_ca(r, why));
     }
     return (keys & CA) != 0 ? rotate_ca(r, why) : OK;
 }

@@ -37,6 +37,8 @@ RESULT rotate_wait(struct rotate *r,
 /* A line for people. */
 __attribute__((format(printf, 2, 3))) void rotate_say(const struct rotate *r, const char *format,
                                                       ...);
+/* Completes a rotation that is under way, if any. r->is_hurried must be set. */
+RESULT rotate_finish_ca(struct rotate *r, struct explain *why);
 RESULT rotate_ca(struct rotate *r, struct explain *why);
 
 /* ---- rotate_keys.c ---- */

@@ -105,9 +105,9 @@ static bool is_ca_done(const json_t *state, const void *unused, struct explain *
     {
         is_live |= field_number(each, "node") == node && field_flag(each, "live");
     }
-    if (node == 0) {
-        explain(ret, "for running clients to renew (step %d of 3)", step);
-    } else if (is_live) {
+    if (node == 0 && step == 2) {
+        explain(ret, "for running clients to renew (step 2 of 3)");
+    } else if (node == 0 || is_live) {
         explain(ret, "for the nodes (step %d of 3)", step);
     } else {
         explain(ret,
@@ -128,13 +128,28 @@ static enum err keep_former(const struct rotate *r, struct explain *why)
                                    : OK;
 }
 
+static enum err order_ca(struct rotate *r, struct explain *why)
+{
+    TRY(keep_former(r, why));
+    return rotate_order(r, "/v1/ca",
+                        json_pack("{s:s}", "rotate", r->is_hurried ? "now" : "gradual"), why);
+}
+
+RESULT rotate_finish_ca(struct rotate *r, struct explain *why)
+{
+    if (json_object_get(rotate_facts(r), "ca_next") == NULL) {
+        return OK;
+    }
+    rotate_say(r, "The rotation of the CA that is under way is completed first.");
+    TRY(order_ca(r, why));
+    return rotate_wait(r, is_ca_done, NULL, why);
+}
+
 RESULT rotate_ca(struct rotate *r, struct explain *why)
 {
     char when[32];
 
-    TRY(keep_former(r, why));
-    TRY(rotate_order(r, "/v1/ca", json_pack("{s:s}", "rotate", r->is_hurried ? "now" : "gradual"),
-                     why));
+    TRY(order_ca(r, why));
     if (field_is(rotate_facts(r), "ca_pace", "gradual")) {
         rotate_say(r,
                    "The CA is being rotated. The CAS goes on by itself as certificates are "

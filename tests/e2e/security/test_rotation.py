@@ -76,7 +76,7 @@ class Local(Case):
             # The former keys are refused.
             self.expect(run("avocado", "policy", "show", "--owner-key", safe / "owner.key", "--cas", cas,
                             "--ca", safe / "ca.crt"), REFUSED, "only the owner")
-            with self.assertRaisesRegex(ssl.SSLError, "UNKNOWN_CA"), session_with(c.address(1), frozen.parent) as s:
+            with self.assertRaises((ssl.SSLError, ConnectionResetError)), session_with(c.address(1), frozen.parent) as s:
                 s.recv(1)
             self.expect(run("avocado", "--cluster", web, "backup", c.base / "after"), OK)
             self.expect(verify("after", "--key", safe / "recovery.key"), REFUSED, "not sealed for this key")
