@@ -66,7 +66,7 @@ void client_want_hot_keys(struct avo_client *c, size_t place, bool wants);
 const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory);
 
 struct avo_txn;
-/* TXN-24: marks a transaction that has just begun as a gateway's. */
+/* TXN-25: marks a transaction that has just begun as a gateway's. */
 void client_txn_serve_proxy(struct avo_txn *t);
 /* After its commit has ended AVO_OK: avo_collect says so once more when its keys are settled. */
 void client_txn_await_settling(struct avo_txn *t, uint64_t user);

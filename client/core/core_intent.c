@@ -221,7 +221,7 @@ void core_helps_fini(struct core *c)
 
 /* ---- waiting ---- */
 
-/* TXN-24. An intent was placed at an age of less than half its patience. So either that has run
+/* TXN-25. An intent was placed at an age of less than half its patience. So either that has run
  * out, or our clock is ahead. Then we would be the youngest for good, unless others meet an intent
  * of ours. */
 static bool seems_stale(const struct core *c, const struct txn_notice *n)

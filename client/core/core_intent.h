@@ -12,8 +12,8 @@ struct core_rank {
     uint64_t birth;
     uint64_t ticket;         /* of its own intents; 0: it has none, and so aborts nobody at once */
     uint64_t deadline_at_ns; /* Its operations may last until then, whatever their timeouts. */
-    bool is_of_proxy;        /* TXN-24 */
-    bool is_fenced;          /* It aborts younger ones at once, too (TXN-24). */
+    bool is_of_proxy;        /* TXN-25 */
+    bool is_fenced;          /* It aborts younger ones at once, too (TXN-25). */
     bool is_given_up;        /* Its operations end CONFLICT instead of waiting. */
 };
 

@@ -30,7 +30,7 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .holds = (after != NULL || o->is_for_update) && !o->is_read_only,
         .is_for_update = o->is_for_update,
         .reads_early = o->is_for_update && after == NULL && core_is_remote(x->config.core),
-        .holds_values = after != NULL && after->holds_values,
+        .holds_values = o->is_for_update || (after != NULL && after->holds_values),
         .lacks_proofs = after != NULL && after->lacks_proofs,
         .is_small = o->is_small,
         .is_large = after != NULL && after->is_large,
@@ -38,7 +38,7 @@ RESULT txn_begin(struct txns *x, uint64_t now_ns, const struct txn_options *o, s
         .has_written = after != NULL && (after->has_written || after->writes_n != 0),
     };
     if (after != NULL && t->rank.is_of_proxy && !t->has_written && !t->lacks_proofs &&
-        core_steps_end(x->config.core)) { /* TXN-24 */
+        core_steps_end(x->config.core)) { /* TXN-25 */
         t->holds = false;
         t->rank.is_fenced = true;
         txn_fence(after, now_ns);

@@ -100,7 +100,7 @@ RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 RESULT txn_write(struct txn *t, const struct txn_write *w);
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
-/* TXN-24, for it and its later lives. The caller never stops calling, and may delay writers. */
+/* TXN-25, for it and its later lives. The caller never stops calling, and may delay writers. */
 void txn_serve_proxy(struct txn *t);
 /* After ENDED with OK was taken: promises another, for when its keys are settled. */
 void txn_await_settling(struct txn *t, uint64_t user);

@@ -8,7 +8,7 @@
 #include "gateway/commands/handlers.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
-/* A restarted transaction holds or fences its keys (TXN-14, TXN-24). That makes rivals wait, so a
+/* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
  * batch first makes attempts without. */
 enum { CONFLICTS_BEFORE_RESTART = 3 };
 /* GW-18: a batch that others keep from committing gives its locks up after so many attempts. A
