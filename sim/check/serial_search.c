@@ -9,7 +9,9 @@
 
 #include <string.h>
 
-enum { VISITS_MAX = 1 << 20, BUCKETS = 1 << 14, OPTIONAL_MAX = 64 };
+enum { VISITS_MAX = 1 << 20, BUCKETS = 1 << 18, OPTIONAL_MAX = 64 };
+/* A batch of unknown outcome leaves many optional transactions, and so many visits of one state. */
+enum { COMPARISONS_MAX = 1 << 25 };
 
 struct cell {
     uint64_t digest;  /* 0: the list is empty. */
@@ -43,7 +45,7 @@ struct search {
     size_t n, optional_n;
     uint64_t all_expired;
     struct visit *visits;
-    size_t visits_n, visits_cap;
+    size_t visits_n, visits_cap, comparisons_n;
     uint32_t *buckets;
 };
 
@@ -147,6 +149,7 @@ static bool is_new(struct search *s, const struct frame *f)
     bucket = &s->buckets[(state >> 1) % BUCKETS];
     s->visits = grow(s->visits, s->visits_n, &s->visits_cap, sizeof(*s->visits));
     for (uint32_t i = *bucket; i != 0; i = s->visits[i - 1].next) {
+        s->comparisons_n += s->visits[i - 1].state == state;
         if (s->visits[i - 1].state == state && (s->visits[i - 1].optional & ~f->optional) == 0) {
             return false;
         }
@@ -204,7 +207,8 @@ static enum linear_verdict explore(struct search *s, struct frame *frames, uint6
 {
     uint64_t furthest = 0;
 
-    for (struct frame *f = frames; s->visits_n < VISITS_MAX && s->optional_n <= OPTIONAL_MAX;) {
+    for (struct frame *f = frames; s->visits_n < VISITS_MAX && s->comparisons_n < COMPARISONS_MAX &&
+                                   s->optional_n <= OPTIONAL_MAX;) {
         const struct candidate *urgent = most_urgent(s);
 
         if (urgent == NULL) {
