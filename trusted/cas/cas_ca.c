@@ -272,14 +272,13 @@ void cas_ca_describe(struct cas *c, json_t *to)
     field_set_unsigned(to, "ca_until", end_of(c->ca.cert_pem));
     field_set_unsigned(to, "ca_waits_for_node", node_behind(c));
     if (due != STEP_ADD) {
-        (void)json_object_update_new(
-            to, json_pack("{s:s,s:s,s:I,s:I}", "ca_next", steps[due].name, "ca_pace",
-                          is_hurried(c)     ? "now"
-                          : is_automatic(c) ? "gradual"
-                                            : "manual",
-                          "ca_next_in_s", (json_int_t)left_s(c), "ca_done_in_s",
-                          (json_int_t)(left_s(c) +
-                                       (due == STEP_SWITCH ? pause_before_s(c, STEP_RETIRE) : 0))));
+        const char *pace = is_hurried(c) ? "now" : is_automatic(c) ? "gradual" : "manual";
+
+        (void)json_object_set_new(to, "ca_next", json_string(steps[due].name));
+        (void)json_object_set_new(to, "ca_pace", json_string(pace));
+        field_set_unsigned(to, "ca_next_in_s", left_s(c));
+        field_set_unsigned(to, "ca_done_in_s",
+                           left_s(c) + (due == STEP_SWITCH ? pause_before_s(c, STEP_RETIRE) : 0));
     }
 }
 
