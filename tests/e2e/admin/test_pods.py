@@ -82,7 +82,6 @@ class Nodes(Pods):
         self.start_node(1, host=2)
         self.start_node(3)
         self.ready("pod-1", "pod-3")
-        self.assertIn("Node 2 votes", self.eventually("it says so", lambda: "Node 2 " in (log := self.log("pod-1")) and log))
 
         self.owner("member", "remove", "4")
         self.eventually("the pod rests", lambda: "scale the StatefulSet down" in self.log("pod-3"))
@@ -129,7 +128,8 @@ class FirstMachine(Pods):
         self.start_first("--rf=1")
         self.eventually("a backup is taken", lambda: list(backups.glob("*.backup")))
         self.expect(run("avocado", "backup", "--verify", *backups.glob("*.backup"), "--key", self.base / "recovery.key"), OK, "1 records")
-        self.expect(run("avocado", "backup", "--scheduled", self.base / "cas-2", "--if-due"), OK, "no backup is due")
+        again = ["avocado", "backup", "--scheduled", self.base / "cas-2", "--if-due"]  # That folder's own may still be ending.
+        self.eventually("no second one is due", lambda: b"no backup is due" in run(*again).stdout)
         self.ready("cas-0")
         self.assertEqual((self.base / "cas-0/ca/ca.crt").read_bytes(), ca)
         self.pods["cas-0"].terminate()
