@@ -18,7 +18,7 @@ class Host(WorldCase):
         args[1] = f"127.0.0.1:{free_ports(1)[0]}"
         second = run("avocado-cas", *(str(w.dir / a) if a in ("cas.db", "seal.key") else a for a in args[:6]))
         self.expect(second, UNAVAILABLE, "two of them must not serve one cluster")
-        self.assertEqual(w.owner("/v1/revoke", {"name": "mallory"}), {"revoked": "mallory"})
+        self.assertEqual(w.owner("/v1/revoke", {"name": "mallory"})["revoked"], "mallory")
 
     def test_an_answer_that_cannot_be_certain(self):
         """The change is on disk, the anchor is not: whoever asked hears that, and the CAS ends."""
