@@ -30,16 +30,16 @@ struct renewal {
     pthread_t thread;
     void *stack;
     int fd;
+    bool is_away;     /* the CAS did not answer last time */
+    bool is_occupied; /* somebody answered last time, and did not serve */
+    bool has_revoked; /* We have the list of a CAS without that route. */
     struct renewal_time time;
-    bool is_away; /* the CAS did not answer last time */
     /* Of the access list that we have from GET /v1/acl; policy 0: we have none. */
     uint64_t acl_version, acl_policy;
-    bool has_revoked;              /* We have the list of a CAS without that route. */
     uint64_t epoch;                /* of the configuration that we had last */
     struct renewal_standing tried; /* what we told last */
     struct witness witness;
     struct https_line *line; /* A handshake costs more than all else that an idle node does. */
-    bool is_occupied;        /* somebody answered last time, and did not serve */
 
     pthread_mutex_t lock; /* over what follows */
     pthread_cond_t changed;

@@ -167,12 +167,11 @@ void cmd_getex(struct call *c)
         }
         return;
     }
-    if (o.given[OPTION_TIME] == NULL) {
+    /* No WATCH may notice a PERSIST that changes nothing. */
+    if (o.given[OPTION_TIME] == NULL || (!o.expires && call_cell(c, 0)->ttl_ms == 0)) {
         cmd_get(c);
     } else if (o.expires && o.ttl_ms <= 0) {
         cmd_getdel(c);
-    } else if (!o.expires && call_cell(c, 0)->ttl_ms == 0) {
-        cmd_get(c); /* PERSIST changes nothing, so no WATCH may notice it. */
     } else {
         struct avo_request *q = call_request(c, AVO_EXPIRE);
 

@@ -67,7 +67,8 @@ static void update_guest(const struct directory *d, struct account *a)
     struct grant grant = {0};
     struct explain why;
 
-    if (e == NULL || e->since != a->guest_since || d->own.lend(d->own.source, &grant, &why) != OK ||
+    if (e == NULL || e->since != a->guest_since || d->own.lend == NULL ||
+        d->own.lend(d->own.source, &grant, &why) != OK ||
         (grant.path == NULL && !client_take_papers(a->client, &grant.papers))) {
         account_retire(a);
     } else {

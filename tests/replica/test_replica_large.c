@@ -57,8 +57,10 @@ static struct txn *start_commit(struct txn *t)
 
 static enum err commit(struct user *u, struct txn *t)
 {
-    enum err status = (start_commit(t), user_await(u).status);
+    enum err status;
 
+    (void)start_commit(t);
+    status = user_await(u).status;
     txn_free(t);
     return status;
 }
