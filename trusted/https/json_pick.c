@@ -78,7 +78,7 @@ static bool take_code_unit(struct parser *p, uint32_t *ret)
 static bool take_escape(struct parser *p)
 {
     static const char letters[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
-    const char *letter = p->end - p->at < 2 ? NULL : memchr(letters, p->at[1], strlen(letters));
+    const char *letter = p->end - p->at < 2 ? NULL : memchr(letters, p->at[1], sizeof(letters) - 1);
     uint32_t c = 0, low = 0;
 
     if (letter != NULL) {
