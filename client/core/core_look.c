@@ -35,7 +35,7 @@ static void drop_call(struct core *c, struct look_call *call)
     }
 }
 
-/* Takes back the calls under way. */
+/* Takes back the calls under way, and gives their slots to the operations that wait. */
 static void end(struct core *c, struct look *l)
 {
     struct looks *k = &c->looks;
@@ -45,6 +45,7 @@ static void end(struct core *c, struct look *l)
         if (l->calls[i].live) {
             rpc_cancel(c->rpc, &l->calls[i].call);
             drop_call(c, &l->calls[i]);
+            core_pump(c, &c->sessions[l->calls[i].call.session & ((1U << 20) - 1)]);
         }
     }
     look_free_body(c->config.heap, l);

@@ -428,6 +428,28 @@ static void test_one_late_look_does_not_end_looking(void **state)
     world_close(w);
 }
 
+/* No answer arrives that would make the session look at its queue. */
+static void test_late_looks_hand_their_slots_on(void **state)
+{
+    enum { GETS = 3 * RPC_SLOTS_CLIENT };
+    struct world *w = world_open(
+        &(struct world_setup){.seed = 48, .prefer = 1, .in_flight_max = GETS, .looks = true});
+    struct core_completion done;
+
+    (void)state;
+    for (uint32_t i = 0; i < WORLD_NODES; i++) {
+        w->nodes[i].looks_silently = true;
+    }
+    for (int i = 0; i < GETS; i++) {
+        world_get(w, "k", 5000);
+        assert_false(world_run(w, w->now_ns + 1, &done));
+    }
+    for (int i = 0; i < GETS; i++) {
+        assert_int_equal(world_one(w, 6000).status, ERR_NOT_FOUND);
+    }
+    world_close(w);
+}
+
 static void test_ends_at_its_deadline(void **state)
 {
     struct world *w = open_with(41, NULL, NULL);
@@ -549,6 +571,7 @@ int main(void)
         cmocka_unit_test(test_the_late_are_not_waited_for),
         cmocka_unit_test(test_a_large_look_is_waited_for_longer),
         cmocka_unit_test(test_one_late_look_does_not_end_looking),
+        cmocka_unit_test(test_late_looks_hand_their_slots_on),
         cmocka_unit_test(test_ends_at_its_deadline),
         cmocka_unit_test(test_ends_though_nothing_is_transmitted),
         cmocka_unit_test(test_a_lost_node_is_not_looked_at),
