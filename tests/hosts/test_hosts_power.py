@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import unittest
 
@@ -37,7 +38,8 @@ class Power(HostsCase):
         self.judge_load()
         owner.sh("sed 's/^policy: 1/policy: 2/' avocado-data/policy.yaml >next; echo 'backup: {every: 1h, folder: kept}' >>next;"
                  "avocado policy set next")
-        self.eventually("the supervisor of init takes a backup", lambda: b"last good backup" in self.client("status").stdout)
+        self.eventually("the supervisor of init takes a backup",
+                        lambda: re.search(rb"last good backup is \d", self.client("status").stdout))
         owner.sh("avocado backup --verify avocado-data/kept/* --ca ca.crt")
 
     def test_a_cas_of_three_comes_back_with_them(self):

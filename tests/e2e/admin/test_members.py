@@ -193,6 +193,7 @@ class Members(Case):
                 [BUILD / "avocado-bench", "--cluster", c.yaml, "--workload", "a", "--records", "500",
                  "--seconds", "3", "--clients", "1", "--depth", "2", "--history", history],
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+            pause_ends = time.monotonic() + 9  # At the earliest. A busy machine may get past it.
             hostile("memory", c.pid(2))
             self.expect(c.avocado("check", "--coordinator", 2, "-", stdin=some), OK)
             self.eventually("it is a new member", lambda: self.incarnations(c)[2] > before[2])
@@ -205,10 +206,12 @@ class Members(Case):
 
             hostile("memory", c.pid(3))  # the next within seconds: reported, not obeyed
             self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
-            self.eventually("it is noticed", lambda: self.node_lost_keys(c, 3) > 0)
-            self.expect(c.member("list"), OK, "keys lost to its host")
+            self.eventually("it is noticed", lambda: self.node_lost_keys(c, 3) > 0 or self.incarnations(c)[3] > before[3])
+            listed, incarnation = c.member("list"), self.incarnations(c)[3]
+            if time.monotonic() < pause_ends:
+                self.expect(listed, OK, "keys lost to its host")
+                self.assertEqual(incarnation, before[3])
             self.expect(c.avocado("check", "--coordinator", 3, "-", stdin=some), OK)
-            self.assertEqual(self.incarnations(c)[3], before[3])
 
     def test_three_five_three(self):
         with Cluster(restart=True) as c, tempfile.TemporaryDirectory() as d:

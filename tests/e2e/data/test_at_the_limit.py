@@ -117,12 +117,18 @@ class AtTheLimit(Case):
 
     def one_round(self, c, load, number, seconds):
         sizes, began = SIZES[number % len(SIZES)], time.monotonic()
-        load.fill(sizes)
-        memory = memory_of(c)
+        memory = {}
+
+        def is_filled():
+            """Keys that expire during the first refusal leave room behind."""
+            load.fill(sizes)
+            memory.update(memory_of(c))
+            return memory["host_live"] > 0.85 * HOST_MEMORY
+
+        self.eventually(f"85 % of the memory hold live values of {sizes} bytes", is_filled)
         if seconds != 0:
             print(number, memory, flush=True)
         self.assertGreater(memory["pages_cold"], 0)
-        self.assertGreater(memory["host_live"], 0.85 * HOST_MEMORY, sizes)
         # One node may have paged out leaves that take no host memory at the others.
         self.assertLess(memory["least_live"], HOST_MEMORY + 2 * MIB, sizes)
         self.assertLess(memory["host_live"], HOST_MEMORY + 2 * MIB + memory["most_index"], memory)
