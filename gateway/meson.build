@@ -2,6 +2,7 @@
 gateway_sources = files(
     'resp/blocks.c',
     'resp/buffer.c',
+    'resp/number.c',
     'resp/parser.c',
     'resp/reply.c',
     'resp/word.c',

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/resp/reply.h"
 
+#include "gateway/resp/number.h"
 #include "gateway/resp/word.h"
 
 #include <stdarg.h>
@@ -66,6 +67,47 @@ void reply_error(struct reply *r, const char *format, ...)
 void reply_integer(struct reply *r, int64_t value)
 {
     (void)number_line(r, ':', value, 0);
+}
+
+void reply_double_text(struct reply *r, struct bytes text)
+{
+    if (r->resp3) {
+        (void)line(r, ',', text, 0);
+    } else {
+        reply_bulk(r, text);
+    }
+}
+
+void reply_double(struct reply *r, double value)
+{
+    uint8_t room[NUMBER_DOUBLE_MAX];
+
+    reply_double_text(r, number_from_double(value, room));
+}
+
+void reply_big_number(struct reply *r, struct bytes digits)
+{
+    if (!r->resp3) {
+        reply_bulk(r, digits);
+        return;
+    }
+    uint8_t *end = line(r, '(', digits, 0);
+
+    /* The digits come from a script, and must not forge a further reply. */
+    for (size_t i = 0; end != NULL && i < digits.n; i++) {
+        if (digits.p[i] == '\r' || digits.p[i] == '\n') {
+            (end - CRLF - digits.n)[i] = ' ';
+        }
+    }
+}
+
+void reply_bool(struct reply *r, bool value)
+{
+    if (r->resp3) {
+        buffer_append(&r->buffer, word_of(value ? "#t\r\n" : "#f\r\n"));
+    } else {
+        reply_integer(r, value);
+    }
 }
 
 void reply_bulk(struct reply *r, struct bytes value)

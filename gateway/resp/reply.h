@@ -17,6 +17,12 @@ void reply_ok(struct reply *r);
  * that is quoted cannot forge a further reply. */
 __attribute__((format(printf, 2, 3))) void reply_error(struct reply *r, const char *format, ...);
 void reply_integer(struct reply *r, int64_t value);
+/* RESP2 has a string for a double and a big number, and 0 or 1 for a boolean. */
+void reply_double(struct reply *r, double value);
+void reply_big_number(struct reply *r, struct bytes digits);
+void reply_bool(struct reply *r, bool value);
+/* A double in a spelling of the caller's, which has no line break. */
+void reply_double_text(struct reply *r, struct bytes text);
 void reply_bulk(struct reply *r, struct bytes value);
 void reply_text(struct reply *r, const char *text);
 /* Lines for people to read. */
