@@ -226,7 +226,11 @@ enum avo_request_flags {
     AVO_RETURN_TTL = 4, /* the result has ttl_ms; this may take one more round */
     AVO_TTL_IF_NEW = 8, /* PUT, INCR, APPEND: ttl_ms only if the key is created, else as KEEP_TTL */
     AVO_NO_VALUE = 16,  /* GET: the result has status and version, and the value is not fetched */
+    AVO_ANY_KIND = 32,  /* the result may have the stored bytes of a key that is no string */
 };
+
+/* What a key holds. The kinds other than strings are made by avocado-gateway. */
+enum avo_kind { AVO_STRING = 0, AVO_LIST, AVO_SET, AVO_ZSET, AVO_HASH, AVO_STREAM };
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
  * secret as the client's key. docs/use/unknown-outcomes.md */
@@ -264,7 +268,10 @@ struct avo_request {
     struct avo_tag version;        /* AVO_IF_VERSION */
     uint64_t ttl_ms;               /* at most INT64_MAX */
     const struct avo_write_id *id; /* of a write, or NULL */
-    uint64_t reserved[7];          /* zero */
+    __extension__ union {
+        uint64_t reserved[7]; /* zero, but for what is named below */
+        enum avo_kind kind;   /* PUT */
+    };
 };
 
 struct avo_result {
@@ -275,7 +282,10 @@ struct avo_result {
     size_t value_len;
     struct avo_tag version; /* of what the key holds after the operation */
     uint64_t ttl_ms;        /* AVO_RETURN_TTL: the time that it has left; 0: for ever */
-    uint64_t reserved[4];
+    __extension__ union {
+        uint64_t reserved[4];
+        enum avo_kind kind; /* of the value that was found */
+    };
 };
 
 /* As avo_submit and avo_poll. Either of avo_collect and avo_poll hands over any operation. */

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_OBJECT_H
+#define GATEWAY_OBJECTS_OBJECT_H
+
+/*
+ * The working copy of a hash, set, list, sorted set or stream: a few ordered trees of entries that
+ * know their ranks, and some bytes of meta data. A tree is used either by key, in bytewise order,
+ * or by rank alone, with empty keys. Pure.
+ *
+ * Any call may wait for a page. If that or an allocation fails, the object has failed for good:
+ * its trees seem empty, changes do nothing, and the batch ends with the cause. So callers need no
+ * error paths, but their loops must end when an entry is not found.
+ *
+ * The bytes of an entry stay valid until the command ends, also if the entry is changed or removed.
+ * They may be given to any other call. Stored objects are untrusted: a value may have any length.
+ */
+
+#include "common/bytes.h"
+
+enum { OBJECT_TREES = 6, OBJECT_META_MAX = 64 };
+
+struct object;
+
+struct entry {
+    struct bytes key, value;
+};
+
+bool object_has_failed(const struct object *o);
+struct bytes object_meta(const struct object *o);
+void object_set_meta(struct object *o, struct bytes meta);
+
+uint64_t tree_count(const struct object *o, unsigned tree);
+
+/* ---- by key ---- */
+
+/* `ret_value` may be NULL. */
+bool tree_find(struct object *o, unsigned tree, struct bytes key, struct bytes *ret_value);
+/* The number of entries whose keys are lower. */
+uint64_t tree_rank(struct object *o, unsigned tree, struct bytes key);
+/* True: the key is new. */
+bool tree_put(struct object *o, unsigned tree, struct bytes key, struct bytes value);
+/* True: the key was there. */
+bool tree_remove(struct object *o, unsigned tree, struct bytes key);
+
+/* ---- by rank, in any tree ---- */
+
+/* False: there is none. Neighbouring ranks in either direction are cheap. */
+bool tree_at(struct object *o, unsigned tree, uint64_t rank, struct entry *ret);
+/* Announces that these entries will be read, so that their pages are fetched together. */
+void tree_prefetch(struct object *o, unsigned tree, uint64_t rank, uint64_t n);
+void tree_remove_range(struct object *o, unsigned tree, uint64_t rank, uint64_t n);
+void tree_replace_at(struct object *o, unsigned tree, uint64_t rank, struct bytes value);
+/* Only in a tree without keys. The rank may be the count. */
+void tree_insert_at(struct object *o, unsigned tree, uint64_t rank, struct bytes value);
+
+#endif

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_WIRE_KEY_SPACE_H
+#define TRUSTED_WIRE_KEY_SPACE_H
+
+/*
+ * A stored key is a key as the replicas hold it. That of database 0 is the user's key itself.
+ * All others begin with a reserved prefix and the number of their space:
+ *
+ *   prefix, database (1 to 15), key
+ *   prefix, KEY_SPACE_SYSTEM, name
+ *   prefix, KEY_SPACE_PAGES + database, the owner's key, the page's name
+ */
+
+#include "common/bytes.h"
+#include "common/limits.h"
+
+#define KEY_SPACE_PREFIX "\xff\xff\xfe\x00\x9d\x41\xc7\x1c"
+
+enum {
+    KEY_SPACE_HEAD_LEN = sizeof(KEY_SPACE_PREFIX), /* with the number of the space */
+    KEY_SPACE_DATABASES = 16,
+    KEY_SPACE_SYSTEM = 16,
+    KEY_SPACE_PAGES = 32,
+    PAGE_NAME_LEN = 16,
+};
+
+/* 0: the key is one of database 0. */
+static inline unsigned key_space_of(struct bytes stored)
+{
+    return stored.n >= KEY_SPACE_HEAD_LEN && stored.p[0] == 0xff &&
+                   memcmp(stored.p, KEY_SPACE_PREFIX, KEY_SPACE_HEAD_LEN - 1) == 0
+               ? stored.p[KEY_SPACE_HEAD_LEN - 1]
+               : 0;
+}
+
+static inline size_t key_space_head_len(unsigned space)
+{
+    return space == 0 ? 0 : KEY_SPACE_HEAD_LEN;
+}
+
+/* What follows the head of a stored key. */
+static inline struct bytes key_space_strip(struct bytes stored)
+{
+    const size_t n = key_space_head_len(key_space_of(stored));
+
+    return n == 0 ? stored : (struct bytes){stored.p + n, stored.n - n};
+}
+
+/* Writes the stored key. `to` has room for key_space_head_len(space) + key.n bytes. */
+static inline struct bytes key_space_join(unsigned space, struct bytes key, uint8_t *to)
+{
+    const size_t n = key_space_head_len(space);
+
+    if (n > 0) {
+        memcpy(to, KEY_SPACE_PREFIX, n);
+        to[n - 1] = (uint8_t)space;
+    }
+    bytes_copy(to + n, key);
+    return (struct bytes){to, n + key.n};
+}
+
+#endif
