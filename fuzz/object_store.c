@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "fuzz/object_store.h"
+
+#include "common/check.h"
+
+#include <stdlib.h>
+
+enum { PAGES_MAX = 1 << 16, READS_OF_DAMAGED = 2000 };
+
+struct saving {
+    struct object_store *store;
+    struct stored_page *pages;
+    size_t n;
+};
+
+static int compare(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(struct page_name));
+}
+
+static struct stored_page *find(const struct object_store *s, const struct page_name *name)
+{
+    struct stored_page *p =
+        s->pages_n == 0 ? NULL : bsearch(name, s->pages, s->pages_n, sizeof(*p), compare);
+
+    CHECK(p != NULL || s->is_damaged);
+    return p;
+}
+
+static struct mbytes copy_of(struct bytes b)
+{
+    uint8_t *p = malloc(b.n);
+
+    CHECK(p != NULL);
+    memcpy(p, b.p, b.n);
+    return (struct mbytes){p, b.n};
+}
+
+static bool read_page(void *context, const struct page_name *name, struct bytes *ret)
+{
+    struct object_store *s = context;
+    struct stored_page *p = find(s, name);
+
+    /* Damaged pages can name one another very often. In the gateway, memory sets the limit. */
+    if (p == NULL || (s->is_damaged && ++s->waits > READS_OF_DAMAGED)) {
+        return false;
+    }
+    s->waits += !p->is_fetched;
+    p->is_fetched = true;
+    *ret = (struct bytes){p->bytes.p, p->bytes.n};
+    return true;
+}
+
+static void prefetch(void *context, const struct page_name *names, size_t n)
+{
+    struct object_store *s = context;
+
+    s->waits++;
+    for (size_t i = 0; i < n; i++) {
+        struct stored_page *p = find(s, &names[i]);
+
+        if (p != NULL) {
+            p->is_fetched = true;
+        }
+    }
+}
+
+static void put(void *context, const struct page_name *name, struct bytes page)
+{
+    struct saving *v = context;
+
+    CHECK(v->n < PAGES_MAX && page.n <= OBJECT_STORE_VALUE_MAX);
+    v->pages[v->n++] = (struct stored_page){.name = *name, .bytes = copy_of(page)};
+}
+
+static void drop(void *context, const struct page_name *name)
+{
+    const struct saving *v = context;
+    struct stored_page *p = find(v->store, name);
+
+    if (p != NULL) {
+        CHECK(!p->is_dropped || v->store->is_damaged);
+        p->is_dropped = true;
+    }
+}
+
+struct object *object_store_open(struct object_store *s)
+{
+    s->allocator.take = malloc;
+    s->allocator.give = free;
+    s->allocator.limit = SIZE_MAX;
+    s->memory.allocator = &s->allocator;
+    s->memory.limit = s->memory_max == 0 ? SIZE_MAX : s->memory_max;
+    return object_open(&s->memory, &(struct page_source){read_page, prefetch, s},
+                       (struct bytes){s->root.p, s->root.n});
+}
+
+bool object_store_save(struct object_store *s, struct object *o, bool is_moved)
+{
+    static struct stored_page pages[2 * PAGES_MAX];
+    struct saving v = {.store = s, .pages = pages};
+    const struct object_sink sink = {.value_max = OBJECT_STORE_VALUE_MAX,
+                                     .page_bytes = s->page_bytes,
+                                     .fresh_id = ++s->ids,
+                                     .is_moved = is_moved,
+                                     .put = put,
+                                     .drop = drop,
+                                     .context = &v};
+    struct bytes root;
+    const bool is_saved = object_encode(o, &sink, &root);
+
+    s->failure = object_failure(o);
+    if (is_saved) {
+        free(s->root.p);
+        s->root = copy_of(root);
+        s->puts += v.n;
+    }
+    object_free(o);
+    while (!is_saved && v.n > 0) {
+        free(pages[--v.n].bytes.p);
+    }
+    for (size_t i = 0; i < s->pages_n; i++) {
+        if (is_saved && (s->pages[i].is_dropped || is_moved)) {
+            free(s->pages[i].bytes.p);
+        } else {
+            s->pages[i].is_dropped = false;
+            pages[v.n++] = s->pages[i];
+        }
+    }
+    s->pages = realloc(s->pages, (v.n + 1) * sizeof(*pages));
+    CHECK(s->pages != NULL);
+    memcpy(s->pages, pages, v.n * sizeof(*pages));
+    s->pages_n = v.n;
+    if (v.n > 0 && s->puts != s->puts_sorted) {
+        qsort(s->pages, v.n, sizeof(*pages), compare);
+        s->puts_sorted = s->puts;
+    }
+    return is_saved;
+}
+
+void object_store_clear(struct object_store *s)
+{
+    for (size_t i = 0; i < s->pages_n; i++) {
+        free(s->pages[i].bytes.p);
+    }
+    free(s->pages);
+    free(s->root.p);
+    CHECK(s->allocator.used == 0);
+    memset(s, 0, sizeof(*s));
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_PIECES_H
+#define GATEWAY_OBJECTS_PIECES_H
+
+/*
+ * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It is
+ * an AVL tree that counts entries, so that one command can add a million of them.
+ */
+
+#include "common/bytes.h"
+
+/* An AVL tree of 2^32 nodes is lower than this. */
+enum { PIECES_HEIGHT_MAX = 48 };
+
+struct piece {
+    struct piece *child[2];
+    const uint8_t *key, *value; /* of an entry */
+    uint32_t key_len, value_len;
+    uint32_t from;   /* of a run: the rank of its first entry in the B-tree */
+    uint32_t n;      /* 1 for an entry */
+    uint32_t weight; /* the sum of n here and below */
+    uint8_t height;
+    bool is_run;
+};
+
+static inline struct bytes piece_key(const struct piece *p)
+{
+    return (struct bytes){p->key, p->key_len};
+}
+
+static inline struct bytes piece_value(const struct piece *p)
+{
+    return (struct bytes){p->value, p->value_len};
+}
+
+static inline uint32_t pieces_weight(const struct piece *top)
+{
+    return top == NULL ? 0 : top->weight;
+}
+
+/* Links an array, and returns the top. */
+struct piece *pieces_link(struct piece *array, size_t n);
+/* The piece that holds a rank below the weight, and the offset in it. */
+struct piece *pieces_at(struct piece *top, uint32_t rank, uint32_t *ret_offset);
+/* For these two, `rank` is where a piece begins, or the weight for an insertion at the end. */
+void pieces_insert(struct piece **top, uint32_t rank, struct piece *p);
+struct piece *pieces_remove(struct piece **top, uint32_t rank);
+
+struct pieces_walk {
+    const struct piece *stack[PIECES_HEIGHT_MAX];
+    size_t depth;
+};
+
+static inline void pieces_walk_descend(struct pieces_walk *w, const struct piece *p)
+{
+    for (; p != NULL; p = p->child[0]) {
+        w->stack[w->depth++] = p;
+    }
+}
+
+static inline void pieces_walk_begin(struct pieces_walk *w, const struct piece *top)
+{
+    w->depth = 0;
+    pieces_walk_descend(w, top);
+}
+
+/* In order; NULL at the end. */
+static inline const struct piece *pieces_walk_next(struct pieces_walk *w)
+{
+    const struct piece *p = w->depth == 0 ? NULL : w->stack[--w->depth];
+
+    if (p != NULL) {
+        pieces_walk_descend(w, p->child[1]);
+    }
+    return p;
+}
+
+#endif

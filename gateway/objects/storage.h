@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_STORAGE_H
+#define GATEWAY_OBJECTS_STORAGE_H
+
+/*
+ * Turns a stored root and its pages into an object, and back. It knows no store and no keys, so
+ * any program can use it. docs/internals/protocol/objects.md
+ */
+
+#include "gateway/objects/object.h"
+#include "gateway/resp/buffer.h"
+#include "trusted/wire/key_space.h"
+
+enum { OBJECT_PAGE_BYTES = 4096, OBJECT_PAGE_BYTES_MIN = 64, OBJECT_ID_LEN = 8 };
+
+/* The object's id, then the page's serial number, both big-endian. */
+struct page_name {
+    uint8_t bytes[PAGE_NAME_LEN];
+};
+
+struct page_source {
+    /* May block. The bytes stay valid until the object is freed. False: the object fails. */
+    bool (*read)(void *context, const struct page_name *name, struct bytes *ret);
+    /* Announces reads. May be NULL. */
+    void (*prefetch)(void *context, const struct page_name *names, size_t n);
+    void *context;
+};
+
+enum object_failure {
+    OBJECT_OK,
+    OBJECT_NO_MEMORY,
+    OBJECT_UNREAD,  /* the source gave no page */
+    OBJECT_DAMAGED, /* the root or a page is malformed */
+    OBJECT_TOO_BIG, /* an entry or the root is longer than a value, or 2^32 entries in a tree */
+};
+
+/* Copies the root; an empty one makes an empty object. `source` may be NULL if the root has no
+ * pages. NULL: out of memory. A malformed root gives an object that has failed. */
+struct object *object_open(struct memory *m, const struct page_source *source, struct bytes root);
+/* An independent copy that reads the same pages, and counts as changed. NULL: out of memory. */
+struct object *object_clone(struct object *o);
+void object_free(struct object *o); /* NULL is allowed */
+
+enum object_failure object_failure(const struct object *o);
+bool object_is_changed(const struct object *o);
+bool object_is_empty(const struct object *o); /* no tree has an entry */
+/* About what its root and pages take. */
+uint64_t object_bytes(const struct object *o);
+/* The id with which the names of a root's pages begin. 0: it has no pages, or is no root. */
+uint64_t object_root_id(struct bytes root);
+uint64_t page_name_id(const struct page_name *name);
+
+/* Where an object goes. The root, the puts and the drops have to take effect together (OBJ-4). */
+struct object_sink {
+    size_t value_max;
+    size_t page_bytes; /* 0: OBJECT_PAGE_BYTES */
+    /* Random and not 0. It becomes the id if the object gets its first pages, or moves. */
+    uint64_t fresh_id;
+    /* New serial numbers are no lower. Taken from a clock, it keeps names from returning after an
+     * older root was restored. */
+    uint64_t serial_floor;
+    bool is_moved; /* It goes to another key than it came from: all pages are put, none dropped. */
+    /* The bytes stay valid until the object is freed. NULL: everything goes into the root. */
+    void (*put)(void *context, const struct page_name *name, struct bytes page);
+    /* The new root does not reach this page of the old one. May be NULL. */
+    void (*drop)(void *context, const struct page_name *name);
+    void *context;
+};
+
+/* May read pages. *ret_root is valid until object_free, which is the only call left to make.
+ * False: the object has failed, and what the sink got has to be discarded. */
+bool object_encode(struct object *o, const struct object_sink *sink, struct bytes *ret_root);
+
+#endif

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_VARINT_H
+#define GATEWAY_OBJECTS_VARINT_H
+
+/* Lengths below 2^32 in LEB128: seven bits to a byte, the lowest first. */
+
+#include "common/codec.h"
+
+static inline size_t varint_size(uint32_t v)
+{
+    size_t n = 1;
+
+    for (; v >= 0x80; v >>= 7) {
+        n++;
+    }
+    return n;
+}
+
+static inline void put_varint(struct writer *w, uint32_t v)
+{
+    for (; v >= 0x80; v >>= 7) {
+        put_u8(w, (uint8_t)(v | 0x80));
+    }
+    put_u8(w, (uint8_t)v);
+}
+
+static inline uint32_t get_varint(struct reader *r)
+{
+    uint32_t v = 0;
+
+    for (unsigned shift = 0; shift < 32; shift += 7) {
+        const uint8_t byte = get_u8(r);
+
+        v |= (uint32_t)(byte & 0x7f) << shift;
+        if (byte < 0x80) {
+            return v;
+        }
+    }
+    r->failed = true;
+    return 0;
+}
+
+#endif

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Objects against sorted arrays, through many encodings (OBJ-1, OBJ-2, OBJ-3, OBJ-4). */
+#include "fuzz/object_store.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { BY_KEY, BY_RANK, MODEL_MAX = 1 << 14, TEXT_MAX = 700 };
+
+struct model {
+    uint32_t keys[MODEL_MAX], values[MODEL_MAX];
+    size_t n;
+};
+
+static struct model models[2];
+static struct object_store store;
+static uint64_t state;
+
+static uint32_t below(size_t n)
+{
+    state = state * 6364136223846793005U + 1442695040888963407U;
+    return (uint32_t)((state >> 33) % n);
+}
+
+/* In the order of the numbers. Half of the keys share a prefix that is longer than a separator. */
+static struct bytes key_of(uint32_t number, uint8_t to[static TEXT_MAX])
+{
+    const size_t prefix = number % 4096 < 2048 ? 0 : 120;
+
+    to[0] = (uint8_t)(number / 2048);
+    memset(to + 1, 'p', prefix);
+    to[prefix + 1] = (uint8_t)(number >> 8);
+    to[prefix + 2] = (uint8_t)number;
+    return (struct bytes){to, prefix + 3};
+}
+
+static struct bytes value_of(uint32_t number, uint8_t to[static TEXT_MAX])
+{
+    const size_t n = number % 50 == 0 ? TEXT_MAX : number % 12;
+
+    memset(to, (int)(number & 0xff), n);
+    return (struct bytes){to, n};
+}
+
+static void model_replace(struct model *m, size_t at, size_t removed, size_t added)
+{
+    memmove(m->keys + at + added, m->keys + at + removed, (m->n - at - removed) * sizeof(uint32_t));
+    memmove(m->values + at + added, m->values + at + removed,
+            (m->n - at - removed) * sizeof(uint32_t));
+    m->n += added - removed;
+}
+
+static void change_by_key(struct object *o, bool grows)
+{
+    struct model *m = &models[BY_KEY];
+    const uint32_t number = m->n > 0 && below(3) == 0 ? m->keys[below(m->n)] : below(8192);
+    uint8_t key_text[TEXT_MAX], value_text[TEXT_MAX];
+    const struct bytes key = key_of(number, key_text);
+    size_t at = 0;
+    bool is_there;
+
+    while (at < m->n && m->keys[at] < number) {
+        at++;
+    }
+    is_there = at < m->n && m->keys[at] == number;
+    assert_int_equal(tree_rank(o, BY_KEY, key), at);
+    assert_int_equal(tree_find(o, BY_KEY, key, NULL), is_there);
+    if (below(4) < (grows ? 3U : 1U)) {
+        model_replace(m, at, is_there, 1);
+        m->keys[at] = number;
+        m->values[at] = below(1000);
+        assert_int_equal(tree_put(o, BY_KEY, key, value_of(m->values[at], value_text)), !is_there);
+    } else {
+        model_replace(m, at, is_there, 0);
+        assert_int_equal(tree_remove(o, BY_KEY, key), is_there);
+    }
+}
+
+static void change_by_rank(struct object *o, bool grows)
+{
+    const unsigned tree = below(8) == 0 ? BY_KEY : BY_RANK;
+    struct model *m = &models[tree];
+    const size_t places[] = {0, m->n, below(m->n + 1), m->n - (m->n > 0)}, at = places[below(4)];
+    uint8_t text[TEXT_MAX];
+
+    if (below(4) == 0 && at < m->n) {
+        m->values[at] = below(1000);
+        tree_replace_at(o, tree, at, value_of(m->values[at], text));
+    } else if (tree == BY_RANK && below(8) < (grows ? 7U : 2U) && m->n < MODEL_MAX) {
+        model_replace(m, at, 0, 1);
+        m->values[at] = below(1000);
+        tree_insert_at(o, tree, at, value_of(m->values[at], text));
+    } else {
+        const size_t n = !grows && below(20) == 0 ? below(300) : 1;
+
+        model_replace(m, at, n < m->n - at ? n : m->n - at, 0);
+        tree_remove_range(o, tree, at, n);
+    }
+}
+
+static void assert_same(struct object *o, unsigned tree, bool is_reversed)
+{
+    const struct model *m = &models[tree];
+    uint8_t text[TEXT_MAX];
+    struct entry e;
+
+    assert_int_equal(tree_count(o, tree), m->n);
+    for (size_t i = 0; i < m->n; i++) {
+        const size_t at = is_reversed ? m->n - 1 - i : i;
+
+        assert_true(tree_at(o, tree, at, &e));
+        assert_true(tree == BY_RANK || bytes_equal(e.key, key_of(m->keys[at], text)));
+        assert_true(bytes_equal(e.value, value_of(m->values[at], text)));
+    }
+    assert_false(tree_at(o, tree, m->n, &e));
+}
+
+/* Moving an object puts exactly the pages that its root reaches. */
+static void assert_no_page_leaks(void)
+{
+    const size_t before = store.pages_n;
+
+    assert_true(object_store_save(&store, object_store_open(&store), true));
+    assert_int_equal(store.pages_n, before);
+}
+
+static void random_changes_match_the_model(void **unused)
+{
+    (void)unused;
+    for (unsigned run = 0; run < 12; run++) {
+        const size_t sizes[] = {64, 200, 1024, 4096};
+
+        store.page_bytes = sizes[run / 3];
+        for (unsigned round = 0; round < 1000; round++) {
+            struct object *o = object_store_open(&store);
+            const bool grows = round < 550;
+
+            for (unsigned n = 1 + below(below(30) == 0 ? 200 : 4); n > 0; n--) {
+                (below(2) == 0 ? change_by_key : change_by_rank)(o, grows);
+            }
+            if (below(100) == 0) {
+                struct object *clone = object_clone(o);
+
+                object_free(o);
+                o = clone;
+                assert_same(o, BY_KEY, below(2) == 0);
+                tree_prefetch(o, BY_RANK, 0, below(2000));
+                assert_same(o, BY_RANK, below(2) == 0);
+            }
+            assert_true(object_store_save(&store, o, below(200) == 0));
+            if (round % 100 == 99) {
+                assert_true(object_store_save(&store, object_store_open(&store), false));
+                assert_no_page_leaks();
+            }
+        }
+    }
+    object_store_clear(&store);
+    assert_int_equal(store.allocator.used, 0);
+}
+
+static void a_queue_writes_few_pages_and_frees_them(void **unused)
+{
+    const struct bytes job = {(const uint8_t *)"twenty bytes of work", 20};
+
+    (void)unused;
+    store.page_bytes = 1024;
+    for (unsigned i = 0; i < 40000; i++) {
+        struct object *o = object_store_open(&store);
+
+        if (i < 20000) {
+            tree_insert_at(o, 0, i % 2 == 0 ? i : 0, job);
+        } else {
+            tree_remove_range(o, 0, 0, 1);
+        }
+        assert_true(object_store_save(&store, o, false));
+        assert_true(store.pages_n < 900 && (i != 39000 || store.pages_n < 60));
+    }
+    assert_in_range(store.puts, 400, 40000 / 8);
+    assert_int_equal(store.pages_n, 0);
+    object_store_clear(&store);
+}
+
+static void a_range_is_fetched_in_few_rounds(void **unused)
+{
+    struct object *o = object_store_open(&store);
+    struct entry e;
+
+    (void)unused;
+    store.page_bytes = 0;
+    for (uint64_t i = 0; i < 200000; i++) {
+        tree_insert_at(o, 0, i, (struct bytes){(const uint8_t *)&i, sizeof(i)});
+    }
+    assert_true(object_store_save(&store, o, false));
+    o = object_store_open(&store);
+    for (uint64_t i = 0; i < 200000; i++) {
+        assert_true(tree_at(o, 0, i, &e));
+        assert_memory_equal(e.value.p, &i, sizeof(i));
+    }
+    assert_in_range(store.pages_n, 500, 600);
+    assert_in_range(store.waits, 1, 20);
+    object_free(o);
+    object_store_clear(&store);
+}
+
+static void an_entry_may_be_nearly_as_long_as_a_value(void **unused)
+{
+    static uint8_t text[OBJECT_STORE_VALUE_MAX];
+    struct object *o = object_store_open(&store);
+    struct bytes value;
+
+    (void)unused;
+    for (size_t n = sizeof(text) - 20; n < sizeof(text) - 8; n++) {
+        assert_true(tree_put(o, 0, (struct bytes){text, n}, (struct bytes){0}));
+    }
+    assert_true(object_store_save(&store, o, false));
+    o = object_store_open(&store);
+    assert_true(tree_find(o, 0, (struct bytes){text, sizeof(text) - 15}, &value));
+    assert_int_equal(tree_rank(o, 0, (struct bytes){text, sizeof(text) - 15}), 5);
+    assert_true(tree_put(o, 0, (struct bytes){0}, (struct bytes){text, sizeof(text)}));
+    assert_false(object_store_save(&store, o, false));
+    assert_int_equal(store.failure, OBJECT_TOO_BIG);
+    object_store_clear(&store);
+}
+
+static void any_allocation_may_fail(void **unused)
+{
+    bool is_saved = false;
+
+    (void)unused;
+    store.page_bytes = 64;
+    for (store.memory_max = 2000; !is_saved; store.memory_max += 500) {
+        struct object *o = object_store_open(&store);
+        uint8_t text[TEXT_MAX];
+
+        for (uint32_t i = 0; i < 300; i++) {
+            (void)tree_put(o, 0, key_of(i * 7, text), (struct bytes){0});
+        }
+        is_saved = object_store_save(&store, o, false);
+        assert_int_equal(store.failure, is_saved ? OBJECT_OK : OBJECT_NO_MEMORY);
+        assert_int_equal(store.allocator.used, 0);
+    }
+    object_store_clear(&store);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(random_changes_match_the_model),
+        cmocka_unit_test(a_queue_writes_few_pages_and_frees_them),
+        cmocka_unit_test(a_range_is_fetched_in_few_rounds),
+        cmocka_unit_test(an_entry_may_be_nearly_as_long_as_a_value),
+        cmocka_unit_test(any_allocation_may_fail),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
