@@ -21,6 +21,8 @@ MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DE
                            "WITNESS"],
              "orphans.pml": ["NO_PROOF", "PROOF_OF_ANY_RECORD", "PROOF_OF_ANY_NUMBER", "READERS_FORCE", "ENDLESS",
                              "WITNESS"],
+             "pages.pml": ["PAGES_FIRST", "DROPS_LATER", "ID_RETURNS", "ROOT_FIRST", "DELETES_BLIND", "RESTORES_LAST",
+                           "WITNESS"],
              "reap.pml": ["UNJUDGED", "OVERRULES", "WITHDRAWS_ANY", "WITNESS"],
              "shares.pml": ["NO_RESERVE", "ONE_ACCOUNT", "IDS_SHARE_POOL", "DROPS_NAME", "WITNESS"],
              "snapshot.pml": ["CONFIRMS_CHANGED", "CONFIRMS_EARLY", "LAST_ENTRY", "LIVE_RECORDS", "READS_ONE",
