@@ -172,6 +172,7 @@ int cli_exit_of(enum avo_status status)
     case AVO_TOO_BIG:
     case AVO_NOT_NUMBER:
     case AVO_OVERFLOW:
+    case AVO_WRONG_KIND:
         return CLI_USAGE;
     case AVO_UNAVAILABLE:
     case AVO_ENCLAVE_MEMORY:

@@ -53,6 +53,7 @@ enum avo_status {
     AVO_NOT_NUMBER = 13,    /* increment: the value is no decimal int64: nothing was done */
     AVO_OVERFLOW = 14,      /* a sum or a key's version does not fit: nothing was done */
     AVO_CONFLICT = 15,      /* a transaction met another write: nothing was done, try again */
+    AVO_WRONG_KIND = 16,    /* the key holds no string (enum avo_kind): nothing was done */
 };
 
 /* A sentence fragment; a stable upper-case name. Static storage, never NULL. */

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "gateway/commands/scripts.h"
+#include "trusted/wire/key_space.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,9 +18,17 @@ static void name_script(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 
 struct rig *rig_new(void)
 {
+    return rig_new_with(RIG_KEYS_MAX, RIG_VALUE_MAX);
+}
+
+struct rig *rig_new_with(size_t keys_max, size_t value_max)
+{
     struct rig *r = calloc(1, sizeof(*r));
 
     CHECK(r != NULL);
+    r->keys_max = keys_max;
+    r->keys = calloc(keys_max, sizeof(*r->keys));
+    CHECK(r->keys != NULL);
     r->store_allocator = (struct allocator){.take = malloc, .give = free, .limit = SIZE_MAX};
     r->store_memory = (struct memory){.allocator = &r->store_allocator, .limit = SIZE_MAX};
     r->engine.allocator = r->store_allocator;
@@ -28,7 +37,7 @@ struct rig *rig_new(void)
     r->engine.default_has_password = true;
     engine_init(&r->engine);
     r->user.name = "default";
-    r->user.value_max = RIG_VALUE_MAX;
+    r->user.value_max = value_max;
     r->user.replicas = 3;
     r->user.habits.timeout_ms = 900;
     r->user.round_trip_us = 1000;
@@ -55,26 +64,51 @@ void rig_free(struct rig *r)
         buffer_clear(&r->keys[i].name);
         cell_fini(&r->keys[i].cell);
     }
+    free(r->keys);
     free(r);
+}
+
+/* The key by which the replicas judge rights. */
+static struct bytes judged_key(struct bytes stored)
+{
+    struct bytes key = key_space_strip(stored);
+
+    if (key_space_of(stored) >= KEY_SPACE_PAGES && key.n > PAGE_NAME_LEN) {
+        key.n -= PAGE_NAME_LEN;
+    }
+    return key;
 }
 
 static void serve_scan(struct rig *r, struct scan *s)
 {
     struct bytes start = {s->options.start, s->options.start_len};
     struct bytes prefix = {s->options.prefix, s->options.prefix_len};
-    uint64_t left = s->options.limit;
+    uint64_t left = s->options.limit == 0 ? UINT64_MAX : s->options.limit;
 
-    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN, prefix) == 0);
+    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN, key_space_strip(prefix)) == 0);
     for (size_t i = 0; i < r->keys_n && left > 0; i++) {
         struct bytes key = buffer_bytes(&r->keys[i].name);
+        const struct cell *cell = &r->keys[i].cell;
 
-        if (r->keys[i].cell.exists && word_has_prefix(key, prefix) &&
-            bytes_compare(key, start) >= 0) {
-            scan_found(s, key);
+        if (cell->exists && word_has_prefix(key, prefix) &&
+            key_space_of(key) == key_space_of(prefix) && bytes_compare(key, start) >= 0) {
+            scan_found(
+                s, &(struct scan_entry){key, buffer_bytes(&cell->value), cell->ttl_ms, cell->kind});
             left--;
         }
     }
     scan_finish(s, AVO_NOT_FOUND);
+}
+
+/* False: there were none. */
+static bool serve_scans(struct rig *r)
+{
+    const bool has_any = !TAILQ_EMPTY(&r->user.scans);
+
+    while (!TAILQ_EMPTY(&r->user.scans)) {
+        serve_scan(r, TAILQ_FIRST(&r->user.scans));
+    }
+    return has_any;
 }
 
 void rig_advance(struct rig *r)
@@ -82,20 +116,17 @@ void rig_advance(struct rig *r)
     struct session *s;
     struct login *l;
 
-    engine_start_batches(&r->engine);
-    while ((s = engine_next_woken(&r->engine)) != NULL) {
-        session_advance(s);
-        if ((l = STAILQ_FIRST(&r->engine.logins)) != NULL) {
-            STAILQ_REMOVE_HEAD(&r->engine.logins, link);
-            login_finish(l, word_is(l->password, "secret") ? &r->user : NULL);
+    do {
+        engine_start_batches(&r->engine);
+        while ((s = engine_next_woken(&r->engine)) != NULL) {
+            session_advance(s);
+            if ((l = STAILQ_FIRST(&r->engine.logins)) != NULL) {
+                STAILQ_REMOVE_HEAD(&r->engine.logins, link);
+                login_finish(l, word_is(l->password, "secret") ? &r->user : NULL);
+            }
         }
-        while (!TAILQ_EMPTY(&r->user.scans)) {
-            serve_scan(r, TAILQ_FIRST(&r->user.scans));
-        }
-        if (TAILQ_EMPTY(&r->engine.woken)) {
-            engine_start_batches(&r->engine);
-        }
-    }
+        engine_start_batches(&r->engine);
+    } while (serve_scans(r) || !TAILQ_EMPTY(&r->engine.woken));
 }
 
 size_t rig_asks(const struct rig *r)
@@ -116,20 +147,20 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     struct avo_result result;
 
     CHECK(name.n > 0 && name.n <= KEY_MAX && q->ttl_ms <= INT64_MAX);
-    CHECK(access_lacks_key(&r->user.access, q->op == AVO_GET ? ACCESS_READ : ACCESS_WRITE, name) ==
-          0);
+    CHECK(access_lacks_key(&r->user.access, q->op == AVO_GET ? ACCESS_READ : ACCESS_WRITE,
+                           judged_key(name)) == 0);
     while (k < end && bytes_compare(buffer_bytes(&k->name), name) < 0) {
         k++;
     }
     if (k == end || !bytes_equal(buffer_bytes(&k->name), name)) {
-        if (r->keys_n == RIG_KEYS_MAX) {
+        if (r->keys_n == r->keys_max) {
             return (struct avo_result){.status = AVO_HOST_MEMORY};
         }
         memmove(k + 1, k, (size_t)(end - k) * sizeof(*k));
         r->keys_n++;
         k->name = (struct buffer){.memory = &r->store_memory};
         buffer_append(&k->name, name);
-        cell_init(&k->cell, &r->store_memory, RIG_VALUE_MAX,
+        cell_init(&k->cell, &r->store_memory, r->user.value_max,
                   &(struct avo_result){.status = AVO_NOT_FOUND});
     }
     result = cell_serve(&k->cell, q);
@@ -155,10 +186,14 @@ struct rig_txn {
 static enum avo_status commit(struct rig *r, const struct rig_txn *t)
 {
     r->commits++;
-    /* The gets come first. */
     for (const struct avo_request *q = t->requests; q < t->requests + t->n; q++) {
-        if (serve_request(r, q).version.ts != q->version.ts && q->op == AVO_GET) {
+        if (q->op == AVO_GET && serve_request(r, q).version.ts != q->version.ts) {
             return AVO_CONFLICT;
+        }
+    }
+    for (const struct avo_request *q = t->requests; q < t->requests + t->n; q++) {
+        if (q->op != AVO_GET) {
+            (void)serve_request(r, q);
         }
     }
     return AVO_OK;
@@ -252,7 +287,19 @@ void rig_put(struct rig *r, const char *key, const char *value)
 void rig_answer_all(struct rig *r)
 {
     rig_advance(r);
-    while (rig_asks(r) > 0) {
-        rig_answer(r, AVO_OK);
+    while (rig_asks(r) > 0 || r->engine.are_batches_due) {
+        if (rig_asks(r) > 0) {
+            rig_answer(r, AVO_OK);
+        } else {
+            rig_pass_time(r, 1);
+        }
     }
+}
+
+void rig_pass_time(struct rig *r, uint64_t ms)
+{
+    r->engine.now_ms += ms;
+    r->engine.now_us += 1000 * ms;
+    r->engine.unix_us += 1000 * (int64_t)ms;
+    rig_advance(r);
 }

@@ -15,15 +15,17 @@ struct rig {
     struct session sessions[RIG_SESSIONS]; /* not logged in */
     struct allocator store_allocator;
     struct memory store_memory;
-    size_t keys_n;
+    size_t keys_n, keys_max;
     struct rig_key {
         struct buffer name;
         struct cell cell;
-    } keys[RIG_KEYS_MAX];     /* sorted */
+    } * keys;                 /* sorted */
     uint64_t writes, commits; /* of keys; of transactions */
 };
 
 struct rig *rig_new(void);
+/* The same with other limits than RIG_KEYS_MAX and RIG_VALUE_MAX. */
+struct rig *rig_new_with(size_t keys_max, size_t value_max);
 /* Ends what is under way, and checks that no memory is left. */
 void rig_free(struct rig *r);
 
@@ -36,6 +38,8 @@ void rig_answer(struct rig *r, enum avo_status fault);
 void rig_answer_round(struct rig *r);
 /* Puts a value as another client of the store would. */
 void rig_put(struct rig *r, const char *key, const char *value);
+/* Answers until nothing is left to do. Each pause of a batch takes a millisecond. */
 void rig_answer_all(struct rig *r);
+void rig_pass_time(struct rig *r, uint64_t ms);
 
 #endif

@@ -7,6 +7,7 @@ gateway_sources = files(
     'resp/reply.c',
     'resp/word.c',
     'commands/batch.c',
+    'commands/blocking.c',
     'commands/call.c',
     'commands/cell.c',
     'commands/client.c',
@@ -18,23 +19,31 @@ gateway_sources = files(
     'commands/each_key.c',
     'commands/engine.c',
     'commands/eval.c',
+    'commands/evaluate.c',
     'commands/expiry.c',
     'commands/handshake.c',
     'commands/info.c',
     'commands/keys.c',
     'commands/locks.c',
+    'commands/nest.c',
     'commands/pipeline.c',
-    'commands/pubsub.c',
     'commands/scan.c',
     'commands/scripts.c',
     'commands/session.c',
+    'commands/stored.c',
     'commands/strings.c',
     'commands/table.c',
     'commands/transaction.c',
 )
-gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args)
+# What those sources need, here and in the simulator's copy of them.
+gateway_needs = [declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root)), libm]
+foreach room : ['admin', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
+    subdir(room)
+endforeach
+gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args,
+    dependencies: gateway_needs)
 gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
-    dependencies: [common_dep, access_dep])
+    dependencies: [common_dep, access_dep, gateway_needs])
 
 gateway_server = files(
     'server/account.c',

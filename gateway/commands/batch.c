@@ -87,11 +87,36 @@ static struct batch *new_batch(const struct session *s, const struct sequence *q
                         .is_closed = TAILQ_FIRST(&s->ready)->runs_apart,
                         .is_optional = true,
                         .since_ms = e->now_ms};
+    b->effects.memory = &b->memory;
     b->user->references++;
     TAILQ_INIT(&b->steps);
     TAILQ_INSERT_TAIL(&e->batches, b, link);
     e->are_batches_due = true;
     return b;
+}
+
+/* NULL: the batch has failed, as it has if the lock is NULL. */
+static struct copy *new_copy(struct batch *b, struct lock *l)
+{
+    struct copy *k =
+        l == NULL || b->copies_n == AVO_TXN_KEYS_LIMIT ? NULL : memory_take(&b->memory, sizeof(*k));
+
+    if (k == NULL) {
+        b->failure = b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY;
+        if (l != NULL) {
+            locks_give(&b->engine->locks, l);
+        }
+        return NULL;
+    }
+    k->batch = b;
+    k->next = b->copies;
+    k->lock = l;
+    k->need = NEED_NOTHING;
+    k->is_scratch = k->is_reading = false;
+    cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
+    b->copies = k;
+    b->copies_n++;
+    return k;
 }
 
 /* NULL: the batch has failed. */
@@ -107,26 +132,12 @@ static struct copy *copy_for(struct batch *b, const struct key_use *u)
         return k;
     }
     before = k;
-    k = l == NULL || b->copies_n == AVO_TXN_KEYS_LIMIT ? NULL : memory_take(&b->memory, sizeof(*k));
-    if (k == NULL) {
-        b->failure = b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY;
-        if (l != NULL) {
-            locks_give(&b->engine->locks, l);
-        }
-        return NULL;
+    k = new_copy(b, l);
+    if (k != NULL && before == NULL) { /* The waiters are sorted by age. */
+        TAILQ_INSERT_HEAD(&k->lock->waiters, k, lock_link);
+    } else if (k != NULL) {
+        TAILQ_INSERT_AFTER(&k->lock->waiters, before, k, lock_link);
     }
-    k->batch = b;
-    k->next = b->copies;
-    k->lock = l;
-    k->need = NEED_NOTHING;
-    cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
-    if (before == NULL) { /* The waiters are sorted by age. */
-        TAILQ_INSERT_HEAD(&l->waiters, k, lock_link);
-    } else {
-        TAILQ_INSERT_AFTER(&l->waiters, before, k, lock_link);
-    }
-    b->copies = k;
-    b->copies_n++;
     return k;
 }
 
@@ -142,6 +153,7 @@ static void add_step(struct batch *b, struct call *c)
     }
     b->has_atomic |= c->writes ? !c->is_direct : !c->has_one_key;
     b->is_optional &= c->is_direct;
+    b->opens |= c->opens;
     TAILQ_INSERT_TAIL(&b->steps, c, step_link);
     b->steps_n++;
 }
@@ -201,16 +213,66 @@ static bool try_to_lock(struct batch *b)
     return true;
 }
 
-void engine_start_batches(struct engine *e)
+void batches_start(struct engine *e)
 {
-    while (e->are_batches_due) {
-        e->are_batches_due = false;
-        for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
-            next = TAILQ_NEXT(b, link);
-            if (try_to_lock(b)) {
-                TAILQ_REMOVE(&e->batches, b, link);
-                commit_begin(b);
-            }
+    for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        if (try_to_lock(b)) {
+            TAILQ_REMOVE(&e->batches, b, link);
+            commit_begin(b);
+        }
+    }
+}
+
+struct copy *batch_find_copy(const struct batch *b, struct bytes key)
+{
+    const struct lock *l = locks_find(&b->engine->locks, key, hash_of(b->engine, key));
+    struct copy *k = l == NULL ? NULL : TAILQ_FIRST(&l->holders);
+
+    while (k != NULL && k->batch != b) {
+        k = TAILQ_NEXT(k, lock_link);
+    }
+    return k;
+}
+
+/* To wait here could deadlock. If the other holder commits first, the store reports a conflict. */
+struct copy *batch_add_copy(struct batch *b, struct bytes key)
+{
+    struct copy *k = new_copy(b, locks_take(&b->engine->locks, key, hash_of(b->engine, key)));
+    const struct copy *other = k == NULL ? NULL : TAILQ_FIRST(&k->lock->holders);
+
+    if (k == NULL) {
+        return NULL;
+    }
+    b->has_passed_lock |= other != NULL && (other->batch->writes || b->writes);
+    if (b->writes) {
+        TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link);
+    } else {
+        TAILQ_INSERT_TAIL(&k->lock->holders, k, lock_link);
+    }
+    return k;
+}
+
+static void free_copy(struct copy *k)
+{
+    struct batch *b = k->batch;
+
+    TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&k->lock->waiters);
+    locks_give(&b->engine->locks, k->lock);
+    cell_fini(&k->cell);
+    memory_give(&b->memory, k, sizeof(*k));
+}
+
+void batch_drop_scratch(struct batch *b)
+{
+    for (struct copy **at = &b->copies, *k; (k = *at) != NULL;) {
+        if (k->is_scratch) {
+            *at = k->next;
+            b->copies_n--;
+            free_copy(k);
+        } else {
+            at = &k->next;
         }
     }
 }
@@ -225,6 +287,7 @@ void batch_yield(struct batch *b)
     }
     b->number = e->batches_made++;
     b->is_closed = true;
+    b->has_passed_lock = false;
     TAILQ_INSERT_TAIL(&e->batches, b, link);
     e->are_batches_due = true;
 }
@@ -243,17 +306,13 @@ void batch_unlock(struct batch *b, bool has_store_answered)
         const struct copy *waiter;
 
         next = k->next;
-        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
         /* A queue that moves uses up nobody's time. Behind a silent store the time has run. */
         TAILQ_FOREACH (waiter, &k->lock->waiters, lock_link) {
             if (has_store_answered && waiter->batch->conflicts == 0) {
                 waiter->batch->since_ms = e->now_ms;
             }
-            e->are_batches_due = true;
         }
-        locks_give(&e->locks, k->lock);
-        cell_fini(&k->cell);
-        memory_give(&b->memory, k, sizeof(*k));
+        free_copy(k);
     }
     b->copies = NULL;
 }

@@ -9,6 +9,7 @@
  *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
  *   batch.c      which batch they join, and when it has its keys (GW-18)
  *   commit.c     read, evaluate, commit, and what follows a failure (GW-5, GW-19)
+ *   evaluate.c   the fibers on which steps run, and what they may wait for (GW-21)
  */
 
 #include "gateway/commands/call.h"
@@ -24,8 +25,15 @@ struct copy {
     struct lock *lock;
     TAILQ_ENTRY(copy) lock_link;
     unsigned need;
+    bool is_scratch; /* only written, and by this evaluation alone */
+    bool is_reading;
     struct cell cell;
 };
+
+static inline struct copy *copy_of(struct cell *cell)
+{
+    return (struct copy *)(void *)((uint8_t *)cell - offsetof(struct copy, cell));
+}
 
 /* Consecutive steps of one connection, which start together. */
 struct sequence {
@@ -48,6 +56,16 @@ struct batch {
     bool is_optional; /* each step could have gone to the store by itself */
     bool has_atomic;  /* a step could meet a conflict even by itself */
     bool is_settling; /* its steps are answered */
+    bool opens;       /* a step may use keys that it does not name */
+    bool is_transaction;
+    bool has_passed_lock; /* It has opened a key that another batch holds. */
+
+    /* Of the present evaluation. */
+    TAILQ_ENTRY(batch) evaluation_link;
+    struct fiber *fiber;
+    struct buffer effects;
+    struct batch_objects *objects; /* stored.c */
+    uint64_t hits, misses;
 
     struct store_txn txn;
     uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
@@ -81,6 +99,13 @@ void pipeline_take_back(struct steps *steps);
 bool batch_is_ahead(struct call *c);
 /* Moves the session's next steps into a batch. */
 void batch_add(struct session *s, const struct sequence *q);
+/* Starts those whose keys are free. */
+void batches_start(struct engine *e);
+/* The copy of a stored key in a batch that has started, or NULL. */
+struct copy *batch_find_copy(const struct batch *b, struct bytes key);
+/* Adds one, without waiting for its lock. NULL: the batch has failed. */
+struct copy *batch_add_copy(struct batch *b, struct bytes key);
+void batch_drop_scratch(struct batch *b);
 /* Lets the batches go first that wait for its keys. Then it begins again. */
 void batch_yield(struct batch *b);
 /* It has committed, and keeps its locks only against batches that read its keys. */
@@ -92,5 +117,13 @@ void batch_free(struct batch *b);
 /* ---- commit.c ---- */
 
 void commit_begin(struct batch *b);
+/* Runs on a fiber, when the keys are read. */
+void commit_evaluate(struct batch *b);
+/* Reads a key that was added during the evaluation. The batch becomes a transaction. */
+void commit_add_key(struct copy *k);
+/* Reads the versions of its keys again. One that has changed is a conflict. */
+void commit_check_versions(struct batch *b);
+/* The time that it has just spent was no waiting, for a minute and a few attempts. */
+void commit_note_progress(struct batch *b);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/batch.h"
 #include "gateway/commands/dates.h"
+#include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
@@ -23,12 +24,18 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     c->reply.buffer.memory = &s->memory;
     if (argc > 0) {
         resp_split((struct bytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
-        c->command = command_find(c->argv, argc);
-    }
-    if (c->command != NULL) {
-        c->keys = command_keys(c->command, c->argv, argc);
+        call_look_up(c);
     }
     return c;
+}
+
+void call_look_up(struct call *c)
+{
+    c->row = command_find(&c->session->engine->table, c->argv, c->argc);
+    if (c->row != NULL) {
+        c->command = c->row->command;
+        c->keys = command_keys(c->command, c->argv, c->argc);
+    }
 }
 
 void call_release(struct call *c)
@@ -45,15 +52,29 @@ void call_release(struct call *c)
     if (c->uses_n > 1) {
         memory_give(m, c->uses, c->uses_n * sizeof(*c->uses));
     }
+    memory_give(m, c->stored_keys, c->stored_size);
     buffer_clear(&c->reply.buffer);
     memory_give(m, c, c->size);
 }
 
-size_t call_evaluate(struct call *c)
+static void count_lookups(const struct call *c)
+{
+    struct batch *b = c->batch;
+
+    for (size_t i = 0; (c->command->flags & COMMAND_WRITE) == 0 && i < c->keys.n; i++) {
+        ++*(call_cell(c, i)->exists ? &b->hits : &b->misses);
+    }
+}
+
+size_t call_evaluate(struct call *c, struct batch *b)
 {
     buffer_clear(&c->reply.buffer);
+    c->batch = b;
+    c->nested_database = c->database;
     c->is_on_copies = true;
+    count_lookups(c);
     c->command->run(c);
+    stored_end_command(c);
     c->is_on_copies = false;
     return buffer_length(&c->reply.buffer);
 }
@@ -63,6 +84,10 @@ void call_settle(struct call *c)
     struct session *s = c->session;
 
     if (c->pending > 0) {
+        return;
+    }
+    if (c->parent != NULL) {
+        evaluation_note_answer(c->batch, AVO_OK);
         return;
     }
     if (c->is_step) {
@@ -77,7 +102,7 @@ void call_settle(struct call *c)
 
 struct avo_request *call_request(struct call *c, enum avo_op op)
 {
-    struct bytes key = call_key(c, 0);
+    struct bytes key = call_stored_key(c, 0);
 
     c->ask.request = (struct avo_request){.op = op, .key = key.p, .key_len = key.n};
     return &c->ask.request;
@@ -96,7 +121,7 @@ static void go_on(struct ask *a, const struct avo_result *result)
         if (c->is_on_copies) {
             cell_set_date(call_cell(c, 0), c->date_ms, c->keeps_date);
         } else if (c->keeps_date) {
-            dates_keep(e, siphash(e->secret, call_key(c, 0)), c->date_ms, a->since_ms);
+            dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
         }
     }
     c->then(c, result);
@@ -134,7 +159,12 @@ void ask_finish(struct ask *a, const struct avo_result *result)
         return;
     }
     c->pending--;
-    if (result->status == AVO_OK || result->status == AVO_MISMATCH) {
+    if ((c->command->flags & (COMMAND_WRITE | COMMAND_CONTROL)) == 0) {
+        c->session->engine->counters.keyspace_hits += result->status == AVO_OK;
+        c->session->engine->counters.keyspace_misses += result->status == AVO_NOT_FOUND;
+    }
+    if (result->status == AVO_OK || result->status == AVO_WRONG_KIND ||
+        result->status == AVO_MISMATCH) {
         transaction_saw_key(c->session, (struct bytes){a->request.key, a->request.key_len});
     }
     a->done(a, result);
@@ -174,6 +204,7 @@ static const char *const errors[] = {
     [AVO_OVERFLOW] = "ERR increment or decrement would overflow",
     [AVO_CONFLICT] = ("UNAVAILABLE Contention: other clients changed these keys during every "
                       "attempt; nothing was done"),
+    [AVO_WRONG_KIND] = "WRONGTYPE Operation against a key holding the wrong kind of value",
 };
 
 _Static_assert(STEP_BYTES_MAX == 96 << 20, "an error names it");
@@ -247,4 +278,43 @@ bool call_may(struct call *c, unsigned rights, struct bytes key)
                 c->session->user->name, WORD_QUOTE(key),
                 (c->command->flags & COMMAND_PUBSUB) != 0 ? "channel" : "key");
     return false;
+}
+
+bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rights)
+{
+    const size_t most = KEY_MAX - key_space_head_len(space);
+
+    if (key.n == 0 || key.n > most) {
+        reply_error(&c->reply, "ERR a key has 1 to %zu bytes, not %zu", most, key.n);
+        return false;
+    }
+    if (space == 0 && key_space_of(key) != 0) {
+        reply_error(&c->reply, "ERR The first 8 bytes of this key are reserved; choose another");
+        return false;
+    }
+    return call_may(c, rights, key);
+}
+
+bool call_database(struct call *c, struct bytes word, uint8_t *ret)
+{
+    int64_t number;
+
+    if (!call_integer(c, word, &number)) {
+        return false;
+    }
+    if (number < 0 || number >= KEY_SPACE_DATABASES) {
+        reply_error(&c->reply, "ERR DB index is out of range");
+        return false;
+    }
+    *ret = (uint8_t)number;
+    return true;
+}
+
+bool call_expect_kind(struct call *c, const struct cell *cell, enum avo_kind kind)
+{
+    if (cell->exists && cell->kind != kind) {
+        call_fail(c, AVO_WRONG_KIND);
+        return false;
+    }
+    return true;
 }

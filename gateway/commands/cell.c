@@ -6,6 +6,7 @@ void cell_init(struct cell *cell, struct memory *m, size_t value_max, const stru
     *cell = (struct cell){.value.memory = m, .former.memory = m, .value_max = value_max};
     if (read->status == AVO_OK) {
         cell->exists = cell->existed = true;
+        cell->kind = read->kind;
         cell->ttl_ms = read->ttl_ms;
         cell->version = read->version;
         buffer_append(&cell->value, (struct bytes){read->value, read->value_len});
@@ -20,7 +21,8 @@ void cell_fini(struct cell *cell)
 
 bool cell_holds(const struct cell *cell, struct bytes value)
 {
-    return cell->exists && bytes_equal(buffer_bytes(&cell->value), value);
+    return cell->exists && cell->kind == AVO_STRING &&
+           bytes_equal(buffer_bytes(&cell->value), value);
 }
 
 int64_t cell_pttl(const struct cell *cell)
@@ -55,6 +57,7 @@ void cell_set(struct cell *cell, struct bytes value)
     buffer_clear(&cell->former);
     buffer_move(&cell->former, &cell->value);
     buffer_append(&cell->value, value);
+    cell->kind = AVO_STRING;
     cell->exists = cell->has_new_value = true;
 }
 
@@ -88,12 +91,22 @@ enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_su
     return AVO_OK;
 }
 
+static bool uses_value(const struct avo_request *q)
+{
+    return q->op == AVO_INCR || q->op == AVO_APPEND || q->when == AVO_IF_VALUE ||
+           ((q->flags & (AVO_ANY_KIND | AVO_NO_VALUE)) == 0 &&
+            (q->op == AVO_GET || (q->flags & AVO_RETURN_OLD) != 0));
+}
+
 static enum avo_status judge(const struct cell *cell, const struct avo_request *q)
 {
     size_t kept = q->op == AVO_APPEND ? buffer_length(&cell->value) : 0;
     bool needs_key = q->op == AVO_GET || q->op == AVO_EXPIRE ||
                      (q->when != AVO_ALWAYS && q->when != AVO_IF_ABSENT);
 
+    if (cell->kind != AVO_STRING && uses_value(q)) {
+        return AVO_WRONG_KIND;
+    }
     if (kept + q->value_len > cell->value_max) {
         return AVO_TOO_BIG;
     }
@@ -116,6 +129,7 @@ static enum avo_status change(struct cell *cell, const struct avo_request *q, st
 
     if (q->op == AVO_PUT) {
         cell_set(cell, value);
+        cell->kind = q->kind;
     } else if (q->op == AVO_DELETE) {
         cell_delete(cell);
     } else if (q->op == AVO_INCR) {
@@ -134,7 +148,8 @@ static enum avo_status change(struct cell *cell, const struct avo_request *q, st
 
 struct avo_result cell_serve(struct cell *cell, const struct avo_request *q)
 {
-    struct avo_result r = {.op = q->op, .status = judge(cell, q), .version = cell->version};
+    struct avo_result r = {
+        .op = q->op, .status = judge(cell, q), .version = cell->version, .kind = cell->kind};
     struct bytes answer = buffer_bytes(&cell->value);
 
     if (cell->exists && answer.p == NULL) {
@@ -155,6 +170,7 @@ bool cell_write_request(const struct cell *cell, struct avo_request *q)
     if (cell->exists) {
         q->value = buffer_bytes(&cell->value).p;
         q->value_len = buffer_length(&cell->value);
+        q->kind = cell->kind;
         q->ttl_ms = cell->has_new_ttl ? cell->ttl_ms : 0;
         q->flags = cell->existed && !cell->has_new_ttl ? AVO_KEEP_TTL : 0;
     }

@@ -10,6 +10,8 @@
 
 struct cell {
     bool exists;
+    enum avo_kind kind;
+    struct object *object; /* stored.c; NULL: not decoded */
     struct buffer value;
     uint64_t ttl_ms;        /* 0: for ever */
     int64_t date_ms;        /* when that ends, on the gateway's clock; 0: unknown */
@@ -32,7 +34,7 @@ bool cell_holds(const struct cell *cell, struct bytes value);
 int64_t cell_pttl(const struct cell *cell);
 bool cell_has_version(const struct cell *cell, struct avo_tag version);
 
-void cell_set(struct cell *cell, struct bytes value); /* keeps the time to live */
+void cell_set(struct cell *cell, struct bytes value); /* a string; keeps the time to live */
 void cell_delete(struct cell *cell);
 /* Zero or less deletes the key, as in Redis. */
 void cell_expire(struct cell *cell, int64_t ttl_ms);

@@ -266,3 +266,23 @@ void cmd_client_kill(struct call *c)
         reply_error(&c->reply, "ERR No such client");
     }
 }
+
+static const struct command rows[] = {
+    {"client", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about connections."},
+    {"client|getname", 2, KEYS_NONE, 0, cmd_client_getname, "", "Returns the connection's name."},
+    {"client|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"client|id", 2, KEYS_NONE, 0, cmd_client_id, "", "Returns the connection's number."},
+    {"client|info", 2, KEYS_NONE, 0, cmd_client_info, "", "Describes this connection."},
+    {"client|kill", -3, KEYS_NONE, COMMAND_NO_MULTI, cmd_client_kill,
+     "address | [ID id] [ADDR address] [USER name] [TYPE type] [MAXAGE s] [SKIPME NO]",
+     "Closes connections of the same user."},
+    {"client|list", -2, KEYS_NONE, 0, cmd_client_list, "[TYPE normal|pubsub | ID id...]",
+     "Describes the user's connections, or all with the right status."},
+    {"client|no-evict", 3, KEYS_NONE, 0, cmd_client_switch, "ON|OFF", "Has no effect."},
+    {"client|no-touch", 3, KEYS_NONE, 0, cmd_client_switch, "ON|OFF", "Has no effect."},
+    {"client|setinfo", 4, KEYS_NONE, 0, cmd_client_setinfo, "LIB-NAME|LIB-VER text",
+     "Names the client's library."},
+    {"client|setname", 3, KEYS_NONE, 0, cmd_client_setname, "name", "Names the connection."},
+};
+
+const struct family client_family = {.group = "connection", FAMILY_COMMANDS(rows)};

@@ -5,6 +5,7 @@
  */
 #include "gateway/commands/batch.h"
 #include "gateway/commands/dates.h"
+#include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
@@ -25,12 +26,6 @@ static bool has_plant(const struct batch *b, enum gateway_plant plant)
     return planted(b->engine->plants, plant);
 }
 
-/* Only a transaction that has had an attempt can be restarted. */
-static bool is_transaction(const struct batch *b)
-{
-    return b->copies_n > 1 || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
-}
-
 /* Of the values that it reads, and of its replies. Several steps can be split, and stop sooner. */
 static size_t bytes_max(const struct batch *b)
 {
@@ -42,24 +37,16 @@ static size_t bytes_max(const struct batch *b)
 static void send_ask(struct batch *b, struct ask *a, enum ask_kind kind)
 {
     a->call = NULL;
-    a->txn = kind != ASK_REQUEST || is_transaction(b) ? &b->txn : NULL;
+    a->txn = kind != ASK_REQUEST || b->is_transaction ? &b->txn : NULL;
     a->kind = kind;
     a->since_ms = b->since_ms; /* Waiting and all attempts share one deadline. */
     STAILQ_INSERT_TAIL(&b->user->asks, a, link);
     b->awaited++;
 }
 
-static void note_answer(struct batch *b, enum avo_status status)
-{
-    b->failure = b->failure == AVO_OK ? status : b->failure;
-    if (--b->awaited == 0) {
-        b->next(b);
-    }
-}
-
 static void on_txn_answer(struct ask *a, const struct avo_result *result)
 {
-    note_answer((struct batch *)a, result->status);
+    evaluation_note_answer((struct batch *)a, result->status);
 }
 
 static void ask_txn(struct batch *b, enum ask_kind kind)
@@ -78,18 +65,25 @@ static void ask_key(struct copy *k, void (*done)(struct ask *a, const struct avo
 
 static void when_answered(struct batch *b, void (*next)(struct batch *b))
 {
-    b->next = next;
     if (b->awaited == 0) {
         next(b);
+    } else {
+        b->next = next;
     }
 }
 
-/* The time that long values and many keys take is no waiting, for a minute and a few attempts. */
+void commit_note_progress(struct batch *b)
+{
+    if (b->conflicts < PROGRESS_ATTEMPTS && b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
+        b->since_ms = b->engine->now_ms;
+    }
+}
+
+/* Long values and many keys take time. */
 static void note_bytes(struct batch *b, size_t n)
 {
-    if (n + KEY_BYTES * b->copies_n > LONG_BYTES && b->conflicts < PROGRESS_ATTEMPTS &&
-        b->engine->now_ms - b->began_ms < PROGRESS_MS_MAX) {
-        b->since_ms = b->engine->now_ms;
+    if (n + KEY_BYTES * b->copies_n > LONG_BYTES) {
+        commit_note_progress(b);
     }
 }
 
@@ -155,34 +149,53 @@ static bool may_try_again(const struct batch *b, bool can_split)
     return !can_split || !b->writes || b->conflicts < CONFLICTS_BEFORE_RESTART + held;
 }
 
+static void try_again(struct batch *b)
+{
+    const bool yields =
+        b->has_passed_lock || b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER);
+
+    if (b->txn.handle != NULL) {
+        ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
+    }
+    b->failure = AVO_OK;
+    batch_drop_scratch(b);
+    when_answered(b, yields ? batch_yield : read_keys);
+}
+
+static void note_commit(struct batch *b)
+{
+    struct engine_counters *counters = &b->engine->counters;
+
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (k->cell.has_new_ttl && k->cell.keeps_date) {
+            dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
+        }
+    }
+    counters->batches++;
+    counters->batched_commands += b->steps_n;
+    counters->keyspace_hits += b->hits;
+    counters->keyspace_misses += b->misses;
+}
+
 static void conclude(struct batch *b)
 {
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
+    stored_conclude(b);
+    evaluation_conclude(b);
     if (b->failure == AVO_CONFLICT) {
         note_bytes(b, b->bytes + b->bytes_read);
         b->engine->counters.updates_repeated++;
         b->conflicts++;
         if (may_try_again(b, can_split)) {
-            if (b->txn.handle != NULL) {
-                ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
-            }
-            b->failure = AVO_OK;
-            when_answered(b, b->conflicts % TURN == (b->writes ? 0 : TURN_OF_READER) ? batch_yield
-                                                                                     : read_keys);
+            try_again(b);
             return;
         }
     } else if (b->failure == AVO_BUSY && b->conflicts > 0) {
         b->failure = AVO_CONFLICT; /* Its attempts have used the time up. */
     }
     if (b->failure == AVO_OK) {
-        for (const struct copy *k = b->copies; k != NULL; k = k->next) {
-            if (k->cell.has_new_ttl && k->cell.keeps_date) {
-                dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
-            }
-        }
-        b->engine->counters.batches++;
-        b->engine->counters.batched_commands += b->steps_n;
+        note_commit(b);
     } else if (can_split &&
                (!is_failure_of_store(b->failure) || has_plant(b, GATEWAY_PLANT_DOUBT_SPLITS))) {
         b->engine->counters.batches_split++;
@@ -219,12 +232,12 @@ static void on_written(struct ask *a, const struct avo_result *result)
     if (!result_is_failure(result)) {
         note_bytes(b, a->request.value_len);
     }
-    note_answer(b, has_changed ? AVO_CONFLICT : result->status);
+    evaluation_note_answer(b, has_changed ? AVO_CONFLICT : result->status);
 }
 
 static void write_keys(struct batch *b)
 {
-    const bool is_checked_later = is_transaction(b) || has_plant(b, GATEWAY_PLANT_WRITES_BLIND);
+    const bool is_checked_later = b->is_transaction || has_plant(b, GATEWAY_PLANT_WRITES_BLIND);
 
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
         if (is_checked_later || k->need == NEED_NOTHING
@@ -247,20 +260,25 @@ static void note_keys_seen(const struct call *c)
     }
 }
 
-static void evaluate(struct batch *b)
+void commit_evaluate(struct batch *b)
 {
     size_t reply_bytes = 0;
 
     b->asked_ms = b->engine->now_ms;
+    b->hits = b->misses = 0;
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
          c = TAILQ_NEXT(c, step_link)) {
         note_keys_seen(c);
-        reply_bytes += c->multi != NULL ? transaction_evaluate(c) : call_evaluate(c);
+        reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);
         note_keys_seen(c);
         if (reply_bytes > bytes_max(b) || c->session->memory.failed || b->memory.failed) {
             b->failure = AVO_NO_MEMORY;
         }
     }
+    if (b->failure == AVO_OK) {
+        stored_flush(b);
+    }
+    (void)evaluation_wait(b); /* for what was prefetched and not used */
     write_keys(b);
 }
 
@@ -283,6 +301,7 @@ static void on_read(struct ask *a, const struct avo_result *result)
     struct batch *b = k->batch;
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
 
+    k->is_reading = false;
     if (status == AVO_OK && b->failure == AVO_OK) {
         b->bytes_read += result->value_len;
         note_bytes(b, b->bytes_read);
@@ -290,30 +309,93 @@ static void on_read(struct ask *a, const struct avo_result *result)
             load(k, result);
         } else {
             status = AVO_NO_MEMORY;
-            ask_txn(b, ASK_ABORT);
+            if (b->txn.handle != NULL) {
+                ask_txn(b, ASK_ABORT);
+            }
         }
     }
-    note_answer(b, status);
+    evaluation_note_answer(b, status);
+}
+
+static void read_key(struct copy *k)
+{
+    const unsigned value_needs = NEED_VALUE | (k->batch->is_transaction ? NEED_VALUE_IN_TXN : 0U);
+
+    if (k->need == NEED_NOTHING) {
+        load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
+        return;
+    }
+    k->ask.request =
+        (struct avo_request){.op = AVO_GET,
+                             .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
+                                      ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
+    k->is_reading = true;
+    ask_key(k, on_read);
 }
 
 static void read_keys(struct batch *b)
 {
-    const unsigned value_needs = NEED_VALUE | (is_transaction(b) ? NEED_VALUE_IN_TXN : 0U);
-
+    /* Only a transaction that has had an attempt can be restarted. */
+    b->is_transaction = b->copies_n > 1 || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->asked_ms = b->engine->now_ms;
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
-        if (k->need == NEED_NOTHING) {
-            load(k, &(struct avo_result){.status = AVO_OK}); /* so that a delete is written */
-        } else {
-            k->ask.request =
-                (struct avo_request){.op = AVO_GET,
-                                     .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
-                                              ((k->need & value_needs) == 0 ? AVO_NO_VALUE : 0U)};
-            ask_key(k, on_read);
+        k->need |= b->opens ? NEED_ALL : 0U; /* Any step may open it. */
+        read_key(k);
+    }
+    when_answered(b, evaluation_begin);
+}
+
+static void on_version(struct ask *a, const struct avo_result *result)
+{
+    struct copy *k = (struct copy *)a;
+    const bool is_same = result->status == AVO_OK
+                             ? k->cell.existed && memcmp(&result->version, &k->cell.version,
+                                                         sizeof(result->version)) == 0
+                             : !k->cell.existed;
+
+    evaluation_note_answer(k->batch, result_is_failure(result) ? result->status
+                                     : is_same                 ? AVO_OK
+                                                               : AVO_CONFLICT);
+}
+
+static void check_version(struct copy *k)
+{
+    k->ask.request = (struct avo_request){.op = AVO_GET, .flags = AVO_NO_VALUE};
+    ask_key(k, on_version);
+}
+
+/* A transaction would answer from what it has read. A restarted one holds or fences its keys. */
+void commit_check_versions(struct batch *b)
+{
+    const bool was_transaction = b->is_transaction;
+
+    b->is_transaction = false;
+    for (struct copy *k = b->copies; k != NULL && b->conflicts < CONFLICTS_BEFORE_RESTART;
+         k = k->next) {
+        if (k->need != NEED_NOTHING) {
+            check_version(k);
         }
     }
-    when_answered(b, evaluate);
+    b->is_transaction = was_transaction;
+}
+
+/* A transaction validates only what was read through it, so the first key is read once more. */
+void commit_add_key(struct copy *k)
+{
+    struct batch *b = k->batch;
+
+    if (!b->is_transaction && k->next != NULL) {
+        if (k->next->is_reading) {
+            (void)evaluation_wait(b);
+        }
+        b->is_transaction = true;
+        if (k->next->need != NEED_NOTHING) {
+            check_version(k->next);
+        }
+    }
+    b->has_atomic = true;
+    read_key(k);
 }
 
 void commit_begin(struct batch *b)

@@ -28,7 +28,7 @@ static void refuse_size(struct call *c, const char *reason, const char *more)
         reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20, c->session->user->value_max);
 }
 
-static bool is_well_formed(struct call *c)
+bool call_is_well_formed(struct call *c)
 {
     char title[COMMAND_TITLE_MAX];
 
@@ -74,25 +74,40 @@ static bool fits_session(struct call *c)
     return false;
 }
 
-static bool has_good_keys(struct call *c)
+/* False: out of memory. */
+static bool make_stored_keys(struct call *c)
 {
-    unsigned flags = c->command->flags;
+    uint8_t *next;
+
+    c->stored_size = c->keys.n * (sizeof(struct bytes) + KEY_SPACE_HEAD_LEN);
+    for (size_t i = 0; i < c->keys.n; i++) {
+        c->stored_size += call_key(c, i).n;
+    }
+    c->stored_keys = memory_take(&c->session->memory, c->stored_size);
+    if (c->stored_keys == NULL) {
+        return false;
+    }
+    next = (uint8_t *)(c->stored_keys + c->keys.n);
+    for (size_t i = 0; i < c->keys.n; i++) {
+        c->stored_keys[i] = key_space_join(c->database, call_key(c, i), next);
+        next += c->stored_keys[i].n;
+    }
+    return true;
+}
+
+bool call_has_good_keys(struct call *c)
+{
+    const unsigned flags = c->command->flags;
 
     for (size_t i = 0; i < c->keys.n; i++) {
-        struct bytes key = call_key(c, i);
+        const bool is_kept = (flags & (i == 0 ? COMMAND_KEEPS_FIRST : COMMAND_KEEPS_OTHERS)) != 0;
 
-        if (key.n == 0 || key.n > KEY_MAX) {
-            reply_error(&c->reply, "ERR a key has 1 to %d bytes, not %zu", KEY_MAX, key.n);
-            return false;
-        }
-        if (!call_may(c,
-                      i == 0 && (flags & COMMAND_KEEPS_FIRST) != 0 ? ACCESS_READ
-                                                                   : flags & ACCESS_RIGHTS,
-                      key)) {
+        if (!call_may_use(c, c->database, call_key(c, i),
+                          is_kept ? ACCESS_READ : flags & ACCESS_RIGHTS)) {
             return false;
         }
     }
-    return true;
+    return c->database == 0 || c->keys.n == 0 || c->stored_keys != NULL || make_stored_keys(c);
 }
 
 bool call_may_take_effect(struct call *c)
@@ -116,8 +131,7 @@ static unsigned value_need_of(const struct call *c)
 {
     command_handler *run = c->command->run;
 
-    if (run == cmd_del || run == cmd_exists || run == cmd_type || run == cmd_ttl ||
-        run == cmd_setnx || run == cmd_msetnx) {
+    if ((c->command->flags & COMMAND_NO_VALUE) != 0) {
         return NEED_VERSION;
     }
     if (run == cmd_expire || run == cmd_persist) {
@@ -140,7 +154,7 @@ static unsigned need_of(const struct call *c)
 
 bool step_init(struct call *c, size_t n)
 {
-    c->uses = n == 1 ? &c->only_use : memory_take(&c->session->memory, n * sizeof(*c->uses));
+    c->uses = n <= 1 ? &c->only_use : memory_take(&c->session->memory, n * sizeof(*c->uses));
     return c->uses != NULL;
 }
 
@@ -150,9 +164,10 @@ void step_add_keys(struct call *c, struct call *of)
 
     of->uses = c->uses + c->uses_n;
     for (size_t i = 0; i < of->keys.n; i++) {
-        c->uses[c->uses_n++] = (struct key_use){.key = call_key(of, i), .need = need};
+        c->uses[c->uses_n++] = (struct key_use){.key = call_stored_key(of, i), .need = need};
     }
     c->writes |= (of->command->flags & COMMAND_WRITE) != 0;
+    c->opens |= (of->command->flags & COMMAND_OPENS) != 0;
 }
 
 void step_submit(struct call *c)
@@ -160,18 +175,19 @@ void step_submit(struct call *c)
     const struct key_use *unreadable = NULL;
     bool is_blind = true;
 
-    c->has_one_key = true;
+    c->has_one_key = !c->opens;
     for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
         c->has_one_key = c->has_one_key && (u == c->uses || bytes_equal(u->key, c->uses->key));
         is_blind = is_blind && u->need == NEED_NOTHING;
-        if (unreadable == NULL && c->writes && !session_may(c->session, ACCESS_READ, u->key)) {
+        if (unreadable == NULL && c->writes &&
+            !session_may(c->session, ACCESS_READ, key_space_strip(u->key))) {
             unreadable = u;
         }
     }
     /* TXN-15: a transaction needs the right to read even the keys that it only writes. */
     c->runs_alone |= unreadable != NULL;
     if (unreadable == NULL || c->is_direct || (c->has_one_key && is_blind) ||
-        call_may(c, ACCESS_READ, unreadable->key)) {
+        call_may(c, ACCESS_READ, key_space_strip(unreadable->key))) {
         pipeline_add(c);
     }
 }
@@ -186,7 +202,8 @@ static void submit_command(struct call *c)
         step_add_keys(c, c);
         c->is_direct = is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
                                       (c->uses->need & NEED_TTL) == 0);
-        c->runs_alone = is_divided;
+        c->runs_apart = (flags & COMMAND_APART) != 0;
+        c->runs_alone = is_divided || c->runs_apart;
         step_submit(c);
     }
 }
@@ -206,7 +223,7 @@ bool call_is_barrier(const struct call *c)
     if (c->command->run == cmd_exec) {
         return transaction_is_barrier(s);
     }
-    return c->keys.n == 0 || (flags & COMMAND_ALONE) != 0;
+    return !call_is_step(c);
 }
 
 void dispatch(struct call *c)
@@ -215,11 +232,13 @@ void dispatch(struct call *c)
 
     c->reply.resp3 = s->resp3;
     s->engine->counters.commands += c->stage == CALL_DIRECT;
-    if (!is_well_formed(c) || !fits_session(c) || !has_good_keys(c) || !call_may_take_effect(c)) {
+    c->database = s->transaction.is_open ? s->transaction.database : s->database;
+    if (!call_is_well_formed(c) || !fits_session(c) || !call_has_good_keys(c) ||
+        !call_may_take_effect(c)) {
         transaction_saw_refusal(c);
     } else if (s->transaction.is_open && (c->command->flags & COMMAND_CONTROL) == 0) {
         transaction_queue(c);
-    } else if (c->keys.n > 0 && (c->command->flags & COMMAND_ALONE) == 0) {
+    } else if (call_is_step(c)) {
         submit_command(c);
     } else {
         c->command->run(c);

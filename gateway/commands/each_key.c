@@ -28,7 +28,7 @@ static void on_part(struct ask *a, const struct avo_result *result)
     struct each *e = p->each;
 
     e->succeeded += result->status == AVO_OK;
-    if (result_is_failure(result)) {
+    if (result_is_failure(result) && result->status != AVO_WRONG_KIND) {
         e->failure = e->failure == AVO_INDETERMINATE ? e->failure : result->status;
     } else if (e->reply == EACH_VALUE && result->status == AVO_OK) {
         reply_bulk(&p->reply, result_value(result));
@@ -57,17 +57,18 @@ static bool fits_wave(const struct call *c, const struct each *e)
 static void send_wave(struct call *c, struct each *e)
 {
     while (fits_wave(c, e)) {
-        const struct bytes *key = &c->argv[c->keys.first + e->next++ * c->keys.step];
+        const struct bytes *value = &c->argv[key_place(c->keys, e->next) + 1];
+        const struct bytes key = call_stored_key(c, e->next++);
         struct part *p = &e->parts[e->wave_n++];
 
         p->each = e;
         p->reply = (struct reply){.buffer.memory = &c->session->memory, .resp3 = c->reply.resp3};
         p->ask.done = on_part;
         p->ask.request =
-            (struct avo_request){.op = e->op, .when = e->when, .key = key->p, .key_len = key->n};
+            (struct avo_request){.op = e->op, .when = e->when, .key = key.p, .key_len = key.n};
         if (e->op == AVO_PUT) {
-            p->ask.request.value = key[1].p;
-            p->ask.request.value_len = key[1].n;
+            p->ask.request.value = value->p;
+            p->ask.request.value_len = value->n;
         } else if (e->op == AVO_GET && e->reply != EACH_VALUE) {
             p->ask.request.flags = AVO_NO_VALUE;
         }

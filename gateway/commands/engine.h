@@ -9,7 +9,7 @@
  *
  * Whoever drives it sets the time, then calls session_receive, ask_finish, scan_finish or
  * login_finish, then session_advance for every session that engine_next_woken returns, and then
- * engine_start_batches.
+ * engine_start_batches. It calls that also when `due_ms` has come.
  */
 
 #include "client/avocado.h"
@@ -19,6 +19,7 @@
 #include "common/plant.h"
 #include "common/siphash.h"
 #include "gateway/commands/locks.h"
+#include "gateway/commands/table.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/access/access.h"
 #include "trusted/config/gateway_habits.h"
@@ -73,11 +74,21 @@ struct ask {
     struct avo_request request;
 };
 
-/* One page of a SCAN. */
+struct scan_entry {
+    struct bytes key, value; /* the stored key; the value if the options ask for it */
+    uint64_t ttl_ms;         /* likewise */
+    enum avo_kind kind;
+};
+
+/* One scan of the store. It waits in its user's queue. */
 struct scan {
     TAILQ_ENTRY(scan) link;
+    struct user *user;
     uint64_t since_ms;
     struct avo_scan_options options;
+    void (*found)(struct scan *s, const struct scan_entry *entry);
+    bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
+    void (*done)(struct scan *s, enum avo_status status);
     struct avo_scan *handle; /* for the driver */
 };
 
@@ -106,6 +117,13 @@ struct user {
     size_t references;     /* by sessions and batches */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;
+    LIST_ENTRY(user) link;
+    /* Each is the state of one room, or NULL. */
+    struct user_watches *watches;
+    struct user_objects *objects;
+    struct user_scripts *scripts;
+    struct user_pubsub *pubsub;
+    struct census *census;
 };
 
 struct engine_counters {
@@ -113,6 +131,7 @@ struct engine_counters {
     uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
     uint64_t batches, batched_commands, batches_split;
+    uint64_t keyspace_hits, keyspace_misses, clients_blocked;
     uint64_t cursors_searched, scans_restarted, passwords_hashed;
     struct latency reads, writes, execs;
 };
@@ -130,7 +149,10 @@ struct engine {
     int64_t unix_us;
     bool default_has_password;
 
+    uint64_t due_ms; /* UINT64_MAX: nothing waits for a time */
     struct engine_counters counters;
+    struct command_table table;
+    LIST_HEAD(, user) users;
     struct logins logins;
     struct memory memory; /* of what belongs to no session */
     uint64_t began_ms, users_made, scripts_loaded;
@@ -143,7 +165,15 @@ struct engine {
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
     uint64_t batches_made;
     bool are_batches_due; /* engine_start_batches has something to do */
+    struct evaluator *evaluator;
     struct locks locks;
+    /* Each is the state of one room, or NULL. */
+    struct engine_objects *objects;
+    struct engine_blocking *blocking;
+    struct engine_lua *lua;
+    struct engine_pubsub *pubsub;
+    struct engine_cluster *cluster;
+    struct engine_stats *stats;
     struct date *dates;
     LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
     struct cursors *cursors;
@@ -157,18 +187,25 @@ void engine_init(struct engine *e);
 void engine_fini(struct engine *e); /* after all sessions */
 /* Makes the queues of a user whose description is filled in. */
 void engine_add_user(struct engine *e, struct user *u);
+/* When it has no references any more. */
+void engine_remove_user(struct engine *e, struct user *u);
+/* The families' ticks run at that time or sooner. Each tick has to ask again. */
+void engine_wake_at(struct engine *e, uint64_t ms);
 /* What connections and their commands have left of memory_max. */
 size_t engine_free_memory(const struct engine *e);
 /* The next session to which something has happened, or NULL. */
 struct session *engine_next_woken(struct engine *e);
-/* Starts the batches whose keys are free. Until then the steps of other sessions can join them. */
+/* Starts the batches whose keys are free, and evaluates those that have read them. Until then the
+ * steps of other sessions can join them. */
 void engine_start_batches(struct engine *e);
 
 /* For an ask that was taken from its queue. The result is not needed afterwards. */
 void ask_finish(struct ask *a, const struct avo_result *result);
+/* For a scan that has its options and callbacks. */
+void scan_start(struct scan *s, const struct engine *e, struct user *u);
 /* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan,
  * or queues it anew. */
-void scan_found(struct scan *s, struct bytes key);
+void scan_found(struct scan *s, const struct scan_entry *entry);
 /* The scan waits, and has found every key below `position`. Returns true if the page is to end
  * there, with scan_finish(AVO_NOT_FOUND). */
 bool scan_may_end(struct scan *s, struct bytes position);

@@ -131,3 +131,22 @@ void cmd_script_flush(struct call *c)
     c->session->engine->scripts_loaded = 0;
     reply_ok(&c->reply);
 }
+
+enum {
+    RW = COMMAND_READ | COMMAND_WRITE,
+    TTL = COMMAND_READS_TTL,
+};
+
+static const struct command rows[] = {
+    {"eval", -3, KEYS_COUNTED, RW | TTL | COMMAND_NO_SCRIPT, cmd_eval,
+     "script numkeys key... [argument...]", "Runs a known script."},
+    {"evalsha", -3, KEYS_COUNTED, RW | TTL | COMMAND_NO_SCRIPT, cmd_evalsha,
+     "sha1 numkeys key... [argument...]", "Runs a loaded script."},
+    {"script", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about scripts."},
+    {"script|exists", -3, KEYS_NONE, 0, cmd_script_exists, "sha1...", "Says which are loaded."},
+    {"script|flush", -2, KEYS_NONE, 0, cmd_script_flush, "[SYNC|ASYNC]", "Unloads all scripts."},
+    {"script|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"script|load", 3, KEYS_NONE, 0, cmd_script_load, "script", "Loads a known script."},
+};
+
+const struct family scripts_family = {.group = "scripting", FAMILY_COMMANDS(rows)};

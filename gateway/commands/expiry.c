@@ -146,3 +146,32 @@ void cmd_ttl(struct call *c)
     }
     reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
 }
+
+enum {
+    R = COMMAND_READ,
+    RW = COMMAND_READ | COMMAND_WRITE,
+    TTL = COMMAND_READS_TTL,
+    ONE = COMMAND_DIRECT,
+};
+
+static const struct command rows[] = {
+    {"expire", -3, KEYS_FIRST, RW | COMMAND_SECONDS | ONE, cmd_expire, "key seconds [NX|XX|GT|LT]",
+     "Sets the time to live."},
+    {"expireat", -3, KEYS_FIRST, RW | COMMAND_SECONDS | COMMAND_UNIX_TIME | ONE, cmd_expire,
+     "key unix-seconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
+    {"expiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_SECONDS | COMMAND_UNIX_TIME | TTL,
+     cmd_ttl, "key", "Returns when a key expires, in Unix seconds."},
+    {"persist", 2, KEYS_FIRST, RW | TTL, cmd_persist, "key", "Removes the time to live."},
+    {"pexpire", -3, KEYS_FIRST, RW | ONE, cmd_expire, "key milliseconds [NX|XX|GT|LT]",
+     "Sets the time to live."},
+    {"pexpireat", -3, KEYS_FIRST, RW | COMMAND_UNIX_TIME | ONE, cmd_expire,
+     "key unix-milliseconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
+    {"pexpiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_UNIX_TIME | TTL, cmd_ttl, "key",
+     "Returns when a key expires, in Unix milliseconds."},
+    {"pttl", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | TTL, cmd_ttl, "key",
+     "Returns the milliseconds that a key has left."},
+    {"ttl", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_SECONDS | TTL, cmd_ttl, "key",
+     "Returns the seconds that a key has left."},
+};
+
+const struct family expiry_family = {.group = "generic", FAMILY_COMMANDS(rows)};

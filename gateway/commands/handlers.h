@@ -15,6 +15,10 @@ bool set_may_read(const struct call *c);
 /* keys.c */
 command_handler cmd_copy, cmd_del, cmd_delex, cmd_delifeq, cmd_exists, cmd_rename, cmd_renamenx,
     cmd_tag, cmd_type;
+/* Copies value and time to live. */
+void copy_cell(struct call *c, struct cell *to, struct cell *from);
+/* As TYPE says it. */
+const char *kind_name(enum avo_kind kind);
 
 /* expiry.c */
 command_handler cmd_expire, cmd_persist, cmd_ttl;
@@ -35,7 +39,7 @@ void transaction_queue(struct call *c);
 /* Whether the session's EXEC would be one (call_is_barrier). */
 bool transaction_is_barrier(const struct session *s);
 /* For an EXEC that is a step: as call_evaluate; after the commit; when it is freed. */
-size_t transaction_evaluate(struct call *exec);
+size_t transaction_evaluate(struct call *exec, struct batch *b);
 void transaction_answer(struct call *exec);
 void transaction_free(struct call *exec);
 void transaction_discard(struct session *s);

@@ -144,8 +144,8 @@ void cmd_reset(struct call *c)
 {
     struct session *s = c->session;
 
-    transaction_discard(s);
-    pubsub_leave_all(s);
+    session_reset(s);
+    s->database = 0;
     buffer_clear(&s->name);
     session_set_user(s, s->peer_user);
     s->resp3 = false;
@@ -180,15 +180,9 @@ void cmd_echo(struct call *c)
 
 void cmd_select(struct call *c)
 {
-    int64_t database;
-
-    if (!call_integer(c, c->argv[1], &database)) {
-        return;
-    }
-    if (database == 0) {
+    if (call_database(c, c->argv[1],
+                      c->parent != NULL ? &c->parent->nested_database : &c->session->database)) {
         reply_ok(&c->reply);
-    } else {
-        reply_error(&c->reply, "ERR DB index is out of range");
     }
 }
 
@@ -196,3 +190,30 @@ void cmd_no_cluster(struct call *c)
 {
     reply_error(&c->reply, "ERR This instance has cluster support disabled");
 }
+
+enum {
+    LOGIN = COMMAND_NO_AUTH | COMMAND_NO_MULTI,
+    ANY_TIME = COMMAND_NO_AUTH | COMMAND_SUBSCRIBED | COMMAND_CONTROL,
+};
+
+static const struct command rows[] = {
+    {"asking", 1, KEYS_NONE, 0, cmd_no_cluster, "", "Fails as on a Redis without cluster support."},
+    {"auth", -2, KEYS_NONE, LOGIN, cmd_auth, "[user] password", "Logs in."},
+    {"cluster", -2, KEYS_NONE, 0, cmd_no_cluster, "subcommand",
+     "Fails as on a Redis without cluster support."},
+    {"echo", 2, KEYS_NONE, COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_echo, "text",
+     "Returns the text."},
+    {"hello", -1, KEYS_NONE, LOGIN, cmd_hello, "[2|3 [AUTH user password] [SETNAME name]]",
+     "Chooses the protocol, and logs in."},
+    {"ping", -1, KEYS_NONE, COMMAND_SUBSCRIBED | COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_ping,
+     "[text]", "Answers without asking the replicas."},
+    {"quit", -1, KEYS_NONE, ANY_TIME, cmd_quit, "", "Ends the connection."},
+    {"readonly", 1, KEYS_NONE, 0, cmd_no_cluster, "",
+     "Fails as on a Redis without cluster support."},
+    {"readwrite", 1, KEYS_NONE, 0, cmd_no_cluster, "",
+     "Fails as on a Redis without cluster support."},
+    {"reset", 1, KEYS_NONE, ANY_TIME, cmd_reset, "", "Makes the connection as it was when new."},
+    {"select", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_select, "0..15", "Chooses the database."},
+};
+
+const struct family handshake_family = {.group = "connection", FAMILY_COMMANDS(rows)};

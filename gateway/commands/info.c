@@ -116,7 +116,7 @@ static const struct setting {
     const char *name, *value;
 } settings[] = {
     {"appendonly", "no"},
-    {"databases", "1"},
+    {"databases", "16"},
     {"notify-keyspace-events", ""},
     {"replica-read-only", "yes"},
     {"save", ""},
@@ -186,3 +186,16 @@ void cmd_wait(struct call *c)
         reply_integer(&c->reply, c->session->user->replicas / 2);
     }
 }
+
+static const struct command rows[] = {
+    {"config", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about settings."},
+    {"config|get", -3, KEYS_NONE, 0, cmd_config_get, "pattern...",
+     "Returns the settings that clients ask for."},
+    {"config|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_info, "[section...]", "Describes this gateway."},
+    {"time", 1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_time, "", "Returns the gateway's time."},
+    {"wait", 3, KEYS_NONE, 0, cmd_wait, "replicas milliseconds",
+     "Returns at once how many further replicas hold every acknowledged write."},
+};
+
+const struct family info_family = {.group = "server", FAMILY_COMMANDS(rows)};

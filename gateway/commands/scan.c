@@ -25,7 +25,7 @@ struct page {
     struct scan scan; /* first, so that the scan leads back to the page */
     struct call *call;
     struct bytes pattern, wanted; /* every match begins with `wanted` */
-    bool wants_strings;
+    struct bytes type;            /* p is NULL: any */
     uint64_t cursor, count, found, began_ms;
     enum phase phase;
     size_t places_tried;
@@ -36,6 +36,7 @@ struct page {
     struct position prefix, start, next;
     struct position last; /* the last key, or where it began */
     uint8_t wanted_room[WORD_PATTERN_MAX];
+    uint8_t stored_prefix[KEY_SPACE_HEAD_LEN + KEY_MAX], stored_start[KEY_SPACE_HEAD_LEN + KEY_MAX];
 };
 
 static bool read_cursor(struct page *p)
@@ -61,7 +62,7 @@ static bool read_options(struct page *p)
         if (word_is(c->argv[i], "match")) {
             p->pattern = c->argv[i + 1];
         } else if (word_is(c->argv[i], "type")) {
-            p->wants_strings = word_is(c->argv[i + 1], "string");
+            p->type = c->argv[i + 1];
         } else if (!word_is(c->argv[i], "count")) {
             good = false;
         } else if (!call_integer(c, c->argv[i + 1], &count)) {
@@ -138,6 +139,29 @@ static bool next_prefix(const struct page *p, struct bytes from, bool beyond, st
 
 /* ---- scans of the store ---- */
 
+static void on_found(struct scan *s, const struct scan_entry *entry);
+static bool may_end(struct scan *s, struct bytes stored);
+static void on_done(struct scan *s, enum avo_status status);
+
+static void start_scan(struct page *p, uint64_t limit)
+{
+    const struct call *c = p->call;
+    const struct bytes start =
+        key_space_join(c->database, position_bytes(&p->start), p->stored_start);
+    const struct bytes prefix =
+        key_space_join(c->database, position_bytes(&p->prefix), p->stored_prefix);
+
+    p->scan = (struct scan){.found = on_found,
+                            .may_end = may_end,
+                            .done = on_done,
+                            .options = {.start = start.p,
+                                        .start_len = start.n,
+                                        .prefix = prefix.p,
+                                        .prefix_len = prefix.n,
+                                        .limit = limit}};
+    scan_start(&p->scan, c->session->engine, c->session->user);
+}
+
 /* Scans from `start` to the end of a prefix. It asks for one key more than it takes, which shows
  * where to go on. False: nothing is left to scan. */
 static bool scan_store(struct page *p)
@@ -146,7 +170,6 @@ static bool scan_store(struct page *p)
     const uint64_t keys_n = p->phase == LISTING         ? p->count
                             : p->phase == SEARCHING_ALL ? SEARCH_KEYS
                                                         : p->count * NEARBY_PAGES;
-    struct session *s = p->call->session;
     struct bytes prefix = {0};
 
     if (!next_prefix(p, start, false, &prefix)) {
@@ -162,18 +185,13 @@ static bool scan_store(struct page *p)
         p->phase = RESOLVED;
         return false;
     }
-    p->scan = (struct scan){.since_ms = s->engine->now_ms,
-                            .options = {.start = start.p,
-                                        .start_len = start.n,
-                                        .prefix = p->prefix.p,
-                                        .prefix_len = prefix.n,
-                                        .limit = keys_n + 1}};
-    TAILQ_INSERT_TAIL(&s->user->scans, &p->scan, link);
+    start_scan(p, keys_n + 1);
     return true;
 }
 
-void scan_found(struct scan *s, struct bytes key)
+static void on_found(struct scan *s, const struct scan_entry *entry)
 {
+    const struct bytes key = key_space_strip(entry->key);
     struct page *p = (struct page *)s;
 
     if (p->phase == RESOLVED) {
@@ -187,8 +205,9 @@ void scan_found(struct scan *s, struct bytes key)
     } else {
         position_set(&p->last, key);
         if (p->phase == LISTING && word_matches(p->pattern, key) &&
+            (p->type.p == NULL || word_is(p->type, kind_name(entry->kind))) &&
             session_may(p->call->session, ACCESS_SCAN, key)) {
-            transaction_saw_key(p->call->session, key);
+            transaction_saw_key(p->call->session, entry->key);
             reply_bulk(&p->keys, key);
             p->found++;
         }
@@ -196,8 +215,9 @@ void scan_found(struct scan *s, struct bytes key)
 }
 
 /* Expired and deleted keys take time and fill no page. SCAN may answer with fewer keys. */
-bool scan_may_end(struct scan *s, struct bytes position)
+static bool may_end(struct scan *s, struct bytes stored)
 {
+    const struct bytes position = key_space_strip(stored);
     struct page *p = (struct page *)s;
     const struct bytes last = position_bytes(&p->last);
 
@@ -205,7 +225,8 @@ bool scan_may_end(struct scan *s, struct bytes position)
         return true;
     }
     if (p->call->session->engine->now_ms < s->since_ms + PAGE_MS || p->has_more ||
-        position.n > KEY_MAX || bytes_compare(position, last) <= 0) {
+        key_space_of(stored) != p->call->database || position.n > KEY_MAX ||
+        bytes_compare(position, last) <= 0) {
         return false;
     }
     position_set(&p->next, p->seen > 0 ? position_between(last, position) : position);
@@ -269,10 +290,6 @@ static bool begin(struct page *p)
                     s->user->name);
         return false;
     }
-    if (!p->wants_strings) {
-        reply_page(p, 0);
-        return false;
-    }
     if (p->cursor != 0) {
         state = cursors_use(s->engine, s->user, p->cursor, &p->start);
     }
@@ -296,7 +313,6 @@ void cmd_scan(struct call *c)
     memset(p, 0, sizeof(*p));
     p->call = c;
     p->pattern = word_of("*");
-    p->wants_strings = true;
     p->began_ms = c->session->engine->now_ms;
     p->keys.buffer.memory = m;
     if (read_cursor(p) && read_options(p) && begin(p)) {
@@ -339,12 +355,11 @@ static bool conclude(struct page *p)
     return go_on(p);
 }
 
-void scan_finish(struct scan *s, enum avo_status status)
+static void on_done(struct scan *s, enum avo_status status)
 {
     struct page *p = (struct page *)s;
     struct call *c = p->call;
 
-    TAILQ_REMOVE(&c->session->user->scans, s, link);
     if (status != AVO_NOT_FOUND) {
         call_fail(c, status);
     } else if (conclude(p)) {

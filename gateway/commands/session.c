@@ -40,14 +40,23 @@ void session_init(struct session *s, struct engine *e)
     e->counters.connections++;
 }
 
+void session_reset(struct session *s)
+{
+    transaction_discard(s);
+    for (const struct family *const *f = families; *f != NULL; f++) {
+        if ((*f)->reset_session != NULL) {
+            (*f)->reset_session(s);
+        }
+    }
+}
+
 void session_fini(struct session *s)
 {
     struct buffer *buffers[] = {&s->input, &s->sending,      &s->output,         &s->held,
                                 &s->name,  &s->library_name, &s->library_version};
 
     CHECK(s->calls_n == 0);
-    transaction_discard(s);
-    pubsub_leave_all(s);
+    session_reset(s);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
         buffer_clear(buffers[i]);
     }
@@ -343,7 +352,7 @@ void session_splice(struct call *exec, struct multi *m)
         TAILQ_REMOVE(&m->queued, c, step_link);
         STAILQ_INSERT_AFTER(&s->calls, before, c, link);
         c->stage = CALL_AWAITED;
-        c->is_done = m->has_evaluated && c->keys.n > 0;
+        c->is_done = m->has_evaluated && call_is_step(c);
         c->ends_at = exec->ends_at;
         c->is_first_of_write = c->is_last_of_write = false;
         s->calls_n++;

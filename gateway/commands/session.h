@@ -33,6 +33,7 @@ struct multi {
 
 struct transaction {
     bool is_open, is_spoiled;
+    uint8_t database; /* of the next command that is queued */
     struct multi multi;
 };
 
@@ -60,6 +61,7 @@ struct session {
     uint64_t anonymous_since_ms;
     unsigned logins_failed;
     bool resp3;
+    uint8_t database;
     struct buffer name, library_name, library_version;
 
     struct buffer input;
@@ -85,6 +87,7 @@ struct session {
     struct buffer held;
     struct subscriptions subscriptions;
     size_t channels_n, patterns_n;
+    struct tracking *tracking; /* or NULL */
 };
 
 void session_init(struct session *s, struct engine *e);
@@ -120,6 +123,8 @@ bool session_is_over(const struct session *s);
 
 /* ---- for the commands ---- */
 
+/* Ends its transaction, and what the families keep for it. */
+void session_reset(struct session *s);
 void session_set_user(struct session *s, struct user *user);
 bool session_may(const struct session *s, unsigned rights, struct bytes key);
 bool session_may_see_status(const struct session *s);

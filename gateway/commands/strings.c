@@ -310,3 +310,43 @@ void cmd_decrby(struct call *c)
         add(c, -amount);
     }
 }
+
+enum {
+    R = COMMAND_READ,
+    W = COMMAND_WRITE,
+    RW = COMMAND_READ | COMMAND_WRITE,
+    EACH = COMMAND_DIVISIBLE,
+    ONE = COMMAND_DIRECT,
+};
+
+static const struct command rows[] = {
+    {"append", 3, KEYS_FIRST, RW | ONE, cmd_append, "key value", "Appends to a value."},
+    {"decr", 2, KEYS_FIRST, RW | ONE, cmd_decr, "key", "Subtracts one from an integer."},
+    {"decrby", 3, KEYS_FIRST, RW | ONE, cmd_decrby, "key amount", "Subtracts from an integer."},
+    {"get", 2, KEYS_FIRST, R | ONE, cmd_get, "key", "Returns a value."},
+    {"getdel", 2, KEYS_FIRST, RW | ONE, cmd_getdel, "key", "Deletes a key and returns its value."},
+    {"getex", -2, KEYS_FIRST, RW | ONE, cmd_getex, "key [EX|PX|EXAT|PXAT time | PERSIST]",
+     "Returns a value and sets its time to live."},
+    {"getset", 3, KEYS_FIRST, RW | ONE, cmd_getset, "key value",
+     "Writes a value and returns the old one."},
+    {"incr", 2, KEYS_FIRST, RW | ONE, cmd_incr, "key", "Adds one to an integer."},
+    {"incrby", 3, KEYS_FIRST, RW | ONE, cmd_incrby, "key amount", "Adds to an integer."},
+    {"mget", -2, KEYS_ALL, R | EACH | ONE, cmd_mget, "key...",
+     "Returns several values of one instant."},
+    {"mset", -3, KEYS_PAIRS, W | EACH | ONE, cmd_mset, "key value [key value...]",
+     "Writes several values at one instant."},
+    {"msetnx", -3, KEYS_PAIRS, RW | COMMAND_NO_VALUE, cmd_msetnx, "key value [key value...]",
+     "As MSET, unless one of the keys exists."},
+    {"psetex", 4, KEYS_FIRST, W | ONE, cmd_setex, "key milliseconds value",
+     "Writes a value that expires."},
+    {"set", -3, KEYS_FIRST, W | ONE, cmd_set,
+     "key value [NX|XX|IFEQ old] [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]",
+     "Writes a value; a condition, GET or KEEPTTL also reads it."},
+    {"setex", 4, KEYS_FIRST, W | COMMAND_SECONDS | ONE, cmd_setex, "key seconds value",
+     "Writes a value that expires."},
+    {"setnx", 3, KEYS_FIRST, RW | COMMAND_NO_VALUE | ONE, cmd_setnx, "key value",
+     "Writes a value unless the key exists."},
+    {"strlen", 2, KEYS_FIRST, R | ONE, cmd_strlen, "key", "Returns the length of a value."},
+};
+
+const struct family strings_family = {.group = "string", FAMILY_COMMANDS(rows)};

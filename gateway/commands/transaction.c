@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* MULTI, EXEC and WATCH, GW-5. */
+#include "gateway/commands/batch.h"
 #include "gateway/commands/handlers.h"
 
 struct watch {
@@ -67,7 +68,11 @@ void transaction_queue(struct call *c)
     TAILQ_INSERT_TAIL(&m->queued, c, step_link);
     m->queued_n++;
     m->queued_bytes += c->request_bytes;
-    m->has_keyless |= c->keys.n == 0;
+    m->has_keyless |= !call_is_step(c);
+    if (c->command->run == cmd_select) {
+        (void)call_database(c, c->argv[1], &t->database);
+        buffer_clear(&c->reply.buffer); /* It is refused again when it runs. */
+    }
 }
 
 /* A client may have sent its EXEC before it sees the error, so a failed WATCH fails that EXEC. */
@@ -143,8 +148,8 @@ void cmd_watch(struct call *c)
     }
     reply_ok(&c->reply); /* a failure replaces it */
     for (size_t i = 0; i < c->keys.n && !t->multi.has_changed; i++) {
-        if (find_watch(&t->multi, call_key(c, i)) == NULL) {
-            watch_key(c, call_key(c, i));
+        if (find_watch(&t->multi, call_stored_key(c, i)) == NULL) {
+            watch_key(c, call_stored_key(c, i));
         }
     }
 }
@@ -162,6 +167,7 @@ void cmd_multi(struct call *c)
         return;
     }
     c->session->transaction.is_open = true;
+    c->session->transaction.database = c->database;
     reply_ok(&c->reply);
 }
 
@@ -188,7 +194,7 @@ static bool has_changed(const struct engine *e, const struct watch *w, const str
 
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
  * the write, so they run when they are back in the pipeline. */
-size_t transaction_evaluate(struct call *exec)
+size_t transaction_evaluate(struct call *exec, struct batch *b)
 {
     struct multi *m = exec->multi;
     const struct key_use *use = exec->uses;
@@ -204,8 +210,8 @@ size_t transaction_evaluate(struct call *exec)
         }
     }
     TAILQ_FOREACH (c, &m->queued, step_link) {
-        if (c->keys.n > 0 && reply_bytes <= STEP_BYTES_MAX) {
-            reply_bytes += call_evaluate(c);
+        if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && b->failure == AVO_OK) {
+            reply_bytes += call_evaluate(c, b);
         }
     }
     m->has_evaluated = true;
@@ -270,7 +276,9 @@ static void submit(struct call *exec, size_t uses_n)
         exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VERSION};
     }
     TAILQ_FOREACH (c, &m->queued, step_link) {
-        step_add_keys(exec, c);
+        if (call_is_step(c)) {
+            step_add_keys(exec, c);
+        }
     }
     step_submit(exec);
 }
@@ -280,16 +288,17 @@ static void execute(struct call *exec)
     struct multi *m = &exec->session->transaction.multi;
     struct bytes first = {0};
     size_t uses_n = m->watches_n;
-    bool has_several = false;
+    bool has_several = false, opens = false;
     const struct call *c;
 
     TAILQ_FOREACH (c, &m->queued, step_link) {
-        for (size_t i = 0; i < c->keys.n; i++, uses_n++) {
-            first = first.n == 0 ? call_key(c, i) : first;
-            has_several = has_several || !bytes_equal(first, call_key(c, i));
+        opens = opens || (c->command->flags & COMMAND_OPENS) != 0;
+        for (size_t i = 0; call_is_step(c) && i < c->keys.n; i++, uses_n++) {
+            first = first.n == 0 ? call_stored_key(c, i) : first;
+            has_several = has_several || !bytes_equal(first, call_stored_key(c, i));
         }
     }
-    if (uses_n > 0 &&
+    if ((uses_n > 0 || opens) &&
         !(exec->session->user->habits.one_by_one && m->watches_n == 0 && has_several)) {
         submit(exec, uses_n);
         return;
@@ -317,3 +326,21 @@ void cmd_exec(struct call *c)
     }
     transaction_discard(c->session);
 }
+
+enum {
+    R = COMMAND_READ,
+    RW = COMMAND_READ | COMMAND_WRITE,
+};
+
+static const struct command rows[] = {
+    {"discard", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_discard, "",
+     "Drops the transaction."},
+    {"exec", 1, KEYS_NONE, RW | COMMAND_CONTROL, cmd_exec, "", "Runs the transaction."},
+    {"multi", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_multi, "",
+     "Begins a transaction."},
+    {"unwatch", 1, KEYS_NONE, 0, cmd_unwatch, "", "Forgets the watched keys."},
+    {"watch", -2, KEYS_ALL, R | COMMAND_CONTROL | COMMAND_ALONE, cmd_watch, "key...",
+     "Makes the next EXEC fail if one of the keys changes."},
+};
+
+const struct family transactions_family = {.group = "transactions", FAMILY_COMMANDS(rows)};

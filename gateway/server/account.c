@@ -24,6 +24,9 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 void account_free(struct account *a)
 {
     TAILQ_REMOVE(&a->gateway->accounts, a, link);
+    if (a->user.id != 0) {
+        engine_remove_user(&a->gateway->engine, &a->user);
+    }
     if (a->readable != NULL) {
         event_free(a->readable);
     }

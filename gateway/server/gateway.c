@@ -25,7 +25,7 @@ enum {
     COMPLAINT_PAUSE_MS = 60000,
 };
 
-enum { EVENT_TICK, EVENT_SOON, EVENT_TERM, EVENT_INT, EVENTS_N };
+enum { EVENT_TICK, EVENT_SOON, EVENT_DUE, EVENT_TERM, EVENT_INT, EVENTS_N };
 
 static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
@@ -118,6 +118,25 @@ static void on_soon(evutil_socket_t fd, short what, void *g)
     connections_release_held(g);
 }
 
+static void on_due(evutil_socket_t fd, short what, void *g)
+{
+    (void)fd;
+    (void)what;
+    gateway_awake(g);
+}
+
+/* `armed_ms` is the time for which the timer was last set. */
+static void arm_due(const struct engine *e, struct event *due, uint64_t *armed_ms)
+{
+    const uint64_t ms = e->due_ms > e->now_ms ? e->due_ms - e->now_ms : 0;
+    const struct timeval after = {(time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000)};
+
+    if (e->due_ms != UINT64_MAX && (e->due_ms < *armed_ms || !evtimer_pending(due, NULL))) {
+        *armed_ms = e->due_ms;
+        (void)evtimer_add(due, &after);
+    }
+}
+
 static void on_signal(evutil_socket_t number, short what, void *arg)
 {
     struct gateway *g = arg;
@@ -186,8 +205,9 @@ static void await_news(struct gateway *g, struct courtesy *courtesy)
 
 /* One turn reads every ready socket, gives all commands to the store together, takes the results,
  * and writes the replies. */
-static void serve(struct gateway *g, struct event *soon)
+static void serve(struct gateway *g, struct event *soon, struct event *due)
 {
+    uint64_t armed_ms = 0;
     struct courtesy courtesy = {.gap_ns = COURTESY_GAP_MAX_NS};
 
     while (!g->is_ending || g->engine.counters.connections > 0 || g->engine.locks.n > 0) {
@@ -196,6 +216,7 @@ static void serve(struct gateway *g, struct event *soon)
         if ((backlog == BACKLOG_SOON || !LIST_EMPTY(&g->holding)) && !evtimer_pending(soon, NULL)) {
             (void)evtimer_add(soon, &(struct timeval){.tv_usec = SOON_US});
         }
+        arm_due(&g->engine, due, &armed_ms);
         g->has_news = false;
         if (backlog == BACKLOG_NOW || !TAILQ_EMPTY(&g->engine.woken)) {
             (void)event_base_loop(g->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
@@ -222,6 +243,7 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
     struct event *events[EVENTS_N] = {
         [EVENT_TICK] = event_new(g->base, -1, EV_PERSIST, on_tick, g),
         [EVENT_SOON] = evtimer_new(g->base, on_soon, g),
+        [EVENT_DUE] = evtimer_new(g->base, on_due, g),
         [EVENT_TERM] = evsignal_new(g->base, SIGTERM, on_signal, g),
         [EVENT_INT] = evsignal_new(g->base, SIGINT, on_signal, g),
     };
@@ -230,8 +252,8 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
                 (g->io = io_start(g->base, g->options.threads - 1, connection_report)) != NULL;
 
     for (size_t i = 0; good && i < EVENTS_N; i++) {
-        good = events[i] != NULL &&
-               (i == EVENT_SOON || event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0);
+        good = events[i] != NULL && (i == EVENT_SOON || i == EVENT_DUE ||
+                                     event_add(events[i], i == EVENT_TICK ? &tick : NULL) == 0);
     }
     if (!good) {
         explain(why, "out of memory, descriptors or threads");
@@ -241,7 +263,7 @@ RESULT gateway_run(struct gateway *g, struct explain *why)
         struct metrics_port *metrics = metrics_port_open(g->base, METRICS_GATEWAY, on_metrics, g);
 
         notify_ready();
-        serve(g, events[EVENT_SOON]);
+        serve(g, events[EVENT_SOON], events[EVENT_DUE]);
         metrics_port_close(metrics);
     }
     for (size_t i = 0; i < EVENTS_N; i++) {

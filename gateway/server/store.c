@@ -136,7 +136,9 @@ static enum avo_status step_scan(struct account *a, struct scan *s)
         status = is_connected(a) ? avo_scan_open(a->client, &s->options, &s->handle) : AVO_BUSY;
     }
     while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
-        scan_found(s, (struct bytes){entry.key, entry.key_len});
+        scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
+                                           .value = {entry.value, entry.value_len},
+                                           .ttl_ms = avo_scan_ttl_ms(s->handle)});
     }
     if (status == AVO_BUSY && s->handle != NULL &&
         scan_may_end(s, client_scan_position(s->handle))) {
@@ -182,6 +184,7 @@ void accounts_serve(struct gateway *g)
             step_scans(a);
         }
     }
+    engine_start_batches(&g->engine); /* Those that have their keys now are evaluated. */
 }
 
 /* One scan may receive the page of another, which no event then announces. */

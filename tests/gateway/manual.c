@@ -28,23 +28,21 @@ static void put_command(FILE *f, const struct command *row)
 
 static void put_tables(FILE *f)
 {
+    static struct command_table table;
+
     for (size_t i = 0; i < scripts_n; i++) {
         (void)fprintf(f, ".br\n%s\n", scripts[i].origin);
     }
     (void)fputs(".SH COMMANDS\n", f);
-    for (size_t i = 0; i < commands_n; i++) {
-        put_command(f, &commands[i]);
-        for (size_t k = 0; k < subcommands_n; k++) {
-            if (command_name_within(&subcommands[k], &commands[i]) != NULL) {
-                put_command(f, &subcommands[k]);
-            }
-        }
+    command_table_init(&table);
+    for (size_t i = 0; i < table.n; i++) {
+        put_command(f, table.rows[i].command);
     }
 }
 
 int main(int argc, char **argv)
 {
-    static char page[64 << 10], wanted[sizeof(page)];
+    static char page[256 << 10], wanted[sizeof(page)];
     FILE *f = argc < 2 ? NULL : fopen(argv[1], "re");
     const char *at;
 

@@ -1,8 +1,13 @@
-test('gateway-engine', executable('test_gateway_engine', 'test_engine.c', '../../fuzz/gateway_rig.c',
-    include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
+gateway_rig_dep = declare_dependency(link_with: static_library('gateway_rig', '../../fuzz/gateway_rig.c',
+    dependencies: gateway_dep), include_directories: root, dependencies: [gateway_dep, check_dep, cmocka])
+test('gateway-engine', executable('test_gateway_engine', 'test_engine.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-manual', executable('gateway_manual', 'manual.c', include_directories: root,
     dependencies: [gateway_dep, check_dep]), args: files('../../docs/reference/man/avocado-gateway.8'), suite: 'unit')
-test('gateway-batches', executable('test_gateway_batches', 'test_batches.c', '../../fuzz/gateway_rig.c',
-    include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
-test('gateway-clients', executable('test_gateway_clients', 'test_clients.c', '../../fuzz/gateway_rig.c',
-    include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
+test('gateway-batches', executable('test_gateway_batches', 'test_batches.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-clients', executable('test_gateway_clients', 'test_clients.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
+foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
+    subdir(room)
+endforeach

@@ -210,7 +210,7 @@ static void stall_behind(const char *key, const char *position)
 {
     struct scan *s = TAILQ_FIRST(&rig->user.scans);
 
-    scan_found(s, word_of(key));
+    scan_found(s, &(struct scan_entry){.key = word_of(key)});
     rig->engine.now_ms += 1000;
     assert_true(scan_may_end(s, word_of(position)));
     scan_finish(s, AVO_NOT_FOUND);

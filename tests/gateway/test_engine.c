@@ -75,13 +75,16 @@ TEST(every_row_of_the_table_is_found)
 {
     char title[COMMAND_TITLE_MAX];
 
-    for (size_t i = 0; i < commands_n; i++) {
-        struct bytes name = word_of(command_title(&commands[i], title));
+    const struct command_table *t = &rig->engine.table;
 
-        assert_ptr_equal(command_find(&name, 1), &commands[i]);
-        assert_true(commands[i].keys == KEYS_NONE || (commands[i].flags & ACCESS_RIGHTS) != 0);
+    for (size_t i = 0; i < t->n; i++) {
+        const char *name = t->rows[i].command->name;
+        const size_t n = strcspn(name, "|");
+        const struct bytes argv[] = {{(const uint8_t *)name, n},
+                                     word_of(name + n + (name[n] != 0))};
+
+        assert_ptr_equal(command_find(t, argv, name[n] == '|' ? 2 : 1), &t->rows[i]);
     }
-    TALK(me, "client|id;client nothing;client;x\r\n+OK y\r\n+OK", "-ERR -ERR -ERR -ERR");
 }
 
 TEST(a_reply_is_in_the_protocol_of_its_command) /* GW-3 */

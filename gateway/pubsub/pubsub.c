@@ -200,3 +200,25 @@ void cmd_publish(struct call *c)
     }
     reply_integer(&c->reply, reached);
 }
+
+enum {
+    R = COMMAND_READ,
+    W = COMMAND_WRITE,
+    LISTENS = COMMAND_PUBSUB | COMMAND_SUBSCRIBED | COMMAND_NO_MULTI,
+};
+
+static const struct command rows[] = {
+    {"psubscribe", -2, KEYS_NONE, LISTENS | COMMAND_PATTERNS, cmd_subscribe, "pattern...",
+     "Listens to the matching channels of this gateway."},
+    {"publish", 3, KEYS_NONE, W | COMMAND_PUBSUB, cmd_publish, "channel message",
+     "Sends a message to the listeners at this gateway."},
+    {"punsubscribe", -1, KEYS_NONE, LISTENS | COMMAND_PATTERNS, cmd_unsubscribe, "[pattern...]",
+     "Stops listening to patterns."},
+    {"subscribe", -2, KEYS_NONE, R | LISTENS, cmd_subscribe, "channel...",
+     "Listens to channels of this gateway."},
+    {"unsubscribe", -1, KEYS_NONE, LISTENS, cmd_unsubscribe, "[channel...]",
+     "Stops listening to channels."},
+};
+
+const struct family pubsub_family = {
+    .group = "pubsub", FAMILY_COMMANDS(rows), .reset_session = pubsub_leave_all};

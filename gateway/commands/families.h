@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_FAMILIES_H
+#define GATEWAY_COMMANDS_FAMILIES_H
+
+/* Each family NAME is defined as NAME_family, beside its handlers. */
+#define FAMILIES(X) \
+    X(client) \
+    X(describe) \
+    X(expiry) \
+    X(handshake) \
+    X(info) \
+    X(keys) \
+    X(pubsub) \
+    X(scripts) \
+    X(strings) \
+    X(transactions)
+
+#endif
