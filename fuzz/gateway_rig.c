@@ -86,7 +86,8 @@ static void serve_scan(struct rig *r, struct scan *s)
     uint64_t left = s->options.limit == 0 ? UINT64_MAX : s->options.limit;
 
     CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN, key_space_strip(prefix)) == 0);
-    for (size_t i = 0; i < r->keys_n && left > 0; i++) {
+    for (size_t k = 0; k < r->keys_n && left > 0; k++) {
+        const size_t i = (s->options.flags & AVO_SCAN_REVERSE) != 0 ? r->keys_n - 1 - k : k;
         struct bytes key = buffer_bytes(&r->keys[i].name);
         const struct cell *cell = &r->keys[i].cell;
 

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/commands/cursor.h"
 #include "gateway/commands/dates.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
@@ -30,7 +29,6 @@ void engine_fini(struct engine *e)
         }
     }
     evaluator_fini(e);
-    cursors_fini(e);
     locks_fini(&e->locks);
     dates_fini(e);
 }

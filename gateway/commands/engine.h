@@ -155,7 +155,7 @@ struct engine {
     LIST_HEAD(, user) users;
     struct logins logins;
     struct memory memory; /* of what belongs to no session */
-    uint64_t began_ms, users_made, scripts_loaded;
+    uint64_t began_ms, users_made, keys_drawn, scripts_loaded;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;

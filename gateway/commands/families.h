@@ -5,6 +5,7 @@
 /* Each family NAME is defined as NAME_family, beside its handlers. */
 #define FAMILIES(X) \
     X(client) \
+    X(databases) \
     X(describe) \
     X(expiry) \
     X(handshake) \

@@ -30,9 +30,6 @@ int64_t expiry_date(const struct call *c, const struct cell *cell);
 /* A date that has passed deletes the key. */
 void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms);
 
-/* scan.c */
-command_handler cmd_scan;
-
 /* transaction.c */
 command_handler cmd_discard, cmd_exec, cmd_multi, cmd_unwatch, cmd_watch;
 void transaction_queue(struct call *c);

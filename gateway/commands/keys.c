@@ -209,8 +209,6 @@ static const struct command rows[] = {
      "Moves a value with its time to live."},
     {"renamenx", 3, KEYS_TWO, RW | TTL, cmd_renamenx, "key newkey",
      "As RENAME, unless the new key exists."},
-    {"scan", -2, KEYS_NONE, COMMAND_SCAN | COMMAND_IN_SCRIPT, cmd_scan,
-     "cursor [MATCH pattern] [COUNT n] [TYPE type]", "Lists keys in bytewise order."},
     {"touch", -2, KEYS_ALL, R | COMMAND_NO_VALUE | EACH | ONE, cmd_exists, "key...", "As EXISTS."},
     {"type", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | ONE, cmd_type, "key",
      "Returns the type of a key."},

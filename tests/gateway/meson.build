@@ -8,6 +8,8 @@ test('gateway-batches', executable('test_gateway_batches', 'test_batches.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-clients', executable('test_gateway_clients', 'test_clients.c',
     dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-databases', executable('test_gateway_databases', 'test_databases.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
 foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
     subdir(room)
 endforeach

@@ -73,8 +73,6 @@ TEST(an_oversized_argument_is_skipped_without_memory)
 
 TEST(every_row_of_the_table_is_found)
 {
-    char title[COMMAND_TITLE_MAX];
-
     const struct command_table *t = &rig->engine.table;
 
     for (size_t i = 0; i < t->n; i++) {
@@ -84,7 +82,10 @@ TEST(every_row_of_the_table_is_found)
                                      word_of(name + n + (name[n] != 0))};
 
         assert_ptr_equal(command_find(t, argv, name[n] == '|' ? 2 : 1), &t->rows[i]);
+        assert_true(t->rows[i].command->keys == KEYS_NONE ||
+                    (t->rows[i].command->flags & ACCESS_RIGHTS) != 0);
     }
+    TALK(me, "client|id;client nothing;client;x\r\n+OK y\r\n+OK", "-ERR -ERR -ERR -ERR");
 }
 
 TEST(a_reply_is_in_the_protocol_of_its_command) /* GW-3 */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_COMMANDS_CURSOR_H
-#define GATEWAY_COMMANDS_CURSOR_H
+#ifndef GATEWAY_KEYSPACE_CURSOR_H
+#define GATEWAY_KEYSPACE_CURSOR_H
 
 /*
  * GW-10. A position is a key at which a scan goes on. Its cursor holds its last byte, and a hash of

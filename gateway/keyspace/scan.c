@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* SCAN. A page begins at the position of its cursor, which may have to be searched (GW-10). */
-#include "gateway/commands/cursor.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/keyspace/cursor.h"
+#include "gateway/keyspace/keyspace.h"
 
 enum {
     COUNT_DEFAULT = 100,
@@ -84,59 +85,6 @@ static bool read_options(struct page *p)
     return true;
 }
 
-/* ---- the prefixes that a connection may scan ---- */
-
-struct prefixes {
-    size_t n;
-    struct bytes prefix[ACCESS_RULES_MAX * ACCESS_RULES_MAX];
-};
-
-/* Appends the parts of `within` that the rules let scan. */
-static void add_permitted(struct prefixes *to, const struct access *a, struct bytes within)
-{
-    if (a->rules_n == 0) {
-        to->prefix[to->n++] = within;
-    }
-    for (size_t i = 0, at = 0; i < a->rules_n; at += a->rule[i++].prefix_n) {
-        struct bytes rule = {a->prefix + at, a->rule[i].prefix_n};
-        struct bytes both = rule.n > within.n ? rule : within;
-
-        if ((a->rule[i].rights & ACCESS_SCAN) != 0 && word_has_prefix(both, rule) &&
-            word_has_prefix(both, within)) {
-            to->prefix[to->n++] = both;
-        }
-    }
-}
-
-/* Replicas refuse a scan that leaves the user's prefixes (ACL-4), so a SCAN walks them one by one.
- * It keeps to those of the certificate too, because a cursor tells something of its key.
- * Finds the first that can hold a match at `from` or later, or with `beyond` a match that is
- * greater than all keys that begin with `from`. */
-static bool next_prefix(const struct page *p, struct bytes from, bool beyond, struct bytes *ret)
-{
-    static const struct access everything;
-    const struct session *s = p->call->session;
-    struct prefixes of_user = {0}, all = {0};
-    bool found = false;
-
-    add_permitted(&of_user, &s->user->access, p->wanted);
-    for (size_t i = 0; i < of_user.n; i++) {
-        add_permitted(&all, s->user == s->peer_user ? &s->peer_access : &everything,
-                      of_user.prefix[i]);
-    }
-    for (const struct bytes *prefix = all.prefix; prefix < all.prefix + all.n; prefix++) {
-        bool is_later = bytes_compare(*prefix, from) > 0;
-        bool is_ahead = beyond ? is_later && !word_has_prefix(*prefix, from)
-                               : is_later || word_has_prefix(from, *prefix);
-
-        if (is_ahead && (!found || bytes_compare(*prefix, *ret) < 0)) {
-            *ret = *prefix;
-            found = true;
-        }
-    }
-    return found;
-}
-
 /* ---- scans of the store ---- */
 
 static void on_found(struct scan *s, const struct scan_entry *entry);
@@ -172,7 +120,7 @@ static bool scan_store(struct page *p)
                                                         : p->count * NEARBY_PAGES;
     struct bytes prefix = {0};
 
-    if (!next_prefix(p, start, false, &prefix)) {
+    if (!next_prefix(p->call->session, p->wanted, start, false, &prefix)) {
         return false;
     }
     /* The rules may change while the scan runs, so it gets a copy of the prefix. */
@@ -285,9 +233,7 @@ static bool begin(struct page *p)
     const struct session *s = p->call->session;
     enum cursor_state state = CURSOR_KNOWN;
 
-    if (access_lacks(&s->user->access, ACCESS_SCAN) != 0) {
-        reply_error(&p->call->reply, "NOPERM User %s has no permissions to run the 'scan' command",
-                    s->user->name);
+    if (!may_scan(p->call)) {
         return false;
     }
     if (p->cursor != 0) {
@@ -330,7 +276,7 @@ static bool conclude(struct page *p)
     struct bytes beyond = {0};
 
     if (p->phase != RESOLVED && !p->has_more &&
-        next_prefix(p, position_bytes(&p->prefix), true, &beyond)) {
+        next_prefix(p->call->session, p->wanted, position_bytes(&p->prefix), true, &beyond)) {
         position_set(&p->next, position_between(position_bytes(&p->last), beyond));
         p->has_more = true;
     }

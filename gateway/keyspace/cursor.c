@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "gateway/commands/cursor.h"
+#include "gateway/keyspace/cursor.h"
 
 #include "common/check.h"
 #include "gateway/resp/word.h"
