@@ -91,8 +91,8 @@ struct object *object_store_open(struct object_store *s)
     s->allocator.limit = SIZE_MAX;
     s->memory.allocator = &s->allocator;
     s->memory.limit = s->memory_max == 0 ? SIZE_MAX : s->memory_max;
-    return object_open(&s->memory, &(struct page_source){read_page, prefetch, s},
-                       (struct bytes){s->root.p, s->root.n});
+    s->source = (struct page_source){read_page, prefetch, s};
+    return object_open(&s->memory, &s->source, (struct bytes){s->root.p, s->root.n});
 }
 
 bool object_store_save(struct object_store *s, struct object *o, bool is_moved)

@@ -25,6 +25,7 @@ struct object_store {
     size_t puts, puts_sorted;
     size_t waits;                /* rounds of reads */
     enum object_failure failure; /* of the last object that was saved */
+    struct page_source source;
     struct allocator allocator;
     struct memory memory;
 };

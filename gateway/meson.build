@@ -26,14 +26,13 @@ gateway_sources = files(
     'commands/pipeline.c',
     'commands/scripts.c',
     'commands/session.c',
-    'commands/stored.c',
     'commands/strings.c',
     'commands/table.c',
     'commands/transaction.c',
 )
 # What those sources need, here and in the simulator's copy of them.
 gateway_needs = [declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root)), libm]
-foreach room : ['admin', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
+foreach room : ['admin', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pages', 'pubsub', 'rdb', 'strings', 'types']
     subdir(room)
 endforeach
 gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args,

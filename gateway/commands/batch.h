@@ -58,6 +58,7 @@ struct batch {
     bool is_settling; /* its steps are answered */
     bool opens;       /* a step may use keys that it does not name */
     bool is_transaction;
+    bool needs_transaction; /* even for one key */
     bool has_passed_lock; /* It has opened a key that another batch holds. */
 
     /* Of the present evaluation. */
@@ -65,6 +66,7 @@ struct batch {
     struct fiber *fiber;
     struct buffer effects;
     struct batch_objects *objects; /* stored.c */
+    const char *refusal;           /* the error for its failure, or NULL */
     uint64_t hits, misses;
 
     struct store_txn txn;

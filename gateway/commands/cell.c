@@ -58,6 +58,7 @@ void cell_set(struct cell *cell, struct bytes value)
     buffer_move(&cell->former, &cell->value);
     buffer_append(&cell->value, value);
     cell->kind = AVO_STRING;
+    cell->object = NULL;
     cell->exists = cell->has_new_value = true;
 }
 

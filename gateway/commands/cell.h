@@ -8,10 +8,12 @@
 #include "gateway/resp/buffer.h"
 #include "gateway/resp/word.h"
 
+struct object;
+
 struct cell {
     bool exists;
     enum avo_kind kind;
-    struct object *object; /* stored.c; NULL: not decoded */
+    struct cell_object *object; /* It stands for the value until the batch writes; or NULL. */
     struct buffer value;
     uint64_t ttl_ms;        /* 0: for ever */
     int64_t date_ms;        /* when that ends, on the gateway's clock; 0: unknown */

@@ -102,7 +102,10 @@ static void fail_step(const struct batch *b, struct call *c)
     if (status == AVO_INDETERMINATE && (!c->writes || has_plant(b, GATEWAY_PLANT_DOUBT_DENIED))) {
         status = AVO_UNAVAILABLE; /* Its reply may rest on writes that never happened. */
     }
-    if (status == AVO_TOO_BIG && b->copies_n > 1) {
+    if (b->refusal != NULL) {
+        buffer_clear(&c->reply.buffer);
+        reply_error(&c->reply, "%s", b->refusal);
+    } else if (status == AVO_TOO_BIG && b->copies_n > 1) {
         call_fail_too_large(c);
     } else {
         call_fail(c, status);
@@ -336,7 +339,8 @@ static void read_key(struct copy *k)
 static void read_keys(struct batch *b)
 {
     /* Only a transaction that has had an attempt can be restarted. */
-    b->is_transaction = b->copies_n > 1 || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
+    b->is_transaction =
+        b->copies_n > 1 || b->needs_transaction || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->asked_ms = b->engine->now_ms;
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {

@@ -46,11 +46,14 @@ enum gateway_plant {
     GATEWAY_PLANT_DOUBT_DENIED,
     GATEWAY_PLANT_WATCH_STALE,
     GATEWAY_PLANT_NO_LOCKS,
+    GATEWAY_PLANT_PAGES_KEPT,
+    GATEWAY_PLANT_SWEEP_GUESSES,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
     void *handle; /* for the driver */
+    bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
 };
 
 enum ask_kind {
@@ -132,6 +135,7 @@ struct engine_counters {
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
     uint64_t batches, batched_commands, batches_split;
     uint64_t keyspace_hits, keyspace_misses, clients_blocked;
+    uint64_t pages_read, pages_written, pages_swept;
     uint64_t cursors_searched, scans_restarted, passwords_hashed;
     struct latency reads, writes, execs;
 };
@@ -143,6 +147,7 @@ struct engine {
     uint8_t secret[SIPHASH_KEY_LEN];
     uint32_t pid, connections_max, threads;
     size_t memory_max; /* for connections and their commands; 0: the default */
+    size_t page_bytes; /* of objects; 0: the default */
     unsigned plants;
     /* Kept up to date by the driver. */
     uint64_t now_ms, now_us; /* monotonic */

@@ -11,6 +11,7 @@
     X(handshake) \
     X(info) \
     X(keys) \
+    X(pages) \
     X(pubsub) \
     X(scripts) \
     X(strings) \

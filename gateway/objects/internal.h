@@ -33,7 +33,7 @@ struct object {
     struct memory *memory;
     struct page_source source;
     enum object_failure failure;
-    bool is_changed;
+    bool is_changed, has_grown;
     uint64_t id, next_serial;
     struct bytes meta;
     struct tree trees[OBJECT_TREES];

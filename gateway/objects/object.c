@@ -108,6 +108,11 @@ bool object_is_changed(const struct object *o)
     return o->is_changed;
 }
 
+bool object_has_grown(const struct object *o)
+{
+    return o->has_grown;
+}
+
 bool object_is_empty(const struct object *o)
 {
     for (unsigned tree = 0; tree < OBJECT_TREES; tree++) {
@@ -217,7 +222,7 @@ static void insert(struct object *o, struct tree *t, uint32_t rank, struct bytes
 
     split(o, t, rank);
     add(o, t, rank, &entry);
-    o->is_changed = true;
+    o->is_changed = o->has_grown = true;
 }
 
 void tree_insert_at(struct object *o, unsigned tree, uint64_t rank, struct bytes value)
@@ -266,6 +271,7 @@ void tree_replace_at(struct object *o, unsigned tree, uint64_t rank, struct byte
         tree_remove_range(o, tree, rank, 1);
         insert(o, &o->trees[tree], (uint32_t)rank, old.key, value);
     } else {
+        o->has_grown |= value.n > p->value_len;
         p->value = keep(o, value);
         p->value_len = (uint32_t)value.n;
     }

@@ -238,7 +238,7 @@ static bool put_root(struct object *o, uint64_t id, const struct sizes each[stat
     return true;
 }
 
-struct object *object_clone(struct object *o)
+struct object *object_clone(struct object *o, const struct page_source *source)
 {
     struct sizes each[OBJECT_TREES];
     struct bytes root = {0};
@@ -246,10 +246,9 @@ struct object *object_clone(struct object *o)
 
     (void)measure(o, each);
     (void)put_root(o, o->id, each, &root);
-    clone = object_open(o->memory, &o->source, root);
+    clone = object_open(o->memory, source, root);
     if (clone != NULL) {
         (void)object_fail(clone, o->failure);
-        clone->is_changed = true;
     }
     return clone;
 }

@@ -37,13 +37,14 @@ enum object_failure {
 /* Copies the root; an empty one makes an empty object. `source` may be NULL if the root has no
  * pages. NULL: out of memory. A malformed root gives an object that has failed. */
 struct object *object_open(struct memory *m, const struct page_source *source, struct bytes root);
-/* An independent copy that reads the same pages, and counts as changed. NULL: out of memory. */
-struct object *object_clone(struct object *o);
+/* An independent copy. Its source has to give the same pages. NULL: out of memory. */
+struct object *object_clone(struct object *o, const struct page_source *source);
 void object_free(struct object *o); /* NULL is allowed */
 
 enum object_failure object_failure(const struct object *o);
 bool object_is_changed(const struct object *o);
-bool object_is_empty(const struct object *o); /* no tree has an entry */
+bool object_has_grown(const struct object *o); /* a change has added bytes */
+bool object_is_empty(const struct object *o);  /* no tree has an entry */
 /* About what its root and pages take. */
 uint64_t object_bytes(const struct object *o);
 /* The id with which the names of a root's pages begin. 0: it has no pages, or is no root. */

@@ -142,7 +142,7 @@ static void random_changes_match_the_model(void **unused)
                 (below(2) == 0 ? change_by_key : change_by_rank)(o, grows);
             }
             if (below(100) == 0) {
-                struct object *clone = object_clone(o);
+                struct object *clone = object_clone(o, &store.source);
 
                 object_free(o);
                 o = clone;

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/objects/page_cache.h"
+
+#include "common/check.h"
+
+static size_t size_of(const struct cached_page *p)
+{
+    return sizeof(*p) + p->key.n + p->bytes.n;
+}
+
+struct page_cache *page_cache_new(struct memory *m, const uint8_t *secret, size_t bytes_max)
+{
+    struct page_cache *c = memory_take(m, sizeof(*c));
+
+    if (c != NULL) {
+        memset(c, 0, sizeof(*c));
+        c->memory = m;
+        c->secret = secret;
+        c->bytes_max = bytes_max;
+        TAILQ_INIT(&c->idle);
+    }
+    return c;
+}
+
+static void unlist(struct page_cache *c, struct cached_page *p)
+{
+    LIST_REMOVE(p, bucket_link);
+    p->is_listed = false;
+    c->bytes -= size_of(p);
+    if (p->pins == 0) {
+        TAILQ_REMOVE(&c->idle, p, idle_link);
+        memory_give(c->memory, p, size_of(p));
+    }
+}
+
+static void evict(struct page_cache *c)
+{
+    while (c->bytes > c->bytes_max && !TAILQ_EMPTY(&c->idle)) {
+        unlist(c, TAILQ_FIRST(&c->idle));
+    }
+}
+
+void page_cache_free(struct page_cache *c)
+{
+    if (c != NULL) {
+        c->bytes_max = 0;
+        evict(c);
+        CHECK(c->bytes == 0);
+        memory_give(c->memory, c, sizeof(*c));
+    }
+}
+
+struct cached_page *page_cache_find(const struct page_cache *c, struct bytes key)
+{
+    const uint64_t hash = siphash(c->secret, key);
+    struct cached_page *p = LIST_FIRST(&c->buckets[hash % PAGE_CACHE_BUCKETS]);
+
+    while (p != NULL && (p->hash != hash || !bytes_equal(p->key, key))) {
+        p = LIST_NEXT(p, bucket_link);
+    }
+    return p;
+}
+
+struct cached_page *page_cache_copy(struct page_cache *c, struct bytes key, struct bytes bytes)
+{
+    struct cached_page *p = memory_take(c->memory, sizeof(*p) + key.n + bytes.n);
+
+    if (p != NULL) {
+        uint8_t *rest = (uint8_t *)(p + 1);
+
+        *p = (struct cached_page){.key = {rest, key.n},
+                                  .bytes = {rest + key.n, bytes.n},
+                                  .hash = siphash(c->secret, key),
+                                  .pins = 1};
+        bytes_copy(rest, key);
+        bytes_copy(rest + key.n, bytes);
+    }
+    return p;
+}
+
+void page_cache_forget(struct page_cache *c, struct bytes key)
+{
+    struct cached_page *p = page_cache_find(c, key);
+
+    if (p != NULL) {
+        unlist(c, p);
+    }
+}
+
+void page_cache_list(struct page_cache *c, struct cached_page *p)
+{
+    CHECK(p->pins > 0 && !p->is_listed);
+    page_cache_forget(c, p->key);
+    LIST_INSERT_HEAD(&c->buckets[p->hash % PAGE_CACHE_BUCKETS], p, bucket_link);
+    p->is_listed = true;
+    c->bytes += size_of(p);
+    evict(c);
+}
+
+void page_cache_pin(struct page_cache *c, struct cached_page *p)
+{
+    if (p->pins++ == 0) {
+        TAILQ_REMOVE(&c->idle, p, idle_link);
+    }
+}
+
+void page_cache_unpin(struct page_cache *c, struct cached_page *p)
+{
+    if (--p->pins > 0) {
+        return;
+    }
+    if (p->is_listed) {
+        TAILQ_INSERT_TAIL(&c->idle, p, idle_link);
+        evict(c);
+    } else {
+        memory_give(c->memory, p, size_of(p));
+    }
+}

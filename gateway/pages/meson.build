@@ -1,0 +1,1 @@
+gateway_sources += files('page_io.c', 'stored.c', 'sweep.c')
