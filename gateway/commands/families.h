@@ -4,16 +4,19 @@
 
 /* Each family NAME is defined as NAME_family, beside its handlers. */
 #define FAMILIES(X) \
+    X(bits) \
     X(client) \
     X(databases) \
     X(describe) \
     X(expiry) \
     X(handshake) \
+    X(hyperloglog) \
     X(info) \
     X(keys) \
     X(pages) \
     X(pubsub) \
     X(scripts) \
+    X(string_parts) \
     X(strings) \
     X(transactions)
 

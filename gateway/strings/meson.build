@@ -1,1 +1,8 @@
-gateway_sources += files()
+gateway_sources += files(
+    'bitfield.c',
+    'bits.c',
+    'hyperloglog.c',
+    'hyperloglog_commands.c',
+    'lcs.c',
+    'parts.c',
+)
