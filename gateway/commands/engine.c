@@ -8,6 +8,7 @@ void engine_init(struct engine *e)
     e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
     e->began_ms = e->now_ms;
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
+    e->prng.state = siphash(e->secret, word_of("prng"));
     e->due_ms = UINT64_MAX;
     command_table_init(&e->table);
     STAILQ_INIT(&e->logins);

@@ -17,6 +17,7 @@
 #include "common/latency.h"
 #include "common/limits.h"
 #include "common/plant.h"
+#include "common/prng.h"
 #include "common/siphash.h"
 #include "gateway/commands/locks.h"
 #include "gateway/commands/table.h"
@@ -52,7 +53,7 @@ enum gateway_plant {
 
 /* A transaction of the store. It begins with the first ask that names it. */
 struct store_txn {
-    void *handle; /* for the driver */
+    void *handle;      /* for the driver */
     bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
 };
 
@@ -156,6 +157,7 @@ struct engine {
 
     uint64_t due_ms; /* UINT64_MAX: nothing waits for a time */
     struct engine_counters counters;
+    struct prng prng; /* for commands that choose at random */
     struct command_table table;
     LIST_HEAD(, user) users;
     struct logins logins;

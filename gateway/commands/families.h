@@ -9,15 +9,24 @@
     X(databases) \
     X(describe) \
     X(expiry) \
+    X(geo) \
     X(handshake) \
+    X(hashes) \
     X(hyperloglog) \
     X(info) \
     X(keys) \
     X(pages) \
     X(pubsub) \
     X(scripts) \
+    X(set_algebra) \
+    X(sets) \
+    X(sort) \
     X(string_parts) \
     X(strings) \
-    X(transactions)
+    X(transactions) \
+    X(zset_algebra) \
+    X(zset_pops) \
+    X(zset_ranges) \
+    X(zsets)
 
 #endif

@@ -9,8 +9,6 @@ enum {
     POSITION_BYTES = 6,
     SCORE_BYTES = 8,
     VARINT_MAX = 10,
-    /* Fetching a whole tree pays once a lookup is expected for each so many entries. */
-    ENTRIES_PER_LOOKUP = 64,
 };
 
 #define SIGN (UINT64_C(1) << 63)

@@ -23,6 +23,8 @@
 enum { BY_NAME, BY_SCORE };
 /* Up to this size a hash or set knows the order of arrival. */
 enum { COLLECTION_SMALL = 512 };
+/* Fetching a whole tree pays once a lookup is expected for each so many entries. */
+enum { ENTRIES_PER_LOOKUP = 64 };
 
 struct collection {
     struct object *object; /* NULL: a missing key, which is empty and must not be changed */

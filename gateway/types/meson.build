@@ -1,1 +1,16 @@
-gateway_sources += files()
+gateway_sources += files(
+    'algebra.c',
+    'elements.c',
+    'geo.c',
+    'geohash.c',
+    'hashes.c',
+    'layout.c',
+    'pops.c',
+    'random.c',
+    'ranges.c',
+    'scan.c',
+    'sets.c',
+    'sort.c',
+    'support.c',
+    'zsets.c',
+)
