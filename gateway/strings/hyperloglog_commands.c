@@ -56,25 +56,23 @@ static bool store(struct call *c, const struct hll *h)
     return fits;
 }
 
-static void cmd_pfadd(struct call *c)
+static void pfadd(struct call *c, struct hll *h)
 {
     bool has_changed = !call_cell(c, 0)->exists;
-    struct hll h = {0};
 
-    if (!read_union(c, &h)) {
+    if (!read_union(c, h)) {
         return;
     }
     for (size_t i = 2; i < c->argc; i++) {
-        has_changed = hll_add(&h, c->argv[i]) || has_changed;
+        has_changed = hll_add(h, c->argv[i]) || has_changed;
     }
-    if (!has_changed || store(c, &h)) {
+    if (!has_changed || store(c, h)) {
         reply_integer(&c->reply, has_changed);
     }
 }
 
-static void cmd_pfcount(struct call *c)
+static void pfcount(struct call *c, struct hll *h)
 {
-    struct hll h = {0};
     struct bytes value;
     int64_t count;
 
@@ -83,27 +81,44 @@ static void cmd_pfcount(struct call *c)
     }
     if (c->keys.n == 1 && value.n > 0 && hll_cached_count(value, &count)) {
         reply_integer(&c->reply, count);
-    } else if (read_union(c, &h)) {
-        reply_integer(&c->reply, hll_count(&h));
+    } else if (read_union(c, h)) {
+        reply_integer(&c->reply, hll_count(h));
     }
 }
 
-static void cmd_pfmerge(struct call *c)
+static void pfmerge(struct call *c, struct hll *h)
 {
-    struct hll h = {0};
-
-    if (read_union(c, &h) && store(c, &h)) {
+    if (read_union(c, h) && store(c, h)) {
         reply_ok(&c->reply);
     }
 }
 
-enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
+enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE, MERGES = COMMAND_KEEPS_OTHERS };
+
+/* The registers are too large for a stack frame. */
+static void cmd_pf(struct call *c)
+{
+    struct hll *h = memory_take(c->reply.buffer.memory, sizeof(*h));
+
+    if (h == NULL) {
+        return;
+    }
+    memset(h, 0, sizeof(*h));
+    if ((c->command->flags & MERGES) != 0) {
+        pfmerge(c, h);
+    } else if ((c->command->flags & COMMAND_WRITE) != 0) {
+        pfadd(c, h);
+    } else {
+        pfcount(c, h);
+    }
+    memory_give(c->reply.buffer.memory, h, sizeof(*h));
+}
 
 static const struct command rows[] = {
-    {"pfadd", -2, KEYS_FIRST, RW, cmd_pfadd, "key [element...]", "Adds elements to a HyperLogLog."},
-    {"pfcount", -2, KEYS_ALL, R, cmd_pfcount, "key...",
+    {"pfadd", -2, KEYS_FIRST, RW, cmd_pf, "key [element...]", "Adds elements to a HyperLogLog."},
+    {"pfcount", -2, KEYS_ALL, R, cmd_pf, "key...",
      "Estimates the number of distinct elements in HyperLogLogs."},
-    {"pfmerge", -2, KEYS_ALL, RW | COMMAND_KEEPS_OTHERS, cmd_pfmerge, "destination [key...]",
+    {"pfmerge", -2, KEYS_ALL, RW | MERGES, cmd_pf, "destination [key...]",
      "Adds the elements of HyperLogLogs to another."},
 };
 
