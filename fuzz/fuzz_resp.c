@@ -4,17 +4,21 @@
 #include "gateway/resp/parser.h"
 #include "gateway/resp/word.h"
 
-enum { ARGUMENTS_MAX = 8 };
+enum { REQUEST_MAX = 200, ARGUMENTS_MAX = 8 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_arguments(struct bytes request, size_t argc)
+static void check_arguments(struct bytes input, size_t argc)
 {
+    uint8_t copy[REQUEST_MAX + 16];
+    const struct mbytes request = {copy, input.n};
     uint8_t prefix[16], digits[WORD_INTEGER_MAX];
     struct bytes argv[ARGUMENTS_MAX], last;
     int64_t number;
 
     argc = argc < ARGUMENTS_MAX ? argc : ARGUMENTS_MAX;
+    CHECK(input.n <= sizeof(copy));
+    bytes_copy(copy, input);
     resp_split(request, argv, argc);
     last = argv[argc - 1];
     CHECK(last.p >= request.p && last.p + last.n < request.p + request.n);
@@ -28,7 +32,7 @@ static void check_arguments(struct bytes request, size_t argc)
 
 static uint64_t digest_of_events(struct bytes all, size_t arrived)
 {
-    const struct resp_limits limits = {ARGUMENTS_MAX, 32, 200};
+    const struct resp_limits limits = {ARGUMENTS_MAX, 32, REQUEST_MAX};
     struct resp_parser p = {0};
     uint64_t digest = 0;
 

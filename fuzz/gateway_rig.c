@@ -106,6 +106,11 @@ static bool serve_scans(struct rig *r)
 {
     const bool has_any = !TAILQ_EMPTY(&r->user.scans);
 
+    if (r->user.wants_usage) {
+        r->user.usage =
+            (struct cluster_usage){.is_known = true, .memory_used = r->store_allocator.used};
+        usage_finish(&r->engine, &r->user);
+    }
     while (!TAILQ_EMPTY(&r->user.scans)) {
         serve_scan(r, TAILQ_FIRST(&r->user.scans));
     }

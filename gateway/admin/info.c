@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
-#include "gateway/commands/handlers.h"
+#include "gateway/admin/admin.h"
 
 static void put_number(struct buffer *to, const char *name, uint64_t value)
 {
@@ -14,6 +14,8 @@ static void put_server(struct buffer *to, const struct session *s)
     buffer_format(to, "run_id:%s\r\n", e->run_id);
     put_number(to, "process_id", e->pid);
     put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
+    put_number(to, "uptime_in_days", (e->now_ms - e->began_ms) / 86400000);
+    put_number(to, "server_time_usec", (uint64_t)e->unix_us);
     put_number(to, "io_threads_active", e->threads > 1);
     put_number(to, "avocado_threads", e->threads);
 }
@@ -24,18 +26,32 @@ static void put_clients(struct buffer *to, const struct session *s)
     if (session_may_see_status(s)) {
         put_number(to, "connected_clients", s->engine->counters.connections);
     }
+    put_number(to, "blocked_clients",
+               session_may_see_status(s) ? s->engine->counters.clients_blocked : 0);
 }
 
-static const char *eviction_of(const struct user *u)
+static void put_bytes(struct buffer *to, const char *name, uint64_t n)
 {
-    return eviction_name(u->eviction == NULL ? EVICTION_NONE : u->eviction->mode);
+    const char *unit = "BKMGTP";
+    double scaled = (double)n;
+
+    for (; scaled >= 1024 && unit[1] != '\0'; unit++) {
+        scaled /= 1024;
+    }
+    put_number(to, name, n);
+    buffer_format(to, "%s_human:%.*f%c\r\n", name, n < 1024 ? 0 : 2, scaled, *unit);
+}
+
+static bool knows_usage(const struct session *s)
+{
+    return s->user->usage.is_known && session_may_see_status(s);
 }
 
 static void put_memory(struct buffer *to, const struct session *s)
 {
     const struct eviction *e = s->user->eviction;
 
-    put_number(to, "maxmemory", s->user->host_memory);
+    put_bytes(to, "maxmemory", s->user->host_memory);
     buffer_format(to, "maxmemory_policy:%s\r\n", eviction_of(s->user));
     if (e != NULL && e->prefixes_n != 0) {
         buffer_format(to, "avocado_eviction_prefixes:%s", e->prefixes[0]);
@@ -44,8 +60,10 @@ static void put_memory(struct buffer *to, const struct session *s)
         }
         buffer_format(to, "\r\n");
     }
-    put_number(to, "used_memory",
-               session_may_see_status(s) ? s->engine->allocator.used : s->memory.used);
+    put_bytes(to, "used_memory", knows_usage(s) ? s->user->usage.memory_used : s->memory.used);
+    if (session_may_see_status(s)) {
+        put_number(to, "avocado_gateway_memory", s->engine->allocator.used);
+    }
 }
 
 static void put_stats(struct buffer *to, const struct session *s)
@@ -55,6 +73,10 @@ static void put_stats(struct buffer *to, const struct session *s)
     if (session_may_see_status(s)) {
         put_number(to, "total_connections_received", n->connections_accepted);
         put_number(to, "total_commands_processed", n->commands);
+        put_number(to, "total_net_input_bytes", n->bytes_received);
+        put_number(to, "total_net_output_bytes", n->bytes_sent);
+        put_number(to, "keyspace_hits", n->keyspace_hits);
+        put_number(to, "keyspace_misses", n->keyspace_misses);
         put_number(to, "rejected_connections", n->connections_refused);
         put_number(to, "evicted_clients", n->connections_dropped);
         put_number(to, "acl_access_denied_auth", n->logins_failed);
@@ -66,6 +88,41 @@ static void put_stats(struct buffer *to, const struct session *s)
         put_number(to, "avocado_cursors_searched", n->cursors_searched);
         put_number(to, "avocado_scans_restarted", n->scans_restarted);
     }
+    if (knows_usage(s)) {
+        put_number(to, "expired_keys", s->user->usage.keys_expired);
+        put_number(to, "evicted_keys", s->user->usage.keys_evicted);
+    }
+}
+
+static void put_keyspace(struct buffer *to, const struct session *s)
+{
+    uint64_t age_ms;
+    const struct key_count *n = census_counts(s, &age_ms);
+
+    for (unsigned i = 0; n != NULL && i < KEY_SPACE_DATABASES; i++) {
+        if (n[i].keys > 0) {
+            buffer_format(
+                to, "db%u:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", i,
+                (unsigned long long)n[i].keys, (unsigned long long)n[i].expiring,
+                (unsigned long long)(n[i].expiring == 0 ? 0 : n[i].ttl_sum_ms / n[i].expiring));
+        }
+    }
+}
+
+/* Tools take every line of the section Keyspace for a database. */
+static void put_census(struct buffer *to, const struct session *s)
+{
+    uint64_t age_ms;
+
+    if (census_counts(s, &age_ms) != NULL) {
+        put_number(to, "avocado_keyspace_age_ms", age_ms);
+    }
+}
+
+static void put_all_stats(struct buffer *to, const struct session *s)
+{
+    put_stats(to, s);
+    put_census(to, s);
 }
 
 static const struct section {
@@ -76,27 +133,31 @@ static const struct section {
      "# Server\r\nredis_version:" ENGINE_REDIS_VERSION "\r\navocado_version:" AVOCADO_VERSION
      "\r\nredis_mode:standalone\r\narch_bits:64\r\n",
      put_server},
-    {"clients", "# Clients\r\nblocked_clients:0\r\n", put_clients},
+    {"clients", "# Clients\r\n", put_clients},
     {"memory", "# Memory\r\n", put_memory},
     {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:0\r\n", NULL},
-    {"stats", "# Stats\r\n", put_stats},
+    {"stats", "# Stats\r\n", put_all_stats},
     {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n", NULL},
+    {"commandstats", "# Commandstats\r\n", stats_put_commands},
+    {"errorstats", "# Errorstats\r\n", stats_put_errors},
     {"cluster", "# Cluster\r\ncluster_enabled:0\r\n", NULL},
-    {"keyspace", "# Keyspace\r\n", NULL},
+    {"keyspace", "# Keyspace\r\n", put_keyspace},
 };
 
 static bool wants_section(const struct call *c, const char *name)
 {
+    const bool is_default = !word_is(word_of(name), "commandstats");
+
     for (size_t i = 1; i < c->argc; i++) {
         if (word_is(c->argv[i], name) || word_is(c->argv[i], "all") ||
-            word_is(c->argv[i], "default") || word_is(c->argv[i], "everything")) {
+            (is_default && word_is(c->argv[i], "default")) || word_is(c->argv[i], "everything")) {
             return true;
         }
     }
-    return c->argc == 1;
+    return is_default && c->argc == 1;
 }
 
-void cmd_info(struct call *c)
+static void reply_info(struct call *c)
 {
     struct buffer text = {.memory = &c->session->memory};
 
@@ -112,58 +173,16 @@ void cmd_info(struct call *c)
     buffer_clear(&text);
 }
 
-static const struct setting {
-    const char *name, *value;
-} settings[] = {
-    {"appendonly", "no"},
-    {"databases", "16"},
-    {"notify-keyspace-events", ""},
-    {"replica-read-only", "yes"},
-    {"save", ""},
-    {"slave-read-only", "yes"},
-    {"timeout", "0"},
-};
-
-static bool wants_setting(const struct call *c, const char *name)
+static void cmd_info(struct call *c)
 {
-    for (size_t i = 2; i < c->argc; i++) {
-        if (word_is(c->argv[i], name) ||
-            (c->argv[i].n <= WORD_PATTERN_MAX && word_matches(c->argv[i], word_of(name)))) {
-            return true;
-        }
+    if (wants_section(c, "keyspace") || wants_section(c, "memory") || wants_section(c, "stats")) {
+        census_await(c, reply_info);
+    } else {
+        reply_info(c);
     }
-    return false;
 }
 
-void cmd_config_get(struct call *c)
-{
-    struct reply pairs = {.buffer.memory = &c->session->memory};
-    const struct user *u = c->session->user;
-    uint8_t room[WORD_INTEGER_MAX];
-    size_t n = 0;
-
-    if (wants_setting(c, "maxmemory")) {
-        reply_text(&pairs, "maxmemory");
-        reply_bulk(&pairs, word_from_integer((int64_t)u->host_memory, room));
-        n++;
-    }
-    if (wants_setting(c, "maxmemory-policy")) {
-        reply_text(&pairs, "maxmemory-policy");
-        reply_text(&pairs, eviction_of(u));
-        n++;
-    }
-    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
-        if (wants_setting(c, settings[i].name)) {
-            reply_text(&pairs, settings[i].name);
-            reply_text(&pairs, settings[i].value);
-            n++;
-        }
-    }
-    reply_map(&c->reply, n);
-    buffer_move(&c->reply.buffer, &pairs.buffer);
-}
-
-void cmd_time(struct call *c)
+static void cmd_time(struct call *c)
 {
     uint8_t room[WORD_INTEGER_MAX];
 
@@ -173,7 +192,7 @@ void cmd_time(struct call *c)
 }
 
 /* Every write that was acknowledged stands at a majority, so there is nothing to wait for. */
-void cmd_wait(struct call *c)
+static void cmd_wait(struct call *c)
 {
     int64_t replicas, timeout_ms;
 
@@ -188,14 +207,12 @@ void cmd_wait(struct call *c)
 }
 
 static const struct command rows[] = {
-    {"config", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about settings."},
-    {"config|get", -3, KEYS_NONE, 0, cmd_config_get, "pattern...",
-     "Returns the settings that clients ask for."},
-    {"config|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
-    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_info, "[section...]", "Describes this gateway."},
+    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_info, "[section...]",
+     "Describes the cluster and this gateway."},
     {"time", 1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_time, "", "Returns the gateway's time."},
-    {"wait", 3, KEYS_NONE, 0, cmd_wait, "replicas milliseconds",
+    {"wait", 3, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_wait, "replicas milliseconds",
      "Returns at once how many further replicas hold every acknowledged write."},
 };
 
-const struct family info_family = {.group = "server", FAMILY_COMMANDS(rows)};
+const struct family info_family = {
+    .group = "server", FAMILY_COMMANDS(rows), .tick = census_tick, .end_user = census_end};

@@ -1,1 +1,2 @@
-gateway_sources += files('describe.c', 'info.c')
+gateway_sources += files('acl.c', 'census.c', 'config.c', 'describe.c', 'info.c', 'inspect.c', 'monitor.c',
+    'refusals.c', 'slowlog.c', 'stats.c')

@@ -23,7 +23,7 @@ struct call *call_new(struct session *s, const struct resp_event *event, const u
     c->argc = argc;
     c->reply.buffer.memory = &s->memory;
     if (argc > 0) {
-        resp_split((struct bytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
+        resp_split((struct mbytes){memcpy(c->argv + argc, request, length), length}, c->argv, argc);
         call_look_up(c);
     }
     return c;

@@ -64,7 +64,9 @@ struct call {
     enum resp_kind kind;
     enum call_stage stage;
     bool is_done, is_first_of_write, is_last_of_write;
-    bool is_shared; /* The pipeline and a MULTI both have to release it. */
+    bool is_refused, is_spliced; /* by dispatch; behind its EXEC */
+    bool is_silent;              /* by CLIENT REPLY */
+    bool is_shared;              /* The pipeline and a MULTI both have to release it. */
     unsigned pending;
     uint64_t began_us;
     uint64_t ends_at; /* in the bytes that the session has received */

@@ -74,6 +74,23 @@ void cmd_client_switch(struct call *c)
     }
 }
 
+static void cmd_client_reply(struct call *c)
+{
+    struct session *s = c->session;
+
+    if (word_is(c->argv[2], "on")) {
+        s->replies = REPLIES_ON;
+        c->is_silent = false;
+        reply_ok(&c->reply);
+    } else if (word_is(c->argv[2], "off")) {
+        s->replies = REPLIES_OFF;
+    } else if (word_is(c->argv[2], "skip")) {
+        s->replies = s->replies == REPLIES_OFF ? REPLIES_OFF : REPLIES_SKIP;
+    } else {
+        call_fail_syntax(c);
+    }
+}
+
 static bool is_listener(const struct session *s)
 {
     return s->channels_n + s->patterns_n > 0;
@@ -88,10 +105,10 @@ static void describe(struct buffer *to, const struct session *s)
     buffer_append(to, buffer_bytes(&s->name));
     buffer_format(
         to,
-        " age=%llu idle=%llu flags=%s db=0 sub=%zu psub=%zu ssub=0 multi=%lld qbuf=%zu "
+        " age=%llu idle=%llu flags=%s db=%u sub=%zu psub=%zu ssub=0 multi=%lld qbuf=%zu "
         "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
         (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000, is_listener(s) ? "P" : "N",
-        s->channels_n, s->patterns_n,
+        s->database, s->channels_n, s->patterns_n,
         s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
         buffer_length(&s->input) + s->read_ahead.length, s->calls_bytes, session_unsent(s),
         s->memory.used, s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
@@ -280,6 +297,8 @@ static const struct command rows[] = {
      "Describes the user's connections, or all with the right status."},
     {"client|no-evict", 3, KEYS_NONE, 0, cmd_client_switch, "ON|OFF", "Has no effect."},
     {"client|no-touch", 3, KEYS_NONE, 0, cmd_client_switch, "ON|OFF", "Has no effect."},
+    {"client|reply", 3, KEYS_NONE, COMMAND_NO_MULTI, cmd_client_reply, "ON|OFF|SKIP",
+     "Drops the replies to this connection, or the next one."},
     {"client|setinfo", 4, KEYS_NONE, 0, cmd_client_setinfo, "LIB-NAME|LIB-VER text",
      "Names the client's library."},
     {"client|setname", 3, KEYS_NONE, 0, cmd_client_setname, "name", "Names the connection."},

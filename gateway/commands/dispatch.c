@@ -231,10 +231,15 @@ void dispatch(struct call *c)
     struct session *s = c->session;
 
     c->reply.resp3 = s->resp3;
+    c->is_silent = s->replies != REPLIES_ON &&
+                   (c->command == NULL || (c->command->flags & COMMAND_SUBSCRIBED) == 0 ||
+                    (c->command->flags & COMMAND_PUBSUB) == 0);
+    s->replies = s->replies == REPLIES_SKIP ? REPLIES_ON : s->replies;
     s->engine->counters.commands += c->stage == CALL_DIRECT;
     c->database = s->transaction.is_open ? s->transaction.database : s->database;
     if (!call_is_well_formed(c) || !fits_session(c) || !call_has_good_keys(c) ||
         !call_may_take_effect(c)) {
+        c->is_refused = true;
         transaction_saw_refusal(c);
     } else if (s->transaction.is_open && (c->command->flags & COMMAND_CONTROL) == 0) {
         transaction_queue(c);

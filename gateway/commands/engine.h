@@ -106,6 +106,13 @@ struct login {
 };
 STAILQ_HEAD(logins, login);
 
+/* Of the whole cluster. */
+struct cluster_usage {
+    bool is_known;
+    uint64_t memory_used; /* host memory of the fullest node */
+    uint64_t keys_expired, keys_evicted;
+};
+
 struct user {
     const char *name;
     uint64_t id; /* never used for another */
@@ -128,6 +135,11 @@ struct user {
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
     struct census *census;
+    struct user_settings *settings;
+    struct user_log *log;
+    /* While this is set, the driver owes a call of usage_finish. */
+    bool wants_usage;
+    struct cluster_usage usage;
 };
 
 struct engine_counters {
@@ -135,7 +147,7 @@ struct engine_counters {
     uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
     uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
     uint64_t batches, batched_commands, batches_split;
-    uint64_t keyspace_hits, keyspace_misses, clients_blocked;
+    uint64_t keyspace_hits, keyspace_misses, clients_blocked, bytes_received, bytes_sent;
     uint64_t pages_read, pages_written, pages_swept;
     uint64_t cursors_searched, scans_restarted, passwords_hashed;
     struct latency reads, writes, execs;
@@ -166,6 +178,7 @@ struct engine {
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;
+    size_t monitors_n;
     size_t pipelines_peak; /* the most of the following lately */
     uint64_t peak_ms;
     size_t pipelines_n;          /* sessions that have had more than one step to do */
@@ -217,6 +230,8 @@ void scan_found(struct scan *s, const struct scan_entry *entry);
  * there, with scan_finish(AVO_NOT_FOUND). */
 bool scan_may_end(struct scan *s, struct bytes position);
 void scan_finish(struct scan *s, enum avo_status status);
+/* The driver has tried to bring the user's `usage` up to date. */
+void usage_finish(struct engine *e, struct user *u);
 /* For a login that was taken from its queue. NULL: name and password do not belong together. */
 void login_finish(struct login *l, struct user *user);
 /* The same for one that has waited too long to be checked. */

@@ -5,7 +5,9 @@
 /* Each family NAME is defined as NAME_family, beside its handlers. */
 #define FAMILIES(X) \
     X(bits) \
+    X(acl) \
     X(client) \
+    X(config) \
     X(databases) \
     X(describe) \
     X(expiry) \
@@ -14,14 +16,19 @@
     X(hashes) \
     X(hyperloglog) \
     X(info) \
+    X(inspect) \
     X(keys) \
     X(pages) \
+    X(monitor) \
     X(pubsub) \
+    X(refusals) \
     X(scripts) \
     X(set_algebra) \
     X(sets) \
     X(sort) \
     X(string_parts) \
+    X(slowlog) \
+    X(stats) \
     X(strings) \
     X(transactions) \
     X(zset_algebra) \

@@ -67,8 +67,11 @@ command_handler cmd_client_getname, cmd_client_id, cmd_client_info, cmd_client_k
 /* False: it has replied. */
 bool client_name_is_good(struct call *c, struct bytes name);
 
-/* info.c */
-command_handler cmd_config_get, cmd_info, cmd_time, cmd_wait;
+/* admin/config.c: the value of a numeric setting of CONFIG SET */
+int64_t setting_number(const struct user *u, const char *name);
+
+/* admin/stats.c: for a call whose reply is about to be sent */
+void stats_note(const struct call *c);
 
 /* describe.c */
 command_handler cmd_command_count, cmd_command_docs, cmd_command_getkeys, cmd_command_info,

@@ -146,6 +146,8 @@ void cmd_reset(struct call *c)
 
     session_reset(s);
     s->database = 0;
+    s->replies = REPLIES_ON;
+    c->is_silent = false;
     buffer_clear(&s->name);
     session_set_user(s, s->peer_user);
     s->resp3 = false;

@@ -180,6 +180,7 @@ void session_receive(struct session *s, struct bytes input)
         blocks_append(&s->read_ahead, input);
     }
     s->received += input.n;
+    s->engine->counters.bytes_received += input.n;
     s->heard_ms = s->engine->now_ms;
     session_wake(s);
 }
@@ -317,7 +318,10 @@ static void retire_calls(struct session *s)
         s->calls_bytes -= c->size;
         note_reply(s, c);
         note_latency(s->engine, c);
-        if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
+        stats_note(c);
+        if (c->is_silent) {
+            buffer_clear(&c->reply.buffer);
+        } else if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
             struct reply queued = {.buffer = s->output};
 
             reply_status(&queued, "QUEUED");
@@ -352,6 +356,8 @@ void session_splice(struct call *exec, struct multi *m)
         TAILQ_REMOVE(&m->queued, c, step_link);
         STAILQ_INSERT_AFTER(&s->calls, before, c, link);
         c->stage = CALL_AWAITED;
+        c->is_spliced = true;
+        c->is_silent = exec->is_silent;
         c->is_done = m->has_evaluated && call_is_step(c);
         c->ends_at = exec->ends_at;
         c->is_first_of_write = c->is_last_of_write = false;

@@ -60,7 +60,8 @@ struct session {
     struct access peer_access;
     uint64_t anonymous_since_ms;
     unsigned logins_failed;
-    bool resp3;
+    bool resp3, is_monitor;
+    enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
     uint8_t database;
     struct buffer name, library_name, library_version;
 

@@ -16,6 +16,9 @@ command_handler cmd_randomkey, cmd_scan;
  * that is greater than all that begin with `from`. */
 bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from, bool beyond,
                  struct bytes *ret);
+/* The same for given rules. `peer` may be NULL. */
+bool next_prefix_of(const struct access *user, const struct access *peer, struct bytes wanted,
+                    struct bytes from, bool beyond, struct bytes *ret);
 /* False: it has replied. */
 bool may_scan(struct call *c);
 

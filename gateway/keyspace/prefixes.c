@@ -24,17 +24,16 @@ static void add_permitted(struct prefixes *to, const struct access *a, struct by
     }
 }
 
-bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from, bool beyond,
-                 struct bytes *ret)
+bool next_prefix_of(const struct access *user, const struct access *peer, struct bytes wanted,
+                    struct bytes from, bool beyond, struct bytes *ret)
 {
     static const struct access everything;
     struct prefixes of_user = {0}, all = {0};
     bool found = false;
 
-    add_permitted(&of_user, &s->user->access, wanted);
+    add_permitted(&of_user, user, wanted);
     for (size_t i = 0; i < of_user.n; i++) {
-        add_permitted(&all, s->user == s->peer_user ? &s->peer_access : &everything,
-                      of_user.prefix[i]);
+        add_permitted(&all, peer != NULL ? peer : &everything, of_user.prefix[i]);
     }
     for (const struct bytes *prefix = all.prefix; prefix < all.prefix + all.n; prefix++) {
         bool is_later = bytes_compare(*prefix, from) > 0;
@@ -47,6 +46,13 @@ bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from
         }
     }
     return found;
+}
+
+bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from, bool beyond,
+                 struct bytes *ret)
+{
+    return next_prefix_of(&s->user->access, s->user == s->peer_user ? &s->peer_access : NULL,
+                          wanted, from, beyond, ret);
 }
 
 bool may_scan(struct call *c)

@@ -3,7 +3,7 @@
 
 #include "gateway/resp/word.h"
 
-enum { DIGITS_MAX = 10, INLINE_MAX = 256, CRLF = 2 };
+enum { DIGITS_MAX = 10, INLINE_MAX = 64 << 10, CRLF = 2 };
 
 enum step { STEP_DONE, STEP_SHORT, STEP_BAD };
 
@@ -37,47 +37,106 @@ static enum step read_length(struct bytes in, size_t *at, size_t *ret)
     return STEP_DONE;
 }
 
-static struct bytes next_word(struct bytes line, size_t *at)
+static int hex_digit(uint8_t c)
 {
-    size_t first;
+    c = word_lower(c);
+    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+/* Reads what follows a backslash between double quotes. A line ends with a newline. */
+static uint8_t unescape(struct bytes line, size_t *at)
+{
+    static const char escapes[] = "n\nr\rt\tb\ba\a";
+    const uint8_t *p = line.p + (*at)++;
+
+    if (p[0] == 'x' && hex_digit(p[1]) >= 0 && hex_digit(p[2]) >= 0) {
+        *at += 2;
+        return (uint8_t)(hex_digit(p[1]) * 16 + hex_digit(p[2]));
+    }
+    for (const char *e = escapes; *e != '\0'; e += 2) {
+        if (p[0] == (uint8_t)e[0]) {
+            return (uint8_t)e[1];
+        }
+    }
+    return p[0];
+}
+
+/* Reads the next word of a line, and writes it without its quotes unless `to` is NULL. That may lie
+ * in the line, before the word. STEP_SHORT: there is none. STEP_BAD: its quotes do not match. */
+static enum step next_word(struct bytes line, size_t *at, uint8_t *to, size_t *ret_n)
+{
+    uint8_t quote = 0;
 
     while (*at < line.n && line.p[*at] <= ' ') {
         ++*at;
     }
-    first = *at;
-    while (*at < line.n && line.p[*at] > ' ') {
-        ++*at;
+    if (*at == line.n) {
+        return STEP_SHORT;
     }
-    return (struct bytes){line.p + first, *at - first};
-}
+    for (*ret_n = 0; *at < line.n;) {
+        uint8_t c = line.p[(*at)++];
 
-/* GW-2: a web page can make a browser send lines to this port, so a line can do nothing that
- * matters, and the first line of an HTTP request ends the connection. */
-static struct resp_event judge_line(struct bytes line)
-{
-    size_t at = 0, argc = 0;
-    struct bytes name = next_word(line, &at);
-
-    for (struct bytes word = name; word.n > 0; word = next_word(line, &at)) {
-        if (word_has_prefix(word, word_of("HTTP/"))) {
-            return malformed("this port speaks the Redis protocol, not HTTP");
+        if (quote == 0 && (c == '"' || c == '\'')) {
+            quote = c;
+            continue;
         }
-        argc++;
+        if (quote == 0 ? c <= ' ' : c == quote) {
+            return quote == 0 || line.p[*at] <= ' ' ? STEP_DONE : STEP_BAD;
+        }
+        if (c == '\\' && (quote == '"' || (quote == '\'' && line.p[*at] == quote))) {
+            c = unescape(line, at);
+        }
+        if (to != NULL) {
+            to[*ret_n] = c;
+        }
+        ++*ret_n;
     }
-    if (argc > 0 && !word_is(name, "ping") && !word_is(name, "echo") && !word_is(name, "quit")) {
-        return malformed("only PING, ECHO and QUIT may be sent inline; use a Redis client");
-    }
-    return (struct resp_event){.kind = RESP_REQUEST, .length = line.n, .argc = argc};
+    return STEP_BAD;
 }
 
-static struct resp_event parse_inline(struct bytes in)
+/* GW-2: a web page can make a browser send lines to this port. The first is always a request line,
+ * which ends with the version of HTTP. */
+static bool is_http(struct bytes line)
 {
-    for (size_t i = 0; i < in.n; i++) {
-        if (i == INLINE_MAX) {
+    size_t end = line.n, first;
+
+    while (end > 0 && line.p[end - 1] <= ' ') {
+        end--;
+    }
+    for (first = end; first > 0 && line.p[first - 1] > ' ';) {
+        first--;
+    }
+    return word_has_prefix((struct bytes){line.p + first, end - first}, word_of("HTTP/"));
+}
+
+static struct resp_event judge_line(struct bytes line, const struct resp_limits *limits)
+{
+    size_t at = 0, argc = 0, n = 0;
+    enum step step;
+
+    if (is_http(line)) {
+        return malformed("this port speaks the Redis protocol, not HTTP");
+    }
+    while ((step = next_word(line, &at, NULL, &n)) == STEP_DONE) {
+        if (++argc > limits->arguments || n > limits->argument_bytes) {
+            return malformed("too big inline request");
+        }
+    }
+    return step == STEP_BAD
+               ? malformed("unbalanced quotes in request")
+               : (struct resp_event){.kind = RESP_REQUEST, .length = line.n, .argc = argc};
+}
+
+static struct resp_event parse_inline(struct resp_parser *p, const struct resp_limits *limits,
+                                      struct bytes in)
+{
+    for (size_t i = p->at; i < in.n; p->at = ++i) {
+        if (i == INLINE_MAX || i + 1 >= limits->request_bytes) {
             return malformed("too big inline request");
         }
         if (in.p[i] == '\n') {
-            return judge_line((struct bytes){in.p, i + 1});
+            p->at = 0;
+            return judge_line((struct bytes){in.p, i + 1}, limits);
         }
         if (in.p[i] < ' ' && in.p[i] != '\r' && in.p[i] != '\t') {
             return malformed("expected '*', got binary data; is this the port for TLS?");
@@ -136,7 +195,7 @@ struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *li
 
     if (p->argc == 0) {
         if (input.n == 0 || input.p[0] != '*') {
-            return parse_inline(input);
+            return parse_inline(p, limits, input);
         }
         step = read_length(input, &p->at, &p->argc);
         if (step == STEP_BAD || p->argc > limits->arguments) {
@@ -168,13 +227,17 @@ struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *li
     return event;
 }
 
-void resp_split(struct bytes request, struct bytes *argv, size_t argc)
+void resp_split(struct mbytes copy, struct bytes *argv, size_t argc)
 {
+    const struct bytes request = {copy.p, copy.n};
     size_t at = 0, n = 0;
 
     if (request.p[0] != '*') {
         for (size_t i = 0; i < argc; i++) {
-            argv[i] = next_word(request, &at);
+            uint8_t *to = copy.p + at;
+
+            (void)next_word(request, &at, to, &n);
+            argv[i] = (struct bytes){to, n};
         }
         return;
     }

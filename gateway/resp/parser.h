@@ -42,7 +42,7 @@ struct resp_event {
 struct resp_event resp_parse(struct resp_parser *p, const struct resp_limits *limits,
                              struct bytes input);
 
-/* Splits the bytes of a RESP_REQUEST, or a copy of them, into its arguments. */
-void resp_split(struct bytes request, struct bytes *argv, size_t argc);
+/* Splits a copy of the bytes of a RESP_REQUEST into its arguments. It removes quotes in place. */
+void resp_split(struct mbytes copy, struct bytes *argv, size_t argc);
 
 #endif

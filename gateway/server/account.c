@@ -25,6 +25,9 @@ void account_free(struct account *a)
 {
     TAILQ_REMOVE(&a->gateway->accounts, a, link);
     if (a->user.id != 0) {
+        for (struct scan *s = TAILQ_FIRST(&a->user.scans); s != NULL; s = TAILQ_NEXT(s, link)) {
+            avo_scan_close(s->handle); /* those of the background */
+        }
         engine_remove_user(&a->gateway->engine, &a->user);
     }
     if (a->readable != NULL) {

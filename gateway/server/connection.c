@@ -183,6 +183,7 @@ void connection_report(struct io_socket *socket, const struct io_report *r)
     }
     if (r->written > 0) {
         buffer_drop(&s->sending, r->written);
+        s->engine->counters.bytes_sent += r->written;
     }
     if (c->state == SERVING && r->input.n + r->written > 0) {
         c->moved_ms = s->engine->now_ms;

@@ -10,6 +10,8 @@ test('gateway-clients', executable('test_gateway_clients', 'test_clients.c',
     dependencies: gateway_rig_dep), suite: 'unit')
 test('gateway-databases', executable('test_gateway_databases', 'test_databases.c',
     dependencies: gateway_rig_dep), suite: 'unit')
+test('gateway-tools', executable('test_gateway_tools', 'test_tools.c',
+    dependencies: gateway_rig_dep), suite: 'unit')
 foreach room : ['lists', 'lua', 'objects', 'pubsub', 'rdb', 'strings', 'types']
     subdir(room)
 endforeach

@@ -4,7 +4,7 @@
 
 static void permit(const char *rule)
 {
-    assert_int_equal(access_add(&rig->user.access, rule), OK);
+    assert_int_equal(access_add_typed(&rig->user.access, rule), OK);
 }
 
 TEST(databases_keep_keys_apart)

@@ -47,7 +47,7 @@ TEST(nothing_runs_behind_a_malformed_request) /* GW-1, GW-2 */
                                       "*1\r\n$1073741824\r\n",
                                       "POST / HTTP/1.1\r\n",
                                       "PING / HTTP/1.1\r\n",
-                                      "SET a b\r\n",
+                                      "SET a \"b\r\n",
                                       "\x16\x03\x01"};
     char input[128];
 

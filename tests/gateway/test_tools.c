@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What tools and operators see: INFO, CONFIG, SLOWLOG, MONITOR, and inline commands. */
+#include "tests/gateway/talk.h"
+
+static void type(struct session *s, const char *text)
+{
+    session_receive(s, word_of(text));
+    rig_advance(rig);
+}
+
+/* Takes the output, and says whether it has this text. */
+static bool has_heard(struct session *s, const char *text)
+{
+    struct bytes output;
+    bool has;
+
+    rig_answer_all(rig);
+    output = buffer_bytes(&s->output);
+    has = output.n > 0 && memmem(output.p, output.n, text, strlen(text)) != NULL;
+    buffer_clear(&s->output);
+    return has;
+}
+
+TEST(inline_commands_have_quotes)
+{
+    type(me, "set 'a b' \"1\\x32\\\"\"\r\n\r\nget \"a b\"\nexists ''x\n");
+    HEARS(me, "+OK $3 12\" -ERR");
+    assert_true(session_is_over(me));
+}
+
+/* GW-2 */
+TEST(a_web_page_runs_no_command)
+{
+    type(me, "POST /\" HTTP/1.1\r\nHost: localhost\r\n\r\nset a 1\r\n");
+    assert_true(has_heard(me, "not HTTP"));
+    assert_int_equal(rig->writes, 0);
+}
+
+/* GW-23 */
+TEST(info_counts_the_keys_that_its_user_may_scan)
+{
+    TALK(me, "mset a:1 1 b:1 2;select 7;set a:2 3 px 5000", "+OK +OK +OK");
+    say(me, "info keyspace");
+    assert_true(
+        has_heard(me, "db0:keys=2,expires=0,avg_ttl=0\r\ndb7:keys=1,expires=1,avg_ttl=5000"));
+    assert_int_equal(access_add_typed(&rig->user.access, "read,scan:b:"), OK);
+    say(me, "info keyspace");
+    assert_true(has_heard(me, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n\r\n"));
+}
+
+TEST(info_counts_hits_calls_and_errors)
+{
+    TALK(me, "set a x;get a;get b;incr a;get", "+OK $1 x $-1 -ERR -ERR");
+    say(me, "info stats");
+    assert_true(has_heard(me, "keyspace_hits:1\r\nkeyspace_misses:1\r\n"));
+    say(me, "info commandstats");
+    assert_true(has_heard(me, "cmdstat_get:calls=2,usec=0,usec_per_call=0.00,rejected_calls=1,"));
+    say(me, "info errorstats");
+    assert_true(has_heard(me, "errorstat_ERR:count=2\r\n"));
+}
+
+TEST(config_set_never_pretends)
+{
+    TALK(me, "config set maxmemory 1;config set appendonly yes;config set appendonly no",
+         "-ERR -ERR +OK");
+    TALK(me, "config set hz 5 timeout 9;config get hz", "-ERR *2 $2 hz $2 10");
+    TALK(me, "config set list-max-ziplist-size 7;config get list-max-listpack-size",
+         "+OK *2 $22 list-max-listpack-size $1 7");
+}
+
+TEST(the_slow_log_has_no_values)
+{
+    TALK(me, "get quick", "$-1");
+    say(me, "set slow secret");
+    rig_pass_time(rig, 50);
+    HEARS(me, "+OK");
+    TALK(me, "slowlog get", "*1 *6 :0 :1800000000 :50000 *3 $3 SET $4 slow $22 ... $0  $0 ");
+    TALK(me, "slowlog reset;slowlog len", "+OK :0");
+}
+
+TEST(a_monitor_sees_commands_and_no_password)
+{
+    TALK(me, "monitor", "+OK");
+    TALK(other, "auth secret", "+OK");
+    assert_false(has_heard(me, "secret"));
+    TALK(other, "set a \"\n", "+OK");
+    assert_true(has_heard(me, "] \"set\" \"a\" \"\\\"\\x0a\"\r\n"));
+}
+
+TEST(replies_can_be_switched_off)
+{
+    TALK(me, "client reply skip;incr a;incr a;client reply off;incr a;client reply on;get a",
+         ":2 +OK $1 3");
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        CASE(inline_commands_have_quotes),
+        CASE(a_web_page_runs_no_command),
+        CASE(info_counts_the_keys_that_its_user_may_scan),
+        CASE(info_counts_hits_calls_and_errors),
+        CASE(config_set_never_pretends),
+        CASE(the_slow_log_has_no_values),
+        CASE(a_monitor_sees_commands_and_no_password),
+        CASE(replies_can_be_switched_off),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
