@@ -292,6 +292,11 @@ void client_txn_await_settling(struct avo_txn *t, uint64_t user)
     txn_await_settling(t->life, user);
 }
 
+void client_txn_only_remove(struct avo_txn *t)
+{
+    txn_only_remove(t->life);
+}
+
 void client_txn_serve_proxy(struct avo_txn *t)
 {
     txn_serve_proxy(t->life);

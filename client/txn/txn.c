@@ -84,6 +84,11 @@ void txn_serve_proxy(struct txn *t)
     t->rank.is_of_proxy = true;
 }
 
+void txn_only_remove(struct txn *t)
+{
+    t->only_removes = true;
+}
+
 bool txn_has_outcome(const struct txn *t)
 {
     return t->state != TXN_RUNNING && !t->owes_end;

@@ -102,6 +102,8 @@ RESULT txn_write(struct txn *t, const struct txn_write *w);
 RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user);
 /* TXN-25, for it and its later lives. The caller never stops calling, and may delay writers. */
 void txn_serve_proxy(struct txn *t);
+/* OBJ-7, before the commit: its puts may use the reserve of a full store. */
+void txn_only_remove(struct txn *t);
 /* After ENDED with OK was taken: promises another, for when its keys are settled. */
 void txn_await_settling(struct txn *t, uint64_t user);
 /* Drops its events, now and later. Its commit has ended when it has an outcome: txn_failure. */

@@ -226,6 +226,9 @@ static enum err place_key(struct txns *x, struct job *j, const struct txn_key *k
         .value = k->write.value,
     };
 
+    if (j->txn->only_removes) {
+        step.flags |= TXN_REMOVES;
+    }
     if (txn_has_plant(j->txn, CORE_PLANT_TXN_PLACES_ANYWHERE)) {
         step.flags &= (uint8_t)~TXN_IF_VERSION;
     }

@@ -106,6 +106,7 @@ struct txn {
     uint8_t lacks;
     bool is_read_only, holds, is_muted, is_freed;
     bool is_small, is_large;
+    bool only_removes;
     bool has_written;  /* in a former life */
     bool lacks_proofs; /* A life has run out of validations. Only holds help then (TXN-8). */
     bool holds_values; /* A former life has needed a value that it had held without. */

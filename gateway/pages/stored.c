@@ -227,9 +227,11 @@ static void encode(struct batch *b, struct cell_object *h)
     note_failure(h);
 }
 
-/* OBJ-7: whether the batch only removes keys and elements. It is asked before pages are added. */
+/* OBJ-7: whether the batch removes elements, and adds nothing. It is asked before pages are put. */
 static bool only_removes(const struct batch *b)
 {
+    bool removes = false;
+
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         const struct cell_object *h = k->cell.object;
 
@@ -237,8 +239,9 @@ static bool only_removes(const struct batch *b)
             (h == NULL || h->is_copy || !k->cell.existed || object_has_grown(h->object))) {
             return false;
         }
+        removes |= h != NULL && k->cell.has_new_value;
     }
-    return true;
+    return removes;
 }
 
 void stored_flush(struct batch *b)

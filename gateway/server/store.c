@@ -62,6 +62,9 @@ static enum avo_status start_ask(const struct account *a, struct ask *ask)
         return AVO_OK;
     }
     if (ask->kind == ASK_COMMIT) {
+        if (ask->txn->only_removes) {
+            client_txn_only_remove(txn);
+        }
         return avo_txn_start_commit(txn, (uintptr_t)ask);
     }
     return ends_at_once(ask) ? avo_txn_request(txn, &ask->request, NULL)

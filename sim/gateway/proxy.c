@@ -190,6 +190,9 @@ static enum err submit_in_txn(const struct proxy *p, const struct ask *a, uint64
         return OK;
     }
     if (a->kind == ASK_COMMIT) {
+        if (a->txn->only_removes) {
+            txn_only_remove(txn);
+        }
         return txn_commit(txn, *p->config.now_ns, user);
     }
     if (r->op == AVO_GET) {

@@ -59,6 +59,8 @@ enum txn_flags {
     TXN_FORCED = 8,
     /* ABORT, from LEVEL_0_3 on: only if the record still has the stamp that stands in `proof`. */
     TXN_IF_IDLE = 16,
+    /* PLACE, from LEVEL_0_3 on: a full store admits it like one that deletes (OBJ-7). */
+    TXN_REMOVES = 32,
 };
 
 /* What an intent tells those who meet it. */

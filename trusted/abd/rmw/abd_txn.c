@@ -20,6 +20,9 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
     const struct value_head h = abd_head(op);
     bool is_foreign = false;
 
+    if ((m->flags & TXN_REMOVES) != 0 && a->config.level < LEVEL_0_3) {
+        return ERR_USAGE; /* Older members would refuse the intent. */
+    }
     if (h.is_intent) {
         struct txn_step intent;
 
@@ -50,8 +53,9 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
             (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms, .undone = h.undone + 1};
         ret->parts[0] = in.value;
     }
-    ret->need =
-        m->kind == TXN_HOLD || (m->flags & TXN_DELETES) != 0 ? STORE_NEED_DELETE : STORE_NEED_WRITE;
+    ret->need = m->kind == TXN_HOLD || (m->flags & (TXN_DELETES | TXN_REMOVES)) != 0
+                    ? STORE_NEED_DELETE
+                    : STORE_NEED_WRITE;
     ret_head->is_intent = true;
     ret_head->was_absent = in.absent;
     ret->parts[1] = in.request->value;
