@@ -14,9 +14,9 @@ static uint64_t length_of(const struct object *o)
 
 void list_notify_removal(struct call *c, size_t key, const struct object *o, const char *event)
 {
-    call_notify(c, NOTIFY_LIST, event, call_key(c, key));
+    call_notify(c, EVENT_LIST, event, call_key(c, key));
     if (length_of(o) == 0) {
-        call_notify(c, NOTIFY_GENERIC, "del", call_key(c, key));
+        call_notify(c, EVENT_GENERIC, "del", call_key(c, key));
     }
 }
 
@@ -67,7 +67,7 @@ void cmd_lset(struct call *c)
         reply_error(&c->reply, "ERR index out of range");
     } else {
         tree_replace_at(o, LIST_ELEMENTS, rank_of(o, index), c->argv[3]);
-        call_notify(c, NOTIFY_LIST, "lset", call_key(c, 0));
+        call_notify(c, EVENT_LIST, "lset", call_key(c, 0));
         reply_ok(&c->reply);
     }
 }
@@ -175,7 +175,7 @@ void cmd_linsert(struct call *c)
         return;
     }
     tree_insert_at(s.list, LIST_ELEMENTS, rank + is_after, c->argv[4]);
-    call_notify(c, NOTIFY_LIST, "linsert", call_key(c, 0));
+    call_notify(c, EVENT_LIST, "linsert", call_key(c, 0));
     reply_integer(&c->reply, (int64_t)length_of(s.list));
 }
 

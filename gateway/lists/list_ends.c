@@ -23,7 +23,7 @@ static void add(struct call *c, size_t key, struct object *o, enum end end,
         tree_insert_at(o, LIST_ELEMENTS, end == LEFT ? 0 : tree_count(o, LIST_ELEMENTS),
                        elements[i]);
     }
-    call_notify(c, NOTIFY_LIST, end == LEFT ? "lpush" : "rpush", call_key(c, key));
+    call_notify(c, EVENT_LIST, end == LEFT ? "lpush" : "rpush", call_key(c, key));
 }
 
 static void push(struct call *c, enum end end, bool create)
@@ -134,7 +134,7 @@ void cmd_rpop(struct call *c)
 /* Pops from the first key that has elements, and names it. LMPOP has no timeout. */
 static void pop_first(struct call *c, enum end end, uint64_t count, const struct bytes *timeout)
 {
-    struct wait w = {.kind = AVO_LIST, .keys_n = c->keys.n};
+    struct wait w = {.kind = AVO_LIST};
     struct object *o;
     size_t key;
 
@@ -202,7 +202,7 @@ void cmd_blmpop(struct call *c)
 
 static void move(struct call *c, enum end from, enum end to, const struct bytes *timeout)
 {
-    struct wait w = {.kind = AVO_LIST, .keys_n = 1};
+    struct wait w = {.kind = AVO_LIST, .moves = true};
     struct object *source, *target;
     struct bytes element;
     size_t key;

@@ -215,7 +215,7 @@ static uint64_t trim(struct call *c, struct stream *s, const struct trim *t)
     n = t->is_approximate ? whole_blocks(s, t, n) : n;
     if (n > 0) {
         tree_remove_range(s->object, STREAM_ENTRIES, 0, n);
-        call_notify(c, NOTIFY_STREAM, "xtrim", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xtrim", call_key(c, 0));
     }
     return n;
 }
@@ -312,7 +312,7 @@ void cmd_xadd(struct call *c)
         s.last_id = w.id;
         s.entries_added++;
         stream_save(&s);
-        call_notify(c, NOTIFY_STREAM, "xadd", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xadd", call_key(c, 0));
         (void)trim(c, &s, &t);
         reply_id(&c->reply, w.id);
     }
@@ -337,7 +337,7 @@ void cmd_xdel(struct call *c)
     }
     if (deleted > 0) {
         stream_save(&s);
-        call_notify(c, NOTIFY_STREAM, "xdel", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xdel", call_key(c, 0));
     }
     reply_integer(&c->reply, deleted);
 }
@@ -399,6 +399,6 @@ void cmd_xsetid(struct call *c)
         s.max_deleted_id = n.max_deleted;
     }
     stream_save(&s);
-    call_notify(c, NOTIFY_STREAM, "xsetid", call_key(c, 0));
+    call_notify(c, EVENT_STREAM, "xsetid", call_key(c, 0));
     reply_ok(&c->reply);
 }

@@ -72,7 +72,7 @@ struct stream_consumer call_consumer(struct call *c, size_t key, struct stream *
 
     if (!stream_find_consumer(s, g, name, &k)) {
         stream_put_consumer(s, g, &k);
-        call_notify(c, NOTIFY_STREAM, "xgroup-createconsumer", call_key(c, key));
+        call_notify(c, EVENT_STREAM, "xgroup-createconsumer", call_key(c, key));
     }
     k.seen_ms = call_unix_ms(c);
     return k;
@@ -145,7 +145,7 @@ void cmd_xgroup_create(struct call *c)
         return;
     }
     stream_put_group(&s, &g);
-    call_notify(c, NOTIFY_STREAM, "xgroup-create", call_key(c, 0));
+    call_notify(c, EVENT_STREAM, "xgroup-create", call_key(c, 0));
     reply_ok(&c->reply);
 }
 
@@ -162,7 +162,7 @@ void cmd_xgroup_setid(struct call *c)
     g.entries_read = entries_read;
     if (word_is(c->argv[4], "$") || call_id_bound(c, c->argv[4], 0, &g.last_id)) {
         stream_put_group(&s, &g);
-        call_notify(c, NOTIFY_STREAM, "xgroup-setid", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xgroup-setid", call_key(c, 0));
         reply_ok(&c->reply);
     }
 }
@@ -179,7 +179,7 @@ void cmd_xgroup_destroy(struct call *c)
     exists = stream_find_group(&s, c->argv[3], &g);
     if (exists) {
         stream_remove_group(&s, &g);
-        call_notify(c, NOTIFY_STREAM, "xgroup-destroy", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xgroup-destroy", call_key(c, 0));
     }
     reply_integer(&c->reply, exists);
 }
@@ -214,7 +214,7 @@ void cmd_xgroup_delconsumer(struct call *c)
     }
     if (stream_find_consumer(&s, &g, c->argv[4], &k)) {
         pending = stream_remove_consumer(&s, &g, &k);
-        call_notify(c, NOTIFY_STREAM, "xgroup-delconsumer", call_key(c, 0));
+        call_notify(c, EVENT_STREAM, "xgroup-delconsumer", call_key(c, 0));
     }
     reply_integer(&c->reply, (int64_t)pending);
 }

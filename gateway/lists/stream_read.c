@@ -33,7 +33,7 @@ static bool read_option(struct reading *r, size_t *at)
     int64_t count;
 
     if (more >= 1 && word_is(option, "block")) {
-        if (call_is_nested(c)) {
+        if (c->parent != NULL) {
             reply_error(&c->reply, "ERR %.*s command is not allowed with BLOCK option from scripts",
                         WORD_QUOTE(c->argv[0]));
             return false;
@@ -82,7 +82,6 @@ static bool read_options(struct reading *r)
     } else if (c->keys.n == 0 || c->keys.first != at + 1) {
         call_fail_syntax(c);
     } else {
-        r->wait.keys_n = c->keys.n;
         r->ids = c->argv + c->keys.first + c->keys.n;
         return true;
     }
@@ -238,7 +237,7 @@ static void remember_last_ids(struct reading *r)
     struct stream s;
     uint64_t *memo;
 
-    for (size_t key = 0; key < r->wait.keys_n && !call_has_waited(r->call); key++) {
+    for (size_t key = 0; key < r->call->keys.n && !call_has_waited(r->call); key++) {
         memo = call_wait_memo(r->call, key);
         if (memo != NULL && open_key(r, key, &s)) {
             memo[0] = s.last_id.ms;

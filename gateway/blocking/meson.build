@@ -1,0 +1,1 @@
+gateway_sources += files('await.c', 'invite.c', 'queue.c', 'waiter.c')
