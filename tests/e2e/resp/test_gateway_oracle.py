@@ -2,16 +2,10 @@
 """Random commands go to the gateway and to a Redis of the test's own; the replies must be equal."""
 
 import random
-import shutil
-import socket
-import subprocess
 import unittest
 
-from cluster import HANG_S
-from gateway import Connection, GatewayCase, request
-
-# Debian's redis-server is a link to this program of redis-tools, and a service that we do not want.
-SERVER = shutil.which("redis-server") or shutil.which("redis-check-rdb")
+from gateway import GatewayCase, request
+from oracle import SERVER, start_redis
 
 VALUES = ["", "x", "7", "-3", "007", " 1", 2**63 - 1, -2**63]
 FORMS = """get K;get;set K V;set K V O;set K V O O;set K V O O O;setnx K V;setex K S V;psetex K M V
@@ -42,15 +36,7 @@ def draw(rng, keys, form):
 class Oracle(GatewayCase):
     def setUp(self):
         super().setUp()
-        path = self.gateway.dir / "redis.sock"
-        server = self.enterContext(subprocess.Popen(
-            ["redis-server", "--port", "0", "--unixsocket", path, "--save", ""], executable=SERVER,
-            cwd=self.gateway.dir, stdout=subprocess.DEVNULL))
-        self.addCleanup(server.kill)
-        s = socket.socket(socket.AF_UNIX)
-        self.eventually("Redis listens", lambda: s.connect_ex(str(path)) == 0)
-        s.settimeout(HANG_S)
-        self.oracle = self.enterContext(Connection(s))
+        self.oracle = start_redis(self)
 
     def agree(self, words, got, wanted):
         if words[0] == "ttl" and isinstance(wanted, int) and wanted > 0:
