@@ -5,10 +5,11 @@
 /*
  * Other stores as targets of the benchmark, for fair comparisons: same loops, keys, histograms.
  *
- *   redis://HOST:PORT[,HOST:PORT...][?ca=FILE][&wait=R][&every=N]
+ *   redis://HOST:PORT[,HOST:PORT...][?ca=FILE][&wait=R][&every=N][&as=WORD,WORD...]
  *       Commands go to the first server, the primary. With wait=R a SET counts as done when WAIT R
  *       has answered, which is sent once for every N of them on a connection (default 1). That R
- *       replicas have a value does not make it linearizable.
+ *       replicas have a value does not make it linearizable. With as=HSET,KEY,field,VALUE that
+ *       command is sent instead of each SET or GET, with their key and value.
  *   memcached://HOST:PORT[,...][?ca=FILE]
  *       Keys are spread over the servers; nothing is replicated.
  *   etcd://HOST:PORT[,...][?ca=FILE]
@@ -39,7 +40,7 @@ struct peer_url {
     char text[1024];
     const char *hosts[PEER_SERVERS_MAX], *ports[PEER_SERVERS_MAX];
     size_t servers_n;
-    const char *ca, *identity; /* or NULL */
+    const char *ca, *identity, *as; /* or NULL */
     uint64_t wait, every;
     bool is_http2;
 };
@@ -84,6 +85,9 @@ struct peer_protocol {
 
 /* The `look` of all these targets. */
 enum avo_status peer_look(struct bench *b, char *why, size_t why_size);
+
+/* The request for the option `as`. */
+bool peer_redis_request_as(struct peer_buffer *out, const char *words, const struct avo_rmw *op);
 
 extern const struct peer_protocol peer_redis, peer_memcached;
 extern const struct bench_target bench_redis, bench_memcached, bench_etcd;

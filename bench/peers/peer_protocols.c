@@ -51,6 +51,28 @@ static bool redis_request(struct peer_buffer *out, const struct avo_rmw *op)
     }
 }
 
+bool peer_redis_request_as(struct peer_buffer *out, const char *words, const struct avo_rmw *op)
+{
+    size_t count = 1;
+
+    for (const char *c = words; *c != '\0'; c++) {
+        count += *c == ',';
+    }
+    bool is_good = peer_buffer_text(out, "*%zu\r\n", count);
+
+    for (size_t n; is_good && count-- > 0; words += n + 1) {
+        n = strcspn(words, ",");
+        if (n == strlen("KEY") && memcmp(words, "KEY", n) == 0) {
+            is_good = redis_word(out, op->key, op->key_len);
+        } else if (n == strlen("VALUE") && memcmp(words, "VALUE", n) == 0) {
+            is_good = redis_word(out, op->value, op->value_len);
+        } else {
+            is_good = redis_word(out, words, n);
+        }
+    }
+    return is_good;
+}
+
 static int redis_bulk(const uint8_t *p, size_t n, size_t head, struct peer_reply *ret)
 {
     uint64_t len;

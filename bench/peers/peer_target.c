@@ -153,7 +153,8 @@ static enum avo_status peer_submit(void *handle, const struct avo_rmw *op, uint6
     if (p->broken) {
         return AVO_UNAVAILABLE;
     }
-    if (!p->protocol->request(peer_stream_out(l->stream), op)) {
+    if (!(p->url.as != NULL ? peer_redis_request_as(peer_stream_out(l->stream), p->url.as, op)
+                            : p->protocol->request(peer_stream_out(l->stream), op))) {
         (void)snprintf(p->why, sizeof(p->why), "this target has no such operation");
         return AVO_USAGE;
     }

@@ -28,6 +28,10 @@ static bool set(struct peer_url *u, char *pair)
         u->identity = value;
         return true;
     }
+    if (strcmp(pair, "as") == 0) {
+        u->as = value;
+        return true;
+    }
     if (strcmp(pair, "wait") == 0) {
         return decimal_parse(value, UINT64_MAX, &u->wait);
     }
@@ -66,7 +70,7 @@ bool peer_url_parse(const char *url, struct peer_url *ret, char *why, size_t why
     for (; word != NULL; word = strtok_r(NULL, "&", &save)) {
         if (!set(ret, word)) {
             return refuse(why, why_size, word,
-                          "is none of ca=FILE, identity=FILE, wait=R, every=N");
+                          "is none of ca=FILE, identity=FILE, wait=R, every=N, as=WORDS");
         }
     }
     return true;

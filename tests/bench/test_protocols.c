@@ -29,6 +29,11 @@ static void assert_request(const struct peer_protocol *p, const struct avo_rmw *
     peer_buffer_free(&out);
 }
 
+static bool request_as_hset(struct peer_buffer *out, const struct avo_rmw *op)
+{
+    return peer_redis_request_as(out, "HSET,KEY,KEYS,VALUE", op);
+}
+
 /* The reply is taken when it is whole, and not a byte before; what follows is left alone. */
 static struct peer_reply assert_reply(const struct peer_protocol *p, const char *text)
 {
@@ -58,6 +63,8 @@ static void test_redis(void **state)
     (void)state;
     assert_request(&peer_redis, &get, "*2\r\n$3\r\nGET\r\n$2\r\nk1\r\n");
     assert_request(&peer_redis, &put, "*3\r\n$3\r\nSET\r\n$2\r\nk1\r\n$4\r\na\r\nb\r\n");
+    assert_request(&(struct peer_protocol){.request = request_as_hset}, &put,
+                   "*4\r\n$4\r\nHSET\r\n$2\r\nk1\r\n$4\r\nKEYS\r\n$4\r\na\r\nb\r\n");
     assert_int_equal(assert_reply(&peer_redis, "+OK\r\n").status, AVO_OK);
     assert_int_equal(assert_reply(&peer_redis, "-ERR no\r\n").status, AVO_REFUSED);
     assert_int_equal(assert_reply(&peer_redis, "$-1\r\n").status, AVO_NOT_FOUND);

@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts"))
 
 import check_docs
-from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, manual, paging, plots, scale
+from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
 from evaluation import transactions, transfers, zones
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
@@ -70,6 +70,8 @@ def made_up(name):
     if name == "gateway_batches":
         points = (*gateway_batches.Batches.pipelines, *gateway_batches.Batches.rates)
         return {system.name: {x: [run(1000) | {"least_share": 1}] for x in points} for system in (gateway.Gateway, gateway.RedisAlone)}
+    if name == "gateway_types":
+        return {system.name: {x: [run(1000)] for x in gateway_types.POINTS} for system in (gateway.Gateway, gateway.RedisWait16)}
     if name == "gateway_idle":
         return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
     if name == "paging":
