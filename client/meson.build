@@ -3,6 +3,7 @@ client_core_sources = files(
     'core/core.c',
     'core/core_answer.c',
     'core/core_attempt.c',
+    'core/core_channels.c',
     'core/core_intent.c',
     'core/core_lane.c',
     'core/core_look.c',
@@ -82,6 +83,12 @@ snapshot_sources = files(
 snapshot_lib = static_library('snapshot', snapshot_sources, 'snapshot/snapshot_scan.c',
     build_by_default: false, include_directories: root, dependencies: client_dep)
 snapshot_dep = declare_dependency(link_with: snapshot_lib, dependencies: client_dep)
+
+# Publish and subscribe, for the gateway.
+channels_sources = files('channels/channels.c')
+channels_lib = static_library('channels', channels_sources, 'channels/client_channels.c',
+    build_by_default: false, include_directories: root, dependencies: client_dep)
+channels_dep = declare_dependency(link_with: channels_lib, dependencies: client_dep)
 
 login_lib = static_library('login', files('login/cas_proof.c', 'login/client_yaml.c', 'login/invite.c', 'login/login.c'),
     include_directories: root, dependencies: [client_dep, https_dep])

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/core/core.h"
 
+#include "client/core/core_channels.h"
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
 #include "common/check.h"
@@ -207,7 +208,9 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
         c->lost |= UINT32_C(1) << (e->session & ((1U << 20) - 1)) / SHARDS_MAX;
         end_session(c, s, false);
         return;
-    case RPC_EVENT_REQUEST: /* nobody asks a client: the request stays without an answer */
+    case RPC_EVENT_REQUEST:
+        core_channels_pushed(c, e);
+        return;
     case RPC_EVENT_RESPONSE:
     case RPC_EVENT_FAILED:
     default:
@@ -220,9 +223,10 @@ static ALWAYS_INLINE void on_event(struct core *c, const struct rpc_event *e)
     if (e->kind == RPC_EVENT_RESPONSE || e->kind == RPC_EVENT_FAILED) {
         const uint32_t call = (uint32_t)e->cookie >> 24;
 
-        (call < PROBE_COOKIE  ? core_ended
-         : call < LOOK_COOKIE ? core_probe_ended
-                              : core_look_ended)(c, e);
+        (call < PROBE_COOKIE       ? core_ended
+         : call == CHANNELS_COOKIE ? core_channels_ended
+         : call < LOOK_COOKIE      ? core_probe_ended
+                                   : core_look_ended)(c, e);
     } else {
         on_session_event(c, e);
     }
@@ -577,19 +581,4 @@ uint64_t core_deadline(const struct core *c)
     }
     at = looks < at ? looks : at;
     return first != NULL && first->at_ns < at ? first->at_ns : at;
-}
-
-uint64_t core_rtt_ns(const struct core *c)
-{
-    return rpc_latest_rtt_ns(c->rpc);
-}
-
-const struct core_counters *core_counters(const struct core *c)
-{
-    return &c->counters;
-}
-
-const struct rpc_counters *core_rpc_counters(const struct core *c)
-{
-    return c->rpc_counters;
 }

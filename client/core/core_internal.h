@@ -81,6 +81,7 @@ struct core {
     struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    struct core_channels *channels; /* NULL: not used */
     struct speed speed;
     struct part_names names[PARTS_MAX];
     uint32_t in_flight, inner_n, helps_n;

@@ -159,3 +159,18 @@ bool core_has_inner_done(const struct core *c)
 {
     return c->done_inner.n != 0;
 }
+
+uint64_t core_rtt_ns(const struct core *c)
+{
+    return rpc_latest_rtt_ns(c->rpc);
+}
+
+const struct core_counters *core_counters(const struct core *c)
+{
+    return &c->counters;
+}
+
+const struct rpc_counters *core_rpc_counters(const struct core *c)
+{
+    return c->rpc_counters;
+}

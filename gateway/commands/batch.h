@@ -59,7 +59,7 @@ struct batch {
     bool opens;       /* a step may use keys that it does not name */
     bool is_transaction;
     bool needs_transaction; /* even for one key */
-    bool has_passed_lock; /* It has opened a key that another batch holds. */
+    bool has_passed_lock;   /* It has opened a key that another batch holds. */
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;

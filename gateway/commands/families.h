@@ -3,37 +3,37 @@
 #define GATEWAY_COMMANDS_FAMILIES_H
 
 /* Each family NAME is defined as NAME_family, beside its handlers. */
-#define FAMILIES(X) \
-    X(bits) \
-    X(acl) \
-    X(client) \
-    X(config) \
-    X(databases) \
-    X(describe) \
-    X(expiry) \
-    X(geo) \
-    X(handshake) \
-    X(hashes) \
-    X(hyperloglog) \
-    X(info) \
-    X(inspect) \
-    X(keys) \
-    X(pages) \
-    X(monitor) \
-    X(pubsub) \
-    X(refusals) \
-    X(scripts) \
-    X(set_algebra) \
-    X(sets) \
-    X(sort) \
-    X(string_parts) \
-    X(slowlog) \
-    X(stats) \
-    X(strings) \
-    X(transactions) \
-    X(zset_algebra) \
-    X(zset_pops) \
-    X(zset_ranges) \
+#define FAMILIES(X)                                                                                \
+    X(bits)                                                                                        \
+    X(acl)                                                                                         \
+    X(client)                                                                                      \
+    X(config)                                                                                      \
+    X(databases)                                                                                   \
+    X(describe)                                                                                    \
+    X(expiry)                                                                                      \
+    X(geo)                                                                                         \
+    X(handshake)                                                                                   \
+    X(hashes)                                                                                      \
+    X(hyperloglog)                                                                                 \
+    X(info)                                                                                        \
+    X(inspect)                                                                                     \
+    X(keys)                                                                                        \
+    X(pages)                                                                                       \
+    X(monitor)                                                                                     \
+    X(pubsub)                                                                                      \
+    X(refusals)                                                                                    \
+    X(scripts)                                                                                     \
+    X(set_algebra)                                                                                 \
+    X(sets)                                                                                        \
+    X(sort)                                                                                        \
+    X(string_parts)                                                                                \
+    X(slowlog)                                                                                     \
+    X(stats)                                                                                       \
+    X(strings)                                                                                     \
+    X(transactions)                                                                                \
+    X(zset_algebra)                                                                                \
+    X(zset_pops)                                                                                   \
+    X(zset_ranges)                                                                                 \
     X(zsets)
 
 #endif

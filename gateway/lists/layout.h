@@ -41,7 +41,8 @@ static inline int stream_id_compare(struct stream_id a, struct stream_id b)
 /* An open stream. Whoever changes one of the last four members calls stream_save. */
 struct stream {
     struct object *object;
-    struct memory *memory; /* for keys and values while they are built; the caller checks `failed` */
+    struct memory
+        *memory; /* for keys and values while they are built; the caller checks `failed` */
     struct stream_id last_id, max_deleted_id;
     uint64_t entries_added, numbers;
 };

@@ -210,8 +210,8 @@ static bool read_claim_options(struct call *c, size_t at, struct claim *k)
             k->wants_ids = true;
         } else if (has_more && word_is(option, "idle")) {
             ok = read_number(c, c->argv[++at], "Invalid IDLE option argument for XCLAIM", &idle_ms);
-            k->delivered_ms = idle_ms < 0 || idle_ms > call_unix_ms(c) ? -1
-                                                                       : call_unix_ms(c) - idle_ms;
+            k->delivered_ms =
+                idle_ms < 0 || idle_ms > call_unix_ms(c) ? -1 : call_unix_ms(c) - idle_ms;
         } else if (has_more && word_is(option, "time")) {
             ok = read_number(c, c->argv[++at], "Invalid TIME option argument for XCLAIM",
                              &k->delivered_ms);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/resp/word.h"
 
+#include "common/glob.h"
+
 int word_compare(struct bytes word, const char *keyword)
 {
     for (size_t i = 0; i < word.n; i++) {
@@ -56,66 +58,11 @@ struct bytes word_from_integer(int64_t value, uint8_t room[static WORD_INTEGER_M
     return (struct bytes){room + at, WORD_INTEGER_MAX - at};
 }
 
-static uint8_t take_literal(struct bytes pattern, size_t *at)
-{
-    if (pattern.p[*at] == '\\' && *at + 1 < pattern.n) {
-        ++*at;
-    }
-    return pattern.p[(*at)++];
-}
-
-/* *at stands behind the opening bracket. A class without a closing one ends with the pattern. */
-static bool class_matches(struct bytes pattern, size_t *at, uint8_t c)
-{
-    bool negated = *at < pattern.n && pattern.p[*at] == '^', found = false;
-
-    *at += negated ? 1 : 0;
-    while (*at < pattern.n && pattern.p[*at] != ']') {
-        uint8_t from = take_literal(pattern, at), to = from;
-
-        if (*at + 1 < pattern.n && pattern.p[*at] == '-') {
-            to = pattern.p[*at + 1];
-            *at += 2;
-        }
-        found = found || (from <= c && c <= to) || (to <= c && c <= from);
-    }
-    *at += *at < pattern.n ? 1 : 0;
-    return found != negated;
-}
-
-static bool element_matches(struct bytes pattern, size_t *at, uint8_t c)
-{
-    uint8_t first = pattern.p[*at];
-
-    if (first != '?' && first != '[') {
-        return take_literal(pattern, at) == c;
-    }
-    ++*at;
-    return first == '?' || class_matches(pattern, at, c);
-}
-
-/* Only the latest star is ever tried again, so no pattern takes exponential time. */
 bool word_matches(struct bytes pattern, struct bytes word)
 {
-    size_t at = 0, i = 0, behind_star = 0, star_end = 0;
+    size_t steps = 0;
 
-    while (i < word.n) {
-        if (at < pattern.n && pattern.p[at] == '*') {
-            behind_star = ++at;
-            star_end = i;
-        } else if (at < pattern.n && element_matches(pattern, &at, word.p[i])) {
-            i++;
-        } else if (behind_star != 0) {
-            at = behind_star;
-            i = ++star_end;
-        } else {
-            return false;
-        }
-    }
-    while (at < pattern.n && pattern.p[at] == '*') {
-        at++;
-    }
-    return at == pattern.n;
+    return glob_matches(pattern, word, &steps);
 }
 
 size_t word_pattern_prefix(struct bytes pattern, struct mbytes to)
@@ -124,7 +71,7 @@ size_t word_pattern_prefix(struct bytes pattern, struct mbytes to)
 
     while (n < to.n && at < pattern.n && pattern.p[at] != '*' && pattern.p[at] != '?' &&
            pattern.p[at] != '[') {
-        to.p[n++] = take_literal(pattern, &at);
+        to.p[n++] = glob_take_literal(pattern, &at);
     }
     return n;
 }

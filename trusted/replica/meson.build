@@ -4,6 +4,7 @@ replica_sources = files(
     'replica_absence.c',
     'replica_access.c',
     'replica_bundle.c',
+    'replica_channels.c',
     'replica_client.c',
     'replica_disk.c',
     'replica_relay.c',
@@ -29,4 +30,4 @@ replica_sources = files(
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args)
 replica_dep = declare_dependency(link_with: replica_lib, include_directories: root,
-    dependencies: [abd_dep, access_dep, copy_dep, journal_dep, rpc_dep, store_dep])
+    dependencies: [abd_dep, access_dep, broker_dep, copy_dep, journal_dep, rpc_dep, store_dep])

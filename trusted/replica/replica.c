@@ -73,7 +73,9 @@ static void on_event(struct replica *r, const struct rpc_event *e)
     case RPC_EVENT_FAILED:
         if (replica_is_member(e->user)) {
             replica_on_member_answer(r, e);
-        } /* we ask clients nothing */
+        } else {
+            replica_channels_answered(r, e);
+        }
         break;
     case RPC_EVENT_DOWN:
     case RPC_EVENT_UP:
@@ -236,6 +238,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
     }
     if (!r->views.is_paused) {
         replica_groups_tick(r);
+    }
+    if (r->channels != NULL) {
+        replica_channels_tick(r);
     }
     if (r->absence_owed != 0) {
         replica_absence_tell(r);
@@ -425,6 +430,7 @@ void replica_fini(struct replica *r)
     rpc_fini(r->rpc);
     replica_bundles_fini(r); /* rpc had borrowed them */
     replica_errands_fini(r);
+    replica_channels_fini(r);
     replica_access_fini(r);
     replica_groups_fini(r);
     replica_space_fini(r);

@@ -160,6 +160,7 @@ enum err replica_access_judge(const struct replica *r, uint32_t session,
         return judge_list(a, ACCESS_READ, BATCH_MGET, m, ret_lacks);
     case CLIENT_MPUT:
         return judge_list(a, ACCESS_WRITE, BATCH_MPUT, m, ret_lacks);
+    case CLIENT_CHANNEL: /* The broker judges each message (PUB-7). */
     case CLIENT_CLOCK:
         *ret_lacks = 0;
         return OK;

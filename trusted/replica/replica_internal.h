@@ -23,6 +23,7 @@
 #include "common/slot_range.h"
 #include "trusted/copy/copy.h"
 #include "trusted/replica/replica.h"
+#include "trusted/replica/replica_channels.h"
 #include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_view.h"
@@ -197,7 +198,8 @@ struct replica {
     struct replica_crowd crowd;
     struct replica_views views;
     struct replica_fence fence;
-    struct bytes relayed; /* What the partner has answered to the look under way. */
+    struct replica_channels *channels; /* NULL: no client has used channels */
+    struct bytes relayed;              /* What the partner has answered to the look under way. */
     struct peer_ask bundle_asks[REPLICA_ASKS_AHEAD]; /* a ring, of the bundle under way */
     uint8_t bundle_answers[BUNDLE_ANSWERS_MAX];
     struct look_ask look_ask; /* the look under way, */

@@ -40,9 +40,10 @@ enum client_op {
     CLIENT_SCAN,
     CLIENT_MGET,
     CLIENT_MPUT,
-    CLIENT_LOOK,  /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
-    CLIENT_CLOCK, /* From LEVEL_0_2 on: the time of a group; no key and no value */
-    CLIENT_VIEW,  /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
+    CLIENT_LOOK,         /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
+    CLIENT_CLOCK,        /* From LEVEL_0_2 on: the time of a group; no key and no value */
+    CLIENT_VIEW,         /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
+    CLIENT_CHANNEL = 12, /* From LEVEL_0_3 on, like a batch of group 0: channel_wire.h */
 };
 
 /* What a read-modify-write does. Its answer has a value where it says so. */
@@ -130,7 +131,7 @@ static inline bool rmw_is_known(enum client_rmw kind)
 
 static inline bool client_op_is_batch(enum client_op op)
 {
-    return op >= CLIENT_SCAN && op <= CLIENT_VIEW && op != CLIENT_CLOCK;
+    return (op >= CLIENT_SCAN && op <= CLIENT_VIEW && op != CLIENT_CLOCK) || op == CLIENT_CHANNEL;
 }
 
 enum {

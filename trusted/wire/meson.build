@@ -6,6 +6,7 @@ wire_of_replicas = files(
 )
 wire_lib = static_library('wire', files(
     'batch_wire.c',
+    'channel_wire.c',
     'client_wire.c',
     'hello_wire.c',
     'look_wire.c',

@@ -126,7 +126,8 @@ bool txn_intent_is_legal(struct bytes from, size_t old_max, size_t new_max)
     }
     get_placement(from, &m);
     has_value = m.kind == TXN_PLACE && (m.flags & TXN_DELETES) == 0;
-    return (m.kind == TXN_PLACE ? (m.flags & ~TXN_REMOVES) < TXN_FORCED : m.kind == TXN_HOLD && m.flags == 0) &&
+    return (m.kind == TXN_PLACE ? (m.flags & ~TXN_REMOVES) < TXN_FORCED
+                                : m.kind == TXN_HOLD && m.flags == 0) &&
            m.notice.ticket != 0 && m.notice.patience_ms <= TXN_PATIENCE_MS_MAX &&
            m.ttl_ms <= (has_value ? TTL_MS_MAX : 0) && m.value.n <= (has_value ? new_max : 0) &&
            m.value.n <= from.n - TXN_PLACE_LEN && from.n - TXN_PLACE_LEN - m.value.n <= old_max;

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_BROKER_BROKER_INTERNAL_H
+#define TRUSTED_BROKER_BROKER_INTERNAL_H
+
+/*
+ *   broker.c        terms, listeners, and the items of a request
+ *   broker_names.c  who listens to what
+ *   broker_log.c    the messages that have yet to arrive
+ */
+
+#include "common/plant.h"
+#include "trusted/broker/broker.h"
+
+enum { BROKER_BUCKETS = 4096 };
+
+struct listener_set {
+    uint64_t words[BROKER_LISTENERS_MAX / 64];
+};
+
+struct listener {
+    uint64_t id, gateway;
+    uint32_t slot, generation, session;
+    struct access rules; /* as last seen, for the time between two sessions */
+    uint64_t heard_ns;
+    bool takes_all; /* Some of its subscriptions had no room (PUB-6). */
+
+    uint32_t backlog;  /* messages in the log that are for it */
+    uint64_t moved_ns; /* when the backlog began, or last became shorter */
+    /* The push that it has to acknowledge next. It stays the same when it is repeated. */
+    uint64_t push_number; /* of its last message; 0: there is none */
+    struct bytes push_items;
+    uint8_t *push_block; /* NULL: the items are those of one message in the log */
+    bool is_pushing;
+};
+
+struct broker {
+    struct broker_config config;
+    struct channel_term term;
+    uint64_t now_ns, swept_ns;
+    /* The last two gateways that have published, the latest first (PUB-4). */
+    struct publisher {
+        uint64_t gateway, at_ns;
+        bool is_known;
+    } publishers[2];
+
+    struct listener *listeners[BROKER_LISTENERS_MAX];
+    uint32_t slots_n; /* None has been used from here on. */
+
+    /* BROKER_BUCKETS chains by name, and one of all patterns. NULL while nobody listens. */
+    struct subscription **chains;
+    size_t subscription_bytes;
+
+    struct message *log, **log_end;
+    size_t log_n, log_bytes;
+    uint64_t messages_n;
+    unsigned plants;
+};
+
+static inline void listener_set_add(struct listener_set *s, uint32_t slot)
+{
+    s->words[slot / 64] |= UINT64_C(1) << slot % 64;
+}
+
+static inline bool listener_set_has(const struct listener_set *s, uint32_t slot)
+{
+    return (s->words[slot / 64] >> slot % 64 & 1) != 0;
+}
+
+/* ---- broker.c ---- */
+
+void broker_drop(struct broker *b, struct listener *l);
+bool broker_is_connected(const struct broker *b, const struct listener *l);
+
+/* ---- broker_names.c ---- */
+
+void names_set(struct broker *b, struct listener *l, const struct channel_item *item);
+void names_drop(struct broker *b, const struct listener *l);
+void names_fini(struct broker *b);
+/* Of the listeners in `among`, adds those that want the message to *ret, and returns the number of
+ * their connections that do. *steps grows with the work. */
+uint32_t names_match(const struct broker *b, const struct channel_item *message,
+                     const struct listener_set *among, struct listener_set *ret, size_t *steps);
+/* These two leave out the listeners of `gateway`. */
+uint32_t names_count(const struct broker *b, uint64_t gateway, const struct channel_item *item);
+void names_list(const struct broker *b, uint64_t gateway, const struct access *rules,
+                const struct channel_item *item, struct writer *to);
+
+/* ---- broker_log.c ---- */
+
+/* False: it has to wait until the listeners have taken earlier messages. */
+bool log_append(struct broker *b, const struct channel_item *item, struct listener_set to);
+/* Cancels its push, which is sent again later. */
+void log_recall(struct broker *b, struct listener *l);
+void log_drop(struct broker *b, struct listener *l);
+
+#endif

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_WIRE_CHANNEL_WIRE_H
+#define TRUSTED_WIRE_CHANNEL_WIRE_H
+
+/*
+ * The bodies of CLIENT_CHANNEL, and what the broker sends to a listener. From LEVEL_0_3 on.
+ * docs/internals/protocol/channels.md
+ *
+ *   term     round u64 | nonce u32 | node u32
+ *   request  term | gateway u64 | listener u64 | generation u32 | flags u8 | items
+ *   item     op u8 | kind u8 | number u32 | name_len u16 | name | PUBLISH: `number` bytes
+ *   answer   term | quiet_ms u32 | flags u8 | a u32 for each item that was done, from the first on
+ *            LIST stands alone. Its u32 is the next cursor or 0, and LISTEN items follow it.
+ *   push     CHANNEL_PUSH u8 | generation u32 | number u64 | PUBLISH items
+ */
+
+#include "common/codec.h"
+#include "common/limits.h"
+#include "common/result.h"
+
+enum channel_kind {
+    CHANNEL_PLAIN,
+    CHANNEL_PATTERN,
+    CHANNEL_SHARD,
+    CHANNEL_GATEWAY, /* The name is a gateway's announcement (PUB-9). */
+};
+
+enum channel_op {
+    CHANNEL_LISTEN = 1, /* `number` connections listen to the name from now on */
+    CHANNEL_PUBLISH,    /* result: the receivers at other gateways */
+    CHANNEL_COUNT,      /* result: the connections that listen at other gateways */
+    CHANNEL_LIST,       /* the names that other gateways listen to, from the cursor `number` on */
+};
+
+enum {
+    CHANNEL_KINDS = CHANNEL_GATEWAY + 1,
+    CHANNEL_NAME_MAX = KEY_MAX + 32, /* room for the channel of any key's events */
+    CHANNEL_PATTERN_MAX = 256,
+    CHANNEL_ITEMS_MAX = 256,
+    CHANNEL_ITEMS_BYTES = 32 << 10, /* of a request or push, unless one item is longer */
+
+    CHANNEL_TERM_LEN = 8 + 4 + 4,
+    CHANNEL_REQUEST_HEAD_LEN = CHANNEL_TERM_LEN + 8 + 8 + 4 + 1,
+    CHANNEL_ITEM_HEAD_LEN = 1 + 1 + 4 + 2,
+    CHANNEL_ANSWER_HEAD_LEN = CHANNEL_TERM_LEN + 4 + 1,
+    CHANNEL_RESULT_LEN = 4,
+    CHANNEL_PUSH_HEAD_LEN = 1 + 4 + 8,
+    CHANNEL_PUSH = 2,
+
+    /* Flags of a request. */
+    CHANNEL_PUBLISHES = 1, /* also where the items are left out */
+    CHANNEL_BEGINS = 2,    /* this generation of the listener is new */
+    /* Flags of an answer. */
+    CHANNEL_LISTENS = 1,
+    CHANNEL_HAS_BACKLOG = 2,
+};
+
+/* PUB-1: names the broker. Node 0 is none. */
+struct channel_term {
+    uint64_t round;
+    uint32_t nonce, node;
+};
+
+struct channel_request {
+    struct channel_term term;
+    uint64_t gateway, listener; /* random; listener 0 is none */
+    uint32_t generation;
+    uint8_t flags;
+    struct bytes items;
+    uint32_t items_n; /* not on the wire */
+};
+
+struct channel_item {
+    enum channel_op op;
+    enum channel_kind kind;
+    uint32_t number;
+    struct bytes name, message;
+};
+
+struct channel_answer {
+    struct channel_term term;
+    uint32_t quiet_ms; /* since another gateway has published; UINT32_MAX: longer, or never */
+    uint8_t flags;
+    struct bytes results;
+};
+
+struct channel_push {
+    uint32_t generation;
+    uint64_t number;
+    struct bytes items;
+};
+
+int channel_term_compare(struct channel_term a, struct channel_term b);
+
+static inline size_t channel_item_len(const struct channel_item *i)
+{
+    return CHANNEL_ITEM_HEAD_LEN + i->name.n + i->message.n;
+}
+
+/* The number of a PUBLISH is taken from its message. */
+void channel_item_encode(struct writer *w, const struct channel_item *i);
+/* False at the end, or if the item is malformed, which fails the reader. */
+bool channel_item_next(struct reader *r, struct channel_item *ret);
+
+void channel_request_encode_head(struct writer *w, const struct channel_request *m);
+void channel_answer_encode_head(struct writer *w, const struct channel_answer *m);
+void channel_push_encode_head(struct writer *w, const struct channel_push *m);
+/* Requests and pushes are checked with all their items. */
+RESULT channel_request_decode(struct bytes from, struct channel_request *ret);
+RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret);
+RESULT channel_push_decode(struct bytes from, struct channel_push *ret);
+
+/* PUB-7: the key by whose rights a message is judged. It is the channel's name, or the key that a
+ * keyspace event is about. */
+struct bytes channel_subject(struct bytes name, struct bytes message);
+/* Whether that key is the message, so that the name alone decides nothing. */
+bool channel_is_key_event(struct bytes name);
+
+#endif
