@@ -47,12 +47,6 @@ bool call_timeout_ms(struct call *c, struct bytes word, uint64_t *ret_ms)
                                       : refuse(c, "not an integer or out of range");
 }
 
-bool call_may_block(const struct call *c)
-{
-    return c->session->barrier == c && c->stage == CALL_DIRECT &&
-           (c->command->flags & COMMAND_BLOCKING) != 0;
-}
-
 bool call_has_waited(const struct call *c)
 {
     return c->waiter != NULL && c->waiter->has_waited;

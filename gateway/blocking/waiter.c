@@ -275,7 +275,7 @@ static void note_attempt(struct waiter *w, const struct batch *b)
     w->has_waited |= w->is_blocked && !w->has_deferred && c->keys_skipped == 0;
 }
 
-bool blocking_end_attempt(struct batch *b, struct call *c)
+void blocking_end_attempt(struct batch *b, struct call *c)
 {
     const bool did_nothing =
         b->failure == AVO_UNAVAILABLE || b->failure == AVO_BUSY || b->failure == AVO_CONFLICT;
@@ -284,19 +284,18 @@ bool blocking_end_attempt(struct batch *b, struct call *c)
     if (b->failure == AVO_OK && c->uses_n > 0) {
         c->session->has_busy_queue = call_cell(c, 0)->exists;
     }
-    if (w == NULL) {
-        return false;
+    if (w == NULL || c->session->memory.failed) {
+        return;
     }
     if (b->failure == AVO_OK) {
         note_attempt(w, b);
     }
     if (b->failure == AVO_OK ? !w->is_blocked : !did_nothing || !w->has_waited) {
         blocking_forget(c);
-        return false;
+        return;
     }
     w->retry_ms = did_nothing ? b->engine->now_ms + RETRY_MS : 0; /* BLK-7 */
     park(w);
-    return true;
 }
 
 /* BLK-1: null is the answer of an attempt that found every key empty, so one has to be made. */

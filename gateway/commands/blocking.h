@@ -33,7 +33,12 @@ bool call_timeout_ms(struct call *c, struct bytes word, uint64_t *ret_ms);
 struct object *call_await(struct call *c, const struct wait *w, size_t *ret_key);
 
 /* False in MULTI and in scripts. */
-bool call_may_block(const struct call *c);
+static inline bool call_may_block(const struct call *c)
+{
+    return c->session->barrier == c && c->stage == CALL_DIRECT &&
+           (c->command->flags & COMMAND_BLOCKING) != 0;
+}
+
 /* An earlier attempt has found nothing. */
 bool call_has_waited(const struct call *c);
 /* BLK-3: false if what key i holds is first offered to an older waiter. The call has to block. */
@@ -51,8 +56,8 @@ void blocking_choose_keys(struct call *c);
 bool blocking_may_evaluate(struct call *c);
 /* After each evaluation of a step: makes a waiter that it has left something for the next step. */
 void blocking_invite(struct batch *b, struct call *c);
-/* When a batch ends, for each blocking step. True: it waits on, so it must not be answered. */
-bool blocking_end_attempt(struct batch *b, struct call *c);
+/* When a batch ends, for each step that may block. One that waits on becomes pending. */
+void blocking_end_attempt(struct batch *b, struct call *c);
 /* For a batch that has committed, after its steps. */
 void blocking_end_batch(struct batch *b);
 /* For a session whose barrier has a waiter. */

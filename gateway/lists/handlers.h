@@ -52,9 +52,8 @@ void reply_id(struct reply *r, struct stream_id id);
 
 /* ---- stream.c ---- */
 
-/* Approximate trimming removes whole blocks of so many entries, as Redis does by default. */
-enum { STREAM_BLOCK = 100 };
-
+/* Approximate trimming removes whole blocks of so many entries. */
+uint64_t stream_block(const struct call *c);
 /* ret->object is NULL for a key that does not exist. False: it has replied. */
 bool call_stream(struct call *c, size_t key, bool create, struct stream *ret);
 uint64_t stream_length(const struct stream *s);

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands that add, list and remove the entries of a stream. */
+#include "gateway/commands/handlers.h"
 #include "gateway/lists/handlers.h"
 
-enum { TRIMMED_BLOCKS_MAX = 100 }; /* by one approximate trim without LIMIT */
+enum {
+    BLOCK_MAX = 10000,
+    TRIMMED_BLOCKS_MAX = 100, /* by one approximate trim without LIMIT */
+};
 
 bool call_stream(struct call *c, size_t key, bool create, struct stream *ret)
 {
@@ -190,11 +194,18 @@ static bool is_consistent(struct call *c, const struct trim *t, bool is_adding)
            refuse(c, "syntax error, LIMIT cannot be used without the special ~ option");
 }
 
+uint64_t stream_block(const struct call *c)
+{
+    const int64_t n = setting_number(c->session->user, "stream-node-max-entries");
+
+    return n < 1 || n > BLOCK_MAX ? BLOCK_MAX : (uint64_t)n;
+}
+
 /* Of the n oldest entries, those that fill whole blocks. Blocks count from the first entry ever
  * added, and the last one ends with the stream. Most XADDs thus leave the oldest page alone. */
-static uint64_t whole_blocks(const struct stream *s, const struct trim *t, uint64_t n)
+static uint64_t whole_blocks(const struct stream *s, const struct trim *t, uint64_t block, uint64_t n)
 {
-    const uint64_t block = STREAM_BLOCK, length = stream_length(s);
+    const uint64_t length = stream_length(s);
     const uint64_t gone = (s->entries_added - length) % block;
     uint64_t end;
 
@@ -212,7 +223,7 @@ static uint64_t trim(struct call *c, struct stream *s, const struct trim *t)
     } else if (t->by == TRIM_TO_LENGTH && stream_length(s) > (uint64_t)t->length) {
         n = stream_length(s) - (uint64_t)t->length;
     }
-    n = t->is_approximate ? whole_blocks(s, t, n) : n;
+    n = t->is_approximate ? whole_blocks(s, t, stream_block(c), n) : n;
     if (n > 0) {
         tree_remove_range(s->object, STREAM_ENTRIES, 0, n);
         call_notify(c, EVENT_STREAM, "xtrim", call_key(c, 0));

@@ -162,9 +162,11 @@ static void put_entry_at(struct reply *r, const char *name, struct stream *s, ui
 }
 
 /* There is no radix tree. Its sizes are given as the blocks that approximate trimming removes. */
-static void put_counters(struct reply *r, struct stream *s)
+static void put_counters(struct call *c, struct stream *s)
 {
-    const int64_t blocks = (int64_t)((stream_length(s) + STREAM_BLOCK - 1) / STREAM_BLOCK);
+    struct reply *r = &c->reply;
+    const uint64_t block = stream_block(c);
+    const int64_t blocks = (int64_t)((stream_length(s) + block - 1) / block);
 
     put_integer(r, "length", (int64_t)stream_length(s));
     put_integer(r, "radix-tree-keys", blocks);
@@ -181,7 +183,7 @@ static void describe_in_full(struct call *c, struct stream *s, uint64_t count)
     struct stream_group g;
 
     reply_map(r, 9);
-    put_counters(r, s);
+    put_counters(c, s);
     reply_text(r, "entries");
     reply_entries(r, s, 0, at_most(stream_length(s), count), false);
     reply_text(r, "groups");
@@ -203,7 +205,7 @@ void cmd_xinfo_stream(struct call *c)
     }
     if (c->argc == 3) {
         reply_map(r, 10);
-        put_counters(r, &s);
+        put_counters(c, &s);
         put_integer(r, "groups", (int64_t)tree_count(s.object, STREAM_GROUPS));
         put_entry_at(r, "first-entry", &s, 0);
         put_entry_at(r, "last-entry", &s, stream_length(&s) - 1);
