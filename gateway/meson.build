@@ -7,7 +7,6 @@ gateway_sources = files(
     'resp/reply.c',
     'resp/word.c',
     'commands/batch.c',
-    'commands/blocking.c',
     'commands/call.c',
     'commands/cell.c',
     'commands/client.c',
@@ -32,7 +31,7 @@ gateway_sources = files(
 )
 # What those sources need, here and in the simulator's copy of them.
 gateway_needs = [declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root)), libm]
-foreach room : ['admin', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pages', 'pubsub', 'rdb', 'strings', 'types']
+foreach room : ['admin', 'blocking', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pages', 'pubsub', 'rdb', 'strings', 'types']
     subdir(room)
 endforeach
 gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
 #include "gateway/admin/admin.h"
+#include "gateway/commands/blocking.h"
 
 static void put_number(struct buffer *to, const char *name, uint64_t value)
 {
@@ -28,6 +29,10 @@ static void put_clients(struct buffer *to, const struct session *s)
     }
     put_number(to, "blocked_clients",
                session_may_see_status(s) ? s->engine->counters.clients_blocked : 0);
+    if (session_may_see_status(s)) {
+        put_number(to, "total_blocking_keys", blocking_keys(s->engine, false));
+        put_number(to, "total_blocking_keys_on_nokey", blocking_keys(s->engine, true));
+    }
 }
 
 static void put_bytes(struct buffer *to, const char *name, uint64_t n)

@@ -64,7 +64,8 @@ bool call_has_turn(struct call *c, const struct wait *w, size_t i)
             (waiter_is_in(n->waiter, c->batch) && !n->waiter->is_blocked))) {
         n = TAILQ_NEXT(n, link);
     }
-    if (n == NULL || n->waiter == c->waiter || (c->waiter != NULL && waiter_is_overdue(c->waiter)) ||
+    if (n == NULL || n->waiter == c->waiter ||
+        (c->waiter != NULL && waiter_is_overdue(c->waiter)) ||
         planted(e->plants, GATEWAY_PLANT_WAITER_OVERTAKEN)) {
         return true;
     }

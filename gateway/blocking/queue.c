@@ -175,8 +175,9 @@ void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct 
     /* If the batch has written a value, the watch reports that, which costs one more attempt. */
     const struct avo_tag version =
         cell->exists && cell->existed ? cell->version : (struct avo_tag){0};
-    const bool is_watched_version = q->watch == NULL || (!q->has_changed &&
-                                                         memcmp(&version, &q->version, sizeof(version)) == 0);
+    const bool is_watched_version =
+        q->watch == NULL ||
+        (!q->has_changed && memcmp(&version, &q->version, sizeof(version)) == 0);
 
     if (q->watch == NULL) {
         start_watch(q, version);
@@ -228,4 +229,18 @@ void queue_serve(struct wait_queue *q)
             waiter_run(n->waiter, entry_index(n) + 1);
         }
     }
+}
+
+/* TEMPORARY, until key_watch.c is linked: only pushes at this gateway wake a waiter. */
+__attribute__((weak)) struct key_watch *key_watch_start(struct engine *e, struct user *u,
+                                                        struct bytes key, struct avo_tag version,
+                                                        key_watch_fn *changed, void *arg)
+{
+    (void)e, (void)u, (void)key, (void)version, (void)changed;
+    return arg;
+}
+
+__attribute__((weak)) void key_watch_stop(struct key_watch *w)
+{
+    (void)w;
 }

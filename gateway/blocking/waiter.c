@@ -2,7 +2,7 @@
 /* A blocking command from the attempt that finds nothing to its reply. */
 #include "gateway/blocking/waiter.h"
 
-enum { RETRY_MS = 100, BURST_MAX = BATCH_STEPS_MAX / 2 };
+enum { RETRY_MS = 100, WAKES_MAX = BATCH_STEPS_MAX / 2 };
 
 static struct engine *engine_of(const struct waiter *w)
 {
@@ -99,7 +99,8 @@ static void set_alarm(struct waiter *w, uint64_t ms)
 
 static bool has_state(struct engine *e)
 {
-    if (e->blocking == NULL && (e->blocking = memory_take(&e->memory, sizeof(*e->blocking))) != NULL) {
+    if (e->blocking == NULL &&
+        (e->blocking = memory_take(&e->memory, sizeof(*e->blocking))) != NULL) {
         memset(e->blocking, 0, sizeof(*e->blocking));
         TAILQ_INIT(&e->blocking->ready);
         TAILQ_INIT(&e->blocking->alarms);
@@ -129,10 +130,9 @@ void waiter_new(struct call *c, const struct wait *wait)
     w->deadline_ms = wait->timeout_ms == 0 ? 0 : e->now_ms + wait->timeout_ms + 1;
     w->entries_n = n;
     for (size_t i = 0; i < n; i++) {
-        const struct key_use key = key_at(c, i);
-
+        c->uses[i].hash = key_at(c, i).hash; /* No batch has set it for a key that was skipped. */
         w->entries[i].waiter = w;
-        s->memory.failed |= !queue_join(e, &key, wait, &w->entries[i]);
+        s->memory.failed |= !queue_join(e, &c->uses[i], wait, &w->entries[i]);
     }
 }
 
@@ -267,7 +267,7 @@ static void note_attempt(struct waiter *w, const struct batch *b)
         struct wait_queue *q = w->entries[i].queue;
 
         if (q->kind != AVO_STREAM) {
-            q->burst += !w->is_blocked && q->burst < BURST_MAX;
+            q->burst += !w->is_blocked && q->burst < WAKES_MAX;
         } else if (w->is_blocked && !w->has_deferred) {
             queue_note_empty(q, b, call_cell(c, i));
         }
@@ -353,8 +353,10 @@ static void cmd_client_unblock(struct call *c)
     int64_t id;
 
     if (c->argc > 4) {
-        reply_error(&c->reply, "ERR unknown subcommand or wrong number of arguments for "
-                               "'%.*s'. Try CLIENT HELP.", WORD_QUOTE(c->argv[1]));
+        reply_error(&c->reply,
+                    "ERR unknown subcommand or wrong number of arguments for "
+                    "'%.*s'. Try CLIENT HELP.",
+                    WORD_QUOTE(c->argv[1]));
         return;
     }
     if (c->argc == 4 && !is_error && !word_is(c->argv[3], "timeout")) {

@@ -28,13 +28,13 @@ enum wait_end { WAIT_GOES_ON, WAIT_TIMED_OUT, WAIT_INTERRUPTED };
 
 struct waiter {
     struct call *call;
-    uint64_t number; /* The lower has arrived first. */
+    uint64_t number;                          /* The lower has arrived first. */
     uint64_t deadline_ms, retry_ms, alarm_ms; /* 0: none */
     TAILQ_ENTRY(waiter) alarm_link;
     enum wait_end end; /* as CLIENT UNBLOCK has asked */
     bool is_parked;    /* Otherwise it is a step. */
     bool was_parked;
-    bool has_waited;      /* An attempt has committed that found all its keys empty. */
+    bool has_waited; /* An attempt has committed that found all its keys empty. */
 
     /* Of the present evaluation. */
     bool is_blocked, has_deferred, is_guest;

@@ -154,6 +154,7 @@ static void add_step(struct batch *b, struct call *c)
     b->has_atomic |= c->writes ? !c->is_direct : !c->has_one_key;
     b->is_optional &= c->is_direct;
     b->opens |= c->opens;
+    c->batch = b;
     TAILQ_INSERT_TAIL(&b->steps, c, step_link);
     b->steps_n++;
 }

@@ -72,6 +72,7 @@ struct batch {
     struct store_txn txn;
     uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
     uint64_t asked_ms;           /* when its reads or its writes left */
+    uint64_t read_at;            /* the engine's wait_clock when its reads left */
     unsigned conflicts;
     /* The asks of one phase are under way together. */
     size_t awaited, bytes_read;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/batch.h"
+#include "gateway/commands/blocking.h"
 #include "gateway/commands/dates.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
@@ -49,6 +50,10 @@ void call_release(struct call *c)
     if (c->multi != NULL) {
         transaction_free(c);
     }
+    if (c->waiter != NULL) {
+        blocking_forget(c);
+    }
+    c->uses_n += c->keys_skipped;
     if (c->uses_n > 1) {
         memory_give(m, c->uses, c->uses_n * sizeof(*c->uses));
     }

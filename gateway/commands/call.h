@@ -57,6 +57,7 @@ struct call {
     const struct command *command; /* NULL: unknown, or no request */
     const struct table_row *row;   /* likewise */
     struct key_places keys;
+    uint32_t keys_skipped;     /* behind those, by this attempt of a blocking command */
     struct bytes *stored_keys; /* NULL in database 0 */
     size_t stored_size;
     uint8_t database;
@@ -88,7 +89,7 @@ struct call {
     struct multi *multi;   /* of an EXEC */
     struct batch *batch;   /* while it runs on copies */
     struct call *parent;   /* the script that has called it */
-    struct waiter *waiter; /* blocking.c */
+    struct waiter *waiter; /* blocking.h */
     struct key_use only_use;
     union {
         struct ask ask;
@@ -203,13 +204,6 @@ bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool cre
                  struct object **ret);
 /* Makes `to` hold what `from` holds, of any kind, without a time to live. */
 void call_copy_value(struct call *c, struct cell *to, struct cell *from);
-
-/* ---- blocking.c ---- */
-
-/* For a handler that has found nothing, and has given the reply for that. The step runs again when
- * one of its keys changes, and has the reply sent after timeout_ms (0: never). In MULTI and in
- * scripts this does nothing. */
-void call_block(struct call *c, uint64_t timeout_ms);
 
 /* ---- gateway/pubsub/notify.c: keyspace events ---- */
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The subcommands of CLIENT. */
+#include "gateway/commands/blocking.h"
 #include "gateway/commands/handlers.h"
 
 enum { LABEL_MAX = 256, IDS_MAX = 256 };
@@ -107,7 +108,10 @@ static void describe(struct buffer *to, const struct session *s)
         to,
         " age=%llu idle=%llu flags=%s db=%u sub=%zu psub=%zu ssub=0 multi=%lld qbuf=%zu "
         "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
-        (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000, is_listener(s) ? "P" : "N",
+        (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000,
+        session_is_blocked(s) ? "b"
+        : is_listener(s)      ? "P"
+                              : "N",
         s->database, s->channels_n, s->patterns_n,
         s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
         buffer_length(&s->input) + s->read_ahead.length, s->calls_bytes, session_unsent(s),

@@ -4,6 +4,7 @@
  * changed. One key takes a conditional write, and several a transaction of the store.
  */
 #include "gateway/commands/batch.h"
+#include "gateway/commands/blocking.h"
 #include "gateway/commands/dates.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
@@ -124,7 +125,13 @@ static void answer_steps(struct batch *b)
             transaction_answer(c);
         }
         pipeline_end(c, b->bytes_read / b->steps_n);
+        if (call_may_block(c)) {
+            blocking_end_attempt(b, c);
+        }
         call_settle(c);
+    }
+    if (b->failure == AVO_OK) {
+        blocking_end_batch(b);
     }
 }
 
@@ -272,11 +279,14 @@ void commit_evaluate(struct batch *b)
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
          c = TAILQ_NEXT(c, step_link)) {
         note_keys_seen(c);
-        reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);
+        if (c->waiter == NULL || blocking_may_evaluate(c)) {
+            reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);
+        }
         note_keys_seen(c);
         if (reply_bytes > bytes_max(b) || c->session->memory.failed || b->memory.failed) {
             b->failure = AVO_NO_MEMORY;
         }
+        blocking_invite(b, c);
     }
     if (b->failure == AVO_OK) {
         stored_flush(b);
@@ -342,6 +352,7 @@ static void read_keys(struct batch *b)
     b->is_transaction =
         b->copies_n > 1 || b->needs_transaction || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
+    b->read_at = b->engine->wait_clock;
     b->asked_ms = b->engine->now_ms;
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
         k->need |= b->opens ? NEED_ALL : 0U; /* Any step may open it. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
 #include "gateway/commands/batch.h"
+#include "gateway/commands/blocking.h"
 #include "gateway/commands/handlers.h"
 
 static void refuse_unknown(struct call *c)
@@ -205,6 +206,9 @@ static void submit_command(struct call *c)
         c->runs_apart = (flags & COMMAND_APART) != 0;
         c->runs_alone = is_divided || c->runs_apart;
         step_submit(c);
+        if ((flags & COMMAND_BLOCKING) != 0) {
+            blocking_choose_keys(c);
+        }
     }
 }
 
@@ -223,7 +227,7 @@ bool call_is_barrier(const struct call *c)
     if (c->command->run == cmd_exec) {
         return transaction_is_barrier(s);
     }
-    return !call_is_step(c);
+    return !call_is_step(c) || (flags & COMMAND_BLOCKING) != 0;
 }
 
 void dispatch(struct call *c)

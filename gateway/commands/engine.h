@@ -49,6 +49,9 @@ enum gateway_plant {
     GATEWAY_PLANT_NO_LOCKS,
     GATEWAY_PLANT_PAGES_KEPT,
     GATEWAY_PLANT_SWEEP_GUESSES,
+    GATEWAY_PLANT_WAKE_LOST,
+    GATEWAY_PLANT_WAITER_OVERTAKEN,
+    GATEWAY_PLANT_GONE_WAITER_TAKES,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -184,6 +187,7 @@ struct engine {
     size_t pipelines_n;          /* sessions that have had more than one step to do */
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
     uint64_t batches_made;
+    uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */
     bool are_batches_due; /* engine_start_batches has something to do */
     struct evaluator *evaluator;
     struct locks locks;

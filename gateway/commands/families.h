@@ -4,8 +4,9 @@
 
 /* Each family NAME is defined as NAME_family, beside its handlers. */
 #define FAMILIES(X)                                                                                \
-    X(bits)                                                                                        \
     X(acl)                                                                                         \
+    X(bits)                                                                                        \
+    X(blocking)                                                                                    \
     X(client)                                                                                      \
     X(config)                                                                                      \
     X(databases)                                                                                   \
@@ -18,17 +19,19 @@
     X(info)                                                                                        \
     X(inspect)                                                                                     \
     X(keys)                                                                                        \
-    X(pages)                                                                                       \
+    X(lists)                                                                                       \
     X(monitor)                                                                                     \
+    X(pages)                                                                                       \
     X(pubsub)                                                                                      \
     X(refusals)                                                                                    \
     X(scripts)                                                                                     \
     X(set_algebra)                                                                                 \
     X(sets)                                                                                        \
-    X(sort)                                                                                        \
-    X(string_parts)                                                                                \
     X(slowlog)                                                                                     \
+    X(sort)                                                                                        \
     X(stats)                                                                                       \
+    X(streams)                                                                                     \
+    X(string_parts)                                                                                \
     X(strings)                                                                                     \
     X(transactions)                                                                                \
     X(zset_algebra)                                                                                \

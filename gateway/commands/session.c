@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/batch.h"
+#include "gateway/commands/blocking.h"
 #include "gateway/commands/handlers.h"
 
 enum {
@@ -338,6 +339,9 @@ static void retire_calls(struct session *s)
 
 void session_advance(struct session *s)
 {
+    if (s->barrier != NULL && s->barrier->waiter != NULL) {
+        blocking_advance(s);
+    }
     do {
         retire_calls(s);
         read_calls(s);

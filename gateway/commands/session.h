@@ -81,6 +81,7 @@ struct session {
 
     struct steps ready;        /* dispatched, and not yet running (batch.h) */
     size_t steps_n, running_n; /* ready or running; running */
+    bool has_busy_queue;       /* Its last blocking command has left elements in its first key. */
     size_t window;             /* pipeline.c; 0: the largest */
 
     struct transaction transaction;

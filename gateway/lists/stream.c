@@ -203,7 +203,8 @@ uint64_t stream_block(const struct call *c)
 
 /* Of the n oldest entries, those that fill whole blocks. Blocks count from the first entry ever
  * added, and the last one ends with the stream. Most XADDs thus leave the oldest page alone. */
-static uint64_t whole_blocks(const struct stream *s, const struct trim *t, uint64_t block, uint64_t n)
+static uint64_t whole_blocks(const struct stream *s, const struct trim *t, uint64_t block,
+                             uint64_t n)
 {
     const uint64_t length = stream_length(s);
     const uint64_t gone = (s->entries_added - length) % block;

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Taking the lowest or highest members of sorted sets, also with waiting. */
 
+#include "gateway/commands/blocking.h"
 #include "gateway/types/support.h"
 
 struct pop {
     bool is_max;
     uint64_t count;
-    size_t first_key, keys;
+    size_t first_key;
 };
 
 static uint64_t pop_size(const struct collection *s, const struct pop *p)
@@ -56,58 +57,31 @@ static void do_zpopmax(struct call *c)
     pop_one_key(c, true);
 }
 
-/* False: all keys are missing, and there is no reply yet. */
-static bool pop_first_key(struct call *c, const struct pop *p, enum shape shape)
+/* Pops from the first key that has members, and names it. ZMPOP has no timeout. */
+static void pop_first_key(struct call *c, const struct pop *p, enum shape shape,
+                          const struct bytes *timeout)
 {
+    struct wait w = {.kind = AVO_ZSET};
     struct collection s;
+    size_t i;
 
-    for (size_t key = p->first_key; key < p->first_key + p->keys; key++) {
-        if (!open_collection(c, key, AVO_ZSET, &s)) {
-            return true;
-        }
-        if (s.object == NULL) {
-            continue;
-        }
-        reply_array(&c->reply, shape == FLAT_PAIRS ? 3 : 2);
-        reply_bulk(&c->reply, c->argv[key]);
-        if (shape == NESTED_PAIRS) {
-            reply_array(&c->reply, pop_size(&s, p));
-        }
-        take(c, key, &s, p, shape);
-        return true;
+    if ((timeout != NULL && !call_timeout_seconds(c, *timeout, &w.timeout_ms)) ||
+        call_await(c, &w, &i) == NULL || !open_collection(c, p->first_key + i, AVO_ZSET, &s)) {
+        return;
     }
-    return false;
-}
-
-static bool read_timeout(struct call *c, struct bytes word, uint64_t *ret_ms)
-{
-    double seconds;
-
-    if (!read_double(c, word, "timeout is not a float or out of range", &seconds)) {
-        return false;
+    reply_array(&c->reply, shape == FLAT_PAIRS ? 3 : 2);
+    reply_bulk(&c->reply, call_key(c, i));
+    if (shape == NESTED_PAIRS) {
+        reply_array(&c->reply, pop_size(&s, p));
     }
-    if (seconds < 0 || seconds > 9e15) {
-        return refuse(c, seconds < 0 ? "timeout is negative" : "timeout is out of range");
-    }
-    *ret_ms = (uint64_t)(seconds * 1000 + 0.999);
-    return true;
-}
-
-static void pop_or_wait(struct call *c, const struct pop *p, enum shape shape, struct bytes timeout)
-{
-    uint64_t timeout_ms;
-
-    if (read_timeout(c, timeout, &timeout_ms) && !pop_first_key(c, p, shape)) {
-        reply_null_array(&c->reply);
-        call_block(c, timeout_ms);
-    }
+    take(c, p->first_key + i, &s, p, shape);
 }
 
 static void wait_for_one(struct call *c, bool is_max)
 {
-    struct pop p = {.is_max = is_max, .count = 1, .first_key = 1, .keys = c->argc - 2};
+    struct pop p = {.is_max = is_max, .count = 1, .first_key = 1};
 
-    pop_or_wait(c, &p, FLAT_PAIRS, c->argv[c->argc - 1]);
+    pop_first_key(c, &p, FLAT_PAIRS, &c->argv[c->argc - 1]);
 }
 
 static void do_bzpopmin(struct call *c)
@@ -131,7 +105,7 @@ static bool read_many(struct call *c, size_t at, struct pop *p)
     if (keys >= c->argc - at - 1) {
         return refuse_syntax(c);
     }
-    *p = (struct pop){.count = 1, .first_key = at + 1, .keys = keys};
+    *p = (struct pop){.count = 1, .first_key = at + 1};
     at += 1 + keys;
     p->is_max = word_is(c->argv[at], "max");
     if (!p->is_max && !word_is(c->argv[at], "min")) {
@@ -150,8 +124,8 @@ static void do_zmpop(struct call *c)
 {
     struct pop p;
 
-    if (read_many(c, 1, &p) && !pop_first_key(c, &p, NESTED_PAIRS)) {
-        reply_null_array(&c->reply);
+    if (read_many(c, 1, &p)) {
+        pop_first_key(c, &p, NESTED_PAIRS, NULL);
     }
 }
 
@@ -160,7 +134,7 @@ static void do_bzmpop(struct call *c)
     struct pop p;
 
     if (read_many(c, 2, &p)) {
-        pop_or_wait(c, &p, NESTED_PAIRS, c->argv[1]);
+        pop_first_key(c, &p, NESTED_PAIRS, &c->argv[1]);
     }
 }
 
