@@ -29,6 +29,21 @@ static void refuse_size(struct call *c, const char *reason, const char *more)
         reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20, c->session->user->value_max);
 }
 
+static bool is_oversized(const struct call *c)
+{
+    const size_t most = c->session->user->value_max + (64 << 10);
+
+    if (c->request_bytes > most &&
+        (c->command == NULL || (c->command->flags & COMMAND_LONG_ARGUMENTS) == 0)) {
+        for (size_t i = 0; i < c->argc; i++) {
+            if (c->argv[i].n > most) {
+                return true;
+            }
+        }
+    }
+    return c->kind == RESP_OVERSIZED;
+}
+
 bool call_is_well_formed(struct call *c)
 {
     char title[COMMAND_TITLE_MAX];
@@ -38,7 +53,7 @@ bool call_is_well_formed(struct call *c)
         refuse_size(c, "Protocol error: ", c->session->complaint);
     } else if (c->kind == RESP_MALFORMED) {
         reply_error(&c->reply, "ERR Protocol error: %s", c->session->complaint);
-    } else if (c->kind == RESP_OVERSIZED && c->session->user != NULL) {
+    } else if (c->session->user != NULL && is_oversized(c)) {
         refuse_size(c, "string exceeds maximum allowed size (proto-max-bulk-len)", "");
     } else if (c->kind == RESP_OVERSIZED) {
         call_fail(c, AVO_TOO_BIG);

@@ -8,7 +8,6 @@ enum {
     CALLS_MAX = 4096,
     CALLS_BYTES_MAX = 4 << 20,
     READ_MAX = 64 << 10,
-    ARGUMENT_SLACK = 64 << 10,
     MEMORY_MAX = 6 * STEP_BYTES_MAX,
     /* GW-8: a connection may have so many bytes unsent whatever memory is free, */
     UNSENT_MIN = 1 << 20,
@@ -192,8 +191,7 @@ static struct resp_event next_event(struct session *s)
     struct resp_event event;
 
     if (s->user != NULL) {
-        limits = (struct resp_limits){SESSION_ARGUMENTS_MAX, s->user->value_max + ARGUMENT_SLACK,
-                                      STEP_BYTES_MAX};
+        limits = (struct resp_limits){SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX, STEP_BYTES_MAX};
     }
     event = resp_parse(&s->parser, &limits, buffer_bytes(&s->input));
     if (s->user == NULL && (s->parser.oversized || event.kind == RESP_OVERSIZED)) {

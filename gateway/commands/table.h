@@ -51,6 +51,7 @@ enum command_flag {
     COMMAND_VARIANT_A = 1 << 27,
     COMMAND_VARIANT_B = 1 << 28,
     COMMAND_VARIANT_C = 1 << 29,
+    COMMAND_LONG_ARGUMENTS = 1 << 30, /* An argument may be much longer than a value. */
 };
 
 enum command_keys {

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_RDB_FORMAT_H
+#define GATEWAY_RDB_FORMAT_H
+
+/* The numbers of RDB, the format of Redis' snapshots and of the payloads of DUMP. */
+
+#include "common/bytes.h"
+
+enum rdb_version {
+    RDB_REDIS_5 = 9,
+    RDB_REDIS_7_0 = 10,
+    RDB_REDIS_7_2 = 11,
+    RDB_REDIS_NEWEST = 14, /* Redis 8.8 */
+    RDB_VALKEY_9 = 80,
+};
+
+enum rdb_type {
+    RDB_STRING = 0,
+    RDB_LIST = 1,
+    RDB_SET = 2,
+    RDB_ZSET_TEXT = 3,
+    RDB_HASH = 4,
+    RDB_ZSET = 5,
+    RDB_MODULE_OLD = 6,
+    RDB_MODULE = 7,
+    RDB_HASH_ZIPMAP = 9,
+    RDB_LIST_ZIPLIST = 10,
+    RDB_SET_INTSET = 11,
+    RDB_ZSET_ZIPLIST = 12,
+    RDB_HASH_ZIPLIST = 13,
+    RDB_LIST_ZIPLISTS = 14,
+    RDB_STREAM_5 = 15,
+    RDB_HASH_LISTPACK = 16,
+    RDB_ZSET_LISTPACK = 17,
+    RDB_LIST_NODES = 18,
+    RDB_STREAM_7_0 = 19,
+    RDB_SET_LISTPACK = 20,
+    RDB_STREAM_7_2 = 21,
+    RDB_HASH_TTL_FIRST = 22, /* hashes whose fields expire */
+    RDB_HASH_TTL_LAST = 25,
+};
+
+enum rdb_opcode {
+    RDB_OP_SLOT_INFO = 244,
+    RDB_OP_FUNCTION = 245,
+    RDB_OP_MODULE_AUX = 247,
+    RDB_OP_IDLE = 248,
+    RDB_OP_FREQUENCY = 249,
+    RDB_OP_AUX = 250,
+    RDB_OP_SIZES = 251,
+    RDB_OP_EXPIRES_MS = 252,
+    RDB_OP_EXPIRES_S = 253,
+    RDB_OP_DATABASE = 254,
+    RDB_OP_END = 255,
+};
+
+enum {
+    RDB_MAGIC_LEN = 9,   /* "REDIS0010" or "VALKEY080" */
+    RDB_FOOTER_LEN = 10, /* of a payload: version and checksum */
+    RDB_ID_LEN = 16,     /* of a stream id, big-endian */
+    RDB_ENTRY_DELETED = 1,
+    RDB_ENTRY_SAME_FIELDS = 2,
+};
+
+static inline uint64_t rdb_big_endian(struct bytes b)
+{
+    uint64_t value = 0;
+
+    for (size_t i = 0; i < b.n; i++) {
+        value = value << 8 | b.p[i];
+    }
+    return value;
+}
+
+/* Up to 8 bytes in two's complement. */
+static inline int64_t rdb_little_endian(struct bytes b)
+{
+    uint64_t value = b.n > 0 && b.p[b.n - 1] >= 0x80 ? UINT64_MAX : 0;
+
+    for (size_t i = b.n; i > 0; i--) {
+        value = value << 8 | b.p[i - 1];
+    }
+    return (int64_t)value;
+}
+
+/* An element of a listpack ends with its own length, in so many bytes. The steps are Redis'. */
+static inline size_t rdb_back_length_size(size_t n)
+{
+    return 1U + (n > 127) + (n >= 16383) + (n >= 2097151) + (n >= 268435455);
+}
+
+#endif

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_RDB_ITEM_H
+#define GATEWAY_RDB_ITEM_H
+
+/*
+ * Data as a sequence of small items, free of encodings. The reader and objects produce them; the
+ * writer and objects consume them. A key is
+ *
+ *   KEY ELEMENT* END                                   a string is one element
+ *   KEY ENTRY* STREAM (GROUP (CONSUMER PENDING*)*)* END
+ *
+ * An item still holds what its KEY, STREAM, GROUP and CONSUMER said.
+ */
+
+#include "gateway/lists/layout.h"
+#include "gateway/types/layout.h"
+
+enum rdb_what {
+    RDB_KEY,
+    RDB_ELEMENT,
+    RDB_ENTRY,
+    RDB_STREAM,
+    RDB_GROUP,
+    RDB_CONSUMER,
+    RDB_PENDING,
+    RDB_END,
+    RDB_FUNCTION, /* between keys; the element's name is the code of a library */
+};
+
+struct rdb_item {
+    enum rdb_what what;
+    /* KEY. A payload has only the kind. */
+    enum avo_kind kind;
+    uint64_t database;
+    struct bytes key;
+    bool expires;
+    int64_t expires_ms; /* Unix time */
+    /* ELEMENT */
+    struct element element;
+    /* ENTRY */
+    struct stream_id id;
+    const struct bytes *words;
+    size_t words_n;
+    /* STREAM */
+    struct stream_id last_id, max_deleted_id;
+    uint64_t entries_added;
+
+    struct stream_group group;
+    struct stream_consumer consumer;
+    struct stream_pending pending;
+};
+
+/* False stops the producer. */
+typedef bool rdb_visitor(void *arg, const struct rdb_item *item);
+
+#endif

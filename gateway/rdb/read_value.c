@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Reads the value of one key, in each of the encodings that Redis has had. */
+#include "gateway/rdb/input.h"
+#include "gateway/rdb/packed.h"
+#include "gateway/resp/number.h"
+
+enum shape {
+    SHAPE_UNKNOWN,
+    SHAPE_STRING,
+    SHAPE_ELEMENTS, /* a count, and the elements */
+    SHAPE_ARRAY,    /* one packed array */
+    SHAPE_ARRAYS,   /* a count, and the arrays */
+    SHAPE_STREAM,
+};
+
+static const struct encoding {
+    enum shape shape;
+    enum avo_kind kind;
+    enum packing packing;
+} encodings[RDB_HASH_TTL_FIRST] = {
+    [RDB_STRING] = {.shape = SHAPE_STRING, .kind = AVO_STRING},
+    [RDB_LIST] = {.shape = SHAPE_ELEMENTS, .kind = AVO_LIST},
+    [RDB_SET] = {.shape = SHAPE_ELEMENTS, .kind = AVO_SET},
+    [RDB_ZSET_TEXT] = {.shape = SHAPE_ELEMENTS, .kind = AVO_ZSET},
+    [RDB_HASH] = {.shape = SHAPE_ELEMENTS, .kind = AVO_HASH},
+    [RDB_ZSET] = {.shape = SHAPE_ELEMENTS, .kind = AVO_ZSET},
+    [RDB_HASH_ZIPMAP] = {SHAPE_ARRAY, AVO_HASH, PACKED_ZIPMAP},
+    [RDB_LIST_ZIPLIST] = {SHAPE_ARRAY, AVO_LIST, PACKED_ZIPLIST},
+    [RDB_SET_INTSET] = {SHAPE_ARRAY, AVO_SET, PACKED_INTSET},
+    [RDB_ZSET_ZIPLIST] = {SHAPE_ARRAY, AVO_ZSET, PACKED_ZIPLIST},
+    [RDB_HASH_ZIPLIST] = {SHAPE_ARRAY, AVO_HASH, PACKED_ZIPLIST},
+    [RDB_LIST_ZIPLISTS] = {SHAPE_ARRAYS, AVO_LIST, PACKED_ZIPLIST},
+    [RDB_STREAM_5] = {.shape = SHAPE_STREAM, .kind = AVO_STREAM},
+    [RDB_HASH_LISTPACK] = {SHAPE_ARRAY, AVO_HASH, PACKED_LISTPACK},
+    [RDB_ZSET_LISTPACK] = {SHAPE_ARRAY, AVO_ZSET, PACKED_LISTPACK},
+    [RDB_LIST_NODES] = {SHAPE_ARRAYS, AVO_LIST, PACKED_LISTPACK},
+    [RDB_STREAM_7_0] = {.shape = SHAPE_STREAM, .kind = AVO_STREAM},
+    [RDB_SET_LISTPACK] = {SHAPE_ARRAY, AVO_SET, PACKED_LISTPACK},
+    [RDB_STREAM_7_2] = {.shape = SHAPE_STREAM, .kind = AVO_STREAM},
+};
+
+enum { NODE_PLAIN = 1, NODE_PACKED = 2 };
+enum { SCORE_NAN = 253, SCORE_INFINITY, SCORE_MINUS_INFINITY };
+
+static double score_of(struct bytes text)
+{
+    double score;
+
+    return number_to_double_leniently(text, &score) ? score : __builtin_nan("");
+}
+
+static double read_score(struct rdb_reader *r, uint8_t type)
+{
+    uint8_t text[SCORE_NAN], n;
+    double score;
+
+    if (type == RDB_ZSET) {
+        input_array(r, text, sizeof(score));
+        memcpy(&score, text, sizeof(score));
+        return score;
+    }
+    n = input_byte(r);
+    if (n >= SCORE_NAN) {
+        return score_of(word_of(n == SCORE_NAN ? "nan" : n == SCORE_INFINITY ? "inf" : "-inf"));
+    }
+    input_array(r, text, n);
+    return score_of((struct bytes){text, n});
+}
+
+static void emit_element(struct rdb_reader *r)
+{
+    if (__builtin_isnan(r->item.element.score)) {
+        input_fail(r, RDB_DAMAGED, "a score is not a number");
+    }
+    input_emit(r, RDB_ELEMENT);
+}
+
+static void read_element(struct rdb_reader *r, uint8_t type)
+{
+    struct element *e = &r->item.element;
+
+    *e = (struct element){.name = input_string(r, &r->strings[0])};
+    if (r->item.kind == AVO_HASH) {
+        e->value = input_string(r, &r->strings[1]);
+    } else if (r->item.kind == AVO_ZSET) {
+        e->score = read_score(r, type);
+    }
+    emit_element(r);
+}
+
+static void read_array(struct rdb_reader *r, enum packing packing)
+{
+    struct packed p = packed_open(packing, input_string(r, &r->packed));
+    struct element *e = &r->item.element;
+    uint8_t rooms[2][WORD_INTEGER_MAX];
+
+    while (packed_has_more(&p) && input_is_good(r)) {
+        *e = (struct element){.name = packed_next(&p, rooms[0])};
+        if (r->item.kind == AVO_HASH) {
+            e->value = packed_next(&p, rooms[1]);
+        } else if (r->item.kind == AVO_ZSET) {
+            e->score = score_of(packed_next(&p, rooms[1]));
+        }
+        if (!p.elements.failed) {
+            emit_element(r);
+        }
+    }
+    *e = (struct element){0};
+    if (!packed_is_done(&p)) {
+        input_fail(r, RDB_DAMAGED, "a packed array is malformed");
+    }
+}
+
+static void read_counted(struct rdb_reader *r, uint8_t type)
+{
+    for (uint64_t n = input_length(r); n > 0 && input_is_good(r); n--) {
+        uint64_t node = encodings[type].shape == SHAPE_ARRAYS ? NODE_PACKED : NODE_PLAIN;
+
+        node = type == RDB_LIST_NODES ? input_length(r) : node;
+        if (node == NODE_PLAIN) {
+            read_element(r, type);
+        } else if (node == NODE_PACKED) {
+            read_array(r, encodings[type].packing);
+        } else {
+            input_fail(r, RDB_DAMAGED, "a node of a list has an unknown encoding");
+        }
+    }
+}
+
+static const char *why_unsupported(uint8_t type)
+{
+    if (type == RDB_MODULE || type == RDB_MODULE_OLD) {
+        return "it is a value of a module";
+    }
+    return type >= RDB_HASH_TTL_FIRST && type <= RDB_HASH_TTL_LAST
+               ? "fields of the hash have times to live"
+               : "its type is unknown to Redis 7.4";
+}
+
+void read_value(struct rdb_reader *r, uint8_t type)
+{
+    if (type >= RDB_HASH_TTL_FIRST || encodings[type].shape == SHAPE_UNKNOWN) {
+        input_fail(r, RDB_UNSUPPORTED, why_unsupported(type));
+        return;
+    }
+    r->item.kind = encodings[type].kind;
+    input_emit(r, RDB_KEY);
+    if (encodings[type].shape == SHAPE_STRING) {
+        read_element(r, type);
+    } else if (encodings[type].shape == SHAPE_ARRAY) {
+        read_array(r, encodings[type].packing);
+    } else if (encodings[type].shape == SHAPE_STREAM) {
+        read_stream(r, type);
+    } else {
+        read_counted(r, type);
+    }
+    input_emit(r, RDB_END);
+}
