@@ -2,18 +2,18 @@
 #include "fuzz/gateway_rig.h"
 
 #include "common/check.h"
-#include "gateway/commands/scripts.h"
+#include "gateway/commands/call.h"
 #include "trusted/wire/key_space.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A script of one letter stands for a known one, so that a fuzzer can reach them. */
+/* A stand-in for SHA-1, which would need a library. */
 static void name_script(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
-    size_t i = text.n == 1 ? (size_t)text.p[0] - 'a' : SIZE_MAX;
+    static const uint8_t key[SIPHASH_KEY_LEN] = {0};
 
-    (void)snprintf(ret, ENGINE_SHA1_TEXT, "%s", i < scripts_n ? scripts[i].fingerprint : "other");
+    (void)snprintf(ret, ENGINE_SHA1_TEXT, "%016llx%024d", (unsigned long long)siphash(key, text), 0);
 }
 
 struct rig *rig_new(void)

@@ -188,6 +188,9 @@ static bool may_lock(const struct copy *k)
 {
     const struct copy *other = TAILQ_FIRST(&k->lock->holders);
 
+    while (other != NULL && other->batch->shares_keys) {
+        other = TAILQ_NEXT(other, lock_link);
+    }
     if (other != NULL && (other->batch->writes || k->batch->writes) &&
         !(other->batch->is_settling && k->need == NEED_NOTHING)) {
         return false;
@@ -276,6 +279,12 @@ void batch_drop_scratch(struct batch *b)
             at = &k->next;
         }
     }
+}
+
+void batch_share_keys(struct batch *b)
+{
+    b->shares_keys = true;
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
 }
 
 void batch_yield(struct batch *b)

@@ -58,12 +58,14 @@ struct batch {
     bool is_settling; /* its steps are answered */
     bool opens;       /* a step may use keys that it does not name */
     bool is_transaction;
+    bool shares_keys;     /* Its locks hold up no other batch. */
     bool needs_transaction; /* even for one key */
     bool has_passed_lock;   /* It has opened a key that another batch holds. */
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;
     struct fiber *fiber;
+    struct call *step;       /* that is running */
     struct buffer effects;
     struct batch_objects *objects; /* stored.c */
     const char *refusal;           /* the error for its failure, or NULL */
@@ -109,6 +111,7 @@ struct copy *batch_find_copy(const struct batch *b, struct bytes key);
 /* Adds one, without waiting for its lock. NULL: the batch has failed. */
 struct copy *batch_add_copy(struct batch *b, struct bytes key);
 void batch_drop_scratch(struct batch *b);
+void batch_share_keys(struct batch *b);
 /* Lets the batches go first that wait for its keys. Then it begins again. */
 void batch_yield(struct batch *b);
 /* It has committed, and keeps its locks only against batches that read its keys. */

@@ -297,7 +297,7 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
         reply_error(&c->reply, "ERR The first 8 bytes of this key are reserved; choose another");
         return false;
     }
-    return call_may(c, rights, key);
+    return space == KEY_SPACE_SYSTEM || call_may(c, rights, key); /* LUA-6 */
 }
 
 bool call_database(struct call *c, struct bytes word, uint8_t *ret)

@@ -179,6 +179,13 @@ bool call_pause(struct call *c);
 /* Whether all that the batch has read is still as it was. If not, the batch has failed, and will
  * be evaluated again. */
 bool call_validate(struct call *c);
+size_t call_copies_n(const struct call *c);
+/* Whether its step has the batch to itself. If not, the batch is split, and then it will. */
+bool call_isolate(struct call *c);
+/* For an isolated step that takes long: other batches need not wait for its keys. LUA-4 */
+void call_share_keys(struct call *c);
+/* Drops all writes of its step, whose reply will be this constant error. LUA-5 */
+void call_abort(struct call *c, const char *error);
 
 /* `step` is the call itself, or the script that has called it. */
 typedef void call_effect(struct call *step, struct bytes data);

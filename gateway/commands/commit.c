@@ -168,6 +168,7 @@ static void try_again(struct batch *b)
         ask_txn(b, b->conflicts >= CONFLICTS_BEFORE_RESTART ? ASK_RESTART : ASK_END);
     }
     b->failure = AVO_OK;
+    b->shares_keys = false;
     batch_drop_scratch(b);
     when_answered(b, yields ? batch_yield : read_keys);
 }
@@ -278,6 +279,7 @@ void commit_evaluate(struct batch *b)
     b->hits = b->misses = 0;
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
          c = TAILQ_NEXT(c, step_link)) {
+        b->step = c;
         note_keys_seen(c);
         if (c->waiter == NULL || blocking_may_evaluate(c)) {
             reply_bytes += c->multi != NULL ? transaction_evaluate(c, b) : call_evaluate(c, b);

@@ -33,7 +33,6 @@
 enum {
     ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
     ENGINE_MEMORY_DEFAULT = 1 << 30,
-    ENGINE_SCRIPTS = 256,
     ENGINE_CHANNEL_BUCKETS = 4096,
 };
 
@@ -160,6 +159,7 @@ struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
+    uint64_t (*clock_us)(void); /* for the time slices of scripts; NULL: their work is counted */
     uint8_t secret[SIPHASH_KEY_LEN];
     uint32_t pid, connections_max, threads;
     size_t memory_max; /* for connections and their commands; 0: the default */
@@ -177,7 +177,7 @@ struct engine {
     LIST_HEAD(, user) users;
     struct logins logins;
     struct memory memory; /* of what belongs to no session */
-    uint64_t began_ms, users_made, keys_drawn, scripts_loaded;
+    uint64_t began_ms, users_made, keys_drawn;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
     TAILQ_HEAD(, session) woken;
@@ -194,17 +194,12 @@ struct engine {
     /* Each is the state of one room, or NULL. */
     struct engine_objects *objects;
     struct engine_blocking *blocking;
-    struct engine_lua *lua;
     struct engine_pubsub *pubsub;
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct date *dates;
     LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
     struct cursors *cursors;
-    struct loaded_script {
-        char sha1[ENGINE_SHA1_TEXT];
-        const struct script *script;
-    } scripts[ENGINE_SCRIPTS];
 };
 
 void engine_init(struct engine *e);

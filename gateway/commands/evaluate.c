@@ -8,6 +8,7 @@
 
 /* Paused batches may stay so for long, and must leave fibers to the others. */
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16, PAUSED_MAX = FIBERS_MAX / 2 };
+enum { SHARED_ATTEMPTS = 2 };
 
 TAILQ_HEAD(batch_queue, batch);
 
@@ -220,6 +221,40 @@ bool call_validate(struct call *c)
         commit_check_versions(c->batch);
     }
     return evaluation_wait(c->batch);
+}
+
+/* ---- steps that take long, or give up ---- */
+
+size_t call_copies_n(const struct call *c)
+{
+    return c->batch->copies_n;
+}
+
+bool call_isolate(struct call *c)
+{
+    struct batch *b = c->batch;
+
+    if (b->steps_n > 1) {
+        b->step->runs_alone = true;
+        b->failure = b->failure == AVO_OK ? AVO_USAGE : b->failure;
+    }
+    return b->steps_n == 1;
+}
+
+/* A step that others have overtaken keeps its locks, or it might never commit. */
+void call_share_keys(struct call *c)
+{
+    if (c->batch->conflicts < SHARED_ATTEMPTS) {
+        batch_share_keys(c->batch);
+    }
+}
+
+void call_abort(struct call *c, const char *error)
+{
+    if (call_isolate(c) && c->batch->failure == AVO_OK) {
+        c->batch->failure = AVO_USAGE;
+        c->batch->refusal = error;
+    }
 }
 
 /* ---- further keys ---- */

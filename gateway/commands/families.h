@@ -12,6 +12,7 @@
     X(databases)                                                                                   \
     X(describe)                                                                                    \
     X(expiry)                                                                                      \
+    X(functions) \
     X(geo)                                                                                         \
     X(handshake)                                                                                   \
     X(hashes)                                                                                      \

@@ -44,9 +44,6 @@ void transaction_saw_refusal(struct call *c);
 /* The session has learned that this key exists. */
 void transaction_saw_key(struct session *s, struct bytes key);
 
-/* eval.c */
-command_handler cmd_eval, cmd_evalsha, cmd_script_exists, cmd_script_flush, cmd_script_load;
-
 /* pubsub.c */
 command_handler cmd_publish, cmd_subscribe, cmd_unsubscribe;
 void pubsub_leave_all(struct session *s);

@@ -1,1 +1,25 @@
-gateway_sources += files()
+# The interpreter is apart from the pure archive: it jumps, and has Lua's large buffers on its stack.
+lua = dependency('lua5.1', 'lua-5.1', 'lua51', include_type: 'system')
+lua_sandbox_dep = declare_dependency(dependencies: lua, link_with: static_library('lua_sandbox', files(
+    'sandbox/bit.c',
+    'sandbox/globals.c',
+    'sandbox/heap.c',
+    'sandbox/json.c',
+    'sandbox/json_decode.c',
+    'sandbox/msgpack.c',
+    'sandbox/pattern.c',
+    'sandbox/standard.c',
+    'sandbox/struct.c',
+    'sandbox/vm.c',
+), include_directories: root, dependencies: lua))
+gateway_needs += lua_sandbox_dep
+gateway_sources += files(
+    'api.c',
+    'convert.c',
+    'eval.c',
+    'function.c',
+    'library.c',
+    'run.c',
+    'scripts.c',
+    'shebang.c',
+)

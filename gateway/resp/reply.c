@@ -38,6 +38,28 @@ static uint8_t *number_line(struct reply *r, uint8_t type, int64_t value, size_t
     return line(r, type, word_from_integer(value, room), more);
 }
 
+/* The text comes from a script, and must not forge a further reply. */
+static void foreign_line(struct reply *r, uint8_t type, struct bytes text)
+{
+    uint8_t *end = line(r, type, text, 0);
+
+    for (size_t i = 0; end != NULL && i < text.n; i++) {
+        if (text.p[i] == '\r' || text.p[i] == '\n') {
+            (end - CRLF - text.n)[i] = ' ';
+        }
+    }
+}
+
+void reply_error_text(struct reply *r, struct bytes text)
+{
+    foreign_line(r, '-', text);
+}
+
+void reply_status_text(struct reply *r, struct bytes text)
+{
+    foreign_line(r, '+', text);
+}
+
 void reply_status(struct reply *r, const char *status)
 {
     (void)line(r, '+', word_of(status), 0);
@@ -87,17 +109,10 @@ void reply_double(struct reply *r, double value)
 
 void reply_big_number(struct reply *r, struct bytes digits)
 {
-    if (!r->resp3) {
+    if (r->resp3) {
+        foreign_line(r, '(', digits);
+    } else {
         reply_bulk(r, digits);
-        return;
-    }
-    uint8_t *end = line(r, '(', digits, 0);
-
-    /* The digits come from a script, and must not forge a further reply. */
-    for (size_t i = 0; end != NULL && i < digits.n; i++) {
-        if (digits.p[i] == '\r' || digits.p[i] == '\n') {
-            (end - CRLF - digits.n)[i] = ' ';
-        }
     }
 }
 
@@ -126,10 +141,19 @@ void reply_text(struct reply *r, const char *text)
 
 void reply_verbatim(struct reply *r, struct bytes text)
 {
-    struct bytes kind = word_of(r->resp3 ? "txt:" : "");
+    reply_verbatim_as(r, "txt", text);
+}
+
+void reply_verbatim_as(struct reply *r, const char *format, struct bytes text)
+{
+    uint8_t head[] = "   :";
+    struct bytes kind = {head, r->resp3 ? sizeof(head) - 1 : 0};
     size_t n = kind.n + text.n;
     uint8_t *to = number_line(r, r->resp3 ? '=' : '$', (int64_t)n, n + CRLF);
 
+    for (size_t i = 0; head[i] != ':' && format[i] != '\0'; i++) {
+        head[i] = (uint8_t)format[i];
+    }
     if (to != NULL) {
         memcpy(to, kind.p, kind.n);
         (void)put_line(to + kind.n, text);

@@ -16,6 +16,9 @@ void reply_ok(struct reply *r);
 /* The text begins with its code, such as ERR. Control characters become blanks, so an argument
  * that is quoted cannot forge a further reply. */
 __attribute__((format(printf, 2, 3))) void reply_error(struct reply *r, const char *format, ...);
+/* The same for texts of any length, in which only line breaks become blanks. */
+void reply_error_text(struct reply *r, struct bytes text);
+void reply_status_text(struct reply *r, struct bytes text);
 void reply_integer(struct reply *r, int64_t value);
 /* RESP2 has a string for a double and a big number, and 0 or 1 for a boolean. */
 void reply_double(struct reply *r, double value);
@@ -27,6 +30,8 @@ void reply_bulk(struct reply *r, struct bytes value);
 void reply_text(struct reply *r, const char *text);
 /* Lines for people to read. */
 void reply_verbatim(struct reply *r, struct bytes text);
+/* The same in a format other than "txt", which is cut or padded to three characters. */
+void reply_verbatim_as(struct reply *r, const char *format, struct bytes text);
 void reply_null(struct reply *r);
 void reply_null_array(struct reply *r);
 

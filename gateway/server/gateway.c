@@ -35,12 +35,17 @@ static void sha1_text(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
     (void)hex_encode(digest, sizeof(digest), ret);
 }
 
+static uint64_t clock_us(void)
+{
+    return clock_now_ns() / 1000;
+}
+
 void gateway_awake(struct gateway *g)
 {
     if (!g->has_news) {
         g->has_news = true;
         g->engine.unix_us = (int64_t)(clock_wall_ns() / 1000);
-        g->engine.now_us = clock_now_ns() / 1000;
+        g->engine.now_us = clock_us();
         g->engine.now_ms = g->engine.now_us / 1000;
     }
 }
@@ -68,6 +73,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     g->engine.allocator =
         (struct allocator){.take = malloc, .give = free, .limit = 2 * options->memory_max};
     g->engine.sha1 = sha1_text;
+    g->engine.clock_us = clock_us;
     g->engine.pid = (uint32_t)getpid();
     g->engine.connections_max = options->connections_max;
     g->engine.threads = options->threads;

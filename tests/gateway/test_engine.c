@@ -239,23 +239,6 @@ TEST(limits_before_login) /* GW-12 */
     assert_true(session_is_over(other));
 }
 
-/* The rig names the rows of the table of scripts by letters. These are the scripts whose libraries
- * the end-to-end tests do not have. */
-TEST(known_scripts) /* GW-11 */
-{
-    TALK(me, "eval i 1 k t;eval j 1 k t 50;eval j 1 k u 70;pttl k;eval i 1 k u;eval i 1 k t",
-         ":-1 :1 :0 :50 :0 :1");
-    TALK(me, "eval k 1 k v 2;eval k 1 k w 3;pttl k", "+OK $-1 :2000");
-    TALK(me, "eval m 1 m 0 50;eval m 1 m 0 70;eval m 1 m 1 70", "*2 :1 :50 *2 :2 :50 *2 :3 :70");
-    TALK(me, "eval o 1 o 5 2;eval o 1 o 5 9;eval o 1 k 1 1", "*2 :5 :2000 *2 :10 :2000 -ERR");
-    TALK(me, "eval p 1 p 4 2 1 3;eval p 1 p 4 2 1 3;eval q 1 p 4 2 1 3;ttl p",
-         "*4 :3 :1 $2 -1 $3 1.5 *4 :0 :0 $1 1 $3 1.5 *4 :1 :0 $2 -1 $1 2 :2");
-    TALK(me, "eval a 2 k l;eval a 1 k;eval a 9 k;eval zz 1 k;evalsha 00 1 k",
-         "-ERR -ERR -ERR -ERR -NOSCRIPT");
-    TALK(me, "eval f 2 x y t 9;eval f 2 z y u 9;eval g 2 x y t 20;pttl y;eval h 3 x y z t",
-         ":2 :0 :2 :20 :2");
-}
-
 TEST(memory_may_run_out_anywhere)
 {
     bool failed = true;
@@ -288,7 +271,6 @@ int main(void)
         CASE(a_scan_walks_the_prefixes_of_its_user),
         CASE(the_rules_of_a_certificate_bind_too),
         CASE(limits_before_login),
-        CASE(known_scripts),
         CASE(memory_may_run_out_anywhere),
     };
 

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_LUA_SCRIPTS_H
+#define GATEWAY_LUA_SCRIPTS_H
+
+/* What a gateway keeps for the scripts of one user. Users share nothing of it (LUA-1). */
+
+#include "gateway/commands/call.h"
+
+enum {
+    SCRIPTS_MAX = 1 << 14,
+    SCRIPTS_BYTES_MAX = 32 << 20,
+    SCRIPT_BUCKETS = 1024,
+    SHA1_DIGITS = ENGINE_SHA1_TEXT - 1,
+};
+
+/* A script in the cache. A run that holds it keeps it alive beyond its eviction. */
+struct script {
+    LIST_ENTRY(script) bucket_link;
+    TAILQ_ENTRY(script) age_link;
+    size_t references;
+    bool was_loaded; /* by SCRIPT LOAD, and so is evicted last */
+    unsigned flags;
+    char sha1[ENGINE_SHA1_TEXT];
+    size_t n;
+    uint8_t code[]; /* without the shebang */
+};
+
+struct user_scripts {
+    struct memory memory; /* of the cache and all interpreters */
+    LIST_HEAD(, script) buckets[SCRIPT_BUCKETS];
+    TAILQ_HEAD(scripts_by_age, script) by_age[2]; /* by was_loaded; the least recently used first */
+    size_t scripts_n, scripts_bytes;
+
+    TAILQ_HEAD(interpreters, interpreter) idle; /* the most recently used first */
+    LIST_HEAD(, run) slow;
+    size_t slow_n;
+    uint64_t runs_n;
+    /* Scripts of one batch that follow each other in one turn of the loop share a time slice. */
+    const struct batch *slice_batch;
+    uint64_t slice_turn_us, slice_used_us;
+};
+
+/* For INFO. */
+struct script_usage {
+    size_t scripts_n, scripts_bytes, interpreter_bytes;
+};
+struct script_usage scripts_usage(const struct user *u);
+
+/* ---- within this module ---- */
+
+/* NULL: it has replied. */
+struct user_scripts *scripts_of(struct call *c);
+void scripts_end_user(struct engine *e, struct user *u);
+
+/* The digits may be in either case. */
+struct script *cache_find(struct user_scripts *u, struct bytes sha1);
+/* These two return a reference. NULL: out of memory. */
+struct script *script_new(struct user_scripts *u, const char *sha1, struct bytes code);
+struct script *script_hold(struct script *s);
+void script_release(struct user_scripts *u, struct script *s);
+/* Adds the script unless the cache has its like, which then counts as just used. */
+void cache_keep(struct user_scripts *u, struct script *s, bool is_loaded);
+void cache_flush(struct user_scripts *u);
+
+#endif
