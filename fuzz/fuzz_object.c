@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Stored objects are untrusted (OBJ-2). The input changes an object, saves it, overwrites bytes of
+ * its root and pages, and goes on using it. At its end it is also tried as a root.
+ */
+#include "common/check.h"
+#include "common/codec.h"
+#include "fuzz/object_store.h"
+
+enum { STEPS_MAX = 400, MEMORY_MAX = 4 << 20 };
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void damage(struct object_store *s, struct reader *r)
+{
+    const size_t which = get_u8(r) % (s->pages_n + 1), at = get_u8(r);
+    struct mbytes *b = which == 0 ? &s->root : &s->pages[which - 1].bytes;
+    const uint8_t byte = get_u8(r);
+
+    s->is_damaged = true;
+    if (b->n > 0 && at == UINT8_MAX) {
+        b->n = 1 + byte % b->n;
+    } else if (b->n > 0) {
+        b->p[at % b->n] = byte;
+    }
+}
+
+static void read_some(struct object *o, unsigned tree, uint64_t rank)
+{
+    struct entry e;
+
+    tree_prefetch(o, tree, rank, 20);
+    for (unsigned i = 0; i < 40 && tree_at(o, tree, rank + i, &e); i++) {
+        (void)tree_find(o, tree, e.key, &e.value);
+        (void)tree_rank(o, tree, e.value);
+    }
+}
+
+static void change(struct object *o, unsigned op, unsigned tree, struct reader *r)
+{
+    const uint8_t rank = get_u8(r);
+    const struct bytes text = get_bytes(r, get_u8(r) % 128);
+
+    switch (op) {
+    case 0:
+        (void)tree_put(o, tree, text, (struct bytes){&rank, 1});
+        break;
+    case 1:
+        (void)tree_remove(o, tree, text);
+        break;
+    case 2:
+        for (size_t i = 0; i <= text.n; i++) {
+            tree_insert_at(o, tree, rank % (tree_count(o, tree) + 1), text);
+        }
+        break;
+    case 3:
+        tree_remove_range(o, tree, rank, text.n);
+        break;
+    case 4:
+        tree_replace_at(o, tree, rank, text);
+        break;
+    default:
+        read_some(o, tree, rank);
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct object_store s = {.page_bytes = OBJECT_PAGE_BYTES_MIN, .memory_max = MEMORY_MAX};
+    struct reader r = {.rest = {data, size}};
+    struct object *o = object_store_open(&s);
+
+    for (unsigned step = 0; step < STEPS_MAX && r.rest.n > 0 && !r.failed; step++) {
+        const uint8_t op = get_u8(&r);
+
+        if (op % 8 < 6) {
+            change(o, op % 8, op / 8 % 2, &r);
+            continue;
+        }
+        (void)object_store_save(&s, o, op >= 0xf0);
+        CHECK(s.is_damaged || s.failure == OBJECT_OK || s.failure == OBJECT_NO_MEMORY);
+        if (op % 8 == 7) {
+            damage(&s, &r);
+        }
+        o = object_store_open(&s);
+    }
+    object_free(o);
+    o = object_open(&s.memory, NULL, (struct bytes){data, size});
+    for (unsigned tree = 0; o != NULL && tree < OBJECT_TREES; tree++) {
+        read_some(o, tree, 0);
+    }
+    object_free(o);
+    object_store_clear(&s);
+    return 0;
+}
