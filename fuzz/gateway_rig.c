@@ -13,7 +13,8 @@ static void name_script(struct bytes text, char ret[static ENGINE_SHA1_TEXT])
 {
     static const uint8_t key[SIPHASH_KEY_LEN] = {0};
 
-    (void)snprintf(ret, ENGINE_SHA1_TEXT, "%016llx%024d", (unsigned long long)siphash(key, text), 0);
+    (void)snprintf(ret, ENGINE_SHA1_TEXT, "%016llx%024d", (unsigned long long)siphash(key, text),
+                   0);
 }
 
 struct rig *rig_new(void)
@@ -83,16 +84,18 @@ static void serve_scan(struct rig *r, struct scan *s)
 {
     struct bytes start = {s->options.start, s->options.start_len};
     struct bytes prefix = {s->options.prefix, s->options.prefix_len};
+    struct bytes end = {s->options.end, s->options.end_len};
     uint64_t left = s->options.limit == 0 ? UINT64_MAX : s->options.limit;
 
-    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN, key_space_strip(prefix)) == 0);
+    CHECK(access_lacks_key(&r->user.access, ACCESS_SCAN,
+                           key_space_strip(end.n > 0 ? start : prefix)) == 0);
     for (size_t k = 0; k < r->keys_n && left > 0; k++) {
         const size_t i = (s->options.flags & AVO_SCAN_REVERSE) != 0 ? r->keys_n - 1 - k : k;
         struct bytes key = buffer_bytes(&r->keys[i].name);
         const struct cell *cell = &r->keys[i].cell;
 
-        if (cell->exists && word_has_prefix(key, prefix) &&
-            key_space_of(key) == key_space_of(prefix) && bytes_compare(key, start) >= 0) {
+        if (cell->exists && word_has_prefix(key, prefix) && bytes_compare(key, start) >= 0 &&
+            (end.n > 0 ? bytes_compare(key, end) < 0 : key_space_of(key) == key_space_of(prefix))) {
             scan_found(
                 s, &(struct scan_entry){key, buffer_bytes(&cell->value), cell->ttl_ms, cell->kind});
             left--;

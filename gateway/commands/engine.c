@@ -9,7 +9,7 @@ void engine_init(struct engine *e)
     e->began_ms = e->now_ms;
     e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
     e->prng.state = siphash(e->secret, word_of("prng"));
-    e->due_ms = UINT64_MAX;
+    e->due_ms = e->sweep_ms == 0 ? UINT64_MAX : e->now_ms;
     command_table_init(&e->table);
     STAILQ_INIT(&e->logins);
     TAILQ_INIT(&e->woken);

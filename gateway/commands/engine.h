@@ -46,7 +46,6 @@ enum gateway_plant {
     GATEWAY_PLANT_DOUBT_DENIED,
     GATEWAY_PLANT_WATCH_STALE,
     GATEWAY_PLANT_NO_LOCKS,
-    GATEWAY_PLANT_PAGES_KEPT,
     GATEWAY_PLANT_SWEEP_GUESSES,
     GATEWAY_PLANT_WAKE_LOST,
     GATEWAY_PLANT_WAITER_OVERTAKEN,
@@ -133,7 +132,7 @@ struct user {
     LIST_ENTRY(user) link;
     /* Each is the state of one room, or NULL. */
     struct user_watches *watches;
-    struct user_objects *objects;
+    struct sweep *sweep;
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
     struct census *census;
@@ -164,6 +163,7 @@ struct engine {
     uint32_t pid, connections_max, threads;
     size_t memory_max; /* for connections and their commands; 0: the default */
     size_t page_bytes; /* of objects; 0: the default */
+    uint64_t sweep_ms; /* between passes of the sweep for pages; 0: there is none */
     unsigned plants;
     /* Kept up to date by the driver. */
     uint64_t now_ms, now_us; /* monotonic */

@@ -221,7 +221,7 @@ struct object_sink pages_sink(struct page_owner *owner)
 
         sink.fresh_id = siphash(e->secret, (struct bytes){(const uint8_t *)seed, sizeof(seed)}) | 1;
         sink.put = put_page;
-        sink.drop = planted(e->plants, GATEWAY_PLANT_PAGES_KEPT) ? NULL : drop_page;
+        sink.drop = drop_page;
     }
     return sink;
 }

@@ -22,6 +22,7 @@
 enum {
     TICK_US = 500000,
     SOON_US = 4000,
+    SWEEP_MS = 1000,
     COMPLAINT_PAUSE_MS = 60000,
 };
 
@@ -81,6 +82,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     entropy_fill(g->engine.secret, sizeof(g->engine.secret));
     TAILQ_INIT(&g->accounts);
     gateway_awake(g);
+    g->engine.sweep_ms = SWEEP_MS;
     engine_init(&g->engine);
     return g;
 }
@@ -179,6 +181,9 @@ static bool on_metrics(void *arg, const struct metrics *m)
     PUT_COUNTER(batches);
     PUT_COUNTER(batched_commands);
     PUT_COUNTER(batches_split);
+    PUT_COUNTER(pages_read);
+    PUT_COUNTER(pages_written);
+    PUT_COUNTER(pages_swept);
     PUT_COUNTER(logins_failed);
     PUT_COUNTER(protocol_errors);
     PUT("buffer_bytes", g->engine.allocator.used);

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Objects with pages in the gateway's engine (OBJ-4, OBJ-5, OBJ-6). */
+#include "gateway/pages/pages.h"
+#include "tests/gateway/talk.h"
+
+enum { SWEEP_MS = 1000 };
+
+static int set_up_pages(void **state)
+{
+    (void)state;
+    rig = rig_new_with(1 << 14, 1000);
+    rig->engine.page_bytes = OBJECT_PAGE_BYTES_MIN;
+    me = &rig->sessions[0];
+    other = &rig->sessions[1];
+    session_vouch(me, &rig->user, &rig->user.access);
+    return 0;
+}
+
+static bool is_page(const struct rig_key *k)
+{
+    return k->cell.exists && key_space_of(buffer_bytes(&k->name)) >= KEY_SPACE_PAGES;
+}
+
+static size_t pages(void)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < rig->keys_n; i++) {
+        n += is_page(&rig->keys[i]);
+    }
+    return n;
+}
+
+static void fill(const char *key, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        char text[64];
+
+        (void)snprintf(text, sizeof(text), "rpush %s element%03u", key, i);
+        say(me, text);
+        assert_int_equal(heard(me)[0], ':');
+    }
+}
+
+static void sweep(unsigned passes)
+{
+    rig->engine.sweep_ms = SWEEP_MS;
+    engine_wake_at(&rig->engine, rig->engine.now_ms);
+    for (unsigned i = 0; i < 20 * passes; i++) {
+        rig_pass_time(rig, SWEEP_MS / 10);
+        rig_answer_all(rig);
+    }
+    rig->engine.sweep_ms = 0;
+}
+
+static void empty_cache(void)
+{
+    pages_fini(&rig->engine);
+    rig->engine.unix_us++; /* Ids begin again. */
+}
+
+TEST(most_pushes_write_the_root_alone)
+{
+    rig->engine.page_bytes = 240;
+    fill("list", 500);
+    assert_in_range(rig->commits, 1, 500 / 15);
+    empty_cache();
+    TALK(me, "lindex list 250;llen list", "$10 element250 :500");
+    assert_in_range(rig->engine.counters.pages_read, 2, 4);
+    TALK(me, "lindex list 251", "$10 element251");
+    assert_in_range(rig->engine.counters.pages_read, 2, 5);
+}
+
+TEST(replaced_pages_go_with_their_root)
+{
+    size_t before;
+
+    fill("list", 200);
+    for (unsigned i = 0; i < 30; i++) {
+        TALK(me, "linsert list before element100 x;lrem list 1 x;lset list 7 element007",
+             ":201 :1 +OK");
+    }
+    before = pages();
+    TALK(me, "copy list twin", ":1"); /* It puts the pages that the root reaches. */
+    assert_int_equal(pages(), 2 * before);
+    TALK(me, "ltrim list 0 1;ltrim twin -1 -1;lrange twin 0 -1", "+OK +OK *1 $10 element199");
+    assert_in_range(pages(), 0, 2);
+}
+
+TEST(an_object_moves_with_its_pages)
+{
+    size_t before;
+
+    fill("a", 100);
+    before = pages();
+    TALK(me, "rename a b;move b 3;select 3;copy b c;lpop c", "+OK :1 +OK :1 $10 element000");
+    TALK(me, "multi;rpush c last;rename c d;rename d c;copy c e;lset e 50 new;exec",
+         "+OK +QUEUED +QUEUED +QUEUED +QUEUED +QUEUED *5 :100 +OK +OK :1 +OK");
+    sweep(3);
+    assert_in_range(pages(), 3 * before - 10, 3 * before + 20);
+    empty_cache();
+    TALK(me, "lindex b 0;lindex c 50;lindex e 50;lindex e 49;lindex e -1",
+         "$10 element000 $10 element051 $3 new $10 element050 $4 last");
+}
+
+TEST(the_sweep_frees_what_is_gone_and_nothing_else)
+{
+    size_t kept;
+
+    fill("kept", 100);
+    fill("again", 100);
+    kept = pages();
+    for (unsigned i = 0; i < 12; i++) {
+        char text[64];
+
+        (void)snprintf(text, sizeof(text), "copy kept k%u;del k%u", i, i);
+        TALK(me, text, ":1 :1");
+    }
+    TALK(me, "copy kept string;del again", ":1 :1");
+    rig_put(rig, "string", "of a native client");
+    fill("again", 100);
+    sweep(3);
+    assert_int_equal(pages(), kept);
+    empty_cache();
+    TALK(me, "lpos kept element099;lpos again element099", ":99 :99");
+}
+
+TEST(a_user_with_rules_sweeps_its_own_prefixes)
+{
+    size_t others;
+
+    fill("theirs", 50);
+    others = pages();
+    TALK(me, "select 15", "+OK");
+    fill("mine:1", 50);
+    TALK(me, "flushall", "+OK");
+    assert_int_equal(access_add(&rig->user.access, "read:theirs"), OK);
+    assert_int_equal(access_add(&rig->user.access, "read,write,scan:mine"), OK);
+    sweep(4);
+    assert_int_equal(pages(), others);
+}
+
+TEST(a_reader_that_misses_a_page_begins_again)
+{
+    fill("list", 100);
+    empty_cache();
+    say(me, "lindex list 50");
+    rig_answer_round(rig); /* the root */
+    for (size_t i = 0; i < rig->keys_n; i++) {
+        cell_delete(&rig->keys[i].cell);
+    }
+    HEARS(me, "$-1");
+    assert_int_equal(rig->engine.counters.updates_repeated, 1);
+}
+
+TEST(damage_is_an_error_of_its_key_alone)
+{
+    fill("list", 100);
+    TALK(me, "rpush small a", ":1");
+    empty_cache();
+    for (size_t i = 0; i < rig->keys_n; i++) {
+        if (is_page(&rig->keys[i])) {
+            cell_delete(&rig->keys[i].cell);
+        } else if (word_is(buffer_bytes(&rig->keys[i].name), "small")) {
+            rig->keys[i].cell.value.end--;
+        }
+    }
+    TALK(me, "set a 1;lindex list 50;llen small;incr a;del list small", "+OK -ERR -ERR :2 :2");
+}
+
+TEST(what_is_too_long_is_refused)
+{
+    static char text[2200];
+
+    (void)snprintf(text, sizeof(text), "rpush list %0990d;rpush list %01000d;llen list", 0, 0);
+    TALK(me, text, ":1 -ERR :1");
+    (void)snprintf(text, sizeof(text), "rpush %01000d %0900d", 0, 0);
+    TALK(me, text, ":1");
+    TALK(me, text, "-ERR");
+}
+
+#define PAGES_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_pages, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        PAGES_TEST(most_pushes_write_the_root_alone),
+        PAGES_TEST(replaced_pages_go_with_their_root),
+        PAGES_TEST(an_object_moves_with_its_pages),
+        PAGES_TEST(the_sweep_frees_what_is_gone_and_nothing_else),
+        PAGES_TEST(a_user_with_rules_sweeps_its_own_prefixes),
+        PAGES_TEST(a_reader_that_misses_a_page_begins_again),
+        PAGES_TEST(damage_is_an_error_of_its_key_alone),
+        PAGES_TEST(what_is_too_long_is_refused),
+    };
+
+    (void)set_up;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
