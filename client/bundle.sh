@@ -7,17 +7,19 @@
 set -eu
 cc=$1 options=$2 output=$3 work=$4 login_parts=$5
 shift 5
+# shellcheck disable=SC2086
+objcopy=$($cc -print-prog-name=objcopy) # that of the target, in a cross build
 mkdir -p "$work"
 rm -f "$output"
 if [ "$login_parts" != 0 ]; then
     # shellcheck disable=SC2086
     $cc -r -nostdlib $options -o "$work/login.o" -Wl,--undefined=avo_login,--start-group "$@" -Wl,--end-group
-    objcopy --keep-global-symbol=avo_login "$work/login.o"
+    "$objcopy" --keep-global-symbol=avo_login "$work/login.o"
     ar rcsD "$output" "$work/login.o"
 fi
 shift "$login_parts"
 # shellcheck disable=SC2086
 $cc -r -nostdlib $options -o "$work/libavocado.o" -Wl,--whole-archive "$@" -Wl,--no-whole-archive
 # Link-time optimization names the parts of a function like avo_get.part.0.
-objcopy --wildcard --keep-global-symbol='avo_*' --localize-symbol='avo_*.*' "$work/libavocado.o"
+"$objcopy" --wildcard --keep-global-symbol='avo_*' --localize-symbol='avo_*.*' "$work/libavocado.o"
 ar rcsD "$output" "$work/libavocado.o"

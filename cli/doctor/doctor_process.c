@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 enum {
-    PAGE = 4096,
+    PAGE = 64 << 10, /* the largest that a kernel has */
     /* One replica of the default budget: 94 MiB of store, 64 of OpenSSL, sessions and stacks. */
     LOCKED_WANTED_MIB = 192,
     BUFFER_WANTED = 8 << 20, /* of each shard's socket, both ways */

@@ -22,8 +22,12 @@
 static const uint64_t RX_BYTES = (uint64_t)UDP_BATCH * UDP_BUFFER + SHM_BURST_BYTES;
 static const uint64_t TX_BYTES = (uint64_t)ABI_PACKET_STRIDE * ABI_REGION_PACKETS;
 
-static const uint64_t PAGE = 4096;
 enum { RESERVED_BLOCK = 64 << 10 }; /* The store reserves whole spans. */
+
+static uint64_t page_bytes(void)
+{
+    return (uint64_t)sysconf(_SC_PAGESIZE);
+}
 
 static void *map_anonymous(uint64_t bytes)
 {
@@ -69,7 +73,7 @@ static uint64_t block_of(int fd)
 {
     struct statfs fs;
 
-    return fstatfs(fd, &fs) == 0 && (uint64_t)fs.f_bsize > PAGE ? (uint64_t)fs.f_bsize : PAGE;
+    return fstatfs(fd, &fs) == 0 && (uint64_t)fs.f_bsize > page_bytes() ? (uint64_t)fs.f_bsize : page_bytes();
 }
 
 static void close_files(const struct arena *a)
@@ -88,7 +92,7 @@ static void close_files(const struct arena *a)
 /* The size is rounded up to a multiple of `unit`, and to whole blocks. */
 static RESULT map(struct arena a, uint64_t bytes, uint64_t unit, struct arena *ret)
 {
-    const uint64_t block = a.fd < 0 ? PAGE : block_of(a.fd);
+    const uint64_t block = a.fd < 0 ? page_bytes() : block_of(a.fd);
     const int flags = a.fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
     void *arena = MAP_FAILED, *rx = map_anonymous(RX_BYTES), *tx = map_anonymous(TX_BYTES);
 
@@ -121,7 +125,7 @@ RESULT arena_map(const char *dir, uint32_t shard, uint64_t arena_bytes, struct a
         close_files(&a);
         return ERR_IO;
     }
-    return map(a, arena_bytes, a.plain_fd >= 0 ? RESERVED_BLOCK : PAGE, ret);
+    return map(a, arena_bytes, a.plain_fd >= 0 ? RESERVED_BLOCK : page_bytes(), ret);
 }
 
 RESULT arena_map_file(int fd, uint64_t arena_bytes, struct arena *ret)
@@ -167,7 +171,7 @@ uint64_t arena_drop(const struct arena *a, uint64_t off, uint64_t len)
     /* Of a file, the memory itself and not only our view of it. */
     int how = a->fd < 0 ? MADV_DONTNEED : MADV_REMOVE;
 
-    if (len == 0 || off % PAGE != 0 || len % PAGE != 0 || off > r->arena_bytes ||
+    if (len == 0 || off % page_bytes() != 0 || len % page_bytes() != 0 || off > r->arena_bytes ||
         len > r->arena_bytes - off) {
         return 0;
     }

@@ -214,6 +214,15 @@ def release(job: Job) -> None:
     processes(job, folder / "installed/usr/bin", "--release", folder / "first", jobs=3, python="/usr/bin/python3")
 
 
+def arm64(job: Job) -> None:
+    """the packages for arm64, and their nodes under qemu-user in a cluster with those for x86-64"""
+    if os.geteuid() != 0 or shutil.which("qemu-aarch64") is None:
+        job.leave_out("it takes root, and the package qemu-user")
+    folder = ROOT / "build-arm64"
+    job.prepare("scripts/arm64", "scripts/arm64", folder)
+    processes(job, DEV.make(job), "test_arm64", jobs=1, env={"AVOCADO_ARM64": str(folder)})
+
+
 # Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs later.
 STAGES = [
     Stage("build", Size.QUICK, build),
@@ -235,6 +244,7 @@ STAGES = [
     Stage("tsan", Size.FULL, tsan),
     Stage("readme-12", Size.FULL, readme_12),
     Stage("release", Size.FULL, release),
+    Stage("arm64", Size.FULL, arm64),
     # A minute in the background would be a few seconds of a processor.
     Stage("fuzz", Size.FULL, fuzz),
     Stage("models", Size.FULL, models, in_background=True),

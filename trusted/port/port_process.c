@@ -16,7 +16,6 @@
 #include <unistd.h>
 
 enum {
-    PAGE = 4096,
     WINDOW_PAGES = 1024, /* looked at together when memory is wiped */
 };
 
@@ -139,19 +138,19 @@ void *port_memory_map(size_t bytes)
  * have been swapped out look untouched and are wiped all the same. */
 static void wipe_touched(uint8_t *p, size_t bytes)
 {
-    _Alignas(PAGE) unsigned char in_core[WINDOW_PAGES] = {0};
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE), window = WINDOW_PAGES * page;
+    unsigned char in_core[WINDOW_PAGES] = {0};
     /* Gramine calls every page absent, even the one that we have just written. */
-    bool is_told = mincore(in_core, 1, in_core) == 0 && (in_core[0] & 1) != 0;
+    bool is_told = mincore((void *)((uintptr_t)in_core / page * page), 1, in_core) == 0 && (in_core[0] & 1) != 0;
 
-    for (size_t at = 0; at < bytes; at += (size_t)WINDOW_PAGES * PAGE) {
-        size_t left = bytes - at;
-        size_t n = left < sizeof(in_core) * PAGE ? left : sizeof(in_core) * PAGE;
+    for (size_t at = 0; at < bytes; at += window) {
+        size_t n = bytes - at < window ? bytes - at : window;
         bool known =
             is_told && memory.worst != PORT_MEMORY_PLAIN && mincore(p + at, n, in_core) == 0;
 
-        for (size_t i = 0; i < n; i += PAGE) {
-            if (!known || (in_core[i / PAGE] & 1) != 0) {
-                wipe(p + at + i, n - i < PAGE ? n - i : PAGE);
+        for (size_t i = 0; i < n; i += page) {
+            if (!known || (in_core[i / page] & 1) != 0) {
+                wipe(p + at + i, n - i < page ? n - i : page);
             }
         }
     }
@@ -165,19 +164,22 @@ void port_memory_unmap(void *p, size_t bytes)
 
 void *port_stack_map(size_t bytes)
 {
-    uint8_t *p = port_memory_map(bytes + PAGE);
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *p = port_memory_map(bytes + page);
 
     if (p == NULL) {
         return NULL;
     }
-    (void)mprotect(p, PAGE, PROT_NONE);
-    return p + PAGE;
+    (void)mprotect(p, page, PROT_NONE);
+    return p + page;
 }
 
 void port_stack_unmap(void *stack, size_t bytes)
 {
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+
     wipe_touched(stack, bytes);
-    (void)munmap((uint8_t *)stack - PAGE, bytes + PAGE);
+    (void)munmap((uint8_t *)stack - page, bytes + page);
 }
 
 void port_harden(void)

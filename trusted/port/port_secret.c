@@ -14,8 +14,6 @@
 #define SYS_memfd_secret 447 /* the same number on all architectures that have it */
 #endif
 
-enum { PAGE = 4096 };
-
 static void *map_untouched(size_t bytes)
 {
     int fd = (int)syscall(SYS_memfd_secret, O_CLOEXEC), err;
@@ -36,7 +34,9 @@ static void *map_untouched(size_t bytes)
 /* The kernel writes into each page, so a page that cannot be had is an error and not SIGBUS. */
 static bool take_pages(uint8_t *p, size_t bytes)
 {
-    for (size_t at = 0; at < bytes; at += PAGE) {
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+
+    for (size_t at = 0; at < bytes; at += page) {
         if (syscall(SYS_getrandom, p + at, 1, 0) != 1) {
             return false;
         }
@@ -51,15 +51,16 @@ static bool take_pages(uint8_t *p, size_t bytes)
 static bool is_charged_on_touch(const struct rlimit *limit)
 {
     const struct rlimit none = {0, limit->rlim_max};
-    uint8_t *p = map_untouched(PAGE);
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *p = map_untouched(page);
     bool is_charged;
 
     if (p == NULL) {
         return false;
     }
-    is_charged = setrlimit(RLIMIT_MEMLOCK, &none) == 0 && !take_pages(p, PAGE);
+    is_charged = setrlimit(RLIMIT_MEMLOCK, &none) == 0 && !take_pages(p, page);
     (void)setrlimit(RLIMIT_MEMLOCK, limit);
-    (void)munmap(p, PAGE);
+    (void)munmap(p, page);
     return is_charged;
 }
 
