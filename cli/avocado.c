@@ -120,12 +120,13 @@ const struct cli_command cli_commands[] = {
     {CLI_BACKUP, "restore", "FILE [--key KEY] [--prefix P] [--existing refuse|keep|replace]",
      "Checks all of a backup, then writes it into the cluster. '-' is standard input.",
      cmd_restore},
-    {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot]",
+    {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot] [--rdb]",
      "Prints keys and values so that 'import' brings back every byte.", cmd_export},
-    {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE",
-     "Writes an export, CSV, TSV, or what 'scan --values' printed. That may be JSON, or lines "
-     "KEY<tab>VALUE. A file with a fault is refused before anything is written; '-' is standard "
-     "input.",
+    {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE|redis://HOST",
+     "Writes an export, CSV, TSV, or the data of a Redis. It also reads what 'scan --values' "
+     "printed: JSON, or lines KEY<tab>VALUE. A file with a fault is refused before anything is "
+     "written; '-' is standard input. Redis' data is an RDB file, or a running server, which is "
+     "followed until Ctrl-C; its password goes in REDISCLI_AUTH.",
      cmd_import},
     {CLI_BACKUP, "check", "[--format F] [--header] [OPTION...] FILE",
      "Compares the cluster with a file that 'import' takes. Exit code 1 if a key is missing or "

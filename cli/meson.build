@@ -3,8 +3,10 @@ console_files = custom_target(output: 'console_files.c', capture: true,
         'status/console/dom.js', 'status/console/plot.js', 'status/console/icon.svg'),
     command: [python, files('status/console/embed.py'), '@INPUT@'])
 
+subdir('redis')
+
 # All but main(), so that tests and fuzzers can reach it.
-cli_lib = static_library('cli', console_files, port_secret, files(
+cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'cmd_backup.c',
     'cmd_down.c',
     'cmd_grow.c',

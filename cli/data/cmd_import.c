@@ -5,6 +5,7 @@
  */
 #include "admin/cli.h"
 #include "cli/data/transfer.h"
+#include "cli/redis/redis.h"
 
 #include "common/decimal.h"
 #include "common/limits.h"
@@ -235,6 +236,7 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
 {
     uint64_t coordinator = 0;
     struct records_options o = {0};
+    struct redis_options redis = {0};
     const struct option_spec specs[] = {
         CHOICE_OPTION(
             "format", RECORDS_FORMATS, &o.format,
@@ -251,6 +253,7 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
                     "of Windows' line ends"),
         {"coordinator", "N", "prefer the Nth replica of client.yaml", OPTION_NUMBER, &coordinator,
          1, CLUSTER_MAX, NULL},
+        REDIS_OPTIONS(&redis),
         {0},
     };
     struct import *i;
@@ -262,6 +265,11 @@ static int transfer(struct cli *c, const char *command, int argc, char **argv)
     }
     if (contradiction(&o) != NULL) {
         return cli_fail(c, CLI_USAGE, "USAGE", "%s", contradiction(&o));
+    }
+    if (redis_is_meant(argv[rest], &redis)) {
+        return strcmp(command, "import") == 0
+                   ? redis_import(c, argv[rest], &redis)
+                   : cli_fail(c, CLI_USAGE, "USAGE", "only 'import' reads the data of Redis");
     }
     i = calloc(1, sizeof(*i));
     if (i == NULL) {

@@ -3,6 +3,7 @@
 #include "admin/backup/range_scan.h"
 #include "admin/cli.h"
 #include "cli/data/records.h"
+#include "cli/redis/redis.h"
 
 #include "common/limits.h"
 #include "os/clock.h"
@@ -249,7 +250,9 @@ int cmd_scan(struct cli *c, int argc, char **argv)
 int cmd_export(struct cli *c, int argc, char **argv)
 {
     struct scan_line line = {.values = true, .exports = true};
+    bool is_rdb = false;
     const struct option_spec specs[] = {
+        FLAG_OPTION("rdb", &is_rdb, "write all databases as an RDB file, which Redis 7 loads"),
         TEXT_OPTION("prefix", "P", &line.prefix, "only keys that begin with P"),
         FLAG_OPTION("snapshot", &line.is_snapshot, "all keys as they were at one instant"),
         FLAG_OPTION("key-hex", &line.key_hex, "START, END and P are hexadecimal"),
@@ -260,5 +263,9 @@ int cmd_export(struct cli *c, int argc, char **argv)
     if (!cli_parse(c, &(struct cli_line){"export", specs, 0, 2}, argc, argv, &rest, &code)) {
         return code;
     }
-    return scan(c, &line, argv + rest, argc - rest);
+    if (is_rdb && (rest < argc || line.is_snapshot || line.key_hex || c->json)) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "--rdb goes with no range and no option but --prefix");
+    }
+    return is_rdb ? redis_export(c, line.prefix) : scan(c, &line, argv + rest, argc - rest);
 }

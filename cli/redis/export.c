@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+/* `avocado export --rdb`. A payload of DUMP is a record of an RDB file without its key. */
+#include "cli/redis/gateway_child.h"
+#include "cli/redis/redis.h"
+#include "gateway/rdb/crc64.h"
+#include "gateway/rdb/writer.h"
+#include "trusted/wire/key_space.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+struct export
+{
+    struct outcome outcome;
+    struct gateway_child child;
+    struct buffer head; /* what goes before the next value */
+    uint64_t crc;
+};
+
+static void write_out(struct export *e, struct bytes b)
+{
+    e->crc = crc64(e->crc, b);
+    if (outcome_is_good(&e->outcome) && b.n > 0 && (fwrite(b.p, 1, b.n, stdout) != b.n)) {
+        (void)outcome_fail(&e->outcome, AVO_UNAVAILABLE, "cannot write: %s", strerror(errno));
+    }
+}
+
+static void write_record(struct export *e, struct bytes rest)
+{
+    write_out(e, buffer_bytes(&e->head));
+    write_out(e, rest);
+    buffer_clear(&e->head);
+}
+
+/* MULTI makes a value and its deadline those of one instant. */
+static void write_keys(void *arg, const struct bytes *keys, size_t n)
+{
+    struct export *e = arg;
+    struct gateway_child *g = &e->child;
+
+    for (size_t i = 0; i < n; i++) {
+        child_send(g, WORDS(word_of("MULTI")));
+        child_send(g, WORDS(word_of("PEXPIRETIME"), keys[i]));
+        child_send(g, WORDS(word_of("DUMP"), keys[i]));
+        child_send(g, WORDS(word_of("EXEC")));
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct reader r;
+        struct bytes payload;
+        int64_t deadline_ms;
+
+        for (int k = 0; k < 4; k++) {
+            r = child_reply(g);
+        }
+        if (r.failed) {
+            const size_t at = strlen(e->outcome.why);
+
+            (void)snprintf(e->outcome.why + at, sizeof(e->outcome.why) - at, "; at key '%s'",
+                           excerpt_of(keys[i], 64).text);
+            return;
+        }
+        (void)token_next(&r);
+        deadline_ms = token_next(&r).number;
+        payload = token_next(&r).text;
+        if (payload.n <= RDB_FOOTER_LEN) {
+            continue; /* The key has gone since the scan. */
+        }
+        if (deadline_ms >= 0) {
+            rdb_put_byte(&e->head, RDB_OP_EXPIRES_MS);
+            rdb_put_u64(&e->head, (uint64_t)deadline_ms);
+        }
+        rdb_put_byte(&e->head, payload.p[0]);
+        rdb_put_string(&e->head, keys[i]);
+        write_record(e, (struct bytes){payload.p + 1, payload.n - 1 - RDB_FOOTER_LEN});
+    }
+}
+
+static void write_functions(struct export *e)
+{
+    struct bytes payload;
+    struct reader r;
+
+    child_send(&e->child, WORDS(word_of("FUNCTION"), word_of("DUMP")));
+    r = child_reply(&e->child);
+    payload = token_next(&r).text;
+    payload.n = payload.n > RDB_FOOTER_LEN ? payload.n - RDB_FOOTER_LEN : 0;
+    write_record(e, payload);
+}
+
+static void write_file(struct export *e, struct bytes pattern)
+{
+    buffer_append(&e->head, word_of("REDIS0010"));
+    write_functions(e);
+    for (uint64_t database = 0; database < KEY_SPACE_DATABASES; database++) {
+        /* A Redis with fewer databases refuses the number of one, so it is written with a key. */
+        buffer_clear(&e->head);
+        rdb_put_byte(&e->head, RDB_OP_DATABASE);
+        rdb_put_length(&e->head, database);
+        child_select(&e->child, database);
+        child_scan(&e->child, pattern, write_keys, e);
+    }
+    buffer_clear(&e->head);
+    rdb_put_byte(&e->head, RDB_OP_END);
+    write_record(e, (struct bytes){0});
+    rdb_put_u64(&e->head, e->crc);
+    write_record(e, (struct bytes){0});
+    if (fflush(stdout) != 0) {
+        (void)outcome_fail(&e->outcome, AVO_UNAVAILABLE, "cannot write: %s", strerror(errno));
+    }
+}
+
+int redis_export(const struct cli *c, const char *prefix)
+{
+    struct buffer pattern;
+    struct export *e;
+    int code = CLI_OK;
+
+    if (isatty(STDOUT_FILENO)) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "an RDB file is no text; add '> dump.rdb'");
+    }
+    e = calloc(1, sizeof(*e));
+    if (e == NULL) {
+        return cli_fail_status(c, AVO_NO_MEMORY, NULL);
+    }
+    outcome_init(&e->outcome);
+    e->head = pattern = (struct buffer){.memory = &e->outcome.memory};
+    for (const char *p = prefix == NULL ? "" : prefix; *p != '\0'; p++) {
+        buffer_append(&pattern, word_of(strchr("*?[\\", *p) != NULL ? "\\" : ""));
+        rdb_put_byte(&pattern, (uint8_t)*p);
+    }
+    rdb_put_byte(&pattern, '*');
+    if (child_start(&e->child, c, &e->outcome, &code)) {
+        write_file(e, buffer_bytes(&pattern));
+        child_stop(&e->child);
+    }
+    if (!outcome_is_good(&e->outcome)) {
+        code = cli_fail(c, cli_exit_of(e->outcome.status), avo_status_name(e->outcome.status),
+                        "%s; the export is incomplete, and Redis will refuse it", e->outcome.why);
+    }
+    buffer_clear(&pattern);
+    free(e);
+    return code;
+}

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/redis/gateway_child.h"
+
+#include "common/limits.h"
+#include "os/detach.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { BYTES_IN_FLIGHT_MAX = 2 << 20, SEND_BYTES = 16 << 10, WAIT_MS = 20 };
+
+/* ---- the process ---- */
+
+/* The kernel names the listening socket, so no file is left behind. Returns our end, or -1. */
+static int connect_to(int listening)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr *any = (struct sockaddr *)&address;
+    socklen_t len = sizeof(address);
+    int fd;
+
+    if (listening < 0 || bind(listening, any, sizeof(address.sun_family)) != 0 ||
+        listen(listening, SOMAXCONN) != 0 || getsockname(listening, any, &len) != 0) {
+        return -1;
+    }
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd >= 0 && connect(fd, any, len) != 0) {
+        (void)close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* It ends with this process, but not with the Ctrl-C that asks this process to finish. */
+static void run_gateway(char *program, const char *cluster, int listening, int log)
+{
+    char *environment[DETACH_ENVIRONMENT_MAX + 1], place[32], profile[PATH_MAX + 16];
+
+    (void)snprintf(place, sizeof(place), "--listen=fd:%d", listening);
+    (void)snprintf(profile, sizeof(profile), "--cluster=%s", cluster);
+    if (setpgid(0, 0) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 &&
+        fcntl(listening, F_SETFD, 0) == 0 && dup2(log, STDOUT_FILENO) >= 0 &&
+        dup2(log, STDERR_FILENO) >= 0) {
+        (void)execve(program, (char *[]){program, place, profile, NULL},
+                     detach_environment(environment));
+    }
+    _exit(CLI_UNAVAILABLE);
+}
+
+bool child_start(struct gateway_child *g, const struct cli *c, struct outcome *o, int *ret_exit)
+{
+    struct avo_client *client = cli_open(c, NULL, ret_exit);
+    char program[PATH_MAX];
+    int listening, error;
+
+    if (client == NULL) {
+        return false;
+    }
+    g->outcome = o;
+    g->value_max = avo_value_max(client);
+    avo_close(client);
+    if (!cli_find_program("avocado-gateway", program)) {
+        *ret_exit = cli_fail(c, CLI_USAGE, "USAGE",
+                             "Redis' data needs avocado-gateway, which is neither beside this "
+                             "program nor in PATH; install it");
+        return false;
+    }
+    g->log = memfd_create("log", MFD_CLOEXEC);
+    listening = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    link_open(&g->link, connect_to(listening), NULL, &o->memory);
+    g->pid = g->log < 0 || g->link.fd < 0 ? -1 : fork();
+    if (g->pid == 0) {
+        run_gateway(program, cli_cluster_path(c), listening, g->log);
+    }
+    error = errno;
+    if (listening >= 0) {
+        (void)close(listening);
+    }
+    if (g->pid < 0) {
+        child_stop(g);
+        *ret_exit = cli_fail(c, CLI_UNAVAILABLE, "UNAVAILABLE", "cannot start avocado-gateway: %s",
+                             strerror(error));
+    }
+    return g->pid > 0;
+}
+
+void child_stop(struct gateway_child *g)
+{
+    link_close(&g->link);
+    if (g->pid > 0 && kill(g->pid, SIGTERM) == 0) {
+        while (waitpid(g->pid, NULL, 0) < 0 && errno == EINTR) {
+        }
+    }
+    if (g->log >= 0) {
+        (void)close(g->log);
+    }
+}
+
+static void fail_with_log(struct gateway_child *g)
+{
+    char text[400] = "";
+    const off_t end = lseek(g->log, 0, SEEK_END), most = sizeof(text) - 1;
+    const ssize_t n = pread(g->log, text, (size_t)most, end > most ? end - most : 0);
+    const char *line;
+
+    text[n > 0 ? n - 1 : 0] = '\0';
+    line = strrchr(text, '\n');
+    (void)outcome_fail(g->outcome, AVO_UNAVAILABLE,
+                       "the gateway that this command has started is gone (%s); its last line: %s",
+                       g->link.broken, line == NULL ? text : line + 1);
+}
+
+/* ---- the pipeline ---- */
+
+static void fail_with_reply(struct gateway_child *g, const struct sent_command *command,
+                            struct bytes error)
+{
+    static const struct {
+        const char *code;
+        enum avo_status status;
+        const char *advice;
+    } causes[] = {
+        {"NOPERM", AVO_REFUSED, "; use a client with rights to all keys"},
+        {"NOAUTH", AVO_REFUSED, ""},
+        {"OOM command", AVO_HOST_MEMORY, " The cluster is full; see 'avocado status'"},
+        {"INDETERMINATE", AVO_INDETERMINATE, ""},
+        {"INTEGRITY", AVO_INTEGRITY, ""},
+        {"WRONGTYPE", AVO_WRONG_KIND, ""},
+        {"ERR", AVO_USAGE, ""},
+        {"", AVO_UNAVAILABLE, ""},
+    };
+    size_t i = 0;
+
+    while (!word_has_prefix(error, word_of(causes[i].code))) {
+        i++;
+    }
+    (void)outcome_fail(g->outcome, causes[i].status, "%s failed: %s%s",
+                       excerpt_of((struct bytes){command->text, command->text_len}, 72).text,
+                       excerpt_of(error, SIZE_MAX).text, causes[i].advice);
+}
+
+struct reader child_reply(struct gateway_child *g)
+{
+    const struct sent_command *command = &g->sent[g->answered_n % CHILD_WINDOW];
+    struct bytes reply, error;
+
+    buffer_drop(&g->link.in, g->reply_len);
+    g->reply_len = 0;
+    while ((reply = link_reply(&g->link, &error)).n == 0 && outcome_is_good(g->outcome)) {
+        if (g->link.broken != NULL) {
+            fail_with_log(g);
+        } else if (!link_move(&g->link)) {
+            link_wait(&g->link, WAIT_MS);
+        }
+        if (g->meanwhile != NULL) {
+            g->meanwhile(g->arg);
+        }
+    }
+    if (reply.n > 0) {
+        g->reply_len = reply.n;
+        g->bytes_in_flight -= command->bytes;
+        g->answered_n++;
+        if (error.n > 0) {
+            fail_with_reply(g, command, error);
+        }
+    }
+    return (struct reader){reply, !outcome_is_good(g->outcome)};
+}
+
+static void note_word(struct sent_command *command, struct bytes word)
+{
+    const size_t room = sizeof(command->text) - command->text_len;
+
+    word.n = word.n < room ? word.n : room;
+    bytes_copy(command->text + command->text_len, word);
+    command->text_len += word.n;
+}
+
+void child_send(struct gateway_child *g, const struct bytes *argv, size_t argc)
+{
+    struct sent_command *command = &g->sent[g->sent_n % CHILD_WINDOW];
+    size_t unsent;
+
+    while (g->sent_n - g->answered_n == CHILD_WINDOW || g->bytes_in_flight > BYTES_IN_FLIGHT_MAX) {
+        if (child_reply(g).failed) {
+            return;
+        }
+    }
+    if (!outcome_is_good(g->outcome)) {
+        return;
+    }
+    unsent = buffer_length(&g->link.out);
+    link_send(&g->link, argv, argc);
+    command->bytes = buffer_length(&g->link.out) - unsent;
+    command->text_len = 0;
+    note_word(command, argv[0]);
+    if (argc > 1) {
+        note_word(command, word_of(" "));
+        note_word(command, argv[1]);
+    }
+    g->bytes_in_flight += command->bytes;
+    g->sent_n++;
+    if (unsent / SEND_BYTES != buffer_length(&g->link.out) / SEND_BYTES) {
+        (void)link_move(&g->link);
+    }
+}
+
+void child_select(struct gateway_child *g, uint64_t database)
+{
+    uint8_t digits[WORD_INTEGER_MAX];
+
+    child_send(g, WORDS(word_of("SELECT"), word_from_integer((int64_t)database, digits)));
+}
+
+bool child_drain(struct gateway_child *g)
+{
+    while (g->answered_n < g->sent_n && !child_reply(g).failed) {
+    }
+    return outcome_is_good(g->outcome);
+}
+
+/* ---- scans ---- */
+
+void child_scan(struct gateway_child *g, struct bytes pattern,
+                void (*visit)(void *arg, const struct bytes *keys, size_t n), void *arg)
+{
+    struct buffer page = {.memory = &g->outcome->memory}, last = page;
+    struct bytes cursor = word_of("0"), keys[CHILD_SCAN_KEYS];
+
+    while (child_drain(g)) {
+        struct reader r;
+        size_t n = 0;
+
+        child_send(g, WORDS(word_of("SCAN"), cursor, word_of("MATCH"), pattern, word_of("COUNT"),
+                            word_of("1024")));
+        r = child_reply(g);
+        buffer_clear(&page);
+        buffer_append(&page, r.rest);
+        r.rest = buffer_bytes(&page);
+        (void)token_next(&r);
+        cursor = token_next(&r).text;
+        for (int64_t left = token_next(&r).number; left > 0 && !r.failed; left--) {
+            keys[n] = token_next(&r).text;
+            /* Keys come in order, but a scan that has lost its place repeats some. */
+            if (bytes_compare(keys[n], buffer_bytes(&last)) > 0) {
+                buffer_clear(&last);
+                buffer_append(&last, keys[n++]);
+            }
+            if ((n == CHILD_SCAN_KEYS || left == 1) && child_drain(g)) {
+                visit(arg, keys, n);
+                n = 0;
+            }
+            r.failed = r.failed || !outcome_is_good(g->outcome);
+        }
+        if (word_is(cursor, "0")) {
+            break;
+        }
+    }
+    buffer_clear(&page);
+    buffer_clear(&last);
+}

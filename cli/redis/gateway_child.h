@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_REDIS_GATEWAY_CHILD_H
+#define CLI_REDIS_GATEWAY_CHILD_H
+
+/*
+ * An avocado-gateway that runs as a child process, with this command's identity, and a pipeline of
+ * commands to it (ADR 290). A reply that is an error fails the outcome.
+ */
+
+#include "admin/cli.h"
+#include "cli/redis/link.h"
+#include "cli/redis/outcome.h"
+
+#include <sys/types.h>
+
+enum { CHILD_WINDOW = 1024 }; /* commands in flight */
+
+struct gateway_child {
+    struct outcome *outcome;
+    void (*meanwhile)(void *arg); /* called while it waits; may be NULL */
+    void *arg;
+    size_t value_max;
+
+    pid_t pid;
+    int log;
+    struct link link;
+    size_t reply_len; /* of the reply that was handed out last */
+    uint64_t sent_n, answered_n;
+    size_t bytes_in_flight;
+    struct sent_command {
+        uint8_t text[80]; /* its first two words */
+        size_t text_len, bytes;
+    } sent[CHILD_WINDOW];
+};
+
+/* False: it has reported, and *ret_exit is the exit code. */
+bool child_start(struct gateway_child *g, const struct cli *c, struct outcome *o, int *ret_exit);
+void child_stop(struct gateway_child *g);
+
+/* While the window is full, it waits for the oldest replies and drops them. It does nothing after a
+ * failure. Small commands can fill the whole window. */
+void child_send(struct gateway_child *g, const struct bytes *argv, size_t argc);
+void child_select(struct gateway_child *g, uint64_t database);
+/* The oldest reply, which is valid until the next call. After a failure the reader has failed. */
+struct reader child_reply(struct gateway_child *g);
+/* Waits for all replies. Returns whether the outcome is good. */
+bool child_drain(struct gateway_child *g);
+
+/* Calls `visit` with the keys of the selected database that match, each once, a few at a time. */
+enum { CHILD_SCAN_KEYS = CHILD_WINDOW / 4 };
+void child_scan(struct gateway_child *g, struct bytes pattern,
+                void (*visit)(void *arg, const struct bytes *keys, size_t n), void *arg);
+
+#endif

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_REDIS_HOLD_H
+#define CLI_REDIS_HOLD_H
+
+/*
+ * A copy that lags must not expire keys: the source may already have given them more time. So while
+ * an import follows a server, each deadline is stored very far in the future, from where it can be
+ * told and brought back. Meanwhile the source's own deletions arrive (ADR 291).
+ */
+
+#include "cli/redis/gateway_child.h"
+
+/* Of a date or a duration. */
+int64_t hold_ms(int64_t ms);
+/* If the command sets a deadline, changes it and returns true. `room` then holds an argument. */
+bool hold_command(struct bytes *argv, size_t *argc, uint8_t room[static WORD_INTEGER_MAX]);
+/* Brings back the deadlines of all databases. */
+void hold_release(struct gateway_child *g);
+
+#endif
