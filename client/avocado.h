@@ -230,7 +230,9 @@ enum avo_request_flags {
     AVO_ANY_KIND = 32,  /* the result may have the stored bytes of a key that is no string */
 };
 
-/* What a key holds. The kinds other than strings are made by avocado-gateway. */
+/* What a key holds. The kinds other than strings are made by avocado-gateway. A request that would
+ * return, compare or change the bytes of such a key ends AVO_WRONG_KIND, and AVO_MISMATCH comes
+ * without them. Deleting, overwriting and AVO_EXPIRE work on every kind. */
 enum avo_kind { AVO_STRING = 0, AVO_LIST, AVO_SET, AVO_ZSET, AVO_HASH, AVO_STREAM };
 
 /* Names one write, so that it can be given again after a crash of the application. Keep it as
@@ -285,7 +287,7 @@ struct avo_result {
     uint64_t ttl_ms;        /* AVO_RETURN_TTL: the time that it has left; 0: for ever */
     __extension__ union {
         uint64_t reserved[4];
-        enum avo_kind kind; /* of the value that was found */
+        enum avo_kind kind; /* of the value that a get, AVO_RETURN_OLD or a refusal has found */
     };
 };
 
@@ -351,6 +353,7 @@ enum avo_scan_flags {
     /* After the last key avo_scan_next checks the range again. AVO_NOT_FOUND: all that it handed
      * out was of one instant. AVO_CONFLICT: it was not; discard it and open another scan. */
     AVO_SCAN_SNAPSHOT = 8,
+    AVO_SCAN_ANY_KIND = 16, /* with AVO_SCAN_VALUES: the stored bytes of keys that are no strings */
 };
 
 /* All zero: every key, without values. */
@@ -370,7 +373,7 @@ struct avo_scan_options {
 struct avo_entry {
     const void *key; /* valid until the next call with this scan, like value */
     size_t key_len;
-    const void *value; /* NULL without AVO_SCAN_VALUES */
+    const void *value; /* NULL without AVO_SCAN_VALUES, and if the key holds no string */
     size_t value_len;
 };
 
@@ -391,6 +394,8 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret_
                                       int timeout_ms);
 /* With AVO_SCAN_TTL: the time that the last entry had left when its page was read; 0: for ever. */
 AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s);
+/* What the last entry holds. */
+AVO_API enum avo_kind avo_scan_kind(const struct avo_scan *s);
 /* Where the scan stands, as text without spaces: behind the last key that was handed out; "" before
  * the first. It stays good across restarts of this process. It contains that key. */
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size);
@@ -406,7 +411,7 @@ AVO_API void avo_scan_close(struct avo_scan *s);
  * together unless its commit says AVO_OK, so commit one that only reads, too.
  *
  * It may name AVO_TXN_KEYS_LIMIT keys and write AVO_TXN_BYTES_LIMIT bytes of values. A call that
- * fails (AVO_NOT_FOUND and AVO_MISMATCH are answers) spoils the transaction: all later calls and
+ * fails (AVO_NOT_FOUND, AVO_MISMATCH and AVO_WRONG_KIND are answers) spoils the transaction: all later calls and
  * the commit say the same, and nothing is done. After commit or abort they say AVO_USAGE.
  * Many transactions may be open on a client, beside operations in flight.
  */

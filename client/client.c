@@ -216,6 +216,7 @@ static size_t take_results(struct avo_client *c, void *array, size_t max)
             .value = done.value.p,
             .value_len = done.value.n,
             .ttl_ms = done.ttl_ms,
+            .kind = (enum avo_kind)done.kind,
         };
         /* The tag of a tombstone is no version: it goes when the tombstone is collected. */
         if (done.status == OK ? to[n].op != AVO_DELETE && to[n].op != AVO_DELETE_IF

@@ -199,6 +199,8 @@ void client_arm(struct avo_client *c, uint64_t now_ns);
 
 /* What is wrong with the request; NULL if nothing is. */
 const char *client_request_fault(const struct avo_request *r);
+/* NULL, or why the cluster's level is too low for the kind or the key of this request. */
+const char *client_request_level_fault(const struct avo_client *c, const struct avo_request *r);
 
 /* transaction.c. The next result of a transaction, of a client that has `txns`. */
 bool client_take_txn_result(struct avo_client *c, struct avo_result *ret);

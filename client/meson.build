@@ -63,6 +63,7 @@ client_lib = static_library('client', files(
     'request.c',
     'rmw.c',
     'scan/scan.c',
+    'scan/scan_entry.c',
     'scan/scan_view.c',
     'status.c',
     'txn/transaction.c',

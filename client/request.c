@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Requests with conditions and times to live: docs/internals/protocol/client.md, CLI-40. */
 #include "client/client.h"
+#include "trusted/wire/key_space.h"
 
 _Static_assert((int)AVO_IF_ABSENT == (int)CLIENT_IF_ABSENT &&
                    (int)AVO_IF_PRESENT == (int)CLIENT_IF_PRESENT &&
@@ -12,7 +13,9 @@ _Static_assert((int)AVO_RETURN_OLD == (int)CLIENT_RETURN_OLD &&
                    (int)AVO_RETURN_TTL == (int)CLIENT_RETURN_TTL &&
                    (int)AVO_TTL_IF_NEW == (int)CLIENT_TTL_IF_NEW,
                "flags travel as they are");
-_Static_assert((int)AVO_NO_VALUE == (int)CLIENT_NO_VALUE, "this one too");
+_Static_assert((int)AVO_NO_VALUE == (int)CLIENT_NO_VALUE &&
+                   (int)AVO_ANY_KIND == (int)CLIENT_ANY_KIND,
+               "these too");
 
 /* The kind of read-modify-write that each write is, unless it is a plain one. */
 static const enum client_rmw kinds[AVO_EXPIRE + 1] = {
@@ -34,9 +37,9 @@ AVO_API int avo_tag_compare(struct avo_tag a, struct avo_tag b)
 const char *client_request_fault(const struct avo_request *r)
 {
     bool is_get = r->op == AVO_GET;
-    uint64_t reserved = 0;
+    uint64_t reserved = r->reserved[0] >> 32; /* The first half is the kind. */
 
-    for (size_t i = 0; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
+    for (size_t i = 1; i < sizeof(r->reserved) / sizeof(r->reserved[0]); i++) {
         reserved |= r->reserved[i];
     }
     if (reserved != 0) {
@@ -45,11 +48,15 @@ const char *client_request_fault(const struct avo_request *r)
     if (!is_get && ((unsigned)r->op > AVO_EXPIRE || !rmw_is_known(kinds[r->op]))) {
         return "a request is AVO_GET, AVO_PUT, AVO_DELETE, AVO_INCR, AVO_APPEND or AVO_EXPIRE";
     }
+    if ((unsigned)r->kind > (r->op == AVO_PUT ? AVO_STREAM : AVO_STRING)) {
+        return "an unknown kind, or a kind in another request than AVO_PUT";
+    }
     if ((unsigned)r->when > (is_get ? AVO_ALWAYS : AVO_IF_VALUE)) {
         return "an unknown condition, or a condition on a get";
     }
-    if ((r->flags & ~(uint32_t)(is_get ? AVO_RETURN_TTL | AVO_NO_VALUE
-                                       : rmw_rules[kinds[r->op]].term_flags)) != 0) {
+    if ((r->flags & ~(uint32_t)AVO_ANY_KIND &
+         ~(uint32_t)(is_get ? AVO_RETURN_TTL | AVO_NO_VALUE
+                            : rmw_rules[kinds[r->op]].term_flags)) != 0) {
         return "a flag that this operation does not take";
     }
     if ((r->expect_len != 0 && r->when != AVO_IF_VALUE) ||
@@ -62,9 +69,20 @@ const char *client_request_fault(const struct avo_request *r)
     return r->ttl_ms > TTL_MS_MAX ? "ttl_ms is above 2^63 - 1; was it negative?" : NULL;
 }
 
+const char *client_request_level_fault(const struct avo_client *c, const struct avo_request *r)
+{
+    if (c->level >= LEVEL_0_3 ||
+        (r->kind == AVO_STRING &&
+         (r->key == NULL || key_space_of((struct bytes){r->key, r->key_len}) == 0))) {
+        return NULL;
+    }
+    return "data types and databases need a later release than this cluster works as; nothing was done. Its owner can finish the upgrade";
+}
+
 static bool is_plain(const struct avo_request *r)
 {
-    return r->op == AVO_GET || (r->op <= AVO_DELETE && r->when == AVO_ALWAYS && r->flags == 0);
+    return r->op == AVO_GET || (r->op <= AVO_DELETE && r->when == AVO_ALWAYS &&
+                                (r->flags & ~(uint32_t)AVO_ANY_KIND) == 0);
 }
 
 AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request *request,
@@ -80,6 +98,7 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     if (status != AVO_OK) {
         return status;
     }
+    fault = fault != NULL ? fault : client_request_level_fault(c, r);
     if (fault != NULL) {
         return client_refuse(c, AVO_USAGE, fault);
     }
@@ -90,7 +109,10 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
         .key = {r->key, r->key_len},
         .value = {r->value, r->value_len},
         .delta = r->delta,
-        .terms = {.ttl_ms = r->ttl_ms, .when = (uint8_t)r->when, .flags = (uint8_t)r->flags},
+        .terms = {.ttl_ms = r->ttl_ms,
+                  .when = (uint8_t)r->when,
+                  .flags = (uint8_t)r->flags,
+                  .kind = (uint8_t)r->kind},
     };
     if (r->id != NULL && (r->op == AVO_GET || !client_name_of(c, r->id, q.key, &name))) {
         return client_refuse(c, AVO_USAGE,
@@ -101,6 +123,9 @@ AVO_API enum avo_status avo_start(struct avo_client *c, const struct avo_request
     if (!is_plain(r)) {
         q.op = CLIENT_RMW;
         q.rmw = kinds[r->op];
+    }
+    if (q.op == CLIENT_PUT || q.op == CLIENT_DELETE || c->level < LEVEL_0_2) {
+        q.terms.flags &= (uint8_t)~CLIENT_ANY_KIND;
     }
     if (c->level < LEVEL_0_2) {
         q.terms.flags &= (uint8_t)~CLIENT_RETURN_TTL; /* No key has a time to live yet. */

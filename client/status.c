@@ -122,6 +122,8 @@ enum avo_status status_of(enum err err)
         return AVO_NOT_NUMBER;
     case ERR_OVERFLOW:
         return AVO_OVERFLOW;
+    case ERR_WRONG_KIND:
+        return AVO_WRONG_KIND;
     case ERR_CONFLICT:
         return AVO_CONFLICT;
     case ERR_INTENT:

@@ -394,11 +394,12 @@ void core_set_shards(struct core *c, uint32_t shards_n)
 static bool is_legal_and_plain(const struct core *c, const struct core_request *q)
 {
     size_t value_max = q->op == CLIENT_PUT ? c->config.value_max : 0;
+    const unsigned flags = q->op == CLIENT_GET ? CLIENT_ANY_KIND : 0;
     bool is_incr = q->op == CLIENT_RMW && q->rmw == CLIENT_RMW_INCR && q->expect_len == 0;
 
     return (q->op == CLIENT_GET || q->op == CLIENT_PUT || is_incr) && q->key.n - 1 < KEY_MAX &&
            q->value.n <= value_max && q->timeout_ms - 1 < CLIENT_TIMEOUT_MS_MAX &&
-           !client_has_terms(&q->terms);
+           (q->terms.ttl_ms | q->terms.when | q->terms.kind | (q->terms.flags & ~flags)) == 0;
 }
 
 static NOINLINE enum err check_request(const struct core *c, const struct core_request *q)

@@ -77,6 +77,7 @@ struct core_completion {
     enum err status;
     bool has_end;   /* INDETERMINATE: the write had a name. */
     uint8_t lacks;  /* POLICY: the rights that our certificate does not give, access.h */
+    uint8_t kind;   /* as in client_wire.h */
     enum err cause; /* what led to UNAVAILABLE or INDETERMINATE, for a person; else OK */
     struct tag tag;
     uint64_t ttl_ms; /* as in client_wire.h */
@@ -140,6 +141,8 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 /* The level of the cluster. From LEVEL_0_2 on writes have names, and from LEVEL_0_3 on
  * none goes without. */
 void core_set_level(struct core *c, uint32_t level);
+/* Whether the cluster is at a level that has kinds and key spaces. */
+bool core_has_kinds(const struct core *c);
 uint32_t core_groups(const struct core *c);
 /* The places (bits) that the map names for a group. */
 uint32_t core_voters(const struct core *c, uint32_t group);

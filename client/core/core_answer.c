@@ -22,6 +22,7 @@ static void finish_answered(struct core *c, struct op *o, const struct client_re
 {
     o->tag = m->tag;
     o->ttl_ms = m->ttl_ms;
+    o->kind = m->kind;
     if (!has_value(o, m)) {
         if (o->op == CLIENT_GET && o->inner == NULL && m->tag.writer == 0) {
             o->tag.ts = 0; /* Only transactions want the gc epoch (TXN-8). */
@@ -84,6 +85,7 @@ static void on_answer(struct core *c, struct op *o, const struct client_response
     case ERR_MISMATCH:
     case ERR_NOT_NUMBER:
     case ERR_OVERFLOW:
+    case ERR_WRONG_KIND:
         finish_answered(c, o, m);
         return;
     case ERR_BUSY:
@@ -173,7 +175,7 @@ static bool answers(const struct op *o, const struct client_response *m)
         return rule.needs_number;
     }
     /* Every kind overflows when the tag has no successor (RMW-1). */
-    return m->status != ERR_OVERFLOW || o->op == CLIENT_RMW;
+    return (m->status != ERR_OVERFLOW && m->status != ERR_WRONG_KIND) || o->op == CLIENT_RMW;
 }
 
 static void on_failure(struct core *c, struct op *o, bool left, enum err err)

@@ -124,6 +124,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
         .knows_intents = c->has_names,
+        .knows_kinds = c->names_all,
         .needs_flush = o->inner != NULL && c->asks_for_flushes,
     };
     struct rpc_question q = {0};
@@ -144,6 +145,9 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
     }
     if (!c->names_all) { /* CLI-41 */
         m.terms.flags &= (uint8_t)~CLIENT_NO_VALUE;
+    }
+    if (!c->names_all || m.op == CLIENT_GET) { /* KND-2: a get is judged here, by core_take. */
+        m.terms.flags &= (uint8_t)~CLIENT_ANY_KIND;
     }
     q.key = m.key;
     q.value = m.value;

@@ -78,7 +78,8 @@ bool core_look_gather(struct core *c, struct op *o)
 {
     struct looks *k = &c->looks;
 
-    if (k->pool == NULL || (o->terms.flags & ~CLIENT_NO_VALUE) != 0 || !c->has_map) {
+    if (k->pool == NULL || (o->terms.flags & ~(CLIENT_NO_VALUE | CLIENT_ANY_KIND)) != 0 ||
+        !c->has_map) {
         return false;
     }
     /* The gets of a gateway's batch would take all slots before the few that look, for ever. */
@@ -138,6 +139,7 @@ static RESULT ask(struct core *c, struct look *l, uint32_t i)
                                      .timeout_ms = LOOK_TIMEOUT_MS,
                                      .group = (uint8_t)l->group,
                                      .knows_intents = c->has_names,
+                                     .knows_kinds = c->names_all,
                                      .needs_flush = l->needs_flush,
                                      .value = {.p = l->body, .n = l->body_n}};
     struct rpc_question q = {.value = m.value};
@@ -200,6 +202,7 @@ static void give_up(struct core *c, struct look *l)
             o->values = NULL;
             o->value = (struct bytes){0};
             o->tag = (struct tag){0};
+            o->kind = 0;
             o->tried |= look_awaited(l);
             core_dispatch(c, o);
         }
@@ -322,6 +325,7 @@ static void merge(struct core *c, struct look *l, struct op *o, struct look_item
     } else if (l->answered_n == 1) {
         o->look_state = (uint8_t)m->state;
         o->tag = m->tag;
+        o->kind = m->kind;
         o->start = place;
     } else if (o->look_state != m->state && is_intent_beside_absence(o->look_state, m->state)) {
         o->tag = m->state == LOOK_INTENT ? m->tag : o->tag;

@@ -17,6 +17,11 @@ void core_set_level(struct core *c, uint32_t level)
     c->asks_for_flushes = c->names_all = level >= LEVEL_0_3;
 }
 
+bool core_has_kinds(const struct core *c)
+{
+    return c->names_all;
+}
+
 bool core_steps_end(const struct core *c)
 {
     return c->names_all && !planted(c->plants, CORE_PLANT_TXN_ENDLESS);

@@ -87,7 +87,8 @@ struct op {
     uint8_t look_state; /* enum look_state: what all who answered agree on; ASK: nothing */
     uint8_t start;      /* place to ask first */
     uint8_t naming;     /* enum op_naming */
-    uint32_t calls_n;
+    uint16_t calls_n;
+    uint8_t kind; /* of the answer */
 
     enum err status, cause;
     enum client_rmw rmw;

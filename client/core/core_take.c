@@ -15,6 +15,15 @@ const struct core_wait *core_last_wait(const struct core *c)
     return &c->last_wait;
 }
 
+/* KND-2: the application sees the bytes of another kind than strings only if it asks for them. */
+static NOINLINE void hide_value(struct op *o)
+{
+    if (o->inner == NULL && (o->terms.flags & (CLIENT_ANY_KIND | CLIENT_NO_VALUE)) == 0) {
+        o->status = o->op == CLIENT_GET && o->status == OK ? ERR_WRONG_KIND : o->status;
+        o->value = (struct bytes){0};
+    }
+}
+
 static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
                       struct core_completion *ret)
 {
@@ -26,6 +35,9 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
     if (o->status == ERR_UNAVAILABLE) {
         note_wait(c, o);
     }
+    if (o->kind != 0) {
+        hide_value(o);
+    }
     *ret = (struct core_completion){
         .user = o->user,
         .op = o->op,
@@ -33,6 +45,7 @@ static bool take_from(struct core *c, struct op_list *l, struct lent *lend,
         .status = o->status,
         .cause = o->cause,
         .lacks = o->lacks,
+        .kind = o->kind,
         .has_end = o->naming != OP_UNNAMED,
         .tag = o->tag,
         .ttl_ms = o->ttl_ms,

@@ -6,6 +6,7 @@
 #include "client/status.h"
 #include "common/check.h"
 #include "os/clock.h"
+#include "trusted/wire/key_space.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,6 +57,7 @@ static struct scan_ask question(const struct stream *t)
         .values = s->values,
         .ttls = s->ttls && s->client->level >= LEVEL_0_2, /* Below it no key has one. */
         .versions = s->view != NULL,
+        .spaces = s->spaces,
         .own = scan_view_ticket(s->view),
         .keys_max = (uint16_t)(wanted < BATCH_KEYS_MAX ? wanted : BATCH_KEYS_MAX),
         .bytes_max = BATCH_BYTES,
@@ -338,14 +340,16 @@ static enum avo_status take_options(struct avo_scan *s, const struct avo_scan_op
             return refuse(s->client, "a reserved option is not zero; start from all zeroes");
         }
     }
-    if (o->flags >= 2 * AVO_SCAN_SNAPSHOT) {
+    if (o->flags >= 2 * AVO_SCAN_ANY_KIND) {
         return refuse(s->client, "an unknown flag");
     }
     s->down = (o->flags & AVO_SCAN_REVERSE) != 0;
     s->values = (o->flags & AVO_SCAN_VALUES) != 0;
     s->ttls = (o->flags & AVO_SCAN_TTL) != 0;
+    s->any_kind = (o->flags & AVO_SCAN_ANY_KIND) != 0;
     s->left = o->limit == 0 ? UINT64_MAX : o->limit;
     status = take_range(s, o);
+    s->spaces = key_space_of(low(s)) != 0 && s->client->level >= LEVEL_0_3; /* KND-5 */
     if (status != AVO_OK || o->cursor == NULL || o->cursor[0] == '\0') {
         return status;
     }
@@ -461,24 +465,6 @@ static struct stream *first(struct avo_scan *s, enum avo_status *ret)
     return best;
 }
 
-void scan_hand_out(struct avo_scan *s, const struct batch_item *item, struct avo_entry *ret)
-{
-    memcpy(s->last, item->key.p, item->key.n);
-    s->last_n = (uint16_t)item->key.n;
-    if (item->state == BATCH_TOMBSTONE) {
-        return;
-    }
-    *ret = (struct avo_entry){.key = item->key.p,
-                              .key_len = item->key.n,
-                              .value = s->values ? "" : NULL,
-                              .value_len = item->value.n};
-    if (item->value.n != 0) {
-        ret->value = item->value.p;
-    }
-    s->last_ttl_ms = item->ttl_ms;
-    s->left--;
-}
-
 static enum avo_status failed(struct avo_scan *s, enum avo_status status)
 {
     if (status == AVO_REFUSED && s->lacks != 0) {
@@ -558,16 +544,6 @@ AVO_API enum avo_status avo_scan_next(struct avo_scan *s, struct avo_entry *ret,
     scan_hand_out(s, &t->item, ret);
     t->has_item = false; /* its bytes stay until the next call moves on */
     return AVO_OK;
-}
-
-AVO_API uint64_t avo_scan_ttl_ms(const struct avo_scan *s)
-{
-    return s == NULL ? 0 : s->last_ttl_ms;
-}
-
-uint64_t client_scan_expires_ms(const struct avo_scan *s)
-{
-    return s->last_ttl_ms == 0 ? 0 : s->last_asked_ms + s->last_ttl_ms;
 }
 
 AVO_API enum avo_status avo_scan_cursor(const struct avo_scan *s, char *to, size_t size)

@@ -4,6 +4,7 @@
 #include "client/scan/scan.h"
 #include "client/status.h"
 #include "client/txn/transaction.h"
+#include "trusted/wire/key_space.h"
 
 #include <stdlib.h>
 
@@ -39,6 +40,9 @@ static enum avo_status attach(struct avo_scan *s, struct avo_txn *t)
         free(v);
         return client_refuse(s->client, AVO_NO_MEMORY, "scan: this process is out of memory");
     }
+    if (s->spaces) {
+        txn_range_take_spaces(v->range);
+    }
     v->low = (struct bytes){s->low, s->low_n};
     v->high = (struct bytes){s->high, s->high_n};
     if (s->last_n != 0) {
@@ -48,6 +52,7 @@ static enum avo_status attach(struct avo_scan *s, struct avo_txn *t)
     (void)txn_list_writes(t->life, v->writes);
     for (uint32_t i = 0; i < n; i++) {
         if (bytes_compare(v->writes[i].key, v->low) >= 0 &&
+            (s->spaces || key_space_of(v->writes[i].key) == 0) &&
             (v->high.n == 0 || bytes_compare(v->writes[i].key, v->high) < 0)) {
             v->writes[v->writes_n++] = v->writes[i];
         }
@@ -164,6 +169,7 @@ static bool pass(struct avo_scan *s, struct stream *t, struct batch_item *ret)
         *ret =
             (struct batch_item){.state = w->is_delete ? BATCH_TOMBSTONE : BATCH_LIVE,
                                 .key = w->key,
+                                .kind = w->kind,
                                 .value = s->values ? w->value : (struct bytes){0},
                                 .ttl_ms = w->keeps_ttl && order == 0 ? t->item.ttl_ms : w->ttl_ms};
     }

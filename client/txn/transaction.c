@@ -75,6 +75,7 @@ static void result_of(struct avo_client *c, const struct txn_event *e, struct av
         .value_len = e->value.n,
         .version = {e->version.ts, e->version.writer, e->version.rmwc},
         .ttl_ms = e->ttl_ms,
+        .kind = (enum avo_kind)e->value_kind,
     };
 }
 
@@ -351,7 +352,7 @@ static const char *fault_of(const struct avo_txn *t, const struct avo_request *r
     }
     if (r->op < AVO_GET || r->op > AVO_DELETE || r->when != AVO_ALWAYS || r->id != NULL ||
         r->delta != 0 || (r->op != AVO_PUT && r->value_len != 0) ||
-        (r->op != AVO_GET && (r->flags & ~(uint32_t)AVO_KEEP_TTL) != 0)) {
+        (r->op != AVO_GET && (r->flags & ~(uint32_t)(AVO_KEEP_TTL | AVO_ANY_KIND)) != 0)) {
         return "a transaction takes AVO_GET with AVO_RETURN_TTL or AVO_NO_VALUE, AVO_PUT with "
                "ttl_ms or AVO_KEEP_TTL, and AVO_DELETE, without conditions and ids";
     }
@@ -366,6 +367,7 @@ static enum avo_status admit_request(struct avo_txn *t, const struct avo_request
     enum avo_status status = transaction_admit(t);
     const char *fault = status == AVO_OK ? fault_of(t, r) : NULL;
 
+    fault = status == AVO_OK && fault == NULL ? client_request_level_fault(t->client, r) : fault;
     return fault == NULL ? status : misuse(t, fault);
 }
 
@@ -382,7 +384,9 @@ AVO_API enum avo_status avo_txn_start_get(struct avo_txn *t, const struct avo_re
     if (r->op != AVO_GET) {
         return misuse(t, "avo_txn_start_get takes AVO_GET; give writes to avo_txn_request");
     }
-    get_key = (r->flags & AVO_NO_VALUE) != 0 ? txn_get_version : txn_get;
+    get_key = (r->flags & AVO_NO_VALUE) != 0   ? txn_get_version
+              : (r->flags & AVO_ANY_KIND) != 0 ? txn_get_any_kind
+                                               : txn_get;
     return get_key(t->life, (struct bytes){r->key, r->key_len}, (r->flags & AVO_RETURN_TTL) != 0,
                    user) == OK
                ? AVO_OK
@@ -429,7 +433,8 @@ static enum avo_status buffer(struct avo_txn *t, const struct avo_request *r)
     w = (struct txn_write){.key = {r->key, r->key_len},
                            .value = {r->value, r->value_len},
                            .is_delete = r->op == AVO_DELETE,
-                           .keeps_ttl = r->flags != 0,
+                           .keeps_ttl = (r->flags & AVO_KEEP_TTL) != 0,
+                           .kind = (uint8_t)r->kind,
                            .ttl_ms = r->ttl_ms};
     return txn_write(t->life, &w) == OK ? AVO_OK : failure_of(t);
 }
@@ -471,7 +476,9 @@ AVO_API enum avo_status avo_txn_expect(struct avo_txn *t, const void *key, size_
     bool wants_absence = avo_tag_compare(version, (struct avo_tag){0}) == 0;
     struct avo_result result = {0};
 
-    get(t, &(struct avo_request){.op = AVO_GET, .key = key, .key_len = key_len}, &result);
+    get(t,
+        &(struct avo_request){.op = AVO_GET, .flags = AVO_ANY_KIND, .key = key, .key_len = key_len},
+        &result);
     if (result.status != AVO_OK && result.status != AVO_NOT_FOUND) {
         return result.status;
     }

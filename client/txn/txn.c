@@ -186,6 +186,7 @@ static RESULT take_value(struct txn *t, struct txn_key *k, const struct core_com
     k->is_read = true;
     k->is_absent = is_absent;
     k->seen = done->tag;
+    k->value_kind = done->kind != 0 ? done->kind : k->value_kind;
     return is_absent || !k->asks_value ? OK : keep(t, done->value, &k->value);
 }
 
@@ -299,8 +300,13 @@ static bool answer(const struct txn *t, const struct txn_key *k, struct event *e
     }
     if (!e->has_value) {
         e->m.status = k->is_absent ? ERR_NOT_FOUND : OK;
+        e->m.value_kind = k->value_kind;
         e->m.value = e->wants_value ? k->value : (struct bytes){0};
         e->m.version = k->is_absent ? (struct tag){0} : k->seen;
+    }
+    if (e->wants_string && e->m.value_kind != 0) {
+        e->m.status = ERR_WRONG_KIND;
+        e->m.value = (struct bytes){0};
     }
     e->m.ttl_ms = e->wants_ttl ? k->ttl_ms : e->m.ttl_ms;
     return true;
@@ -333,7 +339,10 @@ void txn_serve_gets(struct txn *t, struct txn_key *k)
     }
 }
 
-static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, bool wants_value, uint64_t user)
+enum wanted { WANTS_VERSION, WANTS_STRING, WANTS_ANY_KIND };
+
+static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, enum wanted wanted,
+                  uint64_t user)
 {
     struct txn_key *k = NULL;
     struct event *e;
@@ -347,12 +356,14 @@ static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, bool wants_va
                         .txn = t,
                         .m = {.kind = TXN_GOT, .user = user},
                         .wants_ttl = wants_ttl,
-                        .wants_value = wants_value};
+                        .wants_value = wanted != WANTS_VERSION,
+                        .wants_string = wanted == WANTS_STRING};
     if (k->is_written) {
         e->has_value = k->is_write_lent = true;
         e->wants_ttl = wants_ttl && k->write.keeps_ttl;
         e->m.status = k->write.is_delete ? ERR_NOT_FOUND : OK;
         e->m.value = e->wants_value ? k->write.value : (struct bytes){0};
+        e->m.value_kind = k->write.kind;
         e->m.ttl_ms = wants_ttl ? k->write.ttl_ms : 0;
     }
     k->gets = e;
@@ -365,12 +376,17 @@ static RESULT get(struct txn *t, struct bytes key, bool wants_ttl, bool wants_va
 
 RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
-    return get(t, key, wants_ttl, true, user);
+    return get(t, key, wants_ttl, WANTS_STRING, user);
+}
+
+RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
+{
+    return get(t, key, wants_ttl, WANTS_ANY_KIND, user);
 }
 
 RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user)
 {
-    return get(t, key, wants_ttl, false, user);
+    return get(t, key, wants_ttl, WANTS_VERSION, user);
 }
 
 /* ---- writes ---- */
@@ -406,6 +422,7 @@ static RESULT buffer_write(struct txn *t, const struct txn_write *w)
     t->is_large |= t->written_bytes > value_max;
     t->writes_n += !k->is_written;
     k->write.is_delete = w->is_delete;
+    k->write.kind = w->is_delete ? 0 : w->kind;
     k->is_written = true;
     k->is_write_lent = false;
     return OK;

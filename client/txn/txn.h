@@ -59,10 +59,11 @@ enum txn_event_kind { TXN_GOT = 1, TXN_ENDED, TXN_SWEPT };
 struct txn_event {
     enum txn_event_kind kind;
     uint64_t user;
-    /* GOT: OK, NOT_FOUND, or what has spoilt the transaction. ENDED: OK, INDETERMINATE, or why
+    /* GOT: OK, NOT_FOUND, WRONG_KIND, or what has spoilt the transaction. ENDED: OK, INDETERMINATE, or why
      * nothing was done: CONFLICT, UNAVAILABLE, POLICY, HOST_MEMORY and so on. */
     enum err status;
     uint8_t lacks;      /* POLICY */
+    uint8_t value_kind; /* GOT */
     struct bytes value; /* until txn_free; a zero byte follows it */
     struct tag version;
     uint64_t ttl_ms;
@@ -90,12 +91,15 @@ void txn_free(struct txn *t);
 struct txn_write {
     struct bytes key, value;
     bool is_delete, keeps_ttl;
+    uint8_t kind;
     uint64_t ttl_ms;
 };
 
 /* These fail with USAGE, TOO_BIG, FULL or what has spoilt the transaction, and that spoils it.
  * After OK, a get promises one GOT and a commit one ENDED. Gets must end before the commit. */
 RESULT txn_get(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
+/* A get that takes a value of any kind (KND-2). */
+RESULT txn_get_any_kind(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 /* A get that does not fetch the value (CLI-41). */
 RESULT txn_get_version(struct txn *t, struct bytes key, bool wants_ttl, uint64_t user);
 RESULT txn_write(struct txn *t, const struct txn_write *w);
@@ -125,6 +129,8 @@ uint32_t txn_list_writes(struct txn *t, struct txn_write *to);
  */
 uint64_t txn_ticket(const struct txn *t);
 RESULT txn_range_open(struct txn *t, struct txn_range **ret);
+/* Its scan lists the keys of all spaces (KND-5). */
+void txn_range_take_spaces(struct txn_range *r);
 void txn_range_page(struct txn_range *r, uint32_t part, const struct scan_page *page);
 void txn_range_item(struct txn_range *r, const struct batch_item *item);
 void txn_range_cover(struct txn_range *r, struct bytes low, struct bytes high);

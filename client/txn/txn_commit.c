@@ -220,7 +220,7 @@ static enum err place_key(struct txns *x, struct job *j, const struct txn_key *k
         .kind = TXN_PLACE,
         .flags =
             (uint8_t)((k->is_read ? TXN_IF_VERSION : 0) | (k->write.is_delete ? TXN_DELETES : 0) |
-                      (k->write.keeps_ttl ? TXN_KEEPS_TTL : 0)),
+                      (k->write.keeps_ttl ? TXN_KEEPS_TTL : 0) | k->write.kind << TXN_KIND_SHIFT),
         .version = version_of(k),
         .ttl_ms = k->write.ttl_ms,
         .value = k->write.value,

@@ -29,7 +29,7 @@ struct event {
     struct event *next;
     struct txn *txn;
     struct txn_event m;
-    bool wants_ttl, wants_value, has_value; /* of a get that waits */
+    bool wants_ttl, wants_value, wants_string, has_value; /* of a get that waits */
 };
 
 struct txn_key {
@@ -42,6 +42,7 @@ struct txn_key {
     uint64_t ttl_ms;
     bool is_read, is_absent, knows_ttl, asks_ttl, knows_value, asks_value, is_written;
     bool is_write_lent;
+    uint8_t value_kind;
     bool has_intent; /* or may have one */
     bool is_unholdable;
     bool is_placing; /* by a side job */

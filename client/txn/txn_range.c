@@ -26,7 +26,7 @@ struct txn_range {
     struct pass before, now;
     uint32_t parts_n, next_part;
     uint16_t low_n, high_n;
-    bool is_covered;
+    bool is_covered, has_spaces;
     uint8_t low[BOUND_MAX], high[BOUND_MAX];
     struct walker walkers[];
 };
@@ -106,6 +106,11 @@ RESULT txn_range_open(struct txn *t, struct txn_range **ret)
     return OK;
 }
 
+void txn_range_take_spaces(struct txn_range *r)
+{
+    r->has_spaces = true;
+}
+
 /* COL-12 */
 static bool is_later(uint32_t gc, uint32_t than)
 {
@@ -155,6 +160,7 @@ static enum err submit_page(struct txns *x, struct job *j)
     struct walker *w = (struct walker *)j;
     const struct txn_range *r = w->range;
     struct scan_ask m = {.versions = true,
+                         .spaces = r->has_spaces,
                          .own = j->txn->rank.ticket,
                          .low = {r->low, r->low_n},
                          .high = {r->high, r->high_n}};
@@ -279,6 +285,8 @@ static enum err submit_sweep(struct txns *x, struct job *j)
     if (x->sweep->is_listing || txns_have_plant(x, CORE_PLANT_TXN_SWEEPS_EARLY)) {
         m.versions = m.records = true;
         m.low = (struct bytes){(const uint8_t *)TXN_RECORD_PREFIX, TXN_PREFIX_LEN};
+    } else {
+        m.spaces = core_has_kinds(x->config.core);
     }
     return ask_page(x, (struct walker *)j, &m, x->sweep->timeout_ms);
 }

@@ -136,11 +136,13 @@ static enum avo_status step_scan(struct account *a, struct scan *s)
         if (is_overdue(a, s->since_ms)) {
             return AVO_UNAVAILABLE;
         }
+        s->options.flags |= AVO_SCAN_ANY_KIND;
         status = is_connected(a) ? avo_scan_open(a->client, &s->options, &s->handle) : AVO_BUSY;
     }
     while (status == AVO_OK && (status = avo_scan_next(s->handle, &entry, 0)) == AVO_OK) {
         scan_found(s, &(struct scan_entry){.key = {entry.key, entry.key_len},
                                            .value = {entry.value, entry.value_len},
+                                           .kind = avo_scan_kind(s->handle),
                                            .ttl_ms = avo_scan_ttl_ms(s->handle)});
     }
     if (status == AVO_BUSY && s->handle != NULL &&

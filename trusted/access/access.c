@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/hex.h"
+#include "trusted/wire/key_space.h"
 
 _Static_assert((int)ACCESS_PREFIXES_MAX <= (int)UINT8_MAX, "the length of a prefix is a byte");
 
@@ -213,6 +214,11 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
 {
     size_t at = 0;
 
+    if (key_space_of(key) == KEY_SPACE_SYSTEM) { /* It belongs to all users. */
+        rights &= ~(unsigned)ACCESS_READ;
+        key.n = 0;
+    }
+    key = key_space_user_key(key);
     for (unsigned i = 0; i < a->rules_n; i++) {
         if (begins(key, prefix_of(a, i, &at))) {
             rights &= ~(unsigned)a->rule[i].rights;
@@ -232,6 +238,50 @@ unsigned access_lacks_range(const struct access *a, unsigned rights, struct byte
         }
     }
     return a->rules_n == 0 ? 0 : rights;
+}
+
+/* The bounds of a range within one space, without their heads. False: it is no such range. */
+static bool strip_range(struct bytes *low, struct bytes *high)
+{
+    const unsigned space = key_space_of(*low);
+    const bool is_to_the_end = high->n == KEY_SPACE_HEAD_LEN && key_space_of(*high) == space + 1;
+
+    if (space == 0 || space == KEY_SPACE_SYSTEM ||
+        (key_space_of(*high) != space && !is_to_the_end)) {
+        return false;
+    }
+    *low = key_space_strip(*low);
+    *high = key_space_strip(*high);
+    return true;
+}
+
+unsigned access_lacks_spaces(const struct access *a, unsigned rights, struct bytes low,
+                             struct bytes high, uint8_t *ret_owner_min)
+{
+    const bool of_pages = key_space_has_pages(key_space_of(low));
+    uint8_t shortest[RIGHTS_N] = {UINT8_MAX, UINT8_MAX, UINT8_MAX, UINT8_MAX};
+    size_t at = 0;
+
+    if (!strip_range(&low, &high)) {
+        low.n = high.n = 0;
+    }
+    /* The name of a page follows its owner, so a short owner and a name may spell a prefix. */
+    for (unsigned i = 0; i < a->rules_n; i++) {
+        const unsigned given = within(low, high, prefix_of(a, i, &at)) ? a->rule[i].rights : 0;
+
+        for (unsigned k = 0; k < RIGHTS_N; k++) {
+            if ((given >> k & 1) != 0 && a->rule[i].prefix_n < shortest[k]) {
+                shortest[k] = a->rule[i].prefix_n;
+            }
+        }
+    }
+    *ret_owner_min = 0;
+    for (unsigned k = 0; of_pages && a->rules_n != 0 && k < RIGHTS_N; k++) {
+        if ((rights >> k & 1) != 0 && shortest[k] > *ret_owner_min) {
+            *ret_owner_min = shortest[k];
+        }
+    }
+    return access_lacks_range(a, rights, low, high);
 }
 
 unsigned access_lacks(const struct access *a, unsigned rights)

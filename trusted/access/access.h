@@ -58,10 +58,15 @@ size_t access_format_typed(const struct access *a, unsigned i, char to[static AC
 void access_rights_format(unsigned rights, char to[static ACCESS_RIGHTS_TEXT]);
 
 /* Those of `rights` that *a does not give for a key, for every key in [low, high) (an empty high is
- * above all keys), or at all. 0: it may. */
+ * above all keys), or at all. 0: it may. The key may be one of any space (KND-6); the range is one
+ * of database 0. */
 unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes key);
 unsigned access_lacks_range(const struct access *a, unsigned rights, struct bytes low,
                             struct bytes high);
 unsigned access_lacks(const struct access *a, unsigned rights);
+/* The same for a range whose keys of all spaces are listed. Of a range of pages, the answer holds for
+ * those whose owner has at least *ret_owner_min bytes. */
+unsigned access_lacks_spaces(const struct access *a, unsigned rights, struct bytes low,
+                             struct bytes high, uint8_t *ret_owner_min);
 
 #endif

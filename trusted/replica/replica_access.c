@@ -90,12 +90,15 @@ static enum err judge_list(const struct access *a, unsigned rights, unsigned fie
     return OK;
 }
 
-static enum err judge_scan(const struct access *a, const struct client_request *m, unsigned *ret)
+static enum err judge_scan(const struct access *a, struct client_request *m, unsigned *ret)
 {
     struct scan_ask ask;
+    unsigned rights;
 
     TRY(scan_ask_decode(m->value, false, &ask));
-    *ret = access_lacks_range(a, ACCESS_SCAN | (ask.values ? ACCESS_READ : 0U), ask.low, ask.high);
+    rights = ACCESS_SCAN | (ask.values ? ACCESS_READ : 0U);
+    *ret = ask.spaces ? access_lacks_spaces(a, rights, ask.low, ask.high, &m->owner_min)
+                      : access_lacks_range(a, rights, ask.low, ask.high);
     return OK;
 }
 
@@ -103,10 +106,14 @@ static enum err judge_scan(const struct access *a, const struct client_request *
 static enum err judge_view(const struct access *a, const struct client_request *m, unsigned *ret)
 {
     struct view_request q;
+    unsigned rights;
+    uint8_t owner_min = 0;
 
     TRY(view_request_decode(m->value, &q));
-    *ret = access_lacks_range(a, ACCESS_SCAN | ((q.flags & VIEW_VALUES) != 0 ? ACCESS_READ : 0U),
-                              q.low, q.high);
+    rights = ACCESS_SCAN | ((q.flags & VIEW_VALUES) != 0 ? ACCESS_READ : 0U);
+    *ret = (q.flags & VIEW_SPACES) != 0 ? access_lacks_spaces(a, rights, q.low, q.high, &owner_min)
+                                        : access_lacks_range(a, rights, q.low, q.high);
+    *ret = owner_min != 0 ? rights : *ret; /* A view cannot leave pages out. */
     return OK;
 }
 
@@ -131,8 +138,8 @@ static unsigned step_lacks(const struct replica *r, const struct access *a,
     return 0;
 }
 
-enum err replica_access_judge(const struct replica *r, uint32_t session,
-                              const struct client_request *m, unsigned *ret_lacks)
+enum err replica_access_judge(const struct replica *r, uint32_t session, struct client_request *m,
+                              unsigned *ret_lacks)
 {
     const struct replica_access *kept = r->access[session & SLOT_MASK];
     const struct access *a;

@@ -93,7 +93,7 @@ static bool is_read(const struct client_request *m)
 }
 
 /* ACL-3: may this client ask that? */
-static enum err judge(struct replica *r, const struct rpc_event *e, const struct client_request *m,
+static enum err judge(struct replica *r, const struct rpc_event *e, struct client_request *m,
                       unsigned *ret_lacks)
 {
     enum err err =
@@ -165,6 +165,7 @@ static void coordinate(struct replica_group *g, const struct rpc_event *e, struc
                                       .group = g->number,
                                       .is_read = is_read(m),
                                       .knows_intents = m->knows_intents,
+                                      .knows_kinds = m->knows_kinds,
                                       .omits_value = (m->terms.flags & CLIENT_NO_VALUE) != 0};
     bool is_too_big = client_request_size(m) > r->value_max && !client_op_is_batch(m->op);
     enum err err = is_too_big ? ERR_TOO_BIG : OK;

@@ -49,7 +49,7 @@ struct replica_pending {
     uint32_t began_us; /* wraps around */
     uint32_t bytes;    /* of the request */
     uint8_t group;     /* GROUPS_MAX: free */
-    bool is_read : 1, knows_intents : 1, omits_value : 1;
+    bool is_read : 1, knows_intents : 1, knows_kinds : 1, omits_value : 1;
 };
 
 /* The rules of one session; a later one in the same slot has another index. */
@@ -362,8 +362,8 @@ RESULT replica_access_keep(struct replica *r, uint32_t session, const struct acc
 void replica_access_drop(struct replica *r, uint32_t session);
 void replica_access_fini(struct replica *r);
 /* For a session that has some: which rights it lacks for this request. MALFORMED */
-enum err replica_access_judge(const struct replica *r, uint32_t session,
-                              const struct client_request *m, unsigned *ret_lacks);
+enum err replica_access_judge(const struct replica *r, uint32_t session, struct client_request *m,
+                              unsigned *ret_lacks);
 
 /* Whether that session may read the key; one without rules may. */
 bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t session,

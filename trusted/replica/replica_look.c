@@ -55,7 +55,8 @@ size_t replica_introduce(const struct replica_group *g, uint8_t to[static LOOK_W
 
 /* Puts the items one behind the other, room kept for what must be said of those to come. */
 static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event *e,
-                                 bool knows_intents, struct mbytes to, enum look_state *ret_last)
+                                 const struct client_request *m, struct mbytes to,
+                                 enum look_state *ret_last)
 {
     struct replica *r = g->replica;
     const struct look_ask *ask = &r->look_ask;
@@ -74,7 +75,9 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
 
             abd_show(g->abd, &r->look_burst, i, room, &item, &value_len);
         }
-        if (item.state == LOOK_INTENT && !knows_intents) {
+        if ((item.state == LOOK_INTENT && !m->knows_intents) ||
+            (item.kind != 0 && !m->knows_kinds)) {
+            value_len = 0;
             item = (struct look_item){.state = LOOK_ASK};
         }
         at += look_item_encode_head(&item, ask->values, value_len, to.p + at) + value_len;
@@ -86,7 +89,7 @@ static ALWAYS_INLINE size_t fill(struct replica_group *g, const struct rpc_event
 /* ABD-27: answers a look whose one value did not fit. False: that is not why it is missing, or
  * there is no room for it now, which a coordinator will say. */
 static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event *e,
-                                 bool knows_intents, struct client_response answer)
+                                 const struct client_request *m, struct client_response answer)
 {
     enum { BESIDE_VALUE = 2 + LOOK_RELAYED_MAX + LOOK_WITNESS_MAX + LOOK_VALUE_ITEM_LEN };
     struct replica *r = g->replica;
@@ -106,7 +109,7 @@ static NOINLINE bool answer_long(struct replica_group *g, const struct rpc_event
     if (to.p == NULL) {
         return false;
     }
-    answer.value = (struct bytes){to.p, fill(g, e, knows_intents, to, &state)};
+    answer.value = (struct bytes){to.p, fill(g, e, m, to, &state)};
     replica_respond(r, e->request, &answer);
     heap_free(r->heap, to.p, to.n);
     return true;
@@ -162,10 +165,10 @@ void replica_on_look(struct replica_group *g, const struct rpc_event *e,
     if (r->crowd.mean > LOOK_CROWD_ONE + LOOK_CROWD_ONE / 8) {
         answer.tag.rmwc = replica_relay_crowd(g);
     }
-    answer.value = (struct bytes){
-        r->look, fill(g, e, m->knows_intents, (struct mbytes){r->look, sizeof(r->look)}, &last)};
+    answer.value =
+        (struct bytes){r->look, fill(g, e, m, (struct mbytes){r->look, sizeof(r->look)}, &last)};
     if (last != LOOK_ASK || !r->look_ask.may_be_long || !r->look_ask.values ||
-        !answer_long(g, e, m->knows_intents, answer)) {
+        !answer_long(g, e, m, answer)) {
         replica_respond(r, e->request, &answer);
     }
 }

@@ -175,8 +175,13 @@ static NOINLINE void respond_pending(struct replica *r, const struct abd_out *ou
         const struct tag gc = {.ts = abd_gc_epoch(r->groups[group]->abd)}; /* TXN-8 */
 
         respond(r, to, &(struct client_response){.status = ERR_NOT_FOUND, .tag = gc}, false);
+    } else if (m->kind != 0 && !p->knows_kinds) { /* KND-3 */
+        respond(r, to, &(struct client_response){.status = ERR_USAGE, .is_verdict = m->is_verdict},
+                false);
     } else if (m->status == OK && p->omits_value) { /* CLI-41 */
-        respond(r, to, &(struct client_response){.tag = m->tag, .ttl_ms = m->ttl_ms}, false);
+        respond(r, to,
+                &(struct client_response){.kind = m->kind, .tag = m->tag, .ttl_ms = m->ttl_ms},
+                false);
     } else {
         respond(r, to, m, wrote);
     }
@@ -187,7 +192,7 @@ void replica_respond_pending(struct replica *r, const struct abd_out *out)
     const struct client_response *m = &out->reply.response;
     const uint8_t group = r->pending[out->reply.user].group;
     const struct rpc_request to = replica_pending_give(r, out->reply.user);
-    bool is_bare = m->status == OK && (m->value.n | m->ttl_ms) == 0;
+    bool is_bare = m->status == OK && (m->value.n | m->ttl_ms | m->kind) == 0;
     uint8_t *head = is_bare ? rpc_reply_small(r->rpc, to, CLIENT_RESPONSE_HEAD_LEN) : NULL;
 
     if (head != NULL) {

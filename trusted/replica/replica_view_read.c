@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* What a read view shows: the items of keys, its undo log, and pages of the live store. */
 #include "trusted/replica/replica_internal.h"
+#include "trusted/wire/key_space.h"
 
 enum { LOG_READ_BYTES = 256 << 10 };
 
@@ -9,9 +10,16 @@ static uint8_t stage_of(struct bytes key)
     return txn_is_record_key(key) ? VIEW_RECORDS : VIEW_KEYS;
 }
 
+/* KND-5 */
+static bool is_hidden(const struct view *v, struct bytes key)
+{
+    return key_space_of(key) != 0 && (v->flags & VIEW_SPACES) == 0;
+}
+
 static bool is_in_range(const struct view *v, struct bytes key)
 {
-    return bytes_compare(key, v->low) >= 0 && (v->high.n == 0 || bytes_compare(key, v->high) < 0);
+    return !is_hidden(v, key) && bytes_compare(key, v->low) >= 0 &&
+           (v->high.n == 0 || bytes_compare(key, v->high) < 0);
 }
 
 static bool is_ahead(const struct view *v, struct view_position p)
@@ -49,6 +57,7 @@ static void take_head(const struct view *v, struct view_item *m)
     struct txn_step intent;
 
     m->held.value = value_body(true, m->held.value);
+    m->held.kind = h.kind;
     if (h.ttl_ms != 0) {
         m->held.life_ms = h.watch.ends_ms > opened_ms ? h.watch.ends_ms - opened_ms : 0;
     }
@@ -62,6 +71,7 @@ static void take_head(const struct view *v, struct view_item *m)
                                                                : VIEW_FOREVER;
     m->committed.life_ms = (intent.flags & TXN_DELETES) != 0 ? 0 : m->committed.life_ms;
     m->committed.value = intent.value;
+    m->committed.kind = intent.flags >> TXN_KIND_SHIFT;
     m->held.life_ms = h.was_absent ? 0 : m->held.life_ms;
     m->ticket = intent.kind == TXN_PLACE ? intent.notice.ticket : 0;
 }
@@ -91,7 +101,7 @@ static RESULT write_item(const struct view *v, struct bytes key, struct store_en
     if (txn_is_record_key(key)) {
         m.ticket = committed_ticket((struct bytes){value.p, value.n});
     } else if (!e.tombstone) {
-        m.held = (struct view_version){VIEW_FOREVER, {value.p, value.n}};
+        m.held = (struct view_version){.life_ms = VIEW_FOREVER, .value = {value.p, value.n}};
         if (e.headed) {
             take_head(v, &m);
         }
@@ -184,6 +194,24 @@ static void begin_walk(const struct view *v, struct store_walk *ret)
     store_walk_begin(low, high, is_down, ret);
 }
 
+/* Takes the next key, and passes all hidden ones in one step. */
+static RESULT walk_on(const struct view *v, struct store_walk *walk)
+{
+    const bool is_down = (v->flags & VIEW_DOWN) != 0;
+    const struct bytes low = is_down ? v->low : key_spaces_end();
+    const struct bytes high = is_down ? key_spaces_begin() : v->high;
+
+    TRY(store_walk_next(v->group->store, walk));
+    if (!is_hidden(v, walk->key)) {
+        return OK;
+    }
+    if (high.n != 0 && bytes_compare(low, high) >= 0) {
+        return ERR_NOT_FOUND;
+    }
+    store_walk_begin(low, high, is_down, walk);
+    return store_walk_next(v->group->store, walk);
+}
+
 /* SNAP-5. Records among the keys are listed too, so that every page is bounded. */
 static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
 {
@@ -196,7 +224,7 @@ static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page
         size_t len;
 
         do {
-            err = store_walk_next(v->group->store, &walk);
+            err = walk_on(v, &walk);
         } while (err == OK && (!is_ahead(v, (struct view_position){v->after.stage, walk.key}) ||
                                stage_of(walk.key) > v->after.stage));
         if (err != OK) {

@@ -2,9 +2,11 @@
 #include "trusted/wire/batch_wire.h"
 
 #include "common/check.h"
+#include "trusted/wire/value_head.h"
 
 _Static_assert((int)BOUND_MAX <= (int)UINT16_MAX, "a bound's length is two bytes");
-_Static_assert(1 + TAG_WIRE_LEN + 8 + 2 + 4 <= BATCH_ITEM_MAX, "what limits.h allows for an item");
+_Static_assert(1 + 1 + TAG_WIRE_LEN + 8 + 2 + 4 <= BATCH_ITEM_MAX,
+               "what limits.h allows for an item");
 
 _Static_assert((int)WRITE_NAME_LEN <= (int)BATCH_NAME_MAX, "and for its name");
 
@@ -19,6 +21,7 @@ size_t batch_item_len(unsigned fields, const struct batch_item *m)
 {
     size_t n = sends_name(fields, m) ? WRITE_NAME_LEN : 0;
 
+    n += (fields & BATCH_KIND) != 0 ? 1 : 0;
     n += (fields & BATCH_STATE) != 0 ? 1 : 0;
     n += (fields & BATCH_TAG) != 0 ? TAG_WIRE_LEN : 0;
     n += (fields & BATCH_PRINT) != 0 ? 8 : 0;
@@ -30,6 +33,9 @@ size_t batch_item_len(unsigned fields, const struct batch_item *m)
 
 void batch_item_put(struct writer *w, unsigned fields, const struct batch_item *m)
 {
+    if ((fields & BATCH_KIND) != 0) {
+        put_u8(w, m->kind);
+    }
     if (sends_name(fields, m)) {
         put_u8(w, m->state | WIRE_NAMED);
         put_write_name(w, &m->name);
@@ -59,6 +65,9 @@ static struct batch_item item_get(struct reader *r, unsigned fields)
 {
     struct batch_item m = {0};
 
+    if ((fields & BATCH_KIND) != 0) {
+        m.kind = get_u8(r);
+    }
     if ((fields & BATCH_STATE) != 0) {
         m.state = get_u8(r);
     }
@@ -98,7 +107,7 @@ RESULT batch_list_get(struct reader *r, unsigned fields, unsigned states_n, bool
     for (uint16_t i = 0; i < n; i++) {
         struct batch_item m = item_get(r, fields);
 
-        if (r->failed || m.state >= states_n || m.value.n > VALUE_MAX ||
+        if (r->failed || m.state >= states_n || m.kind > VALUE_KIND_MAX || m.value.n > VALUE_MAX ||
             ((fields & BATCH_KEY) != 0 && (m.key.n == 0 || m.key.n > KEY_MAX))) {
             return ERR_MALFORMED;
         }
@@ -155,6 +164,7 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
     m.versions = (flags & SCAN_VERSIONS) != 0;
     m.records = (flags & SCAN_RECORDS) != 0;
     m.intents = (flags & SCAN_INTENTS) != 0;
+    m.spaces = (flags & SCAN_SPACES) != 0;
     m.keys_max = get_u16(&r);
     m.bytes_max = get_u32(&r);
     m.low = get_bound(&r);
@@ -169,7 +179,7 @@ RESULT scan_ask_decode(struct bytes from, bool is_range, struct scan_ask *ret)
         m.digest = get_u64(&r);
         m.count = get_u16(&r);
     }
-    if (!reader_done(&r) || flags >= 2 * (is_range ? SCAN_VALUES : SCAN_INTENTS) ||
+    if (!reader_done(&r) || flags >= 2 * (is_range ? SCAN_VALUES : SCAN_SPACES) ||
         (m.records && m.values) || m.keys_max == 0 || m.keys_max > BATCH_KEYS_MAX ||
         (m.high.n != 0 && bytes_compare(m.low, m.high) >= 0)) {
         return ERR_MALFORMED;
@@ -186,7 +196,8 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
     CHECK(m->keys_max > 0 && m->keys_max <= BATCH_KEYS_MAX);
     put_u8(&w, (uint8_t)((m->down ? SCAN_DOWN : 0) | (m->values ? SCAN_VALUES : 0) |
                          (m->ttls ? SCAN_TTLS : 0) | (m->versions ? SCAN_VERSIONS : 0) |
-                         (m->records ? SCAN_RECORDS : 0) | (m->intents ? SCAN_INTENTS : 0)));
+                         (m->records ? SCAN_RECORDS : 0) | (m->intents ? SCAN_INTENTS : 0) |
+                         (m->spaces ? SCAN_SPACES : 0)));
     put_u16(&w, m->keys_max);
     put_u32(&w, m->bytes_max);
     put_bound(&w, m->low);
@@ -206,13 +217,14 @@ size_t scan_ask_encode(const struct scan_ask *m, bool is_range, struct mbytes to
 unsigned scan_page_fields(const struct scan_page *m)
 {
     return (m->values ? BATCH_PAGE_VALUES : BATCH_PAGE_KEYS) | (m->ttls ? BATCH_TTL : 0U) |
-           (m->versions ? BATCH_STATE | BATCH_TAG : 0U);
+           (m->versions ? BATCH_STATE | BATCH_TAG : 0U) | (m->kinds ? BATCH_KIND : 0U);
 }
 
 void scan_page_put_head(struct writer *w, const struct scan_page *m, uint16_t n)
 {
     put_u8(w, (uint8_t)((m->more ? PAGE_MORE : 0) | (m->values ? PAGE_VALUES : 0) |
-                        (m->ttls ? PAGE_TTLS : 0) | (m->versions ? PAGE_VERSIONS : 0)));
+                        (m->ttls ? PAGE_TTLS : 0) | (m->versions ? PAGE_VERSIONS : 0) |
+                        (m->kinds ? PAGE_KINDS : 0)));
     put_bound(w, m->more ? m->next : (struct bytes){0});
     if (m->versions) {
         put_u32(w, m->gc);
@@ -230,6 +242,7 @@ RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret
 
     m.ttls = (flags & PAGE_TTLS) != 0;
     m.versions = (flags & PAGE_VERSIONS) != 0;
+    m.kinds = (flags & PAGE_KINDS) != 0;
     fields = scan_page_fields(&m);
     if (is_listed) {
         fields = m.values ? BATCH_LISTED_PRINTS : BATCH_LISTED;
@@ -239,7 +252,7 @@ RESULT scan_page_decode(struct bytes from, bool is_listed, struct scan_page *ret
         m.gc = get_u32(&r);
         m.dropped = get_u32(&r);
     }
-    if (r.failed || flags >= 2 * (is_listed ? PAGE_VALUES : PAGE_VERSIONS) ||
+    if (r.failed || flags >= 2 * (is_listed ? PAGE_VALUES : PAGE_KINDS) ||
         m.more != (m.next.n != 0)) {
         return ERR_MALFORMED;
     }

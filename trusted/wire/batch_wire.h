@@ -29,6 +29,8 @@
  * A SCAN with VERSIONS ends with own u64. Its PAGE has gc u32 | dropped u32 behind `next`, and
  * state and tag in its items, among which are the tombstones (TXN-9).
  *
+ * A PAGE with KINDS has kind u8 before each item (KND-4).
+ *
  * low, high and next are bounds: len u16 | bytes, 0 to BOUND_MAX.
  */
 
@@ -46,6 +48,7 @@ enum batch_fields {
     BATCH_VALUE = 1 << 4,
     BATCH_TTL = 1 << 5,
     BATCH_NAME = 1 << 6,
+    BATCH_KIND = 1 << 7,
 };
 
 /* The fields of each list. */
@@ -83,6 +86,7 @@ enum {
 
 struct batch_item {
     uint8_t state;
+    uint8_t kind;
     struct tag tag;
     uint64_t print;
     uint64_t ttl_ms;
@@ -129,11 +133,12 @@ enum scan_flags {
     SCAN_RECORDS = 1 << 4,  /* likewise, without VALUES: records are listed too (TXN-12) */
     /* From LEVEL_0_3 on: the answer INTENT has a list of keys as in MGET, not one key (TXN-22). */
     SCAN_INTENTS = 1 << 5,
+    SCAN_SPACES = 1 << 6, /* likewise: keys outside of database 0 are listed too (KND-5) */
 };
 
 /* SCAN and RANGE: a piece of [low, high) in bytewise order. An empty high is above all keys. */
 struct scan_ask {
-    bool down, values, ttls, versions, records, intents;
+    bool down, values, ttls, versions, records, intents, spaces;
     uint16_t keys_max;  /* 1..BATCH_KEYS_MAX */
     uint32_t bytes_max; /* of keys and values; one key is answered whatever its size */
     struct bytes low, high;
@@ -156,12 +161,13 @@ enum page_flags {
     PAGE_VALUES = 1 << 1, /* LISTED: prints */
     PAGE_TTLS = 1 << 2,
     PAGE_VERSIONS = 1 << 3,
+    PAGE_KINDS = 1 << 4, /* Some item is no string. */
 };
 
 /* PAGE and LISTED. Without MORE it covers all that was asked. With MORE it covers [low, next), or,
  * downwards, [next, high): about keys beyond, an absent one included, it says nothing. */
 struct scan_page {
-    bool more, values, ttls, versions;
+    bool more, values, ttls, versions, kinds;
     uint32_t gc,
         dropped; /* the gc epoch, and the last one that may have dropped a key of the page */
     struct bytes next;

@@ -45,13 +45,16 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
     const struct client_terms *t = &m->terms;
     unsigned allowed =
         m->op == CLIENT_RMW && rmw_is_known(m->rmw) ? rmw_rules[m->rmw].term_flags : 0;
+    const bool takes_kind =
+        m->op == CLIENT_PUT || (m->op == CLIENT_RMW && m->rmw == CLIENT_RMW_SET);
 
-    if (t->ttl_ms > TTL_MS_MAX || t->when > CLIENT_IF_VALUE) {
+    if (t->ttl_ms > TTL_MS_MAX || t->when > CLIENT_IF_VALUE ||
+        t->kind > (takes_kind ? VALUE_KIND_MAX : 0)) {
         return false;
     }
     if (m->op == CLIENT_GET) {
         return t->when == CLIENT_ALWAYS && t->ttl_ms == 0 &&
-               (t->flags & ~(CLIENT_RETURN_TTL | CLIENT_NO_VALUE)) == 0;
+               (t->flags & ~(CLIENT_RETURN_TTL | CLIENT_NO_VALUE | CLIENT_ANY_KIND)) == 0;
     }
     if (m->op == CLIENT_PUT) {
         return t->when == CLIENT_ALWAYS && t->flags == 0;
@@ -59,7 +62,7 @@ static NOINLINE bool terms_are_legal(const struct client_request *m)
     if (t->ttl_ms != 0 && (m->rmw == CLIENT_RMW_DELETE || (t->flags & CLIENT_KEEP_TTL) != 0)) {
         return false;
     }
-    return allowed != 0 && (t->flags & ~allowed) == 0 &&
+    return allowed != 0 && (t->flags & ~(allowed | CLIENT_ANY_KIND)) == 0 &&
            (t->when != CLIENT_IF_VERSION || m->expect_len == TAG_WIRE_LEN);
 }
 
@@ -155,7 +158,7 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
     put_u8(&w, (uint8_t)(m->op | m->knows_intents * CLIENT_OP_KNOWS_INTENTS |
                          m->needs_flush * CLIENT_OP_NEEDS_FLUSH));
     put_u8(&w, m->group);
-    put_u32(&w, m->timeout_ms);
+    put_u32(&w, m->timeout_ms | (m->knows_kinds ? (uint32_t)CLIENT_KNOWS_KINDS << 16 : 0));
     put_u16(&w, (uint16_t)m->key.n);
     if (m->op == CLIENT_RMW) {
         put_u8(&w, (uint8_t)m->rmw);
@@ -164,7 +167,7 @@ FLATTEN size_t client_request_encode_head(const struct client_request *restrict 
     }
     if (client_has_terms(&m->terms)) {
         to[0] |= CLIENT_OP_TERMS;
-        put_u8(&w, m->terms.when);
+        put_u8(&w, (uint8_t)(m->terms.when | m->terms.kind << VALUE_KIND_SHIFT));
         put_u8(&w, m->terms.flags);
         put_u64(&w, m->terms.ttl_ms);
     }
@@ -198,6 +201,8 @@ FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *r
     ret->needs_flush = (op & CLIENT_OP_NEEDS_FLUSH) != 0;
     ret->group = get_u8(&r);
     ret->timeout_ms = get_u32(&r);
+    ret->knows_kinds = ret->timeout_ms >> 16 == CLIENT_KNOWS_KINDS;
+    ret->timeout_ms &= ret->knows_kinds ? UINT16_MAX : UINT32_MAX;
     key_len = get_u16(&r);
     if (ret->op == CLIENT_RMW) {
         ret->rmw = (enum client_rmw)get_u8(&r);
@@ -206,6 +211,8 @@ FLATTEN RESULT client_request_decode(struct bytes from, struct client_request *r
     }
     if ((op & CLIENT_OP_TERMS) != 0) {
         ret->terms.when = get_u8(&r);
+        ret->terms.kind = ret->terms.when >> VALUE_KIND_SHIFT;
+        ret->terms.when &= VALUE_BELOW_KIND;
         ret->terms.flags = get_u8(&r);
         ret->terms.ttl_ms = get_u64(&r);
         r.failed |= !client_has_terms(&ret->terms);
@@ -227,6 +234,11 @@ static bool response_is_legal(const struct client_response *m)
     if (m->lacks != 0 && (m->status != ERR_POLICY || m->lacks > CLIENT_RIGHTS)) {
         return false;
     }
+    if (m->kind != 0 &&
+        (m->kind > VALUE_KIND_MAX || m->absent ||
+         (m->status != OK && m->status != ERR_MISMATCH && m->status != ERR_WRONG_KIND))) {
+        return false;
+    }
     if (m->absent) {
         return m->status == OK && m->value.n == 0;
     }
@@ -244,7 +256,7 @@ void client_response_encode_head(const struct client_response *m,
     put_u8(&w, (uint8_t)m->status);
     put_u8(&w, (uint8_t)((m->absent ? CLIENT_FLAG_ABSENT : m->lacks) |
                          (m->ttl_ms != 0 ? CLIENT_FLAG_TTL : 0) |
-                         (m->is_verdict ? CLIENT_FLAG_VERDICT : 0)));
+                         (m->is_verdict ? CLIENT_FLAG_VERDICT : 0) | m->kind << VALUE_KIND_SHIFT));
     put_tag(&w, m->tag);
     CHECK(!w.failed && w.len == CLIENT_RESPONSE_HEAD_LEN);
 }
@@ -280,7 +292,9 @@ FLATTEN RESULT client_response_decode(struct bytes from, struct client_response 
     } else if (flags != 0) {
         m.absent = (flags & CLIENT_FLAG_ABSENT) != 0;
         m.is_verdict = (flags & CLIENT_FLAG_VERDICT) != 0;
-        if (flags > (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
+        m.kind = flags >> VALUE_KIND_SHIFT;
+        if ((flags & VALUE_BELOW_KIND) >
+                (CLIENT_FLAG_ABSENT | CLIENT_FLAG_TTL | CLIENT_FLAG_VERDICT) ||
             ((flags & CLIENT_FLAG_TTL) != 0 && !take_ttl(&m))) {
             return ERR_MALFORMED;
         }

@@ -6,11 +6,13 @@
  * What clients ask a shard, as RPC request and response bodies. docs/internals/protocol/client.md,
  * CLI-n.
  *
- *   request   op u8 | group u8 | timeout_ms u32 | key_len u16 | key | value
+ *   request   op u8 | group u8 | timeout_ms u16 | knows u16 | key_len u16 | key | value
+ *             knows: 1, from level 2 on, if the client knows kinds (KND-3)
  *             group: of a batch, whose keys are all of one; zero where there is a key
- *   RMW       op 4  | flags u8 (zero) | timeout_ms u32 | key_len u16 |
+ *   RMW       op 4  | flags u8 (zero) | timeout_ms u16 | knows u16 | key_len u16 |
  *             kind u8 | delta i64 | expect_len u32 | key | expected value | new value
  *   terms     when u8 | flags u8 | ttl_ms u64: before the key, if op has the bit 0x80 (CLI-40)
+ *             The high four bits of `when` are the kind of the new value.
  *   name      write_name.h: behind the terms, if op has the bit 0x40 (ONCE-1)
  *             The bit 0x20 of op says that the client knows intents (TXN-16).
  *             The bit 0x10, from level 2 on, that it reads for a transaction (DUR-20).
@@ -18,6 +20,7 @@
  *             flags: 1 there was no old value; of POLICY the rights that the asker lacks
  *             2: ttl_ms u64 follows the value
  *             4: this is the verdict on a repetition
+ *             high four bits: the kind of the value that was found
  *             TIMEOUT, and OK to CLOCK: tag.ts is the time of the group (ONCE-2)
  *             NOT_FOUND to such a client, without a tombstone: tag.ts is the gc epoch (TXN-8)
  *             EPOCH: the replica does not serve this key, in the epoch that stands in tag.ts
@@ -78,6 +81,7 @@ enum client_term_flags {
     CLIENT_RETURN_TTL = 4,
     CLIENT_TTL_IF_NEW = 8, /* A key that exists keeps its time to live. */
     CLIENT_NO_VALUE = 16,  /* GET, from LEVEL_0_3 on: the answer leaves the value out (CLI-41). */
+    CLIENT_ANY_KIND = 32,  /* From LEVEL_0_3 on: it may compare and return any value (KND-2). */
 };
 
 /* CLI-40: the condition of a request, the time to live of what it writes, and what else it wants
@@ -86,11 +90,12 @@ struct client_terms {
     uint64_t ttl_ms; /* at most TTL_MS_MAX */
     uint8_t when;    /* enum client_when */
     uint8_t flags;   /* enum client_term_flags */
+    uint8_t kind;    /* PUT, SET: of the new value */
 };
 
 static inline bool client_has_terms(const struct client_terms *t)
 {
-    return (t->ttl_ms | t->when | t->flags) != 0;
+    return (t->ttl_ms | t->when | t->flags | t->kind) != 0;
 }
 
 /* What the answer OK of a read-modify-write carries. */
@@ -138,6 +143,7 @@ enum {
     CLIENT_FLAG_ABSENT = 1, /* response: there was no old value */
     CLIENT_FLAG_TTL = 2,    /* response: ttl_ms follows the value */
     CLIENT_FLAG_VERDICT = 4,
+    CLIENT_KNOWS_KINDS = 1,
     CLIENT_OP_NEEDS_FLUSH = 0x10,
     CLIENT_OP_KNOWS_INTENTS = 0x20,
     CLIENT_OP_NAMED = 0x40,
@@ -167,7 +173,8 @@ struct client_request {
     struct client_terms terms; /* GET, PUT, RMW */
     struct write_name name;    /* PUT, DELETE, RMW, and the first attempt of MPUT */
     uint8_t group;             /* of a batch: below GROUPS_MAX */
-    bool knows_intents, needs_flush;
+    bool knows_intents, knows_kinds, needs_flush;
+    uint8_t owner_min; /* not on the wire; SCAN: pages of shorter keys are not listed (KND-6) */
     uint32_t old_max;  /* not on the wire; GET_SET: the longest old value that there is room to
                          answer with, 0: any */
     bool has_no_space; /* not on the wire: a new attempt is to be refused (SPC-3) */
@@ -200,6 +207,9 @@ static inline size_t client_request_size(const struct client_request *m)
 /* The level from which a request may be sent. */
 static inline uint32_t client_level_of(enum client_rmw kind, const struct client_terms *t)
 {
+    if (t->kind != 0) {
+        return LEVEL_0_3;
+    }
     return kind >= CLIENT_RMW_SET || client_has_terms(t) ? LEVEL_0_2 : LEVEL_0_1;
 }
 
@@ -207,6 +217,7 @@ struct client_response {
     enum err status;    /* OK, NOT_FOUND (get and RMW), or why not */
     bool absent;        /* RMW GET_SET, OK: there was no old value */
     bool is_verdict;    /* It speaks for all attempts at the write (ONCE-7). */
+    uint8_t kind;       /* of `value`, or of the value that a GET or a refusal has found */
     uint8_t lacks;      /* POLICY: rights (access.md) that the asker's certificate does not give */
     struct tag tag;     /* of the value read or written; zero when there is none */
     struct bytes value; /* GET or batch with OK; RMW with OK or MISMATCH */

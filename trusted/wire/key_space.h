@@ -59,4 +59,32 @@ static inline struct bytes key_space_join(unsigned space, struct bytes key, uint
     return (struct bytes){to, n + key.n};
 }
 
+static inline bool key_space_has_pages(unsigned space)
+{
+    return space >= KEY_SPACE_PAGES && space < KEY_SPACE_PAGES + KEY_SPACE_DATABASES;
+}
+
+/* The key as its user knows it; of a page, that of its owner. */
+static inline struct bytes key_space_user_key(struct bytes stored)
+{
+    struct bytes key = key_space_strip(stored);
+
+    if (key_space_has_pages(key_space_of(stored))) {
+        key.n = key.n < PAGE_NAME_LEN ? 0 : key.n - PAGE_NAME_LEN;
+    }
+    return key;
+}
+
+/* The keys outside of database 0 are exactly those from key_spaces_begin up to key_spaces_end. */
+static inline struct bytes key_spaces_begin(void)
+{
+    return (struct bytes){(const uint8_t *)KEY_SPACE_PREFIX "\x01", KEY_SPACE_HEAD_LEN};
+}
+
+static inline struct bytes key_spaces_end(void)
+{
+    return (struct bytes){(const uint8_t *)"\xff\xff\xfe\x00\x9d\x41\xc7\x1d",
+                          KEY_SPACE_HEAD_LEN - 1};
+}
+
 #endif

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/codec.h"
+#include "trusted/wire/value_head.h"
 
 void look_ask_encode_head(unsigned flags, uint32_t n, uint8_t to[static LOOK_ASK_HEAD_LEN])
 {
@@ -111,7 +112,7 @@ size_t look_item_encode_head(const struct look_item *m, bool values, uint32_t va
     struct writer w = {.to.n = LOOK_VALUE_ITEM_LEN};
 
     w.to.p = to;
-    put_u8(&w, (uint8_t)m->state);
+    put_u8(&w, (uint8_t)(m->state | (unsigned)m->kind << VALUE_KIND_SHIFT));
     put_tag(&w, m->tag);
     if (values) {
         put_u32(&w, value_len);
@@ -119,9 +120,14 @@ size_t look_item_encode_head(const struct look_item *m, bool values, uint32_t va
     return w.len;
 }
 
-/* One state has one form. */
-static bool item_is_legal(const struct look_item *m)
+/* Splits the kind off the state. Returns false unless the item has the one form of that state. */
+static bool take_state(struct look_item *m)
 {
+    m->kind = (uint8_t)(m->state >> VALUE_KIND_SHIFT);
+    m->state = (enum look_state)(m->state & VALUE_BELOW_KIND);
+    if (m->kind > (m->state == LOOK_LIVE ? VALUE_KIND_MAX : 0)) {
+        return false;
+    }
     switch (m->state) {
     case LOOK_LIVE:
         return !tag_is_zero(m->tag);
@@ -150,10 +156,11 @@ RESULT look_items_decode(struct bytes from, bool values, uint32_t n,
             return ERR_MALFORMED;
         }
         m->state = (enum look_state)get_u8(&r);
+        m->kind = 0;
         m->tag = get_tag(&r);
         m->value = values ? get_bytes(&r, get_u32(&r)) : (struct bytes){0};
         /* The usual item is told apart without reading back the halves of its tag as one word. */
-        if ((m->state != LOOK_LIVE || m->tag.ts == 0) && !item_is_legal(m)) {
+        if ((m->state != LOOK_LIVE || m->tag.ts == 0) && !take_state(m)) {
             return ERR_MALFORMED;
         }
     }

@@ -12,6 +12,7 @@
  *           8 alone: fence these keys for timeout_ms, and answer one zero byte (TXN-23)
  *   LOOKED  witness | n times: state u8 | tag 16, and with values: value_len u32 | value
  *           in the order of the keys
+ *           The high four bits of the state LIVE are the kind of the value (KND-3).
  *           relayed, before all that: len u16 | the partner's response, without values
  *   witness epoch u64 | gc u32 | majority u8 | place u8 | members u8 | members times: bond u64
  *
@@ -76,6 +77,7 @@ struct look_ask {
 
 struct look_item {
     enum look_state state;
+    uint8_t kind;
     struct tag tag;
     struct bytes value; /* borrowed; of LIVE, if values were asked for */
 };

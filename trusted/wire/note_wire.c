@@ -15,7 +15,7 @@ void put_note_head(struct writer *w, const struct write_note *m)
     put_u8(w, p->form);
     put_u8(w, p->status);
     put_u8(w, (uint8_t)((p->was_absent ? WAS_ABSENT : 0) | (p->has_data ? HAS_DATA : 0) |
-                        (m->is_collected ? IS_COLLECTED : 0)));
+                        (m->is_collected ? IS_COLLECTED : 0) | p->value_kind << VALUE_KIND_SHIFT));
     put_u32(w, p->claim);
     put_tag(w, p->tag);
     put_u32(w, p->length);
@@ -62,6 +62,7 @@ void get_note(struct reader *r, struct write_note *ret)
     p->form = get_u8(r);
     p->status = get_u8(r);
     flags = get_u8(r);
+    p->value_kind = flags >> VALUE_KIND_SHIFT;
     p->was_absent = (flags & WAS_ABSENT) != 0;
     p->has_data = (flags & HAS_DATA) != 0;
     ret->is_collected = (flags & IS_COLLECTED) != 0;
@@ -72,7 +73,8 @@ void get_note(struct reader *r, struct write_note *ret)
     ret->passed = get_tag(r);
     ret->key = get_bytes(r, get_u16(r));
     ret->data = get_bytes(r, get_u32(r));
-    r->failed |= flags >= FLAGS_END || !note_is_legal(ret);
+    r->failed |= (flags & VALUE_BELOW_KIND) >= FLAGS_END || p->value_kind > VALUE_KIND_MAX ||
+                 !note_is_legal(ret);
 }
 
 RESULT note_decode(struct bytes from, struct write_note *ret)

@@ -32,11 +32,12 @@ struct write_plan {
     struct tag tag;
     uint64_t ttl_ms; /* of the answer */
     uint32_t claim;
-    uint32_t length; /* of the value that a read-modify-write leaves */
-    uint8_t kind;    /* enum plan_kind */
-    uint8_t form;    /* PUT: enum value_form; RMW: tags skipped; RIDE: counts the rides */
-    uint8_t status;  /* REFUSED: enum err */
-    bool was_absent; /* There was no value to replace. */
+    uint32_t length;    /* of the value that a read-modify-write leaves */
+    uint8_t kind;       /* enum plan_kind */
+    uint8_t form;       /* PUT: enum value_form; RMW: tags skipped; RIDE: counts the rides */
+    uint8_t status;     /* REFUSED: enum err */
+    uint8_t value_kind; /* of the value that the answer shows; the high four bits of `flags` */
+    bool was_absent;    /* There was no value to replace. */
     bool has_data;
 };
 

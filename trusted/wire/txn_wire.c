@@ -126,6 +126,9 @@ bool txn_intent_is_legal(struct bytes from, size_t old_max, size_t new_max)
     }
     get_placement(from, &m);
     has_value = m.kind == TXN_PLACE && (m.flags & TXN_DELETES) == 0;
+    if (has_value) {
+        m.flags &= (1 << TXN_KIND_SHIFT) - 1;
+    }
     return (m.kind == TXN_PLACE ? (m.flags & ~TXN_REMOVES) < TXN_FORCED
                                 : m.kind == TXN_HOLD && m.flags == 0) &&
            m.notice.ticket != 0 && m.notice.patience_ms <= TXN_PATIENCE_MS_MAX &&

@@ -59,8 +59,9 @@ enum txn_flags {
     TXN_FORCED = 8,
     /* ABORT, from LEVEL_0_3 on: only if the record still has the stamp that stands in `proof`. */
     TXN_IF_IDLE = 16,
+    TXN_KIND_SHIFT = 5, /* PLACE, from LEVEL_0_3 on: the rest is the kind of the new value. */
     /* PLACE, from LEVEL_0_3 on: a full store admits it like one that deletes (OBJ-7). */
-    TXN_REMOVES = 32,
+    TXN_REMOVES = 16,
 };
 
 /* What an intent tells those who meet it. */
@@ -142,6 +143,11 @@ void txn_step_decode(struct bytes from, struct txn_step *ret);
 static inline uint8_t txn_kind_of(struct bytes step)
 {
     return step.p[step.n - 1];
+}
+
+static inline uint8_t txn_value_kind_of(struct bytes step)
+{
+    return step.p[step.n - 2] >> TXN_KIND_SHIFT;
 }
 
 static inline struct bytes txn_intent_notice(struct bytes intent)

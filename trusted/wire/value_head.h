@@ -10,6 +10,7 @@
  *   shared     parts u8 | since u32 | ttl_ms u64 | undone u32           equal under equal tags
  *
  * The bits of `parts` say that there is a lease, and that the bytes are an intent (txn_wire.h).
+ * Its high four bits are the kind of the value (KND-1).
  */
 
 #include "common/limits.h"
@@ -26,6 +27,9 @@ enum {
     VALUE_PART_LEASE = 1,
     VALUE_PART_INTENT = 2,
     VALUE_PART_WAS_ABSENT = 4,
+    VALUE_KIND_SHIFT = 4, /* in `parts`, and in every other byte that a kind shares */
+    VALUE_KIND_MAX = 7,
+    VALUE_BELOW_KIND = (1 << VALUE_KIND_SHIFT) - 1,
     VALUE_STOPWATCH_LEN = 8 + 8 + 2 + 1,
     VALUE_HEAD_LEN = VALUE_STOPWATCH_LEN + 1 + 4 + 8 + 4,
 };
@@ -45,6 +49,7 @@ struct value_head {
     uint32_t undone;            /* The version is so many tags back (TXN-7). */
     uint64_t ttl_ms;            /* 0: no lease */
     bool is_intent, was_absent; /* The rest speaks of the old value, if there was one. */
+    uint8_t kind;               /* 0: a string. Replicas give the others no meaning. */
 };
 
 /* Whether `value` begins with a well-formed head. */
@@ -55,6 +60,11 @@ void value_head_encode(const struct value_head *h, uint8_t to[static VALUE_HEAD_
 static inline bool value_is_intent(const uint8_t head[static VALUE_HEAD_LEN])
 {
     return (head[VALUE_STOPWATCH_LEN] & VALUE_PART_INTENT) != 0;
+}
+
+static inline uint8_t value_kind(bool headed, const uint8_t *value)
+{
+    return headed ? value[VALUE_STOPWATCH_LEN] >> VALUE_KIND_SHIFT : 0;
 }
 
 static inline uint64_t value_ttl_ms(const uint8_t head[static VALUE_HEAD_LEN])

@@ -4,6 +4,7 @@
 #include "common/check.h"
 
 enum item_form { ITEM_ABSENT, ITEM_PLAIN, ITEM_EXTENDED };
+enum { HELD_KIND_SHIFT = 2, NEW_KIND_SHIFT = 5, KIND_MASK = 7 };
 
 int view_position_compare(struct view_position a, struct view_position b, bool is_down)
 {
@@ -60,7 +61,7 @@ RESULT view_request_decode(struct bytes from, struct view_request *ret)
     ret->low = get_key(&r);
     ret->high = get_key(&r);
     return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_CLOSE &&
-                   ret->flags <= (VIEW_VALUES | VIEW_DOWN) && ret->page_bytes <= BATCH_BYTES &&
+                   ret->flags < 2 * VIEW_SPACES && ret->page_bytes <= BATCH_BYTES &&
                    ret->after.stage <= VIEW_END
                ? OK
                : ERR_MALFORMED;
@@ -78,9 +79,13 @@ size_t view_item_encode(const struct view_item *m, uint8_t *to)
 {
     struct writer w = {.to = {to, VIEW_EXTENDED_ITEM_LEN}};
     bool is_extended = m->ticket != 0 || (m->held.life_ms != 0 && m->held.life_ms != VIEW_FOREVER);
+    const unsigned form = is_extended            ? ITEM_EXTENDED
+                          : m->held.life_ms != 0 ? ITEM_PLAIN
+                                                 : ITEM_ABSENT;
     uint8_t *end;
 
-    put_u8(&w, is_extended ? ITEM_EXTENDED : m->held.life_ms != 0 ? ITEM_PLAIN : ITEM_ABSENT);
+    put_u8(&w, (uint8_t)(form | (unsigned)m->held.kind << HELD_KIND_SHIFT |
+                         (unsigned)m->committed.kind << NEW_KIND_SHIFT));
     put_u16(&w, (uint16_t)m->key.n);
     put_tag(&w, m->tag);
     put_u32(&w, (uint32_t)m->held.value.n);
@@ -97,11 +102,13 @@ size_t view_item_encode(const struct view_item *m, uint8_t *to)
 RESULT view_item_decode(struct bytes *from, struct view_item *ret)
 {
     struct reader r = {.rest = *from};
-    uint8_t form = get_u8(&r);
+    const uint8_t first = get_u8(&r), form = first % (1 << HELD_KIND_SHIFT);
     uint16_t key_len = get_u16(&r);
     uint32_t value_len, new_len = 0;
 
     *ret = (struct view_item){.held.life_ms = form == ITEM_PLAIN ? VIEW_FOREVER : 0};
+    ret->held.kind = first >> HELD_KIND_SHIFT & KIND_MASK;
+    ret->committed.kind = first >> NEW_KIND_SHIFT;
     ret->tag = get_tag(&r);
     value_len = get_u32(&r);
     if (form == ITEM_EXTENDED) {

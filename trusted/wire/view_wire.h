@@ -15,6 +15,7 @@
  *   item     form u8 | key_len u16 | tag 16 | value_len u32 |
  *            if extended: life_ms u64 | ticket u64 | new_life_ms u64 | new_len u32 |
  *            key | value | new value
+ *            Bits 2 to 4 of `form` are the kind of the value, bits 5 to 7 that of the new one.
  */
 
 #include "common/limits.h"
@@ -31,7 +32,7 @@ enum {
 static const uint64_t VIEW_FOREVER = UINT64_MAX;
 
 enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE };
-enum view_flags { VIEW_VALUES = 1, VIEW_DOWN = 2 };
+enum view_flags { VIEW_VALUES = 1, VIEW_DOWN = 2, VIEW_SPACES = 4 /* KND-5 */ };
 /* A view shows the records of transactions first, and then the keys of its range (SNAP-6). */
 enum view_stage { VIEW_RECORDS, VIEW_KEYS, VIEW_END };
 enum view_page { VIEW_NO_PAGE, VIEW_PAGE, VIEW_LAST_PAGE /* of its stage */ };
@@ -55,6 +56,7 @@ struct view_request {
 struct view_version {
     uint64_t life_ms; /* from when the view was opened; 0: there is no value; or VIEW_FOREVER */
     struct bytes value;
+    uint8_t kind;
 };
 
 struct view_item {

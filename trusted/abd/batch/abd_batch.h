@@ -3,6 +3,7 @@
 #define TRUSTED_ABD_BATCH_ABD_BATCH_H
 
 #include "trusted/abd/register/abd_register.h"
+#include "trusted/wire/key_space.h"
 #include "trusted/wire/reap_wire.h"
 
 /*
@@ -70,6 +71,8 @@ struct abd_item {
     bool is_first_ballot; /* PREPARE: the instance had no record here before. */
     bool was_tombstone;   /* SCAN, SYNC: of `own` */
     bool is_intent;       /* SCAN, MGET: after its check */
+    bool has_ttl; /* SCAN, MGET: like the next, first of `own`, and in the end of the value */
+    uint8_t value_kind;
 };
 
 struct abd_batch {
@@ -94,10 +97,13 @@ struct abd_batch {
     bool has_reaped, has_failed;
     /* SCAN, SYNC */
     uint64_t own;
-    bool down, values, ttls, versions, records, intents, more;
-    bool needs_flush; /* DUR-20 */
-    bool prints;      /* values are compared, too */
-    bool listed;      /* somebody held other things */
+    bool down, values, ttls, versions, records, intents, spaces, more;
+    bool knows_kinds;
+    bool ends_in_spaces; /* The range that was asked has no key beyond the spaces. */
+    uint8_t owner_min;   /* as in the request */
+    bool needs_flush;    /* DUR-20 */
+    bool prints;         /* values are compared, too */
+    bool listed;         /* somebody held other things */
     uint16_t keys_max;
     uint32_t bytes_max;
     uint8_t secret[16];
@@ -120,6 +126,13 @@ static inline struct bytes item_value(const struct abd_batch *b, const struct ab
 static inline struct bytes item_body(const struct abd_batch *b, const struct abd_item *i)
 {
     return value_body(i->vote.headed && i->vote.value_len != 0, item_value(b, i));
+}
+
+/* KND-5, KND-6: a scan passes over this key. */
+static inline bool batch_hides(const struct abd_batch *b, struct bytes key)
+{
+    return key_space_of(key) != 0 && b->kind == BATCH_KIND_SCAN &&
+           (!b->spaces || key_space_user_key(key).n < b->owner_min);
 }
 
 static inline void close_item(struct abd_item *i, enum err status)

@@ -21,10 +21,21 @@ static bool take_version(struct abd *a, const struct abd_batch *b, struct abd_it
 
 static bool needs_check(struct abd *a, const struct abd_batch *b, struct abd_item *m)
 {
-    return m->status == OK &&
-           (m->vote.due ||
-            (m->vote.headed &&
-             (b->ttls || ((b->versions || m->vote.value_len != 0) && !take_version(a, b, m)))));
+    if (m->status != OK || batch_hides(b, item_key(b, m))) {
+        return false;
+    }
+    if (m->vote.due || !m->vote.headed) {
+        m->value_kind = 0;
+        return m->vote.due;
+    }
+    if (m->vote.value_len != 0) {
+        m->value_kind = value_kind(true, item_value(b, m).p);
+        m->has_ttl = value_ttl_ms(item_value(b, m).p) != 0;
+    } else if (tag_compare(m->vote.tag, m->vote.own) != 0 && (b->knows_kinds || b->ttls)) {
+        return true;
+    }
+    return (b->ttls && m->has_ttl) ||
+           ((b->versions || m->vote.value_len != 0) && !take_version(a, b, m));
 }
 
 /* EXP-8: marks the keys that are due. Returns true if they are enough for a batch. */
@@ -78,6 +89,7 @@ static enum err take_checked(struct abd *a, struct abd_batch *b, struct abd_item
                              const struct client_response *answer, struct abd_out *out)
 {
     m->ttl_ms = answer->ttl_ms;
+    m->value_kind = answer->kind;
     if (tag_compare(answer->tag, m->vote.tag) == 0 || (b->kind == BATCH_KIND_SCAN && !b->values)) {
         return OK;
     }

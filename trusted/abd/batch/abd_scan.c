@@ -120,7 +120,13 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
         i->vote.own = i->vote.tag = w.entry.tag;
         i->vote.tombstone = i->was_tombstone = w.entry.tombstone;
         i->vote.headed = w.entry.headed;
-        i->vote.due = !b->prints && abd_walk_is_due(a, &w);
+        if (w.entry.headed && !b->prints) {
+            struct value_head h = {0};
+
+            i->vote.due = abd_walk_head_is_due(a, &w, &h);
+            i->has_ttl = h.ttl_ms != 0;
+            i->value_kind = h.kind;
+        }
         i->vote.holders = i->vote.voted = a->self_bit;
         if (b->values && !i->vote.tombstone) {
             TRY(read_value(a, b, i, &w, out));
@@ -128,6 +134,10 @@ static RESULT own_page(struct abd *a, struct abd_batch *b, struct abd_out *out)
             TRY(print_value(a, b, i, &w, out));
         }
         live_n += !i->vote.tombstone;
+        if (!b->spaces && batch_hides(b, w.key)) { /* The next page begins beyond all of them. */
+            cut(b, w.key, false);
+            break;
+        }
     }
     return err == ERR_LOST ? err : OK;
 }
@@ -196,6 +206,7 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     b->versions = ask.versions;
     b->records = ask.records;
     b->intents = ask.intents;
+    b->spaces = ask.spaces;
     b->own = ask.own;
     b->keys_max = ask.keys_max;
     b->bytes_max = ask.bytes_max < BATCH_BYTES ? ask.bytes_max : BATCH_BYTES;
@@ -207,6 +218,8 @@ RESULT abd_scan_start(struct abd *a, struct abd_batch *b, struct bytes body, str
     if (ask.high.n != 0) {
         memcpy(b->high, ask.high.p, ask.high.n);
     }
+    b->ends_in_spaces = b->down ? bytes_compare(ask.low, key_spaces_begin()) >= 0
+                                : ask.high.n != 0 && bytes_compare(ask.high, key_spaces_end()) <= 0;
     return abd_scan_range(a, b, out);
 }
 
@@ -370,7 +383,8 @@ static void settle(struct abd *a, struct abd_batch *b, struct abd_out *out)
         if ((abd_vote_is_held(&m->vote, b->quorum) ||
              (abd_has_plant(a, ABD_PLANT_SCAN_NO_WRITE_BACK) && b->kind == BATCH_KIND_SCAN)) &&
             (here ||
-             (!b->values && !b->ttls && (!b->versions || (m->vote.holders & a->self_bit) != 0)))) {
+             (!b->values && !b->ttls &&
+              ((!b->versions && !b->knows_kinds) || (m->vote.holders & a->self_bit) != 0)))) {
             m->closed = true;
             m->status = m->vote.tombstone ? ERR_NOT_FOUND : OK;
         }
@@ -398,13 +412,14 @@ void abd_scan_cut_before(struct abd_batch *b, uint32_t item)
 static bool is_left_out(const struct abd_batch *b, const struct abd_item *m)
 {
     return (m->status == ERR_NOT_FOUND && (!b->versions || tag_is_zero(m->vote.tag))) ||
-           (txn_is_record_key(item_key(b, m)) && !b->records);
+           (txn_is_record_key(item_key(b, m)) && !b->records) || batch_hides(b, item_key(b, m));
 }
 
 static struct batch_item page_item(const struct abd_batch *b, const struct abd_item *m)
 {
     return (struct batch_item){.state = m->status == OK ? BATCH_LIVE : BATCH_TOMBSTONE,
                                .tag = m->vote.tag,
+                               .kind = m->status == OK ? m->value_kind : 0,
                                .ttl_ms = m->ttl_ms,
                                .key = item_key(b, m),
                                .value = m->status == OK ? item_body(b, m) : (struct bytes){0}};
@@ -440,9 +455,37 @@ static uint32_t choose_items(const struct abd_batch *b, unsigned fields, uint16_
     return i;
 }
 
+/* KND-4. Returns true if the page needs kinds. An older client cannot be given such a value. */
+static bool mark_kinds(struct abd_batch *b)
+{
+    bool has_kinds = false;
+
+    for (uint32_t i = 0; i < b->items_n; i++) {
+        struct abd_item *m = &b->items[i];
+
+        if (m->status == OK && m->value_kind != 0 && !is_left_out(b, m)) {
+            has_kinds = b->knows_kinds;
+            m->status = b->knows_kinds || !b->values ? OK : ERR_USAGE;
+        }
+    }
+    return has_kinds;
+}
+
+/* KND-5: a scan of database 0 goes on beyond the other spaces, and learns no key of them. */
+static void set_next(const struct abd_batch *b, struct scan_page *page)
+{
+    page->more = b->more;
+    page->next = b->down ? low(b) : high(b);
+    if (!b->spaces && key_space_of(page->next) != 0) {
+        page->more = b->more && !b->ends_in_spaces;
+        page->next = b->down ? key_spaces_begin() : key_spaces_end();
+    }
+}
+
 void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
 {
-    struct scan_page page = {.values = b->values, .ttls = b->ttls, .versions = b->versions};
+    struct scan_page page = {
+        .values = b->values, .ttls = b->ttls, .versions = b->versions, .kinds = mark_kinds(b)};
     unsigned fields = scan_page_fields(&page);
     size_t bytes;
     uint16_t n;
@@ -458,8 +501,7 @@ void abd_scan_finish(struct abd *a, struct abd_batch *b, struct abd_out *out)
     }
     page.gc = abd_gc_epoch(a);
     page.dropped = b->versions ? abd_dropped_within(a, low(b), high(b)) : 0;
-    page.more = b->more;
-    page.next = b->down ? low(b) : high(b);
+    set_next(b, &page);
     w.to = (struct mbytes){abd_alloc(a, PAGE_HEAD_MAX + bytes, out), PAGE_HEAD_MAX + bytes};
     if (w.to.p == NULL) {
         abd_batch_fail(a, b, ERR_ENCLAVE_MEMORY, out);

@@ -193,6 +193,11 @@ static inline struct bytes abd_body(const struct abd_op *op)
     return value_body(op->vote.headed, abd_value(op));
 }
 
+static inline uint8_t abd_kind(const struct abd_op *op)
+{
+    return value_kind(op->vote.headed, op->value);
+}
+
 /* W2, R2, COMMIT: everybody is asked, and calls may go on as a tail. */
 static inline bool abd_is_last_round(const struct abd_op *op)
 {

@@ -130,6 +130,7 @@ static NOINLINE void finish_any(struct abd *a, struct abd_op *op, enum err statu
         }
         if (status == OK && op->kind == ABD_OP_GET) {
             out->reply.response.value = abd_body(op);
+            out->reply.response.kind = abd_kind(op);
         }
         if (op->kind == ABD_OP_GET && op->vote.headed && (status == OK || status == ERR_INTENT)) {
             abd_txn_reply(a, op, &out->reply.response);

@@ -147,6 +147,7 @@ static struct client_response first_answer(struct abd *a, const struct abd_repea
         q->op == CLIENT_RMW ? rmw_rule_of(q->rmw, &q->terms).result : RMW_RESULT_NOTHING;
     struct client_response m = {.status = (enum err)p->status, .tag = p->tag, .is_verdict = true};
 
+    m.kind = m.status == ERR_WRONG_KIND ? p->value_kind : 0;
     if (q->op != CLIENT_RMW || (m.status != OK && m.status != ERR_MISMATCH)) {
         return m;
     }
@@ -157,6 +158,7 @@ static struct client_response first_answer(struct abd *a, const struct abd_repea
         m.absent = true;
     } else if (m.status == ERR_MISMATCH || result != RMW_RESULT_NOTHING) {
         m.value = r->best.data;
+        m.kind = p->value_kind;
         return p->has_data ? m : (struct client_response){.status = ERR_INDETERMINATE};
     }
     return m;
@@ -415,7 +417,7 @@ static bool is_refusal(enum err status)
 {
     return status == ERR_MISMATCH || status == ERR_NOT_FOUND || status == ERR_NOT_NUMBER ||
            status == ERR_OVERFLOW || status == ERR_TOO_BIG || status == ERR_INTEGRITY ||
-           status == ERR_ENCLAVE_MEMORY || status == ERR_HOST_MEMORY;
+           status == ERR_ENCLAVE_MEMORY || status == ERR_HOST_MEMORY || status == ERR_WRONG_KIND;
 }
 
 /* A "no" is recorded before it is said, or a repetition that has slept could still say "yes". */
@@ -435,6 +437,7 @@ static void attempt_failed(struct abd *a, struct abd_op *op, enum err status, st
         give_verdict(a, op,
                      (struct write_plan){.kind = PLAN_REFUSED,
                                          .status = (uint8_t)no.status,
+                                         .value_kind = no.kind,
                                          .tag = no.tag,
                                          .ttl_ms = no.ttl_ms,
                                          .has_data = true},

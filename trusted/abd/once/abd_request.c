@@ -46,6 +46,13 @@ bool abd_answer_by_name(struct abd *a, const struct abd_in *in, struct abd_out *
     return answer_by_name(a, in, out);
 }
 
+static NOINLINE uint32_t level_of(const struct client_request *r)
+{
+    return r->rmw == CLIENT_RMW_TXN && txn_value_kind_of(r->value) != 0
+               ? LEVEL_0_3
+               : client_level_of(r->rmw, &r->terms);
+}
+
 static enum err request_fault(const struct abd *a, const struct client_request *r)
 {
     if (r->key.n == 0 || r->key.n > KEY_MAX) {
@@ -64,7 +71,7 @@ static enum err request_fault(const struct abd *a, const struct client_request *
     if (r->op >= CLIENT_PUT && client_request_size(r) > a->config.value_max) {
         return ERR_TOO_BIG;
     }
-    if (a->config.level < LEVEL_NEWEST && a->config.level < client_level_of(r->rmw, &r->terms)) {
+    if (a->config.level < LEVEL_NEWEST && a->config.level < level_of(r)) {
         return ERR_BUSY; /* The client has heard of a rise first, and asks again. */
     }
     return OK;
@@ -73,7 +80,7 @@ static enum err request_fault(const struct abd *a, const struct client_request *
 static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
                                        const struct client_request *r, struct abd_out *out)
 {
-    size_t head_len = r->terms.ttl_ms != 0 ? VALUE_HEAD_LEN : 0;
+    size_t head_len = (r->terms.ttl_ms | r->terms.kind) != 0 ? VALUE_HEAD_LEN : 0;
 
     if (head_len + r->value.n > VALUE_MAX) {
         return ERR_TOO_BIG;
@@ -82,7 +89,8 @@ static ALWAYS_INLINE RESULT take_value(struct abd *a, struct abd_op *op,
     op->vote.value_len = (uint32_t)(head_len + r->value.n);
     if (head_len != 0) {
         op->vote.headed = true;
-        value_head_encode(&(struct value_head){.ttl_ms = r->terms.ttl_ms}, op->value);
+        value_head_encode(&(struct value_head){.ttl_ms = r->terms.ttl_ms, .kind = r->terms.kind},
+                          op->value);
     }
     if (r->value.n != 0) {
         memcpy(op->value + head_len, r->value.p, r->value.n);

@@ -28,7 +28,8 @@ static enum err admit(struct abd *a, const struct abd_op *op)
     size_t len = op->vote.tombstone ? 0 : op->vote.value_len;
     enum err verdict = store_admit(a->store, abd_key(op), op->vote.tombstone, len);
 
-    return abd_admit(a, verdict, op->vote.headed, len, op->expires_at_ns);
+    return abd_admit(a, verdict, op->vote.headed && value_ttl_ms(op->value) != 0, len,
+                     op->expires_at_ns);
 }
 
 /* ABD-4 */

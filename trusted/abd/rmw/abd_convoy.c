@@ -205,6 +205,7 @@ static void put_plan(const struct abd *a, struct writer *w, struct abd_op *op,
                  .ttl_ms = p->headed ? value_head_decode(p->value).ttl_ms : 0,
                  .length = (uint32_t)value_body(p->headed, (struct bytes){p->value, p->len}).n,
                  .was_absent = op->rmw->was_absent,
+                 .value_kind = p->name.use == NAME_NOTE_OLD ? abd_kind(op) : 0,
                  .has_data = true}};
     struct bytes answer;
 

@@ -73,13 +73,14 @@ static inline bool abd_has_successors(const struct abd *a, struct tag base, uint
 struct abd_eval_in {
     const struct client_request *request;
     bool absent;
+    uint8_t kind; /* 0 if it is absent */
     struct tag tag;
     struct bytes value;
     uint32_t value_max;
 };
 
 /* OK: something is to be written, namely the concatenation of `parts` or a tombstone. Else why not:
- * MISMATCH, NOT_FOUND, NOT_NUMBER, OVERFLOW, TOO_BIG. */
+ * MISMATCH, NOT_FOUND, NOT_NUMBER, OVERFLOW, TOO_BIG, WRONG_KIND. */
 struct abd_eval {
     bool tombstone;
     bool is_admitted; /* even by a full store (TXN-6) */

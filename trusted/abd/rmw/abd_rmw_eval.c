@@ -161,6 +161,15 @@ static enum err (*const evaluators[])(const struct abd_eval_in *in, struct abd_e
 
 _Static_assert(sizeof(evaluators) / sizeof(evaluators[0]) == CLIENT_RMW_TXN, "abd_txn.c has that");
 
+/* KND-2: whether the request may go on at a key that holds no string. */
+static bool takes_any_kind(const struct client_request *r)
+{
+    const bool needs_bytes =
+        r->terms.when == CLIENT_IF_VALUE || (r->terms.flags & CLIENT_RETURN_OLD) != 0;
+
+    return r->rmw >= CLIENT_RMW_SET && (!needs_bytes || (r->terms.flags & CLIENT_ANY_KIND) != 0);
+}
+
 enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret)
 {
     *ret = (struct abd_eval){0};
@@ -169,6 +178,9 @@ enum err abd_evaluate(const struct abd_eval_in *in, struct abd_eval *ret)
     }
     if (in->request->op == CLIENT_GET) { /* EXP-4: it ends like a compare that fails. */
         return in->absent ? ERR_NOT_FOUND : ERR_MISMATCH;
+    }
+    if (in->kind != 0 && !takes_any_kind(in->request)) {
+        return ERR_WRONG_KIND;
     }
     TRY(check_condition(in));
     return evaluators[in->request->rmw](in, ret);

@@ -48,6 +48,8 @@ static struct value_head next_head(struct abd_op *op)
         h.watch = (struct stopwatch){0};
         h.undone = 0;
     }
+    h.kind =
+        rmw->request.rmw == CLIENT_RMW_EXPIRE ? abd_kind(op) : rmw->request.terms.kind; /* KND-1 */
     return h;
 }
 
@@ -73,7 +75,8 @@ static RESULT set_proposal(struct abd *a, struct abd_op *op, const struct abd_ev
                            const struct value_head *h, struct abd_out *out)
 {
     struct abd_rmw *rmw = op->rmw;
-    bool headed = (h->ttl_ms != 0 || h->undone != 0 || h->is_intent) && !result->tombstone;
+    bool headed =
+        (h->ttl_ms != 0 || h->undone != 0 || h->is_intent || h->kind != 0) && !result->tombstone;
     uint8_t head[VALUE_HEAD_LEN];
     const struct bytes parts[3] = {
         {head, headed ? sizeof(head) : 0}, result->parts[0], result->parts[1]};
@@ -108,6 +111,7 @@ enum err abd_rmw_evaluate(struct abd *a, struct abd_op *op, struct abd_out *out)
     bool expired = has_expired(op);
     struct abd_eval_in in = {.request = &rmw->request,
                              .absent = expired || op->vote.tombstone || tag_is_zero(op->vote.tag),
+                             .kind = expired ? 0 : abd_kind(op),
                              .tag = abd_version(op),
                              .value = abd_body(op),
                              .value_max = a->config.value_max};
@@ -167,12 +171,16 @@ void abd_rmw_reply(struct abd *a, struct abd_op *op, struct client_response *ret
         (ret->status == OK || ret->status == ERR_MISMATCH)) {
         ret->ttl_ms = rmw->expiry.reply_ms;
     }
-    if (ret->status == ERR_MISMATCH) {
+    if (ret->status == ERR_WRONG_KIND) {
+        ret->kind = abd_kind(op);
+    } else if (ret->status == ERR_MISMATCH) {
+        ret->kind = abd_kind(op);
         ret->status = rmw->request.op == CLIENT_GET ? OK : ERR_MISMATCH;
         ret->value = abd_body(op);
     } else if (ret->status == OK &&
                rmw_rule_of(rmw->request.rmw, &rmw->request.terms).result == RMW_RESULT_OLD_VALUE) {
         ret->absent = rmw->was_absent;
+        ret->kind = rmw->was_absent ? 0 : abd_kind(op);
         ret->value = rmw->was_absent ? (struct bytes){0} : abd_body(op);
     } else if (ret->status == OK && rmw->text_len != 0) {
         memcpy(a->rmw.text, rmw->text, rmw->text_len);

@@ -40,6 +40,10 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
     if (is_foreign) {
         return ERR_INTENT;
     }
+    if (in.kind != 0 && (in.request->terms.flags & CLIENT_RETURN_OLD) != 0 &&
+        !in.request->knows_kinds) {
+        return ERR_WRONG_KIND; /* KND-3 */
+    }
     if (in.request->old_max != 0 && !in.absent && in.value.n > in.request->old_max) {
         return ERR_BUSY; /* ABD-10 */
     }
@@ -49,8 +53,8 @@ static enum err place(const struct abd *a, const struct abd_op *op, struct abd_e
         return ERR_OVERFLOW;
     }
     if (!in.absent) {
-        *ret_head =
-            (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms, .undone = h.undone + 1};
+        *ret_head = (struct value_head){
+            .since = h.since, .ttl_ms = h.ttl_ms, .undone = h.undone + 1, .kind = h.kind};
         ret->parts[0] = in.value;
     }
     ret->need = m->kind == TXN_HOLD || (m->flags & (TXN_DELETES | TXN_REMOVES)) != 0
@@ -87,7 +91,7 @@ static enum err settle(const struct abd *a, const struct abd_op *op, const struc
         !is_proven_absent(a, m)) {
         return ERR_NOT_FOUND;
     }
-    *ret_head = (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms};
+    *ret_head = (struct value_head){.since = h.since, .ttl_ms = h.ttl_ms, .kind = h.kind};
     if (m->proof != intent.commit_proof || intent.kind == TXN_HOLD) {
         ret_head->undone = abd_has_plant(a, ABD_PLANT_TXN_NEW_VERSION) ? 0 : h.undone + 1;
         ret->tombstone = h.was_absent;
@@ -97,6 +101,7 @@ static enum err settle(const struct abd *a, const struct abd_op *op, const struc
     if ((intent.flags & TXN_KEEPS_TTL) == 0) {
         *ret_head = (struct value_head){.since = op->vote.tag.rmwc + 1, .ttl_ms = intent.ttl_ms};
     }
+    ret_head->kind = intent.flags >> TXN_KIND_SHIFT;
     ret->tombstone = (intent.flags & TXN_DELETES) != 0;
     ret->parts[0] = intent.value;
     return OK;
@@ -252,10 +257,12 @@ static void reply_to_step(struct abd *a, const struct abd_op *op, struct client_
     ret->tag = (struct tag){0};
     if (txn_kind_of(rmw->request.value) > TXN_HOLD) {
         ret->status = ret->status == ERR_MISMATCH ? OK : ret->status;
+        ret->kind = 0;
         memcpy(a->rmw.txn_text, rmw->text, rmw->text_len);
         ret->value = (struct bytes){a->rmw.txn_text, ret->status == OK ? rmw->text_len : 0};
     } else if (ret->status != OK) {
-        *ret = (struct client_response){.status = ret->status};
+        *ret = (struct client_response){.status = ret->status,
+                                        .kind = ret->status == ERR_WRONG_KIND ? ret->kind : 0};
     } else if (!rmw->was_absent && !h.was_absent) {
         ret->tag = tag_before(rmw->base, h.undone);
     }

@@ -20,7 +20,8 @@ static inline bool abd_has_intent(const struct abd_op *op)
 /* Whether it can expire: under an intent nothing does. */
 static inline bool abd_has_lease(const struct abd_op *op)
 {
-    return op->vote.headed && op->value[VALUE_STOPWATCH_LEN] == VALUE_PART_LEASE;
+    return op->vote.headed &&
+           (op->value[VALUE_STOPWATCH_LEN] & VALUE_BELOW_KIND) == VALUE_PART_LEASE;
 }
 
 /* TXN-7 */

@@ -31,12 +31,16 @@ bool abd_is_due(struct abd *a, struct bytes key)
            !abd_has_plant(a, ABD_PLANT_DUE_UNTOLD);
 }
 
+bool abd_walk_head_is_due(struct abd *a, struct store_walk *w, struct value_head *ret)
+{
+    return store_walk_head(a->store, w, ret) != OK || ret->is_intent || abd_time_left(a, ret) == 0;
+}
+
 bool abd_walk_is_due(struct abd *a, struct store_walk *w)
 {
     struct value_head h;
 
-    return w->entry.headed &&
-           (store_walk_head(a->store, w, &h) != OK || h.is_intent || abd_time_left(a, &h) == 0);
+    return w->entry.headed && abd_walk_head_is_due(a, w, &h);
 }
 
 static bool find_lease(struct abd *a, struct bytes key, struct tag lease, struct value_head *ret)
@@ -141,7 +145,7 @@ uint32_t abd_show_headed(struct abd *a, struct bytes key, bool values, struct mb
         return 0;
     }
     e.tag = tag_before(e.tag, h.undone);
-    *ret = (struct look_item){.state = LOOK_LIVE, .tag = e.tag};
+    *ret = (struct look_item){.state = LOOK_LIVE, .kind = h.kind, .tag = e.tag};
     if (!values) {
         return 0;
     }

@@ -11,6 +11,8 @@ uint64_t abd_time_left(const struct abd *a, const struct value_head *h);
 bool abd_is_due(struct abd *a, struct bytes key);
 /* Whether a scan must read this key again: it is due, or may be an intent (TXN-1). */
 bool abd_walk_is_due(struct abd *a, struct store_walk *w);
+/* The same for a value that has a head, which it returns. */
+bool abd_walk_head_is_due(struct abd *a, struct store_walk *w, struct value_head *ret);
 /* What this replica answers to LEASE. */
 uint64_t abd_lease_left(struct abd *a, struct bytes key, struct tag lease);
 /* store_apply for a value with a head: its stopwatch starts, or goes on. */

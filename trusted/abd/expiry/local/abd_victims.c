@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/abd/expiry/local/abd_victims.h"
+#include "trusted/wire/key_space.h"
 
 #include "common/siphash.h"
 
@@ -127,7 +128,7 @@ void abd_note_use_slowly(struct abd *a, struct bytes key)
     size_t cell;
 
     if (a->expiry.policy.mode == EVICTION_VOLATILE_TTL ||
-        !eviction_covers(&a->expiry.policy, key)) {
+        !eviction_covers(&a->expiry.policy, key_space_strip(key))) {
         return;
     }
     cell = cell_of(a, key);
@@ -158,12 +159,12 @@ void abd_note_write(struct abd *a, struct bytes key)
 
 /* ---- ranks (EVI-3) ---- */
 
-/* EVI-1, as far as it can be told without the value's head. */
+/* EVI-1, KND-7, as far as it can be told without the value's head. */
 static bool is_covered(const struct abd *a, struct bytes key, const struct store_entry *e)
 {
-    return !e->tombstone && !txn_is_record_key(key) &&
+    return !e->tombstone && !txn_is_record_key(key) && key_space_of(key) < KEY_SPACE_DATABASES &&
            (e->headed || a->expiry.policy.mode == EVICTION_ALLKEYS_LRU) &&
-           (eviction_covers(&a->expiry.policy, key) ||
+           (eviction_covers(&a->expiry.policy, key_space_strip(key)) ||
             abd_has_plant(a, ABD_PLANT_EVICTS_ANY_PREFIX));
 }
 
@@ -188,18 +189,40 @@ bool abd_may_evict(struct abd *a, struct bytes key, const struct store_entry *e,
            rank_of(a, key, &h) <= limit;
 }
 
+/* The databases that have a key here, database 0 always among them. Returns how many. */
+static unsigned list_databases(struct abd *a, uint8_t to[static KEY_SPACE_DATABASES])
+{
+    uint8_t head[KEY_SPACE_HEAD_LEN];
+    unsigned n = 0;
+
+    for (unsigned db = 0; db < KEY_SPACE_DATABASES;) {
+        struct store_walk w;
+
+        to[n++] = (uint8_t)db;
+        store_walk_begin(key_space_join(db + 1, (struct bytes){0}, head), key_spaces_end(), false,
+                         &w);
+        db = store_walk_next(a->store, &w) == OK ? key_space_of(w.key) : KEY_SPACE_DATABASES;
+    }
+    return n;
+}
+
 static void begin_leaf(struct abd *a, struct abd_sampler *s)
 {
     const struct eviction *policy = &a->expiry.policy;
     bool is_narrow = policy->prefixes_n != 0 && !abd_has_plant(a, ABD_PLANT_EVICTS_ANY_PREFIX);
+    uint8_t stored[KEY_SPACE_HEAD_LEN + EVICTION_PREFIX_MAX], databases[KEY_SPACE_DATABASES];
+    const unsigned databases_n = is_narrow ? list_databases(a, databases) : 1;
     struct bytes prefix = {0};
 
     if (is_narrow) {
         prefix = eviction_prefix(policy, (unsigned)prng_below(&a->prng, policy->prefixes_n));
     }
+    if (databases_n > 1) {
+        prefix = key_space_join(databases[prng_below(&a->prng, databases_n)], prefix, stored);
+    }
     store_sample(a->store, prefix, &a->prng, &s->leaf);
     store_walk_begin(s->leaf.low, s->leaf.high, false, &s->walk);
-    s->leaf.weight *= is_narrow ? policy->prefixes_n : 1;
+    s->leaf.weight *= is_narrow ? (uint64_t)policy->prefixes_n * databases_n : 1;
     s->covered_n = 0;
     s->cost += LEAF_COST;
     s->in_leaf = true;
@@ -234,7 +257,8 @@ bool abd_sample_next(struct abd *a, struct abd_sampler *s, size_t cost_max, uint
         if (!is_covered(a, w->key, &w->entry)) {
             continue;
         }
-        if (a->expiry.policy.mode == EVICTION_VOLATILE_TTL) {
+        if (a->expiry.policy.mode !=
+            EVICTION_ALLKEYS_LRU) { /* A head may be there for a kind alone. */
             s->cost += lesser(w->entry.value_len, HEAD_BYTES_MAX) / HEAD_BYTES_A_KEY;
             if (store_walk_head(a->store, w, &h) != OK || h.ttl_ms == 0) {
                 continue;

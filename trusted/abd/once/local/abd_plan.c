@@ -126,6 +126,7 @@ static NOINLINE RESULT set_with_old_value(struct abd *a, struct abd_note *n,
         cap = old.p == NULL ? 0 : e.value_len;
     }
     if (old.p != NULL && store_read(a->store, ask->key, (struct mbytes){old.p, cap}, &e) == OK) {
+        p->value_kind = value_kind(e.headed, old.p);
         old.n = cap - (e.headed ? VALUE_HEAD_LEN : 0);
         memmove(old.p, old.p + cap - old.n, old.n);
         p->has_data = true;
