@@ -20,6 +20,7 @@ fuzz_targets = {
     'frame': frame_dep,
     'gateway': declare_dependency(sources: 'gateway_rig.c', dependencies: gateway_dep),
     'object': declare_dependency(sources: 'object_store.c', dependencies: gateway_dep),
+    'lua': gateway_dep,
     'resp': gateway_dep,
     'control_message': wire_dep,
     'store': store_dep,

@@ -2,6 +2,7 @@
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
 #include "gateway/admin/admin.h"
 #include "gateway/commands/blocking.h"
+#include "gateway/lua/scripts.h"
 
 static void put_number(struct buffer *to, const char *name, uint64_t value)
 {
@@ -66,6 +67,9 @@ static void put_memory(struct buffer *to, const struct session *s)
         buffer_format(to, "\r\n");
     }
     put_bytes(to, "used_memory", knows_usage(s) ? s->user->usage.memory_used : s->memory.used);
+    put_bytes(to, "used_memory_lua", scripts_usage(s->user).interpreter_bytes);
+    put_bytes(to, "used_memory_scripts", scripts_usage(s->user).scripts_bytes);
+    put_number(to, "number_of_cached_scripts", scripts_usage(s->user).scripts_n);
     if (session_may_see_status(s)) {
         put_number(to, "avocado_gateway_memory", s->engine->allocator.used);
     }

@@ -154,8 +154,8 @@ static int api_sha1hex(lua_State *L)
     if (lua_gettop(L) != 1) {
         api_raise(L, "wrong number of arguments");
     }
-    run_of(L)->call->session->engine->sha1(lua_isstring(L, 1) ? vm_string_argument(L, 1) : word_of(""),
-                                           digits);
+    run_of(L)->call->session->engine->sha1(
+        lua_isstring(L, 1) ? vm_string_argument(L, 1) : word_of(""), digits);
     lua_pushstring(L, digits);
     return 1;
 }
@@ -211,7 +211,8 @@ static int api_set_repl(lua_State *L)
         api_raise(L, "redis.set_repl() requires one argument.");
     }
     if ((uint64_t)vm_truncate(lua_tonumber(L, 1)) > REPL_ALL) {
-        api_raise(L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+        api_raise(L,
+                  "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
     }
     return 0;
 }

@@ -2,6 +2,8 @@
 /* FCALL and FUNCTION. */
 #include "gateway/commands/handlers.h"
 #include "gateway/lua/library.h"
+#include "gateway/rdb/input.h"
+#include "gateway/rdb/writer.h"
 
 static struct bytes read_catalog(lua_State *L)
 {
@@ -232,6 +234,71 @@ static int function_flush(lua_State *L)
     return 0;
 }
 
+/* ---- the payloads of DUMP and RESTORE, which Redis reads and writes too ---- */
+
+/* Takes the next source off the payload, and pushes it. */
+static void push_source(lua_State *L, struct bytes *rest)
+{
+    struct run *r = run_of(L);
+    struct rdb_reader reader = {.memory = &r->memory, .window = *rest};
+    struct bytes source;
+
+    if (input_byte(&reader) != RDB_OP_FUNCTION) {
+        vm_raise(L, "given type is not a function");
+    }
+    source = input_string(&reader, &r->buffer);
+    *rest = reader.window;
+    rdb_reader_fini(&reader);
+    if (!input_is_good(&reader)) {
+        vm_raise(L, "failed loading the given functions payload");
+    }
+    vm_push(L, source);
+}
+
+static int function_restore(lua_State *L)
+{
+    struct call *c = run_of(L)->call;
+    const struct bytes policy = c->argc > 3 ? c->argv[3] : word_of("append");
+    struct bytes rest = c->argv[2];
+
+    check_arity(L, 4);
+    if (!word_is(policy, "append") && !word_is(policy, "replace") && !word_is(policy, "flush")) {
+        vm_raise(L, "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+    }
+    if (!rdb_payload_is_intact(rest)) {
+        vm_raise(L, "DUMP payload version or checksum are wrong");
+    }
+    begin_change(L);
+    if (word_is(policy, "flush")) {
+        remove_all(L);
+    }
+    for (rest.n -= RDB_FOOTER_LEN; rest.n > 0;) {
+        push_source(L, &rest);
+        add_library(L, word_is(policy, "replace"), "");
+    }
+    end_change(L);
+    reply_ok(&c->reply);
+    return 0;
+}
+
+static int function_dump(lua_State *L)
+{
+    struct run *r = run_of(L);
+    struct bytes rest = read_catalog(L);
+    struct library library;
+
+    while (catalog_next(&rest, &library)) {
+        rdb_put_byte(&r->buffer, RDB_OP_FUNCTION);
+        rdb_put_string(&r->buffer, buffer_bytes(&library_open(L, library.name, 0)->value));
+    }
+    rdb_put_footer(&r->buffer, RDB_REDIS_7_0);
+    if (r->memory.failed) {
+        vm_abort(r->vm, VM_NO_MEMORY);
+    }
+    reply_bulk(&r->call->reply, buffer_bytes(&r->buffer));
+    return 0;
+}
+
 /* ---- descriptions ---- */
 
 static void describe_function(lua_State *L, struct reply *reply)
@@ -377,9 +444,11 @@ static int function_stats(lua_State *L)
 
 HANDLER(fcall)
 HANDLER(function_delete)
+HANDLER(function_dump)
 HANDLER(function_flush)
 HANDLER(function_list)
 HANDLER(function_load)
+HANDLER(function_restore)
 HANDLER(function_stats)
 
 static void cmd_function_kill(struct call *c)
@@ -400,6 +469,8 @@ static const struct command commands[] = {
     {"function", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "subcommand",
      "Manages the cluster's libraries of functions."},
     {"function|delete", 3, KEYS_NONE, WRITES, cmd_function_delete, "library", "Deletes a library."},
+    {"function|dump", 2, KEYS_NONE, READS, cmd_function_dump, "",
+     "Returns all libraries in Redis' format."},
     {"function|flush", -2, KEYS_NONE, WRITES, cmd_function_flush, "[ASYNC|SYNC]",
      "Deletes all libraries."},
     {"function|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
@@ -409,6 +480,8 @@ static const struct command commands[] = {
      "Describes the libraries."},
     {"function|load", -3, KEYS_NONE, WRITES, cmd_function_load, "[REPLACE] code",
      "Stores a library in the cluster."},
+    {"function|restore", -3, KEYS_NONE, WRITES, cmd_function_restore,
+     "payload [FLUSH|APPEND|REPLACE]", "Stores the libraries of a FUNCTION DUMP."},
     {"function|stats", 2, KEYS_NONE, READS, cmd_function_stats, "",
      "Counts libraries and functions, and names one of this user's that is slow."},
 };

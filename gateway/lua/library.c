@@ -120,8 +120,9 @@ static void read_flags(lua_State *L)
 {
     unsigned flags = 0;
 
-    require(L, lua_istable(L, -1),
-            "flags argument to redis.register_function must be a table representing function flags");
+    require(
+        L, lua_istable(L, -1),
+        "flags argument to redis.register_function must be a table representing function flags");
     for (int i = 1; i <= (int)lua_objlen(L, -1); i++) {
         lua_rawgeti(L, -1, i);
         const unsigned flag = lua_isstring(L, -1) ? script_flag_of(vm_string_argument(L, -1)) : 0;
@@ -169,7 +170,8 @@ static void read_registration(lua_State *L)
     require(L, n == 1 || n == 2, "wrong number of arguments to redis.register_function");
     lua_settop(L, FUNCTION_DESCRIPTION);
     if (n == 2) {
-        require(L, lua_isstring(L, 1), "first argument to redis.register_function must be a string");
+        require(L, lua_isstring(L, 1),
+                "first argument to redis.register_function must be a string");
         require(L, lua_isfunction(L, 2),
                 "second argument to redis.register_function must be a function");
         return;

@@ -62,7 +62,8 @@ static struct interpreter *take_interpreter(struct user_scripts *u)
     if (i != NULL) {
         TAILQ_REMOVE(&u->idle, i, link);
     } else if ((i = memory_take(&u->memory, sizeof(*i))) != NULL) {
-        *i = (struct interpreter){.vm = {.extend = api_open, .poll = poll, .heap.memory = &u->memory}};
+        *i = (struct interpreter){
+            .vm = {.extend = api_open, .poll = poll, .heap.memory = &u->memory}};
     }
     return i;
 }
@@ -166,7 +167,8 @@ static void poll(struct vm *vm)
     const struct engine *e = r->call->session->engine;
 
     read_clock(r);
-    if ((r->slice_us > SLICE_LEAST_US && r->slice_us * (r->user->slow_n + !r->is_slow) > SLICE_US) ||
+    if ((r->slice_us > SLICE_LEAST_US &&
+         r->slice_us * (r->user->slow_n + !r->is_slow) > SLICE_US) ||
         e->now_ms - r->began_ms > RUN_MS_MAX) {
         end_slice(r);
         r->turn_us = e->now_us + 1;
@@ -210,8 +212,9 @@ static void start_clock(struct run *r)
     if (u->slice_batch == r->call->batch && u->slice_turn_us == e->now_us) {
         r->slice_us = u->slice_used_us;
     }
-    r->vm->random = siphash(e->secret, (struct bytes){(const uint8_t *)&u->runs_n, sizeof(u->runs_n)}) ^
-                    r->call->session->id;
+    r->vm->random =
+        siphash(e->secret, (struct bytes){(const uint8_t *)&u->runs_n, sizeof(u->runs_n)}) ^
+        r->call->session->id;
 }
 
 static void stop_clock(struct run *r)
@@ -242,7 +245,8 @@ static void conclude(struct run *r, enum vm_end end)
         const bool has_text = lua_type(r->vm->main, -1) == LUA_TSTRING;
 
         buffer_clear(&c->reply.buffer);
-        reply_error(&c->reply, "ERR %s", has_text ? lua_tostring(r->vm->main, -1) : "unknown error");
+        reply_error(&c->reply, "ERR %s",
+                    has_text ? lua_tostring(r->vm->main, -1) : "unknown error");
     }
     if (r->abort_text != NULL && !call_has_failed(c) && (r->is_killed || validate(r))) {
         call_abort(c, r->abort_text);
@@ -332,7 +336,8 @@ static int describe_error(lua_State *L)
     }
     if (has_frame) {
         (void)lua_pushfstring(L, "%s script: %s, on %s:%d.", lua_tostring(L, -1),
-                              lua_tostring(L, lua_upvalueindex(1)), frame.source, frame.currentline);
+                              lua_tostring(L, lua_upvalueindex(1)), frame.source,
+                              frame.currentline);
     }
     return 1;
 }

@@ -120,7 +120,8 @@ bool shebang_of_library(struct call *c, struct bytes *code, struct bytes *ret_na
         name = word;
     }
     if (name.p == NULL || !is_library_name(name)) {
-        return refuse(c, name.p == NULL ? "Library name was not given" : BAD_LIBRARY_NAME, word_of(""));
+        return refuse(c, name.p == NULL ? "Library name was not given" : BAD_LIBRARY_NAME,
+                      word_of(""));
     }
     if (name.n > LIBRARY_NAME_MAX) {
         return refuse(c, "The name of a library may have 256 characters", word_of(""));

@@ -19,17 +19,28 @@ static uint32_t apply(enum operation operation, uint32_t a, uint32_t b)
     const uint32_t by = b & 31, back = (32 - by) & 31;
 
     switch (operation) {
-    case TOBIT: break;
-    case BNOT: return ~a;
-    case BSWAP: return __builtin_bswap32(a);
-    case BAND: return a & b;
-    case BOR: return a | b;
-    case BXOR: return a ^ b;
-    case LSHIFT: return a << by;
-    case RSHIFT: return a >> by;
-    case ARSHIFT: return a >> 31 == 0 ? a >> by : ~(~a >> by);
-    case ROL: return a << by | a >> back;
-    case ROR: return a >> by | a << back;
+    case TOBIT:
+        break;
+    case BNOT:
+        return ~a;
+    case BSWAP:
+        return __builtin_bswap32(a);
+    case BAND:
+        return a & b;
+    case BOR:
+        return a | b;
+    case BXOR:
+        return a ^ b;
+    case LSHIFT:
+        return a << by;
+    case RSHIFT:
+        return a >> by;
+    case ARSHIFT:
+        return a >> 31 == 0 ? a >> by : ~(~a >> by);
+    case ROL:
+        return a << by | a >> back;
+    case ROR:
+        return a >> by | a << back;
     }
     return a;
 }

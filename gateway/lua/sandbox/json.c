@@ -133,13 +133,24 @@ static void encode_table(lua_State *L, struct vm *vm, int depth)
 static void encode(lua_State *L, struct vm *vm, int depth)
 {
     switch (lua_type(L, -1)) {
-    case LUA_TSTRING: encode_string(vm, vm_string_argument(L, -1)); break;
-    case LUA_TNUMBER: encode_number(L, vm, lua_tonumber(L, -1)); break;
-    case LUA_TBOOLEAN: vm_append(vm, word_of(lua_toboolean(L, -1) ? "true" : "false")); break;
-    case LUA_TTABLE: encode_table(L, vm, depth + 1); break;
+    case LUA_TSTRING:
+        encode_string(vm, vm_string_argument(L, -1));
+        break;
+    case LUA_TNUMBER:
+        encode_number(L, vm, lua_tonumber(L, -1));
+        break;
+    case LUA_TBOOLEAN:
+        vm_append(vm, word_of(lua_toboolean(L, -1) ? "true" : "false"));
+        break;
+    case LUA_TTABLE:
+        encode_table(L, vm, depth + 1);
+        break;
     case LUA_TNIL:
-    case LUA_TLIGHTUSERDATA: vm_append(vm, word_of("null")); break;
-    default: vm_raise(L, "Cannot serialise %s: type not supported", luaL_typename(L, -1));
+    case LUA_TLIGHTUSERDATA:
+        vm_append(vm, word_of("null"));
+        break;
+    default:
+        vm_raise(L, "Cannot serialise %s: type not supported", luaL_typename(L, -1));
     }
     lua_pop(L, 1);
 }

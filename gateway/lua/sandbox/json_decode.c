@@ -220,7 +220,8 @@ static void decode_table(struct decoder *d, char closer)
     next_token(d);
     for (int i = 1; d->token != closer; i++) {
         if (i > 1) {
-            expect(d, d->token == ',', closer == '}' ? "comma or object end" : "comma or array end");
+            expect(d, d->token == ',',
+                   closer == '}' ? "comma or object end" : "comma or array end");
             next_token(d);
         }
         if (closer == '}') {

@@ -6,9 +6,21 @@ enum { NESTING_MAX = 16 }; /* Deeper tables are packed as nil. */
 
 /* First bytes. The next larger form of a type is the next number. */
 enum {
-    FIXMAP = 0x80, FIXARRAY = 0x90, FIXSTR = 0xa0, NIL = 0xc0, BOOL_FALSE = 0xc2, BOOL_TRUE = 0xc3,
-    FLOAT32 = 0xca, FLOAT64 = 0xcb, UINT8 = 0xcc, INT8 = 0xd0, INT64 = 0xd3, STR8 = 0xd9,
-    ARRAY16 = 0xdc, MAP16 = 0xde, NEGATIVE_FIXINT = 0xe0,
+    FIXMAP = 0x80,
+    FIXARRAY = 0x90,
+    FIXSTR = 0xa0,
+    NIL = 0xc0,
+    BOOL_FALSE = 0xc2,
+    BOOL_TRUE = 0xc3,
+    FLOAT32 = 0xca,
+    FLOAT64 = 0xcb,
+    UINT8 = 0xcc,
+    INT8 = 0xd0,
+    INT64 = 0xd3,
+    STR8 = 0xd9,
+    ARRAY16 = 0xdc,
+    MAP16 = 0xde,
+    NEGATIVE_FIXINT = 0xe0,
 };
 
 /* ---- packing ---- */
@@ -24,7 +36,8 @@ static void put(struct vm *vm, unsigned first, uint64_t value, size_t n)
 }
 
 /* Chooses the first form, from one of n bytes on, that holds `magnitude`. */
-static void put_shortest(struct vm *vm, unsigned first, size_t n, uint64_t magnitude, uint64_t value)
+static void put_shortest(struct vm *vm, unsigned first, size_t n, uint64_t magnitude,
+                         uint64_t value)
 {
     for (; n < sizeof(value) && magnitude >> (8 * n) != 0; n *= 2) {
         first++;
@@ -203,7 +216,8 @@ static void unpack(lua_State *L, struct bytes *rest)
     const unsigned first = (unsigned)take_integer(L, rest, 1);
 
     vm_descend(vm_of(L));
-    luaL_checkstack(L, 3, "too many return values at once; use unpack_one or unpack_limit instead.");
+    luaL_checkstack(L, 3,
+                    "too many return values at once; use unpack_one or unpack_limit instead.");
     if (first < FIXMAP || first >= NEGATIVE_FIXINT) {
         lua_pushinteger(L, first < FIXMAP ? (int)first : (int)first - 256);
     } else if (first < FIXSTR) {

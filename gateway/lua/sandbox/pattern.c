@@ -30,17 +30,38 @@ static bool is_in_class(uint8_t c, uint8_t class)
     bool is_in;
 
     switch (word_lower(class)) {
-    case 'a': is_in = is_letter; break;
-    case 'c': is_in = c < ' ' || c == 0x7f; break;
-    case 'd': is_in = is_digit; break;
-    case 'l': is_in = is_between(c, 'a', 'z'); break;
-    case 'p': is_in = is_between(c, '!', '~') && !is_letter && !is_digit; break;
-    case 's': is_in = c == ' ' || is_between(c, '\t', '\r'); break;
-    case 'u': is_in = is_between(c, 'A', 'Z'); break;
-    case 'w': is_in = is_letter || is_digit; break;
-    case 'x': is_in = is_digit || is_between(word_lower(c), 'a', 'f'); break;
-    case 'z': is_in = c == 0; break;
-    default: return c == class;
+    case 'a':
+        is_in = is_letter;
+        break;
+    case 'c':
+        is_in = c < ' ' || c == 0x7f;
+        break;
+    case 'd':
+        is_in = is_digit;
+        break;
+    case 'l':
+        is_in = is_between(c, 'a', 'z');
+        break;
+    case 'p':
+        is_in = is_between(c, '!', '~') && !is_letter && !is_digit;
+        break;
+    case 's':
+        is_in = c == ' ' || is_between(c, '\t', '\r');
+        break;
+    case 'u':
+        is_in = is_between(c, 'A', 'Z');
+        break;
+    case 'w':
+        is_in = is_letter || is_digit;
+        break;
+    case 'x':
+        is_in = is_digit || is_between(word_lower(c), 'a', 'f');
+        break;
+    case 'z':
+        is_in = c == 0;
+        break;
+    default:
+        return c == class;
     }
     return is_in == (class == word_lower(class));
 }
@@ -95,10 +116,14 @@ static bool fits(const struct matcher *m, const uint8_t *s, struct bytes item)
         return false;
     }
     switch (item.p[0]) {
-    case '.': return true;
-    case '%': return is_in_class(*s, item.p[1]);
-    case '[': return is_in_set(*s, item);
-    default: return *s == item.p[0];
+    case '.':
+        return true;
+    case '%':
+        return is_in_class(*s, item.p[1]);
+    case '[':
+        return is_in_set(*s, item);
+    default:
+        return *s == item.p[0];
     }
 }
 
@@ -451,9 +476,9 @@ static int string_gsub(lua_State *L)
 
 void pattern_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"find", string_find},    {"match", string_match},
+    static const luaL_Reg functions[] = {{"find", string_find},     {"match", string_match},
                                          {"gmatch", string_gmatch}, {"gfind", string_gmatch},
-                                         {"gsub", string_gsub},    {0}};
+                                         {"gsub", string_gsub},     {0}};
 
     luaL_register(L, NULL, functions);
 }

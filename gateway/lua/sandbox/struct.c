@@ -40,26 +40,50 @@ static bool read_letter(struct format *f)
 {
     f->type = *f->rest++;
     switch (f->type) {
-    case 's': f->size = 0; return true;
-    case 'b': case 'B': case 'x': f->size = 1; return true;
-    case 'h': case 'H': f->size = 2; return true;
-    case 'f': f->size = 4; return true;
-    case 'l': case 'L': case 'T': case 'd': f->size = 8; return true;
-    case 'c': f->size = read_count(f, 1); return true;
-    case 'i': case 'I':
+    case 's':
+        f->size = 0;
+        return true;
+    case 'b':
+    case 'B':
+    case 'x':
+        f->size = 1;
+        return true;
+    case 'h':
+    case 'H':
+        f->size = 2;
+        return true;
+    case 'f':
+        f->size = 4;
+        return true;
+    case 'l':
+    case 'L':
+    case 'T':
+    case 'd':
+        f->size = 8;
+        return true;
+    case 'c':
+        f->size = read_count(f, 1);
+        return true;
+    case 'i':
+    case 'I':
         f->size = read_count(f, 4);
         if (f->size > INTEGER_MAX) {
-            vm_raise(f->L, "integral size %d is larger than limit of %d", (int)f->size, INTEGER_MAX);
+            vm_raise(f->L, "integral size %d is larger than limit of %d", (int)f->size,
+                     INTEGER_MAX);
         }
         return true;
-    case '<': case '>': f->is_big_endian = f->type == '>'; return false;
+    case '<':
+    case '>':
+        f->is_big_endian = f->type == '>';
+        return false;
     case '!':
         f->alignment = read_count(f, ALIGNMENT_DEFAULT);
         if (f->alignment == 0 || (f->alignment & (f->alignment - 1)) != 0) {
             vm_raise(f->L, "alignment %d is not a power of 2", (int)f->alignment);
         }
         return false;
-    case ' ': return false;
+    case ' ':
+        return false;
     default:
         return luaL_argerror(f->L, 1, lua_pushfstring(f->L, "invalid format option '%c'", f->type));
     }
@@ -89,7 +113,8 @@ static size_t place_of(const struct format *f, size_t i)
 static void pack_number(const struct format *f, double value)
 {
     uint8_t *to = vm_extend(vm_of(f->L), f->size);
-    uint64_t bits = value >= 0x1p63 && value < 0x1p64 ? (uint64_t)value : (uint64_t)vm_truncate(value);
+    uint64_t bits =
+        value >= 0x1p63 && value < 0x1p64 ? (uint64_t)value : (uint64_t)vm_truncate(value);
 
     if (f->type == 'd') {
         memcpy(&bits, &value, sizeof(value));

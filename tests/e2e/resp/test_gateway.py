@@ -57,7 +57,6 @@ class Protocol(GatewayCase):
         self.assertEqual({len(row) for row in r("COMMAND")}, {10})
         self.assertIn(b"client|id", r("COMMAND", "LIST"))
         self.assertEqual(r("COMMAND", "GETKEYS", "mset", "a", 1, "b", 2), [b"a", b"b"])
-        self.assertIn("see SCRIPTS", r("EVAL", "redis.call('set', 'made-up', 1)", 0))
         hello = r("HELLO", 3)
         self.assertEqual([type(hello[k]) for k in b"server version proto id mode role modules".split()],
                          [bytes, bytes, int, int, bytes, bytes, list])
