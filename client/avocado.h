@@ -480,6 +480,75 @@ typedef enum avo_status avo_txn_fn(struct avo_txn *t, void *arg);
 AVO_API enum avo_status avo_txn_run(struct avo_client *c, uint32_t flags, avo_txn_fn *body,
                                     void *arg);
 
+/* ---- watches ---- */
+
+/*
+ * A watch reports changes of a key, or of all keys with a prefix, whoever makes them. It may skip
+ * values that were soon replaced, and may repeat one, but the events of a key never go back and the
+ * last change is never missed. It lasts through lost replicas and connections. Its client must be
+ * called now and then. docs/use/watches.md
+ */
+struct avo_watcher;
+
+enum avo_watch_flags {
+    AVO_WATCH_PREFIX = 1, /* `key` is a prefix, which may be empty */
+    /* Of a key: there is no event while it has `version` (all zero: while it is absent). Without
+     * this flag the first event is what the key holds at present. */
+    AVO_WATCH_FROM_VERSION = 2,
+    /* Events name the key alone, and come a round trip sooner. A read that starts after the event
+     * sees the change. */
+    AVO_WATCH_KEYS_ONLY = 4,
+};
+
+/* Start from all zeroes. */
+struct avo_watch_options {
+    const void *key;
+    size_t key_len;
+    struct avo_tag version;
+    uint64_t user; /* comes back in its events */
+    uint32_t flags;
+    uint32_t reserved[7]; /* zero */
+};
+
+enum avo_event_type {
+    /* `status` is as of a get: AVO_OK, AVO_NOT_FOUND or AVO_INTEGRITY. */
+    AVO_EVENT_CHANGED = 1,
+    /* Of a prefix, and its first event: earlier changes may have no event. Scan the prefix now. */
+    AVO_EVENT_RESCAN,
+    /* No majority has answered for 2 s, so events are late. When one does again, a key has an event
+     * even if it has not changed, and a prefix has AVO_EVENT_RESCAN. */
+    AVO_EVENT_INTERRUPTED,
+    /* The last event; close the watcher. `status` is AVO_REFUSED, AVO_ENCLAVE_MEMORY or
+     * AVO_NO_MEMORY, and avo_last_error says more. */
+    AVO_EVENT_ENDED,
+};
+
+/* Key and value are valid until the next avo_watch_next. */
+struct avo_event {
+    uint64_t user;
+    enum avo_event_type type;
+    enum avo_status status;
+    const void *key; /* that has changed; else that of the watch, or its prefix */
+    size_t key_len;
+    const void *value; /* with a zero byte after it; NULL unless the key holds a string */
+    size_t value_len;
+    struct avo_tag version;
+    enum avo_kind kind;
+    uint32_t reserved[7];
+};
+
+/* Copies the options and asks the cluster nothing yet. A key needs the right to read, a prefix also
+ * the right to scan; without them the first event is AVO_EVENT_ENDED. */
+AVO_API enum avo_status avo_watch(struct avo_client *c, const struct avo_watch_options *options,
+                                  struct avo_watcher **ret_watcher);
+/* The next event of any watch of this client. AVO_BUSY: none came within timeout_ms (0: do not
+ * wait; drive the client by avo_fd and avo_next_ms; -1: wait). Moves packets of the whole client;
+ * completions wait for avo_poll. Watches do not count as operations in flight. */
+AVO_API enum avo_status avo_watch_next(struct avo_client *c, struct avo_event *ret_event,
+                                       int timeout_ms);
+/* Its events that were not taken go with it. NULL is allowed, and so is a closed client's. */
+AVO_API void avo_watch_close(struct avo_watcher *w);
+
 /* ---- cluster state ---- */
 
 /* AVO_OK if, as far as this client knows, it reaches a majority of every key's replicas. Otherwise

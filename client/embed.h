@@ -60,6 +60,11 @@ bool client_udp_greet(struct avo_client *c);
 /* Greets until all have answered and the nodes at `places` (bits) are connected or have failed. */
 void client_udp_check(struct avo_client *c, uint32_t places, uint32_t timeout_ms);
 
+/* As avo_watch_next, but it moves no packets. */
+bool client_take_event(struct avo_client *c, struct avo_event *ret);
+/* Whether events are left, or watches have something to send at once. */
+bool client_has_watch_work(const struct avo_client *c);
+
 /* A sweep that clears, and txns_records_left (txn.h). The result comes through avo_collect. */
 enum avo_status client_start_sweep(struct avo_client *c);
 uint32_t client_records_left(const struct avo_client *c);

@@ -2,6 +2,7 @@
 #include "client/client.h"
 #include "client/core/core_intent.h"
 #include "client/relay.h"
+#include "client/watch/watch.h"
 #include "common/check.h"
 #include "os/clock.h"
 #include "os/patience.h"
@@ -343,7 +344,7 @@ uint64_t client_due(const struct avo_client *c, uint64_t now_ns)
     if (c->unsent > 0 || core_done_batches(c->core) > 0) {
         return now_ns;
     }
-    if (!client_has_results(c)) {
+    if (!client_has_results(c) && !watch_has_event(c->core)) {
         return at;
     }
     /* A loop that waits for a batch or a scan, and leaves results for later, must not spin. */

@@ -26,6 +26,9 @@ client_core_sources = files(
     'txn/txn_memory.c',
     'txn/txn_progress.c',
     'txn/txn_range.c',
+    'watch/watch.c',
+    'watch/watch_feed.c',
+    'watch/watch_key.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
     build_by_default: server, include_directories: root, c_args: hot_args, dependencies: client_core_deps)
@@ -68,6 +71,7 @@ client_lib = static_library('client', files(
     'status.c',
     'txn/transaction.c',
     'udp_check.c',
+    'watch/watcher.c',
     'write_id.c',
 ), build_by_default: server, include_directories: root, dependencies: client_deps)
 # What the programs of this tree link: avocado.h and nothing else is theirs to use.

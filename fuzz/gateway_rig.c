@@ -36,6 +36,7 @@ struct rig *rig_new_with(size_t keys_max, size_t value_max)
     r->engine.sha1 = name_script;
     r->engine.unix_us = INT64_C(1800000000000000);
     r->engine.default_has_password = true;
+    r->engine.watch_driver = rig_watch_driver;
     engine_init(&r->engine);
     r->user.name = "default";
     r->user.value_max = value_max;
@@ -135,7 +136,7 @@ void rig_advance(struct rig *r)
             }
         }
         engine_start_batches(&r->engine);
-    } while (serve_scans(r) || !TAILQ_EMPTY(&r->engine.woken));
+    } while (serve_scans(r) || rig_serve_watches(r) || !TAILQ_EMPTY(&r->engine.woken));
 }
 
 size_t rig_asks(const struct rig *r)
@@ -167,6 +168,7 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
         }
         memmove(k + 1, k, (size_t)(end - k) * sizeof(*k));
         r->keys_n++;
+        k->written = 0;
         k->name = (struct buffer){.memory = &r->store_memory};
         buffer_append(&k->name, name);
         cell_init(&k->cell, &r->store_memory, r->user.value_max,
@@ -174,7 +176,7 @@ static struct avo_result serve_request(struct rig *r, const struct avo_request *
     }
     result = cell_serve(&k->cell, q);
     if (q->op != AVO_GET && result.status == AVO_OK) {
-        k->cell.version.ts = ++r->writes;
+        k->written = k->cell.version.ts = ++r->writes;
     }
     if ((q->flags & AVO_NO_VALUE) != 0) {
         result.value = NULL;

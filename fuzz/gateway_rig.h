@@ -19,8 +19,11 @@ struct rig {
     struct rig_key {
         struct buffer name;
         struct cell cell;
+        uint64_t written;     /* `writes` at its last write */
     } * keys;                 /* sorted */
     uint64_t writes, commits; /* of keys; of transactions */
+    LIST_HEAD(, rig_watch) watches;
+    bool refuses_watches;
 };
 
 struct rig *rig_new(void);
@@ -41,5 +44,9 @@ void rig_put(struct rig *r, const char *key, const char *value);
 /* Answers until nothing is left to do. Each pause of a batch takes a millisecond. */
 void rig_answer_all(struct rig *r);
 void rig_pass_time(struct rig *r, uint64_t ms);
+
+/* gateway_rig_watch.c. rig_advance delivers the events; false: there were none. */
+extern const struct watch_driver rig_watch_driver;
+bool rig_serve_watches(struct rig *r);
 
 #endif

@@ -18,7 +18,7 @@ fuzz_targets = {
     'cluster': config_dep,
     'enroll': [cas_dep, https_dep, login_dep],
     'frame': frame_dep,
-    'gateway': declare_dependency(sources: 'gateway_rig.c', dependencies: gateway_dep),
+    'gateway': declare_dependency(sources: ['gateway_rig.c', 'gateway_rig_watch.c'], dependencies: gateway_dep),
     'object': declare_dependency(sources: 'object_store.c', dependencies: gateway_dep),
     'lua': gateway_dep,
     'resp': gateway_dep,

@@ -19,6 +19,7 @@ gateway_sources = files(
     'commands/expiry.c',
     'commands/handshake.c',
     'commands/keys.c',
+    'commands/key_watch.c',
     'commands/locks.c',
     'commands/nest.c',
     'commands/pipeline.c',
@@ -52,6 +53,7 @@ gateway_server = files(
     'server/peer_uid.c',
     'server/store.c',
     'server/stream.c',
+    'server/watch.c',
     'server/worker.c',
 )
 programs += {

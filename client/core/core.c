@@ -4,9 +4,11 @@
 #include "client/core/core_channels.h"
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "client/watch/watch.h"
 #include "common/check.h"
 #include "common/prefetch.h"
 #include "common/slots.h"
+#include "trusted/wire/watch_wire.h"
 
 _Static_assert(RPC_SESSIONS_MAX >= CLUSTER_MAX * SHARDS_MAX, "a session per node and shard");
 
@@ -19,7 +21,8 @@ static uint32_t places_below(uint32_t n)
 
 static size_t ops_max(const struct core *c)
 {
-    return (size_t)c->config.in_flight_max + c->config.inner_max + core_helps_max(c);
+    return (size_t)c->config.in_flight_max + c->config.inner_max + core_helps_max(c) +
+           WATCH_READS_MAX;
 }
 
 static bool allocate(struct core *c)
@@ -61,6 +64,7 @@ RESULT core_init(const struct core_config *k, struct core **ret)
     CHECK(k->in_flight_max > 0 && k->in_flight_max <= CORE_IN_FLIGHT_MAX);
     CHECK(k->prefer <= k->nodes_n && k->value_max <= VALUE_MAX);
     c->config = *k;
+    c->watches_due_ns = UINT64_MAX;
     c->prng = (struct prng){.state = k->seed};
     c->spill = k->prefer == 0;
     first_n = k->first_n == 0 ? k->nodes_n : k->first_n;
@@ -102,6 +106,7 @@ void core_fini(struct core *c)
     core_look_fini(c);
     core_lanes_fini(c);
     core_helps_fini(c);
+    watch_fini(c);
     heap_free(heap, c->sessions, (size_t)c->config.nodes_n * SHARDS_MAX * sizeof(*c->sessions));
     heap_free(heap, c->lent, c->config.in_flight_max * sizeof(*c->lent));
     heap_free(heap, c->alarms.at, ops_max(c) * sizeof(struct alarm));
@@ -157,6 +162,7 @@ static void unpark(struct core *c)
 {
     uint32_t n = c->parked.n;
 
+    watch_wake(c);
     for (uint32_t i = 0; i < n; i++) {
         core_dispatch(c, op_list_pop(&c->parked));
     }
@@ -171,6 +177,7 @@ static void end_session(struct core *c, struct session *s, bool say)
     }
     s->open = false;
     s->up = false;
+    watch_wake(c);
     rpc_session_close(c->rpc, s->index, say);
     drain(c); /* its calls end with FAILED */
     scatter(c, s);
@@ -201,6 +208,7 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
         return;
     case RPC_EVENT_DOWN:
         s->up = false;
+        watch_wake(c);
         scatter(c, s);
         hedge_all(c, s->index);
         return;
@@ -209,7 +217,8 @@ static NOINLINE void on_session_event(struct core *c, const struct rpc_event *e)
         end_session(c, s, false);
         return;
     case RPC_EVENT_REQUEST:
-        core_channels_pushed(c, e);
+        (e->body.n > 0 && e->body.p[0] == WATCH_PUSH_MARK ? watch_on_push
+                                                          : core_channels_pushed)(c, e);
         return;
     case RPC_EVENT_RESPONSE:
     case RPC_EVENT_FAILED:
@@ -225,6 +234,7 @@ static ALWAYS_INLINE void on_event(struct core *c, const struct rpc_event *e)
 
         (call < PROBE_COOKIE       ? core_ended
          : call == CHANNELS_COOKIE ? core_channels_ended
+         : call == WATCH_COOKIE    ? watch_on_answer
          : call < LOOK_COOKIE      ? core_probe_ended
                                    : core_look_ended)(c, e);
     } else {
@@ -454,7 +464,8 @@ static void count_in(struct core *c, struct op *o, struct core_inner *inner)
     o->is_read |= inner->is_repeatable;
     o->is_help = inner->is_help;
     o->terms.flags |= inner->needs_no_value ? CLIENT_NO_VALUE : 0;
-    c->inner_n += !inner->is_help;
+    o->start = inner->only_at != 0 ? inner->only_at - 1 : o->start;
+    c->inner_n += !inner->is_help && !inner->is_of_watch;
 }
 
 /* Field by field: gcc would build a literal on the stack first, and clear the room for the key. */
@@ -564,6 +575,9 @@ void core_tick(struct core *c, uint64_t now_ns)
         const struct alarm *first;
 
         core_take_helps(c);
+        if (c->watches_due_ns <= c->now_ns) {
+            watch_tick(c);
+        }
         first = alarms_first(&c->alarms);
         if (first == NULL || first->at_ns > c->now_ns) {
             return;
@@ -581,5 +595,6 @@ uint64_t core_deadline(const struct core *c)
         return c->now_ns;
     }
     at = looks < at ? looks : at;
+    at = c->watches_due_ns < at ? c->watches_due_ns : at;
     return first != NULL && first->at_ns < at ? first->at_ns : at;
 }

@@ -217,6 +217,8 @@ enum core_plant {
     CORE_PLANT_TXN_NO_HEARTBEATS,
     CORE_PLANT_TXN_STAMP_ABORTS,
     CORE_PLANT_TXN_FIXED_DEADLINE, /* TXN-21 */
+    CORE_PLANT_WATCH_NO_PROBE,
+    CORE_PLANT_WATCH_HIDES_GAP,
 };
 void core_plant(struct core *c, unsigned plants);
 

@@ -46,7 +46,9 @@ static NOINLINE bool choose(struct core *c, const struct op *o, uint32_t shard, 
     uint32_t found = UINT32_MAX, last = UINT32_MAX;
     uint32_t below = bit(o->start) - 1, left = c->map.at[o->group] & ~avoid;
 
-    left &= core_op_has_place(o->op) ? bit(o->start) : left;
+    if (core_op_has_place(o->op) || (o->inner != NULL && o->inner->only_at != 0)) {
+        left &= bit(o->start);
+    }
     if (c->spill) {
         const uint32_t able = core_places_able(c, shard, o->group) & left;
         const uint32_t best = core_speed_prefer(c, able, 1);
@@ -197,7 +199,7 @@ static struct op_list *done_list(struct core *c, const struct op *o)
         return client_op_is_batch(o->op) ? &c->done_batches : &c->done;
     }
     o->inner->was_repeated = o->cause != OK || (o->tried & (o->tried - 1)) != 0;
-    return o->is_help ? &c->done_helps : &c->done_inner;
+    return o->is_help || o->inner->is_of_watch ? &c->done_helps : &c->done_inner;
 }
 
 static void finish(struct core *c, struct op *o, enum err status, enum err cause)

@@ -356,7 +356,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
  * Only a coordinator tells enough about the intents of others. */
 void core_look_at_intent(const struct op *o, struct look_item *m)
 {
-    if (o->inner == NULL || o->inner->rank->ticket != m->tag.ts) {
+    if (o->inner == NULL || o->inner->rank == NULL || o->inner->rank->ticket != m->tag.ts) {
         m->state = LOOK_ASK;
     } else if (!tag_is_zero(o->inner->version)) {
         *m = (struct look_item){.state = LOOK_LIVE, .tag = o->inner->version};

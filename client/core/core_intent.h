@@ -25,6 +25,8 @@ struct core_inner {
     bool needs_no_value;
     bool is_repeatable; /* RMW: it moves between coordinators as a read does. */
     bool is_help;       /* It is the core's own. */
+    bool is_of_watch;   /* It ends in watch_on_read. */
+    uint8_t only_at;    /* the place of the only coordinator to ask + 1; 0: any */
     bool was_repeated;  /* Set at its end: it may have reached more than one coordinator. */
 };
 

@@ -81,6 +81,8 @@ struct core {
     struct op_list free, parked, done, done_batches, done_inner, done_helps;
     struct op_list turns; /* reads that pause after BUSY */
     struct looks looks;
+    struct watches *watches; /* NULL until the first watch */
+    uint64_t watches_due_ns;
     struct core_channels *channels; /* NULL: not used */
     struct speed speed;
     struct part_names names[PARTS_MAX];

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Hands out the operations that have ended, and lends their values. */
 #include "client/core/core_internal.h"
+#include "client/watch/watch.h"
 #include "common/check.h"
 
 static NOINLINE void note_wait(struct core *c, const struct op *o)
 {
-    if (!o->is_help) {
+    if (!o->is_help && (o->inner == NULL || !o->inner->is_of_watch)) {
         c->last_wait = o->cause == ERR_INTENT ? o->wait : (struct core_wait){.cause = o->cause};
     }
 }
@@ -137,7 +138,7 @@ void core_take_helps(struct core *c)
         struct lent lend = {0};
 
         (void)take_from(c, &c->done_helps, &lend, &done);
-        core_help_ended(c, help, &done);
+        (help->is_of_watch ? watch_on_read : core_help_ended)(c, help, &done);
         give_back(c, &lend);
     }
 }
@@ -150,7 +151,8 @@ void core_drop_inner(struct core *c)
     for (uint32_t i = 0; i < c->ops_n; i++) {
         struct op *o = &c->ops[i];
 
-        if (o->state != OP_FREE && o->state != OP_DONE && o->inner != NULL && !o->is_help) {
+        if (o->state != OP_FREE && o->state != OP_DONE && o->inner != NULL && !o->is_help &&
+            !o->inner->is_of_watch) {
             core_finish(c, o, ERR_INDETERMINATE, OK);
         }
     }

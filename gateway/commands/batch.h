@@ -58,14 +58,14 @@ struct batch {
     bool is_settling; /* its steps are answered */
     bool opens;       /* a step may use keys that it does not name */
     bool is_transaction;
-    bool shares_keys;     /* Its locks hold up no other batch. */
+    bool shares_keys;       /* Its locks hold up no other batch. */
     bool needs_transaction; /* even for one key */
     bool has_passed_lock;   /* It has opened a key that another batch holds. */
 
     /* Of the present evaluation. */
     TAILQ_ENTRY(batch) evaluation_link;
     struct fiber *fiber;
-    struct call *step;       /* that is running */
+    struct call *step; /* that is running */
     struct buffer effects;
     struct batch_objects *objects; /* stored.c */
     const char *refusal;           /* the error for its failure, or NULL */

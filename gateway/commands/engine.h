@@ -131,7 +131,6 @@ struct user {
     TAILQ_HEAD(, scan) scans;
     LIST_ENTRY(user) link;
     /* Each is the state of one room, or NULL. */
-    struct user_watches *watches;
     struct sweep *sweep;
     struct user_scripts *scripts;
     struct user_pubsub *pubsub;
@@ -154,11 +153,18 @@ struct engine_counters {
     struct latency reads, writes, execs;
 };
 
+/* How watches reach the store (key_watch.h). Neither function calls back into the engine. */
+struct watch_driver {
+    void *(*open)(struct user *u, const struct avo_watch_options *options); /* NULL: refused */
+    void (*close)(struct user *u, void *handle);
+};
+
 struct engine {
     /* Set by the driver before engine_init; all else is zero then. */
     struct allocator allocator;
     void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
     uint64_t (*clock_us)(void); /* for the time slices of scripts; NULL: their work is counted */
+    struct watch_driver watch_driver;
     uint8_t secret[SIPHASH_KEY_LEN];
     uint32_t pid, connections_max, threads;
     size_t memory_max; /* for connections and their commands; 0: the default */
@@ -180,6 +186,7 @@ struct engine {
     uint64_t began_ms, users_made, keys_drawn;
     char run_id[ENGINE_SHA1_TEXT];
     LIST_HEAD(, session) sessions;
+    LIST_HEAD(, key_watch) refused_watches;
     TAILQ_HEAD(, session) woken;
     size_t monitors_n;
     size_t pipelines_peak; /* the most of the following lately */

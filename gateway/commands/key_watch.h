@@ -2,7 +2,8 @@
 #ifndef GATEWAY_COMMANDS_KEY_WATCH_H
 #define GATEWAY_COMMANDS_KEY_WATCH_H
 
-/* Tells the engine that a key has changed, whoever changed it. Keys here are stored keys. */
+/* Tells the engine that a key has changed, whoever changed it. Keys here are stored keys. A read
+ * that starts after the call sees the change. All watches of a user are stopped before it ends. */
 
 #include "gateway/commands/engine.h"
 
@@ -20,5 +21,8 @@ struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struc
                                          key_watch_fn *changed, void *arg);
 /* Allowed within `changed`. NULL is allowed. */
 void key_watch_stop(struct key_watch *w);
+
+/* For the driver: an event of a watch that it has opened. */
+void key_watch_deliver(const struct avo_event *event);
 
 #endif

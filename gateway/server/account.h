@@ -69,6 +69,12 @@ struct account *account_by_name(const struct gateway *g, struct bytes name); /* 
 struct account *account_by_uid(const struct gateway *g, uint32_t uid);
 struct account *account_by_certificate(const struct gateway *g, const struct identity_name *name);
 
+/* ---- watch.c ---- */
+
+extern const struct watch_driver account_watch_driver;
+/* Hands the engine the events that the client has. */
+void account_take_events(struct account *a);
+
 /* ---- store.c ---- */
 
 /* Starts what the engine asks of the store, and hands it the results. */

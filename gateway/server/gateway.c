@@ -83,6 +83,7 @@ struct gateway *gateway_new(const struct gateway_options *options)
     TAILQ_INIT(&g->accounts);
     gateway_awake(g);
     g->engine.sweep_ms = SWEEP_MS;
+    g->engine.watch_driver = account_watch_driver;
     engine_init(&g->engine);
     return g;
 }

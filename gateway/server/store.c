@@ -184,6 +184,7 @@ void accounts_serve(struct gateway *g)
         if (a->is_due || !STAILQ_EMPTY(&a->user.asks)) {
             start_asks(a);
             collect(a);
+            account_take_events(a);
         }
         if (!TAILQ_EMPTY(&a->user.scans)) {
             step_scans(a);

@@ -73,7 +73,8 @@ static uint64_t block_of(int fd)
 {
     struct statfs fs;
 
-    return fstatfs(fd, &fs) == 0 && (uint64_t)fs.f_bsize > page_bytes() ? (uint64_t)fs.f_bsize : page_bytes();
+    return fstatfs(fd, &fs) == 0 && (uint64_t)fs.f_bsize > page_bytes() ? (uint64_t)fs.f_bsize
+                                                                        : page_bytes();
 }
 
 static void close_files(const struct arena *a)

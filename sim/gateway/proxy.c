@@ -2,6 +2,8 @@
 #include "sim/gateway/proxy.h"
 
 #include "client/status.h"
+#include "client/watch/watch.h"
+#include "gateway/commands/key_watch.h"
 #include "gateway/resp/word.h"
 #include "sim/grow.h"
 
@@ -37,6 +39,27 @@ static void read_clock(struct proxy *p)
     p->engine.unix_us = (int64_t)(*p->config.now_ns / 1000);
 }
 
+static void *open_watch(struct user *u, const struct avo_watch_options *o)
+{
+    const struct proxy *p = (struct proxy *)(void *)((char *)u - offsetof(struct proxy, user));
+    const struct watch_options how = {
+        .key = {o->key, o->key_len},
+        .is_prefix = (o->flags & AVO_WATCH_PREFIX) != 0,
+        .is_keys_only = true,
+        .has_version = (o->flags & AVO_WATCH_FROM_VERSION) != 0,
+        .version = {o->version.ts, o->version.writer, o->version.rmwc},
+        .user = o->user};
+    struct watcher *w;
+
+    return watcher_open(p->config.core, &how, &w) == OK ? w : NULL;
+}
+
+static void close_watch(struct user *u, void *handle)
+{
+    (void)u;
+    watcher_close(handle);
+}
+
 struct proxy *proxy_open(const struct proxy_config *config)
 {
     struct proxy *p = zeroed(1, sizeof(*p));
@@ -44,6 +67,7 @@ struct proxy *proxy_open(const struct proxy_config *config)
     p->config = *config;
     p->engine.allocator = (struct allocator){.take = malloc, .give = free, .limit = SIZE_MAX};
     p->engine.sha1 = no_sha1;
+    p->engine.watch_driver = (struct watch_driver){open_watch, close_watch};
     p->engine.plants = config->plants;
     read_clock(p);
     engine_init(&p->engine);
@@ -268,12 +292,23 @@ static bool advance(struct proxy *p)
     return has_acted;
 }
 
+static void take_watch_events(const struct proxy *p)
+{
+    for (struct watch_event e; watch_take(p->config.core, &e);) {
+        key_watch_deliver(&(struct avo_event){.user = e.user,
+                                              .type = (enum avo_event_type)e.kind,
+                                              .key = e.key.p,
+                                              .key_len = e.key.n});
+    }
+}
+
 bool proxy_serve(struct proxy *p)
 {
     bool has_acted;
 
     read_clock(p);
     p->user.round_trip_us = core_round_trip_ns(p->config.core) / 1000;
+    take_watch_events(p);
     has_acted = advance(p);
     while (!STAILQ_EMPTY(&p->user.asks) && start(p, STAILQ_FIRST(&p->user.asks))) {
         has_acted = true;

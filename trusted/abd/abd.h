@@ -295,6 +295,9 @@ const struct abd_counters *abd_counters(const struct abd *a);
  * when it is longer than that. Nothing of the operation is kept. */
 void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes room,
               struct look_item *ret, uint32_t *ret_len);
+/* WCH-2: the same without the value, and with the time that this replica's stopwatch has left. An
+ * intent is ASK. It does not count as a use of the key. */
+struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms);
 /* ABD-24: the peer to ask first. Returns false if none is up. */
 bool abd_partner(struct abd *a, uint8_t *ret_place);
 /* How many of the voters make a majority. */

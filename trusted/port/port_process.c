@@ -141,7 +141,8 @@ static void wipe_touched(uint8_t *p, size_t bytes)
     const size_t page = (size_t)sysconf(_SC_PAGESIZE), window = WINDOW_PAGES * page;
     unsigned char in_core[WINDOW_PAGES] = {0};
     /* Gramine calls every page absent, even the one that we have just written. */
-    bool is_told = mincore((void *)((uintptr_t)in_core / page * page), 1, in_core) == 0 && (in_core[0] & 1) != 0;
+    bool is_told = mincore((void *)((uintptr_t)in_core / page * page), 1, in_core) == 0 &&
+                   (in_core[0] & 1) != 0;
 
     for (size_t at = 0; at < bytes; at += window) {
         size_t n = bytes - at < window ? bytes - at : window;

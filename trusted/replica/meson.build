@@ -26,6 +26,7 @@ replica_sources = files(
     'replica_room.c',
     'replica_view.c',
     'replica_view_read.c',
+    'replica_watch.c',
 )
 replica_lib = static_library('replica', replica_sources,
     include_directories: root, c_args: hot_args)

@@ -48,6 +48,7 @@ static void lose_member(struct replica *r, uint8_t member)
 
 static NOINLINE void on_closed(struct replica *r, const struct rpc_event *e)
 {
+    replica_watches_end_session(r, e->session);
     rpc_session_close(r->rpc, e->session, false);
     if ((e->user & REPLICA_HAS_RULES) != 0) {
         replica_access_drop(r, e->session);
@@ -73,6 +74,8 @@ static void on_event(struct replica *r, const struct rpc_event *e)
     case RPC_EVENT_FAILED:
         if (replica_is_member(e->user)) {
             replica_on_member_answer(r, e);
+        } else if ((e->cookie & REPLICA_WATCH_COOKIE) != 0) {
+            replica_watches_pushed(r, e);
         } else {
             replica_channels_answered(r, e);
         }
@@ -179,6 +182,7 @@ RESULT replica_session_open(struct replica *r, uint64_t now_ns, const struct rep
 void replica_session_close(struct replica *r, uint64_t now_ns, uint32_t index)
 {
     advance(r, now_ns);
+    replica_watches_end_session(r, index);
     rpc_session_close(r->rpc, index, true);
     replica_access_drop(r, index);
     for (uint8_t m = 0; m < r->members.members_n; m++) {
@@ -242,6 +246,9 @@ void replica_tick(struct replica *r, uint64_t now_ns)
     if (r->channels != NULL) {
         replica_channels_tick(r);
     }
+    if (r->watches.due_ns <= now_ns) {
+        replica_watches_tick(r);
+    }
     if (r->absence_owed != 0) {
         replica_absence_tell(r);
     }
@@ -266,6 +273,7 @@ uint64_t replica_deadline(const struct replica *r)
 
     a = r->disk == NULL ? a : disk_deadline(r, a);
     a = a < r->lazy.due_ns ? a : r->lazy.due_ns;
+    a = a < r->watches.due_ns ? a : r->watches.due_ns;
     b = b < r->lacking_at_ns ? b : r->lacking_at_ns;
     b = b < r->views.due_ns && !r->views.is_paused ? b : r->views.due_ns;
     return a < b ? a : b;
@@ -398,6 +406,7 @@ RESULT replica_init(const struct replica_config *c, struct replica **ret)
     r->lazy.due_ns = r->views.due_ns = UINT64_MAX;
     r->errands.bytes_max = c->lazy_ns == 0 ? 0 : heap_limit(r->heap) / 64;
     replica_absence_init(r, c->absence_key);
+    replica_watches_init(r, c->absence_key);
     take_members(r, c);
     err = init_parts(r, c);
     if (err != OK) {
@@ -428,6 +437,7 @@ void replica_fini(struct replica *r)
     }
     heap = r->heap;
     rpc_fini(r->rpc);
+    r->rpc = NULL;
     replica_bundles_fini(r); /* rpc had borrowed them */
     replica_errands_fini(r);
     replica_channels_fini(r);

@@ -115,6 +115,7 @@ struct replica_report {
     uint64_t requests_strayed;   /* refused because the key's group is not here (MEM-16) */
     uint64_t requests_fenced;    /* TXN-23 */
     uint64_t views_opened, views_failed, views_paused_us, views_log_bytes; /* SNAP-1 to SNAP-9 */
+    uint64_t watches, watch_bytes, watch_notices, watch_overflows, watches_refused;
     uint32_t members_up; /* bit = place; our own bit is set */
     uint32_t sessions_n;
     struct replica_session_report sessions[REPLICA_REPORT_SESSIONS];
@@ -160,6 +161,8 @@ enum replica_plant {
     REPLICA_PLANT_SPLIT_DROPS_STATE,
     REPLICA_PLANT_SPLIT_SHARES_KEYS,
     REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER,
+    REPLICA_PLANT_WATCH_LOSES_WAKE_UP,
+    REPLICA_PLANT_WATCH_HIDES_OVERFLOW,
 };
 void replica_plant(struct replica *r, uint64_t plants);
 /* The whole store. For its host memory: store_trim, store_may_grow. */

@@ -39,6 +39,7 @@ RESULT replica_session_set_rules(struct replica *r, uint32_t index, const struct
     if (rpc_session_mark(r->rpc, index, 0)) {
         TRY(replica_access_keep(r, index, rules));
         (void)rpc_session_mark(r->rpc, index, REPLICA_HAS_RULES);
+        replica_watches_judge(r, index);
     }
     return OK;
 }
@@ -52,6 +53,13 @@ void replica_access_drop(struct replica *r, uint32_t session)
         heap_free(r->heap, r->access[slot], sizeof(struct replica_access));
         r->access[slot] = NULL;
     }
+}
+
+const struct access *replica_access_rules(const struct replica *r, uint32_t session)
+{
+    const struct replica_access *kept = r->access == NULL ? NULL : r->access[session & SLOT_MASK];
+
+    return kept != NULL && kept->session == session ? &kept->rules : NULL;
 }
 
 void replica_access_fini(struct replica *r)
@@ -168,6 +176,7 @@ enum err replica_access_judge(const struct replica *r, uint32_t session, struct 
     case CLIENT_MPUT:
         return judge_list(a, ACCESS_WRITE, BATCH_MPUT, m, ret_lacks);
     case CLIENT_CHANNEL: /* The broker judges each message (PUB-7). */
+    case CLIENT_WATCH:   /* Each subscription is judged by itself (WCH-8). */
     case CLIENT_CLOCK:
         *ret_lacks = 0;
         return OK;

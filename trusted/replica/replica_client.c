@@ -106,7 +106,8 @@ static enum err judge(struct replica *r, const struct rpc_event *e, struct clien
 static bool is_to_be_forwarded(const struct rpc_event *e, const struct client_request *m)
 {
     return replica_only_group(e->user) != 0 && (e->user & REPLICA_IS_FORWARDED) == 0 &&
-           m->op != CLIENT_LOOK && m->op != CLIENT_VIEW && m->op != CLIENT_CHANNEL;
+           m->op != CLIENT_LOOK && m->op != CLIENT_VIEW && m->op != CLIENT_WATCH &&
+           m->op != CLIENT_CHANNEL;
 }
 
 /* The group that serves the request, here and now. NULL: it was refused. */
@@ -261,6 +262,8 @@ void replica_on_client_request(struct replica *r, const struct rpc_event *e)
         replica_on_look(g, e, &m);
     } else if (m.op == CLIENT_VIEW) {
         replica_on_view(g, e, &m);
+    } else if (m.op == CLIENT_WATCH) {
+        replica_on_watch(g, e, &m);
     } else if (m.op == CLIENT_CHANNEL) {
         replica_on_channels(r, e, &m);
     } else if (r->views.is_paused || /* SNAP-8, TXN-23 */

@@ -188,6 +188,28 @@ void replica_group_peer(struct replica_group *g, uint8_t member, bool up)
     }
 }
 
+/* ---- the store ---- */
+
+/* `tag` is NULL if the key is about to be removed. */
+static void before_change(void *group, struct bytes key, const struct tag *tag)
+{
+    struct replica_group *g = group;
+
+    if (replica_has_views(g)) {
+        replica_views_before_change(g, key, tag);
+    }
+    if (tag != NULL && g->watches.keys_n + g->watches.prefixes_n > 0) {
+        replica_watches_before_write(g, key, *tag);
+    }
+}
+
+void replica_hook_store(struct replica_group *g)
+{
+    const bool is_wanted = replica_has_views(g) || g->watches.keys_n + g->watches.prefixes_n > 0;
+
+    store_watch_before(g->store, is_wanted ? before_change : NULL, g);
+}
+
 /* ---- time ---- */
 
 /* The set of groups here has changed. */
@@ -409,6 +431,7 @@ static RESULT open_group(struct replica *r, uint32_t number, const struct replic
     }
     g->replica = r;
     g->number = (uint8_t)number;
+    replica_watches_init_group(g);
     replica_group_place(g, l);
     err = take_store(g);
     if (err != OK) {
@@ -483,6 +506,7 @@ void replica_group_retire(struct replica_group *g)
 
     end_requests(g);
     replica_views_end(g);
+    replica_watches_end(g);
     r->past[g->number] = abd_past(g->abd);
     replica_keep_totals(g);
     r->groups[g->number] = NULL;
@@ -505,6 +529,7 @@ void replica_groups_fini(struct replica *r)
     for (uint32_t i = 0; i < GROUPS_MAX; i++) {
         if (r->groups[i] != NULL) {
             replica_views_end(r->groups[i]);
+            replica_watches_end(r->groups[i]);
             replica_group_close(r->groups[i]);
         }
         if (r->parents[i] != NULL) {

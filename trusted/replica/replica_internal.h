@@ -27,6 +27,7 @@
 #include "trusted/replica/replica_fence.h"
 #include "trusted/replica/replica_split.h"
 #include "trusted/replica/replica_view.h"
+#include "trusted/replica/replica_watch.h"
 #include "trusted/wire/bundle_wire.h"
 #include "trusted/wire/txn_wire.h"
 
@@ -91,6 +92,7 @@ struct replica_group {
     bool is_paused;    /* by a return from disks (DUR-10) */
     struct copy *copy; /* NULL: there is nothing to copy, or, if `copies`, no memory for it yet */
     struct view *views[VIEWS_MAX]; /* NULL: free */
+    struct group_watches watches;
     uint32_t failed_n;
     struct abd_cancel failed[REPLICA_FAILED_MAX];
 };
@@ -197,6 +199,7 @@ struct replica {
     struct replica_errands errands;
     struct replica_crowd crowd;
     struct replica_views views;
+    struct replica_watches watches;
     struct replica_fence fence;
     struct replica_channels *channels; /* NULL: no client has used channels */
     struct bytes relayed;              /* What the partner has answered to the look under way. */
@@ -361,6 +364,8 @@ void replica_follow_close(struct replica *r, uint8_t member);
 RESULT replica_access_keep(struct replica *r, uint32_t session, const struct access *a);
 void replica_access_drop(struct replica *r, uint32_t session);
 void replica_access_fini(struct replica *r);
+/* NULL: the session has none. */
+const struct access *replica_access_rules(const struct replica *r, uint32_t session);
 /* For a session that has some: which rights it lacks for this request. MALFORMED */
 enum err replica_access_judge(const struct replica *r, uint32_t session, struct client_request *m,
                               unsigned *ret_lacks);
@@ -411,6 +416,8 @@ RESULT replica_group_meet(struct replica_group *g, uint8_t member);
 void replica_group_peer(struct replica_group *g, uint8_t member, bool up);
 /* Simulator only: what the replica's plants mean for this group. */
 void replica_group_plant(struct replica_group *g);
+/* Lets views and watches see the writes of the group, as long as it has any. */
+void replica_hook_store(struct replica_group *g);
 /* What is due. */
 void replica_groups_tick(struct replica *r);
 /* Opens what the configuration in force wants here and is not here. ENCLAVE_MEMORY: some are

@@ -210,6 +210,11 @@ void replica_reconfigure(struct replica *r, uint64_t now_ns, const struct replic
             replica_session_close(r, now_ns, r->member_session[i]);
         }
     }
+    for (uint32_t i = r->first_group; i < r->groups_end; i++) {
+        if (r->groups[i] != NULL) {
+            replica_watches_end(r->groups[i]); /* WCH-6 */
+        }
+    }
     if (m->groups_n > r->members.groups_n) {
         replica_split(r, m);
     }

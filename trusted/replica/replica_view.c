@@ -147,10 +147,18 @@ static void keep_former(struct view *v, struct bytes key, const struct store_ent
     }
 }
 
-/* `tag` is NULL if the key is about to be removed. */
-static void before_change(void *group, struct bytes key, const struct tag *tag)
+bool replica_has_views(const struct replica_group *g)
 {
-    struct replica_group *g = group;
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        if (g->views[i] != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void replica_views_before_change(struct replica_group *g, struct bytes key, const struct tag *tag)
+{
     const uint64_t plants = g->replica->plants;
 
     for (uint32_t i = 0; i < VIEWS_MAX; i++) {
@@ -180,16 +188,12 @@ static void before_change(void *group, struct bytes key, const struct tag *tag)
 static void close_view(struct view *v)
 {
     struct replica_group *g = v->group;
-    bool has_others = false;
 
     fail(v, ERR_CLOSED);
     for (uint32_t i = 0; i < VIEWS_MAX; i++) {
         g->views[i] = g->views[i] == v ? NULL : g->views[i];
-        has_others = has_others || g->views[i] != NULL;
     }
-    if (!has_others) {
-        store_watch_before(g->store, NULL, NULL);
-    }
+    replica_hook_store(g);
     heap_free(g->replica->heap, v, sizeof(*v));
 }
 
@@ -269,7 +273,7 @@ static enum err open_view(struct replica_group *g, const struct view_request *m)
     v->log_end = &v->log;
     v->wants_pause = true;
     *slot = v;
-    store_watch_before(g->store, before_change, g);
+    replica_hook_store(g);
     r->views.wanting_pause_n++;
     r->views.opened++;
     wake_at(&r->views, r->now_ns + IDLE_MS * MS);

@@ -59,6 +59,9 @@ struct replica;
 void replica_on_view(struct replica_group *g, const struct rpc_event *e,
                      const struct client_request *m);
 void replica_views_tick(struct replica *r);
+bool replica_has_views(const struct replica_group *g);
+/* `tag` is NULL if the key is about to be removed. */
+void replica_views_before_change(struct replica_group *g, struct bytes key, const struct tag *tag);
 /* Before the group goes. */
 void replica_views_end(struct replica_group *g);
 /* While the shard is paused: whether this datagram is to be dropped. */

@@ -142,6 +142,7 @@ bool client_request_is_legal(const struct client_request *m)
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
     case CLIENT_VIEW:
+    case CLIENT_WATCH:
     case CLIENT_CHANNEL:
     default:
         return false;

@@ -46,6 +46,7 @@ enum client_op {
     CLIENT_LOOK,         /* CLI-19: what this replica alone holds of several keys (look_wire.h) */
     CLIENT_CLOCK,        /* From LEVEL_0_2 on: the time of a group; no key and no value */
     CLIENT_VIEW,         /* From LEVEL_0_3 on, like a batch: a step of a read view (view_wire.h) */
+    CLIENT_WATCH,        /* From LEVEL_0_3 on, like a batch: subscriptions (watch_wire.h) */
     CLIENT_CHANNEL = 12, /* From LEVEL_0_3 on, like a batch of group 0: channel_wire.h */
 };
 
@@ -136,7 +137,7 @@ static inline bool rmw_is_known(enum client_rmw kind)
 
 static inline bool client_op_is_batch(enum client_op op)
 {
-    return (op >= CLIENT_SCAN && op <= CLIENT_VIEW && op != CLIENT_CLOCK) || op == CLIENT_CHANNEL;
+    return (op >= CLIENT_SCAN && op <= CLIENT_WATCH && op != CLIENT_CLOCK) || op == CLIENT_CHANNEL;
 }
 
 enum {

@@ -14,6 +14,7 @@ wire_lib = static_library('wire', files(
     'txn_wire.c',
     'value_head.c',
     'view_wire.c',
+    'watch_wire.c',
 ), server ? wire_of_replicas : [],
     build_by_default: server, include_directories: root, c_args: hot_args)
 wire_dep = declare_dependency(link_with: wire_lib, include_directories: root, dependencies: common_dep)

@@ -124,6 +124,7 @@ static ALWAYS_INLINE RESULT start(struct abd *a, struct abd_op *op, const struct
     case CLIENT_LOOK:
     case CLIENT_CLOCK:
     case CLIENT_VIEW:
+    case CLIENT_WATCH:
     case CLIENT_CHANNEL:
     default:
         CHECK(false); /* request_fault */

@@ -185,6 +185,25 @@ void abd_show(struct abd *a, struct store_burst *keys, uint32_t i, struct mbytes
     }
 }
 
+struct look_item abd_show_version(struct abd *a, struct bytes key, uint64_t *ret_ttl_ms)
+{
+    struct store_entry e = {0};
+    struct value_head h = {0};
+    const enum err err = store_find(a->store, key, &e);
+
+    *ret_ttl_ms = 0;
+    if (err != OK || (e.headed && (store_head(a->store, key, &e.tag, &h) != OK || h.is_intent))) {
+        return (struct look_item){.state = err == ERR_NOT_FOUND ? LOOK_ABSENT : LOOK_ASK};
+    }
+    if (h.ttl_ms != 0) {
+        const uint64_t left_ms = abd_time_left(a, &h);
+
+        *ret_ttl_ms = left_ms == 0 ? 1 : left_ms < h.ttl_ms ? left_ms : h.ttl_ms;
+    }
+    return (struct look_item){.state = e.tombstone ? LOOK_TOMBSTONE : LOOK_LIVE,
+                              .tag = tag_before(e.tag, h.undone)};
+}
+
 static ALWAYS_INLINE RESULT check_value(struct abd *a, struct bytes key, struct tag tag,
                                         enum value_form form, struct bytes value)
 {

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/mem/hash_table.h"
+
+enum { BUCKETS_MIN = 16, LOAD_MAX = 2 };
+
+static struct hash_node **bucket_of(struct hash_table *t, uint64_t hash)
+{
+    return t->buckets == NULL ? &t->single : &t->buckets[hash & t->mask];
+}
+
+static void insert(struct hash_node **bucket, struct hash_node *node)
+{
+    node->next = *bucket;
+    node->link = bucket;
+    if (node->next != NULL) {
+        node->next->link = &node->next;
+    }
+    *bucket = node;
+}
+
+static void free_buckets(struct hash_table *t, struct heap *heap)
+{
+    heap_free(heap, t->buckets, (t->mask + 1) * sizeof(struct hash_node *));
+}
+
+static void grow(struct hash_table *t, struct heap *heap)
+{
+    const size_t n = t->buckets == NULL ? BUCKETS_MIN : 2 * (t->mask + 1);
+    struct hash_node **buckets = heap_zalloc(heap, n * sizeof(struct hash_node *));
+
+    if (buckets == NULL) {
+        return;
+    }
+    for (size_t i = 0; i <= t->mask; i++) {
+        for (struct hash_node *node = *bucket_of(t, i), *next; node != NULL; node = next) {
+            next = node->next;
+            insert(&buckets[node->hash & (n - 1)], node);
+        }
+    }
+    free_buckets(t, heap);
+    *t = (struct hash_table){.buckets = buckets, .mask = n - 1, .n = t->n};
+}
+
+void hash_table_add(struct hash_table *t, struct heap *heap, struct hash_node *node)
+{
+    if (t->n >= LOAD_MAX * (t->mask + 1)) {
+        grow(t, heap);
+    }
+    insert(bucket_of(t, node->hash), node);
+    t->n++;
+}
+
+void hash_table_remove(struct hash_table *t, struct hash_node *node)
+{
+    if (node->link == NULL) {
+        return;
+    }
+    *node->link = node->next;
+    if (node->next != NULL) {
+        node->next->link = node->link;
+    }
+    node->link = NULL;
+    t->n--;
+}
+
+void hash_table_trim(struct hash_table *t, struct heap *heap)
+{
+    if (t->n == 0) {
+        free_buckets(t, heap);
+        *t = (struct hash_table){0};
+    }
+}
