@@ -452,7 +452,9 @@ static enum err submit_alone(struct txns *x, struct job *j)
         .timeout_ms = txn_time_left(j->txn),
         .key = k->write.key,
         .value = k->write.value,
-        .terms = {.ttl_ms = k->write.ttl_ms, .flags = k->write.keeps_ttl ? CLIENT_KEEP_TTL : 0},
+        .terms = {.ttl_ms = k->write.ttl_ms,
+                  .flags = k->write.keeps_ttl ? CLIENT_KEEP_TTL : 0,
+                  .kind = k->write.kind},
     };
 
     if (k->is_read && !txn_has_plant(j->txn, CORE_PLANT_TXN_ALONE_BLIND)) {
@@ -562,7 +564,8 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
     promise_end(t, user);
     if (is_alone && t->writes_n == 0) {
         succeed(t);
-    } else if (is_alone && !t->keys->has_intent && t->keys->job.kind == NULL) {
+    } else if (is_alone && !t->only_removes && !t->keys->has_intent &&
+               t->keys->job.kind == NULL) {
         t->state = TXN_DECIDING;
         txn_job_start(t->txns, t, &t->keys->job, &alone);
     } else {
