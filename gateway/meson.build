@@ -36,12 +36,13 @@ endforeach
 gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args,
     dependencies: gateway_needs)
 gateway_dep = declare_dependency(link_with: gateway_lib, include_directories: root,
-    dependencies: [common_dep, access_dep, gateway_needs])
+    dependencies: [common_dep, access_dep, wire_dep, gateway_needs])
 
 gateway_server = files(
     'server/account.c',
     'server/acl_poll.c',
             'server/attested.c',
+    'server/channels.c',
     'server/connection.c',
     'server/directory.c',
             'server/files.c',
@@ -59,6 +60,6 @@ gateway_server = files(
 programs += {
     'avocado-gateway': {
         'sources': gateway_server,
-        'dependencies': [gateway_dep, client_dep, enroll_dep, dependency('libxcrypt')],
+        'dependencies': [gateway_dep, channels_dep, enroll_dep, dependency('libxcrypt')],
     },
 }

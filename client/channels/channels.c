@@ -33,7 +33,7 @@ struct exchange {
     uint32_t voters, agreeing; /* places */
     enum { BROKER_SILENT, BROKER_ANSWERED, BROKER_REFUSED, BROKER_GONE } outcome;
     uint8_t flags; /* of the broker's answer */
-    uint32_t quiet_ms;
+    uint32_t quiet_ms, generation;
 };
 
 struct channels {
@@ -46,6 +46,7 @@ struct channels {
     struct channel_term term;
     bool is_term_checked; /* A majority has confirmed it since its broker went away. */
     bool must_depose;
+    unsigned doubted;   /* CHANNELS_PUBLISHES if that is why */
     uint32_t refusing;  /* the place of a broker that has refused since `absent_ns` */
     uint64_t absent_ns; /* since when the broker has not served; 0: it does */
     uint64_t pause_ends_ns, pause_ms;
@@ -159,6 +160,7 @@ static void note_listening(struct channels *c, const struct exchange *x)
     if ((x->flags & CHANNEL_LISTENS) == 0) {
         if (c->listening == LISTENS_SOON) { /* The broker has no room for a listener. */
             c->listening = LISTENS_NOT;
+            c->pause_ends_ns = c->now_ns + PAUSE_MAX_MS * MS;
             report_loss(c);
         } else {
             channels_start_over(c);
@@ -264,13 +266,13 @@ static void succeed(struct channels *c, const struct exchange *x)
     if (channel_term_compare(c->term, x->term) != 0) { /* A late answer has named a newer one. */
         return;
     }
-    c->is_term_checked = x->broker == NOWHERE;
+    c->is_term_checked = x->broker == NOWHERE && x->about == c->doubted;
     if (x->broker == NOWHERE) {
         return;
     }
     c->absent_ns = 0;
     c->refusing = NOWHERE;
-    if (c->listening != LISTENS_NOT) {
+    if (c->listening != LISTENS_NOT && x->generation == c->generation) {
         note_listening(c, x);
     }
     if (x->has_items && c->results.n == 0) { /* PUB-5: the log is full. */
@@ -311,8 +313,16 @@ static void give_up(struct channels *c)
         return;
     }
     c->must_depose = !planted(c->plants, CHANNELS_PLANT_DOUBT_STAYS);
+    c->doubted |= x->about & CHANNELS_PUBLISHES;
     c->is_term_checked = false;
     end_exchange(c, CHANNELS_IN_DOUBT);
+}
+
+void channels_confess(struct channels *c)
+{
+    c->must_depose = true;
+    c->doubted = CHANNELS_PUBLISHES;
+    c->is_term_checked = false;
 }
 
 static void judge_exchange(struct channels *c)
@@ -406,7 +416,8 @@ static void begin_exchange(struct channels *c, uint32_t broker, bool is_owners, 
                                     .began_ns = c->now_ns,
                                     .broker = broker,
                                     .voters = c->view.voters,
-                                    .quiet_ms = UINT32_MAX};
+                                    .quiet_ms = UINT32_MAX,
+                                    .generation = c->generation};
     if (broker != NOWHERE && !call(c, broker)) { /* Its slots are in use. */
         end_exchange(c, CHANNELS_NOT_DONE);
         return;
@@ -433,11 +444,10 @@ static void find_broker(struct channels *c)
     if (c->is_term_checked) {
         depose(c);
         c->must_depose = false;
+        c->doubted = 0;
         begin_exchange(c, broker_place(c), false, 0);
     } else {
-        /* The last exchange is the one in doubt, or has stood for it. */
-        begin_exchange(c, NOWHERE, false,
-                       c->must_depose ? c->exchange.about & CHANNELS_PUBLISHES : 0);
+        begin_exchange(c, NOWHERE, false, c->doubted);
     }
 }
 

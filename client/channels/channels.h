@@ -75,8 +75,10 @@ bool channels_is_ready(const struct channels *c);
 bool channels_is_waiting(const struct channels *c);
 /* Copies the items. An event ends the list. */
 void channels_send(struct channels *c, struct bytes items, unsigned about);
-/* The owner has left out a LISTEN item. CHANNELS_FORGOTTEN follows. Only without a list. */
+/* The owner has left out a LISTEN item. CHANNELS_FORGOTTEN follows. */
 void channels_start_over(struct channels *c);
+/* The owner has left out a message, and its publisher will not know. A new term tells listeners. */
+void channels_confess(struct channels *c);
 
 /* ---- for the port ---- */
 

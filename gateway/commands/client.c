@@ -94,7 +94,7 @@ static void cmd_client_reply(struct call *c)
 
 static bool is_listener(const struct session *s)
 {
-    return s->channels_n + s->patterns_n > 0;
+    return !LIST_EMPTY(&s->subscriptions);
 }
 
 /* redis-py fails unless all of these numbers are there. */
@@ -106,13 +106,13 @@ static void describe(struct buffer *to, const struct session *s)
     buffer_append(to, buffer_bytes(&s->name));
     buffer_format(
         to,
-        " age=%llu idle=%llu flags=%s db=%u sub=%zu psub=%zu ssub=0 multi=%lld qbuf=%zu "
+        " age=%llu idle=%llu flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%lld qbuf=%zu "
         "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
         (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000,
         session_is_blocked(s) ? "b"
         : is_listener(s)      ? "P"
                               : "N",
-        s->database, s->channels_n, s->patterns_n,
+        s->database, s->channels_n, s->patterns_n, s->shard_channels_n,
         s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
         buffer_length(&s->input) + s->read_ahead.length, s->calls_bytes, session_unsent(s),
         s->memory.used, s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);

@@ -33,7 +33,6 @@
 enum {
     ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
     ENGINE_MEMORY_DEFAULT = 1 << 30,
-    ENGINE_CHANNEL_BUCKETS = 4096,
 };
 
 /* Simulator only. */
@@ -124,6 +123,7 @@ struct user {
     uint64_t host_memory;            /* of a node; likewise */
     uint64_t round_trip_us;          /* to a majority; likewise */
     const struct eviction *eviction; /* NULL until then */
+    bool shares_channels;            /* with other gateways; the driver serves its outbox */
     bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
     size_t references;     /* by sessions and batches */
@@ -205,7 +205,6 @@ struct engine {
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct date *dates;
-    LIST_HEAD(subscriptions, subscription) patterns, channels[ENGINE_CHANNEL_BUCKETS];
     struct cursors *cursors;
 };
 

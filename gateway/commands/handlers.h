@@ -44,14 +44,10 @@ void transaction_saw_refusal(struct call *c);
 /* The session has learned that this key exists. */
 void transaction_saw_key(struct session *s, struct bytes key);
 
-/* pubsub.c */
-command_handler cmd_publish, cmd_subscribe, cmd_unsubscribe;
-void pubsub_leave_all(struct session *s);
-
 /* In RESP2 messages cannot be told from replies, so a subscriber may send few commands. */
 static inline bool pubsub_is_exclusive(const struct session *s)
 {
-    return !s->resp3 && s->channels_n + s->patterns_n > 0;
+    return !s->resp3 && !LIST_EMPTY(&s->subscriptions);
 }
 
 /* handshake.c */

@@ -253,14 +253,23 @@ static void read_calls(struct session *s)
 
 /* ---- the order of effect, GW-4 ---- */
 
+static bool is_publish(const struct call *c)
+{
+    enum { PUBLISH = COMMAND_PUBSUB | COMMAND_WRITE };
+
+    return c->command != NULL && (c->command->flags & PUBLISH) == PUBLISH;
+}
+
 static bool dispatch_next(struct session *s)
 {
     struct call *c = s->waiting;
 
-    if (c == NULL || s->barrier != NULL) {
+    if (c == NULL || (s->barrier != NULL && !(is_publish(s->barrier) && is_publish(c)))) {
         return false;
     }
-    if (!c->is_done && call_is_barrier(c)) {
+    if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
+        s->barrier = c;
+    } else if (!c->is_done && call_is_barrier(c)) {
         if (s->started_n > 0) {
             return false;
         }

@@ -87,8 +87,8 @@ struct session {
     struct transaction transaction;
     size_t awaited_n; /* calls for whose replies the messages in `held` wait */
     struct buffer held;
-    struct subscriptions subscriptions;
-    size_t channels_n, patterns_n;
+    LIST_HEAD(, subscription) subscriptions;
+    size_t channels_n, patterns_n, shard_channels_n;
     struct tracking *tracking; /* or NULL */
 };
 

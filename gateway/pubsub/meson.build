@@ -1,1 +1,1 @@
-gateway_sources += files('notify.c', 'pubsub.c')
+gateway_sources += files('name_map.c', 'notify.c', 'outbox.c', 'pubsub.c', 'topics.c')

@@ -1,77 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Channels within one gateway. A user's rules apply to a channel as to a key of that name. */
-#include "gateway/commands/handlers.h"
+/* The commands of publish and subscribe. Each counts what this gateway has, and adds what the broker
+ * knows of the others. A handler is pending while it adds to the outbox, which may answer at once. */
+#include "gateway/pubsub/state.h"
 
 enum { CHANNELS_MAX = 65536, PATTERNS_MAX = 256 }; /* of a session */
+enum { SHARDED = COMMAND_VARIANT_A };
 
-struct subscription {
-    LIST_ENTRY(subscription) by_name, by_session;
-    struct session *session;
-    bool is_pattern;
-    size_t n;
-    uint8_t name[];
-};
+_Static_assert((int)WORD_PATTERN_MAX == (int)CHANNEL_PATTERN_MAX, "the broker takes any pattern");
 
-static struct bytes name_of(const struct subscription *sub)
+static enum channel_kind kind_of(const struct call *c)
 {
-    return (struct bytes){sub->name, sub->n};
+    const unsigned flags = c->command->flags;
+
+    return (flags & COMMAND_PATTERNS) != 0 ? CHANNEL_PATTERN
+           : (flags & SHARDED) != 0        ? CHANNEL_SHARD
+                                           : CHANNEL_PLAIN;
 }
 
-static struct subscriptions *list_for(struct engine *e, struct bytes name, bool is_pattern)
+/* False: it has replied. */
+static bool name_fits(struct call *c, struct bytes name, bool is_pattern)
 {
-    return is_pattern ? &e->patterns
-                      : &e->channels[siphash(e->secret, name) % ENGINE_CHANNEL_BUCKETS];
-}
+    const int most = is_pattern ? CHANNEL_PATTERN_MAX : CHANNEL_NAME_MAX;
 
-static size_t *count_for(struct session *s, bool is_pattern)
-{
-    return is_pattern ? &s->patterns_n : &s->channels_n;
-}
-
-static struct subscription *find(struct session *s, struct bytes name, bool is_pattern)
-{
-    struct subscription *sub;
-
-    LIST_FOREACH (sub, list_for(s->engine, name, is_pattern), by_name) {
-        if (sub->session == s && bytes_equal(name_of(sub), name)) {
-            break;
-        }
+    if (name.n > (size_t)most) {
+        reply_error(&c->reply, "ERR a %s has at most %d bytes", is_pattern ? "pattern" : "channel",
+                    most);
     }
-    return sub;
+    return name.n <= (size_t)most;
 }
 
-static void join(struct session *s, struct bytes name, bool is_pattern)
+static bool may_see(const struct session *s, struct bytes name)
 {
-    struct subscriptions *list = list_for(s->engine, name, is_pattern);
-    struct subscription *sub = memory_take(&s->memory, sizeof(*sub) + name.n);
-
-    if (sub != NULL) {
-        *sub = (struct subscription){.session = s, .is_pattern = is_pattern, .n = name.n};
-        memcpy(sub->name, name.p, name.n);
-        LIST_INSERT_HEAD(list, sub, by_name);
-        LIST_INSERT_HEAD(&s->subscriptions, sub, by_session);
-        ++*count_for(s, is_pattern);
-    }
+    return session_may(s, ACCESS_READ, channel_subject(name, (struct bytes){0}));
 }
 
-static void leave(struct subscription *sub)
-{
-    LIST_REMOVE(sub, by_name);
-    LIST_REMOVE(sub, by_session);
-    --*count_for(sub->session, sub->is_pattern);
-    memory_give(&sub->session->memory, sub, sizeof(*sub) + sub->n);
-}
+/* ---- subscribing ---- */
 
-void pubsub_leave_all(struct session *s)
+static void confirm(struct call *c, struct bytes name, bool ends_one)
 {
-    while (!LIST_EMPTY(&s->subscriptions)) {
-        leave(LIST_FIRST(&s->subscriptions));
-    }
-}
+    const struct session *s = c->session;
+    const size_t n =
+        kind_of(c) == CHANNEL_SHARD ? s->shard_channels_n : s->channels_n + s->patterns_n;
 
-/* Ends the subscription `ending`, if there is one, after its name has been written. */
-static void confirm(struct call *c, struct bytes name, struct subscription *ending)
-{
     reply_push(&c->reply, 3);
     reply_text(&c->reply, c->command->name);
     if (name.p == NULL) {
@@ -79,146 +49,370 @@ static void confirm(struct call *c, struct bytes name, struct subscription *endi
     } else {
         reply_bulk(&c->reply, name);
     }
-    if (ending != NULL) {
-        leave(ending);
-    }
-    reply_integer(&c->reply, (int64_t)(c->session->channels_n + c->session->patterns_n));
+    reply_integer(&c->reply, (int64_t)(n - ends_one));
 }
 
-/* Any pattern is allowed, because the rules are judged again for each message. */
-static bool may_use(struct call *c, struct bytes name)
+/* Where the name does not tell which keys its messages are about, anybody may listen, because the
+ * rules are judged again for each message. */
+static bool may_subscribe(struct call *c, struct bytes name)
 {
-    bool is_pattern = (c->command->flags & COMMAND_PATTERNS) != 0;
-    size_t most = is_pattern ? WORD_PATTERN_MAX : KEY_MAX;
+    const bool is_pattern = kind_of(c) == CHANNEL_PATTERN;
 
-    if (name.n > most) {
-        reply_error(&c->reply, "ERR a %s has at most %zu bytes", is_pattern ? "pattern" : "channel",
-                    most);
-        return false;
-    }
-    return is_pattern || call_may(c, c->command->flags & ACCESS_RIGHTS, name);
+    return name_fits(c, name, is_pattern) &&
+           (is_pattern || channel_is_key_event(name) ||
+            bytes_equal(name, word_of(TRACKING_CHANNEL)) ||
+            call_may(c, ACCESS_READ, channel_subject(name, (struct bytes){0})));
 }
 
-void cmd_subscribe(struct call *c)
+static void cmd_subscribe(struct call *c)
 {
-    bool is_pattern = (c->command->flags & COMMAND_PATTERNS) != 0;
+    const enum channel_kind kind = kind_of(c);
 
-    if (*count_for(c->session, is_pattern) + c->argc - 1 >
-        (is_pattern ? PATTERNS_MAX : CHANNELS_MAX)) {
+    if (*topics_count_of(c->session, kind) + c->argc - 1 >
+        (kind == CHANNEL_PATTERN ? PATTERNS_MAX : CHANNELS_MAX)) {
         reply_error(&c->reply, "ERR a connection listens to at most %d channels and %d patterns",
                     CHANNELS_MAX, PATTERNS_MAX);
         return;
     }
     for (size_t i = 1; i < c->argc; i++) {
-        if (!may_use(c, c->argv[i])) {
+        if (!may_subscribe(c, c->argv[i])) {
             return;
         }
     }
+    push_await(c);
+    c->pending++;
+    for (size_t i = 1; i < c->argc && !c->session->is_stopped; i++) {
+        if (topics_find(c->session, kind, c->argv[i]) == NULL) {
+            topics_join(c, kind, c->argv[i]);
+        }
+        if (!c->session->is_stopped) {
+            confirm(c, c->argv[i], false);
+        }
+    }
+    c->pending--;
+}
+
+static void unsubscribe(struct call *c, struct bytes name, struct subscription *sub)
+{
+    confirm(c, name, sub != NULL);
+    if (sub != NULL) {
+        topics_leave(sub, c);
+    }
+}
+
+static void cmd_unsubscribe(struct call *c)
+{
+    const enum channel_kind kind = kind_of(c);
+    struct subscription *sub = c->argc > 1 ? NULL : LIST_FIRST(&c->session->subscriptions), *next;
+
+    if (c->argc == 1 && *topics_count_of(c->session, kind) == 0) {
+        confirm(c, (struct bytes){0}, false);
+    }
+    c->pending++;
     for (size_t i = 1; i < c->argc; i++) {
-        if (find(c->session, c->argv[i], is_pattern) == NULL) {
-            join(c->session, c->argv[i], is_pattern);
+        unsubscribe(c, c->argv[i], topics_find(c->session, kind, c->argv[i]));
+    }
+    for (; sub != NULL; sub = next) {
+        next = LIST_NEXT(sub, of_session);
+        if (sub->topic->kind == kind) {
+            unsubscribe(c, sub->topic->entry.name, sub);
         }
-        confirm(c, c->argv[i], NULL);
+    }
+    c->pending--;
+}
+
+/* ---- publishing ---- */
+
+static void on_published(void *arg, size_t reached_here, enum avo_status status,
+                         struct bytes result)
+{
+    struct call *c = arg;
+
+    if (status == AVO_OK) {
+        reply_integer(&c->reply, (int64_t)reached_here + outbox_number(result));
+    } else {
+        c->session->engine->counters.commands_indeterminate++;
+        c->session->doomed_up_to = c->session->received; /* GW-7 */
+        reply_error(&c->reply,
+                    "INDETERMINATE %s, so the message may have reached only the "
+                    "listeners at this gateway",
+                    status == AVO_NO_MEMORY ? "The gateway has no memory"
+                                            : "The replicas did not take it in time");
+    }
+    c->pending--;
+    call_settle(c);
+}
+
+static void publish_after_commit(struct call *step, struct bytes data)
+{
+    struct channel_item message;
+
+    if (channel_item_next(&(struct reader){.rest = data}, &message)) {
+        topics_publish(step->session->engine, step->session->user, &message);
     }
 }
 
-void cmd_unsubscribe(struct call *c)
+/* A script needs its reply before the message leaves, and so learns only of the listeners here. */
+static void publish_from_script(struct call *c, const struct channel_item *message)
 {
-    bool is_pattern = (c->command->flags & COMMAND_PATTERNS) != 0;
-    struct subscription *sub, *next;
+    struct buffer item = {.memory = &c->session->memory};
+    const size_t n = channel_item_len(message);
+    uint8_t *to = buffer_extend(&item, n);
 
-    if (c->argc > 1) {
-        for (size_t i = 1; i < c->argc; i++) {
-            confirm(c, c->argv[i], find(c->session, c->argv[i], is_pattern));
-        }
+    if (to != NULL) {
+        channel_item_encode(&(struct writer){.to = {to, n}}, message);
+        call_defer(c, publish_after_commit, &(struct bytes){to, n}, 1);
+    }
+    buffer_clear(&item);
+    reply_integer(&c->reply, topics_deliver(c->session->engine, NULL, message, false));
+}
+
+static void cmd_publish(struct call *c)
+{
+    const struct channel_item message = {CHANNEL_PUBLISH, kind_of(c), 0, c->argv[1], c->argv[2]};
+    struct session *s = c->session;
+
+    if (!name_fits(c, message.name, false) ||
+        !call_may(c, ACCESS_WRITE, channel_subject(message.name, message.message))) {
         return;
     }
-    if (*count_for(c->session, is_pattern) == 0) {
-        confirm(c, (struct bytes){0}, NULL);
-    }
-    for (sub = LIST_FIRST(&c->session->subscriptions); sub != NULL; sub = next) {
-        next = LIST_NEXT(sub, by_session);
-        if (sub->is_pattern == is_pattern) {
-            confirm(c, name_of(sub), sub);
-        }
-    }
-}
-
-/* A publisher cannot be made to wait, so a listener that falls too far behind is given up. Its
- * memory then counts as free, or one message would end all that are equally slow. */
-static bool deliver(const struct subscription *sub, struct bytes channel, struct bytes message,
-                    size_t *free_memory)
-{
-    struct session *s = sub->session;
-    struct reply r = {.buffer.memory = &s->memory, .resp3 = s->resp3};
-
-    if (s->has_input_ended || s->memory.failed || s->last_words != NULL ||
-        !session_may(s, ACCESS_READ, channel)) {
-        return false;
-    }
-    session_wake(s);
-    if (session_is_behind(s, *free_memory)) {
-        *free_memory += s->memory.used;
-        s->memory.failed = true;
-        return false;
-    }
-    reply_push(&r, sub->is_pattern ? 4 : 3);
-    reply_text(&r, sub->is_pattern ? "pmessage" : "message");
-    if (sub->is_pattern) {
-        reply_bulk(&r, name_of(sub));
-    }
-    reply_bulk(&r, channel);
-    reply_bulk(&r, message);
-    buffer_move(s->awaited_n > 0 ? &s->held : &s->output, &r.buffer);
-    s->is_output_due = true;
-    return true;
-}
-
-void cmd_publish(struct call *c)
-{
-    struct engine *e = c->session->engine;
-    struct bytes channel = c->argv[1];
-    const struct subscription *sub;
-    size_t free_memory = engine_free_memory(e);
-    int64_t reached = 0;
-
-    if (!may_use(c, channel)) {
+    if (message.message.n > s->user->value_max) {
+        call_fail(c, AVO_TOO_BIG);
         return;
     }
-    /* A client that listens to its own message gets the reply first, as from Redis. */
-    if (c->stage == CALL_DIRECT) {
-        c->stage = CALL_AWAITED;
-        c->session->awaited_n++;
+    if (c->parent != NULL) {
+        publish_from_script(c, &message);
+        return;
     }
-    LIST_FOREACH (sub, list_for(e, channel, false), by_name) {
-        reached +=
-            bytes_equal(name_of(sub), channel) && deliver(sub, channel, c->argv[2], &free_memory);
+    if (!LIST_EMPTY(&s->subscriptions)) { /* It gets the reply first, as from Redis. */
+        push_await(c);
     }
-    LIST_FOREACH (sub, &e->patterns, by_name) {
-        reached +=
-            word_matches(name_of(sub), channel) && deliver(sub, channel, c->argv[2], &free_memory);
+    c->pending += 2;
+    outbox_add(s->engine, s->user, &message, on_published, c,
+               topics_deliver(s->engine, NULL, &message, true));
+    c->pending--;
+}
+
+/* ---- PUBSUB NUMSUB ---- */
+
+static size_t count_here(const struct call *c, struct bytes name)
+{
+    const struct engine_pubsub *p = c->session->engine->pubsub;
+    size_t n = 0;
+
+    if (p == NULL || !may_see(c->session, name)) {
+        return 0;
     }
-    reply_integer(&c->reply, reached);
+    for (const struct name_entry *t = name_map_find(&p->topics[kind_of(c)], name); t != NULL;
+         t = name_map_find_next(t)) {
+        n += ((const struct topic *)t)->connections;
+    }
+    return n;
+}
+
+static bool has_error(const struct call *c)
+{
+    const struct bytes reply = buffer_bytes(&c->reply.buffer);
+
+    return reply.n > 0 && reply.p[0] == '-';
+}
+
+static void on_counted(void *arg, size_t i, enum avo_status status, struct bytes result)
+{
+    struct call *c = arg;
+
+    if (status != AVO_OK) {
+        call_fail(c, status);
+    } else if (!has_error(c)) {
+        reply_bulk(&c->reply, c->argv[i]);
+        reply_integer(&c->reply, (int64_t)count_here(c, c->argv[i]) +
+                                     (may_see(c->session, c->argv[i]) ? outbox_number(result) : 0));
+    }
+    c->pending--;
+    call_settle(c);
+}
+
+static void cmd_numsub(struct call *c)
+{
+    for (size_t i = 2; i < c->argc; i++) {
+        if (!name_fits(c, c->argv[i], false)) {
+            return;
+        }
+    }
+    reply_array(&c->reply, 2 * (c->argc - 2));
+    c->pending++;
+    for (size_t i = 2; i < c->argc; i++) {
+        c->pending++;
+        outbox_add(c->session->engine, c->session->user,
+                   &(struct channel_item){CHANNEL_COUNT, kind_of(c), .name = c->argv[i]},
+                   on_counted, c, i);
+    }
+    c->pending--;
+}
+
+/* ---- PUBSUB CHANNELS and NUMPAT ---- */
+
+struct listing {
+    struct call *call;
+    struct name_map names;
+    SLIST_HEAD(, listed) all;
+};
+
+struct listed {
+    struct name_entry entry;
+    SLIST_ENTRY(listed) link;
+    uint8_t name[];
+};
+
+static void list_name(struct listing *l, struct bytes name)
+{
+    const struct call *c = l->call;
+    struct listed *one;
+
+    if ((c->argc > 2 && !word_matches(c->argv[2], name)) || !may_see(c->session, name) ||
+        name_map_find(&l->names, name) != NULL ||
+        (one = memory_take(l->names.memory, sizeof(*one) + name.n)) == NULL) {
+        return;
+    }
+    bytes_copy(one->name, name);
+    one->entry.name = (struct bytes){one->name, name.n};
+    if (name_map_add(&l->names, &one->entry)) {
+        SLIST_INSERT_HEAD(&l->all, one, link);
+    } else {
+        memory_give(l->names.memory, one, sizeof(*one) + name.n);
+    }
+}
+
+static void end_listing(struct listing *l, enum avo_status status)
+{
+    struct call *c = l->call;
+    const struct engine_pubsub *p = c->session->engine->pubsub;
+    const struct name_entry *t = NULL;
+    struct listed *one;
+
+    while (p != NULL && (t = name_map_walk(&p->topics[kind_of(c)], t)) != NULL) {
+        list_name(l, t->name);
+    }
+    if (kind_of(c) == CHANNEL_PATTERN) {
+        reply_integer(&c->reply, (int64_t)l->names.n);
+    } else {
+        reply_array(&c->reply, l->names.n);
+    }
+    while ((one = SLIST_FIRST(&l->all)) != NULL) {
+        if (kind_of(c) != CHANNEL_PATTERN) {
+            reply_bulk(&c->reply, one->entry.name);
+        }
+        SLIST_REMOVE_HEAD(&l->all, link);
+        name_map_remove(&l->names, &one->entry);
+        memory_give(l->names.memory, one, sizeof(*one) + one->entry.name.n);
+    }
+    memory_give(&c->session->memory, l, sizeof(*l));
+    if (status != AVO_OK) {
+        call_fail(c, status);
+    }
+    c->pending--;
+    call_settle(c);
+}
+
+static outbox_done on_page;
+
+static void ask_page(struct listing *l, uint32_t cursor)
+{
+    const struct channel_item item = {CHANNEL_LIST, kind_of(l->call), .number = cursor};
+
+    outbox_add(l->call->session->engine, l->call->session->user, &item, on_page, l, cursor);
+}
+
+static void on_page(void *arg, size_t cursor, enum avo_status status, struct bytes result)
+{
+    struct reader r = {.rest = result};
+    const uint32_t next = get_u32(&r);
+    struct channel_item item;
+
+    while (channel_item_next(&r, &item)) {
+        list_name(arg, item.name);
+    }
+    if (next > cursor) {
+        ask_page(arg, next);
+    } else {
+        end_listing(arg, status);
+    }
+}
+
+static void cmd_channels(struct call *c)
+{
+    struct session *s = c->session;
+    struct listing *l;
+
+    if (c->argc > 3) {
+        reply_error(
+            &c->reply,
+            "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
+            WORD_QUOTE(c->argv[1]));
+        return;
+    }
+    if ((c->argc == 3 && !name_fits(c, c->argv[2], true)) ||
+        (l = memory_take(&s->memory, sizeof(*l))) == NULL) {
+        return;
+    }
+    *l = (struct listing){.call = c, .names = {.memory = &s->memory, .secret = s->engine->secret}};
+    c->pending += 2;
+    ask_page(l, 0);
+    c->pending--;
+}
+
+/* ---- the family ---- */
+
+/* It owns the state of this folder, so it comes last of its families in families.h. */
+static void end_engine(struct engine *e)
+{
+    if (e->pubsub != NULL) {
+        CHECK(e->pubsub->memory.used == 0);
+        memory_give(&e->memory, e->pubsub, sizeof(*e->pubsub));
+        e->pubsub = NULL;
+    }
 }
 
 enum {
     R = COMMAND_READ,
-    W = COMMAND_WRITE,
-    LISTENS = COMMAND_PUBSUB | COMMAND_SUBSCRIBED | COMMAND_NO_MULTI,
+    PATTERNS = COMMAND_PATTERNS,
+    LISTENS = COMMAND_PUBSUB | COMMAND_SUBSCRIBED | COMMAND_NO_SCRIPT,
+    SENDS = COMMAND_PUBSUB | COMMAND_WRITE | COMMAND_IN_SCRIPT,
+    ASKS = COMMAND_PUBSUB,
 };
 
 static const struct command rows[] = {
-    {"psubscribe", -2, KEYS_NONE, LISTENS | COMMAND_PATTERNS, cmd_subscribe, "pattern...",
-     "Listens to the matching channels of this gateway."},
-    {"publish", 3, KEYS_NONE, W | COMMAND_PUBSUB, cmd_publish, "channel message",
-     "Sends a message to the listeners at this gateway."},
-    {"punsubscribe", -1, KEYS_NONE, LISTENS | COMMAND_PATTERNS, cmd_unsubscribe, "[pattern...]",
+    {"psubscribe", -2, KEYS_NONE, LISTENS | PATTERNS, cmd_subscribe, "pattern...",
+     "Listens to the channels that match."},
+    {"publish", 3, KEYS_NONE, SENDS, cmd_publish, "channel message",
+     "Sends a message to the listeners at all gateways."},
+    {"pubsub", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Tells who listens, at all gateways."},
+    {"pubsub|channels", -2, KEYS_NONE, ASKS, cmd_channels, "[pattern]",
+     "Lists the channels that have listeners."},
+    {"pubsub|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"pubsub|numpat", 2, KEYS_NONE, ASKS | PATTERNS, cmd_channels, "",
+     "Counts the patterns that have listeners."},
+    {"pubsub|numsub", -2, KEYS_NONE, ASKS, cmd_numsub, "[channel...]",
+     "Counts the listeners of channels."},
+    {"pubsub|shardchannels", -2, KEYS_NONE, ASKS | SHARDED, cmd_channels, "[pattern]",
+     "Lists the shard channels that have listeners."},
+    {"pubsub|shardnumsub", -2, KEYS_NONE, ASKS | SHARDED, cmd_numsub, "[channel...]",
+     "Counts the listeners of shard channels."},
+    {"punsubscribe", -1, KEYS_NONE, LISTENS | PATTERNS, cmd_unsubscribe, "[pattern...]",
      "Stops listening to patterns."},
-    {"subscribe", -2, KEYS_NONE, R | LISTENS, cmd_subscribe, "channel...",
-     "Listens to channels of this gateway."},
+    {"spublish", 3, KEYS_NONE, SENDS | SHARDED, cmd_publish, "channel message",
+     "As PUBLISH, for a shard channel."},
+    {"ssubscribe", -2, KEYS_NONE, R | LISTENS | SHARDED | COMMAND_NO_MULTI, cmd_subscribe,
+     "channel...", "Listens to shard channels, which are apart from the others."},
+    {"subscribe", -2, KEYS_NONE, R | LISTENS, cmd_subscribe, "channel...", "Listens to channels."},
+    {"sunsubscribe", -1, KEYS_NONE, LISTENS | SHARDED, cmd_unsubscribe, "[channel...]",
+     "Stops listening to shard channels."},
     {"unsubscribe", -1, KEYS_NONE, LISTENS, cmd_unsubscribe, "[channel...]",
      "Stops listening to channels."},
 };
 
-const struct family pubsub_family = {
-    .group = "pubsub", FAMILY_COMMANDS(rows), .reset_session = pubsub_leave_all};
+const struct family pubsub_family = {.group = "pubsub",
+                                     FAMILY_COMMANDS(rows),
+                                     .reset_session = topics_leave_all,
+                                     .end_user = topics_end_user,
+                                     .end_engine = end_engine};

@@ -3,6 +3,7 @@
 
 #include "gateway/resp/word.h"
 #include "gateway/server/acl_poll.h"
+#include "gateway/server/channels.h"
 #include "gateway/server/directory.h"
 #include "os/log.h"
 
@@ -33,6 +34,7 @@ void account_free(struct account *a)
     if (a->readable != NULL) {
         event_free(a->readable);
     }
+    account_close_channels(a);
     avo_close(a->client);
     free(a);
 }
@@ -83,6 +85,7 @@ RESULT account_new(struct gateway *g, const struct grant *grant, struct account 
     a->user.name = a->description.name;
     a->user.habits = a->description.habits;
     a->user.value_max = VALUE_MAX;
+    a->user.shares_channels = true;
     engine_add_user(&g->engine, &a->user);
     TAILQ_INSERT_TAIL(&g->accounts, a, link);
     err = open_client(a, grant, why);

@@ -22,6 +22,7 @@ struct account {
     struct identity_name identity;
     char path[PROFILE_PATH_MAX]; /* of its client.yaml, if it has one */
     struct avo_client *client;
+    struct client_channels *channels; /* NULL until the user needs the broker */
     struct event *readable;
     bool is_due;     /* the client has something to do */
     bool is_blocked; /* the client takes no more for now */

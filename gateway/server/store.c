@@ -2,6 +2,7 @@
 /* Carries the engine's requests to libavocado, and the results back. */
 #include "client/profile.h"
 #include "gateway/server/account.h"
+#include "gateway/server/channels.h"
 
 enum {
     RESULTS_MAX = 256,
@@ -181,10 +182,14 @@ void accounts_serve(struct gateway *g)
 
     engine_start_batches(&g->engine);
     TAILQ_FOREACH (a, &g->accounts, link) {
+        if (account_channels_backlog(a) != BACKLOG_NONE) {
+            account_serve_channels(a);
+        }
         if (a->is_due || !STAILQ_EMPTY(&a->user.asks)) {
             start_asks(a);
             collect(a);
             account_take_events(a);
+            account_serve_channels(a);
         }
         if (!TAILQ_EMPTY(&a->user.scans)) {
             step_scans(a);
@@ -203,10 +208,14 @@ enum backlog accounts_backlog(const struct gateway *g)
         return BACKLOG_NOW;
     }
     TAILQ_FOREACH (a, &g->accounts, link) {
-        if (a->is_due || (!a->is_blocked && !STAILQ_EMPTY(&a->user.asks))) {
+        const enum backlog channels = account_channels_backlog(a);
+
+        if (a->is_due || channels == BACKLOG_NOW ||
+            (!a->is_blocked && !STAILQ_EMPTY(&a->user.asks))) {
             return BACKLOG_NOW;
         }
-        if (!STAILQ_EMPTY(&a->user.asks) || !TAILQ_EMPTY(&a->user.scans)) {
+        if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&a->user.asks) ||
+            !TAILQ_EMPTY(&a->user.scans)) {
             backlog = BACKLOG_SOON;
         }
     }

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/pubsub/state.h"
+
+enum { CHECK_EVERY_MS = 50 };
+
+struct outbox_entry {
+    TAILQ_ENTRY(outbox_entry) link;
+    outbox_done *done;
+    void *arg;
+    size_t note, n;
+    uint64_t since_ms;
+    uint8_t op;       /* enum channel_op; 0 marks the end of a replay */
+    bool is_replayed; /* PUB-4 */
+    bool is_in_doubt; /* PUB-2: it is not sent again, and ends with the next list that is done */
+    uint8_t item[];
+};
+
+static struct outbox_entry *new_entry(struct engine *e, const struct channel_item *item)
+{
+    const size_t n = item == NULL ? 0 : channel_item_len(item);
+    struct outbox_entry *entry = memory_take(&e->pubsub->memory, sizeof(*entry) + n);
+
+    if (entry != NULL) {
+        *entry = (struct outbox_entry){.n = n, .since_ms = e->now_ms};
+    }
+    if (entry != NULL && item != NULL) {
+        entry->op = (uint8_t)item->op;
+        channel_item_encode(&(struct writer){.to = {entry->item, n}}, item);
+    }
+    return entry;
+}
+
+static void end_entry(struct user_pubsub *p, struct outbox_entry *entry, enum avo_status status,
+                      struct bytes result)
+{
+    TAILQ_REMOVE(&p->outbox, entry, link);
+    if (entry->done != NULL) {
+        entry->done(entry->arg, entry->note, status, result);
+    }
+    pubsub_give(p->engine, entry, sizeof(*entry) + entry->n);
+}
+
+/* A call that waits for its message learns of a failure itself. */
+static unsigned drop_of(unsigned op, outbox_done *done)
+{
+    if (op == CHANNEL_LISTEN) {
+        return OUTBOX_DROPPED_LISTEN;
+    }
+    return op == CHANNEL_PUBLISH && done == NULL ? OUTBOX_DROPPED_PUBLISH : 0;
+}
+
+void outbox_add(struct engine *e, struct user *u, const struct channel_item *item,
+                outbox_done *done, void *arg, size_t note)
+{
+    struct user_pubsub *p = u->shares_channels ? pubsub_of_user(e, u) : NULL;
+    struct outbox_entry *entry = p == NULL ? NULL : new_entry(e, item);
+
+    if (entry != NULL) {
+        entry->done = done;
+        entry->arg = arg;
+        entry->note = note;
+        TAILQ_INSERT_TAIL(&p->outbox, entry, link);
+        return;
+    }
+    if (p != NULL) {
+        p->dropped |= drop_of(item->op, done);
+    }
+    if (done != NULL) {
+        done(arg, note, u->shares_channels ? AVO_NO_MEMORY : AVO_OK, (struct bytes){0});
+    }
+}
+
+bool outbox_is_due(const struct user *u)
+{
+    return u->pubsub != NULL && u->pubsub->sent_n == 0 && !TAILQ_EMPTY(&u->pubsub->outbox);
+}
+
+unsigned outbox_expire(struct user *u)
+{
+    struct user_pubsub *p = u->pubsub;
+    unsigned dropped;
+
+    if (p == NULL || p->sent_n > 0) {
+        return 0;
+    }
+    if (p->engine->now_ms - p->checked_ms >= CHECK_EVERY_MS) {
+        p->checked_ms = p->engine->now_ms;
+        for (struct outbox_entry *entry = TAILQ_FIRST(&p->outbox), *next; entry != NULL;
+             entry = next) {
+            next = TAILQ_NEXT(entry, link);
+            if (entry->is_replayed) {
+                continue;
+            }
+            if (p->checked_ms - entry->since_ms <= u->habits.timeout_ms) {
+                break;
+            }
+            p->dropped |= drop_of(entry->op, entry->done);
+            end_entry(p, entry, AVO_UNAVAILABLE, (struct bytes){0});
+        }
+    }
+    dropped = p->dropped;
+    p->dropped = 0;
+    return dropped;
+}
+
+static size_t length_to_send(const struct outbox_entry *entry)
+{
+    return entry->is_in_doubt ? 0 : entry->n;
+}
+
+bool outbox_begin_list(struct user *u, struct outbox_list *ret)
+{
+    struct user_pubsub *p = u->pubsub;
+    const struct outbox_entry *first = TAILQ_FIRST(&p->outbox), *entry = first;
+    size_t n = 0, bytes = 0;
+    struct writer w = {0};
+
+    do {
+        n++;
+        bytes += length_to_send(entry);
+        entry = TAILQ_NEXT(entry, link);
+    } while (entry != NULL && n < CHANNEL_ITEMS_MAX && bytes + entry->n <= CHANNEL_ITEMS_BYTES &&
+             first->op != CHANNEL_LIST && entry->op != CHANNEL_LIST);
+    *ret = (struct outbox_list){.items.memory = &p->engine->memory,
+                                .replays = entry != NULL && entry->is_replayed};
+    w.to = (struct mbytes){bytes == 0 ? NULL : buffer_extend(&ret->items, bytes), bytes};
+    if (bytes > 0 && w.to.p == NULL) {
+        return false;
+    }
+    for (entry = first; p->sent_n < n; entry = TAILQ_NEXT(entry, link), p->sent_n++) {
+        ret->listens |= entry->op == CHANNEL_LISTEN;
+        ret->publishes |= entry->op == CHANNEL_PUBLISH;
+        if (length_to_send(entry) > 0) {
+            put_bytes(&w, (struct bytes){entry->item, entry->n});
+        }
+    }
+    return true;
+}
+
+void outbox_list_done(struct user *u, struct bytes results, bool is_listening)
+{
+    struct user_pubsub *p = u->pubsub;
+    struct reader r = {.rest = results};
+
+    for (struct outbox_entry *entry = TAILQ_FIRST(&p->outbox), *next; p->sent_n > 0;
+         entry = next, p->sent_n--) {
+        struct bytes result = {0};
+
+        next = TAILQ_NEXT(entry, link);
+        if (length_to_send(entry) > 0) {
+            result = entry->op == CHANNEL_LIST && r.rest.n >= CHANNEL_RESULT_LEN
+                         ? get_rest(&r)
+                         : get_bytes(&r, CHANNEL_RESULT_LEN);
+        }
+        if (!r.failed && (entry->op != CHANNEL_LISTEN || is_listening)) {
+            end_entry(p, entry, AVO_OK, result);
+        }
+    }
+}
+
+void outbox_list_failed(struct user *u, bool is_in_doubt)
+{
+    struct user_pubsub *p = u->pubsub;
+
+    for (struct outbox_entry *entry = TAILQ_FIRST(&p->outbox); p->sent_n > 0;
+         entry = TAILQ_NEXT(entry, link), p->sent_n--) {
+        entry->is_in_doubt |= is_in_doubt && entry->op == CHANNEL_PUBLISH;
+    }
+}
+
+static bool replay(struct user_pubsub *p, const struct channel_item *item)
+{
+    struct outbox_entry *entry = new_entry(p->engine, item);
+
+    if (entry != NULL) {
+        entry->is_replayed = true;
+        TAILQ_INSERT_HEAD(&p->outbox, entry, link);
+    }
+    return entry != NULL;
+}
+
+/* The older entries follow. They end with the present numbers, so they do no harm. */
+void outbox_replay(struct user *u)
+{
+    struct user_pubsub *p = u->pubsub;
+    struct outbox_entry *entry;
+    const struct topic *t;
+    bool is_whole;
+
+    if (p == NULL) {
+        return;
+    }
+    CHECK(p->sent_n == 0);
+    while ((entry = TAILQ_FIRST(&p->outbox)) != NULL && entry->is_replayed) {
+        end_entry(p, entry, AVO_OK, (struct bytes){0});
+    }
+    is_whole = replay(p, NULL);
+    LIST_FOREACH (t, &p->topics, of_user) {
+        is_whole =
+            is_whole && replay(p, &(struct channel_item){CHANNEL_LISTEN, t->kind, t->connections,
+                                                         .name = t->entry.name});
+    }
+    if (!is_whole) {
+        topics_lose(u);
+        p->dropped |= OUTBOX_DROPPED_LISTEN;
+    }
+}
+
+void outbox_take_messages(struct user *u, struct bytes items)
+{
+    struct reader r = {.rest = items};
+    struct channel_item message;
+
+    while (u->pubsub != NULL && channel_item_next(&r, &message)) {
+        (void)topics_deliver(u->pubsub->engine, u, &message, true);
+    }
+}
+
+void outbox_lose_messages(struct user *u)
+{
+    topics_lose(u);
+}
+
+static void end_all(struct user *u, enum avo_status status)
+{
+    u->shares_channels = false;
+    while (u->pubsub != NULL && !TAILQ_EMPTY(&u->pubsub->outbox)) {
+        end_entry(u->pubsub, TAILQ_FIRST(&u->pubsub->outbox), status, (struct bytes){0});
+    }
+}
+
+void outbox_stay_local(struct user *u)
+{
+    end_all(u, AVO_OK);
+}
+
+void outbox_end_user(struct user *u)
+{
+    end_all(u, AVO_UNAVAILABLE);
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_PUBSUB_STATE_H
+#define GATEWAY_PUBSUB_STATE_H
+
+/*
+ * What the files of this folder share.
+ *
+ *   topics.c       who listens to what at this gateway, and delivery to them
+ *   outbox.c       what a user has to tell the broker, in order
+ *   pubsub.c       the commands
+ *   notify.c       keyspace events, and their setting
+ *   expiries.c     the event `expired`
+ *   tracking*.c    CLIENT TRACKING (tracking.h)
+ */
+
+#include "gateway/commands/handlers.h"
+#include "gateway/pubsub/name_map.h"
+#include "gateway/pubsub/outbox.h"
+
+#define TRACKING_CHANNEL "__redis__:invalidate"
+
+/* The connections of one user that listen to one name. */
+struct topic {
+    struct name_entry entry; /* first, so that the entry leads back to the topic */
+    LIST_ENTRY(topic) of_user;
+    LIST_HEAD(, subscription) subscriptions;
+    struct user *user;
+    enum channel_kind kind;
+    uint32_t connections;
+    uint8_t name[];
+};
+
+struct subscription {
+    LIST_ENTRY(subscription) of_topic, of_session;
+    struct topic *topic;
+    struct session *session;
+};
+
+struct user_pubsub {
+    struct engine *engine;
+    LIST_HEAD(, topic) topics;
+
+    TAILQ_HEAD(outbox_entries, outbox_entry) outbox;
+    size_t sent_n; /* The first so many are in the list that is under way. */
+    uint64_t checked_ms;
+    unsigned dropped; /* enum outbox_drop */
+};
+
+struct engine_pubsub {
+    struct memory memory; /* of all that is here and belongs to no session */
+    struct name_map topics[CHANNEL_KINDS];
+    /* Each is the state of one file, or NULL. */
+    struct notifier *notifier;
+    struct expiries *expiries;
+    struct trackers *trackers;
+    unsigned events; /* notify.c: the letters of the setting, as bits */
+};
+
+/* ---- topics.c ---- */
+
+/* These make the state when it is first needed. NULL: out of memory. */
+struct engine_pubsub *pubsub_of_engine(struct engine *e);
+struct user_pubsub *pubsub_of_user(struct engine *e, struct user *u);
+/* Zeroed. */
+void *pubsub_take(struct engine *e, size_t n);
+void pubsub_give(struct engine *e, void *p, size_t n);
+struct name_map pubsub_new_map(struct engine *e);
+
+struct subscription *topics_find(const struct session *s, enum channel_kind kind,
+                                 struct bytes name);
+/* These tell the broker. `waiter` is a call that waits until it knows, or NULL. */
+void topics_join(struct call *waiter, enum channel_kind kind, struct bytes name);
+void topics_leave(struct subscription *sub, struct call *waiter);
+void topics_leave_all(struct session *s);
+size_t *topics_count_of(struct session *s, enum channel_kind kind);
+/* Returns how many connections of the user, or of any for NULL, get the message. Without `sends` it
+ * only counts. */
+uint32_t topics_deliver(struct engine *e, const struct user *u, const struct channel_item *message,
+                        bool sends);
+/* Delivers here and passes it on, without waiting. */
+void topics_publish(struct engine *e, struct user *u, const struct channel_item *message);
+/* Ends the connections that listen as this user. */
+void topics_lose(struct user *u);
+void topics_end_user(struct engine *e, struct user *u);
+
+/* Starts a message that no command has asked for. False: the session is to get none. */
+bool push_begin(struct session *s, struct reply *ret, size_t *free_memory);
+void push_end(struct session *s, struct reply *r);
+/* No such message comes before the reply to this call. */
+void push_await(struct call *c);
+
+/* ---- outbox.c ---- */
+
+void outbox_end_user(struct user *u);
+
+/* ---- notify.c ---- */
+
+/* Whether events of this letter of notify-keyspace-events are published. */
+bool notify_is_on(const struct engine *e, char letter);
+void notify_publish(struct engine *e, struct user *u, const char *event, struct bytes stored_key);
+
+/* ---- expiries.c ---- */
+
+/* A write that left at `asked_ms` has given the key this time to live, or none. */
+void expiries_note(struct engine *e, struct user *u, struct bytes key, uint64_t ttl_ms,
+                   uint64_t asked_ms);
+void expiries_tick(struct engine *e);
+void expiries_end_user(struct engine *e, const struct user *u);
+void expiries_end(struct engine *e);
+
+/* ---- tracking.c ---- */
+
+struct change {
+    struct bytes key;       /* stored */
+    struct avo_tag version; /* that was written; zero: unknown */
+};
+
+/* The store has answered a read of the call. */
+void tracking_note_read(struct call *c, struct bytes key, struct avo_tag version);
+/* `writer` is NULL unless one connection has made all of them. */
+void tracking_note_changes(struct engine *e, const struct session *writer,
+                           const struct change *changes, size_t n);
+void tracking_note_commit(const struct batch *b);
+
+#endif

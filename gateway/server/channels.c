@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/server/channels.h"
+
+#include "client/channels/client_channels.h"
+#include "gateway/pubsub/outbox.h"
+#include "gateway/resp/word.h"
+
+static void take_events(struct user *u, struct channels *machine)
+{
+    struct channels_event event;
+
+    while (channels_take(machine, &event)) {
+        switch (event.kind) {
+        case CHANNELS_DONE:
+            outbox_list_done(u, event.bytes, event.is_listening);
+            break;
+        case CHANNELS_NOT_DONE:
+        case CHANNELS_IN_DOUBT:
+            outbox_list_failed(u, event.kind == CHANNELS_IN_DOUBT);
+            break;
+        case CHANNELS_MESSAGES:
+            outbox_take_messages(u, event.bytes);
+            break;
+        case CHANNELS_FORGOTTEN:
+            outbox_replay(u);
+            break;
+        case CHANNELS_LOST:
+            outbox_lose_messages(u);
+            break;
+        }
+    }
+}
+
+static void send_list(struct user *u, struct channels *machine)
+{
+    struct outbox_list list;
+
+    if (outbox_begin_list(u, &list)) {
+        channels_send(machine, buffer_bytes(&list.items),
+                      (list.listens ? CHANNELS_LISTENS : 0U) |
+                          (list.publishes ? CHANNELS_PUBLISHES : 0U) |
+                          (list.replays ? CHANNELS_REPLAYS : 0U));
+        buffer_clear(&list.items);
+    }
+}
+
+/* Until the cluster has told its level, the outbox waits as for any other answer. */
+static void follow_level(struct account *a)
+{
+    const struct engine *e = &a->gateway->engine;
+    struct user *u = &a->user;
+
+    if (!client_has_channels(a->client)) {
+        if (u->replicas != 0) {
+            outbox_stay_local(u);
+        }
+        return;
+    }
+    if (!u->shares_channels) {
+        u->shares_channels = true;
+        outbox_replay(u);
+    }
+    if (outbox_is_due(u)) {
+        a->channels = client_channels_open(a->client, siphash(e->secret, word_of("gateway")));
+    }
+}
+
+void account_serve_channels(struct account *a)
+{
+    struct user *u = &a->user;
+    struct channels *machine;
+    unsigned dropped;
+
+    if (a->channels == NULL) {
+        follow_level(a);
+    }
+    if (a->channels == NULL) {
+        if ((outbox_expire(u) & OUTBOX_DROPPED_LISTEN) != 0) {
+            outbox_replay(u);
+        }
+        return;
+    }
+    machine = client_channels_machine(a->channels);
+    client_channels_update(a->channels, a->gateway->engine.now_us * 1000);
+    take_events(u, machine);
+    dropped = outbox_expire(u);
+    if ((dropped & OUTBOX_DROPPED_LISTEN) != 0) {
+        channels_start_over(machine);
+    }
+    if ((dropped & OUTBOX_DROPPED_PUBLISH) != 0) {
+        channels_confess(machine);
+    }
+    if (outbox_is_due(u) && channels_is_ready(machine)) {
+        send_list(u, machine);
+    }
+    a->is_due = a->is_due || avo_next_ms(a->client) == 0;
+}
+
+enum backlog account_channels_backlog(const struct account *a)
+{
+    const struct channels *machine =
+        a->channels == NULL ? NULL : client_channels_machine(a->channels);
+    const bool is_due = outbox_is_due(&a->user);
+
+    if (machine == NULL) {
+        return !is_due ? BACKLOG_NONE : client_has_channels(a->client) ? BACKLOG_NOW : BACKLOG_SOON;
+    }
+    if (channels_has_events(machine) || (is_due && channels_is_ready(machine))) {
+        return BACKLOG_NOW;
+    }
+    return channels_is_waiting(machine) ? BACKLOG_SOON : BACKLOG_NONE;
+}
+
+void account_close_channels(struct account *a)
+{
+    client_channels_close(a->channels);
+    a->channels = NULL;
+}
