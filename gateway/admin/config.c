@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* CONFIG. A setting either takes effect, or has no meaning here, or cannot be changed. */
 #include "gateway/admin/admin.h"
+#include "gateway/commands/hooks.h"
 
 enum { VALUE_MAX_LEN = 31 };
 
@@ -52,11 +53,11 @@ static const struct setting settings[] = {
     {.name = "maxclients", .get = get_clients},
     {.name = "maxmemory", .get = get_memory},
     {.name = "maxmemory-policy", .get = get_eviction},
+    {.name = "notify-keyspace-events", .get = notify_get_setting, .set = notify_set_setting},
     {.name = "proto-max-bulk-len", .get = get_value_max},
     SETTING("appendonly", "no", FIXED),
     SETTING("databases", "16", FIXED),
     SETTING("min-replicas-to-write", "0", FIXED),
-    SETTING("notify-keyspace-events", "", FIXED),
     SETTING("replica-read-only", "yes", FIXED),
     SETTING("save", "", FIXED),
     SETTING("slave-read-only", "yes", FIXED),
@@ -66,6 +67,7 @@ static const struct setting settings[] = {
     SETTING("slowlog-log-slower-than", "10000", NUMBER),
     SETTING("slowlog-max-len", "128", NUMBER),
     SETTING("stream-node-max-entries", "100", NUMBER),
+    SETTING("tracking-table-max-keys", "100000", NUMBER),
     SETTING("active-expire-effort", "1", IGNORED),
     SETTING("activedefrag", "no", IGNORED),
     SETTING("activerehashing", "yes", IGNORED),
@@ -263,6 +265,7 @@ static void cmd_config_set(struct call *c)
         }
     }
     slowlog_configure(c->session->engine, u);
+    tracking_configure(u);
     reply_ok(&c->reply);
 }
 

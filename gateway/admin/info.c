@@ -2,6 +2,7 @@
 /* What clients ask about the server. Several refuse to work unless they find these very fields. */
 #include "gateway/admin/admin.h"
 #include "gateway/commands/blocking.h"
+#include "gateway/commands/hooks.h"
 #include "gateway/lua/scripts.h"
 
 static void put_number(struct buffer *to, const char *name, uint64_t value)
@@ -14,6 +15,7 @@ static void put_server(struct buffer *to, const struct session *s)
     const struct engine *e = s->engine;
 
     buffer_format(to, "run_id:%s\r\n", e->run_id);
+    buffer_format(to, "redis_mode:%s\r\n", cluster_mode(e));
     put_number(to, "process_id", e->pid);
     put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
     put_number(to, "uptime_in_days", (e->now_ms - e->began_ms) / 86400000);
@@ -132,6 +134,14 @@ static void put_all_stats(struct buffer *to, const struct session *s)
 {
     put_stats(to, s);
     put_census(to, s);
+    if (session_may_see_status(s)) {
+        pubsub_put_info(to, s);
+    }
+}
+
+static void put_cluster(struct buffer *to, const struct session *s)
+{
+    put_number(to, "cluster_enabled", cluster_is_enabled(s->engine));
 }
 
 static const struct section {
@@ -140,7 +150,7 @@ static const struct section {
 } sections[] = {
     {"server",
      "# Server\r\nredis_version:" ENGINE_REDIS_VERSION "\r\navocado_version:" AVOCADO_VERSION
-     "\r\nredis_mode:standalone\r\narch_bits:64\r\n",
+     "\r\narch_bits:64\r\n",
      put_server},
     {"clients", "# Clients\r\n", put_clients},
     {"memory", "# Memory\r\n", put_memory},
@@ -149,7 +159,7 @@ static const struct section {
     {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n", NULL},
     {"commandstats", "# Commandstats\r\n", stats_put_commands},
     {"errorstats", "# Errorstats\r\n", stats_put_errors},
-    {"cluster", "# Cluster\r\ncluster_enabled:0\r\n", NULL},
+    {"cluster", "# Cluster\r\n", put_cluster},
     {"keyspace", "# Keyspace\r\n", put_keyspace},
 };
 

@@ -88,6 +88,11 @@ void call_block(struct call *c, const struct wait *w)
     }
 }
 
+bool call_is_blocked(const struct call *c)
+{
+    return c->waiter != NULL && c->waiter->is_blocked;
+}
+
 uint64_t *call_wait_memo(const struct call *c, size_t i)
 {
     return c->waiter == NULL ? NULL : c->waiter->entries[i].memo;

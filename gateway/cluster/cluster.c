@@ -9,7 +9,7 @@ enum { REDIS_SLOTS = 16384, CRC_POLYNOMIAL = 0x1021, BUS_PORT = 0 };
 /* NULL: it has replied. Clients take this error for a sign that the server stands alone. */
 static const struct engine_cluster *cluster_of(struct call *c)
 {
-    if (!gateways_is_cluster(c->session->engine)) {
+    if (!cluster_is_enabled(c->session->engine)) {
         reply_error(&c->reply, "ERR This instance has cluster support disabled");
         return NULL;
     }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/cluster/gateways.h"
 
+#include "gateway/commands/handlers.h"
 #include "gateway/pubsub/outbox.h"
-#include "gateway/resp/reply.h"
-#include "gateway/resp/word.h"
 
 /* An announcement is began_unix_ms u64 | port u16 | id | host. */
 enum { ANNOUNCEMENT_MAX = 8 + 2 + GATEWAY_ID_LEN + GATEWAY_HOST_MAX, REFRESH_MS = 250 };
@@ -47,6 +46,11 @@ bool gateways_start(struct engine *e, const struct cluster_options *options)
     k->epoch = 1;
     e->cluster = k;
     return true;
+}
+
+bool cluster_is_enabled(const struct engine *e)
+{
+    return e->cluster != NULL && e->cluster->is_cluster;
 }
 
 void gateways_end(struct engine *e)

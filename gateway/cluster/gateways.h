@@ -26,8 +26,8 @@ struct gateway_node {
 struct cluster_options {
     const char *host; /* by which clients reach this gateway */
     uint16_t port;
-    bool announces; /* to the other gateways */
-    bool is_cluster; /* CLUSTER answers, and clients that ask are told so */
+    bool announces;           /* to the other gateways */
+    bool is_cluster;          /* CLUSTER answers, and clients that ask are told so */
     const char *primary_name; /* for Sentinel */
 };
 
@@ -50,10 +50,5 @@ bool gateways_start(struct engine *e, const struct cluster_options *options);
 /* The user has reached a cluster that has channels. Call it a few times a second. */
 void gateways_refresh(struct engine *e, struct user *u);
 void gateways_end(struct engine *e);
-
-static inline bool gateways_is_cluster(const struct engine *e)
-{
-    return e->cluster != NULL && e->cluster->is_cluster;
-}
 
 #endif

@@ -27,6 +27,7 @@ struct copy {
     unsigned need;
     bool is_scratch; /* only written, and by this evaluation alone */
     bool is_reading;
+    struct avo_tag written; /* the version that its write has made, outside of a transaction */
     struct cell cell;
 };
 

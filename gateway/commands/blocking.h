@@ -35,7 +35,7 @@ struct object *call_await(struct call *c, const struct wait *w, size_t *ret_key)
 /* False in MULTI and in scripts. */
 static inline bool call_may_block(const struct call *c)
 {
-    return c->session->barrier == c && c->stage == CALL_DIRECT &&
+    return c->session->barrier == c && c->stage != CALL_QUEUED && !c->is_spliced &&
            (c->command->flags & COMMAND_BLOCKING) != 0;
 }
 
@@ -65,6 +65,8 @@ void blocking_advance(struct session *s);
 /* For a call that has a waiter, and its reply. */
 void blocking_forget(struct call *c);
 
+/* Whether the attempt that is ending has found nothing. */
+bool call_is_blocked(const struct call *c);
 bool session_is_blocked(const struct session *s);
 /* The keys for which clients wait; or only those whose deletion ends a wait. */
 size_t blocking_keys(const struct engine *e, bool only_of_groups);

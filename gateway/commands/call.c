@@ -4,6 +4,7 @@
 #include "gateway/commands/dates.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/hooks.h"
 
 struct call *call_new(struct session *s, const struct resp_event *event, const uint8_t *request)
 {
@@ -80,6 +81,9 @@ size_t call_evaluate(struct call *c, struct batch *b)
     count_lookups(c);
     c->command->run(c);
     stored_end_command(c);
+    if (c->session->tracking != NULL) {
+        tracking_note_evaluation(c);
+    }
     c->is_on_copies = false;
     return buffer_length(&c->reply.buffer);
 }
@@ -129,6 +133,7 @@ static void go_on(struct ask *a, const struct avo_result *result)
             dates_keep(e, siphash(e->secret, call_stored_key(c, 0)), c->date_ms, a->since_ms);
         }
     }
+    notify_note_request(c, &a->request, result);
     c->then(c, result);
 }
 

@@ -66,6 +66,7 @@ struct call {
     enum call_stage stage;
     bool is_done, is_first_of_write, is_last_of_write;
     bool is_refused, is_spliced; /* by dispatch; behind its EXEC */
+    bool is_tracked;             /* CLIENT TRACKING covers the keys that it reads */
     bool is_silent;              /* by CLIENT REPLY */
     bool is_shared;              /* The pipeline and a MULTI both have to release it. */
     unsigned pending;

@@ -8,6 +8,7 @@
 #include "gateway/commands/dates.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/hooks.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 /* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
@@ -193,6 +194,9 @@ static void conclude(struct batch *b)
     const bool can_split = b->steps_n > 1 || TAILQ_FIRST(&b->steps)->is_direct;
 
     stored_conclude(b);
+    if (b->failure == AVO_OK) {
+        notify_note_commit(b);
+    }
     evaluation_conclude(b);
     if (b->failure == AVO_CONFLICT) {
         note_bytes(b, b->bytes + b->bytes_read);
@@ -242,6 +246,7 @@ static void on_written(struct ask *a, const struct avo_result *result)
 
     if (!result_is_failure(result)) {
         note_bytes(b, a->request.value_len);
+        ((struct copy *)a)->written = result->version;
     }
     evaluation_note_answer(b, has_changed ? AVO_CONFLICT : result->status);
 }

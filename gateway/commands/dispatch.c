@@ -3,6 +3,7 @@
 #include "gateway/commands/batch.h"
 #include "gateway/commands/blocking.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/hooks.h"
 
 static void refuse_unknown(struct call *c)
 {
@@ -165,7 +166,8 @@ static unsigned need_of(const struct call *c)
                      (command->run == cmd_expire && c->argc > 3) ||
                      (command->run == cmd_getex && c->argc == 3);
 
-    return value_need_of(c) | (reads_ttl ? NEED_TTL : 0U);
+    return value_need_of(c) | (reads_ttl ? NEED_TTL : 0U) |
+           (notify_needs_existence(c) ? NEED_VERSION : 0U);
 }
 
 bool step_init(struct call *c, size_t n)
@@ -216,8 +218,9 @@ static void submit_command(struct call *c)
 
     if (step_init(c, c->keys.n)) {
         step_add_keys(c, c);
-        c->is_direct = is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
-                                      (c->uses->need & NEED_TTL) == 0);
+        c->is_direct =
+            is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
+                           (c->uses->need & NEED_TTL) == 0 && !notify_needs_existence(c));
         c->runs_apart = (flags & COMMAND_APART) != 0;
         c->runs_alone = is_divided || c->runs_apart;
         step_submit(c);
@@ -256,6 +259,9 @@ void dispatch(struct call *c)
     s->replies = s->replies == REPLIES_SKIP ? REPLIES_ON : s->replies;
     s->engine->counters.commands += c->stage == CALL_DIRECT;
     c->database = s->transaction.is_open ? s->transaction.database : s->database;
+    if (s->tracking != NULL) {
+        tracking_note_dispatch(c);
+    }
     if (!call_is_well_formed(c) || !fits_session(c) || !call_has_good_keys(c) ||
         !call_may_take_effect(c)) {
         c->is_refused = true;

@@ -2,6 +2,7 @@
 /* Commands of several keys. They run on copies, unless there is one key or the user has chosen
  * `one-by-one`: then the keys go to the store in waves. */
 #include "gateway/commands/call.h"
+#include "gateway/commands/hooks.h"
 
 enum { WAVE_MAX = 64 };
 
@@ -28,6 +29,9 @@ static void on_part(struct ask *a, const struct avo_result *result)
     struct each *e = p->each;
 
     e->succeeded += result->status == AVO_OK;
+    if (!result_is_failure(result) || result->status == AVO_WRONG_KIND) {
+        notify_note_request(a->call, &a->request, result);
+    }
     if (result_is_failure(result) && result->status != AVO_WRONG_KIND) {
         e->failure = e->failure == AVO_INDETERMINATE ? e->failure : result->status;
     } else if (e->reply == EACH_VALUE && result->status == AVO_OK) {

@@ -124,6 +124,7 @@ struct user {
     uint64_t round_trip_us;          /* to a majority; likewise */
     const struct eviction *eviction; /* NULL until then */
     bool shares_channels;            /* with other gateways; the driver serves its outbox */
+    bool has_no_watches;             /* The cluster is below level 2. */
     bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
     size_t references;     /* by sessions and batches */

@@ -96,6 +96,7 @@ static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
     if (applies) {
         cell_expire(cell, ms);
         cell_set_date(cell, c->date_ms, c->keeps_date && cell->exists);
+        call_notify(c, EVENT_GENERIC, cell->exists ? "expire" : "del", c->argv[1]);
     }
     reply_integer(&c->reply, applies);
 }

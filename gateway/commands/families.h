@@ -8,6 +8,7 @@
     X(bits)                                                                                        \
     X(blocking)                                                                                    \
     X(client)                                                                                      \
+    X(cluster)                                                                                     \
     X(config)                                                                                      \
     X(databases)                                                                                   \
     X(describe)                                                                                    \
@@ -24,10 +25,11 @@
     X(key_watches)                                                                                 \
     X(lists)                                                                                       \
     X(monitor)                                                                                     \
+    X(notify)                                                                                      \
     X(pages)                                                                                       \
-    X(pubsub)                                                                                      \
     X(refusals)                                                                                    \
     X(scripts)                                                                                     \
+    X(sentinel)                                                                                    \
     X(set_algebra)                                                                                 \
     X(sets)                                                                                        \
     X(slowlog)                                                                                     \
@@ -36,6 +38,8 @@
     X(streams)                                                                                     \
     X(string_parts)                                                                                \
     X(strings)                                                                                     \
+    X(tracking)                                                                                    \
+    X(pubsub)                                                                                      \
     X(transactions)                                                                                \
     X(zset_algebra)                                                                                \
     X(zset_pops)                                                                                   \

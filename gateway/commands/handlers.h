@@ -51,8 +51,7 @@ static inline bool pubsub_is_exclusive(const struct session *s)
 }
 
 /* handshake.c */
-command_handler cmd_auth, cmd_echo, cmd_hello, cmd_no_cluster, cmd_ping, cmd_quit, cmd_reset,
-    cmd_select;
+command_handler cmd_auth, cmd_echo, cmd_hello, cmd_ping, cmd_quit, cmd_reset, cmd_select;
 
 /* client.c */
 command_handler cmd_client_getname, cmd_client_id, cmd_client_info, cmd_client_kill,
@@ -62,6 +61,14 @@ bool client_name_is_good(struct call *c, struct bytes name);
 
 /* admin/config.c: the value of a numeric setting of CONFIG SET */
 int64_t setting_number(const struct user *u, const char *name);
+
+/* cluster/gateways.c: whether the gateways pose as a Redis Cluster */
+bool cluster_is_enabled(const struct engine *e);
+
+static inline const char *cluster_mode(const struct engine *e)
+{
+    return cluster_is_enabled(e) ? "cluster" : "standalone";
+}
 
 /* admin/stats.c: for a call whose reply is about to be sent */
 void stats_note(const struct call *c);

@@ -70,7 +70,7 @@ static void greet(struct call *c, const struct hello *h)
     reply_integer(r, h->resp3 ? 3 : 2);
     reply_text(r, "id");
     reply_integer(r, (int64_t)s->id);
-    reply_pair(r, "mode", "standalone");
+    reply_pair(r, "mode", cluster_mode(s->engine));
     reply_pair(r, "role", "master");
     reply_text(r, "modules");
     reply_array(r, 0);
@@ -188,21 +188,13 @@ void cmd_select(struct call *c)
     }
 }
 
-void cmd_no_cluster(struct call *c)
-{
-    reply_error(&c->reply, "ERR This instance has cluster support disabled");
-}
-
 enum {
     LOGIN = COMMAND_NO_AUTH | COMMAND_NO_MULTI,
     ANY_TIME = COMMAND_NO_AUTH | COMMAND_SUBSCRIBED | COMMAND_CONTROL,
 };
 
 static const struct command rows[] = {
-    {"asking", 1, KEYS_NONE, 0, cmd_no_cluster, "", "Fails as on a Redis without cluster support."},
     {"auth", -2, KEYS_NONE, LOGIN, cmd_auth, "[user] password", "Logs in."},
-    {"cluster", -2, KEYS_NONE, 0, cmd_no_cluster, "subcommand",
-     "Fails as on a Redis without cluster support."},
     {"echo", 2, KEYS_NONE, COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_echo, "text",
      "Returns the text."},
     {"hello", -1, KEYS_NONE, LOGIN, cmd_hello, "[2|3 [AUTH user password] [SETNAME name]]",
@@ -210,10 +202,6 @@ static const struct command rows[] = {
     {"ping", -1, KEYS_NONE, COMMAND_SUBSCRIBED | COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_ping,
      "[text]", "Answers without asking the replicas."},
     {"quit", -1, KEYS_NONE, ANY_TIME, cmd_quit, "", "Ends the connection."},
-    {"readonly", 1, KEYS_NONE, 0, cmd_no_cluster, "",
-     "Fails as on a Redis without cluster support."},
-    {"readwrite", 1, KEYS_NONE, 0, cmd_no_cluster, "",
-     "Fails as on a Redis without cluster support."},
     {"reset", 1, KEYS_NONE, ANY_TIME, cmd_reset, "", "Makes the connection as it was when new."},
     {"select", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_select, "0..15", "Chooses the database."},
 };

@@ -267,6 +267,10 @@ static bool dispatch_next(struct session *s)
     if (c == NULL || (s->barrier != NULL && !(is_publish(s->barrier) && is_publish(c)))) {
         return false;
     }
+    /* Messages wait for replies that are due, and an endless pipeline must not keep them waiting. */
+    if (buffer_length(&s->held) > 0 && !c->is_spliced) {
+        return false;
+    }
     if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
         s->barrier = c;
     } else if (!c->is_done && call_is_barrier(c)) {

@@ -260,6 +260,7 @@ void cmd_msetnx(struct call *c)
     }
     for (size_t i = 0; are_absent && i < c->keys.n; i++) {
         cell_set(call_cell(c, i), c->argv[2 + 2 * i]);
+        call_notify(c, EVENT_STRING, "set", call_key(c, i));
     }
     reply_integer(&c->reply, are_absent);
 }

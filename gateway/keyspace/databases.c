@@ -2,6 +2,7 @@
 /* GW-22: commands that list, count, empty and exchange whole databases. */
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/hooks.h"
 #include "gateway/keyspace/cursor.h"
 #include "gateway/keyspace/keyspace.h"
 
@@ -172,6 +173,7 @@ static void cmd_flush(struct call *c)
                                                 DELETES_MAX * sizeof(*f.deletions))) == NULL)) {
         return;
     }
+    tracking_note_flush(c);
     for (unsigned database = is_all ? 0 : c->database; goes_on && database < end; database++) {
         goes_on = walk_keys(c, database, (struct bytes){0},
                             is_alone ? delete_in_store : delete_copies, &f);

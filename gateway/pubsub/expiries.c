@@ -19,9 +19,9 @@ struct expiry {
     struct name_entry entry; /* first, so that the entry leads back to the expiry */
     struct user *user;
     uint64_t ends_ms, slack_ms; /* The end is uncertain by so much. */
-    uint64_t due_ms; /* when the key is read next */
-    size_t place;                       /* in the heap */
-    struct probe *probe;                /* NULL: it is in the heap */
+    uint64_t due_ms;            /* when the key is read next */
+    size_t place;               /* in the heap */
+    struct probe *probe;        /* NULL: it is in the heap */
     uint8_t key[];
 };
 

@@ -1,1 +1,2 @@
-gateway_sources += files('name_map.c', 'notify.c', 'outbox.c', 'pubsub.c', 'topics.c')
+gateway_sources += files('expiries.c', 'name_map.c', 'notify.c', 'outbox.c', 'pubsub.c', 'topics.c', 'tracking.c',
+    'tracking_commands.c', 'tracking_feeds.c')

@@ -2,8 +2,8 @@
 /* PUB-8: keyspace events are messages of the gateway that has made the change. Their setting lies
  * in a system key, which every gateway watches. */
 #include "gateway/commands/batch.h"
+#include "gateway/commands/hooks.h"
 #include "gateway/commands/key_watch.h"
-#include "gateway/pubsub/hooks.h"
 #include "gateway/pubsub/state.h"
 
 enum { RETRY_MS = 500 };
@@ -166,8 +166,9 @@ static void on_setting(struct ask *a, const struct avo_result *result)
         (void)read_flags(exists ? result_value(result) : (struct bytes){0},
                          &n->engine->pubsub->events);
     }
-    n->watch = key_watch_start(n->engine, n->user, (struct bytes){a->request.key, a->request.key_len},
-                               exists ? result->version : (struct avo_tag){0}, on_setting_changed, n);
+    n->watch =
+        key_watch_start(n->engine, n->user, (struct bytes){a->request.key, a->request.key_len},
+                        exists ? result->version : (struct avo_tag){0}, on_setting_changed, n);
     if (n->watch == NULL) {
         stop_following(n);
     }
@@ -277,7 +278,7 @@ static void notify_of_request(struct call *c, struct bytes key, const struct avo
     }
 }
 
-void notify_note_request(struct call *c, size_t i, const struct avo_request *q,
+void notify_note_request(struct call *c, const struct avo_request *q,
                          const struct avo_result *result)
 {
     struct session *s = c->session;
@@ -288,11 +289,9 @@ void notify_note_request(struct call *c, size_t i, const struct avo_request *q,
         return;
     }
     if (q->op == AVO_GET) {
-        if (s->tracking != NULL && !c->is_on_copies &&
-            (result->status == AVO_WRONG_KIND || !result_is_failure(result))) {
-            tracking_note_read(c, key,
-                               result->status == AVO_NOT_FOUND ? (struct avo_tag){0}
-                                                               : result->version);
+        if (s->tracking != NULL && !c->is_on_copies) {
+            tracking_note_read(
+                c, key, result->status == AVO_NOT_FOUND ? (struct avo_tag){0} : result->version);
         }
         return;
     }
@@ -307,7 +306,7 @@ void notify_note_request(struct call *c, size_t i, const struct avo_request *q,
             s->engine, s,
             &(struct change){key, q->op == AVO_DELETE ? (struct avo_tag){0} : result->version}, 1);
     }
-    notify_of_request(c, call_key(c, i), q);
+    notify_of_request(c, key_space_strip(key), q);
 }
 
 void notify_note_commit(const struct batch *b)

@@ -44,6 +44,9 @@ struct user_pubsub {
     size_t sent_n; /* The first so many are in the list that is under way. */
     uint64_t checked_ms;
     unsigned dropped; /* enum outbox_drop */
+
+    TAILQ_HEAD(, tracked_key) tracked; /* the oldest first */
+    size_t tracked_n, tracked_max;
 };
 
 struct engine_pubsub {

@@ -42,6 +42,7 @@ struct user_pubsub *pubsub_of_user(struct engine *e, struct user *u)
     if (u->pubsub == NULL && (u->pubsub = pubsub_take(e, sizeof(*u->pubsub))) != NULL) {
         u->pubsub->engine = e;
         TAILQ_INIT(&u->pubsub->outbox);
+        TAILQ_INIT(&u->pubsub->tracked);
     }
     return u->pubsub;
 }

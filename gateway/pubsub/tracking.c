@@ -3,7 +3,7 @@
 
 #include "gateway/commands/batch.h"
 #include "gateway/commands/blocking.h"
-#include "gateway/pubsub/hooks.h"
+#include "gateway/commands/hooks.h"
 
 /* A key that a connection has read, and may have cached. */
 struct tracked_key {
@@ -22,13 +22,18 @@ static struct trackers *trackers_of(const struct engine *e)
 
 /* ---- invalidations ---- */
 
+static bool may_wait(const struct call *c)
+{
+    return !c->is_done && c->stage == CALL_DIRECT && call_may_block(c);
+}
+
 /* A read that is under way may bring the old value, so its reply has to come first. A command that
  * waits for a key holds nothing up, and neither do those behind it. */
 static void await_replies(struct session *s)
 {
     struct call *c = STAILQ_FIRST(&s->calls);
 
-    for (size_t i = 0; i < s->started_n && !blocking_may_wait(c); i++, c = STAILQ_NEXT(c, link)) {
+    for (size_t i = 0; i < s->started_n && !may_wait(c); i++, c = STAILQ_NEXT(c, link)) {
         push_await(c);
     }
 }
@@ -124,11 +129,10 @@ static void make_room(struct user_pubsub *p)
     }
 }
 
-void tracking_configure(struct engine *e, struct user *u)
+void tracking_configure(struct user *u)
 {
     const int64_t most = setting_number(u, "tracking-table-max-keys");
 
-    (void)e;
     if (u->pubsub != NULL) {
         u->pubsub->tracked_max = most < 0 ? 0 : (size_t)most;
         make_room(u->pubsub);
@@ -179,8 +183,8 @@ void tracking_note_dispatch(struct call *c)
         tracking_stop(s);
         return;
     }
-    c->is_tracked = (t->mode & TRACKING_BCAST) == 0 &&
-                    t->has_caching == ((t->mode & TRACKING_OPTIN) != 0);
+    c->is_tracked =
+        (t->mode & TRACKING_BCAST) == 0 && t->has_caching == ((t->mode & TRACKING_OPTIN) != 0);
     /* CLIENT CACHING covers the next command, or all of the next transaction. */
     if (c->command != NULL && strncmp(c->command->name, "client|", strlen("client|")) != 0 &&
         (s->transaction.is_open ? (flags & COMMAND_CONTROL) != 0 : c->command->run != cmd_multi)) {
@@ -282,6 +286,11 @@ void tracking_note_commit(const struct batch *b)
     struct tracking *t;
     size_t n = 0;
 
+    for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL; c = TAILQ_NEXT(c, step_link)) {
+        if (c->session->tracking != NULL && !call_is_blocked(c)) {
+            push_await(c);
+        }
+    }
     if (all->flushing == b->number + 1) {
         all->flushing = 0;
         LIST_FOREACH (t, &all->all, link) {
@@ -292,8 +301,9 @@ void tracking_note_commit(const struct batch *b)
     }
     for (const struct copy *k = b->copies; k != NULL; k = k->next) {
         if (key_space_of(k->lock->key) < KEY_SPACE_DATABASES && cell_write_request(&k->cell, &q)) {
-            changes[n++] = (struct change){
-                k->lock->key, b->is_transaction || !k->cell.exists ? (struct avo_tag){0} : k->written};
+            changes[n++] = (struct change){k->lock->key, b->is_transaction || !k->cell.exists
+                                                             ? (struct avo_tag){0}
+                                                             : k->written};
         }
         if (n == CHANGES_MAX || k->next == NULL) {
             tracking_note_changes(b->engine, writer, changes, n);
@@ -322,7 +332,7 @@ struct tracking *tracking_start(struct session *s)
     *t = (struct tracking){.session = s, .user = s->user, .target = s};
     t->user->references++;
     LIST_INSERT_HEAD(&all->all, t, link);
-    tracking_configure(e, s->user);
+    tracking_configure(s->user);
     s->tracking = t;
     return t;
 }

@@ -56,7 +56,7 @@ struct member {
     struct feed *feed;
     struct tracking *tracking;
     struct call *waiter; /* CLIENT TRACKING, until the feed stands */
-    uint64_t ends_ms; /* of its patience */
+    uint64_t ends_ms;    /* of its patience */
 };
 
 struct trackers {

@@ -27,7 +27,8 @@ static struct trackers *trackers_of(const struct engine *e)
 
 static bool is_told(const struct member *m, struct bytes key)
 {
-    return m->waiter == NULL && session_may(m->tracking->session, ACCESS_READ, key_space_strip(key));
+    return m->waiter == NULL &&
+           session_may(m->tracking->session, ACCESS_READ, key_space_strip(key));
 }
 
 static void tell(const struct feed *f, struct bytes key)
@@ -120,14 +121,16 @@ static void on_version(struct ask *a, const struct avo_result *result)
 
 static void check_echo(struct echo *x)
 {
-    x->is_owed = x->is_reading || memcmp(&x->version, &(struct avo_tag){0}, sizeof(x->version)) == 0;
+    x->is_owed =
+        x->is_reading || memcmp(&x->version, &(struct avo_tag){0}, sizeof(x->version)) == 0;
     if (x->is_owed) {
         return;
     }
     x->ask = (struct ask){
         .done = on_version,
         .since_ms = x->engine->now_ms,
-        .request = {.op = AVO_GET, .flags = AVO_NO_VALUE, .key = x->key, .key_len = x->entry.name.n}};
+        .request = {
+            .op = AVO_GET, .flags = AVO_NO_VALUE, .key = x->key, .key_len = x->entry.name.n}};
     x->is_reading = true;
     STAILQ_INSERT_TAIL(&x->user->asks, &x->ask, link);
 }

@@ -216,6 +216,7 @@ void accounts_tick(struct gateway *g)
         if (!a->is_retired) {
             check_readiness(a);
             check_udp(a);
+            account_tick_channels(a);
         } else if (a->user.references == 0) {
             account_free(a);
         }

@@ -2,6 +2,7 @@
 #include "gateway/server/channels.h"
 
 #include "client/channels/client_channels.h"
+#include "gateway/cluster/gateways.h"
 #include "gateway/pubsub/outbox.h"
 #include "gateway/resp/word.h"
 
@@ -50,8 +51,9 @@ static void follow_level(struct account *a)
     const struct engine *e = &a->gateway->engine;
     struct user *u = &a->user;
 
+    u->has_no_watches = u->replicas != 0 && !client_has_channels(a->client);
     if (!client_has_channels(a->client)) {
-        if (u->replicas != 0) {
+        if (u->has_no_watches) {
             outbox_stay_local(u);
         }
         return;
@@ -109,6 +111,17 @@ enum backlog account_channels_backlog(const struct account *a)
         return BACKLOG_NOW;
     }
     return channels_is_waiting(machine) ? BACKLOG_SOON : BACKLOG_NONE;
+}
+
+void account_tick_channels(struct account *a)
+{
+    if (account_is_open(a) && client_has_channels(a->client)) {
+        account_serve_channels(a);
+        pubsub_follow_setting(&a->gateway->engine, &a->user);
+        if (!a->is_guest) {
+            gateways_refresh(&a->gateway->engine, &a->user);
+        }
+    }
 }
 
 void account_close_channels(struct account *a)

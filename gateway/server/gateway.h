@@ -5,6 +5,7 @@
 /* The process around the engine: an event loop on the main thread. Only the I/O of
  * clients (io.h) and slow jobs (worker.h) run on others. */
 
+#include "gateway/cluster/gateways.h"
 #include "gateway/commands/engine.h"
 #include "trusted/config/explain.h"
 
@@ -16,7 +17,10 @@ enum { GATEWAY_LISTENERS_MAX = 8, GATEWAY_THREADS_MAX = 16 };
 struct gateway_options {
     const char *listen[GATEWAY_LISTENERS_MAX];
     size_t listen_n;
-    const char *address_file;
+    const char *address_file, *sentinel_name;
+    char announced_host[GATEWAY_HOST_MAX + 1]; /* empty: none */
+    uint16_t announced_port;
+    bool is_redis_cluster;
     bool has_tls, certificates_optional;
     uint32_t connections_max, threads;
     size_t memory_max;

@@ -250,3 +250,35 @@ void listeners_close(struct gateway *g)
     }
     LIST_INIT(&g->listeners);
 }
+
+/* Without --announce the gateway names only itself, by its first listener that has one address. */
+RESULT listeners_name_gateway(struct gateway *g, struct explain *why)
+{
+    const struct gateway_options *given = &g->options;
+    struct cluster_options o = {.host = given->announced_host,
+                                .port = given->announced_port,
+                                .announces = given->announced_port != 0,
+                                .is_cluster = given->is_redis_cluster,
+                                .primary_name = given->sentinel_name};
+    char ip[ADDRESS_IP_TEXT], found[ADDRESS_IP_TEXT];
+    const struct listener *l;
+
+    LIST_FOREACH (l, &g->listeners, link) { /* the last one first */
+        if (!o.announces && l->address.any.sa_family != AF_UNIX &&
+            address_ip_text(&l->address, ip, sizeof(ip)) && strcmp(ip, "0.0.0.0") != 0 &&
+            strcmp(ip, "::") != 0) {
+            o.host = memcpy(found, ip, sizeof(found));
+            o.port = address_port(&l->address);
+        }
+    }
+    if (o.port == 0 && o.is_cluster) {
+        explain(why, "--redis-cluster has to tell clients an address, and no listener has one of "
+                     "its own; add --announce HOST:PORT");
+        return ERR_USAGE;
+    }
+    if (o.port != 0 && !gateways_start(&g->engine, &o)) {
+        explain(why, "out of memory");
+        return ERR_UNAVAILABLE;
+    }
+    return OK;
+}

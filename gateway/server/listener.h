@@ -14,5 +14,7 @@ RESULT listeners_announce(struct gateway *g, struct explain *why);
 /* Accepts again after descriptors had run out. */
 void listeners_resume(struct gateway *g);
 void listeners_close(struct gateway *g);
+/* Tells the engine the address that clients of Redis Cluster and Sentinel get. */
+RESULT listeners_name_gateway(struct gateway *g, struct explain *why);
 
 #endif

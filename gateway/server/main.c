@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado-gateway: lets Redis clients use an Avocado cluster. */
 #include "daemons/enroll/private.h"
+#include "gateway/resp/word.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/listener.h"
 #include "gateway/server/sources.h"
+#include "os/address.h"
 #include "os/begin.h"
 #include "os/enclave.h"
 #include "os/log.h"
@@ -98,6 +100,25 @@ static const char *take_listen(void *ctx, const char *text)
     return NULL;
 }
 
+static const char *take_announce(void *ctx, const char *text)
+{
+    struct gateway_options *o = ctx;
+
+    return address_split(text, o->announced_host, sizeof(o->announced_host), &o->announced_port) &&
+                   o->announced_port != 0 &&
+                   gateways_is_good_name(word_of(o->announced_host), GATEWAY_HOST_MAX)
+               ? NULL
+               : "expected HOST:PORT, as clients reach this gateway";
+}
+
+static const char *take_sentinel_name(void *ctx, const char *text)
+{
+    ((struct gateway_options *)ctx)->sentinel_name = text;
+    return gateways_is_good_name(word_of(text), GATEWAY_NAME_MAX)
+               ? NULL
+               : "expected 1 to 64 letters, digits or . - _ :";
+}
+
 static int read_options(int argc, char **argv, struct gateway_options *o)
 {
     uint32_t memory_mib = ENGINE_MEMORY_DEFAULT >> 20;
@@ -123,6 +144,11 @@ static int read_options(int argc, char **argv, struct gateway_options *o)
                    "one runs commands, and the others sockets and TLS (default 1)"),
         TEXT_OPTION("address-file", "FILE", &o->address_file,
                     "write there where it listens, once it does; useful with port 0"),
+        CALL_OPTION("announce", "HOST:PORT", take_announce, o,
+                    "tell the other gateways that clients reach this one there"),
+        FLAG_OPTION("redis-cluster", &o->is_redis_cluster, "pose as a node of a Redis Cluster"),
+        CALL_OPTION("sentinel-name", "NAME", take_sentinel_name, o,
+                    "by which clients of Sentinel ask (default mymaster)"),
         TEXT_OPTION("cas", "HOST:PORT", &o->cas, "the CAS"),
         TEXT_OPTION("cas-ca", "FILE", &o->cas_ca, "certificate of the cluster's CA"),
         TEXT_OPTION("las", "PATH", &o->las, "socket of this machine's LAS, or"),
@@ -173,6 +199,7 @@ static enum err run(struct gateway *g, struct explain *why)
     for (size_t i = 0; i < g->options.listen_n; i++) {
         TRY(listener_open(g, g->options.listen[i], why));
     }
+    TRY(listeners_name_gateway(g, why));
     TRY(g->options.cas != NULL ? attested_start(g, why) : files_start(g, why));
     TRY(g->options.cas != NULL ? OK : acl_poll_start(g, why));
     node_log("info", "avocado-gateway %s, for up to %u connections", AVOCADO_VERSION,
@@ -183,7 +210,8 @@ static enum err run(struct gateway *g, struct explain *why)
 
 int main(int argc, char **argv)
 {
-    struct gateway_options options = {.connections_max = 16384, .threads = 1};
+    struct gateway_options options = {
+        .connections_max = 16384, .threads = 1, .sentinel_name = "mymaster"};
     int code = read_options(argc, argv, &options);
     struct explain why = {0};
     struct gateway *g;

@@ -123,6 +123,9 @@ static void collect(struct account *a)
     } else {
         a->user.wait_text = NULL;
     }
+    if (!was_connected && is_connected(a)) { /* before the first write, which may have events */
+        account_tick_channels(a);
+    }
     a->is_due = n == RESULTS_MAX;
     a->is_blocked = a->is_blocked && n == 0 && was_connected == is_connected(a);
 }

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef GATEWAY_PUBSUB_HOOKS_H
-#define GATEWAY_PUBSUB_HOOKS_H
+#ifndef GATEWAY_COMMANDS_HOOKS_H
+#define GATEWAY_COMMANDS_HOOKS_H
 
-/* Where the core tells keyspace events and CLIENT TRACKING what commands have done. */
+/* Where commands tell gateway/pubsub what they have done, for keyspace events and tracking. */
 
 #include "gateway/commands/call.h"
 
 /* Whether a write has to read if its key exists, for the event `new`. */
 bool notify_needs_existence(const struct call *c);
-/* A request for the call's key i has had this result, from a copy or from the store. */
-void notify_note_request(struct call *c, size_t i, const struct avo_request *q,
+/* A request of the call has had this result, from a copy or from the store. */
+void notify_note_request(struct call *c, const struct avo_request *q,
                          const struct avo_result *result);
 /* A batch has committed. Its deferred effects follow. */
 void notify_note_commit(const struct batch *b);
@@ -24,7 +24,7 @@ void tracking_note_dispatch(struct call *c);
 /* The call's batch empties databases. */
 void tracking_note_flush(const struct call *c);
 /* The setting tracking-table-max-keys may have changed. */
-void tracking_configure(struct engine *e, struct user *u);
+void tracking_configure(struct user *u);
 /* Lines of INFO. */
 void pubsub_put_info(struct buffer *to, const struct session *s);
 
