@@ -156,6 +156,15 @@ static void convert_array(lua_State *L, struct reply *reply, int table, int dept
     }
 }
 
+static struct bytes without_line_breaks(struct vm *vm, struct bytes text)
+{
+    vm->text_n = 0;
+    for (size_t i = 0; i < text.n; i++) {
+        vm_append_byte(vm, text.p[i] == '\r' || text.p[i] == '\n' ? ' ' : text.p[i]);
+    }
+    return (struct bytes){vm->text.p, text.n};
+}
+
 static void convert_table(lua_State *L, struct reply *reply, int depth)
 {
     const int t = lua_gettop(L);
@@ -167,7 +176,7 @@ static void convert_table(lua_State *L, struct reply *reply, int depth)
     } else if (push_field(L, t, "double", LUA_TNUMBER)) {
         reply_double(reply, lua_tonumber(L, -1));
     } else if (push_field(L, t, "big_number", LUA_TSTRING)) {
-        reply_big_number(reply, vm_string_argument(L, -1));
+        reply_big_number(reply, without_line_breaks(vm_of(L), vm_string_argument(L, -1)));
     } else if (push_field(L, t, "verbatim_string", LUA_TTABLE) &&
                push_field(L, t + 1, "format", LUA_TSTRING) &&
                push_field(L, t + 1, "string", LUA_TSTRING)) {
