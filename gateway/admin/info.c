@@ -221,7 +221,8 @@ static void cmd_wait(struct call *c)
     if (timeout_ms < 0) {
         reply_error(&c->reply, "ERR timeout is negative");
     } else {
-        reply_integer(&c->reply, c->session->user->replicas / 2);
+        /* No replica has the writes of a script that still runs. */
+        reply_integer(&c->reply, c->parent != NULL ? 0 : c->session->user->replicas / 2);
     }
 }
 

@@ -71,6 +71,15 @@ bool call_is_well_formed(struct call *c)
     return false;
 }
 
+static bool may_run_while_busy(const struct command *command)
+{
+    const struct bytes name = word_of(command->name);
+
+    return (command->flags & (COMMAND_NO_AUTH | COMMAND_CONTROL)) != 0 ||
+           word_is(name, "script|kill") || word_is(name, "function|kill") ||
+           word_is(name, "function|stats");
+}
+
 static bool fits_session(struct call *c)
 {
     const struct session *s = c->session;
@@ -85,6 +94,10 @@ static bool fits_session(struct call *c)
                     c->command->name);
     } else if (s->transaction.is_open && (flags & COMMAND_NO_MULTI) != 0) {
         reply_error(&c->reply, "ERR Command not allowed inside a transaction");
+    } else if (s->user != NULL && s->user->busy_n > 0 && s->steps_n == 0 &&
+               !may_run_while_busy(c->command)) {
+        reply_error(&c->reply, "BUSY A script of this user has passed busy-reply-threshold. You "
+                               "can only call SCRIPT KILL or FUNCTION KILL.");
     } else {
         return true;
     }

@@ -127,6 +127,7 @@ struct user {
     bool has_no_watches;             /* The cluster is below level 2. */
     bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
     const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
+    size_t busy_n;         /* scripts that have passed its busy-reply-threshold */
     size_t references;     /* by sessions and batches */
     STAILQ_HEAD(, ask) asks;
     TAILQ_HEAD(, scan) scans;

@@ -99,6 +99,7 @@ static bool call_command(lua_State *L)
     }
     call_run_nested(r->nested);
     run_check_batch(r);
+    lua_settop(L, 0); /* The arguments may have filled the stack. */
     reply = buffer_bytes(&r->nested->reply.buffer);
     is_error = word_has_prefix(reply, word_of("-"));
     (void)convert_from_reply(L, reply);

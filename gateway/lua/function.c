@@ -480,7 +480,7 @@ static const struct command commands[] = {
      "Describes the libraries."},
     {"function|load", -3, KEYS_NONE, WRITES, cmd_function_load, "[REPLACE] code",
      "Stores a library in the cluster."},
-    {"function|restore", -3, KEYS_NONE, WRITES, cmd_function_restore,
+    {"function|restore", -3, KEYS_NONE, WRITES | COMMAND_LONG_ARGUMENTS, cmd_function_restore,
      "payload [FLUSH|APPEND|REPLACE]", "Stores the libraries of a FUNCTION DUMP."},
     {"function|stats", 2, KEYS_NONE, READS, cmd_function_stats, "",
      "Counts libraries and functions, and names one of this user's that is slow."},

@@ -2,6 +2,8 @@
 /* The interpreters of a user, and how long a script may keep one (LUA-4, LUA-5). */
 #include "gateway/lua/run.h"
 
+#include "gateway/commands/handlers.h"
+
 enum {
     SLICE_US = 2000, /* shared by a user's slow scripts */
     SLICE_LEAST_US = 100,
@@ -121,6 +123,18 @@ static void become_slow(struct run *r)
     LIST_INSERT_HEAD(&r->user->slow, r, slow_link);
 }
 
+/* A user can ask to be refused meanwhile, as by Redis. The default is beyond a script's time. */
+static void check_busy(struct run *r)
+{
+    struct user *user = r->call->session->user;
+    const int64_t ms = setting_number(user, "busy-reply-threshold");
+
+    if (!r->is_busy && ms > 0 && r->used_us / 1000 > (uint64_t)ms) {
+        r->is_busy = true;
+        user->busy_n++;
+    }
+}
+
 static void end_slice(struct run *r)
 {
     const struct engine *e = r->call->session->engine;
@@ -136,6 +150,9 @@ static void end_slice(struct run *r)
     if (r->used_us > RUN_US_MAX || e->now_ms - r->began_ms > RUN_MS_MAX) {
         run_abort(r, "ERR The script has used up its time (5 s of computing, or 60 s in all); "
                      "nothing was written. Divide its work");
+    }
+    if (r->is_slow) {
+        check_busy(r);
     }
     if (!call_pause(r->call) && r->is_slow) {
         run_abort(r, "ERR The gateway has too many slow commands running; nothing was written. "
@@ -225,6 +242,7 @@ static void stop_clock(struct run *r)
     u->slice_batch = r->call->batch;
     u->slice_turn_us = r->turn_us;
     u->slice_used_us = r->slice_us;
+    r->call->session->user->busy_n -= r->is_busy;
     if (r->is_slow) {
         LIST_REMOVE(r, slow_link);
         u->slow_n--;

@@ -35,7 +35,7 @@ struct run {
     uint64_t load_began_us; /* in used_us */
     uint64_t validated_us;  /* likewise */
     size_t validated_n;     /* keys of the batch at that time */
-    bool is_slow, is_killed;
+    bool is_slow, is_busy, is_killed;
     LIST_ENTRY(run) slow_link;
     const char *abort_text;
 };

@@ -57,6 +57,14 @@ static bool take_prefix(struct bytes *word, const char *prefix)
     return true;
 }
 
+static struct bytes unquote(struct bytes word)
+{
+    const bool is_quoted =
+        word.n >= 2 && (word.p[0] == '"' || word.p[0] == '\'') && word.p[word.n - 1] == word.p[0];
+
+    return is_quoted ? (struct bytes){word.p + 1, word.n - 2} : word;
+}
+
 static bool refuse(struct call *c, const char *text, struct bytes word)
 {
     reply_error(&c->reply, "ERR %s%.*s", text, WORD_QUOTE(word));
@@ -86,6 +94,7 @@ bool shebang_of_script(struct call *c, struct bytes *code, unsigned *ret_flags)
         if (!take_prefix(&word, "flags=")) {
             return refuse(c, "Unknown lua shebang option: ", word);
         }
+        word = unquote(word);
         while ((flag = next_word(&word, ",")).n > 0) {
             if (script_flag_of(flag) == 0) {
                 return refuse(c, "Unexpected flag in script shebang: ", flag);
@@ -117,7 +126,7 @@ bool shebang_of_library(struct call *c, struct bytes *code, struct bytes *ret_na
             return refuse(c, "Invalid metadata value, name argument was given multiple times",
                           word_of(""));
         }
-        name = word;
+        name = unquote(word);
     }
     if (name.p == NULL || !is_library_name(name)) {
         return refuse(c, name.p == NULL ? "Library name was not given" : BAD_LIBRARY_NAME,

@@ -150,6 +150,7 @@ TEST(memory_and_stack_end_a_script) /* LUA-3 */
     evaluates("local function f() return 1 + f() end f()", "stack overflow");
     evaluates("local function f() coroutine.wrap(f)() end f()", "stack overflow");
     evaluates("return select(2, loadstring(string.rep('(', 1e4)))", "too many syntax levels");
+    evaluates("return redis.call('exists', string.rep('a', 7999):byte(1, -1))", ":0");
     evaluates("return unpack({}, -2^31, 2^31 - 1)", "too many results");
     TALK(me, "get k;script flush", "$-1 +OK");
     assert_int_equal(rig->user.scripts->memory.used, 0);
@@ -263,6 +264,17 @@ TEST(a_slow_script_holds_up_nobody) /* LUA-4 */
     TALK(me, "get k", "$4 abcd");
 }
 
+TEST(a_user_can_ask_to_be_told_busy) /* LUA-4 */
+{
+    rig->engine.clock_us = fast_clock;
+    TALK(me, "config set busy-reply-threshold 10", "+OK");
+    SEND(me, "eval", FOREVER, "0");
+    pass_turns(40);
+    TALK(other, "ping;script kill", "-BUSY +OK");
+    answers(me, KILLED);
+    TALK(other, "ping", "+PONG");
+}
+
 TEST(a_slow_script_commits_while_its_key_is_written) /* LUA-4 */
 {
     char wanted[32];
@@ -361,6 +373,7 @@ int main(void)
         CASE(nothing_outlasts_a_run),
         CASE(users_share_only_functions),
         CASE(a_slow_script_holds_up_nobody),
+        CASE(a_user_can_ask_to_be_told_busy),
         CASE(a_slow_script_commits_while_its_key_is_written),
         CASE(a_failure_counts_only_for_values_of_one_instant),
         CASE(an_error_keeps_the_writes_and_an_abort_drops_them),
