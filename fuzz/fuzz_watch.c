@@ -105,8 +105,8 @@ static void step_client(struct ends *x, enum step what, uint8_t which, struct by
     struct watcher **w = &x->watchers[which % WATCHERS];
 
     if (what == PUSH) {
-        watch_on_push(x->core,
-                      &(struct rpc_event){.session = core_index(which % NODES, 0, 1), .body = body});
+        watch_on_push(
+            x->core, &(struct rpc_event){.session = core_index(which % NODES, 0, 1), .body = body});
     } else if (what == ANSWER) {
         answer(x, which % NODES, body);
     } else if (what == REOPEN) {

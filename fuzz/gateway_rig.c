@@ -136,7 +136,8 @@ void rig_advance(struct rig *r)
             }
         }
         engine_start_batches(&r->engine);
-    } while (serve_scans(r) || rig_serve_watches(r) || !TAILQ_EMPTY(&r->engine.woken));
+    } while (serve_scans(r) || rig_serve_watches(r) || !TAILQ_EMPTY(&r->engine.woken) ||
+             r->engine.due_ms <= r->engine.now_ms);
 }
 
 size_t rig_asks(const struct rig *r)

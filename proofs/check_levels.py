@@ -13,7 +13,8 @@ import tempfile
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
-MUST_FAIL = {"levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
+MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND", "WITNESS"],
+             "levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
              "durable.pml": ["MARKS_UNSTORED", "WITNESS_IGNORED", "LATE_LOADS", "LATE_ERASED", "NO_COPY",
                              "KEEPS_PROPOSALS", "WITNESS"],
              "flush.pml": ["REFUSAL_UNFLUSHED", "SETTLE_UNFLUSHED", "SWEEP_UNFLUSHED", "VALIDATION_UNFLUSHED",

@@ -110,7 +110,8 @@ static int watch(const struct cli *c, const struct watch_line *line, const char 
         !terms_apply(c, &(struct terms){.if_version = line->after}, &parsed, &code)) {
         return code;
     }
-    if ((line->prefix == NULL || word[0] != '\0') && !text_key(c, word, line->key_hex, &key, &code)) {
+    if ((line->prefix == NULL || word[0] != '\0') &&
+        !text_key(c, word, line->key_hex, &key, &code)) {
         return code;
     }
     o.key = key.p;

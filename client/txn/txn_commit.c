@@ -564,8 +564,7 @@ RESULT txn_commit(struct txn *t, uint64_t now_ns, uint64_t user)
     promise_end(t, user);
     if (is_alone && t->writes_n == 0) {
         succeed(t);
-    } else if (is_alone && !t->only_removes && !t->keys->has_intent &&
-               t->keys->job.kind == NULL) {
+    } else if (is_alone && !t->only_removes && !t->keys->has_intent && t->keys->job.kind == NULL) {
         t->state = TXN_DECIDING;
         txn_job_start(t->txns, t, &t->keys->job, &alone);
     } else {

@@ -58,10 +58,9 @@ bool call_has_turn(struct call *c, const struct wait *w, size_t i)
     struct wait_queue *q = call_may_block(c) ? queue_find(e, &c->uses[i], w) : NULL;
     const struct queue_entry *n = q == NULL ? NULL : TAILQ_FIRST(&q->entries);
 
-    /* Older waiters in this batch have had their turn, unless the key has been filled since. */
     while (n != NULL && n->waiter != c->waiter &&
            (waiter_must_end(n->waiter) ||
-            (waiter_is_in(n->waiter, c->batch) && !n->waiter->is_blocked))) {
+            (waiter_has_run(n->waiter, c->batch) && !n->waiter->is_blocked))) {
         n = TAILQ_NEXT(n, link);
     }
     if (n == NULL || n->waiter == c->waiter ||

@@ -47,7 +47,7 @@ static bool recall(struct batch *b, const struct queue_entry *n, const struct ca
 {
     const struct waiter *w = n->waiter;
 
-    if (!waiter_is_in(w, b) || w->host == host || w->call == step || w->call == host ||
+    if (!waiter_has_run(w, b) || w->host == host || w->call == step || w->call == host ||
         entry_index(n) >= w->call->uses_n) {
         return false;
     }
@@ -55,7 +55,7 @@ static bool recall(struct batch *b, const struct queue_entry *n, const struct ca
     return true;
 }
 
-static struct waiter *choose(struct batch *b, const struct wait_queue *q, const struct call *step,
+static struct waiter *choose(struct batch *b, struct wait_queue *q, const struct call *step,
                              const struct call *host)
 {
     const struct queue_entry *n;
@@ -63,11 +63,14 @@ static struct waiter *choose(struct batch *b, const struct wait_queue *q, const 
     TAILQ_FOREACH (n, &q->entries, link) {
         const struct waiter *w = n->waiter;
 
-        if (waiter_must_end(w) || (waiter_is_in(w, b) && !w->is_blocked)) {
+        if (waiter_must_end(w) || (waiter_has_run(w, b) && !w->is_blocked)) {
             continue;
         }
         if (w->is_parked ? admit(b, n) : !q->is_shared && recall(b, n, step, host)) {
             return n->waiter;
+        }
+        if (w->is_parked && q->kind == AVO_STREAM) {
+            queue_note_change(q); /* Its batch gets in line without waiting for the watch. */
         }
         if (!q->is_shared) {
             break; /* Nobody behind it may go first. */
@@ -113,6 +116,7 @@ void blocking_invite(struct batch *b, struct call *c)
     if (w != NULL) {
         w->is_guest = true;
         w->host = host;
+        w->evaluation = 0;
         TAILQ_INSERT_AFTER(&b->steps, c, w->call, step_link);
     }
 }

@@ -230,17 +230,3 @@ void queue_serve(struct wait_queue *q)
         }
     }
 }
-
-/* TEMPORARY, until key_watch.c is linked: only pushes at this gateway wake a waiter. */
-__attribute__((weak)) struct key_watch *key_watch_start(struct engine *e, struct user *u,
-                                                        struct bytes key, struct avo_tag version,
-                                                        key_watch_fn *changed, void *arg)
-{
-    (void)e, (void)u, (void)key, (void)version, (void)changed;
-    return arg;
-}
-
-__attribute__((weak)) void key_watch_stop(struct key_watch *w)
-{
-    (void)w;
-}

@@ -125,6 +125,7 @@ void waiter_new(struct call *c, const struct wait *wait)
     memset(w, 0, size_for(n));
     c->waiter = w;
     w->call = c;
+    w->evaluation = evaluation_of(c->batch);
     w->number = e->blocking->waiters_made++;
     /* The present millisecond has partly passed. */
     w->deadline_ms = wait->timeout_ms == 0 ? 0 : e->now_ms + wait->timeout_ms + 1;
@@ -193,7 +194,7 @@ void waiter_unpark(struct waiter *w)
     struct call *c = w->call;
 
     w->is_parked = w->is_blocked = false;
-    w->retry_ms = 0;
+    w->retry_ms = w->evaluation = 0;
     c->began_us = engine_of(w)->now_us;
     c->pending--;
     pipeline_add(c);
@@ -229,6 +230,7 @@ bool blocking_may_evaluate(struct call *c)
 {
     struct waiter *w = c->waiter;
 
+    w->evaluation = evaluation_of(c->batch);
     w->is_blocked = w->has_deferred =
         w->was_parked && waiter_must_end(w) &&
         !planted(engine_of(w)->plants, GATEWAY_PLANT_GONE_WAITER_TAKES);
@@ -294,6 +296,7 @@ void blocking_end_attempt(struct batch *b, struct call *c)
         blocking_forget(c);
         return;
     }
+    c->session->doomed_up_to = 0; /* GW-7 is for failures that the client sees. */
     w->retry_ms = did_nothing ? b->engine->now_ms + RETRY_MS : 0; /* BLK-7 */
     park(w);
 }

@@ -37,6 +37,7 @@ struct waiter {
     bool has_waited; /* An attempt has committed that found all its keys empty. */
 
     /* Of the present evaluation. */
+    unsigned evaluation; /* as its batch counts them; 0: it has not run there */
     bool is_blocked, has_deferred, is_guest;
     struct call *host; /* the step behind which it was last put */
 
@@ -88,14 +89,21 @@ static inline bool cell_has_kind(const struct cell *cell, enum avo_kind kind)
     return cell->exists && cell->kind == kind;
 }
 
-static inline bool waiter_is_in(const struct waiter *w, const struct batch *b)
-{
-    return w->call->is_step && w->call->is_in_batch && w->call->batch == b;
-}
-
 static inline bool waiter_is_overdue(const struct waiter *w)
 {
     return w->deadline_ms != 0 && w->deadline_ms <= w->call->session->engine->now_ms;
+}
+
+static inline unsigned evaluation_of(const struct batch *b)
+{
+    return b->conflicts + 1;
+}
+
+/* Whether the present evaluation of the batch has come to it. */
+static inline bool waiter_has_run(const struct waiter *w, const struct batch *b)
+{
+    return w->call->is_step && w->call->is_in_batch && w->call->batch == b &&
+           w->evaluation == evaluation_of(b);
 }
 
 /* BLK-6: its client has gone or has been told to stop waiting. */

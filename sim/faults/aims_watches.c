@@ -14,6 +14,6 @@ void aim_watches(struct swarm *s, struct prng *p, enum level level)
     s->txn.jobs_n = 1 + s->txn.jobs_n / (uint32_t)PICK(p, 2, 8, 16);
     s->txn.watch_chance = (uint32_t)PICK(p, 300, 1000);
     s->txn.cut_chance = (uint32_t)PICK(p, 0, 50, 200);
-    s->txn.gateway_chance = 0; /* A gateway would take the events. */
+    s->txn.gateway_chance = 0;                             /* A gateway would take the events. */
     s->sync_ns = s->sync_ns != 0 ? s->sync_ns : 200000000; /* WCH-5 */
 }

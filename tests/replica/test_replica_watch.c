@@ -137,8 +137,8 @@ static void a_change_is_known_within_a_hop_of_its_answer(void **state)
     const struct scene *s = *state;
     struct watch_event e;
 
-    (void)watch(s->watcher,
-                (struct watch_options){.key = word("k"), .is_keys_only = true, .has_version = true});
+    (void)watch(s->watcher, (struct watch_options){
+                                .key = word("k"), .is_keys_only = true, .has_version = true});
     expect_nothing(s->watcher);
     (void)put(s, word("k"), "1");
     world_hop(s->w);
@@ -152,8 +152,8 @@ static void a_write_at_one_replica_is_completed_before_it_is_reported(void **sta
     struct store_entry held;
     int holders = 0;
 
-    (void)watch(s->watcher,
-                (struct watch_options){.key = word("k"), .is_keys_only = true, .has_version = true});
+    (void)watch(s->watcher, (struct watch_options){
+                                .key = word("k"), .is_keys_only = true, .has_version = true});
     expect_nothing(s->watcher);
     store_at(s, 2, word("k"), 5);
     (void)expect(s->watcher, WATCH_CHANGED, OK);

@@ -11,8 +11,8 @@ static void an_ask_has_these_bytes_and_ends_with_an_order(void **state)
 {
     const struct bytes golden = LITERAL(ASK_HEAD "\x01" ID "\x01\0k");
     const struct bytes illegal[] = {
-        LITERAL("\0\0\0\0\x01"),              /* no generation */
-        LITERAL("\x09\0\0\0\x02"),            /* neither first nor not */
+        LITERAL("\0\0\0\0\x01"),               /* no generation */
+        LITERAL("\x09\0\0\0\x02"),             /* neither first nor not */
         LITERAL(ASK_HEAD "\x01" ID "\0\0"),    /* an empty key */
         LITERAL(ASK_HEAD "\x03" ID "\x01\0k"), /* a drop with a key */
         LITERAL(ASK_HEAD "\x04" ID "\0\0"),
