@@ -58,7 +58,7 @@ set K V [nx|xx] [get];get|getdel|strlen|incr|decr K;append|getset|setnx K V;mget
 incrby K N;incrbyfloat K Q;setrange K I V;getrange|substr K I I;lcs K K [len|idx]
 setbit K I 0|1|2;getbit K I;bitcount K [I_I|I_I_bit];bitpos K 0|1 [I|I_I|I_I_bit]
 bitop and|or|xor K K K;bitop not K K;bitfield_ro K get TYPE I
-bitfield K [overflow_sat|overflow_fail] set|incrby TYPE I|#1 N [get_TYPE_I]""",
+bitfield K [overflow_sat|overflow_fail] set|incrby TYPE I|#1 I|200|-40000|x [get_TYPE_I]""",
     "hyperloglog": "pfadd P M M M;pfadd P [N];pfcount P [P];pfmerge P P [P]",
     "keys": """
 del|unlink|exists|touch ANY [ANY];type|persist|ttl ANY;expire ANY 100000|0;move ANY 0|1;dbsize;keys *
@@ -130,13 +130,13 @@ class Draw:
             if word[0] != "[" or self.rng.random() < 0.4:
                 word = self.rng.choice(word.removeprefix("[").removesuffix("]").split("|"))
                 words += [w for name in ([word] if word in READ_ONLY else word.split("_")) for w in self.part(name)]
-        if self.rng.random() < 0.02 and len(words) > 2 and words[0] not in CHANCY:
+        if self.rng.random() < 0.02 and len(words) > 2 and words[0] not in KEPT_WHOLE:
             words.pop()
         return words
 
 
-# Without their last word these choose at random, or scan in steps.
-CHANCY = ("spop", "srandmember", "hrandfield", "zrandmember", "hscan", "sscan", "zscan")
+# Without their last word these choose at random, scan in steps, or are refused by MULTI sooner than in Redis.
+KEPT_WHOLE = ("spop", "srandmember", "hrandfield", "zrandmember", "hscan", "sscan", "zscan", "mset", "msetnx")
 
 
 def fill(draw):
@@ -181,6 +181,10 @@ def comparable(words, reply):
     name, (kind, content) = words[0], reply
     if name[0] == "z" or name == "geopos":
         reply = with_numbers(reply)
+    if kind == "-" and content.startswith(b"ERR Unbalanced"):
+        return "unbalanced"  # 7.2 has other words.
+    if "createconsumer" in words and kind == ":":
+        return kind  # From 7.2 on, a read or claim that finds nothing creates its consumer too.
     if name == "ttl" and kind == ":":
         return min(int(content), 1)
     if name in ("hscan", "sscan", "zscan") and kind == "*":
