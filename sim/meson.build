@@ -24,7 +24,7 @@ sim_lib = static_library('sim', files(
     'faults/evictions.c',
     'faults/faults.c',
     'faults/greed.c',
-    'gateway/pipelines.c',
+    'gateway/objects.c', 'gateway/pipelines.c', 'gateway/scans.c',
     'gateway/proxy.c',
     '../client/status.c',
     'check/graph.c',

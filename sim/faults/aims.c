@@ -523,6 +523,8 @@ const struct aim aims[] = {
     {"caches", "keys expire and are evicted in stores that are full and paged", false, aim_caches},
     {"gateways", "pipelines of Redis commands meet each other, transactions and faults", true,
      aim_gateways},
+    {"objects", "lists with tiny pages meet sweeps, faults and the death of gateways", true,
+     aim_objects},
     {"large", "transactions of two or three keys count as large", true, aim_large},
 };
 

@@ -20,6 +20,7 @@ void aim_rights(struct swarm *s, struct prng *p, enum level level);
 void aim_greed(struct swarm *s, struct prng *p, enum level level);
 void aim_contention(struct swarm *s, struct prng *p, enum level level);
 void aim_large(struct swarm *s, struct prng *p, enum level level);
+void aim_objects(struct swarm *s, struct prng *p, enum level level);
 void aim_gateways(struct swarm *s, struct prng *p, enum level level);
 
 void aim_paged(struct swarm *s, struct prng *p, enum level level);

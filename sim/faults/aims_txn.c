@@ -245,3 +245,10 @@ void aim_gateways(struct swarm *s, struct prng *p, enum level level)
     s->txn.gateway_chance = (uint32_t)PICK(p, 600, 1000);
     s->txn.has_old_client = false;
 }
+
+void aim_objects(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_gateways(s, p, level);
+    s->txn.page_bytes = (uint32_t)PICK(p, 64, 64, 160);
+    s->txn.view_chance = 0; /* The judge of snapshots knows no lists. */
+}

@@ -318,6 +318,8 @@ const struct plant plants[] = {
     {"gateway-doubt-denied",
      "the writes of a batch of unknown outcome are told that nothing was done", 0,
      GATEWAY_PLANT_DOUBT_DENIED, false, true},
+    {"gateway-sweep-guesses", "the sweep for pages takes a root that it cannot read for absent", 0,
+     GATEWAY_PLANT_SWEEP_GUESSES, false, true},
     {"gateway-watch-stale", "EXEC overlooks a write of its own batch to a watched key", 0,
      GATEWAY_PLANT_WATCH_STALE, false, true},
     {"split-drops-state", "a child takes over no proposals, clock or state of collection",

@@ -5,6 +5,7 @@
 #include "client/watch/watch.h"
 #include "gateway/commands/key_watch.h"
 #include "gateway/resp/word.h"
+#include "sim/gateway/scans.h"
 #include "sim/grow.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -24,6 +25,7 @@ struct proxy {
     struct session *sessions;
     struct memory memory;
     struct reply requests;
+    struct proxy_scans scans;
     TAILQ_HEAD(, flight) flights;
 };
 
@@ -69,6 +71,11 @@ struct proxy *proxy_open(const struct proxy_config *config)
     p->engine.sha1 = no_sha1;
     p->engine.watch_driver = (struct watch_driver){open_watch, close_watch};
     p->engine.plants = config->plants;
+    p->engine.page_bytes = config->page_bytes;
+    p->engine.sweep_ms = config->sweep_ms;
+    memcpy(p->engine.secret, &config->secret, sizeof(config->secret));
+    p->scans = (struct proxy_scans){config->core, config->now_ns, config->groups_n, 0};
+    p->user.replicas = config->sweep_ms != 0; /* The sweep waits until the cluster has answered. */
     read_clock(p);
     engine_init(&p->engine);
     p->user.name = "default";
@@ -89,6 +96,21 @@ struct proxy *proxy_open(const struct proxy_config *config)
 const struct engine_counters *proxy_counters(const struct proxy *p)
 {
     return &p->engine.counters;
+}
+
+uint64_t proxy_empty_passes(const struct proxy *p)
+{
+    return p->scans.empty_passes;
+}
+
+void proxy_set_timeout(struct proxy *p, uint32_t ms)
+{
+    p->user.habits.timeout_ms = ms;
+}
+
+void proxy_end_sweep(struct proxy *p)
+{
+    p->engine.sweep_ms = 0;
 }
 
 /* ---- Redis clients ---- */
@@ -162,13 +184,15 @@ static enum err submit_plain(struct proxy *p, const struct avo_request *r, uint6
                                             [AVO_APPEND] = CLIENT_RMW_APPEND,
                                             [AVO_EXPIRE] = CLIENT_RMW_EXPIRE};
     struct writer w = {.to = {zeroed(TAG_WIRE_LEN + r->value_len, 1), TAG_WIRE_LEN + r->value_len}};
-    struct core_request q = {
-        .op = (enum client_op)r->op,
-        .timeout_ms = p->user.habits.timeout_ms,
-        .user = user,
-        .key = {r->key, r->key_len},
-        .delta = r->delta,
-        .terms = {.ttl_ms = r->ttl_ms, .when = (uint8_t)r->when, .flags = (uint8_t)r->flags}};
+    struct core_request q = {.op = (enum client_op)r->op,
+                             .timeout_ms = p->user.habits.timeout_ms,
+                             .user = user,
+                             .key = {r->key, r->key_len},
+                             .delta = r->delta,
+                             .terms = {.ttl_ms = r->ttl_ms,
+                                       .when = (uint8_t)r->when,
+                                       .flags = (uint8_t)r->flags,
+                                       .kind = (uint8_t)r->kind}};
     enum err err;
 
     CHECK(r->when != AVO_IF_VALUE);
@@ -220,13 +244,16 @@ static enum err submit_in_txn(const struct proxy *p, const struct ask *a, uint64
         return txn_commit(txn, *p->config.now_ns, user);
     }
     if (r->op == AVO_GET) {
-        return ((r->flags & AVO_NO_VALUE) != 0 ? txn_get_version : txn_get)(
-            txn, (struct bytes){r->key, r->key_len}, (r->flags & AVO_RETURN_TTL) != 0, user);
+        return ((r->flags & AVO_NO_VALUE) != 0   ? txn_get_version
+                : (r->flags & AVO_ANY_KIND) != 0 ? txn_get_any_kind
+                                                 : txn_get)(txn, (struct bytes){r->key, r->key_len},
+                                                            (r->flags & AVO_RETURN_TTL) != 0, user);
     }
     return txn_write(txn, &(struct txn_write){.key = {r->key, r->key_len},
                                               .value = {r->value, r->value_len},
                                               .is_delete = r->op == AVO_DELETE,
                                               .keeps_ttl = r->flags != 0,
+                                              .kind = (uint8_t)r->kind,
                                               .ttl_ms = r->ttl_ms});
 }
 
@@ -313,11 +340,11 @@ bool proxy_serve(struct proxy *p)
     while (!STAILQ_EMPTY(&p->user.asks) && start(p, STAILQ_FIRST(&p->user.asks))) {
         has_acted = true;
     }
-    return has_acted;
+    return proxy_scans_serve(&p->scans, &p->user) || has_acted;
 }
 
 static bool land(uint64_t user, enum err status, struct bytes value, struct tag tag,
-                 uint64_t ttl_ms)
+                 uint64_t ttl_ms, uint8_t kind)
 {
     struct flight *f = (struct flight *)(uintptr_t)(user & ~FLIGHT_BIT);
 
@@ -330,23 +357,27 @@ static bool land(uint64_t user, enum err status, struct bytes value, struct tag 
                                             .value = value.p,
                                             .value_len = value.n,
                                             .version = {tag.ts, tag.writer, tag.rmwc},
-                                            .ttl_ms = ttl_ms});
+                                            .ttl_ms = ttl_ms,
+                                            .kind = (enum avo_kind)kind});
     free(f);
     return true;
 }
 
 bool proxy_takes_completion(const struct core_completion *done)
 {
-    return land(done->user, done->status, done->value, done->tag, done->ttl_ms);
+    return proxy_scans_take(done) ||
+           land(done->user, done->status, done->value, done->tag, done->ttl_ms, done->kind);
 }
 
 bool proxy_takes_event(const struct txn_event *e)
 {
-    return land(e->user, e->status, e->value, e->version, e->ttl_ms);
+    return land(e->user, e->status, e->value, e->version, e->ttl_ms, e->value_kind);
 }
 
 void proxy_close(struct proxy *p)
 {
+    p->engine.sweep_ms = 0;
+    proxy_scans_close(&p->user);
     for (size_t i = 0; i < p->config.sessions_n; i++) {
         session_stop(&p->sessions[i]);
         session_wake(&p->sessions[i]);
@@ -359,9 +390,10 @@ void proxy_close(struct proxy *p)
             ask_finish(a, &(struct avo_result){.status = AVO_UNAVAILABLE});
         } else if (!TAILQ_EMPTY(&p->flights)) {
             (void)land((uintptr_t)TAILQ_FIRST(&p->flights) | FLIGHT_BIT, ERR_UNAVAILABLE,
-                       (struct bytes){0}, (struct tag){0}, 0);
+                       (struct bytes){0}, (struct tag){0}, 0, 0);
         }
     }
+    proxy_scans_close(&p->user);
     for (size_t i = 0; i < p->config.sessions_n; i++) {
         session_fini(&p->sessions[i]);
     }

@@ -17,12 +17,19 @@ struct proxy_config {
     struct gateway_habits habits;
     size_t sessions_n;
     unsigned plants;
+    uint64_t secret;
+    size_t page_bytes;
+    uint32_t sweep_ms, groups_n; /* 0: no sweep for pages */
 };
 
 struct proxy *proxy_open(const struct proxy_config *config);
 /* As if the process were killed: nothing more is sent. Call it right before txns_fini. */
 void proxy_close(struct proxy *p);
 const struct engine_counters *proxy_counters(const struct proxy *p);
+/* How often its sweep has found that the cluster holds no page. */
+uint64_t proxy_empty_passes(const struct proxy *p);
+void proxy_end_sweep(struct proxy *p);
+void proxy_set_timeout(struct proxy *p, uint32_t ms);
 
 /* Add requests to this with proxy_command or reply.h, and then send them in one write. */
 struct reply *proxy_requests(struct proxy *p);

@@ -2,6 +2,7 @@
 #include "sim/txn/txn_load.h"
 
 #include "sim/check/once.h"
+#include "sim/gateway/objects.h"
 #include "sim/gateway/pipelines.h"
 #include "sim/gateway/proxy.h"
 #include "sim/grow.h"
@@ -20,7 +21,7 @@ enum {
 };
 
 /* The field `a` of EVENT_TXN; `b` is a worker, a client or a key. */
-enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, WATCH };
+enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, SWEEP_PAGES, WATCH };
 
 /* The liveness phase, all through the first worker but for the read without the right to write. */
 enum stage {
@@ -29,6 +30,7 @@ enum stage {
     STAGE_READ,
     STAGE_EXPIRE,
     STAGE_WRITE,
+    STAGE_LISTS,
     STAGE_SWEEP,
     STAGE_REREAD,
     STAGE_SNAPSHOT,
@@ -44,6 +46,7 @@ struct txn_load {
     struct worker workers[TXN_WORKERS_MAX];
     uint32_t turn[TXN_WORKERS_MAX], overtaken_n[TXN_WORKERS_MAX]; /* Of each worker's job. */
     uint32_t started_n, tries_n;
+    struct objects_end lists;
     enum stage stage;
 };
 
@@ -78,6 +81,10 @@ static void open_engine(struct run *r, struct txn_client *client)
             .now_ns = &r->world.now_ns,
             .habits.timeout_ms =
                 client->end % 2 == 0 ? r->swarm.timeout_ms_max : r->swarm.timeout_ms_min,
+            .secret = r->swarm.txn.page_bytes == 0 ? 0 : prng_u64(&r->txn->prng),
+            .page_bytes = r->swarm.txn.page_bytes,
+            .sweep_ms = r->swarm.txn.page_bytes == 0 ? 0 : OBJECTS_SWEEP_MS,
+            .groups_n = run_groups(r),
             .sessions_n = r->swarm.txn.workers_n,
             .plants = r->client_plants});
     }
@@ -112,6 +119,7 @@ static void vanish(struct run *r, struct txn_client *client)
     for (struct worker *w = l->workers; w < l->workers + r->swarm.txn.workers_n; w++) {
         if (w->client == client && w->is_busy) {
             pipelines_drop(w);
+            w->object_replies_n = 0;
             w->is_busy = false;
             schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
         }
@@ -235,7 +243,10 @@ static void next_job(struct run *r, struct worker *w)
         schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
     }
     once_interrupt(r, w->client->end);
-    if (has_txns && t->gateway_chance != 0 && prng_chance(&l->prng, t->gateway_chance, 1000)) {
+    if (objects_are_drawn(r)) {
+        objects_send(w, &l->prng);
+    } else if (has_txns && t->gateway_chance != 0 &&
+               prng_chance(&l->prng, t->gateway_chance, 1000)) {
         pipelines_send(w, &l->prng);
     } else {
         if (!covers) {
@@ -267,6 +278,9 @@ void txn_load_event(struct run *r, const struct event *e)
 
         txn_cheat(r, &r->txn->rights, cheat, e->b, prng_u64(&r->txn->prng));
         replicas_pump(r, cheat->end);
+    } else if (e->a == SWEEP_PAGES && r->txn->stage <= STAGE_LISTS) {
+        replicas_pump(r, r->txn->clients[e->b].end);
+        schedule(r, 2 * ms * OBJECTS_SWEEP_MS, SWEEP_PAGES, e->b);
     } else if (e->a == WATCH) {
         txn_watch_stores(r, &r->txn->rights);
         schedule(r, 500 * ms, WATCH, 0);
@@ -330,7 +344,9 @@ static bool serve_gateway(struct run *r, const struct txn_client *client)
         return false;
     }
     for (struct worker *w = r->txn->workers; w < r->txn->workers + r->swarm.txn.workers_n; w++) {
-        if (w->client == client && w->pipeline != NULL && pipelines_receive(w)) {
+        if (w->client == client &&
+            (w->pipeline != NULL ? pipelines_receive(w)
+                                 : w->object_replies_n != 0 && objects_receive(w))) {
             after_step(r, w);
         }
     }
@@ -491,6 +507,8 @@ static bool try_stage(struct run *r)
         return true;
     case STAGE_WRITE:
         return try_all_keys(r, 0, ACTION_APPEND);
+    case STAGE_LISTS:
+        return objects_try_to_end(&r->txn->lists, r->txn->workers, !may_stay_broken(r));
     case STAGE_SWEEP:
         return try_to_clear(r);
     case STAGE_SNAPSHOT:
@@ -513,7 +531,9 @@ const char *txn_load_wants(struct run *r)
         if (follow_level(r, &l->clients[0]) && !try_stage(r)) {
             l->tries_n++;
             replicas_pump(r, l->clients[0].end);
-            return l->stage == STAGE_EXPIRE ? "an expired key stays" : "the last transactions wait";
+            return l->stage == STAGE_EXPIRE  ? "an expired key stays"
+                   : l->stage == STAGE_LISTS ? "lists or their pages stay"
+                                             : "the last transactions wait";
         }
         l->stage++;
         l->tries_n = 0;
@@ -538,6 +558,9 @@ void txn_load_open(struct run *r)
     for (uint32_t i = 0; i < t->clients_n; i++) {
         l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
         open_engine(r, &l->clients[i]);
+        if (t->page_bytes != 0) {
+            schedule(r, ms, SWEEP_PAGES, i);
+        }
     }
     for (uint32_t i = 0; i < t->workers_n; i++) {
         l->workers[i] = (struct worker){

@@ -24,6 +24,7 @@ struct txn_swarm {
     uint32_t vanish_chance, sweep_chance;   /* Beside a job. */
     uint32_t stall_chance;                  /* A step of a client's engine is put off. */
     uint32_t cut_chance;     /* At such a step the client loses its link to one host for a while. */
+    uint32_t page_bytes;     /* Unless 0, gateways get jobs on lists with such pages. */
     uint32_t gateway_chance; /* A pipeline through the client's gateway takes a job's place. */
     uint32_t blackout_chance; /* The power fails soon after a commit. */
     uint32_t inner_max; /* As in core.h. With 1 a client takes the keys of a commit one by one. */

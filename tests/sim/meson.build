@@ -198,6 +198,7 @@ foreach aimed : [
     ['snapshots', '8', []],
     ['contention', '1', ['ageless', 'no-holds']],
     ['gateways', '15', []],
+    ['objects', '10', []],
     ['large', '15', ['stamp-aborts']],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
@@ -220,6 +221,9 @@ foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000', '--twice', '1000'])
 endforeach
+test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
+    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
+        '--seeds', '1000', '--twice', '1000'])
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.
