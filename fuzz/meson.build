@@ -29,6 +29,7 @@ fuzz_targets = {
     'bundle_wire': wire_dep,
     'node_cache': client_dep,
     'peer_wire': wire_dep,
+    'rdb': gateway_dep,
     'records': cli_dep,
     'ring': ring_fuzz_dep,
     'rpc_frames': wire_dep,

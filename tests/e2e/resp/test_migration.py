@@ -1,0 +1,296 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Data goes from a real Redis to a cluster and back: RDB files, a running server, DUMP and RESTORE.
+
+AVOCADO_REDIS_SERVER=PROGRAM takes another server than the system's.
+"""
+
+import json
+import os
+import random
+import signal
+import socket
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from cluster import HANG_S, OK, REFUSED, ROOT, UNAVAILABLE, USAGE, Cluster
+from gateway import Connection, GatewayCase, request, server_certificate
+from oracle import SERVER as SYSTEM_SERVER
+from rdb_samples import YEAR_2100_MS, contents, fill, pairs, run_all
+from redis_forms import FAMILIES, Draw
+from world import free_ports
+
+SERVER = os.environ.get("AVOCADO_REDIS_SERVER", SYSTEM_SERVER)
+SAMPLES = ROOT / "fuzz/corpus/rdb"
+
+
+class Redis:
+    """A server that ends with the test. Calling it runs a command."""
+
+    def __init__(self, case, *options, snapshot=None):
+        self.dir = Path(tempfile.mkdtemp(dir=case.cluster.base))
+        self.port, self.file = free_ports(1)[0], self.dir / "dump.rdb"
+        self.url = f"redis://127.0.0.1:{self.port}"
+        if snapshot is not None:
+            self.file.write_bytes(snapshot)
+        self.process = case.enterContext(subprocess.Popen(
+            ["redis-server", "--bind", "127.0.0.1", "--port", str(self.port), "--unixsocket", "socket", "--save", "",
+             "--repl-diskless-sync-delay", "0", *map(str, options)],
+            executable=SERVER, cwd=self.dir, stdout=subprocess.DEVNULL))
+        case.addCleanup(self.process.kill)
+        s = socket.socket(socket.AF_UNIX)
+        case.eventually("Redis listens", lambda: s.connect_ex(str(self.dir / "socket")) == 0)
+        s.settimeout(HANG_S)
+        self.connection = case.enterContext(Connection(s))
+        self.send, self.reply = self.connection.send, self.connection.reply
+        case.eventually("Redis has loaded", lambda: not self("ping").startswith("LOADING"))
+
+    def __call__(self, *words):
+        return self.connection(*words)
+
+    def save(self):
+        assert self("save") == "OK"
+        return self.file
+
+
+@unittest.skipUnless(SERVER, "takes redis-tools")
+class Case(GatewayCase):
+    def setUp(self):
+        super().setUp()
+        self.empty()
+
+    def empty(self):
+        self.assertEqual(self.redis.pipeline("flushall", "function flush"), ["OK", "OK"])
+
+    def assert_same(self, one, other, **how):
+        got, wanted = contents(one, **how), contents(other, **how)
+        self.assertEqual(sorted(got), sorted(wanted))
+        for key, (kind, value, ttl) in wanted.items():
+            self.assertTrue(got[key][:2] == (kind, value), f"{key}\ngot    {got[key]!r:.900}\nwanted {value!r:.900}")
+            self.assertEqual(got[key][2] is None, ttl is None, key)
+            self.assertAlmostEqual(got[key][2] or 0, ttl or 0, delta=HANG_S, msg=key)
+
+    def refuses(self, code, done, *words):
+        self.expect(done, code, *words, "nothing was written")
+        self.assertEqual(contents(self.redis), {})
+
+
+class Files(Case):
+    def test_every_type_goes_there_and_back(self):
+        source = Redis(self)
+        fill(source)
+        self.expect(self.cluster.avocado("import", source.save()), OK)
+        self.assert_same(self.redis, source)
+        done = self.cluster.avocado("export", "--rdb")
+        self.expect(done, OK)
+        back = Redis(self, "--sanitize-dump-payload", "yes", snapshot=done.stdout)
+        self.assert_same(back, source)
+        # This has the times of consumers and deliveries, and the counters of the stream.
+        before, after = (r("xinfo", "stream", "stream", "full", "count", 0)[6:] for r in (source, back))
+        self.assertEqual(after[:after.index(b"entries")], before[:before.index(b"entries")])
+        self.assertEqual(back("xpending", "stream", "workers", "idle", 10**12, "-", "+", 9)[0][0], b"1-0")
+        self.assertEqual([r("fcall", "seven", 0) for r in (self.redis, back)], [7, 7])
+        self.assertEqual(*((r("pfadd", "counter", *range(50, 9000)), r("pfcount", "counter"), r("get", "counter")[16:])
+                           for r in (self.redis, source)))
+
+    def test_the_files_of_other_versions(self):
+        source = Redis(self)
+        fill(source)
+        for name in ("redis-6.2", "redis-7.0", "redis-7.4", "valkey-9.1"):
+            with self.subTest(name):
+                self.empty()
+                self.expect(self.cluster.avocado("import", "-", stdin=(SAMPLES / f"{name}.rdb").read_bytes()), OK)
+                self.assert_same(self.redis, source)
+
+    def test_large_objects_go_in_parts(self):
+        source, n = Redis(self), 12000
+        names = [b"%040d" % i for i in range(n)]
+        run_all(source, [["rpush", "list", *names], ["sadd", "set", *names], ["hset", "hash", *pairs(zip(names, names))],
+                         ["zadd", "zset", *pairs(enumerate(names))], ["pexpireat", "hash", YEAR_2100_MS],
+                         *(["xadd", "stream", f"{i + 1}-0", "f", names[i]] for i in range(n)),
+                         *(["xgroup", "create", "stream", group, 0] for group in "gh"),
+                         *(["xreadgroup", "group", group, who, "count", n // 4, "streams", "stream", ">"]
+                           for group in "gh" for who in "bab")])
+        self.redis("rpush", "list", "is replaced")
+        self.expect(self.cluster.avocado("import", source.save()), OK)
+        self.assert_same(self.redis, source)
+        self.assert_same(Redis(self, snapshot=self.cluster.avocado("export", "--rdb").stdout), source)
+
+    def test_a_damaged_file_is_refused_before_anything_is_written(self):
+        good, rng = (SAMPLES / "redis-7.4.rdb").read_bytes(), random.Random(1)
+        for at in (len(good) - 1, len(good) - 9, *rng.sample(range(10, len(good)), 4)):
+            self.refuses(USAGE, self.cluster.avocado("import", "-", stdin=good[:at]), "damaged", "ends too early")
+            flipped = good[:at] + bytes([good[at] ^ 4]) + good[at + 1:]
+            self.refuses(USAGE, self.cluster.avocado("import", "-", stdin=flipped))
+        self.refuses(USAGE, self.cluster.avocado("import", "-", stdin=good + request("set", "a", 1)), "append-only")
+
+    def test_what_cannot_be_kept_is_refused_by_name(self):
+        for name, *words in (("redis-7.4-field-ttl", "'session'", "times to live"),
+                             ("valkey-9.1-field-ttl", "'session'", "times to live"),
+                             ("redis-8.8-module", "'vectors'", "module"), ("redis-8.8-stream", "'stream'", "unknown")):
+            self.refuses(USAGE, self.cluster.avocado("import", SAMPLES / name), *words)
+        source = Redis(self, "--databases", 17)
+        for commands, word in (([["set", "", 1]], "1 to 1024 bytes"), ([["set", "k" * 1025, 1]], "1 to 1024 bytes"),
+                               ([["setbit", "bits", 8 << 20, 1]], "value_max"),
+                               ([["rpush", "list", "a", "b" * (1 << 20)]], "value_max"),
+                               ([["select", 16], ["set", "a", 1]], "16 databases")):
+            run_all(source, [["flushall"], ["set", "good", 1], *commands])
+            self.refuses(USAGE, self.cluster.avocado("import", source.save()), word)
+
+    def test_expired_keys_and_a_missing_checksum_are_told(self):
+        source = Redis(self, "--rdbchecksum", "no")
+        run_all(source, [["set", "stays", 1], ["rpush", "gone", 1], ["pexpireat", "gone", YEAR_2100_MS]])
+        old = source.save().read_bytes().replace(YEAR_2100_MS.to_bytes(8, "little"), (1000).to_bytes(8, "little"))
+        said = json.loads(self.cluster.avocado("import", "--json", "-", stdin=old).stdout)
+        self.assertEqual((said["records"], said["expired"], self.redis("keys", "*")), (1, 1, [b"stays"]))
+        self.assertIn("no checksum", said["notes"][0])
+
+    def test_text_that_begins_like_rdb_stays_text(self):
+        self.expect(self.cluster.avocado("import", "-", stdin=b"REDIS0011\tvalue\n"), OK)
+        self.assertEqual(self.redis("get", "REDIS0011"), b"value")
+
+    def test_rights_hold(self):
+        yaml = self.cluster.base / "web/client.yaml"
+        self.expect(self.cluster.avocado("client", "--dir", self.cluster.dir, "add", "web", "--prefix", "web:",
+                                         "--out", yaml), OK)
+        source = Redis(self)
+        run_all(source, [["sadd", "web:set", 1]])
+        self.eventually("it may write", lambda: self.cluster.avocado(
+            "import", "--cluster", yaml, source.save()).returncode == OK)
+        source("sadd", "secret", 1)
+        self.expect(self.cluster.avocado("import", "--cluster", yaml, source.save()), REFUSED, "secret", "rights")
+        self.assertEqual(self.redis("exists", "secret"), 0)
+        self.redis("set", "secret", 1)
+        self.redis("set", "w*", 1)
+        done = self.cluster.avocado("export", "--rdb", "--prefix", "w*")
+        self.assertEqual(Redis(self, snapshot=done.stdout)("keys", "*"), [b"w*"])
+        for who in (yaml, self.cluster.yaml):
+            done = self.cluster.avocado("export", "--cluster", who, "--rdb", "--prefix", "web:")
+            self.expect(done, OK)
+            self.assertEqual(Redis(self, snapshot=done.stdout)("keys", "*"), [b"web:set"])
+
+    def test_a_full_cluster_stops_the_import(self):
+        source = Redis(self)
+        run_all(source, [["set", i, "x" * 50000] for i in range(400)])
+        with Cluster("--host-memory", "8M") as small:
+            self.expect(small.avocado("import", source.save()), UNAVAILABLE, "full", "incomplete")
+
+
+class Payloads(Case):
+    def test_they_go_both_ways(self):
+        source, back = Redis(self), Redis(self, "--sanitize-dump-payload", "yes")
+        fill(source)
+        source("sadd", "longer than a value", *(random.Random(i).randbytes(1000) for i in range(1500)))
+        for database in (0, 1, 15):
+            for server in (source, self.redis, back):
+                server("select", database)
+            for key in source("keys", "*"):
+                for giver, taker in ((source, self.redis), (self.redis, back)):
+                    self.assertEqual(taker("restore", key, max(giver("pttl", key), 0), giver("dump", key)), "OK", key)
+        self.assert_same(self.redis, source)
+        self.assert_same(back, source)
+
+
+class Servers(Case):
+    def follow(self, source, *options):
+        process = self.enterContext(self.cluster.start("import", source.url, *options))
+        self.addCleanup(process.kill)
+        said = []
+        self.assertTrue(any(said.append(line) or b"following" in line for line in process.stderr), said)
+        return process
+
+    def ended(self, process):
+        return subprocess.CompletedProcess([], process.wait(HANG_S), process.stdout.read(), process.stderr.read())
+
+    def switch(self, process):
+        process.send_signal(signal.SIGINT)
+        self.expect(done := self.ended(process), OK, "later writes")
+        self.assertNotIn(b"not copied", done.stderr)
+
+    def write_randomly(self, source, rng, n):
+        draw = Draw(rng, list(FAMILIES), 0)
+        for _ in range(n):
+            commands = [draw.command() for _ in range(10)]
+            commands = rng.choice([commands, [["multi"], *commands, ["exec"]], [["select", rng.randrange(3)], *commands]])
+            source.send(b"".join(request(*words) for words in commands))
+            for _ in commands:
+                source.reply()
+
+    def test_a_server_is_followed_under_writes(self):
+        for diskless in ("yes", "no"):
+            with self.subTest(diskless=diskless):
+                self.empty()
+                source, rng = Redis(self, "--repl-diskless-sync", diskless), random.Random(diskless)
+                fill(source)
+                process = self.enterContext(self.cluster.start("import", source.url))
+                self.addCleanup(process.kill)
+                while process.poll() is None and not self.redis("exists", "stream"):
+                    self.write_randomly(source, rng, 5)
+                self.write_randomly(source, rng, 150)
+                self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+                # It goes on where the connection broke.
+                self.assertEqual(source("client", "kill", "type", "replica"), 1)
+                self.write_randomly(source, rng, 50)
+                source("eval", "return redis.call('incr', KEYS[1])", 1, "by a script")
+                self.switch(process)
+                self.assert_same(self.redis, source, idle_consumers=False)  # Redis 7.0 tells no replica of them.
+
+    def test_only_the_source_expires_keys_until_the_switch(self):
+        source = Redis(self)
+        source("set", "copied", 1, "ex", 5000)
+        process = self.follow(source)
+        run_all(source, [["setex", "setex", 5000, 1], ["set", "set", 1, "nx", "px", 5000000], ["sadd", "expire", 1],
+                         ["expire", "expire", 5000], ["restore", "restore", 5000000, source("dump", "copied")],
+                         ["set", "renamed", 1, "ex", 5000], ["rename", "renamed", "moved"], ["move", "moved", 3],
+                         ["set", "short", 1, "px", 1], ["set", "for ever", "ex"]])
+        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        for key in ("copied", "setex", "set", "expire", "restore"):
+            self.assertGreater(self.redis("ttl", key), 10**10, key)
+        self.eventually("the source's deletion arrives", lambda: not self.redis("exists", "short"))
+        self.switch(process)
+        self.assert_same(self.redis, source)
+
+    def test_other_keys_are_safe(self):
+        source = Redis(self)
+        run_all(self.redis, [["select", 7], ["set", "mine", 1]])
+        self.expect(self.cluster.avocado("import", source.url), USAGE, "'mine'", "--merge")
+        process = self.follow(source, "--merge")
+        source("set", "a", 1)
+        source("flushall")
+        self.expect(self.ended(process), USAGE, "--merge")
+        self.assertEqual(self.redis("get", "mine"), b"1")
+
+    def test_a_source_that_cannot_go_on_is_told(self):
+        source = Redis(self)
+        source("set", "a", 1, "ex", 5000)
+        process = self.follow(source)
+        source("set", "b", 2)
+        self.assertEqual(source("wait", 1, HANG_S * 500), 1)
+        run_all(source, [["config", "set", "requirepass", "new"], ["client", "kill", "type", "replica"]])
+        self.expect(self.ended(process), UNAVAILABLE, "source is lost", "may lack the last writes")
+        self.assert_same(self.redis, source)
+
+    def test_passwords_and_tls(self):
+        cert, key = server_certificate(self.gateway.dir)
+        stranger, _ = server_certificate(self.gateway.dir, "stranger")
+        port = free_ports(1)[0]
+        source = Redis(self, "--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert)
+        run_all(source, [["set", "a", 1], ["acl", "setuser", "copier", "on", ">secret", "+psync", "+replconf", "+info"],
+                         ["acl", "setuser", "weak", "on", ">secret", "+info"], ["config", "set", "requirepass", "other"]])
+
+        def attempt(url, password, *options):
+            return self.cluster.avocado("import", "--once", url, *options, env={"REDISCLI_AUTH": password})
+
+        tls, url = ("--tls-cert", cert, "--tls-key", key), f"rediss://copier@127.0.0.1:{port}"
+        self.refuses(REFUSED, attempt(source.url, ""), "REDISCLI_AUTH")
+        self.refuses(REFUSED, attempt(source.url, "wrong"), "REDISCLI_AUTH")
+        self.refuses(REFUSED, attempt(source.url.replace("//", "//weak@"), "secret"), "PSYNC")
+        self.refuses(USAGE, done := attempt(source.url.replace("//", "//:hunter2@"), ""), "REDISCLI_AUTH")
+        self.assertNotIn(b"hunter2", done.stderr)
+        self.refuses(USAGE, attempt(source.url + "/3", "other"), "database")
+        self.refuses(UNAVAILABLE, attempt(url, "secret", *tls, "--tls-ca", stranger), "certificate")
+        self.refuses(UNAVAILABLE, attempt(url.replace("127.0.0.1", "localhost"), "secret", *tls, "--tls-ca", cert),
+                     "mismatch")
+        self.expect(attempt(url, "secret", *tls, "--tls-ca", cert), OK, "1 keys")
+        self.assertEqual(self.redis("get", "a"), b"1")
