@@ -603,7 +603,9 @@ bool watch_key_take(struct watch_key *k, struct watch_event *ret)
     struct watcher *w = k->watcher;
 
     *ret = (struct watch_event){.kind = WATCH_CHANGED, .user = w->options.user, .key = key_of(k)};
-    if (!w->options.is_keys_only && !take_fetch(k, ret)) {
+    if (w->options.is_keys_only) {
+        ret->result.tag = k->shown.is_known && !k->shown.is_absent ? k->shown.tag : (struct tag){0};
+    } else if (!take_fetch(k, ret)) {
         return false;
     }
     if (!w->options.is_prefix) {

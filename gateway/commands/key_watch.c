@@ -14,7 +14,8 @@ struct key_watch {
     void *arg;
     void *handle; /* the driver's; NULL: the store has refused it, and is asked again */
     uint64_t reopen_ms;
-    bool has_stood; /* A prefix reports nothing before. */
+    struct avo_tag version; /* of the last event */
+    bool has_stood;         /* A prefix reports nothing before. */
     struct avo_watch_options options;
     uint8_t key[];
 };
@@ -73,6 +74,11 @@ struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struc
     return start(&how, prefix);
 }
 
+struct avo_tag key_watch_version(const struct key_watch *w)
+{
+    return w->version;
+}
+
 void key_watch_stop(struct key_watch *w)
 {
     if (w == NULL) {
@@ -91,6 +97,7 @@ void key_watch_deliver(const struct avo_event *event)
     struct key_watch *w = (struct key_watch *)(uintptr_t)event->user;
     const bool is_change = event->type == AVO_EVENT_CHANGED;
 
+    w->version = event->status == AVO_OK ? event->version : (struct avo_tag){0};
     w->has_stood = w->has_stood || event->type == AVO_EVENT_RESCAN;
     if (event->type == AVO_EVENT_ENDED) {
         w->engine->watch_driver.close(w->user, w->handle);

@@ -19,6 +19,8 @@ struct key_watch *key_watch_start(struct engine *e, struct user *u, struct bytes
  * stands. */
 struct key_watch *key_watch_start_prefix(struct engine *e, struct user *u, struct bytes prefix,
                                          key_watch_fn *changed, void *arg);
+/* Within `changed`, for a key that is not empty: the version that it has had. Zero: absent. */
+struct avo_tag key_watch_version(const struct key_watch *w);
 /* Allowed within `changed`. NULL is allowed. */
 void key_watch_stop(struct key_watch *w);
 

@@ -147,6 +147,9 @@ static void publish_after_commit(struct call *step, struct bytes data)
 {
     struct channel_item message;
 
+    if (!LIST_EMPTY(&step->session->subscriptions)) {
+        push_await(step);
+    }
     if (channel_item_next(&(struct reader){.rest = data}, &message)) {
         topics_publish(step->session->engine, step->session->user, &message);
     }

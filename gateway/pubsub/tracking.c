@@ -364,13 +364,6 @@ void tracking_reset_session(struct session *s)
     }
 }
 
-void tracking_end_user(struct engine *e, struct user *u)
-{
-    if (trackers_of(e) != NULL) {
-        feeds_end_user(e, u);
-    }
-}
-
 void tracking_end_engine(struct engine *e)
 {
     if (trackers_of(e) != NULL) {

@@ -78,7 +78,6 @@ void tracking_stop(struct session *s);
 void tracking_invalidate(struct tracking *t, struct bytes keys, size_t n);
 void tracking_invalidate_key(struct tracking *t, struct bytes stored_key);
 void tracking_reset_session(struct session *s);
-void tracking_end_user(struct engine *e, struct user *u);
 void tracking_end_engine(struct engine *e);
 
 /* ---- tracking_feeds.c ---- */
@@ -89,7 +88,5 @@ void feeds_leave_all(struct tracking *t);
 void feeds_note_changes(struct engine *e, const struct session *writer,
                         const struct change *changes, size_t n);
 void feeds_tick(struct engine *e);
-/* After its connections have left their feeds. */
-void feeds_end_user(struct engine *e, const struct user *u);
 
 #endif

@@ -293,5 +293,4 @@ const struct family tracking_family = {.group = "connection",
                                        FAMILY_COMMANDS(rows),
                                        .tick = feeds_tick,
                                        .reset_session = tracking_reset_session,
-                                       .end_user = tracking_end_user,
                                        .end_engine = tracking_end_engine};

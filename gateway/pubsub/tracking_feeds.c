@@ -5,18 +5,15 @@
 enum { ECHO_MS = 500 };
 
 /* A change through this gateway has been told, and the watch will report it again. That report is
- * dropped if the key still has the version that was written. Where the version is unknown, as after
- * a transaction, it is passed on when the echo ends. */
+ * dropped if it has the version that was written. Where that is unknown, as after a transaction, the
+ * report is passed on when the echo ends. */
 struct echo {
     struct name_entry entry; /* first, so that the entry leads back to the echo */
     TAILQ_ENTRY(echo) link;
-    struct ask ask;
-    struct engine *engine;
-    struct user *user;
-    struct feed *feed; /* NULL: it has ended, and only the answer to `ask` is awaited */
+    struct feed *feed;
     struct avo_tag version;
     uint64_t ends_ms;
-    bool is_reading, is_owed;
+    bool is_owed;
     uint8_t key[];
 };
 
@@ -44,21 +41,16 @@ static void tell(const struct feed *f, struct bytes key)
 
 /* ---- echoes ---- */
 
-static void free_echo(struct echo *x)
-{
-    TAILQ_REMOVE(&trackers_of(x->engine)->echoes_by_age, x, link);
-    pubsub_give(x->engine, x, sizeof(*x) + x->entry.name.n);
-}
-
 static void end_echo(struct echo *x)
 {
-    if (x->feed != NULL) {
-        name_map_remove(&trackers_of(x->engine)->echoes, &x->entry);
-        x->feed = NULL;
+    struct engine *e = x->feed->engine;
+
+    if (x->is_owed) {
+        tell(x->feed, x->entry.name);
     }
-    if (!x->is_reading) {
-        free_echo(x);
-    }
+    name_map_remove(&trackers_of(e)->echoes, &x->entry);
+    TAILQ_REMOVE(&trackers_of(e)->echoes_by_age, x, link);
+    pubsub_give(e, x, sizeof(*x) + x->entry.name.n);
 }
 
 static struct echo *find_echo(const struct feed *f, struct bytes key)
@@ -77,9 +69,6 @@ static void expect_echo(struct feed *f, const struct change *change)
     struct echo *x = find_echo(f, change->key);
 
     if (x != NULL) {
-        if (x->is_owed || x->is_reading) { /* NOLOOP may have kept the new change from a member. */
-            tell(f, change->key);
-        }
         end_echo(x);
     }
     x = pubsub_take(e, sizeof(*x) + change->key.n);
@@ -87,63 +76,32 @@ static void expect_echo(struct feed *f, const struct change *change)
         return;
     }
     *x = (struct echo){.entry.name = {x->key, change->key.n},
-                       .engine = e,
-                       .user = f->user,
+                       .feed = f,
                        .version = change->version,
                        .ends_ms = e->now_ms + ECHO_MS};
     bytes_copy(x->key, change->key);
-    TAILQ_INSERT_TAIL(&trackers_of(e)->echoes_by_age, x, link);
     if (name_map_add(&trackers_of(e)->echoes, &x->entry)) {
-        x->feed = f;
+        TAILQ_INSERT_TAIL(&trackers_of(e)->echoes_by_age, x, link);
         engine_wake_at(e, x->ends_ms);
     } else {
-        free_echo(x);
+        pubsub_give(e, x, sizeof(*x) + change->key.n);
     }
 }
 
-static void check_echo(struct echo *x);
-
-static void on_version(struct ask *a, const struct avo_result *result)
+static void hear_echo(struct echo *x, struct avo_tag version)
 {
-    struct echo *x = (struct echo *)(void *)((uint8_t *)a - offsetof(struct echo, ask));
-
-    x->is_reading = false;
-    if (x->feed == NULL) {
-        free_echo(x);
-    } else if (result->status != AVO_OK ||
-               memcmp(&result->version, &x->version, sizeof(x->version)) != 0) {
+    if (memcmp(&x->version, &(struct avo_tag){0}, sizeof(version)) == 0) {
+        x->is_owed = true;
+    } else if (memcmp(&x->version, &version, sizeof(version)) != 0) {
         tell(x->feed, x->entry.name);
-        end_echo(x);
-    } else if (x->is_owed) {
-        check_echo(x);
     }
-}
-
-static void check_echo(struct echo *x)
-{
-    x->is_owed =
-        x->is_reading || memcmp(&x->version, &(struct avo_tag){0}, sizeof(x->version)) == 0;
-    if (x->is_owed) {
-        return;
-    }
-    x->ask = (struct ask){
-        .done = on_version,
-        .since_ms = x->engine->now_ms,
-        .request = {
-            .op = AVO_GET, .flags = AVO_NO_VALUE, .key = x->key, .key_len = x->entry.name.n}};
-    x->is_reading = true;
-    STAILQ_INSERT_TAIL(&x->user->asks, &x->ask, link);
 }
 
 static void end_old_echoes(struct engine *e)
 {
-    struct echo *x = TAILQ_FIRST(&trackers_of(e)->echoes_by_age), *next;
+    struct echo *x;
 
-    for (; x != NULL && x->ends_ms <= e->now_ms; x = next) {
-        next = TAILQ_NEXT(x, link);
-        if (x->feed != NULL && (x->is_owed || x->is_reading)) {
-            tell(x->feed, x->entry.name);
-        }
+    while ((x = TAILQ_FIRST(&trackers_of(e)->echoes_by_age)) != NULL && x->ends_ms <= e->now_ms) {
         end_echo(x);
     }
     if (x != NULL) {
@@ -222,7 +180,7 @@ static void on_changed(void *arg, struct bytes key)
     struct member *m;
 
     if (x != NULL) {
-        check_echo(x);
+        hear_echo(x, key_watch_version(w->watch));
     } else if (key.n > 0) {
         if (key_space_of(key) == (unsigned)(w - f->watches)) {
             tell(f, key);
@@ -357,16 +315,6 @@ void feeds_tick(struct engine *e)
             session_stop(t->session);
             t->session->complaint = "it could not watch its prefixes at the replicas";
             tracking_stop(t->session);
-        }
-    }
-}
-
-void feeds_end_user(struct engine *e, const struct user *u)
-{
-    for (struct echo *x = TAILQ_FIRST(&trackers_of(e)->echoes_by_age), *next; x != NULL; x = next) {
-        next = TAILQ_NEXT(x, link);
-        if (x->user == u) {
-            free_echo(x);
         }
     }
 }
