@@ -32,6 +32,7 @@ command_handler cmd_refuse;
 
 void stats_put_commands(struct buffer *to, const struct session *s);
 void stats_put_errors(struct buffer *to, const struct session *s);
+uint64_t stats_errors(const struct engine *e);
 void stats_reset(struct engine *e);
 
 /* ---- slowlog.c and monitor.c ---- */

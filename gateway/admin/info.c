@@ -86,6 +86,7 @@ static void put_stats(struct buffer *to, const struct session *s)
         put_number(to, "total_commands_processed", n->commands);
         put_number(to, "total_net_input_bytes", n->bytes_received);
         put_number(to, "total_net_output_bytes", n->bytes_sent);
+        put_number(to, "total_error_replies", stats_errors(s->engine));
         put_number(to, "keyspace_hits", n->keyspace_hits);
         put_number(to, "keyspace_misses", n->keyspace_misses);
         put_number(to, "rejected_connections", n->connections_refused);

@@ -97,6 +97,16 @@ void stats_put_errors(struct buffer *to, const struct session *s)
     }
 }
 
+uint64_t stats_errors(const struct engine *e)
+{
+    uint64_t n = 0;
+
+    for (size_t i = 0; e->stats != NULL && i < ERRORS_MAX; i++) {
+        n += e->stats->errors[i].n;
+    }
+    return n;
+}
+
 void stats_reset(struct engine *e)
 {
     if (e->stats != NULL) {
