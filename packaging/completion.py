@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Prints the completion of `avocado` for a shell, made from what the program's --help says.
 
-usage: completion.py bash|zsh|fish PROGRAM
+usage: completion.py bash|zsh|fish PROGRAM [EMULATOR]
 """
 
 import re
@@ -21,7 +21,7 @@ class Command:
 
 
 def describe(program: Path, name: str) -> Command:
-    text = subprocess.check_output([program, *name.split(), "--help"], text=True)
+    text = subprocess.check_output([*sys.argv[3:], program, *name.split(), "--help"], text=True)
     text = re.sub(r"\n {4,}", "\t", text)  # Joins wrapped lines.
     options = re.findall(r"^  (--[\w-]+)( \S+)?\s+(.*)", text, re.M)
     if name:

@@ -12,9 +12,10 @@ completions = {
     'zsh': ['_avocado', 'zsh/vendor-completions'],
     'fish': ['avocado.fish', 'fish/vendor_completions.d'],
 }
-foreach shell, place : meson.can_run_host_binaries() and not sanitized ? completions : {}
+emulator = meson.is_cross_build() ? [find_program('qemu-' + host_machine.cpu_family(), native: true, required: false)] : []
+foreach shell, place : (emulator.length() == 0 or emulator[0].found()) and not sanitized ? completions : {}
     custom_target('completion-' + shell, output: place[0], capture: true,
-        command: [python, files('completion.py'), shell, avocado],
+        command: [python, files('completion.py'), shell, avocado, emulator],
         install: true, install_dir: datadir / place[1])
 endforeach
 
