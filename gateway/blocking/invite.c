@@ -2,15 +2,36 @@
 /* BLK-4: a waiter becomes the next step of a batch that has something for it. The push and the pop
  * then share one commit, and a list that is empty again is not written at all. */
 #include "gateway/blocking/waiter.h"
+#include "gateway/commands/evaluate.h"
 
-/* Points the waiter at the batch's copies. False: the batch lacks one. */
-static bool find_cells(const struct batch *b, struct call *c)
+/* Whether the batch has the waiter's keys, or should read them. Streams stay out, for one reader of
+ * several would make every XADD a transaction. */
+static bool can_have_keys(const struct batch *b, const struct call *c, enum avo_kind kind)
+{
+    for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+        const struct copy *k = batch_find_copy(b, u->key);
+
+        if (k != NULL ? (k->need & NEED_VALUE) == 0
+                      : kind == AVO_STREAM || b->copies_n + c->uses_n > BATCH_COPIES_MAX ||
+                            locks_find(&b->engine->locks, u->key, u->hash) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Starts the reads of those that it lacks. False: the batch has failed. */
+static bool add_keys(struct batch *b, struct call *c)
 {
     for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
         struct copy *k = batch_find_copy(b, u->key);
 
-        if (k == NULL || k->is_reading || (k->need & NEED_VALUE) == 0) {
-            return false;
+        if (k == NULL) {
+            if ((k = batch_add_copy(b, u->key)) == NULL) {
+                return false;
+            }
+            k->need = b->opens ? NEED_ALL : NEED_VALUE;
+            commit_add_key(k);
         }
         u->cell = &k->cell;
     }
@@ -26,7 +47,7 @@ static bool admit(struct batch *b, const struct queue_entry *n)
         return false;
     }
     waiter_use_keys(n->waiter, entry_index(n) + 1);
-    if (!find_cells(b, c)) {
+    if (!can_have_keys(b, c, n->queue->kind) || !add_keys(b, c)) {
         return false;
     }
     waiter_unpark(n->waiter);
@@ -118,5 +139,6 @@ void blocking_invite(struct batch *b, struct call *c)
         w->host = host;
         w->evaluation = 0;
         TAILQ_INSERT_AFTER(&b->steps, c, w->call, step_link);
+        (void)evaluation_wait(b);
     }
 }

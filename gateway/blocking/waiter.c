@@ -130,8 +130,10 @@ void waiter_new(struct call *c, const struct wait *wait)
     /* The present millisecond has partly passed. */
     w->deadline_ms = wait->timeout_ms == 0 ? 0 : e->now_ms + wait->timeout_ms + 1;
     w->entries_n = n;
+    for (size_t i = c->uses_n; i < keys_named(c); i++) {
+        c->uses[i].hash = key_at(c, i).hash; /* No batch has set it. */
+    }
     for (size_t i = 0; i < n; i++) {
-        c->uses[i].hash = key_at(c, i).hash; /* No batch has set it for a key that was skipped. */
         w->entries[i].waiter = w;
         s->memory.failed |= !queue_join(e, &c->uses[i], wait, &w->entries[i]);
     }
