@@ -64,8 +64,7 @@ bool call_has_turn(struct call *c, const struct wait *w, size_t i)
         n = TAILQ_NEXT(n, link);
     }
     if (n == NULL || n->waiter == c->waiter ||
-        (c->waiter != NULL && waiter_is_overdue(c->waiter)) ||
-        planted(e->plants, GATEWAY_PLANT_WAITER_OVERTAKEN)) {
+        (c->waiter != NULL && waiter_is_overdue(c->waiter))) {
         return true;
     }
     queue_note_change(q);

@@ -234,8 +234,7 @@ bool blocking_may_evaluate(struct call *c)
 
     w->evaluation = evaluation_of(c->batch);
     w->is_blocked = w->has_deferred =
-        w->was_parked && waiter_must_end(w) &&
-        !planted(engine_of(w)->plants, GATEWAY_PLANT_GONE_WAITER_TAKES);
+        w->was_parked && waiter_must_end(w);
     return !w->is_blocked;
 }
 

@@ -31,10 +31,11 @@ static uint64_t now_ns(void)
     return trips_run(trips)->world.now_ns;
 }
 
-static void open_gateways(uint64_t seed, unsigned plants)
+static void open_gateways(uint64_t seed, unsigned plants, uint64_t jitter_ns)
 {
     struct swarm s = trips_swarm(3, RTT_NS);
 
+    s.delay_max_ns += jitter_ns;
     s.clients_n = GATEWAYS;
     s.txn.inner_max = 2048;
     trips = trips_open(&s, seed);
@@ -42,7 +43,7 @@ static void open_gateways(uint64_t seed, unsigned plants)
         struct proxy *gateway =
             trips_gateway(trips, g,
                           (struct proxy_config){
-                              .habits.timeout_ms = 900, .sessions_n = SESSIONS, .plants = plants});
+                              .habits.timeout_ms = 5000, .sessions_n = SESSIONS, .plants = plants});
 
         for (size_t i = 0; i < SESSIONS; i++) {
             connections[g][i] = (struct connection){.gateway = gateway, .session = i};
@@ -113,20 +114,20 @@ static void a_waiter_wakes_within_a_few_round_trips(void **state)
         double most;      /* round trips from the push's reply to the waiter's */
     } cases[] = {
         {"brpop a 0", "lpush a 1", 0, 0.1},
-        {"brpop a 0", "lpush a 1", 1, 99},
-        {"brpop a b c d 0", "lpush a 1", 1, 99},
-        {"brpop a b c d 0", "lpush d 1", 1, 99},
-        {"brpop a b c d 0", "lpush d 1", 0, 99},
-        {"blmove a m right left 0", "lpush a 1", 1, 99},
+        {"brpop a 0", "lpush a 1", 1, 3.1},
+        {"brpop a b c d 0", "lpush a 1", 1, 3.1},
+        {"brpop a b c d 0", "lpush d 1", 1, 6.1},
+        {"brpop a b c d 0", "lpush d 1", 0, 0.1},
+        {"blmove a m right left 0", "lpush a 1", 1, 6.1},
         {"blmove a m right left 0", "lpush a 1", 0, 0.1},
-        {"bzpopmin z 0", "zadd z 1 1", 1, 99},
-        {"xread block 0 streams s $", "xadd s * f 1", 1, 99},
-        {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 1, 99},
+        {"bzpopmin z 0", "zadd z 1 1", 1, 3.1},
+        {"xread block 0 streams s $", "xadd s * f 1", 1, 1.1},
+        {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 1, 3.1},
     };
     struct connection *waiter = &connections[0][0];
 
     (void)state;
-    open_gateways(1, 0);
+    open_gateways(1, 0, 0);
     send(waiter, "xgroup create t g $ mkstream");
     await(waiter, waiter);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -166,7 +167,7 @@ static uint32_t pops_of(const char *pop, uint32_t gateways_n)
     struct connection *producer = &connections[0][WORKERS];
     uint32_t pops_n = 0;
 
-    open_gateways(1, 0);
+    open_gateways(1, 0, 0);
     for (int i = 0; i < 150; i++) {
         send(producer, "lpush a 1 1 1 1 1 1 1 1 1 1 1 1 1 1");
         await(producer, producer);
@@ -191,10 +192,10 @@ static uint32_t pops_of(const char *pop, uint32_t gateways_n)
 static void busy_workers_share_commits(void **state)
 {
     (void)state;
-    assert_true(pops_of("brpop a 0", 1) >= 400);
-    assert_true(pops_of("brpop a b c d 0", 1) >= 400);
-    assert_true(pops_of("brpop b c d a 0", 1) >= 150);
-    assert_true(pops_of("brpop a 0", 2) >= 100);
+    assert_true(pops_of("brpop a 0", 1) >= 900);
+    assert_true(pops_of("brpop a b c d 0", 1) >= 900);
+    assert_true(pops_of("brpop b c d a 0", 1) >= 250);
+    assert_true(pops_of("brpop a 0", 2) >= 250);
 }
 
 /* ---- random load ---- */
@@ -244,7 +245,7 @@ static bool delivers_everything(uint64_t seed, unsigned plants)
     uint64_t pushed_ns;
     int64_t burst_end = 0;
 
-    open_gateways(seed, plants);
+    open_gateways(seed, plants, seed % 3 * 3 * RTT_NS);
     for (pushed_ns = now_ns(); l.taken_n < 60 && now_ns() - pushed_ns < 2000 * RTT_NS;) {
         struct connection *pusher = &connections[prng_below(&l.prng, GATEWAYS)][SESSIONS - 1];
 
