@@ -233,8 +233,7 @@ bool blocking_may_evaluate(struct call *c)
     struct waiter *w = c->waiter;
 
     w->evaluation = evaluation_of(c->batch);
-    w->is_blocked = w->has_deferred =
-        w->was_parked && waiter_must_end(w);
+    w->is_blocked = w->has_deferred = w->was_parked && waiter_must_end(w);
     return !w->is_blocked;
 }
 

@@ -122,6 +122,8 @@ static void a_waiter_wakes_within_a_few_round_trips(void **state)
         {"blmove a m right left 0", "lpush a 1", 0, 0.1},
         {"bzpopmin z 0", "zadd z 1 1", 1, 3.1},
         {"xread block 0 streams s $", "xadd s * f 1", 1, 1.1},
+        {"xread block 0 streams s $", "xadd s * f 1", 0, 0.1},
+        {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 0, 0.1},
         {"xreadgroup group g c block 0 streams t >", "xadd t * f 1", 1, 3.1},
     };
     struct connection *waiter = &connections[0][0];
@@ -202,6 +204,7 @@ static void busy_workers_share_commits(void **state)
 
 struct load {
     struct prng prng;
+    bool is_plain; /* One list and no timeouts, so that no later attempt hides a lost wake-up. */
     int64_t pushed_n, taken_n;
     bool is_taken[ELEMENTS_MAX];
 };
@@ -220,9 +223,9 @@ static void work(struct load *l, struct connection *c)
     if (!c->is_busy && prng_chance(&l->prng, 1, 4)) {
         /* Each list keeps one worker, whatever the others wait for. */
         send(c, "%s",
-             c->session == 0 && c == connections[0]
-                 ? pops[1]
-                 : pops[prng_below(&l->prng, sizeof(pops) / sizeof(pops[0]))]);
+             l->is_plain           ? pops[0]
+             : c == connections[0] ? pops[1]
+                                   : pops[prng_below(&l->prng, sizeof(pops) / sizeof(pops[0]))]);
     }
 }
 
@@ -240,8 +243,9 @@ static bool is_any_pushing(void)
 /* Pushes come in short bursts. False: an element has stayed in its list after one. */
 static bool delivers_everything(uint64_t seed, unsigned plants)
 {
-    struct load l = {.prng.state = seed};
-    const size_t workers_n = 1 + seed % 4, gateways_n = 1 + seed / 4 % 2;
+    struct load l = {.prng.state = seed, .is_plain = seed % 2 == 0};
+    const size_t workers_n = l.is_plain ? 8 : 1 + seed / 2 % 4,
+                 gateways_n = l.is_plain ? 1 : 1 + seed / 8 % 2;
     uint64_t pushed_ns;
     int64_t burst_end = 0;
 
@@ -253,7 +257,8 @@ static bool delivers_everything(uint64_t seed, unsigned plants)
             burst_end += 1 + (int64_t)prng_below(&l.prng, 4);
         }
         if (l.pushed_n < burst_end && !pusher->is_busy && prng_chance(&l.prng, 1, 4)) {
-            send(pusher, "rpush %s %d", prng_chance(&l.prng, 1, 2) ? "a" : "b", (int)l.pushed_n++);
+            send(pusher, "rpush %s %d", l.is_plain || prng_chance(&l.prng, 1, 2) ? "a" : "b",
+                 (int)l.pushed_n++);
             pushed_ns = now_ns();
         }
         for (size_t i = 0; i < workers_n * gateways_n; i++) {
@@ -278,7 +283,7 @@ static void every_element_reaches_one_waiter(void **state)
         assert_true(delivers_everything(seed, 0));
     }
     for (seed = 1; delivers_everything(seed, GATEWAY_PLANT_WAKE_LOST); seed++) {
-        assert_true(seed < 100);
+        assert_true(seed < 600);
     }
     printf("a lost wake-up is found with seed %u\n", (unsigned)seed);
 }

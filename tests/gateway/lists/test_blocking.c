@@ -123,6 +123,23 @@ TEST(a_remote_push_wakes_one_waiter_in_two_requests)
     assert_int_equal(rig->engine.counters.clients_blocked, WORKERS - 1);
 }
 
+TEST(a_slow_read_does_not_hide_a_later_change)
+{
+    struct ask *read;
+
+    TALK(first, "blpop a 0", "");
+    TALK(me, "rpush spare x", ":1");
+    stored("a")->written = ++rig->writes; /* The watch reports this, and the waiter reads. */
+    rig_advance(rig);
+    read = STAILQ_FIRST(&rig->user.asks);
+    assert_non_null(read);
+    STAILQ_REMOVE_HEAD(&rig->user.asks, link);
+    arrives_at("a");
+    rig_advance(rig);
+    ask_finish(read, &(struct avo_result){.status = AVO_NOT_FOUND});
+    HEARS(first, "*2 $1 a $1 x");
+}
+
 TEST(many_elements_are_shared_out_in_one_commit)
 {
     all_wait("blpop a 0");
@@ -273,6 +290,7 @@ int main(void)
         CASE(waiters_are_served_in_order_of_arrival),
         CASE(a_newcomer_leaves_an_element_to_an_older_waiter),
         CASE(a_remote_push_wakes_one_waiter_in_two_requests),
+        CASE(a_slow_read_does_not_hide_a_later_change),
         CASE(many_elements_are_shared_out_in_one_commit),
         CASE(an_earlier_key_goes_first_although_a_later_one_woke_the_waiter),
         CASE(an_attempt_on_the_first_key_alone_is_no_answer),
