@@ -47,8 +47,6 @@ enum gateway_plant {
     GATEWAY_PLANT_NO_LOCKS,
     GATEWAY_PLANT_SWEEP_GUESSES,
     GATEWAY_PLANT_WAKE_LOST,
-    GATEWAY_PLANT_WAITER_OVERTAKEN,
-    GATEWAY_PLANT_GONE_WAITER_TAKES,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
