@@ -207,18 +207,21 @@ void topics_leave_all(struct session *s)
 /* PUB-4. What they have been sent so far still reaches them. */
 void topics_lose(struct user *u)
 {
-    const struct subscription *sub;
-    const struct topic *t;
+    const struct topic *t = u->pubsub == NULL ? NULL : LIST_FIRST(&u->pubsub->topics);
 
-    if (u->pubsub == NULL) {
-        return;
-    }
-    LIST_FOREACH (t, &u->pubsub->topics, of_user) {
-        LIST_FOREACH (sub, &t->subscriptions, of_topic) {
-            sub->session->complaint = "it may have missed messages of other gateways";
-            session_stop(sub->session);
-            session_wake(sub->session);
+    while (t != NULL) {
+        struct session *s;
+
+        if (LIST_EMPTY(&t->subscriptions)) {
+            t = LIST_NEXT(t, of_user);
+            continue;
         }
+        s = LIST_FIRST(&t->subscriptions)->session;
+        s->complaint = "it may have missed messages of other gateways";
+        session_stop(s);
+        session_wake(s);
+        topics_leave_all(s);
+        t = LIST_FIRST(&u->pubsub->topics);
     }
 }
 
@@ -233,11 +236,7 @@ void topics_end_user(struct engine *e, struct user *u)
     topics_lose(u);
     outbox_end_user(u);
     while ((t = LIST_FIRST(&u->pubsub->topics)) != NULL) {
-        if (LIST_EMPTY(&t->subscriptions)) {
-            free_topic(e, t);
-        } else {
-            topics_leave(LIST_FIRST(&t->subscriptions), NULL);
-        }
+        free_topic(e, t);
     }
     pubsub_give(e, u->pubsub, sizeof(*u->pubsub));
     u->pubsub = NULL;

@@ -47,6 +47,7 @@ struct feed {
         bool stands;
     } watches[KEY_SPACE_DATABASES];
     size_t waiting_n; /* watches that do not stand yet */
+    uint64_t starts_by_ms;
     struct bytes prefix;
     uint8_t bytes[];
 };

@@ -2,7 +2,7 @@
 /* The mode BCAST: connections are told of every change under their prefixes. */
 #include "gateway/pubsub/tracking.h"
 
-enum { ECHO_MS = 500 };
+enum { ECHO_MS = 500, SETTLING_MS = 100 };
 
 /* A change through this gateway has been told, and the watch will report it again. That report is
  * dropped if it has the version that was written. Where that is unknown, as after a transaction, the
@@ -218,10 +218,31 @@ static void close_feed(struct feed *f)
     pubsub_give(e, f, sizeof(*f) + f->prefix.n);
 }
 
+/* A transaction is answered before it has settled its keys, and a new watch would report those. So
+ * the watches wait a moment for a time without batches. */
+static void start_watches(struct feed *f)
+{
+    struct engine *e = f->engine;
+    const bool may_start = e->locks.n == 0 || e->now_ms >= f->starts_by_ms;
+    uint8_t room[KEY_MAX];
+
+    for (unsigned i = 0; i < KEY_SPACE_DATABASES; i++) {
+        struct feed_watch *w = &f->watches[i];
+
+        w->feed = f;
+        if (w->watch == NULL && may_start) {
+            w->watch = key_watch_start_prefix(e, f->user, key_space_join(i, f->prefix, room),
+                                              on_changed, w);
+        }
+        if (w->watch == NULL) {
+            engine_wake_at(e, e->now_ms + 1);
+        }
+    }
+}
+
 /* NULL: out of memory. */
 static struct feed *open_feed(struct engine *e, struct user *u, struct bytes prefix)
 {
-    uint8_t room[KEY_MAX];
     struct feed *f;
 
     LIST_FOREACH (f, &trackers_of(e)->feeds, link) {
@@ -237,16 +258,8 @@ static struct feed *open_feed(struct engine *e, struct user *u, struct bytes pre
         .engine = e, .user = u, .waiting_n = KEY_SPACE_DATABASES, .prefix = {f->bytes, prefix.n}};
     bytes_copy(f->bytes, prefix);
     LIST_INSERT_HEAD(&trackers_of(e)->feeds, f, link);
-    for (unsigned i = 0; i < KEY_SPACE_DATABASES; i++) {
-        struct feed_watch *w = &f->watches[i];
-
-        w->feed = f;
-        w->watch = key_watch_start_prefix(e, u, key_space_join(i, prefix, room), on_changed, w);
-        if (w->watch == NULL) {
-            close_feed(f);
-            return NULL;
-        }
-    }
+    f->starts_by_ms = e->now_ms + SETTLING_MS;
+    start_watches(f);
     return f;
 }
 
@@ -309,6 +322,9 @@ void feeds_tick(struct engine *e)
         return;
     }
     end_old_echoes(e);
+    for (struct feed *f = LIST_FIRST(&trackers_of(e)->feeds); f != NULL; f = LIST_NEXT(f, link)) {
+        start_watches(f);
+    }
     for (struct tracking *t = LIST_FIRST(&trackers_of(e)->all), *next; t != NULL; t = next) {
         next = LIST_NEXT(t, link);
         if (has_waited_in_vain(t)) {
