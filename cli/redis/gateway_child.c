@@ -7,14 +7,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum { BYTES_IN_FLIGHT_MAX = 2 << 20, SEND_BYTES = 16 << 10, WAIT_MS = 20 };
+/* A gateway's default suits applications. An import should outlast an election or a long pause. */
+enum { TIMEOUT_MS = 30000 };
 
 /* ---- the process ---- */
 
@@ -38,17 +42,34 @@ static int connect_to(int listening)
     return fd;
 }
 
-/* It ends with this process, but not with the Ctrl-C that asks this process to finish. */
-static void run_gateway(char *program, const char *cluster, int listening, int log)
+/* The gateway's file of users, in memory. -1: see errno. */
+static int make_users(const struct cli *c)
 {
-    char *environment[DETACH_ENVIRONMENT_MAX + 1], place[32], profile[PATH_MAX + 16];
+    const uint64_t ms =
+        c->timeout_ms == 0 || c->timeout_ms > TIMEOUT_MS ? TIMEOUT_MS : c->timeout_ms;
+    char path[PATH_MAX];
+    json_t *users = realpath(cli_cluster_path(c), path) == NULL
+                        ? NULL
+                        : json_pack("{s[{ss ss ss sI}]}", "users", "user", "default", "uid", "own",
+                                    "client", path, "timeout_ms", (json_int_t)ms);
+    const int fd = users == NULL ? -1 : memfd_create("users", 0);
+    const bool is_made = fd >= 0 && fchmod(fd, 0600) == 0 && json_dumpfd(users, fd, 0) == 0;
+
+    json_decref(users);
+    return is_made ? fd : -1;
+}
+
+/* It ends with this process, but not with the Ctrl-C that asks this process to finish. */
+static void run_gateway(char *program, const struct cli *c, int listening, int log)
+{
+    char *environment[DETACH_ENVIRONMENT_MAX + 1], place[32], users[48];
 
     (void)snprintf(place, sizeof(place), "--listen=fd:%d", listening);
-    (void)snprintf(profile, sizeof(profile), "--cluster=%s", cluster);
+    (void)snprintf(users, sizeof(users), "--users=/proc/self/fd/%d", make_users(c));
     if (setpgid(0, 0) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 &&
         fcntl(listening, F_SETFD, 0) == 0 && dup2(log, STDOUT_FILENO) >= 0 &&
         dup2(log, STDERR_FILENO) >= 0) {
-        (void)execve(program, (char *[]){program, place, profile, NULL},
+        (void)execve(program, (char *[]){program, place, users, NULL},
                      detach_environment(environment));
     }
     _exit(CLI_UNAVAILABLE);
@@ -77,7 +98,7 @@ bool child_start(struct gateway_child *g, const struct cli *c, struct outcome *o
     link_open(&g->link, connect_to(listening), NULL, &o->memory);
     g->pid = g->log < 0 || g->link.fd < 0 ? -1 : fork();
     if (g->pid == 0) {
-        run_gateway(program, cli_cluster_path(c), listening, g->log);
+        run_gateway(program, c, listening, g->log);
     }
     error = errno;
     if (listening >= 0) {

@@ -11,6 +11,8 @@
 
 enum {
     PART_BYTES = 256 << 10,
+    RUN_BYTES_MAX = 32 << 20,
+    RUN_BYTES_STEP = 1 << 20,
     /* What an object stores with an element, and with each word of a stream's entry. */
     ELEMENT_OVERHEAD = 48,
     WORD_OVERHEAD = 4,
@@ -179,9 +181,45 @@ static void begin_part(struct load *l, const struct rdb_item *item)
     l->has_part = true;
 }
 
+static void add_to_part(struct load *l, const struct rdb_item *item)
+{
+    if (!l->has_part) {
+        begin_part(l, item);
+    }
+    rdb_writer_add(&l->part, item);
+    if (rdb_writer_size(&l->part) >= PART_BYTES) {
+        send_part(l, item);
+    }
+}
+
+/* A sorted set arrives in the order of its second tree, which long runs would scatter. Runs that
+ * grow with the square root of its size balance the cost of the two trees. */
+static void end_run(struct load *l, const struct rdb_item *key)
+{
+    struct rdb_item item = {.what = RDB_ELEMENT, .kind = key->kind, .key = key->key};
+
+    sorter_sort(&l->sorter);
+    while (outcome_is_good(l->child->outcome) && sorter_take(&l->sorter, &item.element)) {
+        add_to_part(l, &item);
+    }
+    l->run_bytes += l->run_bytes < RUN_BYTES_MAX ? RUN_BYTES_STEP : 0;
+}
+
+static void write_element(struct load *l, const struct rdb_item *item)
+{
+    if (item->kind == AVO_STRING) {
+        write_string(l, item);
+    } else if (l->is_first_part || item->kind == AVO_LIST || item->kind == AVO_STREAM) {
+        add_to_part(l, item);
+    } else if (sorter_add(&l->sorter, &l->child->outcome->memory, &item->element) >= l->run_bytes) {
+        end_run(l, item);
+    }
+}
+
 static void begin_key(struct load *l, const struct rdb_item *item)
 {
     l->is_first_part = true;
+    l->run_bytes = item->kind == AVO_ZSET ? RUN_BYTES_STEP : RUN_BYTES_MAX;
     l->is_skipped = item->expires && item->expires_ms <= (l->holds ? 0 : (int64_t)clock_wall_ms());
     l->expired_n += l->is_skipped;
     if (item->database != l->database && judge_key(l, item)) {
@@ -200,20 +238,13 @@ static bool write_item(void *arg, const struct rdb_item *item)
     } else if (item->what == RDB_KEY) {
         begin_key(l, item);
     } else if (item->what == RDB_END) {
+        end_run(l, item);
         if (l->has_part) {
             send_part(l, item);
         }
         l->done_n++;
-    } else if (!l->is_skipped && item->kind == AVO_STRING) {
-        write_string(l, item);
     } else if (!l->is_skipped) {
-        if (!l->has_part) {
-            begin_part(l, item);
-        }
-        rdb_writer_add(&l->part, item);
-        if (rdb_writer_size(&l->part) >= PART_BYTES) {
-            send_part(l, item);
-        }
+        write_element(l, item);
     }
     return outcome_is_good(l->child->outcome);
 }
@@ -229,6 +260,7 @@ bool load_write(struct load *l)
         rdb_writer_finish(&l->part, &unsent);
         buffer_clear(&unsent);
     }
+    sorter_clear(&l->sorter);
     spool_close(&l->spool);
     return child_drain(l->child);
 }

@@ -5,6 +5,7 @@
 /* Judges an RDB file, and then writes it through the gateway: large objects in parts. */
 
 #include "cli/redis/gateway_child.h"
+#include "cli/redis/sorter.h"
 #include "cli/redis/spool.h"
 #include "gateway/rdb/reader.h"
 #include "gateway/rdb/writer.h"
@@ -24,6 +25,8 @@ struct load {
 
     uint64_t read_n, length, database;
     struct rdb_writer part;
+    struct sorter sorter;
+    size_t run_bytes; /* how much it collects next */
     bool has_part, is_first_part, is_skipped;
     uint8_t chunk[64 << 10];
 };

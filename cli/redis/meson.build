@@ -14,5 +14,6 @@ cli_redis = rdb_codec + files(
     'load.c',
     'outcome.c',
     'primary.c',
+    'sorter.c',
     'spool.c',
 )

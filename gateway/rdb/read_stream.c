@@ -61,6 +61,7 @@ static void emit_entry(struct rdb_reader *r, struct stream_id id, const struct b
     if (stream_id_compare(id, r->item.id) <= 0) {
         input_fail(r, RDB_DAMAGED, "the ids of a stream do not rise");
     }
+    r->first_id = r->item.id.ms == 0 && r->item.id.seq == 0 ? id : r->first_id;
     r->item.id = id;
     r->item.words = words;
     r->item.words_n = n;
@@ -194,6 +195,17 @@ static uint64_t read_consumer(struct rdb_reader *r, enum rdb_type type, struct p
     return n;
 }
 
+/* Redis 6 does not count them. They are known for a group at either end of the stream. */
+static int64_t estimate_entries_read(const struct rdb_reader *r, struct stream_id id)
+{
+    const int to_first = stream_id_compare(id, r->first_id);
+
+    if (r->item.entries_added == 0 || stream_id_compare(id, r->item.last_id) == 0) {
+        return (int64_t)r->item.entries_added;
+    }
+    return to_first < 0 ? 0 : to_first == 0 ? 1 : -1;
+}
+
 static void read_group(struct rdb_reader *r, enum rdb_type type)
 {
     struct stream_group *g = &r->item.group;
@@ -204,7 +216,8 @@ static void read_group(struct rdb_reader *r, enum rdb_type type)
 
     *g = (struct stream_group){.name = input_string(r, &r->strings[0])};
     g->last_id = read_id(r);
-    g->entries_read = type == RDB_STREAM_5 ? -1 : (int64_t)input_length(r);
+    g->entries_read =
+        type == RDB_STREAM_5 ? estimate_entries_read(r, g->last_id) : (int64_t)input_length(r);
     if (g->entries_read < -1) {
         input_fail(r, RDB_DAMAGED, "a group has read a negative number of entries");
     }
@@ -232,7 +245,7 @@ void read_stream(struct rdb_reader *r, enum rdb_type type)
 {
     struct rdb_item *item = &r->item;
 
-    item->id = item->max_deleted_id = (struct stream_id){0};
+    r->first_id = item->id = item->max_deleted_id = (struct stream_id){0};
     for (uint64_t n = input_length(r); n > 0 && input_is_good(r); n--) {
         read_node(r);
     }

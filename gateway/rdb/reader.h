@@ -40,6 +40,7 @@ struct rdb_reader {
 
     struct bytes window;
     uint64_t crc;
+    struct stream_id first_id;
     struct buffer key, strings[2], packed;
 };
 

@@ -6,7 +6,6 @@
 #include <math.h>
 
 enum {
-    POSITION_BYTES = 6,
     SCORE_BYTES = 8,
     VARINT_MAX = 10,
 };
@@ -75,17 +74,6 @@ static double score_of(struct bytes b)
     bits = (bits & SIGN) != 0 ? bits & ~SIGN : ~bits;
     memcpy(&score, &bits, sizeof(score));
     return isnan(score) ? 0 : score;
-}
-
-/* FNV-1a. Names that collide on purpose only lengthen one step of a scan. */
-uint64_t name_position(struct bytes name)
-{
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-
-    for (size_t i = 0; i < name.n; i++) {
-        hash = (hash ^ name.p[i]) * UINT64_C(0x100000001b3);
-    }
-    return (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15) >> (64 - 8 * POSITION_BYTES);
 }
 
 /* Two byte strings in one piece, which needs no allocation if it is short. */

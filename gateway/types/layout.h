@@ -54,8 +54,19 @@ void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t
 
 /* ---- in the order of positions, for every kind ---- */
 
-/* Below 2^48. */
-uint64_t name_position(struct bytes name);
+enum { POSITION_BYTES = 6 };
+
+/* Below 2^48, by FNV-1a. Names that collide on purpose only lengthen one step of a scan. */
+static inline uint64_t name_position(struct bytes name)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (size_t i = 0; i < name.n; i++) {
+        hash = (hash ^ name.p[i]) * UINT64_C(0x100000001b3);
+    }
+    return (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15) >> (64 - 8 * POSITION_BYTES);
+}
+
 /* The number of elements with a lower position. */
 uint64_t position_rank(const struct collection *s, uint64_t position);
 bool position_at(const struct collection *s, uint64_t rank, struct element *ret);
