@@ -11,6 +11,7 @@ fuzz_targets = {
     'attest_policy': attest_dep,
     'evidence': evidence_dep,
     'batch_wire': wire_dep,
+    'broker': broker_dep,
     'https': https_dep,
     'json_pick': https_dep,
     'las': las_dep,

@@ -14,6 +14,7 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
 MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND", "WITNESS"],
+             "channels.pml": ["NO_QUORUM", "DOUBT_STAYS", "NO_PROBE", "WITNESS"],
              "levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
              "durable.pml": ["MARKS_UNSTORED", "WITNESS_IGNORED", "LATE_LOADS", "LATE_ERASED", "NO_COPY",
                              "KEEPS_PROPOSALS", "WITNESS"],

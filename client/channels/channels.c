@@ -338,8 +338,7 @@ static void judge_exchange(struct channels *c)
         c->now_ns - x->began_ns >= EXCHANGE_MS * MS ||
         !is_majority(x->agreeing | hoped, x->voters)) {
         give_up(c);
-    } else if (is_majority(x->agreeing, x->voters) ||
-               planted(c->plants, CHANNELS_PLANT_NO_QUORUM)) {
+    } else if (is_majority(x->agreeing, x->voters)) {
         end_exchange(c, CHANNELS_DONE);
     }
 }

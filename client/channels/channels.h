@@ -89,10 +89,9 @@ bool channels_pushed(struct channels *c, struct bytes body);
 
 /* Tests only. */
 enum channels_plant {
-    CHANNELS_PLANT_NO_QUORUM = 1,  /* PUB-2: the broker's answer is enough */
-    CHANNELS_PLANT_DOUBT_STAYS,    /* PUB-2: a list in doubt begins no new term */
-    CHANNELS_PLANT_TAKES_REPEATED, /* PUB-3 */
-    CHANNELS_PLANT_HIDES_LOSS,     /* PUB-4 */
+    CHANNELS_PLANT_DOUBT_STAYS = 1, /* PUB-2: a list in doubt begins no new term */
+    CHANNELS_PLANT_TAKES_REPEATED,  /* PUB-3 */
+    CHANNELS_PLANT_HIDES_LOSS,      /* PUB-4 */
 };
 void channels_plant(struct channels *c, unsigned plants);
 

@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Three replicas' brokers and two gateways' clients in a simulated network that delays, loses and
+ * partitions. One client publishes rising numbers; the other listens. PUB-1 to PUB-5 */
+#include "client/channels/channels.h"
+#include "trusted/broker/broker.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, CLIENTS = 2, PUBLISHER = 0, LISTENER = 1, BODY_MAX = 8192, MESSAGE_LEN = 500 };
+enum { FAULTS_MS = 20000, CALM_MS = 12000, SEEDS = 20, HEAP_BYTES = 4 << 20, LATE_MS = 8000 };
+
+struct packet {
+    enum { NONE, OUT, BACK } way;
+    uint64_t at_ms;
+    size_t n;
+    uint8_t body[BODY_MAX];
+};
+
+static struct world {
+    struct prng prng;
+    struct heap *heap;
+    uint64_t now_ms, slow_ends_ms;
+    unsigned broker_plants;
+    struct broker *brokers[NODES];
+    struct channels *clients[CLIENTS];
+    struct link {
+        uint32_t client, node, session; /* 0: cut */
+        uint64_t returns_ms;
+        struct packet call, push;
+        uint32_t listener;
+    } links[CLIENTS][NODES], *pushing;
+    uint32_t sessions_n;
+
+    bool is_in_doubt, must_subscribe, is_subscribed, is_wrong;
+    uint32_t next, heard;
+    uint32_t owed;            /* The listener has to get this number next, */
+    uint64_t overdue_from_ms; /* and it has been published at this time; 0: not yet. */
+    uint32_t losses;
+} w;
+
+static uint64_t now_ns(void)
+{
+    return w.now_ms * 1000000;
+}
+
+static void launch(struct packet *p, struct bytes head, struct bytes items)
+{
+    p->way = OUT;
+    p->at_ms = w.now_ms + prng_below(&w.prng, 8);
+    p->n = head.n + items.n;
+    assert_true(p->n <= BODY_MAX);
+    bytes_copy(p->body, head);
+    bytes_copy(p->body + head.n, items);
+}
+
+static bool call(void *arg, uint32_t place, struct bytes head, struct bytes items)
+{
+    struct link *l = (struct link *)arg + place;
+
+    launch(&l->call, head, items);
+    return true;
+}
+
+static void cancel_call(void *arg, uint32_t place)
+{
+    ((struct link *)arg)[place].call.way = NONE;
+}
+
+static void acknowledge(void *arg)
+{
+    (void)arg;
+    if (w.pushing->push.way == OUT) {
+        w.pushing->push.way = BACK;
+        w.pushing->push.at_ms = w.now_ms + prng_below(&w.prng, 8);
+    }
+}
+
+static const struct access *rules(void *arg, uint32_t session)
+{
+    static const struct access all;
+
+    return w.links[session % CLIENTS][((struct link *)arg)->node].session == session ? &all : NULL;
+}
+
+static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes head,
+                 struct bytes items)
+{
+    struct link *l = arg;
+
+    if (l->session == session) {
+        l->listener = listener;
+        launch(&l->push, head, items);
+        l->push.at_ms = l->push.at_ms < w.slow_ends_ms ? w.slow_ends_ms : l->push.at_ms;
+    }
+    return l->session == session;
+}
+
+static void cancel_push(void *arg, uint32_t listener)
+{
+    (void)listener;
+    ((struct link *)arg)->push.way = NONE;
+}
+
+static void start_node(uint32_t node)
+{
+    broker_free(w.brokers[node]);
+    w.brokers[node] = broker_new(
+        &(struct broker_config){.heap = w.heap,
+                                .budget = 4096,
+                                .port = {&w.links[LISTENER][node], rules, push, cancel_push}});
+    broker_plant(w.brokers[node], w.broker_plants);
+}
+
+static void cut(struct link *l, uint64_t ms)
+{
+    if (l->call.way != NONE) {
+        channels_ended(w.clients[l->client], l->node, ERR_INDETERMINATE, (struct bytes){0});
+    }
+    if (l->push.way != NONE) {
+        broker_pushed(w.brokers[l->node], now_ns(), l->listener, false);
+    }
+    l->call.way = l->push.way = NONE;
+    l->session = 0;
+    l->returns_ms = w.now_ms + ms;
+}
+
+static void move_packets(struct link *l)
+{
+    struct broker *b = w.brokers[l->node];
+    struct channel_request m;
+    static uint8_t answer[BODY_MAX];
+
+    if (l->session == 0 && w.now_ms >= l->returns_ms) {
+        l->session = ++w.sessions_n * CLIENTS + l->client;
+    }
+    if (l->call.way == BACK && w.now_ms >= l->call.at_ms) {
+        l->call.way = NONE;
+        channels_ended(w.clients[l->client], l->node, OK, (struct bytes){l->call.body, l->call.n});
+    } else if (l->call.way == OUT && w.now_ms >= l->call.at_ms) {
+        assert_int_equal(channel_request_decode((struct bytes){l->call.body, l->call.n}, &m), OK);
+        launch(&l->call,
+               (struct bytes){answer, broker_serve(b, now_ns(), l->session, &m,
+                                                   (struct mbytes){answer, sizeof(answer)})},
+               (struct bytes){0});
+        l->call.way = BACK;
+    }
+    if (l->push.way == BACK && w.now_ms >= l->push.at_ms) {
+        l->push.way = NONE;
+        broker_pushed(b, now_ns(), l->listener, true);
+    } else if (l->push.way == OUT && w.now_ms >= l->push.at_ms) {
+        l->push.at_ms = UINT64_MAX;
+        w.pushing = l;
+        if (!channels_pushed(w.clients[LISTENER], (struct bytes){l->push.body, l->push.n})) {
+            acknowledge(NULL);
+        }
+    }
+    broker_send(b);
+}
+
+/* ---- the judge: no number twice, and none is missing for long unless the listener is told ---- */
+
+static void hear(struct bytes items)
+{
+    struct reader r = {.rest = items};
+    struct channel_item m;
+
+    while (channel_item_next(&r, &m)) {
+        const uint32_t number = get_u32(&(struct reader){.rest = m.message});
+
+        w.is_wrong |= number <= w.heard;
+        w.heard = number;
+        if (w.is_subscribed && number == w.owed) {
+            w.owed++;
+            w.overdue_from_ms = 0;
+        }
+    }
+}
+
+static void take_events(uint32_t client)
+{
+    struct channels_event e;
+
+    while (channels_take(w.clients[client], &e)) {
+        if (client == PUBLISHER && e.kind == CHANNELS_DONE && (w.is_in_doubt || e.bytes.n > 0)) {
+            w.is_in_doubt = false;
+            w.next++;
+        } else if (client == PUBLISHER) {
+            w.is_in_doubt |= e.kind == CHANNELS_IN_DOUBT;
+        } else if (e.kind == CHANNELS_DONE && e.is_listening) {
+            w.owed = w.is_subscribed ? w.owed : w.next + 1;
+            w.is_subscribed = true;
+            w.must_subscribe = false;
+        } else if (e.kind == CHANNELS_MESSAGES) {
+            hear(e.bytes);
+        } else if (e.kind == CHANNELS_LOST) {
+            w.is_subscribed = false;
+            w.must_subscribe = true;
+            w.overdue_from_ms = 0;
+            w.losses++;
+        } else {
+            w.must_subscribe |= e.kind == CHANNELS_FORGOTTEN;
+        }
+    }
+}
+
+static void run_client(uint32_t client)
+{
+    struct channels_view view = {.voters = 7, .nodes = {1, 2, 3}};
+    static uint8_t message[MESSAGE_LEN], room[BODY_MAX];
+    struct channel_item item = {CHANNEL_LISTEN, CHANNEL_PLAIN, 1,
+                                .name = {(const uint8_t *)"n", 1}};
+    struct writer list = {.to = {room, sizeof(room)}};
+
+    for (uint32_t node = 0; node < NODES; node++) {
+        view.able |= (uint32_t)(w.links[client][node].session != 0) << node;
+    }
+    channels_update(w.clients[client], now_ns(), &view);
+    take_events(client);
+    if (!channels_is_ready(w.clients[client]) || (client == LISTENER && !w.must_subscribe)) {
+        return;
+    }
+    if (client == PUBLISHER) {
+        put_u32(&(struct writer){.to = {message, sizeof(message)}}, w.next);
+        item.op = CHANNEL_PUBLISH;
+        item.message = (struct bytes){message, sizeof(message)};
+    }
+    if (client == LISTENER || !w.is_in_doubt) {
+        channel_item_encode(&list, &item);
+    }
+    channels_send(w.clients[client], (struct bytes){room, list.len},
+                  client == PUBLISHER ? CHANNELS_PUBLISHES : CHANNELS_LISTENS);
+}
+
+/* Faults are rare, or the loss that one causes would excuse what the others hide. */
+static void do_harm(void)
+{
+    const uint32_t node = (uint32_t)prng_below(&w.prng, NODES);
+    struct link *l = &w.links[prng_below(&w.prng, CLIENTS)][node];
+
+    switch (prng_below(&w.prng, 25000)) {
+    case 0:
+        cut(&w.links[PUBLISHER][node], 500);
+        cut(&w.links[LISTENER][node], 500);
+        start_node(node);
+        break;
+    case 1:
+        cut(l, 30000);
+        break;
+    case 2:
+    case 3:
+        cut(l, 20);
+        break;
+    case 4:
+        w.slow_ends_ms = w.now_ms + 1500;
+        break;
+    default:
+        break;
+    }
+}
+
+static bool is_correct(uint64_t seed, unsigned broker_plants, unsigned client_plants)
+{
+    void *region = aligned_alloc(4096, HEAP_BYTES);
+
+    memset(&w, 0, sizeof(w));
+    w.prng.state = seed;
+    w.broker_plants = broker_plants;
+    w.next = 1;
+    w.must_subscribe = true;
+    assert_int_equal(heap_init(region, HEAP_BYTES, &w.heap), OK);
+    for (uint32_t i = 0; i < CLIENTS * NODES; i++) {
+        w.links[i / NODES][i % NODES].client = i / NODES;
+        w.links[i / NODES][i % NODES].node = i % NODES;
+        start_node(i % NODES);
+    }
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        const struct channels_port port = {w.links[i], call, cancel_call, acknowledge};
+
+        w.clients[i] = channels_new(w.heap, &port, i + 1, seed * CLIENTS + i);
+        channels_plant(w.clients[i], client_plants);
+    }
+    for (w.now_ms = 1; w.now_ms < FAULTS_MS + CALM_MS && !w.is_wrong; w.now_ms++) {
+        if (w.now_ms < FAULTS_MS) {
+            do_harm();
+        }
+        for (uint32_t i = 0; i < CLIENTS * NODES; i++) {
+            move_packets(&w.links[i / NODES][i % NODES]);
+        }
+        run_client(PUBLISHER);
+        run_client(LISTENER);
+        if (w.is_subscribed && w.owed < w.next && w.overdue_from_ms == 0) {
+            w.overdue_from_ms = w.now_ms;
+        }
+        w.is_wrong |= w.overdue_from_ms != 0 && w.now_ms - w.overdue_from_ms > LATE_MS;
+    }
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        channels_free(w.clients[i]);
+    }
+    for (uint32_t i = 0; i < NODES; i++) {
+        broker_free(w.brokers[i]);
+    }
+    heap_fini(w.heap);
+    free(region);
+    return !w.is_wrong;
+}
+
+static void a_listener_misses_nothing_unless_it_is_told(void **state)
+{
+    uint32_t losses = 0;
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        assert_true(is_correct(seed, 0, 0));
+        assert_true(w.heard > 10);
+        losses += w.losses;
+    }
+    assert_true(losses > 0);
+}
+
+static void injected_bugs_are_found(void **state)
+{
+    static const unsigned plants[][2] = {{BROKER_PLANT_ANY_TERM, 0},
+                                         {BROKER_PLANT_DROPS_QUIETLY, 0},
+                                         {0, CHANNELS_PLANT_DOUBT_STAYS},
+                                         {0, CHANNELS_PLANT_TAKES_REPEATED},
+                                         {0, CHANNELS_PLANT_HIDES_LOSS}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(plants) / sizeof(plants[0]); i++) {
+        uint64_t seed = 1;
+
+        while (is_correct(seed, plants[i][0], plants[i][1])) {
+            if (++seed > UINT64_C(40) * SEEDS) {
+                fail_msg("injected bug %zu was not found", i);
+            }
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_listener_misses_nothing_unless_it_is_told),
+        cmocka_unit_test(injected_bugs_are_found)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
