@@ -56,6 +56,7 @@ cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'data/cmd_multi.c',
     'data/cmd_rmw.c',
     'data/cmd_scan.c',
+    'data/cmd_watch.c',
     'data/cmd_txn.c',
     'data/lines.c',
     'data/odd_keys.c',

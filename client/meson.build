@@ -29,6 +29,7 @@ client_core_sources = files(
     'watch/watch.c',
     'watch/watch_feed.c',
     'watch/watch_key.c',
+    'watch/watch_timer.c',
 )
 client_core_lib = static_library('client_core', client_core_sources,
     build_by_default: server, include_directories: root, c_args: hot_args, dependencies: client_core_deps)

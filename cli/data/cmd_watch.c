@@ -11,6 +11,13 @@ struct watch_line {
     bool is_keys_only, key_hex;
 };
 
+static const char *kind_name(enum avo_kind kind)
+{
+    static const char *const names[] = {"string", "list", "set", "zset", "hash", "stream"};
+
+    return (unsigned)kind <= AVO_STREAM ? names[kind] : "unknown";
+}
+
 static const char *name_of(const struct watch_line *line, const struct avo_event *e)
 {
     if (e->type != AVO_EVENT_CHANGED) {
@@ -34,7 +41,7 @@ static void print_json(const struct watch_line *line, const struct avo_event *e)
         cli_json_bytes(object, "value", e->value, e->value_len);
     }
     if (e->kind != AVO_STRING) {
-        (void)json_object_set_new(object, "kind", json_string(terms_kind(e->kind)));
+        (void)json_object_set_new(object, "kind", json_string(kind_name(e->kind)));
     }
     if (avo_tag_compare(e->version, (struct avo_tag){0}) != 0) {
         (void)json_object_set_new(object, "version", json_string(terms_version(e->version).text));
@@ -44,7 +51,7 @@ static void print_json(const struct watch_line *line, const struct avo_event *e)
 
 static void print_plain(const struct watch_line *line, const struct avo_event *e)
 {
-    (void)fputs(e->kind != AVO_STRING ? terms_kind(e->kind) : name_of(line, e), stdout);
+    (void)fputs(e->kind != AVO_STRING ? kind_name(e->kind) : name_of(line, e), stdout);
     if (e->type == AVO_EVENT_CHANGED) {
         (void)putchar('\t');
         for (size_t i = 0; line->key_hex && i < e->key_len; i++) {
@@ -102,13 +109,15 @@ static int watch(const struct cli *c, const struct watch_line *line, const char 
     struct avo_watch_options o = {.flags = (line->prefix != NULL ? AVO_WATCH_PREFIX : 0U) |
                                            (line->after != NULL ? AVO_WATCH_FROM_VERSION : 0U) |
                                            (line->is_keys_only ? AVO_WATCH_KEYS_ONLY : 0U)};
-    struct avo_request parsed = {0};
     struct text key = {0};
     int code;
 
     if (line->after != NULL && strcmp(line->after, "absent") != 0 &&
-        !terms_apply(c, &(struct terms){.if_version = line->after}, &parsed, &code)) {
-        return code;
+        !terms_parse_version(line->after, &o.version)) {
+        return cli_fail(
+            c, CLI_USAGE, "USAGE",
+            "--after: found '%s'; give 'absent', or a version as 'avocado stat KEY' prints it",
+            line->after);
     }
     if ((line->prefix == NULL || word[0] != '\0') &&
         !text_key(c, word, line->key_hex, &key, &code)) {
@@ -116,7 +125,6 @@ static int watch(const struct cli *c, const struct watch_line *line, const char 
     }
     o.key = key.p;
     o.key_len = key.n;
-    o.version = parsed.version;
     code = run(c, line, &o);
     text_release(&key);
     return code;

@@ -16,7 +16,7 @@ struct version_text terms_version(struct avo_tag version)
     return v;
 }
 
-static bool parse_version(const char *text, struct avo_tag *ret)
+bool terms_parse_version(const char *text, struct avo_tag *ret)
 {
     uint64_t first = 0, second = 0;
 
@@ -35,7 +35,7 @@ bool terms_apply(const struct cli *c, const struct terms *t, struct avo_request 
                              "give only one of --if-absent, --if-present and --if-version");
         return false;
     }
-    if (t->if_version != NULL && !parse_version(t->if_version, &to->version)) {
+    if (t->if_version != NULL && !terms_parse_version(t->if_version, &to->version)) {
         *ret_exit = cli_fail(c, CLI_USAGE, "USAGE",
                              "--if-version: found '%s'; a version is 32 hexadecimal digits, as "
                              "'avocado stat KEY' prints them",

@@ -36,6 +36,7 @@ struct version_text {
     char text[33];
 };
 struct version_text terms_version(struct avo_tag version);
+bool terms_parse_version(const char *text, struct avo_tag *ret);
 
 /* The result as JSON: status, key, and what it has of value, version and time to live. */
 json_t *terms_json(const struct avo_request *r, const struct avo_result *result);

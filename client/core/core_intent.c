@@ -5,6 +5,7 @@
  */
 #include "client/core/core_internal.h"
 #include "client/core/core_progress.h"
+#include "client/watch/watch.h"
 #include "trusted/wire/batch_wire.h"
 
 static const uint64_t MS = UINT64_C(1000000);
@@ -244,6 +245,13 @@ static bool goes_first(const struct core *c, const struct op *o, const struct tx
            (rank != NULL && rank->is_of_proxy && rank->ticket != 0 && seems_stale(c, n));
 }
 
+/* WCH-11: a key's watchers meet every intent there, and would abort every slow transaction. */
+static bool defers(const struct core *c, const struct op *o)
+{
+    return o->inner != NULL && o->inner->is_of_watch &&
+           c->now_ns - o->blocked_at_ns < WATCH_PATIENCE_MS * MS;
+}
+
 /* TXN-22 */
 static bool has_heartbeats(const struct core *c, const struct txn_notice *n)
 {
@@ -344,7 +352,7 @@ void core_meet_intent(struct core *c, struct op *o, struct bytes answer)
         settle_others(c, o, &n, &others);
     }
     is_first = is_known(c, &n) || goes_first(c, o, &n);
-    if (!(is_first || has_waited(c, o, &n)) ||
+    if (!(is_first || has_waited(c, o, &n)) || (defers(c, o) && !is_known(c, &n)) ||
         !begin_help(c, o, &n, key, !is_first && heeds_heartbeats(c, o, &n))) {
         poll_later(c, o, &n);
     }

@@ -47,6 +47,7 @@ bool watch_take(struct core *c, struct watch_event *ret);
 
 enum {
     WATCH_COOKIE = 0x41, /* in the byte of a cookie that says which call it is */
+    WATCH_PATIENCE_MS = 2 * TXN_PATIENCE_MS_MAX,
     WATCH_PROBES_MAX = 16,
     WATCH_FETCHES_MAX = 48,
     WATCH_READS_MAX = WATCH_PROBES_MAX + WATCH_FETCHES_MAX,

@@ -3,9 +3,10 @@
 #define CLIENT_WATCH_WATCH_INTERNAL_H
 
 /*
- *   watch.c       watchers and their events
- *   watch_feed.c  subscriptions at the replicas, and whether a majority has them
- *   watch_key.c   when a key has changed for certain, and the reads that go with that
+ *   watch.c        watchers and their events
+ *   watch_feed.c   subscriptions at the replicas, and whether a majority has them
+ *   watch_key.c    when a key has changed for certain, and the reads that go with that
+ *   watch_timer.c  the keys that wait for a time
  */
 
 #include "client/core/core_internal.h"
@@ -171,6 +172,16 @@ bool watch_begin_rescan(struct watcher *w);
 void watch_resume(struct watcher *w);
 void watch_feeds_tick(struct watches *s);
 void watch_feeds_fini(struct watches *s);
+
+/* ---- watch_timer.c ---- */
+
+/* Makes room for one more key. False: there is no memory. */
+bool watch_timer_reserve(struct watches *s);
+/* After one of the key's times has changed. */
+void watch_timer_update(struct watch_key *k);
+/* The time of timers[0]; UINT64_MAX: there is none. */
+uint64_t watch_timers_due(const struct watches *s);
+void watch_timers_free(struct watches *s);
 
 /* ---- watch_key.c ---- */
 

@@ -8,9 +8,9 @@
 
 enum {
     PROBE_AFTER_MS = 10,
-    /* A read may abort the transaction whose intent it meets, so that gets time to end. */
-    PROBE_INTENT_AFTER_MS = 100,
+    PROBE_INTENT_AFTER_MS = 100, /* Most transactions have ended by then. */
     PROBE_TIMEOUT_MS = 1000,
+    PATIENT_TIMEOUT_MS = 3 * WATCH_PATIENCE_MS, /* of a read that has to outlast an intent */
     RETRY_MS = 100,
     EXPIRY_MS_MAX = 3600 * 1000,
     /* Of one prefix. Idle keys are kept so that the late notice of a replica causes no event. */
@@ -34,78 +34,6 @@ static void enqueue(struct rpc_link *queue, struct rpc_link *l)
     if (link_empty(l)) {
         link_put(queue, l);
     }
-}
-
-/* ---- timers ---- */
-
-static uint64_t due_of(const struct watch_key *k)
-{
-    return watch_sooner(watch_sooner(k->probe_ns, k->expiry_ns), k->retry_ns);
-}
-
-static void set_timer_at(struct watches *s, uint32_t i, struct watch_key *k)
-{
-    s->timers[i] = k;
-    k->timer = i + 1;
-}
-
-static void sift(struct watches *s, uint32_t i, struct watch_key *k)
-{
-    for (; i > 0 && due_of(s->timers[(i - 1) / 2]) > due_of(k); i = (i - 1) / 2) {
-        set_timer_at(s, i, s->timers[(i - 1) / 2]);
-    }
-    for (uint32_t child; (child = 2 * i + 1) < s->timers_n; i = child) {
-        child += child + 1 < s->timers_n && due_of(s->timers[child + 1]) < due_of(s->timers[child]);
-        if (due_of(s->timers[child]) >= due_of(k)) {
-            break;
-        }
-        set_timer_at(s, i, s->timers[child]);
-    }
-    set_timer_at(s, i, k);
-}
-
-/* After one of the key's times has changed. */
-static void update_timer(struct watch_key *k)
-{
-    struct watches *s = k->watcher->watches;
-
-    if (due_of(k) != UINT64_MAX) {
-        sift(s, k->timer != 0 ? k->timer - 1 : s->timers_n++, k);
-        watch_due(s, due_of(k));
-    } else if (k->timer != 0) {
-        struct watch_key *last = s->timers[--s->timers_n];
-
-        if (last != k) {
-            sift(s, k->timer - 1, last);
-        }
-        k->timer = 0;
-    }
-}
-
-static void free_timers(struct watches *s)
-{
-    heap_free(s->heap, s->timers, s->timers_max * sizeof(struct watch_key *));
-}
-
-static bool reserve_timer(struct watches *s)
-{
-    const uint32_t n = 2 * s->timers_max + 16;
-    struct watch_key **timers;
-
-    if (s->keys_n < s->timers_max) {
-        return true;
-    }
-    timers = heap_alloc(s->heap, n * sizeof(struct watch_key *));
-    if (timers == NULL) {
-        return false;
-    }
-    for (uint32_t i = 0; i < s->timers_n; i++) {
-        timers[i] = s->timers[i];
-    }
-    free_timers(s);
-    s->timers = timers;
-    s->timers_max = n;
-    return true;
 }
 
 /* ---- life ---- */
@@ -137,7 +65,7 @@ static void abandon(struct watches *s, struct watch_read *r)
 struct watch_key *watch_key_new(struct watcher *w, struct bytes key)
 {
     struct watches *s = w->watches;
-    struct watch_key *k = reserve_timer(s) ? heap_zalloc(s->heap, sizeof(*k) + key.n) : NULL;
+    struct watch_key *k = watch_timer_reserve(s) ? heap_zalloc(s->heap, sizeof(*k) + key.n) : NULL;
 
     if (k != NULL) {
         k->watcher = w;
@@ -162,7 +90,7 @@ void watch_key_free(struct watch_key *k)
     abandon(s, k->probe);
     abandon(s, k->fetch);
     k->probe_ns = k->expiry_ns = k->retry_ns = UINT64_MAX;
-    update_timer(k);
+    watch_timer_update(k);
     hash_table_remove(&s->by_key, &k->by_key);
     link_take(&k->in_watcher);
     link_take(&k->in_probes);
@@ -178,7 +106,7 @@ void watch_keys_fini(struct watches *s)
     while (!link_empty(&s->reads)) {
         free_read(s, LINK_OWNER(s->reads.next, struct watch_read, link));
     }
-    free_timers(s);
+    watch_timers_free(s);
 }
 
 static bool is_idle(const struct watch_key *k)
@@ -329,7 +257,7 @@ static void schedule_probe(struct watch_key *k)
     k->probe_ns = k->hints_n == 0 || planted(s->core->plants, CORE_PLANT_WATCH_NO_PROBE)
                       ? UINT64_MAX
                       : watch_sooner(k->probe_ns, in_ms(s, ms) + 2 * core_round_trip_ns(s->core));
-    update_timer(k);
+    watch_timer_update(k);
 }
 
 static bool agrees(const struct watch_part *p, const struct watch_hint *a,
@@ -395,15 +323,27 @@ void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
 
 /* ---- reads ---- */
 
+/* A probe cannot move to another replica, so it ends soon and lets the other hints have a turn. */
+static uint32_t timeout_of(const struct watch_key *k, const struct watch_read *r)
+{
+    const uint32_t ms = k->watcher->options.timeout_ms;
+
+    if (r->is_probe && r->hint.state != LOOK_ASK) {
+        return (uint32_t)watch_sooner(
+            PROBE_TIMEOUT_MS + 8 * core_round_trip_ns(k->watcher->watches->core) / WATCH_MS,
+            PATIENT_TIMEOUT_MS);
+    }
+    return ms > PATIENT_TIMEOUT_MS ? ms : PATIENT_TIMEOUT_MS;
+}
+
 static struct watch_read *start_read(struct watch_key *k, const struct watch_read *how)
 {
-    const struct watch_options *o = &k->watcher->options;
     struct watches *s = k->watcher->watches;
     struct watch_read *r = heap_alloc(s->heap, sizeof(*r));
     /* A get that asks for the time to live always goes to a coordinator. */
     struct core_request q = {
         .op = CLIENT_GET,
-        .timeout_ms = how->is_probe ? PROBE_TIMEOUT_MS : o->timeout_ms,
+        .timeout_ms = timeout_of(k, how),
         .key = key_of(k),
         .terms.flags = how->is_probe ? CLIENT_NO_VALUE | CLIENT_RETURN_TTL : 0,
     };
@@ -440,7 +380,7 @@ static void start_probe(struct watch_key *k)
     k->probe = start_read(k, &how);
     if (k->probe == NULL) {
         k->probe_ns = in_ms(k->watcher->watches, RETRY_MS);
-        update_timer(k);
+        watch_timer_update(k);
     } else if (k->hints_n > 0) {
         remove_hint(k, 0);
     }
@@ -450,7 +390,7 @@ static void retry_fetch(struct watch_key *k)
 {
     k->is_stale = true;
     k->retry_ns = in_ms(k->watcher->watches, RETRY_MS);
-    update_timer(k);
+    watch_timer_update(k);
 }
 
 static void start_fetch(struct watch_key *k)
@@ -466,7 +406,7 @@ uint64_t watch_keys_tick(struct watches *s)
 {
     const uint64_t now_ns = s->core->now_ns;
 
-    while (s->timers_n > 0 && due_of(s->timers[0]) <= now_ns) {
+    while (watch_timers_due(s) <= now_ns) {
         struct watch_key *k = s->timers[0];
 
         if (k->retry_ns <= now_ns) {
@@ -478,7 +418,7 @@ uint64_t watch_keys_tick(struct watches *s)
             k->probe_ns = UINT64_MAX;
             enqueue(&s->probes, &k->in_probes);
         }
-        update_timer(k);
+        watch_timer_update(k);
     }
     while (s->probes_n < WATCH_PROBES_MAX && !link_empty(&s->probes)) {
         struct watch_key *k = LINK_OWNER(s->probes.next, struct watch_key, in_probes);
@@ -493,7 +433,7 @@ uint64_t watch_keys_tick(struct watches *s)
         link_take(&k->in_fetches);
         start_fetch(k);
     }
-    return s->timers_n == 0 ? UINT64_MAX : due_of(s->timers[0]);
+    return watch_timers_due(s);
 }
 
 static bool has_state(const struct core_completion *done)

@@ -30,3 +30,5 @@ test('replica-slow', replica_slow, suite: 'unit', timeout: 300)
 test('replica-slow-all', replica_slow, args: 'all', suite: ['unit', 'slow'], timeout: 900)
 test('replica-large', executable('test_replica_large', 'test_replica_large.c', include_directories: root,
     dependencies: [planted_dep, check_dep, cmocka]), suite: 'unit', timeout: 300)
+test('replica-watch', executable('test_replica_watch', 'test_replica_watch.c', include_directories: root,
+    dependencies: [replica_dep, client_core_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)

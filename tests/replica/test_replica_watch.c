@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* WCH-1 to WCH-10 with three real replicas and real clients, in virtual time. */
+/* WCH-1 to WCH-11 with three real replicas and real clients, in virtual time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,6 +9,7 @@
 
 #include "client/watch/watch.h"
 #include "tests/replica/txn_world.h"
+#include "trusted/replica/replica_access.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/key_space.h"
 
@@ -101,7 +102,7 @@ static struct watch_event expect(const struct user *u, enum watch_event_kind kin
     return e;
 }
 
-static void expect_value(const struct user *u, const char *value)
+static void expect_put(const struct user *u, const char *value)
 {
     assert_true(bytes_equal(expect(u, WATCH_CHANGED, OK).result.value, word(value)));
 }
@@ -117,18 +118,18 @@ static void a_watch_begins_with_the_present_or_after_a_version(void **state)
     const struct tag first = put(s, word("k"), "1");
     struct watcher *w = watch(s->watcher, (struct watch_options){.key = word("k")});
 
-    expect_value(s->watcher, "1");
+    expect_put(s->watcher, "1");
     watcher_close(w);
     w = watch(s->watcher,
               (struct watch_options){.key = word("k"), .has_version = true, .version = first});
     expect_nothing(s->watcher);
     (void)put(s, word("k"), "2");
-    expect_value(s->watcher, "2");
+    expect_put(s->watcher, "2");
     expect_nothing(s->watcher);
     watcher_close(w);
     (void)watch(s->watcher,
                 (struct watch_options){.key = word("k"), .has_version = true, .version = first});
-    expect_value(s->watcher, "2");
+    expect_put(s->watcher, "2");
 }
 
 /* The writer's answer and the notices leave together, so a blocked command wakes at once. */
@@ -186,7 +187,29 @@ static void the_commit_of_a_dead_client_is_reported(void **state)
     assert_int_equal(txn_commit(t, s->w->c.now_ns, 0), OK);
     assert_int_equal(user_await(s->writer).status, OK);
     s->writer->is_frozen = true;
-    expect_value(s->watcher, "1");
+    expect_put(s->watcher, "1");
+    txn_free(t);
+}
+
+static void a_watcher_lets_a_slow_transaction_commit(void **state)
+{
+    const struct scene *s = *state;
+    struct txn *t = user_begin(s->writer, NULL);
+    struct store_entry held;
+
+    (void)watch(s->watcher, (struct watch_options){.key = word("a"), .has_version = true});
+    expect_nothing(s->watcher);
+    assert_int_equal(txn_write(t, &(struct txn_write){.key = word("a"), .value = word("1")}), OK);
+    assert_int_equal(txn_write(t, &(struct txn_write){.key = word("b"), .value = word("2")}), OK);
+    assert_int_equal(txn_commit(t, s->w->c.now_ns, 0), OK);
+    while (store_find(replica_group_store(replica_of(s, 0), 0), word("a"), &held) != OK) {
+        world_hop(s->w);
+    }
+    s->writer->is_frozen = true;
+    world_pass(s->w, 1500);
+    s->writer->is_frozen = false;
+    assert_int_equal(user_await(s->writer).status, OK);
+    expect_put(s->watcher, "1");
     txn_free(t);
 }
 
@@ -210,7 +233,7 @@ static void idle_watches_cost_a_heartbeat_and_closed_ones_nothing(void **state)
     world_pass(s->w, SECONDS * UINT64_C(1000));
     assert_in_range(rpc->requests_out - before, 1, (SECONDS + 1) * CLUSTER_NODES);
     (void)put(s, word("key:9999"), "last");
-    expect_value(s->watcher, "last");
+    expect_put(s->watcher, "last");
     for (int i = 0; i < N; i++) {
         watcher_close(watchers[i]);
     }
@@ -271,7 +294,7 @@ static void a_client_that_falls_behind_is_told_to_scan(void **state)
     }
     (void)expect(s->watcher, WATCH_RESCAN, OK);
     (void)put(s, word("p"), "after");
-    expect_value(s->watcher, "after");
+    expect_put(s->watcher, "after");
 }
 
 static void without_a_majority_a_watch_says_so_and_resumes(void **state)
@@ -281,7 +304,7 @@ static void without_a_majority_a_watch_says_so_and_resumes(void **state)
     (void)put(s, word("k"), "1");
     (void)watch(s->watcher, (struct watch_options){.key = word("k")});
     (void)watch(s->writer, (struct watch_options){.key = word("k"), .is_prefix = true});
-    expect_value(s->watcher, "1");
+    expect_put(s->watcher, "1");
     (void)expect(s->writer, WATCH_RESCAN, OK);
     s->w->c.nodes[0].dead = true;
     assert_false(take_within(s->watcher, 5000, &(struct watch_event){0}));
@@ -290,7 +313,7 @@ static void without_a_majority_a_watch_says_so_and_resumes(void **state)
     (void)expect(s->watcher, WATCH_INTERRUPTED, ERR_UNAVAILABLE);
     (void)expect(s->writer, WATCH_INTERRUPTED, ERR_UNAVAILABLE);
     s->w->c.nodes[0].dead = false;
-    expect_value(s->watcher, "1");
+    expect_put(s->watcher, "1");
     (void)expect(s->writer, WATCH_RESCAN, OK);
 }
 
@@ -334,6 +357,7 @@ int main(void)
         TEST(a_write_at_one_replica_is_completed_before_it_is_reported),
         TEST(a_key_that_came_and_went_is_reported),
         TEST(the_commit_of_a_dead_client_is_reported),
+        TEST(a_watcher_lets_a_slow_transaction_commit),
         TEST(idle_watches_cost_a_heartbeat_and_closed_ones_nothing),
         TEST(one_client_cannot_take_all_room),
         TEST(a_prefix_names_its_own_keys),

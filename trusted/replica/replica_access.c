@@ -5,6 +5,7 @@
 #include "common/check.h"
 #include "trusted/replica/replica_internal.h"
 #include "trusted/wire/batch_wire.h"
+#include "trusted/wire/key_space.h"
 
 _Static_assert((int)ACCESS_RIGHTS == (int)CLIENT_RIGHTS, "rights travel as they are");
 
@@ -55,13 +56,6 @@ void replica_access_drop(struct replica *r, uint32_t session)
     }
 }
 
-const struct access *replica_access_rules(const struct replica *r, uint32_t session)
-{
-    const struct replica_access *kept = r->access == NULL ? NULL : r->access[session & SLOT_MASK];
-
-    return kept != NULL && kept->session == session ? &kept->rules : NULL;
-}
-
 void replica_access_fini(struct replica *r)
 {
     for (uint32_t i = 0; r->access != NULL && i < r->sessions_max; i++) {
@@ -81,6 +75,40 @@ bool replica_access_may_read(const struct replica *r, uint64_t user, uint32_t se
     kept = r->access[session & SLOT_MASK];
     CHECK(kept != NULL && kept->session == session);
     return access_lacks_key(&kept->rules, ACCESS_READ, key) == 0;
+}
+
+/* The first key above all that have the prefix; empty if there is none. */
+static struct bytes end_of_prefix(struct bytes prefix, uint8_t to[static KEY_MAX])
+{
+    while (prefix.n > 0 && prefix.p[prefix.n - 1] == 0xff) {
+        prefix.n--;
+    }
+    bytes_copy(to, prefix);
+    if (prefix.n > 0) {
+        to[prefix.n - 1]++;
+    }
+    return (struct bytes){to, prefix.n};
+}
+
+bool replica_access_may_watch(const struct replica *r, uint32_t session, struct bytes key,
+                              bool is_prefix)
+{
+    const struct replica_access *kept = r->access == NULL ? NULL : r->access[session & SLOT_MASK];
+    const unsigned rights = ACCESS_READ | ACCESS_SCAN;
+    uint8_t end[KEY_MAX], owner_min;
+
+    if (kept == NULL || kept->session != session) {
+        return true;
+    }
+    if (!is_prefix) {
+        return access_lacks_key(&kept->rules, ACCESS_READ, key) == 0;
+    }
+    if (key_space_of(key) == 0) {
+        return access_lacks_range(&kept->rules, rights, key, end_of_prefix(key, end)) == 0;
+    }
+    return access_lacks_spaces(&kept->rules, rights, key, end_of_prefix(key, end), &owner_min) ==
+               0 &&
+           owner_min == 0;
 }
 
 /* ACL-4: all of a batch, or nothing of it. */

@@ -364,8 +364,9 @@ void replica_follow_close(struct replica *r, uint8_t member);
 RESULT replica_access_keep(struct replica *r, uint32_t session, const struct access *a);
 void replica_access_drop(struct replica *r, uint32_t session);
 void replica_access_fini(struct replica *r);
-/* NULL: the session has none. */
-const struct access *replica_access_rules(const struct replica *r, uint32_t session);
+/* WCH-8 */
+bool replica_access_may_watch(const struct replica *r, uint32_t session, struct bytes key,
+                              bool is_prefix);
 /* For a session that has some: which rights it lacks for this request. MALFORMED */
 enum err replica_access_judge(const struct replica *r, uint32_t session, struct client_request *m,
                               unsigned *ret_lacks);

@@ -257,36 +257,9 @@ void replica_watches_init_group(struct replica_group *g)
 
 /* ---- rights (WCH-8) ---- */
 
-/* The first key above all that have the prefix; empty if there is none. */
-static struct bytes end_of_prefix(struct bytes prefix, uint8_t to[static KEY_MAX])
-{
-    while (prefix.n > 0 && prefix.p[prefix.n - 1] == 0xff) {
-        prefix.n--;
-    }
-    bytes_copy(to, prefix);
-    if (prefix.n > 0) {
-        to[prefix.n - 1]++;
-    }
-    return (struct bytes){to, prefix.n};
-}
-
 static bool is_allowed(const struct feed *f, enum item_kind kind, struct bytes key)
 {
-    const struct access *a = replica_access_rules(f->group->replica, f->session);
-    const unsigned rights = ACCESS_READ | ACCESS_SCAN;
-    uint8_t end[KEY_MAX], owner_min;
-
-    if (a == NULL) {
-        return true;
-    }
-    if (kind == ITEM_KEY) {
-        return access_lacks_key(a, ACCESS_READ, key) == 0;
-    }
-    if (key_space_of(key) == 0) {
-        return access_lacks_range(a, rights, key, end_of_prefix(key, end)) == 0;
-    }
-    return access_lacks_spaces(a, rights, key, end_of_prefix(key, end), &owner_min) == 0 &&
-           owner_min == 0;
+    return replica_access_may_watch(f->group->replica, f->session, key, kind == ITEM_PREFIX);
 }
 
 static bool are_all_allowed(const struct feed *f)
@@ -440,7 +413,7 @@ static void overflow(struct feed *f)
             free_item(i);
         }
     }
-    f->has_overflowed = !planted(f->group->replica->plants, REPLICA_PLANT_WATCH_HIDES_OVERFLOW);
+    f->has_overflowed = true;
     watches_of(f)->overflows++;
     wake(f);
 }

@@ -13,7 +13,8 @@ from ._login import login
 from ._transaction import AsyncTransaction, Transaction
 from ._types import (Conflict, Entry, Error, If, Indeterminate, LockLost, LockTimeout, Mismatch, NotFound, PartlyWritten,
                      Refused, Status, Token, Unavailable, UsageError, Version)
+from ._watch import AsyncWatch, Event, EventType, Watch
 
-__all__ = ["AsyncClient", "AsyncLock", "AsyncTransaction", "Client", "Conflict", "Entry", "Error", "If", "Indeterminate",
-           "Lock", "LockLost", "LockTimeout", "Mismatch", "NotFound", "PartlyWritten", "Refused", "Status", "Token",
-           "Transaction", "Unavailable", "UsageError", "Version", "login"]
+__all__ = ["AsyncClient", "AsyncLock", "AsyncTransaction", "AsyncWatch", "Client", "Conflict", "Entry", "Error", "Event",
+           "EventType", "If", "Indeterminate", "Lock", "LockLost", "LockTimeout", "Mismatch", "NotFound", "PartlyWritten",
+           "Refused", "Status", "Token", "Transaction", "Unavailable", "UsageError", "Version", "Watch", "login"]

@@ -14,9 +14,10 @@ from . import _operations as operations
 from ._handle import IN_FLIGHT_MAX, Handle, Within, scan_options
 from ._lock import AsyncLock
 from ._native import lib
-from ._operations import Operation, to_seconds
+from ._operations import Operation, to_bytes, to_seconds
 from ._transaction import AsyncTransaction
 from ._types import Data, Duration, Error, Status, error_of
+from ._watch import After, AsyncWatch, Router, watch_options
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -43,6 +44,7 @@ class AsyncClient:
     def _attach(self, loop: asyncio.AbstractEventLoop, handle: Handle) -> None:
         self._loop, self._handle = loop, handle
         self._numbers = itertools.count()
+        self._router = Router(handle)
         self._pending: dict[int, tuple[Operation[Any], asyncio.Future[Any]]] = {}
         self._results = (native.Result * IN_FLIGHT_MAX)()
         self._line = asyncio.Lock()  # Operations start in order, and only the first waits for room.
@@ -74,6 +76,7 @@ class AsyncClient:
                 if not future.done():
                     future.set_exception(error_of(status, b"the client was closed before the answer came"))
             self._pending.clear()
+            self._router.end()
             self._served.set()
         self._handle.close()
 
@@ -112,6 +115,10 @@ class AsyncClient:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
         return self._scan(scan_options(prefix, start, end, reverse, values, limit), None)
 
+    def watch(self, key: Data, *, prefix: bool = False, after: After = None, values: bool = True) -> AsyncWatch:
+        """The changes of a key, beginning with what it holds unless that is `after`; or those of all keys with a prefix."""
+        return AsyncWatch(self._connected_router, watch_options(key, prefix, after, values), to_bytes(key))
+
     def lock(self, key: Data, *, ttl: Duration = 30, timeout: Duration | None = None, fence: Data | None = None) -> AsyncLock:
         """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""
         return AsyncLock(self, key, ttl, timeout, fence)
@@ -149,6 +156,10 @@ class AsyncClient:
         if self.generation == 0 and not await self.ready(self._handle.connect_timeout):
             with self._handle as c:
                 self._handle.check(lib.avo_ready(c, 0))
+
+    async def _connected_router(self) -> Router:
+        await self._connect()
+        return self._router
 
     async def _run(self, operation: Operation[T], start: Start = lib.avo_start) -> T:
         await self._connect()
@@ -215,5 +226,6 @@ class AsyncClient:
                         future.set_result(operation.finish(result, why.get(result.user, b"")))
                     except Error as error:
                         future.set_exception(error)
+            self._router.route(c)
         self._wake()
         self._schedule()

@@ -16,6 +16,7 @@ from ._native import lib
 from ._operations import Operation, to_bytes, to_ms
 from ._transaction import Transaction
 from ._types import Data, Duration, Error, PartlyWritten, Status, error_of
+from ._watch import After, Router, Watch, watch_options
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -46,13 +47,16 @@ class Client:
     def __init__(self, path: str | os.PathLike[str] | None = None, *, timeout: Duration = 5, connect_timeout: Duration = 5,
                  wait: bool = True) -> None:
         self._opened = Handle(path, timeout, connect_timeout, wait)
+        self._router = Router(self._opened)
 
     @property
     def _handle(self) -> Handle:
         handle = self._opened
         if handle.is_inherited:
             with _reopening.setdefault(os.getpid(), threading.Lock()):
-                handle = self._opened = self._opened.for_this_process()
+                handle = self._opened.for_this_process()
+                if handle is not self._opened:
+                    self._router, self._opened = Router(handle), handle
         return handle
 
     def _run(self, operation: Operation[T]) -> T:
@@ -102,6 +106,11 @@ class Client:
              values: bool = True, limit: int | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Keys from `start` to before `end` in bytewise order, with their values. It is no snapshot."""
         yield from self._handle.scan_blocking(scan_options(prefix, start, end, reverse, values, limit), None)
+
+    def watch(self, key: Data, *, prefix: bool = False, after: After = None, values: bool = True) -> Watch:
+        """The changes of a key, beginning with what it holds unless that is `after`; or those of all keys with a prefix."""
+        self._handle.connect()
+        return Watch(self._router, watch_options(key, prefix, after, values), to_bytes(key))
 
     def lock(self, key: Data, *, ttl: Duration = 30, timeout: Duration | None = None, fence: Data | None = None) -> Lock:
         """A lock with a lease of `ttl`, awaited for up to `timeout`. Tokens are counted in `fence`, by default KEY:fence."""

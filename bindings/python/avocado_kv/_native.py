@@ -14,6 +14,8 @@ WRITE_ID_LEN = 32
 SCAN_REVERSE, SCAN_VALUES = 1, 2
 TXN_READ_ONLY = 1
 TXN_FOR_UPDATE = 2
+WATCH_PREFIX, WATCH_FROM_VERSION, WATCH_KEYS_ONLY = 1, 2, 4
+EVENT_ENDED = 4
 
 
 def _spans(pointer: type, *names: str) -> list[tuple[str, Any]]:
@@ -59,6 +61,15 @@ class Entry(Structure):
     _fields_ = _spans(c_void_p, "key", "value")
 
 
+class WatchOptions(Structure):
+    _fields_ = [*_spans(c_char_p, "key"), ("version", Tag), ("user", c_uint64), ("flags", c_uint32), ("reserved", c_uint32 * 7)]
+
+
+class Event(Structure):
+    _fields_ = [("user", c_uint64), ("type", c_int), ("status", c_int), *_spans(c_void_p, "key", "value"), ("version", Tag),
+                ("kind", c_int), ("reserved", c_uint32 * 7)]
+
+
 # The type of the result, then those of the parameters.
 _FUNCTIONS: dict[str, list[Any]] = {
     "avo_open": [c_int, c_char_p, POINTER(Options), POINTER(c_void_p), c_char_p, c_size_t],
@@ -90,10 +101,13 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "avo_txn_start_get": [c_int, c_void_p, POINTER(Request), c_uint64],
     "avo_txn_start_commit": [c_int, c_void_p, c_uint64],
 }
-# The first is an option of the build, and release 0.2 lacks the second.
+# The first is an option of the build, and release 0.2 lacks the others.
 _OPTIONAL: dict[str, list[Any]] = {
     "avo_login": [c_int, c_char_p, POINTER(LoginOptions), c_char_p, c_size_t],
     "avo_renewal_warning": [c_int, c_char_p, c_char_p, c_size_t],
+    "avo_watch": [c_int, c_void_p, POINTER(WatchOptions), POINTER(c_void_p)],
+    "avo_watch_next": [c_int, c_void_p, POINTER(Event), c_int],
+    "avo_watch_close": [None, c_void_p],
 }
 
 

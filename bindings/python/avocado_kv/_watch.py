@@ -51,7 +51,7 @@ def watch_options(key: Data, prefix: bool, after: After, values: bool) -> native
 
 
 class Mailbox:
-    """The events of one watch that were not taken yet: the latest of each key, and under None the last interruption or rescan."""
+    """The events of one watch that were not taken yet: the latest of each key, and the last of each other type."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
@@ -153,7 +153,6 @@ class Watch(_Base):
     def __init__(self, router: Router, options: native.WatchOptions, key: bytes) -> None:
         super().__init__(options, key)
         self._router = router
-        router.handle.connect()
         self._open(router)
 
     def __enter__(self) -> Self:
