@@ -22,8 +22,11 @@ struct ends {
 
 static struct rpc_session_params session(uint32_t index)
 {
-    return (struct rpc_session_params){
-        .index = index, .slots = RPC_SLOTS_CLIENT, .replay_bits = REPLAY_BITS_CLIENT};
+    return (struct rpc_session_params){.index = index,
+                                       .send = {{1}},
+                                       .recv = {{2}},
+                                       .slots = RPC_SLOTS_CLIENT,
+                                       .replay_bits = REPLAY_BITS_CLIENT};
 }
 
 static void open_ends(struct ends *x, struct heap *heap, struct aead *aead)

@@ -38,6 +38,7 @@ fuzz_targets = {
     'shm': shm_dep,
     'text': os_core_dep,
     'view': snapshot_dep,
+    'watch': [client_core_dep, replica_dep],
 }
 fuzzers = []
 foreach name, deps : fuzz_targets

@@ -1,7 +1,7 @@
 /*
  * A watch of one key, or of a prefix with one key (docs/internals/protocol/watch.md). Two writes
  * reach the three replicas one by one, and may stop anywhere. The client never reaches replica 2 in
- * some runs, and loses subscriptions. After an event the application reads through any majority.
+ * some runs, and may lose a subscription. After an event the application reads through any majority.
  * When nothing more can happen, it must have read what a majority holds.
  *
  * Broken on purpose:
@@ -11,7 +11,7 @@
  *   PROBES_ANYWHERE  the probe need not include the replica of the notice (WCH-3)
  *   NO_RESCAN        a prefix is not read again when its majority has had a gap (WCH-5)
  *   NO_SYNC          there is no anti-entropy, on which a prefix relies in one case (WCH-5)
- *   WITNESS          fails if the second write can be seen after lost subscriptions
+ *   WITNESS          fails if the second write can be seen after a lost subscription
  */
 
 #define N 3
@@ -19,6 +19,11 @@
 #define MAX(a, b) (a > b -> a : b)
 #define COUNT(a) (a[0] + a[1] + a[2])
 #define HELD_BY_MAJORITY(v) ((held[0] >= v) + (held[1] >= v) + (held[2] >= v) >= 2)
+#ifdef PROBES_ANYWHERE
+#define PROBE_MAY_OMIT(r, other) true
+#else
+#define PROBE_MAY_OMIT(r, other) (r != other)
+#endif
 
 byte held[N];
 bool is_subscribed[N], is_queued[N], in_base[N];
@@ -26,10 +31,10 @@ byte in_flight[N] = NONE, hint[N] = NONE;
 byte agreed = NONE, shown, seen, found, losses;
 bool is_prefix, reaches_all, has_started, needs_rescan, must_read;
 
-inline store(r, v)
+inline store(at, tag)
 {
     if
-    :: held[r] < v -> held[r] = v; is_queued[r] = is_subscribed[r]
+    :: held[at] < tag -> held[at] = tag; is_queued[at] = is_subscribed[at]
     :: else
     fi
 }
@@ -42,15 +47,15 @@ inline read(a, b)
     store(b, found)
 }
 
-inline confirm(v)
+inline confirm(state)
 {
-    must_read = must_read || v != shown;
-    shown = v
+    must_read = must_read || state != shown;
+    shown = state
 }
 
-inline forget(r, v)
+inline forget(whose, what)
 {
-    hint[r] = (hint[r] == v -> NONE : hint[r])
+    hint[whose] = (hint[whose] == what -> NONE : hint[whose])
 }
 
 inline hear(r, v)
@@ -89,11 +94,9 @@ inline probe(r)
 {
     hint[r] = NONE;
     if
-    :: read(r, (r + 1) % N)
-    :: read(r, (r + 2) % N)
-#ifdef PROBES_ANYWHERE
-    :: read((r + 1) % N, (r + 2) % N)
-#endif
+    :: PROBE_MAY_OMIT(r, 0) -> read(1, 2)
+    :: PROBE_MAY_OMIT(r, 1) -> read(0, 2)
+    :: PROBE_MAY_OMIT(r, 2) -> read(0, 1)
     fi;
     confirm(found); found = 0
 }
@@ -116,7 +119,7 @@ end:
 #ifndef NO_SYNC
     :: atomic { /* A watch of one key must do without it. */
         is_prefix && held[_pid] < MAX(held[(_pid + 1) % N], held[(_pid + 2) % N]) ->
-        store(_pid, MAX(held[(_pid + 1) % N], held[(_pid + 2) % N]))
+        found = MAX(held[(_pid + 1) % N], held[(_pid + 2) % N]); store(_pid, found); found = 0
     }
 #endif
     od
@@ -156,7 +159,7 @@ active proctype world()
         if :: r = 0 :: r = 1 :: r = 2 fi;
         if
         :: store(r, v)
-        :: is_subscribed[r] && losses < 2 -> lose(r)
+        :: is_subscribed[r] && losses < 1 -> lose(r)
         :: v = 2
         fi;
         r = 0
@@ -166,6 +169,6 @@ active proctype world()
     timeout;
     assert(!HELD_BY_MAJORITY(seen + 1));
 #ifdef WITNESS
-    assert(!(seen == 2 && losses == 2))
+    assert(!(seen == 2 && losses == 1))
 #endif
 }

@@ -526,6 +526,8 @@ const struct aim aims[] = {
     {"objects", "lists with tiny pages meet sweeps, faults and the death of gateways", true,
      aim_objects},
     {"large", "transactions of two or three keys count as large", true, aim_large},
+    {"watches", "clients watch keys and prefixes under the faults of other aims", true,
+     aim_watches},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -328,6 +328,12 @@ const struct plant plants[] = {
      REPLICA_PLANT_SPLIT_SHARES_KEYS, 0, false, true},
     {"split-replays-by-number", "a replay gives the entries from before a split to one child",
      REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER, 0, false, true},
+    {"watch-loses-wake-up", "a new subscription is not told what the key holds already",
+     REPLICA_PLANT_WATCH_LOSES_WAKE_UP, 0, false, true},
+    {"watch-no-probe", "a notice that no majority confirms is never followed up", 0,
+     CORE_PLANT_WATCH_NO_PROBE, false, true},
+    {"watch-hides-gap", "a prefix is not scanned again after its subscriptions were lost", 0,
+     CORE_PLANT_WATCH_HIDES_GAP, false, true},
 };
 
 const size_t plants_n = sizeof(plants) / sizeof(plants[0]);

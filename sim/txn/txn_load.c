@@ -9,6 +9,7 @@
 #include "sim/replicas.h"
 #include "sim/txn/txn_rights.h"
 #include "sim/txn/txn_snapshots.h"
+#include "sim/txn/txn_watches.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 
@@ -26,6 +27,7 @@ enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, SWEEP_PAGES, WATCH };
 /* The liveness phase, all through the first worker but for the read without the right to write. */
 enum stage {
     STAGE_JOBS,
+    STAGE_WATCHES, /* before any read has repaired something */
     STAGE_READ_ONLY,
     STAGE_READ,
     STAGE_EXPIRE,
@@ -42,6 +44,7 @@ struct txn_load {
     struct txn_log log;
     struct txn_rights rights;
     struct txn_snapshots snapshots;
+    struct txn_watches watches[TXN_CLIENTS_MAX];
     struct txn_client clients[TXN_CLIENTS_MAX];
     struct worker workers[TXN_WORKERS_MAX];
     uint32_t turn[TXN_WORKERS_MAX], overtaken_n[TXN_WORKERS_MAX]; /* Of each worker's job. */
@@ -125,6 +128,7 @@ static void vanish(struct run *r, struct txn_client *client)
         }
     }
     txn_snapshots_drop(&l->snapshots, (uint32_t)(client - l->clients));
+    l->watches[client - l->clients] = (struct txn_watches){0};
     close_engine(client);
     replicas_replace_client(r, client->end);
     open_engine(r, client);
@@ -238,6 +242,10 @@ static void next_job(struct run *r, struct worker *w)
     }
     if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
         (void)begin_snapshot(r, w->client);
+    }
+    if (t->watch_chance != 0 && has_txns && prng_chance(&l->prng, t->watch_chance, 1000) &&
+        replicas_of(r)->keeper.reg.current.level >= LEVEL_0_3) {
+        txn_watches_change(r, &l->watches[w->client - l->clients], w->client->core, &l->prng);
     }
     for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
         schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
@@ -357,11 +365,13 @@ bool txn_load_serve(struct run *r, uint8_t end)
 {
     struct txn_client *client = client_at(r, end);
     struct core_completion done;
+    struct txn_watches *watches;
     struct txn_event event;
 
     if (client == NULL) {
         return false;
     }
+    watches = &r->txn->watches[client - r->txn->clients];
     for (bool served = false;; served = true) {
         if (core_take(client->core, &done) || core_take_batch(client->core, &done)) {
             if (done.op == CLIENT_VIEW) {
@@ -369,7 +379,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
                                        &done);
                 continue;
             }
-            if (proxy_takes_completion(&done) ||
+            if (proxy_takes_completion(&done) || txn_watches_take(watches, &done) ||
                 txn_cheat_takes(r, &r->txn->rights, client, &done)) {
                 continue;
             }
@@ -390,7 +400,9 @@ bool txn_load_serve(struct run *r, uint8_t end)
             if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
                 txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
             }
-        } else if (!serve_gateway(r, client)) {
+        } else if (!serve_gateway(r, client) &&
+                   (r->swarm.txn.watch_chance == 0 ||
+                    !txn_watches_serve(r, watches, client->core, &r->txn->log))) {
             return serve_snapshot(r, client) || served;
         }
     }
@@ -489,9 +501,21 @@ static bool try_snapshot(struct run *r)
     return l->tries_n != 0 || r->swarm.txn.view_chance == 0 || !begin_snapshot(r, &l->clients[0]);
 }
 
+static bool are_watches_current(struct run *r)
+{
+    for (uint32_t i = 0; i < r->swarm.txn.clients_n && !may_stay_broken(r); i++) {
+        if (!txn_watches_are_current(r, &r->txn->watches[i])) {
+            return r->swarm.tight; /* A full replica may have no room for a feed. */
+        }
+    }
+    return true;
+}
+
 static bool try_stage(struct run *r)
 {
     switch (r->txn->stage) {
+    case STAGE_WATCHES:
+        return are_watches_current(r);
     case STAGE_READ_ONLY: /* TXN-19. Below its level that takes the CAS, which is not simulated. */
         return !r->swarm.txn.has_rights || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ||
                (follow_level(r, &r->txn->clients[TXN_READER]) &&
@@ -531,13 +555,14 @@ const char *txn_load_wants(struct run *r)
         if (follow_level(r, &l->clients[0]) && !try_stage(r)) {
             l->tries_n++;
             replicas_pump(r, l->clients[0].end);
-            return l->stage == STAGE_EXPIRE  ? "an expired key stays"
-                   : l->stage == STAGE_LISTS ? "lists or their pages stay"
-                                             : "the last transactions wait";
+            return l->stage == STAGE_WATCHES  ? "a watch misses a change"
+                   : l->stage == STAGE_EXPIRE ? "an expired key stays"
+                   : l->stage == STAGE_LISTS  ? "lists or their pages stay"
+                                              : "the last transactions wait";
         }
+        r->settle_by_ns += l->stage == STAGE_WATCHES ? 0 : SWEEP_TIMEOUT_MS * ms;
         l->stage++;
         l->tries_n = 0;
-        r->settle_by_ns += SWEEP_TIMEOUT_MS * ms;
     }
     return NULL;
 }

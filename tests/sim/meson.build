@@ -202,6 +202,7 @@ foreach aimed : [
     ['gateways', '15', []],
     ['objects', '10', []],
     ['large', '15', ['stamp-aborts']],
+    ['watches', '30', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])
@@ -226,6 +227,11 @@ endforeach
 test('sim-aim-objects-finds-sweep-guesses', python, suite: 'plants', timeout: 600,
     args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'objects', '--plant', 'gateway-sweep-guesses',
         '--seeds', '1000', '--twice', '1000'])
+foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
+    test('sim-aim-watches-finds-' + plant, python, suite: 'plants', timeout: 600,
+        args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,
+            '--seeds', '2000', '--twice', '1000'])
+endforeach
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.
