@@ -44,6 +44,14 @@ VALUE(AVO_IF_PRESENT, 2);
 VALUE(AVO_IF_VERSION, 3);
 VALUE(AVO_IF_VALUE, 4);
 
+VALUE(AVO_WATCH_PREFIX, 1);
+VALUE(AVO_WATCH_FROM_VERSION, 2);
+VALUE(AVO_WATCH_KEYS_ONLY, 4);
+VALUE(AVO_EVENT_CHANGED, 1);
+VALUE(AVO_EVENT_RESCAN, 2);
+VALUE(AVO_EVENT_INTERRUPTED, 3);
+VALUE(AVO_EVENT_ENDED, 4);
+
 VALUE(AVO_RETURN_OLD, 1);
 VALUE(AVO_KEEP_TTL, 2);
 VALUE(AVO_RETURN_TTL, 4);
@@ -151,4 +159,22 @@ OFFSET(avo_entry, key, 0);
 OFFSET(avo_entry, key_len, 8);
 OFFSET(avo_entry, value, 16);
 OFFSET(avo_entry, value_len, 24);
+
+SIZE(avo_watch_options, 72);
+OFFSET(avo_watch_options, key, 0);
+OFFSET(avo_watch_options, key_len, 8);
+OFFSET(avo_watch_options, version, 16);
+OFFSET(avo_watch_options, user, 32);
+OFFSET(avo_watch_options, flags, 40);
+
+SIZE(avo_event, 96);
+OFFSET(avo_event, user, 0);
+OFFSET(avo_event, type, 8);
+OFFSET(avo_event, status, 12);
+OFFSET(avo_event, key, 16);
+OFFSET(avo_event, key_len, 24);
+OFFSET(avo_event, value, 32);
+OFFSET(avo_event, value_len, 40);
+OFFSET(avo_event, version, 48);
+OFFSET(avo_event, kind, 64);
 #endif

@@ -15,7 +15,6 @@ sim_lib = static_library('sim', files(
     'faults/aims_large.c',
     'faults/aims_memory.c',
     'faults/aims_txn.c',
-    'faults/aims_watches.c',
     'faults/allocations.c',
     'faults/cache.c',
     'batches.c',

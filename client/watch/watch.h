@@ -29,8 +29,8 @@ struct watch_event {
     enum watch_event_kind kind;
     uint64_t user;
     struct bytes key;
-    /* CHANGED: the result of a get, or OK and the tag if only keys are wanted. ENDED: `status` is POLICY,
-     * ENCLAVE_MEMORY, or FULL for our own heap. */
+    /* CHANGED: the result of a get, or OK and the tag if only keys are wanted.
+     * ENDED: `status` is POLICY, ENCLAVE_MEMORY, or FULL for our own heap. */
     struct core_completion result;
 };
 

@@ -2,6 +2,7 @@
 /* Draws the options of a run's transactions, and its jobs. */
 #include "sim/pick.h"
 #include "sim/txn/txn_job.h"
+#include "trusted/store/store.h"
 
 enum { MS = 1000000, ACTIONS_MAX = 4, COMMIT_MESSAGES = 16 };
 
@@ -121,4 +122,37 @@ void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_pl
     for (uint32_t i = 0; i < ret->n; i++) {
         ret->actions[i] = draw_action(s, p, ret);
     }
+}
+
+bool job_draw_cover(struct run *r, struct prng *p, struct job *ret)
+{
+    uint32_t key = (uint32_t)prng_below(p, r->swarm.txn.keys_n);
+    const struct sim_key name = job_key(key);
+    const struct bytes bytes = {name.b, SIM_KEY_LEN};
+    struct store *store =
+        r->ops->store(r, (uint8_t)prng_below(p, r->swarm.hosts_n), run_group_of(r, bytes));
+    struct value_head head;
+    struct tag tag;
+
+    *ret = (struct job){.is_plain = true, .n = 1, .timeout_ms = r->swarm.timeout_ms_max};
+    ret->actions[0] = (struct action){.kind = ACTION_PUT, .key = key};
+    return store != NULL && store_head(store, bytes, &tag, &head) == OK && head.is_intent;
+}
+
+bool job_keys_have_leases(struct run *r)
+{
+    for (uint32_t i = 0; i < r->swarm.txn.keys_n * r->swarm.hosts_n; i++) {
+        struct sim_key name = job_key(i / r->swarm.hosts_n);
+        struct bytes key = {name.b, SIM_KEY_LEN};
+        struct store *store =
+            r->ops->store(r, (uint8_t)(i % r->swarm.hosts_n), run_group_of(r, key));
+        struct value_head head;
+        struct tag tag;
+
+        if (store != NULL && store_head(store, key, &tag, &head) == OK && head.ttl_ms != 0 &&
+            !head.is_intent) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -72,6 +72,10 @@ static inline struct sim_key job_key(uint32_t key)
 
 void job_draw(const struct swarm *s, struct prng *p, uint64_t worker, bool is_plain,
               struct job *ret);
+/* A put of a key that holds an intent. False: the key that is drawn holds none just now. */
+bool job_draw_cover(struct run *r, struct prng *p, struct job *ret);
+/* Whether some replica holds one of the keys with a time to live. */
+bool job_keys_have_leases(struct run *r);
 /* A transaction that does the same to every key. */
 void job_for_all_keys(const struct swarm *s, enum action_kind kind, struct job *ret);
 

@@ -205,22 +205,6 @@ static void after_step(struct run *r, const struct worker *w)
     schedule(r, 2 * r->swarm.txn.think_ns, NEXT_JOB, w->user);
 }
 
-/* Returns false if there is no job, because a key that is drawn holds no intent just now. */
-static bool draw_cover(struct run *r, struct job *ret)
-{
-    uint32_t key = (uint32_t)prng_below(&r->txn->prng, r->swarm.txn.keys_n);
-    const struct sim_key name = job_key(key);
-    const struct bytes bytes = {name.b, SIM_KEY_LEN};
-    struct store *store = r->ops->store(r, (uint8_t)prng_below(&r->txn->prng, r->swarm.hosts_n),
-                                        run_group_of(r, bytes));
-    struct value_head head;
-    struct tag tag;
-
-    *ret = (struct job){.is_plain = true, .n = 1, .timeout_ms = r->swarm.timeout_ms_max};
-    ret->actions[0] = (struct action){.kind = ACTION_PUT, .key = key};
-    return store != NULL && store_head(store, bytes, &tag, &head) == OK && head.is_intent;
-}
-
 static void next_job(struct run *r, struct worker *w)
 {
     const struct txn_swarm *t = &r->swarm.txn;
@@ -228,7 +212,7 @@ static void next_job(struct run *r, struct worker *w)
     bool has_txns = follow_level(r, w->client);
     bool covers = t->covers_intents && w->user == t->workers_n - 1;
 
-    if (covers && !draw_cover(r, &w->job)) {
+    if (covers && !job_draw_cover(r, &l->prng, &w->job)) {
         schedule(r, 3 * r->swarm.delay_max_ns, NEXT_JOB, w->user);
         return;
     }
@@ -243,8 +227,7 @@ static void next_job(struct run *r, struct worker *w)
     if (has_txns && t->view_chance != 0 && prng_chance(&l->prng, t->view_chance, 1000)) {
         (void)begin_snapshot(r, w->client);
     }
-    if (t->watch_chance != 0 && has_txns && prng_chance(&l->prng, t->watch_chance, 1000) &&
-        replicas_of(r)->keeper.reg.current.level >= LEVEL_0_3) {
+    if (t->watch_chance != 0 && has_txns && prng_chance(&l->prng, t->watch_chance, 1000)) {
         txn_watches_change(r, &l->watches[w->client - l->clients], w->client->core, &l->prng);
     }
     for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
@@ -431,24 +414,6 @@ static bool is_quiet(const struct run *r)
     return quiet;
 }
 
-static bool has_leases(struct run *r)
-{
-    for (uint32_t i = 0; i < r->swarm.txn.keys_n * r->swarm.hosts_n; i++) {
-        struct sim_key name = job_key(i / r->swarm.hosts_n);
-        struct bytes key = {name.b, SIM_KEY_LEN};
-        struct store *store =
-            r->ops->store(r, (uint8_t)(i % r->swarm.hosts_n), run_group_of(r, key));
-        struct value_head head;
-        struct tag tag;
-
-        if (store != NULL && store_head(store, key, &tag, &head) == OK && head.ttl_ms != 0 &&
-            !head.is_intent) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Each of these returns whether its stage is over, and otherwise makes another try. */
 static bool try_all_keys(struct run *r, uint32_t worker, enum action_kind kind)
 {
@@ -524,7 +489,7 @@ static bool try_stage(struct run *r)
     case STAGE_REREAD:
         return try_all_keys(r, 0, ACTION_GET);
     case STAGE_EXPIRE:
-        if (may_stay_broken(r) || has_leases(r)) {
+        if (may_stay_broken(r) || job_keys_have_leases(r)) {
             return may_stay_broken(r);
         }
         r->txn->log.all_expired_ns = r->world.now_ns - 1;
