@@ -4,7 +4,7 @@
 #include "sim/replicas.h"
 
 /* The user word of a read is this bit, the mirror << 8, and the key. */
-static const uint64_t READ_BIT = UINT64_C(1) << 62;
+static const uint64_t READ_BIT = UINT64_C(1) << 61;
 
 static uint32_t keys_of(const struct run *r, const struct mirror *m)
 {
