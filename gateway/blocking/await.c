@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the handler of a blocking command calls. All of it may happen several times for one attempt. */
+/* What the handler of a blocking command calls. An attempt may evaluate it several times. */
 #include "gateway/blocking/waiter.h"
 #include "gateway/resp/number.h"
 

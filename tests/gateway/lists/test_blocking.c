@@ -43,7 +43,7 @@ static struct rig_key *stored(const char *name)
     abort();
 }
 
-/* Moves what the key "spare" holds, as another gateway would. The engine has not heard of it yet. */
+/* Moves what the key "spare" holds, as another gateway would. The engine has yet to hear of it. */
 static void arrives_at(const char *name)
 {
     struct rig_key *from = stored("spare"), *to = stored(name);
