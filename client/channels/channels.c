@@ -193,7 +193,7 @@ bool channels_pushed(struct channels *c, struct bytes body)
         return false;
     }
     c->pushed = m.number;
-    /* The inbox is still full if a repeated push was acknowledged at once, and the next has come. */
+    /* The inbox can still be full if a repetition of its push was acknowledged at once. */
     if (c->inbox.n > 0 && !c->is_inbox_taken) {
         report_loss(c);
     }

@@ -37,7 +37,7 @@ static struct bytes hash_tag(struct bytes key)
     return to < key.n && to > from + 1 ? (struct bytes){key.p + from + 1, to - from - 1} : key;
 }
 
-/* CRC-16/XMODEM */
+/* The checksum is that of XMODEM. */
 static void cmd_keyslot(struct call *c)
 {
     const struct bytes tag = hash_tag(c->argv[2]);

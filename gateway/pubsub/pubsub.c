@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The commands of publish and subscribe. Each counts what this gateway has, and adds what the broker
- * knows of the others. A handler is pending while it adds to the outbox, which may answer at once. */
+/* The commands of publish and subscribe. Each counts what this gateway has, and adds what the
+ * broker knows of the others. A handler is pending while it adds to the outbox, which may answer at
+ * once. */
 #include "gateway/pubsub/state.h"
 
 enum { CHANNELS_MAX = 65536, PATTERNS_MAX = 256 }; /* of a session */

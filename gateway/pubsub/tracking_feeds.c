@@ -5,8 +5,8 @@
 enum { ECHO_MS = 500, SETTLING_MS = 100 };
 
 /* A change through this gateway has been told, and the watch will report it again. That report is
- * dropped if it has the version that was written. Where that is unknown, as after a transaction, the
- * report is passed on when the echo ends. */
+ * dropped if it has the version that was written. Where that is unknown, as after a transaction,
+ * the report is passed on when the echo ends. */
 struct echo {
     struct name_entry entry; /* first, so that the entry leads back to the echo */
     TAILQ_ENTRY(echo) link;

@@ -10,7 +10,9 @@ const quiet = (client) => client.on("error", () => {});
 const client = await {
   "ioredis-cluster": () => quiet(new Redis.Cluster(nodes.slice(0, 1))),
   "ioredis-sentinel": () => quiet(new Redis({ name: "mymaster", sentinels: nodes.slice(0, 1) })),
-  "node-redis-cluster": () => quiet(createCluster({ rootNodes: [{ socket: nodes[0] }] })).connect(),
+  // Without `useReplicas` it remembers no other nodes than primaries and these.
+  "node-redis-cluster": () =>
+    quiet(createCluster({ rootNodes: nodes.map((socket) => ({ socket })) })).connect(),
   "node-redis-sentinel": () =>
     quiet(createSentinel({ name: "mymaster", sentinelRootNodes: nodes.slice(0, 1) })).connect(),
 }[name]();
