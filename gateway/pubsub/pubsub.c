@@ -180,7 +180,7 @@ static void cmd_publish(struct call *c)
         !call_may(c, ACCESS_WRITE, channel_subject(message.name, message.message))) {
         return;
     }
-    if (message.message.n > s->user->value_max) {
+    if (s->user->shares_channels && message.message.n > s->user->value_max) {
         call_fail(c, AVO_TOO_BIG);
         return;
     }
