@@ -57,12 +57,12 @@ TEST(nothing_runs_behind_a_malformed_request) /* GW-1, GW-2 */
     }
 }
 
-TEST(an_oversized_argument_is_skipped_without_memory)
+TEST(an_oversized_request_is_skipped_without_memory)
 {
-    static const uint8_t piece[10000];
+    static const uint8_t piece[STEP_BYTES_MAX / 1024];
 
-    session_receive(me, word_of("*3\r\n$3\r\nset\r\n$1\r\nk\r\n$1000000\r\n"));
-    for (int i = 0; i < 100; i++) {
+    session_receive(me, word_of("*3\r\n$3\r\nset\r\n$1\r\nk\r\n$100663296\r\n"));
+    for (int i = 0; i < 1024; i++) {
         session_receive(me, (struct bytes){piece, sizeof(piece)});
         HEARS(me, "");
         assert_int_equal(me->memory.used, 0);
@@ -260,7 +260,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(requests_may_be_cut_anywhere),
         CASE(nothing_runs_behind_a_malformed_request),
-        CASE(an_oversized_argument_is_skipped_without_memory),
+        CASE(an_oversized_request_is_skipped_without_memory),
         CASE(every_row_of_the_table_is_found),
         CASE(a_reply_is_in_the_protocol_of_its_command),
         CASE(a_transaction_that_is_overtaken_runs_again_and_publishes_once),

@@ -22,12 +22,12 @@ HANDSHAKES = {
     "Jedis 8": [("HELLO 3", Error), ("AUTH secret", "OK"), ("HELLO 3", dict), SETNAME, *SETINFO, SELECT],
     "Lettuce 7": [HELLO, SELECT, *SETINFO, MAINT],
     "redis-rs": [("AUTH default secret", "OK"), SELECT, *SETINFO],
-    "rueidis": [HELLO, ("CLIENT TRACKING ON OPTIN", Error)],
+    "rueidis": [HELLO, ("CLIENT TRACKING ON OPTIN", "OK")],
     "memtier": [("HELLO 2 AUTH default secret", list)],
     "StackExchange.Redis 3": [
         ("AUTH secret", "OK"), ("HELLO 3", dict), SETNAME, *SETINFO, ("CLIENT ID", int),
         ("CONFIG GET timeout", {b"timeout": b"0"}), ("CONFIG GET replica-read-only", dict),
-        ("CONFIG GET databases", {b"databases": b"1"}), ("SENTINEL MASTERS", Error),
+        ("CONFIG GET databases", {b"databases": b"16"}), ("SENTINEL MASTERS", Error),
         ("INFO replication", bytes), ("INFO server", bytes), ("CLUSTER NODES", Error),
         ("GET __Booksleeve_TieBreak", None), (b"ECHO \0\xff\x80abcdefghijklm", b"\0\xff\x80abcdefghijklm"),
         ("SUBSCRIBE __Booksleeve_MasterChanged", Push), ("GET beside", None)],
@@ -46,9 +46,9 @@ class Protocol(GatewayCase):
     def test_what_other_servers_got_wrong(self):
         r = self.redis
         self.assertEqual(r("HELLO", 4).code, "NOPROTO")
-        self.assertEqual(r("HGETALL", "a\r\nb", "c"),
-                         "ERR unknown command 'HGETALL', with args beginning with: 'a  b' 'c' ")
-        self.assertEqual(r("CLIENT", "TRACKING", "ON"), "ERR unknown subcommand 'TRACKING'. Try CLIENT HELP.")
+        self.assertEqual(r("FT.SEARCH", "a\r\nb", "c"),
+                         "ERR unknown command 'FT.SEARCH', with args beginning with: 'a  b' 'c' ")
+        self.assertEqual(r("CLIENT", "NOTHING", "ON"), "ERR unknown subcommand 'NOTHING'. Try CLIENT HELP.")
         self.assertIn("without any password configured", r("AUTH", "x"))
         self.assertEqual([x[:9] for x in r.pipeline("AUTH a b", "PING")], ["WRONGPASS", "PONG"])
         for line in (b"redis_version:7.2.4", b"loading:0", b"maxmemory_policy:noeviction", b"role:master"):
@@ -94,7 +94,7 @@ class Protocol(GatewayCase):
         slow("GET", "large")
         slow.send(requests(*["GET large"] * 320, "INCR behind"))
         slow.socket.shutdown(socket.SHUT_WR)
-        self.eventually("its share is used up", lambda: other.info("used_memory") > 20 * MIB)
+        self.eventually("its share is used up", lambda: other.info("avocado_gateway_memory") > 20 * MIB)
         self.assertIsNone(other("GET", "behind"))
         self.assertEqual({len(slow.reply()) for _ in range(320)}, {MIB // 4})
         self.assertEqual(slow.rest(), [1])
@@ -121,7 +121,7 @@ class Protocol(GatewayCase):
         half.send(request("SET", "half", "value")[:-4])
         for bad, words in ((b"*1\r\n$1073741824\r\n0123456789", "invalid bulk length"),
                            (b"POST / HTTP/1.1\r\n\r\n" + request("SET", "half", 1) * 9000, "not HTTP"),
-                           (b"SET half 1\r\n", "inline"), (b"*1\r\n$2\r\nPING\r\n", "length")):
+                           (b"SET half '1\r\n", "quotes"), (b"*1\r\n$2\r\nPING\r\n", "length")):
             with self.gateway.connect() as c:
                 c.send(bad)
                 [reply] = c.rest()

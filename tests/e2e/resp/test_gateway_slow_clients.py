@@ -59,7 +59,7 @@ class Pipelines(Case):
             self.assertTrue(healthy.reply()[2] == message)
         self.assertEqual(reached, 1)
         self.assertTrue(all(late.reply() == message for _ in range(100)))
-        self.eventually("the memory is back", lambda: publisher.info("used_memory") < MIB)
+        self.eventually("the memory is back", lambda: publisher.info("avocado_gateway_memory") < MIB)
 
 
 class Overflow(Case):
