@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * RDB files and payloads. The reader finds the same items whether the bytes come whole or in pieces,
+ * RDB files and payloads. The reader finds the same items whether bytes come whole or in pieces,
  * what the writer makes of a key reads back as the same items, and an object takes them.
  */
 #include "common/check.h"

@@ -169,9 +169,9 @@ static int report(const struct import *i)
             i->outcome.why,
             !l->has_written ? "nothing was written"
             : i->is_usable  ? "the cluster has all that had arrived, and may lack the last writes"
-            : i->follows
-                ? "the copy is incomplete, and its keys do not expire: empty the cluster and begin again"
-                : "the import is incomplete, and can be run again");
+            : i->follows ? "the copy is incomplete, and its keys do not expire: empty the cluster "
+                           "and begin again"
+                         : "the import is incomplete, and can be run again");
     }
     if (!i->cli->json) {
         (void)printf("import: %" PRIu64 " keys, %" PRIu64 " expired, %" PRIu64

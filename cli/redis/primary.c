@@ -262,7 +262,7 @@ bool primary_ask_offset(struct primary *s)
     return ask_offset(s, &unused);
 }
 
-/* Sends PSYNC. If the reply begins with `expected`, notes the history and the offset behind that. */
+/* Sends PSYNC. If the reply begins with `expected`, notes the history and offset behind it. */
 static bool synchronize(struct primary *s, const char *expected, struct outcome *why)
 {
     struct buffer text = {.memory = &s->outcome->memory};

@@ -3,7 +3,7 @@
 #define CLI_REDIS_PRIMARY_H
 
 /*
- * A running Redis, read as its replica does: a snapshot, and then the stream of its writes. A second
+ * A running Redis, read as its replica does: a snapshot, then the stream of its writes. A second
  * connection asks how far that stream has come. Nothing is written to the server.
  */
 

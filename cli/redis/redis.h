@@ -13,7 +13,7 @@ struct redis_options {
 
 // clang-format off
 #define REDIS_OPTIONS(o) \
-    FLAG_OPTION("once", &(o)->once, "redis://: copy what the server has now, and do not follow it"), \
+    FLAG_OPTION("once", &(o)->once, "redis://: copy the server once, and do not follow it"), \
     FLAG_OPTION("merge", &(o)->merges, "redis://: follow it although the cluster has keys"), \
     TEXT_OPTION("tls-ca", "FILE", &(o)->tls_ca, "rediss://: trust these CAs, not the system's"), \
     TEXT_OPTION("tls-cert", "FILE", &(o)->tls_cert, "rediss://: show this certificate"), \

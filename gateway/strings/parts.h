@@ -24,7 +24,7 @@ struct span {
 struct span string_span(int64_t first, int64_t last, uint64_t n);
 
 command_handler cmd_bitfield, cmd_lcs;
-/* For an offset such as "#3", `width` is the bits of a field; else it is 0. False: it has replied. */
+/* "#3" counts fields of `width` bits, and is refused if that is 0. False: it has replied. */
 bool bits_read_offset(struct call *c, struct bytes word, unsigned width, uint64_t *ret);
 
 /* The highest bit of a byte is its first, and zeros follow the string. */
