@@ -441,11 +441,14 @@ static bool has_state(const struct core_completion *done)
     return done->status == OK || done->status == ERR_NOT_FOUND;
 }
 
-/* Without a tombstone the tag of an absent key has no writer (TXN-8). */
 static struct key_state state_of(const struct core_completion *done)
 {
-    return (struct key_state){done->tag.writer == 0 ? (struct tag){0} : done->tag, has_state(done),
-                              done->status != OK};
+    struct key_state state = {done->tag, has_state(done), done->status != OK};
+
+    if (state.is_absent && state.tag.writer == 0) {
+        state.tag.ts = 0; /* It is the gc epoch, and no part of a tombstone's tag (TXN-8). */
+    }
+    return state;
 }
 
 static bool has_hint_of(const struct watch_key *k, uint32_t place)

@@ -164,6 +164,21 @@ static void a_write_at_one_replica_is_completed_before_it_is_reported(void **sta
     assert_true(holders >= 2);
 }
 
+/* A read-modify-write below level 1 creates a key with such a tag. */
+static void a_version_without_a_writer_is_a_version(void **state)
+{
+    const struct scene *s = *state;
+    bool was_applied;
+
+    (void)watch(s->watcher, (struct watch_options){.key = word("k"), .has_version = true});
+    for (uint32_t rmwc = 1; rmwc <= 2; rmwc++) {
+        assert_int_equal(store_apply(replica_group_store(replica_of(s, 0), 0), word("k"),
+                                     (struct tag){.rmwc = rmwc}, false, word("v"), &was_applied),
+                         OK);
+        assert_int_equal(expect(s->watcher, WATCH_CHANGED, OK).result.tag.rmwc, rmwc);
+    }
+}
+
 static void a_key_that_came_and_went_is_reported(void **state)
 {
     const struct scene *s = *state;
@@ -355,6 +370,7 @@ int main(void)
         TEST(a_watch_begins_with_the_present_or_after_a_version),
         TEST(a_change_is_known_within_a_hop_of_its_answer),
         TEST(a_write_at_one_replica_is_completed_before_it_is_reported),
+        TEST(a_version_without_a_writer_is_a_version),
         TEST(a_key_that_came_and_went_is_reported),
         TEST(the_commit_of_a_dead_client_is_reported),
         TEST(a_watcher_lets_a_slow_transaction_commit),
