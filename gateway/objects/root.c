@@ -148,8 +148,11 @@ static struct sizes sizes_of(const struct tree *t)
                                    p->key_len + p->value_len;
     }
     if (t->base.count > 0) {
-        s.live = in_runs == t->base.count ? t->base.bytes : t->base.bytes / t->base.count * in_runs;
-        s.dead = t->base.bytes - s.live;
+        const uint64_t mean = t->base.bytes / t->base.count;
+
+        /* Each is rounded down by itself: the remainder of a large base is as large as many pages. */
+        s.live = mean * in_runs;
+        s.dead = mean * (t->base.count - in_runs);
     }
     return s;
 }

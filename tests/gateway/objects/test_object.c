@@ -201,7 +201,9 @@ static void a_range_is_fetched_in_few_rounds(void **unused)
     }
     assert_in_range(store.pages_n, 500, 600);
     assert_in_range(store.waits, 1, 20);
-    object_free(o);
+    tree_remove_range(o, 0, 0, 1);
+    assert_true(object_store_save(&store, o, false));
+    assert_int_equal(store.puts, store.pages_n); /* One pop is no reason for a flush. */
     object_store_clear(&store);
 }
 
