@@ -150,7 +150,9 @@ TEST(memory_and_stack_end_a_script) /* LUA-3 */
     evaluates("local function f() return 1 + f() end f()", "stack overflow");
     evaluates("local function f() coroutine.wrap(f)() end f()", "stack overflow");
     evaluates("return select(2, loadstring(string.rep('(', 1e4)))", "too many syntax levels");
-    evaluates("return redis.call('exists', string.rep('a', 7999):byte(1, -1))", ":0");
+    evaluates("local t = {} for i = 1, 7999 do t[i] = 'a' end "
+              "return redis.call('exists', unpack(t))",
+              ":0");
     evaluates("return unpack({}, -2^31, 2^31 - 1)", "too many results");
     TALK(me, "get k;script flush", "$-1 +OK");
     assert_int_equal(rig->user.scripts->memory.used, 0);
