@@ -131,14 +131,14 @@ void cmd_rpop(struct call *c)
     pop(c, RIGHT);
 }
 
-/* Pops from the first key that has elements, and names it. LMPOP has no timeout. */
-static void pop_first(struct call *c, enum end end, uint64_t count, const struct bytes *timeout)
+/* Pops from the first key that has elements, and names it. `timeout_at` is 0 for LMPOP. */
+static void pop_first(struct call *c, enum end end, uint64_t count, size_t timeout_at)
 {
     struct wait w = {.kind = AVO_LIST};
     struct object *o;
     size_t key;
 
-    if (timeout != NULL && !call_timeout_seconds(c, *timeout, &w.timeout_ms)) {
+    if (timeout_at != 0 && !call_timeout_seconds(c, c->argv[timeout_at], &w.timeout_ms)) {
         return;
     }
     o = call_await(c, &w, &key);
@@ -151,16 +151,16 @@ static void pop_first(struct call *c, enum end end, uint64_t count, const struct
 
 void cmd_blpop(struct call *c)
 {
-    pop_first(c, LEFT, 0, &c->argv[c->argc - 1]);
+    pop_first(c, LEFT, 0, c->argc - 1);
 }
 
 void cmd_brpop(struct call *c)
 {
-    pop_first(c, RIGHT, 0, &c->argv[c->argc - 1]);
+    pop_first(c, RIGHT, 0, c->argc - 1);
 }
 
 /* `at` is the place of the number of keys. */
-static void pop_many(struct call *c, size_t at, const struct bytes *timeout)
+static void pop_many(struct call *c, size_t at, size_t timeout_at)
 {
     int64_t keys_n, count = 0;
     enum end end;
@@ -185,29 +185,29 @@ static void pop_many(struct call *c, size_t at, const struct bytes *timeout)
             return;
         }
     }
-    pop_first(c, end, count == 0 ? 1 : (uint64_t)count, timeout);
+    pop_first(c, end, count == 0 ? 1 : (uint64_t)count, timeout_at);
 }
 
 void cmd_lmpop(struct call *c)
 {
-    pop_many(c, 1, NULL);
+    pop_many(c, 1, 0);
 }
 
 void cmd_blmpop(struct call *c)
 {
-    pop_many(c, 2, &c->argv[1]);
+    pop_many(c, 2, 1);
 }
 
 /* ---- moves ---- */
 
-static void move(struct call *c, enum end from, enum end to, const struct bytes *timeout)
+static void move(struct call *c, enum end from, enum end to, size_t timeout_at)
 {
     struct wait w = {.kind = AVO_LIST, .moves = true};
     struct object *source, *target;
     struct bytes element;
     size_t key;
 
-    if (timeout != NULL && !call_timeout_seconds(c, *timeout, &w.timeout_ms)) {
+    if (timeout_at != 0 && !call_timeout_seconds(c, c->argv[timeout_at], &w.timeout_ms)) {
         return;
     }
     if (!call_may_block(c) && !call_cell(c, 0)->exists) {
@@ -223,31 +223,31 @@ static void move(struct call *c, enum end from, enum end to, const struct bytes 
     list_notify_removal(c, 0, source, pop_event(from));
 }
 
-static void move_as_told(struct call *c, const struct bytes *timeout)
+static void move_as_told(struct call *c, size_t timeout_at)
 {
     enum end from, to;
 
     if (read_end(c, c->argv[3], &from) && read_end(c, c->argv[4], &to)) {
-        move(c, from, to, timeout);
+        move(c, from, to, timeout_at);
     }
 }
 
 void cmd_lmove(struct call *c)
 {
-    move_as_told(c, NULL);
+    move_as_told(c, 0);
 }
 
 void cmd_blmove(struct call *c)
 {
-    move_as_told(c, &c->argv[5]);
+    move_as_told(c, 5);
 }
 
 void cmd_rpoplpush(struct call *c)
 {
-    move(c, RIGHT, LEFT, NULL);
+    move(c, RIGHT, LEFT, 0);
 }
 
 void cmd_brpoplpush(struct call *c)
 {
-    move(c, RIGHT, LEFT, &c->argv[3]);
+    move(c, RIGHT, LEFT, 3);
 }

@@ -57,15 +57,14 @@ static void do_zpopmax(struct call *c)
     pop_one_key(c, true);
 }
 
-/* Pops from the first key that has members, and names it. ZMPOP has no timeout. */
-static void pop_first_key(struct call *c, const struct pop *p, enum shape shape,
-                          const struct bytes *timeout)
+/* Pops from the first key that has members, and names it. `timeout_at` is 0 for ZMPOP. */
+static void pop_first_key(struct call *c, const struct pop *p, enum shape shape, size_t timeout_at)
 {
     struct wait w = {.kind = AVO_ZSET};
     struct collection s;
     size_t i;
 
-    if ((timeout != NULL && !call_timeout_seconds(c, *timeout, &w.timeout_ms)) ||
+    if ((timeout_at != 0 && !call_timeout_seconds(c, c->argv[timeout_at], &w.timeout_ms)) ||
         call_await(c, &w, &i) == NULL || !open_collection(c, p->first_key + i, AVO_ZSET, &s)) {
         return;
     }
@@ -81,7 +80,7 @@ static void wait_for_one(struct call *c, bool is_max)
 {
     struct pop p = {.is_max = is_max, .count = 1, .first_key = 1};
 
-    pop_first_key(c, &p, FLAT_PAIRS, &c->argv[c->argc - 1]);
+    pop_first_key(c, &p, FLAT_PAIRS, c->argc - 1);
 }
 
 static void do_bzpopmin(struct call *c)
@@ -125,7 +124,7 @@ static void do_zmpop(struct call *c)
     struct pop p;
 
     if (read_many(c, 1, &p)) {
-        pop_first_key(c, &p, NESTED_PAIRS, NULL);
+        pop_first_key(c, &p, NESTED_PAIRS, 0);
     }
 }
 
@@ -134,7 +133,7 @@ static void do_bzmpop(struct call *c)
     struct pop p;
 
     if (read_many(c, 2, &p)) {
-        pop_first_key(c, &p, NESTED_PAIRS, &c->argv[1]);
+        pop_first_key(c, &p, NESTED_PAIRS, 1);
     }
 }
 
