@@ -39,9 +39,11 @@ static bool next_request(struct follow *f, struct request *ret)
     } while (event.kind == RESP_INCOMPLETE && !o->memory.failed &&
              backlog_take(&f->source->backlog, o, &f->input));
     if (event.kind != RESP_REQUEST || event.argc == 0) {
-        return event.kind != RESP_INCOMPLETE &&
-               outcome_fail(o, AVO_UNAVAILABLE, "%s has sent something that is no command",
-                            f->source->name);
+        if (event.kind != RESP_INCOMPLETE) {
+            (void)outcome_fail(o, AVO_UNAVAILABLE, "%s has sent something that is no command",
+                               f->source->name);
+        }
+        return false;
     }
     *ret = (struct request){
         .argc = event.argc, .size = event.argc * sizeof(struct bytes), .length = event.length};
