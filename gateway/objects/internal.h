@@ -50,8 +50,13 @@ struct object {
 struct object *object_new(struct memory *m, size_t bytes);
 /* NULL: the object has failed. */
 void *object_take(struct object *o, size_t n);
+
 /* Keeps the first cause, and returns false. */
-bool object_fail(struct object *o, enum object_failure failure);
+static inline bool object_fail(struct object *o, enum object_failure failure)
+{
+    o->failure = o->failure == OBJECT_OK ? failure : o->failure;
+    return false;
+}
 
 /* ---- base.c; false means that the object has failed ---- */
 

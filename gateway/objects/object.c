@@ -87,12 +87,6 @@ static const uint8_t *keep(struct object *o, struct bytes b)
 
 /* ---- the object ---- */
 
-bool object_fail(struct object *o, enum object_failure failure)
-{
-    o->failure = o->failure == OBJECT_OK ? failure : o->failure;
-    return false;
-}
-
 enum object_failure object_failure(const struct object *o)
 {
     return o->failure;
