@@ -133,7 +133,7 @@ bool objects_try_to_end(struct objects_end *end, struct worker *workers, bool mu
 
 static int64_t take_header(struct reader *r)
 {
-    const uint8_t *end = memchr(r->rest.p, '\r', r->rest.n);
+    const uint8_t *end = r->rest.p == NULL ? NULL : memchr(r->rest.p, '\r', r->rest.n);
     int64_t n = 0;
 
     CHECK(end != NULL);
@@ -150,6 +150,7 @@ static void log_list(struct worker *w, struct reader *r, uint32_t key, size_t pl
     for (size_t i = 0; i < n; i++) {
         const struct bytes element = get_bytes(r, (size_t)take_header(r) + 2);
 
+        CHECK(element.p != NULL);
         memcpy(&numbers[i], element.p, sizeof(*numbers));
     }
     txn_log_read(w->run, w->log, w->entry, key,

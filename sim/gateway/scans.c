@@ -144,8 +144,11 @@ bool proxy_scans_take(const struct core_completion *done)
 void proxy_scans_close(struct user *u)
 {
     for (struct scan *s; (s = TAILQ_FIRST(&u->scans)) != NULL;) {
-        if (s->handle != NULL) {
-            finish((struct walk *)s->handle, AVO_UNAVAILABLE);
+        struct walk *w = (struct walk *)s->handle;
+
+        s->handle = NULL;
+        if (w != NULL) {
+            finish(w, AVO_UNAVAILABLE);
         } else {
             scan_finish(s, AVO_UNAVAILABLE);
         }
