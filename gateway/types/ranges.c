@@ -55,7 +55,22 @@ static bool open_range(struct call *c, size_t key, struct range *r, struct colle
            open_collection(c, key, AVO_ZSET, ret);
 }
 
-/* Ranges of names are defined only where all scores are equal. */
+/* Redis defines ranges of names only for equal scores, but they work wherever names rise. */
+static uint64_t bisect_names(const struct collection *s, struct bytes name)
+{
+    uint64_t low = 0, high = collection_count(s);
+    struct element e;
+
+    while (low < high && collection_at(s, low + (high - low) / 2, &e)) {
+        if (bytes_compare(e.name, name) < 0) {
+            low += (high - low) / 2 + 1;
+        } else {
+            high = low + (high - low) / 2;
+        }
+    }
+    return low;
+}
+
 static uint64_t rank_of_name(const struct collection *s, const struct bound *b, bool or_equal)
 {
     struct element e;
@@ -63,7 +78,8 @@ static uint64_t rank_of_name(const struct collection *s, const struct bound *b, 
     if (b->infinity != 0 || !collection_at(s, 0, &e)) {
         return b->infinity > 0 ? collection_count(s) : 0;
     }
-    uint64_t rank = zset_rank(s, e.score, b->name);
+    bool has_one_score = zset_rank_of_score(s, e.score, true) == collection_count(s);
+    uint64_t rank = has_one_score ? zset_rank(s, e.score, b->name) : bisect_names(s, b->name);
 
     return rank + (or_equal && collection_at(s, rank, &e) && bytes_equal(e.name, b->name));
 }
