@@ -23,6 +23,7 @@ gateway_sources = files(
     'commands/locks.c',
     'commands/nest.c',
     'commands/pipeline.c',
+    'commands/recent.c',
     'commands/session.c',
     'commands/strings.c',
     'commands/table.c',

@@ -9,6 +9,7 @@
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 #include "gateway/commands/hooks.h"
+#include "gateway/commands/recent.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 /* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
@@ -174,6 +175,18 @@ static void try_again(struct batch *b)
     when_answered(b, yields ? batch_yield : read_keys);
 }
 
+/* Whatever has gone wrong may be due to the guess, so it does not count. */
+static void read_after_guess(struct batch *b)
+{
+    if (b->txn.handle != NULL) {
+        ask_txn(b, ASK_END);
+    }
+    b->failure = AVO_OK;
+    b->refusal = NULL;
+    batch_drop_scratch(b);
+    when_answered(b, read_keys);
+}
+
 static void note_commit(struct batch *b)
 {
     struct engine_counters *counters = &b->engine->counters;
@@ -198,6 +211,10 @@ static void conclude(struct batch *b)
         notify_note_commit(b);
     }
     evaluation_conclude(b);
+    if (b->has_guessed && b->failure != AVO_OK && !is_failure_of_store(b->failure)) {
+        read_after_guess(b);
+        return;
+    }
     if (b->failure == AVO_CONFLICT) {
         note_bytes(b, b->bytes + b->bytes_read);
         b->engine->counters.updates_repeated++;
@@ -241,9 +258,17 @@ static void commit(struct batch *b)
 
 static void on_written(struct ask *a, const struct avo_result *result)
 {
-    struct batch *b = ((struct copy *)a)->batch;
+    const struct copy *k = (struct copy *)a;
+    struct batch *b = k->batch;
     bool has_changed = result->status == AVO_NOT_FOUND || result->status == AVO_MISMATCH;
 
+    if (has_changed) {
+        recent_distrust(k);
+    } else if (result->status == AVO_OK && !b->is_transaction && a->request.op == AVO_PUT) {
+        recent_keep(k, result->version);
+    } else {
+        recent_forget(k);
+    }
     if (!result_is_failure(result)) {
         note_bytes(b, a->request.value_len);
         ((struct copy *)a)->written = result->version;
@@ -261,6 +286,9 @@ static void write_keys(struct batch *b)
                 : cell_commit_request(&k->cell, &k->ask.request)) {
             ask_key(k, on_written);
         }
+    }
+    if (b->has_guessed && b->awaited == 0 && b->failure == AVO_OK) {
+        b->failure = AVO_CONFLICT; /* No write confirms the guess. */
     }
     when_answered(b, commit);
 }
@@ -353,14 +381,39 @@ static void read_key(struct copy *k)
     ask_key(k, on_read);
 }
 
+/* A WATCH notes what a step has seen, and a waiter what it has found, even if the batch fails. */
+static bool may_guess(const struct batch *b)
+{
+    const struct call *c;
+
+    if (!b->writes || b->is_transaction || b->opens || b->has_guessed || b->conflicts > 0 ||
+        b->failure != AVO_OK || (b->copies->need & NEED_ALL) != NEED_VALUE) {
+        return false;
+    }
+    TAILQ_FOREACH (c, &b->steps, step_link) {
+        if (c->session->transaction.multi.watches_n > 0 || c->multi != NULL || c->waiter != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void read_keys(struct batch *b)
 {
+    struct avo_result guess;
+
     /* Only a transaction that has had an attempt can be restarted. */
     b->is_transaction =
         b->copies_n > 1 || b->needs_transaction || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
     b->asked_ms = b->engine->now_ms;
+    b->has_guessed = may_guess(b) && recent_find(b->copies, &guess);
+    if (b->has_guessed) {
+        load(b->copies, &guess);
+        evaluation_begin(b);
+        return;
+    }
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
         k->need |= b->opens ? NEED_ALL : 0U; /* Any step may open it. */
         read_key(k);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/dates.h"
+#include "gateway/commands/recent.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 
@@ -32,6 +33,7 @@ void engine_fini(struct engine *e)
     evaluator_fini(e);
     locks_fini(&e->locks);
     dates_fini(e);
+    recent_fini(e);
 }
 
 void engine_add_user(struct engine *e, struct user *u)

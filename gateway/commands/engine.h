@@ -205,6 +205,7 @@ struct engine {
     struct engine_cluster *cluster;
     struct engine_stats *stats;
     struct date *dates;
+    struct recent *recent;
     struct cursors *cursors;
 };
 

@@ -145,6 +145,15 @@ class Differential(GatewayCase):
             self.assertGreater(step, 40)
             self.assertEqual(sorted(m for m in seen if m.startswith(b"stays")), sorted(staying))
 
+    def test_a_gateway_does_not_answer_from_what_it_wrote_last(self):
+        one, other = self.ours
+        for key, change, command, wanted in (("k1", "srem k1 m", "sadd k1 m", 1), ("k2", "sadd k2 n", "srem k2 n", 1),
+                                             ("k3", "sadd k3 n", "sadd k3 n", 0), ("k4", "del k4", "lpush k4 x", 1)):
+            one("del", key)
+            one("sadd", key, "m", "stays")
+            other(*change.split())
+            self.assertEqual(one(*command.split()), wanted, command)
+
     def test_huge_counts_are_answered_at_once(self):
         most = 2**63 - 1
         self.redis.pipeline("del h s z", "hset h f v", "sadd s m", "zadd z 1 m")
