@@ -68,7 +68,7 @@ const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret
 struct avo_txn;
 /* TXN-25: marks a transaction that has just begun as a gateway's. */
 void client_txn_serve_proxy(struct avo_txn *t);
-/* OBJ-7, before the commit: its puts only take elements from objects, so a full store admits them. */
+/* OBJ-7, before the commit: its puts only remove elements, so a full store admits them. */
 void client_txn_only_remove(struct avo_txn *t);
 /* After its commit has ended AVO_OK: avo_collect says so once more when its keys are settled. */
 void client_txn_await_settling(struct avo_txn *t, uint64_t user);

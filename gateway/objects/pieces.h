@@ -3,8 +3,8 @@
 #define GATEWAY_OBJECTS_PIECES_H
 
 /*
- * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It is
- * an AVL tree that counts entries, so that one command can add a million of them.
+ * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It
+ * is an AVL tree that counts entries, so that one command can add a million of them.
  */
 
 #include "common/bytes.h"

@@ -150,7 +150,7 @@ static struct sizes sizes_of(const struct tree *t)
     if (t->base.count > 0) {
         const uint64_t mean = t->base.bytes / t->base.count;
 
-        /* Each is rounded down by itself: the remainder of a large base is as large as many pages. */
+        /* Each is rounded down by itself: the remainder of a large base equals many pages. */
         s.live = mean * in_runs;
         s.dead = mean * (t->base.count - in_runs);
     }

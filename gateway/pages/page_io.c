@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Reads pages beside a batch's transaction, for they never change (OBJ-5), and writes them in it. */
+/* Reads pages beside the transaction, for they never change (OBJ-5), and writes them in it. */
 #include "gateway/pages/pages.h"
 
 /* Parts of the gateway's memory_max, which they come on top of. Only pins exceed the first. */

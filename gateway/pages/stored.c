@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* An object is decoded when a step of a batch first asks for it, and encoded after the last step. */
+/* An object is decoded when a step first asks for it, and encoded after the last step. */
 #include "gateway/pages/pages.h"
 
 /* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * OBJ-6: frees the pages of objects that are gone. A pass lists the pages in rounds, and passes over
- * the rest of an object as soon as it has seen that the root still has its id. Without large objects
- * a pass is one empty scan.
+ * OBJ-6: frees the pages of objects that are gone. A pass lists the pages in rounds, and skips
+ * the rest of an object once it has seen that the root still has its id. Without large objects a
+ * pass is one empty scan.
  */
 #include "gateway/pages/pages.h"
 
