@@ -85,6 +85,7 @@ struct watch_key {
     bool is_stale;                    /* It has to be fetched again. */
     bool has_baseline; /* `shown` is of the replicas, not only the application's word. */
     bool may_have_expired;
+    bool may_have_been_read; /* by the application, which may have found more than `shown` */
     uint8_t hints_n;
     struct watch_hint hints[NODES_MAX];
     uint64_t probe_ns, expiry_ns, retry_ns; /* UINT64_MAX: never */

@@ -293,6 +293,17 @@ static void add_hint(struct watch_key *k, const struct watch_part *p, const stru
     confirm(k, k->agreed);
 }
 
+/* WCH-12: a version never returns, but absence does once the tombstone has been collected. */
+static bool is_known_already(const struct watch_key *k, const struct watch_notice *n)
+{
+    if (n->state == LOOK_ASK || !k->agreed.is_known ||
+        tag_compare_fields(n->tag, k->agreed.tag) != 0) {
+        return false;
+    }
+    return n->state != LOOK_ABSENT ||
+           (k->shown.is_known && k->shown.is_absent && k->probe == NULL && k->fetch == NULL);
+}
+
 void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
                     const struct watch_notice *n)
 {
@@ -309,12 +320,11 @@ void watch_key_hear(struct watcher *w, struct watch_part *p, uint32_t place,
         watch_request_rescan(w);
         return;
     }
-    if (w->options.is_prefix && n->state == LOOK_ABSENT) { /* written, deleted and collected */
-        k->shown.is_known = k->agreed.is_known = false;
+    if (n->state == LOOK_ABSENT && (n->follows_write || k->may_have_been_read)) {
+        k->shown.is_known = k->may_have_been_read = false;
     }
     prune_hints(k, p, place);
-    if (n->state == LOOK_ASK || !k->agreed.is_known ||
-        tag_compare_fields(n->tag, k->agreed.tag) != 0) {
+    if (!is_known_already(k, n)) {
         expect_expiry(k, n->ttl_ms);
         add_hint(k, p, &h);
     }
@@ -547,6 +557,7 @@ bool watch_key_take(struct watch_key *k, struct watch_event *ret)
 
     *ret = (struct watch_event){.kind = WATCH_CHANGED, .user = w->options.user, .key = key_of(k)};
     if (w->options.is_keys_only) {
+        k->may_have_been_read = true;
         ret->result.tag = k->shown.is_known && !k->shown.is_absent ? k->shown.tag : (struct tag){0};
     } else if (!take_fetch(k, ret)) {
         return false;

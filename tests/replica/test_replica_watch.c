@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* WCH-1 to WCH-11 with three real replicas and real clients, in virtual time. */
+/* WCH-1 to WCH-12 with three real replicas and real clients, in virtual time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -190,6 +190,24 @@ static void a_key_that_came_and_went_is_reported(void **state)
     expect_nothing(s->watcher);
 }
 
+static void absence_after_a_collection_is_reported(void **state)
+{
+    const struct scene *s = *state;
+    const struct tag deleted = {.ts = 6, .writer = 1};
+    bool was_done;
+
+    (void)watch(s->watcher, (struct watch_options){.key = word("k"), .has_version = true});
+    expect_nothing(s->watcher);
+    for (int node = 0; node < CLUSTER_NODES; node++) {
+        struct store *store = replica_group_store(replica_of(s, node), 0);
+
+        store_at(s, node, word("k"), 5);
+        assert_int_equal(store_apply(store, word("k"), deleted, true, word(""), &was_done), OK);
+        assert_int_equal(store_remove(store, word("k"), deleted, &was_done), OK);
+    }
+    (void)expect(s->watcher, WATCH_CHANGED, ERR_NOT_FOUND);
+}
+
 static void the_commit_of_a_dead_client_is_reported(void **state)
 {
     const struct scene *s = *state;
@@ -372,6 +390,7 @@ int main(void)
         TEST(a_write_at_one_replica_is_completed_before_it_is_reported),
         TEST(a_version_without_a_writer_is_a_version),
         TEST(a_key_that_came_and_went_is_reported),
+        TEST(absence_after_a_collection_is_reported),
         TEST(the_commit_of_a_dead_client_is_reported),
         TEST(a_watcher_lets_a_slow_transaction_commit),
         TEST(idle_watches_cost_a_heartbeat_and_closed_ones_nothing),

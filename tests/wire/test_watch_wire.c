@@ -39,13 +39,13 @@ static void an_ask_has_these_bytes_and_ends_with_an_order(void **state)
 
 static void a_push_has_these_bytes_and_ends_with_a_notice(void **state)
 {
-    const struct bytes golden = LITERAL(HEAD ID "\x01" TAG "\x08\0\0\0\0\0\0\0\x01\0k");
+    const struct bytes golden = LITERAL(HEAD ID "\x81" TAG "\x08\0\0\0\0\0\0\0\x01\0k");
     uint8_t bytes[128];
     struct writer w = {.to = {bytes, sizeof(bytes)}};
 
     (void)state;
     watch_head_put(&w, &(struct watch_head){4, 9, 2, 2, WATCH_FEED_OVERFLOWED});
-    watch_notice_put(&w, &(struct watch_notice){7, LOOK_LIVE, {5, 6, 0}, 8, LITERAL("k")});
+    watch_notice_put(&w, &(struct watch_notice){7, LOOK_LIVE, {5, 6, 0}, 8, LITERAL("k"), true});
     assert_bytes((struct bytes){bytes, w.len}, golden);
     for (size_t n = 0; n <= golden.n; n++) {
         uint8_t *copy = exact_copy(golden.p, n);

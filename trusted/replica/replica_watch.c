@@ -38,6 +38,7 @@ struct item {
     uint64_t id;
     uint16_t key_len;
     uint8_t kind;
+    bool was_pushed; /* Only a write queues it again. */
     uint8_t key[];
 };
 
@@ -499,7 +500,8 @@ static struct rpc_link *put_notices(struct feed *f, struct writer *w)
     abd_set_time(f->group->abd, f->group->replica->now_ns);
     for (; l != &f->queue; l = l->next) {
         const struct item *i = LINK_OWNER(l, struct item, link);
-        struct watch_notice n = {.id = i->id};
+        struct watch_notice n = {.id = i->id,
+                                 .follows_write = i->kind == ITEM_CHANGE || i->was_pushed};
         struct look_item held;
 
         n.key = i->kind == ITEM_CHANGE ? key_of(i) : (struct bytes){0};
@@ -547,6 +549,7 @@ static RESULT push(struct feed *f)
         if (i->kind == ITEM_CHANGE) {
             free_item(i);
         } else {
+            i->was_pushed = true;
             link_take(&i->link);
             hash_table_add(&r->watches.by_key, r->heap, &i->by_key);
         }

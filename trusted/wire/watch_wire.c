@@ -5,6 +5,8 @@
 
 _Static_assert(WATCH_HEAD_LEN + WATCH_NOTICE_LEN + (int)KEY_MAX <= WATCH_BODY_MAX, "any key fits");
 
+enum { FOLLOWS_WRITE = 0x80 };
+
 static bool is_at_end(const struct reader *r)
 {
     return r->failed || r->rest.n == 0;
@@ -116,7 +118,7 @@ bool watch_refusal_get(struct reader *r, struct watch_refusal *ret)
 void watch_notice_put(struct writer *w, const struct watch_notice *m)
 {
     put_u64(w, m->id);
-    put_u8(w, (uint8_t)m->state);
+    put_u8(w, (uint8_t)((unsigned)m->state | (m->follows_write ? FOLLOWS_WRITE : 0U)));
     put_tag(w, m->tag);
     put_u64(w, m->ttl_ms);
     put_key(w, m->key);
@@ -124,11 +126,15 @@ void watch_notice_put(struct writer *w, const struct watch_notice *m)
 
 bool watch_notice_get(struct reader *r, struct watch_notice *ret)
 {
+    uint8_t state;
+
     if (is_at_end(r)) {
         return false;
     }
     ret->id = get_u64(r);
-    ret->state = (enum look_state)get_u8(r);
+    state = get_u8(r);
+    ret->state = (enum look_state)(state % FOLLOWS_WRITE);
+    ret->follows_write = state >= FOLLOWS_WRITE;
     ret->tag = get_tag(r);
     ret->ttl_ms = get_u64(r);
     ret->key = get_key(r);

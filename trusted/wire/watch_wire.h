@@ -13,6 +13,7 @@
  *
  *   PUSH     head | notices                               a request of the replica to the client
  *   notice   id u64 | state u8 | tag 16 | ttl_ms u64 | key_len u16 | key
+ *            The bit 0x80 of state: it follows a write, not the subscription.
  *   answer   one byte: 1, or 0 if the client has no such feed
  *
  *   head     WATCH_PUSH_MARK u8 | group u8 | generation u32 | epoch u64 | majority u8 | event u8
@@ -69,6 +70,7 @@ struct watch_notice {
     struct tag tag;        /* the version of a live key, or the tag of a tombstone */
     uint64_t ttl_ms;       /* that is left here; 0: for ever */
     struct bytes key;      /* empty unless the subscription is of a prefix */
+    bool follows_write;
 };
 
 void watch_ask_put_head(struct writer *w, const struct watch_ask *m);
