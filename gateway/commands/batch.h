@@ -27,6 +27,7 @@ struct copy {
     unsigned need;
     bool is_scratch; /* only written, and by this evaluation alone */
     bool is_reading;
+    bool is_guessed;        /* Its cell counts as absent until its read returns. LUA-7 */
     struct avo_tag written; /* the version that its write has made, outside of a transaction */
     struct cell cell;
 };
@@ -78,6 +79,8 @@ struct batch {
     uint64_t asked_ms;           /* when its reads or its writes left */
     uint64_t read_at;            /* the engine's wait_clock when its reads left */
     unsigned conflicts;
+    unsigned wrong_guesses; /* evaluations that they have spoiled */
+    bool has_guessed_wrong;
     /* The asks of one phase are under way together. */
     size_t awaited, bytes_read;
     enum avo_status failure;
@@ -129,6 +132,8 @@ void commit_begin(struct batch *b);
 void commit_evaluate(struct batch *b);
 /* Reads a key that was added during the evaluation. The batch becomes a transaction. */
 void commit_add_key(struct copy *k);
+/* Adds the time to live to a copy that was read without it. */
+void commit_add_ttl(struct copy *k);
 /* Reads the versions of its keys again. One that has changed is a conflict. */
 void commit_check_versions(struct batch *b);
 /* The time that it has just spent was no waiting, for a minute and a few attempts. */

@@ -23,6 +23,7 @@ enum { SHARED_BYTES_MAX = 32 << 20 };
 enum { HELD_CONFLICTS_DIRECT = 2, HELD_CONFLICTS_ATOMIC = 10 };
 
 static void read_keys(struct batch *b);
+static void read_again(struct batch *b);
 
 static bool has_plant(const struct batch *b, enum gateway_plant plant)
 {
@@ -310,6 +311,7 @@ void commit_evaluate(struct batch *b)
 
     b->asked_ms = b->engine->now_ms;
     b->hits = b->misses = 0;
+    b->has_guessed_wrong = false;
     for (struct call *c = TAILQ_FIRST(&b->steps); c != NULL && b->failure == AVO_OK;
          c = TAILQ_NEXT(c, step_link)) {
         b->step = c;
@@ -323,10 +325,15 @@ void commit_evaluate(struct batch *b)
         }
         blocking_invite(b, c);
     }
+    (void)evaluation_wait(b); /* for what was guessed, or prefetched and not used */
+    if (b->has_guessed_wrong && b->failure == AVO_OK) {
+        read_again(b);
+        return;
+    }
     if (b->failure == AVO_OK) {
         stored_flush(b);
     }
-    (void)evaluation_wait(b); /* for what was prefetched and not used */
+    (void)evaluation_wait(b);
     write_keys(b);
 }
 
@@ -350,7 +357,10 @@ static void on_read(struct ask *a, const struct avo_result *result)
     enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
 
     k->is_reading = false;
-    if (status == AVO_OK && b->failure == AVO_OK) {
+    if (k->is_guessed) {
+        k->is_guessed = false;
+        b->has_guessed_wrong |= result->status == AVO_OK;
+    } else if (status == AVO_OK && b->failure == AVO_OK) {
         b->bytes_read += result->value_len;
         note_bytes(b, b->bytes_read);
         if (b->bytes_read <= bytes_max(b)) {
@@ -415,10 +425,50 @@ static void read_keys(struct batch *b)
         return;
     }
     for (struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
-        k->need |= b->opens ? NEED_ALL : 0U; /* Any step may open it. */
+        if (b->opens) { /* Any step may open it. */
+            k->need |= b->is_transaction ? NEED_VALUE : NEED_ALL;
+        }
         read_key(k);
     }
     when_answered(b, evaluation_begin);
+}
+
+/* LUA-7. The transaction answers from what it has read. */
+static void read_again(struct batch *b)
+{
+    b->failure = AVO_CONFLICT;
+    stored_conclude(b);
+    evaluation_conclude(b);
+    b->failure = AVO_OK;
+    b->wrong_guesses++;
+    b->bytes_read = 0;
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        read_key(k);
+    }
+    when_answered(b, evaluation_begin);
+}
+
+static void on_ttl(struct ask *a, const struct avo_result *result)
+{
+    struct copy *k = (struct copy *)a;
+    struct batch *b = k->batch;
+    enum avo_status status = result_is_failure(result) ? result->status : AVO_OK;
+
+    if (status == AVO_OK && (result->status != AVO_OK || memcmp(&result->version, &k->cell.version,
+                                                                sizeof(result->version)) != 0)) {
+        status = AVO_CONFLICT;
+    } else if (status == AVO_OK && result->ttl_ms != 0) {
+        k->cell.ttl_ms = result->ttl_ms;
+        k->cell.date_ms = dates_find(b->engine, k->lock->hash, k->cell.ttl_ms, b->asked_ms);
+    }
+    evaluation_note_answer(b, status);
+}
+
+void commit_add_ttl(struct copy *k)
+{
+    k->need |= NEED_TTL;
+    k->ask.request = (struct avo_request){.op = AVO_GET, .flags = AVO_RETURN_TTL | AVO_NO_VALUE};
+    ask_key(k, on_ttl);
 }
 
 static void on_version(struct ask *a, const struct avo_result *result)

@@ -2,6 +2,7 @@
 /* What a command must pass before its handler runs. All of it follows from its row in the table. */
 #include "gateway/commands/batch.h"
 #include "gateway/commands/blocking.h"
+#include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 #include "gateway/commands/hooks.h"
 
@@ -172,7 +173,7 @@ static unsigned value_need_of(const struct call *c)
                : NEED_NOTHING;
 }
 
-static unsigned need_of(const struct call *c)
+unsigned call_need(const struct call *c)
 {
     const struct command *command = c->command;
     bool reads_ttl = (command->flags & COMMAND_READS_TTL) != 0 ||
@@ -191,7 +192,7 @@ bool step_init(struct call *c, size_t n)
 
 void step_add_keys(struct call *c, struct call *of)
 {
-    const unsigned need = need_of(of);
+    const unsigned need = call_need(of);
 
     of->uses = c->uses + c->uses_n;
     for (size_t i = 0; i < of->keys.n; i++) {

@@ -8,7 +8,7 @@
 
 /* Paused batches may stay so for long, and must leave fibers to the others. */
 enum { FIBERS_MAX = 256, FIBERS_KEPT = 16, PAUSED_MAX = FIBERS_MAX / 2 };
-enum { SHARED_ATTEMPTS = 2 };
+enum { SHARED_ATTEMPTS = 2, WRONG_GUESSES_MAX = 4 };
 
 TAILQ_HEAD(batch_queue, batch);
 
@@ -279,23 +279,59 @@ struct cell *evaluation_overwrite(struct batch *b, struct bytes key)
     return k == NULL || (k->is_reading && !evaluation_wait(b)) ? NULL : &k->cell;
 }
 
-struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
+/* A key that is read with its time to live cannot share a quorum read with others. */
+static unsigned usual_need(const struct batch *b)
 {
-    uint8_t room[KEY_MAX];
-    struct copy *k;
+    return b->is_transaction ? NEED_VALUE : NEED_ALL;
+}
 
-    CHECK(c->batch->opens);
-    if (!call_may_use(c, space, key, rights | ACCESS_READ)) {
+static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, unsigned need,
+                              bool may_guess)
+{
+    struct batch *b = c->batch;
+    uint8_t room[KEY_MAX];
+    struct copy *k = open_copy(b, key_space_join(space, key, room), need | usual_need(b));
+
+    CHECK(b->opens);
+    if (k == NULL) {
         return NULL;
     }
-    k = open_copy(c->batch, key_space_join(space, key, room), NEED_ALL);
-    if (k == NULL || (k->is_reading && !evaluation_wait(c->batch))) {
+    if (k->is_reading && may_guess) {
+        k->is_guessed = true;
+        k->cell.value_max = b->user->value_max;
+    }
+    if (k->is_reading && !k->is_guessed && !evaluation_wait(b)) {
         return NULL;
+    }
+    if ((need & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl) {
+        commit_add_ttl(k);
+        if (!evaluation_wait(b)) {
+            return NULL;
+        }
     }
     if (k->cell.exists) {
         transaction_saw_key(c->session, k->lock->key);
     }
     return &k->cell;
+}
+
+struct cell *call_open(struct call *c, unsigned space, struct bytes key, unsigned rights)
+{
+    return call_may_use(c, space, key, rights | ACCESS_READ)
+               ? open_cell(c, space, key, NEED_ALL, false)
+               : NULL;
+}
+
+/* Steps that wait for their keys one after the other would take a round trip for each. */
+struct cell *evaluation_open_nested(struct call *c, struct bytes key)
+{
+    const struct batch *b = c->batch;
+    const bool may_guess =
+        b->is_transaction && b->steps_n > 1 && b->wrong_guesses < WRONG_GUESSES_MAX;
+
+    return call_may_use(c, c->database, key, ACCESS_READ)
+               ? open_cell(c, c->database, key, call_need(c) & NEED_TTL, may_guess)
+               : NULL;
 }
 
 void call_prefetch(struct call *c, unsigned space, struct bytes key)
@@ -304,7 +340,7 @@ void call_prefetch(struct call *c, unsigned space, struct bytes key)
 
     if (key.n > 0 && key.n <= KEY_MAX - key_space_head_len(space) &&
         (space != 0 || key_space_of(key) == 0) && session_may(c->session, ACCESS_READ, key)) {
-        (void)open_copy(c->batch, key_space_join(space, key, room), NEED_ALL);
+        (void)open_copy(c->batch, key_space_join(space, key, room), usual_need(c->batch));
     }
 }
 

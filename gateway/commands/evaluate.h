@@ -45,4 +45,9 @@ void stored_flush(struct batch *b);
 /* After each attempt. It has committed if its failure is AVO_OK. */
 void stored_conclude(struct batch *b);
 
+/* call_open for a nested command, which may have to do with a guess (LUA-7). */
+struct cell *evaluation_open_nested(struct call *c, struct bytes key);
+/* dispatch.c: what a command needs of its keys */
+unsigned call_need(const struct call *c);
+
 #endif

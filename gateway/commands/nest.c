@@ -46,7 +46,7 @@ static bool open_keys(struct call *c)
     for (size_t i = 0; i < c->keys.n; i++) {
         c->uses[i] = (struct key_use){.key = call_stored_key(c, i),
                                       .need = NEED_ALL,
-                                      .cell = call_open(c, c->database, call_key(c, i), 0)};
+                                      .cell = evaluation_open_nested(c, call_key(c, i))};
         if (c->uses[i].cell == NULL) {
             return false;
         }

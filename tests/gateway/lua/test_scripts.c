@@ -346,6 +346,25 @@ TEST(scripts_wait_side_by_side)
     assert_int_equal(scripts_usage(&rig->user).interpreter_bytes, 0);
 }
 
+TEST(scripts_of_a_batch_read_further_keys_together) /* LUA-7 */
+{
+    static const char chase[] = "return redis.call('incr', redis.call('get', ARGV[1]) or 'none')";
+
+    TALK(me, "mset p1 x p2 y x 10 y 20;pexpire x 5000", "+OK :1");
+    say(third, "mset q 1 r 1");
+    SEND(me, "eval", chase, "2", "q", "r", "p1");
+    SEND(other, "eval", chase, "2", "q", "r", "p2");
+    HEARS(me, ":11");
+    HEARS(other, ":21");
+    HEARS(third, "+OK");
+    TALK(me, "exists none;pttl x;eval return(redis.call('pttl','x')) 2 q r", ":0 :5000 :5000");
+    say(me,
+        "eval return(redis.call('incr','n1')) 2 q r;eval return(redis.call('incr','n2')) 2 q r");
+    rig_answer_round(rig);
+    assert_int_equal(rig_asks(rig), 2);
+    HEARS(me, ":1 :1");
+}
+
 TEST(the_cache_evicts_loaded_scripts_last)
 {
     static char large[(SCRIPTS_BYTES_MAX >> 5) + 1];
@@ -380,6 +399,7 @@ int main(void)
         CASE(a_failure_counts_only_for_values_of_one_instant),
         CASE(an_error_keeps_the_writes_and_an_abort_drops_them),
         CASE(scripts_wait_side_by_side),
+        CASE(scripts_of_a_batch_read_further_keys_together),
         CASE(the_cache_evicts_loaded_scripts_last),
     };
 
