@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado watch: prints the changes of a key or a prefix as they happen. */
 #include "cli/data/terms.h"
+#include "common/hex.h"
+#include "common/limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -54,10 +56,13 @@ static void print_plain(const struct watch_line *line, const struct avo_event *e
     (void)fputs(e->kind != AVO_STRING ? kind_name(e->kind) : name_of(line, e), stdout);
     if (e->type == AVO_EVENT_CHANGED) {
         (void)putchar('\t');
-        for (size_t i = 0; line->key_hex && i < e->key_len; i++) {
-            (void)printf("%02x", ((const uint8_t *)e->key)[i]);
+        if (line->key_hex) {
+            char hex[2 * KEY_MAX + 1];
+
+            (void)fputs(hex_encode(e->key, e->key_len, hex), stdout);
+        } else {
+            cli_write(e->key, e->key_len, ESCAPE_LINE);
         }
-        cli_write(e->key, line->key_hex ? 0 : e->key_len, ESCAPE_LINE);
     }
     if (e->value != NULL) {
         (void)putchar('\t');

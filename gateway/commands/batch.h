@@ -60,7 +60,7 @@ struct batch {
     bool is_settling; /* its steps are answered */
     bool opens;       /* a step may use keys that it does not name */
     bool is_transaction;
-    bool has_guessed; /* This attempt has not read its key (recent.h). */
+    bool has_guessed;       /* This attempt has not read its key (recent.h). */
     bool shares_keys;       /* Its locks hold up no other batch. */
     bool needs_transaction; /* even for one key */
     bool has_passed_lock;   /* It has opened a key that another batch holds. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/commands/dates.h"
-#include "gateway/commands/recent.h"
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/recent.h"
 
 void engine_init(struct engine *e)
 {

@@ -105,6 +105,7 @@ class Calls(ClusterCase):
     def test_the_command(self):
         self.store.put("c/1", "old")
         self.assertEqual(self.expect(self.cluster.avocado("watch", "c/1", "--count", 1), OK).stdout, b"put\tc/1\told\n")
+        self.assertEqual(self.cluster.avocado("watch", "--key-hex", "632f31", "--count", 1).stdout, b"put\t632f31\told\n")
         with self.cluster.start("watch", "--prefix", "c/", "--json", "--count", 3) as watch, \
                 Gateway(self.cluster) as gateway, gateway.connect() as redis:
             self.addCleanup(watch.kill)
