@@ -3,7 +3,8 @@
 #define GATEWAY_COMMANDS_RECENT_H
 
 /* GW-5: the roots of objects that this gateway has written lately, with their versions. They are
- * guesses of what a read would bring. Only a write on the condition of that version confirms one. */
+ * guesses of what a read would bring. Only a write on the condition of that version confirms
+  * one. */
 
 #include "gateway/commands/batch.h"
 

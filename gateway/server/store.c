@@ -199,7 +199,8 @@ void accounts_serve(struct gateway *g)
         }
     }
     engine_start_batches(&g->engine); /* Those that have their keys now are evaluated. */
-    /* Their writes start before the clock is read again, or a long evaluation would use their time up. */
+    /* Their writes start before the clock is read again, or a long evaluation would use their time
+     * up. */
     TAILQ_FOREACH (a, &g->accounts, link) {
         if (!a->is_blocked && !STAILQ_EMPTY(&a->user.asks)) {
             start_asks(a);

@@ -25,7 +25,8 @@ void elements_add_range(struct elements *list, const struct collection *s, uint6
 void elements_add_all(struct elements *list, const struct collection *s);
 /* Stable, and n log n for any input. */
 void elements_sort(struct elements *list, element_order *order, bool is_descending);
-/* Sorts a few members that are all integers by value, as Redis keeps such a set. False: it has not. */
+/* Sorts a few members that are all integers by value, as Redis keeps such a set. False: it has
+ * not. */
 bool elements_sort_integers(struct elements *list);
 void elements_reverse(struct elements *list);
 void elements_fini(struct elements *list);

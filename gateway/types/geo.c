@@ -307,7 +307,8 @@ static bool read_options(struct search *s, size_t i)
     return !s->takes_any || s->count > 0 || refuse(c, "the ANY argument requires COUNT argument");
 }
 
-/* ---- searching. A hit has its distance as the score, and the bits of its score as the arrival. ---- */
+/* ---- searching. A hit has its distance as the score, and the bits of its score as the arrival.
+ * ---- */
 
 static void search_span(const struct search *s, struct score_span span, struct elements *hits)
 {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Random elements: HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. Ranks make every draw exactly uniform. */
+/* Random elements: HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. Ranks make every draw exactly
+ * uniform. */
 
 #include "gateway/types/support.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* HSCAN, SSCAN and ZSCAN. The cursor is the position of the next element (layout.h). Positions never
- * change, so an element that stays is returned exactly once, through any gateways. */
+/* HSCAN, SSCAN and ZSCAN. The cursor is the position of the next element (layout.h). Positions
+ * never change, so an element that stays is returned exactly once, through any gateways. */
 
 #include "gateway/resp/number.h"
 #include "gateway/types/support.h"

@@ -56,7 +56,8 @@ void notify_change(struct call *c, size_t key, const struct collection *s, const
     }
 }
 
-/* Makes the names point into `copy`, because they may lie in the key that is about to be replaced. */
+/* Makes the names point into `copy`, because they may lie in the key that is about to be
+ * replaced. */
 static bool copy_names(struct elements *list, struct buffer *copy)
 {
     size_t total = 1;
