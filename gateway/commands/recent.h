@@ -4,7 +4,7 @@
 
 /* GW-5: the roots of objects that this gateway has written lately, with their versions. They are
  * guesses of what a read would bring. Only a write on the condition of that version confirms
-  * one. */
+ * one. */
 
 #include "gateway/commands/batch.h"
 

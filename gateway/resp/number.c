@@ -18,6 +18,7 @@ __attribute__((format(printf, 3, 4))) static size_t print(char *to, size_t size,
     va_list arguments;
 
     va_start(arguments, format);
+    /* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized): it overlooks va_start */
     int n = vsnprintf(to, size, format, arguments);
     va_end(arguments);
     return n < 0 || (size_t)n >= size ? 0 : (size_t)n;

@@ -151,7 +151,7 @@ static bool order_sources(const struct algebra *a, struct elements *order)
     if (a->operation != DIFFERENCE) {
         elements_sort(order, by_score, false);
     }
-    return true;
+    return order->n > 0;
 }
 
 static void weigh(struct algebra *a, const struct source *s, size_t from)

@@ -307,9 +307,9 @@ static bool read_options(struct search *s, size_t i)
     return !s->takes_any || s->count > 0 || refuse(c, "the ANY argument requires COUNT argument");
 }
 
-/* ---- searching. A hit has its distance as the score, and the bits of its score as the arrival.
- * ---- */
+/* ---- searching ---- */
 
+/* A hit has its distance as the score, and the bits of its score as the arrival. */
 static void search_span(const struct search *s, struct score_span span, struct elements *hits)
 {
     uint64_t first = zset_rank_of_score(&s->members, span.from, false);

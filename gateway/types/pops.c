@@ -121,7 +121,7 @@ static bool read_many(struct call *c, size_t at, struct pop *p)
 
 static void do_zmpop(struct call *c)
 {
-    struct pop p;
+    struct pop p = {0};
 
     if (read_many(c, 1, &p)) {
         pop_first_key(c, &p, NESTED_PAIRS, 0);
@@ -130,7 +130,7 @@ static void do_zmpop(struct call *c)
 
 static void do_bzmpop(struct call *c)
 {
-    struct pop p;
+    struct pop p = {0};
 
     if (read_many(c, 2, &p)) {
         pop_first_key(c, &p, NESTED_PAIRS, 1);

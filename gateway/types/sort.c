@@ -72,7 +72,7 @@ static struct bytes key_for(struct bytes pattern, struct bytes item, uint8_t roo
 {
     size_t star = index_of_star(pattern);
 
-    if (star == pattern.n) {
+    if (pattern.p == NULL || star == pattern.n) {
         return (struct bytes){0};
     }
     struct bytes tail = {pattern.p + star + 1, index_of_arrow(pattern, star) - star - 1};
@@ -81,7 +81,7 @@ static struct bytes key_for(struct bytes pattern, struct bytes item, uint8_t roo
         return (struct bytes){0};
     }
     bytes_copy(room, (struct bytes){pattern.p, star});
-    bytes_copy(room + star, item);
+    bytes_copy(room + star, item.p != NULL ? item : word_of(""));
     bytes_copy(room + star + item.n, tail);
     return (struct bytes){room, star + item.n + tail.n};
 }
