@@ -3,8 +3,10 @@
 #include "admin/backup/backup_chain.h"
 #include "admin/backup/backup_scan.h"
 #include "cli/data/transfer.h"
+#include "gateway/objects/root_id.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
+#include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
 
@@ -17,7 +19,7 @@ struct restore {
     struct backup_head wanted; /* its prefix */
     struct backup_chain chain;
     struct avo_client *client;
-    bool is_proven;
+    bool is_proven, has_kinds;
     uint64_t records, expired, number;
     struct transfer_result result;
 };
@@ -33,8 +35,8 @@ static enum err next_wanted(struct restore *r, struct backup_record *ret, uint64
         if (ret->key.n == 0) {
             return ERR_NOT_FOUND;
         }
-        if (ret->key.n < r->wanted.prefix_len ||
-            memcmp(ret->key.p, r->wanted.prefix, r->wanted.prefix_len) != 0) {
+        if (!key_space_has_prefix(ret->key,
+                                  (struct bytes){r->wanted.prefix, r->wanted.prefix_len})) {
             continue;
         }
         now_ms = ret->expires_ms == 0 ? 0 : clock_wall_ms();
@@ -44,6 +46,16 @@ static enum err next_wanted(struct restore *r, struct backup_record *ret, uint64
         }
         r->expired++;
     }
+}
+
+/* Pages are judged with their roots, whose ids a restore changes. */
+static bool is_conflict(const struct backup_record *held, const struct backup_record *b)
+{
+    if (!bytes_equal(held->key, b->key) || key_space_has_pages(key_space_of(b->key))) {
+        return false;
+    }
+    return held->kind != b->kind ||
+           !(b->kind == AVO_STRING ? bytes_equal : object_roots_match)(held->value, b->value);
 }
 
 /* Reads the backup to its end, beside what the cluster holds if `held` is open. */
@@ -60,10 +72,11 @@ static enum err survey(struct restore *r, struct backup_scan *held, struct expla
         while (held->record.key.n != 0 && bytes_compare(held->record.key, b.key) < 0) {
             TRY(backup_scan_next(held, why));
         }
-        if (bytes_equal(held->record.key, b.key) && !bytes_equal(held->record.value, b.value) &&
-            conflicts++ == 0) {
-            explain(&first, "%.*s", (int)b.key.n, (const char *)b.key.p);
+        if (is_conflict(&held->record, &b) && conflicts++ == 0) {
+            explain(&first, "%.*s", (int)key_space_strip(b.key).n,
+                    (const char *)key_space_strip(b.key).p);
         }
+        r->has_kinds |= b.kind != AVO_STRING || key_space_of(b.key) != 0;
         longest = b.value.n > longest ? b.value.n : longest;
         backup_progress_show(&progress, ++r->records);
     }
@@ -98,6 +111,9 @@ static enum err check(struct restore *r, struct explain *why)
     err = err == OK ? survey(r, &held, why) : err;
     backup_scan_close(&held);
     backup_progress_end();
+    if (err == OK && r->has_kinds && !transfer_takes_kinds(r->client, why)) {
+        return ERR_USAGE;
+    }
     return err;
 }
 
@@ -113,6 +129,7 @@ static enum err next_to_write(void *restore, struct record *ret, struct explain 
                            .value = b.value.p,
                            .value_len = b.value.n,
                            .ttl_ms = ttl_ms,
+                           .kind = (enum avo_kind)b.kind,
                            .line = ++r->number};
     return OK;
 }

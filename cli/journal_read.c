@@ -6,6 +6,7 @@
 #include "trusted/journal/journal.h"
 #include "trusted/wire/copy_wire.h"
 #include "trusted/wire/disk_wire.h"
+#include "trusted/wire/key_space.h"
 #include "trusted/wire/value_head.h"
 
 #include <errno.h>
@@ -31,6 +32,7 @@ struct reading {
     uint64_t life[UINT8_MAX + 1]; /* by group, in the shard that is being read */
     FILE *to;
     struct journal_counts counts;
+    bool has_pages, writes_pages;
 };
 
 static int compare(const void *a, const void *b)
@@ -125,6 +127,10 @@ static void write_item(const void *node, VISIT visit, void *reading)
         item->life != r->life[item->group]) {
         return;
     }
+    if (key_space_has_pages(key_space_of(e->key)) != r->writes_pages) {
+        r->has_pages = true;
+        return;
+    }
     if (e->headed) {
         head = value_head_decode(e->value.p);
     }
@@ -134,8 +140,8 @@ static void write_item(const void *node, VISIT visit, void *reading)
         r->counts.in_transaction++;
     }
     if (!head.was_absent) {
-        records_write(r->to,
-                      &(struct record){e->key.p, value.p, e->key.n, value.n, 0, head.ttl_ms});
+        records_write(r->to, &(struct record){e->key.p, value.p, e->key.n, value.n, 0, head.ttl_ms,
+                                              (enum avo_kind)head.kind});
         r->counts.keys++;
     }
 }
@@ -181,11 +187,13 @@ RESULT journal_export(const struct journal_source *from, FILE *to, struct journa
         .to = to, .cluster_id = from->cluster_id, .error = aead == NULL ? ENOMEM : 0};
     bool is_begun = false;
 
-    for (uint32_t shard = 0; shard < from->shards && r.error == 0; shard++) {
-        enum err err = load_shard(&r, from, shard, aead);
+    /* Pages must follow their roots, which lie in other shards, so they take a second pass. */
+    for (uint32_t i = 0; i < from->shards * (r.has_pages ? 2 : 1) && r.error == 0; i++) {
+        enum err err = load_shard(&r, from, i % from->shards, aead);
 
+        r.writes_pages = i >= from->shards;
         r.error = err == ERR_FULL ? ENOMEM : r.error;
-        r.counts.damaged_shards += err != OK;
+        r.counts.damaged_shards += err != OK && !r.writes_pages;
         if (!is_begun && r.error == 0 && err != ERR_NOT_FOUND) {
             records_write_first(to);
             is_begun = true;

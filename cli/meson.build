@@ -59,6 +59,7 @@ cli_lib = static_library('cli', console_files, port_secret, cli_redis, files(
     'data/cmd_watch.c',
     'data/cmd_txn.c',
     'data/lines.c',
+    'data/object_ids.c',
     'data/odd_keys.c',
     'data/records.c',
     'data/records_export.c',

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/backup/backup_file.h"
 
+#include "client/avocado.h"
 #include "common/codec.h"
 #include "trusted/pki/pki_link.h"
+#include "trusted/wire/key_space.h"
 
 #include <openssl/err.h>
 #include <openssl/x509.h>
@@ -10,6 +12,9 @@
 #include <stdlib.h>
 
 enum { DELETED = 1, EXPIRES = 2, RECORD_HEAD = 7, CERTIFICATE_MAX = 8192, SIGNATURE_MAX = 1024 };
+
+/* KND-9: release 0.2 refuses a record with these, which it would restore as a string. */
+enum { IN_SPACE = 4, KIND_SHIFT = 4, OF_A_STRING = (1 << KIND_SHIFT) - 1 - IN_SPACE };
 
 /* The label keeps these signatures apart from what the same key signs in TLS. */
 struct signed_text {
@@ -51,7 +56,8 @@ void backup_write(struct sealed_file *s, const struct backup_record *r)
     uint8_t head[RECORD_HEAD + sizeof(r->expires_ms)];
     struct writer w = {.to = {head, sizeof(head)}};
 
-    put_u8(&w, (r->is_deleted ? DELETED : 0) | (r->expires_ms != 0 ? EXPIRES : 0));
+    put_u8(&w, (uint8_t)((r->is_deleted ? DELETED : 0) | (r->expires_ms != 0 ? EXPIRES : 0) |
+                         (key_space_of(r->key) != 0 ? IN_SPACE : 0) | r->kind << KIND_SHIFT));
     put_u16(&w, (uint16_t)r->key.n);
     put_u32(&w, (uint32_t)r->value.n);
     if (r->expires_ms != 0) {
@@ -186,8 +192,10 @@ void backup_read(struct backup_reader *r)
     flags = get_u8(&in);
     key_n = get_u16(&in);
     value_n = get_u32(&in);
-    r->record = (struct backup_record){.is_deleted = flags == DELETED};
-    if (flags > EXPIRES || key_n > KEY_MAX || value_n > VALUE_MAX) {
+    r->record =
+        (struct backup_record){.is_deleted = (flags & DELETED) != 0, .kind = flags >> KIND_SHIFT};
+    flags &= OF_A_STRING;
+    if (flags > EXPIRES || r->record.kind > AVO_STREAM || key_n > KEY_MAX || value_n > VALUE_MAX) {
         refuse(r->sealed);
         return;
     }
@@ -200,8 +208,9 @@ void backup_read(struct backup_reader *r)
         sealed_read(r->sealed, &r->record.expires_ms, sizeof(r->record.expires_ms));
     }
     sealed_read(r->sealed, key, key_n);
-    if (bytes_compare(before, (struct bytes){key, key_n}) >= 0 || key_n < r->head.prefix_len ||
-        memcmp(key, r->head.prefix, r->head.prefix_len) != 0) {
+    if (bytes_compare(before, (struct bytes){key, key_n}) >= 0 ||
+        !key_space_has_prefix((struct bytes){key, key_n},
+                              (struct bytes){r->head.prefix, r->head.prefix_len})) {
         refuse(r->sealed);
     }
     memcpy(r->key, key, key_n);

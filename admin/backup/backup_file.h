@@ -18,9 +18,10 @@ struct backup_head {
 };
 
 struct backup_record {
-    struct bytes key, value; /* an empty key: there are no more */
+    struct bytes key, value; /* The key is the stored one. Empty: there are no more. */
     uint64_t expires_ms;     /* Unix time; 0: never */
     bool is_deleted;         /* since the base */
+    uint8_t kind;            /* enum avo_kind */
 };
 
 void backup_write_head(struct sealed_file *s, const struct backup_head *h);

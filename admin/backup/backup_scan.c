@@ -44,6 +44,7 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
     }
     s->record.key = e.key;
     s->record.value = e.value;
+    s->record.kind = (uint8_t)e.kind;
     s->record.expires_ms = e.expires_ms == 0 ? 0 : clock_wall_ms() + e.expires_ms - clock_now_ms();
     return OK;
 }
@@ -51,8 +52,10 @@ RESULT backup_scan_next(struct backup_scan *s, struct explain *why)
 RESULT backup_scan_open(struct avo_client *client, struct bytes prefix, enum range_mode mode,
                         uint64_t timeout_ms, struct backup_scan *ret, struct explain *why)
 {
-    const struct avo_scan_options o = {
-        .prefix = prefix.p, .prefix_len = prefix.n, .flags = AVO_SCAN_VALUES | AVO_SCAN_TTL};
+    const struct avo_scan_options o = {.prefix = prefix.p,
+                                       .prefix_len = prefix.n,
+                                       .flags = AVO_SCAN_VALUES | AVO_SCAN_TTL | AVO_SCAN_ANY_KIND |
+                                                SNAPSHOT_SCAN_ALL_SPACES};
     enum avo_status status;
 
     *ret = (struct backup_scan){.generation = avo_generation(client)};

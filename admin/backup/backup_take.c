@@ -91,7 +91,7 @@ static enum err read_recipients(const struct backup_job *j, struct wrap_keys *re
 
 static bool is_same(const struct backup_record *a, const struct backup_record *b)
 {
-    return bytes_equal(a->key, b->key) && bytes_equal(a->value, b->value) &&
+    return bytes_equal(a->key, b->key) && bytes_equal(a->value, b->value) && a->kind == b->kind &&
            a->expires_ms <= b->expires_ms + EXPIRY_SLACK_MS &&
            b->expires_ms <= a->expires_ms + EXPIRY_SLACK_MS;
 }

@@ -3,6 +3,8 @@
 
 #include "admin/backup/scratch.h"
 #include "client/embed.h"
+#include "gateway/objects/root_id.h"
+#include "trusted/wire/key_space.h"
 
 static enum avo_status explain_status(const struct range_scan *s, enum avo_status status,
                                       struct explain *why)
@@ -15,14 +17,79 @@ static enum avo_status explain_status(const struct range_scan *s, enum avo_statu
     return status;
 }
 
+/* A client that may not ask has to assume that there are some. */
+static bool has_other_spaces(struct avo_client *client)
+{
+    const struct bytes begin = key_spaces_begin(), end = key_spaces_end();
+    const struct avo_scan_options o = {
+        .start = begin.p, .start_len = begin.n, .end = end.p, .end_len = end.n, .limit = 1};
+    struct avo_scan *scan;
+    enum avo_status status = avo_scan_open(client, &o, &scan);
+
+    status = status == AVO_OK ? avo_scan_next(scan, &(struct avo_entry){0}, -1) : status;
+    avo_scan_close(scan);
+    return status != AVO_NOT_FOUND;
+}
+
+/* Read views take a prefix for all spaces, so they get the longest one that covers the range. */
+static struct avo_scan_options covering(struct avo_scan_options o)
+{
+    const uint8_t *start = o.start, *end = o.end;
+    size_t n = 0;
+
+    while (n < o.start_len && n < o.end_len && start[n] == end[n]) {
+        n++;
+    }
+    n += n < o.start_len && n + 1 == o.end_len && start[n] + 1 == end[n];
+    if (n > o.prefix_len) {
+        o.prefix = start;
+        o.prefix_len = n;
+    }
+    o.start_len = o.end_len = 0;
+    o.flags |= SNAPSHOT_SCAN_ALL_SPACES;
+    return o;
+}
+
+static bool is_in_range(const struct avo_scan_options *o, struct bytes stored)
+{
+    const struct bytes key =
+        key_space_of(stored) == KEY_SPACE_SYSTEM ? (struct bytes){0} : key_space_user_key(stored);
+
+    return key_space_has_prefix(stored, (struct bytes){o->prefix, o->prefix_len}) &&
+           bytes_compare(key, (struct bytes){o->start, o->start_len}) >= 0 &&
+           (o->end_len == 0 ||
+            (key.n != 0 && bytes_compare(key, (struct bytes){o->end, o->end_len}) < 0));
+}
+
+static enum avo_status open_all_spaces(struct range_scan *s, uint64_t timeout_ms)
+{
+    const struct avo_scan_options o = covering(s->options);
+    struct avo_scan *judge;
+    enum avo_status status =
+        avo_scan_open(s->client, &s->options, &judge); /* It checks the bounds. */
+
+    avo_scan_close(judge);
+    return status == AVO_OK
+               ? snapshot_scan_open(s->client, &o, timeout_ms, &scratch_spill, &s->views)
+               : status;
+}
+
 enum avo_status range_scan_open(struct avo_client *client, const struct avo_scan_options *options,
                                 enum range_mode mode, uint64_t timeout_ms, struct range_scan *ret,
                                 struct explain *why)
 {
-    struct avo_scan_options checked = *options;
+    struct avo_scan_options checked;
 
     *ret = (struct range_scan){.client = client, .options = *options, .is_one_instant = true};
+    ret->has_all_spaces = (options->flags & SNAPSHOT_SCAN_ALL_SPACES) != 0;
+    ret->options.flags &= ~(uint32_t)SNAPSHOT_SCAN_ALL_SPACES;
+    options = &ret->options;
+    checked = *options;
     checked.flags |= AVO_SCAN_SNAPSHOT;
+    if (ret->has_all_spaces && snapshot_scan_is_possible(client) &&
+        (mode != RANGE_KEY_BY_KEY || has_other_spaces(client))) {
+        return explain_status(ret, open_all_spaces(ret, timeout_ms), why);
+    }
     if (mode != RANGE_KEY_BY_KEY && snapshot_scan_is_possible(client)) {
         return explain_status(
             ret, snapshot_scan_open(client, options, timeout_ms, &scratch_spill, &ret->views), why);
@@ -59,8 +126,10 @@ static enum avo_status next_of_scan(struct range_scan *s, struct snapshot_scan_e
         status = status == AVO_OK ? avo_scan_next(s->scan, &e, -1) : status;
     }
     if (status == AVO_OK) {
-        *ret = (struct snapshot_scan_entry){
-            {e.key, e.key_len}, {e.value, e.value_len}, client_scan_expires_ms(s->scan)};
+        *ret = (struct snapshot_scan_entry){{e.key, e.key_len},
+                                            {e.value, e.value_len},
+                                            client_scan_expires_ms(s->scan),
+                                            avo_scan_kind(s->scan)};
     }
     return status;
 }
@@ -71,19 +140,30 @@ enum avo_status range_scan_next(struct range_scan *s, struct snapshot_scan_entry
     const struct snapshot_entry *e;
 
     if (s->views != NULL) {
-        enum avo_status status = explain_status(s, snapshot_scan_next(s->views, ret), why);
+        enum avo_status status;
 
+        do {
+            status = explain_status(s, snapshot_scan_next(s->views, ret), why);
+        } while (status == AVO_OK && s->has_all_spaces && !is_in_range(&s->options, ret->key));
         s->is_lost = status == AVO_CONFLICT;
         return s->is_lost ? AVO_UNAVAILABLE : status;
     }
     if (s->scan != NULL) {
-        return explain_status(s, next_of_scan(s, ret), why);
+        enum avo_status status = explain_status(s, next_of_scan(s, ret), why);
+
+        if (status == AVO_OK && s->has_all_spaces && ret->kind != AVO_STRING &&
+            object_root_id(ret->value) != 0) {
+            explain(why, "a large object was made while the keys were read one by one; try again");
+            s->is_lost = true;
+            return AVO_CONFLICT;
+        }
+        return status;
     }
     if (s->given_n == s->held.n) {
         return AVO_NOT_FOUND;
     }
     e = &s->held.entries[s->given_n++];
-    *ret = (struct snapshot_scan_entry){e->key, e->value, e->expires_ms};
+    *ret = (struct snapshot_scan_entry){e->key, e->value, e->expires_ms, AVO_STRING};
     return AVO_OK;
 }
 

@@ -12,7 +12,7 @@
 enum range_mode {
     RANGE_BEST,        /* Below, a second pass tells whether the first was of one instant. */
     RANGE_ONE_INSTANT, /* Below, the range is read into memory until it was. */
-    RANGE_KEY_BY_KEY,
+    RANGE_KEY_BY_KEY, /* For all spaces this holds only while database 0 is all there is (KND-8). */
 };
 
 /* All zero is one that is closed. */
@@ -23,6 +23,7 @@ struct range_scan {
     struct avo_scan *scan;           /* or this, */
     struct snapshot held;            /* or these two. */
     size_t given_n;
+    bool has_all_spaces;
     bool is_one_instant; /* Final once the last key has been read. */
     bool is_lost;        /* It has failed, but a new one may well succeed. */
 };

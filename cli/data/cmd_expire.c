@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado expire, stat: the time to live and the version of a key. */
+#include "cli/data/records.h"
 #include "cli/data/terms.h"
 
 #include <inttypes.h>
@@ -39,7 +40,7 @@ int cmd_expire(struct cli *c, int argc, char **argv)
 static int show(const struct cli *c, struct avo_client *client, const struct text *key)
 {
     const struct avo_request get = {
-        .op = AVO_GET, .flags = AVO_RETURN_TTL, .key = key->p, .key_len = key->n};
+        .op = AVO_GET, .flags = AVO_RETURN_TTL | AVO_ANY_KIND, .key = key->p, .key_len = key->n};
     struct avo_result r;
 
     if (avo_run(client, &get, &r) != AVO_OK) {
@@ -53,6 +54,9 @@ static int show(const struct cli *c, struct avo_client *client, const struct tex
         (void)json_object_set_new(object, "bytes", json_integer((json_int_t)r.value_len));
         cli_json_print(object);
         return CLI_OK;
+    }
+    if (r.kind != AVO_STRING) {
+        (void)printf("kind     %s\n", records_kind_name(r.kind));
     }
     (void)printf("version  %s\nbytes    %zu\n", terms_version(r.version).text, r.value_len);
     if (r.ttl_ms == 0) {

@@ -21,6 +21,7 @@ struct scan_line {
     bool exports;    /* in the form that import reads whatever the bytes are */
     bool raw;        /* plain lines, also those that cannot be told apart */
     bool has_cursor; /* the command takes one */
+    bool is_whole;   /* all databases, and objects too */
 };
 
 /* A bound as given, or from hexadecimal. */
@@ -91,7 +92,9 @@ static void print_entry(const struct cli *c, const struct scan_line *line, const
         json_t *object = json_object();
 
         cli_json_bytes(object, "key", e->key, e->key_len);
-        if (line->values) {
+        if (e->kind != AVO_STRING) {
+            (void)json_object_set_new(object, "kind", json_string(records_kind_name(e->kind)));
+        } else if (line->values) {
             cli_json_bytes(object, "value", e->value, e->value_len);
         }
         if (e->ttl_ms != 0) {
@@ -132,10 +135,20 @@ static void print_end(const struct cli *c, const struct scan_line *line, uint64_
     }
 }
 
+static int report_objects(const struct cli *c, uint64_t n)
+{
+    (void)fflush(stdout);
+    return cli_fail(
+        c, cli_exit_of(AVO_WRONG_KIND), avo_status_name(AVO_WRONG_KIND),
+        "%" PRIu64
+        " keys hold no string and were left out; --json names them, and 'avocado export' writes them",
+        n);
+}
+
 static int print_all(const struct cli *c, const struct scan_line *line, struct range_scan *scan)
 {
     char cursor[AVO_CURSOR_MAX];
-    uint64_t read_n = 0, printed_n = 0;
+    uint64_t read_n = 0, printed_n = 0, objects_n = 0;
     struct snapshot_scan_entry e;
     enum avo_status status;
     struct explain why;
@@ -145,10 +158,14 @@ static int print_all(const struct cli *c, const struct scan_line *line, struct r
     }
     while ((status = range_scan_next(scan, &e, &why)) == AVO_OK && !ferror(stdout)) {
         struct record r = {e.key.p, e.value.n == 0 ? "" : (const void *)e.value.p, e.key.n,
-                           e.value.n, .ttl_ms = 0};
+                           e.value.n, .kind = e.kind};
 
         read_n++;
         if (!set_ttl(&r, e.expires_ms)) {
+            continue;
+        }
+        if (e.kind != AVO_STRING && line->values && !line->is_whole && !c->json) {
+            objects_n++;
             continue;
         }
         if (is_ambiguous(c, line, r)) {
@@ -160,7 +177,7 @@ static int print_all(const struct cli *c, const struct scan_line *line, struct r
     range_scan_cursor(scan, cursor);
     if (status == AVO_OK || status == AVO_NOT_FOUND) {
         print_end(c, line, printed_n, line->limit != 0 && read_n == line->limit, cursor);
-        return CLI_OK;
+        return objects_n == 0 ? CLI_OK : report_objects(c, objects_n);
     }
     if (!c->json && line->has_cursor && !line->is_snapshot && cursor[0] != '\0') {
         (void)fprintf(stderr, "avocado: go on with --cursor %s\n", cursor);
@@ -203,7 +220,8 @@ static int scan(struct cli *c, struct scan_line *line, char **words, int words_n
             .limit = line->limit,
             .flags = (line->reverse ? AVO_SCAN_REVERSE : 0U) |
                      (line->values ? AVO_SCAN_VALUES : 0U) |
-                     (line->values && (line->exports || c->json) ? AVO_SCAN_TTL : 0U),
+                     (line->values && (line->exports || c->json) ? AVO_SCAN_TTL : 0U) |
+                     (line->is_whole ? AVO_SCAN_ANY_KIND | SNAPSHOT_SCAN_ALL_SPACES : 0U),
         };
 
         client = cli_open(c, NULL, &code);
@@ -249,7 +267,7 @@ int cmd_scan(struct cli *c, int argc, char **argv)
 
 int cmd_export(struct cli *c, int argc, char **argv)
 {
-    struct scan_line line = {.values = true, .exports = true};
+    struct scan_line line = {.values = true, .exports = true, .is_whole = true};
     bool is_rdb = false;
     const struct option_spec specs[] = {
         FLAG_OPTION("rdb", &is_rdb, "write all databases as an RDB file, which Redis 7 loads"),

@@ -3,6 +3,7 @@
 #include "admin/utf.h"
 #include "cli/data/records_internal.h"
 #include "common/limits.h"
+#include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
 
@@ -234,6 +235,8 @@ static enum err judge(struct records *r, struct survey *s, struct records_judgem
 
     while ((err = next(r, s, &record, why)) == OK) {
         to->n++;
+        to->has_kinds |= record.kind != AVO_STRING ||
+                         key_space_of((struct bytes){record.key, record.key_len}) != 0;
         if (record.value_len > to->longest) {
             to->longest = record.value_len;
             to->longest_line = record.line;

@@ -8,7 +8,8 @@
  *   plain     KEY<tab>VALUE, any bytes but newlines, and tabs in a key: for scripts
  *   csv, tsv  a table as spreadsheets save it (cells.h)
  *   export    "#avocado export 1", then KEY<tab>VALUE with escapes (escape.h), and <tab>ttl_ms=N
- *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed
+ *             for a key that expires, then "#end N": any bytes, and a file that was cut is noticed.
+ *             The cells db=N, kind=NAME and page=NAME mark all but strings of database 0 (KND-9).
  *   json      an object a line, as `avocado scan --values --json` prints them
  *
  * The first reading judges all of the file, so that one with a fault, or a table with two meanings,
@@ -17,6 +18,8 @@
 
 #include "cli/data/cells.h"
 #include "cli/data/lines.h"
+#include "client/avocado.h"
+#include "common/limits.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -45,10 +48,11 @@ struct records_options {
 };
 
 struct record {
-    const void *key, *value; /* stay until the next call */
+    const void *key, *value; /* stay until the next call; the key is the stored one */
     size_t key_len, value_len;
     uint64_t line;
     uint64_t ttl_ms; /* 0: for ever */
+    enum avo_kind kind;
 };
 
 struct records {
@@ -69,6 +73,8 @@ struct records {
     uint64_t titles_line; /* of one that was not, but may be one */
     bool is_open;         /* an export whose last line has not come */
     uint64_t saved_line;  /* the first line of an export that a spreadsheet has saved */
+    bool has_pages;       /* Pages have begun in this export. */
+    uint8_t stored_key[KEY_MAX];
 
     /* JSON */
     json_t *object; /* of the last record, as `owned` */
@@ -82,6 +88,7 @@ struct records_judgement {
     uint64_t n;
     size_t longest; /* value, and the line where it stands */
     uint64_t longest_line;
+    bool has_kinds;                 /* or other databases than 0 */
     char notes[RECORDS_NOTES][512]; /* what may not be meant so, though it can be read; "" */
 };
 
@@ -94,6 +101,9 @@ RESULT records_open(const char *path, const struct records_options *o, struct re
 /* The next record of the second reading. NOT_FOUND: there are no more. */
 RESULT records_next(struct records *r, struct record *ret, struct explain *why);
 void records_close(struct records *r);
+
+/* As Redis' TYPE says it. */
+const char *records_kind_name(enum avo_kind kind);
 
 /* Writing an export. No cell of it is a formula to a spreadsheet. */
 void records_write_first(FILE *to);

@@ -2,8 +2,11 @@
 /* Writes exports, and reads them, also after a spreadsheet has padded and quoted their cells. */
 #include "admin/escape.h"
 #include "admin/utf.h"
+#include "cli/data/object_ids.h"
 #include "cli/data/records_internal.h"
 #include "common/decimal.h"
+#include "common/hex.h"
+#include "trusted/wire/key_space.h"
 
 #include <inttypes.h>
 
@@ -23,6 +26,13 @@ static bool is(struct bytes b, const char *text)
 static bool is_one_of(uint8_t byte, const char *set)
 {
     return byte != '\0' && strchr(set, byte) != NULL;
+}
+
+const char *records_kind_name(enum avo_kind kind)
+{
+    static const char *const names[] = {"string", "list", "set", "zset", "hash", "stream"};
+
+    return (unsigned)kind <= AVO_STREAM ? names[kind] : "unknown";
 }
 
 /* ---- reading ---- */
@@ -56,6 +66,7 @@ static enum err take_mark(struct records *r, struct bytes mark, struct explain *
                                  "this avocado reads exports of form 1 only; take a newer one");
         }
         r->is_open = true;
+        r->has_pages = false;
         r->n = 0;
         return ERR_NOT_FOUND;
     }
@@ -82,10 +93,86 @@ bool records_export_ttl(struct bytes cell, uint64_t *ret)
            decimal_parse_bytes((struct bytes){cell.p + n, cell.n - n}, INT64_MAX, ret);
 }
 
+/* What the cells behind the value say of a record's place. */
+struct place {
+    unsigned space;
+    uint8_t page[PAGE_NAME_LEN];
+};
+
+/* If cell `i` begins with `name`, returns the rest of it and moves on. Otherwise p is NULL. */
+static struct bytes take_cell(const struct cells *c, size_t *i, const char *name)
+{
+    const struct mbytes cell = cells_at(c, *i);
+
+    if (!begins((struct bytes){cell.p, cell.n}, name)) {
+        return (struct bytes){0};
+    }
+    ++*i;
+    return (struct bytes){cell.p + strlen(name), cell.n - strlen(name)};
+}
+
+/* Each of these cells may be missing, but their order is fixed. */
+static bool take_marks(const struct cells *c, struct record *r, struct place *ret)
+{
+    size_t i = 2;
+    const struct bytes ttl = take_cell(c, &i, export_ttl), db = take_cell(c, &i, "db=");
+    const struct bytes kind = take_cell(c, &i, "kind=");
+    const struct bytes page = kind.p == NULL ? take_cell(c, &i, "page=") : (struct bytes){0};
+    uint64_t number = 0;
+
+    if (c->filled > i || (ttl.p != NULL && !decimal_parse_bytes(ttl, INT64_MAX, &r->ttl_ms)) ||
+        (db.p != NULL && !decimal_parse_bytes(db, KEY_SPACE_DATABASES - 1, &number))) {
+        return false;
+    }
+    ret->space = (unsigned)number;
+    if (page.p != NULL) {
+        ret->space += KEY_SPACE_PAGES;
+        return hex_decode((const char *)page.p, page.n, HEX_LOWER, ret->page, sizeof(ret->page));
+    }
+    if (is(kind, "system")) {
+        ret->space = KEY_SPACE_SYSTEM;
+        return db.p == NULL;
+    }
+    while (kind.p != NULL && r->kind < AVO_STREAM && !is(kind, records_kind_name(r->kind))) {
+        r->kind++;
+    }
+    return kind.p == NULL || is(kind, records_kind_name(r->kind));
+}
+
+/* Turns the record's key into the stored one. */
+static enum err take_place(struct records *r, const struct place *p, struct record *to,
+                           struct explain *why)
+{
+    const bool is_page = key_space_has_pages(p->space);
+    const size_t extra = key_space_head_len(p->space) + (is_page ? PAGE_NAME_LEN : 0);
+    const struct bytes key = {to->key, to->key_len};
+
+    if (extra != 0 && key.n + extra > KEY_MAX) {
+        explain(why, "this key may have %zu bytes, and has %zu", KEY_MAX - extra, key.n);
+        return ERR_MALFORMED;
+    }
+    if (extra != 0) {
+        to->key = key_space_join(p->space, key, r->stored_key).p;
+        to->key_len += extra;
+    }
+    if (is_page) {
+        memcpy(r->stored_key + to->key_len - PAGE_NAME_LEN, p->page, PAGE_NAME_LEN);
+    }
+    if (r->has_pages && to->kind != AVO_STRING &&
+        !object_follows_its_pages((struct bytes){to->key, to->key_len})) {
+        return records_fault(
+            why,
+            "an object stands below the lines with page=; keep the order in which 'avocado export' wrote them");
+    }
+    r->has_pages |= is_page;
+    return OK;
+}
+
 RESULT records_take_export(struct records *r, struct record *ret, struct explain *why)
 {
     const struct cells *c = &r->cells;
-    struct mbytes key = cells_at(c, 0), value = cells_at(c, 1), ttl = cells_at(c, 2);
+    struct mbytes key = cells_at(c, 0), value = cells_at(c, 1);
+    struct place place;
     const struct bytes first = {key.p, key.n};
     const bool is_mark =
         c->count == 1 || (r->saved_line != 0 && c->filled == 1 &&
@@ -98,8 +185,7 @@ RESULT records_take_export(struct records *r, struct record *ret, struct explain
     if (is_mark) {
         return take_mark(r, first, why);
     }
-    if (c->filled > 3 ||
-        (ttl.n != 0 && !records_export_ttl((struct bytes){ttl.p, ttl.n}, &ret->ttl_ms))) {
+    if (!take_marks(c, ret, &place)) {
         return records_fault(why, "a second tab without ttl_ms=N: remove the added column, or "
                                   "write \\t for a tab in the value");
     }
@@ -110,9 +196,9 @@ RESULT records_take_export(struct records *r, struct record *ret, struct explain
     if (!unescape(key.p, &key.n) || !unescape(value.p, &value.n)) {
         return records_fault(why, "a backslash that is none of \\n \\r \\t \\\\ \\xHH");
     }
-    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms};
+    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms, ret->kind};
     r->n++;
-    return OK;
+    return take_place(r, &place, ret, why);
 }
 
 RESULT records_end_export(const struct records *r, struct explain *why)
@@ -181,10 +267,42 @@ void records_write_first(FILE *to)
     (void)fprintf(to, "%s\n", export_first);
 }
 
+static void write_place(FILE *to, struct bytes stored, enum avo_kind kind)
+{
+    const unsigned space = key_space_of(stored), db = space % KEY_SPACE_DATABASES;
+
+    if (db != 0) {
+        (void)fprintf(to, "\tdb=%u", db);
+    }
+    if (key_space_has_pages(space)) {
+        (void)fputs("\tpage=", to);
+        for (size_t i = stored.n - PAGE_NAME_LEN; i < stored.n; i++) {
+            (void)fprintf(to, "%02x", stored.p[i]);
+        }
+    } else if (space == KEY_SPACE_SYSTEM || kind != AVO_STRING) {
+        (void)fprintf(to, "\tkind=%s",
+                      space == KEY_SPACE_SYSTEM ? "system" : records_kind_name(kind));
+    }
+}
+
+/* Any client can write a key of a space that nothing uses. It is exported as it is stored. */
+static bool has_place(struct bytes stored, enum avo_kind kind)
+{
+    const unsigned space = key_space_of(stored);
+
+    return space < KEY_SPACE_DATABASES ||
+           (kind == AVO_STRING &&
+            (space == KEY_SPACE_SYSTEM ||
+             (key_space_has_pages(space) && key_space_strip(stored).n >= PAGE_NAME_LEN)));
+}
+
 /* A spreadsheet would drop a leading quote, and after its padding "#end 1" could be a key. */
 void records_write(FILE *to, const struct record *r)
 {
-    write_cell(to, (struct bytes){r->key, r->key_len}, "\"'#");
+    const struct bytes stored = {r->key, r->key_len};
+    const bool is_placed = has_place(stored, r->kind);
+
+    write_cell(to, is_placed ? key_space_user_key(stored) : stored, "\"'#");
     (void)putc('\t', to);
     if (r->value_len != 0) {
         write_cell(to, (struct bytes){r->value, r->value_len}, "\"'");
@@ -192,6 +310,7 @@ void records_write(FILE *to, const struct record *r)
     if (r->ttl_ms != 0) {
         (void)fprintf(to, "\t%s%" PRIu64, export_ttl, r->ttl_ms);
     }
+    write_place(to, is_placed ? stored : (struct bytes){0}, r->kind);
     (void)putc('\n', to);
 }
 

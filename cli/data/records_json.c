@@ -137,6 +137,10 @@ RESULT records_take_json(struct records *r, struct bytes line, struct record *re
     if (!has_key(r->object)) {
         return take_end(r, why);
     }
+    if (json_object_get(r->object, "kind") != NULL && json_object_get(r->object, "value") == NULL &&
+        json_object_get(r->object, "value_hex") == NULL) {
+        return records_fault(why, "the key holds no string; 'avocado export' writes such keys");
+    }
     TRY(take_member(r, "key", &r->owned[0], &ret->key, &ret->key_len, why));
     TRY(take_member(r, "value", &r->owned[1], &ret->value, &ret->value_len, why));
     r->n++;

@@ -96,6 +96,6 @@ RESULT records_take_table(struct records *r, struct record *ret, struct explain 
                 r->columns[COLUMN_TTL]);
         return ERR_MALFORMED;
     }
-    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms};
+    *ret = (struct record){key.p, value.p, key.n, value.n, ret->line, ret->ttl_ms, AVO_STRING};
     return OK;
 }

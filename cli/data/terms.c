@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/data/terms.h"
 
+#include "cli/data/records.h"
 #include "common/hex.h"
 
 #include <inttypes.h>
@@ -56,6 +57,9 @@ json_t *terms_json(const struct avo_request *r, const struct avo_result *result)
     json_t *object = json_pack("{s:s}", "status", avo_status_name(result->status));
 
     cli_json_bytes(object, "key", r->key, r->key_len);
+    if (result->kind != AVO_STRING) {
+        (void)json_object_set_new(object, "kind", json_string(records_kind_name(result->kind)));
+    }
     if (result->value != NULL) {
         cli_json_bytes(object, "value", result->value, result->value_len);
     }

@@ -6,7 +6,7 @@
  * Every record of a file written, or read and compared, with many operations in flight on one
  * client. The later line of a key counts: one waits until the one before it has ended. A write may
  * be repeated, so one that ended without a known outcome is: with the same value, before anything
- * else happens to its key.
+ * else happens to its key. The pages of an object are written after its root (object_ids.h).
  */
 
 #include "cli/data/records.h"
@@ -14,7 +14,7 @@
 
 enum {
     TRANSFER_WINDOW = 512, /* operations in flight */
-    TRANSFER_STATUSES = AVO_OVERFLOW + 1,
+    TRANSFER_STATUSES = AVO_WRONG_KIND + 1,
 };
 
 struct transfer_result {
@@ -40,6 +40,8 @@ struct transfer_order {
     void *arg;
 };
 
+/* Whether the cluster's level has data types and databases. */
+bool transfer_takes_kinds(struct avo_client *client, struct explain *why);
 void transfer_run(const struct transfer_order *o, struct transfer_result *ret);
 
 #endif

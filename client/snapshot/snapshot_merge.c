@@ -236,6 +236,7 @@ struct newest {
     uint64_t ticket, lives_ms[NODES_MAX];
     uint32_t holders_n, majority;
     size_t value_len; /* in s->value */
+    uint8_t kind;
 };
 
 static RESULT weigh(struct snapshot_reader *s, const struct snapshot_queued *q, struct newest *best)
@@ -254,6 +255,7 @@ static RESULT weigh(struct snapshot_reader *s, const struct snapshot_queued *q, 
         *best = (struct newest){.tag = q->item.tag,
                                 .ticket = q->item.ticket,
                                 .majority = s->parts[s->sources[q->view].part].majority,
+                                .kind = version->kind,
                                 .value_len = version->value.n};
     }
     if (order >= 0 && best->holders_n < NODES_MAX) {
@@ -316,6 +318,7 @@ static RESULT step(struct snapshot_reader *s, struct snapshot_key *ret)
             .key = position_of(&s->position).key,
             .value = {s->value, best.value_len},
             .tag = best.tag,
+            .kind = best.kind,
             .expires_ms = life_ms == VIEW_FOREVER ? 0 : s->opened_ns / SNAPSHOT_MS + life_ms};
     }
     return OK;

@@ -42,6 +42,7 @@ struct snapshot_key {
     struct bytes key, value; /* good until the next snapshot_reader_next */
     struct tag tag;          /* as stored: of the intent, if there was one */
     uint64_t expires_ms;     /* on the clock of now_ns; 0: never */
+    uint8_t kind;
 };
 
 struct snapshot_failure {

@@ -31,6 +31,7 @@ struct snapshot_scan {
     /* The lock guards all above and the client. */
     pthread_mutex_t lock;
     pthread_t thread;
+    bool has_all_spaces;
     bool has_thread;
     _Atomic uint64_t served_ns; /* by the caller */
     _Atomic bool is_wanted, is_closing;
@@ -161,9 +162,14 @@ static struct snapshot_reader_config config_of(struct snapshot_scan *s)
         .submit = submit,
         .low = {r->low, r->low_n},
         .high = {r->high, r->high_n},
-        .flags = (r->values ? VIEW_VALUES : 0U) | (r->down ? VIEW_DOWN : 0U),
+        .flags = (r->values ? VIEW_VALUES : 0U) | (r->down ? VIEW_DOWN : 0U) |
+                 (r->spaces ? VIEW_SPACES : 0U),
     };
 
+    if (s->has_all_spaces) {
+        k.flags = (k.flags & VIEW_VALUES) | VIEW_PREFIX;
+        k.high = (struct bytes){0};
+    }
     if (r->last_n != 0) {
         *(r->down ? &k.high : &k.low) =
             (struct bytes){memcpy(s->cursor, r->last, r->last_n), r->last_n};
@@ -200,6 +206,7 @@ enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_o
                                    struct snapshot_scan **ret)
 {
     struct snapshot_scan *s = calloc(1, sizeof(*s));
+    struct avo_scan_options o = *options;
     enum avo_status status;
 
     *ret = NULL;
@@ -208,7 +215,9 @@ enum avo_status snapshot_scan_open(struct avo_client *c, const struct avo_scan_o
     }
     s->client = c;
     (void)pthread_mutex_init(&s->lock, NULL);
-    status = avo_scan_open(c, options, &s->range);
+    s->has_all_spaces = (o.flags & SNAPSHOT_SCAN_ALL_SPACES) != 0;
+    o.flags &= ~(uint32_t)SNAPSHOT_SCAN_ALL_SPACES;
+    status = avo_scan_open(c, &o, &s->range);
     if (status == AVO_OK && s->range->nothing) {
         s->range->left = 0;
     } else if (status == AVO_OK) {
@@ -254,7 +263,9 @@ enum avo_status snapshot_scan_next(struct snapshot_scan *s, struct snapshot_scan
     if (err != OK) {
         return err == ERR_NOT_FOUND ? AVO_NOT_FOUND : explain_failure(s);
     }
-    *ret = (struct snapshot_scan_entry){k.key, k.value, r->ttls ? k.expires_ms : 0};
+    *ret = (struct snapshot_scan_entry){k.key,
+                                        k.kind == 0 || r->any_kind ? k.value : (struct bytes){0},
+                                        r->ttls ? k.expires_ms : 0, (enum avo_kind)k.kind};
     memcpy(r->last, k.key.p, k.key.n);
     r->last_n = (uint16_t)k.key.n;
     r->left--;

@@ -16,7 +16,12 @@ struct snapshot_scan;
 struct snapshot_scan_entry {
     struct bytes key, value; /* good until the next call */
     uint64_t expires_ms;     /* on clock_now_ms; 0: never */
+    enum avo_kind kind;      /* The value of another kind than strings needs AVO_SCAN_ANY_KIND. */
 };
+
+/* A flag of the options, for this module and range_scan.h: the keys of all spaces whose user's key
+ * has the prefix, under their stored names (KND-8). The options name no other bound. */
+enum { SNAPSHOT_SCAN_ALL_SPACES = 1 << 30 };
 
 /* Whether the level of the cluster has read views. */
 bool snapshot_scan_is_possible(struct avo_client *c);

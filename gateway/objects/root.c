@@ -13,7 +13,7 @@
 #include "gateway/objects/internal.h"
 
 enum {
-    HAS_PAGES = 0x40,
+    HAS_PAGES = ROOT_HAS_PAGES,
     RUN_BYTES = 9,
     PIECE_BYTES_MIN = 2,
     ROOT_HEAD_MAX = 18,
@@ -116,13 +116,6 @@ struct object *object_open(struct memory *m, const struct page_source *source, s
         }
     }
     return o;
-}
-
-uint64_t object_root_id(struct bytes root)
-{
-    struct reader r = {.rest = root};
-
-    return (get_u8(&r) & HAS_PAGES) != 0 ? get_u64(&r) : 0;
 }
 
 /* ---- sizes ---- */

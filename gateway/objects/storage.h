@@ -8,6 +8,7 @@
  */
 
 #include "gateway/objects/object.h"
+#include "gateway/objects/root_id.h"
 #include "gateway/resp/buffer.h"
 #include "trusted/wire/key_space.h"
 
@@ -47,8 +48,6 @@ bool object_has_grown(const struct object *o); /* a change has added bytes */
 bool object_is_empty(const struct object *o);  /* no tree has an entry */
 /* About what its root and pages take. */
 uint64_t object_bytes(const struct object *o);
-/* The id with which the names of a root's pages begin. 0: it has no pages, or is no root. */
-uint64_t object_root_id(struct bytes root);
 uint64_t page_name_id(const struct page_name *name);
 
 /* Where an object goes. The root, the puts and the drops have to take effect together (OBJ-4). */

@@ -147,6 +147,10 @@ static enum err judge_view(const struct access *a, const struct client_request *
 
     TRY(view_request_decode(m->value, &q));
     rights = ACCESS_SCAN | ((q.flags & VIEW_VALUES) != 0 ? ACCESS_READ : 0U);
+    if ((q.flags & VIEW_PREFIX) != 0) {
+        *ret = access_lacks_key(a, rights, q.low);
+        return OK;
+    }
     *ret = (q.flags & VIEW_SPACES) != 0 ? access_lacks_spaces(a, rights, q.low, q.high, &owner_min)
                                         : access_lacks_range(a, rights, q.low, q.high);
     *ret = owner_min != 0 ? rights : *ret; /* A view cannot leave pages out. */

@@ -13,11 +13,14 @@ static uint8_t stage_of(struct bytes key)
 /* KND-5 */
 static bool is_hidden(const struct view *v, struct bytes key)
 {
-    return key_space_of(key) != 0 && (v->flags & VIEW_SPACES) == 0;
+    return key_space_of(key) != 0 && (v->flags & (VIEW_SPACES | VIEW_PREFIX)) == 0;
 }
 
 static bool is_in_range(const struct view *v, struct bytes key)
 {
+    if ((v->flags & VIEW_PREFIX) != 0) {
+        return key_space_has_prefix(key, v->low);
+    }
     return !is_hidden(v, key) && bytes_compare(key, v->low) >= 0 &&
            (v->high.n == 0 || bytes_compare(key, v->high) < 0);
 }
@@ -186,12 +189,66 @@ static void begin_walk(const struct view *v, struct store_walk *ret)
     struct bytes low = of_keys ? v->low : (struct bytes){first, TXN_PREFIX_LEN};
     struct bytes high = of_keys ? v->high : (struct bytes){last, sizeof(last)};
 
-    if (is_down && v->after.key.n != 0 && (high.n == 0 || bytes_compare(v->after.key, high) < 0)) {
+    if (of_keys && (v->flags & VIEW_PREFIX) != 0) {
+        low = v->after.key;
+    } else if (is_down && v->after.key.n != 0 &&
+               (high.n == 0 || bytes_compare(v->after.key, high) < 0)) {
         high = v->after.key;
     } else if (!is_down && bytes_compare(v->after.key, low) > 0) {
         low = v->after.key;
     }
     store_walk_begin(low, high, is_down, ret);
+}
+
+enum { SEEK_MAX = KEY_SPACE_HEAD_LEN + KEY_MAX };
+
+/* KND-8: the least place above `key`, which lacks the prefix, where keys with it may begin. Returns an
+ * empty one if there is none. */
+static struct bytes next_start(struct bytes key, struct bytes prefix, uint8_t to[static SEEK_MAX])
+{
+    const unsigned space = key_space_of(key);
+    const struct bytes rest = key_space_strip(key);
+
+    if (bytes_compare(key, prefix) < 0 && bytes_compare(prefix, key_spaces_begin()) < 0) {
+        return prefix;
+    }
+    /* A short owner and a page's id spell the prefix. All pages of that id are passed. */
+    if (key_space_has_pages(space) && rest.n >= prefix.n && rest.n > PAGE_NAME_LEN &&
+        memcmp(rest.p, prefix.p, prefix.n) == 0) {
+        bytes_copy(to, key);
+        memset(to + key.n - PAGE_NAME_LEN / 2, 0xff, PAGE_NAME_LEN / 2 + 1);
+        return (struct bytes){to, key.n + 1};
+    }
+    for (unsigned s = space == 0 ? 1 : space;
+         s < KEY_SPACE_PAGES + KEY_SPACE_DATABASES && prefix.n + KEY_SPACE_HEAD_LEN <= KEY_MAX;
+         s++) {
+        const struct bytes start = key_space_join(s, prefix, to);
+
+        if ((s < KEY_SPACE_DATABASES || s >= KEY_SPACE_PAGES) && bytes_compare(start, key) > 0) {
+            return start;
+        }
+    }
+    prefix = bytes_compare(prefix, key_spaces_end()) > 0 ? prefix : key_spaces_end();
+    return bytes_compare(prefix, key) > 0 ? prefix : (struct bytes){0};
+}
+
+/* Takes the next key that has the view's prefix. The walk borrows `seek`. */
+static RESULT walk_prefix(const struct view *v, struct store_walk *walk,
+                          uint8_t seek[static SEEK_MAX])
+{
+    for (;;) {
+        struct bytes start;
+
+        TRY(store_walk_next(v->group->store, walk));
+        if (key_space_has_prefix(walk->key, v->low)) {
+            return OK;
+        }
+        start = next_start(walk->key, v->low, seek);
+        if (start.n == 0) {
+            return ERR_NOT_FOUND;
+        }
+        store_walk_begin(start, (struct bytes){0}, false, walk);
+    }
 }
 
 /* Takes the next key, and passes all hidden ones in one step. */
@@ -216,6 +273,8 @@ static RESULT walk_on(const struct view *v, struct store_walk *walk)
 static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page_bytes)
 {
     const size_t begin = w->len;
+    const bool by_prefix = (v->flags & VIEW_PREFIX) != 0 && v->after.stage == VIEW_KEYS;
+    uint8_t seek[SEEK_MAX];
     struct store_walk walk;
     enum err err = OK;
 
@@ -224,7 +283,7 @@ static RESULT add_page(const struct view *v, struct batch_writer *w, size_t page
         size_t len;
 
         do {
-            err = walk_on(v, &walk);
+            err = by_prefix ? walk_prefix(v, &walk, seek) : walk_on(v, &walk);
         } while (err == OK && (!is_ahead(v, (struct view_position){v->after.stage, walk.key}) ||
                                stage_of(walk.key) > v->after.stage));
         if (err != OK) {

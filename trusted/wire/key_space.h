@@ -75,6 +75,15 @@ static inline struct bytes key_space_user_key(struct bytes stored)
     return key;
 }
 
+/* Whether the user's key begins so. A system key has only the empty prefix. */
+static inline bool key_space_has_prefix(struct bytes stored, struct bytes prefix)
+{
+    const struct bytes key = key_space_user_key(stored);
+
+    return prefix.n == 0 || (key_space_of(stored) != KEY_SPACE_SYSTEM && key.n >= prefix.n &&
+                             memcmp(key.p, prefix.p, prefix.n) == 0);
+}
+
 /* The keys outside of database 0 are exactly those from key_spaces_begin up to key_spaces_end. */
 static inline struct bytes key_spaces_begin(void)
 {

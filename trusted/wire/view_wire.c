@@ -2,6 +2,7 @@
 #include "trusted/wire/view_wire.h"
 
 #include "common/check.h"
+#include "trusted/wire/key_space.h"
 
 enum item_form { ITEM_ABSENT, ITEM_PLAIN, ITEM_EXTENDED };
 enum { HELD_KIND_SHIFT = 2, NEW_KIND_SHIFT = 5, KIND_MASK = 7 };
@@ -61,8 +62,10 @@ RESULT view_request_decode(struct bytes from, struct view_request *ret)
     ret->low = get_key(&r);
     ret->high = get_key(&r);
     return reader_done(&r) && ret->step >= VIEW_OPEN && ret->step <= VIEW_CLOSE &&
-                   ret->flags < 2 * VIEW_SPACES && ret->page_bytes <= BATCH_BYTES &&
-                   ret->after.stage <= VIEW_END
+                   ret->flags <= (VIEW_PREFIX | VIEW_VALUES) &&
+                   (ret->flags < VIEW_PREFIX ||
+                    (ret->high.n == 0 && key_space_of(ret->low) == 0)) &&
+                   ret->page_bytes <= BATCH_BYTES && ret->after.stage <= VIEW_END
                ? OK
                : ERR_MALFORMED;
 }

@@ -32,7 +32,13 @@ enum {
 static const uint64_t VIEW_FOREVER = UINT64_MAX;
 
 enum view_step { VIEW_OPEN = 1, VIEW_CONFIRM, VIEW_READ, VIEW_CLOSE };
-enum view_flags { VIEW_VALUES = 1, VIEW_DOWN = 2, VIEW_SPACES = 4 /* KND-5 */ };
+enum view_flags {
+    VIEW_VALUES = 1,
+    VIEW_DOWN = 2,
+    VIEW_SPACES = 4, /* as SCAN_SPACES */
+    VIEW_PREFIX =
+        8, /* With VALUES at most: `low` is a prefix of users' keys in all spaces (KND-8). */
+};
 /* A view shows the records of transactions first, and then the keys of its range (SNAP-6). */
 enum view_stage { VIEW_RECORDS, VIEW_KEYS, VIEW_END };
 enum view_page { VIEW_NO_PAGE, VIEW_PAGE, VIEW_LAST_PAGE /* of its stage */ };

@@ -12,9 +12,9 @@ from ._lock import AsyncLock, Lock
 from ._login import login
 from ._transaction import AsyncTransaction, Transaction
 from ._types import (Conflict, Entry, Error, If, Indeterminate, LockLost, LockTimeout, Mismatch, NotFound, PartlyWritten,
-                     Refused, Status, Token, Unavailable, UsageError, Version)
+                     Refused, Status, Token, Unavailable, UsageError, Version, WrongKind)
 from ._watch import AsyncWatch, Event, EventType, Watch
 
 __all__ = ["AsyncClient", "AsyncLock", "AsyncTransaction", "AsyncWatch", "Client", "Conflict", "Entry", "Error", "Event",
            "EventType", "If", "Indeterminate", "Lock", "LockLost", "LockTimeout", "Mismatch", "NotFound", "PartlyWritten",
-           "Refused", "Status", "Token", "Transaction", "Unavailable", "UsageError", "Version", "Watch", "login"]
+           "Refused", "Status", "Token", "Transaction", "Unavailable", "UsageError", "Version", "WrongKind", "Watch", "login"]

@@ -26,6 +26,7 @@ class Status(enum.IntEnum):
     NOT_NUMBER = 13
     OVERFLOW = 14
     CONFLICT = 15
+    WRONG_KIND = 16
 
 
 class If(enum.Enum):
@@ -96,6 +97,10 @@ class Conflict(Error):
     """Another write came between the reads of a transaction and its commit. Nothing was done."""
 
 
+class WrongKind(Error):
+    """The key holds a Redis data type, which only the gateway reads. It can be deleted or overwritten."""
+
+
 class PartlyWritten(Error):
     """put_many wrote all keys but those in `failed`. Each of these has its own error."""
 
@@ -113,5 +118,5 @@ class LockLost(Error):
 def error_of(status: int, message: bytes) -> Error:
     kinds = {Status.USAGE: UsageError, Status.UNAVAILABLE: Unavailable, Status.INDETERMINATE: Indeterminate,
              Status.REFUSED: Refused, Status.NOT_FOUND: NotFound, Status.MISMATCH: Mismatch,
-             Status.CONFLICT: Conflict}
+             Status.CONFLICT: Conflict, Status.WRONG_KIND: WrongKind}
     return kinds.get(Status(status), Error)(Status(status), message.decode(errors="replace"))
