@@ -85,6 +85,7 @@ struct avo_client {
     struct core *core;       /* NULL until the first WELCOME */
     struct txns *txns;       /* NULL until the first transaction */
     bool awaits_txn;         /* A snapshot has said AVO_BUSY, and wants news of its commit. */
+    bool is_before_kinds;    /* The program was linked with release 0.1 or 0.2. */
     bool extends_timeouts;   /* as in core_config */
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */

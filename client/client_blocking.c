@@ -111,6 +111,27 @@ void client_want_hot_keys(struct avo_client *c, size_t place, bool wants)
     c->links[place].wants_hot_keys = wants;
 }
 
+uint32_t client_ask_reports(struct avo_client *c)
+{
+    const uint64_t now_ns = clock_now_ns();
+    uint32_t asked = 0;
+
+    for (size_t place = 0; place < c->profile.members_n; place++) {
+        struct link *l = &c->links[place];
+
+        if (l->state == LINK_STANDING &&
+            (l->wants_report || link_ask_report(l, &c->env, now_ns) == OK)) {
+            asked |= UINT32_C(1) << place;
+        }
+    }
+    return asked;
+}
+
+const char *client_take_report(struct avo_client *c, size_t place, size_t *ret_n)
+{
+    return place < c->profile.members_n ? link_report(&c->links[place], ret_n) : NULL;
+}
+
 /* Waits for the link to stand, asks once, waits for the answer. */
 static enum avo_status report_of(struct avo_client *c, struct link *l, uint64_t until_ns,
                                  char **ret_json, struct explain *why)

@@ -26,6 +26,23 @@ OF_RELEASE_0_1(node_report);
 OF_RELEASE_0_2(txn_begin);
 OF_RELEASE_0_2(txn_run);
 
+/* KND-3: programs of both releases know neither AVO_WRONG_KIND nor a result without its value. */
+OF_RELEASE_0_1(open);
+
+enum avo_status old_open(const char *path, const struct avo_options *options,
+                         struct avo_client **ret_client, char *why, size_t why_size)
+{
+    const enum avo_status status = avo_open(path, options, ret_client, why, why_size);
+
+    if (status == AVO_OK) {
+        (*ret_client)->is_before_kinds = true;
+        if ((*ret_client)->core != NULL) {
+            core_disown_kinds((*ret_client)->core);
+        }
+    }
+    return status;
+}
+
 enum avo_status old_txn_begin(struct avo_client *c, uint32_t flags, struct avo_txn **ret_txn)
 {
     return transaction_begin(c, flags, true, ret_txn);

@@ -60,6 +60,11 @@ bool client_udp_greet(struct avo_client *c);
 /* Greets until all have answered and the nodes at `places` (bits) are connected or have failed. */
 void client_udp_check(struct avo_client *c, uint32_t places, uint32_t timeout_ms);
 
+/* Asks the nodes that are connected for their reports, and returns their places (bits). */
+uint32_t client_ask_reports(struct avo_client *c);
+/* NULL until avo_collect has received it. The text is good until the client is served again. */
+const char *client_take_report(struct avo_client *c, size_t place, size_t *ret_n);
+
 /* As avo_watch_next, but it moves no packets. */
 bool client_take_event(struct avo_client *c, struct avo_event *ret);
 /* Whether events are left, or watches have something to send at once. */

@@ -138,6 +138,9 @@ static void apply(struct avo_client *c, const struct cluster *k, uint64_t now_ns
     c->factor = k->replication_factor;
     c->profile.host_memory = k->host_memory;
     c->profile.eviction = k->eviction;
+    if (c->is_before_kinds) {
+        core_disown_kinds(c->core);
+    }
     core_set_level(c->core, k->level);
     core_raise_value_max(c->core, k->value_max);
 }

@@ -55,6 +55,7 @@ gateway_server = files(
     'server/peer_uid.c',
     'server/store.c',
     'server/stream.c',
+    'server/usage.c',
     'server/watch.c',
     'server/worker.c',
 )

@@ -143,6 +143,8 @@ void core_set_map(struct core *c, uint64_t now_ns, const struct core_map *m);
 void core_set_level(struct core *c, uint32_t level);
 /* Whether the cluster is at a level that has kinds and key spaces. */
 bool core_has_kinds(const struct core *c);
+/* KND-3: it no longer tells the replicas that it knows kinds, and is answered like release 0.2. */
+void core_disown_kinds(struct core *c);
 uint32_t core_groups(const struct core *c);
 /* The places (bits) that the map names for a group. */
 uint32_t core_voters(const struct core *c, uint32_t group);

@@ -126,7 +126,7 @@ static enum err start_call(struct core *c, struct op *o, uint32_t place, struct 
         .terms = o->terms,
         .group = client_op_is_batch(o->op) ? o->group : 0,
         .knows_intents = c->has_names,
-        .knows_kinds = c->names_all,
+        .knows_kinds = c->knows_kinds,
         .needs_flush = o->inner != NULL && c->asks_for_flushes,
     };
     struct rpc_question q = {0};

@@ -68,6 +68,7 @@ struct core {
     bool spill;     /* that place was not asked for by the user: any other will do */
     uint32_t lost;  /* places */
     bool has_map, has_names;
+    bool knows_kinds, disowns_kinds;
     bool names_all;        /* LEVEL_0_3: steps too, and when the replicas are short of memory */
     bool are_disks_full;   /* as the last answer HOST_MEMORY said */
     bool asks_for_flushes; /* DUR-20 */

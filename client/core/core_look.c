@@ -139,7 +139,7 @@ static RESULT ask(struct core *c, struct look *l, uint32_t i)
                                      .timeout_ms = LOOK_TIMEOUT_MS,
                                      .group = (uint8_t)l->group,
                                      .knows_intents = c->has_names,
-                                     .knows_kinds = c->names_all,
+                                     .knows_kinds = c->knows_kinds,
                                      .needs_flush = l->needs_flush,
                                      .value = {.p = l->body, .n = l->body_n}};
     struct rpc_question q = {.value = m.value};

@@ -15,6 +15,13 @@ void core_set_level(struct core *c, uint32_t level)
 {
     c->has_names = level >= LEVEL_0_2;
     c->asks_for_flushes = c->names_all = level >= LEVEL_0_3;
+    c->knows_kinds = c->names_all && !c->disowns_kinds;
+}
+
+void core_disown_kinds(struct core *c)
+{
+    c->disowns_kinds = true;
+    c->knows_kinds = false;
 }
 
 bool core_has_kinds(const struct core *c)

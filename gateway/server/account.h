@@ -34,6 +34,11 @@ struct account {
     enum avo_status readiness, readiness_logged;
     uint64_t opened_ms;
     uint32_t udp_silent_ticks;
+    struct {
+        uint32_t awaited; /* places (bits) */
+        uint64_t asked_ms;
+        struct cluster_usage nodes[CLUSTER_MAX];
+    } reports;
     bool knows_password;
     uint64_t password_print[2];
 };
@@ -75,6 +80,11 @@ struct account *account_by_certificate(const struct gateway *g, const struct ide
 extern const struct watch_driver account_watch_driver;
 /* Hands the engine the events that the client has. */
 void account_take_events(struct account *a);
+
+/* ---- usage.c ---- */
+
+/* Call it while the user wants_usage. */
+void account_fetch_usage(struct account *a);
 
 /* ---- store.c ---- */
 

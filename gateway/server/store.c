@@ -197,6 +197,9 @@ void accounts_serve(struct gateway *g)
         if (!TAILQ_EMPTY(&a->user.scans)) {
             step_scans(a);
         }
+        if (a->user.wants_usage) {
+            account_fetch_usage(a);
+        }
     }
     engine_start_batches(&g->engine); /* Those that have their keys now are evaluated. */
     /* Their writes start before the clock is read again, or a long evaluation would use their time

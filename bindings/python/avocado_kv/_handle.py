@@ -145,6 +145,9 @@ class Handle:
                         return
                     if status != Status.BUSY:
                         self.check(status)
+                        if options.flags & native.SCAN_VALUES and not entry.value:
+                            raise error_of(Status.WRONG_KIND, b"scan: the key %r holds no string; scan with values=False"
+                                           % string_at(entry.key, entry.key_len))
                         pair = string_at(entry.key, entry.key_len), string_at(entry.value, entry.value_len)
                 yield pair
         finally:
