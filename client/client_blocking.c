@@ -2,6 +2,7 @@
 /* Calls that wait for their answer: get, put and delete, and the status report of a node. */
 #include "client/calls.h"
 #include "client/client.h"
+#include "client/embed.h"
 #include "client/life.h"
 #include "client/status.h"
 #include "os/clock.h"

@@ -17,7 +17,8 @@ struct object_ids {
 
 /* The id for a root of the file: a function of its key, its bytes and the salt, and never 0. */
 uint64_t object_id_for(struct bytes key, struct bytes root, uint64_t salt);
-/* The pages with `old_id` of the root at `key` get `id`; 0: they are left out. False: out of memory. */
+/* The pages with `old_id` of the root at `key` get `id`; 0: they are left out.
+ * False: out of memory. */
 bool object_ids_set(struct object_ids *t, struct bytes key, uint64_t old_id, uint64_t id);
 /* Puts its object's id into the stored key of a page. False: the page is to be left out. */
 bool object_ids_rename(const struct object_ids *t, struct mbytes page);

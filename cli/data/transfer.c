@@ -147,8 +147,8 @@ static bool holds_the_same(const struct slot *s, const struct avo_result *c)
            (s->kind == AVO_STRING ? bytes_equal : object_roots_match)(held, value_of(s));
 }
 
-/* KND-10: a root that was found gets the pages too if it is the file's, or stems from an earlier run
- * that was cut short. */
+/* KND-10: a root that was found gets the pages too if it is the file's, or stems from an earlier
+ * run that was cut short. */
 static void note_root(struct transfer *t, const struct slot *s, const struct avo_result *c)
 {
     const uint64_t own = object_root_id(value_of(s));
@@ -383,9 +383,8 @@ static void collect_all(struct transfer *t, const struct avo_result *got, size_t
 
 bool transfer_takes_kinds(struct avo_client *client, struct explain *why)
 {
-    explain(
-        why,
-        "the file has data types or databases, which need a later release than this cluster works as; finish the upgrade");
+    explain(why, "the file has data types or databases, which need a later release than "
+                 "this cluster works as; finish the upgrade");
     return snapshot_scan_is_possible(client);
 }
 

@@ -2,7 +2,7 @@
 #ifndef GATEWAY_OBJECTS_ROOT_ID_H
 #define GATEWAY_OBJECTS_ROOT_ID_H
 
-/* The id that ties a root to its pages (OBJ-1). Tools that copy objects need no more of the format. */
+/* The id that ties a root to its pages (OBJ-1). Tools need no more of the format. */
 
 #include "common/codec.h"
 

@@ -229,7 +229,7 @@ enum backlog accounts_backlog(const struct gateway *g)
             return BACKLOG_NOW;
         }
         if (channels == BACKLOG_SOON || !STAILQ_EMPTY(&a->user.asks) ||
-            !TAILQ_EMPTY(&a->user.scans)) {
+            !TAILQ_EMPTY(&a->user.scans) || a->user.wants_usage) {
             backlog = BACKLOG_SOON;
         }
     }

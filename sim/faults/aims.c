@@ -505,6 +505,7 @@ const struct aim aims[] = {
     {"contention", "32 transfers and audits at a time fight for 10 accounts", true, aim_contention},
     {"rights", "clients with few rights meet intents without a record, and one of them cheats",
      true, aim_rights},
+    {"kinds", "values of several kinds in transactions and plain operations", true, aim_kinds},
     {"greed", "one client fills the tables of deduplication records", true, aim_greed},
     {"paged", "members change while stores are full and their indexes paged", true, aim_paged},
     {"allocations", "the allocations of one site fail, in the worlds of other aims", true,

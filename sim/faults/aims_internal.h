@@ -16,6 +16,7 @@ void aim_records(struct swarm *s, struct prng *p, enum level level);
 void aim_absence(struct swarm *s, struct prng *p, enum level level);
 void aim_duels(struct swarm *s, struct prng *p, enum level level);
 void aim_snapshots(struct swarm *s, struct prng *p, enum level level);
+void aim_kinds(struct swarm *s, struct prng *p, enum level level);
 void aim_rights(struct swarm *s, struct prng *p, enum level level);
 void aim_greed(struct swarm *s, struct prng *p, enum level level);
 void aim_contention(struct swarm *s, struct prng *p, enum level level);

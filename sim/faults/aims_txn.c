@@ -47,6 +47,12 @@ void aim_txns(struct swarm *s, struct prng *p, enum level level)
     }
 }
 
+void aim_kinds(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_txns(s, p, level);
+    s->txn.has_kinds = true;
+}
+
 static void txns_without_faults(struct swarm *s, struct prng *p)
 {
     aims_crowd(s, p);

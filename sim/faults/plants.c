@@ -263,6 +263,8 @@ const struct plant plants[] = {
      true},
     {"txn-loses-lease", "an intent forgets the time to live of the old value",
      ABD_PLANT_TXN_LOSES_LEASE, 0, false, true},
+    {"txn-loses-kind", "an intent forgets the kind of the old value", ABD_PLANT_TXN_LOSES_KIND, 0,
+     false, true},
     {"txn-any-gc", "a key without a tombstone counts as absent through a collection", 0,
      CORE_PLANT_TXN_ANY_GC, false, true},
     {"txn-any-drop", "a range counts as unchanged through a collection", 0, CORE_PLANT_TXN_ANY_DROP,

@@ -42,6 +42,15 @@ int64_t job_log_write(const struct worker *w, size_t entry, const struct action 
     return a->kind == ACTION_DELETE ? 0 : txn_log_append(w->log, entry, a->key, ttl_ns);
 }
 
+static uint8_t draw_kind(const struct worker *w, int64_t number)
+{
+    const bool has_kind = w->run->swarm.txn.has_kinds && core_has_kinds(w->client->core);
+    const uint8_t kind = has_kind && number % 2 != 0 ? (uint8_t)(1 + number % VALUE_KIND_MAX) : 0;
+
+    txn_log_set_kind(w->log, number, kind);
+    return kind;
+}
+
 /* ---- scans and multi-gets ---- */
 
 static uint32_t unread_in_group(const struct worker *w)
@@ -123,6 +132,7 @@ static void log_item(struct worker *w, uint32_t key, const struct batch_item *it
         return;
     }
     w->unread &= ~(1U << key);
+    txn_log_check_kind(w->run, w->log, item->value, item->kind);
     if (w->txn == NULL) {
         size_t entry = txn_log_begin(w->run, w->log, "item", w->call_ns);
 
@@ -192,6 +202,7 @@ static enum err write_behind(struct worker *w, struct bytes old)
         put_bytes(&value, old);
         put_bytes(&value, (struct bytes){(const uint8_t *)&number, sizeof(number)});
         write.value = (struct bytes){value.to.p, value.len};
+        write.kind = draw_kind(w, number);
     }
     err = txn_write(w->txn, &write);
     free(value.to.p);
@@ -211,7 +222,7 @@ static enum err get(struct worker *w, const struct action *a, bool is_ahead)
     if (w->run->swarm.txn.window != 0 && is_ahead && (w->entry + a->key) % 3 == 0) {
         return txn_get_version(w->txn, bytes_of(&key), false, w->user);
     }
-    return txn_get(w->txn, bytes_of(&key), wants_ttl(w), w->user);
+    return txn_get_any_kind(w->txn, bytes_of(&key), wants_ttl(w), w->user);
 }
 
 /* Goes on to the next action that has to wait for an answer. */
@@ -297,6 +308,7 @@ static enum err begin_plain(struct worker *w)
 
     w->entry = txn_log_begin(w->run, w->log, "plain", now_of(w));
     if (a->kind < ACTION_APPEND) {
+        q.terms.flags = w->run->swarm.txn.has_kinds && w->entry % 4 != 0 ? CLIENT_ANY_KIND : 0;
         return a->kind == ACTION_GET ? submit(w, q) : begin_batch(w);
     }
     number = job_log_write(w, w->entry, a);
@@ -308,6 +320,8 @@ static enum err begin_plain(struct worker *w)
     if (a->kind == ACTION_APPEND) {
         q.op = CLIENT_RMW;
         q.rmw = CLIENT_RMW_APPEND;
+    } else if (a->kind == ACTION_PUT) {
+        q.terms.kind = draw_kind(w, number);
     }
     return submit(w, q);
 }
@@ -332,6 +346,7 @@ void job_on_event(struct worker *w, const struct txn_event *e)
         w->eager_n--; /* Its action will get the key again, from the engine's memory. */
     } else {
         txn_log_read(w->run, w->log, w->entry, action_of(w)->key, e->value, e->version);
+        txn_log_check_kind(w->run, w->log, e->value, e->value_kind);
         if (wants_ttl(w)) {
             txn_log_check_ttl(w->run, w->log, w->entry, e->ttl_ms != 0);
         }
@@ -348,6 +363,7 @@ void job_on_completion(struct worker *w, const struct core_completion *done)
 
     if (a->kind == ACTION_GET && (done->status == OK || done->status == ERR_NOT_FOUND)) {
         txn_log_read(w->run, w->log, w->entry, a->key, done->value, done->tag);
+        txn_log_check_kind(w->run, w->log, done->value, done->kind);
         end_attempt(w, OK);
     } else if (done->status != OK || a->kind >= ACTION_APPEND) {
         end_attempt(w, done->status);

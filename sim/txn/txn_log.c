@@ -19,6 +19,7 @@ struct txn_entry {
 
 /* What is known of the list that ends with a number. */
 struct txn_number {
+    uint8_t kind;
     struct tag version;
     bool expires;
 };
@@ -112,6 +113,25 @@ int64_t txn_log_append(struct txn_log *l, size_t entry, uint32_t key, uint64_t t
     l->numbers[l->numbers_n++] = (struct txn_number){.expires = ttl_ns != 0};
     add(&l->entries[entry], step, NULL);
     return step.number;
+}
+
+void txn_log_set_kind(struct txn_log *l, int64_t number, uint8_t kind)
+{
+    l->numbers[number].kind = kind;
+}
+
+void txn_log_check_kind(struct run *r, const struct txn_log *l, struct bytes value, uint8_t kind)
+{
+    uint64_t last;
+
+    if (value.n < sizeof(last)) {
+        return;
+    }
+    memcpy(&last, value.p + value.n - sizeof(last), sizeof(last));
+    if (last < l->numbers_n && l->numbers[last].kind != kind) {
+        run_fault(r, VERDICT_WRONG, "a value of kind %u was read as one of kind %u",
+                  l->numbers[last].kind, kind);
+    }
 }
 
 void txn_log_move_last(struct txn_log *l, size_t entry, size_t place)

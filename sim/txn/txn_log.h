@@ -20,6 +20,10 @@ void txn_log_fini(struct txn_log *l);
 size_t txn_log_begin(struct run *r, struct txn_log *l, const char *what, uint64_t call_ns);
 void txn_log_end(struct run *r, struct txn_log *l, size_t entry, enum err status);
 
+/* KND-1: a value has the kind of the write that appended its last number. */
+void txn_log_set_kind(struct txn_log *l, int64_t number, uint8_t kind);
+void txn_log_check_kind(struct run *r, const struct txn_log *l, struct bytes value, uint8_t kind);
+
 /* `version` is zero if none was told. */
 void txn_log_read(struct run *r, struct txn_log *l, size_t entry, uint32_t key, struct bytes value,
                   struct tag version);

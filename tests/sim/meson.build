@@ -194,6 +194,7 @@ foreach aimed : [
     ['splits', '20', []],
     ['duels', '10', []],
     ['rights', '10', ['orphans-stay', 'absence-unbound', 'readers-force', 'endless']],
+    ['kinds', '15', ['loses-kind']],
     ['greed', '10', []],
     ['paged', '3', []],
     ['allocations', '8', []],

@@ -306,8 +306,11 @@ static void test_response_status(void **state)
     }
     b[0] = OK;
     for (unsigned v = 2; v < 256; v++) {
+        const unsigned kind = v >> VALUE_KIND_SHIFT;
+        const unsigned free = kind == 0 ? CLIENT_FLAG_ABSENT : 0;
+
         b[1] = (uint8_t)v;
-        if ((v & ~(unsigned)CLIENT_FLAG_ABSENT) != CLIENT_FLAG_VERDICT) {
+        if (kind > VALUE_KIND_MAX || (v & VALUE_BELOW_KIND & ~(free | CLIENT_FLAG_VERDICT)) != 0) {
             response_refused(b, sizeof(b) - 1);
         }
     }

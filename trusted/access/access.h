@@ -64,8 +64,8 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
 unsigned access_lacks_range(const struct access *a, unsigned rights, struct bytes low,
                             struct bytes high);
 unsigned access_lacks(const struct access *a, unsigned rights);
-/* The same for a range whose keys of all spaces are listed. Of a range of pages, the answer holds for
- * those whose owner has at least *ret_owner_min bytes. */
+/* The same for a range whose keys of all spaces are listed. Of a range of pages, the answer holds
+ * for those whose owner has at least *ret_owner_min bytes. */
 unsigned access_lacks_spaces(const struct access *a, unsigned rights, struct bytes low,
                              struct bytes high, uint8_t *ret_owner_min);
 

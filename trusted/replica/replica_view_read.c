@@ -202,8 +202,8 @@ static void begin_walk(const struct view *v, struct store_walk *ret)
 
 enum { SEEK_MAX = KEY_SPACE_HEAD_LEN + KEY_MAX };
 
-/* KND-8: the least place above `key`, which lacks the prefix, where keys with it may begin. Returns an
- * empty one if there is none. */
+/* KND-8: the least place above `key`, which lacks the prefix, where keys with it may begin. 
+ * Returns an empty one if there is none. */
 static struct bytes next_start(struct bytes key, struct bytes prefix, uint8_t to[static SEEK_MAX])
 {
     const unsigned space = key_space_of(key);

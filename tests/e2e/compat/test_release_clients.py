@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 
 import surface
-from cluster import HANG_S, OK, ROOT, UNAVAILABLE, Cluster, run
+from cluster import HANG_S, INTEGRITY, OK, ROOT, UNAVAILABLE, USAGE, Cluster, run
 from gateway import Gateway
 from orphans import KEYS, leave_orphans, login_readers, without_cas
 from releases import NEW, OLD, OLD_LEVEL, OLD_SOURCE, RELEASE, OldCluster, ReleaseCase, newest_level, only, version
@@ -92,6 +92,31 @@ class Clients(ReleaseCase):
         with Cluster(*GROUPS, nodes=4) as c:
             self.assertEqual(c.members()["level"], newest_level())
             self.use(c, OLD)
+
+    def test_old_clients_take_no_object_for_a_string(self):
+        """KND-3, KND-9"""
+        with Cluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
+            redis.pipeline("HSET h field secret", "SET a 1", "SELECT 1", "SET b 2")
+            for command in (["get", "h"], ["incr", "h"], ["append", "h", "x"], ["mget", "h"], ["scan", "--values"]):
+                self.assertNotIn(b"secret", self.expect(c.avocado(*command, programs=OLD), USAGE).stdout)
+            self.assertEqual(c.avocado("scan", programs=OLD).stdout, b"a\nh\n")
+            self.expect(c.avocado("import", "-", stdin=c.avocado("export").stdout, programs=OLD), USAGE)
+            if RELEASE != "0.1":
+                self.expect(c.avocado("backup", c.base / "backup"), OK)
+                self.expect(c.avocado("restore", c.base / "backup", programs=OLD), INTEGRITY)
+            self.assertEqual(redis.pipeline("SELECT 0", "HGET h field"), ["OK", b"secret"])
+            self.expect(c.avocado("del", "h", programs=OLD), OK)
+            self.assertEqual(redis("EXISTS", "h"), 0)
+
+    def test_objects_wait_for_the_end_of_the_upgrade(self):
+        """KND-1"""
+        with OldCluster() as c:
+            self.expect(c.upgrade("--to", NEW, "--hold"), OK)
+            with Gateway(c) as gateway, gateway.connect() as redis:
+                self.assertEqual(redis("HSET", "h", "f", 1).code, "ERR")
+                self.expect(c.avocado("import", "-", stdin=b"#avocado export 1\nk\tv\tdb=1\n#end 1\n"), USAGE, "upgrade")
+                self.expect(c.upgrade(), OK)
+                self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
 
     @only("0.2")
     def test_the_transactions_of_an_old_application(self):

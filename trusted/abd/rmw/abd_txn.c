@@ -239,6 +239,9 @@ enum err abd_txn_evaluate(struct abd *a, const struct abd_op *op, const struct a
         if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_LEASE)) {
             ret_head->ttl_ms = 0;
         }
+        if (abd_has_plant(a, ABD_PLANT_TXN_LOSES_KIND)) {
+            ret_head->kind = 0;
+        }
         return err;
     }
     ret->is_admitted = m.kind != TXN_OPEN;
