@@ -24,7 +24,7 @@ const struct cli_command cli_commands[] = {
      "[START [END]] [--prefix P] [--limit N] [--reverse] [--values] [--cursor C] [--snapshot]",
      "Lists keys in bytewise order. The range is from START up to, but not, END.", cmd_scan},
     {CLI_DATA, "watch", "KEY [--after V] | --prefix P [--keys-only] [--count N]",
-     "Prints the changes of a key, or of all keys with a prefix, as they happen.", cmd_watch},
+     "Prints the changes of a key or a prefix as they happen.", cmd_watch},
     {CLI_DATA, "stat", "[--key-hex] KEY",
      "Shows the version, the length and the time to live of a key.", cmd_stat},
     {CLI_DATA, "expire", "[--key-hex] KEY TIME | KEY never",
