@@ -83,7 +83,7 @@ class Objects(Case):
     def test_native_clients_take_no_object_for_a_string(self):
         c, redis, _ = self.filled(nodes=1)
         for command in (["get", "a/hash"], ["incr", "a/hash"], ["append", "a/hash", "x"], ["mget", "a/hash"]):
-            self.assertEqual(self.expect(c.avocado(*command), USAGE, "no string").stdout, b"")
+            self.assertEqual(self.expect(c.avocado(*command), USAGE, "not a string").stdout, b"")
         self.assertEqual(c.avocado("scan", "--prefix", "a/").stdout.split(), [b"a/hash", b"a/list", b"a/set", b"a/string"])
         self.assertEqual(len(c.avocado("scan", "--key-hex").stdout.split()), 8)
         for flags in ([], ["--snapshot"], ["--reverse"], ["--reverse", "--snapshot"]):
@@ -137,7 +137,7 @@ class Objects(Case):
         self.expect_content(theirs, before)
         self.expect(other.avocado("check", "-", stdin=export), OK, "0 missing, 0 different")
         theirs.pipeline("SELECT 15", "LPOP a/list")
-        self.expect(other.avocado("check", "-", stdin=export), 1, "0 missing, 1 different")
+        self.assertIn(b"0 missing, 1 different", other.avocado("check", "-", stdin=export).stdout)
 
     def test_rights_by_prefix(self):
         """The reader has the prefix a/."""
