@@ -411,8 +411,9 @@ AVO_API void avo_scan_close(struct avo_scan *s);
  * together unless its commit says AVO_OK, so commit one that only reads, too.
  *
  * It may name AVO_TXN_KEYS_LIMIT keys and write AVO_TXN_BYTES_LIMIT bytes of values. A call that
- * fails (AVO_NOT_FOUND, AVO_MISMATCH and AVO_WRONG_KIND are answers) spoils the transaction: all later calls and
- * the commit say the same, and nothing is done. After commit or abort they say AVO_USAGE.
+ * fails (AVO_NOT_FOUND, AVO_MISMATCH and AVO_WRONG_KIND are answers) spoils the transaction: all
+ * later calls and the commit say the same, and nothing is done. After commit or abort they say
+ * AVO_USAGE.
  * Many transactions may be open on a client, beside operations in flight.
  */
 struct avo_txn;

@@ -71,6 +71,7 @@ client_lib = static_library('client', files(
     'scan/scan_view.c',
     'status.c',
     'txn/transaction.c',
+    'txn/transaction_retry.c',
     'udp_check.c',
     'watch/watcher.c',
     'write_id.c',

@@ -76,7 +76,8 @@ const char *client_request_level_fault(const struct avo_client *c, const struct 
          (r->key == NULL || key_space_of((struct bytes){r->key, r->key_len}) == 0))) {
         return NULL;
     }
-    return "data types and databases need a later release than this cluster works as; nothing was done. Its owner can finish the upgrade";
+    return "data types and databases need a later release than this cluster works as; "
+           "nothing was done. Its owner can finish the upgrade";
 }
 
 static bool is_plain(const struct avo_request *r)

@@ -138,11 +138,10 @@ static void print_end(const struct cli *c, const struct scan_line *line, uint64_
 static int report_objects(const struct cli *c, uint64_t n)
 {
     (void)fflush(stdout);
-    return cli_fail(
-        c, cli_exit_of(AVO_WRONG_KIND), avo_status_name(AVO_WRONG_KIND),
-        "%" PRIu64
-        " keys hold no string and were left out; --json names them, and 'avocado export' writes them",
-        n);
+    return cli_fail(c, cli_exit_of(AVO_WRONG_KIND), avo_status_name(AVO_WRONG_KIND),
+                    "%" PRIu64 " keys hold no string and were left out; --json names them, and "
+                    "'avocado export' writes them",
+                    n);
 }
 
 static int print_all(const struct cli *c, const struct scan_line *line, struct range_scan *scan)

@@ -160,9 +160,8 @@ static enum err take_place(struct records *r, const struct place *p, struct reco
     }
     if (r->has_pages && to->kind != AVO_STRING &&
         !object_follows_its_pages((struct bytes){to->key, to->key_len})) {
-        return records_fault(
-            why,
-            "an object stands below the lines with page=; keep the order in which 'avocado export' wrote them");
+        return records_fault(why, "an object stands below the lines with page=; keep the "
+                                  "order in which 'avocado export' wrote them");
     }
     r->has_pages |= is_page;
     return OK;

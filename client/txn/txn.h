@@ -59,7 +59,7 @@ enum txn_event_kind { TXN_GOT = 1, TXN_ENDED, TXN_SWEPT };
 struct txn_event {
     enum txn_event_kind kind;
     uint64_t user;
-    /* GOT: OK, NOT_FOUND, WRONG_KIND, or what has spoilt the transaction. ENDED: OK, INDETERMINATE, or why
+    /* GOT: OK, NOT_FOUND, WRONG_KIND, or what has spoilt it. ENDED: OK, INDETERMINATE, or why
      * nothing was done: CONFLICT, UNAVAILABLE, POLICY, HOST_MEMORY and so on. */
     enum err status;
     uint8_t lacks;      /* POLICY */
