@@ -125,8 +125,8 @@ const struct cli_command cli_commands[] = {
     {CLI_BACKUP, "export", "[START [END]] [--prefix P] [--snapshot] [--rdb]",
      "Prints keys and values so that 'import' brings back every byte.", cmd_export},
     {CLI_BACKUP, "import", "[--format F] [--header] [OPTION...] FILE|redis://HOST",
-     "Writes an export, CSV, TSV, or the data of a Redis. It also reads what 'scan --values' "
-     "printed: JSON, or lines KEY<tab>VALUE. A file with a fault is refused before anything is "
+     "Writes an export, CSV, TSV, RDB, or what 'scan --values' printed. That may be JSON, or "
+     "lines KEY<tab>VALUE. A file with a fault is refused before anything is "
      "written; '-' is standard input. Redis' data is an RDB file, or a running server, which is "
      "followed until Ctrl-C; its password goes in REDISCLI_AUTH.",
      cmd_import},

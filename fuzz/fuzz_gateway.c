@@ -7,7 +7,7 @@
  * `2` one of the second client, `.` one answer of the store, `!` a failure, `=` all answers.
  */
 #include "common/check.h"
-#include "fuzz/gateway_rig.h"
+#include "fuzz/fakes/gateway_rig.h"
 #include "gateway/resp/reply.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

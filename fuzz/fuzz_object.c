@@ -5,7 +5,7 @@
  */
 #include "common/check.h"
 #include "common/codec.h"
-#include "fuzz/object_store.h"
+#include "fuzz/fakes/object_store.h"
 
 enum { STEPS_MAX = 400, MEMORY_MAX = 4 << 20 };
 

@@ -27,8 +27,8 @@ static int compare(const void *x, const void *y)
 static struct mapping mapping_of(struct bytes stored, uint64_t old_id)
 {
     return (struct mapping){.old_id = old_id,
-                          .db = key_space_of(stored) % KEY_SPACE_DATABASES,
-                          .owner = key_space_user_key(stored)};
+                            .db = key_space_of(stored) % KEY_SPACE_DATABASES,
+                            .owner = key_space_user_key(stored)};
 }
 
 uint64_t object_id_for(struct bytes key, struct bytes root, uint64_t salt)

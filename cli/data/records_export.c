@@ -274,10 +274,10 @@ static void write_place(FILE *to, struct bytes stored, enum avo_kind kind)
         (void)fprintf(to, "\tdb=%u", db);
     }
     if (key_space_has_pages(space)) {
-        (void)fputs("\tpage=", to);
-        for (size_t i = stored.n - PAGE_NAME_LEN; i < stored.n; i++) {
-            (void)fprintf(to, "%02x", stored.p[i]);
-        }
+        char name[2 * PAGE_NAME_LEN + 1];
+
+        (void)fprintf(to, "\tpage=%s",
+                      hex_encode(stored.p + stored.n - PAGE_NAME_LEN, PAGE_NAME_LEN, name));
     } else if (space == KEY_SPACE_SYSTEM || kind != AVO_STRING) {
         (void)fprintf(to, "\tkind=%s",
                       space == KEY_SPACE_SYSTEM ? "system" : records_kind_name(kind));

@@ -10,7 +10,7 @@
 
 /* Queues a batch that has read its keys, for commit_evaluate. */
 void evaluation_begin(struct batch *b);
-/* One of the answers that the batch awaits has come. The first failure becomes that of the batch. */
+/* An answer that the batch awaits has come. The first failure becomes that of the batch. */
 void evaluation_note_answer(struct batch *b, enum avo_status status);
 /* Runs the deferred effects if the batch has committed, and drops them. */
 void evaluation_conclude(struct batch *b);

@@ -267,7 +267,7 @@ static bool dispatch_next(struct session *s)
     if (c == NULL || (s->barrier != NULL && !(is_publish(s->barrier) && is_publish(c)))) {
         return false;
     }
-    /* Messages wait for replies that are due, and an endless pipeline must not keep them waiting. */
+    /* Messages wait for replies that are due, and an endless pipeline must not delay them. */
     if (buffer_length(&s->held) > 0 && !c->is_spliced) {
         return false;
     }

@@ -181,6 +181,11 @@ struct bytes number_from_double(double value, uint8_t room[static NUMBER_DOUBLE_
                           sign + print_decimal((char *)room + sign, NUMBER_DOUBLE_MAX - sign, &d)};
 }
 
+struct bytes number_with_digits(double value, int digits, uint8_t room[static NUMBER_DOUBLE_MAX])
+{
+    return (struct bytes){room, print((char *)room, NUMBER_DOUBLE_MAX, "%.*g", digits, value)};
+}
+
 struct bytes number_from_long_double(long double value, uint8_t room[static NUMBER_TEXT_MAX])
 {
     if (!isfinite(value)) {

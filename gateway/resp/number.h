@@ -20,6 +20,8 @@ bool number_to_double_leniently(struct bytes word, double *ret);
 
 /* The shortest text that reads back as `value`, such as "3", "0.1", "1e+30", "-inf" or "nan". */
 struct bytes number_from_double(double value, uint8_t room[static NUMBER_DOUBLE_MAX]);
+/* Rounded to this many significant digits, at most 17. */
+struct bytes number_with_digits(double value, int digits, uint8_t room[static NUMBER_DOUBLE_MAX]);
 /* As INCRBYFLOAT stores it: up to 17 decimals, without an exponent or trailing zeros. */
 struct bytes number_from_long_double(long double value, uint8_t room[static NUMBER_TEXT_MAX]);
 

@@ -67,7 +67,8 @@ class Objects(Experiment):
                 for size, n in sizes.items():
                     fill(s, n)
                     cells += [(size, x, partial(race, s, c.seconds, [(0, script_of(form, n))])) for x, form in FORMS.items()]
-            return dict(repeat(c, self.title, cells))
+            figures = dict(repeat(c, self.title, cells))
+        return figures
 
     def tables(self, data: Figures) -> list[Table]:
         return [Table(["commands/s", "100 elements", "1,000,000 elements"],

@@ -44,7 +44,8 @@ class Speed(QueueExperiment):
         folder = c.folder / str(c.n)
         s: Store = Avocado(folder, c.build, 1, tls=True) if store == "Avocado" else Redis(folder, sentinels=False, tls=True)
         with s:
-            return run(library, s, 2000 if c.quick or c.for_page else 10_000)._asdict()
+            outcome = run(library, s, 2000 if c.quick or c.for_page else 10_000)
+        return outcome._asdict()
 
     def tables(self, data: Figures) -> list[Table]:
         return [Table(["jobs/s", *STORES], [[name, *(runs[s]["jobs_per_s"] for s in STORES)] for name, runs in data.items()])]
@@ -63,7 +64,8 @@ class Failover(QueueExperiment):
     def run_once(self, c: Context, library: Library, store: str) -> Figures:
         folder = c.folder / str(c.n)
         with Avocado(folder, c.build, 2) if store == "Avocado" else Redis(folder, sentinels=True) as s:
-            return run(library, s, 2000 if c.quick else 10_000, s.faults(), rate=500)._asdict()
+            outcome = run(library, s, 2000 if c.quick else 10_000, s.faults(), rate=500)
+        return outcome._asdict()
 
     def tables(self, data: Figures) -> list[Table]:
         columns = {"lost": "lost", "repeated": "done twice", "longest_pause_s": "longest pause, s"}

@@ -133,7 +133,8 @@ class Redis(Store):
         listen = ["--port", 0, "--tls-port", port, "--tls-cert-file", self.ca, "--tls-key-file", self.key,
                   "--tls-auth-clients", "no"] if self.ca else ["--port", port]
         process = self.spawn("redis-server", "--bind", "127.0.0.1", *listen, "--save", "", "--dbfilename", f"{port}.rdb",
-                             "--requirepass", self.password, "--masterauth", self.password, "--repl-diskless-sync-delay", 0, *options)
+                             "--requirepass", self.password, "--masterauth", self.password,
+                             "--repl-diskless-sync-delay", 0, *options)
         wait_for("Redis answers", lambda: "PONG" in self.ask(port, "ping"))
         return port, process
 

@@ -20,6 +20,20 @@ static bool works(const struct command *command)
     return (command->flags & COMMAND_NO_EFFECT) == 0;
 }
 
+/* A backslash at the end of a line joins it to the next. */
+static void put_syntax(FILE *f, const char *syntax)
+{
+    enum { COLUMNS = 64 };
+
+    for (size_t column = 0; *syntax != '\0'; syntax++, column++) {
+        if (column > COLUMNS && syntax[-1] == ' ') {
+            (void)fputs("\\\n", f);
+            column = 0;
+        }
+        (void)fputc(*syntax, f);
+    }
+}
+
 static void put_manual(FILE *f)
 {
     (void)fputs(".SH COMMANDS\n", f);
@@ -30,8 +44,9 @@ static void put_manual(FILE *f)
         if (row->run == NULL || !works(row)) {
             continue;
         }
-        (void)fprintf(f, ".TP\n.BR \"%s\" \" %s\"\n%s\n", command_title(row, title), row->syntax,
-                      row->summary);
+        (void)fprintf(f, ".TP\n.BR \"%s\" \" ", command_title(row, title));
+        put_syntax(f, row->syntax);
+        (void)fprintf(f, "\"\n%s\n", row->summary);
         access_rights_format(row->flags & ACCESS_RIGHTS, rights);
         if (rights[0] != '\0') {
             (void)fprintf(f, "Rights: %s.\n", rights);

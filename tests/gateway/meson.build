@@ -1,5 +1,5 @@
-gateway_rig_dep = declare_dependency(link_with: static_library('gateway_rig', '../../fuzz/gateway_rig.c',
-    '../../fuzz/gateway_rig_watch.c',
+gateway_rig_dep = declare_dependency(link_with: static_library('gateway_rig', '../../fuzz/fakes/gateway_rig.c',
+    '../../fuzz/fakes/gateway_rig_watch.c',
     dependencies: gateway_dep), include_directories: root, dependencies: [gateway_dep, check_dep, cmocka])
 test('gateway-engine', executable('test_gateway_engine', 'test_engine.c',
     dependencies: gateway_rig_dep), suite: 'unit')

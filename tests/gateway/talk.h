@@ -4,7 +4,7 @@
 
 /* Talks to the gateway's engine, over a store that answers when and how the test says. */
 
-#include "fuzz/gateway_rig.h"
+#include "fuzz/fakes/gateway_rig.h"
 #include "gateway/commands/call.h"
 
 #include <setjmp.h>

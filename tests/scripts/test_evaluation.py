@@ -20,7 +20,7 @@ sys.path.insert(0, str(ROOT / "scripts"))
 
 import check_docs
 from evaluation import ALL, clusters, durable, enclave, flames, gateway, gateway_batches, gateway_types, manual, paging, plots, scale
-from evaluation import transactions, transfers, zones
+from evaluation import gateway_objects, queues, transactions, transfers, zones
 
 CLUSTERS = {e.name for e in clusters.ALL if issubclass(e, clusters.Clusters)}
 
@@ -72,6 +72,10 @@ def made_up(name):
         return {system.name: {x: [run(1000) | {"least_share": 1}] for x in points} for system in (gateway.Gateway, gateway.RedisAlone)}
     if name == "gateway_types":
         return {system.name: {x: [run(1000)] for x in gateway_types.POINTS} for system in (gateway.Gateway, gateway.RedisWait16)}
+    if name == "gateway_objects":
+        return {size: {x: [run(1000)] for x in gateway_objects.FORMS} for size in ("small", "large")}
+    if name in ("queues", "queue_failover"):
+        return {"RQ": dict.fromkeys(queues.STORES, {"jobs_per_s": 900, "lost": 0, "repeated": 1, "longest_pause_s": 2.5})}
     if name == "gateway_idle":
         return {"loopback": {"connections": 1000, "before_mib": 9, "mib": 10}}
     if name == "paging":

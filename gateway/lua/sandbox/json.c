@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The `cjson` library, with the interface of Lua CJSON 2.1.0: its settings, and encoding. */
 #include "gateway/lua/sandbox/libraries.h"
+#include "gateway/resp/number.h"
 #include "gateway/resp/word.h"
 
 #include <limits.h>
 #include <math.h>
-#include <stdio.h>
 
-enum { DEPTH_DEFAULT = 1000, PRECISION_MAX = 14, NUMBER_MAX = 32 };
+enum { DEPTH_DEFAULT = 1000, PRECISION_MAX = 14 };
 
 void json_reset(struct json_settings *s)
 {
@@ -48,16 +48,16 @@ static void encode_string(struct vm *vm, struct bytes text)
 
 static void encode_number(lua_State *L, struct vm *vm, double value)
 {
-    char text[NUMBER_MAX] = "null";
+    uint8_t room[NUMBER_DOUBLE_MAX];
+    struct bytes text = word_of("null");
 
     if (!isfinite(value) && vm->json.encodes_invalid == 0) {
         vm_raise(L, "Cannot serialise number: must not be NaN or Inf");
     }
     if (isfinite(value) || vm->json.encodes_invalid != JSON_INVALID_AS_NULL) {
-        (void)snprintf(text, sizeof(text), "%.*g", vm->json.precision,
-                       isnan(value) ? (double)NAN : value);
+        text = number_with_digits(isnan(value) ? (double)NAN : value, vm->json.precision, room);
     }
-    vm_append(vm, word_of(text));
+    vm_append(vm, text);
 }
 
 /* 0: the table on top is to be an object. */

@@ -3,7 +3,7 @@ import multiprocessing
 import sys
 import time
 
-import redis
+import redis  # type: ignore[import]
 import rq
 from python_jobs import CA, NAME, PASSWORD, PORT, SENTINELS, WORKERS, log, produce
 

@@ -97,8 +97,10 @@ class Clients(ReleaseCase):
         """KND-3, KND-9"""
         with Cluster() as c, Gateway(c) as gateway, gateway.connect() as redis:
             redis.pipeline("HSET h field secret", "SET a 1", "SELECT 1", "SET b 2")
-            for command in (["get", "h"], ["incr", "h"], ["append", "h", "x"], ["mget", "h"], ["scan", "--values"]):
+            for command in (["get", "h"], ["incr", "h"], ["append", "h", "x"], ["mget", "h"]):
                 self.assertNotIn(b"secret", self.expect(c.avocado(*command, programs=OLD), USAGE).stdout)
+            scan = c.avocado("scan", "--values", programs=OLD)
+            self.assertEqual((scan.returncode, scan.stdout), (USAGE, b"a\t1\n"))
             self.assertEqual(c.avocado("scan", programs=OLD).stdout, b"a\nh\n")
             self.expect(c.avocado("import", "-", stdin=c.avocado("export").stdout, programs=OLD), USAGE)
             if RELEASE != "0.1":
@@ -115,7 +117,7 @@ class Clients(ReleaseCase):
             with Gateway(c) as gateway, gateway.connect() as redis:
                 self.assertEqual(redis("HSET", "h", "f", 1).code, "ERR")
                 self.expect(c.avocado("import", "-", stdin=b"#avocado export 1\nk\tv\tdb=1\n#end 1\n"), USAGE, "upgrade")
-                self.expect(c.upgrade(), OK)
+                self.expect(c.upgrade("--finish"), OK)
                 self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
 
     @only("0.2")

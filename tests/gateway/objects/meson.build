@@ -1,4 +1,4 @@
-test('gateway-object', executable('test_gateway_object', 'test_object.c', '../../../fuzz/object_store.c',
+test('gateway-object', executable('test_gateway_object', 'test_object.c', '../../../fuzz/fakes/object_store.c',
     include_directories: root, dependencies: [gateway_dep, check_dep, cmocka]), suite: 'unit')
 test('gateway-pages', executable('test_gateway_pages', 'test_pages.c', include_directories: root,
     dependencies: [gateway_rig_dep, cmocka]), suite: 'unit')

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef FUZZ_GATEWAY_RIG_H
-#define FUZZ_GATEWAY_RIG_H
+#ifndef FUZZ_FAKES_GATEWAY_RIG_H
+#define FUZZ_FAKES_GATEWAY_RIG_H
 
 /* The gateway's engine over a small store in memory, for its fuzzer and its unit tests. */
 

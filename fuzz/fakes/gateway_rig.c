@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fuzz/gateway_rig.h"
+#include "fuzz/fakes/gateway_rig.h"
 
 #include "common/check.h"
 #include "gateway/commands/call.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef FUZZ_OBJECT_STORE_H
-#define FUZZ_OBJECT_STORE_H
+#ifndef FUZZ_FAKES_OBJECT_STORE_H
+#define FUZZ_FAKES_OBJECT_STORE_H
 
 /* One stored object in memory, for tests and the fuzzer. Start from all zeroes. */
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "fuzz/object_store.h"
+#include "fuzz/fakes/object_store.h"
 
 #include "common/check.h"
 
