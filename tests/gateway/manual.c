@@ -23,10 +23,10 @@ static bool works(const struct command *command)
 /* A backslash at the end of a line joins it to the next. */
 static void put_syntax(FILE *f, const char *syntax)
 {
-    enum { COLUMNS = 64 };
+    enum { FOLD_AT = 64 };
 
     for (size_t column = 0; *syntax != '\0'; syntax++, column++) {
-        if (column > COLUMNS && syntax[-1] == ' ') {
+        if (column > FOLD_AT && syntax[-1] == ' ') {
             (void)fputs("\\\n", f);
             column = 0;
         }
