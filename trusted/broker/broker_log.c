@@ -128,6 +128,7 @@ static void prepare_push(struct broker *b, struct listener *l)
     const size_t most = share < CHANNEL_ITEMS_BYTES ? share : CHANNEL_ITEMS_BYTES;
     struct writer w = {0};
 
+    CHECK(first != NULL); /* The listener has a backlog. */
     l->push_number = first->number;
     l->push_items = (struct bytes){first->item, first->n};
     for (m = first; m != NULL && w.to.n + m->n <= most; m = next_for(m->next, l)) {
