@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* PUB-5: one log holds each message once, until all of its listeners have acknowledged it. */
+#include "common/check.h"
 #include "trusted/broker/broker_internal.h"
 
 enum { LOG_MAX = 4096, STALL_NS = 1000000000 };
