@@ -3,7 +3,9 @@
  * machine that he has no reason to trust yet. */
 #include "admin/cli.h"
 #include "cli/attest/measure_guest.h"
+#include "cli/attest/measure_image.h"
 #include "cli/attest/sigstruct.h"
+#include "cli/image/gpt.h"
 #include "common/hex.h"
 #include "os/slurp.h"
 #include "trusted/evidence/measure.h"
@@ -19,9 +21,11 @@ enum { FILES_MAX = 1000, VCPUS_MAX = 4096 };
 
 struct measured {
     const char *path;
-    bool is_enclave;
+    bool is_secure_boot;
+    bool is_enclave, is_image;
     uint8_t sha256[MEASUREMENT_LEN]; /* of a program */
     struct sigstruct enclave;
+    struct boot image;
 };
 
 /* What the file is, by its first bytes; a SIGSTRUCT has exactly one size, but a broken one must not
@@ -45,17 +49,27 @@ static enum err measure_open(int fd, struct measured *ret, struct explain *why)
         (void)snprintf(why->text, sizeof(why->text), "it is empty");
         return ERR_MALFORMED;
     }
+    ret->is_image =
+        gpt_is((struct bytes){start, (size_t)n}) || uki_is((struct bytes){start, (size_t)n});
+    if (ret->is_image) {
+        return boot_predict(&(struct extent){fd, 0, (uint64_t)st.st_size}, ret->is_secure_boot,
+                            &ret->image, why);
+    }
+    if (ret->is_secure_boot) {
+        return IMAGE_REFUSE(why, "--secure-boot is for a raw disk image or a unified kernel image");
+    }
     ret->is_enclave = sigstruct_is((struct bytes){start, (size_t)n});
     return ret->is_enclave ? sigstruct_read((struct bytes){start, (size_t)n}, &ret->enclave, why)
                            : measure_fd(fd, ret->sha256, why);
 }
 
-static enum err measure(const char *path, struct measured *ret, struct explain *why)
+static enum err measure(const char *path, bool is_secure_boot, struct measured *ret,
+                        struct explain *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     enum err err;
 
-    *ret = (struct measured){.path = path};
+    *ret = (struct measured){.path = path, .is_secure_boot = is_secure_boot};
     if (fd < 0) {
         (void)snprintf(why->text, sizeof(why->text), "%s", strerror(errno));
         return ERR_IO;
@@ -92,6 +106,10 @@ static void print_text(const struct measured *m)
 {
     char text[2 * 32 + 1];
 
+    if (m->is_image) {
+        measure_image_print(m->path, &m->image, m->is_secure_boot);
+        return;
+    }
     if (m->is_enclave) {
         print_enclave(m);
         return;
@@ -107,6 +125,10 @@ static json_t *to_json(const struct measured *m)
     char text[2 * 32 + 1];
 
     cli_json_bytes(row, "file", m->path, strlen(m->path));
+    if (m->is_image) {
+        measure_image_json(row, &m->image, m->is_secure_boot);
+        return row;
+    }
     (void)json_object_set_new(row, "kind", json_string(m->is_enclave ? "sgx" : "program"));
     if (!m->is_enclave) {
         (void)json_object_set_new(row, "sha256", json_string(hex_encode(m->sha256, 32, text)));
@@ -129,7 +151,9 @@ static json_t *to_json(const struct measured *m)
 int cmd_measure(struct cli *c, int argc, char **argv)
 {
     struct measure_guest g = {0};
+    bool is_secure_boot = false;
     const struct option_spec specs[] = {
+        FLAG_OPTION("secure-boot", &is_secure_boot, "the image boots with UEFI Secure Boot"),
         TEXT_OPTION("kind", "KIND", &g.kind, "snp or tdx: FILE is the firmware of such a guest"),
         TEXT_OPTION("kernel", "FILE", &g.kernel, "snp: QEMU's -kernel"),
         TEXT_OPTION("initrd", "FILE", &g.initrd, "snp: QEMU's -initrd"),
@@ -152,13 +176,16 @@ int cmd_measure(struct cli *c, int argc, char **argv)
                    &code)) {
         return code;
     }
+    if (measure_guest_is_asked(&g) && is_secure_boot) {
+        return cli_fail(c, CLI_USAGE, "USAGE", "--secure-boot is for an image, not for firmware");
+    }
     if (measure_guest_is_asked(&g)) {
         return argc - rest == 1 ? measure_guest(c, &g, argv[rest])
                                 : cli_fail(c, CLI_USAGE, "USAGE", "a guest has one firmware file");
     }
     files = json_array();
     for (int i = rest; i < argc; i++) {
-        enum err err = measure(argv[i], &m, &why);
+        enum err err = measure(argv[i], is_secure_boot, &m, &why);
 
         if (err != OK) {
             json_decref(files);

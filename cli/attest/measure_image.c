@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/attest/measure_image.h"
+
+#include "common/hex.h"
+
+#include <stdio.h>
+
+/* The lines are indented like the keys of a section of a policy, so that grep can cut them out. */
+static void print_registers(const struct boot_registers *all)
+{
+    char hex[2 * BOOT_DIGEST_MAX + 1];
+
+    for (size_t i = 0; i < all->n; i++) {
+        const struct boot_register *r = &all->at[i];
+
+        (void)printf("  %s: [", r->name);
+        for (size_t k = 0; k < r->values_n; k++) {
+            (void)printf("%s%s", k == 0 ? "" : ", ",
+                         hex_encode(r->values[k].b, all->digest_len, hex));
+        }
+        (void)printf("]\n");
+    }
+}
+
+void measure_image_print(const char *path, const struct boot *b, bool is_secure_boot)
+{
+    cli_print("%s: %s, booted %s Secure Boot\n", path,
+              b->is_disk ? "disk image" : "unified kernel image",
+              is_secure_boot ? "with" : "without");
+    (void)printf("  command line  %s\n", b->cmdline);
+    (void)printf("  in a policy of evidence, in a section with the key vtpm:\n");
+    print_registers(&b->banks[BOOT_TPM]);
+    if (!b->is_disk) {
+        (void)printf("  for TDX without the key vtpm, measure the disk image: RTMR1 covers its "
+                     "partition table\n");
+        return;
+    }
+    (void)printf("  or in the section tdx without that key, beside mrtd and rtmr0:\n");
+    print_registers(&b->banks[BOOT_TDX]);
+    if (!is_secure_boot) {
+        (void)printf("  THESE RTMRS HOLD ONLY WITH FIRMWARE THAT CANNOT USE A TPM. With any other, "
+                     "as on Google Cloud,\n  the host could change the command line: sign the "
+                     "image, and give --secure-boot\n");
+    }
+}
+
+static json_t *registers_json(const struct boot_registers *all)
+{
+    json_t *object = json_object();
+    char hex[2 * BOOT_DIGEST_MAX + 1];
+
+    for (size_t i = 0; i < all->n; i++) {
+        const struct boot_register *r = &all->at[i];
+        json_t *values = json_array();
+
+        for (size_t k = 0; k < r->values_n; k++) {
+            (void)json_array_append_new(
+                values, json_string(hex_encode(r->values[k].b, all->digest_len, hex)));
+        }
+        (void)json_object_set_new(object, r->name, values);
+    }
+    return object;
+}
+
+void measure_image_json(json_t *row, const struct boot *b, bool is_secure_boot)
+{
+    (void)json_object_set_new(row, "kind", json_string(b->is_disk ? "disk" : "uki"));
+    (void)json_object_set_new(row, "secure_boot", json_boolean(is_secure_boot));
+    (void)json_object_set_new(row, "cmdline", json_string(b->cmdline));
+    (void)json_object_set_new(row, "pcrs", registers_json(&b->banks[BOOT_TPM]));
+    if (b->is_disk) {
+        (void)json_object_set_new(row, "rtmrs", registers_json(&b->banks[BOOT_TDX]));
+    }
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_ATTEST_MEASURE_IMAGE_H
+#define CLI_ATTEST_MEASURE_IMAGE_H
+
+/* What avocado measure says of a disk image or a unified kernel image. */
+
+#include "admin/cli.h"
+#include "cli/image/boot.h"
+
+void measure_image_print(const char *path, const struct boot *b, bool is_secure_boot);
+void measure_image_json(json_t *row, const struct boot *b, bool is_secure_boot);
+
+#endif

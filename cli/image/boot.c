@@ -1,0 +1,231 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/image/boot.h"
+
+#include "cli/image/fat.h"
+#include "cli/image/gpt.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+
+/* Hashing with a sticky failure flag, like the cursors of common/codec.h. */
+struct hasher {
+    const EVP_MD *md;
+    size_t len;
+    bool failed;
+};
+
+static struct hasher hasher_of(enum boot_bank bank)
+{
+    return bank == BOOT_TPM ? (struct hasher){.md = EVP_sha256(), .len = 32}
+                            : (struct hasher){.md = EVP_sha384(), .len = 48};
+}
+
+static struct boot_digest hash_spans(struct hasher *h, const struct bytes *spans, size_t n)
+{
+    struct boot_digest d = {{0}};
+    EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+    bool is_ok = ctx != NULL && EVP_DigestInit_ex(ctx, h->md, NULL) == 1;
+
+    for (size_t i = 0; is_ok && i < n; i++) {
+        is_ok = EVP_DigestUpdate(ctx, spans[i].p, spans[i].n) == 1;
+    }
+    if (!is_ok || EVP_DigestFinal_ex(ctx, d.b, NULL) != 1) {
+        h->failed = true;
+    }
+    EVP_MD_CTX_free(ctx);
+    return d;
+}
+
+static struct boot_digest hash(struct hasher *h, const void *p, size_t n)
+{
+    return hash_spans(h, &(struct bytes){p, n}, 1);
+}
+
+static void extend(struct hasher *h, struct boot_digest *value, struct boot_digest event)
+{
+    const struct bytes both[] = {{value->b, h->len}, {event.b, h->len}};
+
+    *value = hash_spans(h, both, 2);
+}
+
+static void extend_action(struct hasher *h, struct boot_digest *value, const char *action)
+{
+    extend(h, value, hash(h, action, strlen(action)));
+}
+
+static void extend_separator(struct hasher *h, struct boot_digest *value)
+{
+    extend(h, value, hash(h, "\0\0\0", 4));
+}
+
+/* A further register, with its first value, which is zero. */
+static struct boot_digest *add_register(struct boot_registers *to, const char *name)
+{
+    to->at[to->n] = (struct boot_register){.name = name, .values_n = 1};
+    return &to->at[to->n++].values[0];
+}
+
+/* The firmware's events for one boot attempt. A TPM has the partition table in PCR 5 instead. */
+static void extend_loaders(struct hasher *h, struct boot_digest *value, const struct boot_events *e,
+                           bool with_gpt, bool is_secure_boot)
+{
+    extend_action(h, value, "Calling EFI Application from Boot Option");
+    extend_separator(h, value);
+    if (with_gpt) {
+        extend(h, value, e->gpt);
+    }
+    extend(h, value, e->image);
+    /* Under Secure Boot the stub bypasses the firmware's check of the kernel, which measures it. */
+    if (!is_secure_boot) {
+        extend(h, value, e->kernel);
+    }
+}
+
+static void extend_linux(struct hasher *h, struct boot_digest *value, const struct boot_events *e)
+{
+    extend(h, value, e->cmdline);
+    extend(h, value, e->initrd);
+}
+
+static void replay_tpm(struct hasher *h, const struct boot_events *e, bool is_secure_boot,
+                       struct boot_registers *to)
+{
+    struct boot_digest *sections;
+
+    /* A driver or option ROM of the host shows only here, and could extend the others itself. */
+    extend_separator(h, add_register(to, "pcr2"));
+    extend_loaders(h, add_register(to, "pcr4"), e, false, is_secure_boot);
+    extend_linux(h, add_register(to, "pcr9"), e);
+    sections = add_register(to, "pcr11");
+    for (size_t i = 0; i < UKI_PARTS_N; i++) {
+        if (e->has_part[i]) {
+            extend(h, sections, hash(h, uki_part_names[i], strlen(uki_part_names[i]) + 1));
+            extend(h, sections, e->parts[i]);
+        }
+    }
+    /* The stub extends these with a command line or files that are not part of the image. */
+    (void)add_register(to, "pcr12");
+    (void)add_register(to, "pcr13");
+}
+
+static void replay_tdx(struct hasher *h, const struct boot_events *e, bool is_secure_boot,
+                       struct boot_registers *to)
+{
+    if (e->has_gpt) {
+        struct boot_digest *values = add_register(to, "rtmr1");
+
+        extend_loaders(h, &values[0], e, true, is_secure_boot);
+        /* Linux calls ExitBootServices a second time if the memory map has just changed. */
+        values[1] = values[0];
+        extend_action(h, &values[1], "Exit Boot Services Returned with Failure");
+        for (size_t i = 0; i < BOOT_VALUES_MAX; i++) {
+            extend_action(h, &values[i], "Exit Boot Services Invocation");
+            extend_action(h, &values[i], "Exit Boot Services Returned with Success");
+        }
+        to->at[0].values_n = BOOT_VALUES_MAX;
+    }
+    /* Under Secure Boot RTMR1 covers the command line, and RTMR2 would only tell whether the guest
+     * has a TPM, which Linux prefers. The stub does not know RTMRs. */
+    if (!is_secure_boot) {
+        extend_linux(h, add_register(to, "rtmr2"), e);
+    }
+}
+
+enum err boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_secure_boot,
+                     struct boot_registers *ret)
+{
+    struct hasher h = hasher_of(bank);
+
+    ret->digest_len = h.len;
+    ret->n = 0;
+    if (bank == BOOT_TPM) {
+        replay_tpm(&h, e, is_secure_boot, ret);
+    } else {
+        replay_tdx(&h, e, is_secure_boot, ret);
+    }
+    return h.failed ? ERR_IO : OK;
+}
+
+/* `gpt` is NULL without a disk. */
+static enum err hash_events(enum boot_bank bank, const struct gpt *gpt, const struct uki *uki,
+                            struct boot_events *e)
+{
+    struct hasher h = hasher_of(bank);
+    uint8_t utf16[2 * sizeof(uki->cmdline)] = {0};
+    size_t chars = strlen(uki->cmdline);
+
+    e->has_gpt = gpt != NULL;
+    if (gpt != NULL) {
+        e->gpt = hash(&h, gpt->event, gpt->event_len);
+    }
+    e->image = hash_spans(&h, uki->image.hashed, uki->image.hashed_n);
+    e->kernel = hash_spans(&h, uki->kernel.hashed, uki->kernel.hashed_n);
+    for (size_t i = 0; i < chars; i++) {
+        utf16[2 * i] = (uint8_t)uki->cmdline[i];
+    }
+    e->cmdline = hash(&h, utf16, 2 * (chars + 1));
+    for (size_t i = 0; i < UKI_PARTS_N; i++) {
+        e->has_part[i] = uki->parts[i].n != 0;
+        e->parts[i] = hash_spans(&h, &uki->parts[i], 1);
+    }
+    e->initrd = e->parts[UKI_INITRD];
+    return h.failed ? ERR_IO : OK;
+}
+
+static enum err predict(const struct gpt *gpt, struct bytes loader, bool is_secure_boot,
+                        struct boot *ret, struct explain *why)
+{
+    struct uki uki;
+    struct boot_events e = {0};
+
+    TRY(uki_read(loader, &uki, why));
+    memcpy(ret->cmdline, uki.cmdline, strlen(uki.cmdline) + 1);
+    for (enum boot_bank bank = BOOT_TPM; bank < BOOT_BANKS_N; bank++) {
+        if (hash_events(bank, gpt, &uki, &e) != OK ||
+            boot_replay(bank, &e, is_secure_boot, &ret->banks[bank]) != OK) {
+            explain(why, "OpenSSL could not hash it");
+            return ERR_IO;
+        }
+    }
+    return OK;
+}
+
+static enum err read_whole(const struct extent *file, struct mbytes *ret, struct explain *why)
+{
+    if (file->len > UKI_MAX) {
+        return IMAGE_REFUSE(why, "it has more than %d MiB", UKI_MAX >> 20);
+    }
+    *ret = (struct mbytes){malloc((size_t)file->len + 1), (size_t)file->len};
+    if (ret->p == NULL) {
+        explain(why, "there is no memory for it");
+        return ERR_IO;
+    }
+    return extent_read(file, 0, *ret, why);
+}
+
+static enum err read_from_disk(const struct extent *disk, struct gpt *gpt, struct mbytes *ret,
+                               struct explain *why)
+{
+    TRY(gpt_read(disk, gpt, why));
+    return fat_read_loader(&gpt->esp, UKI_MAX, ret, why);
+}
+
+enum err boot_predict(const struct extent *file, bool is_secure_boot, struct boot *ret,
+                      struct explain *why)
+{
+    uint8_t start[2 * GPT_SECTOR];
+    size_t start_len = file->len < sizeof(start) ? (size_t)file->len : sizeof(start);
+    struct mbytes loader = {0};
+    struct gpt gpt;
+    enum err err;
+
+    TRY(extent_read(file, 0, (struct mbytes){start, start_len}, why));
+    ret->is_disk = gpt_is((struct bytes){start, start_len});
+    err = ret->is_disk ? read_from_disk(file, &gpt, &loader, why) : read_whole(file, &loader, why);
+    if (err == OK) {
+        err = predict(ret->is_disk ? &gpt : NULL, (struct bytes){loader.p, loader.n},
+                      is_secure_boot, ret, why);
+    }
+    free(loader.p);
+    return err;
+}

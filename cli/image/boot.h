@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_IMAGE_BOOT_H
+#define CLI_IMAGE_BOOT_H
+
+/* Replays what UEFI firmware, systemd's stub and Linux's EFI stub measure while an image boots.
+ * ADR 296 says why these registers were chosen. */
+
+#include "cli/image/uki.h"
+
+enum boot_bank { BOOT_TPM, BOOT_TDX, BOOT_BANKS_N }; /* SHA-256 and SHA-384 */
+enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2 };
+
+struct boot_digest {
+    uint8_t b[BOOT_DIGEST_MAX];
+};
+
+/* The digests of those events that depend on the image. */
+struct boot_events {
+    bool has_gpt;
+    struct boot_digest gpt, image, kernel, cmdline, initrd;
+    bool has_part[UKI_PARTS_N];
+    struct boot_digest parts[UKI_PARTS_N];
+};
+
+struct boot_register {
+    const char *name; /* its key in a policy */
+    struct boot_digest values[BOOT_VALUES_MAX];
+    size_t values_n; /* a correct boot ends with one of them */
+};
+
+struct boot_registers {
+    size_t digest_len, n;
+    struct boot_register at[BOOT_REGISTERS_MAX];
+};
+
+struct boot {
+    bool is_disk;
+    char cmdline[UKI_CMDLINE_MAX + 1];
+    struct boot_registers banks[BOOT_BANKS_N];
+};
+
+/* IO: OpenSSL failed. */
+RESULT boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_secure_boot,
+                   struct boot_registers *ret);
+/* Of a disk image or a unified kernel image. MALFORMED, IO. */
+RESULT boot_predict(const struct extent *file, bool is_secure_boot, struct boot *ret,
+                    struct explain *why);
+
+#endif
