@@ -144,7 +144,7 @@ const struct cli_command cli_commands[] = {
      cmd_verify},
     {CLI_ATTESTATION, "measure", "FILE...",
      "Prints the measurements that a policy must name. FILE is a program, the SIGSTRUCT of an "
-     "SGX enclave, or a guest's firmware.",
+     "SGX enclave, a guest's disk image or unified kernel image, or its firmware.",
      cmd_measure},
     {CLI_ATTESTATION, "attest",
      "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] "
