@@ -30,6 +30,10 @@ void measure_image_print(const char *path, const struct boot *b, bool is_secure_
     (void)printf("  command line  %s\n", b->cmdline);
     (void)printf("  in a policy of evidence, in a section with the key vtpm:\n");
     print_registers(&b->banks[BOOT_TPM]);
+    for (size_t i = 0; i < BOOT_ROLES_N; i++) {
+        (void)printf("  and for the role %-7s", boot_roles[i]);
+        print_registers(&b->roles[i]);
+    }
     if (!b->is_disk) {
         (void)printf("  for TDX without the key vtpm, measure the disk image: RTMR1 covers its "
                      "partition table\n");
@@ -64,10 +68,16 @@ static json_t *registers_json(const struct boot_registers *all)
 
 void measure_image_json(json_t *row, const struct boot *b, bool is_secure_boot)
 {
+    json_t *roles = json_object();
+
+    for (size_t i = 0; i < BOOT_ROLES_N; i++) {
+        (void)json_object_set_new(roles, boot_roles[i], registers_json(&b->roles[i]));
+    }
     (void)json_object_set_new(row, "kind", json_string(b->is_disk ? "disk" : "uki"));
     (void)json_object_set_new(row, "secure_boot", json_boolean(is_secure_boot));
     (void)json_object_set_new(row, "cmdline", json_string(b->cmdline));
     (void)json_object_set_new(row, "pcrs", registers_json(&b->banks[BOOT_TPM]));
+    (void)json_object_set_new(row, "roles", roles);
     if (b->is_disk) {
         (void)json_object_set_new(row, "rtmrs", registers_json(&b->banks[BOOT_TDX]));
     }

@@ -5,7 +5,10 @@
 #include "cli/image/gpt.h"
 
 #include <openssl/evp.h>
+#include <stdio.h>
 #include <stdlib.h>
+
+const char *const boot_roles[BOOT_ROLES_N] = {"replica", "cas", "gateway"};
 
 /* Hashing with a sticky failure flag, like the cursors of common/codec.h. */
 struct hasher {
@@ -146,6 +149,21 @@ enum err boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_s
     return h.failed ? ERR_IO : OK;
 }
 
+/* packaging/guest/root/boot extends this before it starts the role's program. */
+static enum err replay_roles(struct boot_registers ret[static BOOT_ROLES_N])
+{
+    struct hasher h = hasher_of(BOOT_TPM);
+    char action[32];
+
+    for (size_t i = 0; i < BOOT_ROLES_N; i++) {
+        ret[i].digest_len = h.len;
+        ret[i].n = 0;
+        (void)snprintf(action, sizeof(action), "avocado-role=%s", boot_roles[i]);
+        extend_action(&h, add_register(&ret[i], "pcr15"), action);
+    }
+    return h.failed ? ERR_IO : OK;
+}
+
 /* `gpt` is NULL without a disk. */
 static enum err hash_events(enum boot_bank bank, const struct gpt *gpt, const struct uki *uki,
                             struct boot_events *e)
@@ -177,17 +195,21 @@ static enum err predict(const struct gpt *gpt, struct bytes loader, bool is_secu
 {
     struct uki uki;
     struct boot_events e = {0};
+    enum err err;
 
     TRY(uki_read(loader, &uki, why));
     memcpy(ret->cmdline, uki.cmdline, strlen(uki.cmdline) + 1);
-    for (enum boot_bank bank = BOOT_TPM; bank < BOOT_BANKS_N; bank++) {
-        if (hash_events(bank, gpt, &uki, &e) != OK ||
-            boot_replay(bank, &e, is_secure_boot, &ret->banks[bank]) != OK) {
-            explain(why, "OpenSSL could not hash it");
-            return ERR_IO;
+    err = replay_roles(ret->roles);
+    for (enum boot_bank bank = BOOT_TPM; err == OK && bank < BOOT_BANKS_N; bank++) {
+        err = hash_events(bank, gpt, &uki, &e);
+        if (err == OK) {
+            err = boot_replay(bank, &e, is_secure_boot, &ret->banks[bank]);
         }
     }
-    return OK;
+    if (err != OK) {
+        explain(why, "OpenSSL could not hash it");
+    }
+    return err;
 }
 
 static enum err read_whole(const struct extent *file, struct mbytes *ret, struct explain *why)

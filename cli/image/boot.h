@@ -8,7 +8,9 @@
 #include "cli/image/uki.h"
 
 enum boot_bank { BOOT_TPM, BOOT_TDX, BOOT_BANKS_N }; /* SHA-256 and SHA-384 */
-enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2 };
+enum { BOOT_DIGEST_MAX = 48, BOOT_REGISTERS_MAX = 6, BOOT_VALUES_MAX = 2, BOOT_ROLES_N = 3 };
+
+extern const char *const boot_roles[BOOT_ROLES_N];
 
 struct boot_digest {
     uint8_t b[BOOT_DIGEST_MAX];
@@ -37,6 +39,7 @@ struct boot {
     bool is_disk;
     char cmdline[UKI_CMDLINE_MAX + 1];
     struct boot_registers banks[BOOT_BANKS_N];
+    struct boot_registers roles[BOOT_ROLES_N]; /* what our own init adds in each role */
 };
 
 /* IO: OpenSSL failed. */
