@@ -2,6 +2,13 @@
 /* Reads the B-tree of pages. Levels fall by one with each step, so every descent ends. */
 #include "gateway/objects/internal.h"
 
+enum {
+    LOOKAHEAD_LEAVES = 3 * OBJECT_PREFETCH_MAX / 4, /* full ones; most are not */
+    /* Damaged pages can name one another, and so reach any number of others. */
+    LOOKAHEAD_VISITS_MAX = 4 * OBJECT_PREFETCH_MAX,
+    NEIGHBOUR_MAX = 8,
+};
+
 struct page_name page_name_of(uint64_t id, uint64_t serial)
 {
     const uint64_t words[] = {__builtin_bswap64(id), __builtin_bswap64(serial)};
@@ -32,111 +39,237 @@ bool base_read(struct object *o, const struct subtree *s, struct page *ret)
     return page_open(bytes, s, ret) || object_fail(o, OBJECT_DAMAGED);
 }
 
-bool base_child(struct object *o, const struct page *inner, uint32_t i, struct subtree *ret,
+bool base_child(struct object *o, const struct page *inner, uint32_t i, struct child *ret,
                 uint32_t *ret_from)
 {
     return page_child(inner, i, ret, ret_from) || object_fail(o, OBJECT_DAMAGED);
 }
 
-void base_prefetch(struct object *o, const struct page *inner, uint32_t first, uint32_t end)
-{
-    while (o->source.prefetch != NULL && first + 1 < end && o->failure == OBJECT_OK) {
-        struct page_name names[OBJECT_PREFETCH_MAX];
-        struct subtree child;
-        uint32_t from;
-        size_t n = 0;
+/* ---- fetching ahead ---- */
 
-        for (; n < OBJECT_PREFETCH_MAX && first < end && base_child(o, inner, first, &child, &from);
-             first++) {
-            names[n++] = page_name_of(o->id, child.serial);
-        }
-        o->source.prefetch(o->source.context, names, n);
+void base_prefetch(struct object *o, struct page_names *names)
+{
+    if (names->n > 1 && o->source.prefetch != NULL && o->failure == OBJECT_OK) {
+        o->source.prefetch(o->source.context, names->names, names->n);
     }
+    names->n = 0;
 }
 
-/* Fetches the leaves that are likely to follow leaf i: those that were announced, or as many as
- * have just been read in a row. `from` is the rank at which the inner page begins. */
-static void read_ahead(struct object *o, struct tree *t, const struct page *inner, uint32_t i,
-                       uint32_t from, uint32_t rank)
+void base_announce(struct object *o, struct page_names *names, const struct subtree *s)
 {
-    const bool is_next = t->leaf.n > 0 && rank == t->leaf_from + t->leaf.n;
-    const bool is_previous = t->leaf.n > 0 && rank + 1 == t->leaf_from;
-    uint32_t first = i, last = i, ahead, offset;
-    struct subtree child;
+    if (names->n == OBJECT_PREFETCH_MAX) {
+        base_prefetch(o, names);
+    }
+    names->names[names->n++] = page_name_of(o->id, s->serial);
+}
 
-    t->leaves_in_order = is_next || is_previous ? t->leaves_in_order + 1 : 0;
-    if (rank >= t->fetched_from && rank < t->fetched_to) {
+void base_prefetch_children(struct object *o, const struct page *inner)
+{
+    struct page_names names = {0};
+    struct child child;
+    uint32_t from;
+
+    for (uint32_t i = 0; i < inner->n && base_child(o, inner, i, &child, &from); i++) {
+        base_announce(o, &names, &child.base);
+    }
+    base_prefetch(o, &names);
+}
+
+struct range {
+    uint32_t from, to;
+};
+
+/* The ranks of a child's base that lie between those which this range of its table names. */
+static struct range range_below(const struct child *c, struct range range)
+{
+    struct table_reader table = table_open(c);
+    struct range below = {0};
+    struct piece p;
+
+    for (uint64_t at = 0; at < range.to && table_next(&table, &p); at += p.n) {
+        if (p.is_run && at + p.n > range.from) {
+            if (below.to == 0) {
+                below.from = p.from + (uint32_t)(range.from > at ? range.from - at : 0);
+            }
+            below.to = p.from + (uint32_t)(range.to - at < p.n ? range.to - at : p.n);
+        }
+    }
+    return below;
+}
+
+struct lookahead {
+    struct page_names names;
+    uint8_t level;
+    size_t visits_left;
+};
+
+/* Announces the pages of one level that hold a range of a subtree. */
+static void announce_range(struct object *o, struct lookahead *l, const struct subtree *s,
+                           struct range range)
+{
+    struct child c;
+    struct page page;
+    uint32_t i, from;
+
+    if (range.from >= range.to) {
         return;
     }
-    ahead = t->leaves_in_order < OBJECT_PREFETCH_MAX ? t->leaves_in_order : OBJECT_PREFETCH_MAX;
-    if (is_previous) {
-        first = i > ahead ? i - ahead : 0;
-    } else if (rank >= t->wanted_to) {
-        last = i + ahead < inner->n ? i + ahead : inner->n - 1;
-    } else if (!page_child_at(inner, t->wanted_to - 1 - from, &last)) {
-        last = inner->n - 1;
+    if (s->level == l->level) {
+        base_announce(o, &l->names, s);
+        return;
     }
-    if (first < last && base_child(o, inner, first, &child, &t->fetched_from) &&
-        base_child(o, inner, last, &child, &offset)) {
-        t->fetched_from += from;
-        t->fetched_to = from + offset + child.count;
-        base_prefetch(o, inner, first, last + 1);
+    if (!base_read(o, s, &page) || !page_child_at(&page, range.from, &i)) {
+        return;
+    }
+    for (;
+         i < page.n && l->visits_left > 0 && base_child(o, &page, i, &c, &from) && from < range.to;
+         i++) {
+        const struct range part = {range.from > from ? range.from - from : 0, range.to - from};
+
+        l->visits_left--;
+        announce_range(o, l, &c.base, range_below(&c, part));
     }
 }
 
-static bool find_leaf(struct object *o, struct tree *t, uint32_t rank)
+static void fetch_range(struct object *o, const struct subtree *top, struct range range)
 {
-    struct subtree s = t->base;
-    uint32_t from = 0, i, offset;
+    struct lookahead l = {0};
+
+    for (l.level = top->level; l.level-- > 0;) {
+        l.visits_left = LOOKAHEAD_VISITS_MAX;
+        announce_range(o, &l, top, range);
+        base_prefetch(o, &l.names);
+    }
+}
+
+/* Fetches the pages of the entries that are likely to follow this one: those that were announced,
+ * or as many as have just been read in a row. */
+static void read_ahead(struct object *o, struct tree *t, uint32_t rank, bool is_backwards)
+{
+    const uint64_t mean = t->base.bytes / t->base.count + 1;
+    const uint32_t in_leaf = mean < OBJECT_PAGE_BYTES ? (uint32_t)(OBJECT_PAGE_BYTES / mean) : 1;
+    const uint32_t most = LOOKAHEAD_LEAVES * in_leaf;
+    const uint32_t left = is_backwards ? rank + 1 : t->base.count - rank;
+    uint32_t n = !is_backwards && rank < t->wanted_to ? t->wanted_to - rank : t->in_order;
+
+    if (n <= in_leaf / 2 + 1 || (rank >= t->fetched_from && rank < t->fetched_to)) {
+        return;
+    }
+    n = n < most ? n : most;
+    n = n < left ? n : left;
+    t->fetched_from = is_backwards ? rank + 1 - n : rank;
+    t->fetched_to = t->fetched_from + n;
+    fetch_range(o, &t->base, (struct range){t->fetched_from, t->fetched_to});
+}
+
+/* ---- by rank ---- */
+
+/* Where an entry lies, and how many neighbours lie beside it there. */
+struct place {
+    struct page leaf; /* n is 0: in a table */
+    uint32_t index, before, after;
+};
+
+static bool locate(struct object *o, struct child c, uint32_t rank, struct entry *ret,
+                   struct place *ret_place)
+{
     struct page page;
 
-    while (base_read(o, &s, &page)) {
-        if (page.level == 0) {
-            t->leaf = page;
-            t->leaf_from = from;
+    *ret_place = (struct place){.before = UINT32_MAX, .after = UINT32_MAX};
+    for (;;) {
+        struct table_reader table = table_open(&c);
+        struct piece p = {0};
+        uint32_t i, from;
+
+        do {
+            rank -= p.n;
+            if (!table_next(&table, &p)) {
+                return object_fail(o, OBJECT_DAMAGED);
+            }
+        } while (rank >= p.n);
+        if (!p.is_run) {
+            *ret = (struct entry){piece_key(&p), piece_value(&p)};
             return true;
         }
-        if (!page_child_at(&page, rank - from, &i) || !page_child(&page, i, &s, &offset)) {
+        ret_place->before = rank < ret_place->before ? rank : ret_place->before;
+        ret_place->after = p.n - rank - 1 < ret_place->after ? p.n - rank - 1 : ret_place->after;
+        rank += p.from;
+        if (!base_read(o, &c.base, &page)) {
+            return false;
+        }
+        if (page.level == 0) {
+            break;
+        }
+        if (!page_child_at(&page, rank, &i) || !page_child(&page, i, &c, &from)) {
             return object_fail(o, OBJECT_DAMAGED);
         }
-        if (page.level == 1) {
-            read_ahead(o, t, &page, i, from, rank);
-        }
-        from += offset;
+        rank -= from;
     }
-    return false;
+    ret_place->leaf = page;
+    ret_place->index = rank;
+    return page_entry(&page, rank, &ret->key, &ret->value) || object_fail(o, OBJECT_DAMAGED);
+}
+
+static void remember(struct tree *t, uint32_t rank, const struct place *place)
+{
+    if (place->leaf.n > 0) {
+        t->leaf = place->leaf;
+        t->leaf_index = place->index - place->before;
+        t->leaf_from = rank - place->before;
+        t->leaf_n = place->before + 1 + place->after;
+    }
 }
 
 bool base_at(struct object *o, struct tree *t, uint32_t rank, struct entry *ret)
 {
-    if ((rank < t->leaf_from || rank - t->leaf_from >= t->leaf.n) && !find_leaf(o, t, rank)) {
+    /* The tree's own table may hide a few entries between two neighbours. */
+    const uint32_t distance = rank < t->last_rank ? t->last_rank - rank : rank - t->last_rank;
+    const bool is_backwards = rank < t->last_rank && distance <= NEIGHBOUR_MAX;
+    struct place place;
+
+    t->in_order = distance <= NEIGHBOUR_MAX ? t->in_order + distance : 0;
+    t->last_rank = rank;
+    if (rank >= t->leaf_from && rank - t->leaf_from < t->leaf_n) {
+        return page_entry(&t->leaf, t->leaf_index + rank - t->leaf_from, &ret->key, &ret->value) ||
+               object_fail(o, OBJECT_DAMAGED);
+    }
+    read_ahead(o, t, rank, is_backwards);
+    if (!locate(o, child_of(&t->base), rank, ret, &place)) {
         return false;
     }
-    return page_entry(&t->leaf, rank - t->leaf_from, &ret->key, &ret->value) ||
-           object_fail(o, OBJECT_DAMAGED);
+    remember(t, rank, &place);
+    return true;
 }
 
-/* Whether the first key below a child is higher than `key`. A separator that was cut may not tell,
- * and then the key itself is read. */
-static bool begins_above(struct object *o, struct tree *t, const struct subtree *child,
-                         uint32_t from, struct bytes key)
-{
-    const int order = bytes_compare(child->separator, page_separator(key));
-    struct entry first;
+/* ---- by key ---- */
 
-    if (order != 0 || child->separator.n < PAGE_SEPARATOR_MAX) {
+struct search {
+    struct bytes key;
+    uint32_t rank; /* the number of lower keys */
+    bool is_found;
+    struct place place; /* if it is found */
+};
+
+/* Whether all keys of a child are higher. A separator that was cut may not tell, and then the first
+ * key itself is read. */
+static bool begins_above(struct object *o, const struct child *c, struct bytes key)
+{
+    const struct bytes separator = child_separator(c);
+    const int order = bytes_compare(separator, page_separator(key));
+    struct entry first;
+    struct place place;
+
+    if (order != 0 || separator.n < PAGE_SEPARATOR_MAX) {
         return order > 0;
     }
-    return base_at(o, t, from, &first) && bytes_compare(first.key, key) > 0;
+    return locate(o, *c, 0, &first, &place) && bytes_compare(first.key, key) > 0;
 }
 
-static bool rank_in_leaf(struct object *o, const struct page *leaf, struct bytes key,
-                         uint32_t *ret_rank, bool *ret_is_found)
+static bool search_leaf(struct object *o, const struct page *leaf, struct search *s)
 {
     uint32_t low = 0, high = leaf->n;
 
-    *ret_is_found = false;
-    while (low < high && !*ret_is_found) {
+    while (low < high && !s->is_found) {
         const uint32_t middle = low + (high - low) / 2;
         struct entry e;
         int order;
@@ -144,50 +277,82 @@ static bool rank_in_leaf(struct object *o, const struct page *leaf, struct bytes
         if (!page_entry(leaf, middle, &e.key, &e.value)) {
             return object_fail(o, OBJECT_DAMAGED);
         }
-        order = bytes_compare(e.key, key);
-        *ret_is_found = order == 0;
+        order = bytes_compare(e.key, s->key);
+        s->is_found = order == 0;
         low = order < 0 ? middle + 1 : order == 0 ? middle : low;
         high = order < 0 ? high : middle;
     }
-    *ret_rank = low;
+    s->rank = low;
+    s->place = (struct place){.leaf = *leaf, .index = low};
+    return true;
+}
+
+/* Turns the result for a child's base into that for the child. */
+static bool search_table(struct object *o, const struct child *c, struct search *s)
+{
+    struct table_reader table = table_open(c);
+    bool is_found = false, is_passed = true;
+    uint64_t rank = 0;
+    struct piece p;
+
+    while (is_passed && table_next(&table, &p)) {
+        const int order = p.is_run ? 0 : bytes_compare(piece_key(&p), s->key);
+        const uint32_t lower = p.is_run ? piece_below(&p, s->rank) : order < 0;
+
+        rank += lower;
+        is_passed = lower == p.n;
+        is_found = !is_passed && (p.is_run ? s->is_found && s->rank >= p.from : order == 0);
+        s->place.leaf.n = is_found && !p.is_run ? 0 : s->place.leaf.n;
+    }
+    s->rank = (uint32_t)rank;
+    s->is_found = is_found;
+    return (!table.reader.failed && rank + is_found <= c->count) || object_fail(o, OBJECT_DAMAGED);
+}
+
+static bool search_subtree(struct object *o, const struct subtree *subtree, struct search *s)
+{
+    struct page page;
+    struct child c;
+    uint32_t low = 1, from;
+
+    if (!base_read(o, subtree, &page)) {
+        return false;
+    }
+    if (page.level == 0) {
+        return search_leaf(o, &page, s);
+    }
+    for (uint32_t high = page.n; low < high;) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (!base_child(o, &page, middle, &c, &from)) {
+            return false;
+        }
+        if (begins_above(o, &c, s->key)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    if (!base_child(o, &page, low - 1, &c, &from) || !search_subtree(o, &c.base, s) ||
+        !search_table(o, &c, s)) {
+        return false;
+    }
+    s->rank += from;
     return true;
 }
 
 bool base_rank(struct object *o, struct tree *t, struct bytes key, uint32_t *ret_rank,
                bool *ret_is_found)
 {
-    struct subtree s = t->base;
-    uint32_t from = 0, offset;
-    struct page page;
+    struct search s = {.key = key};
 
-    while (base_read(o, &s, &page)) {
-        uint32_t low = 1, high = page.n;
-
-        if (page.level == 0) {
-            t->leaf = page;
-            t->leaf_from = from;
-            if (!rank_in_leaf(o, &page, key, &offset, ret_is_found)) {
-                return false;
-            }
-            *ret_rank = from + offset;
-            return true;
-        }
-        while (low < high) {
-            const uint32_t middle = low + (high - low) / 2;
-
-            if (!base_child(o, &page, middle, &s, &offset)) {
-                return false;
-            }
-            if (begins_above(o, t, &s, from + offset, key)) {
-                high = middle;
-            } else {
-                low = middle + 1;
-            }
-        }
-        if (!base_child(o, &page, low - 1, &s, &offset)) {
-            return false;
-        }
-        from += offset;
+    if (!search_subtree(o, &t->base, &s)) {
+        return false;
     }
-    return false;
+    if (s.is_found) {
+        remember(t, s.rank, &s.place);
+    }
+    *ret_rank = s.rank;
+    *ret_is_found = s.is_found;
+    return true;
 }

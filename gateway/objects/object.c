@@ -155,7 +155,7 @@ bool tree_at(struct object *o, unsigned tree, uint64_t rank, struct entry *ret)
     return true;
 }
 
-/* Leaves are fetched when the first of them is needed, an inner page's worth at a time. */
+/* Leaves are fetched when the first of them is needed. */
 void tree_prefetch(struct object *o, unsigned tree, uint64_t rank, uint64_t n)
 {
     const uint64_t count = tree_count(o, tree);
@@ -293,7 +293,7 @@ static bool search(struct object *o, unsigned tree, struct bytes key, uint32_t *
                 return false;
             }
             is_asked = true;
-            lower = in_base < p->from ? 0 : in_base - p->from < p->n ? in_base - p->from : p->n;
+            lower = piece_below(p, in_base);
             is_found = is_in_base && in_base >= p->from && lower < p->n;
         } else {
             const int order = bytes_compare(piece_key(p), key);

@@ -26,7 +26,6 @@ static uint32_t end_of_child(const struct page *p, uint32_t i)
 {
     struct reader r = slot_of(p, i);
 
-    (void)get_bytes(&r, 2 * sizeof(uint64_t));
     return get_u32(&r);
 }
 
@@ -52,20 +51,30 @@ bool page_entry(const struct page *leaf, uint32_t i, struct bytes *ret_key, stru
     return !r.failed;
 }
 
-bool page_child(const struct page *inner, uint32_t i, struct subtree *ret, uint32_t *ret_from)
+bool page_child(const struct page *inner, uint32_t i, struct child *ret, uint32_t *ret_from)
 {
     struct reader r = slot_of(inner, i);
-    uint32_t end;
+    const uint32_t end = get_u32(&r);
 
     *ret_from = i == 0 ? 0 : end_of_child(inner, i - 1);
-    ret->serial = get_u64(&r);
-    ret->bytes = get_u64(&r);
-    end = get_u32(&r);
-    ret->separator = get_rest(&r);
     ret->count = end - *ret_from;
-    ret->level = (uint8_t)(inner->level - 1);
+    ret->base.serial = get_u64(&r);
+    ret->base.bytes = get_u64(&r);
+    ret->base.count = get_u32(&r);
+    ret->base.level = (uint8_t)(inner->level - 1);
+    ret->base.separator = get_bytes(&r, get_u8(&r));
+    ret->table = get_rest(&r);
     return !r.failed && end > *ret_from && end <= end_of_child(inner, inner->n - 1) &&
-           ret->separator.n <= PAGE_SEPARATOR_MAX;
+           ret->base.count > 0 && ret->base.separator.n <= PAGE_SEPARATOR_MAX;
+}
+
+struct bytes child_separator(const struct child *c)
+{
+    struct table_reader table = table_open(c);
+    struct piece first;
+
+    return table_next(&table, &first) && !first.is_run ? page_separator(piece_key(&first))
+                                                       : c->base.separator;
 }
 
 bool page_child_at(const struct page *inner, uint32_t rank, uint32_t *ret_i)

@@ -8,15 +8,16 @@
  *
  *   page        u8 level, u16 n, n times the u16 offset of a slot, the slots
  *   leaf slot   varint length of the key, key, value
- *   inner slot  u64 serial, u64 bytes, u32 entries up to and with this child, separator
+ *   inner slot  u32 entries up to and with this child; of its base u64 serial, u64 bytes,
+ *               u32 count, u8 length of the separator, separator; the pieces of its table
  */
 
-#include "gateway/objects/varint.h"
+#include "gateway/objects/pieces.h"
 
 enum {
     PAGE_HEAD = 3,
     PAGE_OFFSET = 2,
-    PAGE_CHILD_HEAD = 20,
+    PAGE_CHILD_HEAD = 25,
     PAGE_LEVELS_MAX = 32,
     /* A separator is the first key below a child, cut to this length. */
     PAGE_SEPARATOR_MAX = 96,
@@ -29,6 +30,19 @@ struct subtree {
     uint32_t count; /* of its entries */
     uint8_t level;  /* 0: a leaf */
     struct bytes separator;
+};
+
+/* A slot of an inner page: a stored piece table over a subtree. */
+struct child {
+    struct subtree base;
+    struct bytes table; /* empty: one run of the whole base */
+    uint32_t count;     /* of the entries that the table names */
+};
+
+struct table_reader {
+    struct reader reader; /* It has failed if the table is damaged. */
+    uint32_t done, base_count;
+    bool is_whole;
 };
 
 struct page {
@@ -47,6 +61,39 @@ static inline struct bytes page_separator(struct bytes key)
     return (struct bytes){key.p, key.n < PAGE_SEPARATOR_MAX ? key.n : PAGE_SEPARATOR_MAX};
 }
 
+static inline struct child child_of(const struct subtree *whole)
+{
+    return (struct child){.base = *whole, .count = whole->count};
+}
+
+/* It is above the keys of the children before, and not above any of this one. */
+struct bytes child_separator(const struct child *c);
+
+static inline struct table_reader table_open(const struct child *c)
+{
+    return (struct table_reader){{.rest = c->table}, 0, c->base.count, c->table.n == 0};
+}
+
+/* False: the table has ended, or is damaged. Runs lie in the base, in order. */
+static inline bool table_next(struct table_reader *t, struct piece *ret)
+{
+    if (t->is_whole) {
+        t->is_whole = false;
+        *ret = (struct piece){.is_run = true, .n = t->base_count};
+        return true;
+    }
+    if (t->reader.rest.n == 0) {
+        return false;
+    }
+    get_piece(&t->reader, ret);
+    if (ret->is_run) {
+        t->reader.failed |=
+            ret->n == 0 || ret->from < t->done || (uint64_t)ret->from + ret->n > t->base_count;
+        t->done = ret->from + ret->n;
+    }
+    return !t->reader.failed;
+}
+
 /* False from any of these: the page is damaged. */
 
 /* Checks that the page has the level and the count that its parent states. */
@@ -54,7 +101,7 @@ bool page_open(struct bytes bytes, const struct subtree *as, struct page *ret);
 bool page_entry(const struct page *leaf, uint32_t i, struct bytes *ret_key,
                 struct bytes *ret_value);
 /* *ret_from is the number of entries below the children before it. */
-bool page_child(const struct page *inner, uint32_t i, struct subtree *ret, uint32_t *ret_from);
+bool page_child(const struct page *inner, uint32_t i, struct child *ret, uint32_t *ret_from);
 /* The index of the child that holds the entry of this rank. */
 bool page_child_at(const struct page *inner, uint32_t rank, uint32_t *ret_i);
 

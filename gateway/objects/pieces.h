@@ -4,13 +4,18 @@
 
 /*
  * A piece table (OBJ-3): a sequence of entries, and of runs of consecutive entries of a B-tree. It
- * is an AVL tree that counts entries, so that one command can add a million of them.
+ * is an AVL tree that counts entries, so that one command can add a million of them. Roots and
+ * inner pages store pieces in this form:
+ *
+ *   entry   varint 1 + length of the key, varint length of the value, key, value
+ *   run     0, u32 from, u32 n; of fixed size, so that a pop never makes a root longer
  */
 
-#include "common/bytes.h"
+#include "gateway/objects/varint.h"
 
 /* An AVL tree of 2^32 nodes is lower than this. */
 enum { PIECES_HEIGHT_MAX = 48 };
+enum { PIECE_RUN_BYTES = 9, PIECE_BYTES_MIN = 2 };
 
 struct piece {
     struct piece *child[2];
@@ -31,6 +36,47 @@ static inline struct bytes piece_key(const struct piece *p)
 static inline struct bytes piece_value(const struct piece *p)
 {
     return (struct bytes){p->value, p->value_len};
+}
+
+static inline size_t piece_size(const struct piece *p)
+{
+    return p->is_run ? PIECE_RUN_BYTES
+                     : varint_size(p->key_len + 1) + varint_size(p->value_len) + p->key_len +
+                           p->value_len;
+}
+
+static inline void get_piece(struct reader *r, struct piece *p)
+{
+    const uint32_t tag = get_varint(r);
+
+    if (tag == 0) {
+        *p = (struct piece){.is_run = true, .from = get_u32(r)};
+        p->n = get_u32(r);
+    } else {
+        *p = (struct piece){.key_len = tag - 1, .value_len = get_varint(r), .n = 1};
+        p->key = get_bytes(r, p->key_len).p;
+        p->value = get_bytes(r, p->value_len).p;
+    }
+}
+
+static inline void put_piece(struct writer *w, const struct piece *p)
+{
+    if (p->is_run) {
+        put_u8(w, 0);
+        put_u32(w, p->from);
+        put_u32(w, p->n);
+    } else {
+        put_varint(w, p->key_len + 1);
+        put_varint(w, p->value_len);
+        put_bytes(w, piece_key(p));
+        put_bytes(w, piece_value(p));
+    }
+}
+
+/* How many entries of a run come before the entry of this rank in the B-tree. */
+static inline uint32_t piece_below(const struct piece *run, uint32_t rank)
+{
+    return rank < run->from ? 0 : rank - run->from < run->n ? rank - run->from : run->n;
 }
 
 static inline uint32_t pieces_weight(const struct piece *top)

@@ -6,16 +6,12 @@
  *   flags   one bit for each tree that follows, and HAS_PAGES for the part in brackets
  *   tree    varint 2 * pieces + 1 if it has a base, [u64 serial, u64 bytes, u32 count, u8 level],
  *           pieces
- *   entry   varint 1 + length of the key, varint length of the value, key, value
- *   run     0, u32 from, u32 n; of fixed size, so that a pop never makes the root longer
  */
 #include "common/check.h"
 #include "gateway/objects/internal.h"
 
 enum {
     HAS_PAGES = ROOT_HAS_PAGES,
-    RUN_BYTES = 9,
-    PIECE_BYTES_MIN = 2,
     ROOT_HEAD_MAX = 18,
     TREE_HEAD_MAX = 26,
     ROOM_FOR_CHANGES = 320,
@@ -26,20 +22,6 @@ enum {
 _Static_assert(HAS_PAGES == 1 << OBJECT_TREES, "a flag for each tree");
 
 /* ---- decoding ---- */
-
-static void get_piece(struct reader *r, struct piece *p)
-{
-    const uint32_t tag = get_varint(r);
-
-    if (tag == 0) {
-        *p = (struct piece){.is_run = true, .from = get_u32(r)};
-        p->n = get_u32(r);
-    } else {
-        *p = (struct piece){.key_len = tag - 1, .value_len = get_varint(r), .n = 1};
-        p->key = get_bytes(r, p->key_len).p;
-        p->value = get_bytes(r, p->value_len).p;
-    }
-}
 
 /* Runs must lie in the base, in order. Keys are not compared: a wrong order gives wrong answers
  * about this object, and nothing worse. */
@@ -136,9 +118,7 @@ static struct sizes sizes_of(const struct tree *t)
     pieces_walk_begin(&walk, t->pieces);
     for (; (p = pieces_walk_next(&walk)) != NULL; s.pieces++) {
         in_runs += p->is_run ? p->n : 0;
-        s.table += p->is_run ? RUN_BYTES
-                             : varint_size(p->key_len + 1) + varint_size(p->value_len) +
-                                   p->key_len + p->value_len;
+        s.table += piece_size(p);
     }
     if (t->base.count > 0) {
         const uint64_t mean = t->base.bytes / t->base.count;
@@ -187,16 +167,7 @@ static void put_tree(struct writer *w, const struct tree *t, uint32_t pieces)
     }
     pieces_walk_begin(&walk, t->pieces);
     while ((p = pieces_walk_next(&walk)) != NULL) {
-        if (p->is_run) {
-            put_u8(w, 0);
-            put_u32(w, p->from);
-            put_u32(w, p->n);
-        } else {
-            put_varint(w, p->key_len + 1);
-            put_varint(w, p->value_len);
-            put_bytes(w, piece_key(p));
-            put_bytes(w, piece_value(p));
-        }
+        put_piece(w, p);
     }
 }
 
@@ -270,7 +241,7 @@ static bool rearrange(const struct flush *f, const struct sizes each[static OBJE
                               each[tree].dead > 0)) {
             flush_tree(f, t);
         } else if (f->sink->is_moved && t->base.count > 0) {
-            flush_copy(f, &t->base);
+            merge_copy(f, &t->base);
         }
     }
     return true;

@@ -183,6 +183,43 @@ static void a_queue_writes_few_pages_and_frees_them(void **unused)
     object_store_clear(&store);
 }
 
+/* Without tables in the inner pages, each change would take its leaf and part of the path. */
+static void scattered_changes_share_their_pages(void **unused)
+{
+    enum { ENTRIES = 200000, CHANGES = 20000 };
+    const struct bytes text = {(const uint8_t *)"thirty bytes, like most fields", 30};
+    struct object *o = object_store_open(&store);
+    size_t puts = 0, pages;
+
+    (void)unused;
+    store.page_bytes = 0;
+    for (uint64_t i = 0; i < ENTRIES; i++) {
+        tree_insert_at(o, 0, i, text);
+    }
+    assert_true(object_store_save(&store, o, false));
+    pages = store.pages_n;
+    for (unsigned i = 0; i < 2 * CHANGES; i += 50) {
+        puts = i == CHANGES ? store.puts : puts; /* The tables have filled by now. */
+        o = object_store_open(&store);
+        for (unsigned k = 0; k < 50; k++) {
+            tree_replace_at(o, 0, below(ENTRIES), (struct bytes){text.p + i % 7, 24});
+        }
+        assert_true(object_store_save(&store, o, false));
+    }
+    assert_in_range(store.puts - puts, 1, CHANGES / 3);
+    assert_in_range(store.pages_n, 1, pages * 3 / 2);
+    for (unsigned i = 0; i < ENTRIES * 9 / 10; i += 500) {
+        o = object_store_open(&store);
+        for (unsigned k = 0; k < 500; k++) {
+            tree_remove_range(o, 0, below(tree_count(o, 0)), 1);
+        }
+        assert_true(object_store_save(&store, o, false));
+    }
+    assert_in_range(store.pages_n, 1, pages / 3);
+    assert_no_page_leaks();
+    object_store_clear(&store);
+}
+
 static void a_range_is_fetched_in_few_rounds(void **unused)
 {
     struct object *o = object_store_open(&store);
@@ -200,7 +237,7 @@ static void a_range_is_fetched_in_few_rounds(void **unused)
         assert_memory_equal(e.value.p, &i, sizeof(i));
     }
     assert_in_range(store.pages_n, 500, 600);
-    assert_in_range(store.waits, 1, 20);
+    assert_in_range(store.waits, 1, 30);
     tree_remove_range(o, 0, 0, 1);
     assert_true(object_store_save(&store, o, false));
     assert_int_equal(store.puts, store.pages_n); /* One pop is no reason for a flush. */
@@ -252,6 +289,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_changes_match_the_model),
         cmocka_unit_test(a_queue_writes_few_pages_and_frees_them),
+        cmocka_unit_test(scattered_changes_share_their_pages),
         cmocka_unit_test(a_range_is_fetched_in_few_rounds),
         cmocka_unit_test(an_entry_may_be_nearly_as_long_as_a_value),
         cmocka_unit_test(any_allocation_may_fail),

@@ -66,9 +66,9 @@ TEST(most_pushes_write_the_root_alone)
     assert_in_range(rig->commits, 1, 500 / 15);
     empty_cache();
     TALK(me, "lindex list 250;llen list", "$10 element250 :500");
-    assert_in_range(rig->engine.counters.pages_read, 2, 4);
+    assert_in_range(rig->engine.counters.pages_read, 2, 7);
     TALK(me, "lindex list 251", "$10 element251");
-    assert_in_range(rig->engine.counters.pages_read, 2, 5);
+    assert_in_range(rig->engine.counters.pages_read, 2, 8);
 }
 
 TEST(replaced_pages_go_with_their_root)

@@ -1,0 +1,393 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Moves a piece table down into its base (OBJ-3). The table is divided among the children of the
+ * top page, and composed with theirs. The children with the longest tables are then taken apart in
+ * the same way, until the tables of the others fit into one page. So a page is rewritten for many
+ * changes at once.
+ */
+#include "gateway/objects/internal.h"
+
+/* More than a transaction has keys. Damaged pages can name one another, and so reach any number. */
+enum { PAGES_PASSED_MAX = 1 << 20 };
+/* So many bytes of removed entries weigh like one byte of a table. */
+enum { DEAD_PER_BYTE = 2 };
+
+/* A subtree with the table that it has to get. */
+struct draft {
+    struct subtree base;
+    struct buffer pieces; /* of struct piece, without links */
+    size_t table_bytes;
+    uint32_t count, in_runs;
+    bool is_opened;
+};
+
+struct merge {
+    const struct flush *flush;
+    bool needs_entries;
+    struct buffer items;
+};
+
+/* False: the object has failed. */
+static bool append(const struct flush *f, struct buffer *to, const void *element, size_t size)
+{
+    uint8_t *p = object_has_failed(f->object) ? NULL : buffer_extend(to, size);
+
+    if (p == NULL) {
+        return object_fail(f->object, OBJECT_NO_MEMORY);
+    }
+    memcpy(p, element, size);
+    return true;
+}
+
+void items_add(const struct flush *f, struct buffer *items, const struct item *item)
+{
+    (void)append(f, items, item, sizeof(*item));
+}
+
+void items_add_child(const struct flush *f, struct buffer *items, const struct child *c,
+                     bool is_old)
+{
+    struct child *copy = object_take(f->object, sizeof(*copy));
+
+    if (copy != NULL) {
+        *copy = *c;
+        items_add(f, items,
+                  &(struct item){
+                      .child = copy, .height = (uint8_t)(c->base.level + 1), .is_old = is_old});
+    }
+}
+
+/* ---- old pages ---- */
+
+static bool may_pass_page(struct object *o)
+{
+    return ++o->pages_passed <= PAGES_PASSED_MAX || object_fail(o, OBJECT_TOO_BIG);
+}
+
+static bool drops(const struct flush *f)
+{
+    return !f->sink->is_moved && f->sink->drop != NULL;
+}
+
+static void drop(const struct flush *f, const struct subtree *s)
+{
+    const struct page_name name = page_name_of(f->object->id, s->serial);
+
+    if (drops(f) && may_pass_page(f->object)) {
+        f->sink->drop(f->sink->context, &name);
+    }
+}
+
+static void drop_subtree(const struct flush *f, const struct subtree *s)
+{
+    struct child c;
+    struct page page;
+    uint32_t from;
+
+    drop(f, s);
+    if (!drops(f) || s->level == 0 || !base_read(f->object, s, &page)) {
+        return;
+    }
+    if (page.level > 1) {
+        base_prefetch_children(f->object, &page);
+    }
+    for (uint32_t i = 0; i < page.n && base_child(f->object, &page, i, &c, &from); i++) {
+        drop_subtree(f, &c.base);
+    }
+}
+
+void merge_copy(const struct flush *f, const struct subtree *s)
+{
+    const struct page_name name = page_name_of(f->id, s->serial);
+    struct child c;
+    struct page page;
+    uint32_t from;
+
+    if (!may_pass_page(f->object) || !base_read(f->object, s, &page)) {
+        return;
+    }
+    f->sink->put(f->sink->context, &name, page.bytes);
+    if (page.level > 0) {
+        base_prefetch_children(f->object, &page);
+        for (uint32_t i = 0; i < page.n && base_child(f->object, &page, i, &c, &from); i++) {
+            merge_copy(f, &c.base);
+        }
+    }
+}
+
+/* ---- drafts ---- */
+
+static struct draft draft_of(const struct flush *f, const struct subtree *base)
+{
+    return (struct draft){.base = *base, .pieces.memory = f->object->memory};
+}
+
+static size_t pieces_n(const struct draft *d)
+{
+    return buffer_length(&d->pieces) / sizeof(struct piece);
+}
+
+static struct piece *piece_at(const struct draft *d, size_t i)
+{
+    return (struct piece *)(void *)d->pieces.p + i;
+}
+
+static void draft_add(const struct flush *f, struct draft *d, const struct piece *p)
+{
+    struct piece *last = pieces_n(d) == 0 ? NULL : piece_at(d, pieces_n(d) - 1);
+
+    if (last != NULL && last->is_run && p->is_run && last->from + last->n == p->from) {
+        last->n += p->n;
+    } else if (append(f, &d->pieces, p, sizeof(*p))) {
+        d->table_bytes += piece_size(p);
+    }
+    d->count += p->n;
+    d->in_runs += p->is_run ? p->n : 0;
+}
+
+static bool is_whole(const struct draft *d)
+{
+    return pieces_n(d) == 1 && d->in_runs == d->base.count;
+}
+
+/* What it costs to leave the changes in a table: their bytes, and those that they keep in pages. */
+static uint64_t burden_of(const struct draft *d)
+{
+    const uint64_t dead = d->base.bytes / d->base.count * (d->base.count - d->in_runs);
+
+    return d->is_opened || is_whole(d) ? 0 : d->table_bytes + dead / DEAD_PER_BYTE;
+}
+
+/* Whether entries are only added before or behind a leaf that is full enough. */
+static bool keeps_leaf(const struct merge *m, const struct draft *d)
+{
+    return !m->needs_entries && d->base.level == 0 && d->in_runs == d->base.count &&
+           pieces_n(d) == (size_t)d->count - d->in_runs + 1 &&
+           d->base.bytes > m->flush->page_bytes / 2;
+}
+
+/* ---- composing two tables ---- */
+
+/* A child's own table, read in the order of its ranks. */
+struct lower {
+    struct table_reader table;
+    struct piece piece;
+    uint64_t at; /* the rank at which that piece begins */
+};
+
+/* Adds the pieces that stand at these ranks. */
+static void add_ranks(const struct flush *f, struct draft *d, struct lower *l, uint32_t from,
+                      uint32_t to)
+{
+    while (from < to) {
+        struct piece part;
+
+        while (from >= l->at + l->piece.n) {
+            l->at += l->piece.n;
+            if (!table_next(&l->table, &l->piece)) {
+                (void)object_fail(f->object, OBJECT_DAMAGED);
+                return;
+            }
+        }
+        part = l->piece;
+        part.from += (uint32_t)(from - l->at);
+        part.n -= (uint32_t)(from - l->at);
+        part.n = part.n < to - from ? part.n : to - from;
+        draft_add(f, d, &part);
+        from += part.n;
+    }
+}
+
+/* The table of a page, as it is handed out to the children. */
+struct upper {
+    const struct draft *draft;
+    size_t next, next_run;
+};
+
+/* An entry goes to the child in which the next run begins, or to the last. So no child but the last
+ * gets a key above its own, and the separators behind it stay right. */
+static struct draft compose(const struct flush *f, struct upper *u, const struct child *c,
+                            uint32_t from, bool is_last)
+{
+    const size_t n = pieces_n(u->draft);
+    struct lower l = {.table = table_open(c)};
+    struct draft d = draft_of(f, &c->base);
+
+    while (u->next < n && !object_has_failed(f->object)) {
+        struct piece *run;
+        uint32_t taken;
+
+        while (u->next_run < n && !piece_at(u->draft, u->next_run)->is_run) {
+            u->next_run++;
+        }
+        run = u->next_run < n ? piece_at(u->draft, u->next_run) : NULL;
+        if (run == NULL ? !is_last : run->from >= from + c->count) {
+            break;
+        }
+        while (u->next < u->next_run) {
+            draft_add(f, &d, piece_at(u->draft, u->next++));
+        }
+        if (run != NULL) {
+            taken = piece_below(run, from + c->count);
+            add_ranks(f, &d, &l, run->from - from, run->from - from + taken);
+            run->from += taken;
+            run->n -= taken;
+            u->next_run += run->n == 0;
+            u->next = u->next_run;
+        }
+    }
+    return d;
+}
+
+/* ---- moving down ---- */
+
+static void take_apart(struct merge *m, struct draft *d, bool may_keep);
+
+/* The child stays, with a new table. */
+static void keep(struct merge *m, const struct draft *d)
+{
+    struct writer w = {.to.n = is_whole(d) ? 0 : d->table_bytes};
+
+    if (w.to.n > 0 && (w.to.p = object_take(m->flush->object, w.to.n)) == NULL) {
+        return;
+    }
+    for (size_t i = 0; w.to.n > 0 && i < pieces_n(d); i++) {
+        put_piece(&w, piece_at(d, i));
+    }
+    items_add_child(m->flush, &m->items, &(struct child){d->base, {w.to.p, w.len}, d->count}, true);
+}
+
+static void choose(const struct merge *m, struct draft *drafts, size_t n)
+{
+    const size_t room = m->flush->page_bytes / INNER_PARTS * (INNER_PARTS - 1);
+    struct page_names names = {0};
+
+    for (size_t i = 0; i < n; i++) {
+        drafts[i].is_opened =
+            m->needs_entries || drafts[i].in_runs == 0 || burden_of(&drafts[i]) > room;
+    }
+    for (;;) {
+        struct draft *heaviest = drafts;
+        uint64_t sum = 0, most = 0;
+
+        for (struct draft *d = drafts; d < drafts + n; d++) {
+            const uint64_t burden = burden_of(d);
+
+            sum += burden;
+            heaviest = burden > most ? d : heaviest;
+            most = burden > most ? burden : most;
+        }
+        if (sum <= room) {
+            break;
+        }
+        heaviest->is_opened = true;
+    }
+    for (const struct draft *d = drafts; d < drafts + n; d++) {
+        if (d->is_opened && d->in_runs > 0 && !keeps_leaf(m, d)) {
+            base_announce(m->flush->object, &names, &d->base);
+        }
+    }
+    base_prefetch(m->flush->object, &names);
+}
+
+static void take_inner_apart(struct merge *m, struct draft *d, const struct page *page)
+{
+    struct object *o = m->flush->object;
+    struct draft *drafts = memory_take(o->memory, page->n * sizeof(*drafts));
+    struct upper u = {.draft = d};
+    struct child c;
+    uint32_t n = 0, from;
+
+    if (drafts == NULL) {
+        (void)object_fail(o, OBJECT_NO_MEMORY);
+        return;
+    }
+    for (; n < page->n && base_child(o, page, n, &c, &from); n++) {
+        drafts[n] = compose(m->flush, &u, &c, from, n + 1 == page->n);
+    }
+    buffer_clear(&d->pieces);
+    choose(m, drafts, n);
+    for (uint32_t i = 0; i < n; i++) {
+        if (drafts[i].is_opened) {
+            take_apart(m, &drafts[i], true);
+        } else {
+            keep(m, &drafts[i]);
+        }
+        buffer_clear(&drafts[i].pieces);
+    }
+    memory_give(o->memory, drafts, page->n * sizeof(*drafts));
+}
+
+/* Without a leaf the base stays as it is, or the table has no run. */
+static void add_entries(struct merge *m, const struct draft *d, const struct page *leaf)
+{
+    const struct flush *f = m->flush;
+
+    for (size_t i = 0; i < pieces_n(d) && !object_has_failed(f->object); i++) {
+        const struct piece *p = piece_at(d, i);
+        struct item item = {.entry = {piece_key(p), piece_value(p)}};
+
+        if (p->is_run && leaf == NULL) {
+            items_add_child(f, &m->items, &(struct child){.base = d->base, .count = p->n}, true);
+            continue;
+        }
+        for (uint32_t k = 0; k < p->n; k++) {
+            if (p->is_run && !page_entry(leaf, p->from + k, &item.entry.key, &item.entry.value)) {
+                (void)object_fail(f->object, OBJECT_DAMAGED);
+            }
+            items_add(f, &m->items, &item);
+        }
+    }
+}
+
+static void take_apart(struct merge *m, struct draft *d, bool may_keep)
+{
+    struct page page;
+
+    if (d->in_runs == 0) {
+        if (d->base.count > 0) {
+            drop_subtree(m->flush, &d->base);
+        }
+        add_entries(m, d, NULL);
+    } else if (may_keep && keeps_leaf(m, d)) {
+        add_entries(m, d, NULL);
+    } else if (base_read(m->flush->object, &d->base, &page)) {
+        drop(m->flush, &d->base);
+        if (page.level == 0) {
+            add_entries(m, d, &page);
+        } else {
+            take_inner_apart(m, d, &page);
+        }
+    }
+    buffer_clear(&d->pieces);
+}
+
+struct buffer merge_tree(const struct flush *f, const struct tree *t, bool needs_entries)
+{
+    struct merge m = {f, needs_entries, {.memory = f->object->memory}};
+    struct draft d = draft_of(f, &t->base);
+    struct pieces_walk walk;
+    const struct piece *p;
+
+    pieces_walk_begin(&walk, t->pieces);
+    while ((p = pieces_walk_next(&walk)) != NULL) {
+        if (t->base.count > 0) {
+            draft_add(f, &d, p);
+        } else { /* The first flush can be of very many entries, so they are not copied twice. */
+            items_add(f, &m.items, &(struct item){.entry = {piece_key(p), piece_value(p)}});
+        }
+    }
+    take_apart(&m, &d, true);
+    return m.items;
+}
+
+struct buffer merge_child(const struct flush *f, const struct child *c)
+{
+    struct merge m = {f, false, {.memory = f->object->memory}};
+    struct lower l = {.table = table_open(c)};
+    struct draft d = draft_of(f, &c->base);
+
+    add_ranks(f, &d, &l, 0, c->count);
+    take_apart(&m, &d, false);
+    return m.items;
+}
