@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { MEMBERS_TEXT_MAX = 1024 }; /* A long list must not cut off whom the cluster trusts. */
+
 static const char software[] = "SOFTWARE, NOT PROTECTED", unknown[] = "PROTECTION UNKNOWN";
 
 /* Appends the member's name to the list of its TEE; takes the name over. */
@@ -41,6 +43,51 @@ static json_t *members_by_tee(const json_t *health)
     return by_tee;
 }
 
+static void add_trusted(json_t *list, const json_t *member)
+{
+    json_t *whom = json_object_get(member, "trusts");
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (json_equal(json_array_get(list, i), whom)) {
+            return;
+        }
+    }
+    if (json_is_string(whom)) {
+        (void)json_array_append(list, whom);
+    }
+}
+
+json_t *protection_trusts(const json_t *health)
+{
+    json_t *list = json_array();
+    const json_t *member;
+    size_t i;
+
+    json_array_foreach(json_object_get(health, "nodes"), i, member)
+    {
+        add_trusted(list, member);
+    }
+    json_array_foreach(json_object_get(health, "cas_members"), i, member)
+    {
+        add_trusted(list, member);
+    }
+    add_trusted(list, json_object_get(health, "cas_self"));
+    return list;
+}
+
+static void append_trusts(const json_t *health, struct protection *p)
+{
+    json_t *list = protection_trusts(health);
+
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        size_t at = strlen(p->detail);
+
+        (void)snprintf(p->detail + at, sizeof(p->detail) - at, "%s trusts %s",
+                       i == 0 ? ". That" : ", and", json_string_value(json_array_get(list, i)));
+    }
+    json_decref(list);
+}
+
 struct protection protection_of(const json_t *health, bool a_node_says_software)
 {
     struct protection p = {.is_protected = field_flag(health, "protected")};
@@ -52,8 +99,8 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
     json_object_foreach(by_tee, tee, names)
     {
         has_debug |= strstr(tee, "-debug") != NULL;
-        if (at < sizeof(p.detail)) {
-            at += (size_t)snprintf(p.detail + at, sizeof(p.detail) - at, "%s%s for %s",
+        if (at < MEMBERS_TEXT_MAX) {
+            at += (size_t)snprintf(p.detail + at, MEMBERS_TEXT_MAX - at, "%s%s for %s",
                                    at == 0 ? "the evidence is " : "; ", tee,
                                    json_string_value(names));
         }
@@ -72,6 +119,7 @@ struct protection protection_of(const json_t *health, bool a_node_says_software)
                        "only the CAS knows the members' evidence, and %s",
                        health == NULL ? "it does not answer" : "releases before 0.3 do not tell");
     }
+    append_trusts(health, &p);
     return p;
 }
 

@@ -12,11 +12,13 @@
 struct protection {
     bool is_protected;
     const char *title; /* such as "SOFTWARE, NOT PROTECTED" */
-    char detail[1024]; /* the members, by TEE */
+    char detail[1280]; /* the members, by TEE, and whom their evidence trusts */
 };
 
 /* `health` is NULL if the CAS does not answer. */
 struct protection protection_of(const json_t *health, bool a_node_says_software);
+/* A new array that names, once each, whom the members' vTPMs make the cluster trust. */
+json_t *protection_trusts(const json_t *health);
 /* "unknown" if the CAS does not say, or speaks of another incarnation. */
 const char *protection_tee(const json_t *health, uint64_t node, uint64_t incarnation);
 

@@ -149,9 +149,10 @@ const struct cli_command cli_commands[] = {
     {CLI_ATTESTATION, "attest",
      "show FILE | verify --kind KIND --evidence FILE --collateral DIR [OPTION...] "
      "| fetch [SET] --collateral DIR [OPTION...] | list --collateral DIR | found "
-     "DIR",
+     "DIR | make SOURCE --evidence FILE --collateral DIR",
      "Explains or verifies evidence of a TEE, and fetches collateral. 'verify' works offline, "
-     "with exit code 5 if a rule fails; 'found' makes a root of software evidence.",
+     "with exit code 5 if a rule fails; 'found' makes a root of software evidence; 'make' "
+     "records this machine's evidence.",
      cmd_attest},
     {0},
 };

@@ -110,7 +110,8 @@ static enum err check(const struct init *o, struct explain *why)
 static const char snp_warning[] =
     "an SEV-SNP measurement names Avocado only in a guest that is booted directly, with hashes of "
     "its kernel. On AWS, Azure and Google it covers only the provider's firmware, and would admit "
-    "any program. Accept only a value that 'avocado measure' has computed from the image";
+    "any program. Accept only a value that 'avocado measure' has computed from the image, or "
+    "add `vtpm` and PCRs (docs/reference/policy.md)";
 
 /* A measurement alone is enough for SGX and SNP. TDX also needs the RTMRs, and so a file. */
 static enum err read_accepted(struct init *o, struct explain *why)
@@ -133,7 +134,8 @@ static enum err read_accepted(struct init *o, struct explain *why)
     if (rules != NULL && o->accepted != NULL &&
         utf_decode((uint8_t **)&o->accepted, &n, &inner) == OK &&
         attest_policy_parse(o->accepted, n, rules, &inner) == OK) {
-        o->accepts_snp = rules->section[ATTEST_SNP].given;
+        o->accepts_snp =
+            rules->section[ATTEST_SNP].given && rules->section[ATTEST_SNP].vtpm == ATTEST_VTPM_NONE;
         err = OK;
     }
     free(rules);

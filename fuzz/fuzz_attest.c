@@ -30,6 +30,9 @@ static void compare_report_data(const struct attest_input *in, const struct atte
 {
     struct bytes found = {0};
 
+    if (v->vtpm != ATTEST_VTPM_NONE) {
+        return;
+    }
     CHECK((attest_report_data(in->kind, in->evidence, &found) == OK) == v->parsed);
     CHECK(!v->parsed || bytes_equal(found, v->report_data));
 }

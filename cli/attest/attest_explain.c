@@ -5,6 +5,7 @@
 #include "trusted/attest/attest_pck.h"
 #include "trusted/attest/attest_quote.h"
 #include "trusted/attest/attest_snp.h"
+#include "trusted/attest/vtpm/vtpm_parse.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -251,6 +252,18 @@ static void explain_snp(struct attest_sheet *s, const struct attest_snp *r)
     explain_tcb(s, "launch_tcb", r->launch_tcb, r->product, "");
 }
 
+static void explain_vtpm(struct attest_sheet *s, const struct vtpm_envelope *e)
+{
+    attest_sheet_section(s, "vtpm", "virtual TPM");
+    attest_sheet_text(s, "type", attest_vtpm_name(e->vtpm), "");
+    attest_sheet_text(s, "trusts", attest_vtpm_trusts(e->vtpm), "");
+    attest_sheet_hex(s, "report_data", e->report_data, "what the TPM's quote was made for");
+    for (size_t i = 0; i < ATTEST_PCRS_N; i++) {
+        attest_sheet_hex(s, attest_pcr_name(i),
+                         (struct bytes){e->pcrs.p + i * VTPM_SHA256_LEN, VTPM_SHA256_LEN}, "");
+    }
+}
+
 RESULT attest_explain_evidence(struct bytes evidence, enum attest_form form, char **ret,
                                struct explain *why)
 {
@@ -258,8 +271,13 @@ RESULT attest_explain_evidence(struct bytes evidence, enum attest_form form, cha
     struct attest_sheet s = {0};
     struct attest_quote q = {0};
     struct attest_snp r = {0};
+    struct vtpm_envelope envelope = {0};
     char *out = NULL;
 
+    if (vtpm_is_envelope(evidence)) {
+        TRY(vtpm_envelope_parse(evidence, &envelope, why));
+        evidence = envelope.hardware;
+    }
     if (attest_kind_guess(evidence, &kind) != OK) {
         explain(why, "neither a quote of SGX or TDX nor a report of SEV-SNP");
         return ERR_MALFORMED;
@@ -274,6 +292,9 @@ RESULT attest_explain_evidence(struct bytes evidence, enum attest_form form, cha
             explain_snp(&s, &r);
         } else {
             explain_quote(&s, &q);
+        }
+        if (envelope.vtpm != ATTEST_VTPM_NONE) {
+            explain_vtpm(&s, &envelope);
         }
         out = attest_sheet_close(&s);
     }

@@ -89,6 +89,8 @@ static char *as_json(const struct attest_verdict *v)
     bool has_window = v->valid_until_s != UINT64_MAX;
 
     (void)json_object_set_new(o, "kind", text_or_null(attest_kind_name(v->kind)));
+    (void)json_object_set_new(o, "vtpm", text_or_null(attest_vtpm_name(v->vtpm)));
+    (void)json_object_set_new(o, "trusts", text_or_null(attest_vtpm_trusts(v->vtpm)));
     (void)json_object_set_new(o, "accepted",
                               v->has_policy ? json_boolean(v->accepted) : json_null());
     (void)json_object_set_new(o, "signature_verifies", json_boolean(v->signature_verifies));
@@ -138,6 +140,10 @@ static void write_text(const struct attest_verdict *v, FILE *f)
     }
     (void)fprintf(f, "  signatures verify  %s\n  verifies           %s\n",
                   answer(v->signature_verifies), answer(v->verifies));
+    if (v->vtpm != ATTEST_VTPM_NONE) {
+        (void)fprintf(f, "  vtpm               %s: trusts %s\n", attest_vtpm_name(v->vtpm),
+                      attest_vtpm_trusts(v->vtpm));
+    }
     if (v->kind != ATTEST_SNP) {
         (void)fprintf(f, "  TCB status         %s\n", tcb == NULL ? "not determined" : tcb);
     }

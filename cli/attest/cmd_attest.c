@@ -14,7 +14,7 @@
 struct wishes {
     struct attest_options of;
     struct collateral_sources sources;
-    const char *policy;
+    const char *policy, *report_data;
     uint64_t days;
     bool renew;
 };
@@ -186,6 +186,10 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
 {
     const struct collateral_sources *s = &w->sources;
 
+    if (w->report_data != NULL && strcmp(words[0], "make") != 0) {
+        return cli_fail(c, CLI_USAGE, "USAGE",
+                        "only 'avocado attest make' takes --report-data; a policy has report_data");
+    }
     if (strcmp(words[0], "fetch") == 0 && w->policy == NULL) {
         return attest_fetch(
             c, &(struct attest_fetch_wishes){&w->of, *s, n == 2 ? words[1] : NULL, false});
@@ -207,6 +211,9 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
     if (strcmp(words[0], "verify") == 0 && n == 1) {
         return verify_in_heap(c, w);
     }
+    if (strcmp(words[0], "make") == 0 && n == 2 && w->policy == NULL) {
+        return attest_make(c, words[1], &w->of, w->report_data);
+    }
     if (strcmp(words[0], "found") == 0 && n == 2) {
         if (has_verify_options(w)) {
             return cli_fail(c, CLI_USAGE, "USAGE",
@@ -219,7 +226,8 @@ static int dispatch(const struct cli *c, const struct wishes *w, int n, char **w
                     "[--renew] | avocado attest verify --kind KIND "
                     "--evidence FILE --collateral DIR [--roots DIR] [--policy FILE] [--at TIME] |"
                     " avocado attest fetch [SET] --collateral DIR [--evidence FILE] --pcs URL "
-                    "--kds URL | avocado attest list --collateral DIR");
+                    "--kds URL | avocado attest list --collateral DIR | avocado attest make SOURCE "
+                    "--evidence FILE --collateral DIR [--report-data HEX]");
 }
 
 int cmd_attest(struct cli *c, int argc, char **argv)
@@ -235,6 +243,8 @@ int cmd_attest(struct cli *c, int argc, char **argv)
         TEXT_OPTION("policy", "FILE", &w.policy, "also judge TCB status, debugging, measurements"),
         TEXT_OPTION("at", "TIME", &w.of.at,
                     "judge at this time, as 2026-03-01T12:00:00Z (default: now)"),
+        TEXT_OPTION("report-data", "HEX", &w.report_data,
+                    "make: 64 bytes to sign (default: zeros)"),
         TEXT_OPTION("pcs", "URL", &w.sources.pcs, "fetch: Intel's PCS, or a PCCS"),
         TEXT_OPTION("pcs-root-crl", "URL", &w.sources.pcs_root_crl,
                     "fetch: revocation list of Intel's root; a PCCS serves it itself"),

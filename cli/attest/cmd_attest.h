@@ -54,6 +54,10 @@ struct attest_fetch_wishes {
 /* avocado attest fetch and list; returns the exit code. */
 int attest_fetch(const struct cli *c, const struct attest_fetch_wishes *w);
 
+/* avocado attest make; `report_data` is in hex, or NULL for zeros. Returns the exit code. */
+int attest_make(const struct cli *c, const char *source, const struct attest_options *o,
+                const char *report_data);
+
 struct attest_found_wishes {
     uint32_t days; /* how long certificates and statements hold */
     bool renew;    /* everything anew under the root that is there */

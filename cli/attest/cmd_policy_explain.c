@@ -108,9 +108,9 @@ static int report(const struct cli *c, struct work *w)
         wider = w->in.policy == NULL ? NULL : judge(w);
     }
     if (c->json) {
-        cli_json_print(json_pack("{s:s,s:b,s:b,s:O,s:O?}", "kind", attest_kind_name(v->kind),
+        cli_json_print(json_pack("{s:s,s:b,s:b,s:O,s:O?,s:s*}", "kind", attest_kind_name(v->kind),
                                  "accepted", v->accepted, "verifies", v->verifies, "rules", rules,
-                                 "emergency_rules", wider));
+                                 "emergency_rules", wider, "trusts", attest_vtpm_trusts(v->vtpm)));
     } else {
         (void)printf("%s evidence: %s\n", attest_kind_name(v->kind),
                      !v->verifies    ? "REFUSED: it does not verify, whatever the policy says"

@@ -108,11 +108,13 @@ static int report(const struct verify *v, const json_t *health, const struct ver
     const char *kind = v->is_judged ? attest_kind_name(v->proof.verdict.kind) : "none";
     const char *cluster = json_string_value(json_object_get(health, "cluster"));
     bool is_protected = v->is_judged && v->proof.verdict.kind != ATTEST_SOFTWARE;
+    const char *trusts = is_protected ? attest_vtpm_trusts(v->proof.verdict.vtpm) : NULL;
     json_t *o;
 
     if (v->cli->json) {
-        o = json_pack("{s:s,s:s,s:s,s:b,s:O?}", "status", "OK", "cas", v->address, "evidence", kind,
-                      "protected", is_protected, "epoch", json_object_get(health, "epoch"));
+        o = json_pack("{s:s,s:s,s:s,s:b,s:O?,s:s*}", "status", "OK", "cas", v->address, "evidence",
+                      kind, "protected", is_protected, "epoch", json_object_get(health, "epoch"),
+                      "trusts", trusts);
         cli_json_bytes(o, "cluster", cluster == NULL ? "" : cluster,
                        cluster == NULL ? 0 : strlen(cluster));
         (void)json_object_set(o, "founded_with", v->proof.founded_with);
@@ -127,6 +129,9 @@ static int report(const struct verify *v, const json_t *health, const struct ver
         (void)puts(v->is_judged
                        ? "SOFTWARE, NOT PROTECTED: no hardware vouches for it."
                        : "What it runs was not looked at: --measurement or --policy does that.");
+    }
+    if (trusts != NULL) {
+        cli_print("That trusts %s.\n", trusts);
     }
     print_founding(v->proof.founded_with);
     verify_files_print(w);

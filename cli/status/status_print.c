@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/status/status_print.h"
 
+#include "admin/protection.h"
 #include "common/slots.h"
 #include "os/json_field.h"
 #include "os/net/metrics.h"
@@ -234,6 +235,7 @@ void status_print_json(const struct survey *s, const json_t *view, const char *s
                      has_alarm(view, "YOUR CERTIFICATE ENDS") ||
                          has_alarm(view, "CERTIFICATE NOT RENEWED"),
                      "memory", memory, "udp_blocked", s->udp));
+    (void)json_object_set_new(o, "trusts", protection_trusts(s->health));
     if (s->certificate.until_s != 0) {
         field_set_unsigned(o, "certificate_until", s->certificate.until_s);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemons/cas/own_tee.h"
 
+#include "common/hex.h"
 #include "os/log.h"
 
 #include <stdlib.h>
@@ -16,7 +17,7 @@ struct cas_tee own_tee(const struct evidence_source *source)
     struct explain why = {{0}};
 
     if (source == NULL || source->kind == ATTEST_SOFTWARE) {
-        return cas_tee_of(ATTEST_SOFTWARE, false);
+        return cas_tee_of(ATTEST_SOFTWARE, ATTEST_VTPM_NONE, false);
     }
     v = calloc(1, sizeof(*v));
     if (v != NULL && evidence_make(source, data, &e, &why) == OK) {
@@ -25,7 +26,13 @@ struct cas_tee own_tee(const struct evidence_source *source)
                                              .evidence = evidence_bytes(&e),
                                              .now_s = (uint64_t)time(NULL)},
                       v);
-        tee = v->parsed ? cas_tee_of(e.kind, v->debug) : tee;
+        tee = v->parsed ? cas_tee_of(e.kind, v->vtpm, v->debug) : tee;
+        if (v->vtpm == ATTEST_VTPM_HOST) { /* The owner reads it on the provider's console. */
+            char hex[2 * sizeof(v->vtpm_key) + 1];
+
+            (void)hex_encode(v->vtpm_key, sizeof(v->vtpm_key), hex);
+            node_log("info", "vtpm_key is %s", hex);
+        }
     } else {
         node_log("error", "no evidence of ourselves: %s", why.text);
     }

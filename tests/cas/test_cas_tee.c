@@ -29,10 +29,13 @@ static bool is_protected(const struct cas_tee tees[static MEMBERS], int replicas
 
 static void one_weak_member_leaves_the_cluster_unprotected(void **state)
 {
-    const struct cas_tee weak[] = {
-        cas_tee_of(ATTEST_SOFTWARE, false), cas_tee_of(ATTEST_SNP, true), {""}};
-    struct cas_tee tees[MEMBERS] = {cas_tee_of(ATTEST_SGX, false), cas_tee_of(ATTEST_SGX, false),
-                                    cas_tee_of(ATTEST_SNP, false), cas_tee_of(ATTEST_TDX, false)};
+    const struct cas_tee weak[] = {cas_tee_of(ATTEST_SOFTWARE, ATTEST_VTPM_NONE, false),
+                                   cas_tee_of(ATTEST_SNP, ATTEST_VTPM_NONE, true),
+                                   {""}};
+    struct cas_tee tees[MEMBERS] = {cas_tee_of(ATTEST_SGX, ATTEST_VTPM_NONE, false),
+                                    cas_tee_of(ATTEST_SGX, ATTEST_VTPM_NONE, false),
+                                    cas_tee_of(ATTEST_SNP, ATTEST_VTPM_NONE, false),
+                                    cas_tee_of(ATTEST_TDX, ATTEST_VTPM_NONE, false)};
 
     (void)state;
     assert_true(is_protected(tees, 2));

@@ -4,6 +4,7 @@
 #include "trusted/attest/attest_intel.h"
 #include "trusted/attest/attest_judge.h"
 #include "trusted/attest/attest_snp.h"
+#include "trusted/attest/vtpm/vtpm_judge.h"
 
 #include <stdio.h>
 
@@ -52,6 +53,7 @@ void attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret)
 
 RESULT attest_kind_guess(struct bytes evidence, enum attest_kind *ret)
 {
+    evidence = attest_hardware_part(evidence);
     /* A quote has its key type where a report has the upper half of its version. */
     if (evidence.n < 8 || evidence.p[0] < 2 || evidence.p[0] > 5 || evidence.p[1] != 0 ||
         evidence.p[3] != 0) {
@@ -65,9 +67,32 @@ RESULT attest_kind_guess(struct bytes evidence, enum attest_kind *ret)
     return OK;
 }
 
+/* False: the kind is unknown. */
+static bool judge_hardware(const struct attest_input *in, struct attest_verdict *v)
+{
+    switch (in->kind) {
+    case ATTEST_SGX:
+    case ATTEST_TDX:
+    case ATTEST_SOFTWARE:
+        attest_intel_judge(in, v);
+        return true;
+    case ATTEST_SNP:
+        attest_snp_judge(in, v);
+        return true;
+    case ATTEST_KINDS_N:
+    default:
+        attest_fail(v, ATTEST_RULE_KIND, "sgx, tdx, snp or software", "kind %u",
+                    (unsigned)in->kind);
+        return false;
+    }
+}
+
 void attest_verify(const struct attest_input *in, struct attest_verdict *ret)
 {
     struct attest_verdict *v = ret;
+    struct attest_input hardware = *in;
+    struct vtpm_envelope envelope = {0};
+    struct explain why;
 
     *v = (struct attest_verdict){
         .kind = in->kind,
@@ -77,20 +102,19 @@ void attest_verify(const struct attest_input *in, struct attest_verdict *ret)
         .has_policy = in->policy != NULL,
         .valid_until_s = UINT64_MAX,
     };
-    switch (in->kind) {
-    case ATTEST_SGX:
-    case ATTEST_TDX:
-    case ATTEST_SOFTWARE:
-        attest_intel_judge(in, v);
-        break;
-    case ATTEST_SNP:
-        attest_snp_judge(in, v);
-        break;
-    case ATTEST_KINDS_N:
-    default:
-        attest_fail(v, ATTEST_RULE_KIND, "sgx, tdx, snp or software", "kind %u",
-                    (unsigned)in->kind);
+    if (vtpm_is_envelope(in->evidence)) {
+        if (vtpm_envelope_parse(in->evidence, &envelope, &why) != OK) {
+            attest_fail(v, ATTEST_RULE_MALFORMED, "a whole envelope", "%s", why.text);
+            return;
+        }
+        hardware.evidence = envelope.hardware;
+        v->vtpm = envelope.vtpm;
+    }
+    if (!judge_hardware(&hardware, v)) {
         return;
+    }
+    if (v->vtpm != ATTEST_VTPM_NONE && v->parsed) {
+        vtpm_judge(&envelope, v);
     }
     if (in->policy != NULL) {
         attest_policy_judge(in, v);

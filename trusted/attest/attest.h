@@ -50,7 +50,7 @@ enum {
     ATTEST_PIN_LEN = 32,
     ATTEST_FAILURES_MAX = 48,
     ATTEST_TEXT_MAX = 192,
-    ATTEST_FIELDS_MAX = 32,
+    ATTEST_FIELDS_MAX = 24 + ATTEST_PCRS_N,
     ATTEST_NUMBERS_MAX = 16,
     ATTEST_ADVISORIES_MAX = 64,
 };
@@ -106,6 +106,7 @@ struct attest_number {
 
 struct attest_verdict {
     enum attest_kind kind;
+    enum attest_vtpm vtpm;
     bool parsed;             /* what follows from the evidence's bytes alone is filled in */
     bool signature_verifies; /* made by a genuine TEE under a pinned root: ATT-5 */
     bool verifies;           /* ... and complete, valid collateral vouches for it */
@@ -126,6 +127,7 @@ struct attest_verdict {
     uint32_t flags_on, flags_off;       /* bit (1 << enum attest_flag); in neither: not stated */
     uint64_t mitigations;               /* SNP: those that held at launch and hold now */
     uint8_t ppid[16];                   /* where the field of this name points */
+    uint8_t vtpm_key[ATTEST_PIN_LEN];   /* likewise */
     uint8_t fmspc[6];                   /* Intel's kinds and software */
     uint64_t valid_from_s;    /* the window in which everything that was looked at holds; */
     uint64_t valid_until_s;   /* an alarm comes long before its end */
@@ -149,8 +151,11 @@ bool attest_has_failed(const struct attest_verdict *v, enum attest_rule rule);
 void attest_refusal(const struct attest_verdict *v, struct explain *to);
 
 /* The report data within `evidence`. Verifies nothing, so it is only for evidence that this process
- * has just had made. MALFORMED. */
+ * has just had made, without a vTPM. MALFORMED. */
 RESULT attest_report_data(enum attest_kind kind, struct bytes evidence, struct bytes *ret);
+
+/* The TEE's own quote or report: a part of evidence with a vTPM, or else all of it. */
+struct bytes attest_hardware_part(struct bytes evidence);
 
 /* The keys of the vendors' roots; none for SOFTWARE. */
 void attest_roots_vendor(enum attest_kind kind, struct attest_roots *ret);
@@ -165,6 +170,8 @@ const char *attest_time_format(uint64_t s, char to[static 32]);
 const char *attest_kind_name(enum attest_kind kind);
 /* False for anything else. */
 bool attest_kind_parse(const char *name, enum attest_kind *ret);
+/* False unless `name` is that of a vTPM which evidence of this kind can have. */
+bool attest_vtpm_parse(enum attest_kind kind, const char *name, enum attest_vtpm *ret);
 /* What the bytes look like, without trusting them: SGX for anything in its layout. */
 RESULT attest_kind_guess(struct bytes evidence, enum attest_kind *ret);
 /* As the vendor spells it, e.g. "UpToDate"; NULL for NONE. */

@@ -201,6 +201,23 @@ static void judge_attributes(struct judge *j)
     }
 }
 
+/* ATT-66: evidence with another vTPM than the policy's, or with none, is other evidence. */
+static void judge_vtpm(struct judge *j)
+{
+    enum attest_vtpm found = j->v->vtpm, wanted = j->section->vtpm;
+
+    if (found == ATTEST_VTPM_NONE && wanted == ATTEST_VTPM_NONE) {
+        return;
+    }
+    if (wanted == ATTEST_VTPM_NONE) {
+        want(j, "none, unless the policy opts in with `vtpm: %s`", attest_vtpm_name(found));
+    } else {
+        want(j, "%s, which trusts %s", attest_vtpm_name(wanted), attest_vtpm_trusts(wanted));
+    }
+    check(j, "vtpm", ATTEST_RULE_VTPM_NOT_ACCEPTED, found == wanted, "the vTPM is %s",
+          found == ATTEST_VTPM_NONE ? absent : attest_vtpm_name(found));
+}
+
 /* ATT-39 */
 static void judge_product(struct judge *j)
 {
@@ -285,6 +302,7 @@ void attest_policy_judge(const struct attest_input *in, struct attest_verdict *v
     if (!s->given || !v->parsed) {
         return; /* nothing to compare; the evidence is refused already */
     }
+    judge_vtpm(&j);
     judge_status(&j);
     judge_attributes(&j);
     for (uint32_t i = 0; i < s->registers_n && i < ATTEST_REGISTERS_MAX; i++) {

@@ -51,6 +51,21 @@ static const char *const flags[ATTEST_FLAGS_N] = {
     [ATTEST_CACHED_KEYS] = "cached_keys",
 };
 
+static const struct {
+    const char *name, *trusts;
+} vtpms[ATTEST_VTPMS_N] = {
+    [ATTEST_VTPM_NONE] = {"", NULL},
+    [ATTEST_VTPM_AZURE] = {"azure", "Microsoft, whose paravisor and vTPM run inside the TEE and "
+                                    "vouch for the kernel"},
+    [ATTEST_VTPM_HOST] = {"host", "the provider, whose vTPM runs outside the TEE and alone vouches "
+                                  "for the kernel"},
+};
+
+static const char *const pcrs[ATTEST_PCRS_N] = {
+    "pcr0", "pcr1", "pcr2",  "pcr3",  "pcr4",  "pcr5",  "pcr6",  "pcr7",
+    "pcr8", "pcr9", "pcr10", "pcr11", "pcr12", "pcr13", "pcr14", "pcr15",
+};
+
 enum ground { SIGNATURE, COLLATERAL, POLICY };
 
 static const struct {
@@ -103,6 +118,36 @@ const char *attest_svn_name(enum attest_svn svn)
 const char *attest_flag_name(enum attest_flag flag)
 {
     return flags[flag];
+}
+
+const char *attest_vtpm_name(enum attest_vtpm vtpm)
+{
+    return vtpms[vtpm].name;
+}
+
+bool attest_vtpm_parse(enum attest_kind kind, const char *name, enum attest_vtpm *ret)
+{
+    for (unsigned i = 1; i < ATTEST_VTPMS_N; i++) {
+        /* A TD has RTMRs, and so needs no vTPM of its host. */
+        bool fits =
+            kind == ATTEST_SNP || kind == (i == ATTEST_VTPM_AZURE ? ATTEST_TDX : ATTEST_SOFTWARE);
+
+        if (fits && strcmp(name, vtpms[i].name) == 0) {
+            *ret = (enum attest_vtpm)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *attest_vtpm_trusts(enum attest_vtpm vtpm)
+{
+    return vtpms[vtpm].trusts;
+}
+
+const char *attest_pcr_name(size_t index)
+{
+    return pcrs[index];
 }
 
 const char *attest_rule_name(enum attest_rule rule)

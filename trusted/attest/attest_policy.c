@@ -352,6 +352,58 @@ static enum err get_tcb_rules(const struct judge *j, const struct attest_raw_sec
     return get_products(j, raw, to);
 }
 
+bool attest_section_names(const struct attest_section *s, const char *name)
+{
+    for (uint32_t i = 0; i < s->registers_n; i++) {
+        if (strcmp(s->reg[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ATT-67: what a section must name, or else anybody could make a vTPM with the PCRs that it wants.
+ * NULL: it does. */
+static const char *lacks_anchor(enum attest_kind kind, const struct attest_section *s)
+{
+    if (!attest_section_names(s, "pcr4")) {
+        return "it only with pcr4: a kernel can set the later PCRs as it likes ('avocado measure')";
+    }
+    if (s->vtpm == ATTEST_VTPM_HOST) {
+        return kind == ATTEST_SOFTWARE || attest_section_names(s, "vtpm_key")
+                   ? NULL
+                   : "it only with vtpm_key: a guest can make up a vTPM";
+    }
+    if (kind == ATTEST_TDX) {
+        return attest_section_names(s, "mrtd") ? NULL : "it only with the paravisor's mrtd";
+    }
+    return attest_section_names(s, "measurement") || attest_section_names(s, "id_key_digest")
+               ? NULL
+               : "it only with the paravisor's measurement or id_key_digest";
+}
+
+/* ATT-66, ATT-67 */
+static enum err get_vtpm(const struct judge *j, const struct attest_raw_section *raw,
+                         struct attest_section *to)
+{
+    const char *lack;
+
+    if (raw->vtpm == NULL) {
+        for (size_t i = ATTEST_LIST_VTPM_KEY; i < ATTEST_LISTS_MAX; i++) {
+            if (raw->list[i].v != NULL) {
+                return refuse(j, attest_register_key(j->kind, i).name, "no key vtpm beside it",
+                              "it only with `vtpm`, which says whom that trusts");
+            }
+        }
+        return OK;
+    }
+    if (!attest_vtpm_parse(j->kind, raw->vtpm, &to->vtpm)) {
+        return refuse(j, "vtpm", raw->vtpm, "azure under snp and tdx, host under snp and software");
+    }
+    lack = lacks_anchor(j->kind, to);
+    return lack == NULL ? OK : refuse(j, "vtpm", raw->vtpm, lack);
+}
+
 static enum err get_section(const struct judge *j, const struct attest_raw_section *raw,
                             struct attest_section *to)
 {
@@ -384,7 +436,7 @@ static enum err get_section(const struct judge *j, const struct attest_raw_secti
         return refuse(j, "migration", raw->migration,
                       "forbidden, unless mrservicetd names the migration TD");
     }
-    return OK;
+    return get_vtpm(j, raw, to);
 }
 
 static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw, bool amends,
@@ -406,6 +458,9 @@ static enum err get_policy(struct schema *s, const struct attest_raw_policy *raw
             j.kind = (enum attest_kind)k;
             j.line = line_of(s, attest_kind_name(j.kind));
             TRY(get_section(&j, raw->section[k], &to->section[k]));
+        }
+        if (to->section[k].vtpm != ATTEST_VTPM_NONE) {
+            to->level = LEVEL_0_3;
         }
     }
     return OK;

@@ -11,11 +11,21 @@
 enum {
     ATTEST_DIGEST_MAX = 64,
     ATTEST_ALLOWED_MAX = 16, /* values of one register */
-    ATTEST_REGISTERS_MAX = 16,
+    ATTEST_PCRS_N = 16,      /* the others can be reset while the guest runs */
+    ATTEST_REGISTERS_MAX = 12 + ATTEST_PCRS_N,
     ATTEST_ADVISORY_LEN = 31,
     ATTEST_LISTED_MAX = 32, /* advisories in one list */
     ATTEST_REGISTER_LEN = 31,
     ATTEST_SECTIONS_N = 5,
+};
+
+/* Which virtual TPM vouches for what the guest booted, ATT-66. Evidence has these numbers, and the
+ * CAS stores them: only append. */
+enum attest_vtpm {
+    ATTEST_VTPM_NONE = 0,
+    ATTEST_VTPM_AZURE, /* in Microsoft's paravisor, inside the TEE */
+    ATTEST_VTPM_HOST,  /* outside the TEE */
+    ATTEST_VTPMS_N
 };
 
 /* AMD's processors. Evidence of other kinds is of the product UNKNOWN. */
@@ -109,6 +119,7 @@ struct attest_tcb_rules {
 /* What is asked of one kind of evidence. */
 struct attest_section {
     bool given; /* evidence of this kind is accepted at all */
+    enum attest_vtpm vtpm;
     bool names_products;
     bool has_isvprodid;
     bool has_report_data; /* else whoever asks compares it himself */
@@ -129,7 +140,16 @@ const char *attest_product_name(enum attest_product product);
 /* As in verdicts, and in policies before "_min". */
 const char *attest_svn_name(enum attest_svn svn);
 const char *attest_flag_name(enum attest_flag flag);
+/* "azure", "host"; "" for NONE. */
+const char *attest_vtpm_name(enum attest_vtpm vtpm);
+/* Whom that vTPM makes its verifier trust, as words that follow "trusts"; NULL for NONE. */
+const char *attest_vtpm_trusts(enum attest_vtpm vtpm);
+/* "pcr4" */
+const char *attest_pcr_name(size_t index);
 bool attest_advisories_has(const struct attest_advisories *list, const char *id);
+
+/* Does the section list values for this register? */
+bool attest_section_names(const struct attest_section *s, const char *name);
 
 /* Reads the YAML text of a policy: strict schema, ATT-31. MALFORMED; *why names line, key, found
  * and permitted. The text may hold one or more of the sections sgx, tdx, snp, software. */

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "trusted/attest/attest_policy_schema.h"
 
-static const struct attest_register_key sgx_registers[ATTEST_LISTS_MAX] = {
+static const struct attest_register_key sgx_registers[ATTEST_LIST_VTPM_KEY] = {
     {"mrenclave", 32},   {"mrsigner", 32},     {"configid", 64},
     {"isvfamilyid", 16}, {"isvextprodid", 16}, {"ppid", 16},
 };
-static const struct attest_register_key tdx_registers[ATTEST_LISTS_MAX] = {
+static const struct attest_register_key tdx_registers[ATTEST_LIST_VTPM_KEY] = {
     {"mrtd", 48},   {"rtmr0", 48},       {"rtmr1", 48},   {"rtmr2", 48},
     {"rtmr3", 48},  {"mrconfigid", 48},  {"mrowner", 48}, {"mrownerconfig", 48},
     {"mrseam", 48}, {"mrservicetd", 48}, {"ppid", 16},
 };
-static const struct attest_register_key snp_registers[ATTEST_LISTS_MAX] = {
+static const struct attest_register_key snp_registers[ATTEST_LIST_VTPM_KEY] = {
     {"measurement", 48},       {"host_data", 32},    {"id_key_digest", 48},
     {"author_key_digest", 48}, {"family_id", 16},    {"image_id", 16},
     {"chip_id", 64},           {"report_id_ma", 32}, {"csp_id", 0},
@@ -52,21 +52,18 @@ static const cyaml_schema_value_t text_entry = {
         MINIMUM(launch_bootloader, LAUNCH_BOOTLOADER), MINIMUM(launch_tee, LAUNCH_TEE),            \
         MINIMUM(launch_snp, LAUNCH_FIRMWARE), MINIMUM(launch_microcode, LAUNCH_MICROCODE),         \
         MINIMUM(launch_fmc, LAUNCH_FMC)
+#define SGX_FIELDS                                                                                 \
+    COMMON_FIELDS, INTEL_FIELDS, TEXT(isvprodid), REGISTER(mrenclave, 0), REGISTER(mrsigner, 1),   \
+        REGISTER(configid, 2), REGISTER(isvfamilyid, 3), REGISTER(isvextprodid, 4),                \
+        REGISTER(ppid, 5), MINIMUM(isvsvn, ISVSVN), MINIMUM(configsvn, CONFIGSVN)
+#define PCR(i) LIST_AT("pcr" #i, list[ATTEST_LIST_PCR0 + (i)])
+#define VTPM_FIELDS                                                                                \
+    TEXT(vtpm), REGISTER(vtpm_key, ATTEST_LIST_VTPM_KEY), PCR(0), PCR(1), PCR(2), PCR(3), PCR(4),  \
+        PCR(5), PCR(6), PCR(7), PCR(8), PCR(9), PCR(10), PCR(11), PCR(12), PCR(13), PCR(14),       \
+        PCR(15)
 
-static const cyaml_schema_field_t sgx_fields[] = {
-    COMMON_FIELDS,
-    INTEL_FIELDS,
-    TEXT(isvprodid),
-    REGISTER(mrenclave, 0),
-    REGISTER(mrsigner, 1),
-    REGISTER(configid, 2),
-    REGISTER(isvfamilyid, 3),
-    REGISTER(isvextprodid, 4),
-    REGISTER(ppid, 5),
-    MINIMUM(isvsvn, ISVSVN),
-    MINIMUM(configsvn, CONFIGSVN),
-    CYAML_FIELD_END,
-};
+static const cyaml_schema_field_t sgx_fields[] = {SGX_FIELDS, CYAML_FIELD_END};
+static const cyaml_schema_field_t software_fields[] = {SGX_FIELDS, VTPM_FIELDS, CYAML_FIELD_END};
 static const cyaml_schema_field_t tdx_fields[] = {
     COMMON_FIELDS,
     INTEL_FIELDS,
@@ -84,6 +81,7 @@ static const cyaml_schema_field_t tdx_fields[] = {
     REGISTER(ppid, 10),
     MINIMUM(tdx_module_major, MODULE_MAJOR),
     MINIMUM(tdx_module_minor, MODULE_MINOR),
+    VTPM_FIELDS,
     CYAML_FIELD_END,
 };
 static const cyaml_schema_field_t product_fields[] = {AMD_MINIMUMS, CYAML_FIELD_END};
@@ -111,6 +109,7 @@ static const cyaml_schema_field_t snp_fields[] = {
     MINIMUM(guest_svn, GUEST_SVN),
     AMD_MINIMUMS,
     MAPPING(products, attest_raw_section, products, products_fields),
+    VTPM_FIELDS,
     CYAML_FIELD_END,
 };
 static const cyaml_schema_field_t policy_fields[] = {
@@ -119,7 +118,7 @@ static const cyaml_schema_field_t policy_fields[] = {
     MAPPING(sgx, attest_raw_policy, section[ATTEST_SGX], sgx_fields),
     MAPPING(tdx, attest_raw_policy, section[ATTEST_TDX], tdx_fields),
     MAPPING(snp, attest_raw_policy, section[ATTEST_SNP], snp_fields),
-    MAPPING(software, attest_raw_policy, section[ATTEST_SOFTWARE], sgx_fields),
+    MAPPING(software, attest_raw_policy, section[ATTEST_SOFTWARE], software_fields),
     CYAML_FIELD_END,
 };
 
@@ -129,6 +128,10 @@ const cyaml_schema_value_t attest_policy_schema = {
 
 struct attest_register_key attest_register_key(enum attest_kind kind, size_t at)
 {
+    if (at >= ATTEST_LIST_VTPM_KEY) {
+        return (struct attest_register_key){
+            at == ATTEST_LIST_VTPM_KEY ? "vtpm_key" : attest_pcr_name(at - ATTEST_LIST_PCR0), 32};
+    }
     if (kind == ATTEST_SNP) {
         return snp_registers[at];
     }

@@ -7,7 +7,8 @@
 #include "trusted/attest/attest.h"
 #include "trusted/config/schema.h"
 
-enum { ATTEST_LISTS_MAX = 11 };
+/* The registers of the TEE come first, then the vTPM's key, then its PCRs. */
+enum { ATTEST_LIST_VTPM_KEY = 11, ATTEST_LIST_PCR0, ATTEST_LISTS_MAX = ATTEST_REGISTERS_MAX };
 
 struct attest_raw_list {
     char **v;
@@ -16,7 +17,7 @@ struct attest_raw_list {
 
 struct attest_raw_section {
     char *debug, *migration, *collateral_max_age, *report_data, *isvprodid, *crl, *vmpl_max;
-    char *attributes_set, *attributes_clear, *mitigations_set;
+    char *attributes_set, *attributes_clear, *mitigations_set, *vtpm;
     struct attest_raw_list tcb_statuses, advisories_allowed, advisories_forbidden;
     struct attest_raw_list platform_required, platform_forbidden;
     struct attest_raw_list list[ATTEST_LISTS_MAX];

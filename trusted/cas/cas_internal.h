@@ -55,6 +55,7 @@ struct cas_ca_step {
 struct cas_las {
     char name[NAME_MAX_LEN + 1];
     enum attest_kind kind;
+    enum attest_vtpm vtpm;
     bool is_debug;
     uint8_t *spki; /* heap */
     size_t spki_n;

@@ -281,7 +281,8 @@ static struct cas_las *las_place(struct cas_turn *t, const char *name)
 static bool keep_las(struct cas_turn *t, const char *name, enum attest_kind kind, const char *by)
 {
     struct cas_las *place = las_place(t, name);
-    struct cas_las next = {.kind = kind, .is_debug = t->c->verdict.debug};
+    struct cas_las next = {
+        .kind = kind, .vtpm = t->c->verdict.vtpm, .is_debug = t->c->verdict.debug};
     unsigned char *der = NULL;
     struct cas_batch b;
     int n = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(t->r->peer), &der);

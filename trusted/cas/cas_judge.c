@@ -335,7 +335,7 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *re
         const struct cas_las *las = find_las(t->c, claim.las);
 
         *ret_kind = claim.kind;
-        t->tee = cas_tee_of(claim.kind, claim.debug || las->is_debug);
+        t->tee = cas_tee_of(claim.kind, las->vtpm, claim.debug || las->is_debug);
         (void)snprintf(ret_by, 96, "LAS '%s' (%s)", claim.las, t->tee.name);
         cas_nonce_use(t->c, t->c->clock.steady_s, claim.binding.nonce);
         return true;
@@ -343,7 +343,7 @@ bool cas_judge(struct cas_turn *t, enum cas_role_kind kind, enum attest_kind *re
     if (!judge_evidence(t, kind, ret_kind)) {
         return false;
     }
-    t->tee = cas_tee_of(*ret_kind, t->c->verdict.debug);
+    t->tee = cas_tee_of(*ret_kind, t->c->verdict.vtpm, t->c->verdict.debug);
     (void)snprintf(ret_by, 96, "evidence of %s%s", t->tee.name,
                    t->by_emergency ? " under the emergency rules" : "");
     return true;

@@ -6,12 +6,15 @@
 #include <stdio.h>
 #include <string.h>
 
-struct cas_tee cas_tee_of(enum attest_kind kind, bool is_debug)
+struct cas_tee cas_tee_of(enum attest_kind kind, enum attest_vtpm vtpm, bool is_debug)
 {
-    struct cas_tee tee;
+    struct cas_tee tee = {"software"}; /* Neither a vTPM nor debugging changes what that proves. */
 
-    (void)snprintf(tee.name, sizeof(tee.name), "%s%s", attest_kind_name(kind),
-                   is_debug && kind != ATTEST_SOFTWARE ? "-debug" : "");
+    if (kind != ATTEST_SOFTWARE) {
+        (void)snprintf(tee.name, sizeof(tee.name), "%s%s%s%s", attest_kind_name(kind),
+                       vtpm == ATTEST_VTPM_NONE ? "" : "+", attest_vtpm_name(vtpm),
+                       is_debug ? "-debug" : "");
+    }
     return tee;
 }
 
@@ -33,6 +36,12 @@ void cas_tee_describe(const struct cas_tee *tee, json_t *to)
 {
     (void)json_object_set_new(to, "tee", json_string(tee->name[0] == '\0' ? "unknown" : tee->name));
     (void)json_object_set_new(to, "protected", json_boolean(protects(tee)));
+    for (unsigned v = 1; v < ATTEST_VTPMS_N; v++) {
+        if (strstr(tee->name, attest_vtpm_name((enum attest_vtpm)v)) != NULL) {
+            (void)json_object_set_new(to, "trusts",
+                                      json_string(attest_vtpm_trusts((enum attest_vtpm)v)));
+        }
+    }
 }
 
 /* A place that nobody has joined holds no secret and has no "tee". */

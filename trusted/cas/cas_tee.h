@@ -8,15 +8,15 @@
 
 #include <jansson.h>
 
-/* A kind of evidence, with "-debug" if its host may look inside. "": admitted by an earlier
- * release, which did not record it. */
+/* A kind of evidence; then "+azure" or "+host" if a vTPM vouches for the kernel, and "-debug" if
+ * its host may look inside. "": admitted by an earlier release, which did not record it. */
 struct cas_tee {
     char name[16];
 };
 
-struct cas_tee cas_tee_of(enum attest_kind kind, bool is_debug);
+struct cas_tee cas_tee_of(enum attest_kind kind, enum attest_vtpm vtpm, bool is_debug);
 struct cas_tee cas_tee_read(const json_t *row);
-/* Sets "tee" and "protected". */
+/* Sets "tee", "protected", and with a vTPM "trusts". */
 void cas_tee_describe(const struct cas_tee *tee, json_t *to);
 /* Sets "protected" of the cluster, from the replicas and the members of the CAS in `health`. */
 void cas_tee_summarize(const struct cas_tee *own, json_t *health);

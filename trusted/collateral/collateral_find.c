@@ -28,7 +28,7 @@ static void name_family(const struct attest_input *in, struct collateral_found *
     struct attest_pck pck;
     X509 *leaf;
 
-    if (attest_quote_parse(in->evidence, &q, NULL) != OK) {
+    if (attest_quote_parse(attest_hardware_part(in->evidence), &q, NULL) != OK) {
         return;
     }
     leaf = attest_chain_leaf(q.cert_type == ATTEST_CERT_PCK_CHAIN ? q.cert : f->fallback.pck_chain);
@@ -50,7 +50,7 @@ static void find_chip(const char *dir, const struct attest_input *in, struct col
     struct attest_snp s;
     bool is_vlek;
 
-    if (attest_snp_parse(in->evidence, &s, NULL) != OK ||
+    if (attest_snp_parse(attest_hardware_part(in->evidence), &s, NULL) != OK ||
         (s.has_cpuid && s.product == ATTEST_PRODUCT_UNKNOWN)) {
         return;
     }

@@ -273,5 +273,6 @@ RESULT collateral_request(const char *dir, const struct collateral_set *set, str
         return OK;
     }
     bound_chip_requests(dir, set);
-    return replace(path_of(dir, set->name, witness_name(set), path), report, false, why);
+    return replace(path_of(dir, set->name, witness_name(set), path), attest_hardware_part(report),
+                   false, why);
 }

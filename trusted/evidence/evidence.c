@@ -164,40 +164,6 @@ RESULT evidence_load_folder(const char *dir, struct evidence *e, struct explain 
     return err;
 }
 
-RESULT evidence_source_parse(const char *text, struct evidence_source *ret, struct explain *why)
-{
-    static const char *const defaults[ATTEST_KINDS_N] = {
-        [ATTEST_SGX] = "/dev/attestation",
-        [ATTEST_TDX] = "/sys/kernel/config/tsm/report",
-        [ATTEST_SNP] = "/sys/kernel/config/tsm/report",
-    };
-    const char *colon = strchr(text, ':');
-    size_t n = colon == NULL ? strlen(text) : (size_t)(colon - text);
-    const char *path = NULL;
-    char kind[16] = "";
-
-    if (n < sizeof(kind)) {
-        (void)snprintf(kind, sizeof(kind), "%.*s", (int)n, text);
-    }
-    *ret = (struct evidence_source){0};
-    if (!attest_kind_parse(kind, &ret->kind)) {
-        explain(why,
-                "evidence '%s': permitted are software:DIR, sgx, snp and tdx, the last three "
-                "also with :DIR",
-                text);
-        return ERR_USAGE;
-    }
-    path = colon == NULL ? defaults[ret->kind] : colon + 1;
-    if (path == NULL || path[0] == '\0' || strlen(path) > EVIDENCE_PATH_MAX) {
-        explain(why, "evidence '%s': %s", text,
-                path == NULL ? "software needs the folder of its platform, as software:DIR"
-                             : "the path is empty or too long");
-        return ERR_USAGE;
-    }
-    memcpy(ret->path, path, strlen(path) + 1);
-    return OK;
-}
-
 /* EVD-3: if the source returns old evidence, or another process's, say so here, where the cause can
  * be named. A remote verifier could only refuse it. */
 static enum err check_report_data(const struct evidence_source *s, const struct evidence *e,
@@ -220,32 +186,36 @@ static enum err check_report_data(const struct evidence_source *s, const struct 
     return OK;
 }
 
+RESULT evidence_of_tee(const struct evidence_source *s, struct bytes report_data,
+                       struct evidence *ret, struct explain *why)
+{
+    switch (s->kind) {
+    case ATTEST_SGX:
+        TRY(evidence_gramine(s, report_data, ret, why));
+        break;
+    case ATTEST_TDX:
+    case ATTEST_SNP:
+        TRY(evidence_tsm(s, report_data, ret, why));
+        break;
+    case ATTEST_SOFTWARE:
+        TRY(evidence_software(s, report_data, ret, why));
+        break;
+    case ATTEST_KINDS_N:
+    default:
+        CHECK(false);
+    }
+    return check_report_data(s, ret, report_data, why);
+}
+
 RESULT evidence_make(const struct evidence_source *s,
                      const uint8_t report_data[static EVIDENCE_REPORT_DATA_LEN],
                      struct evidence *ret, struct explain *why)
 {
     struct bytes data = {report_data, EVIDENCE_REPORT_DATA_LEN};
     struct evidence e = {.kind = s->kind};
-    enum err err = OK;
+    enum err err = s->vtpm == ATTEST_VTPM_NONE ? evidence_of_tee(s, data, &e, why)
+                                               : evidence_vtpm(s, data, &e, why);
 
-    switch (s->kind) {
-    case ATTEST_SGX:
-        err = evidence_gramine(s, data, &e, why);
-        break;
-    case ATTEST_TDX:
-    case ATTEST_SNP:
-        err = evidence_tsm(s, data, &e, why);
-        break;
-    case ATTEST_SOFTWARE:
-        err = evidence_software(s, data, &e, why);
-        break;
-    case ATTEST_KINDS_N:
-    default:
-        CHECK(false);
-    }
-    if (err == OK) {
-        err = check_report_data(s, &e, data, why);
-    }
     if (err == OK && s->collateral != NULL) {
         err = evidence_load_folder(s->collateral, &e, why);
     }

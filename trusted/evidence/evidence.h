@@ -3,12 +3,16 @@
 #define TRUSTED_EVIDENCE_EVIDENCE_H
 
 /*
- * Where a process gets evidence of itself, and how it travels. Four sources, one interface:
+ * Where a process gets evidence of itself, and how it travels. The sources have one interface:
  *
  *   software:DIR   the deployment's platform key and collateral in DIR (software.h)
  *   sgx[:DIR]      Gramine's files, default /dev/attestation
  *   snp[:DIR]      Linux configfs-tsm, default /sys/kernel/config/tsm/report
  *   tdx[:DIR]      the same
+ *   snp+azure, tdx+azure               Azure's vTPM and metadata service
+ *   snp+host[:DIR], software+host:DIR  as without "+host", and a quote of the host's vTPM
+ *
+ * Sources with a vTPM may end in ",tpm=PATH" and, on Azure, in ",metadata=IP:PORT".
  *
  * DIR of snp and tdx may also be one entry that somebody with the right to make it has made
  * (mkdir, chown) for a process that lacks it. Opens files, may wait for the hardware (a TDX quote
@@ -41,7 +45,9 @@ struct bytes evidence_bytes(const struct evidence *e);
 
 struct evidence_source {
     enum attest_kind kind;
+    enum attest_vtpm vtpm;
     char path[EVIDENCE_PATH_MAX + 1];
+    char tpm[EVIDENCE_PATH_MAX + 1], metadata[EVIDENCE_PATH_MAX + 1]; /* with a vTPM */
     const char *collateral; /* folder whose files go along; NULL: none but what the source has */
     const char *executable; /* software: what is measured; NULL: /proc/self/exe */
 };

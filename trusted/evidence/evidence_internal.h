@@ -23,6 +23,15 @@ RESULT evidence_read(const struct evidence_place *at, size_t max, uint8_t **ret,
                      struct explain *why);
 RESULT evidence_write(const struct evidence_place *at, struct bytes b, struct explain *why);
 
+/* False unless `text` is an IP literal and a port. */
+struct address;
+bool evidence_metadata_address(const char *text, struct address *ret);
+
+/* The evidence of the source's TEE alone, checked as EVD-3 says. */
+RESULT evidence_of_tee(const struct evidence_source *s, struct bytes report_data,
+                       struct evidence *ret, struct explain *why);
+RESULT evidence_vtpm(const struct evidence_source *s, struct bytes report_data,
+                     struct evidence *ret, struct explain *why);
 RESULT evidence_tsm(const struct evidence_source *s, struct bytes report_data, struct evidence *ret,
                     struct explain *why);
 RESULT evidence_gramine(const struct evidence_source *s, struct bytes report_data,

@@ -48,8 +48,8 @@ static enum err entry_open(const struct evidence_source *s, struct entry *ret, s
         explain(why, "%s/%s cannot be made: %s%s", s->path, e.name, strerror(errno),
                 errno == EACCES || errno == EPERM
                     ? "; run as root, or have root make an entry and name that"
-                : errno == ENXIO ? "; no TEE of this guest offers reports (those of Azure's vTPM "
-                                   "are not supported)"
+                : errno == ENXIO ? "; no TEE of this guest offers reports (on Azure, the "
+                                   "evidence is snp+azure or tdx+azure)"
                                  : "");
         (void)close(e.parent);
         return ERR_IO;

@@ -123,6 +123,7 @@ bool cas_policy_mentions(const struct cas_policy *p, const char *name);
  * so none means that the role never accepted the kind. */
 struct cas_strictest {
     struct attest_tcb_rules of[CAS_ROLES_N][ATTEST_KINDS_N];
+    uint32_t vtpms[CAS_ROLES_N][ATTEST_KINDS_N]; /* ever accepted: bit (1 << enum attest_vtpm) */
 };
 
 /* This policy is in force from now on. */

@@ -100,6 +100,19 @@ static const char *find_new(const struct attest_tcb_rules *now, const struct att
     return NULL;
 }
 
+/* ATT-68: the same for the vTPM. To drop one is new, too: the section's measurement then names only
+ * the provider's firmware, and admits any kernel. */
+static const char *find_new_vtpm(uint32_t ever, enum attest_vtpm next)
+{
+    static const char *const words[ATTEST_VTPMS_N] = {
+        [ATTEST_VTPM_NONE] = " without a vTPM",
+        [ATTEST_VTPM_AZURE] = " with Azure's vTPM",
+        [ATTEST_VTPM_HOST] = " with the host's vTPM",
+    };
+
+    return (ever >> next & 1) != 0 || (ever == 0 && next == ATTEST_VTPM_NONE) ? NULL : words[next];
+}
+
 /* Is `word` one of those in `list`, which commas part? */
 static bool is_in(const char *list, const char *word)
 {
@@ -120,7 +133,9 @@ static enum err check_kind(const struct cas_succession *s, enum cas_role_kind r,
 {
     const struct attest_tcb_rules *now = &s->strictest->of[r][k];
     const struct attest_tcb_rules *next = &s->next->role[r].evidence.section[k].tcb;
-    const char *role = cas_role_name(r), *kind = attest_kind_name(k), *what = find_new(now, next);
+    const char *role = cas_role_name(r), *kind = attest_kind_name(k);
+    const char *what =
+        find_new_vtpm(s->strictest->vtpms[r][k], s->next->role[r].evidence.section[k].vtpm);
     size_t n = strlen(ret_new);
     char where[64];
 
@@ -128,6 +143,7 @@ static enum err check_kind(const struct cas_succession *s, enum cas_role_kind r,
         (void)snprintf(where, sizeof(where), "role %s, %s", role, kind);
         TRY(check_section(where, now, next, why));
     }
+    what = what == NULL ? find_new(now, next) : what;
     if (what == NULL) {
         return OK;
     }

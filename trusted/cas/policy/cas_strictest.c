@@ -6,6 +6,9 @@
 
 #include <stdio.h>
 
+/* What a row without "vtpms" means, as releases before 0.3 write and read it. */
+enum { NO_VTPM = 1 << ATTEST_VTPM_NONE };
+
 /* No policy may be weaker than `to`, so what the newest says is the strictest. Products that it
  * leaves out keep their minimums. */
 static void take_rules(struct attest_tcb_rules *to, const struct attest_tcb_rules *from)
@@ -27,6 +30,7 @@ void cas_strictest_take(struct cas_strictest *s, const struct cas_policy *p)
         for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
             if (p->role[r].evidence.section[k].given) {
                 take_rules(&s->of[r][k], &p->role[r].evidence.section[k].tcb);
+                s->vtpms[r][k] |= 1U << p->role[r].evidence.section[k].vtpm;
             }
         }
     }
@@ -60,7 +64,7 @@ static json_t *pack_advisories(const struct attest_advisories *a)
     return list;
 }
 
-static json_t *pack_one(const struct attest_tcb_rules *r)
+static json_t *pack_one(const struct attest_tcb_rules *r, uint32_t vtpms)
 {
     json_t *products = json_object(), *accepts = json_array(), *o;
 
@@ -88,6 +92,9 @@ static json_t *pack_one(const struct attest_tcb_rules *r)
     if (r->has_vmpl_max) {
         field_set_unsigned(o, "vmpl_max", r->vmpl_max);
     }
+    if (vtpms != NO_VTPM) {
+        field_set_unsigned(o, "vtpms", vtpms);
+    }
     return o;
 }
 
@@ -101,7 +108,7 @@ void cas_strictest_put(struct cas_batch *b, const struct cas_strictest *s)
         for (unsigned k = 1; k < ATTEST_KINDS_N; k++) {
             if (s->of[r][k].products != 0) {
                 (void)json_object_set_new(role, attest_kind_name((enum attest_kind)k),
-                                          pack_one(&s->of[r][k]));
+                                          pack_one(&s->of[r][k], s->vtpms[r][k]));
             }
         }
         (void)json_object_set_new(all, cas_role_name((enum cas_role_kind)r), role);
@@ -189,6 +196,10 @@ bool cas_strictest_read(struct cas_strictest *s, const json_t *row)
 
             if (j != NULL && !unpack_one(j, &s->of[r][k])) {
                 return false;
+            }
+            s->vtpms[r][k] = (uint32_t)get_number(j, "vtpms");
+            if (j != NULL && s->vtpms[r][k] == 0) {
+                s->vtpms[r][k] = NO_VTPM;
             }
         }
     }

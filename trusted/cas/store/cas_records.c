@@ -200,12 +200,13 @@ void cas_remove_claim(struct cas_batch *b, uint32_t incarnation)
 void cas_put_las(struct cas_batch *b, const struct cas_las *las)
 {
     char *spki = evidence_base64((struct bytes){las->spki, las->spki_n});
+    const char *vtpm = las->vtpm == ATTEST_VTPM_NONE ? NULL : attest_vtpm_name(las->vtpm);
 
     cas_batch_put(b, "las", las->name,
                   spki == NULL ? NULL
-                               : json_pack("{s:b,s:s,s:s,s:I}", "debug", las->is_debug, "kind",
+                               : json_pack("{s:b,s:s,s:s,s:I,s:s*}", "debug", las->is_debug, "kind",
                                            attest_kind_name(las->kind), "key", spki, "until",
-                                           (json_int_t)las->until_s));
+                                           (json_int_t)las->until_s, "vtpm", vtpm));
     b->failed |= spki == NULL;
     free(spki);
 }
@@ -342,6 +343,9 @@ static enum err read_las(struct load *l, const char *name, const json_t *j)
     (void)snprintf(las->name, sizeof(las->name), "%.63s", name);
     las->spki = evidence_unbase64(key, strlen(key), &las->spki_n);
     las->is_debug = field_flag(j, "debug");
+    if (!attest_vtpm_parse(las->kind, field_text(j, "vtpm"), &las->vtpm)) {
+        las->vtpm = ATTEST_VTPM_NONE;
+    }
     las->until_s = (uint64_t)field_number(j, "until");
     l->c->las_n++;
     return las->spki == NULL ? ERR_MALFORMED : OK;
