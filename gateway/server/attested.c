@@ -26,7 +26,8 @@ struct attested {
     struct prove_options prove;
     struct evidence_source evidence;
     char *ca_pem;
-    json_t *edition; /* of what is in force */
+    json_t *edition;  /* of what is in force */
+    json_t *previous; /* GW-31: the certificate that we last served with */
     uint64_t look_at_ms, renew_at_ms;
     struct explain complaint;
     /* The identity for the users of `avocado client`, GW-30. */
@@ -57,7 +58,7 @@ static enum err prove_self(struct attested *a)
     enum err err;
 
     TRY(https_new_key(&ask.key, &ask.cert, &a->why));
-    ask.body = json_pack("{s:s}", "host", a->gateway->options.host);
+    ask.body = json_pack("{s:s,s:O*}", "host", a->gateway->options.host, "previous", a->previous);
     err = prove(&a->prove, &ask, &a->answer, &a->why);
     a->key_pem = pki_key_text(ask.key);
     X509_free(ask.cert);
@@ -156,6 +157,8 @@ static enum err take_answer(struct attested *a)
     TRY(gateway_users_parse(users, strlen(users), GATEWAY_FROM_POLICY, &a->users, &a->why));
     TRY(cluster_parse(cluster, strlen(cluster), &a->cluster, &a->why));
     TRY(stream_make_context(&credentials, &g->tls, &a->why));
+    json_decref(a->previous);
+    a->previous = json_incref(json_object_get(a->answer, "certificate"));
     trust(a, credentials.ca_pem);
     https_members_write(json_string_value(json_object_get(a->answer, "cas_addresses")), AT_FDCWD,
                         g->options.cas_ca);
@@ -270,6 +273,7 @@ void attested_stop(struct attested *a)
         forget_answer(a);
         forget_own(a);
         json_decref(a->edition);
+        json_decref(a->previous);
         free(a->ca_pem);
         free(a);
     }

@@ -2,6 +2,12 @@
 /* Attested gateways, GW-16. */
 #include "trusted/cas/cas_internal.h"
 
+#include "trusted/pki/pki_cert.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -47,6 +53,53 @@ static bool names_host(struct cas_turn *t, const char *host)
     cas_refuse(t, 403, "NAME", "'%.64s' is not among the hosts in the policy's block gateway",
                host);
     return false;
+}
+
+static X509 *read_certificate(const char *pem)
+{
+    BIO *bio = pem == NULL ? NULL : BIO_new_mem_buf(pem, -1);
+    X509 *cert = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, pki_no_passphrase, NULL);
+
+    BIO_free(bio);
+    return cert;
+}
+
+static bool is_signed_by(X509 *cert, const char *ca_pem)
+{
+    X509 *ca = read_certificate(ca_pem);
+    bool is = ca != NULL && X509_verify(cert, X509_get0_pubkey(ca)) == 1;
+
+    X509_free(ca);
+    return is;
+}
+
+/* GW-31: a gateway that has served another CAS may still have that one's connections. Only a proven
+ * gateway gets a certificate for a host, whereas clients can have any key certified. */
+static bool has_served_only_us(struct cas_turn *t, const char *host)
+{
+    const json_t *former_cas = json_object_get(t->c->keys, "former_cas");
+    X509 *cert;
+    bool good;
+
+    if (json_object_get(t->body, "previous") == NULL) {
+        return true;
+    }
+    cert = read_certificate(field_text(t->body, "previous"));
+    good = cert != NULL &&
+           (is_signed_by(cert, t->c->ca.cert_pem) || is_signed_by(cert, t->c->ca_other.cert_pem));
+    for (size_t i = 0; cert != NULL && !good && i < json_array_size(former_cas); i++) {
+        good = is_signed_by(cert, field_text(json_array_get(former_cas, i), "cert"));
+    }
+    good = good && (X509_check_ip_asc(cert, host, 0) == 1 ||
+                    X509_check_host(cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1);
+    X509_free(cert);
+    ERR_clear_error();
+    if (!good) {
+        cas_refuse(t, 403, "OTHER_CAS",
+                   "this gateway has served under a CA that is not this cluster's; restart it with "
+                   "the present ca.crt");
+    }
+    return good;
 }
 
 static bool certify_host(struct cas_turn *t, const char *host, json_t *to)
@@ -120,7 +173,7 @@ void cas_on_gateway(struct cas_turn *t)
     char by[96];
 
     if (host == NULL || !cas_judge(t, CAS_ROLE_GATEWAY, &kind, by) || !names_host(t, host) ||
-        !cas_is_founded(t)) {
+        !has_served_only_us(t, host) || !cas_is_founded(t)) {
         return;
     }
     body = cas_public(t->c);
