@@ -235,6 +235,17 @@ static enum err judge_peer(const struct call *c, struct https_answer *to)
     }
     X509_STORE_CTX_free(ctx);
     ERR_clear_error();
+    /* QRM-35: anybody can claim this, and so make us wait, as by silence. */
+    if (!good && https_is_unproven(cert)) {
+        if (c->peer->ret_is_occupied != NULL) {
+            *c->peer->ret_is_occupied = true;
+        }
+        explain(c->why,
+                "the CAS at %s:%u has no state; it waits for its other members, or for 'avocado "
+                "recover'",
+                c->peer->host, (unsigned)c->peer->port);
+        return ERR_UNAVAILABLE;
+    }
     if (!good || !is_cas(cert)) {
         explain(c->why, "forged CAS: who answers at %s:%u %s: %s", c->peer->host,
                 (unsigned)c->peer->port,

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Keys that are shown in TLS before anybody has certified them. */
-#include "trusted/https/https.h"
+#include "trusted/https/https_internal.h"
 #include "trusted/pki/pki_cert.h"
 
+#include <string.h>
 #include <time.h>
 
 enum { SELF_SIGNED_S = 7 * 86400 };
@@ -20,10 +21,21 @@ RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
     return n == 1 ? OK : ERR_MALFORMED;
 }
 
+static const char unproven[] = "avocado, unproven";
+
+bool https_is_unproven(X509 *cert)
+{
+    char name[sizeof(unproven) + 1];
+
+    return X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, name,
+                                     sizeof(name)) == (int)strlen(unproven) &&
+           strcmp(name, unproven) == 0;
+}
+
 RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
 {
     const struct pki_dates dates = {(uint64_t)time(NULL), SELF_SIGNED_S};
-    X509 *cert = key == NULL ? NULL : pki_cert_new("avocado, unproven", key, &dates);
+    X509 *cert = key == NULL ? NULL : pki_cert_new(unproven, key, &dates);
 
     if (cert == NULL || X509_set_issuer_name(cert, X509_get_subject_name(cert)) != 1 ||
         X509_sign(cert, key, EVP_sha256()) == 0) {

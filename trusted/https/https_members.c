@@ -119,8 +119,8 @@ RESULT https_call(const struct https_peer *peer, const struct https_ask *ask,
         a->is_spent = k >= n || try.was_sent || err == ERR_AUTH || clock_now_ms() < try.greeted_ms;
         left -= a->is_spent;
     }
-    if (peer->ret_is_occupied != NULL) {
-        *peer->ret_is_occupied = forged > 0 || refusal.body != NULL;
+    if (peer->ret_is_occupied != NULL && (forged > 0 || refusal.body != NULL)) {
+        *peer->ret_is_occupied = true;
     }
     if (refusal.body != NULL) {
         *ret = refusal;
