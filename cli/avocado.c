@@ -66,6 +66,10 @@ const struct cli_command cli_commands[] = {
      cmd_init},
     {CLI_CLUSTER, "join", "HOST:PORT --invite FILE|TEXT [--dir D] [OPTION...]",
      "Makes this machine a node of a cluster. HOST:PORT is where its CAS is.", cmd_join},
+    {CLI_CLUSTER, "guests", "init --cas LIST --nodes LIST --accept FILE | found | settings",
+     "Begins a cluster of confidential VMs from the owner's machine. 'init' makes keys and policy, "
+     "'found' gives them to an attested CAS guest, and 'settings' prints what the guests need.",
+     cmd_guests},
     {CLI_CLUSTER, "top", "[--dir D | --cluster FILE] [--keys] [OPTION...]",
      "Shows load, latency, memory and alarms, live in the terminal.", cmd_top},
     {CLI_CLUSTER, "console", "[--dir D | --cluster FILE] [--port P] [OPTION...]",

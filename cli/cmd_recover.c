@@ -2,6 +2,7 @@
 /* avocado recover: brings a lost CAS back, in a folder here or as a holder of a key elsewhere. */
 #include "admin/supervisor/machine/recover.h"
 #include "cli/attest/cas_trust.h"
+#include "cli/guests/guests.h"
 #include "common/hex.h"
 #include "os/clock.h"
 #include "os/json_field.h"
@@ -31,6 +32,7 @@ struct recover {
     const char *remote, *code, *key, *share, *shares_out, *owner_key, *new_owner;
     bool is_alone, cancels;
     struct machine m;
+    struct guests guests; /* with a policy only in a folder of `avocado guests` */
     struct recover_keys keys;
     struct cas_link cas;
     uint8_t key_hash[HTTPS_KEY_HASH_LEN];
@@ -85,6 +87,75 @@ static enum err begin_here(struct recover *r, struct explain *why)
     return recover_folder_start(&r->m, r->cancels, why);
 }
 
+/* QRM-32: a guest has no file for its code, and tells it to its owner once it is attested. */
+static enum err ask_guest(struct recover *r, const char *address, struct explain *why)
+{
+    struct guests *g = &r->guests;
+    json_t *answer = NULL;
+
+    TRY(guests_attest(g, address, why));
+    TRY(cas_link_call(&g->cas,
+                      &(struct cas_link_ask){"POST", "/v1/recover-code", json_object(), ANSWER_MS},
+                      &answer, why));
+    (void)snprintf(r->secret, sizeof(r->secret), "%s", field_text(answer, "code"));
+    json_decref(answer);
+    memcpy(r->key_hash, g->proof->binding.key_hash, sizeof(r->key_hash));
+    (void)hex_encode(r->key_hash, sizeof(r->key_hash), r->pin);
+    r->remote = address;
+    return OK;
+}
+
+/* Takes the first guest that has no state, or whose recovery has begun. */
+static enum err find_guest(struct recover *r, struct explain *why)
+{
+    const struct cas_policy *p = r->guests.policy;
+    enum err worst = ERR_POLICY;
+
+    if (r->remote != NULL) {
+        return ask_guest(r, r->remote, why);
+    }
+    explain(why, "every CAS guest has a state, so none can be recovered; if they have no majority, "
+                 "restart one");
+    for (uint32_t i = 0; i < p->guests_n; i++) {
+        struct explain one;
+        enum err err = ask_guest(r, p->guest[i], &one);
+        bool has_state = err != ERR_AUTH && r->guests.proof != NULL &&
+                         r->guests.proof->ca_pem != NULL && r->guests.proof->ca_pem[0] != '\0';
+
+        if (err == OK) {
+            return OK;
+        }
+        if (!has_state && (err != ERR_UNAVAILABLE || worst == ERR_POLICY)) {
+            worst = err;
+            *why = one;
+        }
+    }
+    return worst;
+}
+
+static enum err begin_at_guest(struct recover *r, struct explain *why)
+{
+    const struct recover_place *p = &r->place;
+    char path[GUESTS_PATH_MAX];
+
+    if (p->listen != NULL || p->address != NULL || p->evidence != NULL || p->from != NULL ||
+        r->cancels || r->owner_key != NULL || r->trust.policy != NULL ||
+        r->trust.measurement != NULL || r->trust.software != NULL) {
+        explain(why, "for guests, the owner's key and the rules of evidence come from the folder; "
+                     "give only HOST:PORT, keys, shares, --new-owner or --alone");
+        return ERR_USAGE;
+    }
+    TRY(guests_open(&r->guests, p->dir, why));
+    (void)guests_path(p->dir, "recovery.key", path);
+    TRY(recover_keys_read(&r->keys, r->key == NULL && access(path, F_OK) == 0 ? path : r->key,
+                          r->share, why));
+    TRY(show_key(r, guests_path(p->dir, "owner.key", path), why));
+    TRY(find_guest(r, why));
+    TRY(https_peer_parse(r->remote, &r->cas.at, why));
+    r->cas.at.key_hash = r->key_hash;
+    return OK;
+}
+
 static enum err begin(struct recover *r, struct explain *why)
 {
     const struct recover_place *p = &r->place;
@@ -94,6 +165,9 @@ static enum err begin(struct recover *r, struct explain *why)
                       r->trust.measurement != NULL;
     char path[PATH_MAX];
 
+    if (r->code == NULL && machine_is_of_guests(p->dir)) {
+        return begin_at_guest(r, why);
+    }
     if (r->remote == NULL ? has_remote : has_place || r->code == NULL || !parse_code(r, r->code)) {
         explain(why, "give either the options of a folder here, or HOST:PORT with the whole "
                      "--code that was printed there; see avocado recover --help");
@@ -164,6 +238,9 @@ static enum err order(struct recover *r, struct explain *why)
                                      ANSWER_MS};
     json_t *answer = NULL;
 
+    if (r->guests.policy != NULL) { /* QRM-34 */
+        field_set_unsigned(ask.body, "policy", r->guests.policy->version);
+    }
     TRY(cas_link_call(&r->cas, &ask, &answer, why));
     json_decref(r->progress);
     r->progress = answer;
@@ -197,12 +274,21 @@ static void explain_wait(const struct recover *r, struct explain *why)
                 "waiting for a majority of the nodes; not heard yet: %s. %s; if they are gone, and "
                 "no former CAS runs, add --alone",
                 silent == NULL ? "?" : silent,
-                field_flag(r->progress, "durable") ? "Start their machines with 'avocado join'"
-                                                   : "They must still run, and reach this address");
+                !field_flag(r->progress, "durable") ? "They must still run, and reach this address"
+                : r->guests.policy != NULL          ? "Start their guests with their disks"
+                                                    : "Start their machines with 'avocado join'");
+    } else if (field_is(r->progress, "waits_for", "policy")) {
+        explain(why, "the newest state so far has an older policy than the owner's policy.yaml: "
+                     "disks may have been set back. Start the other nodes; or, to accept that "
+                     "state, lower `policy:` in that file, and set the policy again afterwards");
     } else if (json_array_size(packs) > 0 && !field_is(r->progress, "waits_for", "state")) {
         ask_for_holders(r, json_array_get(packs, json_array_size(packs) - 1), why);
     } else if (field_is(r->progress, "waits_for", "order")) {
         explain(why, "this cluster has no recovery keys, so it takes its --owner-key");
+    } else if (r->guests.policy != NULL) {
+        explain(why, "waiting for a replica to bring the state: one that still runs, or a durable "
+                     "one that is started with its disk. If none is left, found a new cluster and "
+                     "restore a backup");
     } else {
         explain(why, "waiting for a node to bring the state: one that still runs, or a durable one "
                      "whose machine is started with 'avocado join'. Nodes come only to addresses "
@@ -392,5 +478,6 @@ int cmd_recover(struct cli *c, int argc, char **argv)
     recover_keys_free(&r.keys);
     cas_link_close(&r.cas);
     machine_close(&r.m);
+    guests_close(&r.guests);
     return code;
 }

@@ -50,6 +50,8 @@ programs += {
             'cas/ca_file.c',
             'cas/caretaker.c',
             'cas/cas_conns.c',
+            'cas/cas_founding.c',
+            'cas/cas_guest.c',
             'cas/cas_home.c',
             'cas/cas_http.c',
             'cas/cas_lanes.c',

@@ -281,23 +281,26 @@ static char *format_roles(const struct found_measured *m, const char *accepted)
 }
 
 /* In a policy, which people edit, the marker of a level (LVL-2) would look like a comment. */
-static char *format_for_policy(const struct cluster *c)
+char *found_configuration(const struct cluster *c)
 {
     static const char marker[] = "#@2 ";
     char *yaml = cluster_format(c), *at = yaml == NULL ? NULL : strstr(yaml, "#@2 eviction:");
+    char *block;
 
     if (at != NULL) {
         memmove(at, at + strlen(marker), strlen(at + strlen(marker)) + 1);
     }
-    return yaml;
+    block = yaml == NULL ? NULL : indent(yaml, 2);
+    free(yaml);
+    return block;
 }
 
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,
                    uint64_t certificate_s, const char *accepted)
 {
     struct attest_roots roots = {0};
-    char pin[2 * ATTEST_PIN_LEN + 1], *policy = NULL, *yaml = format_for_policy(c);
-    char *block = yaml == NULL ? NULL : indent(yaml, 2), *roles = format_roles(m, accepted);
+    char pin[2 * ATTEST_PIN_LEN + 1], *policy = NULL;
+    char *block = found_configuration(c), *roles = format_roles(m, accepted);
     unsigned long long life_s = or_else(certificate_s, UINT64_C(366) * DAY_S);
     bool in_days = life_s % DAY_S == 0;
 
@@ -310,7 +313,6 @@ char *found_policy(const struct cluster *c, const struct found_measured *m, stru
     }
     free(roles);
     free(block);
-    free(yaml);
     return policy;
 }
 

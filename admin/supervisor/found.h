@@ -73,6 +73,8 @@ struct foundation {
 /* Everything of a first founding. IO */
 RESULT found_first(const struct cluster *c, uint16_t cas_port, const struct found_measured *m,
                    struct foundation *ret, struct explain *why);
+/* The block below a policy's key `configuration`; heap. NULL: no memory. */
+char *found_configuration(const struct cluster *c);
 /* A first policy; heap. It accepts the measured programs with software evidence under this root, or
  * else what the rules in `accepted` do. NULL: no certificate, or no memory. */
 char *found_policy(const struct cluster *c, const struct found_measured *m, struct bytes root_pem,

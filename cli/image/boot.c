@@ -150,7 +150,7 @@ enum err boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_s
 }
 
 /* packaging/guest/root/boot extends this before it starts the role's program. */
-static enum err replay_roles(struct boot_registers ret[static BOOT_ROLES_N])
+enum err boot_replay_roles(struct boot_registers ret[static BOOT_ROLES_N])
 {
     struct hasher h = hasher_of(BOOT_TPM);
     char action[32];
@@ -199,7 +199,7 @@ static enum err predict(const struct gpt *gpt, struct bytes loader, bool is_secu
 
     TRY(uki_read(loader, &uki, why));
     memcpy(ret->cmdline, uki.cmdline, strlen(uki.cmdline) + 1);
-    err = replay_roles(ret->roles);
+    err = boot_replay_roles(ret->roles);
     for (enum boot_bank bank = BOOT_TPM; err == OK && bank < BOOT_BANKS_N; bank++) {
         err = hash_events(bank, gpt, &uki, &e);
         if (err == OK) {

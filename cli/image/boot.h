@@ -49,4 +49,7 @@ RESULT boot_replay(enum boot_bank bank, const struct boot_events *e, bool is_sec
 RESULT boot_predict(const struct extent *file, bool is_secure_boot, struct boot *ret,
                     struct explain *why);
 
+/* The register that names each of boot_roles; it is the same for all images. IO */
+enum err boot_replay_roles(struct boot_registers ret[static BOOT_ROLES_N]);
+
 #endif

@@ -103,17 +103,21 @@ static int take_local(const struct cli *c, const char *dir, struct source *s)
     return take_client(c, yaml, s);
 }
 
-static int take_machine(struct machine *m, const void *source)
+static int take_deployed(const struct cli *c, const char *dir, struct source *s)
 {
-    struct source *s = *(struct source *const *)source;
     struct owner_files files;
 
-    take_folder(s, m->path);
-    (void)owner_files_in(m->path, &files);
+    take_folder(s, dir);
+    (void)owner_files_in(dir, &files);
     memcpy(s->cas, files.address, sizeof(s->cas));
     memcpy(s->cas_published, files.published, sizeof(s->cas_published));
-    add_client(m->cli, s);
+    add_client(c, s);
     return CLI_OK;
+}
+
+static int take_machine(struct machine *m, const void *source)
+{
+    return take_deployed(m->cli, m->path, *(struct source *const *)source);
 }
 
 /* The folder of `avocado up` knows more than its client.yaml: addresses and processes. */
@@ -163,6 +167,13 @@ int source_find(const struct cli *c, const struct owner *o, struct source *ret)
     }
     if (o->dir == NULL && (c->cluster != NULL || (named != NULL && named[0] != '\0'))) {
         return find_by_client(c, cli_cluster_path(c), ret);
+    }
+    if (machine_is_of_guests(dir)) {
+        struct cli own = *c;
+
+        (void)snprintf(yaml, sizeof(yaml), "%s/client.yaml", dir);
+        own.cluster = yaml;
+        return take_deployed(&own, dir, ret);
     }
     if (machine_is_folder(dir)) {
         struct cli copy = *c;

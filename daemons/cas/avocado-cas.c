@@ -2,10 +2,11 @@
 /* avocado-cas: the configuration and attestation service of one cluster. */
 #include "common/decimal.h"
 #include "common/hex.h"
+#include "daemons/cas/cas_founding.h"
+#include "daemons/cas/cas_guest.h"
 #include "daemons/cas/cas_http.h"
 #include "daemons/cas/own_tee.h"
 #include "daemons/enroll/private.h"
-#include "os/address.h"
 #include "os/begin.h"
 #include "os/enclave.h"
 #include "os/log.h"
@@ -22,10 +23,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -37,18 +36,21 @@ enum exit_code {
     EXIT_INTEGRITY = 6,
 };
 
-enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10, PROBE_MS = 300 };
+enum { SEAL_KEY_MIN = 16, SEAL_KEY_MAX = 4096, KEY_FILE_MAX = 16 << 10 };
 
 struct options {
     const char *listen, *state, *anchor, *seal_key, *evidence, *policy, *owner_key;
     const char *ca_out, *name, *address, *holders, *need;
     struct collateral_keeper_options collateral;
-    bool found;
+    struct cas_guest_options guest;
+    bool found, is_guest;
     char seal_key_file[PATH_MAX]; /* of choose_seal_key */
 };
 
 static const char usage[] =
     "Usage: avocado-cas --listen ADDRESS:PORT --state FILE --seal-key FILE [options]\n"
+    "       avocado-cas --listen ADDRESS:PORT --state FILE --guest --peers LIST --owner HEX\n"
+    "                   --evidence KIND [options]\n"
     "\n"
     "The configuration and attestation service of a cluster: says who may join, and gives\n"
     "those who prove it certificates, the configuration and secrets. HTTPS and JSON.\n";
@@ -83,6 +85,35 @@ static const char *choose_seal_key(struct options *o)
                    slash == NULL ? 0 : (int)(slash + 1 - o->state), o->state);
     o->seal_key = is_sgx ? ENCLAVE_SEAL_KEY : o->seal_key_file;
     return NULL;
+}
+
+/* NULL if the options fit together. */
+static const char *misfit(struct options *o)
+{
+    const bool has_founding = o->found || o->policy != NULL || o->owner_key != NULL ||
+                              o->holders != NULL || o->need != NULL;
+    const char *wrong;
+
+    if (o->is_guest || o->guest.peers != NULL || o->guest.owner != NULL) {
+        if (has_founding || o->seal_key != NULL || o->anchor != NULL) {
+            return "a guest takes no key and no policy from its host; leave out --seal-key, "
+                   "--anchor, --found and its files, and see 'avocado guests'";
+        }
+        return o->is_guest && o->listen != NULL && o->state != NULL && o->evidence != NULL &&
+                       o->guest.peers != NULL && o->guest.owner != NULL
+                   ? NULL
+                   : "--guest, --peers and --owner go together, and need --listen, --state and "
+                     "--evidence";
+    }
+    wrong = o->state != NULL && enclave_runs_us() ? choose_seal_key(o) : NULL;
+    if (wrong == NULL &&
+        (o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
+         o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
+         (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL))) {
+        return "--listen, --state and --seal-key are needed, and --policy and --owner-key with "
+               "--found alone; see `avocado-cas --help`";
+    }
+    return wrong;
 }
 
 static int parse_options(int argc, char **argv, struct options *o)
@@ -122,26 +153,20 @@ static int parse_options(int argc, char **argv, struct options *o)
                     "public keys (PEM) of those who can recover it"),
         TEXT_OPTION("recovery-need", "M", &o->need, "how many of them that takes (default 1)"),
         TEXT_OPTION("ca-out", "FILE", &o->ca_out, "writes the cluster's CA certificate there"),
+        FLAG_OPTION("guest", &o->is_guest,
+                    "keep no key beyond this process: get the state from --peers, or from the "
+                    "owner (docs/operate/guests.md)"),
+        TEXT_OPTION("peers", "LIST", &o->guest.peers, "HOST:PORT of the members, with commas"),
+        TEXT_OPTION("owner", "HEX", &o->guest.owner,
+                    "fingerprint of the key that may begin a founding or a recovery here"),
         {0},
     };
     const struct program program = {usage, notes, specs, "avocado-cas " AVOCADO_VERSION,
                                     .usage_code = EXIT_USAGE};
     int code = options_of_program(&program, argc, argv);
-    const char *wrong =
-        code == OPTIONS_RUN && o->state != NULL && enclave_runs_us() ? choose_seal_key(o) : NULL;
+    const char *wrong = code == OPTIONS_RUN ? misfit(o) : NULL;
 
-    if (wrong != NULL) {
-        return fail(EXIT_USAGE, wrong);
-    }
-    if (code == OPTIONS_RUN &&
-        (o->listen == NULL || o->state == NULL || o->seal_key == NULL ||
-         o->found != (o->policy != NULL) || o->found != (o->owner_key != NULL) ||
-         (!o->found && o->holders != NULL) || (o->holders == NULL && o->need != NULL))) {
-        return fail(EXIT_USAGE,
-                    "--listen, --state and --seal-key are needed, and --policy and --owner-key "
-                    "with --found alone; see `avocado-cas --help`");
-    }
-    return code;
+    return wrong == NULL ? code : fail(EXIT_USAGE, wrong);
 }
 
 /* ---- keys and files ---- */
@@ -196,127 +221,37 @@ static enum err load_seal_key(const struct options *o, bool may_make, struct sec
 
 /* ---- founding ---- */
 
-/* Does something answer where a member is to live? */
-static bool answers(const struct cluster_member *m)
+static enum err found(const struct options *o, struct cas_home *home, struct explain *why)
 {
-    struct address a;
-    int fd, error = 1;
-    socklen_t n = sizeof(error);
-    struct pollfd p;
-
-    if (!address_parse(m->address, m->control_port, &a)) {
-        return false;
-    }
-    fd = socket(a.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return false;
-    }
-    p = (struct pollfd){.fd = fd, .events = POLLOUT};
-    if (connect(fd, &a.any, a.len) == 0) {
-        error = 0;
-    } else if (errno != EINPROGRESS || poll(&p, 1, PROBE_MS) != 1 ||
-               getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &n) != 0) {
-        error = 1;
-    }
-    (void)close(fd);
-    return error == 0;
-}
-
-/* CAS-4: a second cluster over a living one would be a fork of it. */
-static enum err check_no_cluster(const struct cluster *c, struct explain *why)
-{
-    for (uint32_t i = 0; i < c->members_n; i++) {
-        if (strcmp(c->members[i].address, CLUSTER_VACANT) != 0 && answers(&c->members[i])) {
-            explain(why,
-                    "something answers at %s:%u already, where node %u is to live: a cluster "
-                    "exists; its CAS is to be started without --found",
-                    c->members[i].address, (unsigned)c->members[i].control_port,
-                    c->members[i].node);
-            return ERR_POLICY;
-        }
-    }
-    return OK;
-}
-
-/* A pack is made on trial, so that bad keys leave no state behind. */
-static enum err read_holders(const struct options *o, struct cas_founding *f, char **ret_pem,
-                             struct explain *why)
-{
-    json_t *pack = NULL;
-    size_t n = 0;
-
-    TRY(file_read(o->holders, FILE_PUBLIC, CAS_PACK_MAX, ret_pem, &n, why));
-    f->holders_pem = *ret_pem;
-    f->holders_needed = o->need == NULL        ? 1
-                        : strlen(o->need) == 1 ? (uint32_t)decimal_after(o->need, "")
-                                               : 0;
-    TRY(cas_pack_make(&(struct secret){{0}}, f->holders_pem, f->holders_needed, &pack, why));
-    json_decref(pack);
-    return OK;
-}
-
-static json_t *digest_of(const char *text, size_t n)
-{
-    uint8_t hash[SHA256_LEN];
-    char hex[2 * SHA256_LEN + 1];
-
-    sha256(&(struct bytes){(const uint8_t *)text, n}, 1, hash);
-    (void)hex_encode(hash, sizeof(hash), hex);
-    return json_string(hex);
-}
-
-/* The host supplies these files, and could name its own keys in them. So the owner is shown their
- * hashes with the evidence. */
-static json_t *describe_founding(const struct cas_founding *f)
-{
-    const char *holders = f->holders_pem;
-
-    return json_pack("{s:o,s:o,s:o?,s:i}", "policy", digest_of(f->policy, f->policy_n), "owner_key",
-                     digest_of(f->owner_key_pem, strlen(f->owner_key_pem)), "recovery_keys",
-                     holders == NULL ? NULL : digest_of(holders, strlen(holders)), "recovery_need",
-                     (int)f->holders_needed);
-}
-
-static enum err found(const struct options *o, struct cas_store_options *so, struct cas_home *home,
-                      struct explain *why)
-{
+    const struct cas_store_options so = {home->state, home->anchor, &home->seal_key, true};
     struct cas_founding f = {.now_s = (uint64_t)time(NULL), .level = LEVEL_NEWEST};
-    struct cas_policy *policy = NULL;
     char *text = NULL, *key = NULL, *holders = NULL;
-    struct explain inner = {0};
-    size_t n = 0, key_n = 0;
-    enum err err = file_read(o->policy, FILE_PUBLIC, CAS_POLICY_TEXT_MAX, &text, &n, why);
+    size_t key_n = 0, holders_n = 0;
+    enum err err = file_read(o->policy, FILE_PUBLIC, CAS_POLICY_TEXT_MAX, &text, &f.policy_n, why);
 
     if (err == OK) {
         err = file_read(o->owner_key, FILE_PUBLIC, KEY_FILE_MAX, &key, &key_n, why);
     }
     if (err == OK && o->holders != NULL) {
-        err = read_holders(o, &f, &holders, why);
+        err = file_read(o->holders, FILE_PUBLIC, CAS_PACK_MAX, &holders, &holders_n, why);
+        f.holders_needed = o->need == NULL        ? 1
+                           : strlen(o->need) == 1 ? (uint32_t)decimal_after(o->need, "")
+                                                  : 0;
     }
-    if (err == OK && cas_policy_parse(text, n, &policy, &inner) != OK) {
-        explain(why, "%s: %s", o->policy, inner.text);
-        err = ERR_MALFORMED;
-    }
-    if (err == OK) {
-        err = check_no_cluster(&policy->cluster, why);
-    }
+    f.policy = text;
+    f.owner_key_pem = key;
+    f.holders_pem = holders;
+    err = err == OK ? cas_founding_check(&f, o->policy, why) : err;
     if (err == OK) {
         SECRET_LOCAL root;
 
         entropy_fill(root.b, sizeof(root.b));
-        err = cas_store_open_any_age(so, &root, &home->store, why);
+        err = cas_store_open_any_age(&so, &root, &home->store, why);
     }
-    if (err == OK) {
-        f.policy = text;
-        f.policy_n = n;
-        f.owner_key_pem = key;
-        home->founded_with = describe_founding(&f);
-        err = cas_found(&f, home->store, &home->cas, why);
-    }
-    cas_policy_free(policy);
-    file_free(text, n);
+    err = err == OK ? cas_founding_commit(&f, home, why) : err;
+    file_free(text, f.policy_n);
     file_free(key, key_n);
-    file_free(holders, 0);
+    file_free(holders, holders_n);
     return err;
 }
 
@@ -344,7 +279,9 @@ static enum err serve(const struct options *o, struct cas_home *home, struct exp
     ho.port = at.port;
     if (home->recovery != NULL || policy == NULL) {
         node_log("info", "avocado-cas %s: waiting at %s for %s", AVOCADO_VERSION, o->listen,
-                 home->recovery != NULL ? "'avocado recover'" : "the leader's state");
+                 home->guest != NULL      ? "the other members, or its owner"
+                 : home->recovery != NULL ? "'avocado recover'"
+                                          : "the leader's state");
     }
     TRY(cas_http_start(&ho, home, &http, why));
     if (home->recovery == NULL && policy != NULL) {
@@ -378,38 +315,55 @@ static void measure_self(struct cas_self *self)
     (void)close(fd);
 }
 
-static enum err start(const struct options *o, struct cas_home *home, struct explain *why)
+static enum err describe_self(const struct options *o, struct cas_home *home, struct explain *why)
 {
-    struct cas_store_options so = {home->state, home->anchor, &home->seal_key, true};
     const char *address = o->address == NULL ? o->listen : o->address;
     struct https_peer at;
 
     TRY(https_peer_parse(address, &at, why));
-    TRY(load_seal_key(o,
-                      o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
-                      &home->seal_key, why));
-    home->is_key_of_processor = is_of_processor(o->seal_key);
-    home->self.seat = cas_seat_of(&home->seal_key);
     (void)snprintf(home->self.address, sizeof(home->self.address), "%s", address);
     if (home->evidence != NULL && home->evidence->kind == ATTEST_SOFTWARE) {
         measure_self(&home->self);
     }
     home->self.tee = own_tee(home->evidence);
     collateral_keeper_prepare(home->collateral, home->evidence);
-    if (!o->found) {
-        return cas_home_open(home, why);
-    }
-    TRY(found(o, &so, home, why));
-    cas_home_introduce(home);
     return OK;
 }
 
-static enum err run(const struct options *o, struct cas_home *home, struct explain *why)
+/* QRM-30. A member whose root key was superseded begins anew, as after a restart. */
+static enum err run_guest(const struct options *o, struct cas_home *home, struct explain *why)
 {
     enum err err;
 
-    TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
-    TRY(start(o, home, why));
+    if (cas_home_has(home, "")) {
+        explain(why,
+                "%s exists, but a guest begins without a state; give --state in an empty "
+                "folder",
+                o->state);
+        return ERR_USAGE;
+    }
+    do {
+        TRY(cas_guest_open(&o->guest, home, why));
+        TRY(serve(o, home, why));
+        if (!cas_guest_is_done(home->guest)) {
+            return OK;
+        }
+        TRY(cas_guest_finish(home, why));
+        err = serve(o, home, why);
+    } while (err == ERR_EPOCH);
+    return err;
+}
+
+static enum err run_from_disk(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    enum err err;
+
+    TRY(load_seal_key(o,
+                      o->found || cas_home_has(home, ".invite") || cas_home_has(home, ".recover"),
+                      &home->seal_key, why));
+    home->is_key_of_processor = is_of_processor(o->seal_key);
+    home->self.seat = cas_seat_of(&home->seal_key);
+    TRY(o->found ? found(o, home, why) : cas_home_open(home, why));
     if (home->recovery != NULL) {
         TRY(serve(o, home, why));
         if (!cas_recovery_is_done(home->recovery)) {
@@ -423,6 +377,13 @@ static enum err run(const struct options *o, struct cas_home *home, struct expla
         TRY(cas_home_rejoin(home, why));
     }
     return err;
+}
+
+static enum err run(const struct options *o, struct cas_home *home, struct explain *why)
+{
+    TRY(collateral_keeper_start(&o->collateral, &home->collateral, why));
+    TRY(describe_self(o, home, why));
+    return o->is_guest ? run_guest(o, home, why) : run_from_disk(o, home, why);
 }
 
 int main(int argc, char **argv)
@@ -450,6 +411,7 @@ int main(int argc, char **argv)
     home->evidence = o.evidence == NULL ? NULL : &source;
     err = o.evidence == NULL ? OK : evidence_source_parse(o.evidence, &source, &why);
     err = err == OK ? run(&o, home, &why) : err;
+    cas_guest_close(home->guest);
     cas_home_close(home);
     json_decref(home->founded_with);
     collateral_keeper_stop(home->collateral);

@@ -140,11 +140,8 @@ static enum err set_aside(const struct cas_home *h, const char *suffix, struct e
     return OK;
 }
 
-/* With the true root key: the state that lies here if it opens, else an empty one. */
-static enum err take_root(void *home, const struct secret *root, struct cas_store **ret,
-                          struct explain *why)
+RESULT cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why)
 {
-    struct cas_home *h = home;
     enum err err;
 
     cas_store_close(h->store); /* under a superseded key */
@@ -155,6 +152,15 @@ static enum err take_root(void *home, const struct secret *root, struct cas_stor
         TRY(set_aside(h, "-journal", why));
         err = open_store(h, root, true, why);
     }
+    return err;
+}
+
+static enum err take_root(void *home, const struct secret *root, struct cas_store **ret,
+                          struct explain *why)
+{
+    struct cas_home *h = home;
+    enum err err = cas_home_take_root(h, root, why);
+
     *ret = h->store;
     return err;
 }
@@ -193,27 +199,27 @@ static json_t *read_zone(const struct cas_home *h)
     return zone;
 }
 
-static enum err ask_for_seat(struct cas_home *h, const struct prove_options *o, json_t **ret,
-                             struct explain *why)
+RESULT cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
+                             struct secret *ret_root, struct explain *why)
 {
+    const struct prove_options o = {
+        .cas = *others, .evidence = h->evidence, .timeout_ms = ANSWER_MS};
     struct prove_ask ask = {.method = "POST", .path = "/v1/seat"};
-    struct explain said = {{0}};
+    json_t *invite, *answer = NULL;
     enum err err;
 
     TRY(https_new_key(&ask.key, &ask.cert, why));
-    do {
-        json_t *invite = read_invite(h);
-
-        ask.body = json_pack("{s:s,s:s,s:o,s:[i,i]}", "seat", h->self.seat.hex, "address",
-                             h->self.address, "invite", invite == NULL ? json_string("") : invite,
-                             "levels", LEVEL_OLDEST, LEVEL_NEWEST);
-        (void)json_object_set_new(ask.body, "zone", read_zone(h));
-        err = prove(o, &ask, ret, why);
-        if (err == ERR_UNAVAILABLE && strcmp(said.text, why->text) != 0) {
-            node_log("warning", "waiting to join the CAS: %s", why->text);
-            said = *why;
-        }
-    } while (err == ERR_UNAVAILABLE && (usleep(RETRY_US) == 0 || errno == EINTR));
+    invite = read_invite(h);
+    ask.body = json_pack("{s:s,s:s,s:o,s:[i,i],s:o*}", "seat", h->self.seat.hex, "address",
+                         h->self.address, "invite", invite == NULL ? json_string("") : invite,
+                         "levels", LEVEL_OLDEST, LEVEL_NEWEST, "zone", read_zone(h));
+    err = prove(&o, &ask, &answer, why);
+    if (err == OK &&
+        !cas_json_array(json_object_get(answer, "root"), ret_root->b, sizeof(ret_root->b))) {
+        explain(why, "the CAS gave us no key");
+        err = ERR_MALFORMED;
+    }
+    json_decref(answer);
     X509_free(ask.cert);
     EVP_PKEY_free(ask.key);
     return err;
@@ -232,26 +238,27 @@ static bool find_others(const struct cas_home *h, struct https_peer *ret)
     return ret->members[0] != '\0' && strcmp(ret->members, h->self.address) != 0;
 }
 
-static enum err join(struct cas_home *h, const struct https_peer *others, struct explain *why)
+static enum err join(struct cas_home *h, struct https_peer *others, struct explain *why)
 {
-    struct prove_options o = {.cas = *others, .evidence = h->evidence, .timeout_ms = ANSWER_MS};
     char path[PATH_MAX], *ca = NULL;
-    json_t *answer = NULL;
+    struct explain said = {{0}};
     SECRET_LOCAL root;
     size_t ca_n = 0;
     enum err err;
 
     TRY(file_read(h->ca_file, FILE_PUBLIC, CA_MAX, &ca, &ca_n, why));
-    o.cas.ca_pem = ca;
-    err = ask_for_seat(h, &o, &answer, why);
-    if (err == OK && !cas_json_array(json_object_get(answer, "root"), root.b, sizeof(root.b))) {
-        explain(why, "the CAS gave us no key");
-        err = ERR_MALFORMED;
-    }
-    json_decref(answer);
+    others->ca_pem = ca;
+    do {
+        err = cas_home_ask_for_seat(h, others, &root, why);
+        if (err == ERR_UNAVAILABLE && strcmp(said.text, why->text) != 0) {
+            node_log("warning", "waiting to join the CAS: %s", why->text);
+            said = *why;
+        }
+    } while (err == ERR_UNAVAILABLE && (usleep(RETRY_US) == 0 || errno == EINTR));
+    others->ca_pem = NULL;
     file_free(ca, ca_n);
     TRY(err);
-    TRY(take_root(h, &root, &h->store, why));
+    TRY(cas_home_take_root(h, &root, why));
     (void)unlink(beside(h, ".invite", path));
     return OK;
 }
@@ -268,7 +275,7 @@ void cas_home_introduce(struct cas_home *h)
     cas_set_collateral(h->cas, h->collateral);
 }
 
-static enum err begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why)
+RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why)
 {
     explain(why, "out of memory");
     h->cas = cas_blank(store);
@@ -279,12 +286,12 @@ static enum err begin_blank(struct cas_home *h, struct cas_store *store, struct 
     return OK;
 }
 
-static enum err begin_recovery(struct cas_home *h, struct explain *why)
+RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why)
 {
     struct cas_recovery_options o = {
         .store = h->store, .root = &h->seal_key, .open = take_root, .ctx = h};
 
-    TRY(begin_blank(h, NULL, why));
+    TRY(cas_home_begin_blank(h, NULL, why));
     o.cas = h->cas;
     o.code = h->code = cas_id_new();
     o.pack = h->store == NULL ? cas_store_peek_note(h->state, "pack") : NULL;
@@ -299,7 +306,7 @@ RESULT cas_home_open(struct cas_home *h, struct explain *why)
     struct https_peer others;
 
     if (err != ERR_BUSY && cas_home_has(h, ".recover")) {
-        return begin_recovery(h, why);
+        return cas_home_begin_recovery(h, why);
     }
     if (err != OK && err != ERR_BUSY && find_others(h, &others)) {
         if (cas_home_has(h, "")) {
@@ -309,7 +316,7 @@ RESULT cas_home_open(struct cas_home *h, struct explain *why)
     }
     TRY(err);
     if (cas_store_version(h->store) == 0) {
-        return begin_blank(h, h->store, why);
+        return cas_home_begin_blank(h, h->store, why);
     }
     TRY(cas_load(h->store, &h->cas, why));
     cas_home_introduce(h);
@@ -321,7 +328,6 @@ RESULT cas_home_rejoin(struct cas_home *h, struct explain *why)
     struct https_peer others;
 
     cas_home_close(h);
-    h->published = 0;
     if (!find_others(h, &others)) {
         explain(why, "the other members have a new root key, which takes --evidence and --ca-out "
                      "to fetch; start this one with both");
@@ -341,4 +347,5 @@ void cas_home_close(struct cas_home *h)
     h->recovery = NULL;
     h->cas = NULL;
     h->store = NULL;
+    h->published = 0;
 }

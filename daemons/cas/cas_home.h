@@ -13,6 +13,7 @@
  */
 
 #include "trusted/cas/recovery/cas_recovery.h"
+#include "trusted/https/https.h"
 
 struct cas_home {
     const char *state, *anchor;
@@ -26,6 +27,7 @@ struct cas_home {
     struct cas_store *store;
     struct cas *cas;
     struct cas_recovery *recovery; /* NULL: none is going on */
+    struct cas_guest *guest;       /* not NULL while a guest has no state, cas_guest.h */
     struct cas_id code;
     uint64_t published; /* the state version that the files are of */
 };
@@ -33,6 +35,15 @@ struct cas_home {
 bool cas_home_has(const struct cas_home *h, const char *suffix);
 /* Sets `store` and `cas`, or begins a recovery. It waits for a group that does not answer. */
 RESULT cas_home_open(struct cas_home *h, struct explain *why);
+/* Sets a `cas` that has no state yet. `store` may be NULL. */
+RESULT cas_home_begin_blank(struct cas_home *h, struct cas_store *store, struct explain *why);
+/* Sets `recovery`, `code` and a blank `cas`. */
+RESULT cas_home_begin_recovery(struct cas_home *h, struct explain *why);
+/* QRM-10: one attempt, which blocks. It reads only `state`, `evidence` and `self`. */
+RESULT cas_home_ask_for_seat(const struct cas_home *h, const struct https_peer *others,
+                             struct secret *ret_root, struct explain *why);
+/* Sets `store`: to the state that lies here if it opens with this key, else to an empty one. */
+RESULT cas_home_take_root(struct cas_home *h, const struct secret *root, struct explain *why);
 /* Tells h->cas who it is. */
 void cas_home_introduce(struct cas_home *h);
 /* QRM-28: fetches the present root key with evidence, and opens an empty state under it. */

@@ -5,6 +5,7 @@
 #include "daemons/cas/ca_file.h"
 #include "daemons/cas/caretaker.h"
 #include "daemons/cas/cas_conns.h"
+#include "daemons/cas/cas_guest.h"
 #include "daemons/cas/cas_lanes.h"
 #include "daemons/cas/cas_metrics.h"
 #include "daemons/cas/cas_tls.h"
@@ -226,6 +227,9 @@ static bool is_over(const struct cas_http *h)
 {
     struct explain why;
 
+    if (h->home->guest != NULL) {
+        return cas_guest_is_done(h->home->guest);
+    }
     return h->group == NULL ? cas_recovery_is_done(h->home->recovery)
                             : cas_group_fate(h->group, &why) != OK;
 }
@@ -251,7 +255,8 @@ static void catch_up(struct cas_http *h)
     if (h->caretaker != NULL) {
         caretaker_hear(h->caretaker, h->cas);
     }
-    if (h->group != NULL && !cas_group_is_idle(h->group) && !evtimer_pending(h->on_tick, NULL)) {
+    if ((h->group != NULL ? !cas_group_is_idle(h->group) : h->home->guest != NULL) &&
+        !evtimer_pending(h->on_tick, NULL)) {
         (void)evtimer_add(h->on_tick, &tick);
     }
 }
@@ -301,10 +306,16 @@ static void on_heard(void *arg, unsigned lane, struct bytes body)
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
+    struct cas_http *h = arg;
+
     (void)fd;
     (void)what;
-    cas_group_tick(((struct cas_http *)arg)->group, now());
-    catch_up(arg);
+    if (h->group != NULL) {
+        cas_group_tick(h->group, now());
+    } else if (cas_guest_has_seat(h->home->guest)) { /* No answer has to leave first. */
+        (void)event_base_loopbreak(h->base);
+    }
+    catch_up(h);
 }
 
 static void on_log(void *arg, const char *level, const char *text)
@@ -351,7 +362,11 @@ static void on_request(struct evhttp_request *r, void *arg)
     if (h->group != NULL) {
         cas_group_request(h->group, &ask, p, now());
     } else {
-        cas_recovery_handle(h->home->recovery, &ask, &answer);
+        if (h->home->guest != NULL) {
+            cas_guest_handle(h->home->guest, &ask, &answer);
+        } else {
+            cas_recovery_handle(h->home->recovery, &ask, &answer);
+        }
         on_answer(h, p, &answer);
         json_decref(answer.body);
     }
@@ -405,6 +420,10 @@ static enum err take_part(struct cas_http *h, struct explain *why)
 {
     const struct cas_group_io io = {h, on_send, on_answer, on_log};
 
+    if (h->home->guest != NULL) {
+        catch_up(h);
+        return OK;
+    }
     if (h->home->recovery != NULL) {
         return cas_home_show_code(h->home, h->tls.key_hash, why);
     }

@@ -43,6 +43,7 @@ cas_lib = static_library('cas', files(
     'policy/cas_policy.c',
     'policy/cas_policy_backup.c',
     'policy/cas_policy_effect.c',
+    'policy/cas_policy_guests.c',
     'policy/cas_policy_order.c',
     'cas_programs.c',
     'store/cas_records.c',

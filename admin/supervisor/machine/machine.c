@@ -27,6 +27,18 @@ bool machine_is_folder(const char *dir)
            access(path, F_OK) == 0;
 }
 
+bool machine_is_of_guests(const char *dir)
+{
+    char path[PATH_MAX];
+    json_t *settings = snprintf(path, sizeof(path), "%s/%s", dir, settings_file) < PATH_MAX
+                           ? json_load_file(path, 0, NULL)
+                           : NULL;
+    bool is = field_is(settings, "command", MACHINE_OF_GUESTS);
+
+    json_decref(settings);
+    return is;
+}
+
 const char *machine_text(const struct machine *m, const char *name)
 {
     return json_string_value(json_object_get(m->settings, name));
@@ -133,6 +145,13 @@ static enum err open_folder(struct machine *m, const char *dir, struct explain *
                 "%s is not empty, and has no readable %s of 'avocado init' or 'join'; "
                 "choose another --dir",
                 dir, settings_file);
+        return ERR_USAGE;
+    }
+    if (field_is(m->settings, "command", MACHINE_OF_GUESTS)) {
+        explain(why,
+                "%s belongs to a cluster of guests, and nothing runs in it; start and stop those "
+                "at their hosts",
+                dir);
         return ERR_USAGE;
     }
     return OK;

@@ -67,6 +67,9 @@ struct machine {
 };
 
 bool machine_is_folder(const char *dir);
+/* The "command" in the machine.json of `avocado guests`, in whose folder nothing runs. */
+#define MACHINE_OF_GUESTS "guests"
+bool machine_is_of_guests(const char *dir);
 /* Opens such a folder, or makes one where there is none or an empty one. `wishes` (taken over) are
  * the options that were given: they replace stored ones, unless a supervisor runs or they are among
  * the `fixed` ones of a machine that has its place. USAGE, IO. machine_close in any case. */

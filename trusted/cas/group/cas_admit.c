@@ -7,6 +7,8 @@
 
 #include <stdio.h>
 
+_Static_assert(CAS_GUEST_ADDRESS_LEN + 1 == CAS_SEAT_ADDRESS_MAX, "a checked address fits a seat");
+
 void cas_seats_put(struct cas_batch *b, const struct cas_seats *s)
 {
     json_t *row = cas_seats_json(s);
@@ -136,23 +138,14 @@ static bool judge(struct cas_turn *t, char ret_by[static 96])
     return good;
 }
 
-static bool is_address(const char *text)
-{
-    static const char letters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]%";
-    size_t n = strspn(text, letters);
-
-    return text[n] == '\0' && n < CAS_SEAT_ADDRESS_MAX && strchr(text, ':') != NULL &&
-           strncmp(text, "0.0.0.0:", 8) != 0 && strncmp(text, "[::]:", 5) != 0;
-}
-
 static bool may_grow(struct cas_turn *t)
 {
     if (t->c->cluster.level < LEVEL_0_2) {
         cas_refuse(t, 409, "LEVEL",
                    "the cluster may still go back to a release with a single CAS; finish the "
                    "upgrade first");
-    } else if (!is_address(field_text(t->body, "address")) || !is_address(t->c->self.address)) {
+    } else if (!cas_is_member_address(field_text(t->body, "address")) ||
+               !cas_is_member_address(t->c->self.address)) {
         cas_refuse(t, 400, "USAGE",
                    "each member of the CAS needs a HOST:PORT that the others can dial: see "
                    "--address, there and here");
@@ -189,6 +182,32 @@ static int find_room(struct cas_turn *t, const struct cas_seats *s, const char *
     return place;
 }
 
+/* QRM-31: a guest has no secret that could outlast its restart, so the policy names its address
+ * instead. It keeps no zone either, and inherits that of the seat which it follows. */
+static bool is_let_in(struct cas_turn *t, struct cas_fleet *fleet, char ret_who[static 96])
+{
+    const char *address = field_text(t->body, "address");
+    const struct cas *c = t->c;
+
+    if (!cas_policy_has_guest(c->policy, address)) {
+        if (c->policy->guests_n == 0 || !field_is(t->body, "invite", "")) {
+            return cas_invite_use_for_cas(t, fleet, ret_who);
+        }
+        cas_refuse(t, 403, "ADDRESS",
+                   "%.120s is not among the addresses of the policy's role cas; add it with "
+                   "'avocado policy edit'",
+                   address);
+        return false;
+    }
+    for (int i = 0; i < CAS_SEATS_MAX; i++) {
+        if (strcmp(c->seats.at[i].address, address) == 0 && field_is(t->body, "zone", "")) {
+            (void)json_object_set_new(t->body, "zone",
+                                      json_string(cas_zone_of_seat(c, &c->seats.at[i].id)));
+        }
+    }
+    return true;
+}
+
 static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
 {
     const char *address = field_text(t->body, "address");
@@ -207,7 +226,7 @@ static bool seat(struct cas_turn *t, const struct cas_id *id, const char *by)
         memcpy(next.at[0].address, c->self.address, CAS_SEAT_ADDRESS_MAX);
     }
     if (place == CAS_NO_SEAT) {
-        place = cas_invite_use_for_cas(t, &fleet, who) ? find_room(t, &next, address) : CAS_NO_SEAT;
+        place = is_let_in(t, &fleet, who) ? find_room(t, &next, address) : CAS_NO_SEAT;
         if (place == CAS_NO_SEAT) {
             return false;
         }

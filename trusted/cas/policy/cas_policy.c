@@ -4,6 +4,7 @@
 #include "common/decimal.h"
 #include "common/hex.h"
 #include "trusted/cas/policy/cas_policy_backup.h"
+#include "trusted/cas/policy/cas_policy_guests.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/schema.h"
 
@@ -26,7 +27,7 @@ struct raw_list {
 };
 struct raw_role {
     char *role, *las, *evidence;
-    struct raw_list executables;
+    struct raw_list executables, addresses;
 };
 struct raw_client_role {
     char *client_role;
@@ -72,11 +73,9 @@ static const cyaml_schema_value_t text_entry = {
                          CYAML_UNLIMITED)
 
 static const cyaml_schema_field_t role_fields[] = {
-    TEXT(role, 0, raw_role),
-    TEXT(las, CYAML_FLAG_OPTIONAL, raw_role),
-    TEXT(evidence, 0, raw_role),
-    LIST(executables, raw_role),
-    CYAML_FIELD_END,
+    TEXT(role, 0, raw_role),     TEXT(las, CYAML_FLAG_OPTIONAL, raw_role),
+    TEXT(evidence, 0, raw_role), LIST(executables, raw_role),
+    LIST(addresses, raw_role),   CYAML_FIELD_END,
 };
 static const cyaml_schema_field_t client_role_fields[] = {
     TEXT(client_role, 0, raw_client_role),
@@ -265,6 +264,7 @@ static enum err get_role(struct schema *s, const struct raw_role *raw, struct ca
         r->executables_n++;
     }
     note_spelling(&raw->executables, to);
+    TRY(cas_policy_get_guests(s, kind, raw->addresses.v, raw->addresses.n, to));
     if (attest_policy_parse(raw->evidence, strlen(raw->evidence), &r->evidence, &why) != OK) {
         return inner(s, "evidence", &why);
     }

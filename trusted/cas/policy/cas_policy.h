@@ -20,6 +20,8 @@ enum {
     CAS_CLIENTS_MAX = 10000,
     CAS_CLIENT_ROLES_MAX = 4096,
     CAS_SECRETS_MAX = 16,
+    CAS_GUESTS_MAX = 7,
+    CAS_GUEST_ADDRESS_LEN = 263,
     CAS_SECRET_LEN = 512,
     CAS_BACKUP_TEXT_LEN = 1024,
     CAS_FLUSH_MIN_MS = 100,
@@ -90,6 +92,8 @@ struct cas_policy {
     struct attest_roots software_roots;
     struct cluster cluster; /* C(1) at founding; later only its limits count */
     struct cas_role role[CAS_ROLES_N];
+    uint32_t guests_n; /* addresses at which a member of the CAS needs no invite, QRM-31 */
+    char guest[CAS_GUESTS_MAX][CAS_GUEST_ADDRESS_LEN + 1];
     struct cas_backup_rules backup;
     bool is_durable;
     uint32_t flush_ms; /* 0: synchronous */
@@ -112,6 +116,10 @@ void cas_policy_free(struct cas_policy *p); /* NULL is allowed */
 const struct attest_policy *cas_policy_emergency(const struct cas_policy *p,
                                                  enum cas_role_kind role, enum attest_kind kind,
                                                  uint64_t now_s);
+
+bool cas_policy_has_guest(const struct cas_policy *p, const char *address);
+/* HOST:PORT that another member of the CAS could dial. */
+bool cas_is_member_address(const char *text);
 
 /* CAS-38: may this name have a client's certificate? *ret is what it may do. */
 bool cas_policy_client(const struct cas_policy *p, const char *name, struct access *ret);

@@ -34,6 +34,7 @@ struct cas_recovery {
     struct order order;
     const json_t *opened; /* the pack whose holders gave the order; NULL: `asker` gave it */
     uint8_t asker[EVIDENCE_KEY_HASH_LEN];
+    uint64_t policy_min; /* QRM-34: the owner knows that this version was in force */
     struct cas_line line;
     uint32_t witness[WITNESSES_MAX], witnesses_n; /* incarnations that hold the line's mark */
     uint64_t enough_s;                            /* since when they suffice; 0: they do not */
@@ -180,12 +181,17 @@ static bool take_root(struct cas_recovery *r, struct cas_turn *t, const struct s
 
 /* ---- nodes ---- */
 
+static bool has_old_policy(const struct cas_recovery *r)
+{
+    return r->line.core != NULL && r->o.cas->policy->version < r->policy_min;
+}
+
 /* Judged by the newest state, so that a former owner or former holders order nothing. */
 static bool is_ordered(const struct cas_recovery *r)
 {
     const struct cas *c = r->o.cas;
 
-    return r->line.core != NULL &&
+    return r->line.core != NULL && !has_old_policy(r) &&
            (r->opened != NULL ? json_equal(r->opened, c->pack)
                               : memcmp(r->asker, c->owner_hash, sizeof(r->asker)) == 0);
 }
@@ -377,6 +383,7 @@ static json_t *progress(const struct cas_recovery *r, const struct order *order)
     const struct cas *c = r->o.cas;
     const char *waits = c->store == NULL       ? "keys"
                         : r->line.core == NULL ? "state"
+                        : has_old_policy(r)    ? "policy"
                         : !is_ordered(r)       ? "order"
                                                : "nodes";
 
@@ -415,6 +422,9 @@ static void on_order(struct cas_recovery *r, struct cas_turn *t)
         !hex_decode(owner, strlen(owner), HEX_LOWER, order.owner, sizeof(order.owner))) {
         cas_refuse(t, 400, "USAGE", "the new owner's fingerprint has 64 lower-case hex digits");
         return;
+    }
+    if (json_object_get(t->body, "policy") != NULL) {
+        r->policy_min = field_unsigned(t->body, "policy");
     }
     for (size_t i = 0; !r->is_done && i < json_array_size(shares); i++) {
         if (!take_share(r, t, json_array_get(shares, i), &order)) {

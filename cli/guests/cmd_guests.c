@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado guests: founds a cluster of confidential VMs from the owner's machine. */
+#include "cli/guests/guests.h"
+
+#include "admin/supervisor/machine/recover.h"
+#include "common/hex.h"
+#include "os/slurp.h"
+#include "trusted/config/explain.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+const char *guests_path(const char *dir, const char *name, char to[static GUESTS_PATH_MAX])
+{
+    return snprintf(to, GUESTS_PATH_MAX, "%s/%s", dir, name) < GUESTS_PATH_MAX ? to : "";
+}
+
+static enum err read_policy(struct guests *g, struct explain *why)
+{
+    struct explain flaw = {"the role cas has no `addresses`; list those of its guests"};
+    char path[GUESTS_PATH_MAX];
+    size_t n = 0;
+    enum slurp_result got = slurp_at(AT_FDCWD, guests_path(g->dir, "policy.yaml", path),
+                                     CAS_POLICY_TEXT_MAX, (uint8_t **)&g->policy_text, &n);
+
+    if (got != SLURP_OK) {
+        explain(&flaw, "%s", strerror(got == SLURP_TOO_BIG ? EFBIG : errno));
+    } else if (cas_policy_parse(g->policy_text, n, &g->policy, &flaw) == OK &&
+               g->policy->guests_n > 0) {
+        return OK;
+    }
+    explain(why, "%s: %s", path, flaw.text);
+    return ERR_USAGE;
+}
+
+RESULT guests_open(struct guests *g, const char *dir, struct explain *why)
+{
+    char path[GUESTS_PATH_MAX];
+
+    g->dir = dir;
+    if (!machine_is_of_guests(dir)) {
+        explain(why, "%s is no folder of 'avocado guests init'; name that with --dir", dir);
+        return ERR_USAGE;
+    }
+    TRY(read_policy(g, why));
+    TRY(recover_read_key(guests_path(dir, "owner.key", path), &g->cas.key, why));
+    return https_show_key(g->cas.key, &g->cas.cert, why);
+}
+
+static void forget_proof(struct guests *g)
+{
+    if (g->proof != NULL) {
+        cas_proof_end(g->proof);
+    }
+    free(g->proof);
+    g->proof = NULL;
+}
+
+void guests_close(struct guests *g)
+{
+    forget_proof(g);
+    cas_link_close(&g->cas);
+    cas_policy_free(g->policy);
+    free(g->policy_text);
+}
+
+RESULT guests_attest(struct guests *g, const char *address, struct explain *why)
+{
+    forget_proof(g);
+    g->proof = calloc(1, sizeof(*g->proof));
+    if (g->proof == NULL) {
+        explain(why, "out of memory");
+        return ERR_FULL;
+    }
+    g->proof->policy = g->policy->role[CAS_ROLE_CAS].evidence;
+    g->proof->software_roots = g->policy->software_roots;
+    TRY(https_peer_parse(address, &g->cas.at, why));
+    g->cas.at.key_hash = g->proof->binding.key_hash;
+    TRY(cas_proof_ask(g->proof, address, GUESTS_ANSWER_MS, why));
+    return cas_proof_judge(g->proof, why);
+}
+
+static void print_settings(const struct cli *c, const struct guests *g, const char *owner)
+{
+    char cas[CAS_GUESTS_MAX * (CAS_GUEST_ADDRESS_LEN + 1)], ca[GUESTS_PATH_MAX];
+    int n = 0;
+
+    for (uint32_t i = 0; i < g->policy->guests_n; i++) {
+        n += snprintf(cas + n, sizeof(cas) - (size_t)n, i == 0 ? "%s" : ",%s", g->policy->guest[i]);
+    }
+    (void)guests_path(g->dir, "ca.crt", ca);
+    if (c->json) {
+        json_t *o = json_pack("{s:s,s:s,s:s}", "status", "OK", "cas", cas, "owner", owner);
+
+        cli_json_bytes(o, "ca_file", ca, strlen(ca));
+        cli_json_print(o);
+        return;
+    }
+    cli_print("Settings of every CAS guest; none is secret:\n"
+              "  role=cas\n  cas=%s\n  owner=%s\n"
+              "Replicas and gateways get the same cas=, and the CA in %s, which 'avocado guests "
+              "found' writes.\n",
+              cas, owner, ca);
+}
+
+int guests_print_settings(const struct cli *c, const char *dir)
+{
+    uint8_t hash[HTTPS_KEY_HASH_LEN];
+    char owner[2 * sizeof(hash) + 1];
+    struct explain why = {"the owner's key cannot be hashed"}, flaw;
+    struct guests g = {0};
+    enum err err = guests_open(&g, dir, &flaw);
+
+    why = err == OK ? why : flaw;
+    err = err == OK ? https_key_hash(g.cas.cert, hash) : err;
+    if (err == OK) {
+        (void)hex_encode(hash, sizeof(hash), owner);
+        print_settings(c, &g, owner);
+    }
+    guests_close(&g);
+    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+}
+
+int cmd_guests(struct cli *c, int argc, char **argv)
+{
+    const char *dir = cli_default_dir;
+    const struct option_spec specs[] = {
+        TEXT_OPTION("dir", "D", &dir, "the owner's folder (default ./avocado-data)"),
+        {0},
+    };
+    int rest, code;
+
+    if (argc > 1 && strcmp(argv[1], "init") == 0) { /* It has its own options. */
+        return guests_init(c, argc - 1, argv + 1);
+    }
+    if (!cli_parse(c, &(struct cli_line){"guests", specs, 1, 1}, argc, argv, &rest, &code)) {
+        return code;
+    }
+    if (strcmp(argv[rest], "found") == 0) {
+        return guests_found(c, dir);
+    }
+    return strcmp(argv[rest], "settings") == 0
+               ? guests_print_settings(c, dir)
+               : cli_fail(c, CLI_USAGE, "USAGE",
+                          "the first word must be init, found or settings; see avocado guests "
+                          "--help");
+}

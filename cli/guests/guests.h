@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef CLI_GUESTS_GUESTS_H
+#define CLI_GUESTS_GUESTS_H
+
+/*
+ * The owner's folder of a cluster whose CAS runs in guests (docs/operate/guests.md). It is laid out
+ * like that of `avocado init`, but nothing runs there.
+ *
+ *   cmd_guests.c     the command, and what is read from the folder
+ *   guests_init.c    makes the keys and the first policy
+ *   guests_found.c   hands them to an attested guest, and stores its CA
+ */
+
+#include "admin/cas_link.h"
+#include "admin/cli.h"
+#include "client/login/cas_proof.h"
+#include "trusted/cas/policy/cas_policy.h"
+
+enum { GUESTS_ANSWER_MS = 10000, GUESTS_PATH_MAX = PATH_MAX + 32 };
+
+/* Begins zeroed. */
+struct guests {
+    const char *dir;
+    char *policy_text; /* of policy.yaml */
+    struct cas_policy *policy;
+    struct cas_link cas;     /* with the owner's key */
+    struct cas_proof *proof; /* of the last guests_attest */
+};
+
+/* USAGE. guests_close in any case. */
+RESULT guests_open(struct guests *g, const char *dir, struct explain *why);
+void guests_close(struct guests *g);
+const char *guests_path(const char *dir, const char *name, char to[static GUESTS_PATH_MAX]);
+/* Judges the process at `address` by the policy's role `cas`. From then on g->cas reaches only that
+ * process. AUTH, UNAVAILABLE */
+RESULT guests_attest(struct guests *g, const char *address, struct explain *why);
+/* Prints what the guests' settings must say; returns an exit code. */
+int guests_print_settings(const struct cli *c, const char *dir);
+
+int guests_init(struct cli *c, int argc, char **argv);
+int guests_found(struct cli *c, const char *dir);
+
+#endif

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+/* avocado guests found, QRM-32. After an interruption the same command goes on where it was. */
+#include "cli/guests/guests.h"
+
+#include "admin/verify_files.h"
+#include "common/hex.h"
+#include "os/clock.h"
+#include "os/json_field.h"
+#include "os/replace.h"
+#include "trusted/config/explain.h"
+#include "trusted/crypto/kdf.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { PATIENCE_MS = 120000, PAUSE_US = 250000 };
+
+struct founding {
+    struct guests g;
+    json_t *request;
+    char ca_file[GUESTS_PATH_MAX];
+    json_t *health;
+};
+
+static enum err add_file(struct founding *f, const char *key, const char *name, struct explain *why)
+{
+    char path[GUESTS_PATH_MAX], *text = NULL;
+    int failed;
+
+    TRY(verify_files_read(guests_path(f->g.dir, name, path), &text, why));
+    failed = json_object_set_new(f->request, key, json_string(text));
+    free(text);
+    explain(why, "%s is not UTF-8 text", path);
+    return failed == 0 ? OK : ERR_USAGE;
+}
+
+static enum err read_request(struct founding *f, struct explain *why)
+{
+    char path[GUESTS_PATH_MAX];
+    json_t *settings = json_load_file(guests_path(f->g.dir, "machine.json", path), 0, NULL);
+
+    f->request = json_pack("{s:s,s:I}", "policy", f->g.policy_text, "recovery_need",
+                           (json_int_t)field_number(settings, "recovery-need"));
+    json_decref(settings);
+    TRY(add_file(f, "owner_key", "owner.pub", why));
+    return add_file(f, "recovery_keys", "holders.pub", why);
+}
+
+/* CAS-2: only the process that drew the CA's key says this. */
+static bool is_founded_by_us(const struct founding *f)
+{
+    static const char *const texts[] = {"policy", "owner_key", "recovery_keys"};
+    const json_t *with = f->g.proof->founded_with;
+    bool is = field_number(with, "recovery_need") == field_number(f->request, "recovery_need");
+
+    for (size_t i = 0; is && i < sizeof(texts) / sizeof(texts[0]); i++) {
+        const char *text = field_text(f->request, texts[i]);
+        uint8_t hash[SHA256_LEN];
+        char hex[2 * SHA256_LEN + 1];
+
+        sha256(&(struct bytes){(const uint8_t *)text, strlen(text)}, 1, hash);
+        (void)hex_encode(hash, sizeof(hash), hex);
+        is = field_is(with, texts[i], hex);
+    }
+    return is;
+}
+
+/* The owner's commands read ca/ca.crt. The library keeps ca.crt and its list of members fresh. */
+static enum err store_ca(const struct founding *f, struct explain *why)
+{
+    static const char *const links[][2] = {{"../ca.crt", "ca/ca.crt"},
+                                           {"../ca.crt.cas", "ca/ca.crt.cas"}};
+    const char *pem = f->g.proof->ca_pem;
+    char path[GUESTS_PATH_MAX];
+    bool good = true;
+
+    for (size_t i = 0; good && i < sizeof(links) / sizeof(links[0]); i++) {
+        good =
+            symlink(links[i][0], guests_path(f->g.dir, links[i][1], path)) == 0 || errno == EEXIST;
+    }
+    if (!good || !replace_file(AT_FDCWD, f->ca_file, 0644, pem, strlen(pem))) {
+        explain(why, "cannot write the CA into %s: %s", f->g.dir, strerror(errno));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+/* Always at the first address, so that a repetition cannot found a second cluster beside it. */
+static enum err get_ca(struct founding *f, struct explain *why)
+{
+    const char *address = f->g.policy->guest[0];
+    json_t *answer = NULL;
+
+    TRY(guests_attest(&f->g, address, why));
+    if (f->g.proof->ca_pem[0] == '\0') {
+        const struct cas_link_ask ask = {"POST", "/v1/found", json_incref(f->request),
+                                         GUESTS_ANSWER_MS};
+
+        TRY(cas_link_call(&f->g.cas, &ask, &answer, why));
+        json_decref(answer);
+        explain(why, "the guest at %s meets the policy, and makes the CA", address);
+        return ERR_UNAVAILABLE;
+    }
+    if (!is_founded_by_us(f)) {
+        explain(why,
+                "the guest at %s has a cluster that it did not found from this folder's policy and "
+                "keys, so its CA is not trusted; stop all CAS guests, and start them again",
+                address);
+        return ERR_POLICY;
+    }
+    return store_ca(f, why);
+}
+
+static enum err get_client(const struct founding *f, const struct cas_link *cas,
+                           struct explain *why)
+{
+    char yaml[GUESTS_PATH_MAX], key[GUESTS_PATH_MAX];
+    struct verify_written written = {0};
+    const struct verify_wishes wishes = {.out = guests_path(f->g.dir, "client.yaml", yaml),
+                                         .client = "owner",
+                                         .owner_key = guests_path(f->g.dir, "owner.key", key),
+                                         .cas = cas->address,
+                                         .ca_pem = cas->ca_pem,
+                                         .peer = &cas->at,
+                                         .timeout_ms = GUESTS_ANSWER_MS};
+
+    return access(yaml, F_OK) == 0 ? OK : verify_files_write(&wishes, &written, why);
+}
+
+/* Of an even number of members one stands by. */
+static enum err await_members(struct founding *f, const struct cas_link *cas, struct explain *why)
+{
+    const struct cas_link_ask ask = {"GET", "/v1/health", NULL, GUESTS_ANSWER_MS};
+    const uint32_t all = f->g.policy->guests_n, voters = all >= 5 ? 5 : all >= 3 ? 3 : 1;
+
+    json_decref(f->health);
+    f->health = NULL;
+    TRY(cas_link_call(cas, &ask, &f->health, why));
+    https_members_write(field_text(f->health, "cas_addresses"), AT_FDCWD, f->ca_file);
+    explain(why,
+            "the cluster is founded, and waits for %u CAS guests to vote; the console of one that "
+            "is refused says why",
+            voters);
+    return field_number(f->health, "cas_voters_live") >= voters ? OK : ERR_UNAVAILABLE;
+}
+
+/* UNAVAILABLE: not yet. */
+static enum err step(struct founding *f, struct explain *why)
+{
+    const struct cas_link_files files = {f->g.policy->guest[0], f->ca_file, NULL};
+    struct cas_link cas;
+    enum err err;
+
+    TRY(access(f->ca_file, F_OK) == 0 ? OK : get_ca(f, why));
+    TRY(cas_link_open_files(AT_FDCWD, &files, &cas, why));
+    err = get_client(f, &cas, why);
+    err = err == OK ? await_members(f, &cas, why) : err;
+    cas_link_close(&cas);
+    return err;
+}
+
+static enum err converse(const struct cli *c, struct founding *f, struct explain *why)
+{
+    const uint64_t until_ms = clock_now_ms() + (c->timeout_ms == 0 ? PATIENCE_MS : c->timeout_ms);
+    struct explain said = {{0}};
+    enum err err;
+
+    while ((err = step(f, why)) == ERR_UNAVAILABLE && clock_now_ms() < until_ms) {
+        if (!c->json && strcmp(said.text, why->text) != 0) {
+            cli_print("%s\n", why->text);
+            (void)fflush(stdout);
+            said = *why;
+        }
+        (void)usleep(PAUSE_US);
+    }
+    return err;
+}
+
+static void report(const struct cli *c, const struct founding *f)
+{
+    const json_t *self = json_object_get(f->health, "cas_self");
+    const bool is_protected = field_flag(self, "protected");
+
+    if (c->json) {
+        json_t *o = json_pack("{s:s,s:s,s:b,s:I}", "status", "OK", "tee", field_text(self, "tee"),
+                              "protected", is_protected, "cas_voters",
+                              (json_int_t)field_number(f->health, "cas_voters_live"));
+
+        cli_json_bytes(o, "ca_file", f->ca_file, strlen(f->ca_file));
+        cli_json_print(o);
+        return;
+    }
+    cli_print("The CA was made inside a guest that meets your policy (%s).%s\n"
+              "Now start the replicas and gateways, with %s.\n"
+              "No guest stores a key: copy %s to a safe place, or a loss of the CAS is final.\n",
+              field_text(self, "tee"), is_protected ? "" : " SOFTWARE, NOT PROTECTED.", f->ca_file,
+              f->g.dir);
+}
+
+int guests_found(struct cli *c, const char *dir)
+{
+    struct founding f = {0};
+    struct explain why = {{0}};
+    enum err err = guests_open(&f.g, dir, &why);
+
+    (void)guests_path(dir, "ca.crt", f.ca_file);
+    err = err == OK ? read_request(&f, &why) : err;
+    err = err == OK ? converse(c, &f, &why) : err;
+    if (err == OK) {
+        report(c, &f);
+    }
+    json_decref(f.health);
+    json_decref(f.request);
+    guests_close(&f.g);
+    return err == OK ? CLI_OK : cli_fail_err(c, err, why.text);
+}
