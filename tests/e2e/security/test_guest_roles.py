@@ -7,6 +7,8 @@ import re
 import shutil
 import signal
 import socket
+import ssl
+import urllib.request
 
 from cluster import BUILD, HANG_S, OK, REFUSED, UNAVAILABLE, USAGE, run
 from gateway import Connection, tls_context
@@ -198,6 +200,32 @@ class Upgrade(SiteCase):
         self.eventually("the new image is recovered", lambda: s.owner("recover").returncode == OK, HANG_S)
         self.says("cas0", "refused by rule measurement", 2)
         self.assertEqual(s.health()["cas_voters_live"], 1)
+
+
+class Gateways(SiteCase):
+    def test_only_a_certificate_of_a_known_ca_is_followed_by_another(self):
+        """GW-31. A CA that was retired by hand is forgotten, and so stands in for another cluster's."""
+        s = self.site
+        self.found("--gateway", "127.0.0.1")
+        s.boot_gateway()
+        self.says("gateway", "attested as")
+        self.step("add")
+        self.says("gateway", "attested as", 2)
+        s.running["gateway"].send_signal(signal.SIGSTOP)
+        self.step("switch")
+        self.step("retire")
+        s.running["gateway"].send_signal(signal.SIGCONT)
+        self.says("gateway", "has served under a CA that is not this cluster's")
+
+    def step(self, name):
+        s = self.site
+        shown = s.base / "owner.crt"
+        openssl("req", "-x509", "-new", "-key", s.laptop / "owner.key", "-subj", "/CN=owner", "-out", shown, stdin=b"")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.load_cert_chain(shown, s.laptop / "owner.key")
+        body = json.dumps({"step": name, "clients_know": True}).encode()
+        urllib.request.urlopen(f"https://{s.cas[0]}/v1/ca", body, context=context, timeout=HANG_S).close()
 
 
 class Settings(SiteCase):
