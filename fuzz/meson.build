@@ -13,6 +13,7 @@ fuzz_targets = {
     'batch_wire': wire_dep,
     'broker': broker_dep,
     'https': https_dep,
+    'image': cli_dep,
     'json_pick': https_dep,
     'las': las_dep,
     'cas_policy': cas_dep,

@@ -4,3 +4,5 @@ foreach name : ['doctor', 'node_report', 'records', 'sigstruct', 'watch']
 endforeach
 test('cli-view', executable('test_view', 'test_view.c', '../cas/cas_world.c',
     dependencies: [cli_dep, cas_dep, https_dep, check_dep, cmocka]), suite: 'unit', timeout: 120)
+test('cli-boot', executable('test_boot', 'test_boot.c', dependencies: [cli_dep, check_dep, cmocka],
+    c_args: '-DEVENT_LOGS="@0@"'.format(meson.project_source_root() / 'tests/attest/data/event-logs')), suite: 'unit')
