@@ -39,6 +39,7 @@ fuzz_targets = {
     'shm': shm_dep,
     'text': os_core_dep,
     'view': snapshot_dep,
+    'vtpm': attest_dep,
     'watch': [client_core_dep, replica_dep],
 }
 fuzzers = []

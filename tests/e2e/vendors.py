@@ -181,7 +181,7 @@ class IntelMachine:
 
 
 class AmdMachine:
-    kind, is_debug = "snp", False
+    kind, is_debug, vmpl = "snp", False, 0
 
     def __init__(self, vendors, product, key="vcek", version=3):
         self.vendors, self.product, self.key, self.version, self.sends = vendors, product, key, version, {}
@@ -210,7 +210,7 @@ class AmdMachine:
     def evidence(self, data=bytes(64)):
         report = bytearray(0x2a0)
         for at, value in {0: [self.version], 0xa: [3 + 8 * self.is_debug], 0x34: [1], 0x50: data,
-                          0x48: [4 * (self.key == "vlek")],
+                          0x30: [self.vmpl], 0x48: [4 * (self.key == "vlek")],
                           0x180: self.tcb, 0x188: CPUID[self.product] * (self.version > 2), 0x1a0: self.chip,
                           0x1f0: self.tcb}.items():
             report[at:at + len(value)] = value

@@ -366,8 +366,9 @@ bool attest_section_names(const struct attest_section *s, const char *name)
  * NULL: it does. */
 static const char *lacks_anchor(enum attest_kind kind, const struct attest_section *s)
 {
-    if (!attest_section_names(s, "pcr4")) {
-        return "it only with pcr4: a kernel can set the later PCRs as it likes ('avocado measure')";
+    if (!attest_section_names(s, "pcr2") || !attest_section_names(s, "pcr4") ||
+        !attest_section_names(s, "pcr9")) {
+        return "it only with pcr2, pcr4 and pcr9, from 'avocado measure': no fewer name a program";
     }
     if (s->vtpm == ATTEST_VTPM_HOST) {
         return kind == ATTEST_SOFTWARE || attest_section_names(s, "vtpm_key")
