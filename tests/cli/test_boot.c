@@ -110,7 +110,7 @@ static void test_rtmr2_of_a_guest_without_a_tpm(void **state)
     struct bytes tag = event(log, EV_EVENT_TAG, 0, &e.cmdline);
 
     (void)state;
-    assert_non_null(memmem(tag.p, tag.n, "LoadOptions", 11));
+    assert_true(tag.p != NULL && memmem(tag.p, tag.n, "LoadOptions", 11) != NULL);
     (void)event(log, EV_EVENT_TAG, 1, &e.initrd);
     assert_register(&e, 0, "rtmr2",
                     "94eaf7a7bf398ed8d888c91057ae0261802e4f3df084213a"
