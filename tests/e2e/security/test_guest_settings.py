@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The guest's scripts for settings and user data, run by BusyBox on this machine, against a mock on loopback."""
+
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from clouds import Instance, Metadata
+from cluster import ROOT
+from guests import tool
+
+GOOD = b"node=2\ncas=192.0.2.1:7000,[2001:db8::1]:7000\nca.pem=Y2E=\n"
+
+
+def script(name, *words):
+    return subprocess.run(["busybox", "sh", ROOT / "packaging/guest/root" / name, *words], capture_output=True, timeout=300)
+
+
+@unittest.skipUnless(shutil.which("busybox") and shutil.which("curl"), "needs busybox and curl")
+class GuestSettings(unittest.TestCase):
+    def read(self, text):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "text").write_bytes(text)
+        done = script("read-settings", folder / "text", folder / "out")
+        return done, {file.name: file.read_bytes() for file in folder.glob("out/*")}
+
+    def fetch(self, what, instance):
+        mock = Metadata(("127.0.0.1", 0), {"127.0.0.1": instance})
+        self.addCleanup(mock.close)
+        return script("metadata", what, f"127.0.0.1:{mock.server_address[1]}")
+
+    def test_a_disk_of_release_0_2_is_a_replica(self):
+        done, values = self.read((GOOD + b"address=192.0.2.7/24\ngateway=\n").ljust(65536, b"\0"))
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(values, {"role": b"replica", "node": b"2", "cas": b"192.0.2.1:7000,[2001:db8::1]:7000",
+                                  "ca.pem": b"ca", "address": b"192.0.2.7/24"})
+
+    def test_the_guest_reads_what_the_tool_writes(self):
+        out = Path(self.enterContext(tempfile.TemporaryDirectory()), "text")
+        words = (out, "--user-data", "--role", "cas", "--cas", "cas.example:7000")
+        self.assertIn(b"a cas needs --owner", tool("settings", *words).stderr)
+        self.assertEqual(tool("settings", *words, "--owner", "a" * 64).returncode, 0)
+        done, values = self.read(out.read_bytes().replace(b"\n", b"\r\n"))
+        self.assertEqual((done.returncode, values), (0, {"role": b"cas", "cas": b"cas.example:7000", "owner": b"a" * 64}))
+
+    def test_bad_settings_are_refused_with_the_reason(self):
+        for text, reason in ((b"", "a replica needs 'cas'"), (GOOD + b"node=3", "'node' a second time"),
+                             (GOOD + b"seal-key=x", "does not know"), (GOOD + b"threads=2", "takes no 'threads'"),
+                             (b"../x=1", "line 1 is not NAME=VALUE"), (b"role=shell", "'role' in line 1 is wrong"),
+                             (b"node=1 --io shm", "is wrong"), (b"node=$(true)", "is wrong"), (b"cas=--x:1", "is wrong"),
+                             (b"ca.pem=Y2E", "not base64"), (b"node=\x1b[2J", "not ASCII"), (b"#" * 65537, "more than")):
+            with self.subTest(reason):
+                done, _ = self.read(text)
+                self.assertEqual(done.returncode, 1)
+                self.assertIn(reason, done.stderr.decode())
+
+    def test_user_data_of_each_cloud(self):
+        for cloud in ("aws", "azure", "google"):
+            with self.subTest(cloud):
+                done = self.fetch(cloud, Instance(cloud, GOOD))
+                self.assertEqual((done.returncode, done.stdout), (0, GOOD))
+                self.assertEqual(self.fetch(cloud, Instance(cloud)).stdout, b"")
+
+    def test_a_busy_service_is_asked_again_and_a_redirection_is_not_followed(self):
+        self.assertEqual(self.fetch("google", Instance("google", GOOD, [(503, b"busy")])).stdout, GOOD)
+        moved = Instance("google", GOOD, [(302, b"")])
+        self.assertEqual((self.fetch("google", moved).stdout, len(moved.asked)), (b"", 1))
+
+    def test_azure_hears_that_the_guest_is_ready(self):
+        instance = Instance("azure")
+        self.assertEqual((self.fetch("azure-ready", instance).returncode, instance.is_ready), (0, True))
