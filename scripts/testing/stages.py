@@ -74,7 +74,7 @@ def e2e(job: Job) -> None:
     else:
         # Other stages run the excluded ones.
         processes(job, DEV.make(job), "--exclude", "test_release_", "NewDebian", "test_node_redis",
-                  env={"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else None)
+                  env={"AVOCADO_GUEST_KERNEL": ""} | ({"AVOCADO_LONG": "1"} if job.run.size == Size.FULL else {}))
 
 
 def lint(job: Job) -> None:
@@ -223,6 +223,14 @@ def arm64(job: Job) -> None:
     processes(job, DEV.make(job), "test_arm64", jobs=1, env={"AVOCADO_ARM64": str(folder)})
 
 
+def guest(job: Job) -> None:
+    """the guest image, built twice and booted in each role under QEMU"""
+    if os.geteuid() != 0 or not os.environ.get("AVOCADO_GUEST_KERNEL"):
+        job.leave_out("it takes root, and a kernel package in AVOCADO_GUEST_KERNEL (docs/operate/image.md)")
+    job.prepare("scripts/packages", "scripts/packages", "guest")
+    processes(job, DEV.make(job), "test_guest.Guest", jobs=1)
+
+
 # Each queue runs in this order. The background begins with the sanitizers' build, which the foreground needs later.
 STAGES = [
     Stage("build", Size.QUICK, build),
@@ -244,6 +252,7 @@ STAGES = [
     Stage("tsan", Size.FULL, tsan),
     Stage("readme-12", Size.FULL, readme_12),
     Stage("release", Size.FULL, release),
+    Stage("guest", Size.FULL, guest),
     Stage("arm64", Size.FULL, arm64),
     # A minute in the background would be a few seconds of a processor.
     Stage("fuzz", Size.FULL, fuzz),
