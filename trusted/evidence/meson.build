@@ -15,4 +15,4 @@ evidence_lib = static_library('evidence', files(
 ), include_directories: root, dependencies: [common_dep, config_dep, crypto_dep, attest_dep, pki_dep,
     openssl, jansson])
 evidence_dep = declare_dependency(link_with: evidence_lib, include_directories: root,
-    dependencies: [common_dep, config_dep, crypto_dep, attest_dep, pki_dep, openssl, jansson])
+    dependencies: [common_dep, os_core_dep, config_dep, crypto_dep, attest_dep, pki_dep, openssl, jansson])
