@@ -27,7 +27,7 @@ HANDSHAKES = {
     "StackExchange.Redis 3": [
         ("AUTH secret", "OK"), ("HELLO 3", dict), SETNAME, *SETINFO, ("CLIENT ID", int),
         ("CONFIG GET timeout", {b"timeout": b"0"}), ("CONFIG GET replica-read-only", dict),
-        ("CONFIG GET databases", {b"databases": b"16"}), ("SENTINEL MASTERS", Error),
+        ("CONFIG GET databases", {b"databases": b"16"}), ("SENTINEL MASTERS", list),
         ("INFO replication", bytes), ("INFO server", bytes), ("CLUSTER NODES", Error),
         ("GET __Booksleeve_TieBreak", None), (b"ECHO \0\xff\x80abcdefghijklm", b"\0\xff\x80abcdefghijklm"),
         ("SUBSCRIBE __Booksleeve_MasterChanged", Push), ("GET beside", None)],
