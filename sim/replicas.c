@@ -458,22 +458,24 @@ static void open_client(struct run *r, struct replicas *c, uint8_t end)
     bool has_txns =
         (end >= FIRST_CLIENT + r->swarm.clients_n || r->swarm.txn.clients_n == 0) && end < own;
     bool do_clocks_agree = r->swarm.txn.clients_n == 0 && r->swarm.true_clocks_n != 0;
+    /* A snapshot asks all voters of all parts at once. */
+    uint32_t in_flight = r->swarm.txn.view_chance != 0 ? 64 : 16;
     struct end *e = &c->ends[end];
-    struct core_config config = {.aead = c->aead,
-                                 .nodes_n = c->hosts_n,
-                                 .shards_n = run_shards(r),
-                                 .datagram_bytes = r->swarm.datagram_bytes,
-                                 .value_max = r->swarm.value_limit,
-                                 .extends_timeouts = r->swarm.paths.extends_timeouts,
-                                 .in_flight_max =
-                                     r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : 16,
-                                 .prefer = prefer,
-                                 .looks = prefer == 0 && r->swarm.looks,
-                                 .probes = prefer == 0 && r->swarm.looks,
-                                 .always_relays = r->swarm.relays,
-                                 .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
-                                 .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
-                                 .seed = r->seed + end + r->world.now_ns};
+    struct core_config config = {
+        .aead = c->aead,
+        .nodes_n = c->hosts_n,
+        .shards_n = run_shards(r),
+        .datagram_bytes = r->swarm.datagram_bytes,
+        .value_max = r->swarm.value_limit,
+        .extends_timeouts = r->swarm.paths.extends_timeouts,
+        .in_flight_max = r->swarm.in_flight_max != 0 ? r->swarm.in_flight_max : in_flight,
+        .prefer = prefer,
+        .looks = prefer == 0 && r->swarm.looks,
+        .probes = prefer == 0 && r->swarm.looks,
+        .always_relays = r->swarm.relays,
+        .day_offset_ns = do_clocks_agree ? 0 : 1000 * ms * (end % 3U),
+        .inner_max = has_txns ? r->swarm.txn.inner_max : 0,
+        .seed = r->seed + end + r->world.now_ns};
 
     if (r->swarm.groups_n != 0) { /* without, as runs were drawn before there were groups */
         memcpy(config.cluster, run_cluster_id, sizeof(config.cluster));

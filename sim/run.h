@@ -90,7 +90,7 @@ struct swarm {
     struct zones zones;
     struct paths paths;
     size_t client_heap_bytes; /* 0: CLIENT_HEAP */
-    uint32_t in_flight_max;   /* of a client; 0: 16 */
+    uint32_t in_flight_max;   /* of a client; 0: a default */
 
     /* Only aims (aims.h) draw what follows. */
     struct abd_limits limits;
