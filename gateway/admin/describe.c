@@ -69,6 +69,12 @@ static const struct positions {
     [KEYS_STREAMS] = {0, 0, 0, 0},
 };
 
+/* It writes, but not the one key that its row names. */
+static bool has_store_option(const struct command *command)
+{
+    return command->keys == KEYS_FIRST && (command->flags & COMMAND_KEEPS_FIRST) != 0;
+}
+
 static void reply_key_flags(struct reply *r, const struct command *command, bool is_first)
 {
     const bool writes =
@@ -185,7 +191,9 @@ static void reply_info(const struct call *c, struct reply *r, const struct table
         (command->flags & COMMAND_BLOCKING) != 0 ? "blocking" : NULL,
         (command->flags & COMMAND_NO_AUTH) != 0 ? "no_auth" : NULL,
         (command->flags & COMMAND_NO_MULTI) != 0 ? "no_multi" : NULL,
-        p->count_at != 0 || command->keys == KEYS_STREAMS ? "movablekeys" : NULL,
+        p->count_at != 0 || command->keys == KEYS_STREAMS || has_store_option(command)
+            ? "movablekeys"
+            : NULL,
     };
     const char *categories[CATEGORIES];
 
@@ -322,6 +330,22 @@ void cmd_command_list(struct call *c)
     buffer_move(&c->reply.buffer, &names.buffer);
 }
 
+/* SORT and GEORADIUS open the key behind their last STORE when they run. 0: there is none. */
+static size_t place_of_destination(const struct command *command, const struct bytes *argv,
+                                   size_t argc)
+{
+    size_t place = 0;
+
+    for (size_t i = (size_t)-command->arity; has_store_option(command) && i + 1 < argc; i++) {
+        if (word_is(argv[i], "store") || word_is(argv[i], "storedist")) {
+            place = ++i;
+        } else if (word_is(argv[i], "by") || word_is(argv[i], "get")) {
+            i++;
+        }
+    }
+    return place;
+}
+
 void cmd_command_getkeys(struct call *c)
 {
     const struct bytes *argv = c->argv + 2;
@@ -336,13 +360,15 @@ void cmd_command_getkeys(struct call *c)
     } else {
         const struct key_places keys = command_keys(row->command, argv, c->argc - 2);
         const bool has_flags = (c->command->flags & COMMAND_VARIANT_A) != 0;
+        const size_t destination = place_of_destination(row->command, argv, c->argc - 2);
+        const size_t n = keys.n + (destination != 0);
 
-        reply_array(&c->reply, keys.n);
-        for (size_t i = 0; i < keys.n; i++) {
+        reply_array(&c->reply, n);
+        for (size_t i = 0; i < n; i++) {
             if (has_flags) {
                 reply_array(&c->reply, 2);
             }
-            reply_bulk(&c->reply, argv[key_place(keys, i)]);
+            reply_bulk(&c->reply, argv[i < keys.n ? key_place(keys, i) : destination]);
             if (has_flags) {
                 reply_key_flags(&c->reply, row->command, i == 0);
             }

@@ -12,10 +12,11 @@ void cmd_refuse(struct call *c)
                 c->command->summary);
 }
 
-#define REFUSED(name, why)                                                                         \
+#define REFUSED_WITH(flags, name, why)                                                             \
     {                                                                                              \
-        name, -1, KEYS_NONE, COMMAND_NO_EFFECT, cmd_refuse, "", why                                \
+        name, -1, KEYS_NONE, COMMAND_NO_EFFECT | (flags), cmd_refuse, "", why                      \
     }
+#define REFUSED(name, why) REFUSED_WITH(0, name, why)
 
 static const struct command rows[] = {
     REFUSED("bgrewriteaof", "Data reaches disks by durable mode and `avocado backup`."),
@@ -28,14 +29,18 @@ static const struct command rows[] = {
     REFUSED("module", "The gateway loads no code but Lua."),
     REFUSED("pfdebug", "It serves only the tests of Redis."),
     REFUSED("pfselftest", "It serves only the tests of Redis."),
-    REFUSED("psync", "Replicas have no leader, and only attested members copy their data."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "psync",
+                 "Replicas have no leader, and only attested members copy their data."),
     REFUSED("replconf", "Replicas have no leader, and only attested members copy their data."),
     REFUSED("replicaof", "To follow a Redis, use `avocado import redis://HOST`."),
     REFUSED("restore-asking", "Slots never move between gateways. Use RESTORE."),
-    REFUSED("save", "Data reaches disks by durable mode and `avocado backup`."),
-    REFUSED("shutdown", "A client cannot stop the gateway. Use `avocado down` or SIGTERM."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "save",
+                 "Data reaches disks by durable mode and `avocado backup`."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "shutdown",
+                 "A client cannot stop the gateway. Use `avocado down` or SIGTERM."),
     REFUSED("slaveof", "To follow a Redis, use `avocado import redis://HOST`."),
-    REFUSED("sync", "Replicas have no leader, and only attested members copy their data."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "sync",
+                 "Replicas have no leader, and only attested members copy their data."),
 };
 
 const struct family refusals_family = {.group = "server", FAMILY_COMMANDS(rows)};

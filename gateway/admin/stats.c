@@ -14,14 +14,17 @@ struct engine_stats {
     } errors[ERRORS_MAX];
 };
 
+static bool is_in_code(uint8_t c)
+{
+    return (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
+}
+
 /* Scripts choose their own codes. Those beyond the table are not counted. */
 static void count_error(struct engine_stats *stats, struct bytes reply)
 {
     char code[ERROR_CODE_MAX] = {0};
 
-    for (size_t i = 0;
-         i + 1 < reply.n && i + 1 < sizeof(code) && reply.p[i + 1] >= 'A' && reply.p[i + 1] <= 'Z';
-         i++) {
+    for (size_t i = 0; i + 1 < reply.n && i + 1 < sizeof(code) && is_in_code(reply.p[i + 1]); i++) {
         code[i] = (char)reply.p[i + 1];
     }
     for (struct error_stats *e = stats->errors; code[0] != '\0' && e < stats->errors + ERRORS_MAX;

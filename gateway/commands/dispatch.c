@@ -76,7 +76,8 @@ static bool may_run_while_busy(const struct command *command)
 {
     const struct bytes name = word_of(command->name);
 
-    return (command->flags & (COMMAND_NO_AUTH | COMMAND_CONTROL)) != 0 ||
+    return ((command->flags & (COMMAND_NO_AUTH | COMMAND_CONTROL)) != 0 &&
+            command->run != cmd_exec) ||
            word_is(name, "script|kill") || word_is(name, "function|kill") ||
            word_is(name, "function|stats");
 }
@@ -97,8 +98,11 @@ static bool fits_session(struct call *c)
         reply_error(&c->reply, "ERR Command not allowed inside a transaction");
     } else if (s->user != NULL && s->user->busy_n > 0 && s->steps_n == 0 &&
                !may_run_while_busy(c->command)) {
-        reply_error(&c->reply, "BUSY A script of this user has passed busy-reply-threshold. You "
-                               "can only call SCRIPT KILL or FUNCTION KILL.");
+        reply_error(&c->reply,
+                    "%sBUSY A script of this user has passed busy-reply-threshold. You "
+                    "can only call SCRIPT KILL or FUNCTION KILL.",
+                    c->command->run == cmd_exec ? "EXECABORT Transaction discarded because of: "
+                                                : "");
     } else {
         return true;
     }

@@ -93,6 +93,26 @@ TEST(replies_can_be_switched_off)
          ":2 +OK $1 3");
 }
 
+TEST(error_codes_may_have_digits_and_underscores)
+{
+    type(me, "eval \"return redis.error_reply('MY_CODE2 text')\" 0\r\n");
+    HEARS(me, "-MY_CODE2");
+    say(me, "info errorstats");
+    assert_true(has_heard(me, "errorstat_MY_CODE2:count=1\r\n"));
+}
+
+TEST(getkeys_names_the_key_behind_store)
+{
+    TALK(me, "command getkeys sort a store b store c get store alpha", "*2 $1 a $1 c");
+    TALK(me, "command getkeys georadiusbymember a store 1 km storedist b", "*2 $1 a $1 b");
+    TALK(me, "command getkeys sort a store;command getkeys sort_ro a store b", "*1 $1 a *1 $1 a");
+}
+
+TEST(save_spoils_a_transaction)
+{
+    TALK(me, "multi;set a 1;save;exec;get a", "+OK +QUEUED -ERR -EXECABORT $-1");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -105,6 +125,9 @@ int main(void)
         CASE(the_slow_log_has_no_values),
         CASE(a_monitor_sees_commands_and_no_password),
         CASE(replies_can_be_switched_off),
+        CASE(error_codes_may_have_digits_and_underscores),
+        CASE(save_spoils_a_transaction),
+        CASE(getkeys_names_the_key_behind_store),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
