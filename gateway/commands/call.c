@@ -278,16 +278,18 @@ bool call_integer(struct call *c, struct bytes word, int64_t *ret)
     return true;
 }
 
-bool call_may(struct call *c, unsigned rights, struct bytes key)
+static bool refuse_key(struct call *c, struct bytes key)
 {
-    if (session_may(c->session, rights, key)) {
-        return true;
-    }
     c->session->engine->counters.commands_forbidden++;
     reply_error(&c->reply, "NOPERM User %s has no permissions to access the '%.*s' %s",
                 c->session->user->name, WORD_QUOTE(key),
                 (c->command->flags & COMMAND_PUBSUB) != 0 ? "channel" : "key");
     return false;
+}
+
+bool call_may(struct call *c, unsigned rights, struct bytes key)
+{
+    return session_may(c->session, rights, key) || refuse_key(c, key);
 }
 
 bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rights)
@@ -302,7 +304,13 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
         reply_error(&c->reply, "ERR The first 8 bytes of this key are reserved; choose another");
         return false;
     }
-    return space == KEY_SPACE_SYSTEM || call_may(c, rights, key); /* LUA-6 */
+    if (space == KEY_SPACE_SYSTEM) { /* LUA-6 */
+        uint8_t head[KEY_SPACE_HEAD_LEN];
+
+        return session_may(c->session, rights, key_space_join(space, (struct bytes){0}, head)) ||
+               refuse_key(c, key);
+    }
+    return call_may(c, rights, key);
 }
 
 bool call_database(struct call *c, struct bytes word, uint8_t *ret)

@@ -27,6 +27,11 @@ struct notifier {
 
 /* ---- the setting ---- */
 
+static struct bytes setting_key_bytes(void)
+{
+    return (struct bytes){(const uint8_t *)setting_key, sizeof(setting_key) - 1};
+}
+
 static unsigned flag_of(uint8_t letter)
 {
     for (unsigned i = 0; letters[i] != '\0'; i++) {
@@ -96,7 +101,7 @@ static void on_stored(struct ask *a, const struct avo_result *result)
 
 bool notify_set_setting(struct call *c, struct bytes value)
 {
-    const struct bytes key = {(const uint8_t *)setting_key, sizeof(setting_key) - 1};
+    const struct bytes key = setting_key_bytes();
     struct session *s = c->session;
     unsigned flags;
 
@@ -188,6 +193,9 @@ void pubsub_follow_setting(struct engine *e, struct user *u)
 {
     struct notifier *n = e->pubsub == NULL ? NULL : e->pubsub->notifier;
 
+    if (access_lacks_key(&u->access, ACCESS_READ, setting_key_bytes()) != 0) {
+        return;
+    }
     if (n == NULL && (n = pubsub_take(e, sizeof(*n))) != NULL) {
         n->engine = e;
         e->pubsub->notifier = n;

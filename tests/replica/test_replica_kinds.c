@@ -170,6 +170,7 @@ static void scans_of_database_0_pass_over_the_spaces(void **state)
 static void rights_follow_the_owner(void **state)
 {
     struct user *u = world_user(w, LEVEL_0_3, "read,write,scan:ab");
+    struct user *monitor = world_user(w, LEVEL_0_3, "scan,status:");
     uint8_t low[KEY_MAX], high[KEY_MAX];
     struct scan_ask pages = {.spaces = true,
                              .low = key_space_join(KEY_SPACE_PAGES, text("ab"), low),
@@ -183,6 +184,7 @@ static void rights_follow_the_owner(void **state)
     assert_int_equal(get(u, in_space(3, "ab"), 0).status, ERR_NOT_FOUND);
     assert_int_equal(get(u, in_space(3, "b"), 0).status, ERR_POLICY);
     assert_int_equal(get(u, in_space(KEY_SPACE_SYSTEM, "x"), 0).status, ERR_NOT_FOUND);
+    assert_int_equal(get(monitor, in_space(KEY_SPACE_SYSTEM, "x"), 0).status, ERR_POLICY);
     assert_int_equal(user_run(u, (struct core_request){.op = CLIENT_PUT,
                                                        .key = in_space(KEY_SPACE_SYSTEM, "ab")})
                          .status,

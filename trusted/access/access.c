@@ -214,8 +214,11 @@ unsigned access_lacks_key(const struct access *a, unsigned rights, struct bytes 
 {
     size_t at = 0;
 
-    if (key_space_of(key) == KEY_SPACE_SYSTEM) { /* It belongs to all users. */
-        rights &= ~(unsigned)ACCESS_READ;
+    if (key_space_of(key) == KEY_SPACE_SYSTEM) {
+        /* KND-6: a gateway reads functions as the client that calls them. */
+        if (access_lacks(a, ACCESS_READ) == 0 || access_lacks(a, ACCESS_WRITE) == 0) {
+            rights &= ~(unsigned)ACCESS_READ;
+        }
         key.n = 0;
     }
     key = key_space_user_key(key);

@@ -247,6 +247,9 @@ TEST(users_share_only_functions) /* LUA-1, LUA-6 */
     assert_int_equal(access_add(&other->peer_access, "read,write:f"), 0);
     TALK(other, "fcall f 0 fine;fcall f 0 secret;function flush;function delete l",
          ":1 -NOPERM -NOPERM -NOPERM");
+    other->peer_access = (struct access){0};
+    assert_int_equal(access_add(&other->peer_access, "scan,status:"), 0);
+    TALK(other, "function list withcode;function dump", "-NOPERM -NOPERM");
 }
 
 TEST(a_slow_script_holds_up_nobody) /* LUA-4 */
@@ -272,7 +275,7 @@ TEST(a_user_can_ask_to_be_told_busy) /* LUA-4 */
     TALK(me, "config set busy-reply-threshold 10", "+OK");
     SEND(me, "eval", FOREVER, "0");
     pass_turns(40);
-    TALK(other, "ping;script kill", "-BUSY +OK");
+    TALK(other, "multi;exec;ping;script kill", "+OK -EXECABORT -BUSY +OK");
     answers(me, KILLED);
     TALK(other, "ping", "+PONG");
 }
