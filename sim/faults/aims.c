@@ -529,6 +529,7 @@ const struct aim aims[] = {
     {"large", "transactions of two or three keys count as large", true, aim_large},
     {"watches", "clients watch keys and prefixes under the faults of other aims", true,
      aim_watches},
+    {"channels", "clients publish and listen under the faults of other aims", true, aim_channels},
 };
 
 const size_t aims_n = sizeof(aims) / sizeof(aims[0]);

@@ -24,6 +24,7 @@ void aim_large(struct swarm *s, struct prng *p, enum level level);
 void aim_objects(struct swarm *s, struct prng *p, enum level level);
 void aim_gateways(struct swarm *s, struct prng *p, enum level level);
 void aim_watches(struct swarm *s, struct prng *p, enum level level);
+void aim_channels(struct swarm *s, struct prng *p, enum level level);
 
 void aim_paged(struct swarm *s, struct prng *p, enum level level);
 void aim_allocations(struct swarm *s, struct prng *p, enum level level);

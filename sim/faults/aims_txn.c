@@ -274,3 +274,10 @@ void aim_watches(struct swarm *s, struct prng *p, enum level level)
     s->txn.gateway_chance = 0;                             /* A gateway would take the events. */
     s->sync_ns = s->sync_ns != 0 ? s->sync_ns : 200000000; /* WCH-5 */
 }
+
+void aim_channels(struct swarm *s, struct prng *p, enum level level)
+{
+    aim_watches(s, p, level);
+    s->txn.watch_chance = 0;
+    s->txn.publishes = true;
+}

@@ -36,7 +36,8 @@ struct txn_client {
     uint8_t end;
     struct core *core;
     struct txns *engine;
-    struct proxy *proxy; /* Its gateway, or NULL. */
+    struct proxy *proxy;           /* Its gateway, or NULL. */
+    struct subscriber *subscriber; /* Of txn_channels.h, or NULL. */
     uint64_t stalled_until_ns, cut_until_ns;
     uint32_t cut_hosts; /* As bits. */
 };

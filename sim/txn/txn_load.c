@@ -7,6 +7,7 @@
 #include "sim/gateway/proxy.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
+#include "sim/txn/txn_channels.h"
 #include "sim/txn/txn_rights.h"
 #include "sim/txn/txn_snapshots.h"
 #include "sim/txn/txn_watches.h"
@@ -22,12 +23,13 @@ enum {
 };
 
 /* The field `a` of EVENT_TXN; `b` is a worker, a client or a key. */
-enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, SWEEP_PAGES, WATCH };
+enum { NEXT_JOB, VANISH, WAKE, BLACKOUT, CHEAT, TICK, WATCH };
 
 /* The liveness phase, all through the first worker but for the read without the right to write. */
 enum stage {
     STAGE_JOBS,
     STAGE_WATCHES, /* before any read has repaired something */
+    STAGE_CHANNELS,
     STAGE_READ_ONLY,
     STAGE_READ,
     STAGE_EXPIRE,
@@ -77,6 +79,9 @@ static void open_engine(struct run *r, struct txn_client *client)
     if (r->swarm.txn.clears_records) {
         txns_retire(client->engine);
     }
+    if (r->swarm.txn.publishes) {
+        txn_channels_open(r, client, prng_u64(&r->txn->prng));
+    }
     if (r->swarm.txn.gateway_chance != 0) {
         client->proxy = proxy_open(&(struct proxy_config){
             .core = e->core,
@@ -98,6 +103,7 @@ static void close_engine(const struct txn_client *client)
     if (client->proxy != NULL) {
         proxy_close(client->proxy);
     }
+    txn_channels_close(client);
     txns_fini(client->engine);
 }
 
@@ -233,6 +239,7 @@ static void next_job(struct run *r, struct worker *w)
     for (int i = 0; t->has_rights && i < CHEATS_PER_JOB; i++) {
         schedule(r, 20 * r->swarm.delay_max_ns, CHEAT, prng_below(&l->prng, t->keys_n));
     }
+    txn_channels_publish(w->client);
     once_interrupt(r, w->client->end);
     if (objects_are_drawn(r)) {
         objects_send(w, &l->prng);
@@ -269,9 +276,9 @@ void txn_load_event(struct run *r, const struct event *e)
 
         txn_cheat(r, &r->txn->rights, cheat, e->b, prng_u64(&r->txn->prng));
         replicas_pump(r, cheat->end);
-    } else if (e->a == SWEEP_PAGES && r->txn->stage <= STAGE_LISTS) {
+    } else if (e->a == TICK && r->txn->stage <= STAGE_LISTS) {
         replicas_pump(r, r->txn->clients[e->b].end);
-        schedule(r, 2 * ms * OBJECTS_SWEEP_MS, SWEEP_PAGES, e->b);
+        schedule(r, 2 * ms * OBJECTS_SWEEP_MS, TICK, e->b);
     } else if (e->a == WATCH) {
         txn_watch_stores(r, &r->txn->rights);
         schedule(r, 500 * ms, WATCH, 0);
@@ -383,7 +390,7 @@ bool txn_load_serve(struct run *r, uint8_t end)
             if (r->swarm.txn.steps_end) { /* Each client has one worker then. */
                 txn_watch_worker(r, &r->txn->rights, &r->txn->workers[client - r->txn->clients]);
             }
-        } else if (!serve_gateway(r, client) &&
+        } else if (!serve_gateway(r, client) && !txn_channels_serve(r, client) &&
                    (r->swarm.txn.watch_chance == 0 ||
                     !txn_watches_serve(r, watches, client->core, &r->txn->log))) {
             return serve_snapshot(r, client) || served;
@@ -481,6 +488,8 @@ static bool try_stage(struct run *r)
     switch (r->txn->stage) {
     case STAGE_WATCHES:
         return are_watches_current(r);
+    case STAGE_CHANNELS:
+        return txn_channels_are_live(r, r->txn->clients);
     case STAGE_READ_ONLY: /* TXN-19. Below its level that takes the CAS, which is not simulated. */
         return !r->swarm.txn.has_rights || replicas_of(r)->keeper.reg.current.level < LEVEL_0_3 ||
                (follow_level(r, &r->txn->clients[TXN_READER]) &&
@@ -520,12 +529,14 @@ const char *txn_load_wants(struct run *r)
         if (follow_level(r, &l->clients[0]) && !try_stage(r)) {
             l->tries_n++;
             replicas_pump(r, l->clients[0].end);
-            return l->stage == STAGE_WATCHES  ? "a watch misses a change"
-                   : l->stage == STAGE_EXPIRE ? "an expired key stays"
-                   : l->stage == STAGE_LISTS  ? "lists or their pages stay"
-                                              : "the last transactions wait";
+            return l->stage == STAGE_WATCHES    ? "a watch misses a change"
+                   : l->stage == STAGE_CHANNELS ? "messages do not arrive"
+                   : l->stage == STAGE_EXPIRE   ? "an expired key stays"
+                   : l->stage == STAGE_LISTS    ? "lists or their pages stay"
+                                                : "the last transactions wait";
         }
-        r->settle_by_ns += l->stage == STAGE_WATCHES ? 0 : SWEEP_TIMEOUT_MS * ms;
+        r->settle_by_ns +=
+            l->stage == STAGE_WATCHES || l->stage == STAGE_CHANNELS ? 0 : SWEEP_TIMEOUT_MS * ms;
         l->stage++;
         l->tries_n = 0;
     }
@@ -548,8 +559,8 @@ void txn_load_open(struct run *r)
     for (uint32_t i = 0; i < t->clients_n; i++) {
         l->clients[i].end = (uint8_t)(FIRST_CLIENT + r->swarm.clients_n + i);
         open_engine(r, &l->clients[i]);
-        if (t->page_bytes != 0) {
-            schedule(r, ms, SWEEP_PAGES, i);
+        if (t->page_bytes != 0 || t->publishes) {
+            schedule(r, ms, TICK, i);
         }
     }
     for (uint32_t i = 0; i < t->workers_n; i++) {

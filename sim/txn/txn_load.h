@@ -36,6 +36,7 @@ struct txn_swarm {
     uint32_t view_chance;      /* Beside a job its client begins a snapshot (txn_snapshots.h). */
     uint64_t snapshot_read_ns; /* The longest wait of its reader after a key. */
     uint32_t watch_chance;     /* Beside a job its client changes a watch (txn_watches.h). */
+    bool publishes;            /* Beside each job its client publishes (txn_channels.h). */
     bool has_kinds;            /* Half of the values are no strings. */
     bool has_old_client;       /* The last client is of release 0.1. */
     bool clears_records; /* Clients remove a record after each use, as they do when they close. */

@@ -204,6 +204,7 @@ foreach aimed : [
     ['objects', '10', []],
     ['large', '15', ['stamp-aborts']],
     ['watches', '30', []],
+    ['channels', '30', []],
 ]
     test('sim-clean-aim-' + aimed[0], avocado_sim, suite: ['sim', 'aims'], timeout: 600,
         args: ['--aim', aimed[0], '--seeds', aimed[1], '--twice', '15'])

@@ -56,9 +56,9 @@ static const struct aim long_reads = {"long-reads", "", true, draw_long_reads};
 static const struct aim evictors = {"evictors", "", true, draw_evictors};
 
 /* Trial 0 is a store alone; the others take these aims in turn. */
-static const char *const WORLDS[] = {"allocations", "long-reads",  "evictors", "greed",
-                                     "splits",      "allocations", "caches",   "rights",
-                                     "allocations", "answers",     "power",    "snapshots"};
+static const char *const WORLDS[] = {
+    "allocations", "long-reads",  "evictors", "greed", "splits",    "allocations", "caches",
+    "rights",      "allocations", "answers",  "power", "snapshots", "watches",     "channels"};
 
 enum { WORLDS_N = sizeof(WORLDS) / sizeof(WORLDS[0]) };
 
