@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* avocado del: a key, several keys, or all that begin alike. */
 #include "cli/data/terms.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,6 +11,8 @@
 enum {
     BATCH = 4096, /* keys that are deleted together */
     TRIES = 3,    /* in a row that delete nothing */
+    PAUSE_MS = 250,
+    PAUSES = 40, /* in a row after which there is still no room */
 };
 
 struct batch {
@@ -114,6 +117,24 @@ static enum avo_status go_through(struct avo_client *client, const struct text *
     return status == AVO_NOT_FOUND ? AVO_OK : status;
 }
 
+/* A scan has to finish the writes that it meets, for which full disks may have no room. What has
+ * been deleted so far makes room with the nodes' next snapshots. */
+static enum avo_status delete_all(struct avo_client *client, const struct text *prefix,
+                                  uint64_t *ret_n)
+{
+    const struct timespec pause = clock_timespec(PAUSE_MS * UINT64_C(1000000));
+    enum avo_status status = go_through(client, prefix, true, ret_n);
+
+    for (int futile = 0; status == AVO_HOST_MEMORY && *ret_n > 0 && futile < PAUSES;) {
+        const uint64_t before = *ret_n;
+
+        (void)nanosleep(&pause, NULL);
+        status = go_through(client, prefix, true, ret_n);
+        futile = *ret_n > before ? 0 : futile + 1;
+    }
+    return status;
+}
+
 static int delete_prefix(const struct cli *c, const struct text *prefix, bool is_sure)
 {
     struct avo_client *client;
@@ -125,7 +146,7 @@ static int delete_prefix(const struct cli *c, const struct text *prefix, bool is
     if (client == NULL) {
         return code;
     }
-    status = go_through(client, prefix, is_sure, &n);
+    status = is_sure ? delete_all(client, prefix, &n) : go_through(client, prefix, false, &n);
     if (status != AVO_OK) {
         const char *why = avo_last_error(client);
 

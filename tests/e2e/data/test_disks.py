@@ -83,7 +83,11 @@ class Disks(Case):
             self.status_says(c, "node 3 last ended")
             c.down()
             self.expect(c.up(), OK)
-            self.assertTrue(c.avocado("export").stdout == before)
+            self.set_disks(1, 2, 3)
+            self.status_says(c, "DISK FULL", says=False)
+            # Writes whose outcome the full disks left unknown may take effect later.
+            self.assertGreater(before.count(b"\n"), 100)
+            self.assertFalse(set(before.splitlines()) - set(c.avocado("export").stdout.splitlines()))
 
     def test_one_disk_is_filled_by_another_program_and_catches_up(self):
         with Cluster("--flush-interval", 0, env=self.env) as c:
