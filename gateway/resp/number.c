@@ -89,7 +89,7 @@ bool number_to_double_leniently(struct bytes word, double *ret)
 
 bool number_to_double(struct bytes word, double *ret)
 {
-    return number_to_double_leniently(word, ret) && is_exact_form(word, *ret);
+    return number_to_double_leniently(word, ret) && is_exact_form(word, (long double)*ret);
 }
 
 bool number_to_long_double(struct bytes word, long double *ret)
@@ -166,7 +166,7 @@ struct bytes number_from_double(double value, uint8_t room[static NUMBER_DOUBLE_
     double size = sign == 1 ? -value : value;
 
     if (!isfinite(value)) {
-        return name_of(value);
+        return name_of((long double)value);
     }
     if (value == 0) {
         return word_of(sign == 1 ? "-0" : "0");

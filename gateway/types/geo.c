@@ -54,8 +54,8 @@ static void reply_point(struct call *c, struct point p)
     uint8_t room[NUMBER_TEXT_MAX];
 
     reply_array(&c->reply, 2);
-    reply_double_text(&c->reply, number_from_long_double(p.longitude, room));
-    reply_double_text(&c->reply, number_from_long_double(p.latitude, room));
+    reply_double_text(&c->reply, number_from_long_double((long double)p.longitude, room));
+    reply_double_text(&c->reply, number_from_long_double((long double)p.latitude, room));
 }
 
 /* ---- single members ---- */
