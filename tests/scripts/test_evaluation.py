@@ -157,7 +157,7 @@ class Page(unittest.TestCase):
         self.assertIn("<td>100,000<td>100,000</tr>", page)  # two cores, 20 us an operation
         self.assertIn("<td>1.60 M, by CPU", page)           # 24 cores, 15 us
         self.assertIn("get<td>3.75<td>22.5", page)          # the line through (0.5, 15) and (0.1, 6)
-        self.assertGreaterEqual(len(svgs), len(ALL) - 18)  # which are tables
+        self.assertGreaterEqual(len(svgs), 18)  # The other experiments have only tables.
         for svg in svgs:
             xml.dom.minidom.parseString(svg)
             self.assertNotIn("nan", svg)

@@ -29,13 +29,15 @@ def schema_keys(*patterns):
         tables += re.findall(r"^#define \w+_(?:FIELDS|MINIMUMS) (.*)", text, re.M)
         for macro, arguments in re.findall(r"\b([A-Z_]+)\(([^()]*)", "".join(tables)):
             key = (re.search(r'"(\w+)"', arguments) or re.match(r"\s*(\w+)", arguments))[1]
-            keys.add(key + "_min" if macro == "MINIMUM" else key)
+            keys.add({"MINIMUM": key + "_min", "PCR": "pcr" + key}.get(macro, key))
     return keys
 
 
 def documented_keys(text):
-    """What stands in backticks in the first column of the tables."""
-    return set(re.findall(r"`(\w+)`", "".join(re.findall(r"^\|([^|]*)\|", text, re.M))))
+    """What stands in backticks in the first column of the tables, and ranges such as `a0` to `a3`."""
+    column = "".join(re.findall(r"^\|([^|]*)\|", text, re.M))
+    return set(re.findall(r"`(\w+)`", column)) | {
+        f"{name}{i}" for name, last in re.findall(r"`([a-z]+)0` to `\1(\d+)`", column) for i in range(int(last))}
 
 
 def examples(name):
