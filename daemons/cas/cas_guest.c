@@ -210,6 +210,7 @@ RESULT cas_guest_open(const struct cas_guest_options *o, struct cas_home *home, 
     cas_home_close(home);
     json_decref(home->founded_with);
     home->founded_with = NULL;
+    home->is_guest = true;
     home->guest = g;
     if (g == NULL) {
         explain(why, "out of memory");

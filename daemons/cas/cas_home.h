@@ -22,7 +22,7 @@ struct cas_home {
     struct collateral_keeper *collateral;
     struct cas_self self;
     struct secret seal_key;
-    bool is_key_of_processor;
+    bool is_key_of_processor, is_guest;
     json_t *founded_with; /* CAS-2; NULL unless this process founded the cluster */
     struct cas_store *store;
     struct cas *cas;

@@ -453,6 +453,7 @@ RESULT cas_http_start(const struct cas_http_options *o, struct cas_home *home,
     h->home = home;
     h->cas = home->cas;
     h->tls.name = o->name;
+    h->tls.is_guest = home->is_guest;
     h->tls.keeps_key = home->recovery != NULL;
     h->ca_out = o->ca_out;
     h->has_evidence = o->evidence != NULL;

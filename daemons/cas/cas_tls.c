@@ -40,8 +40,8 @@ static int on_hello(SSL *tls, int *alert, void *arg)
 }
 
 /* Under the name of the service, or of this host. NULL: it cannot be made. */
-static X509 *certify(const struct cas *c, const char *host, EVP_PKEY *key, uint64_t now_s,
-                     struct explain *why)
+static X509 *certify(const struct cas_tls *t, const struct cas *c, const char *host, EVP_PKEY *key,
+                     uint64_t now_s, struct explain *why)
 {
     X509 *cert = NULL;
     char *pem = NULL;
@@ -49,7 +49,9 @@ static X509 *certify(const struct cas *c, const char *host, EVP_PKEY *key, uint6
     BIO *bio;
 
     if (cas_policy(c) == NULL) {
-        return https_show_key(key, &cert, why) == OK ? cert : NULL;
+        err = t->is_guest ? https_show_waiting_guest(key, &cert, why)
+                          : https_show_key(key, &cert, why);
+        return err == OK ? cert : NULL;
     }
     err = host == NULL ? cas_identity(c, now_s, key, &pem, why)
                        : cas_host_certificate(c, host, now_s, key, &pem, why);
@@ -64,21 +66,22 @@ RESULT cas_tls_renew(struct cas_tls *t, const struct cas *c, uint64_t now_s, str
 {
     EVP_PKEY *key = t->keeps_key && t->ctx != NULL ? EVP_PKEY_dup(SSL_CTX_get0_privatekey(t->ctx))
                                                    : EVP_EC_gen("P-256");
-    X509 *cert = key == NULL ? NULL : certify(c, NULL, key, now_s, why);
+    X509 *cert = key == NULL ? NULL : certify(t, c, NULL, key, now_s, why);
     struct cas_tls next = {.name = t->name,
                            .keeps_key = t->keeps_key,
+                           .is_guest = t->is_guest,
                            .ctx = SSL_CTX_new(TLS_server_method()),
                            .ca_pem = strdup(cas_ca_pem(c)),
                            .renewed_s = now_s};
     STACK_OF(X509) *links = pki_links_read(cas_ca_pem(c)); /* CAS-44 */
-    bool good = cert != NULL && links != NULL && next.ctx != NULL && next.ca_pem != NULL &&
-                SSL_CTX_set_min_proto_version(next.ctx, TLS1_3_VERSION) == 1 &&
-                SSL_CTX_use_certificate(next.ctx, cert) == 1 &&
-                SSL_CTX_use_PrivateKey(next.ctx, key) == 1 &&
-                SSL_CTX_set1_chain(next.ctx, links) == 1 &&
-                SSL_CTX_set_num_tickets(next.ctx, 0) == 1 &&
-                (t->name == NULL || (next.named = certify(c, t->name, key, now_s, why)) != NULL) &&
-                https_key_hash(cert, next.key_hash) == OK;
+    bool good =
+        cert != NULL && links != NULL && next.ctx != NULL && next.ca_pem != NULL &&
+        SSL_CTX_set_min_proto_version(next.ctx, TLS1_3_VERSION) == 1 &&
+        SSL_CTX_use_certificate(next.ctx, cert) == 1 &&
+        SSL_CTX_use_PrivateKey(next.ctx, key) == 1 && SSL_CTX_set1_chain(next.ctx, links) == 1 &&
+        SSL_CTX_set_num_tickets(next.ctx, 0) == 1 &&
+        (t->name == NULL || (next.named = certify(t, c, t->name, key, now_s, why)) != NULL) &&
+        https_key_hash(cert, next.key_hash) == OK;
 
     pki_links_free(links);
     X509_free(cert);

@@ -236,7 +236,7 @@ static enum err judge_peer(const struct call *c, struct https_answer *to)
     X509_STORE_CTX_free(ctx);
     ERR_clear_error();
     /* QRM-35: anybody can claim this, and so make us wait, as by silence. */
-    if (!good && https_is_unproven(cert)) {
+    if (!good && https_is_waiting_guest(cert)) {
         if (c->peer->ret_is_occupied != NULL) {
             *c->peer->ret_is_occupied = true;
         }

@@ -85,6 +85,8 @@ void https_members_write(const char *members, int dir, const char *ca_file);
 RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why);
 /* The same for a key that there is. IO */
 RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
+/* The same for a CAS guest without a state, QRM-35. IO */
+RESULT https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why);
 /* SHA-512/256 of the certificate's SubjectPublicKeyInfo. MALFORMED */
 RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN]);
 

@@ -14,8 +14,8 @@ RESULT https_try(const struct https_peer *peer, const struct https_ask *ask, str
                  struct https_answer *ret, struct explain *why);
 RESULT https_resolve_host(struct https_peer *p, struct explain *why);
 
-/* It has the subject that https_show_key gives. */
-bool https_is_unproven(X509 *cert);
+/* It has the subject that https_show_waiting_guest gives. */
+bool https_is_waiting_guest(X509 *cert);
 
 /* Whether the line (may be NULL) leads to peer->host under this CA and key, and seems open. */
 bool https_line_fits(const struct https_line *l, const struct https_peer *peer,

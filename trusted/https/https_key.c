@@ -21,21 +21,22 @@ RESULT https_key_hash(X509 *cert, uint8_t ret[static HTTPS_KEY_HASH_LEN])
     return n == 1 ? OK : ERR_MALFORMED;
 }
 
-static const char unproven[] = "avocado, unproven";
+static const char waiting_guest[] = "avocado, waiting guest";
 
-bool https_is_unproven(X509 *cert)
+bool https_is_waiting_guest(X509 *cert)
 {
-    char name[sizeof(unproven) + 1];
+    char name[sizeof(waiting_guest) + 1];
 
     return X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, name,
-                                     sizeof(name)) == (int)strlen(unproven) &&
-           strcmp(name, unproven) == 0;
+                                     sizeof(name)) == (int)strlen(waiting_guest) &&
+           strcmp(name, waiting_guest) == 0;
 }
 
-RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+static enum err sign_itself(const char *subject, EVP_PKEY *key, X509 **ret_cert,
+                            struct explain *why)
 {
     const struct pki_dates dates = {(uint64_t)time(NULL), SELF_SIGNED_S};
-    X509 *cert = key == NULL ? NULL : pki_cert_new(unproven, key, &dates);
+    X509 *cert = key == NULL ? NULL : pki_cert_new(subject, key, &dates);
 
     if (cert == NULL || X509_set_issuer_name(cert, X509_get_subject_name(cert)) != 1 ||
         X509_sign(cert, key, EVP_sha256()) == 0) {
@@ -44,6 +45,16 @@ RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
     }
     *ret_cert = cert;
     return OK;
+}
+
+RESULT https_show_key(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+{
+    return sign_itself("avocado, unproven", key, ret_cert, why);
+}
+
+RESULT https_show_waiting_guest(EVP_PKEY *key, X509 **ret_cert, struct explain *why)
+{
+    return sign_itself(waiting_guest, key, ret_cert, why);
 }
 
 RESULT https_new_key(EVP_PKEY **ret_key, X509 **ret_cert, struct explain *why)

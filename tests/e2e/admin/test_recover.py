@@ -41,6 +41,16 @@ class Recover(Case):
             numbers = [e["seq"] for e in json.loads(avocado("policy", "audit", "--json").stdout)["log"]]
             self.assertEqual(numbers, sorted(set(numbers)))
 
+    def test_a_cas_without_a_state_is_refused(self):
+        """QRM-35. Scripts for release 0.2 know that exit code."""
+        with Cluster(restart=True, nodes=1) as c:
+            asked = c.dir / "cas/cas.db.recover"
+            asked.touch()
+            (c.dir / "cas/cas.db").unlink()
+            c.kill_pid(c.service_pid("cas"))
+            self.eventually("it shows the recovery's code", lambda: asked.stat().st_size > 0)
+            self.expect(run("avocado", "policy", "show", "--dir", c.dir), REFUSED, "forged CAS")
+
     def test_from_the_disks_of_stopped_nodes(self):
         with Cluster("--durable") as c:
             address = (c.dir / "cas/address").read_text().strip()
