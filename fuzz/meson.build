@@ -16,6 +16,8 @@ fuzz_targets = {
     'image': cli_dep,
     'json_pick': https_dep,
     'las': las_dep,
+    'cas_guest': declare_dependency(dependencies: [cas_dep, enroll_dep], link_args: '-Wl,--wrap=connect',
+        sources: ['../daemons/cas/cas_founding.c', '../daemons/cas/cas_guest.c', '../daemons/cas/cas_home.c']),
     'cas_policy': cas_dep,
     'cluster': config_dep,
     'enroll': [cas_dep, https_dep, login_dep],
