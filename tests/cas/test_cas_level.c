@@ -227,6 +227,32 @@ static void test_state_of_a_later_release(void **state)
     assert_non_null(strstr(why.text, "the cluster is at level 200"));
 }
 
+static void test_a_virtual_tpm_waits_for_level_2(void **state)
+{
+    (void)state;
+    for (uint32_t level = LEVEL_0_1; level <= LEVEL_0_3; level++) {
+        struct cas_world w;
+        char *policy = NULL, *text;
+        const char *rest;
+
+        world_start_at(&w, level);
+        text = world_policy(&w, 2, "");
+        rest = strstr(text, "  - role: las");
+        assert_true(asprintf(&policy,
+                             "%.*s  - role: gateway\n    evidence: |\n"
+                             "      {version: 2, software: {vtpm: host, pcr2: [%064d], "
+                             "pcr4: [%064d], pcr9: [%064d]}}\n%s",
+                             (int)(rest - text), text, 2, 4, 9, rest) > 0);
+        world_ask(&w, &(struct process){.key = w.owner, .cert = w.owner_cert}, "POST", "/v1/policy",
+                  json_pack("{s:s,s:s}", "policy", policy, "new_evidence", "software"));
+        world_expect(&w, level < LEVEL_0_3 ? "LEVEL" : "OK",
+                     level < LEVEL_0_3 ? "finish the upgrade first" : "");
+        free(policy);
+        free(text);
+        world_end(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -238,6 +264,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_no_loss_lowers_it, start, end),
         cmocka_unit_test_setup_teardown(test_state_is_readable_by_0_1_until_the_rise, start, end),
         cmocka_unit_test_setup_teardown(test_state_of_a_later_release, start, end),
+        cmocka_unit_test(test_a_virtual_tpm_waits_for_level_2),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
