@@ -21,7 +21,7 @@ enum {
     VTPM_PCRS_LEN = VTPM_PCRS_N * VTPM_SHA256_LEN,
     VTPM_NONCE_MAX = 48, /* a TPM takes no more than its longest digest, which may be SHA-384's */
 
-    /* TPM 2.0 Library, part 2, TPM_ALG_ID. */
+    /* TPM2_ALG_ID in tss2_tpm2_types.h of tpm2-tss. */
     TPM_ALG_RSA = 0x0001,
     TPM_ALG_SHA256 = 0x000b,
     TPM_ALG_NULL = 0x0010,

@@ -3,7 +3,7 @@
 #define TRUSTED_EVIDENCE_VTPM_TPM_H
 
 /*
- * The six TPM 2.0 commands that evidence needs, with empty passwords (TPM 2.0 Library, part 3).
+ * The six TPM 2.0 commands that evidence needs, with empty passwords (tss2_sys.h of tpm2-tss).
  * Blocking. Each fails with IO, or with UNAVAILABLE where another try may help. EVD-7
  */
 
