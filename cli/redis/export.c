@@ -83,6 +83,10 @@ static void write_functions(struct export *e)
 
     child_send(&e->child, WORDS(word_of("FUNCTION"), word_of("DUMP")));
     r = child_reply(&e->child);
+    /* Below level 2 a cluster has no functions, and refuses to read them. */
+    if (e->outcome.status == AVO_USAGE && strstr(e->outcome.why, "until its upgrade") != NULL) {
+        e->outcome.status = AVO_OK;
+    }
     payload = token_next(&r).text;
     payload.n = payload.n > RDB_FOOTER_LEN ? payload.n - RDB_FOOTER_LEN : 0;
     write_record(e, payload);

@@ -115,7 +115,8 @@ class Clients(ReleaseCase):
         with OldCluster() as c:
             self.expect(c.upgrade("--to", NEW, "--hold"), OK)
             with Gateway(c) as gateway, gateway.connect() as redis:
-                self.assertEqual(redis("HSET", "h", "f", 1).code, "ERR")
+                self.assertEqual(redis.pipeline("SET kept 1", "HSET h f 1")[1].code, "ERR")
+                self.assertRegex(self.expect(c.avocado("export", "--rdb"), OK).stdout, rb"(?s)^REDIS.*kept")
                 self.expect(c.avocado("import", "-", stdin=b"#avocado export 1\nk\tv\tdb=1\n#end 1\n"), USAGE, "upgrade")
                 self.expect(c.upgrade("--finish"), OK)
                 self.eventually("the gateway knows", lambda: redis("HSET", "h", "f", 1) == 1)
