@@ -307,7 +307,8 @@ bool call_may_use(struct call *c, unsigned space, struct bytes key, unsigned rig
     if (space == KEY_SPACE_SYSTEM) { /* LUA-6 */
         uint8_t head[KEY_SPACE_HEAD_LEN];
 
-        return session_may(c->session, rights, key_space_join(space, (struct bytes){0}, head)) ||
+        return session_may(c->session, rights | ACCESS_READ,
+                           key_space_join(space, (struct bytes){0}, head)) ||
                refuse_key(c, key);
     }
     return call_may(c, rights, key);

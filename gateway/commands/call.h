@@ -212,6 +212,8 @@ bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool cre
                  struct object **ret);
 /* Makes `to` hold what `from` holds, of any kind, without a time to live. */
 void call_copy_value(struct call *c, struct cell *to, struct cell *from);
+/* The same in both directions. Either key may be absent. */
+void call_swap_values(struct call *c, struct cell *const pair[static 2]);
 
 /* ---- gateway/pubsub/notify.c: keyspace events ---- */
 

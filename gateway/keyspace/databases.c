@@ -218,23 +218,21 @@ static void swap_key(struct call *c, struct bytes key, const uint8_t pair[static
 {
     struct cell *a = call_open(c, pair[0], key, ACCESS_WRITE);
     struct cell *b = a == NULL ? NULL : call_open(c, pair[1], key, ACCESS_WRITE);
-    struct cell *from[] = {a, b, NULL}, *to[] = {NULL, a, b};
-    struct cell spare;
+    struct cell *const cells[] = {a, b};
+    int64_t dates_ms[2];
 
     if (b == NULL) {
         return;
     }
-    cell_init(&spare, &c->batch->memory, a->value_max,
-              &(struct avo_result){.status = AVO_NOT_FOUND});
-    from[2] = to[0] = &spare;
-    for (size_t i = 0; i < 3; i++) {
-        if (from[i]->exists) {
-            copy_cell(c, to[i], from[i]);
-        } else {
-            cell_delete(to[i]);
+    for (size_t i = 0; i < 2; i++) {
+        dates_ms[i] = cells[i]->ttl_ms == 0 ? 0 : expiry_date(c, cells[i]);
+    }
+    call_swap_values(c, cells);
+    for (size_t i = 0; i < 2; i++) {
+        if (dates_ms[i] != 0) {
+            expiry_set_date(c, cells[1 - i], dates_ms[i]);
         }
     }
-    cell_fini(&spare);
 }
 
 static bool read_pair(struct call *c, uint8_t ret[static 2])

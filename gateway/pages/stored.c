@@ -145,34 +145,76 @@ bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool cre
     return !object_has_failed(*ret);
 }
 
-void call_copy_value(struct call *c, struct cell *to, struct cell *from)
+/* Otherwise its bytes are all that a copy needs. */
+static bool needs_holder(const struct cell *cell)
 {
-    const struct bytes value = buffer_bytes(&from->value);
-    struct page_source source;
-    struct cell_object *h;
+    return cell->kind != AVO_STRING &&
+           (cell->object != NULL || object_root_id(buffer_bytes(&cell->value)) != 0);
+}
 
-    cell_delete(to);
-    if (from->kind == AVO_STRING || (from->object == NULL && object_root_id(value) == 0)) {
-        cell_set(to, value);
-        to->kind = from->kind;
-        return;
-    }
-    if ((h = new_holder(c->batch, to)) == NULL) {
-        return;
+/* A copy of the object of `from`, to which `to` does not point yet. NULL: out of memory. */
+static struct cell_object *copy_holder(struct batch *b, struct cell *to, struct cell *from)
+{
+    struct cell_object *h = new_holder(b, to);
+    struct page_source source;
+
+    if (h == NULL) {
+        return NULL;
     }
     h->source.key = from->object == NULL ? copy_of(from)->lock->key : from->object->source.key;
     source = pages_source(&h->source);
-    h->object = from->object == NULL ? object_open(&c->batch->memory, &source, value)
+    h->object = from->object == NULL ? object_open(&b->memory, &source, buffer_bytes(&from->value))
                                      : object_clone(from->object->object, &source);
     if (h->object == NULL) {
-        free_holder(c->batch, h);
-        return;
+        free_holder(b, h);
+        return NULL;
     }
     h->is_copy = true;
+    use(b, h);
+    return h;
+}
+
+/* The value is that of the holder, if there is one. */
+static void assign(struct cell *to, enum avo_kind kind, struct bytes value, struct cell_object *h)
+{
+    cell_delete(to);
+    cell_set(to, h == NULL ? value : (struct bytes){0});
     to->object = h;
-    to->kind = from->kind;
-    to->exists = true;
-    use(c->batch, h);
+    to->kind = kind;
+}
+
+void call_copy_value(struct call *c, struct cell *to, struct cell *from)
+{
+    struct cell_object *h = NULL;
+
+    if (!needs_holder(from) || (h = copy_holder(c->batch, to, from)) != NULL) {
+        assign(to, from->kind, buffer_bytes(&from->value), h);
+    }
+}
+
+void call_swap_values(struct call *c, struct cell *const pair[static 2])
+{
+    struct cell_object *holders[2] = {NULL, NULL};
+    struct cell before[2];
+
+    for (size_t i = 0; i < 2; i++) {
+        if (needs_holder(pair[i]) &&
+            (holders[i] = copy_holder(c->batch, pair[1 - i], pair[i])) == NULL) {
+            return;
+        }
+    }
+    for (size_t i = 0; i < 2; i++) {
+        before[i] = *pair[i];
+        pair[i]->value = (struct buffer){.memory = before[i].value.memory};
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (before[i].exists) {
+            assign(pair[1 - i], before[i].kind, buffer_bytes(&before[i].value), holders[i]);
+        } else {
+            cell_delete(pair[1 - i]);
+        }
+        buffer_clear(&before[i].value);
+    }
 }
 
 static void end_use(struct cell_object *h)

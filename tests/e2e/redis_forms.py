@@ -61,7 +61,7 @@ bitop and|or|xor K K K;bitop not K K;bitfield_ro K get TYPE I
 bitfield K [overflow_sat|overflow_fail] set|incrby TYPE I|#1 I|200|-40000|x [get_TYPE_I]""",
     "hyperloglog": "pfadd P M M M;pfadd P [N];pfcount P [P];pfmerge P P [P]",
     "keys": """
-del|unlink|exists|touch ANY [ANY];type|persist|ttl ANY;expire ANY 100000|0;move ANY 0|1;dbsize;keys *
+del|unlink|exists|touch ANY [ANY];type|persist|ttl ANY;expire ANY 100000|0;move ANY 0|1;dbsize;keys *;swapdb 0 1
 rename|renamenx h1_h2|s1_s2|z1_z2|l1_l2|x1_x2|k1_k2
 copy h2_h1|s2_s1|z2_z1|l2_l1|x2_x1|k2_k1 [db_1] [replace]""",
 }.items()}

@@ -103,6 +103,26 @@ TEST(an_object_moves_with_its_pages)
          "$10 element000 $10 element051 $3 new $10 element050 $4 last");
 }
 
+TEST(objects_change_databases_with_their_pages)
+{
+    size_t before;
+
+    fill("both", 100);
+    fill("alone", 60);
+    TALK(me, "expire both 100;select 1", ":1 +OK");
+    fill("both", 80);
+    before = pages();
+    TALK(me, "multi;rpush small x;lpop both;swapdb 0 1;exec",
+         "+OK +QUEUED +QUEUED +QUEUED *3 :1 $10 element000 +OK");
+    sweep(3);
+    assert_in_range(pages(), before / 2, before + 10);
+    empty_cache();
+    TALK(me, "lpos both element099;persist both;lpos alone element059;exists small",
+         ":99 :1 :59 :0");
+    TALK(me, "select 0;lpos both element079;ttl both;exists alone;lpop small",
+         "+OK :78 :-1 :0 $1 x");
+}
+
 TEST(the_sweep_frees_what_is_gone_and_nothing_else)
 {
     size_t kept;
@@ -187,6 +207,7 @@ int main(void)
         PAGES_TEST(most_pushes_write_the_root_alone),
         PAGES_TEST(replaced_pages_go_with_their_root),
         PAGES_TEST(an_object_moves_with_its_pages),
+        PAGES_TEST(objects_change_databases_with_their_pages),
         PAGES_TEST(the_sweep_frees_what_is_gone_and_nothing_else),
         PAGES_TEST(a_user_with_rules_sweeps_its_own_prefixes),
         PAGES_TEST(a_reader_that_misses_a_page_begins_again),
