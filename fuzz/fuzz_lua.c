@@ -33,8 +33,8 @@ static const char *const scripts[] = {
     "assert(back == v or v ~= v) end "
     "pcall(cmsgpack.pack, v) pcall(cmsgpack.unpack_limit, select(2, ...), 2, #(...))",
 
-    "local format, data = ... pcall(struct.size, format) "
-    "pcall(function() struct.pack(format, struct.unpack(format, data)) end)",
+    ("local format, data = ... pcall(struct.size, format) "
+     "pcall(function() struct.pack(format, struct.unpack(format, data)) end)"),
 };
 
 struct input {

@@ -15,7 +15,9 @@ static enum err add(struct snapshot_queue *q, uint32_t view, uint32_t key, uint6
 {
     const uint8_t name[2] = {(uint8_t)(key >> 8), (uint8_t)key};
     const struct view_item item = {
-        .key = {name, 2}, .tag.ts = ts, .held = {VIEW_FOREVER, {(const uint8_t *)&ts, sizeof(ts)}}};
+        .key = {name, 2},
+        .tag.ts = ts,
+        .held = {.life_ms = VIEW_FOREVER, .value = {(const uint8_t *)&ts, sizeof(ts)}}};
     uint8_t bytes[VIEW_EXTENDED_ITEM_LEN + 2 + sizeof(ts)];
 
     return snapshot_queue_add(q, view, VIEW_KEYS,
