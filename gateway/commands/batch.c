@@ -112,7 +112,7 @@ static struct copy *new_copy(struct batch *b, struct lock *l)
     k->next = b->copies;
     k->lock = l;
     k->need = NEED_NOTHING;
-    k->is_scratch = k->is_reading = k->is_guessed = false;
+    k->is_scratch = k->is_reading = k->is_opened = k->is_guessed = false;
     cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
     b->copies = k;
     b->copies_n++;

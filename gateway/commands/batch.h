@@ -27,7 +27,10 @@ struct copy {
     unsigned need;
     bool is_scratch; /* only written, and by this evaluation alone */
     bool is_reading;
-    bool is_guessed;        /* Its cell counts as absent until its read returns. LUA-7 */
+    bool is_opened;  /* A step has added it while it ran. */
+    bool is_guessed; /* Its cell is made from a guess until its read returns. LUA-7 */
+    enum avo_kind guessed_kind;
+    struct buffer guessed_value;
     struct avo_tag written; /* the version that its write has made, outside of a transaction */
     struct cell cell;
 };
@@ -132,6 +135,8 @@ void commit_begin(struct batch *b);
 void commit_evaluate(struct batch *b);
 /* Reads a key that was added during the evaluation. The batch becomes a transaction. */
 void commit_add_key(struct copy *k);
+/* Lets steps use such a key while it is being read. */
+void commit_guess_key(struct copy *k);
 /* Adds the time to live to a copy that was read without it. */
 void commit_add_ttl(struct copy *k);
 /* Reads the versions of its keys again. One that has changed is a conflict. */

@@ -196,6 +196,9 @@ static void note_commit(struct batch *b)
         if (k->cell.has_new_ttl && k->cell.keeps_date) {
             dates_keep(b->engine, k->lock->hash, k->cell.date_ms, b->asked_ms);
         }
+        if (b->is_transaction && k->is_opened && k->cell.exists && k->cell.has_new_value) {
+            recent_keep(k, NULL);
+        }
     }
     counters->batches++;
     counters->batched_commands += b->steps_n;
@@ -266,7 +269,7 @@ static void on_written(struct ask *a, const struct avo_result *result)
     if (has_changed) {
         recent_distrust(k);
     } else if (result->status == AVO_OK && !b->is_transaction && a->request.op == AVO_PUT) {
-        recent_keep(k, result->version);
+        recent_keep(k, &result->version);
     } else {
         recent_forget(k);
     }
@@ -350,6 +353,35 @@ static void load(struct copy *k, const struct avo_result *result)
     }
 }
 
+/* A time to live runs down, so a key that needs its own can only be guessed to be absent. */
+void commit_guess_key(struct copy *k)
+{
+    struct avo_result guess = {.status = AVO_NOT_FOUND};
+
+    if ((k->need & NEED_TTL) == 0) {
+        (void)recent_find(k, &guess);
+    }
+    load(k, &guess);
+    k->is_guessed = true;
+    k->guessed_kind = guess.kind;
+    k->guessed_value = (struct buffer){.memory = &k->batch->memory};
+    buffer_append(&k->guessed_value, result_value(&guess));
+}
+
+static void judge_guess(struct copy *k, const struct avo_result *result)
+{
+    if (k->cell.existed ? result->status != AVO_OK || result->kind != k->guessed_kind ||
+                              !bytes_equal(result_value(result), buffer_bytes(&k->guessed_value))
+                        : result->status == AVO_OK) {
+        k->batch->has_guessed_wrong = true;
+        recent_forget(k);
+    } else if (k->cell.existed) {
+        k->cell.version = result->version;
+    }
+    k->is_guessed = false;
+    buffer_clear(&k->guessed_value);
+}
+
 static void on_read(struct ask *a, const struct avo_result *result)
 {
     struct copy *k = (struct copy *)a;
@@ -358,8 +390,7 @@ static void on_read(struct ask *a, const struct avo_result *result)
 
     k->is_reading = false;
     if (k->is_guessed) {
-        k->is_guessed = false;
-        b->has_guessed_wrong |= result->status == AVO_OK;
+        judge_guess(k, result);
     } else if (status == AVO_OK && b->failure == AVO_OK) {
         b->bytes_read += result->value_len;
         note_bytes(b, b->bytes_read);
@@ -418,7 +449,7 @@ static void read_keys(struct batch *b)
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
     b->asked_ms = b->engine->now_ms;
-    b->has_guessed = may_guess(b) && recent_find(b->copies, &guess);
+    b->has_guessed = may_guess(b) && recent_find_version(b->copies, &guess);
     if (b->has_guessed) {
         load(b->copies, &guess);
         evaluation_begin(b);

@@ -267,6 +267,7 @@ static struct copy *open_copy(struct batch *b, struct bytes key, unsigned need)
     if (k == NULL && b->failure == AVO_OK && (k = batch_add_copy(b, key)) != NULL) {
         k->need = need;
         k->is_scratch = need == NEED_NOTHING;
+        k->is_opened = !k->is_scratch;
         commit_add_key(k);
     }
     return k;
@@ -291,17 +292,23 @@ static struct cell *open_cell(struct call *c, unsigned space, struct bytes key, 
     struct batch *b = c->batch;
     uint8_t room[KEY_MAX];
     struct copy *k = open_copy(b, key_space_join(space, key, room), need | usual_need(b));
+    bool needs_read;
 
     CHECK(b->opens);
     if (k == NULL) {
         return NULL;
     }
-    if (k->is_reading && may_guess) {
-        k->is_guessed = true;
-        k->cell.value_max = b->user->value_max;
+    if (k->is_reading && !k->is_guessed && may_guess) {
+        commit_guess_key(k);
     }
-    if (k->is_reading && !k->is_guessed && !evaluation_wait(b)) {
+    /* A guess has no time to live, and a WATCH must not take one for something that it has seen. */
+    needs_read = !k->is_guessed || ((need & NEED_TTL) != 0 && k->cell.existed) ||
+                 c->session->transaction.multi.watches_n > 0;
+    if (k->is_reading && needs_read && !evaluation_wait(b)) {
         return NULL;
+    }
+    if (b->has_guessed_wrong) { /* It will be evaluated again. */
+        return &k->cell;
     }
     if ((need & ~k->need & NEED_TTL) != 0 && k->cell.existed && !k->cell.has_new_ttl) {
         commit_add_ttl(k);

@@ -14,6 +14,7 @@ struct root {
     uint64_t user, kept_ms, distrusted_until_ms;
     struct avo_tag version;
     enum avo_kind kind;
+    bool has_version;
     size_t size, key_len, value_len;
     uint8_t bytes[]; /* the key, then the value */
 };
@@ -68,6 +69,11 @@ bool recent_find(const struct copy *k, struct avo_result *ret)
     return true;
 }
 
+bool recent_find_version(const struct copy *k, struct avo_result *ret)
+{
+    return recent_find(k, ret) && root_of(k)->has_version;
+}
+
 /* NULL: out of memory. */
 static struct root *make_room(struct engine *e, size_t slot, size_t size)
 {
@@ -89,7 +95,7 @@ static struct root *make_room(struct engine *e, size_t slot, size_t size)
     return all->slots[slot];
 }
 
-void recent_keep(const struct copy *k, struct avo_tag version)
+void recent_keep(const struct copy *k, const struct avo_tag *version)
 {
     struct engine *e = k->batch->engine;
     const struct bytes key = k->lock->key, value = buffer_bytes(&k->cell.value);
@@ -99,12 +105,13 @@ void recent_keep(const struct copy *k, struct avo_tag version)
     if (is_distrusted(e, root_of(k))) {
         return;
     }
-    if (k->cell.kind == AVO_STRING || value.n > ROOT_BYTES_MAX) {
+    if ((k->cell.kind == AVO_STRING && !k->is_opened) || value.n > ROOT_BYTES_MAX) {
         recent_forget(k);
     } else if ((r = make_room(e, k->lock->hash % SLOTS, size)) != NULL) {
         *r = (struct root){.user = k->batch->user->id,
                            .kept_ms = e->now_ms,
-                           .version = version,
+                           .version = version != NULL ? *version : (struct avo_tag){0},
+                           .has_version = version != NULL,
                            .kind = k->cell.kind,
                            .size = size,
                            .key_len = key.n,

@@ -101,6 +101,24 @@ class Lua(GatewayCase):
         self.connect(gateways[1])("function", "load", "replace", LIBRARY.replace("return", "return 1000 +"))
         self.assertEqual(self.redis("fcall", "move", 0, "left", "right"), 1101)
 
+    def test_pipelined_scripts_see_what_another_gateway_wrote_to_undeclared_keys(self):
+        script = """local n = redis.call('incr', 'count')
+                    redis.call('zadd', 'ranks', -n, n .. ('x'):rep(500))
+                    return {n, redis.call('zcard', 'ranks'), redis.call('zcount', 'ranks', -n, -1)}"""
+
+        def work(r):
+            replies = []
+            for _ in range(15):
+                r.send(request("eval", script, 2, "a", "b") * 8)
+                replies += [r.reply() for _ in range(8)]
+            return replies
+
+        self.redis("del", "count", "ranks")
+        gateways = [self.gateway, self.enterContext(Gateway(self.cluster))]
+        with ThreadPoolExecutor(2) as pool:
+            seen = sum(pool.map(work, [self.connect(g) for g in gateways]), [])
+        self.assertEqual(sorted(seen), [[n] * 3 for n in range(1, 241)])
+
     def test_others_go_on_beside_an_endless_script(self):
         other = self.connect()
         self.redis.send(request("eval", "redis.call('set', KEYS[1], 'lost') while true do end", 1, "busy"))

@@ -368,6 +368,21 @@ TEST(scripts_of_a_batch_read_further_keys_together) /* LUA-7 */
     HEARS(me, ":1 :1");
 }
 
+TEST(what_scripts_wrote_to_further_keys_is_only_a_guess) /* LUA-7 */
+{
+    static const char both[] =
+        "eval return(redis.call('incr','n1')) 2 q r;eval return(redis.call('incr','n2')) 2 q r";
+
+    TALK(me, both, ":1 :1");
+    TALK(me, both, ":2 :2");
+    rig_put(rig, "n2", "7");
+    TALK(me, both, ":3 :8");
+    TALK(other, "pexpire n1 5000", ":1");
+    TALK(me, both, ":4 :9");
+    TALK(me, both, ":5 :10");
+    TALK(me, "eval return(redis.call('pttl','n1')) 2 q r;eval return(1) 2 q r", ":5000 :1");
+}
+
 TEST(the_cache_evicts_loaded_scripts_last)
 {
     static char large[(SCRIPTS_BYTES_MAX >> 5) + 1];
@@ -403,6 +418,7 @@ int main(void)
         CASE(an_error_keeps_the_writes_and_an_abort_drops_them),
         CASE(scripts_wait_side_by_side),
         CASE(scripts_of_a_batch_read_further_keys_together),
+        CASE(what_scripts_wrote_to_further_keys_is_only_a_guess),
         CASE(the_cache_evicts_loaded_scripts_last),
     };
 
