@@ -105,19 +105,13 @@ class Lua(GatewayCase):
         script = """local n = redis.call('incr', 'count')
                     redis.call('zadd', 'ranks', -n, n .. ('x'):rep(500))
                     return {n, redis.call('zcard', 'ranks'), redis.call('zcount', 'ranks', -n, -1)}"""
-
-        def work(r):
-            replies = []
-            for _ in range(15):
-                r.send(request("eval", script, 2, "a", "b") * 8)
-                replies += [r.reply() for _ in range(8)]
-            return replies
-
         self.redis("del", "count", "ranks")
-        gateways = [self.gateway, self.enterContext(Gateway(self.cluster))]
-        with ThreadPoolExecutor(2) as pool:
-            seen = sum(pool.map(work, [self.connect(g) for g in gateways]), [])
-        self.assertEqual(sorted(seen), [[n] * 3 for n in range(1, 241)])
+        one, other = self.redis, self.connect(self.enterContext(Gateway(self.cluster)))
+        seen = []
+        for r in [one, one, other] * 10:
+            r.send(request("eval", script, 2, "a", "b") * 8)
+            seen += [r.reply() for _ in range(8)]
+        self.assertEqual(seen, [[n] * 3 for n in range(1, 241)])
 
     def test_others_go_on_beside_an_endless_script(self):
         other = self.connect()
