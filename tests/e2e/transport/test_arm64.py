@@ -16,6 +16,7 @@ from gateway import Connection
 from world import BY_EVIDENCE, WorldCase, digest
 
 ROOT = Path(os.environ.get("AVOCADO_ARM64", "")).absolute()
+PASSWORD = "a password of this test alone"
 
 
 def emulated(program, page_bytes=4096):
@@ -51,16 +52,23 @@ class Mixed(WorldCase):
 
     def test_histories_are_linearizable(self):
         self.history([BUILD / "avocado-bench"], "mix")
-        self.world.stop("n2")  # Every majority now has both kinds of node.
+        self.assertEqual(self.world.stop("n2"), 0)  # Every majority now has both kinds of node.
         self.history(emulated("avocado-bench"), "rmw")
-        self.assertEqual(self.world.stop("n3"), 0)
 
     def test_objects_and_scripts_pass_between_gateways(self):
+        # qemu-user has no sock_diag, by which a gateway knows a local user without a password.
+        hashed = subprocess.check_output([BUILD / "avocado-gateway", "--hash-password"], input=PASSWORD, text=True).strip()
+        users = self.world.dir / "users.yaml"
+        users.touch(0o600)
+        users.write_text(json.dumps({"users": [
+            {"user": "default", "client": str(self.yaml), "password_hash": hashed, "timeout_ms": 30_000}]}))
+
         def connect(name, *program):
-            self.start(name, *program, "--cluster", self.yaml, "--listen", "127.0.0.1:0", "--address-file", name)
+            self.start(name, *program, "--users", users, "--listen", "127.0.0.1:0", "--address-file", name)
             self.eventually(f"{name} listens", (self.world.dir / name).exists, 120)
             host, port = (self.world.dir / name).read_text().split()[0].rsplit(":", 1)
             r = self.enterContext(Connection(socket.create_connection((host, int(port)))))
+            self.assertEqual(r("AUTH", PASSWORD), "OK")
             self.eventually(f"{name} serves", lambda: r("EXISTS", "z") in (0, 1), 120)
             return r
 
