@@ -14,6 +14,9 @@ enum {
     /* Pauses, as parts or multiples of the one between passes. */
     OBJECTS_PER_PAUSE = 500,
     PAUSES_AFTER_FAILURE = 5,
+    /* For some pauses after it has freed a page, writers may be waiting for evictions (EVI-7). */
+    PAUSES_OF_HASTE = 5,
+    HASTY_PASSES_PER_PAUSE = 10,
     RIGHTS = ACCESS_READ | ACCESS_WRITE | ACCESS_SCAN,
 };
 
@@ -47,7 +50,7 @@ struct sweep {
     struct engine *engine;
     struct user *user;
     struct round *round; /* NULL until a page is listed */
-    uint64_t due_ms;
+    uint64_t due_ms, hasty_until_ms;
     bool is_running, has_failed, has_freed, is_cut;
     size_t awaited, listed_n;
     void (*next)(struct sweep *s);
@@ -151,6 +154,9 @@ static void end_round(struct sweep *s)
     } else if (!s->has_failed || !may_sweep_all(s->user)) {
         s->range++;
         s->start_len = 0;
+    }
+    if (s->has_freed) {
+        s->hasty_until_ms = s->engine->now_ms + PAUSES_OF_HASTE * pause_ms;
     }
     free_round(s);
     pause_for(s, s->has_failed ? PAUSES_AFTER_FAILURE * pause_ms : s->has_freed ? 0 : rest_ms);
@@ -346,10 +352,13 @@ static void begin_round(struct sweep *s)
     s->has_failed = s->has_freed = s->is_cut = false;
     s->listed_n = 0;
     if (!find_range(s, &s->scan.options)) {
+        const unsigned passes = s->engine->now_ms < s->hasty_until_ms ? HASTY_PASSES_PER_PAUSE : 1;
+
         s->range = 0;
         s->start_len = 0;
         /* A pass of a user with rules takes a scan for each database. */
-        pause_for(s, s->engine->sweep_ms * (may_sweep_all(s->user) ? 1 : PAUSES_AFTER_FAILURE));
+        pause_for(s, s->engine->sweep_ms * (may_sweep_all(s->user) ? 1 : PAUSES_AFTER_FAILURE) /
+                         passes);
         return;
     }
     s->scan.options.start = s->start_len == 0 ? NULL : s->start;

@@ -3,6 +3,7 @@
 #include "common/prng.h"
 #include "tests/abd/reclaim_world.h"
 #include "trusted/store/store_sample.h"
+#include "trusted/wire/key_space.h"
 
 enum { ARENA = 2 << 20, VALUE = 1000, FITS = 1500 /* and about 1,800 at most */ };
 
@@ -277,6 +278,35 @@ static void test_sizes_change(void **state)
     world_close(w);
 }
 
+/* EVI-7. No gateway frees the pages here. */
+static void test_pages_count_for_their_owner(void **state)
+{
+    enum { OBJECTS = 80, PAGES = 20 };
+    struct world *w = open_cache(0, (struct eviction){.mode = EVICTION_ALLKEYS_LRU});
+    uint8_t page[KEY_MAX] = {0};
+    uint32_t strings = 0;
+
+    (void)state;
+    for (uint32_t i = 0; i < OBJECTS; i++) {
+        const size_t n = key_space_join(KEY_SPACE_PAGES, key_of("root", i), page).n;
+
+        assert_int_equal(put(w, key_of("root", i), 30, 9000000), OK);
+        for (page[n] = 0; page[n] < PAGES; page[n]++) {
+            assert_int_equal(put(w, (struct bytes){page, n + PAGE_NAME_LEN}, VALUE, 0), OK);
+        }
+    }
+    for (; held(w, "root", 0, OBJECTS) == OBJECTS; strings++) {
+        assert_int_equal(fill(w, "k", strings, strings + 1, VALUE, 0), OK);
+    }
+    assert_int_equal(fill(w, "l", 0, 20, VALUE, 0), OK);
+    pass_ns(w, 1000 * MS);
+    assert_in_range(held(w, "root", 0, OBJECTS), OBJECTS * 7 / 8, OBJECTS);
+    assert_int_equal(held(w, "k", 0, strings), strings);
+    /* Since the pages stay, further keys must go in the end. */
+    assert_int_equal(fill(w, "m", 0, 500, VALUE, 0), OK);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -288,6 +318,7 @@ int main(void)
         cmocka_unit_test(test_hit_rate),
         cmocka_unit_test(test_the_index_fills_memory),
         cmocka_unit_test(test_sizes_change),
+        cmocka_unit_test(test_pages_count_for_their_owner),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -73,6 +73,7 @@ struct abd_config {
     /* Between two readings of the voters' clocks (ONCE-9): 0 for none, and no named writes. */
     uint64_t clock_ns;
     uint32_t groups_n;  /* that share heap and store; 0 counts as 1 */
+    uint32_t spread_n;  /* groups times shards of the cluster (EVI-7); 0 counts as 1 */
     size_t notes_bytes; /* ONCE-15 */
     bool has_partner;   /* ABD-24 */
     uint64_t seed;

@@ -72,7 +72,10 @@ struct abd_item {
     bool was_tombstone;   /* SCAN, SYNC: of `own` */
     bool is_intent;       /* SCAN, MGET: after its check */
     bool has_ttl; /* SCAN, MGET: like the next, first of `own`, and in the end of the value */
-    uint8_t value_kind;
+    union {
+        uint8_t value_kind;
+        bool has_pages; /* EVICT: they count in `size` (EVI-7) */
+    };
 };
 
 struct abd_batch {

@@ -12,7 +12,8 @@ enum {
     FAILURES_MAX = 24,   /* Their pauses add up to half a second. */
     FUTILE_PAUSE_MS = 100,
     RECHECK_MS = 1000,
-    SMALL_VALUE = 4, /* It stands in the index, and only collection frees anything (STORE-25). */
+    UNSWEPT_MS = 125, /* Each takes an eighth of the unswept bytes off. */
+    SMALL_VALUE = 4,  /* It stands in the index, and only collection frees anything (STORE-25). */
 };
 
 /* What this step should delete. */
@@ -43,13 +44,27 @@ static uint64_t excess_keys(struct abd *a, const struct store_stats *s)
     return keys > most && can_collect(a) ? keys - most + most / EXTRA_SHARE : 0;
 }
 
+/* No replica learns when a gateway has freed the pages, or whether one runs at all. So they count
+ * as freed, less and less as time passes. */
+static uint64_t unswept_bytes(struct abd *a)
+{
+    struct abd_evictor *v = a->expiry.evictor;
+
+    for (; v->unswept != 0 && a->now_ns > v->unswept_ns + UNSWEPT_MS * ABD_MS;
+         v->unswept_ns += UNSWEPT_MS * ABD_MS) {
+        v->unswept = v->unswept * 7 / 8;
+    }
+    v->unswept_ns = v->unswept == 0 ? a->now_ns : v->unswept_ns;
+    return v->unswept;
+}
+
 /* A tombstone takes as much of the index as its key did, so those that are about to be collected
  * count as freed. Otherwise the whole cache would go meanwhile. */
 static struct goal goal_of(struct abd *a, const struct store_stats *s)
 {
     const struct abd_evictor *v = a->expiry.evictor;
     uint64_t missing = store_shortfall(a->store, ABD_FREE_SHARE);
-    uint64_t coming = v->bytes;
+    uint64_t coming = v->bytes + unswept_bytes(a);
     struct goal g = {.keys = excess_keys(a, s)};
 
     if (s->pages_cold != 0 && can_collect(a)) {
@@ -80,11 +95,15 @@ static void choose(struct abd *a, struct abd_batch *b, struct goal g, struct abd
     struct abd_sampler s;
     const struct store_walk *w = &s.walk;
     bool has_candidates = false;
+    size_t pages_cost = 0;
 
     s.cost = 0;
     s.in_leaf = false;
     while ((bytes < g.bytes || b->items_n < g.keys) && abd_reclaim_has_room(b) &&
-           abd_sample_next(a, &s, STEP_COST, &rank)) {
+           pages_cost < STEP_COST && abd_sample_next(a, &s, STEP_COST, &rank)) {
+        struct abd_item *m;
+        uint64_t pages;
+
         if (w->entry.value_len <= SMALL_VALUE && !can_collect(a)) {
             continue;
         }
@@ -95,7 +114,11 @@ static void choose(struct abd *a, struct abd_batch *b, struct goal g, struct abd
         if (abd_reclaim_add(a, b, w->key, &w->entry, out) != OK) {
             break;
         }
-        bytes += b->items[b->items_n - 1].size;
+        m = &b->items[b->items_n - 1];
+        pages = w->entry.headed ? abd_size_of_pages(a, w->key, &pages_cost) : 0;
+        m->has_pages = pages != 0;
+        m->size = (uint32_t)lesser(m->size + pages, UINT32_MAX);
+        bytes += m->size;
     }
     v->bytes += bytes;
     v->futile_keys = has_candidates ? 0 : v->futile_keys + s.cost + 1;
@@ -198,6 +221,7 @@ void abd_evict_ended(struct abd *a, const struct abd_batch *b)
         v->bytes -= lesser(v->bytes, m->size);
         if (m->vote.tombstone) {
             freed += m->size;
+            v->unswept = unswept_bytes(a) + (m->has_pages ? m->size : 0);
         } else if ((m->vote.refused & ~a->self_bit) != 0) {
             /* EVI-4: another replica has served its readers. */
             a->counters.evictions_vetoed++;

@@ -324,3 +324,29 @@ uint64_t abd_rank_limit(struct abd *a, uint32_t share)
     }
     return low; /* Keys that are too rare to be sampled have no limit. */
 }
+
+/* ---- pages (EVI-7) ---- */
+
+/* Pages are spread over all groups and shards, so those that lie here are a sample. */
+uint64_t abd_size_of_pages(struct abd *a, struct bytes owner, size_t *cost)
+{
+    uint8_t bound[KEY_MAX];
+    const struct bytes key = key_space_strip(owner);
+    const size_t page_len = KEY_SPACE_HEAD_LEN + key.n + PAGE_NAME_LEN;
+    uint64_t bytes = 0;
+    struct store_walk w;
+    struct bytes low;
+
+    if (page_len > KEY_MAX) {
+        return 0;
+    }
+    low = key_space_join(KEY_SPACE_PAGES + key_space_of(owner), key, bound);
+    memset(bound + low.n, UINT8_MAX, PAGE_NAME_LEN);
+    store_walk_begin(low, (struct bytes){bound, page_len}, false, &w);
+    for (size_t n = 0; n < SAMPLE_COST_MAX && store_walk_next(a->store, &w) == OK; n++, ++*cost) {
+        if (w.key.n == page_len && !w.entry.tombstone) {
+            bytes += w.key.n + w.entry.value_len;
+        }
+    }
+    return bytes * (a->config.spread_n == 0 ? 1 : a->config.spread_n);
+}

@@ -18,13 +18,14 @@ enum {
 
 struct abd_evictor {
     /* abd_evict.c */
-    uint64_t at_ns;         /* the next step */
-    uint64_t not_before_ns; /* the end of its pause */
-    uint64_t need;          /* bytes that refused writes have asked for */
-    uint64_t bytes;         /* of the victims under way */
-    uint64_t keys_max;      /* The group had so many when the index became full; 0: it is not. */
-    uint64_t futile_keys;   /* were sampled in a row without a victim */
-    uint64_t failures_n;    /* attempts in a row that have evicted nothing */
+    uint64_t at_ns;               /* the next step */
+    uint64_t not_before_ns;       /* the end of its pause */
+    uint64_t need;                /* bytes that refused writes have asked for */
+    uint64_t bytes;               /* of the victims under way */
+    uint64_t unswept, unswept_ns; /* EVI-7: bytes in the pages of evicted keys, as of that time */
+    uint64_t keys_max;    /* The group had so many when the index became full; 0: it is not. */
+    uint64_t futile_keys; /* were sampled in a row without a victim */
+    uint64_t failures_n;  /* attempts in a row that have evicted nothing */
     uint32_t batches_n, victims_n; /* under way */
     bool is_index_full; /* A write was refused for want of enclave memory since the last step. */
     bool is_futile;     /* Nothing can be evicted, so writers are refused at once. */
@@ -74,5 +75,8 @@ bool abd_sample_next(struct abd *a, struct abd_sampler *s, size_t cost_max, uint
 uint64_t abd_rank_limit(struct abd *a, uint32_t share);
 /* EVI-1, EVI-4: whether the policy covers the key, and its rank is at most `limit`. */
 bool abd_may_evict(struct abd *a, struct bytes key, const struct store_entry *e, uint64_t limit);
+
+/* Estimates the bytes in the pages of a key, and adds the keys that it has walked to *cost. */
+uint64_t abd_size_of_pages(struct abd *a, struct bytes owner, size_t *cost);
 
 #endif
