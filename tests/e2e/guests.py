@@ -11,6 +11,7 @@ import shutil
 import socket
 import struct
 import subprocess
+from pathlib import Path
 
 from clouds import Dhcp, Instance, Metadata
 from cluster import ROOT
@@ -62,11 +63,19 @@ class Site(contextlib.ExitStack):
             self.enter_context(own_network())
             ip("link set lo up", "link add site address 52:54:00:00:01:00 type bridge", "link set site up",
                f"address add {ROUTER}/24 dev site", *(f"address add {a}/32 dev lo" for a in (METADATA, WIRESERVER)))
+            # A guest with Google's /32 reaches its neighbours only through the router.
+            for name, value in (("site/forwarding", "1"), ("site/send_redirects", "0"), ("all/send_redirects", "0")):
+                Path("/proc/sys/net/ipv4/conf", name).write_text(value)
             for address in (METADATA, WIRESERVER):
                 self.callback(Metadata((address, 80), self.instances).close)
             self.callback(Dhcp("site", ROUTER, self.leases).close)
             undo.pop_all()
         return self
+
+    def consoles(self):
+        """The last lines of each."""
+        return "".join(f"--- {log.stem}\n" + "".join(log.read_text(errors="replace").splitlines(True)[-25:])
+                       for log in sorted(self.dir.glob("guest*.log")))
 
     def lease(self, number, cloud):
         """Google's has a /32 and a small MTU. All have options that a guest must ignore."""

@@ -5,18 +5,21 @@ import json
 import os
 import shutil
 import socket
-import ssl
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
-from cluster import BUILD, OK, Case, run
+from cluster import BUILD, INDETERMINATE, OK, UNAVAILABLE, Case, run
+from gateway import Connection, tls_context
 from guest_roles import PROGRAMS, measurements
 from guests import ROUTER, Site, address_of, tool
 
 KERNEL = os.environ.get("AVOCADO_GUEST_KERNEL")
-BOOT_S = 600
-CAS, GATEWAY = 8, 9
+# An emulated boot takes a minute of a processor, and a busy machine gives each guest a few percent of one.
+BOOT_S, PAUSE_S = 1800, 2
+CAS, GATEWAY = (6, 7, 8), 9
+PASSWORD = "a password for nobody else"
 CLOUDS = {1: "aws", 2: "google", 3: "azure"}
 
 
@@ -36,30 +39,54 @@ class Guest(Case):
         self.expect(tool("settings", name, *words, "--software", "sw/platform", cwd=self.dir), OK)
         return self.dir / name
 
+    def fail(self, msg=None):
+        super().fail(f"{msg}\n{self.site.consoles()}")
+
+    def eventually(self, what, check, seconds=BOOT_S):
+        """With pauses, because each question costs the guests a TLS handshake."""
+        super().eventually(what, lambda: check() or time.sleep(PAUSE_S), seconds)
+
     def says(self, guest, words):
-        self.eventually(words, lambda: guest.qemu.poll() is not None or words in guest.console(), BOOT_S)
+        self.eventually(words, lambda: guest.qemu.poll() is not None or words in guest.console())
         self.assertIn(words, guest.console())
 
     def owner(self, *words):
-        return run("avocado", *words, "--dir", self.dir / "owner")
+        return run("avocado", *words, "--dir", self.dir / "owner", timeout=BOOT_S)
+
+    def succeeds(self, command, *words):
+        """Emulated guests can miss any time limit of a command, and a user would then repeat it."""
+        deadline = time.monotonic() + BOOT_S
+        while (done := command(*words)).returncode in (UNAVAILABLE, INDETERMINATE) and time.monotonic() < deadline:
+            print("again after:", done.returncode, done.stderr.decode(), end="", flush=True)
+            time.sleep(PAUSE_S)
+        if done.returncode != OK:
+            self.fail(done)
+        return done.stdout
 
     def joining(self):
-        return "--cas", f"{address_of(CAS)}:7000", "--cas-ca", "owner/ca.crt"
+        return "--cas", self.cas, "--cas-ca", "owner/ca.crt"
 
-    def found(self):
-        """With a CAS guest, under a policy that names what `avocado measure` has computed."""
+    def found(self, *options, members=1, nodes=3):
+        """Under a policy that names what `avocado measure` has computed. Returns the CAS guests."""
         self.measured = json.loads(run("avocado", "measure", "--json", self.disk).stdout)["files"][0]
+        self.cas = ",".join(f"{address_of(number)}:7000" for number in CAS[:members])
         rules = "".join(f"  {name}: [{', '.join(values)}]\n" for name, values in self.measured["pcrs"].items())
         (self.dir / "rules").write_text(f"version: 2\nsoftware:\n  mrenclave: [{measurements(BUILD)}]\n  vtpm: host\n{rules}")
-        self.expect(self.owner("guests", "init", "--cas", f"{address_of(CAS)}:7000", "--accept", self.dir / "rules",
-                               "--nodes", ",".join(map(address_of, CLOUDS)), "--gateway", address_of(GATEWAY), "--durable",
+        self.expect(self.owner("guests", "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
+                               "--nodes", ",".join(address_of(1 + i) for i in range(nodes)),
                                "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M",
                                "--enclave-memory", "32M"), OK)
         owner = json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]
-        cas = self.site.boot(CAS, self.disk, self.settings("cas.img", "--role", "cas", *self.joining()[:2], "--owner", owner))
-        self.says(cas, "waiting at")
-        self.has_pcrs(cas, "cas")
-        self.expect(self.owner("guests", "found", "--timeout", 50), OK)
+        self.settings("cas.img", "--role", "cas", "--cas", self.cas, "--owner", owner)
+        guests = [self.member(number) for number in CAS[:members]]
+        for guest in guests:
+            self.says(guest, "waiting at")
+            self.has_pcrs(guest, "cas")
+        self.succeeds(self.owner, "guests", "found", "--timeout", 50)
+        return guests
+
+    def member(self, number):
+        return self.site.boot(number, self.disk, "cas.img")
 
     def has_pcrs(self, guest, role):
         self.assertEqual({f"pcr{n}": [value] for n, value in guest.pcrs().items()},
@@ -72,26 +99,29 @@ class Guest(Case):
         return self.site.boot(node, self.disk, f"data{node}", cloud=CLOUDS[node], user_data=text.read_bytes())
 
     def client(self, *words):
-        return run("avocado", "--cluster", self.dir / "owner/client.yaml", "--timeout", 50, *words)
+        return run("avocado", "--cluster", self.dir / "owner/client.yaml", "--timeout", 50, *words, timeout=BOOT_S)
 
-    def redis_get(self, key):
-        web = self.dir / "web"
-        self.expect(self.owner("client", "add", "web", "--out", web / "client.yaml", "--timeout", 50), OK)
-        context = ssl.create_default_context(cafile=web / "ca.crt")
-        context.load_cert_chain(web / "client.crt", web / "client.key")
+    def add_client(self):
+        """Each attempt takes a new name, since one whose answer came too late has used up its own."""
+        def attempt():
+            self.user = f"web{time.monotonic_ns()}"
+            return self.owner("client", "add", self.user, "--all", "--password-file", self.dir / "password",
+                              "--out", self.dir / self.user / "client.yaml", "--timeout", 50)
+        (self.dir / "password").write_text(PASSWORD)
+        self.succeeds(attempt)
 
-        def ask():
-            try:
-                with context.wrap_socket(socket.create_connection((address_of(GATEWAY), 6379), 30),
-                                         server_hostname=address_of(GATEWAY)) as connection:
-                    connection.sendall(f"GET {key}\r\n".encode())
-                    return connection.recv(1000)
-            except OSError:
-                return b""
-        return ask
+    def redis(self, *words):
+        """None while the gateway does not serve."""
+        context = tls_context(self.dir / "owner/ca.crt", self.dir / self.user / "client.yaml")
+        try:
+            plain = socket.create_connection((address_of(GATEWAY), 6379), 60)
+            with Connection(context.wrap_socket(plain, server_hostname=address_of(GATEWAY))) as redis:
+                return redis(*words) if redis("AUTH", self.user, PASSWORD) == "OK" else None
+        except OSError:
+            return None
 
     def test_a_cluster_serves_loses_a_guest_and_takes_it_back(self):
-        self.found()
+        self.found("--durable", "--gateway", address_of(GATEWAY))
         replicas = {node: self.replica(node) for node in CLOUDS}
         gateway = self.site.boot(GATEWAY, self.disk, self.settings(
             "gateway.img", "--role", "gateway", *self.joining(), "--host", address_of(GATEWAY),
@@ -100,22 +130,56 @@ class Guest(Case):
             self.says(guest, f"ready: node {node}")
             self.has_pcrs(guest, "replica")
         self.assertTrue(self.site.instances[address_of(3)].is_ready)
-        self.eventually("a put", lambda: self.client("put", "greeting", "hello").returncode == OK, BOOT_S)
-        ask = self.redis_get("greeting")
-        self.eventually("the gateway serves", lambda: ask() == b"$5\r\nhello\r\n", BOOT_S)
+        self.succeeds(self.client, "put", "greeting", "hello")
+        self.add_client()
+        self.eventually("the gateway serves", lambda: self.redis("GET", "greeting") == b"hello")
         self.has_pcrs(gateway, "gateway")
         gateway.press_power_button()
         self.says(gateway, "the gateway stopped in order")
 
         replicas[1].lose_power()
-        self.expect(self.client("put", "later", "too"), OK)
+        self.succeeds(self.client, "put", "later", "too")
         again = self.replica(1)
         self.says(again, "ready: node 1")
         self.assertNotIn("formatting", again.console())
-        self.eventually("all vote", lambda: self.owner("status").returncode == OK, BOOT_S)
+        self.eventually("all vote", lambda: self.owner("status").returncode == OK)
         replicas[2].lose_power()
-        self.expect(self.client("get", "greeting"), OK, "hello")
-        self.expect(self.client("get", "later"), OK, "too")
+        self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
+        self.assertIn(b"too", self.succeeds(self.client, "get", "later"))
+
+    def voters(self):
+        done = self.owner("quorum", "--json")
+        return json.loads(done.stdout or "{}").get("cas_members", [])
+
+    def has_three_voters(self):
+        def states():
+            return [(member["live"], member["role"] in ("leader", "voter")) for member in self.voters()]
+        self.eventually("three guests vote, and no other seat is left", lambda: states() == [(True, True)] * 3)
+
+    def test_a_cas_guest_restarts_and_gets_the_keys_from_the_others(self):
+        first, second, _ = self.found(members=3)
+        self.has_three_voters()
+        first.lose_power()
+        self.says(self.member(CAS[0]), "the leader's state")
+        self.has_three_voters()
+        second.lose_power()  # The restarted guest is now part of every majority.
+        self.add_client()
+
+    def test_a_durable_cluster_is_recovered_from_its_disk_after_a_power_cut(self):
+        cas, = self.found("--flush-interval", 0, nodes=1)
+        replica = self.replica(1)
+        self.says(replica, "ready: node 1")
+        self.succeeds(self.client, "put", "greeting", "hello")
+        replica.lose_power()
+        cas.lose_power()
+        self.assertNotIn(b"greeting", (self.dir / "data1").read_bytes())
+
+        cas, replica = self.member(CAS[0]), self.replica(1)
+        self.says(cas, "or its owner")
+        self.says(replica, "waiting to join")
+        self.succeeds(self.owner, "recover", "--timeout", 50)
+        self.says(replica, "ready: node 1")
+        self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
 
     def changed(self, name, file, offset):
         """The disk with another letter in one of its files."""
@@ -134,11 +198,15 @@ class Guest(Case):
         for guest in guests:
             self.says(guest, "the replica ended with exit code 5")
             self.assertRegex(guest.console(), r"pcr\d+ is")
+        self.assertIn(f"pcr4 is {guests[0].pcrs()[4]}", guests[0].console())
         self.assertNotEqual([guests[1].pcrs()[9]], self.measured["pcrs"]["pcr9"])
 
     def test_a_changed_root_stops_the_guest(self):
         # Byte 8 is of the file system's date, which only the hash protects.
-        self.says(self.site.boot(1, self.changed("root.img", "root.img", 8)), "is corrupted")
+        guest = self.site.boot(1, self.changed("root.img", "root.img", 8))
+        self.says(guest, "is corrupted")
+        guest.qemu.wait(BOOT_S)
+        self.assertIn("Kernel panic", guest.console())
 
     def test_direct_boot_says_what_is_wrong_with_the_settings(self):
         (self.dir / "node.img").write_bytes(b"node=one\n".ljust(65536, b"\0"))
