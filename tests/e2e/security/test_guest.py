@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import socket
+import subprocess
 import tempfile
 import time
 import unittest
@@ -66,17 +67,20 @@ class Guest(Case):
     def joining(self):
         return "--cas", self.cas, "--cas-ca", "owner/ca.crt"
 
+    def init(self, rules, *options):
+        """Returns the setting `owner`."""
+        (self.dir / "rules").write_text(f"version: 2\nsoftware:\n  mrenclave: [{measurements(BUILD)}]\n{rules}")
+        self.expect(self.owner("guests", "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
+                               "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M",
+                               "--enclave-memory", "32M"), OK)
+        return json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]
+
     def found(self, *options, members=1, nodes=3):
         """Under a policy that names what `avocado measure` has computed. Returns the CAS guests."""
         self.measured = json.loads(run("avocado", "measure", "--json", self.disk).stdout)["files"][0]
         self.cas = ",".join(f"{address_of(number)}:7000" for number in CAS[:members])
         rules = "".join(f"  {name}: [{', '.join(values)}]\n" for name, values in self.measured["pcrs"].items())
-        (self.dir / "rules").write_text(f"version: 2\nsoftware:\n  mrenclave: [{measurements(BUILD)}]\n  vtpm: host\n{rules}")
-        self.expect(self.owner("guests", "init", "--cas", self.cas, "--accept", self.dir / "rules", *options,
-                               "--nodes", ",".join(address_of(1 + i) for i in range(nodes)),
-                               "--software", self.dir / "sw/root/root_ca.pem", "--host-memory", "32M",
-                               "--enclave-memory", "32M"), OK)
-        owner = json.loads(self.owner("guests", "settings", "--json").stdout)["owner"]
+        owner = self.init(f"  vtpm: host\n{rules}", *options, "--nodes", ",".join(address_of(1 + i) for i in range(nodes)))
         self.settings("cas.img", "--role", "cas", "--cas", self.cas, "--owner", owner)
         guests = [self.member(number) for number in CAS[:members]]
         for guest in guests:
@@ -208,11 +212,27 @@ class Guest(Case):
         guest.qemu.wait(BOOT_S)
         self.assertIn("Kernel panic", guest.console())
 
-    def test_direct_boot_says_what_is_wrong_with_the_settings(self):
-        (self.dir / "node.img").write_bytes(b"node=one\n".ljust(65536, b"\0"))
-        guest = self.site.boot(1, self.image / "root.img", "node.img", uefi=False, more=(
+    def boot_directly(self, settings):
+        return self.site.boot(1, self.image / "root.img", settings, uefi=False, more=(
             "-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img",
             "-append", (self.image / "cmdline").read_text()))
+
+    def test_direct_boot_serves_under_a_cas_outside(self):
+        self.cas = f"{ROUTER}:7000"
+        owner = self.init("", "--nodes", address_of(1))
+        self.site.start(BUILD / "avocado-cas", "--guest", "--state", "cas.db", "--listen", self.cas, "--address", self.cas,
+                        "--peers", self.cas, "--owner", owner, "--evidence", "software:sw/platform", stderr=subprocess.DEVNULL)
+        self.succeeds(self.owner, "guests", "found")
+        guest = self.boot_directly(self.settings("node.img", "--node", 1, *self.joining(), "--address", f"{address_of(1)}/24"))
+        self.says(guest, "ready: node 1")
+        self.succeeds(self.client, "put", "greeting", "hello")
+        self.assertIn(b"hello", self.succeeds(self.client, "get", "greeting"))
+        guest.press_power_button()
+        self.says(guest, "the replica stopped in order")
+
+    def test_direct_boot_says_what_is_wrong_with_the_settings(self):
+        (self.dir / "node.img").write_bytes(b"node=one\n".ljust(65536, b"\0"))
+        guest = self.boot_directly("node.img")
         self.says(guest, "bad settings: 'node' in line 1 is wrong")
         self.assertEqual(guest.qemu.wait(BOOT_S), 0)
 
