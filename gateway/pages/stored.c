@@ -195,7 +195,11 @@ void call_copy_value(struct call *c, struct cell *to, struct cell *from)
 void call_swap_values(struct call *c, struct cell *const pair[static 2])
 {
     struct cell_object *holders[2] = {NULL, NULL};
-    struct cell before[2];
+    struct {
+        struct buffer value;
+        enum avo_kind kind;
+        bool exists;
+    } before[2];
 
     for (size_t i = 0; i < 2; i++) {
         if (needs_holder(pair[i]) &&
@@ -204,7 +208,9 @@ void call_swap_values(struct call *c, struct cell *const pair[static 2])
         }
     }
     for (size_t i = 0; i < 2; i++) {
-        before[i] = *pair[i];
+        before[i].value = pair[i]->value;
+        before[i].kind = pair[i]->kind;
+        before[i].exists = pair[i]->exists;
         pair[i]->value = (struct buffer){.memory = before[i].value.memory};
     }
     for (size_t i = 0; i < 2; i++) {
