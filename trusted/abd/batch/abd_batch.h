@@ -85,9 +85,10 @@ struct abd_batch {
     uint64_t expires_at_ns;
     uint32_t gc; /* stamp (COL-2) */
     uint8_t place, phase, kind;
-    uint8_t answered;        /* These have answered the round under way. */
-    uint8_t refused_by;      /* last reason a member gave for refusing an item */
-    bool stale;              /* its round belongs to a former configuration */
+    uint8_t answered;   /* These have answered the round under way. */
+    uint8_t refused_by; /* last reason a member gave for refusing an item */
+    bool stale;         /* its round belongs to a former configuration */
+    bool has_reaped, has_failed;
     struct abd_buffer bytes; /* grows at its end; what lies there stays until the end */
     struct abd_buffer body;  /* of the round under way: lent to the transport */
     struct abd_item *items;
@@ -97,7 +98,6 @@ struct abd_batch {
     uint32_t intent_at;             /* the first item that holds an intent, plus 1 */
     uint8_t notice[TXN_NOTICE_LEN]; /* of that intent */
     struct rmw_id op;               /* PREPARE, ACCEPT */
-    bool has_reaped, has_failed;
     /* SCAN, SYNC */
     uint64_t own;
     bool down, values, ttls, versions, records, intents, spaces, more;
