@@ -7,16 +7,20 @@
 const char *const script_flag_names[SCRIPT_FLAGS_N] = {"no-writes", "allow-oom", "allow-stale",
                                                        "no-cluster", "allow-cross-slot-keys"};
 
+static bool is_among(uint8_t byte, const char *separators)
+{
+    return byte != '\0' && strchr(separators, byte) != NULL;
+}
+
 struct bytes next_word(struct bytes *rest, const char *separators)
 {
-    const size_t n = strlen(separators);
     size_t start = 0, end;
     struct bytes word = {0};
 
-    while (start < rest->n && memchr(separators, rest->p[start], n) != NULL) {
+    while (start < rest->n && is_among(rest->p[start], separators)) {
         start++;
     }
-    for (end = start; end < rest->n && memchr(separators, rest->p[end], n) == NULL; end++) {
+    for (end = start; end < rest->n && !is_among(rest->p[end], separators); end++) {
     }
     (void)bytes_slice(*rest, start, end - start, &word);
     (void)bytes_slice(*rest, end, rest->n - end, rest);

@@ -256,7 +256,7 @@ static bool begins_above(struct object *o, const struct child *c, struct bytes k
 {
     const struct bytes separator = child_separator(c);
     const int order = bytes_compare(separator, page_separator(key));
-    struct entry first;
+    struct entry first = {0};
     struct place place;
 
     if (order != 0 || separator.n < PAGE_SEPARATOR_MAX) {

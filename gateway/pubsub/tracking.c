@@ -244,7 +244,8 @@ void tracking_note_changes(struct engine *e, const struct session *writer,
         struct tracked_key *k;
 
         while ((k = (struct tracked_key *)name_map_find(&all->keys, changes[i].key)) != NULL) {
-            if (k->tracking->session != writer || (k->tracking->mode & TRACKING_NOLOOP) == 0) {
+            if (writer == NULL || k->tracking->session != writer ||
+                (k->tracking->mode & TRACKING_NOLOOP) == 0) {
                 tracking_invalidate_key(k->tracking, changes[i].key);
             }
             forget(k);

@@ -68,7 +68,7 @@ static bool read_operation(struct call *c, size_t *at, struct operation *o)
 
 static wide lowest(const struct operation *o)
 {
-    return o->is_signed ? -((wide)1 << (o->width - 1)) : 0;
+    return o->is_signed ? -((wide)1 << o->width) / 2 : 0;
 }
 
 static wide highest(const struct operation *o)

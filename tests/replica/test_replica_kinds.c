@@ -66,7 +66,8 @@ static void only_who_asks_sees_the_bytes(void **state)
 {
     (void)state;
     put(text("k"), HASH, 60000);
-    for (uint8_t ttl = 0; ttl <= CLIENT_RETURN_TTL; ttl += CLIENT_RETURN_TTL) {
+    for (unsigned flag = 0; flag <= CLIENT_RETURN_TTL; flag += CLIENT_RETURN_TTL) {
+        const uint8_t ttl = (uint8_t)flag;
         struct core_completion done = get(modern, text("k"), ttl);
 
         assert_true(done.status == ERR_WRONG_KIND && done.kind == HASH && done.value.p == NULL);

@@ -189,13 +189,12 @@ static void begin_walk(const struct view *v, struct store_walk *ret)
     struct bytes low = of_keys ? v->low : (struct bytes){first, TXN_PREFIX_LEN};
     struct bytes high = of_keys ? v->high : (struct bytes){last, sizeof(last)};
 
-    if (of_keys && (v->flags & VIEW_PREFIX) != 0) {
+    if ((of_keys && (v->flags & VIEW_PREFIX) != 0) ||
+        (!is_down && bytes_compare(v->after.key, low) > 0)) {
         low = v->after.key;
     } else if (is_down && v->after.key.n != 0 &&
                (high.n == 0 || bytes_compare(v->after.key, high) < 0)) {
         high = v->after.key;
-    } else if (!is_down && bytes_compare(v->after.key, low) > 0) {
-        low = v->after.key;
     }
     store_walk_begin(low, high, is_down, ret);
 }

@@ -189,8 +189,10 @@ static double take_number(lua_State *L, struct bytes *rest, unsigned first)
         memcpy(&value, &bits, sizeof(value));
         return value;
     }
-    if (first >= INT8 && n < sizeof(bits) && bits >> (8 * n - 1) != 0) {
-        bits |= UINT64_MAX << (8 * n);
+    if (first >= INT8) {
+        static const uint64_t signs[] = {0x80, 0x8000, 0x80000000, 0};
+
+        bits = (bits ^ signs[first & 3]) - signs[first & 3];
     }
     return (double)(int64_t)bits; /* also for the largest unsigned numbers, as in Redis */
 }
