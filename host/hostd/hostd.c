@@ -184,7 +184,7 @@ static RESULT refuse(const char *what, const char *remedy)
 
 static RESULT refuse_port(const struct hostd *d, const char *what, unsigned port)
 {
-    char text[HANDOVER_WHY];
+    char text[HANDOVER_WHY / 2];
 
     (void)snprintf(text, sizeof(text), "%s %s:%u", what, d->o.address, port);
     return refuse(text, "; free the port or configure another");
