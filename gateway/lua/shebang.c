@@ -9,7 +9,10 @@ const char *const script_flag_names[SCRIPT_FLAGS_N] = {"no-writes", "allow-oom",
 
 static bool is_among(uint8_t byte, const char *separators)
 {
-    return byte != '\0' && strchr(separators, byte) != NULL;
+    while (*separators != '\0' && (uint8_t)*separators != byte) {
+        separators++;
+    }
+    return *separators != '\0';
 }
 
 struct bytes next_word(struct bytes *rest, const char *separators)
