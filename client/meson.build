@@ -92,7 +92,8 @@ snapshot_lib = static_library('snapshot', snapshot_sources, 'snapshot/snapshot_s
 snapshot_dep = declare_dependency(link_with: snapshot_lib, dependencies: client_dep)
 
 # Publish and subscribe, for the gateway.
-channels_sources = files('channels/channels.c')
+channels_sources = files('channels/channels.c', 'channels/channels_listener.c', 'channels/inbox.c',
+    'channels/retained.c')
 channels_lib = static_library('channels', channels_sources, 'channels/client_channels.c',
     build_by_default: false, include_directories: root, dependencies: client_dep)
 channels_dep = declare_dependency(link_with: channels_lib, dependencies: client_dep)

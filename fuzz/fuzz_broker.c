@@ -17,18 +17,15 @@ static const struct access *rules_of(void *arg, uint32_t session)
     return session == LIMITED ? arg : &all;
 }
 
-static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes head,
-                 struct bytes items)
+static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes messages)
 {
-    static uint8_t body[PUSH_MAX];
-    struct channel_push m;
+    static uint8_t body[PUSH_MAX] = {CHANNEL_PUSH};
 
     (void)arg;
     (void)session;
-    CHECK(listener < BROKER_LISTENERS_MAX && head.n + items.n <= sizeof(body));
-    bytes_copy(body, head);
-    bytes_copy(body + head.n, items);
-    CHECK(channel_push_decode((struct bytes){body, head.n + items.n}, &m) == OK);
+    CHECK(listener < BROKER_LISTENERS_MAX && messages.n < sizeof(body));
+    bytes_copy(body + 1, messages);
+    CHECK(channel_push_decode((struct bytes){body, 1 + messages.n}, &messages) == OK);
     return true;
 }
 
@@ -43,7 +40,7 @@ static void serve(struct broker *b, uint64_t now_ns, uint32_t session, struct by
     static uint8_t room[2 * CHANNEL_ITEMS_BYTES];
     struct channel_request m;
     struct channel_answer answer;
-    struct channel_push pushed;
+    struct bytes pushed;
 
     (void)!channel_answer_decode(body, &answer);
     (void)!channel_push_decode(body, &pushed);

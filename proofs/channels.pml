@@ -1,30 +1,35 @@
 /*
- * Terms of channels (PUB-1, PUB-2) on three replicas. A listener subscribes in some term; later a
- * publisher, which may know only an old term, publishes. Once that is answered, the listener has the
- * message, or a majority has a newer term than its own, which its next heartbeat then finds.
- * Each request reaches any replicas in any order. A term's broker is the term modulo 3.
+ * Channels (PUB-2, PUB-11) on three replicas, with one message and one listener. The listener has
+ * subscribed in term 1. Either client may move to a later term at any time, or stop. Each request
+ * reaches any replicas in any order. The broker of term t is replica t - 1, and may drop the listener
+ * once. An epoch is twice the term, plus the drops. If the listener is sure in some epoch to have
+ * lost nothing, then it has the message, unless the publisher lets go of that in a later epoch, or
+ * has published it in no earlier term and still holds it.
  *
  * Broken on purpose:
- *   NO_QUORUM     the broker's answer is enough
- *   DOUBT_STAYS   a message in doubt counts as published without a new term
- *   NO_PROBE      the new term follows the client's own, and a higher one that it meets will do
- *   WITNESS       fails if a message can arrive
+ *   NO_QUORUM      the broker's answer is enough for the publisher
+ *   NO_REPEAT      the publisher does not send its message to a new broker
+ *   OWES_NOTHING   the listener does not wait for messages of earlier terms
+ *   FORGETS_PAST   a request does not tell the publisher's epoch of an earlier term
+ *   HIDES_DROP     dropping a listener begins no epoch
+ *   WITNESS        fails if the message can reach the listener through the next broker
  */
 
 #define MAJORITY(m) (m == 3 || m >= 5)
+#define RAISE(a, b) a = (b > a -> b : a)
+#define EPOCH(i) (2 * term[i] + drops[i])
 
-byte term[3], listens_in[3];
-byte subscribed;
-bool has_message;
+byte term[3] = 1, latest[3], past[3], missed_at[3];
+bit drops[3], issued[3], settled[3], owed[3], listens[3], in_log[3];
 
-inline visit(i, t, agreed)
+byte published_in, released_in, sure_in, got_in;
+
+inline take_term(i, t)
 {
     if
-    :: t > term[i] -> term[i] = t; listens_in[i] = 0
-    :: else
-    fi;
-    if
-    :: t == term[i] -> agreed = agreed | 1 << i
+    :: t > term[i] ->
+           term[i] = t; past[i] = latest[i]; owed[i] = issued[i];
+           drops[i] = 0; listens[i] = 0; in_log[i] = 0; missed_at[i] = 0
     :: else
     fi
 }
@@ -34,64 +39,121 @@ inline choose(i)
     if :: i = 0 :: i = 1 :: i = 2 fi
 }
 
-active proctype listener()
+inline judge()
 {
-    byte t, i, agreed;
+#ifdef WITNESS
+    assert(!(published_in == 1 && got_in == 2 && sure_in / 2 == 2));
+#endif
+    assert(got_in != 0 || sure_in == 0 || released_in > sure_in ||
+           (released_in == 0 && (published_in == 0 || published_in >= sure_in / 2)))
+}
 
-    if :: t = 1 :: t = 2 :: t = 3 fi;
+proctype brokers()
+{
+    byte i;
+
 end:
     do
-    :: atomic { choose(i); visit(i, t, agreed);
+    :: atomic { choose(i);
            if
-           :: i == t % 3 && term[i] == t -> listens_in[i] = t
+           :: in_log[i] -> in_log[i] = 0; got_in = (got_in == 0 -> term[i] : got_in)
+           :: listens[i] && !drops[i] ->
+#ifndef HIDES_DROP
+                  drops[i] = 1;
+#endif
+                  latest[i] = (in_log[i] -> EPOCH(i) : latest[i]);
+                  listens[i] = 0; in_log[i] = 0
            :: else
            fi;
            i = 0
        }
-    :: MAJORITY(agreed) && (agreed >> t % 3 & 1) -> subscribed = t; break
     od
 }
 
-active proctype publisher()
+proctype publisher()
 {
-    byte t, i, agreed, asked, highest;
+    byte t = 1, i, agreed, epoch, my_past;
+    bit is_accepted, is_unsettled;
 
-    if :: t = 1 :: t = 2 :: t = 3 fi;
-end_wait:
-    subscribed != 0;
+end:
     do
-    :: atomic { choose(i); visit(i, t, agreed);
-           has_message = has_message || (i == t % 3 && term[i] == t && listens_in[i] == t);
+    :: atomic { t < 3 -> t++; agreed = 0; epoch = 0; my_past = released_in;
+#ifndef NO_REPEAT
+           is_accepted = 0
+#endif
+       }
+    :: atomic { choose(i); take_term(i, t);
+           if
+           :: term[i] == t && !(agreed >> i & 1) ->
+                  agreed = agreed | 1 << i;
+                  issued[i] = 1;
+                  settled[i] = released_in != 0;
+                  RAISE(latest[i], released_in);
+#ifndef FORGETS_PAST
+                  RAISE(past[i], my_past);
+#endif
+                  if
+                  :: i == t - 1 && !is_accepted && released_in == 0 ->
+                         in_log[i] = listens[i]; latest[i] = EPOCH(i)
+                  :: else
+                  fi;
+                  epoch = (i == t - 1 -> EPOCH(i) : epoch);
+                  is_unsettled = (i == t - 1 -> in_log[i] : is_unsettled)
+           :: else
+           fi;
            i = 0
        }
 #ifdef NO_QUORUM
-    :: (agreed >> t % 3 & 1) -> goto answered
+    :: atomic { epoch != 0 ->
 #else
-    :: MAJORITY(agreed) && (agreed >> t % 3 & 1) -> goto answered
+    :: atomic { epoch != 0 && MAJORITY(agreed) ->
 #endif
-    :: break /* in doubt */
-    od;
-#ifdef DOUBT_STAYS
-    goto answered;
-#endif
-    highest = t;
-#ifndef NO_PROBE
+           published_in = (published_in == 0 -> t : published_in);
+           released_in = (released_in == 0 && !is_unsettled -> epoch : released_in);
+           is_accepted = 1; agreed = 0; epoch = 0; is_unsettled = 0;
+           judge()
+       }
+    od
+}
+
+proctype listener()
+{
+    byte t = 1, i, agreed, epoch, missed, confirmed = 2;
+    bit is_owed;
+
+end:
     do
-    :: atomic { choose(i); asked = asked | 1 << i;
-           highest = (term[i] > highest -> term[i] : highest); i = 0 }
-    :: MAJORITY(asked) -> break
-    od;
+    :: atomic { t < 3 -> t++; agreed = 0; epoch = 0; missed = 0; is_owed = 0 }
+    :: atomic { choose(i); take_term(i, t);
+           if
+           :: term[i] == t && !(agreed >> i & 1) ->
+                  agreed = agreed | 1 << i;
+                  if
+                  :: i == t - 1 ->
+                         missed_at[i] = (listens[i] -> missed_at[i] : latest[i]);
+                         listens[i] = 1; epoch = EPOCH(i); RAISE(missed, missed_at[i])
+                  :: else
+                  fi;
+                  RAISE(missed, past[i]);
+#ifndef OWES_NOTHING
+                  is_owed = is_owed || (owed[i] && !settled[i])
 #endif
-    t = highest + 1;
-    asked = 0;
-    do
-    :: atomic { choose(i); visit(i, t, agreed); asked = asked | 1 << i; i = 0 }
-    :: MAJORITY(asked) -> break
-    od;
-answered:
-#ifdef WITNESS
-    assert(!has_message);
-#endif
-    assert(has_message ||
-           (term[0] > subscribed) + (term[1] > subscribed) + (term[2] > subscribed) >= 2)
+           :: else
+           fi;
+           i = 0
+       }
+    :: atomic { epoch != 0 && MAJORITY(agreed) ->
+           if
+           :: missed > confirmed -> break /* It is told of a loss. */
+           :: missed <= confirmed && !is_owed -> confirmed = epoch; sure_in = epoch; judge()
+           :: else
+           fi;
+           agreed = 0; epoch = 0; missed = 0; is_owed = 0
+       }
+    od
+}
+
+init
+{
+    atomic { listens[0] = 1; run brokers(); run publisher(); run listener() }
 }

@@ -14,7 +14,7 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().with_name(sys.argv[1] if len(sys.argv) > 1 else "levels.pml")
 MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_DUE", "WRITES_BLIND", "WITNESS"],
-             "channels.pml": ["NO_QUORUM", "DOUBT_STAYS", "NO_PROBE", "WITNESS"],
+             "channels.pml": ["NO_QUORUM", "NO_REPEAT", "OWES_NOTHING", "FORGETS_PAST", "HIDES_DROP", "WITNESS"],
              "levels.pml": ["JOIN_BY_ACTIVE", "MAJORITY_RAISES", "WORD_OF_THE_DEAD", "WITNESS"],
              "durable.pml": ["MARKS_UNSTORED", "WITNESS_IGNORED", "LATE_LOADS", "LATE_ERASED", "NO_COPY",
                              "KEEPS_PROPOSALS", "WITNESS"],
@@ -38,9 +38,9 @@ MUST_FAIL = {"blocking.pml": ["ANY_READ_COUNTS", "WATCH_FROM_NOW", "SERVED_ENDS_
 def search(variant: str) -> str:
     with tempfile.TemporaryDirectory() as work:
         shutil.copy(SOURCE, work)
-        for command in (["spin", f"-D{variant}", "-a", SOURCE.name], ["gcc", "-w", "-DSAFETY", "-o", "pan", "pan.c"]):
+        for command in (["spin", f"-D{variant}", "-a", SOURCE.name], ["gcc", "-w", "-O1", "-DSAFETY", "-o", "pan", "pan.c"]):
             subprocess.run(command, cwd=work, check=True)
-        return subprocess.run(["./pan", "-b", "-w16"], cwd=work, capture_output=True, text=True).stdout
+        return subprocess.run(["./pan", "-b", "-w20"], cwd=work, capture_output=True, text=True).stdout
 
 
 def main() -> int:

@@ -1,71 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/channels/channels.h"
-
+#include "client/channels/channels_internal.h"
 #include "common/check.h"
-#include "common/plant.h"
-
-static const uint64_t MS = UINT64_C(1000000);
-
-enum {
-    HEARTBEAT_MS = 1000,
-    /* A client that renews its session with the broker is back within this time. */
-    GRACE_MS = 250,
-    EXCHANGE_MS = 5000, /* the longest that a message is on its way to the broker */
-    SILENCE_MS = 5000,
-    PAUSE_MAX_MS = 64,
-    NOWHERE = CLUSTER_MAX,
-};
-
-enum listening {
-    LISTENS_NOT,
-    LISTENS_SOON,   /* The broker does not know this generation yet. */
-    LISTENS_PARTLY, /* Subscriptions are still being sent again. */
-    LISTENS_ENTIRELY,
-};
-
-/* PUB-2: one request to every voter. Only that to the broker has items. */
-struct exchange {
-    bool is_open, is_owners, has_items;
-    unsigned about;
-    struct channel_term term;
-    uint64_t began_ns;
-    uint32_t broker;           /* NOWHERE: it only asks for the term */
-    uint32_t voters, agreeing; /* places */
-    enum { BROKER_SILENT, BROKER_ANSWERED, BROKER_REFUSED, BROKER_GONE } outcome;
-    uint8_t flags; /* of the broker's answer */
-    uint32_t quiet_ms, generation;
-};
-
-struct channels {
-    struct heap *heap;
-    struct channels_port port;
-    struct channels_view view;
-    struct prng prng;
-    uint64_t gateway, id, now_ns;
-
-    struct channel_term term;
-    bool is_term_checked; /* A majority has confirmed it since its broker went away. */
-    bool must_depose;
-    unsigned doubted;   /* CHANNELS_PUBLISHES if that is why */
-    uint32_t refusing;  /* the place of a broker that has refused since `absent_ns` */
-    uint64_t absent_ns; /* since when the broker has not served; 0: it does */
-    uint64_t pause_ends_ns, pause_ms;
-
-    struct exchange exchange;
-    uint32_t called; /* places */
-    struct mbytes items, results, inbox;
-    bool is_inbox_taken;
-
-    enum listening listening;
-    uint32_t generation;
-    uint64_t pushed;      /* the number of the last push */
-    uint64_t answered_ns; /* when the last exchange began that found the listener */
-    uint64_t complete_ns; /* All messages from before this have arrived. 0: none are owed. */
-
-    struct channels_event end; /* kind 0: none */
-    bool has_forgotten, has_lost;
-    unsigned plants;
-};
 
 static uint32_t bit(uint32_t place)
 {
@@ -83,14 +18,19 @@ static void drop(struct channels *c, struct mbytes *block)
     *block = (struct mbytes){0};
 }
 
-static bool keep(struct channels *c, struct mbytes *block, struct bytes from)
+/* Copies `from` to a new block, behind `gap` bytes. */
+static bool keep(struct channels *c, struct mbytes *block, size_t gap, struct bytes from)
 {
     drop(c, block);
-    if (from.n > 0 && (block->p = heap_alloc(c->heap, from.n)) == NULL) {
+    if (from.n == 0) {
+        return true;
+    }
+    block->p = heap_alloc(c->heap, gap + from.n);
+    if (block->p == NULL) {
         return false;
     }
-    block->n = from.n;
-    bytes_copy(block->p, from);
+    block->n = gap + from.n;
+    bytes_copy(block->p + gap, from);
     return true;
 }
 
@@ -108,7 +48,7 @@ struct channels *channels_new(struct heap *heap, const struct channels_port *por
     struct channels *c = heap_zalloc(heap, sizeof(*c));
 
     if (c != NULL) {
-        c->heap = heap;
+        c->heap = c->retained.heap = c->inbox.heap = heap;
         c->port = *port;
         c->gateway = gateway;
         c->prng.state = seed;
@@ -122,9 +62,10 @@ void channels_free(struct channels *c)
 {
     if (c != NULL) {
         cancel_calls(c, UINT32_MAX);
-        drop(c, &c->items);
+        drop(c, &c->list);
         drop(c, &c->results);
-        drop(c, &c->inbox);
+        retained_forget(&c->retained);
+        inbox_clear(&c->inbox);
         heap_free(c->heap, c, sizeof(*c));
     }
 }
@@ -136,75 +77,6 @@ void channels_plant(struct channels *c, unsigned plants)
 }
 #endif
 
-/* ---- the listener ---- */
-
-void channels_start_over(struct channels *c)
-{
-    if (c->listening != LISTENS_NOT) {
-        c->listening = LISTENS_SOON;
-        c->generation++;
-        c->pushed = 0;
-    }
-    c->has_forgotten = true;
-}
-
-static void report_loss(struct channels *c)
-{
-    c->has_lost = !planted(c->plants, CHANNELS_PLANT_HIDES_LOSS);
-    c->complete_ns = 0;
-}
-
-/* PUB-4: between two generations, messages are lost only if another gateway has published. */
-static void note_listening(struct channels *c, const struct exchange *x)
-{
-    if ((x->flags & CHANNEL_LISTENS) == 0) {
-        if (c->listening == LISTENS_SOON) { /* The broker has no room for a listener. */
-            c->listening = LISTENS_NOT;
-            c->pause_ends_ns = c->now_ns + PAUSE_MAX_MS * MS;
-            report_loss(c);
-        } else {
-            channels_start_over(c);
-        }
-        return;
-    }
-    c->answered_ns = x->began_ns;
-    if (c->listening != LISTENS_ENTIRELY && (!x->is_owners || (x->about & CHANNELS_REPLAYS) != 0)) {
-        c->listening = LISTENS_PARTLY;
-        return;
-    }
-    if (c->listening != LISTENS_ENTIRELY) {
-        if (c->complete_ns != 0 && x->quiet_ms <= (c->now_ns - c->complete_ns) / MS + EXCHANGE_MS) {
-            report_loss(c);
-        }
-        c->listening = LISTENS_ENTIRELY;
-        c->complete_ns = x->began_ns;
-    } else if ((x->flags & CHANNEL_HAS_BACKLOG) == 0 || c->complete_ns == 0) {
-        c->complete_ns = x->began_ns;
-    }
-}
-
-bool channels_pushed(struct channels *c, struct bytes body)
-{
-    struct channel_push m;
-
-    if (channel_push_decode(body, &m) != OK || c->listening == LISTENS_NOT ||
-        m.generation != c->generation ||
-        (m.number <= c->pushed && !planted(c->plants, CHANNELS_PLANT_TAKES_REPEATED))) {
-        return false;
-    }
-    c->pushed = m.number;
-    /* The inbox can still be full if a repetition of its push was acknowledged at once. */
-    if (c->inbox.n > 0 && !c->is_inbox_taken) {
-        report_loss(c);
-    }
-    c->is_inbox_taken = false;
-    if (!keep(c, &c->inbox, m.items)) {
-        report_loss(c);
-        return false;
-    }
-    return true;
-}
-
 /* ---- terms ---- */
 
 static void take_term(struct channels *c, struct channel_term term)
@@ -213,6 +85,10 @@ static void take_term(struct channels *c, struct channel_term term)
     c->is_term_checked = false;
     c->absent_ns = 0;
     c->refusing = NOWHERE;
+    c->told = 0;
+    if (!planted(c->plants, CHANNELS_PLANT_NO_REPEAT)) {
+        retained_begin_term(&c->retained);
+    }
     if (c->listening != LISTENS_NOT) {
         channels_start_over(c);
     }
@@ -261,36 +137,63 @@ static void pause_exchanges(struct channels *c)
     c->pause_ends_ns = c->now_ns + c->pause_ms * MS / 2 + prng_below(&c->prng, c->pause_ms * MS);
 }
 
-static void succeed(struct channels *c, const struct exchange *x)
+static void succeed(struct channels *c, const struct exchange *x, uint64_t accepted)
 {
-    if (channel_term_compare(c->term, x->term) != 0) { /* A late answer has named a newer one. */
+    struct retained *r = &c->retained;
+
+    /* A late answer may have named a newer term. */
+    if (channel_term_compare(c->term, x->request.term) != 0) {
         return;
     }
-    c->is_term_checked = x->broker == NOWHERE && x->about == c->doubted;
+    c->is_term_checked = x->broker == NOWHERE;
     if (x->broker == NOWHERE) {
         return;
     }
     c->absent_ns = 0;
     c->refusing = NOWHERE;
-    if (c->listening != LISTENS_NOT && x->generation == c->generation) {
-        note_listening(c, x);
+    c->served_ns = c->now_ns;
+    c->told = x->request.settled;
+    r->accepted = accepted > r->accepted ? accepted : r->accepted;
+    retained_settle(r, x->answer.unsettled, x->answer.epoch);
+    if (c->listening != LISTENS_NOT && x->request.generation == c->generation) {
+        channels_note_listening(c, x);
     }
-    if (x->has_items && c->results.n == 0) { /* PUB-5: the log is full. */
+    if (x->has_items && c->results.n == 0) { /* PUB-5, PUB-12: messages have to wait. */
         c->pause_ms = 0;
         pause_exchanges(c);
     }
     c->pause_ms = 0;
 }
 
+/* PUB-2. Returns the serial up to which the broker has this exchange's messages, or 0. */
+static uint64_t hold_messages(struct channels *c, enum channels_event_kind kind)
+{
+    const struct exchange *x = &c->exchange;
+    const size_t done = kind == CHANNELS_DONE ? c->results.n / CHANNEL_RESULT_LEN : 0;
+    const bool is_doubted =
+        kind == CHANNELS_IN_DOUBT && !planted(c->plants, CHANNELS_PLANT_DOUBT_STAYS);
+
+    if (!x->has_items) {
+        return x->forgotten;
+    }
+    if (!x->is_owners) {
+        return x->request.serial + done - 1;
+    }
+    return retained_hold(&c->retained, x->request.serial,
+                         (struct bytes){c->list.p + HEAD_LEN, c->list.n - HEAD_LEN},
+                         is_doubted ? SIZE_MAX : done);
+}
+
 static void end_exchange(struct channels *c, enum channels_event_kind kind)
 {
     struct exchange *x = &c->exchange;
+    const uint64_t accepted = hold_messages(c, kind);
 
     x->is_open = false;
     cancel_calls(c, bit(x->broker));
-    drop(c, &c->items);
+    drop(c, &c->list);
     if (kind == CHANNELS_DONE) {
-        succeed(c, x);
+        succeed(c, x, accepted);
     } else {
         pause_exchanges(c);
     }
@@ -298,31 +201,13 @@ static void end_exchange(struct channels *c, enum channels_event_kind kind)
         c->end = (struct channels_event){
             .kind = kind,
             .bytes = {c->results.p, kind == CHANNELS_DONE ? c->results.n : 0},
-            .is_listening = (x->flags & CHANNEL_LISTENS) != 0 && !c->has_forgotten};
+            .is_listening = (x->answer.flags & CHANNEL_LISTENS) != 0 && !c->has_forgotten};
     }
-}
-
-/* A list in doubt may still reach the broker, and may have missed listeners. A new term keeps it
- * out, and tells them. */
-static void give_up(struct channels *c)
-{
-    const struct exchange *x = &c->exchange;
-
-    if (x->outcome == BROKER_REFUSED || !x->has_items) {
-        end_exchange(c, CHANNELS_NOT_DONE);
-        return;
-    }
-    c->must_depose = !planted(c->plants, CHANNELS_PLANT_DOUBT_STAYS);
-    c->doubted |= x->about & CHANNELS_PUBLISHES;
-    c->is_term_checked = false;
-    end_exchange(c, CHANNELS_IN_DOUBT);
 }
 
 void channels_confess(struct channels *c)
 {
-    c->must_depose = true;
-    c->doubted = CHANNELS_PUBLISHES;
-    c->is_term_checked = false;
+    c->retained.held = c->retained.forgotten = ++c->retained.issued;
 }
 
 static void judge_exchange(struct channels *c)
@@ -337,7 +222,8 @@ static void judge_exchange(struct channels *c)
     if ((x->broker != NOWHERE && x->outcome != BROKER_ANSWERED) ||
         c->now_ns - x->began_ns >= EXCHANGE_MS * MS ||
         !is_majority(x->agreeing | hoped, x->voters)) {
-        give_up(c);
+        end_exchange(c, x->outcome == BROKER_REFUSED || !x->has_items ? CHANNELS_NOT_DONE
+                                                                      : CHANNELS_IN_DOUBT);
     } else if (is_majority(x->agreeing, x->voters)) {
         end_exchange(c, CHANNELS_DONE);
     }
@@ -360,21 +246,24 @@ void channels_ended(struct channels *c, uint32_t place, enum err status, struct 
     if (status == OK && channel_answer_decode(body, &m) != OK) {
         status = ERR_INDETERMINATE;
     }
-    if (status == OK && channel_term_compare(m.term, c->term) > 0) {
-        take_term(c, m.term);
+    if (status == OK && channel_term_compare(m.epoch.term, c->term) > 0) {
+        take_term(c, m.epoch.term);
     }
     if (!x->is_open) {
         return;
     }
-    agrees = status == OK && channel_term_compare(m.term, x->term) == 0;
+    agrees = status == OK && channel_term_compare(m.epoch.term, x->request.term) == 0;
     if (agrees) {
         x->agreeing |= bit(place);
-        x->quiet_ms = m.quiet_ms < x->quiet_ms ? m.quiet_ms : x->quiet_ms;
+        channel_epoch_raise(&x->answer.missed, m.missed);
+        x->answer.owed_ms = m.owed_ms < x->answer.owed_ms ? m.owed_ms : x->answer.owed_ms;
     }
-    if (place == x->broker && agrees) {
-        x->outcome = keep(c, &c->results, m.results) ? BROKER_ANSWERED : BROKER_GONE;
-        x->flags = m.flags;
-    } else if (place == x->broker && status != OK && status != ERR_INDETERMINATE) {
+    if (place == x->broker && agrees && (m.flags & CHANNEL_SERVES) != 0) {
+        x->outcome = keep(c, &c->results, 0, m.results) ? BROKER_ANSWERED : BROKER_GONE;
+        x->answer.epoch = m.epoch;
+        x->answer.unsettled = m.unsettled;
+        x->answer.flags = m.flags;
+    } else if (place == x->broker && (agrees || (status != OK && status != ERR_INDETERMINATE))) {
         note_refusal(c, place);
     } else if (place == x->broker) {
         x->outcome = status == OK ? BROKER_REFUSED : BROKER_GONE;
@@ -383,47 +272,76 @@ void channels_ended(struct channels *c, uint32_t place, enum err status, struct 
 
 static bool call(struct channels *c, uint32_t place)
 {
-    const struct exchange *x = &c->exchange;
-    const bool is_broker = place == x->broker, listens = is_broker && c->listening != LISTENS_NOT;
-    const struct channel_request m = {
-        .term = x->term,
-        .gateway = c->gateway,
-        .listener = listens ? c->id : 0,
-        .generation = c->generation,
-        .flags = ((x->about & CHANNELS_PUBLISHES) != 0 ? CHANNEL_PUBLISHES : 0) |
-                 (listens && c->listening == LISTENS_SOON ? CHANNEL_BEGINS : 0)};
-    uint8_t head[CHANNEL_REQUEST_HEAD_LEN];
+    const bool is_broker = place == c->exchange.broker;
+    struct bytes request = {is_broker ? c->brokers_head : c->head, HEAD_LEN};
 
-    channel_request_encode_head(&(struct writer){.to = {head, sizeof(head)}}, &m);
-    if (!c->port.call(c->port.arg, place, (struct bytes){head, sizeof(head)},
-                      (struct bytes){c->items.p, is_broker ? c->items.n : 0})) {
+    if (is_broker && c->list.n > 0) {
+        bytes_copy(c->list.p, request);
+        request = (struct bytes){c->list.p, c->list.n};
+    }
+    if (!c->port.call(c->port.arg, place, request)) {
         return false;
     }
     c->called |= bit(place);
     return true;
 }
 
-static void begin_exchange(struct channels *c, uint32_t broker, bool is_owners, unsigned about)
+static unsigned listener_flags(const struct channels *c)
 {
+    return (c->listening != LISTENS_NOT ? CHANNEL_IS_LISTENER : 0U) |
+           (c->listening == LISTENS_SOON ? CHANNEL_BEGINS : 0U) |
+           (c->listening == LISTENS_ENTIRELY ? CHANNEL_IS_ENTIRE : 0U);
+}
+
+/* The caller sets `broker`, `is_owners`, `forgotten`, and the request's serial and flags. */
+static void begin_exchange(struct channels *c, struct exchange x)
+{
+    const struct retained *r = &c->retained;
+
     cancel_calls(c, UINT32_MAX);
     drop(c, &c->results);
-    c->exchange = (struct exchange){.is_open = true,
-                                    .is_owners = is_owners,
-                                    .has_items = c->items.n > 0,
-                                    .about = about,
-                                    .term = c->term,
-                                    .began_ns = c->now_ns,
-                                    .broker = broker,
-                                    .voters = c->view.voters,
-                                    .quiet_ms = UINT32_MAX,
-                                    .generation = c->generation};
-    if (broker != NOWHERE && !call(c, broker)) { /* Its slots are in use. */
+    x.is_open = true;
+    x.has_items = c->list.n > 0;
+    x.began_ns = c->now_ns;
+    x.voters = c->view.voters;
+    x.answer.owed_ms = UINT32_MAX;
+    x.request = (struct channel_request){.term = c->term,
+                                         .gateway = c->gateway,
+                                         .client = c->id,
+                                         .generation = c->generation,
+                                         .flags = (uint8_t)(x.request.flags | listener_flags(c)),
+                                         .serial = x.request.serial,
+                                         .issued = r->issued,
+                                         .settled = r->settled,
+                                         .latest = r->latest,
+                                         .past = r->past};
+    c->exchange = x;
+    channel_request_encode_head(&(struct writer){.to = {c->brokers_head, HEAD_LEN}}, &x.request);
+    x.request.flags &= (uint8_t)~CHANNEL_FOUNDS;
+    channel_request_encode_head(&(struct writer){.to = {c->head, HEAD_LEN}}, &x.request);
+    if (x.broker != NOWHERE && !call(c, x.broker)) { /* Its slots are in use. */
         end_exchange(c, CHANNELS_NOT_DONE);
         return;
     }
-    for (uint32_t left = c->view.able & ~bit(broker); left != 0; left &= left - 1) {
+    for (uint32_t left = c->view.able & ~bit(x.broker); left != 0; left &= left - 1) {
         (void)call(c, (uint32_t)__builtin_ctz(left));
     }
+}
+
+/* PUB-2: sends the next messages that the broker lacks, or tells it that they are forgotten. */
+static void repeat(struct channels *c)
+{
+    struct exchange x = {.broker = broker_place(c)};
+    const struct bytes items = retained_next(&c->retained, &x.request.serial);
+
+    if (items.n == 0 || !keep(c, &c->list, HEAD_LEN, items)) {
+        if (items.n > 0) {
+            retained_forget(&c->retained);
+        }
+        x.forgotten = c->retained.forgotten;
+        x.request.flags = CHANNEL_CONFESSES;
+    }
+    begin_exchange(c, x);
 }
 
 static bool may_begin(const struct channels *c)
@@ -442,12 +360,27 @@ static void find_broker(struct channels *c)
     }
     if (c->is_term_checked) {
         depose(c);
-        c->must_depose = false;
-        c->doubted = 0;
-        begin_exchange(c, broker_place(c), false, 0);
+        begin_exchange(
+            c, (struct exchange){.broker = broker_place(c), .request.flags = CHANNEL_FOUNDS});
     } else {
-        begin_exchange(c, NOWHERE, false, c->doubted);
+        begin_exchange(c, (struct exchange){.broker = NOWHERE});
     }
+}
+
+static bool is_heartbeat_due(const struct channels *c)
+{
+    const bool is_entire = c->listening == LISTENS_ENTIRELY;
+
+    return (is_entire && c->now_ns - c->answered_ns >= HEARTBEAT_MS * MS) ||
+           ((c->told < c->retained.issued || (is_entire && c->returned_ns != 0)) &&
+            c->now_ns - c->exchange.began_ns >= SETTLE_MS * MS);
+}
+
+/* PUB-12: the broker takes no message until its listeners are back, so subscriptions go first. */
+static bool is_repeat_due(const struct channels *c)
+{
+    return retained_must_repeat(&c->retained) &&
+           (c->listening == LISTENS_NOT || c->listening == LISTENS_ENTIRELY);
 }
 
 void channels_update(struct channels *c, uint64_t now_ns, const struct channels_view *view)
@@ -460,31 +393,44 @@ void channels_update(struct channels *c, uint64_t now_ns, const struct channels_
     }
     cancel_calls(c, ~c->view.able);
     if (c->complete_ns != 0 && now_ns - c->answered_ns > SILENCE_MS * MS) {
-        report_loss(c);
+        channels_report_loss(c);
     }
-    if (c->must_depose || !has_broker(c)) {
+    if (c->retained.first == NULL) {
+        c->served_ns = now_ns;
+    } else if (now_ns - c->served_ns > SILENCE_MS * MS) { /* They would surprise listeners now. */
+        retained_forget(&c->retained);
+    }
+    if (!has_broker(c)) {
         find_broker(c);
-    } else if (c->listening == LISTENS_ENTIRELY && may_begin(c) &&
-               now_ns - c->answered_ns >= HEARTBEAT_MS * MS) {
-        begin_exchange(c, broker_place(c), false, 0);
+    } else if (may_begin(c) && is_repeat_due(c)) {
+        repeat(c);
+    } else if (may_begin(c) && is_heartbeat_due(c)) {
+        begin_exchange(c, (struct exchange){.broker = broker_place(c)});
     }
 }
 
 bool channels_is_ready(const struct channels *c)
 {
-    return may_begin(c) && has_broker(c) && !c->must_depose;
+    return may_begin(c) && has_broker(c);
 }
 
 bool channels_is_waiting(const struct channels *c)
 {
     return !c->exchange.is_open && is_majority(c->view.able, c->view.voters) &&
-           (c->now_ns < c->pause_ends_ns || !has_broker(c) || c->must_depose);
+           (c->now_ns < c->pause_ends_ns || !has_broker(c) || is_repeat_due(c));
 }
 
 void channels_send(struct channels *c, struct bytes items, unsigned about)
 {
+    struct exchange x = {.broker = broker_place(c), .is_owners = true};
+
     CHECK(channels_is_ready(c));
-    if (!keep(c, &c->items, items)) {
+    if ((about & CHANNELS_PUBLISHES) != 0 && retained_must_repeat(&c->retained)) {
+        c->end = (struct channels_event){.kind = CHANNELS_NOT_DONE};
+        repeat(c);
+        return;
+    }
+    if (!keep(c, &c->list, HEAD_LEN, items)) {
         pause_exchanges(c);
         c->end = (struct channels_event){.kind = CHANNELS_NOT_DONE};
         return;
@@ -492,9 +438,10 @@ void channels_send(struct channels *c, struct bytes items, unsigned about)
     if ((about & CHANNELS_LISTENS) != 0 && c->listening == LISTENS_NOT) {
         c->listening = LISTENS_SOON;
         c->generation++;
-        c->pushed = 0;
     }
-    begin_exchange(c, broker_place(c), true, about);
+    x.request.serial = retained_issue(&c->retained, items);
+    x.request.flags = (about & CHANNELS_REPLAYS) == 0 ? CHANNEL_IS_ENTIRE : 0;
+    begin_exchange(c, x);
 }
 
 /* ---- events ---- */
@@ -508,9 +455,7 @@ bool channels_has_events(const struct channels *c)
 
 bool channels_take(struct channels *c, struct channels_event *ret)
 {
-    if (c->is_inbox_taken) {
-        drop(c, &c->inbox);
-    }
+    channels_free_taken(c);
     if (!channels_has_events(c)) {
         return false;
     }
@@ -520,8 +465,8 @@ bool channels_take(struct channels *c, struct channels_event *ret)
     } else if (c->inbox.n > 0) {
         c->is_inbox_taken = true;
         c->port.acknowledge(c->port.arg);
-        *ret =
-            (struct channels_event){.kind = CHANNELS_MESSAGES, .bytes = {c->inbox.p, c->inbox.n}};
+        *ret = (struct channels_event){.kind = CHANNELS_MESSAGES,
+                                       .bytes = {c->inbox.room.p, c->inbox.n}};
     } else if (c->end.kind != 0) {
         *ret = c->end;
         c->end = (struct channels_event){0};

@@ -18,9 +18,9 @@
 /* None of these may call the machine. Places are those of the client's core. */
 struct channels_port {
     void *arg;
-    /* Sends a CLIENT_CHANNEL with head and items. The items are borrowed until channels_ended or
-     * `cancel`. False: nothing was sent. */
-    bool (*call)(void *arg, uint32_t place, struct bytes head, struct bytes items);
+    /* Sends a CLIENT_CHANNEL. The request is borrowed until channels_ended or `cancel`. False:
+     * nothing was sent. */
+    bool (*call)(void *arg, uint32_t place, struct bytes request);
     void (*cancel)(void *arg, uint32_t place);
     /* Answers the push that channels_pushed has accepted last. */
     void (*acknowledge)(void *arg);
@@ -36,12 +36,12 @@ enum channels_event_kind {
     /* The ends of a list. */
     CHANNELS_DONE = 1, /* `bytes` has the results of its first items; the others were not done */
     CHANNELS_NOT_DONE,
-    /* PUB-2: its messages must not be sent again. They count as published when the next list is
-     * done. Its other items may be repeated. */
+    /* PUB-2: the machine sends its messages again, and the owner must not. They count as published
+     * when the next list with CHANNELS_PUBLISHES is done. Its other items may be repeated. */
     CHANNELS_IN_DOUBT,
 
     CHANNELS_MESSAGES,  /* `bytes` has PUBLISH items */
-    CHANNELS_FORGOTTEN, /* send all subscriptions again, before any other item */
+    CHANNELS_FORGOTTEN, /* send all subscriptions again, first and in lists of their own */
     CHANNELS_LOST,      /* PUB-4: messages may have been lost */
 };
 
@@ -77,7 +77,7 @@ bool channels_is_waiting(const struct channels *c);
 void channels_send(struct channels *c, struct bytes items, unsigned about);
 /* The owner has left out a LISTEN item. CHANNELS_FORGOTTEN follows. */
 void channels_start_over(struct channels *c);
-/* The owner has left out a message, and its publisher will not know. A new term tells listeners. */
+/* The owner has left out a message, and its publisher will not know. The listeners are told. */
 void channels_confess(struct channels *c);
 
 /* ---- for the port ---- */
@@ -89,7 +89,8 @@ bool channels_pushed(struct channels *c, struct bytes body);
 
 /* Tests only. */
 enum channels_plant {
-    CHANNELS_PLANT_DOUBT_STAYS = 1, /* PUB-2: a list in doubt begins no new term */
+    CHANNELS_PLANT_DOUBT_STAYS = 1, /* PUB-2: a list in doubt is not sent again */
+    CHANNELS_PLANT_NO_REPEAT,       /* PUB-2: a new broker does not get the unsettled messages */
     CHANNELS_PLANT_TAKES_REPEATED,  /* PUB-3 */
     CHANNELS_PLANT_HIDES_LOSS,      /* PUB-4 */
 };

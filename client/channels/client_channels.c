@@ -24,12 +24,12 @@ static bool on_pushed(struct core_channels *k, struct bytes body)
     return channels_pushed(((struct client_channels *)k)->machine, body);
 }
 
-static bool call(void *arg, uint32_t place, struct bytes head, struct bytes items)
+static bool call(void *arg, uint32_t place, struct bytes request)
 {
     const struct client_channels *k = arg;
 
     k->client->unsent++;
-    return core_channels_call(k->client->core, k->now_ns, place, head, items);
+    return core_channels_call(k->client->core, k->now_ns, place, request);
 }
 
 static void cancel(void *arg, uint32_t place)

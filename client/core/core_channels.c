@@ -5,9 +5,6 @@
 #include "common/check.h"
 #include "trusted/wire/channel_wire.h"
 
-_Static_assert((int)CLIENT_REQUEST_HEAD_LEN + (int)CHANNEL_REQUEST_HEAD_LEN <= MESSAGE_HEAD_MAX,
-               "both heads fit that of a question");
-
 void core_channels_attach(struct core *c, struct core_channels *k)
 {
     c->channels = k;
@@ -18,18 +15,15 @@ uint32_t core_channels_able(const struct core *c)
     return core_places_able(c, 0, 0);
 }
 
-bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes head,
-                        struct bytes items)
+bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request)
 {
-    const struct client_request m = {.op = CLIENT_CHANNEL, .timeout_ms = 1, .value = head};
-    struct rpc_question q = {.cookie = (uint64_t)CHANNELS_COOKIE << 24 | place, .value = items};
+    const struct client_request m = {.op = CLIENT_CHANNEL, .timeout_ms = 1, .value = request};
+    struct rpc_question q = {.cookie = (uint64_t)CHANNELS_COOKIE << 24 | place, .value = request};
     struct session *s = core_session(c, place, 0);
     struct core_channels *k = c->channels;
-    const size_t n = client_request_encode_head(&m, q.head);
 
-    CHECK(head.n == CHANNEL_REQUEST_HEAD_LEN && (k->called >> place & 1) == 0);
-    bytes_copy(q.head + n, head);
-    q.head_len = (uint8_t)(n + head.n);
+    CHECK((k->called >> place & 1) == 0);
+    q.head_len = (uint8_t)client_request_encode_head(&m, q.head);
     c->now_ns = now_ns > c->now_ns ? now_ns : c->now_ns;
     if (!s->up || rpc_call(c->rpc, c->now_ns, s->index, &q, &k->calls[place]) != OK) {
         return false;

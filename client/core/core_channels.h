@@ -23,8 +23,7 @@ struct core_channels {
 void core_channels_attach(struct core *c, struct core_channels *k);
 /* The voters of group 0 that can be asked. */
 uint32_t core_channels_able(const struct core *c);
-bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes head,
-                        struct bytes items);
+bool core_channels_call(struct core *c, uint64_t now_ns, uint32_t place, struct bytes request);
 void core_channels_cancel(struct core *c, uint32_t place);
 void core_channels_acknowledge(struct core *c);
 

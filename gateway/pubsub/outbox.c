@@ -11,7 +11,8 @@ struct outbox_entry {
     uint64_t since_ms;
     uint8_t op;       /* enum channel_op; 0 marks the end of a replay */
     bool is_replayed; /* PUB-4 */
-    bool is_in_doubt; /* PUB-2: it is not sent again, and ends with the next list that is done */
+    bool
+        is_in_doubt; /* PUB-2: the driver repeats it, and it ends with its next list that is done */
     uint8_t item[];
 };
 
@@ -120,7 +121,8 @@ bool outbox_begin_list(struct user *u, struct outbox_list *ret)
         bytes += length_to_send(entry);
         entry = TAILQ_NEXT(entry, link);
     } while (entry != NULL && n < CHANNEL_ITEMS_MAX && bytes + entry->n <= CHANNEL_ITEMS_BYTES &&
-             first->op != CHANNEL_LIST && entry->op != CHANNEL_LIST);
+             first->op != CHANNEL_LIST && entry->op != CHANNEL_LIST &&
+             entry->is_replayed == first->is_replayed);
     *ret = (struct outbox_list){.items.memory = &p->engine->memory,
                                 .replays = entry != NULL && entry->is_replayed};
     w.to = (struct mbytes){bytes == 0 ? NULL : buffer_extend(&ret->items, bytes), bytes};

@@ -330,6 +330,8 @@ const struct plant plants[] = {
      REPLICA_PLANT_SPLIT_SHARES_KEYS, 0, false, true},
     {"split-replays-by-number", "a replay gives the entries from before a split to one child",
      REPLICA_PLANT_SPLIT_REPLAYS_BY_NUMBER, 0, false, true},
+    {"channels-take-repeated", "a listener takes a message that a new broker repeats",
+     SIM_PLANT_TAKES_REPEATED, 0, false, true},
     {"watch-loses-wake-up", "a new subscription is not told what the key holds already",
      REPLICA_PLANT_WATCH_LOSES_WAKE_UP, 0, false, true},
     {"watch-no-probe", "a notice that no majority confirms is never followed up", 0,

@@ -18,6 +18,7 @@ enum sim_plant {
     SIM_PLANT_EVICTS_ANYBODY,
     SIM_PLANT_SHORT_BLOCKS,
     SIM_PLANT_ZONES_IGNORED,
+    SIM_PLANT_TAKES_REPEATED,
 };
 
 struct plant {

@@ -3,6 +3,7 @@
 
 #include "client/channels/channels.h"
 #include "client/core/core_channels.h"
+#include "sim/faults/plants.h"
 #include "sim/grow.h"
 #include "sim/replicas.h"
 
@@ -36,10 +37,10 @@ static bool on_pushed(struct core_channels *k, struct bytes body)
     return channels_pushed(((struct subscriber *)k)->machine, body);
 }
 
-static bool call(void *arg, uint32_t place, struct bytes head, struct bytes items)
+static bool call(void *arg, uint32_t place, struct bytes request)
 {
     struct subscriber *s = arg;
-    const bool is_sent = core_channels_call(s->core, s->run->world.now_ns, place, head, items);
+    const bool is_sent = core_channels_call(s->core, s->run->world.now_ns, place, request);
 
     s->has_sent |= is_sent;
     return is_sent;
@@ -68,6 +69,8 @@ void txn_channels_open(struct run *r, struct txn_client *client, uint64_t seed)
     s->place = (uint8_t)(client->end - FIRST_CLIENT - r->swarm.clients_n);
     s->machine = channels_new(replicas_of(r)->ends[client->end].heap, &port, s->id, seed);
     CHECK(s->machine != NULL);
+    channels_plant(s->machine,
+                   r->plants == SIM_PLANT_TAKES_REPEATED ? CHANNELS_PLANT_TAKES_REPEATED : 0);
     core_channels_attach(s->core, &s->calls);
     client->subscriber = s;
 }
@@ -113,11 +116,11 @@ static void judge_messages(struct run *r, struct subscriber *s, struct bytes ite
 
 static void send_list(struct subscriber *s)
 {
-    uint8_t items[(BURST + 1) * (CHANNEL_ITEM_HEAD_LEN + 1 + MESSAGE_LEN)], message[MESSAGE_LEN];
+    uint8_t items[BURST * (CHANNEL_ITEM_HEAD_LEN + 1 + MESSAGE_LEN)], message[MESSAGE_LEN];
     struct writer w = {.to = {items, sizeof(items)}};
-    const bool publishes = s->bursts_due != 0;
+    const bool publishes = s->is_listening;
 
-    if (!s->is_listening) {
+    if (!publishes) {
         channel_item_encode(
             &w, &(struct channel_item){.op = CHANNEL_LISTEN, .number = 1, .name = CHANNEL});
     }
@@ -133,8 +136,7 @@ static void send_list(struct subscriber *s)
     }
     s->bursts_due -= publishes;
     channels_send(s->machine, (struct bytes){items, w.len},
-                  (s->is_listening ? 0U : CHANNELS_LISTENS) |
-                      (publishes ? CHANNELS_PUBLISHES : 0U));
+                  publishes ? CHANNELS_PUBLISHES : CHANNELS_LISTENS);
 }
 
 bool txn_channels_serve(struct run *r, const struct txn_client *client)

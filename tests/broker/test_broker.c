@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Three replicas' brokers and two gateways' clients in a simulated network that delays, loses and
- * partitions. One client publishes rising numbers; the other listens. PUB-1 to PUB-5 */
+ * partitions. One client publishes rising numbers; the other listens.
+ * PUB-1 to PUB-5, PUB-11, PUB-12 */
 #include "client/channels/channels.h"
 #include "trusted/broker/broker.h"
 
@@ -11,7 +12,8 @@
 #include <cmocka.h>
 
 enum { NODES = 3, CLIENTS = 2, PUBLISHER = 0, LISTENER = 1, BODY_MAX = 8192, MESSAGE_LEN = 500 };
-enum { FAULTS_MS = 20000, CALM_MS = 12000, SEEDS = 20, HEAP_BYTES = 4 << 20, LATE_MS = 8000 };
+enum { FAULTS_MS = 20000, CALM_MS = 14000, SEEDS = 20, HEAP_BYTES = 4 << 20, LATE_MS = 12000 };
+enum { NUMBERS = 1 << 15, BURST = 3 };
 
 struct packet {
     enum { NONE, OUT, BACK } way;
@@ -23,8 +25,8 @@ struct packet {
 static struct world {
     struct prng prng;
     struct heap *heap;
-    uint64_t now_ms, slow_ends_ms;
-    unsigned broker_plants;
+    uint64_t now_ms, slow_ends_ms, whole_ms;
+    unsigned broker_plants, client_plants;
     struct broker *brokers[NODES];
     struct channels *clients[CLIENTS];
     struct link {
@@ -36,8 +38,14 @@ static struct world {
     uint32_t sessions_n;
 
     bool is_in_doubt, must_subscribe, is_subscribed, is_wrong;
-    uint32_t next, heard;
-    uint32_t owed;            /* The listener has to get this number next, */
+    uint32_t next; /* The list under way has the numbers from `next` on. */
+    uint32_t life; /* of the publisher */
+    struct number {
+        uint32_t life;
+        bool is_heard, is_unanswered;
+    } numbers[NUMBERS];
+    uint32_t heard_n, last_heard;
+    uint32_t owed;            /* The listener has to get this number, */
     uint64_t overdue_from_ms; /* and it has been published at this time; 0: not yet. */
     uint32_t losses;
 } w;
@@ -57,11 +65,11 @@ static void launch(struct packet *p, struct bytes head, struct bytes items)
     bytes_copy(p->body + head.n, items);
 }
 
-static bool call(void *arg, uint32_t place, struct bytes head, struct bytes items)
+static bool call(void *arg, uint32_t place, struct bytes request)
 {
     struct link *l = (struct link *)arg + place;
 
-    launch(&l->call, head, items);
+    launch(&l->call, request, (struct bytes){0});
     return true;
 }
 
@@ -70,13 +78,18 @@ static void cancel_call(void *arg, uint32_t place)
     ((struct link *)arg)[place].call.way = NONE;
 }
 
+static void answer_push(struct link *l)
+{
+    if (l->push.way == OUT && l->push.at_ms == UINT64_MAX) {
+        l->push.way = BACK;
+        l->push.at_ms = w.now_ms + prng_below(&w.prng, 8);
+    }
+}
+
 static void acknowledge(void *arg)
 {
     (void)arg;
-    if (w.pushing->push.way == OUT) {
-        w.pushing->push.way = BACK;
-        w.pushing->push.at_ms = w.now_ms + prng_below(&w.prng, 8);
-    }
+    answer_push(w.pushing);
 }
 
 static const struct access *rules(void *arg, uint32_t session)
@@ -86,14 +99,13 @@ static const struct access *rules(void *arg, uint32_t session)
     return w.links[session % CLIENTS][((struct link *)arg)->node].session == session ? &all : NULL;
 }
 
-static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes head,
-                 struct bytes items)
+static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes messages)
 {
     struct link *l = arg;
 
     if (l->session == session) {
         l->listener = listener;
-        launch(&l->push, head, items);
+        launch(&l->push, (struct bytes){(const uint8_t[]){CHANNEL_PUSH}, 1}, messages);
         l->push.at_ms = l->push.at_ms < w.slow_ends_ms ? w.slow_ends_ms : l->push.at_ms;
     }
     return l->session == session;
@@ -126,6 +138,7 @@ static void cut(struct link *l, uint64_t ms)
     l->call.way = l->push.way = NONE;
     l->session = 0;
     l->returns_ms = w.now_ms + ms;
+    w.whole_ms = w.whole_ms > l->returns_ms ? w.whole_ms : l->returns_ms;
 }
 
 static void move_packets(struct link *l)
@@ -153,9 +166,10 @@ static void move_packets(struct link *l)
         broker_pushed(b, now_ns(), l->listener, true);
     } else if (l->push.way == OUT && w.now_ms >= l->push.at_ms) {
         l->push.at_ms = UINT64_MAX;
-        w.pushing = l;
-        if (!channels_pushed(w.clients[LISTENER], (struct bytes){l->push.body, l->push.n})) {
-            acknowledge(NULL);
+        if (channels_pushed(w.clients[LISTENER], (struct bytes){l->push.body, l->push.n})) {
+            w.pushing = l;
+        } else {
+            answer_push(l);
         }
     }
     broker_send(b);
@@ -171,13 +185,25 @@ static void hear(struct bytes items)
     while (channel_item_next(&r, &m)) {
         const uint32_t number = get_u32(&(struct reader){.rest = m.message});
 
-        w.is_wrong |= number <= w.heard;
-        w.heard = number;
-        if (w.is_subscribed && number == w.owed) {
-            w.owed++;
-            w.overdue_from_ms = 0;
-        }
+        w.is_wrong |=
+            w.numbers[number].is_heard ||
+            (number < w.last_heard && w.numbers[number].life == w.numbers[w.last_heard].life);
+        w.numbers[number].is_heard = true;
+        w.last_heard = number;
+        w.heard_n++;
     }
+}
+
+static void judge_delay(void)
+{
+    while (w.owed < w.next && (w.numbers[w.owed].is_heard || w.numbers[w.owed].is_unanswered)) {
+        w.owed++;
+        w.overdue_from_ms = 0;
+    }
+    if (w.is_subscribed && w.owed < w.next && w.overdue_from_ms == 0) {
+        w.overdue_from_ms = w.now_ms;
+    }
+    w.is_wrong |= w.overdue_from_ms != 0 && w.now_ms - w.overdue_from_ms > LATE_MS;
 }
 
 static void take_events(uint32_t client)
@@ -185,13 +211,13 @@ static void take_events(uint32_t client)
     struct channels_event e;
 
     while (channels_take(w.clients[client], &e)) {
-        if (client == PUBLISHER && e.kind == CHANNELS_DONE && (w.is_in_doubt || e.bytes.n > 0)) {
+        if (client == PUBLISHER && e.kind == CHANNELS_DONE) {
+            w.next += w.is_in_doubt ? BURST : (uint32_t)e.bytes.n / CHANNEL_RESULT_LEN;
             w.is_in_doubt = false;
-            w.next++;
         } else if (client == PUBLISHER) {
             w.is_in_doubt |= e.kind == CHANNELS_IN_DOUBT;
         } else if (e.kind == CHANNELS_DONE && e.is_listening) {
-            w.owed = w.is_subscribed ? w.owed : w.next + 1;
+            w.owed = w.is_subscribed ? w.owed : w.next + BURST;
             w.is_subscribed = true;
             w.must_subscribe = false;
         } else if (e.kind == CHANNELS_MESSAGES) {
@@ -223,16 +249,45 @@ static void run_client(uint32_t client)
     if (!channels_is_ready(w.clients[client]) || (client == LISTENER && !w.must_subscribe)) {
         return;
     }
-    if (client == PUBLISHER) {
-        put_u32(&(struct writer){.to = {message, sizeof(message)}}, w.next);
+    if (client == LISTENER) {
+        channel_item_encode(&list, &item);
+    }
+    for (uint32_t i = 0; client == PUBLISHER && !w.is_in_doubt && i < BURST; i++) {
+        assert_true(w.next + 2 * BURST < NUMBERS);
+        w.numbers[w.next + i].life = w.life;
+        put_u32(&(struct writer){.to = {message, sizeof(message)}}, w.next + i);
         item.op = CHANNEL_PUBLISH;
         item.message = (struct bytes){message, sizeof(message)};
-    }
-    if (client == LISTENER || !w.is_in_doubt) {
         channel_item_encode(&list, &item);
     }
     channels_send(w.clients[client], (struct bytes){room, list.len},
                   client == PUBLISHER ? CHANNELS_PUBLISHES : CHANNELS_LISTENS);
+}
+
+static void start_client(uint32_t client)
+{
+    const struct channels_port port = {w.links[client], call, cancel_call, acknowledge};
+
+    channels_free(w.clients[client]);
+    w.clients[client] = channels_new(w.heap, &port, client + 1, prng_u64(&w.prng));
+    channels_plant(w.clients[client], w.client_plants);
+}
+
+static void restart_publisher(void)
+{
+    start_client(PUBLISHER);
+    for (uint32_t i = 0; i < BURST; i++) {
+        w.numbers[w.next++].is_unanswered = true;
+    }
+    w.is_in_doubt = false;
+    w.life++;
+}
+
+static void restart_node(uint32_t node, uint64_t ms)
+{
+    cut(&w.links[PUBLISHER][node], ms);
+    cut(&w.links[LISTENER][node], ms);
+    start_node(node);
 }
 
 /* Faults are rare, or the loss that one causes would excuse what the others hide. */
@@ -240,35 +295,61 @@ static void do_harm(void)
 {
     const uint32_t node = (uint32_t)prng_below(&w.prng, NODES);
     struct link *l = &w.links[prng_below(&w.prng, CLIENTS)][node];
+    const uint64_t harm = prng_below(&w.prng, 40000);
 
-    switch (prng_below(&w.prng, 25000)) {
+    /* A restart loses what the replica knew, so the other two have to know it (PUB-11). */
+    if (harm <= 3 && w.now_ms < w.whole_ms + 1000) {
+        return;
+    }
+    switch (harm) {
     case 0:
-        cut(&w.links[PUBLISHER][node], 500);
-        cut(&w.links[LISTENER][node], 500);
-        start_node(node);
+        restart_node(node, 500);
         break;
     case 1:
-        cut(l, 30000);
+        restart_node(node, 20);
         break;
     case 2:
-    case 3:
-        cut(l, 20);
+        restart_node(node, 500);
+        restart_publisher();
+        break;
+    case 3: /* The listener comes too late for a new broker. */
+        for (uint32_t i = 0; i < NODES; i++) {
+            cut(&w.links[LISTENER][i], 3000);
+        }
+        restart_node(node, 500);
         break;
     case 4:
+    case 5:
+        cut(l, 20);
+        break;
+    case 6:
         w.slow_ends_ms = w.now_ms + 1500;
+        break;
+    case 7:
+        cut(l, 30000);
         break;
     default:
         break;
     }
 }
 
-static bool is_correct(uint64_t seed, unsigned broker_plants, unsigned client_plants)
+/* One at a time, and so also the broker. */
+static void restart_nodes(void)
+{
+    if (w.now_ms % 3000 == 0) {
+        restart_node((uint32_t)prng_below(&w.prng, NODES), prng_below(&w.prng, 1000));
+    }
+}
+
+static bool is_correct(uint64_t seed, void (*harm)(void), unsigned broker_plants,
+                       unsigned client_plants)
 {
     void *region = aligned_alloc(4096, HEAP_BYTES);
 
     memset(&w, 0, sizeof(w));
     w.prng.state = seed;
     w.broker_plants = broker_plants;
+    w.client_plants = client_plants;
     w.next = 1;
     w.must_subscribe = true;
     assert_int_equal(heap_init(region, HEAP_BYTES, &w.heap), OK);
@@ -277,25 +358,18 @@ static bool is_correct(uint64_t seed, unsigned broker_plants, unsigned client_pl
         w.links[i / NODES][i % NODES].node = i % NODES;
         start_node(i % NODES);
     }
-    for (uint32_t i = 0; i < CLIENTS; i++) {
-        const struct channels_port port = {w.links[i], call, cancel_call, acknowledge};
-
-        w.clients[i] = channels_new(w.heap, &port, i + 1, seed * CLIENTS + i);
-        channels_plant(w.clients[i], client_plants);
-    }
+    start_client(PUBLISHER);
+    start_client(LISTENER);
     for (w.now_ms = 1; w.now_ms < FAULTS_MS + CALM_MS && !w.is_wrong; w.now_ms++) {
         if (w.now_ms < FAULTS_MS) {
-            do_harm();
+            harm();
         }
         for (uint32_t i = 0; i < CLIENTS * NODES; i++) {
             move_packets(&w.links[i / NODES][i % NODES]);
         }
         run_client(PUBLISHER);
         run_client(LISTENER);
-        if (w.is_subscribed && w.owed < w.next && w.overdue_from_ms == 0) {
-            w.overdue_from_ms = w.now_ms;
-        }
-        w.is_wrong |= w.overdue_from_ms != 0 && w.now_ms - w.overdue_from_ms > LATE_MS;
+        judge_delay();
     }
     for (uint32_t i = 0; i < CLIENTS; i++) {
         channels_free(w.clients[i]);
@@ -314,26 +388,44 @@ static void a_listener_misses_nothing_unless_it_is_told(void **state)
 
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        assert_true(is_correct(seed, 0, 0));
-        assert_true(w.heard > 10);
+        assert_true(is_correct(seed, do_harm, 0, 0));
+        assert_true(w.heard_n > 10);
         losses += w.losses;
     }
     assert_true(losses > 0);
 }
 
+static void the_death_of_a_broker_costs_no_message(void **state)
+{
+    uint32_t losses_if_open = 0;
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        assert_true(is_correct(seed, restart_nodes, 0, 0));
+        assert_true(w.heard_n > 1000);
+        assert_int_equal(w.losses, 0);
+    }
+    for (uint64_t seed = 1; seed <= SEEDS && losses_if_open == 0; seed++) {
+        assert_true(is_correct(seed, restart_nodes, BROKER_PLANT_OPENS_AT_ONCE, 0));
+        losses_if_open += w.losses;
+    }
+    assert_true(losses_if_open > 0);
+}
+
 static void injected_bugs_are_found(void **state)
 {
-    static const unsigned plants[][2] = {{BROKER_PLANT_ANY_TERM, 0},
-                                         {BROKER_PLANT_DROPS_QUIETLY, 0},
-                                         {0, CHANNELS_PLANT_DOUBT_STAYS},
-                                         {0, CHANNELS_PLANT_TAKES_REPEATED},
-                                         {0, CHANNELS_PLANT_HIDES_LOSS}};
+    static const unsigned plants[][2] = {
+        {BROKER_PLANT_ANY_TERM, 0},         {BROKER_PLANT_DROPS_QUIETLY, 0},
+        {BROKER_PLANT_UNFOUNDED, 0},        {BROKER_PLANT_SETTLES_EARLY, 0},
+        {BROKER_PLANT_OWES_NOTHING, 0},     {BROKER_PLANT_HIDES_MISSED, 0},
+        {0, CHANNELS_PLANT_DOUBT_STAYS},    {0, CHANNELS_PLANT_NO_REPEAT},
+        {0, CHANNELS_PLANT_TAKES_REPEATED}, {0, CHANNELS_PLANT_HIDES_LOSS}};
 
     (void)state;
     for (size_t i = 0; i < sizeof(plants) / sizeof(plants[0]); i++) {
         uint64_t seed = 1;
 
-        while (is_correct(seed, plants[i][0], plants[i][1])) {
+        while (is_correct(seed, do_harm, plants[i][0], plants[i][1])) {
             if (++seed > UINT64_C(40) * SEEDS) {
                 fail_msg("injected bug %zu was not found", i);
             }
@@ -345,6 +437,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_listener_misses_nothing_unless_it_is_told),
+        cmocka_unit_test(the_death_of_a_broker_costs_no_message),
         cmocka_unit_test(injected_bugs_are_found)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

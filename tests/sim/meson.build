@@ -234,6 +234,9 @@ foreach plant : ['loses-wake-up', 'no-probe', 'hides-gap']
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'watches', '--plant', 'watch-' + plant,
             '--seeds', '2000', '--twice', '1000'])
 endforeach
+test('sim-aim-channels-finds-repeated', python, suite: 'plants', timeout: 600,
+    args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'channels', '--plant', 'channels-take-repeated',
+        '--seeds', '1000', '--twice', '1000'])
 test('sim-aim-needs-its-level', python, suite: 'sim', args: [expect, '64', 'needs --level replica',
     avocado_sim, '--aim', 'votes', '--level', 'protocol'])
 # Rounds that break off, which other seeds have too seldom.

@@ -6,7 +6,7 @@ static const uint64_t MS = UINT64_C(1000000);
 static const uint64_t ROUND_JUMP_MAX = UINT64_C(1) << 20;
 
 enum {
-    SILENCE_MS = 5000,
+    AWAIT_MS = 2000, /* A listener hears of a new term with its next heartbeat. */
     SWEEP_MS = 100,
     REQUEST_STEPS_MAX = 1 << 20, /* of matching; the items behind that come again */
 };
@@ -41,7 +41,7 @@ bool broker_is_connected(const struct broker *b, const struct listener *l)
     return rules_of(b, l->session) != NULL;
 }
 
-void broker_drop(struct broker *b, struct listener *l)
+static void free_listener(struct broker *b, struct listener *l)
 {
     log_drop(b, l);
     names_drop(b, l);
@@ -49,12 +49,23 @@ void broker_drop(struct broker *b, struct listener *l)
     heap_free(b->config.heap, l, sizeof(*l));
 }
 
+/* PUB-11. Its backlog counts as messages of the new epoch, which it has missed. */
+void broker_drop(struct broker *b, struct listener *l)
+{
+    b->epoch.drops += b->epoch.drops < UINT32_MAX;
+    b->serves = b->serves && b->epoch.drops < UINT32_MAX;
+    if (l->backlog > 0) {
+        b->others.latest = b->epoch;
+    }
+    free_listener(b, l);
+}
+
 static void drop_all(struct broker *b)
 {
     names_fini(b);
     for (uint32_t i = 0; i < b->slots_n; i++) {
         if (b->listeners[i] != NULL) {
-            broker_drop(b, b->listeners[i]);
+            free_listener(b, b->listeners[i]);
         }
     }
     b->slots_n = 0;
@@ -81,8 +92,10 @@ void broker_tick(struct broker *b, uint64_t now_ns)
         return;
     }
     b->swept_ns = now_ns;
+    peers_sweep(b);
     for (uint32_t i = 0; i < b->slots_n; i++) {
-        if (b->listeners[i] != NULL && now_ns - b->listeners[i]->heard_ns > SILENCE_MS * MS) {
+        if (b->listeners[i] != NULL &&
+            now_ns - b->listeners[i]->heard_ns > BROKER_SILENCE_MS * MS) {
             broker_drop(b, b->listeners[i]);
         }
     }
@@ -98,7 +111,7 @@ static struct listener *add_listener(struct broker *b, const struct channel_requ
     }
     l = slot == BROKER_LISTENERS_MAX ? NULL : heap_zalloc(b->config.heap, sizeof(*l));
     if (l != NULL) {
-        l->id = m->listener;
+        l->id = m->client;
         l->gateway = m->gateway;
         l->generation = m->generation;
         l->slot = slot;
@@ -116,13 +129,13 @@ static struct listener *find_listener(struct broker *b, uint32_t session,
     struct listener *l = NULL;
 
     for (uint32_t i = 0; i < b->slots_n && l == NULL; i++) {
-        l = b->listeners[i] != NULL && b->listeners[i]->id == m->listener ? b->listeners[i] : NULL;
+        l = b->listeners[i] != NULL && b->listeners[i]->id == m->client ? b->listeners[i] : NULL;
     }
     if (l != NULL && l->generation < m->generation) {
         broker_drop(b, l);
         l = NULL;
     }
-    if (l == NULL && m->listener != 0 && (m->flags & CHANNEL_BEGINS) != 0) {
+    if (l == NULL && (m->flags & CHANNEL_BEGINS) != 0) {
         l = add_listener(b, m);
     }
     if (l == NULL || l->generation != m->generation) {
@@ -134,24 +147,49 @@ static struct listener *find_listener(struct broker *b, uint32_t session,
     }
     l->rules = *rules_of(b, session);
     l->heard_ns = b->now_ns;
+    if (!l->is_entire) {
+        l->is_entire = (m->flags & CHANNEL_IS_ENTIRE) != 0;
+        l->missed = peers_tell(b, m->gateway, &(struct channel_answer){0});
+    }
     return l;
 }
 
 /* ---- items ---- */
 
+/* Listeners see where a message comes from. With the client's own number they could act as it. */
+static uint64_t origin_of(uint64_t client)
+{
+    uint8_t key[SIPHASH_KEY_LEN] = {0};
+
+    put_u64(&(struct writer){.to = {key, sizeof(key)}}, client);
+    return siphash(key, (struct bytes){0});
+}
+
+/* PUB-12 */
+static bool is_open(struct broker *b)
+{
+    b->is_open = b->is_open || b->now_ns - b->term_began_ns > AWAIT_MS * MS ||
+                 !peers_are_awaited(b) || planted(b->plants, BROKER_PLANT_OPENS_AT_ONCE);
+    return b->is_open;
+}
+
 /* PUB-7. False: it has to wait. */
-static bool publish(struct broker *b, uint64_t gateway, const struct channel_item *item,
+static bool publish(struct broker *b, struct peer *from, const struct channel_message *message,
                     size_t *steps, uint32_t *ret_receivers)
 {
+    const struct channel_item *item = &message->item;
     const struct bytes subject = channel_subject(item->name, item->message);
     struct listener_set readers = {0}, to = {0};
     bool has_readers = false;
 
+    if (!is_open(b)) {
+        return false;
+    }
     for (uint32_t i = 0; i < b->slots_n; i++) {
         const struct listener *l = b->listeners[i];
         const struct access *rules;
 
-        if (l == NULL || l->gateway == gateway) {
+        if (l == NULL || l->gateway == from->gateway) {
             continue;
         }
         rules = rules_of(b, l->session);
@@ -164,7 +202,11 @@ static bool publish(struct broker *b, uint64_t gateway, const struct channel_ite
         }
     }
     *ret_receivers = has_readers ? names_match(b, item, &readers, &to, steps) : 0;
-    return !has_readers || log_append(b, item, to);
+    if (has_readers && !log_append(b, message, to)) {
+        return false;
+    }
+    from->latest = b->epoch;
+    return true;
 }
 
 /* A client may lead others to an address only if it could change all their data anyway (PUB-9). */
@@ -176,9 +218,10 @@ static bool may_listen(const struct access *rules, const struct channel_item *it
 }
 
 static void do_items(struct broker *b, const struct access *rules, const struct channel_request *m,
-                     uint32_t slot, struct writer *results)
+                     struct peer *from, uint32_t slot, struct writer *results)
 {
     struct reader items = {.rest = m->items};
+    struct channel_message message = {.origin = origin_of(m->client), .serial = m->serial};
     struct channel_item item;
     size_t steps = 0;
 
@@ -195,10 +238,12 @@ static void do_items(struct broker *b, const struct access *rules, const struct 
             }
             break;
         case CHANNEL_PUBLISH:
+            message.item = item;
             if (access_lacks_key(rules, ACCESS_WRITE, subject) == 0 &&
-                !publish(b, m->gateway, &item, &steps, &result)) {
+                !publish(b, from, &message, &steps, &result)) {
                 return;
             }
+            message.serial++;
             break;
         case CHANNEL_COUNT:
             if (access_lacks_key(rules, ACCESS_READ, subject) == 0) {
@@ -216,31 +261,60 @@ static void do_items(struct broker *b, const struct access *rules, const struct 
 /* ---- requests ---- */
 
 /* PUB-2: a newer term ends all subscriptions. Returns whether the request is of the present one. */
-static bool take_term(struct broker *b, struct channel_term term)
+static bool take_term(struct broker *b, const struct channel_request *m)
 {
-    if (channel_term_compare(term, b->term) > 0) {
+    const struct channel_term known = b->epoch.term;
+
+    if (channel_term_compare(m->term, known) > 0) {
         drop_all(b);
-        b->term = term.round - b->term.round <= ROUND_JUMP_MAX
-                      ? term
-                      : (struct channel_term){.round = b->term.round + ROUND_JUMP_MAX};
+        peers_begin_term(b);
+        b->epoch = (struct channel_epoch){.term = m->term};
+        if (m->term.round - known.round > ROUND_JUMP_MAX) {
+            b->epoch.term = (struct channel_term){.round = known.round + ROUND_JUMP_MAX};
+        }
+        b->serves = b->is_open = false;
+        b->term_began_ns = b->now_ns;
     }
-    return channel_term_compare(term, b->term) == 0;
+    if (channel_term_compare(m->term, b->epoch.term) != 0) {
+        return false;
+    }
+    /* PUB-1: the founding request is sent once, so a replica that has restarted does not get it. */
+    b->serves |=
+        b->epoch.drops == 0 && ((m->flags & CHANNEL_FOUNDS) != 0 ||
+                                (m->items_n > 0 && planted(b->plants, BROKER_PLANT_UNFOUNDED)));
+    return true;
 }
 
-static void note_publisher(struct broker *b, uint64_t gateway)
+/* PUB-11: what a client has given up counts as a message that all listeners have missed. */
+static void take_confession(struct broker *b, struct peer *from)
 {
-    if (b->publishers[0].gateway != gateway) {
-        b->publishers[1] = b->publishers[0];
+    for (uint32_t i = 0; i < b->slots_n; i++) {
+        if (b->listeners[i] != NULL && b->listeners[i]->gateway != from->gateway) {
+            broker_drop(b, b->listeners[i]);
+        }
     }
-    b->publishers[0] = (struct publisher){gateway, b->now_ns, true};
+    from->latest = b->epoch;
 }
 
-static uint32_t quiet_ms_for(const struct broker *b, uint64_t gateway)
+static void serve_as_broker(struct broker *b, uint32_t session, const struct channel_request *m,
+                            struct peer *from, struct writer *results,
+                            struct channel_answer *answer)
 {
-    const struct publisher *p = &b->publishers[b->publishers[0].gateway == gateway];
-    const uint64_t ms = (b->now_ns - p->at_ns) / MS;
+    const struct listener *l =
+        (m->flags & CHANNEL_IS_LISTENER) != 0 ? find_listener(b, session, m) : NULL;
+    const uint32_t slot = l == NULL ? BROKER_LISTENERS_MAX : l->slot;
 
-    return p->is_known && ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
+    if ((m->flags & CHANNEL_CONFESSES) != 0) {
+        take_confession(b, from);
+    }
+    do_items(b, rules_of(b, session), m, from, slot, results);
+    answer->flags = CHANNEL_SERVES;
+    answer->unsettled = log_first_serial(b, origin_of(m->client));
+    l = l == NULL ? NULL : b->listeners[slot];
+    if (l != NULL) {
+        answer->flags |= CHANNEL_LISTENS | (l->backlog > 0 ? CHANNEL_HAS_BACKLOG : 0);
+        answer->missed = l->missed;
+    }
 }
 
 size_t broker_answer_max(const struct channel_request *m)
@@ -258,21 +332,21 @@ size_t broker_serve(struct broker *b, uint64_t now_ns, uint32_t session,
     struct channel_answer answer = {0};
 
     broker_tick(b, now_ns);
-    if ((m->flags & CHANNEL_PUBLISHES) != 0) {
-        note_publisher(b, m->gateway);
-    }
-    if (take_term(b, m->term) || planted(b->plants, BROKER_PLANT_ANY_TERM)) {
-        const struct listener *l = find_listener(b, session, m);
-        const uint32_t slot = l == NULL ? BROKER_LISTENERS_MAX : l->slot;
+    if (take_term(b, m) || planted(b->plants, BROKER_PLANT_ANY_TERM)) {
+        struct peer *from = peers_note(b, m);
 
-        do_items(b, rules_of(b, session), m, slot, &results);
-        l = l == NULL ? NULL : b->listeners[slot];
-        if (l != NULL) {
-            answer.flags = CHANNEL_LISTENS | (l->backlog > 0 ? CHANNEL_HAS_BACKLOG : 0);
+        if (b->serves) {
+            serve_as_broker(b, session, m, from, &results, &answer);
         }
     }
-    answer.term = planted(b->plants, BROKER_PLANT_ANY_TERM) ? m->term : b->term;
-    answer.quiet_ms = quiet_ms_for(b, m->gateway);
+    answer.epoch = b->epoch;
+    (void)peers_tell(b, m->gateway, &answer);
+    if (planted(b->plants, BROKER_PLANT_ANY_TERM)) {
+        answer.epoch.term = m->term;
+    }
+    if (planted(b->plants, BROKER_PLANT_HIDES_MISSED)) {
+        answer.missed = (struct channel_epoch){0};
+    }
     channel_answer_encode_head(&(struct writer){.to = to}, &answer);
     return results.len;
 }

@@ -3,8 +3,9 @@
 #define TRUSTED_BROKER_BROKER_H
 
 /*
- * A replica's part in publish and subscribe. Every voter of group 0 keeps the newest term; the one
- * that the term names also keeps who listens to what, and passes messages on. Pure.
+ * A replica's part in publish and subscribe. Every voter of group 0 keeps the newest term, and
+ * what each client has said of itself. The one that the term names also keeps who listens to what,
+ * and passes messages on. Pure.
  * docs/internals/protocol/channels.md
  */
 
@@ -20,9 +21,8 @@ struct broker_port {
     void *arg;
     /* What the client of a session may do. NULL: the session has ended. */
     const struct access *(*rules)(void *arg, uint32_t session);
-    /* Sends head and items. The items are borrowed until broker_pushed or `cancel`. */
-    bool (*push)(void *arg, uint32_t listener, uint32_t session, struct bytes head,
-                 struct bytes items);
+    /* Sends CHANNEL_PUSH and the messages, which are borrowed until broker_pushed or `cancel`. */
+    bool (*push)(void *arg, uint32_t listener, uint32_t session, struct bytes messages);
     void (*cancel)(void *arg, uint32_t listener);
 };
 
@@ -56,6 +56,11 @@ void broker_tick(struct broker *b, uint64_t now_ns);
 enum broker_plant {
     BROKER_PLANT_ANY_TERM = 1,  /* PUB-2: a request of an older term is served */
     BROKER_PLANT_DROPS_QUIETLY, /* PUB-5: a full log loses messages, and keeps the listener */
+    BROKER_PLANT_UNFOUNDED,     /* PUB-1: a restarted broker goes on in its term */
+    BROKER_PLANT_SETTLES_EARLY, /* PUB-2: a message in the log counts as settled */
+    BROKER_PLANT_OWES_NOTHING,  /* PUB-11: a dead publisher's messages are not missed */
+    BROKER_PLANT_HIDES_MISSED,  /* PUB-11: a late listener is not told of earlier messages */
+    BROKER_PLANT_OPENS_AT_ONCE, /* PUB-12 */
 };
 void broker_plant(struct broker *b, unsigned plants);
 

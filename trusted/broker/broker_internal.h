@@ -5,13 +5,15 @@
 /*
  *   broker.c        terms, listeners, and the items of a request
  *   broker_names.c  who listens to what
+ *   broker_peers.c  what tells a listener whether it has missed a message
  *   broker_log.c    the messages that have yet to arrive
  */
 
 #include "common/plant.h"
 #include "trusted/broker/broker.h"
 
-enum { BROKER_BUCKETS = 4096 };
+enum { BROKER_BUCKETS = 4096, BROKER_PEERS_MAX = 2 * BROKER_LISTENERS_MAX };
+enum { BROKER_SILENCE_MS = 5000 };
 
 struct listener_set {
     uint64_t words[BROKER_LISTENERS_MAX / 64];
@@ -23,6 +25,8 @@ struct listener {
     struct access rules; /* as last seen, for the time between two sessions */
     uint64_t heard_ns;
     bool takes_all; /* Some of its subscriptions had no room (PUB-6). */
+    bool is_entire;
+    struct channel_epoch missed; /* as of when it became entire */
 
     uint32_t backlog;  /* messages in the log that are for it */
     uint64_t moved_ns; /* when the backlog began, or last became shorter */
@@ -33,15 +37,25 @@ struct listener {
     bool is_pushing;
 };
 
+/* A client, as every voter knows it. The serials and epochs are those of its requests. */
+struct peer {
+    uint64_t id, gateway, heard_ns;
+    uint64_t issued, issued_ns, settled;
+    uint64_t owed, owed_ns; /* `issued` and its time, when the term began */
+    struct channel_epoch latest, past;
+    bool listens, is_awaited;
+};
+
 struct broker {
     struct broker_config config;
-    struct channel_term term;
-    uint64_t now_ns, swept_ns;
-    /* The last two gateways that have published, the latest first (PUB-4). */
-    struct publisher {
-        uint64_t gateway, at_ns;
-        bool is_known;
-    } publishers[2];
+    struct channel_epoch epoch;
+    bool serves;  /* It is the broker of the term. */
+    bool is_open; /* PUB-12 */
+    uint64_t now_ns, swept_ns, term_began_ns;
+
+    struct peer peers[BROKER_PEERS_MAX];
+    uint32_t peers_n;
+    struct peer others; /* all that have no entry any more */
 
     struct listener *listeners[BROKER_LISTENERS_MAX];
     uint32_t slots_n; /* None has been used from here on. */
@@ -85,10 +99,25 @@ uint32_t names_count(const struct broker *b, uint64_t gateway, const struct chan
 void names_list(const struct broker *b, uint64_t gateway, const struct access *rules,
                 const struct channel_item *item, struct writer *to);
 
+/* ---- broker_peers.c ---- */
+
+/* Only for requests of the present term. The entry is valid until the next of these two calls. */
+struct peer *peers_note(struct broker *b, const struct channel_request *m);
+void peers_sweep(struct broker *b);
+void peers_begin_term(struct broker *b);
+/* Whether a listener of an earlier term has yet to send its subscriptions. */
+bool peers_are_awaited(const struct broker *b);
+/* Sets `missed` and `owed_ms` by what other gateways did in earlier terms. Returns the last epoch
+ * with a message of theirs, which may be of this term. */
+struct channel_epoch peers_tell(const struct broker *b, uint64_t gateway,
+                                struct channel_answer *answer);
+
 /* ---- broker_log.c ---- */
 
 /* False: it has to wait until the listeners have taken earlier messages. */
-bool log_append(struct broker *b, const struct channel_item *item, struct listener_set to);
+bool log_append(struct broker *b, const struct channel_message *message, struct listener_set to);
+/* The serial of the first message of this origin, or UINT64_MAX. */
+uint64_t log_first_serial(const struct broker *b, uint64_t origin);
 /* Cancels its push, which is sent again later. */
 void log_recall(struct broker *b, struct listener *l);
 void log_drop(struct broker *b, struct listener *l);

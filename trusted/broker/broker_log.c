@@ -7,10 +7,10 @@ enum { LOG_MAX = 4096, STALL_NS = 1000000000 };
 
 struct message {
     struct message *next;
-    uint64_t number;
+    uint64_t number, origin, serial;
     struct listener_set to;
     size_t n;
-    uint8_t item[];
+    uint8_t item[]; /* as in a push */
 };
 
 static bool is_empty(const struct listener_set *s)
@@ -87,9 +87,9 @@ static void drop_stalled(struct broker *b, struct listener_set *to)
     }
 }
 
-bool log_append(struct broker *b, const struct channel_item *item, struct listener_set to)
+bool log_append(struct broker *b, const struct channel_message *message, struct listener_set to)
 {
-    const size_t n = channel_item_len(item);
+    const size_t n = CHANNEL_MESSAGE_HEAD_LEN + channel_item_len(&message->item);
     struct message *m = is_empty(&to) ? NULL : new_message(b, n);
 
     if (m == NULL && !is_empty(&to)) {
@@ -99,8 +99,12 @@ bool log_append(struct broker *b, const struct channel_item *item, struct listen
     if (m == NULL) {
         return is_empty(&to);
     }
-    *m = (struct message){.number = ++b->messages_n, .to = to, .n = n};
-    channel_item_encode(&(struct writer){.to = {m->item, n}}, item);
+    *m = (struct message){.number = ++b->messages_n,
+                          .origin = message->origin,
+                          .serial = message->serial,
+                          .to = to,
+                          .n = n};
+    channel_message_encode(&(struct writer){.to = {m->item, n}}, message);
     *b->log_end = m;
     b->log_end = &m->next;
     b->log_n++;
@@ -111,6 +115,16 @@ bool log_append(struct broker *b, const struct channel_item *item, struct listen
         }
     }
     return true;
+}
+
+uint64_t log_first_serial(const struct broker *b, uint64_t origin)
+{
+    const struct message *m = b->log;
+
+    while (m != NULL && m->origin != origin) {
+        m = m->next;
+    }
+    return m == NULL || planted(b->plants, BROKER_PLANT_SETTLES_EARLY) ? UINT64_MAX : m->serial;
 }
 
 static const struct message *next_for(const struct message *m, const struct listener *l)
@@ -150,7 +164,6 @@ void broker_send(struct broker *b)
 {
     for (uint32_t i = 0; b->log_n > 0 && i < b->slots_n; i++) {
         struct listener *l = b->listeners[i];
-        uint8_t head[CHANNEL_PUSH_HEAD_LEN];
 
         if (l == NULL || l->backlog == 0 || l->is_pushing) {
             continue;
@@ -158,11 +171,7 @@ void broker_send(struct broker *b)
         if (l->push_number == 0) {
             prepare_push(b, l);
         }
-        channel_push_encode_head(
-            &(struct writer){.to = {head, sizeof(head)}},
-            &(struct channel_push){.generation = l->generation, .number = l->push_number});
-        l->is_pushing = b->config.port.push(b->config.port.arg, i, l->session,
-                                            (struct bytes){head, sizeof(head)}, l->push_items);
+        l->is_pushing = b->config.port.push(b->config.port.arg, i, l->session, l->push_items);
     }
 }
 

@@ -30,15 +30,13 @@ static const struct access *rules_of(void *arg, uint32_t session)
     return kept != NULL && kept->session == session ? &kept->rules : &all;
 }
 
-static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes head,
-                 struct bytes items)
+static bool push(void *arg, uint32_t listener, uint32_t session, struct bytes messages)
 {
     struct replica *r = arg;
     struct push_call *p = &r->channels->pushes[listener];
-    struct rpc_question q = {.head_len = (uint8_t)head.n, .value = items};
+    struct rpc_question q = {.head = {CHANNEL_PUSH}, .head_len = 1, .value = messages};
 
     q.cookie = p->cookie = (uint64_t)++r->channels->calls_n * BROKER_LISTENERS_MAX + listener;
-    bytes_copy(q.head, head);
     return rpc_call(r->rpc, r->now_ns, session, &q, &p->call) == OK;
 }
 
@@ -53,6 +51,7 @@ static void cancel(void *arg, uint32_t listener)
 static bool start(struct replica *r)
 {
     struct broker_config config = {.heap = r->heap,
+
                                    .budget = heap_limit(r->heap) / HEAP_SHARE,
                                    .port = {r, rules_of, push, cancel}};
 

@@ -12,6 +12,13 @@ int channel_term_compare(struct channel_term a, struct channel_term b)
     return (a.node > b.node) - (a.node < b.node);
 }
 
+int channel_epoch_compare(struct channel_epoch a, struct channel_epoch b)
+{
+    const int order = channel_term_compare(a.term, b.term);
+
+    return order != 0 ? order : (a.drops > b.drops) - (a.drops < b.drops);
+}
+
 static void put_term(struct writer *w, struct channel_term t)
 {
     put_u64(w, t.round);
@@ -27,6 +34,20 @@ static struct channel_term get_term(struct reader *r)
     t.nonce = get_u32(r);
     t.node = get_u32(r);
     return t;
+}
+
+static void put_epoch(struct writer *w, struct channel_epoch e)
+{
+    put_term(w, e.term);
+    put_u32(w, e.drops);
+}
+
+static struct channel_epoch get_epoch(struct reader *r)
+{
+    struct channel_epoch e = {.term = get_term(r)};
+
+    e.drops = get_u32(r);
+    return e;
 }
 
 void channel_item_encode(struct writer *w, const struct channel_item *i)
@@ -62,13 +83,36 @@ bool channel_item_next(struct reader *r, struct channel_item *ret)
     return !r->failed;
 }
 
+void channel_message_encode(struct writer *w, const struct channel_message *m)
+{
+    put_u64(w, m->origin);
+    put_u64(w, m->serial);
+    channel_item_encode(w, &m->item);
+}
+
+bool channel_message_next(struct reader *r, struct channel_message *ret)
+{
+    if (r->failed || r->rest.n == 0) {
+        return false;
+    }
+    ret->origin = get_u64(r);
+    ret->serial = get_u64(r);
+    r->failed = !channel_item_next(r, &ret->item) || ret->item.op != CHANNEL_PUBLISH;
+    return !r->failed;
+}
+
 void channel_request_encode_head(struct writer *w, const struct channel_request *m)
 {
     put_term(w, m->term);
     put_u64(w, m->gateway);
-    put_u64(w, m->listener);
+    put_u64(w, m->client);
     put_u32(w, m->generation);
     put_u8(w, m->flags);
+    put_u64(w, m->serial);
+    put_u64(w, m->issued);
+    put_u64(w, m->settled);
+    put_epoch(w, m->latest);
+    put_epoch(w, m->past);
 }
 
 RESULT channel_request_decode(struct bytes from, struct channel_request *ret)
@@ -79,16 +123,22 @@ RESULT channel_request_decode(struct bytes from, struct channel_request *ret)
     bool lists = false;
 
     m.gateway = get_u64(&r);
-    m.listener = get_u64(&r);
+    m.client = get_u64(&r);
     m.generation = get_u32(&r);
     m.flags = get_u8(&r);
+    m.serial = get_u64(&r);
+    m.issued = get_u64(&r);
+    m.settled = get_u64(&r);
+    m.latest = get_epoch(&r);
+    m.past = get_epoch(&r);
     m.items = r.rest;
     while (m.items_n <= CHANNEL_ITEMS_MAX && channel_item_next(&r, &item)) {
         m.items_n++;
         lists = lists || item.op == CHANNEL_LIST;
     }
     if (!reader_done(&r) || m.items_n > (lists ? 1 : CHANNEL_ITEMS_MAX) ||
-        m.flags > (CHANNEL_PUBLISHES | CHANNEL_BEGINS)) {
+        m.flags >= 2 * CHANNEL_CONFESSES || channel_term_compare(m.latest.term, m.term) > 0 ||
+        channel_epoch_compare(m.past, m.latest) > 0) {
         return ERR_MALFORMED;
     }
     *ret = m;
@@ -97,49 +147,43 @@ RESULT channel_request_decode(struct bytes from, struct channel_request *ret)
 
 void channel_answer_encode_head(struct writer *w, const struct channel_answer *m)
 {
-    put_term(w, m->term);
-    put_u32(w, m->quiet_ms);
+    put_epoch(w, m->epoch);
+    put_epoch(w, m->missed);
+    put_u32(w, m->owed_ms);
+    put_u64(w, m->unsettled);
     put_u8(w, m->flags);
 }
 
 RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret)
 {
     struct reader r = {.rest = from};
-    struct channel_answer m = {.term = get_term(&r)};
+    struct channel_answer m = {.epoch = get_epoch(&r)};
 
-    m.quiet_ms = get_u32(&r);
+    m.missed = get_epoch(&r);
+    m.owed_ms = get_u32(&r);
+    m.unsettled = get_u64(&r);
     m.flags = get_u8(&r);
     m.results = get_rest(&r);
-    if (!reader_done(&r) || m.flags > (CHANNEL_LISTENS | CHANNEL_HAS_BACKLOG)) {
+    if (!reader_done(&r) || m.flags >= 2 * CHANNEL_HAS_BACKLOG) {
         return ERR_MALFORMED;
     }
     *ret = m;
     return OK;
 }
 
-void channel_push_encode_head(struct writer *w, const struct channel_push *m)
-{
-    put_u8(w, CHANNEL_PUSH);
-    put_u32(w, m->generation);
-    put_u64(w, m->number);
-}
-
-RESULT channel_push_decode(struct bytes from, struct channel_push *ret)
+RESULT channel_push_decode(struct bytes from, struct bytes *ret_messages)
 {
     struct reader r = {.rest = from};
-    bool is_good = get_u8(&r) == CHANNEL_PUSH;
-    struct channel_push m = {.generation = get_u32(&r)};
-    struct channel_item item;
+    const bool is_push = get_u8(&r) == CHANNEL_PUSH;
+    const struct bytes messages = r.rest;
+    struct channel_message m;
 
-    m.number = get_u64(&r);
-    m.items = r.rest;
-    while (is_good && channel_item_next(&r, &item)) {
-        is_good = item.op == CHANNEL_PUBLISH;
+    while (channel_message_next(&r, &m)) {
     }
-    if (!is_good || !reader_done(&r) || m.items.n == 0) {
+    if (!is_push || !reader_done(&r) || messages.n == 0) {
         return ERR_MALFORMED;
     }
-    *ret = m;
+    *ret_messages = messages;
     return OK;
 }
 

@@ -7,11 +7,15 @@
  * docs/internals/protocol/channels.md
  *
  *   term     round u64 | nonce u32 | node u32
- *   request  term | gateway u64 | listener u64 | generation u32 | flags u8 | items
+ *   epoch    term | drops u32
+ *   request  term | gateway u64 | client u64 | generation u32 | flags u8 | serial u64 |
+ *            issued u64 | settled u64 | latest epoch | past epoch | items
  *   item     op u8 | kind u8 | number u32 | name_len u16 | name | PUBLISH: `number` bytes
- *   answer   term | quiet_ms u32 | flags u8 | a u32 for each item that was done, from the first on
+ *   answer   epoch | missed epoch | owed_ms u32 | unsettled u64 | flags u8 |
+ *            a u32 for each item that was done, from the first on
  *            LIST stands alone. Its u32 is the next cursor or 0, and LISTEN items follow it.
- *   push     CHANNEL_PUSH u8 | generation u32 | number u64 | PUBLISH items
+ *   message  origin u64 | serial u64 | a PUBLISH item
+ *   push     CHANNEL_PUSH u8 | messages
  */
 
 #include "common/codec.h"
@@ -40,19 +44,24 @@ enum {
     CHANNEL_ITEMS_BYTES = 32 << 10, /* of a request or push, unless one item is longer */
 
     CHANNEL_TERM_LEN = 8 + 4 + 4,
-    CHANNEL_REQUEST_HEAD_LEN = CHANNEL_TERM_LEN + 8 + 8 + 4 + 1,
+    CHANNEL_EPOCH_LEN = CHANNEL_TERM_LEN + 4,
+    CHANNEL_REQUEST_HEAD_LEN = CHANNEL_TERM_LEN + 8 + 8 + 4 + 1 + 3 * 8 + 2 * CHANNEL_EPOCH_LEN,
     CHANNEL_ITEM_HEAD_LEN = 1 + 1 + 4 + 2,
-    CHANNEL_ANSWER_HEAD_LEN = CHANNEL_TERM_LEN + 4 + 1,
+    CHANNEL_ANSWER_HEAD_LEN = 2 * CHANNEL_EPOCH_LEN + 4 + 8 + 1,
     CHANNEL_RESULT_LEN = 4,
-    CHANNEL_PUSH_HEAD_LEN = 1 + 4 + 8,
+    CHANNEL_MESSAGE_HEAD_LEN = 8 + 8,
     CHANNEL_PUSH = 2,
 
     /* Flags of a request. */
-    CHANNEL_PUBLISHES = 1, /* also where the items are left out */
-    CHANNEL_BEGINS = 2,    /* this generation of the listener is new */
+    CHANNEL_FOUNDS = 1, /* the first request of its term, to the broker */
+    CHANNEL_IS_LISTENER = 2,
+    CHANNEL_BEGINS = 4,     /* this generation of the listener is new */
+    CHANNEL_IS_ENTIRE = 8,  /* none of its subscriptions has yet to be sent again */
+    CHANNEL_CONFESSES = 16, /* the client has given up messages */
     /* Flags of an answer. */
-    CHANNEL_LISTENS = 1,
-    CHANNEL_HAS_BACKLOG = 2,
+    CHANNEL_SERVES = 1, /* from the broker of the term */
+    CHANNEL_LISTENS = 2,
+    CHANNEL_HAS_BACKLOG = 4,
 };
 
 /* PUB-1: names the broker. Node 0 is none. */
@@ -61,11 +70,21 @@ struct channel_term {
     uint32_t nonce, node;
 };
 
+/* PUB-11: a listener that the broker has in one epoch gets all messages of that epoch. */
+struct channel_epoch {
+    struct channel_term term;
+    uint32_t drops; /* of listeners, by the broker of that term */
+};
+
 struct channel_request {
     struct channel_term term;
-    uint64_t gateway, listener; /* random; listener 0 is none */
+    uint64_t gateway, client; /* random; only the client and the replicas know the second */
     uint32_t generation;
     uint8_t flags;
+    uint64_t serial;          /* of the first PUBLISH item; the others count on */
+    uint64_t issued, settled; /* The client holds the messages above `settled`, up to `issued`. */
+    /* When it has last let go of a message: at all, and in an earlier term than this. */
+    struct channel_epoch latest, past;
     struct bytes items;
     uint32_t items_n; /* not on the wire */
 };
@@ -78,19 +97,28 @@ struct channel_item {
 };
 
 struct channel_answer {
-    struct channel_term term;
-    uint32_t quiet_ms; /* since another gateway has published; UINT32_MAX: longer, or never */
+    struct channel_epoch epoch;
+    /* The last epoch with a message of another gateway, before the listener was entire. */
+    struct channel_epoch missed;
+    /* The age of the last message that another gateway holds from an older term, or UINT32_MAX. */
+    uint32_t owed_ms;
+    uint64_t unsettled; /* the client's first serial that a listener lacks, or UINT64_MAX */
     uint8_t flags;
     struct bytes results;
 };
 
-struct channel_push {
-    uint32_t generation;
-    uint64_t number;
-    struct bytes items;
+struct channel_message {
+    uint64_t origin, serial;
+    struct channel_item item;
 };
 
 int channel_term_compare(struct channel_term a, struct channel_term b);
+int channel_epoch_compare(struct channel_epoch a, struct channel_epoch b);
+
+static inline void channel_epoch_raise(struct channel_epoch *e, struct channel_epoch to)
+{
+    *e = channel_epoch_compare(to, *e) > 0 ? to : *e;
+}
 
 static inline size_t channel_item_len(const struct channel_item *i)
 {
@@ -101,14 +129,15 @@ static inline size_t channel_item_len(const struct channel_item *i)
 void channel_item_encode(struct writer *w, const struct channel_item *i);
 /* False at the end, or if the item is malformed, which fails the reader. */
 bool channel_item_next(struct reader *r, struct channel_item *ret);
+void channel_message_encode(struct writer *w, const struct channel_message *m);
+bool channel_message_next(struct reader *r, struct channel_message *ret);
 
 void channel_request_encode_head(struct writer *w, const struct channel_request *m);
 void channel_answer_encode_head(struct writer *w, const struct channel_answer *m);
-void channel_push_encode_head(struct writer *w, const struct channel_push *m);
 /* Requests and pushes are checked with all their items. */
 RESULT channel_request_decode(struct bytes from, struct channel_request *ret);
 RESULT channel_answer_decode(struct bytes from, struct channel_answer *ret);
-RESULT channel_push_decode(struct bytes from, struct channel_push *ret);
+RESULT channel_push_decode(struct bytes from, struct bytes *ret_messages);
 
 /* PUB-7: the key by whose rights a message is judged. It is the channel's name, or the key that a
  * keyspace event is about. */

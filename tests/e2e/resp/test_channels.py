@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Channels, keyspace events and CLIENT TRACKING through two gateways. PUB-1 to PUB-10"""
+"""Channels, keyspace events and CLIENT TRACKING through two gateways. PUB-1 to PUB-12"""
 
 import signal
 import threading
@@ -161,7 +161,7 @@ class Faults(TwoGateways, Case):
             yield node
             self.eventually("it is replaced", lambda: self.cluster.whole() and self.cluster.pid(node) != pid, 60)
 
-    def test_a_listener_misses_nothing_without_losing_its_connection(self):
+    def test_a_listener_misses_nothing_and_keeps_its_connection(self):
         published, stop = [0], threading.Event()
 
         def publish():
@@ -171,33 +171,27 @@ class Faults(TwoGateways, Case):
                 published[0] += 4
                 stop.wait(0.002)
 
-        def hear(count):
-            """From one connection, and across the kill if that has not ended it."""
-            for _ in range(count):
-                number = int(self.listener.reply()[2])
-                self.assertEqual(number, (self.last or number - 1) + 1)
-                self.last = number
-
-        self.errors, self.last, self.listener, ended = [], 0, self.listen(self.two, "SUBSCRIBE", "n"), 0
+        self.errors, heard, listener = [], 0, self.listen(self.two, "SUBSCRIBE", "n")
         publisher = threading.Thread(target=publish)
         publisher.start()
         self.addCleanup(publisher.join)
         self.addCleanup(stop.set)
-        hear(20)
         for _ in self.kill_each_replica():
-            for _ in range(10):
-                try:
-                    if self.last == 0:
-                        self.listener = self.listen(self.two, "SUBSCRIBE", "n")
-                        hear(1)
-                    hear(published[0] + 100 - self.last)
-                    break
-                except ConnectionError:
-                    self.last, ended = 0, ended + 1
-            else:
-                self.fail("its connection ends again and again")
+            for heard in range(heard + 1, published[0] + 500):
+                self.assertEqual(int(listener.reply()[2]), heard)
         self.assertEqual(self.errors, [])
-        self.assertGreater(ended, 0, "the broker was among the killed")
+
+    def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
+        listener = self.listen(self.two, "SUBSCRIBE", "n")
+        self.two.process.send_signal(signal.SIGSTOP)
+        try:
+            self.assertEqual(self.here.pipeline("PUBLISH n 1", "PUBLISH n 2"), [1, 1])
+            self.one.kill()
+            self.cluster.kill(1)
+        finally:
+            self.two.process.send_signal(signal.SIGCONT)
+        listener.rest()
+        self.one.start()
 
     def test_listeners_of_the_only_publishing_gateway_and_caches_go_on(self):
         listener, cache = self.listen(self.one, "SUBSCRIBE", "n"), self.track(self.one)

@@ -8,7 +8,7 @@ from pathlib import Path
 from cluster import BUILD, Case
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "scripts"))
-from queues.run import LIBRARIES, PROCESSES, WORKERS, is_installed, run  # noqa: E402
+from queues.run import LIBRARIES, WORKERS, is_installed, run  # noqa: E402
 from queues.stores import Avocado  # noqa: E402
 
 
@@ -19,8 +19,7 @@ class Queues(Case):
             self.skipTest(f"{library.package} is not installed")
         with tempfile.TemporaryDirectory() as folder, Avocado(Path(folder, "store"), BUILD, gateways=2) as store:
             outcome = run(library, store, jobs // 2, [store.kill_replica], rate=500)
-            # Celery's workers publish and listen, so the death of the broker ends their connections (PUB-4).
-            self.assertLessEqual(outcome.lost, 2 * PROCESSES if name == "Celery" else 0, outcome)
+            self.assertEqual(outcome.lost, 0, outcome)
             outcome = run(library, store, jobs, store.faults(), rate=500)
             self.assertLessEqual(outcome.lost, 2 * WORKERS if library.loses_popped else 0, outcome)
             return outcome
