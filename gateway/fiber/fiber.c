@@ -2,6 +2,7 @@
 #include "gateway/fiber/fiber.h"
 
 #include "common/check.h"
+#include "common/sanitizer.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -9,12 +10,7 @@
 #include <sys/mman.h>
 #include <ucontext.h>
 
-#if defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define HAS_ASAN 1
-#endif
-#endif
-#if defined(__SANITIZE_ADDRESS__) || defined(HAS_ASAN)
+#if HAS_ASAN
 #include <sanitizer/asan_interface.h>
 #define START_SWITCH __sanitizer_start_switch_fiber
 #define FINISH_SWITCH __sanitizer_finish_switch_fiber
@@ -50,7 +46,7 @@ static void enter(unsigned high, unsigned low)
 /* Unlike swapcontext, this pair does not make AddressSanitizer print a warning. */
 static void switch_to(ucontext_t *from, const ucontext_t *to)
 {
-#if defined(__SANITIZE_ADDRESS__) || defined(HAS_ASAN)
+#if HAS_ASAN
     volatile bool has_left = false;
 
     CHECK(getcontext(from) == 0);

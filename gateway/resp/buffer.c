@@ -5,10 +5,59 @@
 
 enum { SIZE_LEAST = 96, SIZE_SMALL = 4096 };
 
+enum { CLASS_BYTES = 64 };
+
+/* The blocks of class i have (i + 1) * CLASS_BYTES bytes. ALLOCATOR_CLASSES or more: none. */
+static size_t class_of(const struct allocator *a, size_t n)
+{
+    return a->cached_max == 0 ? ALLOCATOR_CLASSES : (n - 1) / CLASS_BYTES;
+}
+
+static void *pop_block(struct allocator *a, size_t i)
+{
+    void **block = a->free_lists[i];
+
+    a->free_lists[i] = *block;
+    a->cached -= (i + 1) * CLASS_BYTES;
+    return block;
+}
+
+static void *take_block(struct allocator *a, size_t n)
+{
+    const size_t i = class_of(a, n);
+
+    if (i >= ALLOCATOR_CLASSES) {
+        return a->take(n);
+    }
+    return a->free_lists[i] != NULL ? pop_block(a, i) : a->take((i + 1) * CLASS_BYTES);
+}
+
+static void give_block(struct allocator *a, void *p, size_t n)
+{
+    const size_t i = class_of(a, n);
+
+    if (i >= ALLOCATOR_CLASSES || a->cached >= a->cached_max) {
+        a->give(p);
+        return;
+    }
+    *(void **)p = a->free_lists[i];
+    a->free_lists[i] = p;
+    a->cached += (i + 1) * CLASS_BYTES;
+}
+
+void allocator_trim(struct allocator *a)
+{
+    for (size_t i = 0; i < ALLOCATOR_CLASSES; i++) {
+        while (a->free_lists[i] != NULL) {
+            a->give(pop_block(a, i));
+        }
+    }
+}
+
 void *memory_take(struct memory *m, size_t n)
 {
     struct allocator *a = m->allocator;
-    void *p = n <= m->limit - m->used && n <= a->limit - a->used ? a->take(n) : NULL;
+    void *p = n <= m->limit - m->used && n <= a->limit - a->used ? take_block(a, n) : NULL;
 
     if (p == NULL) {
         m->failed = true;
@@ -24,7 +73,7 @@ void memory_give(struct memory *m, void *p, size_t n)
     if (p != NULL) {
         m->used -= n;
         m->allocator->used -= n;
-        m->allocator->give(p);
+        give_block(m->allocator, p, n);
     }
 }
 

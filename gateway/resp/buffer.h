@@ -6,11 +6,20 @@
 
 #include "common/bytes.h"
 
+enum { ALLOCATOR_CLASSES = 64 };
+
 struct allocator {
     void *(*take)(size_t n); /* NULL: out of memory */
     void (*give)(void *p);
     size_t used, limit;
+    /* Free lists of small blocks by size. A turn of the gateway frees thousands of them at once,
+     * which is far more than malloc's own lists hold. */
+    size_t cached, cached_max; /* bytes; 0 turns the lists off, and does not change while in use */
+    void *free_lists[ALLOCATOR_CLASSES];
 };
+
+/* Frees the cached blocks. */
+void allocator_trim(struct allocator *a);
 
 /* One owner's share of an allocator. `failed` stays set after an allocation has failed, so code
  * that builds a reply need not check each step: the owner checks before it sends anything. */

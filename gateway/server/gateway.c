@@ -2,6 +2,7 @@
 #include "gateway/server/gateway.h"
 
 #include "common/hex.h"
+#include "common/sanitizer.h"
 #include "gateway/server/account.h"
 #include "gateway/server/connection.h"
 #include "gateway/server/listener.h"
@@ -21,6 +22,7 @@
 
 enum {
     TICK_US = 500000,
+    CACHED_SHARE = 64, /* of memory_max, in free blocks until the next tick */
     SOON_US = 4000,
     SWEEP_MS = 1000,
     COMPLAINT_PAUSE_MS = 60000,
@@ -73,6 +75,8 @@ struct gateway *gateway_new(const struct gateway_options *options)
     /* Above memory_max the largest connections are ended. The hard limit holds within a turn. */
     g->engine.allocator =
         (struct allocator){.take = malloc, .give = free, .limit = 2 * options->memory_max};
+    /* The sanitizer has to see every free. */
+    g->engine.allocator.cached_max = HAS_ASAN ? 0 : options->memory_max / CACHED_SHARE;
     g->engine.sha1 = sha1_text;
     g->engine.clock_us = clock_us;
     g->engine.pid = (uint32_t)getpid();
@@ -97,6 +101,7 @@ void gateway_free(struct gateway *g)
     files_stop(g->files);
     accounts_close(g);
     engine_fini(&g->engine);
+    allocator_trim(&g->engine.allocator);
     SSL_CTX_free(g->tls);
     event_base_free(g->base);
     free(g);
@@ -117,6 +122,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     accounts_tick(g);
     connections_tick(g);
     listeners_resume(g);
+    allocator_trim(&g->engine.allocator);
 }
 
 static void on_soon(evutil_socket_t fd, short what, void *g)
