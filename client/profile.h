@@ -66,7 +66,8 @@ void client_want_hot_keys(struct avo_client *c, size_t place, bool wants);
 const struct eviction *client_eviction(const struct avo_client *c, uint64_t *ret_host_memory);
 
 struct avo_txn;
-/* TXN-25: marks a transaction that has just begun as a gateway's. */
+/* TXN-25: marks a transaction that has just begun as a gateway's. Its gets of absent keys have
+ * the proof of absence as their version (GW-32). */
 void client_txn_serve_proxy(struct avo_txn *t);
 /* OBJ-7, before the commit: its puts only remove elements, so a full store admits them. */
 void client_txn_only_remove(struct avo_txn *t);

@@ -28,6 +28,7 @@ gateway_sources = files(
     'commands/strings.c',
     'commands/table.c',
     'commands/transaction.c',
+    'commands/versions.c',
 )
 # What those sources need, here and in the simulator's copy of them.
 gateway_needs = [declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root)), libm]

@@ -302,7 +302,7 @@ static bool answer(const struct txn *t, const struct txn_key *k, struct event *e
         e->m.status = k->is_absent ? ERR_NOT_FOUND : OK;
         e->m.value_kind = k->value_kind;
         e->m.value = e->wants_value ? k->value : (struct bytes){0};
-        e->m.version = k->is_absent ? (struct tag){0} : k->seen;
+        e->m.version = k->is_absent && !t->rank.is_of_proxy ? (struct tag){0} : k->seen;
     }
     if (e->wants_string && e->m.value_kind != 0) {
         e->m.status = ERR_WRONG_KIND;

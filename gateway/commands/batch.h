@@ -81,6 +81,8 @@ struct batch {
     uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
     uint64_t asked_ms;           /* when its reads or its writes left */
     uint64_t read_at;            /* the engine's wait_clock when its reads left */
+    uint64_t read_number;        /* its reads_begun then */
+    size_t unchanged_n;          /* keys that have the version that was seen before (GW-32) */
     unsigned conflicts;
     unsigned wrong_guesses; /* evaluations that they have spoiled */
     bool has_guessed_wrong;

@@ -10,6 +10,7 @@
 #include "gateway/commands/handlers.h"
 #include "gateway/commands/hooks.h"
 #include "gateway/commands/recent.h"
+#include "gateway/commands/versions.h"
 
 enum { LONG_BYTES = 16 << 10, KEY_BYTES = 32, PROGRESS_MS_MAX = 60000, PROGRESS_ATTEMPTS = 8 };
 /* A restarted transaction holds or fences its keys (TXN-14, TXN-25). That makes rivals wait, so a
@@ -253,7 +254,7 @@ static void conclude(struct batch *b)
 
 static void commit(struct batch *b)
 {
-    if (b->failure == AVO_OK && b->txn.handle != NULL &&
+    if (b->failure == AVO_OK && b->txn.handle != NULL && b->unchanged_n != b->copies_n &&
         (b->writes || !has_plant(b, GATEWAY_PLANT_READS_UNCHECKED))) {
         ask_txn(b, ASK_COMMIT);
     }
@@ -382,6 +383,12 @@ static void judge_guess(struct copy *k, const struct avo_result *result)
     buffer_clear(&k->guessed_value);
 }
 
+/* GW-32. A later attempt may hold its keys, and has to commit to let go of them. */
+static bool may_skip_validation(const struct batch *b)
+{
+    return !b->writes && b->is_transaction && !b->opens && b->conflicts == 0;
+}
+
 static void on_read(struct ask *a, const struct avo_result *result)
 {
     struct copy *k = (struct copy *)a;
@@ -396,6 +403,7 @@ static void on_read(struct ask *a, const struct avo_result *result)
         note_bytes(b, b->bytes_read);
         if (b->bytes_read <= bytes_max(b)) {
             load(k, result);
+            b->unchanged_n += may_skip_validation(b) && versions_note(k, result);
         } else {
             status = AVO_NO_MEMORY;
             if (b->txn.handle != NULL) {
@@ -419,6 +427,9 @@ static void read_key(struct copy *k)
                              .flags = ((k->need & NEED_TTL) != 0 ? AVO_RETURN_TTL : 0U) |
                                       ((k->need & value_needs) == 0 ? AVO_NO_VALUE : AVO_ANY_KIND)};
     k->is_reading = true;
+    if (may_skip_validation(k->batch)) {
+        versions_prefetch(k);
+    }
     ask_key(k, on_read);
 }
 
@@ -448,6 +459,8 @@ static void read_keys(struct batch *b)
         b->copies_n > 1 || b->needs_transaction || b->conflicts + 1 >= CONFLICTS_BEFORE_RESTART;
     b->bytes_read = 0;
     b->read_at = b->engine->wait_clock;
+    b->read_number = ++b->engine->reads_begun;
+    b->unchanged_n = 0;
     b->asked_ms = b->engine->now_ms;
     b->has_guessed = may_guess(b) && recent_find_version(b->copies, &guess);
     if (b->has_guessed) {

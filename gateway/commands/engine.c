@@ -3,6 +3,7 @@
 #include "gateway/commands/evaluate.h"
 #include "gateway/commands/handlers.h"
 #include "gateway/commands/recent.h"
+#include "gateway/commands/versions.h"
 
 void engine_init(struct engine *e)
 {
@@ -34,6 +35,7 @@ void engine_fini(struct engine *e)
     locks_fini(&e->locks);
     dates_fini(e);
     recent_fini(e);
+    versions_fini(e);
 }
 
 void engine_add_user(struct engine *e, struct user *u)

@@ -47,6 +47,7 @@ enum gateway_plant {
     GATEWAY_PLANT_NO_LOCKS,
     GATEWAY_PLANT_SWEEP_GUESSES,
     GATEWAY_PLANT_WAKE_LOST,
+    GATEWAY_PLANT_SEEN_LATE,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */
@@ -193,7 +194,7 @@ struct engine {
     uint64_t peak_ms;
     size_t pipelines_n;          /* sessions that have had more than one step to do */
     TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
-    uint64_t batches_made;
+    uint64_t batches_made, reads_begun;
     uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */
     bool are_batches_due; /* engine_start_batches has something to do */
     struct evaluator *evaluator;
@@ -206,6 +207,7 @@ struct engine {
     struct engine_stats *stats;
     struct date *dates;
     struct recent *recent;
+    struct versions *versions;
     struct cursors *cursors;
 };
 

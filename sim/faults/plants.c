@@ -311,6 +311,8 @@ const struct plant plants[] = {
      GATEWAY_PLANT_OVERTAKES, false, true},
     {"gateway-reads-unchecked", "a batch that only reads is not validated", 0,
      GATEWAY_PLANT_READS_UNCHECKED, false, true},
+    {"gateway-seen-late", "a version that was first seen after a batch began spares its validation",
+     0, GATEWAY_PLANT_SEEN_LATE, false, true},
     {"gateway-writes-blind", "a batch of one key writes without a condition", 0,
      GATEWAY_PLANT_WRITES_BLIND, false, true},
     {"gateway-split-reorders", "the steps of a batch that is split return in another order", 0,

@@ -221,7 +221,7 @@ foreach plant : ['confirms-changed', 'confirms-early', 'strangers', 'misses-new'
             '--seed', first_seeds.get('snapshot-' + plant, '1'), '--seeds', '2000', '--twice', '1000'])
 endforeach
 foreach plant : ['overtakes', 'reads-unchecked', 'writes-blind', 'split-reorders', 'doubt-splits', 'doubt-denied',
-    'watch-stale']
+    'watch-stale', 'seen-late']
     test('sim-aim-gateways-finds-' + plant, python, suite: 'plants', timeout: 600,
         args: [expect, '1', 'Planted bug found', avocado_sim, '--aim', 'gateways', '--plant', 'gateway-' + plant,
             '--seeds', '1000', '--twice', '1000'])
