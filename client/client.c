@@ -83,6 +83,11 @@ void client_extend_timeouts(struct avo_client *c)
     c->extends_timeouts = true;
 }
 
+void client_show_tombstones(struct avo_client *c)
+{
+    c->shows_tombstones = true;
+}
+
 bool client_is_dead(struct avo_client *c)
 {
     if (life_goes_on(c->life)) {
@@ -182,6 +187,7 @@ static size_t take_completions(struct avo_client *c, void *array, size_t max)
                                           .tag_rmwc = r.version.rmwc};
     }
     while (n < max && core_take(c->core, &done)) {
+        done.tag = done.status == ERR_NOT_FOUND ? (struct tag){0} : done.tag;
         to[n++] = (struct avo_completion){
             .user = done.user,
             .op = op_of(&done),
@@ -219,8 +225,9 @@ static size_t take_results(struct avo_client *c, void *array, size_t max)
             .kind = (enum avo_kind)done.kind,
         };
         /* The tag of a tombstone is no version: it goes when the tombstone is collected. */
-        if (done.status == OK ? to[n].op != AVO_DELETE && to[n].op != AVO_DELETE_IF
-                              : done.status != ERR_NOT_FOUND) {
+        if (done.status == OK
+                ? to[n].op != AVO_DELETE && to[n].op != AVO_DELETE_IF
+                : done.status != ERR_NOT_FOUND || (c->shows_tombstones && to[n].op == AVO_GET)) {
             to[n].version = (struct avo_tag){done.tag.ts, done.tag.writer, done.tag.rmwc};
         }
         if (done.status != OK && done.status != ERR_NOT_FOUND) {

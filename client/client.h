@@ -82,10 +82,11 @@ struct avo_client {
     struct heap *heap; /* within region */
     void *region;      /* the core's memory */
     size_t region_bytes;
-    struct core *core;       /* NULL until the first WELCOME */
-    struct txns *txns;       /* NULL until the first transaction */
-    bool awaits_txn;         /* A snapshot has said AVO_BUSY, and wants news of its commit. */
-    bool is_before_kinds;    /* The program was linked with release 0.1 or 0.2. */
+    struct core *core;    /* NULL until the first WELCOME */
+    struct txns *txns;    /* NULL until the first transaction */
+    bool awaits_txn;      /* A snapshot has said AVO_BUSY, and wants news of its commit. */
+    bool is_before_kinds; /* The program was linked with release 0.1 or 0.2. */
+    bool shows_tombstones;
     bool extends_timeouts;   /* as in core_config */
     uint32_t datagram_bytes; /* what the core sends */
     uint64_t epoch;          /* of the newest WELCOME */

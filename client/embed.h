@@ -24,6 +24,8 @@ bool client_take_papers(struct avo_client *c, const struct client_papers *papers
 /* Lets a given timeout_ms leave time for long values, as the default does (CLI-1). Call it after an
  * opening with no_wait, before anything else. */
 void client_extend_timeouts(struct avo_client *c);
+/* A get that ends AVO_NOT_FOUND then has the tag of the key's tombstone as its version, or zero. */
+void client_show_tombstones(struct avo_client *c);
 
 /* No node is connected, and some refuse this identity: it is revoked, or has expired. */
 bool client_is_refused(const struct avo_client *c);

@@ -10,6 +10,8 @@ void cell_init(struct cell *cell, struct memory *m, size_t value_max, const stru
         cell->ttl_ms = read->ttl_ms;
         cell->version = read->version;
         buffer_append(&cell->value, (struct bytes){read->value, read->value_len});
+    } else if (read->version.writer != 0) { /* Other proofs of absence have no writer (TXN-8). */
+        cell->tombstone = read->version;
     }
 }
 

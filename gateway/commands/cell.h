@@ -15,10 +15,11 @@ struct cell {
     enum avo_kind kind;
     struct cell_object *object; /* It stands for the value until the batch writes; or NULL. */
     struct buffer value;
-    uint64_t ttl_ms;        /* 0: for ever */
-    int64_t date_ms;        /* when that ends, on the gateway's clock; 0: unknown */
-    bool keeps_date;        /* the date is to read back as it is (GW-20) */
-    struct avo_tag version; /* as it was read */
+    uint64_t ttl_ms;          /* 0: for ever */
+    int64_t date_ms;          /* when that ends, on the gateway's clock; 0: unknown */
+    bool keeps_date;          /* the date is to read back as it is (GW-20) */
+    struct avo_tag version;   /* as it was read */
+    struct avo_tag tombstone; /* that the read has found instead, or zero */
     size_t value_max;
     bool existed, has_new_value, has_new_ttl;
     /* What the last result points to. */

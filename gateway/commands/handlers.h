@@ -40,6 +40,8 @@ size_t transaction_evaluate(struct call *exec, struct batch *b);
 void transaction_answer(struct call *exec);
 void transaction_free(struct call *exec);
 void transaction_discard(struct session *s);
+/* Ends what its WATCH holds of the present user. */
+void transaction_leave_user(struct session *s);
 void transaction_saw_refusal(struct call *c);
 /* The session has learned that this key exists. */
 void transaction_saw_key(struct session *s, struct bytes key);

@@ -76,6 +76,9 @@ void session_fini(struct session *s)
 
 void session_set_user(struct session *s, struct user *user)
 {
+    if (s->user != user) {
+        transaction_leave_user(s);
+    }
     if (s->user != NULL) {
         s->user->references--;
         s->anonymous_since_ms = s->engine->now_ms;

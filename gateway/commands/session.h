@@ -26,9 +26,10 @@ struct multi {
     size_t queued_n, queued_bytes;
     SLIST_HEAD(, watch) watches;
     size_t watches_n;
-    bool has_changed;   /* a watched key has, or a WATCH has failed */
-    bool has_keyless;   /* a queued command has no keys */
-    bool has_evaluated; /* the queued commands with keys have their replies */
+    bool has_changed;     /* a watched key has, or a WATCH has failed */
+    bool has_keyless;     /* a queued command has no keys */
+    bool has_had_intents; /* Its own attempts may have left tombstones. */
+    bool has_evaluated;   /* the queued commands with keys have their replies */
 };
 
 struct transaction {

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-/* MULTI, EXEC and WATCH, GW-5. */
+/* MULTI, EXEC and WATCH, GW-5 and GW-33. */
 #include "gateway/commands/batch.h"
 #include "gateway/commands/handlers.h"
+#include "gateway/commands/key_watch.h"
 
 struct watch {
     struct ask ask; /* first, so that the ask leads back to the watch */
     SLIST_ENTRY(watch) link;
     bool was_absent;
-    struct avo_tag version;
-    struct bytes key; /* its bytes follow */
+    bool has_existed, was_written;  /* since then, as its subscription has told */
+    struct key_watch *subscription; /* to an absent key, or NULL */
+    struct avo_tag version;         /* or that of its tombstone */
+    struct bytes key;               /* its bytes follow */
 };
 
 static void unwatch(struct session *s, struct multi *m)
@@ -17,10 +20,22 @@ static void unwatch(struct session *s, struct multi *m)
 
     while ((w = SLIST_FIRST(&m->watches)) != NULL) {
         SLIST_REMOVE_HEAD(&m->watches, link);
+        key_watch_stop(w->subscription);
         memory_give(&s->memory, w, sizeof(*w) + w->key.n);
     }
     m->watches_n = 0;
     m->has_changed = false;
+}
+
+void transaction_leave_user(struct session *s)
+{
+    struct watch *w;
+
+    SLIST_FOREACH(w, &s->transaction.multi.watches, link)
+    {
+        key_watch_stop(w->subscription);
+        w->subscription = NULL;
+    }
 }
 
 static const struct watch *find_watch(const struct multi *m, struct bytes key)
@@ -90,8 +105,7 @@ void transaction_saw_refusal(struct call *c)
     }
 }
 
-/* An absent key has no version, so EXEC cannot tell that it came and went. That matters only if
- * this session saw it in between. */
+/* An absent key has no version. If this session sees it, EXEC fails for sure (GW-33). */
 void transaction_saw_key(struct session *s, struct bytes key)
 {
     struct multi *m = &s->transaction.multi;
@@ -102,13 +116,26 @@ void transaction_saw_key(struct session *s, struct bytes key)
     }
 }
 
+static void on_absent_key_changed(void *arg, struct bytes key)
+{
+    struct watch *w = arg;
+
+    w->was_written |= key.n > 0;
+    w->has_existed |= key.n > 0 && key_watch_version(w->subscription).writer != 0;
+}
+
 static void on_watched(struct ask *a, const struct avo_result *result)
 {
-    struct multi *m = &a->call->session->transaction.multi;
+    struct session *s = a->call->session;
+    struct multi *m = &s->transaction.multi;
     struct watch *w = (struct watch *)a;
 
     w->was_absent = result->status != AVO_OK;
     w->version = result->version;
+    if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches) {
+        w->subscription = key_watch_start(s->engine, s->user, w->key, (struct avo_tag){0},
+                                          on_absent_key_changed, w);
+    }
     if (result_is_failure(result) && !m->has_changed) {
         m->has_changed = true;
         call_fail(a->call, result->status);
@@ -128,8 +155,7 @@ static void watch_key(struct call *c, struct bytes key)
         reply_error(&c->reply, "ERR A connection may watch %d keys", SESSION_WATCHES_MAX);
         return;
     }
-    w->was_absent = false;
-    w->key = (struct bytes){memcpy(w + 1, key.p, key.n), key.n};
+    *w = (struct watch){.key = {memcpy(w + 1, key.p, key.n), key.n}};
     w->ask.request = (struct avo_request){
         .op = AVO_GET, .flags = AVO_NO_VALUE, .key = w->key.p, .key_len = key.n};
     w->ask.done = on_watched;
@@ -183,13 +209,24 @@ void cmd_discard(struct call *c)
 
 /* ---- EXEC ---- */
 
-static bool has_changed(const struct engine *e, const struct watch *w, const struct cell *cell)
+/* GW-33: a tombstone tells of a recent delete, and the subscription of those that were collected. */
+static bool has_come_and_gone(const struct multi *m, const struct watch *w, const struct cell *cell)
+{
+    const bool has_new_tombstone = cell->tombstone.writer != 0 &&
+                                   memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
+
+    return w->has_existed || (!m->has_had_intents && (w->was_written || has_new_tombstone));
+}
+
+static bool has_changed(const struct engine *e, const struct multi *m, const struct watch *w,
+                        const struct cell *cell)
 {
     if ((cell->has_new_value || cell->has_new_ttl) &&
         !planted(e->plants, GATEWAY_PLANT_WATCH_STALE)) {
         return true; /* by an earlier step of the batch */
     }
-    return w->was_absent ? cell->existed : !cell_has_version(cell, w->version);
+    return w->was_absent ? cell->existed || has_come_and_gone(m, w, cell)
+                         : !cell_has_version(cell, w->version);
 }
 
 /* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
@@ -205,10 +242,11 @@ size_t transaction_evaluate(struct call *exec, struct batch *b)
     m->has_evaluated = false;
     SLIST_FOREACH(w, &m->watches, link)
     {
-        if (has_changed(exec->session->engine, w, use++->cell)) {
+        if (has_changed(exec->session->engine, m, w, use++->cell)) {
             return 0;
         }
     }
+    m->has_had_intents |= b->is_transaction;
     TAILQ_FOREACH (c, &m->queued, step_link) {
         if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && b->failure == AVO_OK) {
             reply_bytes += call_evaluate(c, b);

@@ -55,6 +55,7 @@ static enum err open_client(struct account *a, const struct grant *grant, struct
         return status == AVO_REFUSED ? ERR_POLICY : ERR_USAGE;
     }
     client_extend_timeouts(a->client);
+    client_show_tombstones(a->client);
     a->readable =
         event_new(a->gateway->base, avo_fd(a->client), EV_READ | EV_PERSIST, on_readable, a);
     if (avo_fd(a->client) < 0 || a->readable == NULL || event_add(a->readable, NULL) != 0) {

@@ -86,7 +86,7 @@ static void test_absent_deleted_and_empty(void **state)
     world_get(w, "gone", 1000);
     done = world_one(w, 1000);
     assert_int_equal(done.status, ERR_NOT_FOUND);
-    assert_true(tag_is_zero(done.tag)); /* as a coordinator has it */
+    assert_false(tag_is_zero(done.tag)); /* that of the tombstone (GW-33) */
     world_get(w, "empty", 1000);
     done = world_one(w, 1000);
     expect_found(&done, "");

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Redis commands over several keys are atomic, through any number of gateways. GW-5"""
+"""Redis commands over several keys are atomic, through any number of gateways. GW-5, GW-33"""
 
 from concurrent.futures import ThreadPoolExecutor
 
+from cluster import total
 from gateway import Gateway, GatewayCase, requests
 
 
@@ -48,3 +49,49 @@ class SeveralKeys(GatewayCase):
         self.assertEqual(r.pipeline("MULTI", "SET wide0 1", "EXEC"), ["OK", "QUEUED", None])
         loader = self.connect(self.enterContext(Gateway(self.cluster, transactions="one-by-one")))
         self.assertEqual([loader("MSET", *pairs(keys[:99], 1)), loader("EXISTS", *keys)], ["OK", 99])
+
+
+class WatchOfAbsentKeys(GatewayCase):
+    """A worker of arq claims a job by a key that it deletes afterwards. Its rivals watch that key."""
+
+    def claim(self, key):
+        return self.redis.pipeline("MULTI", f"SET {key} mine", "EXEC")[-1]
+
+    def test_a_key_that_came_and_went_fails_the_exec(self):
+        rival = self.connect(self.enterContext(Gateway(self.cluster)))
+        reader = self.connect(self.gateway)
+        self.redis("WATCH", "at-once")
+        self.assertEqual([rival("SET", "at-once", "theirs"), rival("DEL", "at-once")], ["OK", 1])
+        self.assertIsNone(self.claim("at-once"))
+        self.redis("WATCH", "collected")
+        rival("SET", "collected", "theirs")
+        # The key outlives the round trips that the subscription takes.
+        self.assertEqual({reader("GET", "collected") for _ in range(20)}, {b"theirs"})
+        rival("DEL", "collected")
+        self.eventually("no tombstone is left", lambda: total(self.cluster.status()[1], "tombstones") == 0)
+        self.assertIsNone(self.claim("collected"))
+
+    def test_what_happened_before_the_watch_or_to_other_keys_does_not(self):
+        r, other = self.redis, self.connect(self.gateway)
+        for turn in range(200):
+            r("SET", "claim", "old")
+            if turn % 2:
+                r("DEL", "claim")
+            else:
+                r("PEXPIRE", "claim", 1)
+                while r("EXISTS", "claim"):
+                    pass
+            r("WATCH", "claim")
+            for i in range(turn % 20):
+                other.pipeline(f"SET other{i} 1", f"DEL other{i}", "DEL claim")
+            self.assertEqual(self.claim("claim"), ["OK"], turn)
+
+    def test_conflicts_at_other_keys_do_not(self):
+        def work(r, name):
+            for turn in range(100):
+                r("WATCH", f"{name}{turn}")
+                self.assertIsNotNone(r.pipeline("MULTI", f"SET {name}{turn} 1", "INCR shared", "EXEC")[-1])
+
+        gateways = [self.gateway, self.enterContext(Gateway(self.cluster))] * 2
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(work, [self.connect(g) for g in gateways], "abcd"))
