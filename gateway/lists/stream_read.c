@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* XREAD and XREADGROUP. */
 #include "gateway/lists/handlers.h"
+#include "gateway/objects/storage.h"
 
 struct reading {
     struct call *call;
@@ -204,10 +205,21 @@ static void deliver(struct reading *r, struct reply *to, struct stream *s, struc
     stream_put_group(s, g);
 }
 
+/* OBJ-7: workers must go on in a full store, or nothing would drain it. Those that acknowledge
+ * nothing must not use up the reserve for deletes. */
+static bool may_use_reserve(const struct stream *s)
+{
+    enum { RECORDS_MAX = 4096 };
+
+    return tree_count(s->object, STREAM_PENDING) + tree_count(s->object, STREAM_CONSUMERS) <=
+           RECORDS_MAX;
+}
+
 static void read_for_group(struct reading *r, size_t key, struct stream *s)
 {
     struct stream_id from;
     const bool is_history = word_to_id(r->ids[key], 0, &from) && stream_id_next(&from);
+    const bool had_grown = object_has_grown(s->object);
     struct stream_consumer k;
     struct stream_group g;
     bool has_new;
@@ -229,6 +241,9 @@ static void read_for_group(struct reading *r, size_t key, struct stream *s)
         deliver(r, answer_for(r, key), s, &g, &k, first);
     }
     stream_put_consumer(s, &g, &k);
+    if (!had_grown && may_use_reserve(s)) {
+        object_ignore_growth(s->object);
+    }
 }
 
 /* "$" keeps meaning the id that was the last when the command began to wait. */

@@ -107,6 +107,11 @@ bool object_has_grown(const struct object *o)
     return o->has_grown;
 }
 
+void object_ignore_growth(struct object *o)
+{
+    o->has_grown = false;
+}
+
 bool object_is_empty(const struct object *o)
 {
     for (unsigned tree = 0; tree < OBJECT_TREES; tree++) {

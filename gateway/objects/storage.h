@@ -45,6 +45,7 @@ void object_free(struct object *o); /* NULL is allowed */
 enum object_failure object_failure(const struct object *o);
 bool object_is_changed(const struct object *o);
 bool object_has_grown(const struct object *o); /* a change has added bytes */
+void object_ignore_growth(struct object *o);   /* of the changes so far */
 bool object_is_empty(const struct object *o);  /* no tree has an entry */
 /* About what its root and pages take. */
 uint64_t object_bytes(const struct object *o);

@@ -86,10 +86,17 @@ class Freeing(ObjectCase):
         with Cluster("--host-memory", "24M", "--workers", "1", nodes=1) as c, Gateway(c) as gateway, gateway.connect() as r:
             for kind in ADD:
                 fill(r, kind, kind, 15_000)
+            r("XGROUP", "CREATE", "jobs", "workers", 0, "MKSTREAM")
+            r.pipeline(*(f"XADD jobs {i} number {i}" for i in range(1, 6001)))
             for size in (200_000, 3000, 100):
                 self.assertEqual(next(reply for i in itertools.count()
                                       if (reply := r("SET", f"{size}:{i}", "x" * size)) != "OK").code, "OOM")
             self.assertEqual(r("RPUSH", "list", "x" * 300_000).code, "OOM")
+            read = "XREADGROUP", "GROUP", "workers", "one", "COUNT"
+            self.assertEqual(r(*read, 5000, "STREAMS", "jobs", ">").code, "OOM")
+            for _ in range(3):
+                ids = [entry[0] for entry in r(*read, 1500, "STREAMS", "jobs", ">")[0][1]]
+                self.assertEqual(r("XACK", "jobs", "workers", *ids), 1500)
             full, numbers = live_bytes(c), random.sample(range(15_000), 12_000)
             for first in range(0, len(numbers), 300):
                 some = numbers[first:first + 300]
