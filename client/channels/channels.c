@@ -12,6 +12,11 @@ static bool is_majority(uint32_t places, uint32_t voters)
     return 2 * __builtin_popcount(places & voters) > __builtin_popcount(voters);
 }
 
+bool channels_has_majority(const struct channels *c)
+{
+    return is_majority(c->view.able, c->view.voters);
+}
+
 static void drop(struct channels *c, struct mbytes *block)
 {
     heap_free(c->heap, block->p, block->n);
@@ -347,7 +352,7 @@ static void repeat(struct channels *c)
 static bool may_begin(const struct channels *c)
 {
     return !c->exchange.is_open && !channels_has_events(c) && c->now_ns >= c->pause_ends_ns &&
-           is_majority(c->view.able, c->view.voters);
+           channels_has_majority(c);
 }
 
 /* The majority is asked first, so that a client that has slept does not depose a good broker. */
@@ -416,7 +421,7 @@ bool channels_is_ready(const struct channels *c)
 
 bool channels_is_waiting(const struct channels *c)
 {
-    return !c->exchange.is_open && is_majority(c->view.able, c->view.voters) &&
+    return !c->exchange.is_open && channels_has_majority(c) &&
            (c->now_ns < c->pause_ends_ns || !has_broker(c) || is_repeat_due(c));
 }
 

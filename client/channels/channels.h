@@ -70,6 +70,7 @@ void channels_free(struct channels *c);
 void channels_update(struct channels *c, uint64_t now_ns, const struct channels_view *view);
 bool channels_take(struct channels *c, struct channels_event *ret);
 bool channels_has_events(const struct channels *c);
+bool channels_has_majority(const struct channels *c);
 bool channels_is_ready(const struct channels *c);
 /* It waits for time to pass, and not only for an answer. */
 bool channels_is_waiting(const struct channels *c);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/pubsub/state.h"
 
-enum { CHECK_EVERY_MS = 50 };
+/* A silent broker is given up after 1.3 s, and the next may wait 2 s for listeners (PUB-12). */
+enum { CHECK_EVERY_MS = 50, CHANGE_OF_BROKER_MS = 4000 };
 
 struct outbox_entry {
     TAILQ_ENTRY(outbox_entry) link;
@@ -76,8 +77,9 @@ bool outbox_is_due(const struct user *u)
     return u->pubsub != NULL && u->pubsub->sent_n == 0 && !TAILQ_EMPTY(&u->pubsub->outbox);
 }
 
-unsigned outbox_expire(struct user *u)
+unsigned outbox_expire(struct user *u, bool has_majority)
 {
+    const uint64_t patience_ms = u->habits.timeout_ms + (has_majority ? CHANGE_OF_BROKER_MS : 0U);
     struct user_pubsub *p = u->pubsub;
     unsigned dropped;
 
@@ -92,7 +94,7 @@ unsigned outbox_expire(struct user *u)
             if (entry->is_replayed) {
                 continue;
             }
-            if (p->checked_ms - entry->since_ms <= u->habits.timeout_ms) {
+            if (p->checked_ms - entry->since_ms <= patience_ms) {
                 break;
             }
             p->dropped |= drop_of(entry->op, entry->done);

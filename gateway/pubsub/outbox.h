@@ -43,7 +43,7 @@ void pubsub_follow_setting(struct engine *e, struct user *u);
 /* Whether something has yet to be sent, and no list is under way. */
 bool outbox_is_due(const struct user *u);
 /* Gives up what has waited too long. Returns and clears the bits of enum outbox_drop. */
-unsigned outbox_expire(struct user *u);
+unsigned outbox_expire(struct user *u, bool has_majority);
 /* Only if it is due. The caller clears the buffer. False: out of memory. */
 bool outbox_begin_list(struct user *u, struct outbox_list *ret);
 void outbox_list_done(struct user *u, struct bytes results, bool is_listening);

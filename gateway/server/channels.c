@@ -77,7 +77,7 @@ void account_serve_channels(struct account *a)
         follow_level(a);
     }
     if (a->channels == NULL) {
-        if ((outbox_expire(u) & OUTBOX_DROPPED_LISTEN) != 0) {
+        if ((outbox_expire(u, false) & OUTBOX_DROPPED_LISTEN) != 0) {
             outbox_replay(u);
         }
         return;
@@ -85,7 +85,7 @@ void account_serve_channels(struct account *a)
     machine = client_channels_machine(a->channels);
     client_channels_update(a->channels, a->gateway->engine.now_us * 1000);
     take_events(u, machine);
-    dropped = outbox_expire(u);
+    dropped = outbox_expire(u, channels_has_majority(machine));
     if ((dropped & OUTBOX_DROPPED_LISTEN) != 0) {
         channels_start_over(machine);
     }

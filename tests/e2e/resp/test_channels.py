@@ -181,6 +181,15 @@ class Faults(TwoGateways, Case):
                 self.assertEqual(int(listener.reply()[2]), heard)
         self.assertEqual(self.errors, [])
 
+    def test_publishers_wait_for_the_successor_of_a_silent_broker(self):
+        listener = self.listen(self.two, "SUBSCRIBE", "n")
+        hasty = self.connect(self.enterContext(Gateway(self.cluster, timeout_ms=500)))
+        self.eventually("it has found the broker", lambda: hasty("PUBLISH", "other", "x") == 0)
+        self.cluster.pause(1)
+        self.addCleanup(self.cluster.resume, 1)
+        self.assertIsInstance(hasty("PUBLISH", "n", "during"), int)
+        self.assertEqual(listener.reply()[2], b"during")
+
     def test_a_listener_is_closed_if_a_publisher_dies_with_the_broker(self):
         listener = self.listen(self.two, "SUBSCRIBE", "n")
         self.two.process.send_signal(signal.SIGSTOP)
