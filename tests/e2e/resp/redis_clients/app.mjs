@@ -21,7 +21,7 @@ async function nodeRedisCalls(r, other) {
   await r.watch("js:a");
   await other.set("js:a", "x");
   await rejects(r.multi().del("js:a").exec(), WatchError);
-  await rejects(r.hGetAll("js:a"), /unknown command/);
+  await rejects(r.hGetAll("js:a"), /WRONGTYPE/);
   same((await r.configGet("maxmemory-policy"))["maxmemory-policy"], "noeviction");
   same((await r.clientInfo()).resp, 3);
   same((await r.commandInfo(["get"]))[0].arity, 2);
