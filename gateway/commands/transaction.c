@@ -209,7 +209,7 @@ void cmd_discard(struct call *c)
 
 /* ---- EXEC ---- */
 
-/* GW-33: a tombstone tells of a recent delete, and the subscription of those that were collected. */
+/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. */
 static bool has_come_and_gone(const struct multi *m, const struct watch *w, const struct cell *cell)
 {
     const bool has_new_tombstone = cell->tombstone.writer != 0 &&
