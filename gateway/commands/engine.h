@@ -48,6 +48,7 @@ enum gateway_plant {
     GATEWAY_PLANT_SWEEP_GUESSES,
     GATEWAY_PLANT_WAKE_LOST,
     GATEWAY_PLANT_SEEN_LATE,
+    GATEWAY_PLANT_WATCH_UNSUBSCRIBED,
 };
 
 /* A transaction of the store. It begins with the first ask that names it. */

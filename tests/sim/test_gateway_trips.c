@@ -20,7 +20,7 @@ struct connection {
     struct proxy *gateway;
     size_t session;
     void (*write)(struct connection *c);
-    uint32_t owed_n, done_n, refused_n;
+    uint32_t owed_n, done_n, refused_n, null_n;
     uint64_t sent_ns, longest_ns;
 };
 
@@ -37,13 +37,10 @@ static uint64_t now_ns(void)
     return trips_run(w.trips)->world.now_ns;
 }
 
-static void open_gateways(uint8_t n, unsigned plants, bool are_clocks_apart)
+static void open_gateways_at(struct swarm s, uint8_t n, unsigned plants)
 {
-    struct swarm s = trips_swarm(3, RTT_NS);
-
     s.clients_n = n;
     s.txn.inner_max = 2048;
-    s.true_clocks_n = are_clocks_apart ? 0 : s.hosts_n;
     w = (struct world_of_test){.trips = trips_open(&s, 1), .prefix = "key"};
     for (uint32_t i = 0; i < n; i++) {
         w.gateways[i] = trips_gateway(w.trips, i,
@@ -51,6 +48,14 @@ static void open_gateways(uint8_t n, unsigned plants, bool are_clocks_apart)
                                                             .sessions_n = CONNECTIONS_MAX,
                                                             .plants = plants});
     }
+}
+
+static void open_gateways(uint8_t n, unsigned plants, bool are_clocks_apart)
+{
+    struct swarm s = trips_swarm(3, RTT_NS);
+
+    s.true_clocks_n = are_clocks_apart ? 0 : s.hosts_n;
+    open_gateways_at(s, n, plants);
 }
 
 static struct connection *add_connection(uint32_t gateway, void (*write)(struct connection *c))
@@ -87,6 +92,7 @@ static void take_replies(struct connection *c)
 
     while (buffer_length(replies) > 0 && proxy_parse(buffer_bytes(replies), &reply)) {
         c->refused_n += reply.error.p != NULL;
+        c->null_n += reply.is_null_array;
         buffer_drop(replies, reply.length);
         if (--c->owed_n == 0) {
             c->done_n++;
@@ -252,15 +258,17 @@ static struct sum reads_beside(const char *prefix, uint32_t writers_n, unsigned 
 
 static void reads_do_not_starve(void **state)
 {
-    const struct sum quiet = reads_beside("other", 4, 0);
+    /* Four readers take turns with the writers, and each turn is two round trips. */
+    const uint32_t least = 90;
 
     (void)state;
+    assert_true(reads_beside("other", 4, 0).done_n >= 4 * least);
     for (uint32_t writers_n = 4; writers_n <= 64; writers_n *= 16) {
         const struct sum busy = reads_beside("page", writers_n, 0);
 
-        assert_true(busy.refused_n == 0 && 100 * busy.done_n >= 45 * quiet.done_n);
+        assert_true(busy.refused_n == 0 && busy.done_n >= least);
     }
-    assert_true(100 * reads_beside("page", 64, GATEWAY_PLANT_NO_LOCKS).done_n < 45 * quiet.done_n);
+    assert_true(reads_beside("page", 64, GATEWAY_PLANT_NO_LOCKS).done_n < least);
 }
 
 static void increment_page(struct connection *c)
@@ -367,6 +375,80 @@ static void shared_keys_commit_together(void **state)
     assert_true(transactions_through(GATEWAYS_MAX, "job", true).least_n >= 3);
 }
 
+/* ---- single commands ---- */
+
+/* Returns the whole round trips that it has taken. */
+static uint64_t ask(struct connection *c, const char *text)
+{
+    const uint64_t sent_ns = now_ns();
+
+    command(c, "%s", text);
+    proxy_send(c->gateway, c->session);
+    while (c->owed_n > 0) {
+        trips_step(w.trips);
+        take_replies(c);
+    }
+    return (now_ns() - sent_ns) / RTT_NS;
+}
+
+/* GW-32 */
+static void unchanged_keys_are_read_once(void **state)
+{
+    struct connection *reader, *writer;
+
+    (void)state;
+    open_gateways(2, 0, false);
+    reader = add_connection(0, NULL);
+    writer = add_connection(1, NULL);
+    (void)ask(reader, "mget warm up");
+    for (int i = 0; i < 2; i++) {
+        (void)ask(writer, "set a 1");
+        trips_pass(w.trips, 30 * RTT_NS);
+        assert_int_equal(ask(reader, "mget a absent"), 2);
+        assert_int_equal(ask(reader, "mget a absent"), 1);
+    }
+    trips_close(w.trips);
+}
+
+/* GW-33. The pauses end before, while and after the tombstone is collected. */
+static uint32_t missed_lives(unsigned plants)
+{
+    struct connection *c, *rival;
+    struct swarm s = trips_swarm(3, RTT_NS);
+    uint32_t missed_n = 0;
+
+    s.collect_ns = 20 * RTT_NS;
+    open_gateways_at(s, 2, plants);
+    c = add_connection(0, NULL);
+    rival = add_connection(1, NULL);
+    for (uint32_t turn = 0; turn < 80; turn++) {
+        const bool has_rival = turn % 2 == 0;
+
+        c->null_n = 0;
+        (void)ask(c, "watch claim");
+        if (has_rival) {
+            (void)ask(rival, "set claim theirs");
+            (void)ask(rival, "del claim");
+        }
+        trips_pass(w.trips, turn * RTT_NS);
+        (void)ask(c, "multi");
+        (void)ask(c, "set claim mine");
+        (void)ask(c, "exec");
+        (void)ask(c, "del claim");
+        assert_true(has_rival || c->null_n == 0);
+        missed_n += has_rival && c->null_n == 0;
+    }
+    trips_close(w.trips);
+    return missed_n;
+}
+
+static void exec_notices_a_key_that_came_and_went(void **state)
+{
+    (void)state;
+    assert_int_equal(missed_lives(0), 0);
+    assert_in_range(missed_lives(GATEWAY_PLANT_WATCH_UNSUBSCRIBED), 1, 39);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -374,6 +456,8 @@ int main(void)
         cmocka_unit_test(reads_do_not_starve),
         cmocka_unit_test(reads_finish_beside_other_gateways),
         cmocka_unit_test(shared_keys_commit_together),
+        cmocka_unit_test(unchanged_keys_are_read_once),
+        cmocka_unit_test(exec_notices_a_key_that_came_and_went),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
