@@ -249,9 +249,9 @@ static struct sum reads_beside(const char *prefix, uint32_t writers_n, unsigned 
     run_for(100);
     s = sum_of(read_pages);
     printf("MGET of 50 keys beside %u writers of %s keys%s: %u in 100 round trips, %u refused; "
-           "%u SETs\n",
+           "%u SETs; the longest %.0f\n",
            writers_n, prefix, plants != 0 ? " without locks" : "", s.done_n, s.refused_n,
-           sum_of(write_page).done_n);
+           sum_of(write_page).done_n, s.longest);
     trips_close(w.trips);
     return s;
 }
@@ -266,9 +266,9 @@ static void reads_do_not_starve(void **state)
     for (uint32_t writers_n = 4; writers_n <= 64; writers_n *= 16) {
         const struct sum busy = reads_beside("page", writers_n, 0);
 
-        assert_true(busy.refused_n == 0 && busy.done_n >= least);
+        assert_true(busy.refused_n == 0 && busy.done_n >= least && busy.longest < 5);
     }
-    assert_true(reads_beside("page", 64, GATEWAY_PLANT_NO_LOCKS).done_n < least);
+    assert_true(reads_beside("page", 64, GATEWAY_PLANT_NO_LOCKS).longest > 5);
 }
 
 static void increment_page(struct connection *c)
