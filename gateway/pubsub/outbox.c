@@ -12,8 +12,7 @@ struct outbox_entry {
     uint64_t since_ms;
     uint8_t op;       /* enum channel_op; 0 marks the end of a replay */
     bool is_replayed; /* PUB-4 */
-    bool
-        is_in_doubt; /* PUB-2: the driver repeats it, and it ends with its next list that is done */
+    bool is_in_doubt; /* PUB-2: the driver repeats it; it ends with the next list that is done */
     uint8_t item[];
 };
 
