@@ -6,33 +6,10 @@ gateway_sources = files(
     'resp/parser.c',
     'resp/reply.c',
     'resp/word.c',
-    'commands/batch.c',
-    'commands/call.c',
-    'commands/cell.c',
-    'commands/client.c',
-    'commands/commit.c',
-    'commands/dates.c',
-    'commands/dispatch.c',
-    'commands/each_key.c',
-    'commands/engine.c',
-    'commands/evaluate.c',
-    'commands/expiry.c',
-    'commands/handshake.c',
-    'commands/keys.c',
-    'commands/key_watch.c',
-    'commands/locks.c',
-    'commands/nest.c',
-    'commands/pipeline.c',
-    'commands/recent.c',
-    'commands/session.c',
-    'commands/strings.c',
-    'commands/table.c',
-    'commands/transaction.c',
-    'commands/versions.c',
 )
 # What those sources need, here and in the simulator's copy of them.
-gateway_needs = [declare_dependency(link_with: static_library('fiber', 'fiber/fiber.c', include_directories: root)), libm]
-foreach room : ['admin', 'blocking', 'cluster', 'keyspace', 'lists', 'lua', 'objects', 'pages', 'pubsub', 'rdb', 'strings', 'types']
+gateway_needs = [libm]
+foreach room : ['objects', 'rdb', 'engine', 'pubsub', 'lua', 'commands']
     subdir(room)
 endforeach
 gateway_lib = static_library('gateway', gateway_sources, include_directories: root, c_args: pure_args,

@@ -7,7 +7,7 @@
  * a few neighbouring pages, where it would else rewrite nearly all of them.
  */
 
-#include "gateway/types/layout.h"
+#include "gateway/objects/collection_layout.h"
 
 struct sorter {
     struct buffer bytes, index;

@@ -2,7 +2,7 @@
 #include "fuzz/fakes/gateway_rig.h"
 
 #include "common/check.h"
-#include "gateway/commands/call.h"
+#include "gateway/engine/call.h"
 #include "trusted/wire/key_space.h"
 
 #include <stdio.h>

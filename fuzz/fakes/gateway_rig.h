@@ -4,8 +4,8 @@
 
 /* The gateway's engine over a small store in memory, for its fuzzer and its unit tests. */
 
-#include "gateway/commands/cell.h"
-#include "gateway/commands/session.h"
+#include "gateway/engine/cell.h"
+#include "gateway/engine/session.h"
 
 enum { RIG_KEYS_MAX = 256, RIG_VALUE_MAX = 100, RIG_SESSIONS = 4 };
 

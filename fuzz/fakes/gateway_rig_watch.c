@@ -2,7 +2,7 @@
 /* The watches of the rig's store. They compare versions whenever the rig advances. */
 #include "common/check.h"
 #include "fuzz/fakes/gateway_rig.h"
-#include "gateway/commands/key_watch.h"
+#include "gateway/engine/key_watch.h"
 #include "gateway/resp/word.h"
 #include "trusted/wire/key_space.h"
 

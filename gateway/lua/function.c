@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* FCALL and FUNCTION. */
-#include "gateway/commands/handlers.h"
+#include "gateway/engine/handlers.h"
 #include "gateway/lua/library.h"
 #include "gateway/rdb/input.h"
 #include "gateway/rdb/writer.h"

@@ -2,7 +2,7 @@
 /* The interpreters of a user, and how long a script may keep one (LUA-4, LUA-5). */
 #include "gateway/lua/run.h"
 
-#include "gateway/commands/handlers.h"
+#include "gateway/engine/handlers.h"
 
 enum {
     SLICE_US = 2000, /* shared by a user's slow scripts */

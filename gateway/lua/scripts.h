@@ -4,7 +4,7 @@
 
 /* What a gateway keeps for the scripts of one user. Users share nothing of it (LUA-1). */
 
-#include "gateway/commands/call.h"
+#include "gateway/engine/call.h"
 
 enum {
     SCRIPTS_MAX = 1 << 14,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* PUB-8: keyspace events are messages of the gateway that has made the change. Their setting lies
  * in a system key, which every gateway watches. */
-#include "gateway/commands/batch.h"
-#include "gateway/commands/hooks.h"
-#include "gateway/commands/key_watch.h"
+#include "gateway/engine/batch.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/engine/key_watch.h"
 #include "gateway/pubsub/state.h"
 
 enum { RETRY_MS = 500 };

@@ -5,7 +5,7 @@
 /* What a user has to tell or ask the broker of channels, in order. A driver carries it there with
  * the machine of client/channels/channels.h, whose events these functions take. */
 
-#include "gateway/commands/engine.h"
+#include "gateway/engine/engine.h"
 #include "trusted/wire/channel_wire.h"
 
 /* `result` is as channel_wire.h has it, and empty after a failure or without a broker. `note` is

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/pubsub/tracking.h"
 
-#include "gateway/commands/batch.h"
-#include "gateway/commands/blocking.h"
-#include "gateway/commands/hooks.h"
+#include "gateway/engine/batch.h"
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/hooks.h"
 
 /* A key that a connection has read, and may have cached. */
 struct tracked_key {

@@ -11,7 +11,7 @@
  *   tracking_commands.c  the subcommands of CLIENT
  */
 
-#include "gateway/commands/key_watch.h"
+#include "gateway/engine/key_watch.h"
 #include "gateway/pubsub/state.h"
 
 enum tracking_mode {

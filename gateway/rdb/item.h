@@ -12,8 +12,8 @@
  * An item still holds what its KEY, STREAM, GROUP and CONSUMER said.
  */
 
-#include "gateway/lists/layout.h"
-#include "gateway/types/layout.h"
+#include "gateway/objects/collection_layout.h"
+#include "gateway/objects/sequence_layout.h"
 
 enum rdb_what {
     RDB_KEY,

@@ -8,4 +8,4 @@ rdb_codec = files(
     'reader.c',
     'writer.c',
 )
-gateway_sources += rdb_codec + files('commands.c', 'object_items.c')
+gateway_sources += rdb_codec + files('object_items.c')

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/rdb/object_items.h"
 
-#include "gateway/types/elements.h"
+#include "gateway/objects/elements.h"
 
 struct walk {
     rdb_visitor *visit;

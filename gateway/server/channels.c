@@ -2,7 +2,7 @@
 #include "gateway/server/channels.h"
 
 #include "client/channels/client_channels.h"
-#include "gateway/cluster/gateways.h"
+#include "gateway/commands/cluster/gateways.h"
 #include "gateway/pubsub/outbox.h"
 #include "gateway/resp/word.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/connection.h"
 
-#include "gateway/commands/session.h"
+#include "gateway/engine/session.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/peer_uid.h"
 

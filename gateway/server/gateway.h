@@ -5,8 +5,8 @@
 /* The process around the engine: an event loop on the main thread. Only the I/O of
  * clients (io.h) and slow jobs (worker.h) run on others. */
 
-#include "gateway/cluster/gateways.h"
-#include "gateway/commands/engine.h"
+#include "gateway/commands/cluster/gateways.h"
+#include "gateway/engine/engine.h"
 #include "trusted/config/explain.h"
 
 #include <event2/event.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "gateway/server/passwords.h"
 
-#include "gateway/commands/call.h"
+#include "gateway/engine/call.h"
 #include "gateway/server/acl_poll.h"
 #include "gateway/server/directory.h"
 #include "gateway/server/worker.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Carries the engine's watches to libavocado, and their events back. */
-#include "gateway/commands/key_watch.h"
+#include "gateway/engine/key_watch.h"
 #include "gateway/server/account.h"
 
 enum { EVENTS_MAX = 256 }; /* in one turn */

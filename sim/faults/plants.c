@@ -2,7 +2,7 @@
 #include "sim/faults/plants.h"
 
 #include "client/snapshot/snapshot_reader.h"
-#include "gateway/commands/engine.h"
+#include "gateway/engine/engine.h"
 #include "trusted/register/ledger.h"
 #include "trusted/replica/replica.h"
 

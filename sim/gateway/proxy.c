@@ -3,7 +3,7 @@
 
 #include "client/status.h"
 #include "client/watch/watch.h"
-#include "gateway/commands/key_watch.h"
+#include "gateway/engine/key_watch.h"
 #include "gateway/resp/word.h"
 #include "sim/gateway/scans.h"
 #include "sim/grow.h"

@@ -5,7 +5,7 @@
 /* The gateway's real engine on a simulated client. This file stands in for gateway/server. */
 
 #include "client/txn/txn.h"
-#include "gateway/commands/session.h"
+#include "gateway/engine/session.h"
 #include "gateway/resp/reply.h"
 
 struct proxy;

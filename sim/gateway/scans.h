@@ -5,7 +5,7 @@
 /* The engine's scans from a start to an end, over the groups of a simulated cluster. */
 
 #include "client/core/core.h"
-#include "gateway/commands/engine.h"
+#include "gateway/engine/engine.h"
 
 struct proxy_scans {
     struct core *core;

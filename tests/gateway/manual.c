@@ -5,7 +5,7 @@
  * usage: gateway_manual PAGE [--write]     checks that it is up to date, or makes it so
  */
 #include "common/check.h"
-#include "gateway/commands/table.h"
+#include "gateway/engine/table.h"
 
 #include <stdio.h>
 #include <stdlib.h>

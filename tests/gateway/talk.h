@@ -5,7 +5,7 @@
 /* Talks to the gateway's engine, over a store that answers when and how the test says. */
 
 #include "fuzz/fakes/gateway_rig.h"
-#include "gateway/commands/call.h"
+#include "gateway/engine/call.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Clients beside each other: slow readers, cursors, and CLIENT KILL. */
-#include "gateway/keyspace/cursor.h"
+#include "gateway/commands/keys/cursor.h"
 #include "tests/gateway/talk.h"
 
 static const size_t MIB = 1 << 20;

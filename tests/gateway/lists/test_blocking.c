@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Commands that wait, BLK-1 to BLK-7. */
-#include "gateway/commands/blocking.h"
+#include "gateway/engine/blocking/blocking.h"
 #include "tests/gateway/talk.h"
 
 enum { WORKERS = 40 };

@@ -1,1 +1,0 @@
-gateway_sources += files('await.c', 'invite.c', 'queue.c', 'waiter.c')

@@ -1,1 +1,0 @@
-gateway_sources += files('cluster.c', 'gateways.c', 'sentinel.c')

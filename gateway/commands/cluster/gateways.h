@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_CLUSTER_GATEWAYS_H
+#define GATEWAY_COMMANDS_CLUSTER_GATEWAYS_H
+
+/*
+ * PUB-9: the gateways that clients of Redis Cluster and Sentinel are told of. Each announces its
+ * address by listening to it at the broker of channels. Every gateway serves every key; the oldest
+ * is called the primary only so that clients agree.
+ */
+
+#include "gateway/engine/engine.h"
+
+enum {
+    GATEWAYS_MAX = 64,
+    GATEWAY_ID_LEN = ENGINE_SHA1_TEXT - 1,
+    GATEWAY_HOST_MAX = 253,
+    GATEWAY_NAME_MAX = 64,
+};
+
+struct gateway_node {
+    uint64_t began_unix_ms;
+    uint16_t port;
+    char id[GATEWAY_ID_LEN + 1], host[GATEWAY_HOST_MAX + 1];
+};
+
+struct cluster_options {
+    const char *host; /* by which clients reach this gateway */
+    uint16_t port;
+    bool announces;           /* to the other gateways */
+    bool is_cluster;          /* CLUSTER answers, and clients that ask are told so */
+    const char *primary_name; /* for Sentinel */
+};
+
+struct engine_cluster {
+    struct engine *engine;
+    bool announces, is_cluster;
+    char primary_name[GATEWAY_NAME_MAX + 1];
+    struct gateway_node self;
+    struct gateway_node nodes[GATEWAYS_MAX]; /* the oldest first; this one is among them */
+    size_t nodes_n;
+    uint64_t epoch; /* grows with each change of the primary */
+    uint64_t asked_ms;
+    bool is_asking;
+};
+
+/* Letters, digits and ".-_:", which no reply has to quote. */
+bool gateways_is_good_name(struct bytes name, size_t most);
+/* False: out of memory. Without this call, the commands say that there is no address. */
+bool gateways_start(struct engine *e, const struct cluster_options *options);
+/* The user has reached a cluster that has channels. Call it a few times a second. */
+void gateways_refresh(struct engine *e, struct user *u);
+void gateways_end(struct engine *e);
+
+#endif

@@ -1,0 +1,420 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Unions, intersections and differences of sets and sorted sets. */
+
+#include "gateway/commands/collection/support.h"
+
+#include <math.h>
+
+enum operation { UNION, INTERSECTION, DIFFERENCE };
+enum outcome { REPLIED, STORED, COUNTED };
+enum aggregate { SUM, LEAST, GREATEST, AGGREGATES };
+
+/* Members that are fetched together when an intersection is only counted. */
+enum { STRETCH = 4096 };
+
+struct source {
+    struct collection collection;
+    double weight;
+};
+
+struct algebra {
+    struct call *call;
+    enum avo_kind kind;
+    enum operation operation;
+    enum outcome outcome;
+    enum aggregate aggregate;
+    bool has_scores;
+    uint64_t limit; /* 0: none */
+    size_t first_key, n;
+    struct source *sources;
+    struct elements result;
+};
+
+/* ---- arguments ---- */
+
+static bool read_key_count(struct algebra *a)
+{
+    struct call *c = a->call;
+    int64_t count;
+
+    a->first_key = a->outcome == STORED ? 2 : 1;
+    a->n = c->argc - a->first_key;
+    if (a->kind == AVO_SET && a->outcome != COUNTED) {
+        return true;
+    }
+    struct bytes word = c->argv[a->first_key++];
+
+    if (a->kind == AVO_SET) {
+        return read_at_least(c, word, 1, "numkeys should be greater than 0", &a->n) &&
+               (a->n <= c->argc - a->first_key ||
+                refuse(c, "Number of keys can't be greater than number of args"));
+    }
+    if (!call_integer(c, word, &count)) {
+        return false;
+    }
+    if (count < 1) {
+        reply_error(&c->reply, "ERR at least 1 input key is needed for '%s' command",
+                    c->command->name);
+        return false;
+    }
+    a->n = (size_t)count;
+    return a->n <= c->argc - a->first_key || refuse_syntax(c);
+}
+
+/* The commands of sorted sets also take sets. */
+static bool open_sources(struct algebra *a)
+{
+    for (size_t i = 0; i < a->n; i++) {
+        struct cell *cell = key_cell(a->call, a->first_key + i, ACCESS_READ);
+
+        a->sources[i].weight = 1;
+        if (cell == NULL || !collection_of(a->call, cell, cell->kind == AVO_SET ? AVO_SET : a->kind,
+                                           &a->sources[i].collection)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool read_weights(struct algebra *a, const struct bytes *words)
+{
+    for (size_t i = 0; i < a->n; i++) {
+        if (!read_double(a->call, words[i], "weight value is not a float", &a->sources[i].weight)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool read_aggregate(struct algebra *a, struct bytes word)
+{
+    static const char *const names[AGGREGATES] = {"sum", "min", "max"};
+
+    for (a->aggregate = SUM; a->aggregate < AGGREGATES; a->aggregate++) {
+        if (word_is(word, names[a->aggregate])) {
+            return true;
+        }
+    }
+    return refuse_syntax(a->call);
+}
+
+static bool read_options(struct algebra *a)
+{
+    struct call *c = a->call;
+    bool weighs = a->operation != DIFFERENCE && a->outcome != COUNTED, is_good = true;
+
+    for (size_t i = a->first_key + a->n; is_good && i < c->argc; i++) {
+        size_t left = c->argc - i - 1;
+
+        if (weighs && left >= a->n && word_is(c->argv[i], "weights")) {
+            is_good = read_weights(a, &c->argv[i + 1]);
+            i += a->n;
+        } else if (weighs && left > 0 && word_is(c->argv[i], "aggregate")) {
+            is_good = read_aggregate(a, c->argv[++i]);
+        } else if (a->outcome == REPLIED && word_is(c->argv[i], "withscores")) {
+            a->has_scores = true;
+        } else if (a->outcome == COUNTED && left > 0 && word_is(c->argv[i], "limit")) {
+            is_good = read_at_least(c, c->argv[++i], 0, "LIMIT can't be negative", &a->limit);
+        } else {
+            is_good = refuse_syntax(c);
+        }
+    }
+    return is_good;
+}
+
+/* ---- the operations ---- */
+
+static double or_zero(double score)
+{
+    return isnan(score) ? 0 : score;
+}
+
+static double combine(const struct algebra *a, double so_far, double score)
+{
+    if (a->aggregate == SUM) {
+        return or_zero(so_far + score);
+    }
+    return (a->aggregate == LEAST ? score < so_far : score > so_far) ? score : so_far;
+}
+
+/* Lists the sources from the smallest on, each as the arrival of an element. Redis adds scores in
+ * this order, which decides how sums are rounded. */
+static bool order_sources(const struct algebra *a, struct elements *order)
+{
+    for (size_t i = 0; i < a->n; i++) {
+        double count = (double)collection_count(&a->sources[i].collection);
+
+        if (!elements_add(order, &(struct element){.score = count, .arrival = i})) {
+            return false;
+        }
+    }
+    if (a->operation != DIFFERENCE) {
+        elements_sort(order, by_score, false);
+    }
+    return order->n > 0;
+}
+
+static void weigh(struct algebra *a, const struct source *s, size_t from)
+{
+    for (size_t i = from; i < a->result.n; i++) {
+        a->result.at[i].score = or_zero(a->result.at[i].score * s->weight);
+    }
+}
+
+static void merge_equal_names(struct algebra *a)
+{
+    struct elements *r = &a->result;
+    size_t kept = 0;
+
+    elements_sort(r, by_name, false);
+    for (size_t i = 0; i < r->n; i++) {
+        if (kept > 0 && bytes_equal(r->at[kept - 1].name, r->at[i].name)) {
+            r->at[kept - 1].score = combine(a, r->at[kept - 1].score, r->at[i].score);
+        } else {
+            r->at[kept++] = r->at[i];
+        }
+    }
+    r->n = kept;
+}
+
+/* Merging whenever the list has doubled keeps it within a multiple of the result, also if one large
+ * key is named many times. */
+static void unite(struct algebra *a, const struct elements *order)
+{
+    size_t merged = 0;
+
+    for (size_t i = 0; i < order->n && !a->result.memory->failed; i++) {
+        const struct source *s = &a->sources[order->at[i].arrival];
+        size_t before = a->result.n;
+
+        elements_add_range(&a->result, &s->collection, 0, collection_count(&s->collection));
+        weigh(a, s, before);
+        if (a->result.n > 2 * merged || i + 1 == order->n) {
+            merge_equal_names(a);
+            merged = a->result.n;
+        }
+    }
+}
+
+/* Keeps those results that the source has, or in a difference lacks. */
+static void filter(struct algebra *a, const struct source *s)
+{
+    struct elements *r = &a->result;
+    size_t kept = 0;
+    struct element e;
+
+    collection_expect(&s->collection, r->n);
+    for (size_t i = 0; i < r->n; i++) {
+        bool is_there = collection_find(&s->collection, r->at[i].name, &e);
+
+        if (is_there) {
+            r->at[i].score = combine(a, r->at[i].score, e.score * s->weight);
+        }
+        if (is_there == (a->operation == INTERSECTION)) {
+            r->at[kept++] = r->at[i];
+        }
+    }
+    r->n = kept;
+}
+
+static void filter_by_others(struct algebra *a, const struct elements *order)
+{
+    for (size_t i = 1; i < order->n && a->result.n > 0; i++) {
+        filter(a, &a->sources[order->at[i].arrival]);
+    }
+}
+
+/* It holds one stretch at a time, and ends at the limit. */
+static uint64_t count_common(struct algebra *a, const struct elements *order)
+{
+    const struct collection *s = &a->sources[order->at[0].arrival].collection;
+    uint64_t common = 0;
+
+    for (uint64_t at = 0; at < collection_count(s); at += STRETCH) {
+        uint64_t left = collection_count(s) - at;
+
+        a->result.n = 0;
+        elements_add_range(&a->result, s, at, left < STRETCH ? left : STRETCH);
+        filter_by_others(a, order);
+        common += a->result.n;
+        if (a->limit != 0 && common >= a->limit) {
+            return a->limit;
+        }
+    }
+    return common;
+}
+
+static void deliver(struct algebra *a)
+{
+    struct call *c = a->call;
+    enum shape shape = a->has_scores ? PAIRS : NAMES;
+
+    if (a->kind == AVO_ZSET) {
+        elements_sort(&a->result, by_score, false);
+    }
+    if (a->outcome == STORED) {
+        store_elements(c, 1, a->kind, &a->result, c->command->name);
+        return;
+    }
+    if (a->kind == AVO_SET) {
+        (void)elements_sort_integers(&a->result);
+        reply_set(&c->reply, a->result.n);
+    } else {
+        reply_elements_head(c, a->result.n, shape);
+    }
+    reply_each(c, a->kind, &a->result, shape);
+}
+
+static void evaluate(struct algebra *a, const struct elements *order)
+{
+    const struct source *first = &a->sources[order->at[0].arrival];
+
+    if (a->outcome == COUNTED) {
+        reply_integer(&a->call->reply, (int64_t)count_common(a, order));
+        return;
+    }
+    if (a->operation == UNION) {
+        unite(a, order);
+    } else {
+        elements_add_all(&a->result, &first->collection);
+        weigh(a, first, 0);
+        filter_by_others(a, order);
+    }
+    deliver(a);
+}
+
+static void run_algebra(struct call *c, enum avo_kind kind, enum operation operation,
+                        enum outcome outcome)
+{
+    struct algebra a = {.call = c, .kind = kind, .operation = operation, .outcome = outcome};
+    struct elements order = no_elements(c);
+
+    if (!read_key_count(&a)) {
+        return;
+    }
+    a.result = no_elements(c);
+    a.sources = memory_take(order.memory, a.n * sizeof(*a.sources));
+    if (a.sources == NULL) {
+        return;
+    }
+    /* If both a key and an option are wrong, Redis names the option only for sets. */
+    bool is_ready = kind == AVO_SET ? read_options(&a) && open_sources(&a)
+                                    : open_sources(&a) && read_options(&a);
+
+    if (is_ready && order_sources(&a, &order)) {
+        evaluate(&a, &order);
+    }
+    memory_give(order.memory, a.sources, a.n * sizeof(*a.sources));
+    elements_fini(&a.result);
+    elements_fini(&order);
+}
+
+static void do_sunion(struct call *c)
+{
+    run_algebra(c, AVO_SET, UNION, REPLIED);
+}
+
+static void do_sunionstore(struct call *c)
+{
+    run_algebra(c, AVO_SET, UNION, STORED);
+}
+
+static void do_sinter(struct call *c)
+{
+    run_algebra(c, AVO_SET, INTERSECTION, REPLIED);
+}
+
+static void do_sinterstore(struct call *c)
+{
+    run_algebra(c, AVO_SET, INTERSECTION, STORED);
+}
+
+static void do_sintercard(struct call *c)
+{
+    run_algebra(c, AVO_SET, INTERSECTION, COUNTED);
+}
+
+static void do_sdiff(struct call *c)
+{
+    run_algebra(c, AVO_SET, DIFFERENCE, REPLIED);
+}
+
+static void do_sdiffstore(struct call *c)
+{
+    run_algebra(c, AVO_SET, DIFFERENCE, STORED);
+}
+
+static void do_zunion(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, UNION, REPLIED);
+}
+
+static void do_zunionstore(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, UNION, STORED);
+}
+
+static void do_zinter(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, INTERSECTION, REPLIED);
+}
+
+static void do_zinterstore(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, INTERSECTION, STORED);
+}
+
+static void do_zintercard(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, INTERSECTION, COUNTED);
+}
+
+static void do_zdiff(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, DIFFERENCE, REPLIED);
+}
+
+static void do_zdiffstore(struct call *c)
+{
+    run_algebra(c, AVO_ZSET, DIFFERENCE, STORED);
+}
+
+static const struct command set_algebra_rows[] = {
+    {"sdiff", -2, KEYS_ALL, COMMAND_READ, do_sdiff, "key ...",
+     "The members of the first set that no other has."},
+    {"sdiffstore", -3, KEYS_ALL, STORES, do_sdiffstore, "destination key ...",
+     "Stores the difference."},
+    {"sinter", -2, KEYS_ALL, COMMAND_READ, do_sinter, "key ...", "The members that all sets have."},
+    {"sintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, do_sintercard, "numkeys key ... [LIMIT n]",
+     "The size of the intersection."},
+    {"sinterstore", -3, KEYS_ALL, STORES, do_sinterstore, "destination key ...",
+     "Stores the intersection."},
+    {"sunion", -2, KEYS_ALL, COMMAND_READ, do_sunion, "key ...", "The members of all sets."},
+    {"sunionstore", -3, KEYS_ALL, STORES, do_sunionstore, "destination key ...",
+     "Stores the union."},
+};
+
+const struct family set_algebra_family = {"set", FAMILY_COMMANDS(set_algebra_rows)};
+
+static const struct command zset_algebra_rows[] = {
+    {"zdiff", -3, KEYS_COUNTED_FIRST, COMMAND_READ, do_zdiff, "numkeys key ... [WITHSCORES]",
+     "The members of the first key that no other has."},
+    {"zdiffstore", -4, KEYS_FIRST_AND_COUNTED, STORES, do_zdiffstore, "destination numkeys key ...",
+     "Stores the difference."},
+    {"zinter", -3, KEYS_COUNTED_FIRST, COMMAND_READ, do_zinter,
+     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     "The members that all keys have."},
+    {"zintercard", -3, KEYS_COUNTED_FIRST, COMMAND_READ, do_zintercard, "numkeys key ... [LIMIT n]",
+     "The size of the intersection."},
+    {"zinterstore", -4, KEYS_FIRST_AND_COUNTED, STORES, do_zinterstore,
+     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
+     "Stores the intersection."},
+    {"zunion", -3, KEYS_COUNTED_FIRST, COMMAND_READ, do_zunion,
+     "numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]",
+     "The members of all keys."},
+    {"zunionstore", -4, KEYS_FIRST_AND_COUNTED, STORES, do_zunionstore,
+     "destination numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]",
+     "Stores the union."},
+};
+
+const struct family zset_algebra_family = {"sorted-set", FAMILY_COMMANDS(zset_algebra_rows)};

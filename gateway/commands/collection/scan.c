@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+/* HSCAN, SSCAN and ZSCAN. The cursor is the position of the next element (collection_layout.h).
+ * Positions never change, so an element that stays is returned exactly once, through any gateways.
+ */
+
+#include "gateway/commands/collection/support.h"
+#include "gateway/resp/number.h"
+
+/* Redis returns a collection of up to this size whole, whatever COUNT says. */
+enum { WHOLE_MAX = 128 };
+
+struct scan_options {
+    struct bytes pattern;
+    uint64_t count;
+};
+
+static bool read_cursor(struct call *c, uint64_t *ret)
+{
+    struct bytes word = c->argv[2];
+    size_t sign = word.n > 1 && (word.p[0] == '-' || word.p[0] == '+') ? 1 : 0;
+
+    *ret = 0;
+    for (size_t i = sign; i < word.n; i++) {
+        uint64_t digit = (uint64_t)word.p[i] - '0';
+
+        if (digit > 9 || *ret > (UINT64_MAX - digit) / 10) {
+            return refuse(c, "invalid cursor");
+        }
+        *ret = *ret * 10 + digit;
+    }
+    return true;
+}
+
+static bool read_options(struct call *c, struct scan_options *o)
+{
+    for (size_t i = 3; i < c->argc; i += 2) {
+        int64_t count;
+
+        if (i + 1 < c->argc && word_is(c->argv[i], "match")) {
+            o->pattern = c->argv[i + 1];
+            continue;
+        }
+        if (i + 1 == c->argc || !word_is(c->argv[i], "count")) {
+            return refuse_syntax(c);
+        }
+        if (!call_integer(c, c->argv[i + 1], &count)) {
+            return false;
+        }
+        if (count < 1) {
+            return refuse_syntax(c);
+        }
+        o->count = (uint64_t)count;
+    }
+    if (o->pattern.n > WORD_PATTERN_MAX) {
+        reply_error(&c->reply, "ERR a pattern has at most %d bytes", WORD_PATTERN_MAX);
+        return false;
+    }
+    return true;
+}
+
+/* Returns the next cursor. A step never ends between elements of one position. */
+static uint64_t step(const struct collection *s, uint64_t cursor, uint64_t count,
+                     struct elements *list)
+{
+    uint64_t first = position_rank(s, cursor), left = collection_count(s) - first, previous = 0;
+    struct element e;
+
+    tree_prefetch(s->object, BY_NAME, first, count < left ? count + 1 : left);
+    for (uint64_t i = 0; position_at(s, first + i, &e); i++) {
+        uint64_t position = name_position(e.name);
+
+        if (i >= count && position > previous) {
+            return position;
+        }
+        if (!elements_add(list, &e)) {
+            break;
+        }
+        previous = position;
+    }
+    return 0;
+}
+
+static void reply_step(struct call *c, enum avo_kind kind, uint64_t cursor,
+                       const struct elements *list)
+{
+    uint8_t room[NUMBER_DOUBLE_MAX];
+
+    reply_array(&c->reply, 2);
+    reply_bulk(&c->reply, word_from_integer((int64_t)cursor, room));
+    reply_array(&c->reply, kind == AVO_SET ? list->n : 2 * list->n);
+    for (size_t i = 0; i < list->n; i++) {
+        const struct element *e = &list->at[i];
+
+        reply_bulk(&c->reply, e->name);
+        if (kind != AVO_SET) {
+            reply_bulk(&c->reply, kind == AVO_HASH ? e->value : number_from_double(e->score, room));
+        }
+    }
+}
+
+void run_scan(struct call *c, enum avo_kind kind)
+{
+    struct scan_options o = {.pattern = word_of("*"), .count = 10};
+    struct elements list = no_elements(c);
+    struct collection s;
+    uint64_t cursor;
+    size_t kept = 0;
+
+    if (!read_cursor(c, &cursor) || !open_collection(c, 1, kind, &s) ||
+        (s.object != NULL && !read_options(c, &o))) {
+        return;
+    }
+    if (s.object == NULL || (cursor == 0 && collection_count(&s) <= WHOLE_MAX)) {
+        elements_add_all(&list, &s);
+        cursor = 0;
+    } else {
+        cursor = step(&s, cursor, o.count, &list);
+    }
+    for (size_t i = 0; i < list.n; i++) {
+        if (word_matches(o.pattern, list.at[i].name)) {
+            list.at[kept++] = list.at[i];
+        }
+    }
+    list.n = kept;
+    reply_step(c, kind, cursor, &list);
+    elements_fini(&list);
+}

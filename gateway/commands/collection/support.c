@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/collection/support.h"
+
+#include "gateway/objects/sequence_layout.h"
+#include "gateway/resp/number.h"
+
+/* ---- keys ---- */
+
+struct cell *key_cell(struct call *c, size_t key, unsigned rights)
+{
+    size_t i = key == c->keys.first ? 0 : key - c->keys.first - c->keys.gap;
+
+    if (i < c->keys.n) {
+        return call_cell(c, i);
+    }
+    return call_open(c, c->database, c->argv[key], rights);
+}
+
+static bool attach(struct call *c, struct cell *cell, enum avo_kind kind, bool creates,
+                   struct collection *ret)
+{
+    *ret = (struct collection){.kind = kind, .memory = &c->session->memory};
+    return cell != NULL && call_object(c, cell, kind, creates, &ret->object);
+}
+
+bool collection_of(struct call *c, struct cell *cell, enum avo_kind kind, struct collection *ret)
+{
+    return attach(c, cell, kind, false, ret);
+}
+
+bool open_collection(struct call *c, size_t key, enum avo_kind kind, struct collection *ret)
+{
+    return attach(c, key_cell(c, key, ACCESS_READ), kind, false, ret);
+}
+
+bool make_collection(struct call *c, size_t key, enum avo_kind kind, struct collection *ret)
+{
+    return attach(c, key_cell(c, key, ACCESS_WRITE), kind, true, ret);
+}
+
+static enum event_class class_of(enum avo_kind kind)
+{
+    static const enum event_class classes[] = {[AVO_LIST] = EVENT_LIST,
+                                               [AVO_SET] = EVENT_SET,
+                                               [AVO_ZSET] = EVENT_ZSET,
+                                               [AVO_HASH] = EVENT_HASH};
+
+    return classes[kind];
+}
+
+void notify_change(struct call *c, size_t key, const struct collection *s, const char *event)
+{
+    call_notify(c, class_of(s->kind), event, c->argv[key]);
+    if (collection_count(s) == 0) {
+        call_notify(c, EVENT_GENERIC, "del", c->argv[key]);
+    }
+}
+
+/* Makes the names point into `copy`, because they may lie in the key that is about to be
+ * replaced. */
+static bool copy_names(struct elements *list, struct buffer *copy)
+{
+    size_t total = 1;
+
+    for (size_t i = 0; i < list->n; i++) {
+        total += list->at[i].name.n;
+    }
+    uint8_t *to = buffer_extend(copy, total);
+
+    for (size_t i = 0; to != NULL && i < list->n; i++) {
+        bytes_copy(to, list->at[i].name);
+        list->at[i].name.p = to;
+        to += list->at[i].name.n;
+    }
+    return to != NULL;
+}
+
+static bool fill(struct call *c, struct cell *cell, enum avo_kind kind, const struct elements *list)
+{
+    struct collection s;
+
+    if (!attach(c, cell, kind, true, &s)) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n; i++) {
+        if (kind == AVO_LIST) {
+            list_append(s.object, list->at[i].name);
+        } else {
+            (void)collection_put(&s, &list->at[i]);
+        }
+    }
+    return true;
+}
+
+void store_elements(struct call *c, size_t key, enum avo_kind kind, struct elements *list,
+                    const char *event)
+{
+    struct cell *cell = key_cell(c, key, ACCESS_WRITE);
+    struct buffer names = {.memory = list->memory};
+
+    if (cell == NULL || (cell->exists && !copy_names(list, &names))) {
+        return;
+    }
+    if (cell->exists) {
+        cell_delete(cell);
+        if (list->n == 0) {
+            call_notify(c, EVENT_GENERIC, "del", c->argv[key]);
+        }
+    }
+    if (list->n == 0) {
+        reply_integer(&c->reply, 0);
+    } else if (fill(c, cell, kind, list)) {
+        call_notify(c, class_of(kind), event, c->argv[key]);
+        reply_integer(&c->reply, (int64_t)list->n);
+    }
+    buffer_clear(&names);
+}
+
+/* ---- arguments ---- */
+
+bool refuse(struct call *c, const char *text)
+{
+    reply_error(&c->reply, "ERR %s", text);
+    return false;
+}
+
+bool refuse_syntax(struct call *c)
+{
+    call_fail_syntax(c);
+    return false;
+}
+
+bool read_at_least(struct call *c, struct bytes word, int64_t least, const char *error,
+                   uint64_t *ret)
+{
+    int64_t value;
+
+    if (!word_to_integer(word, &value) || value < least) {
+        return refuse(c, error);
+    }
+    *ret = (uint64_t)value;
+    return true;
+}
+
+bool read_count(struct call *c, struct bytes word, uint64_t *ret)
+{
+    return read_at_least(c, word, 0, "value is out of range, must be positive", ret);
+}
+
+bool read_double(struct call *c, struct bytes word, const char *error, double *ret)
+{
+    return number_to_double(word, ret) ||
+           refuse(c, error != NULL ? error : "value is not a valid float");
+}
+
+/* ---- replies ---- */
+
+static bool is_nested(const struct call *c, enum shape shape)
+{
+    return shape == NESTED_PAIRS || (shape == PAIRS && c->reply.resp3);
+}
+
+void reply_elements_head(struct call *c, uint64_t n, enum shape shape)
+{
+    reply_array(&c->reply, shape == NAMES || is_nested(c, shape) ? n : 2 * n);
+}
+
+void reply_element(struct call *c, enum avo_kind kind, const struct element *e, enum shape shape)
+{
+    if (is_nested(c, shape)) {
+        reply_array(&c->reply, 2);
+    }
+    reply_bulk(&c->reply, e->name);
+    if (shape != NAMES && kind == AVO_HASH) {
+        reply_bulk(&c->reply, e->value);
+    } else if (shape != NAMES) {
+        reply_double(&c->reply, e->score);
+    }
+}
+
+void reply_each(struct call *c, enum avo_kind kind, const struct elements *list, enum shape shape)
+{
+    for (size_t i = 0; i < list->n && !call_has_failed(c); i++) {
+        reply_element(c, kind, &list->at[i], shape);
+    }
+}
+
+/* ---- commands that differ only in the kind ---- */
+
+void run_count(struct call *c, enum avo_kind kind)
+{
+    struct collection s;
+
+    if (open_collection(c, 1, kind, &s)) {
+        reply_integer(&c->reply, (int64_t)collection_count(&s));
+    }
+}
+
+void run_remove(struct call *c, enum avo_kind kind, const char *event)
+{
+    struct collection s;
+    int64_t removed = 0;
+
+    if (!open_collection(c, 1, kind, &s)) {
+        return;
+    }
+    collection_expect(&s, c->argc - 2);
+    for (size_t i = 2; i < c->argc; i++) {
+        removed += collection_remove(&s, c->argv[i]);
+    }
+    if (removed > 0) {
+        notify_change(c, 1, &s, event);
+    }
+    reply_integer(&c->reply, removed);
+}

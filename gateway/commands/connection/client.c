@@ -1,0 +1,313 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The subcommands of CLIENT. */
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/handlers.h"
+
+enum { LABEL_MAX = 256, IDS_MAX = 256 };
+
+/* Labels stand in the lines of CLIENT LIST, whose fields they must not be able to forge. */
+static bool label_is_good(struct call *c, const char *what, struct bytes label)
+{
+    if (label.n > LABEL_MAX) {
+        reply_error(&c->reply, "ERR %s cannot be longer than %d bytes.", what, LABEL_MAX);
+        return false;
+    }
+    for (size_t i = 0; i < label.n; i++) {
+        if (label.p[i] <= ' ' || label.p[i] > '~') {
+            reply_error(&c->reply, "ERR %s cannot contain spaces, newlines or special characters.",
+                        what);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool client_name_is_good(struct call *c, struct bytes name)
+{
+    return label_is_good(c, "Client names", name);
+}
+
+static void set_label(struct call *c, const char *what, struct buffer *label)
+{
+    if (label_is_good(c, what, c->argv[c->argc - 1])) {
+        buffer_clear(label);
+        buffer_append(label, c->argv[c->argc - 1]);
+        reply_ok(&c->reply);
+    }
+}
+
+void cmd_client_setname(struct call *c)
+{
+    set_label(c, "Client names", &c->session->name);
+}
+
+void cmd_client_setinfo(struct call *c)
+{
+    if (word_is(c->argv[2], "lib-name")) {
+        set_label(c, "lib-name", &c->session->library_name);
+    } else if (word_is(c->argv[2], "lib-ver")) {
+        set_label(c, "lib-ver", &c->session->library_version);
+    } else {
+        reply_error(&c->reply, "ERR Unrecognized option '%.*s'", WORD_QUOTE(c->argv[2]));
+    }
+}
+
+void cmd_client_getname(struct call *c)
+{
+    if (buffer_length(&c->session->name) == 0) {
+        reply_null(&c->reply);
+    } else {
+        reply_bulk(&c->reply, buffer_bytes(&c->session->name));
+    }
+}
+
+void cmd_client_id(struct call *c)
+{
+    reply_integer(&c->reply, (int64_t)c->session->id);
+}
+
+void cmd_client_switch(struct call *c)
+{
+    if (word_is(c->argv[2], "on") || word_is(c->argv[2], "off")) {
+        reply_ok(&c->reply);
+    } else {
+        call_fail_syntax(c);
+    }
+}
+
+static void cmd_client_reply(struct call *c)
+{
+    struct session *s = c->session;
+
+    if (word_is(c->argv[2], "on")) {
+        s->replies = REPLIES_ON;
+        c->is_silent = false;
+        reply_ok(&c->reply);
+    } else if (word_is(c->argv[2], "off")) {
+        s->replies = REPLIES_OFF;
+    } else if (word_is(c->argv[2], "skip")) {
+        s->replies = s->replies == REPLIES_OFF ? REPLIES_OFF : REPLIES_SKIP;
+    } else {
+        call_fail_syntax(c);
+    }
+}
+
+static bool is_listener(const struct session *s)
+{
+    return !LIST_EMPTY(&s->subscriptions);
+}
+
+/* redis-py fails unless all of these numbers are there. */
+static void describe(struct buffer *to, const struct session *s)
+{
+    unsigned long long now_ms = s->engine->now_ms;
+
+    buffer_format(to, "id=%llu addr=%s name=", (unsigned long long)s->id, s->peer);
+    buffer_append(to, buffer_bytes(&s->name));
+    buffer_format(
+        to,
+        " age=%llu idle=%llu flags=%s db=%u sub=%zu psub=%zu ssub=%zu multi=%lld qbuf=%zu "
+        "qbuf-free=0 argv-mem=%zu obl=0 oll=0 omem=%zu tot-mem=%zu user=%s resp=%d lib-name=",
+        (now_ms - s->began_ms) / 1000, (now_ms - s->heard_ms) / 1000,
+        session_is_blocked(s) ? "b"
+        : is_listener(s)      ? "P"
+                              : "N",
+        s->database, s->channels_n, s->patterns_n, s->shard_channels_n,
+        s->transaction.is_open ? (long long)s->transaction.multi.queued_n : -1,
+        buffer_length(&s->input) + s->read_ahead.length, s->calls_bytes, session_unsent(s),
+        s->memory.used, s->user == NULL ? "" : s->user->name, s->resp3 ? 3 : 2);
+    buffer_append(to, buffer_bytes(&s->library_name));
+    buffer_append(to, word_of(" lib-ver="));
+    buffer_append(to, buffer_bytes(&s->library_version));
+    buffer_append(to, word_of("\n"));
+}
+
+void cmd_client_info(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    describe(&text, c->session);
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+static bool passes_filter(const struct call *c, const struct session *s)
+{
+    int64_t id;
+
+    if (c->argc == 2) {
+        return true;
+    }
+    if (word_is(c->argv[2], "type")) {
+        return word_is(c->argv[3], is_listener(s) ? "pubsub" : "normal");
+    }
+    for (size_t i = 3; i < c->argc; i++) {
+        if (word_to_integer(c->argv[i], &id) && (uint64_t)id == s->id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False: it has replied. */
+static bool type_is_good(struct call *c, struct bytes type)
+{
+    static const char *const types[] = {"normal", "pubsub", "master", "replica", "slave"};
+
+    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
+        if (word_is(type, types[i])) {
+            return true;
+        }
+    }
+    reply_error(&c->reply, "ERR Unknown client type '%.*s'", WORD_QUOTE(type));
+    return false;
+}
+
+/* False: it has replied. */
+static bool filter_is_good(struct call *c)
+{
+    int64_t id;
+
+    if (c->argc == 4 && word_is(c->argv[2], "type")) {
+        return type_is_good(c, c->argv[3]);
+    }
+    if (c->argc != 2 && !(c->argc > 3 && c->argc <= 3 + IDS_MAX && word_is(c->argv[2], "id"))) {
+        call_fail_syntax(c);
+        return false;
+    }
+    for (size_t i = 3; i < c->argc; i++) {
+        if (!word_to_integer(c->argv[i], &id)) {
+            reply_error(&c->reply, "ERR Invalid client ID");
+            return false;
+        }
+    }
+    return true;
+}
+
+void cmd_client_list(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+    bool sees_all = session_may_see_status(c->session);
+    const struct session *s;
+
+    if (!filter_is_good(c)) {
+        return;
+    }
+    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+        if ((sees_all || s->user == c->session->user) && !s->is_killed && passes_filter(c, s)) {
+            describe(&text, s);
+        }
+    }
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+/* ---- CLIENT KILL ---- */
+
+/* Words and numbers that are not given select every connection. */
+struct victims {
+    struct bytes address, user, type;
+    int64_t id, age_s;
+    bool includes_me;
+};
+
+/* False: it has replied. */
+static bool read_victims(struct call *c, struct victims *ret)
+{
+    for (size_t i = 2; i + 1 < c->argc; i += 2) {
+        const struct bytes name = c->argv[i], value = c->argv[i + 1];
+        int64_t *number = word_is(name, "id")       ? &ret->id
+                          : word_is(name, "maxage") ? &ret->age_s
+                                                    : NULL;
+
+        if (number != NULL) {
+            if (!word_to_integer(value, number) || *number < 1) {
+                reply_error(&c->reply, "ERR %s should be greater than 0",
+                            number == &ret->id ? "client-id" : "maxage");
+                return false;
+            }
+        } else if (word_is(name, "addr")) {
+            ret->address = value;
+        } else if (word_is(name, "user")) {
+            ret->user = value;
+        } else if (word_is(name, "type")) {
+            ret->type = value;
+        } else if (word_is(name, "skipme") && (word_is(value, "yes") || word_is(value, "no"))) {
+            ret->includes_me = word_is(value, "no");
+        } else {
+            call_fail_syntax(c);
+            return false;
+        }
+    }
+    if (c->argc % 2 != 0) {
+        call_fail_syntax(c);
+        return false;
+    }
+    if (ret->user.p != NULL && !bytes_equal(ret->user, word_of(c->session->user->name))) {
+        reply_error(&c->reply, "NOPERM User %s may kill only its own connections",
+                    c->session->user->name);
+        return false;
+    }
+    return ret->type.p == NULL || type_is_good(c, ret->type);
+}
+
+static bool is_victim(const struct victims *v, const struct session *me, const struct session *s)
+{
+    return s->user == me->user && !s->is_killed && (s != me || v->includes_me) &&
+           (v->id == 0 || (uint64_t)v->id == s->id) &&
+           (s->engine->now_ms - s->began_ms) / 1000 >= (uint64_t)v->age_s &&
+           (v->address.p == NULL || bytes_equal(v->address, word_of(s->peer))) &&
+           (v->type.p == NULL || word_is(v->type, is_listener(s) ? "pubsub" : "normal"));
+}
+
+void cmd_client_kill(struct call *c)
+{
+    struct victims v = {0};
+    struct session *s;
+    int64_t killed = 0;
+
+    if (c->argc == 3) {
+        v = (struct victims){.address = c->argv[2], .includes_me = true};
+    } else if (!read_victims(c, &v)) {
+        return;
+    }
+    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+        if (is_victim(&v, c->session, s)) {
+            s->is_killed = s != c->session; /* The caller gets its reply first. */
+            session_stop(s);
+            session_wake(s);
+            killed++;
+        }
+    }
+    if (c->argc > 3) {
+        reply_integer(&c->reply, killed);
+    } else if (killed > 0) {
+        reply_ok(&c->reply);
+    } else {
+        reply_error(&c->reply, "ERR No such client");
+    }
+}
+
+static const struct command rows[] = {
+    {"client", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about connections."},
+    {"client|getname", 2, KEYS_NONE, 0, cmd_client_getname, "", "Returns the connection's name."},
+    {"client|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"client|id", 2, KEYS_NONE, 0, cmd_client_id, "", "Returns the connection's number."},
+    {"client|info", 2, KEYS_NONE, 0, cmd_client_info, "", "Describes this connection."},
+    {"client|kill", -3, KEYS_NONE, COMMAND_NO_MULTI, cmd_client_kill,
+     "address | [ID id] [ADDR address] [USER name] [TYPE type] [MAXAGE s] [SKIPME NO]",
+     "Closes connections of the same user."},
+    {"client|list", -2, KEYS_NONE, 0, cmd_client_list, "[TYPE normal|pubsub | ID id...]",
+     "Describes the user's connections, or all with the right status."},
+    {"client|no-evict", 3, KEYS_NONE, COMMAND_NO_EFFECT, cmd_client_switch, "ON|OFF",
+     "It is accepted, and has no effect."},
+    {"client|no-touch", 3, KEYS_NONE, COMMAND_NO_EFFECT, cmd_client_switch, "ON|OFF",
+     "It is accepted, and has no effect."},
+    {"client|reply", 3, KEYS_NONE, COMMAND_NO_MULTI, cmd_client_reply, "ON|OFF|SKIP",
+     "Drops the replies to this connection, or the next one."},
+    {"client|setinfo", 4, KEYS_NONE, 0, cmd_client_setinfo, "LIB-NAME|LIB-VER text",
+     "Names the client's library."},
+    {"client|setname", 3, KEYS_NONE, 0, cmd_client_setname, "name", "Names the connection."},
+};
+
+const struct family client_family = {.group = "connection", FAMILY_COMMANDS(rows)};

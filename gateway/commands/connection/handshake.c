@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Logging in, choosing the protocol, and the other commands with which clients begin and end. */
+#include "gateway/engine/handlers.h"
+
+enum { LOGINS_FAILED_MAX = 5 }; /* GW-12 */
+
+struct hello {
+    bool resp3;
+    const struct bytes *login; /* name and password */
+    const struct bytes *name;
+};
+
+static void check_password(struct call *c, struct bytes name, struct bytes password)
+{
+    struct engine *e = c->session->engine;
+
+    c->login = (struct login){.call = c, .name = name, .password = password, .since_ms = e->now_ms};
+    c->pending++;
+    STAILQ_INSERT_TAIL(&e->logins, &c->login, link);
+}
+
+static bool read_hello(struct call *c, struct hello *ret)
+{
+    int64_t version = c->session->resp3 ? 3 : 2;
+
+    if (c->argc > 1 && !word_to_integer(c->argv[1], &version)) {
+        reply_error(&c->reply, "ERR Protocol version is not an integer or out of range");
+        return false;
+    }
+    if (version != 2 && version != 3) {
+        reply_error(&c->reply, "NOPROTO unsupported protocol version");
+        return false;
+    }
+    *ret = (struct hello){.resp3 = version == 3};
+    for (size_t i = 2; i < c->argc; i++) {
+        if (word_is(c->argv[i], "auth") && i + 2 < c->argc) {
+            ret->login = &c->argv[i + 1];
+            i += 2;
+        } else if (word_is(c->argv[i], "setname") && i + 1 < c->argc) {
+            ret->name = &c->argv[++i];
+        } else {
+            reply_error(&c->reply, "ERR Syntax error in HELLO option '%.*s'",
+                        WORD_QUOTE(c->argv[i]));
+            return false;
+        }
+    }
+    return ret->name == NULL || client_name_is_good(c, *ret->name);
+}
+
+static void reply_pair(struct reply *r, const char *name, const char *value)
+{
+    reply_text(r, name);
+    reply_text(r, value);
+}
+
+static void greet(struct call *c, const struct hello *h)
+{
+    struct session *s = c->session;
+    struct reply *r = &c->reply;
+
+    if (h->name != NULL) {
+        buffer_clear(&s->name);
+        buffer_append(&s->name, *h->name);
+    }
+    s->resp3 = r->resp3 = h->resp3;
+    reply_map(r, 8);
+    reply_pair(r, "server", "redis");
+    reply_pair(r, "version", ENGINE_REDIS_VERSION);
+    reply_text(r, "proto");
+    reply_integer(r, h->resp3 ? 3 : 2);
+    reply_text(r, "id");
+    reply_integer(r, (int64_t)s->id);
+    reply_pair(r, "mode", cluster_mode(s->engine));
+    reply_pair(r, "role", "master");
+    reply_text(r, "modules");
+    reply_array(r, 0);
+    reply_pair(r, "avocado_version", AVOCADO_VERSION);
+}
+
+void cmd_hello(struct call *c)
+{
+    struct hello h;
+
+    if (!read_hello(c, &h)) {
+        return;
+    }
+    if (h.login != NULL) {
+        check_password(c, h.login[0], h.login[1]);
+    } else if (c->session->user == NULL) {
+        reply_error(&c->reply, "NOAUTH HELLO must be called with the client already authenticated, "
+                               "or with AUTH <user> <password>");
+    } else {
+        greet(c, &h);
+    }
+}
+
+void cmd_auth(struct call *c)
+{
+    if (c->argc > 3) {
+        call_fail_syntax(c);
+    } else if (c->argc == 3) {
+        check_password(c, c->argv[1], c->argv[2]);
+    } else if (c->session->engine->default_has_password) {
+        check_password(c, word_of("default"), c->argv[1]);
+    } else {
+        reply_error(&c->reply, "ERR AUTH <password> called without any password configured for the "
+                               "default user. Are you sure your configuration is correct?");
+    }
+}
+
+void login_finish(struct login *l, struct user *user)
+{
+    struct call *c = l->call;
+    struct session *s = c->session;
+    struct hello h;
+
+    if (user == NULL) {
+        reply_error(&c->reply, "WRONGPASS invalid username-password pair or user is disabled.");
+        s->engine->counters.logins_failed++;
+        if (++s->logins_failed == LOGINS_FAILED_MAX) {
+            s->complaint = "too many wrong passwords";
+            session_stop(s);
+        }
+    } else {
+        session_set_user(s, user);
+        if (c->command->run == cmd_auth) {
+            reply_ok(&c->reply);
+        } else if (read_hello(c, &h)) {
+            greet(c, &h);
+        }
+    }
+    c->pending--;
+    call_settle(c);
+}
+
+void login_give_up(struct login *l)
+{
+    call_fail(l->call, AVO_BUSY);
+    l->call->pending--;
+    call_settle(l->call);
+}
+
+void cmd_reset(struct call *c)
+{
+    struct session *s = c->session;
+
+    session_reset(s);
+    s->database = 0;
+    s->replies = REPLIES_ON;
+    c->is_silent = false;
+    buffer_clear(&s->name);
+    session_set_user(s, s->peer_user);
+    s->resp3 = false;
+    reply_status(&c->reply, "RESET");
+}
+
+void cmd_quit(struct call *c)
+{
+    session_stop(c->session);
+    reply_ok(&c->reply);
+}
+
+void cmd_ping(struct call *c)
+{
+    if (c->argc > 2) {
+        call_fail_arity(c);
+    } else if (pubsub_is_exclusive(c->session)) {
+        reply_array(&c->reply, 2);
+        reply_text(&c->reply, "pong");
+        reply_bulk(&c->reply, c->argc == 2 ? c->argv[1] : word_of(""));
+    } else if (c->argc == 2) {
+        cmd_echo(c);
+    } else {
+        reply_status(&c->reply, "PONG");
+    }
+}
+
+void cmd_echo(struct call *c)
+{
+    reply_bulk(&c->reply, c->argv[1]);
+}
+
+void cmd_select(struct call *c)
+{
+    if (call_database(c, c->argv[1],
+                      c->parent != NULL ? &c->parent->nested_database : &c->session->database)) {
+        reply_ok(&c->reply);
+    }
+}
+
+enum {
+    LOGIN = COMMAND_NO_AUTH | COMMAND_NO_MULTI,
+    ANY_TIME = COMMAND_NO_AUTH | COMMAND_SUBSCRIBED | COMMAND_CONTROL,
+};
+
+static const struct command rows[] = {
+    {"auth", -2, KEYS_NONE, LOGIN, cmd_auth, "[user] password", "Logs in."},
+    {"echo", 2, KEYS_NONE, COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_echo, "text",
+     "Returns the text."},
+    {"hello", -1, KEYS_NONE, LOGIN, cmd_hello, "[2|3 [AUTH user password] [SETNAME name]]",
+     "Chooses the protocol, and logs in."},
+    {"ping", -1, KEYS_NONE, COMMAND_SUBSCRIBED | COMMAND_EARLY | COMMAND_IN_SCRIPT, cmd_ping,
+     "[text]", "Answers without asking the replicas."},
+    {"quit", -1, KEYS_NONE, ANY_TIME, cmd_quit, "", "Ends the connection."},
+    {"reset", 1, KEYS_NONE, ANY_TIME, cmd_reset, "", "Makes the connection as it was when new."},
+    {"select", 2, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_select, "0..15", "Chooses the database."},
+};
+
+const struct family handshake_family = {.group = "connection", FAMILY_COMMANDS(rows)};

@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The commands of hashes. */
+
+#include "gateway/commands/collection/support.h"
+#include "gateway/resp/number.h"
+
+#include <math.h>
+
+/* Returns the number of new fields, or -1 after an error. */
+static int64_t put_pairs(struct call *c)
+{
+    struct collection s;
+    int64_t added = 0;
+
+    if (c->argc % 2 != 0) {
+        call_fail_arity(c);
+        return -1;
+    }
+    if (!make_collection(c, 1, AVO_HASH, &s)) {
+        return -1;
+    }
+    collection_expect(&s, c->argc / 2 - 1);
+    for (size_t i = 2; i < c->argc; i += 2) {
+        added += collection_put(&s, &(struct element){.name = c->argv[i], .value = c->argv[i + 1]});
+    }
+    notify_change(c, 1, &s, "hset");
+    return added;
+}
+
+static void do_hset(struct call *c)
+{
+    int64_t added = put_pairs(c);
+
+    if (added >= 0) {
+        reply_integer(&c->reply, added);
+    }
+}
+
+static void do_hmset(struct call *c)
+{
+    if (put_pairs(c) >= 0) {
+        reply_ok(&c->reply);
+    }
+}
+
+static void put_field(struct call *c, struct bytes value, const char *event)
+{
+    struct collection s;
+
+    if (make_collection(c, 1, AVO_HASH, &s)) {
+        (void)collection_put(&s, &(struct element){.name = c->argv[2], .value = value});
+        notify_change(c, 1, &s, event);
+    }
+}
+
+/* Finds the field argv[2]. A missing one has the name NULL and the value "0". */
+static bool find_field(struct call *c, struct element *ret)
+{
+    struct collection s;
+
+    if (!open_collection(c, 1, AVO_HASH, &s)) {
+        return false;
+    }
+    *ret = (struct element){.value = word_of("0")};
+    (void)collection_find(&s, c->argv[2], ret);
+    return true;
+}
+
+static void do_hsetnx(struct call *c)
+{
+    struct element e;
+
+    if (!find_field(c, &e)) {
+        return;
+    }
+    reply_integer(&c->reply, e.name.p == NULL);
+    if (e.name.p == NULL) {
+        put_field(c, c->argv[3], "hset");
+    }
+}
+
+static void do_hincrby(struct call *c)
+{
+    uint8_t room[WORD_INTEGER_MAX];
+    int64_t delta, value;
+    struct element e;
+
+    if (!call_integer(c, c->argv[3], &delta) || !find_field(c, &e)) {
+        return;
+    }
+    if (!word_to_integer(e.value, &value)) {
+        (void)refuse(c, "hash value is not an integer");
+    } else if (__builtin_add_overflow(value, delta, &value)) {
+        (void)refuse(c, "increment or decrement would overflow");
+    } else {
+        reply_integer(&c->reply, value);
+        put_field(c, word_from_integer(value, room), "hincrby");
+    }
+}
+
+static bool read_increment(struct call *c, long double *ret)
+{
+    if (!number_to_long_double(c->argv[3], ret)) {
+        return refuse(c, "value is not a valid float");
+    }
+    return isfinite(*ret) || refuse(c, "value is NaN or Infinity");
+}
+
+static void do_hincrbyfloat(struct call *c)
+{
+    uint8_t room[NUMBER_TEXT_MAX];
+    long double delta, value;
+    struct element e;
+
+    if (!read_increment(c, &delta) || !find_field(c, &e)) {
+        return;
+    }
+    if (!number_to_long_double(e.value, &value)) {
+        (void)refuse(c, "hash value is not a float");
+    } else if (!isfinite(value + delta)) {
+        (void)refuse(c, "increment would produce NaN or Infinity");
+    } else {
+        struct bytes sum = number_from_long_double(value + delta, room);
+
+        reply_bulk(&c->reply, sum);
+        put_field(c, sum, "hincrbyfloat");
+    }
+}
+
+static void reply_values(struct call *c, bool is_array)
+{
+    struct collection s;
+    struct element e;
+
+    if (!open_collection(c, 1, AVO_HASH, &s)) {
+        return;
+    }
+    if (is_array) {
+        reply_array(&c->reply, c->argc - 2);
+        collection_expect(&s, c->argc - 2);
+    }
+    for (size_t i = 2; i < c->argc && !call_has_failed(c); i++) {
+        if (collection_find(&s, c->argv[i], &e)) {
+            reply_bulk(&c->reply, e.value);
+        } else {
+            reply_null(&c->reply);
+        }
+    }
+}
+
+static void do_hget(struct call *c)
+{
+    reply_values(c, false);
+}
+
+static void do_hmget(struct call *c)
+{
+    reply_values(c, true);
+}
+
+static void do_hexists(struct call *c)
+{
+    struct element e;
+
+    if (find_field(c, &e)) {
+        reply_integer(&c->reply, e.name.p != NULL);
+    }
+}
+
+static void do_hstrlen(struct call *c)
+{
+    struct element e;
+
+    if (find_field(c, &e)) {
+        reply_integer(&c->reply, e.name.p == NULL ? 0 : (int64_t)e.value.n);
+    }
+}
+
+static void reply_all(struct call *c, bool has_fields, bool has_values)
+{
+    struct elements list = no_elements(c);
+    struct collection s;
+
+    if (!open_collection(c, 1, AVO_HASH, &s)) {
+        return;
+    }
+    elements_add_all(&list, &s);
+    (has_fields && has_values ? reply_map : reply_array)(&c->reply, list.n);
+    for (size_t i = 0; i < list.n && !call_has_failed(c); i++) {
+        if (has_fields) {
+            reply_bulk(&c->reply, list.at[i].name);
+        }
+        if (has_values) {
+            reply_bulk(&c->reply, list.at[i].value);
+        }
+    }
+    elements_fini(&list);
+}
+
+static void do_hgetall(struct call *c)
+{
+    reply_all(c, true, true);
+}
+
+static void do_hkeys(struct call *c)
+{
+    reply_all(c, true, false);
+}
+
+static void do_hvals(struct call *c)
+{
+    reply_all(c, false, true);
+}
+
+static void do_hdel(struct call *c)
+{
+    run_remove(c, AVO_HASH, "hdel");
+}
+
+static void do_hlen(struct call *c)
+{
+    run_count(c, AVO_HASH);
+}
+
+static void do_hrandfield(struct call *c)
+{
+    run_random(c, AVO_HASH, "withvalues");
+}
+
+static void do_hscan(struct call *c)
+{
+    run_scan(c, AVO_HASH);
+}
+
+static const struct command hashes_rows[] = {
+    {"hdel", -3, KEYS_FIRST, CHANGES, do_hdel, "key field ...", "Removes fields."},
+    {"hexists", 3, KEYS_FIRST, COMMAND_READ, do_hexists, "key field", "Whether the field exists."},
+    {"hget", 3, KEYS_FIRST, COMMAND_READ, do_hget, "key field", "The value of a field."},
+    {"hgetall", 2, KEYS_FIRST, COMMAND_READ, do_hgetall, "key", "All fields with their values."},
+    {"hincrby", 4, KEYS_FIRST, CHANGES, do_hincrby, "key field increment",
+     "Adds an integer to a field."},
+    {"hincrbyfloat", 4, KEYS_FIRST, CHANGES, do_hincrbyfloat, "key field increment",
+     "Adds a number to a field."},
+    {"hkeys", 2, KEYS_FIRST, COMMAND_READ, do_hkeys, "key", "All fields."},
+    {"hlen", 2, KEYS_FIRST, COMMAND_READ, do_hlen, "key", "The number of fields."},
+    {"hmget", -3, KEYS_FIRST, COMMAND_READ, do_hmget, "key field ...", "The values of fields."},
+    {"hmset", -4, KEYS_FIRST, CHANGES, do_hmset, "key field value ...",
+     "Sets fields; the old form of HSET."},
+    {"hrandfield", -2, KEYS_FIRST, COMMAND_READ, do_hrandfield, "key [count [WITHVALUES]]",
+     "Random fields."},
+    {"hscan", -3, KEYS_FIRST, COMMAND_READ, do_hscan, "key cursor [MATCH pattern] [COUNT n]",
+     "Iterates over the fields."},
+    {"hset", -4, KEYS_FIRST, CHANGES, do_hset, "key field value ...", "Sets fields."},
+    {"hsetnx", 4, KEYS_FIRST, CHANGES, do_hsetnx, "key field value",
+     "Sets a field that is missing."},
+    {"hstrlen", 3, KEYS_FIRST, COMMAND_READ, do_hstrlen, "key field",
+     "The length of a field's value."},
+    {"hvals", 2, KEYS_FIRST, COMMAND_READ, do_hvals, "key", "All values."},
+};
+
+const struct family hashes_family = {"hash", FAMILY_COMMANDS(hashes_rows)};

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The EXPIRE and TTL families. The store knows durations; dates are converted here. */
+#include "gateway/engine/dates.h"
+#include "gateway/engine/handlers.h"
+
+enum { IF_NONE = 1, IF_SOME = 2, IF_GREATER = 4, IF_LESS = 8 };
+
+static bool refuse_time(struct call *c)
+{
+    reply_error(&c->reply, "ERR invalid expire time in '%s' command", c->command->name);
+    return false;
+}
+
+static bool to_duration(struct call *c, int64_t given, unsigned unit, int64_t *ret_ms)
+{
+    int64_t now_ms = dates_now_ms(c->session->engine), date_ms;
+
+    if (__builtin_mul_overflow(given, (unit & COMMAND_SECONDS) != 0 ? 1000 : 1, &date_ms) ||
+        __builtin_add_overflow(date_ms, (unit & COMMAND_UNIX_TIME) != 0 ? 0 : now_ms, &date_ms)) {
+        return refuse_time(c);
+    }
+    *ret_ms = date_ms > now_ms ? date_ms - now_ms : 0;
+    c->date_ms = date_ms;
+    c->keeps_date = (unit & COMMAND_UNIX_TIME) != 0;
+    return true;
+}
+
+bool expiry_read(struct call *c, struct bytes word, unsigned unit, int64_t *ret_ms)
+{
+    int64_t given;
+
+    return call_integer(c, word, &given) &&
+           (given > 0 ? to_duration(c, given, unit, ret_ms) : refuse_time(c));
+}
+
+int64_t expiry_date(const struct call *c, const struct cell *cell)
+{
+    int64_t date_ms = cell->date_ms;
+
+    if (date_ms == 0 &&
+        __builtin_add_overflow(dates_now_ms(c->session->engine), cell->ttl_ms, &date_ms)) {
+        return INT64_MAX;
+    }
+    return date_ms;
+}
+
+void expiry_set_date(const struct call *c, struct cell *cell, int64_t date_ms)
+{
+    int64_t now_ms = dates_now_ms(c->session->engine);
+
+    cell_expire(cell, date_ms > now_ms ? date_ms - now_ms : 0);
+    cell_set_date(cell, date_ms, cell->exists);
+}
+
+static bool read_expire(struct call *c, unsigned *ret_conditions, int64_t *ret_ms)
+{
+    unsigned all = 0;
+    int64_t given;
+
+    for (size_t i = 3; i < c->argc; i++) {
+        struct bytes w = c->argv[i];
+        unsigned one = (word_is(w, "nx") ? IF_NONE : 0U) | (word_is(w, "xx") ? IF_SOME : 0U) |
+                       (word_is(w, "gt") ? IF_GREATER : 0U) | (word_is(w, "lt") ? IF_LESS : 0U);
+
+        if (one == 0) {
+            reply_error(&c->reply, "ERR Unsupported option %.*s", WORD_QUOTE(w));
+            return false;
+        }
+        all |= one;
+    }
+    if ((all & IF_NONE) != 0 && all != IF_NONE) {
+        reply_error(&c->reply,
+                    "ERR NX and XX, GT or LT options at the same time are not compatible");
+        return false;
+    }
+    if ((all & IF_GREATER) != 0 && (all & IF_LESS) != 0) {
+        reply_error(&c->reply, "ERR GT and LT options at the same time are not compatible");
+        return false;
+    }
+    *ret_conditions = all;
+    return call_integer(c, c->argv[2], &given) && to_duration(c, given, c->command->flags, ret_ms);
+}
+
+static void expire_on_condition(struct call *c, unsigned wanted, int64_t ms)
+{
+    struct cell *cell = call_cell(c, 0);
+    int64_t date_ms = expiry_date(c, cell);
+    unsigned met = IF_NONE | IF_LESS;
+    bool applies;
+
+    if (cell->ttl_ms != 0) {
+        met = IF_SOME | (c->date_ms > date_ms ? IF_GREATER : 0U) |
+              (c->date_ms < date_ms ? IF_LESS : 0U);
+    }
+    applies = cell->exists && (wanted & ~met) == 0;
+    if (applies) {
+        cell_expire(cell, ms);
+        cell_set_date(cell, c->date_ms, c->keeps_date && cell->exists);
+        call_notify(c, EVENT_GENERIC, cell->exists ? "expire" : "del", c->argv[1]);
+    }
+    reply_integer(&c->reply, applies);
+}
+
+void cmd_expire(struct call *c)
+{
+    unsigned conditions;
+    int64_t ms;
+
+    if (!read_expire(c, &conditions, &ms)) {
+        return;
+    }
+    if (conditions != 0) {
+        expire_on_condition(c, conditions, ms);
+    } else if (ms <= 0) {
+        cmd_del(c);
+    } else {
+        call_request(c, AVO_EXPIRE)->ttl_ms = (uint64_t)ms;
+        call_ask(c, then_boolean);
+    }
+}
+
+void cmd_persist(struct call *c)
+{
+    if (call_cell(c, 0)->ttl_ms == 0) {
+        reply_integer(&c->reply, 0);
+    } else {
+        (void)call_request(c, AVO_EXPIRE);
+        call_ask(c, then_boolean);
+    }
+}
+
+void cmd_ttl(struct call *c)
+{
+    const struct cell *cell = call_cell(c, 0);
+    unsigned unit = c->command->flags;
+    int64_t ms = cell_pttl(cell);
+
+    if (ms < 0) {
+        reply_integer(&c->reply, ms);
+        return;
+    }
+    ms = expiry_date(c, cell);
+    if ((unit & COMMAND_UNIX_TIME) == 0) {
+        int64_t now_ms = dates_now_ms(c->session->engine);
+
+        ms = ms > now_ms ? ms - now_ms : 1; /* The store still has the key. */
+    }
+    reply_integer(&c->reply, (unit & COMMAND_SECONDS) != 0 ? ms / 1000 + (ms % 1000 >= 500) : ms);
+}
+
+enum {
+    R = COMMAND_READ,
+    RW = COMMAND_READ | COMMAND_WRITE,
+    TTL = COMMAND_READS_TTL,
+    ONE = COMMAND_DIRECT,
+};
+
+static const struct command rows[] = {
+    {"expire", -3, KEYS_FIRST, RW | COMMAND_SECONDS | ONE, cmd_expire, "key seconds [NX|XX|GT|LT]",
+     "Sets the time to live."},
+    {"expireat", -3, KEYS_FIRST, RW | COMMAND_SECONDS | COMMAND_UNIX_TIME | ONE, cmd_expire,
+     "key unix-seconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
+    {"expiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_SECONDS | COMMAND_UNIX_TIME | TTL,
+     cmd_ttl, "key", "Returns when a key expires, in Unix seconds."},
+    {"persist", 2, KEYS_FIRST, RW | TTL, cmd_persist, "key", "Removes the time to live."},
+    {"pexpire", -3, KEYS_FIRST, RW | ONE, cmd_expire, "key milliseconds [NX|XX|GT|LT]",
+     "Sets the time to live."},
+    {"pexpireat", -3, KEYS_FIRST, RW | COMMAND_UNIX_TIME | ONE, cmd_expire,
+     "key unix-milliseconds [NX|XX|GT|LT]", "Sets the time to live by the gateway's clock."},
+    {"pexpiretime", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_UNIX_TIME | TTL, cmd_ttl, "key",
+     "Returns when a key expires, in Unix milliseconds."},
+    {"pttl", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | TTL, cmd_ttl, "key",
+     "Returns the milliseconds that a key has left."},
+    {"ttl", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | COMMAND_SECONDS | TTL, cmd_ttl, "key",
+     "Returns the seconds that a key has left."},
+};
+
+const struct family expiry_family = {.group = "generic", FAMILY_COMMANDS(rows)};

@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Commands about keys as such. */
+#include "gateway/engine/handlers.h"
+
+void cmd_del(struct call *c)
+{
+    each_key(c, AVO_DELETE, AVO_IF_PRESENT, EACH_COUNT);
+}
+
+void cmd_exists(struct call *c)
+{
+    each_key(c, AVO_GET, AVO_ALWAYS, EACH_COUNT);
+}
+
+void cmd_delifeq(struct call *c)
+{
+    struct avo_request *q = call_request(c, AVO_DELETE);
+
+    q->when = AVO_IF_VALUE;
+    q->expect = c->argv[c->argc - 1].p;
+    q->expect_len = c->argv[c->argc - 1].n;
+    call_ask(c, then_boolean);
+}
+
+void cmd_delex(struct call *c)
+{
+    if (c->argc == 2) {
+        cmd_del(c);
+    } else if (c->argc == 4 && word_is(c->argv[2], "ifeq")) {
+        cmd_delifeq(c);
+    } else {
+        call_fail_syntax(c);
+    }
+}
+
+/* GW-20: the time is counted from the date, so that one move after another adds nothing to it. */
+void copy_cell(struct call *c, struct cell *to, struct cell *from)
+{
+    call_copy_value(c, to, from);
+    if (from->ttl_ms != 0) {
+        expiry_set_date(c, to, expiry_date(c, from));
+    }
+}
+
+static void rename_key(struct call *c, bool replaces)
+{
+    struct cell *from = call_cell(c, 0), *to = call_cell(c, 1);
+    bool moves = from != to && (replaces || !to->exists);
+
+    if (!from->exists) {
+        reply_error(&c->reply, "ERR no such key");
+        return;
+    }
+    if (moves) {
+        copy_cell(c, to, from);
+        cell_delete(from);
+        call_notify(c, EVENT_GENERIC, "rename_from", c->argv[1]);
+        call_notify(c, EVENT_GENERIC, "rename_to", c->argv[2]);
+    }
+    if (replaces) {
+        reply_ok(&c->reply);
+    } else {
+        reply_integer(&c->reply, moves);
+    }
+}
+
+void cmd_rename(struct call *c)
+{
+    rename_key(c, true);
+}
+
+void cmd_renamenx(struct call *c)
+{
+    rename_key(c, false);
+}
+
+/* False: it has replied. */
+static bool read_copy_options(struct call *c, uint8_t *ret_database, bool *ret_replaces)
+{
+    *ret_database = c->database;
+    *ret_replaces = false;
+    for (size_t i = 3; i < c->argc; i++) {
+        if (word_is(c->argv[i], "replace")) {
+            *ret_replaces = true;
+        } else if (!word_is(c->argv[i], "db") || i + 1 == c->argc) {
+            call_fail_syntax(c);
+            return false;
+        } else if (!call_database(c, c->argv[++i], ret_database)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The copy of a key in another place than the first key's. NULL: it has replied. */
+static struct cell *open_target(struct call *c, uint8_t database, struct bytes key)
+{
+    struct cell *to = call_open(c, database, key, ACCESS_WRITE);
+
+    if (to == call_cell(c, 0)) {
+        reply_error(&c->reply, "ERR source and destination objects are the same");
+        return NULL;
+    }
+    return to;
+}
+
+void cmd_copy(struct call *c)
+{
+    struct cell *from = call_cell(c, 0), *to;
+    uint8_t database;
+    bool replaces;
+
+    if (!read_copy_options(c, &database, &replaces) ||
+        (to = open_target(c, database, c->argv[2])) == NULL) {
+        return;
+    }
+    reply_integer(&c->reply, from->exists && (replaces || !to->exists));
+    if (from->exists && (replaces || !to->exists)) {
+        copy_cell(c, to, from);
+        call_notify_in(c, database, EVENT_GENERIC, "copy_to", c->argv[2]);
+    }
+}
+
+static void cmd_move(struct call *c)
+{
+    struct cell *from = call_cell(c, 0), *to;
+    uint8_t database;
+
+    if (!call_database(c, c->argv[2], &database) ||
+        (to = open_target(c, database, c->argv[1])) == NULL) {
+        return;
+    }
+    reply_integer(&c->reply, from->exists && !to->exists);
+    if (from->exists && !to->exists) {
+        copy_cell(c, to, from);
+        cell_delete(from);
+        call_notify(c, EVENT_GENERIC, "move_from", c->argv[1]);
+        call_notify_in(c, database, EVENT_GENERIC, "move_to", c->argv[1]);
+    }
+}
+
+const char *kind_name(enum avo_kind kind)
+{
+    static const char *const names[] = {
+        [AVO_STRING] = "string", [AVO_LIST] = "list", [AVO_SET] = "set",
+        [AVO_ZSET] = "zset",     [AVO_HASH] = "hash", [AVO_STREAM] = "stream"};
+
+    return (size_t)kind < sizeof(names) / sizeof(names[0]) ? names[kind] : "unknown";
+}
+
+static void then_type(struct call *c, const struct avo_result *result)
+{
+    reply_status(&c->reply, result->status == AVO_OK ? kind_name(result->kind) : "none");
+}
+
+void cmd_type(struct call *c)
+{
+    call_request(c, AVO_GET)->flags = AVO_NO_VALUE;
+    call_ask(c, then_type);
+}
+
+/* The value comes along, so that the holder of a lock can tell that the version is its own. */
+static void then_tag(struct call *c, const struct avo_result *result)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    if (result->status != AVO_OK) {
+        reply_null_array(&c->reply);
+        return;
+    }
+    buffer_format(&text, "%016llx%08x%08x", (unsigned long long)result->version.ts,
+                  result->version.writer, result->version.rmwc);
+    reply_array(&c->reply, 2);
+    reply_bulk(&c->reply, result_value(result));
+    reply_bulk(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+void cmd_tag(struct call *c)
+{
+    (void)call_request(c, AVO_GET);
+    call_ask(c, then_tag);
+}
+
+enum {
+    R = COMMAND_READ,
+    RW = COMMAND_READ | COMMAND_WRITE,
+    TTL = COMMAND_READS_TTL,
+    EACH = COMMAND_DIVISIBLE,
+    ONE = COMMAND_DIRECT,
+};
+
+static const struct command rows[] = {
+    {"avocado.tag", 2, KEYS_FIRST, R | COMMAND_NO_MULTI | COMMAND_ALONE, cmd_tag, "key",
+     "Returns the value and its version, which changes with every write and never repeats."},
+    {"copy", -3, KEYS_TWO, RW | TTL | COMMAND_KEEPS_FIRST | COMMAND_OPENS, cmd_copy,
+     "key newkey [DB number] [REPLACE]", "Copies a value with its time to live."},
+    {"del", -2, KEYS_ALL, RW | COMMAND_NO_VALUE | EACH | ONE, cmd_del, "key...",
+     "Deletes the keys, and counts those that existed."},
+    {"delex", -2, KEYS_FIRST, RW | ONE, cmd_delex, "key [IFEQ value]",
+     "Deletes a key, or only one that holds this value."},
+    {"delifeq", 3, KEYS_FIRST, RW | ONE, cmd_delifeq, "key value",
+     "Deletes a key that holds this value."},
+    {"exists", -2, KEYS_ALL, R | COMMAND_NO_VALUE | EACH | ONE, cmd_exists, "key...",
+     "Counts the keys that exist."},
+    {"move", 3, KEYS_FIRST, RW | TTL | COMMAND_OPENS, cmd_move, "key database",
+     "Moves a key to another database, unless it exists there."},
+    {"rename", 3, KEYS_TWO, RW | TTL, cmd_rename, "key newkey",
+     "Moves a value with its time to live."},
+    {"renamenx", 3, KEYS_TWO, RW | TTL, cmd_renamenx, "key newkey",
+     "As RENAME, unless the new key exists."},
+    {"touch", -2, KEYS_ALL, R | COMMAND_NO_VALUE | EACH | ONE, cmd_exists, "key...", "As EXISTS."},
+    {"type", 2, KEYS_FIRST, R | COMMAND_NO_VALUE | ONE, cmd_type, "key",
+     "Returns the type of a key."},
+    {"unlink", -2, KEYS_ALL, RW | COMMAND_NO_VALUE | EACH | ONE, cmd_del, "key...", "As DEL."},
+};
+
+const struct family keys_family = {.group = "generic", FAMILY_COMMANDS(rows)};

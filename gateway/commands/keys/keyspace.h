@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_KEYS_KEYSPACE_H
+#define GATEWAY_COMMANDS_KEYS_KEYSPACE_H
+
+/* Commands about all keys of a database (GW-10, GW-22). */
+
+#include "gateway/engine/call.h"
+
+command_handler cmd_randomkey, cmd_scan;
+
+/* ---- prefixes.c ---- */
+
+/* Replicas refuse a scan that leaves the user's prefixes (ACL-4), so they are walked one by one.
+ * Those of the certificate count too, because a cursor tells something of its key.
+ * Finds the first within `wanted` that can hold a key at `from` or later, or with `beyond` a key
+ * that is greater than all that begin with `from`. */
+bool next_prefix(const struct session *s, struct bytes wanted, struct bytes from, bool beyond,
+                 struct bytes *ret);
+/* The same for given rules. `peer` may be NULL. */
+bool next_prefix_of(const struct access *user, const struct access *peer, struct bytes wanted,
+                    struct bytes from, bool beyond, struct bytes *ret);
+/* False: it has replied. */
+bool may_scan(struct call *c);
+
+/* ---- walk.c: only while the call runs on copies ---- */
+
+struct key_range {
+    unsigned database;
+    struct bytes prefix, start;
+    bool is_reversed;
+};
+
+/* Appends up to `limit` keys of the store to a list. False: the batch has failed. */
+bool list_keys(struct call *c, const struct key_range *range, size_t limit, struct buffer *to);
+void key_list_add(struct buffer *list, struct bytes key);
+/* Takes the first key off the bytes of a list. False: there is none. */
+bool key_list_next(struct bytes *list, struct bytes *ret);
+
+/* Gets a list of keys. False: the walk ends. */
+typedef bool key_visitor(struct call *c, unsigned database, struct bytes list, void *arg);
+/* Visits all keys with a prefix that the connection may scan, as the batch has left them so far.
+ * False: a visit has ended it, or the batch has failed. */
+bool walk_keys(struct call *c, unsigned database, struct bytes wanted, key_visitor *visit,
+               void *arg);
+
+#endif

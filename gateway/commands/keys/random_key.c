@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+/* RANDOMKEY. The store lists keys only in order, so a prefix is narrowed at random until it has
+ * few keys. Any key can be drawn, but not each with the same probability. */
+#include "gateway/commands/keys/cursor.h"
+#include "gateway/commands/keys/keyspace.h"
+#include "gateway/engine/batch.h"
+
+enum { FEW = 256 };
+
+struct draw {
+    uint64_t seen;
+    bool may_stop;
+    struct position key;
+};
+
+static uint64_t random_below(struct engine *e, uint64_t n)
+{
+    e->keys_drawn++;
+    return siphash(e->secret,
+                   (struct bytes){(const uint8_t *)&e->keys_drawn, sizeof(e->keys_drawn)}) %
+           n;
+}
+
+/* Reservoir sampling. */
+static bool sample(struct call *c, unsigned database, struct bytes list, void *arg)
+{
+    struct draw *d = arg;
+    struct bytes key;
+
+    (void)database;
+    while (key_list_next(&list, &key)) {
+        if (random_below(c->session->engine, ++d->seen) == 0) {
+            position_set(&d->key, key);
+        }
+    }
+    return d->seen == 0 || !d->may_stop;
+}
+
+/* Returns how many keys the range has, up to `limit`, and the first of them. */
+static size_t peek(struct call *c, const struct key_range *range, size_t limit,
+                   struct position *ret)
+{
+    struct buffer keys = {.memory = &c->session->memory};
+    struct bytes list, key;
+    size_t n = 0;
+
+    (void)list_keys(c, range, limit, &keys);
+    for (list = buffer_bytes(&keys); key_list_next(&list, &key); n++) {
+        if (n == 0) {
+            position_set(ret, key);
+        }
+    }
+    buffer_clear(&keys);
+    return n;
+}
+
+/* Lengthens the prefix to the first byte in which its keys differ. False: it has few keys. */
+static bool narrow(struct call *c, struct position *prefix)
+{
+    struct key_range range = {.database = c->database, .prefix = position_bytes(prefix)};
+    struct position first = {0}, last = {0};
+    size_t n = prefix->n;
+
+    if (peek(c, &range, FEW, &first) < FEW) {
+        return false;
+    }
+    range.is_reversed = true;
+    (void)peek(c, &range, 1, &last);
+    while (n < first.n && n < last.n && first.p[n] == last.p[n]) {
+        n++;
+    }
+    if (n >= last.n || (n == first.n && random_below(c->session->engine, FEW) == 0)) {
+        *prefix = first; /* The first key is a prefix of the others, and would never be drawn. */
+        return false;
+    }
+    first.p[n] = n < first.n && first.p[n] < last.p[n] ? first.p[n] : 0;
+    first.p[n] += (uint8_t)random_below(c->session->engine, 1U + last.p[n] - first.p[n]);
+    range = (struct key_range){c->database, range.prefix, {first.p, n + 1}, false};
+    if (peek(c, &range, 1, &last) == 0 || last.n <= prefix->n) {
+        return false;
+    }
+    position_set(prefix, (struct bytes){last.p, n < last.n ? n + 1 : last.n});
+    return true;
+}
+
+static void draw_prefix(struct call *c, struct position *ret)
+{
+    struct bytes prefix = {0};
+
+    for (uint64_t n = 1; next_prefix(c->session, (struct bytes){0}, prefix, n > 1, &prefix); n++) {
+        if (random_below(c->session->engine, n) == 0) {
+            position_set(ret, prefix);
+        }
+    }
+}
+
+void cmd_randomkey(struct call *c)
+{
+    struct position prefix = {0};
+    struct draw d = {0};
+
+    if (!may_scan(c)) {
+        return;
+    }
+    draw_prefix(c, &prefix);
+    while (narrow(c, &prefix)) {
+    }
+    d.may_stop = c->batch->copies_n == 0;
+    (void)walk_keys(c, c->database, position_bytes(&prefix), sample, &d);
+    if (d.seen == 0 && prefix.n > 0) { /* That prefix is empty, but another may not be. */
+        d.may_stop = true;
+        (void)walk_keys(c, c->database, (struct bytes){0}, sample, &d);
+    }
+    if (d.seen == 0) {
+        reply_null(&c->reply);
+    } else {
+        reply_bulk(&c->reply, position_bytes(&d.key));
+    }
+}

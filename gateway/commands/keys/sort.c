@@ -1,0 +1,294 @@
+// SPDX-License-Identifier: Apache-2.0
+/* SORT and SORT_RO. An element's value is what it is sorted by, and NULL if that is missing. */
+
+#include "gateway/commands/collection/support.h"
+#include "gateway/objects/sequence_layout.h"
+#include "gateway/resp/number.h"
+
+struct sort {
+    struct call *call;
+    bool is_descending, is_alpha, keeps_order;
+    int64_t offset, limit;
+    struct bytes by; /* NULL: the element itself */
+    size_t store_key;
+    struct elements patterns; /* of GET */
+    struct elements items;
+};
+
+static size_t index_of_star(struct bytes pattern)
+{
+    size_t at = 0;
+
+    while (at < pattern.n && pattern.p[at] != '*') {
+        at++;
+    }
+    return at;
+}
+
+static bool read_options(struct sort *s)
+{
+    struct call *c = s->call;
+    bool may_store = (c->command->flags & COMMAND_WRITE) != 0, is_good = true;
+
+    for (size_t i = 2; is_good && i < c->argc; i++) {
+        struct bytes word = c->argv[i];
+        size_t left = c->argc - i - 1;
+
+        if (word_is(word, "asc") || word_is(word, "desc")) {
+            s->is_descending = word_is(word, "desc");
+        } else if (word_is(word, "alpha")) {
+            s->is_alpha = true;
+        } else if (left >= 2 && word_is(word, "limit")) {
+            is_good = call_integer(c, c->argv[i + 1], &s->offset) &&
+                      call_integer(c, c->argv[i + 2], &s->limit);
+            i += 2;
+        } else if (left >= 1 && may_store && word_is(word, "store")) {
+            s->store_key = ++i;
+        } else if (left >= 1 && word_is(word, "by")) {
+            s->by = c->argv[++i];
+            s->keeps_order = s->keeps_order || index_of_star(s->by) == s->by.n;
+        } else if (left >= 1 && word_is(word, "get")) {
+            is_good = elements_add(&s->patterns, &(struct element){.name = c->argv[++i]});
+        } else {
+            is_good = refuse_syntax(c);
+        }
+    }
+    return is_good;
+}
+
+/* Where "->field" begins in a pattern, or its length. */
+static size_t index_of_arrow(struct bytes pattern, size_t star)
+{
+    for (size_t at = star + 1; at + 2 < pattern.n; at++) {
+        if (pattern.p[at] == '-' && pattern.p[at + 1] == '>') {
+            return at;
+        }
+    }
+    return pattern.n;
+}
+
+/* Empty if there can be no such key. */
+static struct bytes key_for(struct bytes pattern, struct bytes item, uint8_t room[static KEY_MAX])
+{
+    size_t star = index_of_star(pattern);
+
+    if (pattern.p == NULL || star == pattern.n) {
+        return (struct bytes){0};
+    }
+    struct bytes tail = {pattern.p + star + 1, index_of_arrow(pattern, star) - star - 1};
+
+    if (star + item.n + tail.n > KEY_MAX) {
+        return (struct bytes){0};
+    }
+    bytes_copy(room, (struct bytes){pattern.p, star});
+    bytes_copy(room + star, item.p != NULL ? item : word_of(""));
+    bytes_copy(room + star + item.n, tail);
+    return (struct bytes){room, star + item.n + tail.n};
+}
+
+/* Lets the reads of all these items share their round trips. */
+static void prefetch(const struct sort *s, struct bytes pattern, size_t first, size_t n)
+{
+    uint8_t room[KEY_MAX];
+
+    for (size_t i = first; i < first + n && !call_has_failed(s->call); i++) {
+        call_prefetch(s->call, s->call->database, key_for(pattern, s->items.at[i].name, room));
+    }
+}
+
+/* Reads the string or field that a pattern names for an item; NULL if there is none. False: the
+ * key could not be read, and the command ends. */
+static bool look_up(struct call *c, struct bytes pattern, struct bytes item, struct bytes *ret)
+{
+    uint8_t room[KEY_MAX];
+    size_t arrow = index_of_arrow(pattern, index_of_star(pattern));
+    struct bytes key = key_for(pattern, item, room);
+    struct collection hash;
+    struct element e;
+
+    *ret = word_is(pattern, "#") ? item : (struct bytes){0};
+    if (key.n == 0) {
+        return true;
+    }
+    struct cell *cell = call_open(c, c->database, key, ACCESS_READ);
+
+    if (cell == NULL || !cell->exists) {
+        return cell != NULL;
+    }
+    if (arrow == pattern.n && cell->kind == AVO_STRING) {
+        *ret = buffer_length(&cell->value) > 0 ? buffer_bytes(&cell->value) : word_of("");
+    } else if (arrow < pattern.n && cell->kind == AVO_HASH) {
+        if (!collection_of(c, cell, AVO_HASH, &hash)) {
+            return false;
+        }
+        if (collection_find(&hash, (struct bytes){pattern.p + arrow + 2, pattern.n - arrow - 2},
+                            &e)) {
+            *ret = e.value;
+        }
+    }
+    return true;
+}
+
+/* LIMIT, within `count` items. */
+static void clamp(struct sort *s, uint64_t count)
+{
+    s->offset = s->offset < 0 ? 0 : s->offset;
+    s->offset = (uint64_t)s->offset > count ? (int64_t)count : s->offset;
+    if (s->limit < 0 || (uint64_t)s->limit > count - (uint64_t)s->offset) {
+        s->limit = (int64_t)count - s->offset;
+    }
+}
+
+static void add_list_range(struct elements *items, struct object *list, uint64_t first, uint64_t n)
+{
+    struct entry entry;
+
+    tree_prefetch(list, LIST_ELEMENTS, first, n);
+    for (uint64_t i = 0; i < n && tree_at(list, LIST_ELEMENTS, first + i, &entry); i++) {
+        if (!elements_add(items, &(struct element){.name = entry.value})) {
+            return;
+        }
+    }
+}
+
+/* Of a list or sorted set that keeps its order, only what LIMIT leaves is read. */
+static void add_ordered(struct sort *s, const struct collection *source)
+{
+    bool is_list = source->kind == AVO_LIST;
+    uint64_t count = is_list ? tree_count(source->object, LIST_ELEMENTS) : collection_count(source);
+    uint64_t first = 0, n = count;
+
+    if (s->keeps_order) {
+        clamp(s, count);
+        n = (uint64_t)s->limit;
+        first = s->is_descending ? count - (uint64_t)s->offset - n : (uint64_t)s->offset;
+        s->offset = 0;
+    }
+    if (is_list) {
+        add_list_range(&s->items, source->object, first, n);
+    } else {
+        elements_add_range(&s->items, source, first, n);
+    }
+    if (s->keeps_order && s->is_descending) {
+        elements_reverse(&s->items);
+    }
+}
+
+static bool gather(struct sort *s)
+{
+    struct cell *cell = key_cell(s->call, 1, ACCESS_READ);
+    struct collection source;
+
+    if (cell == NULL ||
+        !collection_of(s->call, cell,
+                       cell->kind == AVO_SET || cell->kind == AVO_ZSET ? cell->kind : AVO_LIST,
+                       &source)) {
+        return false;
+    }
+    if (source.kind == AVO_SET) {
+        elements_add_all(&s->items, &source);
+        /* What is stored or given to a script must not depend on how a set is kept. */
+        if (s->keeps_order && (s->store_key != 0 || s->call->parent != NULL)) {
+            s->keeps_order = false;
+            s->is_alpha = true;
+            s->by = (struct bytes){0};
+        }
+    } else if (source.object != NULL) {
+        add_ordered(s, &source);
+    }
+    return true;
+}
+
+static int by_value(const struct element *a, const struct element *b)
+{
+    if (a->value.p == NULL || b->value.p == NULL) {
+        return (a->value.p != NULL) - (b->value.p != NULL);
+    }
+    return bytes_compare(a->value, b->value);
+}
+
+static bool order(struct sort *s)
+{
+    prefetch(s, s->by, 0, s->items.n);
+    for (size_t i = 0; i < s->items.n; i++) {
+        struct element *e = &s->items.at[i];
+
+        e->value = e->name.n > 0 ? e->name : word_of("");
+        e->score = 0;
+        if (s->by.p != NULL && !look_up(s->call, s->by, e->name, &e->value)) {
+            return false;
+        }
+        if (!s->is_alpha && e->value.p != NULL &&
+            !number_to_double_leniently(e->value, &e->score)) {
+            return refuse(s->call, "One or more scores can't be converted into double");
+        }
+    }
+    elements_sort(&s->items, s->is_alpha ? by_value : by_score, s->is_descending);
+    return true;
+}
+
+/* The name of a result is NULL if it is missing. */
+static bool select_results(struct sort *s, struct elements *results)
+{
+    static const struct element itself = {.name = {(const uint8_t *)"#", 1}};
+    const struct element *patterns = s->patterns.n > 0 ? s->patterns.at : &itself;
+    size_t patterns_n = s->patterns.n > 0 ? s->patterns.n : 1;
+
+    clamp(s, s->items.n);
+    for (size_t k = 0; k < s->patterns.n; k++) {
+        prefetch(s, patterns[k].name, (size_t)s->offset, (size_t)s->limit);
+    }
+    for (int64_t i = s->offset; i < s->offset + s->limit; i++) {
+        struct bytes item = s->items.at[i].name.n > 0 ? s->items.at[i].name : word_of("");
+
+        for (size_t k = 0; k < patterns_n; k++) {
+            struct element e = {0};
+
+            if (!look_up(s->call, patterns[k].name, item, &e.name) || !elements_add(results, &e)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static void reply_results(struct call *c, const struct elements *results)
+{
+    reply_array(&c->reply, results->n);
+    for (size_t i = 0; i < results->n && !call_has_failed(c); i++) {
+        if (results->at[i].name.p == NULL) {
+            reply_null(&c->reply);
+        } else {
+            reply_bulk(&c->reply, results->at[i].name);
+        }
+    }
+}
+
+static void do_sort(struct call *c)
+{
+    struct sort s = {.call = c, .limit = -1, .patterns = no_elements(c), .items = no_elements(c)};
+    struct elements results = no_elements(c);
+
+    if (read_options(&s) && gather(&s) && (s.keeps_order || order(&s)) &&
+        select_results(&s, &results)) {
+        if (s.store_key == 0) {
+            reply_results(c, &results);
+        } else {
+            store_elements(c, s.store_key, AVO_LIST, &results, "sortstore");
+        }
+    }
+    elements_fini(&results);
+    elements_fini(&s.items);
+    elements_fini(&s.patterns);
+}
+
+static const struct command sort_rows[] = {
+    {"sort", -2, KEYS_FIRST, MAY_STORE, do_sort,
+     "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE key]",
+     "Sorts a list, set or sorted set."},
+    {"sort_ro", -2, KEYS_FIRST, COMMAND_READ | COMMAND_OPENS, do_sort,
+     "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
+     "SORT without storing."},
+};
+
+const struct family sort_family = {"generic", FAMILY_COMMANDS(sort_rows)};

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_COMMANDS_SERVER_ADMIN_H
+#define GATEWAY_COMMANDS_SERVER_ADMIN_H
+
+/* What the commands for tools and operators offer to each other. */
+
+#include "gateway/engine/handlers.h"
+
+/* ---- census.c: the keys that a user may scan, counted in the background (GW-23) ---- */
+
+struct key_count {
+    uint64_t keys, expiring;
+    uint64_t ttl_sum_ms;
+};
+
+/* Has `answer` reply to the call: at once, or after a short wait for newer figures. */
+void census_await(struct call *c, command_handler *answer);
+/* One for each database. NULL: none are known to this connection. */
+const struct key_count *census_counts(const struct session *s, uint64_t *ret_age_ms);
+void census_tick(struct engine *e);
+void census_end(struct engine *e, struct user *u);
+
+/* ---- config.c ---- */
+
+const char *eviction_of(const struct user *u);
+
+/* ---- refusals.c: replies with the summary of its row as an error ---- */
+
+command_handler cmd_refuse;
+
+/* ---- stats.c ---- */
+
+void stats_put_commands(struct buffer *to, const struct session *s);
+void stats_put_errors(struct buffer *to, const struct session *s);
+uint64_t stats_errors(const struct engine *e);
+void stats_reset(struct engine *e);
+
+/* ---- slowlog.c and monitor.c ---- */
+
+/* Takes over the user's settings. */
+void slowlog_configure(struct engine *e, struct user *u);
+void slowlog_note(const struct call *c, uint64_t us);
+void monitor_note(const struct call *c);
+
+/* Whether its certificate leaves it all rights of its user. */
+static inline bool session_is_whole_user(const struct session *s)
+{
+    return s->user != s->peer_user || s->peer_access.rules_n == 0 ||
+           memcmp(&s->peer_access, &s->user->access, sizeof(s->peer_access)) == 0;
+}
+
+#endif

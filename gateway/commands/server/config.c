@@ -1,0 +1,299 @@
+// SPDX-License-Identifier: Apache-2.0
+/* CONFIG. A setting either takes effect, or has no meaning here, or cannot be changed. */
+#include "gateway/commands/server/admin.h"
+#include "gateway/engine/hooks.h"
+
+enum { VALUE_MAX_LEN = 31 };
+
+enum setting_kind {
+    FIXED,   /* It has a meaning, and CONFIG SET can only repeat its value. */
+    NUMBER,  /* It takes effect, for this user at this gateway. */
+    IGNORED, /* It tunes what Avocado does not have. Its value is kept for CONFIG GET. */
+};
+
+struct setting {
+    const char *name, *initial;
+    enum setting_kind kind;
+    /* For a value that is kept elsewhere. `set` returns false if it has replied. */
+    void (*get)(const struct session *s, struct buffer *to);
+    bool (*set)(struct call *c, struct bytes value);
+};
+
+const char *eviction_of(const struct user *u)
+{
+    return eviction_name(u->eviction == NULL ? EVICTION_NONE : u->eviction->mode);
+}
+
+static void get_memory(const struct session *s, struct buffer *to)
+{
+    buffer_format(to, "%llu", (unsigned long long)s->user->host_memory);
+}
+
+static void get_eviction(const struct session *s, struct buffer *to)
+{
+    buffer_append(to, word_of(eviction_of(s->user)));
+}
+
+static void get_clients(const struct session *s, struct buffer *to)
+{
+    buffer_format(to, "%u", s->engine->connections_max);
+}
+
+static void get_value_max(const struct session *s, struct buffer *to)
+{
+    buffer_format(to, "%zu", s->user->value_max);
+}
+
+#define SETTING(setting_name, value, of_kind)                                                      \
+    {                                                                                              \
+        .name = (setting_name), .initial = (value), .kind = (of_kind)                              \
+    }
+
+static const struct setting settings[] = {
+    {.name = "maxclients", .get = get_clients},
+    {.name = "maxmemory", .get = get_memory},
+    {.name = "maxmemory-policy", .get = get_eviction},
+    {.name = "notify-keyspace-events", .get = notify_get_setting, .set = notify_set_setting},
+    {.name = "proto-max-bulk-len", .get = get_value_max},
+    SETTING("appendonly", "no", FIXED),
+    SETTING("databases", "16", FIXED),
+    SETTING("min-replicas-to-write", "0", FIXED),
+    SETTING("replica-read-only", "yes", FIXED),
+    SETTING("save", "", FIXED),
+    SETTING("slave-read-only", "yes", FIXED),
+    SETTING("timeout", "0", FIXED),
+    SETTING("busy-reply-threshold", "5000", NUMBER),
+    SETTING("latency-monitor-threshold", "0", NUMBER),
+    SETTING("slowlog-log-slower-than", "10000", NUMBER),
+    SETTING("slowlog-max-len", "128", NUMBER),
+    SETTING("stream-node-max-entries", "100", NUMBER),
+    SETTING("tracking-table-max-keys", "100000", NUMBER),
+    SETTING("active-expire-effort", "1", IGNORED),
+    SETTING("activedefrag", "no", IGNORED),
+    SETTING("activerehashing", "yes", IGNORED),
+    SETTING("dynamic-hz", "yes", IGNORED),
+    SETTING("hash-max-listpack-entries", "128", IGNORED),
+    SETTING("hash-max-listpack-value", "64", IGNORED),
+    SETTING("hll-sparse-max-bytes", "3000", IGNORED),
+    SETTING("hz", "10", IGNORED),
+    SETTING("lazyfree-lazy-eviction", "no", IGNORED),
+    SETTING("lazyfree-lazy-expire", "no", IGNORED),
+    SETTING("lazyfree-lazy-server-del", "no", IGNORED),
+    SETTING("lazyfree-lazy-user-del", "no", IGNORED),
+    SETTING("lazyfree-lazy-user-flush", "no", IGNORED),
+    SETTING("list-compress-depth", "0", IGNORED),
+    SETTING("list-max-listpack-size", "-2", IGNORED),
+    SETTING("rdbcompression", "yes", IGNORED),
+    SETTING("sanitize-dump-payload", "yes", IGNORED),
+    SETTING("set-max-intset-entries", "512", IGNORED),
+    SETTING("set-max-listpack-entries", "128", IGNORED),
+    SETTING("set-max-listpack-value", "64", IGNORED),
+    SETTING("stream-node-max-bytes", "4096", IGNORED),
+    SETTING("zset-max-listpack-entries", "128", IGNORED),
+    SETTING("zset-max-listpack-value", "64", IGNORED),
+};
+
+static const char *const aliases[][2] = {
+    {"hash-max-ziplist-entries", "hash-max-listpack-entries"},
+    {"hash-max-ziplist-value", "hash-max-listpack-value"},
+    {"list-max-ziplist-size", "list-max-listpack-size"},
+    {"lua-time-limit", "busy-reply-threshold"},
+    {"zset-max-ziplist-entries", "zset-max-listpack-entries"},
+    {"zset-max-ziplist-value", "zset-max-listpack-value"},
+};
+
+enum {
+    SETTINGS_N = sizeof(settings) / sizeof(settings[0]),
+    ALIASES_N = sizeof(aliases) / sizeof(aliases[0]),
+};
+
+struct user_settings {
+    char values[SETTINGS_N][VALUE_MAX_LEN + 1]; /* empty: the initial one */
+};
+
+static const struct setting *find(struct bytes name)
+{
+    for (size_t i = 0; i < ALIASES_N; i++) {
+        name = word_is(name, aliases[i][0]) ? word_of(aliases[i][1]) : name;
+    }
+    for (size_t i = 0; i < SETTINGS_N; i++) {
+        if (word_is(name, settings[i].name)) {
+            return &settings[i];
+        }
+    }
+    return NULL;
+}
+
+static struct bytes kept_value(const struct user *u, const struct setting *setting)
+{
+    const char *value = u->settings == NULL ? "" : u->settings->values[setting - settings];
+
+    return word_of(value[0] != '\0' ? value : setting->initial);
+}
+
+int64_t setting_number(const struct user *u, const char *name)
+{
+    const struct setting *setting = find(word_of(name));
+    int64_t number = 0;
+
+    CHECK(setting != NULL);
+    if (!word_to_integer(kept_value(u, setting), &number)) {
+        (void)word_to_integer(word_of(setting->initial), &number);
+    }
+    return number;
+}
+
+static void get_value(const struct session *s, const struct setting *setting, struct buffer *to)
+{
+    if (setting->get != NULL) {
+        setting->get(s, to);
+    } else {
+        buffer_append(to, kept_value(s->user, setting));
+    }
+}
+
+static bool is_wanted(const struct call *c, const char *name)
+{
+    for (size_t i = 2; i < c->argc; i++) {
+        if (word_is(c->argv[i], name) ||
+            (c->argv[i].n <= WORD_PATTERN_MAX && word_matches(c->argv[i], word_of(name)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void cmd_config_get(struct call *c)
+{
+    struct reply pairs = {.buffer.memory = &c->session->memory};
+    struct buffer value = {.memory = &c->session->memory};
+    size_t n = 0;
+
+    for (size_t i = 0; i < SETTINGS_N + ALIASES_N; i++) {
+        const char *name = i < SETTINGS_N ? settings[i].name : aliases[i - SETTINGS_N][0];
+        const struct setting *setting = find(word_of(name));
+
+        if (setting != NULL && is_wanted(c, name)) {
+            get_value(c->session, setting, &value);
+            reply_text(&pairs, name);
+            reply_bulk(&pairs, buffer_bytes(&value));
+            buffer_clear(&value);
+            n++;
+        }
+    }
+    reply_map(&c->reply, n);
+    buffer_move(&c->reply.buffer, &pairs.buffer);
+}
+
+/* Returns why the setting cannot take this value, or NULL. */
+static const char *objection(const struct session *s, const struct setting *setting,
+                             struct bytes value)
+{
+    struct buffer present = {.memory = &s->engine->memory};
+    int64_t number;
+    bool is_same;
+
+    if (setting->set != NULL) {
+        return NULL;
+    }
+    if (setting->kind == NUMBER) {
+        return word_to_integer(value, &number) ? NULL
+                                               : "argument couldn't be parsed into an integer";
+    }
+    if (setting->kind == IGNORED) {
+        return value.n > 0 && value.n <= VALUE_MAX_LEN ? NULL : "the value has 1 to 31 bytes";
+    }
+    get_value(s, setting, &present);
+    is_same = bytes_equal(buffer_bytes(&present), value);
+    buffer_clear(&present);
+    return is_same ? NULL
+                   : "a client cannot change it; see the cluster's policy and avocado-gateway(8)";
+}
+
+static bool are_values_good(struct call *c)
+{
+    for (size_t i = 2; i < c->argc; i += 2) {
+        const struct setting *setting = find(c->argv[i]);
+        const char *why = setting == NULL ? NULL : objection(c->session, setting, c->argv[i + 1]);
+
+        if (setting == NULL) {
+            reply_error(&c->reply,
+                        "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                        WORD_QUOTE(c->argv[i]));
+            return false;
+        }
+        if (why != NULL) {
+            reply_error(&c->reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
+                        setting->name, why);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void cmd_config_set(struct call *c)
+{
+    struct user *u = c->session->user;
+
+    if (c->argc % 2 != 0) {
+        call_fail_arity(c);
+        return;
+    }
+    if (!are_values_good(c)) {
+        return;
+    }
+    if (u->settings == NULL) {
+        u->settings = memory_take(&c->session->engine->memory, sizeof(*u->settings));
+        if (u->settings == NULL) {
+            call_fail(c, AVO_NO_MEMORY);
+            return;
+        }
+        memset(u->settings, 0, sizeof(*u->settings));
+    }
+    for (size_t i = 2; i < c->argc; i += 2) {
+        const struct setting *setting = find(c->argv[i]);
+
+        CHECK(setting != NULL);
+        if (setting->set != NULL && !setting->set(c, c->argv[i + 1])) {
+            return;
+        }
+        if (setting->set == NULL && setting->kind != FIXED) {
+            char *to = u->settings->values[setting - settings];
+
+            memcpy(to, c->argv[i + 1].p, c->argv[i + 1].n);
+            to[c->argv[i + 1].n] = '\0';
+        }
+    }
+    slowlog_configure(c->session->engine, u);
+    tracking_configure(u);
+    reply_ok(&c->reply);
+}
+
+static void cmd_config_resetstat(struct call *c)
+{
+    if (session_may_see_status(c->session)) {
+        stats_reset(c->session->engine);
+        reply_ok(&c->reply);
+    } else {
+        reply_error(&c->reply, "NOPERM User %s lacks the right 'status'", c->session->user->name);
+    }
+}
+
+static void end_user(struct engine *e, struct user *u)
+{
+    memory_give(&e->memory, u->settings, sizeof(*u->settings));
+    u->settings = NULL;
+}
+
+static const struct command rows[] = {
+    {"config", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about settings."},
+    {"config|get", -3, KEYS_NONE, 0, cmd_config_get, "pattern...", "Returns settings."},
+    {"config|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"config|resetstat", 2, KEYS_NONE, 0, cmd_config_resetstat, "",
+     "Clears the sections Commandstats and Errorstats of INFO."},
+    {"config|set", -4, KEYS_NONE, 0, cmd_config_set, "name value [name value...]",
+     "Changes the settings that a client may change, and refuses the others."},
+};
+
+const struct family config_family = {
+    .group = "server", FAMILY_COMMANDS(rows), .end_user = end_user};

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What clients ask about the server. Several refuse to work unless they find these very fields. */
+#include "gateway/commands/server/admin.h"
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/hooks.h"
+#include "gateway/lua/scripts.h"
+
+static void put_number(struct buffer *to, const char *name, uint64_t value)
+{
+    buffer_format(to, "%s:%llu\r\n", name, (unsigned long long)value);
+}
+
+static void put_server(struct buffer *to, const struct session *s)
+{
+    const struct engine *e = s->engine;
+
+    buffer_format(to, "run_id:%s\r\n", e->run_id);
+    buffer_format(to, "redis_mode:%s\r\n", cluster_mode(e));
+    put_number(to, "process_id", e->pid);
+    put_number(to, "uptime_in_seconds", (e->now_ms - e->began_ms) / 1000);
+    put_number(to, "uptime_in_days", (e->now_ms - e->began_ms) / 86400000);
+    put_number(to, "server_time_usec", (uint64_t)e->unix_us);
+    put_number(to, "io_threads_active", e->threads > 1);
+    put_number(to, "avocado_threads", e->threads);
+}
+
+static void put_clients(struct buffer *to, const struct session *s)
+{
+    put_number(to, "maxclients", s->engine->connections_max);
+    if (session_may_see_status(s)) {
+        put_number(to, "connected_clients", s->engine->counters.connections);
+    }
+    put_number(to, "blocked_clients",
+               session_may_see_status(s) ? s->engine->counters.clients_blocked : 0);
+    if (session_may_see_status(s)) {
+        put_number(to, "total_blocking_keys", blocking_keys(s->engine, false));
+        put_number(to, "total_blocking_keys_on_nokey", blocking_keys(s->engine, true));
+    }
+}
+
+static void put_bytes(struct buffer *to, const char *name, uint64_t n)
+{
+    const char *unit = "BKMGTP";
+    double scaled = (double)n;
+
+    for (; scaled >= 1024 && unit[1] != '\0'; unit++) {
+        scaled /= 1024;
+    }
+    put_number(to, name, n);
+    buffer_format(to, "%s_human:%.*f%c\r\n", name, n < 1024 ? 0 : 2, scaled, *unit);
+}
+
+static bool knows_usage(const struct session *s)
+{
+    return s->user->usage.is_known && session_may_see_status(s);
+}
+
+static void put_memory(struct buffer *to, const struct session *s)
+{
+    const struct eviction *e = s->user->eviction;
+
+    put_bytes(to, "maxmemory", s->user->host_memory);
+    buffer_format(to, "maxmemory_policy:%s\r\n", eviction_of(s->user));
+    if (e != NULL && e->prefixes_n != 0) {
+        buffer_format(to, "avocado_eviction_prefixes:%s", e->prefixes[0]);
+        for (unsigned i = 1; i < e->prefixes_n; i++) {
+            buffer_format(to, " %s", e->prefixes[i]);
+        }
+        buffer_format(to, "\r\n");
+    }
+    put_bytes(to, "used_memory", knows_usage(s) ? s->user->usage.memory_used : s->memory.used);
+    put_bytes(to, "used_memory_lua", scripts_usage(s->user).interpreter_bytes);
+    put_bytes(to, "used_memory_scripts", scripts_usage(s->user).scripts_bytes);
+    put_number(to, "number_of_cached_scripts", scripts_usage(s->user).scripts_n);
+    if (session_may_see_status(s)) {
+        put_number(to, "avocado_gateway_memory", s->engine->allocator.used);
+    }
+}
+
+static void put_stats(struct buffer *to, const struct session *s)
+{
+    const struct engine_counters *n = &s->engine->counters;
+
+    if (session_may_see_status(s)) {
+        put_number(to, "total_connections_received", n->connections_accepted);
+        put_number(to, "total_commands_processed", n->commands);
+        put_number(to, "total_net_input_bytes", n->bytes_received);
+        put_number(to, "total_net_output_bytes", n->bytes_sent);
+        put_number(to, "total_error_replies", stats_errors(s->engine));
+        put_number(to, "keyspace_hits", n->keyspace_hits);
+        put_number(to, "keyspace_misses", n->keyspace_misses);
+        put_number(to, "rejected_connections", n->connections_refused);
+        put_number(to, "evicted_clients", n->connections_dropped);
+        put_number(to, "acl_access_denied_auth", n->logins_failed);
+        put_number(to, "acl_access_denied_key", n->commands_forbidden);
+        put_number(to, "avocado_unavailable", n->commands_unavailable);
+        put_number(to, "avocado_indeterminate", n->commands_indeterminate);
+        put_number(to, "avocado_protocol_errors", n->protocol_errors);
+        put_number(to, "avocado_passwords_hashed", n->passwords_hashed);
+        put_number(to, "avocado_cursors_searched", n->cursors_searched);
+        put_number(to, "avocado_scans_restarted", n->scans_restarted);
+    }
+    if (knows_usage(s)) {
+        put_number(to, "expired_keys", s->user->usage.keys_expired);
+        put_number(to, "evicted_keys", s->user->usage.keys_evicted);
+    }
+}
+
+static void put_keyspace(struct buffer *to, const struct session *s)
+{
+    uint64_t age_ms;
+    const struct key_count *n = census_counts(s, &age_ms);
+
+    for (unsigned i = 0; n != NULL && i < KEY_SPACE_DATABASES; i++) {
+        if (n[i].keys > 0) {
+            buffer_format(
+                to, "db%u:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", i,
+                (unsigned long long)n[i].keys, (unsigned long long)n[i].expiring,
+                (unsigned long long)(n[i].expiring == 0 ? 0 : n[i].ttl_sum_ms / n[i].expiring));
+        }
+    }
+}
+
+/* Tools take every line of the section Keyspace for a database. */
+static void put_census(struct buffer *to, const struct session *s)
+{
+    uint64_t age_ms;
+
+    if (census_counts(s, &age_ms) != NULL) {
+        put_number(to, "avocado_keyspace_age_ms", age_ms);
+    }
+}
+
+static void put_all_stats(struct buffer *to, const struct session *s)
+{
+    put_stats(to, s);
+    put_census(to, s);
+    if (session_may_see_status(s)) {
+        pubsub_put_info(to, s);
+    }
+}
+
+static void put_cluster(struct buffer *to, const struct session *s)
+{
+    put_number(to, "cluster_enabled", cluster_is_enabled(s->engine));
+}
+
+static const struct section {
+    const char *name, *fixed;
+    void (*put)(struct buffer *to, const struct session *s);
+} sections[] = {
+    {"server",
+     "# Server\r\nredis_version:" ENGINE_REDIS_VERSION "\r\navocado_version:" AVOCADO_VERSION
+     "\r\narch_bits:64\r\n",
+     put_server},
+    {"clients", "# Clients\r\n", put_clients},
+    {"memory", "# Memory\r\n", put_memory},
+    {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:0\r\n", NULL},
+    {"stats", "# Stats\r\n", put_all_stats},
+    {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n", NULL},
+    {"commandstats", "# Commandstats\r\n", stats_put_commands},
+    {"errorstats", "# Errorstats\r\n", stats_put_errors},
+    {"cluster", "# Cluster\r\n", put_cluster},
+    {"keyspace", "# Keyspace\r\n", put_keyspace},
+};
+
+static bool wants_section(const struct call *c, const char *name)
+{
+    const bool is_default = !word_is(word_of(name), "commandstats");
+
+    for (size_t i = 1; i < c->argc; i++) {
+        if (word_is(c->argv[i], name) || word_is(c->argv[i], "all") ||
+            (is_default && word_is(c->argv[i], "default")) || word_is(c->argv[i], "everything")) {
+            return true;
+        }
+    }
+    return is_default && c->argc == 1;
+}
+
+static void reply_info(struct call *c)
+{
+    struct buffer text = {.memory = &c->session->memory};
+
+    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
+        if (wants_section(c, sections[i].name)) {
+            buffer_format(&text, "%s%s", buffer_length(&text) > 0 ? "\r\n" : "", sections[i].fixed);
+            if (sections[i].put != NULL) {
+                sections[i].put(&text, c->session);
+            }
+        }
+    }
+    reply_verbatim(&c->reply, buffer_bytes(&text));
+    buffer_clear(&text);
+}
+
+static void cmd_info(struct call *c)
+{
+    if (wants_section(c, "keyspace") || wants_section(c, "memory") || wants_section(c, "stats")) {
+        census_await(c, reply_info);
+    } else {
+        reply_info(c);
+    }
+}
+
+static void cmd_time(struct call *c)
+{
+    uint8_t room[WORD_INTEGER_MAX];
+
+    reply_array(&c->reply, 2);
+    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us / 1000000, room));
+    reply_bulk(&c->reply, word_from_integer(c->session->engine->unix_us % 1000000, room));
+}
+
+/* Every write that was acknowledged stands at a majority, so there is nothing to wait for. */
+static void cmd_wait(struct call *c)
+{
+    int64_t replicas, timeout_ms;
+
+    if (!call_integer(c, c->argv[1], &replicas) || !call_integer(c, c->argv[2], &timeout_ms)) {
+        return;
+    }
+    if (timeout_ms < 0) {
+        reply_error(&c->reply, "ERR timeout is negative");
+    } else {
+        /* No replica has the writes of a script that still runs. */
+        reply_integer(&c->reply, c->parent != NULL ? 0 : c->session->user->replicas / 2);
+    }
+}
+
+static const struct command rows[] = {
+    {"info", -1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_info, "[section...]",
+     "Describes the cluster and this gateway."},
+    {"time", 1, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_time, "", "Returns the gateway's time."},
+    {"wait", 3, KEYS_NONE, COMMAND_IN_SCRIPT, cmd_wait, "replicas milliseconds",
+     "Returns at once how many further replicas hold every acknowledged write."},
+};
+
+const struct family info_family = {
+    .group = "server", FAMILY_COMMANDS(rows), .tick = census_tick, .end_user = census_end};

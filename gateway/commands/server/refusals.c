@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The commands of Redis that Avocado does not have. Each says why, and what to use. */
+#include "gateway/commands/server/admin.h"
+
+void cmd_refuse(struct call *c)
+{
+    char title[COMMAND_TITLE_MAX];
+
+    c->session->engine->counters.commands_unknown++;
+    /* Libraries that probe for a command look for the first words. */
+    reply_error(&c->reply, "ERR unknown command '%s': %s", command_title(c->command, title),
+                c->command->summary);
+}
+
+#define REFUSED_WITH(flags, name, why)                                                             \
+    {                                                                                              \
+        name, -1, KEYS_NONE, COMMAND_NO_EFFECT | (flags), cmd_refuse, "", why                      \
+    }
+#define REFUSED(name, why) REFUSED_WITH(0, name, why)
+
+static const struct command rows[] = {
+    REFUSED("bgrewriteaof", "Data reaches disks by durable mode and `avocado backup`."),
+    REFUSED("bgsave", "Data reaches disks by durable mode and `avocado backup`."),
+    REFUSED("debug", "A client cannot reach into the gateway or the replicas."),
+    REFUSED("failover", "There is no leader that could hand over."),
+    REFUSED("lastsave", "Data reaches disks by durable mode and `avocado backup`."),
+    REFUSED("lolwut", "There is no picture; INFO has the version."),
+    REFUSED("migrate", "A gateway connects to no other server. Use DUMP, or `avocado export`."),
+    REFUSED("module", "The gateway loads no code but Lua."),
+    REFUSED("pfdebug", "It serves only the tests of Redis."),
+    REFUSED("pfselftest", "It serves only the tests of Redis."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "psync",
+                 "Replicas have no leader, and only attested members copy their data."),
+    REFUSED("replconf", "Replicas have no leader, and only attested members copy their data."),
+    REFUSED("replicaof", "To follow a Redis, use `avocado import redis://HOST`."),
+    REFUSED("restore-asking", "Slots never move between gateways. Use RESTORE."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "save",
+                 "Data reaches disks by durable mode and `avocado backup`."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "shutdown",
+                 "A client cannot stop the gateway. Use `avocado down` or SIGTERM."),
+    REFUSED("slaveof", "To follow a Redis, use `avocado import redis://HOST`."),
+    REFUSED_WITH(COMMAND_NO_MULTI, "sync",
+                 "Replicas have no leader, and only attested members copy their data."),
+};
+
+const struct family refusals_family = {.group = "server", FAMILY_COMMANDS(rows)};

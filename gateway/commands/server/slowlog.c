@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+/* SLOWLOG and LATENCY: the slow commands of one user at this gateway. An entry has the command's
+ * name and first key, and no value. Its time runs from arrival to reply. */
+#include "gateway/commands/server/admin.h"
+
+enum { ENTRIES_MAX = 128, SPIKES_MAX = 160, SLOW_US = 10000, ENTRIES_SHOWN = 10 };
+
+struct slow_entry {
+    const struct command *command;
+    int64_t unix_s;
+    uint64_t us;
+    size_t argc, key_n;
+    uint8_t key[WORD_QUOTED_MAX];
+    char peer[SESSION_PEER_MAX];
+};
+
+struct user_log {
+    int64_t slow_us, spike_ms, entries_max;
+    uint64_t entries_made, entries_n;
+    struct slow_entry entries[ENTRIES_MAX];
+    uint64_t spikes_n, worst_ms;
+    struct spike {
+        int64_t unix_s;
+        uint64_t ms;
+    } spikes[SPIKES_MAX]; /* at most one for each second */
+};
+
+void slowlog_configure(struct engine *e, struct user *u)
+{
+    if (u->log == NULL && (u->log = memory_take(&e->memory, sizeof(*u->log))) != NULL) {
+        memset(u->log, 0, sizeof(*u->log));
+    }
+    if (u->log != NULL) {
+        const int64_t most = setting_number(u, "slowlog-max-len");
+
+        u->log->slow_us = setting_number(u, "slowlog-log-slower-than");
+        u->log->spike_ms = setting_number(u, "latency-monitor-threshold");
+        u->log->entries_max = most < 0 ? 0 : most > ENTRIES_MAX ? ENTRIES_MAX : most;
+    }
+}
+
+static void add_entry(struct user_log *log, const struct call *c, uint64_t us)
+{
+    struct slow_entry *entry = &log->entries[log->entries_made++ % ENTRIES_MAX];
+    const struct bytes key = c->keys.n > 0 ? call_key(c, 0) : (struct bytes){0};
+
+    *entry = (struct slow_entry){.command = c->command,
+                                 .unix_s = c->session->engine->unix_us / 1000000,
+                                 .us = us,
+                                 .argc = c->argc - command_is_subcommand(c->command),
+                                 .key_n = key.n < WORD_QUOTED_MAX ? key.n : WORD_QUOTED_MAX};
+    bytes_copy(entry->key, (struct bytes){key.p, entry->key_n});
+    memcpy(entry->peer, c->session->peer, sizeof(entry->peer));
+    log->entries_n = log->entries_n < (uint64_t)log->entries_max ? log->entries_n + 1
+                                                                 : (uint64_t)log->entries_max;
+}
+
+static void add_spike(struct user_log *log, int64_t unix_s, uint64_t ms)
+{
+    struct spike *last = &log->spikes[(log->spikes_n + SPIKES_MAX - 1) % SPIKES_MAX];
+
+    if (log->spikes_n == 0 || last->unix_s != unix_s) {
+        log->spikes[log->spikes_n++ % SPIKES_MAX] = (struct spike){unix_s, ms};
+    } else if (ms > last->ms) {
+        last->ms = ms;
+    }
+    log->worst_ms = ms > log->worst_ms ? ms : log->worst_ms;
+}
+
+void slowlog_note(const struct call *c, uint64_t us)
+{
+    struct user *u = c->session->user;
+
+    if ((c->command->flags & (COMMAND_BLOCKING | COMMAND_NO_AUTH)) != 0) {
+        return; /* These are meant to wait. */
+    }
+    if (u->log == NULL && us >= SLOW_US) {
+        slowlog_configure(c->session->engine, u);
+    }
+    if (u->log != NULL && u->log->slow_us >= 0 && us >= (uint64_t)u->log->slow_us) {
+        add_entry(u->log, c, us);
+    }
+    if (u->log != NULL && u->log->spike_ms > 0 && us / 1000 >= (uint64_t)u->log->spike_ms) {
+        add_spike(u->log, c->session->engine->unix_us / 1000000, us / 1000);
+    }
+}
+
+/* ---- SLOWLOG ---- */
+
+static void reply_entry(struct call *c, const struct slow_entry *entry, uint64_t id)
+{
+    const struct bytes key = {entry->key, entry->key_n};
+    const bool has_key = key.n > 0 && session_may(c->session, ACCESS_READ, key);
+    const size_t hidden = entry->argc - 1 - has_key;
+    struct buffer more = {.memory = &c->session->memory};
+    char title[COMMAND_TITLE_MAX];
+    struct reply *r = &c->reply;
+
+    reply_array(r, 6);
+    reply_integer(r, (int64_t)id);
+    reply_integer(r, entry->unix_s);
+    reply_integer(r, (int64_t)entry->us);
+    reply_array(r, 1 + (size_t)has_key + (hidden > 0));
+    reply_text(r, command_title(entry->command, title));
+    if (has_key) {
+        reply_bulk(r, key);
+    }
+    if (hidden > 0) {
+        buffer_format(&more, "... (%zu more arguments)", hidden);
+        reply_bulk(r, buffer_bytes(&more));
+        buffer_clear(&more);
+    }
+    reply_text(r, entry->peer);
+    reply_text(r, "");
+}
+
+static void cmd_slowlog_get(struct call *c)
+{
+    const struct user_log *log = c->session->user->log;
+    uint64_t n = log == NULL ? 0 : log->entries_n;
+    int64_t wanted = ENTRIES_SHOWN;
+
+    if (c->argc > 3 || (c->argc == 3 && (!word_to_integer(c->argv[2], &wanted) || wanted < -1))) {
+        reply_error(&c->reply, "ERR count should be greater than or equal to -1");
+        return;
+    }
+    n = (uint64_t)wanted < n ? (uint64_t)wanted : n;
+    reply_array(&c->reply, n);
+    for (uint64_t i = 1; log != NULL && i <= n; i++) {
+        reply_entry(c, &log->entries[(log->entries_made - i) % ENTRIES_MAX], log->entries_made - i);
+    }
+}
+
+static void cmd_slowlog_len(struct call *c)
+{
+    const struct user_log *log = c->session->user->log;
+
+    reply_integer(&c->reply, log == NULL ? 0 : (int64_t)log->entries_n);
+}
+
+static void cmd_slowlog_reset(struct call *c)
+{
+    if (c->session->user->log != NULL) {
+        c->session->user->log->entries_n = 0;
+    }
+    reply_ok(&c->reply);
+}
+
+/* ---- LATENCY, whose only event is "command" ---- */
+
+static struct user_log *spikes_of(const struct call *c)
+{
+    struct user_log *log = c->session->user->log;
+    bool is_named = c->argc == 2;
+
+    for (size_t i = 2; i < c->argc; i++) {
+        is_named = is_named || word_is(c->argv[i], "command");
+    }
+    return is_named && log != NULL && log->spikes_n > 0 ? log : NULL;
+}
+
+static void cmd_latency_latest(struct call *c)
+{
+    const struct user_log *log = spikes_of(c);
+
+    reply_array(&c->reply, log != NULL);
+    if (log != NULL) {
+        const struct spike *last = &log->spikes[(log->spikes_n - 1) % SPIKES_MAX];
+
+        reply_array(&c->reply, 4);
+        reply_text(&c->reply, "command");
+        reply_integer(&c->reply, last->unix_s);
+        reply_integer(&c->reply, (int64_t)last->ms);
+        reply_integer(&c->reply, (int64_t)log->worst_ms);
+    }
+}
+
+static void cmd_latency_history(struct call *c)
+{
+    const struct user_log *log = spikes_of(c);
+    const uint64_t end = log == NULL ? 0 : log->spikes_n,
+                   first = end > SPIKES_MAX ? end - SPIKES_MAX : 0;
+
+    reply_array(&c->reply, end - first);
+    for (uint64_t i = first; log != NULL && i < end; i++) {
+        reply_array(&c->reply, 2);
+        reply_integer(&c->reply, log->spikes[i % SPIKES_MAX].unix_s);
+        reply_integer(&c->reply, (int64_t)log->spikes[i % SPIKES_MAX].ms);
+    }
+}
+
+static void cmd_latency_reset(struct call *c)
+{
+    struct user_log *log = spikes_of(c);
+
+    reply_integer(&c->reply, log != NULL);
+    if (log != NULL) {
+        log->spikes_n = log->worst_ms = 0;
+    }
+}
+
+static void end_user(struct engine *e, struct user *u)
+{
+    memory_give(&e->memory, u->log, sizeof(*u->log));
+    u->log = NULL;
+}
+
+static const struct command rows[] = {
+    {"latency", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about slow seconds."},
+    {"latency|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"latency|history", 3, KEYS_NONE, 0, cmd_latency_history, "command",
+     "Lists the seconds with a command above latency-monitor-threshold."},
+    {"latency|latest", 2, KEYS_NONE, 0, cmd_latency_latest, "", "Returns the last and the worst."},
+    {"latency|reset", -2, KEYS_NONE, 0, cmd_latency_reset, "[command]", "Forgets them."},
+    {"slowlog", -2, KEYS_NONE, COMMAND_CONTAINER, NULL, "", "Commands about slow commands."},
+    {"slowlog|get", -2, KEYS_NONE, 0, cmd_slowlog_get, "[count]",
+     "Lists the user's slow commands at this gateway, without their values."},
+    {"slowlog|help", 2, KEYS_NONE, 0, cmd_help, "", "Lists the subcommands."},
+    {"slowlog|len", 2, KEYS_NONE, 0, cmd_slowlog_len, "", "Counts them."},
+    {"slowlog|reset", 2, KEYS_NONE, 0, cmd_slowlog_reset, "", "Forgets them."},
+};
+
+const struct family slowlog_family = {
+    .group = "server", FAMILY_COMMANDS(rows), .end_user = end_user};

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The commands of sets, without their algebra. */
+
+#include "gateway/commands/collection/support.h"
+
+static void do_sadd(struct call *c)
+{
+    struct collection s;
+    int64_t added = 0;
+
+    if (!make_collection(c, 1, AVO_SET, &s)) {
+        return;
+    }
+    collection_expect(&s, c->argc - 2);
+    for (size_t i = 2; i < c->argc; i++) {
+        added += collection_put(&s, &(struct element){.name = c->argv[i]});
+    }
+    if (added > 0) {
+        notify_change(c, 1, &s, "sadd");
+    }
+    reply_integer(&c->reply, added);
+}
+
+static void reply_memberships(struct call *c, bool is_array)
+{
+    struct collection s;
+
+    if (!open_collection(c, 1, AVO_SET, &s)) {
+        return;
+    }
+    if (is_array) {
+        reply_array(&c->reply, c->argc - 2);
+        collection_expect(&s, c->argc - 2);
+    }
+    for (size_t i = 2; i < c->argc; i++) {
+        reply_integer(&c->reply, collection_find(&s, c->argv[i], NULL));
+    }
+}
+
+static void do_sismember(struct call *c)
+{
+    reply_memberships(c, false);
+}
+
+static void do_smismember(struct call *c)
+{
+    reply_memberships(c, true);
+}
+
+static void do_smembers(struct call *c)
+{
+    struct elements list = no_elements(c);
+    struct collection s;
+
+    if (open_collection(c, 1, AVO_SET, &s)) {
+        elements_add_all(&list, &s);
+        reply_set(&c->reply, list.n);
+        reply_each(c, AVO_SET, &list, NAMES);
+        elements_fini(&list);
+    }
+}
+
+static void do_smove(struct call *c)
+{
+    struct element e = {.name = c->argv[3]};
+    struct collection from, to;
+
+    if (!open_collection(c, 1, AVO_SET, &from) ||
+        (from.object != NULL && !open_collection(c, 2, AVO_SET, &to))) {
+        return;
+    }
+    bool is_member = collection_find(&from, e.name, NULL);
+
+    if (is_member && !bytes_equal(c->argv[1], c->argv[2])) {
+        if (!make_collection(c, 2, AVO_SET, &to)) {
+            return;
+        }
+        (void)collection_remove(&from, e.name);
+        notify_change(c, 1, &from, "srem");
+        if (collection_put(&to, &e)) {
+            notify_change(c, 2, &to, "sadd");
+        }
+    }
+    reply_integer(&c->reply, is_member);
+}
+
+static void do_spop(struct call *c)
+{
+    struct elements list = no_elements(c);
+    struct collection s;
+    uint64_t count = 1;
+
+    if (c->argc > 3) {
+        call_fail_syntax(c);
+        return;
+    }
+    if ((c->argc == 3 && !read_count(c, c->argv[2], &count)) ||
+        !open_collection(c, 1, AVO_SET, &s)) {
+        return;
+    }
+    sample(c, &s, count, &list);
+    if (c->argc == 3) {
+        reply_set(&c->reply, list.n);
+    } else if (list.n == 0) {
+        reply_null(&c->reply);
+    }
+    reply_each(c, AVO_SET, &list, NAMES);
+    for (size_t i = 0; i < list.n; i++) {
+        (void)collection_remove(&s, list.at[i].name);
+    }
+    if (list.n > 0) {
+        notify_change(c, 1, &s, "spop");
+    }
+    elements_fini(&list);
+}
+
+static void do_scard(struct call *c)
+{
+    run_count(c, AVO_SET);
+}
+
+static void do_srandmember(struct call *c)
+{
+    run_random(c, AVO_SET, NULL);
+}
+
+static void do_srem(struct call *c)
+{
+    run_remove(c, AVO_SET, "srem");
+}
+
+static void do_sscan(struct call *c)
+{
+    run_scan(c, AVO_SET);
+}
+
+static const struct command sets_rows[] = {
+    {"sadd", -3, KEYS_FIRST, CHANGES, do_sadd, "key member ...", "Adds members."},
+    {"scard", 2, KEYS_FIRST, COMMAND_READ, do_scard, "key", "The number of members."},
+    {"sismember", 3, KEYS_FIRST, COMMAND_READ, do_sismember, "key member",
+     "Whether it is a member."},
+    {"smembers", 2, KEYS_FIRST, COMMAND_READ, do_smembers, "key", "All members."},
+    {"smismember", -3, KEYS_FIRST, COMMAND_READ, do_smismember, "key member ...",
+     "Whether each is a member."},
+    {"smove", 4, KEYS_TWO, CHANGES, do_smove, "source destination member",
+     "Moves a member to another set."},
+    {"spop", -2, KEYS_FIRST, CHANGES, do_spop, "key [count]",
+     "Removes and returns random members."},
+    {"srandmember", -2, KEYS_FIRST, COMMAND_READ, do_srandmember, "key [count]", "Random members."},
+    {"srem", -3, KEYS_FIRST, CHANGES, do_srem, "key member ...", "Removes members."},
+    {"sscan", -3, KEYS_FIRST, COMMAND_READ, do_sscan, "key cursor [MATCH pattern] [COUNT n]",
+     "Iterates over the members."},
+};
+
+const struct family sets_family = {"set", FAMILY_COMMANDS(sets_rows)};

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Strings as arrays of bits. */
+#include "gateway/commands/string/parts.h"
+
+bool bits_read_offset(struct call *c, struct bytes word, unsigned width, uint64_t *ret)
+{
+    const bool counts_fields = width > 0 && word.n > 0 && word.p[0] == '#';
+    int64_t offset;
+
+    if (counts_fields) {
+        word = (struct bytes){word.p + 1, word.n - 1};
+    }
+    if (!word_to_integer(word, &offset) || offset < 0 ||
+        __builtin_mul_overflow(offset, counts_fields ? width : 1, ret) ||
+        *ret / 8 >= REDIS_STRING_MAX) {
+        reply_error(&c->reply, "ERR bit offset is not an integer or out of range");
+        return false;
+    }
+    return true;
+}
+
+static void cmd_getbit(struct call *c)
+{
+    struct bytes value;
+    uint64_t offset;
+
+    if (bits_read_offset(c, c->argv[2], 0, &offset) && string_read(c, 0, &value)) {
+        reply_integer(&c->reply, bit_at(value, offset));
+    }
+}
+
+static void cmd_setbit(struct call *c)
+{
+    const bool bit = word_is(c->argv[3], "1");
+    struct bytes value;
+    uint64_t offset;
+    bool was;
+
+    if (!bits_read_offset(c, c->argv[2], 0, &offset)) {
+        return;
+    }
+    if (!bit && !word_is(c->argv[3], "0")) {
+        reply_error(&c->reply, "ERR bit is not an integer or out of range");
+        return;
+    }
+    if (!string_read(c, 0, &value)) {
+        return;
+    }
+    was = bit_at(value, offset);
+    if (was != bit || offset / 8 >= value.n) {
+        uint8_t *string = string_edit(c, offset / 8 + 1);
+
+        if (string == NULL) {
+            return;
+        }
+        bit_set(string, offset, bit);
+        call_notify(c, EVENT_STRING, "setbit", c->argv[1]);
+    }
+    reply_integer(&c->reply, was);
+}
+
+/* ---- ranges ---- */
+
+struct range {
+    int64_t first, last;
+    bool counts_bits;
+};
+
+/* Reads "[start [end [BYTE|BIT]]]" from argument `at` on. False: it has replied. */
+static bool read_range(struct call *c, size_t at, struct range *ret)
+{
+    *ret = (struct range){.last = -1, .counts_bits = word_is(c->argv[c->argc - 1], "bit")};
+    ret->counts_bits = ret->counts_bits && c->argc == at + 3;
+    if (c->argc <= at + 3 &&
+        ((c->argc > at && !call_integer(c, c->argv[at], &ret->first)) ||
+         (c->argc > at + 1 && !call_integer(c, c->argv[at + 1], &ret->last)))) {
+        return false;
+    }
+    if (c->argc > at + 3 ||
+        (c->argc == at + 3 && !ret->counts_bits && !word_is(c->argv[at + 2], "byte"))) {
+        call_fail_syntax(c);
+        return false;
+    }
+    return true;
+}
+
+static struct span bits_of(struct range r, struct bytes value)
+{
+    const struct span s = string_span(r.first, r.last, r.counts_bits ? 8 * value.n : value.n);
+
+    return r.counts_bits ? s : (struct span){8 * s.first, 8 * s.end};
+}
+
+/* Whether 64 aligned bits of the span begin there, which are then in *ret. */
+static bool has_word(struct bytes value, struct span s, uint64_t *ret)
+{
+    if (s.first % 8 != 0 || s.end - s.first < 64) {
+        return false;
+    }
+    memcpy(ret, value.p + s.first / 8, sizeof(*ret));
+    return true;
+}
+
+static int64_t count_bits(struct bytes value, struct span s)
+{
+    int64_t n = 0;
+    uint64_t word;
+
+    while (s.first < s.end) {
+        if (has_word(value, s, &word)) {
+            n += __builtin_popcountll(word);
+            s.first += 64;
+        } else {
+            n += bit_at(value, s.first++);
+        }
+    }
+    return n;
+}
+
+static int64_t find_bit(struct bytes value, struct span s, bool bit)
+{
+    uint64_t word;
+
+    while (s.first < s.end && bit_at(value, s.first) != bit) {
+        s.first += has_word(value, s, &word) && word == (bit ? 0 : UINT64_MAX) ? 64 : 1;
+    }
+    return s.first < s.end ? (int64_t)s.first : -1;
+}
+
+static void cmd_bitcount(struct call *c)
+{
+    struct bytes value;
+    struct range r;
+
+    if (!string_read(c, 0, &value)) {
+        return;
+    }
+    if (!call_cell(c, 0)->exists) {
+        reply_integer(&c->reply, 0);
+    } else if (c->argc == 3) {
+        call_fail_syntax(c);
+    } else if (read_range(c, 2, &r)) {
+        reply_integer(&c->reply,
+                      r.first < 0 && r.first > r.last ? 0 : count_bits(value, bits_of(r, value)));
+    }
+}
+
+static void cmd_bitpos(struct call *c)
+{
+    struct bytes value;
+    struct range r;
+    int64_t bit;
+
+    if (!call_integer(c, c->argv[2], &bit)) {
+        return;
+    }
+    if (bit != 0 && bit != 1) {
+        reply_error(&c->reply, "ERR The bit argument must be 1 or 0.");
+    } else if (!call_cell(c, 0)->exists) {
+        reply_integer(&c->reply, -bit);
+    } else if (string_read(c, 0, &value) && read_range(c, 3, &r)) {
+        struct span s = bits_of(r, value);
+
+        /* Without an end, the first of the zeros behind the string counts. */
+        s.end += s.end > 0 && c->argc < 5;
+        reply_integer(&c->reply, find_bit(value, s, bit == 1));
+    }
+}
+
+/* ---- BITOP ---- */
+
+enum operation { AND, OR, XOR, NOT, OPERATIONS };
+
+static void combine(enum operation op, struct mbytes to, struct bytes with)
+{
+    for (size_t i = 0; i < with.n; i++) {
+        const unsigned a = to.p[i], b = with.p[i];
+
+        to.p[i] = (uint8_t)(op == AND ? a & b : op == OR ? a | b : op == XOR ? a ^ b : ~b);
+    }
+    if (op == AND) {
+        memset(to.p + with.n, 0, to.n - with.n);
+    }
+}
+
+static void store_combination(struct call *c, enum operation op, size_t n)
+{
+    struct mbytes result = {memory_take(c->reply.buffer.memory, n), n};
+
+    if (result.p == NULL) {
+        return;
+    }
+    memset(result.p, op == AND ? 0xff : 0, n);
+    for (size_t i = 1; i < c->keys.n && !call_has_failed(c); i++) {
+        combine(op, result, buffer_bytes(&call_cell(c, i)->value));
+        if (i * n / (1 << 22) != (i - 1) * n / (1 << 22)) {
+            (void)call_pause(c);
+        }
+    }
+    cell_delete(call_cell(c, 0));
+    cell_set(call_cell(c, 0), (struct bytes){result.p, n});
+    call_notify(c, EVENT_STRING, "set", c->argv[2]);
+    memory_give(c->reply.buffer.memory, result.p, n);
+}
+
+static void cmd_bitop(struct call *c)
+{
+    static const char *const names[OPERATIONS] = {"and", "or", "xor", "not"};
+    enum operation op = AND;
+    struct bytes value;
+    size_t n = 0;
+
+    while (op < OPERATIONS && !word_is(c->argv[1], names[op])) {
+        op++;
+    }
+    if (op == OPERATIONS) {
+        call_fail_syntax(c);
+        return;
+    }
+    if (op == NOT && c->argc != 4) {
+        reply_error(&c->reply, "ERR BITOP NOT must be called with a single source key.");
+        return;
+    }
+    for (size_t i = 1; i < c->keys.n; i++) {
+        if (!string_read(c, i, &value)) {
+            return;
+        }
+        n = value.n > n ? value.n : n;
+    }
+    if (n > 0) {
+        store_combination(c, op, n);
+    } else if (call_cell(c, 0)->exists) {
+        cell_delete(call_cell(c, 0));
+        call_notify(c, EVENT_GENERIC, "del", c->argv[2]);
+    }
+    reply_integer(&c->reply, (int64_t)n);
+}
+
+enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
+
+static const struct command rows[] = {
+    {"bitcount", -2, KEYS_FIRST, R, cmd_bitcount, "key [start end [BYTE|BIT]]",
+     "Counts the bits that are set."},
+    {"bitfield", -2, KEYS_FIRST, RW, cmd_bitfield,
+     "key [GET type offset | SET type offset value | INCRBY type offset amount | OVERFLOW "
+     "WRAP|SAT|FAIL]...",
+     "Reads and changes integers of any width within a value."},
+    {"bitfield_ro", -2, KEYS_FIRST, R, cmd_bitfield, "key [GET type offset]...",
+     "As BITFIELD, but only reads."},
+    {"bitop", -4, KEYS_FROM_SECOND, RW | COMMAND_KEEPS_OTHERS, cmd_bitop,
+     "AND|OR|XOR|NOT destination key...", "Combines values bit by bit."},
+    {"bitpos", -3, KEYS_FIRST, R, cmd_bitpos, "key bit [start [end [BYTE|BIT]]]",
+     "Finds the first bit that is set, or clear."},
+    {"getbit", 3, KEYS_FIRST, R, cmd_getbit, "key offset", "Returns one bit."},
+    {"setbit", 4, KEYS_FIRST, RW, cmd_setbit, "key offset bit",
+     "Sets one bit, and returns what it was."},
+};
+
+const struct family bits_family = {.group = "bitmap", FAMILY_COMMANDS(rows)};

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/commands/string/parts.h"
+
+#include "gateway/resp/number.h"
+
+bool string_read(struct call *c, size_t i, struct bytes *ret)
+{
+    const struct cell *cell = call_cell(c, i);
+
+    *ret = buffer_bytes(&cell->value);
+    return call_expect_kind(c, cell, AVO_STRING);
+}
+
+uint8_t *string_edit(struct call *c, uint64_t n)
+{
+    struct cell *cell = call_cell(c, 0);
+    const size_t length = buffer_length(&cell->value);
+
+    if (n > cell->value_max) {
+        call_fail(c, AVO_TOO_BIG);
+        return NULL;
+    }
+    if (n > length) {
+        uint8_t *padding = buffer_extend(&cell->value, n - length);
+
+        if (padding == NULL) {
+            return NULL;
+        }
+        memset(padding, 0, n - length);
+    }
+    cell->exists = cell->has_new_value = true;
+    return cell->value.p + cell->value.start;
+}
+
+static uint64_t from_start(int64_t index, uint64_t n)
+{
+    index += index < 0 ? (int64_t)n : 0;
+    return index < 0 ? 0 : (uint64_t)index;
+}
+
+struct span string_span(int64_t first, int64_t last, uint64_t n)
+{
+    struct span s = {from_start(first, n), from_start(last, n) + 1};
+
+    s.end = s.end < n ? s.end : n;
+    return s.first < s.end ? s : (struct span){0};
+}
+
+static void cmd_getrange(struct call *c)
+{
+    struct bytes value, part = {0};
+    int64_t first, last;
+
+    if (!call_integer(c, c->argv[2], &first) || !call_integer(c, c->argv[3], &last) ||
+        !string_read(c, 0, &value)) {
+        return;
+    }
+    if (first >= 0 || first <= last) {
+        const struct span s = string_span(first, last, value.n);
+
+        (void)bytes_slice(value, s.first, s.end - s.first, &part);
+    }
+    reply_bulk(&c->reply, part);
+}
+
+static void cmd_setrange(struct call *c)
+{
+    const struct bytes part = c->argv[3];
+    struct bytes value;
+    int64_t offset;
+    uint8_t *string;
+
+    if (!call_integer(c, c->argv[2], &offset)) {
+        return;
+    }
+    if (offset < 0) {
+        reply_error(&c->reply, "ERR offset is out of range");
+    } else if (!string_read(c, 0, &value)) {
+        return;
+    } else if (part.n == 0) {
+        reply_integer(&c->reply, (int64_t)value.n);
+    } else if ((uint64_t)offset + part.n > REDIS_STRING_MAX) {
+        reply_error(&c->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+    } else if ((string = string_edit(c, (uint64_t)offset + part.n)) != NULL) {
+        memcpy(string + offset, part.p, part.n);
+        call_notify(c, EVENT_STRING, "setrange", c->argv[1]);
+        reply_integer(&c->reply, (int64_t)buffer_length(&call_cell(c, 0)->value));
+    }
+}
+
+static void cmd_incrbyfloat(struct call *c)
+{
+    struct cell *cell = call_cell(c, 0);
+    uint8_t room[NUMBER_TEXT_MAX];
+    long double sum = 0, amount;
+    struct bytes text;
+
+    if (!string_read(c, 0, &text)) {
+        return;
+    }
+    if ((cell->exists && !number_to_long_double(text, &sum)) ||
+        !number_to_long_double(c->argv[2], &amount)) {
+        reply_error(&c->reply, "ERR value is not a valid float");
+        return;
+    }
+    sum += amount;
+    if (!__builtin_isfinite(sum)) {
+        reply_error(&c->reply, "ERR increment would produce NaN or Infinity");
+        return;
+    }
+    text = number_from_long_double(sum, room);
+    if (text.n > cell->value_max) {
+        call_fail(c, AVO_TOO_BIG);
+        return;
+    }
+    cell_set(cell, text);
+    call_notify(c, EVENT_STRING, "incrbyfloat", c->argv[1]);
+    reply_bulk(&c->reply, text);
+}
+
+enum { R = COMMAND_READ, RW = COMMAND_READ | COMMAND_WRITE };
+
+static const struct command rows[] = {
+    {"getrange", 4, KEYS_FIRST, R, cmd_getrange, "key start end", "Returns a part of a value."},
+    {"incrbyfloat", 3, KEYS_FIRST, RW, cmd_incrbyfloat, "key amount",
+     "Adds to a floating-point number."},
+    {"lcs", -3, KEYS_TWO, R, cmd_lcs, "key key [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]",
+     "Returns the longest common subsequence of two values."},
+    {"setrange", 4, KEYS_FIRST, RW, cmd_setrange, "key offset bytes",
+     "Overwrites a part of a value."},
+    {"substr", 4, KEYS_FIRST, R, cmd_getrange, "key start end", "As GETRANGE."},
+};
+
+const struct family string_parts_family = {.group = "string", FAMILY_COMMANDS(rows)};

@@ -1,0 +1,353 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Strings and counters. Nearly every command here is one request to the store. */
+#include "gateway/engine/handlers.h"
+
+static struct avo_request *write_request(struct call *c, enum avo_op op, struct bytes value)
+{
+    struct avo_request *q = call_request(c, op);
+
+    q->value = value.p;
+    q->value_len = value.n;
+    return q;
+}
+
+/* SET NX with a date that has passed is a delete, which succeeds by finding no key. */
+static void then_ok(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_OK ||
+        (result->status == AVO_NOT_FOUND && c->ask.request.when == AVO_IF_ABSENT)) {
+        reply_ok(&c->reply);
+    } else {
+        reply_null(&c->reply);
+    }
+}
+
+static void then_old_value(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_MISMATCH || (result->status == AVO_OK && result->value != NULL)) {
+        reply_bulk(&c->reply, result_value(result));
+    } else {
+        reply_null(&c->reply);
+    }
+}
+
+static void then_number(struct call *c, const struct avo_result *result)
+{
+    int64_t number;
+
+    if (word_to_integer(result_value(result), &number)) {
+        reply_integer(&c->reply, number);
+    } else {
+        call_fail(c, AVO_INDETERMINATE);
+    }
+}
+
+static void then_length(struct call *c, const struct avo_result *result)
+{
+    reply_integer(&c->reply, (int64_t)result->value_len);
+}
+
+/* ---- the options of SET and GETEX ---- */
+
+enum option_kind { OPTION_CONDITION, OPTION_TIME, OPTION_GET, OPTION_KINDS };
+enum { FOR_SET = 1, FOR_GETEX = 2 };
+
+static const struct option {
+    const char *name;
+    enum option_kind kind;
+    unsigned commands;
+    bool has_argument;
+    unsigned meaning; /* a condition, or the unit of a time */
+} option_rows[] = {
+    {"ex", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_SECONDS},
+    {"px", OPTION_TIME, FOR_SET | FOR_GETEX, true, 0},
+    {"exat", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_SECONDS | COMMAND_UNIX_TIME},
+    {"pxat", OPTION_TIME, FOR_SET | FOR_GETEX, true, COMMAND_UNIX_TIME},
+    {"keepttl", OPTION_TIME, FOR_SET, false, 0},
+    {"persist", OPTION_TIME, FOR_GETEX, false, 0},
+    {"nx", OPTION_CONDITION, FOR_SET, false, AVO_IF_ABSENT},
+    {"xx", OPTION_CONDITION, FOR_SET, false, AVO_IF_PRESENT},
+    {"ifeq", OPTION_CONDITION, FOR_SET, true, AVO_IF_VALUE},
+    {"get", OPTION_GET, FOR_SET, false, 0},
+};
+
+struct options {
+    const struct option *given[OPTION_KINDS];
+    struct bytes argument[OPTION_KINDS];
+    bool expires;
+    int64_t ttl_ms;
+};
+
+static const struct option *find_option(struct bytes word, unsigned command)
+{
+    for (size_t i = 0; i < sizeof(option_rows) / sizeof(option_rows[0]); i++) {
+        if ((option_rows[i].commands & command) != 0 && word_is(word, option_rows[i].name)) {
+            return &option_rows[i];
+        }
+    }
+    return NULL;
+}
+
+static bool read_options(struct call *c, unsigned command, struct options *ret)
+{
+    const struct option *limit;
+
+    *ret = (struct options){0};
+    for (size_t i = command == FOR_SET ? 3 : 2; i < c->argc; i++) {
+        const struct option *o = find_option(c->argv[i], command);
+
+        if (o == NULL || (ret->given[o->kind] != NULL && ret->given[o->kind] != o) ||
+            (o->has_argument && i + 1 == c->argc)) {
+            call_fail_syntax(c);
+            return false;
+        }
+        ret->given[o->kind] = o;
+        if (o->has_argument) {
+            ret->argument[o->kind] = c->argv[++i];
+        }
+    }
+    limit = ret->given[OPTION_TIME];
+    ret->expires = limit != NULL && limit->has_argument;
+    return !ret->expires ||
+           expiry_read(c, ret->argument[OPTION_TIME], limit->meaning, &ret->ttl_ms);
+}
+
+bool set_may_read(const struct call *c)
+{
+    const struct option *o = c->argc == 5 ? find_option(c->argv[3], FOR_SET) : NULL;
+
+    return c->argc > 3 && (o == NULL || o->kind != OPTION_TIME || !o->has_argument);
+}
+
+/* ---- reads ---- */
+
+void cmd_get(struct call *c)
+{
+    (void)call_request(c, AVO_GET);
+    call_ask(c, then_value);
+}
+
+void cmd_mget(struct call *c)
+{
+    each_key(c, AVO_GET, AVO_ALWAYS, EACH_VALUE);
+}
+
+void cmd_strlen(struct call *c)
+{
+    (void)call_request(c, AVO_GET);
+    call_ask(c, then_length);
+}
+
+void cmd_getdel(struct call *c)
+{
+    struct avo_request *q = call_request(c, AVO_DELETE);
+
+    q->when = AVO_IF_PRESENT;
+    q->flags = AVO_RETURN_OLD;
+    call_ask(c, then_value);
+}
+
+/* Redis judges the time only if the key exists. */
+static void then_null_if_absent(struct call *c, const struct avo_result *result)
+{
+    if (result->status == AVO_NOT_FOUND) {
+        buffer_clear(&c->reply.buffer);
+        reply_null(&c->reply);
+    }
+}
+
+void cmd_getex(struct call *c)
+{
+    struct options o;
+
+    if (!read_options(c, FOR_GETEX, &o)) {
+        if (o.expires) {
+            (void)call_request(c, AVO_GET);
+            call_ask(c, then_null_if_absent);
+        }
+        return;
+    }
+    /* No WATCH may notice a PERSIST that changes nothing. */
+    if (o.given[OPTION_TIME] == NULL || (!o.expires && call_cell(c, 0)->ttl_ms == 0)) {
+        cmd_get(c);
+    } else if (o.expires && o.ttl_ms <= 0) {
+        cmd_getdel(c);
+    } else {
+        struct avo_request *q = call_request(c, AVO_EXPIRE);
+
+        q->flags = AVO_RETURN_OLD;
+        q->ttl_ms = (uint64_t)o.ttl_ms;
+        call_ask(c, then_value);
+    }
+}
+
+/* ---- writes ---- */
+
+void cmd_set(struct call *c)
+{
+    struct avo_request *q;
+    struct options o;
+
+    if (!read_options(c, FOR_SET, &o)) {
+        return;
+    }
+    /* Writing a value whose date has passed deletes the key. */
+    q = o.expires && o.ttl_ms <= 0 ? call_request(c, AVO_DELETE)
+                                   : write_request(c, AVO_PUT, c->argv[2]);
+    q->ttl_ms = (uint64_t)o.ttl_ms;
+    if (o.given[OPTION_CONDITION] != NULL) {
+        q->when = (enum avo_condition)o.given[OPTION_CONDITION]->meaning;
+        q->expect = o.argument[OPTION_CONDITION].p;
+        q->expect_len = o.argument[OPTION_CONDITION].n;
+    }
+    q->flags |= o.given[OPTION_TIME] != NULL && !o.expires ? AVO_KEEP_TTL : 0;
+    q->flags |= o.given[OPTION_GET] != NULL ? AVO_RETURN_OLD : 0;
+    if ((q->when == AVO_ALWAYS && q->flags == 0) || call_may(c, ACCESS_READ, c->argv[1])) {
+        call_ask(c, o.given[OPTION_GET] != NULL ? then_old_value : then_ok);
+    }
+}
+
+void cmd_setex(struct call *c)
+{
+    int64_t ms;
+
+    if (expiry_read(c, c->argv[2], c->command->flags, &ms)) {
+        write_request(c, AVO_PUT, c->argv[3])->ttl_ms = (uint64_t)ms;
+        call_ask(c, then_ok);
+    }
+}
+
+void cmd_setnx(struct call *c)
+{
+    write_request(c, AVO_PUT, c->argv[2])->when = AVO_IF_ABSENT;
+    call_ask(c, then_boolean);
+}
+
+void cmd_getset(struct call *c)
+{
+    write_request(c, AVO_PUT, c->argv[2])->flags = AVO_RETURN_OLD;
+    call_ask(c, then_old_value);
+}
+
+/* False: it has replied. */
+static bool values_fit(struct call *c)
+{
+    for (size_t i = 2; i < c->argc; i += 2) {
+        if (c->argv[i].n > c->session->user->value_max) {
+            call_fail(c, AVO_TOO_BIG);
+            return false;
+        }
+    }
+    return true;
+}
+
+void cmd_mset(struct call *c)
+{
+    if (values_fit(c)) {
+        each_key(c, AVO_PUT, AVO_ALWAYS, EACH_OK);
+    }
+}
+
+void cmd_msetnx(struct call *c)
+{
+    bool are_absent = true;
+
+    if (!values_fit(c)) {
+        return;
+    }
+    for (size_t i = 0; are_absent && i < c->keys.n; i++) {
+        are_absent = !call_cell(c, i)->exists;
+    }
+    for (size_t i = 0; are_absent && i < c->keys.n; i++) {
+        cell_set(call_cell(c, i), c->argv[2 + 2 * i]);
+        call_notify(c, EVENT_STRING, "set", call_key(c, i));
+    }
+    reply_integer(&c->reply, are_absent);
+}
+
+void cmd_append(struct call *c)
+{
+    (void)write_request(c, AVO_APPEND, c->argv[2]);
+    call_ask(c, then_number);
+}
+
+/* ---- counters ---- */
+
+static void add(struct call *c, int64_t delta)
+{
+    call_request(c, AVO_INCR)->delta = delta;
+    call_ask(c, then_number);
+}
+
+void cmd_incr(struct call *c)
+{
+    add(c, 1);
+}
+
+void cmd_decr(struct call *c)
+{
+    add(c, -1);
+}
+
+void cmd_incrby(struct call *c)
+{
+    int64_t amount;
+
+    if (call_integer(c, c->argv[2], &amount)) {
+        add(c, amount);
+    }
+}
+
+void cmd_decrby(struct call *c)
+{
+    int64_t amount;
+
+    if (!call_integer(c, c->argv[2], &amount)) {
+        return;
+    }
+    if (amount == INT64_MIN) {
+        reply_error(&c->reply, "ERR decrement would overflow");
+    } else {
+        add(c, -amount);
+    }
+}
+
+enum {
+    R = COMMAND_READ,
+    W = COMMAND_WRITE,
+    RW = COMMAND_READ | COMMAND_WRITE,
+    EACH = COMMAND_DIVISIBLE,
+    ONE = COMMAND_DIRECT,
+};
+
+static const struct command rows[] = {
+    {"append", 3, KEYS_FIRST, RW | ONE, cmd_append, "key value", "Appends to a value."},
+    {"decr", 2, KEYS_FIRST, RW | ONE, cmd_decr, "key", "Subtracts one from an integer."},
+    {"decrby", 3, KEYS_FIRST, RW | ONE, cmd_decrby, "key amount", "Subtracts from an integer."},
+    {"get", 2, KEYS_FIRST, R | ONE, cmd_get, "key", "Returns a value."},
+    {"getdel", 2, KEYS_FIRST, RW | ONE, cmd_getdel, "key", "Deletes a key and returns its value."},
+    {"getex", -2, KEYS_FIRST, RW | ONE, cmd_getex, "key [EX|PX|EXAT|PXAT time | PERSIST]",
+     "Returns a value and sets its time to live."},
+    {"getset", 3, KEYS_FIRST, RW | ONE, cmd_getset, "key value",
+     "Writes a value and returns the old one."},
+    {"incr", 2, KEYS_FIRST, RW | ONE, cmd_incr, "key", "Adds one to an integer."},
+    {"incrby", 3, KEYS_FIRST, RW | ONE, cmd_incrby, "key amount", "Adds to an integer."},
+    {"mget", -2, KEYS_ALL, R | EACH | ONE, cmd_mget, "key...",
+     "Returns several values of one instant."},
+    {"mset", -3, KEYS_PAIRS, W | EACH | ONE, cmd_mset, "key value [key value...]",
+     "Writes several values at one instant."},
+    {"msetnx", -3, KEYS_PAIRS, RW | COMMAND_NO_VALUE, cmd_msetnx, "key value [key value...]",
+     "As MSET, unless one of the keys exists."},
+    {"psetex", 4, KEYS_FIRST, W | ONE, cmd_setex, "key milliseconds value",
+     "Writes a value that expires."},
+    {"set", -3, KEYS_FIRST, W | ONE, cmd_set,
+     "key value [NX|XX|IFEQ old] [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]",
+     "Writes a value; a condition, GET or KEEPTTL also reads it."},
+    {"setex", 4, KEYS_FIRST, W | COMMAND_SECONDS | ONE, cmd_setex, "key seconds value",
+     "Writes a value that expires."},
+    {"setnx", 3, KEYS_FIRST, RW | COMMAND_NO_VALUE | ONE, cmd_setnx, "key value",
+     "Writes a value unless the key exists."},
+    {"strlen", 2, KEYS_FIRST, R | ONE, cmd_strlen, "key", "Returns the length of a value."},
+};
+
+const struct family strings_family = {.group = "string", FAMILY_COMMANDS(rows)};

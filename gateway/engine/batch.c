@@ -1,0 +1,335 @@
+// SPDX-License-Identifier: Apache-2.0
+/* GW-18: steps that want the same keys gather in one batch while the batch before it commits. A
+ * batch takes all its locks at once, and waits only for older ones and those under way. */
+#include "gateway/engine/batch.h"
+
+enum { MEMORY_MAX = 6 * STEP_BYTES_MAX };
+
+static uint64_t hash_of(const struct engine *e, struct bytes key)
+{
+    return siphash(e->secret, key);
+}
+
+bool batch_is_ahead(struct call *c)
+{
+    const struct engine *e = c->session->engine;
+    const struct lock *l;
+    const struct copy *k;
+
+    if (e->locks.n == 0) {
+        return false;
+    }
+    l = locks_find(&e->locks, c->uses->key, hash_of(e, c->uses->key));
+    if (l == NULL) {
+        return false;
+    }
+    /* Such writes do not queue behind each other, or a busy key would never return to them. */
+    TAILQ_FOREACH (k, &l->waiters, lock_link) {
+        if (!k->batch->is_optional) {
+            return true;
+        }
+    }
+    return !TAILQ_EMPTY(&l->holders) && !TAILQ_FIRST(&l->holders)->batch->is_optional;
+}
+
+/* ---- gathering ---- */
+
+static bool takes(const struct batch *b, const struct user *user, const struct sequence *q)
+{
+    return b->user == user && b->writes == q->writes && !b->is_closed &&
+           b->steps_n + q->n <= BATCH_STEPS_MAX && b->copies_n + q->keys_n <= BATCH_COPIES_MAX &&
+           b->bytes + q->bytes <= batch_bytes_max(user);
+}
+
+static struct batch *find_at(const struct lock *l, const struct user *user,
+                             const struct sequence *q)
+{
+    const struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies);
+
+    while (k != NULL && !takes(k->batch, user, q)) {
+        k = TAILQ_PREV(k, copies, lock_link);
+    }
+    return k == NULL ? NULL : k->batch;
+}
+
+/* Returns a batch that waits for one of the keys and has room, or NULL. Sets the keys' hashes. */
+static struct batch *find_batch(const struct session *s, const struct sequence *q)
+{
+    const struct engine *e = s->engine;
+    struct call *c = TAILQ_FIRST(&s->ready);
+    const bool may_join = !c->runs_apart && !TAILQ_EMPTY(&e->batches);
+    struct batch *b = NULL;
+
+    for (size_t i = 0; i < q->n; i++, c = TAILQ_NEXT(c, step_link)) {
+        for (struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+            u->hash = hash_of(e, u->key);
+            if (b == NULL && may_join) {
+                b = find_at(locks_find(&e->locks, u->key, u->hash), s->user, q);
+            }
+        }
+    }
+    return b;
+}
+
+static struct batch *new_batch(const struct session *s, const struct sequence *q)
+{
+    struct engine *e = s->engine;
+    struct batch *b = memory_take(&e->memory, sizeof(*b));
+
+    if (b == NULL) {
+        return NULL;
+    }
+    *b = (struct batch){.engine = e,
+                        .user = s->user,
+                        .memory = {.allocator = &e->allocator, .limit = MEMORY_MAX},
+                        .number = e->batches_made++,
+                        .writes = q->writes,
+                        .is_closed = TAILQ_FIRST(&s->ready)->runs_apart,
+                        .is_optional = true,
+                        .since_ms = e->now_ms};
+    b->effects.memory = &b->memory;
+    b->user->references++;
+    TAILQ_INIT(&b->steps);
+    TAILQ_INSERT_TAIL(&e->batches, b, link);
+    e->are_batches_due = true;
+    return b;
+}
+
+/* NULL: the batch has failed, as it has if the lock is NULL. */
+static struct copy *new_copy(struct batch *b, struct lock *l)
+{
+    struct copy *k =
+        l == NULL || b->copies_n == AVO_TXN_KEYS_LIMIT ? NULL : memory_take(&b->memory, sizeof(*k));
+
+    if (k == NULL) {
+        b->failure = b->copies_n == AVO_TXN_KEYS_LIMIT ? AVO_TOO_BIG : AVO_NO_MEMORY;
+        if (l != NULL) {
+            locks_give(&b->engine->locks, l);
+        }
+        return NULL;
+    }
+    k->batch = b;
+    k->next = b->copies;
+    k->lock = l;
+    k->need = NEED_NOTHING;
+    k->is_scratch = k->is_reading = k->is_opened = k->is_guessed = false;
+    cell_init(&k->cell, &b->memory, 0, &(struct avo_result){.status = AVO_NOT_FOUND});
+    b->copies = k;
+    b->copies_n++;
+    return k;
+}
+
+/* NULL: the batch has failed. */
+static struct copy *copy_for(struct batch *b, const struct key_use *u)
+{
+    struct lock *l = locks_take(&b->engine->locks, u->key, u->hash);
+    struct copy *k = l == NULL ? NULL : TAILQ_LAST(&l->waiters, copies), *before;
+
+    while (k != NULL && k->batch->number > b->number) {
+        k = TAILQ_PREV(k, copies, lock_link);
+    }
+    if (k != NULL && k->batch == b) {
+        return k;
+    }
+    before = k;
+    k = new_copy(b, l);
+    if (k != NULL && before == NULL) { /* The waiters are sorted by age. */
+        TAILQ_INSERT_HEAD(&k->lock->waiters, k, lock_link);
+    } else if (k != NULL) {
+        TAILQ_INSERT_AFTER(&k->lock->waiters, before, k, lock_link);
+    }
+    return k;
+}
+
+static void add_step(struct batch *b, struct call *c)
+{
+    for (struct key_use *u = c->uses; u < c->uses + c->uses_n && b->failure == AVO_OK; u++) {
+        struct copy *k = copy_for(b, u);
+
+        if (k != NULL) {
+            k->need |= u->need;
+            u->cell = &k->cell;
+        }
+    }
+    b->has_atomic |= c->writes ? !c->is_direct : !c->has_one_key;
+    b->is_optional &= c->is_direct;
+    b->opens |= c->opens;
+    c->batch = b;
+    TAILQ_INSERT_TAIL(&b->steps, c, step_link);
+    b->steps_n++;
+}
+
+void batch_add(struct session *s, const struct sequence *q)
+{
+    struct batch *b = find_batch(s, q);
+
+    b = b != NULL ? b : new_batch(s, q);
+    for (size_t i = 0; i < q->n; i++) {
+        struct call *c = TAILQ_FIRST(&s->ready);
+
+        TAILQ_REMOVE(&s->ready, c, step_link);
+        if (b == NULL) {
+            call_fail(c, AVO_NO_MEMORY);
+            pipeline_end(c, 0);
+            call_settle(c);
+        } else {
+            add_step(b, c);
+        }
+    }
+    if (b != NULL) {
+        b->bytes += q->bytes;
+        b->is_optional &= q->n == 1;
+    }
+}
+
+/* ---- locking ---- */
+
+static bool may_lock(const struct copy *k)
+{
+    const struct copy *other = TAILQ_FIRST(&k->lock->holders);
+
+    while (other != NULL && other->batch->shares_keys) {
+        other = TAILQ_NEXT(other, lock_link);
+    }
+    if (other != NULL && (other->batch->writes || k->batch->writes) &&
+        !(other->batch->is_settling && k->need == NEED_NOTHING)) {
+        return false;
+    }
+    for (other = TAILQ_FIRST(&k->lock->waiters); other != k; other = TAILQ_NEXT(other, lock_link)) {
+        if (other->batch->writes || k->batch->writes) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool try_to_lock(struct batch *b)
+{
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        if (!may_lock(k) && !planted(b->engine->plants, GATEWAY_PLANT_NO_LOCKS)) {
+            return false;
+        }
+    }
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        TAILQ_REMOVE(&k->lock->waiters, k, lock_link);
+        TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link); /* before those that settle */
+    }
+    return true;
+}
+
+void batches_start(struct engine *e)
+{
+    for (struct batch *b = TAILQ_FIRST(&e->batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        if (try_to_lock(b)) {
+            TAILQ_REMOVE(&e->batches, b, link);
+            commit_begin(b);
+        }
+    }
+}
+
+struct copy *batch_find_copy(const struct batch *b, struct bytes key)
+{
+    const struct lock *l = locks_find(&b->engine->locks, key, hash_of(b->engine, key));
+    struct copy *k = l == NULL ? NULL : TAILQ_FIRST(&l->holders);
+
+    while (k != NULL && k->batch != b) {
+        k = TAILQ_NEXT(k, lock_link);
+    }
+    return k;
+}
+
+/* To wait here could deadlock. If the other holder commits first, the store reports a conflict. */
+struct copy *batch_add_copy(struct batch *b, struct bytes key)
+{
+    struct copy *k = new_copy(b, locks_take(&b->engine->locks, key, hash_of(b->engine, key)));
+    const struct copy *other = k == NULL ? NULL : TAILQ_FIRST(&k->lock->holders);
+
+    if (k == NULL) {
+        return NULL;
+    }
+    b->has_passed_lock |= other != NULL && (other->batch->writes || b->writes);
+    if (b->writes) {
+        TAILQ_INSERT_HEAD(&k->lock->holders, k, lock_link);
+    } else {
+        TAILQ_INSERT_TAIL(&k->lock->holders, k, lock_link);
+    }
+    return k;
+}
+
+static void free_copy(struct copy *k)
+{
+    struct batch *b = k->batch;
+
+    TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&k->lock->waiters);
+    locks_give(&b->engine->locks, k->lock);
+    cell_fini(&k->cell);
+    memory_give(&b->memory, k, sizeof(*k));
+}
+
+void batch_drop_scratch(struct batch *b)
+{
+    for (struct copy **at = &b->copies, *k; (k = *at) != NULL;) {
+        if (k->is_scratch) {
+            *at = k->next;
+            b->copies_n--;
+            free_copy(k);
+        } else {
+            at = &k->next;
+        }
+    }
+}
+
+void batch_share_keys(struct batch *b)
+{
+    b->shares_keys = true;
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
+}
+
+void batch_yield(struct batch *b)
+{
+    struct engine *e = b->engine;
+
+    for (struct copy *k = b->copies; k != NULL; k = k->next) {
+        TAILQ_REMOVE(&k->lock->holders, k, lock_link);
+        TAILQ_INSERT_TAIL(&k->lock->waiters, k, lock_link);
+    }
+    b->number = e->batches_made++;
+    b->is_closed = true;
+    b->has_passed_lock = false;
+    TAILQ_INSERT_TAIL(&e->batches, b, link);
+    e->are_batches_due = true;
+}
+
+void batch_admit_overwrites(struct batch *b)
+{
+    b->is_settling = true;
+    b->engine->are_batches_due |= !TAILQ_EMPTY(&b->engine->batches);
+}
+
+void batch_unlock(struct batch *b, bool has_store_answered)
+{
+    struct engine *e = b->engine;
+
+    for (struct copy *k = b->copies, *next; k != NULL; k = next) {
+        const struct copy *waiter;
+
+        next = k->next;
+        /* A queue that moves uses up nobody's time. Behind a silent store the time has run. */
+        TAILQ_FOREACH (waiter, &k->lock->waiters, lock_link) {
+            if (has_store_answered && waiter->batch->conflicts == 0) {
+                waiter->batch->since_ms = e->now_ms;
+            }
+        }
+        free_copy(k);
+    }
+    b->copies = NULL;
+}
+
+void batch_free(struct batch *b)
+{
+    CHECK(b->memory.used == 0);
+    b->user->references--;
+    memory_give(&b->engine->memory, b, sizeof(*b));
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_BATCH_H
+#define GATEWAY_ENGINE_BATCH_H
+
+/*
+ * Group commit. A step is a command with keys, or an EXEC. A batch is steps of one user, of any
+ * connections, that run in order on private copies of their keys and are committed together.
+ *
+ *   pipeline.c   which steps of a connection start together (GW-4, GW-17)
+ *   batch.c      which batch they join, and when it has its keys (GW-18)
+ *   commit.c     read, evaluate, commit, and what follows a failure (GW-5, GW-19)
+ *   evaluate.c   the fibers on which steps run, and what they may wait for (GW-21)
+ */
+
+#include "gateway/engine/call.h"
+
+/* What a batch of several steps may grow to. One step may be as large as a transaction. */
+enum { BATCH_STEPS_MAX = 1024, BATCH_COPIES_MAX = 1024, BATCH_BYTES_MAX = 512 << 10 };
+
+/* A batch's copy of one key, and its place at the lock of that key. */
+struct copy {
+    struct ask ask; /* first, so that the ask leads back to the copy */
+    struct batch *batch;
+    struct copy *next;
+    struct lock *lock;
+    TAILQ_ENTRY(copy) lock_link;
+    unsigned need;
+    bool is_scratch; /* only written, and by this evaluation alone */
+    bool is_reading;
+    bool is_opened;  /* A step has added it while it ran. */
+    bool is_guessed; /* Its cell is made from a guess until its read returns. LUA-7 */
+    enum avo_kind guessed_kind;
+    struct buffer guessed_value;
+    struct avo_tag written; /* the version that its write has made, outside of a transaction */
+    struct cell cell;
+};
+
+static inline struct copy *copy_of(struct cell *cell)
+{
+    return (struct copy *)(void *)((uint8_t *)cell - offsetof(struct copy, cell));
+}
+
+/* Consecutive steps of one connection, which start together. */
+struct sequence {
+    size_t n, keys_n, bytes; /* A key counts as often as it is named. */
+    bool writes;
+};
+
+struct batch {
+    struct ask ask; /* about the whole transaction; first, so that it leads back to the batch */
+    TAILQ_ENTRY(batch) link;
+    struct engine *engine;
+    struct user *user;
+    struct memory memory;
+    uint64_t number; /* The lower goes first. */
+    struct steps steps;
+    struct copy *copies;
+    size_t steps_n, copies_n, bytes;
+    bool writes;
+    bool is_closed;   /* no other connection may join */
+    bool is_optional; /* each step could have gone to the store by itself */
+    bool has_atomic;  /* a step could meet a conflict even by itself */
+    bool is_settling; /* its steps are answered */
+    bool opens;       /* a step may use keys that it does not name */
+    bool is_transaction;
+    bool has_guessed;       /* This attempt has not read its key (recent.h). */
+    bool shares_keys;       /* Its locks hold up no other batch. */
+    bool needs_transaction; /* even for one key */
+    bool has_passed_lock;   /* It has opened a key that another batch holds. */
+
+    /* Of the present evaluation. */
+    TAILQ_ENTRY(batch) evaluation_link;
+    struct fiber *fiber;
+    struct call *step; /* that is running */
+    struct buffer effects;
+    struct batch_objects *objects; /* stored.c */
+    const char *refusal;           /* the error for its failure, or NULL */
+    uint64_t hits, misses;
+
+    struct store_txn txn;
+    uint64_t began_ms, since_ms; /* The timeout counts from the latter. */
+    uint64_t asked_ms;           /* when its reads or its writes left */
+    uint64_t read_at;            /* the engine's wait_clock when its reads left */
+    uint64_t read_number;        /* its reads_begun then */
+    size_t unchanged_n;          /* keys that have the version that was seen before (GW-32) */
+    unsigned conflicts;
+    unsigned wrong_guesses; /* evaluations that they have spoiled */
+    bool has_guessed_wrong;
+    /* The asks of one phase are under way together. */
+    size_t awaited, bytes_read;
+    enum avo_status failure;
+    void (*next)(struct batch *b);
+};
+
+static inline size_t batch_bytes_max(const struct user *u)
+{
+    return u->value_max < BATCH_BYTES_MAX ? u->value_max : BATCH_BYTES_MAX;
+}
+
+/* ---- pipeline.c ---- */
+
+/* Puts a step behind those of its connection that have not started. */
+void pipeline_add(struct call *c);
+/* Starts the next steps if they may. False: nothing has changed. */
+bool pipeline_start(struct session *s);
+/* For a step that has its reply. `bytes_read`: its share of what its batch has read. */
+void pipeline_end(struct call *c, size_t bytes_read);
+/* Returns the steps of a batch that did nothing to their connections, to run in smaller ones. */
+void pipeline_take_back(struct steps *steps);
+
+/* ---- batch.c ---- */
+
+/* Whether a write that needs no batch has to let one go first. */
+bool batch_is_ahead(struct call *c);
+/* Moves the session's next steps into a batch. */
+void batch_add(struct session *s, const struct sequence *q);
+/* Starts those whose keys are free. */
+void batches_start(struct engine *e);
+/* The copy of a stored key in a batch that has started, or NULL. */
+struct copy *batch_find_copy(const struct batch *b, struct bytes key);
+/* Adds one, without waiting for its lock. NULL: the batch has failed. */
+struct copy *batch_add_copy(struct batch *b, struct bytes key);
+void batch_drop_scratch(struct batch *b);
+void batch_share_keys(struct batch *b);
+/* Lets the batches go first that wait for its keys. Then it begins again. */
+void batch_yield(struct batch *b);
+/* It has committed, and keeps its locks only against batches that read its keys. */
+void batch_admit_overwrites(struct batch *b);
+/* Frees the copies, and lets the batches go on that wait for them. */
+void batch_unlock(struct batch *b, bool has_store_answered);
+void batch_free(struct batch *b);
+
+/* ---- commit.c ---- */
+
+void commit_begin(struct batch *b);
+/* Runs on a fiber, when the keys are read. */
+void commit_evaluate(struct batch *b);
+/* Reads a key that was added during the evaluation. The batch becomes a transaction. */
+void commit_add_key(struct copy *k);
+/* Lets steps use such a key while it is being read. */
+void commit_guess_key(struct copy *k);
+/* Adds the time to live to a copy that was read without it. */
+void commit_add_ttl(struct copy *k);
+/* Reads the versions of its keys again. One that has changed is a conflict. */
+void commit_check_versions(struct batch *b);
+/* The time that it has just spent was no waiting, for a minute and a few attempts. */
+void commit_note_progress(struct batch *b);
+
+#endif

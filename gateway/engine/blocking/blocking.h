@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_BLOCKING_BLOCKING_H
+#define GATEWAY_ENGINE_BLOCKING_BLOCKING_H
+
+/*
+ * Commands that wait for a key. Such a command is an ordinary step, which runs again until it finds
+ * something. Between its attempts it is parked, and holds nothing of the store but a watch.
+ * docs/internals/protocol/blocking.md
+ */
+
+#include "gateway/engine/call.h"
+
+struct batch;
+struct object;
+
+/* What a command waits for. */
+struct wait {
+    enum avo_kind kind;
+    uint64_t timeout_ms; /* 0: for ever */
+    struct bytes group;  /* Waiters compete with those of the same kind and group, */
+    bool is_shared;      /* or with nobody, because they take nothing. */
+    bool moves;          /* It waits for its first key, and writes to its second. */
+};
+
+/* ---- for handlers. Their rows have COMMAND_BLOCKING. ---- */
+
+/* Seconds may have a fraction. False: it has replied. */
+bool call_timeout_seconds(struct call *c, struct bytes word, uint64_t *ret_ms);
+bool call_timeout_ms(struct call *c, struct bytes word, uint64_t *ret_ms);
+
+/* Returns the object of the first key that has elements, and the index
+ * of that key. NULL: the call has its reply or waits, so just return. */
+struct object *call_await(struct call *c, const struct wait *w, size_t *ret_key);
+
+/* False in MULTI and in scripts. */
+static inline bool call_may_block(const struct call *c)
+{
+    return c->session->barrier == c && c->stage != CALL_QUEUED && !c->is_spliced &&
+           (c->command->flags & COMMAND_BLOCKING) != 0;
+}
+
+/* An earlier attempt has found nothing. */
+bool call_has_waited(const struct call *c);
+/* BLK-3: false if what key i holds is first offered to an older waiter. The call has to block. */
+bool call_has_turn(struct call *c, const struct wait *w, size_t i);
+/* The attempt has found nothing. It replies null, which stands if the call may not block. */
+void call_block(struct call *c, const struct wait *w);
+/* Two words for each key that last from one attempt to the next. NULL before call_block. */
+uint64_t *call_wait_memo(const struct call *c, size_t i);
+
+/* ---- for the core ---- */
+
+/* For a blocking command that has just become a step. */
+void blocking_choose_keys(struct call *c);
+/* Before each evaluation of a step that has a waiter. False: it must not run. */
+bool blocking_may_evaluate(struct call *c);
+/* After each evaluation of a step: makes a waiter that it has left something for the next step. */
+void blocking_invite(struct batch *b, struct call *c);
+/* When a batch ends, for each step that may block. One that waits on becomes pending. */
+void blocking_end_attempt(struct batch *b, struct call *c);
+/* For a batch that has committed, after its steps. */
+void blocking_end_batch(struct batch *b);
+/* For a session whose barrier has a waiter. */
+void blocking_advance(struct session *s);
+/* For a call that has a waiter, and its reply. */
+void blocking_forget(struct call *c);
+
+/* Whether the attempt that is ending has found nothing. */
+bool call_is_blocked(const struct call *c);
+bool session_is_blocked(const struct session *s);
+/* The keys for which clients wait; or only those whose deletion ends a wait. */
+size_t blocking_keys(const struct engine *e, bool only_of_groups);
+
+#endif

@@ -1,0 +1,232 @@
+// SPDX-License-Identifier: Apache-2.0
+/* BLK-2: a queue is due, or a watch will make it so when its key changes. */
+#include "gateway/engine/blocking/waiter.h"
+#include "gateway/engine/key_watch.h"
+
+struct wait_queue *queue_next(const struct engine *e, const struct key_use *key,
+                              struct wait_queue *after)
+{
+    struct wait_queue *q = NULL;
+
+    if (engine_has_waiters(e)) {
+        q = after != NULL ? LIST_NEXT(after, link)
+                          : LIST_FIRST(&e->blocking->buckets[key->hash % WAIT_BUCKETS]);
+    }
+    while (q != NULL && (q->hash != key->hash || !bytes_equal(q->key, key->key))) {
+        q = LIST_NEXT(q, link);
+    }
+    return q;
+}
+
+struct wait_queue *queue_find(const struct engine *e, const struct key_use *key,
+                              const struct wait *w)
+{
+    struct wait_queue *q = queue_next(e, key, NULL);
+
+    while (q != NULL && (q->kind != w->kind || q->is_shared != w->is_shared ||
+                         !bytes_equal(q->group, w->group))) {
+        q = queue_next(e, key, q);
+    }
+    return q;
+}
+
+static bool is_of_group(const struct wait_queue *q)
+{
+    return q->kind == AVO_STREAM && !q->is_shared;
+}
+
+/* Adds `one`, which may be -1, to the counts that no other queue of the key is in. */
+static void count(struct engine *e, const struct wait_queue *q, size_t one)
+{
+    const struct key_use key = {.key = q->key, .hash = q->hash};
+    bool is_only = true, is_only_group = is_of_group(q);
+
+    for (struct wait_queue *other = queue_next(e, &key, NULL); other != NULL;
+         other = queue_next(e, &key, other)) {
+        is_only = is_only && other == q;
+        is_only_group = is_only_group && (other == q || !is_of_group(other));
+    }
+    e->blocking->queues_n += one;
+    e->blocking->keys_n += is_only ? one : 0;
+    e->blocking->group_keys_n += is_only_group ? one : 0;
+}
+
+size_t blocking_keys(const struct engine *e, bool only_of_groups)
+{
+    if (e->blocking == NULL) {
+        return 0;
+    }
+    return only_of_groups ? e->blocking->group_keys_n : e->blocking->keys_n;
+}
+
+static struct wait_queue *new_queue(struct engine *e, const struct key_use *key,
+                                    const struct wait *w)
+{
+    struct wait_queue *q = memory_take(&e->memory, sizeof(*q) + key->key.n + w->group.n);
+    uint8_t *bytes;
+
+    if (q == NULL) {
+        return NULL;
+    }
+    bytes = (uint8_t *)(q + 1);
+    bytes_copy(bytes, key->key);
+    bytes_copy(bytes + key->key.n, w->group);
+    *q = (struct wait_queue){.engine = e,
+                             .key = {bytes, key->key.n},
+                             .group = {bytes + key->key.n, w->group.n},
+                             .hash = key->hash,
+                             .kind = w->kind,
+                             .is_shared = w->is_shared,
+                             .burst = 1};
+    TAILQ_INIT(&q->entries);
+    LIST_INSERT_HEAD(&e->blocking->buckets[q->hash % WAIT_BUCKETS], q, link);
+    count(e, q, 1);
+    return q;
+}
+
+bool queue_join(struct engine *e, const struct key_use *key, const struct wait *w,
+                struct queue_entry *n)
+{
+    struct wait_queue *q = queue_find(e, key, w);
+
+    n->queue = q = q != NULL ? q : new_queue(e, key, w);
+    if (q != NULL) {
+        TAILQ_INSERT_TAIL(&q->entries, n, link);
+    }
+    return q != NULL;
+}
+
+static struct waiter *oldest(const struct wait_queue *q)
+{
+    return TAILQ_FIRST(&q->entries)->waiter;
+}
+
+void queue_leave(struct queue_entry *n)
+{
+    struct wait_queue *q = n->queue;
+    struct engine *e = q->engine;
+
+    TAILQ_REMOVE(&q->entries, n, link);
+    if (!TAILQ_EMPTY(&q->entries)) {
+        /* The user who leaves may have been revoked, and its watch would stay silent. */
+        if (q->watch != NULL && oldest(q)->call->session->user != q->watch_user) {
+            key_watch_stop(q->watch);
+            q->watch = NULL;
+            q->is_due = true;
+        }
+        queue_schedule(q);
+        return;
+    }
+    key_watch_stop(q->watch);
+    if (q->is_ready) {
+        TAILQ_REMOVE(&e->blocking->ready, q, ready_link);
+    }
+    count(e, q, SIZE_MAX);
+    LIST_REMOVE(q, link);
+    memory_give(&e->memory, q, sizeof(*q) + q->key.n + q->group.n);
+}
+
+/* ---- is there something to take? ---- */
+
+static bool needs_attempt(const struct wait_queue *q)
+{
+    return q->is_due || q->watch == NULL;
+}
+
+void queue_schedule(struct wait_queue *q)
+{
+    if (!q->is_ready && needs_attempt(q)) {
+        q->is_ready = true;
+        TAILQ_INSERT_TAIL(&q->engine->blocking->ready, q, ready_link);
+        engine_wake_at(q->engine, q->engine->now_ms);
+    }
+}
+
+void queue_note_change(struct wait_queue *q)
+{
+    q->is_due = q->has_changed = true;
+    q->changed_at = ++q->engine->wait_clock;
+    queue_schedule(q);
+}
+
+static void on_change(void *arg, struct bytes key)
+{
+    (void)key;
+    queue_note_change(arg);
+}
+
+static void start_watch(struct wait_queue *q, struct avo_tag version)
+{
+    struct session *s = oldest(q)->call->session;
+
+    q->watch = key_watch_start(q->engine, s->user, q->key, version, on_change, q);
+    q->watch_user = s->user;
+    q->version = version;
+    q->has_changed = false;
+    q->changed_at = ++q->engine->wait_clock; /* Earlier reads may have seen an older version. */
+    if (q->watch == NULL) {
+        s->memory.failed = true;
+        session_wake(s);
+    }
+}
+
+void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct cell *cell)
+{
+    /* If the batch has written a value, the watch reports that, which costs one more attempt. */
+    const struct avo_tag version =
+        cell->exists && cell->existed ? cell->version : (struct avo_tag){0};
+    const bool is_watched_version =
+        q->watch == NULL ||
+        (!q->has_changed && memcmp(&version, &q->version, sizeof(version)) == 0);
+
+    if (q->watch == NULL) {
+        start_watch(q, version);
+    }
+    q->burst = 1;
+    if (!is_watched_version && b->read_at < q->changed_at &&
+        !planted(q->engine->plants, GATEWAY_PLANT_WAKE_LOST)) {
+        q->is_due = true; /* The change may have come behind this read. */
+    } else if (!q->is_shared) {
+        q->is_due = false;
+    }
+    queue_schedule(q);
+}
+
+void blocking_end_batch(struct batch *b)
+{
+    for (const struct copy *k = b->copies; k != NULL && engine_has_waiters(b->engine);
+         k = k->next) {
+        const struct key_use key = {.key = k->lock->key, .hash = k->lock->hash};
+
+        for (struct wait_queue *q = queue_next(b->engine, &key, NULL); q != NULL;
+             q = queue_next(b->engine, &key, q)) {
+            if (q->kind == AVO_STREAM) {
+                continue; /* Only its waiters can tell whether it has something for them. */
+            }
+            if (cell_has_kind(&k->cell, q->kind)) {
+                queue_note_change(q);
+            } else if (k->need != NEED_NOTHING) {
+                queue_note_empty(q, b, &k->cell);
+            }
+        }
+    }
+}
+
+/* BLK-4: waiters that compete run from the front, and only as many as were just served. */
+void queue_serve(struct wait_queue *q)
+{
+    const uint64_t now_ms = q->engine->now_ms;
+    size_t left = q->is_shared ? SIZE_MAX : q->burst;
+
+    if (!needs_attempt(q) ||
+        (!q->is_shared && (!oldest(q)->is_parked || oldest(q)->retry_ms > now_ms))) {
+        return;
+    }
+    q->is_due = q->is_due && !q->is_shared;
+    for (struct queue_entry *n = TAILQ_FIRST(&q->entries); n != NULL && left > 0;
+         n = TAILQ_NEXT(n, link), left--) {
+        if (n->waiter->is_parked && !waiter_must_end(n->waiter)) {
+            waiter_run(n->waiter, entry_index(n) + 1);
+        }
+    }
+}

@@ -1,0 +1,388 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A blocking command from the attempt that finds nothing to its reply. */
+#include "gateway/engine/blocking/waiter.h"
+
+enum { RETRY_MS = 100, WAKES_MAX = BATCH_STEPS_MAX / 2 };
+
+static struct engine *engine_of(const struct waiter *w)
+{
+    return w->call->session->engine;
+}
+
+static size_t size_for(size_t entries_n)
+{
+    return sizeof(struct waiter) + entries_n * sizeof(struct queue_entry);
+}
+
+/* ---- keys ---- */
+
+static size_t keys_named(const struct call *c)
+{
+    return c->keys.n + c->keys_skipped;
+}
+
+static void use_keys(struct call *c, size_t n)
+{
+    c->keys_skipped = (uint32_t)(keys_named(c) - n);
+    c->keys.n = (uint32_t)n;
+    c->uses_n = n;
+    c->has_one_key = true;
+    for (size_t i = 1; i < n; i++) {
+        c->has_one_key = c->has_one_key && bytes_equal(c->uses[i].key, c->uses->key);
+    }
+}
+
+static bool takes_first_key(const struct call *c)
+{
+    return c->command->keys == KEYS_BUT_LAST || c->command->keys == KEYS_COUNTED;
+}
+
+void waiter_use_keys(struct waiter *w, size_t n)
+{
+    use_keys(w->call, takes_first_key(w->call) ? n : keys_named(w->call));
+}
+
+static struct key_use key_at(const struct call *c, size_t i)
+{
+    const struct bytes key = c->uses[i].key;
+
+    return (struct key_use){.key = key, .hash = siphash(c->session->engine->secret, key)};
+}
+
+/* One key takes a conditional write, and several a transaction. So the first attempt reads only the
+ * first key if that has just had elements to spare, or if others already watch the rest. */
+void blocking_choose_keys(struct call *c)
+{
+    struct key_use second;
+
+    if (c->keys.n < 2 || !call_may_block(c) || !takes_first_key(c)) {
+        return;
+    }
+    second = key_at(c, 1);
+    if (c->session->has_busy_queue || queue_next(c->session->engine, &second, NULL) != NULL) {
+        use_keys(c, 1);
+    }
+}
+
+/* ---- time ---- */
+
+static void set_alarm(struct waiter *w, uint64_t ms)
+{
+    struct alarms *alarms = &engine_of(w)->blocking->alarms;
+    struct waiter *before;
+
+    if (ms == w->alarm_ms) {
+        return;
+    }
+    if (w->alarm_ms != 0) {
+        TAILQ_REMOVE(alarms, w, alarm_link);
+    }
+    w->alarm_ms = ms;
+    if (ms == 0) {
+        return;
+    }
+    /* Most clients of a gateway use the same timeout, and go to the end at once. */
+    before = TAILQ_EMPTY(alarms) || TAILQ_FIRST(alarms)->alarm_ms > ms ? NULL
+                                                                       : TAILQ_LAST(alarms, alarms);
+    while (before != NULL && before->alarm_ms > ms) {
+        before = TAILQ_PREV(before, alarms, alarm_link);
+    }
+    if (before == NULL) {
+        TAILQ_INSERT_HEAD(alarms, w, alarm_link);
+    } else {
+        TAILQ_INSERT_AFTER(alarms, before, w, alarm_link);
+    }
+    engine_wake_at(engine_of(w), ms);
+}
+
+/* ---- beginning and end ---- */
+
+static bool has_state(struct engine *e)
+{
+    if (e->blocking == NULL &&
+        (e->blocking = memory_take(&e->memory, sizeof(*e->blocking))) != NULL) {
+        memset(e->blocking, 0, sizeof(*e->blocking));
+        TAILQ_INIT(&e->blocking->ready);
+        TAILQ_INIT(&e->blocking->alarms);
+    }
+    return e->blocking != NULL;
+}
+
+void waiter_new(struct call *c, const struct wait *wait)
+{
+    const size_t n = wait->moves ? 1 : keys_named(c);
+    struct session *s = c->session;
+    struct engine *e = s->engine;
+    struct waiter *w;
+
+    if (c->waiter != NULL) {
+        return;
+    }
+    if (!has_state(e) || (w = memory_take(&s->memory, size_for(n))) == NULL) {
+        s->memory.failed = true;
+        return;
+    }
+    memset(w, 0, size_for(n));
+    c->waiter = w;
+    w->call = c;
+    w->evaluation = evaluation_of(c->batch);
+    w->number = e->blocking->waiters_made++;
+    /* The present millisecond has partly passed. */
+    w->deadline_ms = wait->timeout_ms == 0 ? 0 : e->now_ms + wait->timeout_ms + 1;
+    w->entries_n = n;
+    for (size_t i = c->uses_n; i < keys_named(c); i++) {
+        c->uses[i].hash = key_at(c, i).hash; /* No batch has set it. */
+    }
+    for (size_t i = 0; i < n; i++) {
+        w->entries[i].waiter = w;
+        s->memory.failed |= !queue_join(e, &c->uses[i], wait, &w->entries[i]);
+    }
+}
+
+void blocking_forget(struct call *c)
+{
+    struct waiter *w = c->waiter;
+
+    set_alarm(w, 0);
+    for (size_t i = 0; i < w->entries_n; i++) {
+        if (w->entries[i].queue != NULL) {
+            queue_leave(&w->entries[i]);
+        }
+    }
+    engine_of(w)->counters.clients_blocked -= w->was_parked;
+    memory_give(&c->session->memory, w, size_for(w->entries_n));
+    c->waiter = NULL;
+}
+
+/* Answers a parked waiter that has got nothing. */
+static void give_up(struct waiter *w)
+{
+    struct call *c = w->call;
+
+    buffer_clear(&c->reply.buffer);
+    if (w->end == WAIT_INTERRUPTED) {
+        reply_error(&c->reply, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    } else if (c->session->last_words == NULL || call_may_take_effect(c)) {
+        reply_null_array(&c->reply);
+    }
+    c->began_us = engine_of(w)->now_us; /* Waiting is no latency. */
+    blocking_forget(c);
+    c->pending--;
+    call_settle(c);
+}
+
+void blocking_advance(struct session *s)
+{
+    struct waiter *w = s->barrier->waiter;
+
+    if (w->is_parked && (waiter_must_end(w) || s->memory.failed)) {
+        /* The commands behind it must not run as if it had timed out. */
+        if (s->has_input_ended) {
+            session_stop(s);
+        }
+        give_up(w);
+    }
+}
+
+bool session_is_blocked(const struct session *s)
+{
+    return s->barrier != NULL && s->barrier->waiter != NULL && s->barrier->waiter->was_parked;
+}
+
+/* ---- attempts ---- */
+
+void waiter_unpark(struct waiter *w)
+{
+    struct call *c = w->call;
+
+    w->is_parked = w->is_blocked = false;
+    w->retry_ms = w->evaluation = 0;
+    c->began_us = engine_of(w)->now_us;
+    c->pending--;
+    pipeline_add(c);
+}
+
+/* BLK-3: waiters go before the commands that have joined their batch in the meantime. */
+static void move_to_front(const struct waiter *w, struct batch *b)
+{
+    struct call *next = TAILQ_FIRST(&b->steps);
+
+    while (next->waiter != NULL && next->waiter->number < w->number) {
+        next = TAILQ_NEXT(next, step_link);
+    }
+    if (next != w->call) {
+        TAILQ_REMOVE(&b->steps, w->call, step_link);
+        TAILQ_INSERT_BEFORE(next, w->call, step_link);
+    }
+}
+
+void waiter_run(struct waiter *w, size_t n)
+{
+    struct call *c = w->call;
+
+    waiter_use_keys(w, w->has_waited ? n : keys_named(c));
+    waiter_unpark(w);
+    (void)pipeline_start(c->session);
+    if (c->is_step && c->is_in_batch) {
+        move_to_front(w, c->batch);
+    }
+}
+
+bool blocking_may_evaluate(struct call *c)
+{
+    struct waiter *w = c->waiter;
+
+    w->evaluation = evaluation_of(c->batch);
+    w->is_blocked = w->has_deferred = w->was_parked && waiter_must_end(w);
+    return !w->is_blocked;
+}
+
+static void park(struct waiter *w)
+{
+    struct call *c = w->call;
+    struct session *s = c->session;
+
+    c->pending++;
+    c->runs_apart = false;
+    w->is_parked = true;
+    w->is_guest = false;
+    w->host = NULL;
+    s->engine->counters.clients_blocked += !w->was_parked;
+    w->was_parked = true;
+    set_alarm(w, w->retry_ms != 0 && (w->deadline_ms == 0 || w->retry_ms < w->deadline_ms)
+                     ? w->retry_ms
+                     : w->deadline_ms);
+    for (size_t i = 0; i < w->entries_n && w->retry_ms == 0; i++) {
+        queue_schedule(w->entries[i].queue);
+    }
+    s->is_output_due |= buffer_length(&s->output) > 0; /* replies to the commands before it */
+    if (s->is_output_due || waiter_must_end(w)) {
+        session_wake(s);
+    }
+}
+
+static void note_attempt(struct waiter *w, const struct batch *b)
+{
+    const struct call *c = w->call;
+
+    for (size_t i = 0; i < w->entries_n && i < c->uses_n; i++) {
+        struct wait_queue *q = w->entries[i].queue;
+
+        if (q->kind != AVO_STREAM) {
+            q->burst += !w->is_blocked && q->burst < WAKES_MAX;
+        } else if (w->is_blocked && !w->has_deferred) {
+            queue_note_empty(q, b, call_cell(c, i));
+        }
+    }
+    w->has_waited |= w->is_blocked && !w->has_deferred && c->keys_skipped == 0;
+}
+
+void blocking_end_attempt(struct batch *b, struct call *c)
+{
+    const bool did_nothing =
+        b->failure == AVO_UNAVAILABLE || b->failure == AVO_BUSY || b->failure == AVO_CONFLICT;
+    struct waiter *w = c->waiter;
+
+    if (b->failure == AVO_OK && c->uses_n > 0) {
+        c->session->has_busy_queue = call_cell(c, 0)->exists;
+    }
+    if (w == NULL || c->session->memory.failed) {
+        return;
+    }
+    if (b->failure == AVO_OK) {
+        note_attempt(w, b);
+    }
+    if (b->failure == AVO_OK ? !w->is_blocked : !did_nothing || !w->has_waited) {
+        blocking_forget(c);
+        return;
+    }
+    c->session->doomed_up_to = 0; /* GW-7 is for failures that the client sees. */
+    w->retry_ms = did_nothing ? b->engine->now_ms + RETRY_MS : 0; /* BLK-7 */
+    park(w);
+}
+
+/* BLK-1: null is the answer of an attempt that found every key empty, so one has to be made. */
+static void ring(struct waiter *w)
+{
+    const bool has_failed = w->retry_ms != 0;
+
+    w->retry_ms = 0;
+    set_alarm(w, waiter_is_overdue(w) ? 0 : w->deadline_ms);
+    if (!w->is_parked) {
+        return; /* It sets its alarm again when it is parked. */
+    }
+    if (waiter_is_overdue(w) && w->has_waited) {
+        give_up(w);
+    } else if ((waiter_is_overdue(w) || has_failed) && !waiter_must_end(w)) {
+        waiter_run(w, keys_named(w->call));
+    }
+}
+
+static void tick(struct engine *e)
+{
+    struct engine_blocking *state = e->blocking;
+    struct wait_queue *q;
+    struct waiter *w;
+
+    if (state == NULL) {
+        return;
+    }
+    while ((w = TAILQ_FIRST(&state->alarms)) != NULL && w->alarm_ms <= e->now_ms) {
+        ring(w);
+    }
+    if (w != NULL) {
+        engine_wake_at(e, w->alarm_ms);
+    }
+    while ((q = TAILQ_FIRST(&state->ready)) != NULL) {
+        TAILQ_REMOVE(&state->ready, q, ready_link);
+        q->is_ready = false;
+        queue_serve(q);
+    }
+}
+
+static void end_engine(struct engine *e)
+{
+    CHECK(!engine_has_waiters(e));
+    memory_give(&e->memory, e->blocking, sizeof(*e->blocking));
+    e->blocking = NULL;
+}
+
+/* ---- CLIENT UNBLOCK ---- */
+
+static void cmd_client_unblock(struct call *c)
+{
+    const bool is_error = c->argc == 4 && word_is(c->argv[3], "error");
+    struct session *s;
+    int64_t id;
+
+    if (c->argc > 4) {
+        reply_error(&c->reply,
+                    "ERR unknown subcommand or wrong number of arguments for "
+                    "'%.*s'. Try CLIENT HELP.",
+                    WORD_QUOTE(c->argv[1]));
+        return;
+    }
+    if (c->argc == 4 && !is_error && !word_is(c->argv[3], "timeout")) {
+        reply_error(&c->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        return;
+    }
+    if (!call_integer(c, c->argv[2], &id)) {
+        return;
+    }
+    LIST_FOREACH (s, &c->session->engine->sessions, link) {
+        if (s->id == (uint64_t)id && s->user == c->session->user && session_is_blocked(s)) {
+            s->barrier->waiter->end = is_error ? WAIT_INTERRUPTED : WAIT_TIMED_OUT;
+            session_wake(s);
+            break;
+        }
+    }
+    reply_integer(&c->reply, s != NULL);
+}
+
+static const struct command rows[] = {
+    {"client|unblock", -3, KEYS_NONE, 0, cmd_client_unblock, "id [TIMEOUT|ERROR]",
+     "Ends the wait of a connection of the same user."},
+};
+
+const struct family blocking_family = {"connection", FAMILY_COMMANDS(rows), .tick = tick,
+                                       .end_engine = end_engine};

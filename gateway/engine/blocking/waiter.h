@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_BLOCKING_WAITER_H
+#define GATEWAY_ENGINE_BLOCKING_WAITER_H
+
+/*
+ * The state behind gateway/engine/blocking/blocking.h. Pure.
+ *
+ *   await.c      what handlers call
+ *   queue.c      who waits for a key, and whether it may hold something for them
+ *   waiter.c     a waiter from its first attempt to its reply
+ *   invite.c     waiters that join the batch of a push
+ */
+
+#include "gateway/engine/batch.h"
+#include "gateway/engine/blocking/blocking.h"
+
+enum { WAIT_BUCKETS = 4096 };
+
+/* A waiter's entry in the queue of one of its keys. */
+struct queue_entry {
+    TAILQ_ENTRY(queue_entry) link;
+    struct waiter *waiter;
+    struct wait_queue *queue;
+    uint64_t memo[2];
+};
+
+enum wait_end { WAIT_GOES_ON, WAIT_TIMED_OUT, WAIT_INTERRUPTED };
+
+struct waiter {
+    struct call *call;
+    uint64_t number;                          /* The lower has arrived first. */
+    uint64_t deadline_ms, retry_ms, alarm_ms; /* 0: none */
+    TAILQ_ENTRY(waiter) alarm_link;
+    enum wait_end end; /* as CLIENT UNBLOCK has asked */
+    bool is_parked;    /* Otherwise it is a step. */
+    bool was_parked;
+    bool has_waited; /* An attempt has committed that found all its keys empty. */
+
+    /* Of the present evaluation. */
+    unsigned evaluation; /* as its batch counts them; 0: it has not run there */
+    bool is_blocked, has_deferred, is_guest;
+    struct call *host; /* the step behind which it was last put */
+
+    size_t entries_n;
+    struct queue_entry entries[];
+};
+
+/* The waiters for one key that have the same kind and group, the oldest first. */
+struct wait_queue {
+    LIST_ENTRY(wait_queue) link;
+    TAILQ_ENTRY(wait_queue) ready_link;
+    TAILQ_HEAD(, queue_entry) entries;
+    struct engine *engine;
+    struct bytes key, group; /* Their bytes follow. */
+    uint64_t hash;
+    enum avo_kind kind;
+    bool is_shared;
+    bool is_due;   /* The key may hold something that no waiter has tried to take. */
+    bool is_ready; /* The next tick looks at it. */
+    size_t burst;  /* how many waiters run when it is due */
+
+    struct key_watch *watch; /* NULL: as good as due */
+    const struct user *watch_user;
+    struct avo_tag version; /* at which the watch began */
+    bool has_changed;       /* since then */
+    uint64_t changed_at;    /* on the engine's wait_clock */
+};
+
+struct engine_blocking {
+    TAILQ_HEAD(, wait_queue) ready;
+    TAILQ_HEAD(alarms, waiter) alarms; /* the earliest first */
+    size_t queues_n, keys_n, group_keys_n;
+    uint64_t waiters_made;
+    LIST_HEAD(, wait_queue) buckets[WAIT_BUCKETS];
+};
+
+static inline bool engine_has_waiters(const struct engine *e)
+{
+    return e->blocking != NULL && e->blocking->queues_n > 0;
+}
+
+static inline size_t entry_index(const struct queue_entry *n)
+{
+    return (size_t)(n - n->waiter->entries);
+}
+
+static inline bool cell_has_kind(const struct cell *cell, enum avo_kind kind)
+{
+    return cell->exists && cell->kind == kind;
+}
+
+static inline bool waiter_is_overdue(const struct waiter *w)
+{
+    return w->deadline_ms != 0 && w->deadline_ms <= w->call->session->engine->now_ms;
+}
+
+static inline unsigned evaluation_of(const struct batch *b)
+{
+    return b->conflicts + 1;
+}
+
+/* Whether the present evaluation of the batch has come to it. */
+static inline bool waiter_has_run(const struct waiter *w, const struct batch *b)
+{
+    return w->call->is_step && w->call->is_in_batch && w->call->batch == b &&
+           w->evaluation == evaluation_of(b);
+}
+
+/* BLK-6: its client has gone or has been told to stop waiting. */
+static inline bool waiter_must_end(const struct waiter *w)
+{
+    const struct session *s = w->call->session;
+
+    return w->end != WAIT_GOES_ON || s->has_input_ended || s->last_words != NULL;
+}
+
+/* ---- queue.c ---- */
+
+/* The queues of a key, one by one. `after` is NULL for the first. */
+struct wait_queue *queue_next(const struct engine *e, const struct key_use *key,
+                              struct wait_queue *after);
+struct wait_queue *queue_find(const struct engine *e, const struct key_use *key,
+                              const struct wait *w);
+/* False: out of memory. */
+bool queue_join(struct engine *e, const struct key_use *key, const struct wait *w,
+                struct queue_entry *n);
+void queue_leave(struct queue_entry *n);
+/* Has the next tick look at it. */
+void queue_schedule(struct wait_queue *q);
+void queue_note_change(struct wait_queue *q);
+/* A batch has committed, and has found nothing for this queue in the cell. */
+void queue_note_empty(struct wait_queue *q, const struct batch *b, const struct cell *cell);
+/* Runs the waiters whose turn it is. */
+void queue_serve(struct wait_queue *q);
+
+/* ---- waiter.c ---- */
+
+/* Gives the call its waiter, unless memory is short. */
+void waiter_new(struct call *c, const struct wait *wait);
+/* Makes the next attempt use only its first n keys, if it can do with them. */
+void waiter_use_keys(struct waiter *w, size_t n);
+/* Makes a parked waiter a step that is ready in its session. */
+void waiter_unpark(struct waiter *w);
+/* Starts an attempt for a parked waiter that needs its first n keys. */
+void waiter_run(struct waiter *w, size_t n);
+
+#endif

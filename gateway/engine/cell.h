@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_CELL_H
+#define GATEWAY_ENGINE_CELL_H
+
+/* A private copy of one key, which answers requests as the store would and notes what changed. */
+
+#include "client/avocado.h"
+#include "gateway/resp/buffer.h"
+#include "gateway/resp/word.h"
+
+struct object;
+
+struct cell {
+    bool exists;
+    enum avo_kind kind;
+    struct cell_object *object; /* It stands for the value until the batch writes; or NULL. */
+    struct buffer value;
+    uint64_t ttl_ms;          /* 0: for ever */
+    int64_t date_ms;          /* when that ends, on the gateway's clock; 0: unknown */
+    bool keeps_date;          /* the date is to read back as it is (GW-20) */
+    struct avo_tag version;   /* as it was read */
+    struct avo_tag tombstone; /* that the read has found instead, or zero */
+    size_t value_max;
+    bool existed, has_new_value, has_new_ttl;
+    /* What the last result points to. */
+    struct buffer former;
+    uint8_t digits[WORD_INTEGER_MAX];
+};
+
+/* From the result of a get with AVO_RETURN_TTL. */
+void cell_init(struct cell *cell, struct memory *m, size_t value_max,
+               const struct avo_result *read);
+void cell_fini(struct cell *cell);
+
+bool cell_holds(const struct cell *cell, struct bytes value);
+/* As PTTL says it: -2 without a key, -1 without an end. */
+int64_t cell_pttl(const struct cell *cell);
+bool cell_has_version(const struct cell *cell, struct avo_tag version);
+
+void cell_set(struct cell *cell, struct bytes value); /* a string; keeps the time to live */
+void cell_delete(struct cell *cell);
+/* Zero or less deletes the key, as in Redis. */
+void cell_expire(struct cell *cell, int64_t ttl_ms);
+/* Says when the time to live ends that was just set. */
+void cell_set_date(struct cell *cell, int64_t date_ms, bool is_kept);
+enum avo_status cell_increment(struct cell *cell, int64_t delta, int64_t *ret_sum);
+
+/* The result is valid until the next change. */
+struct avo_result cell_serve(struct cell *cell, const struct avo_request *q);
+
+/* Makes *q the put or delete that stores the changes, without the key. False: there are none. */
+bool cell_write_request(const struct cell *cell, struct avo_request *q);
+/* Makes *q the request that stores the changes if the key is still as it was read; the caller adds
+ * the key. False: nothing has changed. */
+bool cell_commit_request(const struct cell *cell, struct avo_request *q);
+
+#endif

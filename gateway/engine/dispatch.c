@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a command must pass before its handler runs. All of it follows from its row in the table. */
+#include "gateway/engine/batch.h"
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/evaluate.h"
+#include "gateway/engine/handlers.h"
+#include "gateway/engine/hooks.h"
+
+static void refuse_unknown(struct call *c)
+{
+    struct buffer quoted = {.memory = &c->session->memory};
+    struct bytes text = word_of("");
+
+    for (size_t i = 1; i < c->argc && text.n < WORD_QUOTED_MAX; i++) {
+        size_t left = WORD_QUOTED_MAX - text.n;
+        struct bytes part = {c->argv[i].p, c->argv[i].n < left ? c->argv[i].n : left};
+
+        buffer_format(&quoted, "'%.*s' ", WORD_QUOTE(part));
+        text = quoted.p == NULL ? text : buffer_bytes(&quoted);
+    }
+    c->session->engine->counters.commands_unknown++;
+    reply_error(&c->reply, "ERR unknown command '%.*s', with args beginning with: %.*s",
+                WORD_QUOTE(c->argv[0]), (int)text.n, (const char *)text.p);
+    buffer_clear(&quoted);
+}
+
+static void refuse_size(struct call *c, const char *reason, const char *more)
+{
+    reply_error(
+        &c->reply, "ERR %s%s; a request may have %d arguments and %d MiB, and a value %zu bytes",
+        reason, more, SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX >> 20, c->session->user->value_max);
+}
+
+static bool is_oversized(const struct call *c)
+{
+    const size_t most = c->session->user->value_max + (64 << 10);
+
+    if (c->request_bytes > most &&
+        (c->command == NULL || (c->command->flags & COMMAND_LONG_ARGUMENTS) == 0)) {
+        for (size_t i = 0; i < c->argc; i++) {
+            if (c->argv[i].n > most) {
+                return true;
+            }
+        }
+    }
+    return c->kind == RESP_OVERSIZED;
+}
+
+bool call_is_well_formed(struct call *c)
+{
+    char title[COMMAND_TITLE_MAX];
+
+    if (c->kind == RESP_MALFORMED && c->session->user != NULL &&
+        strncmp(c->session->complaint, "invalid ", strlen("invalid ")) == 0) {
+        refuse_size(c, "Protocol error: ", c->session->complaint);
+    } else if (c->kind == RESP_MALFORMED) {
+        reply_error(&c->reply, "ERR Protocol error: %s", c->session->complaint);
+    } else if (c->session->user != NULL && is_oversized(c)) {
+        refuse_size(c, "string exceeds maximum allowed size (proto-max-bulk-len)", "");
+    } else if (c->kind == RESP_OVERSIZED) {
+        call_fail(c, AVO_TOO_BIG);
+    } else if (c->command == NULL) {
+        refuse_unknown(c);
+    } else if ((c->command->flags & COMMAND_CONTAINER) != 0 && c->argc > 1) {
+        reply_error(&c->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
+                    WORD_QUOTE(c->argv[1]), command_title(c->command, title));
+    } else if (!command_takes(c->command, c->argc)) {
+        call_fail_arity(c);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+static bool may_run_while_busy(const struct command *command)
+{
+    const struct bytes name = word_of(command->name);
+
+    return ((command->flags & (COMMAND_NO_AUTH | COMMAND_CONTROL)) != 0 &&
+            command->run != cmd_exec) ||
+           word_is(name, "script|kill") || word_is(name, "function|kill") ||
+           word_is(name, "function|stats");
+}
+
+static bool fits_session(struct call *c)
+{
+    const struct session *s = c->session;
+    unsigned flags = c->command->flags;
+
+    if (s->user == NULL && (flags & COMMAND_NO_AUTH) == 0) {
+        reply_error(&c->reply, "NOAUTH Authentication required.");
+    } else if (pubsub_is_exclusive(s) && (flags & COMMAND_SUBSCRIBED) == 0) {
+        reply_error(&c->reply,
+                    "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT "
+                    "/ RESET are allowed in this context",
+                    c->command->name);
+    } else if (s->transaction.is_open && (flags & COMMAND_NO_MULTI) != 0) {
+        reply_error(&c->reply, "ERR Command not allowed inside a transaction");
+    } else if (s->user != NULL && s->user->busy_n > 0 && s->steps_n == 0 &&
+               !may_run_while_busy(c->command)) {
+        reply_error(&c->reply,
+                    "%sBUSY A script of this user has passed busy-reply-threshold. You "
+                    "can only call SCRIPT KILL or FUNCTION KILL.",
+                    c->command->run == cmd_exec ? "EXECABORT Transaction discarded because of: "
+                                                : "");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* False: out of memory. */
+static bool make_stored_keys(struct call *c)
+{
+    uint8_t *next;
+
+    c->stored_size = c->keys.n * (sizeof(struct bytes) + KEY_SPACE_HEAD_LEN);
+    for (size_t i = 0; i < c->keys.n; i++) {
+        c->stored_size += call_key(c, i).n;
+    }
+    c->stored_keys = memory_take(&c->session->memory, c->stored_size);
+    if (c->stored_keys == NULL) {
+        return false;
+    }
+    next = (uint8_t *)(c->stored_keys + c->keys.n);
+    for (size_t i = 0; i < c->keys.n; i++) {
+        c->stored_keys[i] = key_space_join(c->database, call_key(c, i), next);
+        next += c->stored_keys[i].n;
+    }
+    return true;
+}
+
+bool call_has_good_keys(struct call *c)
+{
+    const unsigned flags = c->command->flags;
+
+    for (size_t i = 0; i < c->keys.n; i++) {
+        const bool is_kept = (flags & (i == 0 ? COMMAND_KEEPS_FIRST : COMMAND_KEEPS_OTHERS)) != 0;
+
+        if (!call_may_use(c, c->database, call_key(c, i),
+                          is_kept ? ACCESS_READ : flags & ACCESS_RIGHTS)) {
+            return false;
+        }
+    }
+    return c->database == 0 || c->keys.n == 0 || c->stored_keys != NULL || make_stored_keys(c);
+}
+
+bool call_may_take_effect(struct call *c)
+{
+    struct session *s = c->session;
+
+    if ((c->command->flags & ACCESS_RIGHTS) == 0 ||
+        (s->last_words == NULL && c->ends_at > s->doomed_up_to && !s->is_stopped)) {
+        return true;
+    }
+    s->engine->counters.commands_unavailable++;
+    reply_error(&c->reply, "UNAVAILABLE %s; nothing was done",
+                s->last_words != NULL ? s->last_words
+                                      : "An earlier command of this pipeline did not get through");
+    return false;
+}
+
+/* ---- steps, GW-5 ---- */
+
+static unsigned value_need_of(const struct call *c)
+{
+    command_handler *run = c->command->run;
+
+    if ((c->command->flags & COMMAND_NO_VALUE) != 0) {
+        return NEED_VERSION;
+    }
+    if (run == cmd_expire || run == cmd_persist) {
+        return NEED_VALUE_IN_TXN;
+    }
+    return (c->command->flags & COMMAND_READ) != 0 || (run == cmd_set && set_may_read(c))
+               ? NEED_VALUE
+               : NEED_NOTHING;
+}
+
+unsigned call_need(const struct call *c)
+{
+    const struct command *command = c->command;
+    bool reads_ttl = (command->flags & COMMAND_READS_TTL) != 0 ||
+                     (command->run == cmd_expire && c->argc > 3) ||
+                     (command->run == cmd_getex && c->argc == 3);
+
+    return value_need_of(c) | (reads_ttl ? NEED_TTL : 0U) |
+           (notify_needs_existence(c) ? NEED_VERSION : 0U);
+}
+
+bool step_init(struct call *c, size_t n)
+{
+    c->uses = n <= 1 ? &c->only_use : memory_take(&c->session->memory, n * sizeof(*c->uses));
+    return c->uses != NULL;
+}
+
+void step_add_keys(struct call *c, struct call *of)
+{
+    const unsigned need = call_need(of);
+
+    of->uses = c->uses + c->uses_n;
+    for (size_t i = 0; i < of->keys.n; i++) {
+        c->uses[c->uses_n++] = (struct key_use){.key = call_stored_key(of, i), .need = need};
+    }
+    c->writes |= (of->command->flags & COMMAND_WRITE) != 0;
+    c->opens |= (of->command->flags & COMMAND_OPENS) != 0;
+}
+
+void step_submit(struct call *c)
+{
+    const struct key_use *unreadable = NULL;
+    bool is_blind = true;
+
+    c->has_one_key = !c->opens;
+    for (const struct key_use *u = c->uses; u < c->uses + c->uses_n; u++) {
+        c->has_one_key = c->has_one_key && (u == c->uses || bytes_equal(u->key, c->uses->key));
+        is_blind = is_blind && u->need == NEED_NOTHING;
+        if (unreadable == NULL && c->writes &&
+            !session_may(c->session, ACCESS_READ, key_space_strip(u->key))) {
+            unreadable = u;
+        }
+    }
+    /* TXN-15: a transaction needs the right to read even the keys that it only writes. */
+    c->runs_alone |= unreadable != NULL;
+    if (unreadable == NULL || c->is_direct || (c->has_one_key && is_blind) ||
+        call_may(c, ACCESS_READ, key_space_strip(unreadable->key))) {
+        pipeline_add(c);
+    }
+}
+
+static void submit_command(struct call *c)
+{
+    unsigned flags = c->command->flags;
+    bool is_divided =
+        c->keys.n > 1 && (flags & COMMAND_DIVISIBLE) != 0 && c->session->user->habits.one_by_one;
+
+    if (step_init(c, c->keys.n)) {
+        step_add_keys(c, c);
+        c->is_direct =
+            is_divided || (c->keys.n == 1 && (flags & COMMAND_DIRECT) != 0 &&
+                           (c->uses->need & NEED_TTL) == 0 && !notify_needs_existence(c));
+        c->runs_apart = (flags & COMMAND_APART) != 0;
+        c->runs_alone = is_divided || c->runs_apart;
+        step_submit(c);
+        if ((flags & COMMAND_BLOCKING) != 0) {
+            blocking_choose_keys(c);
+        }
+    }
+}
+
+/* ---- order, GW-4 ---- */
+
+/* Refusals, steps and queued commands change nothing when they are dispatched. */
+bool call_is_barrier(const struct call *c)
+{
+    const struct session *s = c->session;
+    unsigned flags = c->command == NULL ? COMMAND_EARLY : c->command->flags;
+
+    if ((flags & COMMAND_EARLY) != 0 ||
+        (s->transaction.is_open && (flags & COMMAND_CONTROL) == 0)) {
+        return false;
+    }
+    if (c->command->run == cmd_exec) {
+        return transaction_is_barrier(s);
+    }
+    return !call_is_step(c) || (flags & COMMAND_BLOCKING) != 0;
+}
+
+void dispatch(struct call *c)
+{
+    struct session *s = c->session;
+
+    c->reply.resp3 = s->resp3;
+    c->is_silent = s->replies != REPLIES_ON &&
+                   (c->command == NULL || (c->command->flags & COMMAND_SUBSCRIBED) == 0 ||
+                    (c->command->flags & COMMAND_PUBSUB) == 0);
+    s->replies = s->replies == REPLIES_SKIP ? REPLIES_ON : s->replies;
+    s->engine->counters.commands += c->stage == CALL_DIRECT;
+    c->database = s->transaction.is_open ? s->transaction.database : s->database;
+    if (s->tracking != NULL) {
+        tracking_note_dispatch(c);
+    }
+    if (!call_is_well_formed(c) || !fits_session(c) || !call_has_good_keys(c) ||
+        !call_may_take_effect(c)) {
+        c->is_refused = true;
+        transaction_saw_refusal(c);
+    } else if (s->transaction.is_open && (c->command->flags & COMMAND_CONTROL) == 0) {
+        transaction_queue(c);
+    } else if (call_is_step(c)) {
+        submit_command(c);
+    } else {
+        c->command->run(c);
+    }
+    call_settle(c);
+}

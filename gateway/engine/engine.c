@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/dates.h"
+#include "gateway/engine/evaluate.h"
+#include "gateway/engine/handlers.h"
+#include "gateway/engine/recent.h"
+#include "gateway/engine/versions.h"
+
+void engine_init(struct engine *e)
+{
+    e->memory = (struct memory){.allocator = &e->allocator, .limit = SIZE_MAX};
+    e->began_ms = e->now_ms;
+    e->sha1((struct bytes){e->secret, sizeof(e->secret)}, e->run_id);
+    e->prng.state = siphash(e->secret, word_of("prng"));
+    e->due_ms = e->sweep_ms == 0 ? UINT64_MAX : e->now_ms;
+    command_table_init(&e->table);
+    STAILQ_INIT(&e->logins);
+    TAILQ_INIT(&e->woken);
+    TAILQ_INIT(&e->batches);
+    e->locks.memory = &e->memory;
+    e->memory_max = e->memory_max == 0 ? ENGINE_MEMORY_DEFAULT : e->memory_max;
+}
+
+void engine_fini(struct engine *e)
+{
+    CHECK(LIST_EMPTY(&e->sessions));
+    while (!LIST_EMPTY(&e->users)) {
+        engine_remove_user(e, LIST_FIRST(&e->users));
+    }
+    for (const struct family *const *f = families; *f != NULL; f++) {
+        if ((*f)->end_engine != NULL) {
+            (*f)->end_engine(e);
+        }
+    }
+    evaluator_fini(e);
+    locks_fini(&e->locks);
+    dates_fini(e);
+    recent_fini(e);
+    versions_fini(e);
+}
+
+void engine_add_user(struct engine *e, struct user *u)
+{
+    u->id = ++e->users_made;
+    STAILQ_INIT(&u->asks);
+    TAILQ_INIT(&u->scans);
+    LIST_INSERT_HEAD(&e->users, u, link);
+}
+
+void engine_remove_user(struct engine *e, struct user *u)
+{
+    for (const struct family *const *f = families; *f != NULL; f++) {
+        if ((*f)->end_user != NULL) {
+            (*f)->end_user(e, u);
+        }
+    }
+    LIST_REMOVE(u, link);
+}
+
+void engine_wake_at(struct engine *e, uint64_t ms)
+{
+    e->due_ms = ms < e->due_ms ? ms : e->due_ms;
+}
+
+void engine_start_batches(struct engine *e)
+{
+    if (e->now_ms >= e->due_ms) {
+        e->due_ms = UINT64_MAX;
+        for (const struct family *const *f = families; *f != NULL; f++) {
+            if ((*f)->tick != NULL) {
+                (*f)->tick(e);
+            }
+        }
+    }
+    evaluator_unpause(e);
+    while (e->are_batches_due) {
+        e->are_batches_due = false;
+        batches_start(e);
+        evaluator_run(e);
+    }
+    e->are_batches_due = evaluator_has_paused(e);
+}
+
+void scan_start(struct scan *s, const struct engine *e, struct user *u)
+{
+    s->user = u;
+    s->since_ms = e->now_ms;
+    s->handle = NULL;
+    TAILQ_INSERT_TAIL(&u->scans, s, link);
+}
+
+void scan_found(struct scan *s, const struct scan_entry *entry)
+{
+    s->found(s, entry);
+}
+
+bool scan_may_end(struct scan *s, struct bytes position)
+{
+    return s->may_end != NULL && s->may_end(s, position);
+}
+
+void scan_finish(struct scan *s, enum avo_status status)
+{
+    TAILQ_REMOVE(&s->user->scans, s, link);
+    s->done(s, status);
+}
+
+size_t engine_free_memory(const struct engine *e)
+{
+    const size_t used = e->allocator.used - e->memory.used;
+
+    return used < e->memory_max ? e->memory_max - used : 0;
+}
+
+struct session *engine_next_woken(struct engine *e)
+{
+    struct session *s = TAILQ_FIRST(&e->woken);
+
+    if (s != NULL) {
+        TAILQ_REMOVE(&e->woken, s, woken_link);
+        s->is_woken = false;
+    }
+    return s;
+}

@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_ENGINE_H
+#define GATEWAY_ENGINE_ENGINE_H
+
+/*
+ * A Redis server without sockets, clock or store: bytes go into a session, requests for the store
+ * appear in queues, results go back in, and replies come out. Pure.
+ * docs/internals/protocol/gateway.md
+ *
+ * Whoever drives it sets the time, then calls session_receive, ask_finish, scan_finish or
+ * login_finish, then session_advance for every session that engine_next_woken returns, and then
+ * engine_start_batches. It calls that also when `due_ms` has come.
+ */
+
+#include "client/avocado.h"
+#include "common/eviction.h"
+#include "common/latency.h"
+#include "common/limits.h"
+#include "common/plant.h"
+#include "common/prng.h"
+#include "common/siphash.h"
+#include "gateway/engine/locks.h"
+#include "gateway/engine/table.h"
+#include "gateway/resp/buffer.h"
+#include "trusted/access/access.h"
+#include "trusted/config/gateway_habits.h"
+
+#include <sys/queue.h>
+
+/* The release of Redis whose replies these are. Clients switch features by it. */
+#define ENGINE_REDIS_VERSION "7.2.4"
+
+enum {
+    ENGINE_SHA1_TEXT = 41, /* hexadecimal, with a final zero */
+    ENGINE_MEMORY_DEFAULT = 1 << 30,
+};
+
+/* Simulator only. */
+enum gateway_plant {
+    GATEWAY_PLANT_OVERTAKES = 0x100, /* beyond those of the client, whose word they share */
+    GATEWAY_PLANT_READS_UNCHECKED,
+    GATEWAY_PLANT_WRITES_BLIND,
+    GATEWAY_PLANT_SPLIT_REORDERS,
+    GATEWAY_PLANT_DOUBT_SPLITS,
+    GATEWAY_PLANT_DOUBT_DENIED,
+    GATEWAY_PLANT_WATCH_STALE,
+    GATEWAY_PLANT_NO_LOCKS,
+    GATEWAY_PLANT_SWEEP_GUESSES,
+    GATEWAY_PLANT_WAKE_LOST,
+    GATEWAY_PLANT_SEEN_LATE,
+    GATEWAY_PLANT_WATCH_UNSUBSCRIBED,
+};
+
+/* A transaction of the store. It begins with the first ask that names it. */
+struct store_txn {
+    void *handle;      /* for the driver */
+    bool only_removes; /* Its puts may use the reserve of a full store (OBJ-7). */
+};
+
+enum ask_kind {
+    ASK_REQUEST, /* in a transaction: a get, put or delete without condition */
+    ASK_COMMIT,
+    ASK_SETTLED, /* after a commit: ends when its intents are gone */
+    /* These never fail. */
+    ASK_ABORT,   /* makes the gets that are under way end soon */
+    ASK_RESTART, /* empties the transaction, which keeps its age */
+    ASK_END,
+};
+
+/* One request for the store. */
+struct ask {
+    STAILQ_ENTRY(ask) link;
+    struct call *call; /* NULL: it is a batch's */
+    void (*done)(struct ask *a, const struct avo_result *result);
+    uint64_t since_ms; /* it ends AVO_BUSY if it cannot start within the user's timeout of this */
+    struct store_txn *txn; /* or NULL */
+    enum ask_kind kind;
+    struct avo_request request;
+};
+
+struct scan_entry {
+    struct bytes key, value; /* the stored key; the value if the options ask for it */
+    uint64_t ttl_ms;         /* likewise */
+    enum avo_kind kind;
+};
+
+/* One scan of the store. It waits in its user's queue. */
+struct scan {
+    TAILQ_ENTRY(scan) link;
+    struct user *user;
+    uint64_t since_ms;
+    struct avo_scan_options options;
+    void (*found)(struct scan *s, const struct scan_entry *entry);
+    bool (*may_end)(struct scan *s, struct bytes position); /* or NULL */
+    void (*done)(struct scan *s, enum avo_status status);
+    struct avo_scan *handle; /* for the driver */
+};
+
+/* A password that waits for its check. */
+struct login {
+    STAILQ_ENTRY(login) link;
+    struct call *call;
+    struct bytes name, password;
+    uint64_t since_ms;
+    uint64_t print[2], queue, due_ms; /* for the driver */
+};
+STAILQ_HEAD(logins, login);
+
+/* Of the whole cluster. */
+struct cluster_usage {
+    bool is_known;
+    uint64_t memory_used; /* host memory of the fullest node */
+    uint64_t keys_expired, keys_evicted;
+};
+
+struct user {
+    const char *name;
+    uint64_t id; /* never used for another */
+    struct access access;
+    struct gateway_habits habits;
+    size_t value_max;
+    uint32_t replicas;               /* of each key; 0 until the cluster has answered */
+    uint64_t host_memory;            /* of a node; likewise */
+    uint64_t round_trip_us;          /* to a majority; likewise */
+    const struct eviction *eviction; /* NULL until then */
+    bool shares_channels;            /* with other gateways; the driver serves its outbox */
+    bool has_no_watches;             /* The cluster is below level 2. */
+    bool are_disks_full;             /* That is what AVO_HOST_MEMORY means at present. */
+    const char *wait_text; /* of AVO_UNAVAILABLE at present; NULL: no majority has answered */
+    size_t busy_n;         /* scripts that have passed its busy-reply-threshold */
+    size_t references;     /* by sessions and batches */
+    STAILQ_HEAD(, ask) asks;
+    TAILQ_HEAD(, scan) scans;
+    LIST_ENTRY(user) link;
+    /* Each is the state of one room, or NULL. */
+    struct sweep *sweep;
+    struct user_scripts *scripts;
+    struct user_pubsub *pubsub;
+    struct census *census;
+    struct user_settings *settings;
+    struct user_log *log;
+    /* While this is set, the driver owes a call of usage_finish. */
+    bool wants_usage;
+    struct cluster_usage usage;
+};
+
+struct engine_counters {
+    uint64_t connections, connections_accepted, connections_refused, connections_dropped;
+    uint64_t commands, commands_unknown, commands_forbidden, commands_unavailable;
+    uint64_t commands_indeterminate, updates_repeated, logins_failed, protocol_errors;
+    uint64_t batches, batched_commands, batches_split;
+    uint64_t keyspace_hits, keyspace_misses, clients_blocked, bytes_received, bytes_sent;
+    uint64_t pages_read, pages_written, pages_swept;
+    uint64_t cursors_searched, scans_restarted, passwords_hashed;
+    struct latency reads, writes, execs;
+};
+
+/* How watches reach the store (key_watch.h). Neither function calls back into the engine. */
+struct watch_driver {
+    void *(*open)(struct user *u, const struct avo_watch_options *options); /* NULL: refused */
+    void (*close)(struct user *u, void *handle);
+};
+
+struct engine {
+    /* Set by the driver before engine_init; all else is zero then. */
+    struct allocator allocator;
+    void (*sha1)(struct bytes text, char ret[static ENGINE_SHA1_TEXT]);
+    uint64_t (*clock_us)(void); /* for the time slices of scripts; NULL: their work is counted */
+    struct watch_driver watch_driver;
+    uint8_t secret[SIPHASH_KEY_LEN];
+    uint32_t pid, connections_max, threads;
+    size_t memory_max; /* for connections and their commands; 0: the default */
+    size_t page_bytes; /* of objects; 0: the default */
+    uint64_t sweep_ms; /* between passes of the sweep for pages; 0: there is none */
+    unsigned plants;
+    /* Kept up to date by the driver. */
+    uint64_t now_ms, now_us; /* monotonic */
+    int64_t unix_us;
+    bool default_has_password;
+
+    uint64_t due_ms; /* UINT64_MAX: nothing waits for a time */
+    struct engine_counters counters;
+    struct prng prng; /* for commands that choose at random */
+    struct command_table table;
+    LIST_HEAD(, user) users;
+    struct logins logins;
+    struct memory memory; /* of what belongs to no session */
+    uint64_t began_ms, users_made, keys_drawn;
+    char run_id[ENGINE_SHA1_TEXT];
+    LIST_HEAD(, session) sessions;
+    LIST_HEAD(, key_watch) refused_watches;
+    TAILQ_HEAD(, session) woken;
+    size_t monitors_n;
+    size_t pipelines_peak; /* the most of the following lately */
+    uint64_t peak_ms;
+    size_t pipelines_n;          /* sessions that have had more than one step to do */
+    TAILQ_HEAD(, batch) batches; /* that have not started, the oldest first */
+    uint64_t batches_made, reads_begun;
+    uint64_t wait_clock;  /* orders reads and the changes that waiters hear of */
+    bool are_batches_due; /* engine_start_batches has something to do */
+    struct evaluator *evaluator;
+    struct locks locks;
+    /* Each is the state of one room, or NULL. */
+    struct engine_objects *objects;
+    struct engine_blocking *blocking;
+    struct engine_pubsub *pubsub;
+    struct engine_cluster *cluster;
+    struct engine_stats *stats;
+    struct date *dates;
+    struct recent *recent;
+    struct versions *versions;
+    struct cursors *cursors;
+};
+
+void engine_init(struct engine *e);
+void engine_fini(struct engine *e); /* after all sessions */
+/* Makes the queues of a user whose description is filled in. */
+void engine_add_user(struct engine *e, struct user *u);
+/* When it has no references any more. */
+void engine_remove_user(struct engine *e, struct user *u);
+/* The families' ticks run at that time or sooner. Each tick has to ask again. */
+void engine_wake_at(struct engine *e, uint64_t ms);
+/* What connections and their commands have left of memory_max. */
+size_t engine_free_memory(const struct engine *e);
+/* The next session to which something has happened, or NULL. */
+struct session *engine_next_woken(struct engine *e);
+/* Starts the batches whose keys are free, and evaluates those that have read them. Until then the
+ * steps of other sessions can join them. */
+void engine_start_batches(struct engine *e);
+
+/* For an ask that was taken from its queue. The result is not needed afterwards. */
+void ask_finish(struct ask *a, const struct avo_result *result);
+/* For a scan that has its options and callbacks. */
+void scan_start(struct scan *s, const struct engine *e, struct user *u);
+/* The keys of a scan in order, then its end: AVO_NOT_FOUND is the good one. That frees the scan,
+ * or queues it anew. */
+void scan_found(struct scan *s, const struct scan_entry *entry);
+/* The scan waits, and has found every key below `position`. Returns true if the page is to end
+ * there, with scan_finish(AVO_NOT_FOUND). */
+bool scan_may_end(struct scan *s, struct bytes position);
+void scan_finish(struct scan *s, enum avo_status status);
+/* The driver has tried to bring the user's `usage` up to date. */
+void usage_finish(struct engine *e, struct user *u);
+/* For a login that was taken from its queue. NULL: name and password do not belong together. */
+void login_finish(struct login *l, struct user *user);
+/* The same for one that has waited too long to be checked. */
+void login_give_up(struct login *l);
+
+#endif

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_EVALUATE_H
+#define GATEWAY_ENGINE_EVALUATE_H
+
+/* GW-21: the steps of a batch run on a fiber, which is suspended while they wait for the store. */
+
+#include "gateway/engine/batch.h"
+
+/* ---- for the engine and commit.c ---- */
+
+/* Queues a batch that has read its keys, for commit_evaluate. */
+void evaluation_begin(struct batch *b);
+/* An answer that the batch awaits has come. The first failure becomes that of the batch. */
+void evaluation_note_answer(struct batch *b, enum avo_status status);
+/* Runs the deferred effects if the batch has committed, and drops them. */
+void evaluation_conclude(struct batch *b);
+void evaluator_run(struct engine *e);
+void evaluator_unpause(struct engine *e);
+bool evaluator_has_paused(const struct engine *e);
+void evaluator_fini(struct engine *e);
+
+/* ---- on the batch's fiber ---- */
+
+/* A request that is no part of the batch's transaction. `done` runs outside the fiber, and returns
+ * AVO_OK or the status with which the batch fails. AVO_CONFLICT makes it begin again. */
+struct side_ask {
+    struct ask ask; /* first; the caller fills in its request */
+    struct batch *batch;
+    enum avo_status (*done)(struct side_ask *a, const struct avo_result *result);
+};
+
+void evaluation_send(struct batch *b, struct side_ask *a);
+/* Returns when everything is answered. False: the batch has failed. */
+bool evaluation_wait(struct batch *b);
+/* Adds a stored key to the batch's transaction without reading it, for this evaluation alone. Its
+ * cell exists and is empty, so that cell_set and cell_delete are written. NULL: it has failed. */
+struct cell *evaluation_overwrite(struct batch *b, struct bytes key);
+
+/* ---- stored.c ---- */
+
+/* After each handler that ran on copies. */
+void stored_end_command(struct call *c);
+/* On the fiber, after the last step: encodes the changed objects into their cells. */
+void stored_flush(struct batch *b);
+/* After each attempt. It has committed if its failure is AVO_OK. */
+void stored_conclude(struct batch *b);
+
+/* call_open for a nested command, which may have to do with a guess (LUA-7). */
+struct cell *evaluation_open_nested(struct call *c, struct bytes key);
+/* dispatch.c: what a command needs of its keys */
+unsigned call_need(const struct call *c);
+
+#endif

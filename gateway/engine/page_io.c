@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Reads pages beside the transaction, for they never change (OBJ-5), and writes them in it. */
+#include "gateway/engine/pages.h"
+
+/* Parts of the gateway's memory_max, which they come on top of. Only pins exceed the first. */
+enum { CACHE_SHARE = 8, PINNED_SHARE = 2 };
+/* Serial numbers follow the clock, and may run ahead of it by a thousand pages a microsecond. */
+enum { SERIAL_BITS_BELOW_US = 10 };
+
+struct fetch {
+    struct side_ask ask; /* first */
+    const struct page_owner *owner;
+    struct cached_page *page; /* what has come */
+};
+
+static struct engine_objects *state_of(struct engine *e)
+{
+    if (e->objects == NULL && (e->objects = memory_take(&e->memory, sizeof(*e->objects))) != NULL) {
+        *e->objects = (struct engine_objects){0};
+    }
+    return e->objects;
+}
+
+/* NULL: out of memory. */
+static struct page_cache *cache_of(struct engine *e)
+{
+    struct engine_objects *state = state_of(e);
+
+    if (state != NULL && state->cache == NULL) {
+        state->cache = page_cache_new(&e->memory, e->secret, e->memory_max / CACHE_SHARE);
+    }
+    return state == NULL ? NULL : state->cache;
+}
+
+void pages_fini(struct engine *e)
+{
+    if (e->objects != NULL) {
+        page_cache_free(e->objects->cache);
+        memory_give(&e->memory, e->objects, sizeof(*e->objects));
+        e->objects = NULL;
+    }
+}
+
+size_t page_key_len(struct bytes owner)
+{
+    return KEY_SPACE_HEAD_LEN + key_space_strip(owner).n + PAGE_NAME_LEN;
+}
+
+static struct bytes page_key(struct bytes owner, const struct page_name *name, uint8_t *to)
+{
+    const size_t n =
+        key_space_join(KEY_SPACE_PAGES + key_space_of(owner), key_space_strip(owner), to).n;
+
+    memcpy(to + n, name->bytes, PAGE_NAME_LEN);
+    return (struct bytes){to, n + PAGE_NAME_LEN};
+}
+
+/* ---- reading ---- */
+
+/* False: out of memory. */
+static bool pin(const struct page_owner *owner, struct cached_page *p)
+{
+    struct engine_objects *state = owner->batch->engine->objects;
+    struct page_pins *pins = owner->pins;
+    uint8_t *to;
+
+    pins->attempt = pins->attempt == 0 ? ++state->attempts : pins->attempt;
+    if (p->pinned_by == pins->attempt) {
+        return true;
+    }
+    to = buffer_extend(&pins->pages, sizeof(void *));
+    if (to != NULL) {
+        memcpy(to, &p, sizeof(void *));
+        p->pinned_by = pins->attempt;
+        page_cache_pin(state->cache, p);
+    }
+    return to != NULL;
+}
+
+static enum avo_status on_fetched(struct side_ask *a, const struct avo_result *result)
+{
+    const struct engine *e = a->batch->engine;
+    const struct bytes key = {a->ask.request.key, a->ask.request.key_len};
+    struct page_cache *cache = e->objects->cache;
+    struct cached_page *p;
+    bool is_pinned;
+
+    if (result->status != AVO_OK) {
+        return result->status == AVO_NOT_FOUND ? AVO_OK : result->status;
+    }
+    if (cache->bytes > e->memory_max / PINNED_SHARE ||
+        (p = page_cache_copy(cache, key, result_value(result))) == NULL) {
+        return AVO_NO_MEMORY;
+    }
+    page_cache_list(cache, p);
+    is_pinned = pin(((struct fetch *)a)->owner, p);
+    page_cache_unpin(cache, p);
+    ((struct fetch *)a)->page = is_pinned ? p : NULL;
+    return is_pinned ? AVO_OK : AVO_NO_MEMORY;
+}
+
+/* Reads and pins the pages that the cache lacks. Returns the last one if it was read. */
+static struct cached_page *fetch(const struct page_owner *owner, const struct page_name *names,
+                                 size_t n)
+{
+    struct batch *b = owner->batch;
+    const size_t key_len = page_key_len(owner->key), size = n * (sizeof(struct fetch) + key_len);
+    struct fetch *fetches = b->failure == AVO_OK ? memory_take(&b->memory, size) : NULL;
+    struct cached_page *last;
+
+    if (fetches == NULL) {
+        return NULL;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const struct bytes key =
+            page_key(owner->key, &names[i], (uint8_t *)(fetches + n) + i * key_len);
+
+        fetches[i].page = NULL;
+        if (page_cache_find(b->engine->objects->cache, key) == NULL) {
+            fetches[i].owner = owner;
+            fetches[i].ask.done = on_fetched;
+            fetches[i].ask.ask.request = (struct avo_request){
+                .op = AVO_GET, .flags = AVO_ANY_KIND, .key = key.p, .key_len = key.n};
+            evaluation_send(b, &fetches[i].ask);
+            b->engine->counters.pages_read++;
+        }
+    }
+    last = evaluation_wait(b) ? fetches[n - 1].page : NULL;
+    memory_give(&b->memory, fetches, size);
+    return last;
+}
+
+static void prefetch(void *context, const struct page_name *names, size_t n)
+{
+    if (n > 0) {
+        (void)fetch(context, names, n);
+    }
+}
+
+/* OBJ-5: a page goes only after its root has changed. Later attempts may hold their keys, and
+ * cannot check them. */
+static void note_missing(struct batch *b)
+{
+    if (b->conflicts > 0) {
+        b->failure = AVO_CONFLICT;
+        return;
+    }
+    commit_check_versions(b);
+    if (evaluation_wait(b)) {
+        stored_refuse(b,
+                      "ERR A page of this key's value is missing; nothing was done. If a restore "
+                      "or an import is under way, wait for it; else delete or restore the key");
+    }
+}
+
+static bool read_page(void *context, const struct page_name *name, struct bytes *ret)
+{
+    const struct page_owner *owner = context;
+    struct batch *b = owner->batch;
+    struct page_cache *cache = cache_of(b->engine);
+    struct cached_page *p;
+    uint8_t room[KEY_MAX];
+
+    if (cache == NULL || page_key_len(owner->key) > KEY_MAX || b->failure != AVO_OK) {
+        return false;
+    }
+    p = page_cache_find(cache, page_key(owner->key, name, room));
+    if (p == NULL && (p = fetch(owner, name, 1)) == NULL) {
+        if (b->failure == AVO_OK && !b->memory.failed) {
+            note_missing(b);
+        }
+        return false;
+    }
+    *ret = p->bytes;
+    return pin(owner, p);
+}
+
+struct page_source pages_source(struct page_owner *owner)
+{
+    return (struct page_source){read_page, prefetch, owner};
+}
+
+/* ---- writing ---- */
+
+/* Deleting first takes the time to live from a page that is put. NULL: the batch has failed. */
+static struct cell *overwrite(const struct page_owner *owner, const struct page_name *name)
+{
+    uint8_t room[KEY_MAX];
+    struct cell *cell = evaluation_overwrite(owner->batch, page_key(owner->key, name, room));
+
+    if (cell != NULL) {
+        cell_delete(cell);
+    }
+    return cell;
+}
+
+static void put_page(void *context, const struct page_name *name, struct bytes page)
+{
+    struct cell *cell = overwrite(context, name);
+
+    if (cell != NULL) {
+        cell_set(cell, page);
+    }
+}
+
+static void drop_page(void *context, const struct page_name *name)
+{
+    (void)overwrite(context, name);
+}
+
+struct object_sink pages_sink(struct page_owner *owner)
+{
+    struct engine *e = owner->batch->engine;
+    struct object_sink sink = {.value_max = owner->batch->user->value_max,
+                               .page_bytes = e->page_bytes,
+                               .serial_floor = (uint64_t)e->unix_us << SERIAL_BITS_BELOW_US,
+                               .context = owner};
+
+    if (page_key_len(owner->key) <= KEY_MAX && state_of(e) != NULL) {
+        const uint64_t seed[] = {++e->objects->ids, (uint64_t)e->unix_us};
+
+        sink.fresh_id = siphash(e->secret, (struct bytes){(const uint8_t *)seed, sizeof(seed)}) | 1;
+        sink.put = put_page;
+        sink.drop = drop_page;
+    }
+    return sink;
+}
+
+/* Only a commit makes a name stand for these bytes: a rival may have used the same one. */
+static void note_written(struct engine *e, const struct copy *k)
+{
+    struct page_cache *cache = cache_of(e);
+    struct cached_page *p;
+
+    e->counters.pages_written += k->cell.exists;
+    if (cache != NULL && !k->cell.exists) {
+        page_cache_forget(cache, k->lock->key);
+    } else if (cache != NULL &&
+               (p = page_cache_copy(cache, k->lock->key, buffer_bytes(&k->cell.value))) != NULL) {
+        page_cache_list(cache, p);
+        page_cache_unpin(cache, p);
+    }
+}
+
+void pages_conclude(struct batch *b, struct page_pins *pins)
+{
+    const struct bytes all = buffer_bytes(&pins->pages);
+
+    for (size_t at = 0; at < all.n; at += sizeof(void *)) {
+        struct cached_page *p;
+
+        memcpy(&p, all.p + at, sizeof(void *));
+        page_cache_unpin(b->engine->objects->cache, p);
+    }
+    buffer_clear(&pins->pages);
+    for (const struct copy *k = b->copies; k != NULL && b->failure == AVO_OK; k = k->next) {
+        if (k->is_scratch && key_space_of(k->lock->key) >= KEY_SPACE_PAGES) {
+            note_written(b->engine, k);
+        }
+    }
+}

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+/* GW-4: the steps of a connection start when those before them have ended. This file chooses how
+ * many start together (GW-17), which decides the cost and never the result. */
+#include "gateway/engine/batch.h"
+
+enum {
+    /* A transaction takes the round trips of two reads, or of three writes. */
+    READS_MIN = 3,
+    WRITES_MIN = 4,
+    /* What a key costs more in a transaction than in a plain write, as time of the replicas. */
+    KEY_COST_US = 12,
+    PEAK_MS = 100,
+    /* A session's window counts in these parts of a step. */
+    PARTS = 8,
+    READ_BYTES_WANTED = 8 << 20,
+    PER_KEY_MAX = 128,
+};
+
+static void note_pipelining(struct session *s, bool is_pipelining)
+{
+    struct engine *e = s->engine;
+
+    e->pipelines_n += (size_t)is_pipelining - (size_t)s->is_pipelining;
+    s->is_pipelining = is_pipelining;
+    /* Busy connections are not all here at once: their clients take turns at reading replies. */
+    if (e->pipelines_n >= e->pipelines_peak || e->now_ms - e->peak_ms > PEAK_MS) {
+        e->pipelines_peak = e->pipelines_n;
+        e->peak_ms = e->now_ms;
+    }
+}
+
+void pipeline_add(struct call *c)
+{
+    struct session *s = c->session;
+
+    c->pending++;
+    c->is_step = true;
+    TAILQ_INSERT_TAIL(&s->ready, c, step_link);
+    if (++s->steps_n > 1) {
+        note_pipelining(s, true);
+    }
+}
+
+/* ---- the window: how many steps may start together ---- */
+
+static size_t window_of(const struct session *s)
+{
+    if (s->user->habits.pipeline == PIPELINE_SERIAL) {
+        return 1;
+    }
+    return s->window == 0 ? BATCH_STEPS_MAX : s->window / PARTS;
+}
+
+static void set_window(struct session *s, size_t parts)
+{
+    s->window = parts >= (size_t)BATCH_STEPS_MAX * PARTS ? 0 : parts < PARTS ? PARTS : parts;
+}
+
+/* The window doubles with each batch that commits. It grows slowly with single requests, which do
+ * not show whether a batch would get through. Long values keep it small. */
+void pipeline_end(struct call *c, size_t bytes_read)
+{
+    const size_t reply_bytes = buffer_length(&c->reply.buffer);
+    const size_t bytes = bytes_read > reply_bytes ? bytes_read : reply_bytes;
+    struct session *s = c->session;
+
+    if (s->window != 0) {
+        set_window(s, s->window + (c->is_in_batch ? PARTS : 1));
+    }
+    if (bytes > READ_BYTES_WANTED / BATCH_STEPS_MAX && bytes * window_of(s) > READ_BYTES_WANTED) {
+        set_window(s, READ_BYTES_WANTED / bytes * PARTS);
+    }
+    c->is_step = false;
+    c->pending -= c->is_in_batch;
+    s->running_n--;
+    if (--s->steps_n == 0) {
+        note_pipelining(s, false);
+    }
+}
+
+void pipeline_take_back(struct steps *steps)
+{
+    struct call *c;
+
+    for (size_t n = 1; (c = TAILQ_LAST(steps, steps)) != NULL; n++) {
+        struct session *s = c->session;
+
+        TAILQ_REMOVE(steps, c, step_link);
+        buffer_clear(&c->reply.buffer);
+        c->runs_apart = true;
+        c->is_in_batch = false;
+        if (planted(s->engine->plants, GATEWAY_PLANT_SPLIT_REORDERS)) {
+            TAILQ_INSERT_TAIL(&s->ready, c, step_link);
+        } else {
+            TAILQ_INSERT_HEAD(&s->ready, c, step_link);
+        }
+        s->running_n--;
+        if (TAILQ_EMPTY(steps) || TAILQ_LAST(steps, steps)->session != s) {
+            if (n > 1) {
+                set_window(s, n / 4 * PARTS);
+            }
+            session_wake(s);
+            n = 0;
+        }
+    }
+}
+
+/* ---- which steps start together ---- */
+
+/* Keys mostly differ at their ends. */
+static bool have_same_key(const struct call *a, const struct call *b)
+{
+    struct bytes x = a->uses->key, y = b->uses->key;
+
+    return a->has_one_key && b->has_one_key && x.n == y.n && x.p[x.n - 1] == y.p[y.n - 1] &&
+           bytes_equal(x, y);
+}
+
+static bool are_reads(const struct call *a, const struct call *b)
+{
+    return !a->writes && !b->writes;
+}
+
+static bool are_transactions(const struct call *a, const struct call *b)
+{
+    return !a->has_one_key && !b->has_one_key;
+}
+
+static bool are_any(const struct call *a, const struct call *b)
+{
+    (void)a;
+    (void)b;
+    return true;
+}
+
+/* The first step, and those behind it that are `alike` and fit into one batch with it. */
+static struct sequence measure(const struct session *s,
+                               bool (*alike)(const struct call *first, const struct call *c))
+{
+    const struct call *first = TAILQ_FIRST(&s->ready), *c = first;
+    const size_t window = first->runs_alone ? 1 : window_of(s);
+    struct sequence q = {0};
+
+    do {
+        q.n++;
+        q.keys_n += c->has_one_key && q.n > 1 && have_same_key(first, c) ? 0 : c->uses_n;
+        q.bytes += c->writes ? c->request_bytes : 0;
+        q.writes |= c->writes;
+        c = TAILQ_NEXT(c, step_link);
+    } while (c != NULL && q.n < window && alike(first, c) && !c->runs_alone &&
+             q.keys_n + c->uses_n <= BATCH_COPIES_MAX &&
+             q.bytes + c->request_bytes <= batch_bytes_max(s->user));
+    return q;
+}
+
+/* Writes that go one at a time wait for the network, and a transaction takes more of the replicas'
+ * time. So one is worth its cost unless other pipelines fill the waiting time anyway. */
+static bool are_round_trips_filled(const struct session *s)
+{
+    return s->engine->pipelines_peak * KEY_COST_US > s->user->round_trip_us + KEY_COST_US;
+}
+
+static struct sequence choose(const struct session *s)
+{
+    const struct call *first = TAILQ_FIRST(&s->ready);
+    struct sequence q = measure(s, first->has_one_key ? have_same_key : are_transactions), more;
+
+    if (q.n == s->steps_n || s->user->habits.pipeline == PIPELINE_PER_KEY) {
+        return q;
+    }
+    if (!first->writes && (more = measure(s, are_reads)).n >= q.n + READS_MIN - 1) {
+        q = more;
+    }
+    if (!are_round_trips_filled(s) && (more = measure(s, are_any)).n >= q.n + WRITES_MIN - 1) {
+        q = more;
+    }
+    return q;
+}
+
+/* With `pipeline: per-key` a step of one key waits only for those that may name it too. */
+static bool may_overtake(const struct session *s, const struct call *c)
+{
+    if (planted(s->engine->plants, GATEWAY_PLANT_OVERTAKES)) {
+        return true;
+    }
+    if (s->user->habits.pipeline != PIPELINE_PER_KEY || !c->has_one_key ||
+        s->running_n >= PER_KEY_MAX) {
+        return false;
+    }
+    for (const struct call *e = STAILQ_FIRST(&s->calls); e != c; e = STAILQ_NEXT(e, link)) {
+        if (e->is_step && (!e->has_one_key || have_same_key(c, e))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- starting ---- */
+
+static void run_alone(struct call *c, bool may_run)
+{
+    TAILQ_REMOVE(&c->session->ready, c, step_link);
+    c->session->running_n++;
+    c->pending--;
+    if (may_run) {
+        c->command->run(c);
+    }
+    call_settle(c);
+}
+
+bool pipeline_start(struct session *s)
+{
+    struct call *c = TAILQ_FIRST(&s->ready);
+    struct sequence q;
+
+    if (c == NULL || (s->running_n > 0 && !may_overtake(s, c))) {
+        return false;
+    }
+    if (!call_may_take_effect(c)) {
+        run_alone(c, false);
+        return true;
+    }
+    q = choose(s);
+    if (q.n == 1 && c->is_direct &&
+        (!c->writes || c->runs_alone || c->runs_apart || !batch_is_ahead(c))) {
+        run_alone(c, true);
+        return true;
+    }
+    for (size_t i = 0; i < q.n; i++, c = TAILQ_NEXT(c, step_link)) {
+        c->is_in_batch = true;
+    }
+    s->running_n += q.n;
+    batch_add(s, &q);
+    return true;
+}

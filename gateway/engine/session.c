@@ -1,0 +1,446 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/engine/batch.h"
+#include "gateway/engine/blocking/blocking.h"
+#include "gateway/engine/handlers.h"
+
+enum {
+    /* GW-8: how far a session reads ahead of the store. */
+    CALLS_MAX = 4096,
+    CALLS_BYTES_MAX = 4 << 20,
+    READ_MAX = 64 << 10,
+    MEMORY_MAX = 6 * STEP_BYTES_MAX,
+    /* GW-8: a connection may have so many bytes unsent whatever memory is free, */
+    UNSENT_MIN = 1 << 20,
+    /* and a subscriber never more than this. */
+    MESSAGES_MAX = 64 << 20,
+    /* GW-12: before login. */
+    ANONYMOUS_ARGUMENTS = 10,
+    ANONYMOUS_ARGUMENT_BYTES = 4 << 10,
+    ANONYMOUS_INPUT = 16 << 10,
+    ANONYMOUS_OUTPUT = 4 << 10,
+};
+
+void session_init(struct session *s, struct engine *e)
+{
+    const struct buffer empty = {.memory = &s->memory};
+
+    memset(s, 0, sizeof(*s));
+    s->engine = e;
+    s->id = ++e->counters.connections_accepted;
+    s->memory = (struct memory){.allocator = &e->allocator,
+                                .limit = e->memory_max > MEMORY_MAX ? e->memory_max : MEMORY_MAX};
+    s->began_ms = s->heard_ms = s->anonymous_since_ms = e->now_ms;
+    s->input = s->sending = s->output = s->held = empty;
+    s->read_ahead.memory = s->backlog.memory = &s->memory;
+    s->name = s->library_name = s->library_version = empty;
+    STAILQ_INIT(&s->calls);
+    TAILQ_INIT(&s->ready);
+    TAILQ_INIT(&s->transaction.multi.queued);
+    LIST_INSERT_HEAD(&e->sessions, s, link);
+    e->counters.connections++;
+}
+
+void session_reset(struct session *s)
+{
+    transaction_discard(s);
+    for (const struct family *const *f = families; *f != NULL; f++) {
+        if ((*f)->reset_session != NULL) {
+            (*f)->reset_session(s);
+        }
+    }
+}
+
+void session_fini(struct session *s)
+{
+    struct buffer *buffers[] = {&s->input, &s->sending,      &s->output,         &s->held,
+                                &s->name,  &s->library_name, &s->library_version};
+
+    CHECK(s->calls_n == 0);
+    session_reset(s);
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+        buffer_clear(buffers[i]);
+    }
+    blocks_clear(&s->read_ahead);
+    blocks_clear(&s->backlog);
+    session_set_user(s, NULL);
+    if (s->peer_user != NULL) {
+        s->peer_user->references--;
+    }
+    if (s->is_woken) {
+        TAILQ_REMOVE(&s->engine->woken, s, woken_link);
+    }
+    LIST_REMOVE(s, link);
+    s->engine->counters.connections--;
+    CHECK(s->memory.used == 0);
+}
+
+void session_set_user(struct session *s, struct user *user)
+{
+    if (s->user != user) {
+        transaction_leave_user(s);
+    }
+    if (s->user != NULL) {
+        s->user->references--;
+        s->anonymous_since_ms = s->engine->now_ms;
+    }
+    s->user = user;
+    if (user != NULL) {
+        user->references++;
+    }
+}
+
+void session_vouch(struct session *s, struct user *user, const struct access *access)
+{
+    s->peer_user = user;
+    s->peer_access = *access;
+    user->references++;
+    session_set_user(s, user);
+}
+
+bool session_may(const struct session *s, unsigned rights, struct bytes key)
+{
+    return access_lacks_key(&s->user->access, rights, key) == 0 &&
+           (s->user != s->peer_user || access_lacks_key(&s->peer_access, rights, key) == 0);
+}
+
+bool session_may_see_status(const struct session *s)
+{
+    return access_lacks(&s->user->access, ACCESS_STATUS) == 0 &&
+           (s->user != s->peer_user || access_lacks(&s->peer_access, ACCESS_STATUS) == 0);
+}
+
+void session_wake(struct session *s)
+{
+    if (!s->is_woken) {
+        s->is_woken = true;
+        TAILQ_INSERT_TAIL(&s->engine->woken, s, woken_link);
+    }
+}
+
+/* ---- clients that do not read, GW-8 ---- */
+
+/* The limits here are shares of the memory that is still free. One connection can thus use most of
+ * it, and any number of them leave some to the others. */
+
+size_t session_unsent(const struct session *s)
+{
+    return buffer_length(&s->sending) + s->backlog.length + buffer_length(&s->output);
+}
+
+static bool has_room_for_reply(const struct session *s)
+{
+    const size_t unsent = session_unsent(s);
+
+    if (s->user == NULL) {
+        return unsent < ANONYMOUS_OUTPUT;
+    }
+    return unsent < UNSENT_MIN || unsent < engine_free_memory(s->engine) / 2;
+}
+
+/* A client may be unable to read before it has written everything. */
+static bool may_read_ahead(const struct session *s)
+{
+    return !has_room_for_reply(s) && s->memory.used / 4 < engine_free_memory(s->engine);
+}
+
+bool session_is_jammed(const struct session *s)
+{
+    return s->user != NULL && !s->has_input_ended && session_room(s) == 0 && !has_room_for_reply(s);
+}
+
+bool session_is_behind(const struct session *s, size_t free_memory)
+{
+    return session_unsent(s) + buffer_length(&s->held) > MESSAGES_MAX ||
+           (s->backlog.length > UNSENT_MIN && s->backlog.length > free_memory / 8);
+}
+
+/* ---- from bytes to calls ---- */
+
+/* Before login each command is read only after the one before it, which may lift the limits. */
+static bool has_room_for_call(const struct session *s)
+{
+    return s->calls_n < (s->user == NULL ? 1 : CALLS_MAX) && s->calls_bytes < CALLS_BYTES_MAX;
+}
+
+size_t session_room(const struct session *s)
+{
+    const size_t unread = buffer_length(&s->input) + s->read_ahead.length;
+
+    if (s->has_input_ended) {
+        return 0;
+    }
+    if (s->user == NULL) {
+        return has_room_for_call(s) && unread < ANONYMOUS_INPUT ? ANONYMOUS_INPUT - unread : 0;
+    }
+    return has_room_for_call(s) || may_read_ahead(s) ? READ_MAX : 0;
+}
+
+void session_receive(struct session *s, struct bytes input)
+{
+    if (s->read_ahead.length == 0 && (has_room_for_call(s) || s->user == NULL)) {
+        buffer_append(&s->input, input);
+    } else {
+        blocks_append(&s->read_ahead, input);
+    }
+    s->received += input.n;
+    s->engine->counters.bytes_received += input.n;
+    s->heard_ms = s->engine->now_ms;
+    session_wake(s);
+}
+
+static struct resp_event next_event(struct session *s)
+{
+    struct resp_limits limits = {ANONYMOUS_ARGUMENTS, ANONYMOUS_ARGUMENT_BYTES, ANONYMOUS_INPUT};
+    struct resp_event event;
+
+    if (s->user != NULL) {
+        limits = (struct resp_limits){SESSION_ARGUMENTS_MAX, STEP_BYTES_MAX, STEP_BYTES_MAX};
+    }
+    event = resp_parse(&s->parser, &limits, buffer_bytes(&s->input));
+    if (s->user == NULL && (s->parser.oversized || event.kind == RESP_OVERSIZED)) {
+        return (struct resp_event){.kind = RESP_MALFORMED,
+                                   .complaint = "unauthenticated bulk length"};
+    }
+    return event;
+}
+
+/* NULL: out of memory. */
+static struct call *enqueue(struct session *s, const struct resp_event *event)
+{
+    struct bytes input = buffer_bytes(&s->input);
+    struct call *c = call_new(s, event, input.p);
+
+    if (c == NULL) {
+        return NULL;
+    }
+    c->ends_at = s->received - s->read_ahead.length - (input.n - event->length);
+    c->is_first_of_write = s->calls_n == 0 && session_unsent(s) == 0;
+    c->is_last_of_write = c->ends_at == s->received;
+    STAILQ_INSERT_TAIL(&s->calls, c, link);
+    s->calls_n++;
+    s->calls_bytes += c->size;
+    s->waiting = s->waiting == NULL ? c : s->waiting;
+    return c;
+}
+
+static void parse_input(struct session *s)
+{
+    while (buffer_length(&s->input) > 0 && has_room_for_call(s) && !s->memory.failed) {
+        struct resp_event event = next_event(s);
+
+        if (event.kind == RESP_MALFORMED) {
+            s->engine->counters.protocol_errors++;
+            s->complaint = event.complaint;
+            s->has_input_ended = true;
+            blocks_clear(&s->read_ahead);
+            event.length = buffer_length(&s->input);
+        }
+        if (event.kind == RESP_MALFORMED || event.argc > 0) {
+            (void)enqueue(s, &event);
+        }
+        buffer_drop(&s->input, event.length);
+        if (event.kind == RESP_INCOMPLETE) {
+            break;
+        }
+    }
+}
+
+static void read_calls(struct session *s)
+{
+    parse_input(s);
+    while (s->read_ahead.length > 0 && has_room_for_call(s) && !s->memory.failed) {
+        blocks_pop(&s->read_ahead, &s->input);
+        parse_input(s);
+    }
+}
+
+/* ---- the order of effect, GW-4 ---- */
+
+static bool is_publish(const struct call *c)
+{
+    enum { PUBLISH = COMMAND_PUBSUB | COMMAND_WRITE };
+
+    return c->command != NULL && (c->command->flags & PUBLISH) == PUBLISH;
+}
+
+static bool dispatch_next(struct session *s)
+{
+    struct call *c = s->waiting;
+
+    if (c == NULL || (s->barrier != NULL && !(is_publish(s->barrier) && is_publish(c)))) {
+        return false;
+    }
+    /* Messages wait for replies that are due, and an endless pipeline must not delay them. */
+    if (buffer_length(&s->held) > 0 && !c->is_spliced) {
+        return false;
+    }
+    if (s->barrier != NULL) { /* Messages keep their order on the way, and so can leave together. */
+        s->barrier = c;
+    } else if (!c->is_done && call_is_barrier(c)) {
+        if (s->started_n > 0) {
+            return false;
+        }
+        s->barrier = c;
+    }
+    s->waiting = STAILQ_NEXT(c, link);
+    s->started_n++;
+    if (!c->is_done) {
+        dispatch(c);
+    }
+    return true;
+}
+
+bool session_has_backlog(const struct session *s)
+{
+    return s->waiting != NULL || !TAILQ_EMPTY(&s->ready);
+}
+
+/* ---- from calls to bytes ---- */
+
+/* A write to a socket costs more than a command, so replies leave together: when those to one write
+ * of the client are complete, and are no fewer than the commands that still wait. */
+static void note_reply(struct session *s, const struct call *c)
+{
+    s->replied_ms = s->engine->now_ms;
+    s->replies_n = buffer_length(&s->output) == 0 ? 1 : s->replies_n + 1;
+    if (s->calls_n == 0 || (c->is_last_of_write && s->replies_n >= s->calls_n)) {
+        s->is_output_due = true;
+    }
+}
+
+/* The clock is read once in a turn of the loop, so timing a command takes no system call. */
+static void note_latency(struct engine *e, const struct call *c)
+{
+    const unsigned flags = c->command == NULL || c->stage == CALL_QUEUED ? 0 : c->command->flags;
+    struct latency *kind = c->multi != NULL               ? &e->counters.execs
+                           : (flags & COMMAND_WRITE) != 0 ? &e->counters.writes
+                           : (flags & COMMAND_READ) != 0  ? &e->counters.reads
+                                                          : NULL;
+
+    if (kind != NULL) {
+        latency_add(kind, e->now_us - c->began_us);
+    }
+}
+
+static void retire_calls(struct session *s)
+{
+    struct call *c;
+
+    while ((c = STAILQ_FIRST(&s->calls)) != NULL && s->started_n > 0 && c->is_done) {
+        STAILQ_REMOVE_HEAD(&s->calls, link);
+        s->started_n--;
+        s->calls_n--;
+        s->calls_bytes -= c->size;
+        note_reply(s, c);
+        note_latency(s->engine, c);
+        stats_note(c);
+        if (c->is_silent) {
+            buffer_clear(&c->reply.buffer);
+        } else if (c->stage == CALL_QUEUED) { /* Its own reply belongs to the EXEC. */
+            struct reply queued = {.buffer = s->output};
+
+            reply_status(&queued, "QUEUED");
+            s->output = queued.buffer;
+        } else {
+            buffer_move(&s->output, &c->reply.buffer);
+        }
+        if (c->stage == CALL_AWAITED && --s->awaited_n == 0) {
+            buffer_move(&s->output, &s->held);
+        }
+        call_release(c);
+    }
+}
+
+void session_advance(struct session *s)
+{
+    if (s->barrier != NULL && s->barrier->waiter != NULL) {
+        blocking_advance(s);
+    }
+    do {
+        retire_calls(s);
+        read_calls(s);
+        if (s->memory.failed) {
+            session_stop(s);
+        }
+    } while ((has_room_for_reply(s) || s->is_stopped) && (dispatch_next(s) || pipeline_start(s)));
+}
+
+void session_splice(struct call *exec, struct multi *m)
+{
+    struct session *s = exec->session;
+    struct call *before = exec, *c;
+
+    while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
+        TAILQ_REMOVE(&m->queued, c, step_link);
+        STAILQ_INSERT_AFTER(&s->calls, before, c, link);
+        c->stage = CALL_AWAITED;
+        c->is_spliced = true;
+        c->is_silent = exec->is_silent;
+        c->is_done = m->has_evaluated && call_is_step(c);
+        c->ends_at = exec->ends_at;
+        c->is_first_of_write = c->is_last_of_write = false;
+        s->calls_n++;
+        s->calls_bytes += c->size;
+        s->awaited_n++;
+        before = c;
+    }
+    s->waiting = STAILQ_NEXT(exec, link);
+}
+
+/* ---- the end ---- */
+
+void session_end_input(struct session *s)
+{
+    s->has_input_ended = true;
+    session_wake(s);
+}
+
+void session_refuse_rest(struct session *s)
+{
+    struct call *c;
+
+    buffer_clear(&s->input);
+    blocks_clear(&s->read_ahead);
+    c = enqueue(s, &(struct resp_event){.kind = RESP_MALFORMED});
+    if (c != NULL) {
+        c->is_done = true;
+        reply_error(&c->reply,
+                    "OOM The pipeline exceeds the gateway's --memory, so this command and "
+                    "those behind it were not run. Read replies while you send");
+    }
+    s->complaint = "its pipeline exceeds --memory, and it reads no replies";
+    session_end_input(s);
+}
+
+void session_stop(struct session *s)
+{
+    struct call *c = STAILQ_FIRST(&s->calls), *next;
+
+    STAILQ_INIT(&s->calls);
+    for (size_t i = 0; c != NULL; i++, c = next) {
+        next = STAILQ_NEXT(c, link);
+        if (i < s->started_n) {
+            STAILQ_INSERT_TAIL(&s->calls, c, link);
+        } else {
+            s->calls_bytes -= c->size;
+            call_release(c);
+        }
+    }
+    s->calls_n = s->started_n;
+    s->waiting = NULL;
+    s->is_stopped = true;
+    s->has_input_ended = true;
+    buffer_clear(&s->input);
+    blocks_clear(&s->read_ahead);
+}
+
+bool session_is_quiet(const struct session *s)
+{
+    return s->calls_n == 0 && buffer_length(&s->input) + s->read_ahead.length == 0 &&
+           s->parser.argc == 0;
+}
+
+bool session_is_over(const struct session *s)
+{
+    return s->has_input_ended && s->calls_n == 0;
+}

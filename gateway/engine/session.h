@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_ENGINE_SESSION_H
+#define GATEWAY_ENGINE_SESSION_H
+
+/* One connection of a Redis client: its pipeline of commands and its state. Pure. */
+
+#include "gateway/engine/engine.h"
+#include "gateway/resp/blocks.h"
+#include "gateway/resp/parser.h"
+
+enum {
+    /* Of a request, of the commands of a MULTI, and of what either reads or replies. */
+    STEP_BYTES_MAX = 96 << 20,
+    SESSION_ARGUMENTS_MAX = 1 << 19,
+    SESSION_QUEUED_MAX = 1 << 18,
+    SESSION_WATCHES_MAX = 1024,
+    SESSION_PEER_MAX = 56,
+};
+
+STAILQ_HEAD(calls, call);
+TAILQ_HEAD(steps, call);
+
+/* What an EXEC takes over from its connection. */
+struct multi {
+    struct steps queued;
+    size_t queued_n, queued_bytes;
+    SLIST_HEAD(, watch) watches;
+    size_t watches_n;
+    bool has_changed;     /* a watched key has, or a WATCH has failed */
+    bool has_keyless;     /* a queued command has no keys */
+    bool has_had_intents; /* Its own attempts may have left tombstones. */
+    bool has_evaluated;   /* the queued commands with keys have their replies */
+};
+
+struct transaction {
+    bool is_open, is_spoiled;
+    uint8_t database; /* of the next command that is queued */
+    struct multi multi;
+};
+
+struct session {
+    /* For the driver. */
+    char peer[SESSION_PEER_MAX];
+    /* Replies, the oldest first: what a write has, what waits for it, and the newest. The engine
+     * only appends to `output`, which must not be sent if memory.failed. */
+    struct buffer sending;
+    struct blocks backlog;
+    struct buffer output;
+    bool is_output_due;    /* false: more replies will follow in a moment */
+    bool is_killed;        /* to be closed at once */
+    const char *complaint; /* why the session ends, for the log */
+    struct memory memory;
+
+    struct engine *engine;
+    LIST_ENTRY(session) link;
+    TAILQ_ENTRY(session) woken_link;
+    uint64_t id, began_ms, heard_ms, replied_ms;
+
+    struct user *user;      /* NULL: not logged in */
+    struct user *peer_user; /* whom the certificate or the kernel vouched for */
+    struct access peer_access;
+    uint64_t anonymous_since_ms;
+    unsigned logins_failed;
+    bool resp3, is_monitor;
+    enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
+    uint8_t database;
+    struct buffer name, library_name, library_version;
+
+    struct buffer input;
+    struct blocks read_ahead; /* behind `input`, while there is no room for more calls */
+    struct resp_parser parser;
+    bool has_input_ended, is_stopped, is_woken, is_pipelining;
+    uint64_t received;      /* bytes, ever */
+    uint64_t doomed_up_to;  /* GW-7: commands within so many bytes do not reach the store */
+    const char *last_words; /* GW-9: no command reaches the store any more, and this is why */
+
+    struct calls calls;   /* in order of arrival, until their replies are in the output */
+    struct call *waiting; /* the first that has not been dispatched */
+    struct call *barrier; /* under way, and nothing is dispatched before it is done */
+    size_t calls_n, calls_bytes, started_n;
+    size_t replies_n; /* since the output was last empty */
+
+    struct steps ready;        /* dispatched, and not yet running (batch.h) */
+    size_t steps_n, running_n; /* ready or running; running */
+    bool has_busy_queue;       /* Its last blocking command has left elements in its first key. */
+    size_t window;             /* pipeline.c; 0: the largest */
+
+    struct transaction transaction;
+    size_t awaited_n; /* calls for whose replies the messages in `held` wait */
+    struct buffer held;
+    LIST_HEAD(, subscription) subscriptions;
+    size_t channels_n, patterns_n, shard_channels_n;
+    struct tracking *tracking; /* or NULL */
+};
+
+void session_init(struct session *s, struct engine *e);
+/* Once session_is_over. */
+void session_fini(struct session *s);
+/* Logs in before the first byte. The session may do what both the user and `access` permit. */
+void session_vouch(struct session *s, struct user *user, const struct access *access);
+
+/* How many bytes it takes now. */
+size_t session_room(const struct session *s);
+void session_receive(struct session *s, struct bytes input);
+/* Runs what may run, and moves finished replies to the output. */
+void session_advance(struct session *s);
+void session_wake(struct session *s);
+/* Commands have arrived that have not started. */
+bool session_has_backlog(const struct session *s);
+
+/* The bytes of replies and messages that the client has yet to get. */
+size_t session_unsent(const struct session *s);
+/* Its commands wait until the client reads, and there is no memory for further input. */
+bool session_is_jammed(const struct session *s);
+/* Drops the input that is not parsed yet, and ends the input with an error that says so. */
+void session_refuse_rest(struct session *s);
+
+/* No more bytes come. The whole commands that have arrived still run. */
+void session_end_input(struct session *s);
+/* No further command starts. Those under way are still answered. */
+void session_stop(struct session *s);
+/* Nothing is under way or has partly arrived. */
+bool session_is_quiet(const struct session *s);
+/* No command will run any more. */
+bool session_is_over(const struct session *s);
+
+/* ---- for the commands ---- */
+
+/* Ends its transaction, and what the families keep for it. */
+void session_reset(struct session *s);
+void session_set_user(struct session *s, struct user *user);
+bool session_may(const struct session *s, unsigned rights, struct bytes key);
+bool session_may_see_status(const struct session *s);
+/* GW-8: whether it is too far behind to get another message, with so much memory free. */
+bool session_is_behind(const struct session *s, size_t free_memory);
+/* Puts the queued commands into the pipeline, directly behind their EXEC, which is its barrier. */
+void session_splice(struct call *exec, struct multi *m);
+
+#endif

@@ -1,0 +1,330 @@
+// SPDX-License-Identifier: Apache-2.0
+/* An object is decoded when a step first asks for it, and encoded after the last step. */
+#include "gateway/engine/pages.h"
+
+/* It counts while its cell points to it: whatever replaces the cell's value lets go of it. */
+struct cell_object {
+    LIST_ENTRY(cell_object) link;
+    struct cell_object *next_used;
+    struct object *object;
+    struct cell *cell;
+    struct page_owner source;
+    bool is_copy; /* It was renamed or copied, and `source` is where it came from. */
+    bool is_used; /* by the command that runs */
+    bool is_new;  /* That command has created it, and the cell had the following. */
+    bool had_new_value;
+};
+
+struct batch_objects {
+    LIST_HEAD(, cell_object) all;
+    struct cell_object *used;
+    struct page_pins pins;
+};
+
+static const char DAMAGED[] = "ERR The stored value of this key is malformed; nothing was done. "
+                              "Delete or restore the key";
+
+void stored_refuse(struct batch *b, const char *error)
+{
+    if (b->failure == AVO_OK) {
+        b->failure = AVO_TOO_BIG; /* Like it, this is due to one step. */
+        b->refusal = error;
+    }
+}
+
+static void note_failure(const struct cell_object *h)
+{
+    struct batch *b = h->source.batch;
+    const enum object_failure failure = object_failure(h->object);
+
+    if (failure == OBJECT_DAMAGED) {
+        stored_refuse(b, DAMAGED);
+    } else if (failure == OBJECT_TOO_BIG && page_key_len(copy_of(h->cell)->lock->key) > KEY_MAX) {
+        stored_refuse(b, "ERR Under a key of more than 999 bytes, a whole collection must fit into "
+                         "value_max; nothing was done. Use a shorter key");
+    } else if (failure == OBJECT_TOO_BIG) {
+        stored_refuse(b,
+                      "ERR An element with its field name must be shorter than value_max, and a "
+                      "collection holds fewer than 2^32; nothing was done. Use shorter elements, "
+                      "or raise value_max");
+    } else if (failure != OBJECT_OK && b->failure == AVO_OK) {
+        b->failure = AVO_NO_MEMORY;
+    }
+}
+_Static_assert(KEY_MAX - KEY_SPACE_HEAD_LEN - PAGE_NAME_LEN == 999, "an error names it");
+
+/* ---- commands ---- */
+
+/* Without its object. NULL: out of memory. */
+static struct cell_object *new_holder(struct batch *b, struct cell *cell)
+{
+    struct cell_object *h;
+
+    if (b->objects == NULL) {
+        if ((b->objects = memory_take(&b->memory, sizeof(*b->objects))) == NULL) {
+            return NULL;
+        }
+        *b->objects = (struct batch_objects){.pins.pages.memory = &b->memory};
+    }
+    h = memory_take(&b->memory, sizeof(*h));
+    if (h != NULL) {
+        *h = (struct cell_object){.cell = cell,
+                                  .source = {b, &b->objects->pins, copy_of(cell)->lock->key}};
+        LIST_INSERT_HEAD(&b->objects->all, h, link);
+    }
+    return h;
+}
+
+static void free_holder(struct batch *b, struct cell_object *h)
+{
+    h->cell->object = h->cell->object == h ? NULL : h->cell->object;
+    LIST_REMOVE(h, link);
+    object_free(h->object);
+    memory_give(&b->memory, h, sizeof(*h));
+}
+
+static void use(struct batch *b, struct cell_object *h)
+{
+    if (!h->is_used) {
+        h->is_used = true;
+        h->next_used = b->objects->used;
+        b->objects->used = h;
+    }
+}
+
+/* Only a stream can be stored without entries. */
+static bool is_well_formed(const struct cell *cell, const struct object *o)
+{
+    return object_failure(o) != OBJECT_DAMAGED && (!cell->exists || cell->kind == AVO_STREAM ||
+                                                   object_has_failed(o) || !object_is_empty(o));
+}
+
+/* False: it has replied, or the batch has failed. */
+static bool open_object(struct call *c, struct cell *cell)
+{
+    struct batch *b = c->batch;
+    struct cell_object *h = new_holder(b, cell);
+    struct page_source source;
+
+    if (h == NULL) {
+        return false;
+    }
+    source = pages_source(&h->source);
+    h->object = object_open(&b->memory, &source,
+                            cell->exists ? buffer_bytes(&cell->value) : (struct bytes){0});
+    if (h->object != NULL && is_well_formed(cell, h->object)) {
+        cell->object = h;
+        return true;
+    }
+    reply_error(&c->reply, "%s", DAMAGED);
+    free_holder(b, h);
+    return false;
+}
+
+bool call_object(struct call *c, struct cell *cell, enum avo_kind kind, bool creates,
+                 struct object **ret)
+{
+    *ret = NULL;
+    if (call_has_failed(c) || !call_expect_kind(c, cell, kind)) {
+        return false;
+    }
+    if (!cell->exists && !creates) {
+        return true;
+    }
+    if (cell->object == NULL && !open_object(c, cell)) {
+        return false;
+    }
+    if (!cell->exists) {
+        cell->object->is_new = true;
+        cell->object->had_new_value = cell->has_new_value;
+        cell->exists = cell->has_new_value = true;
+        cell->kind = kind;
+    }
+    use(c->batch, cell->object);
+    *ret = cell->object->object;
+    return !object_has_failed(*ret);
+}
+
+/* Otherwise its bytes are all that a copy needs. */
+static bool needs_holder(const struct cell *cell)
+{
+    return cell->kind != AVO_STRING &&
+           (cell->object != NULL || object_root_id(buffer_bytes(&cell->value)) != 0);
+}
+
+/* A copy of the object of `from`, to which `to` does not point yet. NULL: out of memory. */
+static struct cell_object *copy_holder(struct batch *b, struct cell *to, struct cell *from)
+{
+    struct cell_object *h = new_holder(b, to);
+    struct page_source source;
+
+    if (h == NULL) {
+        return NULL;
+    }
+    h->source.key = from->object == NULL ? copy_of(from)->lock->key : from->object->source.key;
+    source = pages_source(&h->source);
+    h->object = from->object == NULL ? object_open(&b->memory, &source, buffer_bytes(&from->value))
+                                     : object_clone(from->object->object, &source);
+    if (h->object == NULL) {
+        free_holder(b, h);
+        return NULL;
+    }
+    h->is_copy = true;
+    use(b, h);
+    return h;
+}
+
+/* The value is that of the holder, if there is one. */
+static void assign(struct cell *to, enum avo_kind kind, struct bytes value, struct cell_object *h)
+{
+    cell_delete(to);
+    cell_set(to, h == NULL ? value : (struct bytes){0});
+    to->object = h;
+    to->kind = kind;
+}
+
+void call_copy_value(struct call *c, struct cell *to, struct cell *from)
+{
+    struct cell_object *h = NULL;
+
+    if (!needs_holder(from) || (h = copy_holder(c->batch, to, from)) != NULL) {
+        assign(to, from->kind, buffer_bytes(&from->value), h);
+    }
+}
+
+void call_swap_values(struct call *c, struct cell *const pair[static 2])
+{
+    struct cell_object *holders[2] = {NULL, NULL};
+    struct {
+        struct buffer value;
+        enum avo_kind kind;
+        bool exists;
+    } before[2];
+
+    for (size_t i = 0; i < 2; i++) {
+        if (needs_holder(pair[i]) &&
+            (holders[i] = copy_holder(c->batch, pair[1 - i], pair[i])) == NULL) {
+            return;
+        }
+    }
+    for (size_t i = 0; i < 2; i++) {
+        before[i].value = pair[i]->value;
+        before[i].kind = pair[i]->kind;
+        before[i].exists = pair[i]->exists;
+        pair[i]->value = (struct buffer){.memory = before[i].value.memory};
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (before[i].exists) {
+            assign(pair[1 - i], before[i].kind, buffer_bytes(&before[i].value), holders[i]);
+        } else {
+            cell_delete(pair[1 - i]);
+        }
+        buffer_clear(&before[i].value);
+    }
+}
+
+static void end_use(struct cell_object *h)
+{
+    struct cell *cell = h->cell;
+
+    if (cell->kind == AVO_STREAM || !object_is_empty(h->object)) {
+        cell->has_new_value |= object_is_changed(h->object);
+    } else if (h->is_new && !object_is_changed(h->object)) {
+        cell->object = NULL; /* The key was never there, as WATCH has to see. */
+        cell->kind = AVO_STRING;
+        cell->exists = false;
+        cell->has_new_value = h->had_new_value;
+        cell->ttl_ms = 0;
+    } else {
+        cell_delete(cell);
+    }
+}
+
+void stored_end_command(struct call *c)
+{
+    struct batch *b = c->batch;
+    struct cell_object *h;
+
+    while (b->objects != NULL && (h = b->objects->used) != NULL) {
+        b->objects->used = h->next_used;
+        note_failure(h);
+        if (h->cell->object == h) {
+            end_use(h);
+        }
+        h->is_used = h->is_new = false;
+        if (h->cell->object != h) {
+            free_holder(b, h);
+        }
+    }
+}
+
+/* ---- the end of an attempt ---- */
+
+static void encode(struct batch *b, struct cell_object *h)
+{
+    struct cell *cell = h->cell;
+    struct page_owner target = {b, &b->objects->pins, copy_of(cell)->lock->key};
+    struct object_sink sink = pages_sink(&target);
+    struct bytes root;
+
+    sink.is_moved = h->is_copy;
+    if (object_encode(h->object, &sink, &root)) {
+        buffer_clear(&cell->value);
+        buffer_append(&cell->value, root);
+    }
+    note_failure(h);
+}
+
+/* OBJ-7: whether the batch removes elements, and adds nothing. It is asked before pages are put. */
+static bool only_removes(const struct batch *b)
+{
+    bool removes = false;
+
+    for (const struct copy *k = b->copies; k != NULL; k = k->next) {
+        const struct cell_object *h = k->cell.object;
+
+        if (k->cell.exists && (k->cell.has_new_value || k->cell.has_new_ttl) &&
+            (h == NULL || h->is_copy || !k->cell.existed || object_has_grown(h->object))) {
+            return false;
+        }
+        removes |= h != NULL && k->cell.has_new_value;
+    }
+    return removes;
+}
+
+void stored_flush(struct batch *b)
+{
+    struct cell_object *h;
+
+    if (b->objects == NULL || !b->writes) {
+        return;
+    }
+    b->txn.only_removes = only_removes(b);
+    LIST_FOREACH (h, &b->objects->all, link) {
+        if (h->cell->object == h && h->cell->has_new_value && b->failure == AVO_OK) {
+            encode(b, h);
+        }
+    }
+    if (b->failure == AVO_OK && b->memory.failed) {
+        b->failure = AVO_NO_MEMORY;
+    }
+}
+
+void stored_conclude(struct batch *b)
+{
+    /* OBJ-7: a removal can make a root longer. A full store takes that only in a transaction. */
+    if ((b->failure == AVO_HOST_MEMORY || b->failure == AVO_ENCLAVE_MEMORY) &&
+        b->txn.only_removes && !b->is_transaction) {
+        b->needs_transaction = true;
+        b->failure = AVO_CONFLICT;
+    }
+    b->txn.only_removes = false;
+    if (b->objects != NULL) {
+        while (!LIST_EMPTY(&b->objects->all)) {
+            free_holder(b, LIST_FIRST(&b->objects->all));
+        }
+        pages_conclude(b, &b->objects->pins);
+        memory_give(&b->memory, b->objects, sizeof(*b->objects));
+        b->objects = NULL;
+    }
+}

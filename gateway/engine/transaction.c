@@ -1,0 +1,385 @@
+// SPDX-License-Identifier: Apache-2.0
+/* MULTI, EXEC and WATCH, GW-5 and GW-33. */
+#include "gateway/engine/batch.h"
+#include "gateway/engine/handlers.h"
+#include "gateway/engine/key_watch.h"
+
+struct watch {
+    struct ask ask; /* first, so that the ask leads back to the watch */
+    SLIST_ENTRY(watch) link;
+    bool was_absent;
+    bool has_existed, was_written;  /* since then, as its subscription has told */
+    struct key_watch *subscription; /* to an absent key, or NULL */
+    struct avo_tag version;         /* or that of its tombstone */
+    struct bytes key;               /* its bytes follow */
+};
+
+static void unwatch(struct session *s, struct multi *m)
+{
+    struct watch *w;
+
+    while ((w = SLIST_FIRST(&m->watches)) != NULL) {
+        SLIST_REMOVE_HEAD(&m->watches, link);
+        key_watch_stop(w->subscription);
+        memory_give(&s->memory, w, sizeof(*w) + w->key.n);
+    }
+    m->watches_n = 0;
+    m->has_changed = false;
+}
+
+void transaction_leave_user(struct session *s)
+{
+    struct watch *w;
+
+    SLIST_FOREACH(w, &s->transaction.multi.watches, link)
+    {
+        key_watch_stop(w->subscription);
+        w->subscription = NULL;
+    }
+}
+
+static const struct watch *find_watch(const struct multi *m, struct bytes key)
+{
+    const struct watch *w = SLIST_FIRST(&m->watches);
+
+    while (w != NULL && !bytes_equal(w->key, key)) {
+        w = SLIST_NEXT(w, link);
+    }
+    return w;
+}
+
+static void empty(struct session *s, struct multi *m)
+{
+    struct call *c;
+
+    while ((c = TAILQ_FIRST(&m->queued)) != NULL) {
+        TAILQ_REMOVE(&m->queued, c, step_link);
+        call_release(c);
+    }
+    unwatch(s, m);
+    *m = (struct multi){0};
+    TAILQ_INIT(&m->queued);
+}
+
+void transaction_discard(struct session *s)
+{
+    empty(s, &s->transaction.multi);
+    s->transaction.is_open = s->transaction.is_spoiled = false;
+}
+
+void transaction_queue(struct call *c)
+{
+    struct transaction *t = &c->session->transaction;
+    struct multi *m = &t->multi;
+
+    if (m->queued_n == SESSION_QUEUED_MAX || m->queued_bytes + c->request_bytes > STEP_BYTES_MAX) {
+        t->is_spoiled = true;
+        reply_error(&c->reply, "ERR A MULTI may have %d commands and %d MiB; split it",
+                    SESSION_QUEUED_MAX, STEP_BYTES_MAX >> 20);
+        return;
+    }
+    c->stage = CALL_QUEUED;
+    c->is_shared = true;
+    TAILQ_INSERT_TAIL(&m->queued, c, step_link);
+    m->queued_n++;
+    m->queued_bytes += c->request_bytes;
+    m->has_keyless |= !call_is_step(c);
+    if (c->command->run == cmd_select) {
+        (void)call_database(c, c->argv[1], &t->database);
+        buffer_clear(&c->reply.buffer); /* It is refused again when it runs. */
+    }
+}
+
+/* A client may have sent its EXEC before it sees the error, so a failed WATCH fails that EXEC. */
+void transaction_saw_refusal(struct call *c)
+{
+    struct transaction *t = &c->session->transaction;
+    command_handler *run = c->command == NULL ? NULL : c->command->run;
+
+    if (t->is_open && run == cmd_exec) {
+        transaction_discard(c->session);
+    } else if (t->is_open) {
+        t->is_spoiled = true;
+    } else if (run == cmd_watch) {
+        t->multi.has_changed = true;
+    }
+}
+
+/* An absent key has no version. If this session sees it, EXEC fails for sure (GW-33). */
+void transaction_saw_key(struct session *s, struct bytes key)
+{
+    struct multi *m = &s->transaction.multi;
+    const struct watch *w = find_watch(m, key);
+
+    if (w != NULL && w->was_absent) {
+        m->has_changed = true;
+    }
+}
+
+static void on_absent_key_changed(void *arg, struct bytes key)
+{
+    struct watch *w = arg;
+
+    w->was_written |= key.n > 0;
+    w->has_existed |= key.n > 0 && key_watch_version(w->subscription).writer != 0;
+}
+
+static void on_watched(struct ask *a, const struct avo_result *result)
+{
+    struct session *s = a->call->session;
+    struct multi *m = &s->transaction.multi;
+    struct watch *w = (struct watch *)a;
+
+    w->was_absent = result->status != AVO_OK;
+    w->version = result->version;
+    if (result->status == AVO_NOT_FOUND && !s->user->has_no_watches &&
+        !planted(s->engine->plants, GATEWAY_PLANT_WATCH_UNSUBSCRIBED)) {
+        w->subscription = key_watch_start(s->engine, s->user, w->key, (struct avo_tag){0},
+                                          on_absent_key_changed, w);
+    }
+    if (result_is_failure(result) && !m->has_changed) {
+        m->has_changed = true;
+        call_fail(a->call, result->status);
+    }
+}
+
+static void watch_key(struct call *c, struct bytes key)
+{
+    struct multi *m = &c->session->transaction.multi;
+    struct watch *w = m->watches_n < SESSION_WATCHES_MAX
+                          ? memory_take(&c->session->memory, sizeof(*w) + key.n)
+                          : NULL;
+
+    if (w == NULL) {
+        m->has_changed = true;
+        buffer_clear(&c->reply.buffer);
+        reply_error(&c->reply, "ERR A connection may watch %d keys", SESSION_WATCHES_MAX);
+        return;
+    }
+    *w = (struct watch){.key = {memcpy(w + 1, key.p, key.n), key.n}};
+    w->ask.request = (struct avo_request){
+        .op = AVO_GET, .flags = AVO_NO_VALUE, .key = w->key.p, .key_len = key.n};
+    w->ask.done = on_watched;
+    SLIST_INSERT_HEAD(&m->watches, w, link);
+    m->watches_n++;
+    call_send(c, 0, &w->ask);
+}
+
+void cmd_watch(struct call *c)
+{
+    struct transaction *t = &c->session->transaction;
+
+    if (t->is_open) {
+        reply_error(&c->reply, "ERR WATCH inside MULTI is not allowed");
+        return;
+    }
+    reply_ok(&c->reply); /* a failure replaces it */
+    for (size_t i = 0; i < c->keys.n && !t->multi.has_changed; i++) {
+        if (find_watch(&t->multi, call_stored_key(c, i)) == NULL) {
+            watch_key(c, call_stored_key(c, i));
+        }
+    }
+}
+
+void cmd_unwatch(struct call *c)
+{
+    unwatch(c->session, &c->session->transaction.multi);
+    reply_ok(&c->reply);
+}
+
+void cmd_multi(struct call *c)
+{
+    if (c->session->transaction.is_open) {
+        reply_error(&c->reply, "ERR MULTI calls can not be nested");
+        return;
+    }
+    c->session->transaction.is_open = true;
+    c->session->transaction.database = c->database;
+    reply_ok(&c->reply);
+}
+
+void cmd_discard(struct call *c)
+{
+    if (!c->session->transaction.is_open) {
+        reply_error(&c->reply, "ERR DISCARD without MULTI");
+        return;
+    }
+    transaction_discard(c->session);
+    reply_ok(&c->reply);
+}
+
+/* ---- EXEC ---- */
+
+/* GW-33: a tombstone tells of a recent delete, and the subscription of an older one. */
+static bool has_come_and_gone(const struct multi *m, const struct watch *w, const struct cell *cell)
+{
+    const bool has_new_tombstone = cell->tombstone.writer != 0 &&
+                                   memcmp(&cell->tombstone, &w->version, sizeof(w->version)) != 0;
+
+    return w->has_existed || (!m->has_had_intents && (w->was_written || has_new_tombstone));
+}
+
+static bool has_changed(const struct engine *e, const struct multi *m, const struct watch *w,
+                        const struct cell *cell)
+{
+    if ((cell->has_new_value || cell->has_new_ttl) &&
+        !planted(e->plants, GATEWAY_PLANT_WATCH_STALE)) {
+        return true; /* by an earlier step of the batch */
+    }
+    return w->was_absent ? cell->existed || has_come_and_gone(m, w, cell)
+                         : !cell_has_version(cell, w->version);
+}
+
+/* Only commands with keys run here. The others, such as PUBLISH, must happen once and only after
+ * the write, so they run when they are back in the pipeline. */
+size_t transaction_evaluate(struct call *exec, struct batch *b)
+{
+    struct multi *m = exec->multi;
+    const struct key_use *use = exec->uses;
+    size_t reply_bytes = 0;
+    const struct watch *w;
+    struct call *c;
+
+    m->has_evaluated = false;
+    SLIST_FOREACH(w, &m->watches, link)
+    {
+        if (has_changed(exec->session->engine, m, w, use++->cell)) {
+            return 0;
+        }
+    }
+    m->has_had_intents |= b->is_transaction;
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        if (call_is_step(c) && reply_bytes <= STEP_BYTES_MAX && b->failure == AVO_OK) {
+            reply_bytes += call_evaluate(c, b);
+        }
+    }
+    m->has_evaluated = true;
+    return reply_bytes;
+}
+
+void transaction_answer(struct call *exec)
+{
+    struct multi *m = exec->multi;
+    struct call *c;
+
+    if (!m->has_evaluated) {
+        reply_null_array(&exec->reply);
+        return;
+    }
+    reply_array(&exec->reply, m->queued_n);
+    if (m->has_keyless) {
+        session_splice(exec, m);
+    }
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        buffer_move(&exec->reply.buffer, &c->reply.buffer);
+    }
+}
+
+void transaction_free(struct call *exec)
+{
+    empty(exec->session, exec->multi);
+    memory_give(&exec->session->memory, exec->multi, sizeof(*exec->multi));
+}
+
+/* An EXEC with watches must learn what the commands before it have seen. One whose commands may go
+ * back into the pipeline must be the last in it. */
+bool transaction_is_barrier(const struct session *s)
+{
+    const struct multi *m = &s->transaction.multi;
+
+    return m->watches_n > 0 || m->has_keyless || (s->user != NULL && s->user->habits.one_by_one);
+}
+
+/* The step takes the queued commands and the watches over. */
+static void submit(struct call *exec, size_t uses_n)
+{
+    struct multi *from = &exec->session->transaction.multi;
+    struct multi *m = memory_take(&exec->session->memory, sizeof(*m));
+    const struct watch *w;
+    struct call *c;
+
+    if (m == NULL) {
+        return;
+    }
+    *m = *from;
+    TAILQ_INIT(&m->queued);
+    TAILQ_CONCAT(&m->queued, &from->queued, step_link);
+    SLIST_INIT(&from->watches);
+    exec->multi = m;
+    exec->request_bytes += m->queued_bytes;
+    if (!step_init(exec, uses_n)) {
+        return;
+    }
+    SLIST_FOREACH(w, &m->watches, link)
+    {
+        exec->uses[exec->uses_n++] = (struct key_use){.key = w->key, .need = NEED_VERSION};
+    }
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        if (call_is_step(c)) {
+            step_add_keys(exec, c);
+        }
+    }
+    step_submit(exec);
+}
+
+static void execute(struct call *exec)
+{
+    struct multi *m = &exec->session->transaction.multi;
+    struct bytes first = {0};
+    size_t uses_n = m->watches_n;
+    bool has_several = false, opens = false;
+    const struct call *c;
+
+    TAILQ_FOREACH (c, &m->queued, step_link) {
+        opens = opens || (c->command->flags & COMMAND_OPENS) != 0;
+        for (size_t i = 0; call_is_step(c) && i < c->keys.n; i++, uses_n++) {
+            first = first.n == 0 ? call_stored_key(c, i) : first;
+            has_several = has_several || !bytes_equal(first, call_stored_key(c, i));
+        }
+    }
+    if ((uses_n > 0 || opens) &&
+        !(exec->session->user->habits.one_by_one && m->watches_n == 0 && has_several)) {
+        submit(exec, uses_n);
+        return;
+    }
+    reply_array(&exec->reply, m->queued_n);
+    if (m->queued_n > 0) {
+        session_splice(exec, m);
+    }
+}
+
+void cmd_exec(struct call *c)
+{
+    const struct transaction *t = &c->session->transaction;
+
+    if (!t->is_open) {
+        reply_error(&c->reply, "ERR EXEC without MULTI");
+        return;
+    }
+    if (t->is_spoiled) {
+        reply_error(&c->reply, "EXECABORT Transaction discarded because of previous errors.");
+    } else if (t->multi.has_changed) {
+        reply_null_array(&c->reply);
+    } else {
+        execute(c);
+    }
+    transaction_discard(c->session);
+}
+
+enum {
+    R = COMMAND_READ,
+    RW = COMMAND_READ | COMMAND_WRITE,
+};
+
+static const struct command rows[] = {
+    {"discard", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_discard, "",
+     "Drops the transaction."},
+    {"exec", 1, KEYS_NONE, RW | COMMAND_CONTROL, cmd_exec, "", "Runs the transaction."},
+    {"multi", 1, KEYS_NONE, COMMAND_CONTROL | COMMAND_EARLY, cmd_multi, "",
+     "Begins a transaction."},
+    {"unwatch", 1, KEYS_NONE, 0, cmd_unwatch, "", "Forgets the watched keys."},
+    {"watch", -2, KEYS_ALL, R | COMMAND_CONTROL | COMMAND_ALONE, cmd_watch, "key...",
+     "Makes the next EXEC fail if one of the keys changes."},
+};
+
+const struct family transactions_family = {.group = "transactions", FAMILY_COMMANDS(rows)};

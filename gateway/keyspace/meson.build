@@ -1,1 +1,0 @@
-gateway_sources += files('cursor.c', 'databases.c', 'prefixes.c', 'random_key.c', 'scan.c', 'walk.c')

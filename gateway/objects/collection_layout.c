@@ -1,0 +1,359 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/objects/collection_layout.h"
+
+#include "gateway/resp/word.h"
+
+#include <math.h>
+
+enum {
+    SCORE_BYTES = 8,
+    VARINT_MAX = 10,
+};
+
+#define SIGN (UINT64_C(1) << 63)
+
+/* ---- encodings ---- */
+
+static void put_big_endian(uint8_t *to, size_t n, uint64_t value)
+{
+    for (size_t i = n; i-- > 0; value >>= 8) {
+        to[i] = (uint8_t)value;
+    }
+}
+
+static struct bytes put_varint(uint8_t to[static VARINT_MAX], uint64_t value)
+{
+    size_t n = 0;
+
+    for (; value >= 0x80; value >>= 7) {
+        to[n++] = (uint8_t)(value | 0x80);
+    }
+    to[n] = (uint8_t)value;
+    return (struct bytes){to, n + 1};
+}
+
+static struct bytes behind(struct bytes b, size_t n)
+{
+    return b.n > n ? (struct bytes){b.p + n, b.n - n} : (struct bytes){(const uint8_t *)"", 0};
+}
+
+/* Returns the bytes that follow. */
+static struct bytes take_varint(struct bytes b, uint64_t *ret)
+{
+    size_t n = 0;
+
+    *ret = 0;
+    while (n < b.n && n < VARINT_MAX) {
+        *ret |= (uint64_t)(b.p[n] & 0x7f) << (7 * n);
+        if (b.p[n++] < 0x80) {
+            break;
+        }
+    }
+    return behind(b, n);
+}
+
+/* The two zeros are one score. */
+static uint64_t score_code(double score)
+{
+    uint64_t bits = 0;
+
+    if (score != 0) {
+        memcpy(&bits, &score, sizeof(bits));
+    }
+    return (bits & SIGN) != 0 ? ~bits : bits | SIGN;
+}
+
+static double score_of(struct bytes b)
+{
+    uint64_t bits = 0;
+    double score;
+
+    for (size_t i = 0; i < SCORE_BYTES && i < b.n; i++) {
+        bits = bits << 8 | b.p[i];
+    }
+    bits = (bits & SIGN) != 0 ? bits & ~SIGN : ~bits;
+    memcpy(&score, &bits, sizeof(score));
+    return isnan(score) ? 0 : score;
+}
+
+/* Two byte strings in one piece, which needs no allocation if it is short. */
+struct joined {
+    struct bytes bytes;
+    struct memory *memory;
+    uint8_t *taken;
+    uint8_t room[240];
+};
+
+static bool join(struct joined *j, struct memory *m, struct bytes head, struct bytes tail)
+{
+    size_t n = head.n + tail.n;
+
+    j->memory = m;
+    j->taken = n > sizeof(j->room) ? memory_take(m, n) : NULL;
+    uint8_t *to = n > sizeof(j->room) ? j->taken : j->room;
+
+    if (to == NULL) {
+        return false;
+    }
+    bytes_copy(to, head);
+    bytes_copy(to + head.n, tail);
+    j->bytes = (struct bytes){to, n};
+    return true;
+}
+
+static void joined_fini(struct joined *j)
+{
+    if (j->taken != NULL) {
+        memory_give(j->memory, j->taken, j->bytes.n);
+    }
+}
+
+static bool name_key(struct joined *j, const struct collection *s, struct bytes name)
+{
+    uint8_t head[POSITION_BYTES];
+
+    put_big_endian(head, sizeof(head), name_position(name));
+    return s->object != NULL && join(j, s->memory, (struct bytes){head, sizeof(head)}, name);
+}
+
+static bool score_key(struct joined *j, const struct collection *s, double score, struct bytes name)
+{
+    uint8_t head[SCORE_BYTES];
+
+    put_big_endian(head, sizeof(head), score_code(score));
+    return s->object != NULL && join(j, s->memory, (struct bytes){head, sizeof(head)}, name);
+}
+
+static struct element element_of(const struct collection *s, struct bytes name, struct bytes stored)
+{
+    struct element e = {.name = name, .score = 1};
+
+    if (s->kind == AVO_ZSET) {
+        e.score = score_of(stored);
+    } else {
+        e.value = take_varint(stored, &e.arrival);
+    }
+    return e;
+}
+
+/* ---- reading ---- */
+
+static unsigned ranked_tree(const struct collection *s)
+{
+    return s->kind == AVO_ZSET ? BY_SCORE : BY_NAME;
+}
+
+uint64_t collection_count(const struct collection *s)
+{
+    return s->object == NULL ? 0 : tree_count(s->object, ranked_tree(s));
+}
+
+bool collection_find(const struct collection *s, struct bytes name, struct element *ret)
+{
+    struct joined key;
+    struct bytes stored;
+
+    if (!name_key(&key, s, name)) {
+        return false;
+    }
+    bool is_there = tree_find(s->object, BY_NAME, key.bytes, ret == NULL ? NULL : &stored);
+
+    joined_fini(&key);
+    if (is_there && ret != NULL) {
+        *ret = element_of(s, name, stored);
+    }
+    return is_there;
+}
+
+bool position_at(const struct collection *s, uint64_t rank, struct element *ret)
+{
+    struct entry entry;
+
+    if (s->object == NULL || !tree_at(s->object, BY_NAME, rank, &entry)) {
+        return false;
+    }
+    *ret = element_of(s, behind(entry.key, POSITION_BYTES), entry.value);
+    return true;
+}
+
+bool collection_at(const struct collection *s, uint64_t rank, struct element *ret)
+{
+    struct entry entry;
+
+    if (s->kind != AVO_ZSET) {
+        return position_at(s, rank, ret);
+    }
+    if (s->object == NULL || !tree_at(s->object, BY_SCORE, rank, &entry)) {
+        return false;
+    }
+    *ret = (struct element){.name = behind(entry.key, SCORE_BYTES), .score = score_of(entry.key)};
+    return true;
+}
+
+void collection_prefetch(const struct collection *s, uint64_t rank, uint64_t n)
+{
+    if (s->object != NULL && n > 1) {
+        tree_prefetch(s->object, ranked_tree(s), rank, n);
+    }
+}
+
+void collection_expect(const struct collection *s, uint64_t n)
+{
+    uint64_t count = collection_count(s);
+
+    if (n > 1 && count > 0 && n >= count / ENTRIES_PER_LOOKUP) {
+        tree_prefetch(s->object, BY_NAME, 0, count);
+    }
+}
+
+static uint64_t rank_of_head(const struct collection *s, unsigned tree, size_t n, uint64_t value)
+{
+    uint8_t head[sizeof(value)];
+
+    put_big_endian(head, n, value);
+    return s->object == NULL ? 0 : tree_rank(s->object, tree, (struct bytes){head, n});
+}
+
+uint64_t position_rank(const struct collection *s, uint64_t position)
+{
+    return position >> (8 * POSITION_BYTES) != 0
+               ? collection_count(s)
+               : rank_of_head(s, BY_NAME, POSITION_BYTES, position);
+}
+
+uint64_t zset_rank_of_score(const struct collection *s, double score, bool or_equal)
+{
+    return rank_of_head(s, BY_SCORE, SCORE_BYTES, score_code(score) + or_equal);
+}
+
+uint64_t zset_rank(const struct collection *s, double score, struct bytes member)
+{
+    struct joined key;
+
+    if (!score_key(&key, s, score, member)) {
+        return 0;
+    }
+    uint64_t rank = tree_rank(s->object, BY_SCORE, key.bytes);
+
+    joined_fini(&key);
+    return rank;
+}
+
+/* ---- writing ---- */
+
+static void unlist_score(const struct collection *s, double score, struct bytes member)
+{
+    struct joined key;
+
+    if (score_key(&key, s, score, member)) {
+        (void)tree_remove(s->object, BY_SCORE, key.bytes);
+        joined_fini(&key);
+    }
+}
+
+static void put_score(const struct collection *s, struct bytes key, const struct element *e,
+                      const struct element *old)
+{
+    struct joined listed;
+
+    if (old != NULL && old->score == e->score) {
+        return;
+    }
+    if (old != NULL) {
+        unlist_score(s, old->score, e->name);
+    }
+    if (score_key(&listed, s, e->score, e->name)) {
+        (void)tree_put(s->object, BY_SCORE, listed.bytes, word_of(""));
+        (void)tree_put(s->object, BY_NAME, key, (struct bytes){listed.bytes.p, SCORE_BYTES});
+        joined_fini(&listed);
+    }
+}
+
+static uint64_t next_arrival(const struct collection *s)
+{
+    uint8_t room[VARINT_MAX];
+    uint64_t latest;
+
+    if (collection_count(s) >= COLLECTION_SMALL) {
+        return 0;
+    }
+    (void)take_varint(object_meta(s->object), &latest);
+    object_set_meta(s->object, put_varint(room, latest + 1));
+    return latest + 1;
+}
+
+static void put_value(const struct collection *s, struct bytes key, struct bytes value,
+                      uint64_t arrival)
+{
+    uint8_t room[VARINT_MAX];
+    struct joined stored;
+
+    if (join(&stored, s->memory, put_varint(room, arrival), value)) {
+        (void)tree_put(s->object, BY_NAME, key, stored.bytes);
+        joined_fini(&stored);
+    }
+}
+
+bool collection_put(const struct collection *s, const struct element *e)
+{
+    struct joined key;
+    struct bytes stored = {0};
+
+    if (!name_key(&key, s, e->name)) {
+        return false;
+    }
+    bool is_new = !tree_find(s->object, BY_NAME, key.bytes, &stored);
+    struct element old = element_of(s, e->name, stored);
+
+    if (s->kind == AVO_ZSET) {
+        put_score(s, key.bytes, e, is_new ? NULL : &old);
+    } else if (s->kind == AVO_HASH) {
+        put_value(s, key.bytes, e->value, is_new ? next_arrival(s) : old.arrival);
+    } else if (is_new) {
+        put_value(s, key.bytes, word_of(""), next_arrival(s));
+    }
+    joined_fini(&key);
+    return is_new;
+}
+
+static bool remove_name(const struct collection *s, struct bytes name)
+{
+    struct joined key;
+
+    if (!name_key(&key, s, name)) {
+        return false;
+    }
+    bool was_there = tree_remove(s->object, BY_NAME, key.bytes);
+
+    joined_fini(&key);
+    return was_there;
+}
+
+bool collection_remove(const struct collection *s, struct bytes name)
+{
+    struct element e;
+
+    if (s->kind == AVO_ZSET && collection_find(s, name, &e)) {
+        unlist_score(s, e.score, name);
+    }
+    return remove_name(s, name);
+}
+
+void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t n)
+{
+    struct element e;
+
+    if (n == 0) {
+        return;
+    }
+    if (s->kind == AVO_ZSET && n == collection_count(s)) {
+        tree_remove_range(s->object, BY_NAME, 0, tree_count(s->object, BY_NAME));
+    } else if (s->kind == AVO_ZSET) {
+        collection_prefetch(s, rank, n);
+        collection_expect(s, n);
+        for (uint64_t i = 0; i < n && collection_at(s, rank + i, &e); i++) {
+            (void)remove_name(s, e.name);
+        }
+    }
+    tree_remove_range(s->object, ranked_tree(s), rank, n);
+}

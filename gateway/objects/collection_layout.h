@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_COLLECTION_LAYOUT_H
+#define GATEWAY_OBJECTS_COLLECTION_LAYOUT_H
+
+/*
+ * How hashes, sets and sorted sets lie in an object. This is a stored format. Pure.
+ *
+ *   tree      kind        key                   value
+ *   BY_NAME   hash        position, field       arrival, value
+ *             set         position, member      arrival
+ *             sorted set  position, member      score
+ *   BY_SCORE  sorted set  score, member         nothing
+ *
+ * A position is a hash of the name, in 6 bytes. It is the cursor of a scan, which therefore needs
+ * no state. A score has 8 bytes that sort as the numbers do. An arrival is a varint that orders the
+ * elements of a small collection as they were added; the meta data hold the latest one.
+ */
+
+#include "client/avocado.h"
+#include "gateway/objects/object.h"
+#include "gateway/resp/buffer.h"
+
+enum { BY_NAME, BY_SCORE };
+/* Up to this size a hash or set knows the order of arrival. */
+enum { COLLECTION_SMALL = 512 };
+/* Fetching a whole tree pays once a lookup is expected for each so many entries. */
+enum { ENTRIES_PER_LOOKUP = 64 };
+
+struct collection {
+    struct object *object; /* NULL: a missing key, which is empty and must not be changed */
+    enum avo_kind kind;    /* AVO_HASH, AVO_SET or AVO_ZSET */
+    struct memory *memory; /* for long names; nothing stays allocated */
+};
+
+struct element {
+    struct bytes name;  /* the field or member */
+    struct bytes value; /* in a hash */
+    double score;       /* in a sorted set, never NaN; 1 in a set */
+    uint64_t arrival;   /* only read */
+};
+
+uint64_t collection_count(const struct collection *s);
+/* `ret` may be NULL. */
+bool collection_find(const struct collection *s, struct bytes name, struct element *ret);
+/* True: the name is new. */
+bool collection_put(const struct collection *s, const struct element *e);
+/* True: the name was there. */
+bool collection_remove(const struct collection *s, struct bytes name);
+
+/* Ranks count by score in a sorted set, and by position otherwise. False: there is none. */
+bool collection_at(const struct collection *s, uint64_t rank, struct element *ret);
+void collection_prefetch(const struct collection *s, uint64_t rank, uint64_t n);
+void collection_remove_range(const struct collection *s, uint64_t rank, uint64_t n);
+
+/* ---- in the order of positions, for every kind ---- */
+
+enum { POSITION_BYTES = 6 };
+
+/* Below 2^48, by FNV-1a. Names that collide on purpose only lengthen one step of a scan. */
+static inline uint64_t name_position(struct bytes name)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (size_t i = 0; i < name.n; i++) {
+        hash = (hash ^ name.p[i]) * UINT64_C(0x100000001b3);
+    }
+    return (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15) >> (64 - 8 * POSITION_BYTES);
+}
+
+/* The number of elements with a lower position. */
+uint64_t position_rank(const struct collection *s, uint64_t position);
+bool position_at(const struct collection *s, uint64_t rank, struct element *ret);
+/* Announces that n names will be looked up, so that their pages are fetched together. */
+void collection_expect(const struct collection *s, uint64_t n);
+
+/* ---- sorted sets ---- */
+
+/* The number of members that come before this one, which need not exist. */
+uint64_t zset_rank(const struct collection *s, double score, struct bytes member);
+/* The number of members whose score is lower, or with `or_equal` not higher. */
+uint64_t zset_rank_of_score(const struct collection *s, double score, bool or_equal);
+
+#endif

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef GATEWAY_OBJECTS_ELEMENTS_H
+#define GATEWAY_OBJECTS_ELEMENTS_H
+
+/* A growing array of elements, for results that are sorted or stored. It refers to their bytes and
+ * does not copy them. Without memory it stops growing, and the memory's owner fails. Pure. */
+
+#include "gateway/objects/collection_layout.h"
+
+struct elements {
+    struct memory *memory;
+    struct element *at;
+    size_t n, capacity;
+};
+
+typedef int element_order(const struct element *a, const struct element *b);
+element_order by_name, by_score, by_arrival;
+
+/* False: out of memory. */
+bool elements_add(struct elements *list, const struct element *e);
+/* Adds the ranks [first, first + n). */
+void elements_add_range(struct elements *list, const struct collection *s, uint64_t first,
+                        uint64_t n);
+/* Adds all, in the order in which Redis lists them if they are few. */
+void elements_add_all(struct elements *list, const struct collection *s);
+/* Stable, and n log n for any input. */
+void elements_sort(struct elements *list, element_order *order, bool is_descending);
+/* Sorts a few members that are all integers by value, as Redis keeps such a set. False: it has
+ * not. */
+bool elements_sort_integers(struct elements *list);
+void elements_reverse(struct elements *list);
+void elements_fini(struct elements *list);
+
+#endif

@@ -1,1 +1,0 @@
-gateway_sources += files('page_io.c', 'stored.c', 'sweep.c')
