@@ -5,7 +5,7 @@
  */
 #include "admin/cas_link.h"
 #include "admin/cli.h"
-#include "client/renew.h"
+#include "client/identity/renew.h"
 #include "os/replace.h"
 #include "trusted/attest/attest.h"
 #include "trusted/config/explain.h"

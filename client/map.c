@@ -2,8 +2,8 @@
 /* Which nodes there are and which keys they hold: what the newest signed configuration says. CLI-18
  */
 #include "client/client.h"
+#include "client/discovery/node_cache.h"
 #include "client/embed.h"
-#include "client/follow/node_cache.h"
 #include "os/clock.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/profile.h"
 
-#include "client/files/cas_address.h"
+#include "client/discovery/cas_address.h"
 #include "common/unicode.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"

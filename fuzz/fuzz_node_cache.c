@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A client's cache of addresses: what parses is written again as the same bytes. */
-#include "client/follow/node_cache.h"
+#include "client/discovery/node_cache.h"
 #include "common/check.h"
 #include "common/hex.h"
 

@@ -2,9 +2,9 @@
 #include "client/login/login.h"
 
 #include "client/avocado.h"
-#include "client/cas_ask.h"
+#include "client/discovery/cas_ask.h"
+#include "client/identity/renew.h"
 #include "client/login/client_yaml.h"
-#include "client/renew.h"
 #include "client/status.h"
 #include "os/json_field.h"
 #include "os/replace.h"

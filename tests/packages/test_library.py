@@ -9,7 +9,7 @@ import shutil
 from cluster import ROOT, Cluster
 from released import ReleaseCase, must, need
 
-LIBRARY_FOLDERS = ["boundary", "client", "client/core", "client/files", "client/follow", "client/scan", "client/txn",
+LIBRARY_FOLDERS = ["boundary", "client", "client/core", "client/discovery", "client/identity", "client/scan", "client/txn",
                    "client/watch", "common", "host/shm", "os", "os/net", "trusted/access", "trusted/config", "trusted/control",
                    "trusted/crypto", "trusted/https", "trusted/mem", "trusted/pki", "trusted/rpc", "trusted/wire"]
 

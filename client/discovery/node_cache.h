@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_FOLLOW_NODE_CACHE_H
-#define CLIENT_FOLLOW_NODE_CACHE_H
+#ifndef CLIENT_DISCOVERY_NODE_CACHE_H
+#define CLIENT_DISCOVERY_NODE_CACHE_H
 
 /*
  * CLI-50: the newest signed configuration that a client has seen, kept for the addresses in it. The

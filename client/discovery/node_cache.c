@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/follow/node_cache.h"
+#include "client/discovery/node_cache.h"
 
 #include "common/hex.h"
 #include "os/replace.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cas_ask.h"
+#include "client/discovery/cas_ask.h"
 
-#include "client/follow/node_cache.h"
+#include "client/discovery/node_cache.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
 #include "trusted/https/json_pick.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_FINDER_H
-#define CLIENT_FINDER_H
+#ifndef CLIENT_DISCOVERY_FINDER_H
+#define CLIENT_DISCOVERY_FINDER_H
 
 /* CLI-22: asks the CAS where the nodes are. That blocks, so a short-lived thread does it. */
 

@@ -2,7 +2,7 @@
 /* Finds nodes that have moved while no connected node could tell of it: from the cache when the
  * client opens (CLI-50), and from the CAS at any time (CLI-22). */
 #include "client/client.h"
-#include "client/follow/node_cache.h"
+#include "client/discovery/node_cache.h"
 #include "os/clock.h"
 
 #include <string.h>

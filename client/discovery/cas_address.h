@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_FILES_CAS_ADDRESS_H
-#define CLIENT_FILES_CAS_ADDRESS_H
+#ifndef CLIENT_DISCOVERY_CAS_ADDRESS_H
+#define CLIENT_DISCOVERY_CAS_ADDRESS_H
 
 /* Where a client.yaml finds its CAS (CLI-21, ADR 261). The writing side is in profile.h. */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_RENEWER_H
-#define CLIENT_RENEWER_H
+#ifndef CLIENT_IDENTITY_RENEWER_H
+#define CLIENT_IDENTITY_RENEWER_H
 
 /*
  * CLI-21: a thread that renews a client's files at half of the certificate's life, also while the

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/finder.h"
+#include "client/discovery/finder.h"
 
-#include "client/cas_ask.h"
 #include "client/client.h"
+#include "client/discovery/cas_ask.h"
 
 #include <pthread.h>
 #include <signal.h>

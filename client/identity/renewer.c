@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/renewer.h"
+#include "client/identity/renewer.h"
 
-#include "client/renew.h"
+#include "client/identity/renew.h"
 
 #include <poll.h>
 #include <pthread.h>

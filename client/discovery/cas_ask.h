@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_CAS_ASK_H
-#define CLIENT_CAS_ASK_H
+#ifndef CLIENT_DISCOVERY_CAS_ASK_H
+#define CLIENT_DISCOVERY_CAS_ASK_H
 
 /* What the library asks the CAS. Blocking. */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#ifndef CLIENT_RENEW_H
-#define CLIENT_RENEW_H
+#ifndef CLIENT_IDENTITY_RENEW_H
+#define CLIENT_IDENTITY_RENEW_H
 
 /*
  * A new key and certificate in the files of a client.yaml, for the library and for `avocado renew`.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/files/cas_address.h"
+#include "client/discovery/cas_address.h"
 
 #include "os/replace.h"
 #include "trusted/config/explain.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/renew.h"
+#include "client/identity/renew.h"
 
-#include "client/cas_ask.h"
+#include "client/discovery/cas_ask.h"
 #include "os/replace.h"
 #include "trusted/config/explain.h"
 #include "trusted/config/file.h"
