@@ -1,5 +1,5 @@
 # What runs a cluster. The commands of cli/ call it.
-admin_deps = [attest_dep, cas_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, register_dep,
+admin_deps = [attest_dep, cas_dep, client_dep, crypto_dep, evidence_dep, https_dep, login_dep, pki_dep, membership_dep,
     snapshot_dep, os_net_dep, jansson, openssl, threads, libm]
 admin_lib = static_library('admin', files(
     'cas_link.c',

@@ -2,7 +2,7 @@
 #include "admin/node_report.h"
 
 #include "os/json_field.h"
-#include "trusted/register/healing.h"
+#include "trusted/membership/healing.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #include "common/decimal.h"
 #include "os/clock.h"
 #include "os/json_field.h"
-#include "trusted/register/register.h"
+#include "trusted/membership/register.h"
 
 #include <inttypes.h>
 #include <stdio.h>

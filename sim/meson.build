@@ -9,7 +9,7 @@ planted_lib = static_library('planted', store_sources, rpc_sources, abd_sources,
 planted_dep = declare_dependency(link_with: planted_lib, dependencies: planted_deps)
 
 # The simulator's parts are a library, so that its own tests can reach them.
-sim_deps = [register_dep, jansson]
+sim_deps = [membership_dep, jansson]
 sim_lib = static_library('sim', files(
     'faults/aims.c',
     'faults/aims_flush.c',

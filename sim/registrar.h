@@ -3,13 +3,13 @@
 #define SIM_REGISTRAR_H
 
 /*
- * The keeper of the register of configurations: trusted/register and its decisions as in
+ * The keeper of the register of configurations: trusted/membership and its decisions as in
  * production; processes, reports and the stored bytes are the simulator's. It may be away at any
  * point, between storing and acting too, and goes on from what is stored.
  */
 
 #include "sim/faults/returns.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,8 +7,8 @@
 #include "os/net/ports.h"
 #include "trusted/attest/attest.h"
 #include "trusted/config/eviction_text.h"
+#include "trusted/membership/placement.h"
 #include "trusted/pki/wrap.h"
-#include "trusted/register/placement.h"
 
 #include <stdarg.h>
 #include <stdio.h>

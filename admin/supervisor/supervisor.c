@@ -11,7 +11,7 @@
 #include "os/clock.h"
 #include "os/json_field.h"
 #include "os/log.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/keeping.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -3,7 +3,7 @@
 
 #include "client/snapshot/snapshot_reader.h"
 #include "gateway/engine/engine.h"
-#include "trusted/register/ledger.h"
+#include "trusted/membership/ledger.h"
 #include "trusted/replica/replica.h"
 
 const struct plant plants[] = {

@@ -10,8 +10,8 @@
  */
 
 #include "sim/faults/power.h"
-#include "trusted/register/keeping.h"
-#include "trusted/register/ledger.h"
+#include "trusted/membership/keeping.h"
+#include "trusted/membership/ledger.h"
 #include "trusted/replica/replica_disk.h"
 
 struct returns_host {

@@ -5,7 +5,7 @@
 #include "sim/faults/aims_internal.h"
 #include "sim/pick.h"
 #include "sim/replicas.h"
-#include "trusted/register/growth.h"
+#include "trusted/membership/growth.h"
 
 static const uint64_t ms = UINT64_C(1000000);
 

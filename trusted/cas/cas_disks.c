@@ -4,7 +4,7 @@
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
 #include "trusted/crypto/entropy.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdio.h>
 

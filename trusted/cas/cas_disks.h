@@ -5,7 +5,7 @@
 /* Connects the ledger of disks, which decides, with requests and with the stored state. */
 
 #include "trusted/crypto/key.h"
-#include "trusted/register/ledger.h"
+#include "trusted/membership/ledger.h"
 
 #include <jansson.h>
 

@@ -5,7 +5,7 @@
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdio.h>
 

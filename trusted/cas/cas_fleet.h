@@ -6,7 +6,7 @@
 
 #include "trusted/crypto/kdf.h"
 #include "trusted/evidence/evidence.h"
-#include "trusted/register/register.h"
+#include "trusted/membership/register.h"
 
 enum {
     CAS_MACHINES_MAX = 2 * CLUSTER_MAX,

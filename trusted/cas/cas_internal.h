@@ -18,7 +18,7 @@
 #include "trusted/config/explain.h"
 #include "trusted/control/identity.h"
 #include "trusted/crypto/kdf.h"
-#include "trusted/register/healing.h"
+#include "trusted/membership/healing.h"
 
 /* An incarnation that was given to a process, CAS-33. */
 struct cas_claim {

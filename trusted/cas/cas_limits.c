@@ -5,7 +5,7 @@
 #include "common/hex.h"
 #include "os/json_field.h"
 #include "trusted/config/eviction_text.h"
-#include "trusted/register/growth.h"
+#include "trusted/membership/growth.h"
 
 enum {
     /* A coordinator holds a value as a request, in its operation, and in a message to each peer. */

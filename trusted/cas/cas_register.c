@@ -2,13 +2,13 @@
 /*
  * The configuration register in the state: what members report of themselves and what the owner
  * orders goes in, signed configurations come out. What may follow what is decided in
- * trusted/register and nowhere else. MEM-1 to MEM-12, CAS-50 to CAS-54
+ * trusted/membership and nowhere else. MEM-1 to MEM-12, CAS-50 to CAS-54
  */
 #include "trusted/cas/cas_internal.h"
 
 #include "os/json_field.h"
-#include "trusted/register/growth.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/growth.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdlib.h>
 

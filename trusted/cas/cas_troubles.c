@@ -4,7 +4,7 @@
 #include "common/check.h"
 #include "os/json_field.h"
 #include "trusted/cas/cas_internal.h"
-#include "trusted/register/keeping.h"
+#include "trusted/membership/keeping.h"
 
 #include <stdio.h>
 

@@ -10,7 +10,7 @@
 
 #include "trusted/cas/group/cas_seats.h"
 #include "trusted/config/condition.h"
-#include "trusted/register/register.h"
+#include "trusted/membership/register.h"
 
 struct cas;
 struct cas_batch;

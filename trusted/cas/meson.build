@@ -55,7 +55,7 @@ cas_lib = static_library('cas', files(
     'cas_zones_describe.c',
     'policy/cas_strictest.c',
 ), cas_group_sources, cas_store_sources, include_directories: root, dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep,
-    las_dep, pki_dep, register_dep, cyaml, jansson, openssl, sqlite])
+    las_dep, pki_dep, membership_dep, cyaml, jansson, openssl, sqlite])
 cas_dep = declare_dependency(link_with: cas_lib, include_directories: root,
-    dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep, las_dep, pki_dep, register_dep, cyaml,
+    dependencies: [access_dep, collateral_dep, common_dep, config_dep, crypto_dep, control_dep, evidence_dep, las_dep, pki_dep, membership_dep, cyaml,
     jansson, openssl, sqlite])

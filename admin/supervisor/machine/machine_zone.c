@@ -9,7 +9,7 @@
 #include "os/json_field.h"
 #include "os/slurp.h"
 #include "trusted/config/explain.h"
-#include "trusted/register/register.h"
+#include "trusted/membership/register.h"
 
 #include <stdlib.h>
 #include <unistd.h>

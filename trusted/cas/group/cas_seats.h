@@ -9,7 +9,7 @@
  */
 
 #include "trusted/cas/cas_tee.h"
-#include "trusted/register/placement.h"
+#include "trusted/membership/placement.h"
 
 #include <jansson.h>
 

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "trusted/membership/growth.h"
+
+#include "trusted/config/explain.h"
+#include "trusted/membership/register_internal.h"
+
+#include <stdio.h>
+
+struct cluster *register_configure(struct config_register *r)
+{
+    if (r->phase != REGISTER_ACTIVE || r->current.returning.sources != 0) {
+        return NULL;
+    }
+    register_begin(r);
+    r->phase = REGISTER_PENDING;
+    r->version++;
+    register_activate_if_sealed(r);
+    return r->phase == REGISTER_PENDING ? &r->next : &r->current;
+}
+
+static RESULT refuse_number(const struct cluster *c, uint32_t groups_n, struct explain *why)
+{
+    char list[4 * GROUPS_MAX] = "";
+    size_t n = 0;
+
+    for (uint32_t i = c->groups_n; i <= GROUPS_MAX; i++) {
+        if (cluster_split_fits(c->groups_n, i, c->shards)) {
+            n += (size_t)snprintf(list + n, sizeof(list) - n, " %u", i);
+        }
+    }
+    explain(why,
+            "%u groups cannot become %u: their number only grows, to at most %d, and is a multiple "
+            "of the present one and a multiple or divisor of the %u workers; possible:%s",
+            c->groups_n, groups_n, GROUPS_MAX, c->shards,
+            n == 0   ? " none"
+            : n > 60 ? " 2 to 64"
+                     : list);
+    return ERR_USAGE;
+}
+
+/* The wishes of the nodes that vote in the group. */
+static uint32_t voting_wishes(const struct config_register *r, uint32_t group)
+{
+    uint32_t set = 0;
+
+    for (uint32_t i = 0; i < r->current.members_n; i++) {
+        uint32_t wish = register_wish_of(r, r->current.members[i].node);
+
+        if ((r->current.groups[group].voters & register_bit(i)) != 0 && wish != REGISTER_NOWHERE) {
+            set |= register_bit(wish);
+        }
+    }
+    return set;
+}
+
+/* The current configuration is divided too. Nobody gets it any more, and so all rules go on
+ * comparing groups of the same number. */
+RESULT register_split(struct config_register *r, uint32_t groups_n, struct explain *why)
+{
+    struct cluster *c = &r->current;
+    uint32_t factor;
+
+    if (r->phase == REGISTER_EMPTY || c->level < LEVEL_0_3) {
+        explain(why, "groups can be split once every node runs release 0.3 or later; finish "
+                     "'avocado upgrade' first");
+        return ERR_POLICY;
+    }
+    if (!cluster_split_fits(c->groups_n, groups_n, c->shards)) {
+        return refuse_number(c, groups_n, why);
+    }
+    if (r->phase != REGISTER_ACTIVE || c->returning.heirs != 0 ||
+        register_health(r) != REGISTER_HEALTH_WHOLE) {
+        explain(why, "groups are split only while the cluster is whole; see 'avocado status'");
+        return ERR_POLICY;
+    }
+    factor = groups_n / c->groups_n;
+    for (uint32_t g = groups_n; g-- > 0;) {
+        c->groups[g] = c->groups[g / factor];
+        r->groups[g] = r->groups[g / factor];
+        r->groups[g].target = voting_wishes(r, g);
+    }
+    c->groups_first = c->groups_first == 0 ? c->groups_n : c->groups_first;
+    c->groups_n = groups_n;
+    register_plan(r);
+    (void)register_configure(r);
+    return OK;
+}

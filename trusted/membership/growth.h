@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+#ifndef TRUSTED_MEMBERSHIP_GROWTH_H
+#define TRUSTED_MEMBERSHIP_GROWTH_H
+
+/* Configurations that keep the members and their votes, and change what they share. */
+
+#include "trusted/membership/register.h"
+
+/* GROW-1: makes `next` the successor of `current`, for the caller to change its settings in. NULL,
+ * and nothing changes, while another one is pending or returning members copy. */
+struct cluster *register_configure(struct config_register *r);
+
+/* GROW-5: proposes the same members in so many groups, and plans where those are to go. USAGE;
+ * POLICY: *why says why not now. */
+RESULT register_split(struct config_register *r, uint32_t groups_n, struct explain *why);
+
+#endif
